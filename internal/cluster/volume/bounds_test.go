@@ -2,9 +2,12 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,6 +106,98 @@ func TestEvictsWhatNobodyReads(t *testing.T) {
 		}
 		if len(v.mu.t.names["hot"].local.missing) > 0 || missing == 0 {
 			t.Errorf("%d files have left, the one that was read among them: %v", missing, len(v.mu.t.names["hot"].local.missing) > 0)
+		}
+		if err := v.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// counted is a store that adds up the sizes of the objects below a prefix that are created.
+type counted struct {
+	objects.Store
+	prefix string
+	bytes  *atomic.Int64
+}
+
+func (s counted) Create(ctx context.Context, name string, data []byte) error {
+	if strings.HasPrefix(name, s.prefix) {
+		s.bytes.Add(int64(len(data)))
+	}
+	return s.Store.Create(ctx, name, data)
+}
+
+// TestCheckpointsUploadWhatIsNew: a file that grows fast is not uploaded again by each checkpoint.
+func TestCheckpointsUploadWhatIsNew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const step, steps = 9 << 20, 6
+		store := counted{objects.NewMem(), "data/", new(atomic.Int64)}
+		v := openAt(t, store, disk.NewMem())
+		f, err := v.FS().Create(filepath.Join(dir, "segment"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range int64(steps) {
+			_, err := f.WriteAt(make([]byte, step), i*step)
+			if err = errors.Join(err, f.Sync()); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(time.Second) // for the checkpoint
+		}
+		if got := store.bytes.Load(); got != step*steps {
+			t.Errorf("checkpoints uploaded %d bytes of a file of %d", got, step*steps)
+		}
+		if err := v.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// slowReads is a store that takes a minute for each read of old data.
+type slowReads struct{ objects.Store }
+
+func (s slowReads) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
+	if strings.HasPrefix(name, "data/") {
+		<-time.After(time.Minute)
+	}
+	return s.Store.Get(ctx, name, off, n)
+}
+
+// TestOldReadsDelayNobody: while readers wait for the beginning of a file, its end is written, committed and read.
+func TestOldReadsDelayNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 2 << 20
+		store, name := objects.NewMem(), filepath.Join(dir, "segment")
+		v := openAt(t, store, disk.NewMem())
+		err := disk.WriteFileSynced(v.FS(), name, make([]byte, size))
+		<-time.After(time.Second) // for the checkpoint
+		if err = errors.Join(err, v.Close(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		v = openWith(t, Options{Store: slowReads{store}, Local: disk.NewMem(), Interval: -1})
+		f, err := v.FS().OpenReadWrite(name, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var readers sync.WaitGroup
+		for i := range int64(2 * fetchesMax) {
+			readers.Go(func() {
+				if _, err := f.ReadAt(make([]byte, 10), i*size/(2*fetchesMax)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		began, got := time.Now(), make([]byte, 3)
+		_, err = f.WriteAt([]byte("new"), size)
+		if err = errors.Join(err, f.Sync()); err == nil {
+			_, err = f.ReadAt(got, size)
+		}
+		if took := time.Since(began); err != nil || string(got) != "new" || took > 0 {
+			t.Errorf("read %q after %s, %v", got, took, err)
+		}
+		if readers.Wait(); time.Since(began) < time.Minute {
+			t.Error("the old data was not read from the store")
 		}
 		if err := v.Close(t.Context()); err != nil {
 			t.Fatal(err)

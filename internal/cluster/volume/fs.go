@@ -71,6 +71,9 @@ func (v *Volume) recordLocked(c *change) {
 		v.mu.since = time.Now()
 		v.signal() // it is due one day
 	}
+	if size := len(v.mu.changes); cap(v.mu.changes)-size < len(c.data) { // append grows by a quarter, and so copies each byte five times
+		v.mu.changes = slices.Grow(v.mu.changes, len(c.data)+max(size, v.mu.lastBytes-size))
+	}
 	v.mu.changes = c.append(v.mu.changes)
 	v.mu.t.apply(c)
 	v.mu.count++
