@@ -5,9 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
-	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -137,7 +135,7 @@ func (f *fakeS3) serve(w http.ResponseWriter, r *http.Request) {
 	if named, virtual := strings.CutSuffix(r.Host, ".example.com:"+f.port()); virtual {
 		bucket, key = named, strings.TrimPrefix(r.URL.Path, "/")
 	}
-	sum := sha256.Sum256(body)
+	sum := md5.Sum(body)
 	signed := r.Header.Get("Authorization")
 	switch {
 	case signed == "":
@@ -146,8 +144,8 @@ func (f *fakeS3) serve(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, s3Error{Code: "InvalidAccessKeyId", Message: "The AWS Access Key Id you provided does not exist in our records."})
 	case !strings.Contains(signed, "/"+f.region+"/s3/"):
 		refuse(w, http.StatusBadRequest, s3Error{Code: "AuthorizationHeaderMalformed", Message: "The authorization header is malformed.", Region: f.region})
-	case r.Header.Get("X-Amz-Content-Sha256") != hex.EncodeToString(sum[:]):
-		refuse(w, http.StatusBadRequest, s3Error{Code: "XAmzContentSHA256Mismatch", Message: "The checksum is another one."})
+	case len(body) > 0 && (r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]) || !strings.Contains(signed, "content-md5")):
+		refuse(w, http.StatusBadRequest, s3Error{Code: "BadDigest", Message: "The checksum is another one, or is not signed."})
 	case bucket != f.bucket:
 		refuse(w, http.StatusNotFound, s3Error{Code: "NoSuchBucket", Message: "The specified bucket does not exist"})
 	case r.Method == http.MethodPut:

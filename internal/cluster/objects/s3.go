@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
+	"crypto/md5"
 	"crypto/x509"
-	"encoding/hex"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -121,12 +121,13 @@ func (s *S3) Put(ctx context.Context, name string, data []byte) error {
 	return s.put(ctx, name, data, minio.PutObjectOptions{})
 }
 
-// put sends an object with one request, signed with the checksum of its content. PutObject would send parts, which are not subject to the condition, or
-// sign each chunk, which not all servers take.
+// put sends an object with one request. PutObject would send parts, which are not subject to the condition, or sign each chunk, which not all servers
+// accept. The signature covers the content through Content-MD5: a server computes MD5 anyway, for the ETag, while SHA-256 took more than half of a
+// busy broker's processor time.
 func (s *S3) put(ctx context.Context, name string, data []byte, o minio.PutObjectOptions) error {
 	o.DisableContentSha256 = true // that of chunks
-	sum := sha256.Sum256(data)
-	_, err := s.core.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), "", hex.EncodeToString(sum[:]), o)
+	sum := md5.Sum(data)
+	_, err := s.core.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), "", o)
 	return s.answer(err)
 }
 
