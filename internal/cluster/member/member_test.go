@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -20,9 +21,10 @@ import (
 
 // cluster is brokers that share a store, each in goroutines of its own.
 type cluster struct {
-	t     *testing.T
-	store *objects.Mem
-	mu    struct {
+	t        *testing.T
+	store    *objects.Mem
+	requests atomic.Int64 // to the store
+	mu       struct {
 		sync.Mutex
 		serving map[string]Place // by address
 		past    []string         // addresses, in the order in which they have served
@@ -51,6 +53,7 @@ func newCluster(t *testing.T) *cluster {
 
 // reached waits while the store is out of reach.
 func (b *broker) reached(ctx context.Context) error {
+	b.c.requests.Add(1)
 	b.reach.Lock()
 	cut := b.reach.cut
 	b.reach.Unlock()
@@ -291,6 +294,27 @@ func TestTakeOver(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestIdleRequests: three brokers without clients make at most 6 requests a second.
+func TestIdleRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const seconds = 300
+		c := newCluster(t)
+		var all []*broker
+		for _, address := range []string{"a:1", "b:1", "c:1"} {
+			all = append(all, c.start(address, 0, disk.NewMem()))
+		}
+		c.owner(2 * time.Second)
+		before := c.requests.Load()
+		<-time.After(seconds * time.Second)
+		if got := c.requests.Load() - before; got > 6*seconds || got == 0 {
+			t.Errorf("%d requests in %d s", got, seconds)
+		}
+		for _, b := range all {
+			b.stop()
+		}
+	})
 }
 
 // TestRestart: a broker that died goes on at once with its number, since nobody else can have its directory.
