@@ -26,6 +26,8 @@ var mainKeys = []Key{
 		Doc: "Port on which brokers that share a store reach each other, on the address of the first listener that other machines can reach; 0: one that is free."},
 	{Name: "store.cache.bytes", Type: Long, Default: "10737418240", Min: 64 << 20, Section: SectionBroker,
 		Doc: "How large the copy in log.dirs gets. What a checkpoint has leaves it then, and is read from the store when somebody asks for it."},
+	{Name: "store.delete.delay.ms", Type: Long, Nullable: true, Max: 365 * 24 * 3600_000, Section: SectionBroker,
+		Doc: "How long objects stay in the store when they are no longer needed. ottla cluster check and export must end within this time, and the store holds what was written in it twice. Not set: an hour for a bucket, ten minutes for a directory."},
 
 	// Network.
 	{Name: "listeners", Type: List, Default: "PLAINTEXT://127.0.0.1:9092", Flag: "listen", Kafka: true,

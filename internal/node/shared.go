@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,7 +102,11 @@ func ServeShared(ctx context.Context, o Options) error {
 	defer s.port.Close()
 	m := member.Options{
 		Store: store, Local: o.FS, Tell: s.tell, StopMax: o.Config.Millis("shutdown.deadline.ms"),
-		Volume:  volume.Options{Interval: commitInterval(o.Config, location), CacheBytes: o.Config.Int("store.cache.bytes"), Keep: keep(location)},
+		Volume: volume.Options{
+			Interval:   storeTime(o.Config, "store.commit.interval.ms", volume.IntervalDefault, 0),
+			Keep:       storeTime(o.Config, "store.delete.delay.ms", volume.KeepDefault, directoryKeep),
+			CacheBytes: o.Config.Int("store.cache.bytes"),
+		},
 		StandBy: s.standBy, Serve: s.serve, Listens: member.Listens, Logger: o.Logger,
 	}
 	if v, _ := o.Config.Lookup("node.id"); v.Origin != config.FromDefault {
@@ -175,23 +180,15 @@ func (s *sharing) serve(ctx context.Context, p member.Place) (member.Server, err
 // directoryKeep is how long a directory keeps objects that are not needed any more: it has hundreds a second, and no other machine reads them.
 const directoryKeep = 10 * time.Minute
 
-func keep(location string) time.Duration {
-	if strings.HasPrefix(location, objects.S3Prefix) {
-		return volume.KeepDefault
+// storeTime is a key in milliseconds as a volume takes it: below 0 for no wait. Its default depends on the kind of store.
+func storeTime(c *config.Config, key string, forBucket, forDirectory time.Duration) time.Duration {
+	d := forDirectory
+	if c.Text(key) != "" {
+		d = c.Millis(key)
+	} else if strings.HasPrefix(c.Text("store"), objects.S3Prefix) {
+		d = forBucket
 	}
-	return directoryKeep
-}
-
-// commitInterval is store.commit.interval.ms as a volume takes it.
-func commitInterval(c *config.Config, location string) time.Duration {
-	text := c.Text("store.commit.interval.ms")
-	if text == "" && strings.HasPrefix(location, objects.S3Prefix) {
-		return volume.IntervalDefault
-	}
-	if millis, err := strconv.Atoi(text); err == nil && millis > 0 {
-		return time.Duration(millis) * time.Millisecond
-	}
-	return -1
+	return cmp.Or(d, -1)
 }
 
 // peerListener is the listener on whose address other brokers reach this one: the first that clients of other machines are told of.
