@@ -2,7 +2,7 @@
 # Three brokers that share a store, under txncheck, which has kills, silence and hand-overs befall them:
 #   run.sh PATH/TO/ottla SECONDS [STORE [clients] [ARGUMENT...]]
 # STORE is dir, a directory (the default), or s3, a bucket of a server on loopback. With clients there are also idempotent producers of franz-go, librdkafka and
-# Java, which are installed by ../compat: see clients/main.go. Further arguments go to txncheck: see ../txncheck/main.go, as for -seed
+# Java, and applications of the last two that copy in transactions; ../compat installs them: see clients/main.go. The server of a bucket is killed too. Further arguments go to txncheck: see ../txncheck/main.go, as for -seed
 # and -fault. PORT is the first of four ports, free ones by default. DIR is where everything goes that is written: a temporary directory by default, which is
 # kept after a failure.
 # Ends with the code of txncheck: 0 without anomalies, 1 with, 2 if it could not be told; 1 also if a broker ends by itself.
@@ -29,7 +29,15 @@ watch() { # OTTLA STORE DIR PORT
   rm "$3/pid"
 }
 
-case ${1:-} in serve | watch) # for -start, and for serve
+# kill_store kills the server of the bucket in the middle of its requests, and starts it again a little later.
+kill_store() { # DIR PORT
+  kill -9 "$(s3_pid "$1")"
+  sleep 2
+  s3_start "$1" "$2"
+}
+
+. "$here/s3.sh"
+case ${1:-} in serve | watch | kill_store) # for txncheck, and for serve
   "$@"
   exit
   ;;
@@ -39,9 +47,9 @@ ottla=$(realpath "${1:?usage: run.sh PATH/TO/ottla SECONDS [dir|s3 [ARGUMENT...]
 seconds=${2:?for how many seconds?}
 kind=${3:-dir}
 shift $(($# < 3 ? $# : 3))
-producers=()
+producers=() copiers=()
 if [ "${1:-}" = clients ]; then
-  producers=(franz-go librdkafka java)
+  producers=(franz-go librdkafka java) copiers=(librdkafka-copy java-copy)
   shift
 fi
 
@@ -61,7 +69,6 @@ while True:
     break
 PY
 }
-. "$here/s3.sh"
 port=${PORT:-$(free_ports)}
 made=
 [ -n "${DIR:-}" ] || made=$(mktemp -d)
@@ -84,19 +91,23 @@ finish() {
 running=()
 trap finish EXIT
 
+arguments=()
 case $kind in
 dir) store=$dir/shared ;;
 s3)
   s3_start "$dir/s3" $((port + 3)) || exit 2
+  disown # or the shell would tell that it was killed
   eval "$(s3_env $((port + 3)))"
   store=s3://$s3_bucket
+  printf -v command 'bash %q kill_store %q %q' "$here/run.sh" "$dir/s3" $((port + 3))
+  arguments=(-kill-store "$command")
   ;;
 *) echo "STORE is dir or s3, not $kind" >&2 && exit 2 ;;
 esac
 
 cd "$here/../.."
 go build -o "$dir/txncheck" ./test/txncheck || exit 2
-brokers='' arguments=()
+brokers=''
 for i in 1 2 3; do
   mkdir -p "$dir/$i" && touch "$dir/$i/ends"
   address=$((port + i - 1))
@@ -107,21 +118,23 @@ for i in 1 2 3; do
 done
 brokers=${brokers#,}
 
-# produce runs a producer until $dir/NAME.stop exists.
-produce() { # NAME
+# client runs a client until $dir/NAME.stop exists.
+client() { # NAME
   local arguments=("$brokers" "$1" 4 "$dir/$1") compat=$here/../compat
   case $1 in
   franz-go) exec "$dir/clients" produce "${arguments[@]}" ;;
   librdkafka) exec "$compat/.cache/confluent-kafka/bin/python" "$here/clients/producer.py" "${arguments[@]}" ;;
   java) exec java -Xmx256m -cp "$compat/.cache/libs/*" "$here/clients/Producer.java" "${arguments[@]}" ;;
+  librdkafka-copy) exec "$compat/.cache/confluent-kafka/bin/python" "$here/clients/copier.py" "$brokers" librdkafka "$dir/$1" ;;
+  java-copy) exec java -Xmx256m -cp "$compat/.cache/libs/*" "$here/clients/Copier.java" "$brokers" java "$dir/$1" ;;
   esac
 }
 
 if [ ${#producers[@]} != 0 ]; then
   bash "$here/../compat/jars.sh" && bash "$here/../compat/clients/python/confluent-kafka/install.sh" && go build -o "$dir/clients" ./test/cluster/clients &&
-    "$dir/clients" create "$brokers" "${producers[@]}" || exit 2
-  for name in "${producers[@]}"; do
-    produce "$name" >"$dir/$name.log" 2>&1 </dev/null &
+    "$dir/clients" create "$brokers" "${producers[@]}" "${copiers[@]}" || exit 2
+  for name in "${producers[@]}" "${copiers[@]}"; do
+    client "$name" >"$dir/$name.log" 2>&1 </dev/null &
     running+=($!)
   done
 fi
@@ -138,12 +151,17 @@ if [ ${#producers[@]} != 0 ]; then
     touch "$dir/$name.stop"
     answers+=("$name=$dir/$name")
   done
-  for i in "${!producers[@]}"; do
-    wait "${running[i]}" || { echo "the producer of ${producers[i]} ended with code $?: see $dir/${producers[i]}.log" >&2 && worse 1; }
+  names=("${producers[@]}" "${copiers[@]}") # a copier is told to stop when all producers have ended
+  for i in "${!names[@]}"; do
+    touch "$dir/${names[i]}.stop"
+    timeout 300 tail --pid "${running[i]}" -s 0.1 -f /dev/null || kill -9 "${running[i]}"
+    wait "${running[i]}" || { echo "the client ${names[i]} ended with code $?: see $dir/${names[i]}.log" >&2 && worse 1; }
   done
   running=()
   "$dir/clients" check "$brokers" "${answers[@]}" || worse $?
+  "$dir/clients" copied "$brokers" "${copiers[@]%-copy}" || worse $?
 fi
+go run ./test/cluster/bucket "$store" || worse $?
 # 0 is after SIGTERM, 137 after SIGKILL.
 if grep -vE ' code (0|137)$' "$dir"/[123]/ends; then
   echo "a broker has ended by itself: see its log" >&2

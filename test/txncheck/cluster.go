@@ -32,6 +32,8 @@ type fault struct {
 	do   func(*cluster) (time.Duration, error)
 }
 
+const storeFault = "store"
+
 func faults() []fault {
 	return []fault{
 		{"kill", (*cluster).killServing},
@@ -39,6 +41,7 @@ func faults() []fault {
 		{"kill-next", (*cluster).killNext},
 		{"stop", (*cluster).stopForAWhile},
 		{"terminate", (*cluster).terminate},
+		{storeFault, (*cluster).interruptStore},
 	}
 }
 
@@ -52,7 +55,9 @@ func faultNames() (names []string) {
 // disturb has the next fault befall the brokers, and returns when clients can write.
 func (c *cluster) disturb() (err error) {
 	if len(c.left) == 0 {
-		c.left = slices.DeleteFunc(faults(), func(f fault) bool { return len(c.only) > 0 && !slices.Contains(c.only, f.name) })
+		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
+			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.name == storeFault && c.killStore == ""
+		})
 		c.random.Shuffle(len(c.left), func(i, k int) { c.left[i], c.left[k] = c.left[k], c.left[i] })
 	}
 	f := c.left[0]
@@ -158,6 +163,14 @@ func (c *cluster) terminate() (outage time.Duration, err error) {
 	}
 	outage, err = c.outage(began)
 	return outage, errors.Join(err, c.restart(ended))
+}
+
+// interruptStore has the server of the store killed and started again. What counts begins when it is back.
+func (c *cluster) interruptStore() (time.Duration, error) {
+	if err := shell(c.killStore); err != nil {
+		return 0, err
+	}
+	return c.outage(time.Now())
 }
 
 // restart starts brokers that have ended, some of them without their local data.

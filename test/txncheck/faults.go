@@ -99,17 +99,24 @@ func (l *load) awaitEnd(broker int) error {
 
 // start starts a broker, which is not stopped with the load: what comes after needs it.
 func (l *load) start(broker int, withoutData bool) error {
-	ctx, cancel := context.WithTimeout(context.Background(), startMax)
-	defer cancel()
-	c := exec.CommandContext(ctx, "/bin/sh", "-c", l.starts[broker])
-	c.Stdout, c.Stderr = os.Stderr, os.Stderr // files, not pipes: a broker that keeps them open does not hold up Run
+	var env []string
 	if withoutData {
-		c.Env = append(os.Environ(), withoutDataEnv+"=1")
+		env = []string{withoutDataEnv + "=1"}
 	}
-	if err := c.Run(); err != nil {
+	if err := shell(l.starts[broker], env...); err != nil {
 		return fmt.Errorf("start the broker at %s: %w", l.brokers[broker], err)
 	}
 	return nil
+}
+
+// shell runs a command that leaves a server behind, with more variables in its environment.
+func shell(command string, env ...string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), startMax)
+	defer cancel()
+	c := exec.CommandContext(ctx, "/bin/sh", "-c", command)
+	c.Stdout, c.Stderr = os.Stderr, os.Stderr // files, not pipes: a server that keeps them open does not hold up Run
+	c.Env = append(os.Environ(), env...)
+	return c.Run()
 }
 
 func awaitBroker(ctx context.Context, client *kgo.Client) error {

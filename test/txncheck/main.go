@@ -68,6 +68,7 @@ type options struct {
 	killEvery  time.Duration
 	pidFiles   []string
 	starts     []string
+	killStore  string
 	only       []string // faults of several brokers; empty: all
 }
 
@@ -100,6 +101,7 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags.Func("kill-pid-file", "the `file` with the process id of the broker, which is killed at random times; once for each broker", list(&o.pidFiles))
 	flags.Func("start", "the shell `command` that starts the broker again, writes that file and returns; once for each broker. "+
 		"With several brokers it waits for the end of the process before, and removes the local data if $"+withoutDataEnv+" is set", list(&o.starts))
+	flags.StringVar(&o.killStore, "kill-store", "", "the shell `command` that kills the server of the brokers' store, and returns when it is back")
 	flags.Func("fault", "only this `fault` of several brokers; may be given several times: "+strings.Join(faultNames(), ", "), list(&o.only))
 	flags.DurationVar(&o.killEvery, "kill-every", 10*time.Second, "how long the broker lives on average")
 	save := flags.String("history", "", "write the history to this `file`, as JSON lines")
@@ -145,6 +147,8 @@ func (o options) check() error {
 		return errors.New("-kill-pid-file and -start go together")
 	case len(o.pidFiles) > 0 && len(o.pidFiles) != len(o.brokers):
 		return errors.New("-b, -kill-pid-file and -start do not name the same number of brokers")
+	case o.killStore == "" && slices.Contains(o.only, storeFault):
+		return errors.New("-fault " + storeFault + " needs -kill-store")
 	case o.duration <= 0 || o.timeout <= 0 || o.killEvery <= 0 || o.valuesMax <= 0:
 		return errors.New("durations and -values must be above 0")
 	case o.control != "" && o.control != controlUncommittedReads && o.control != controlResends:

@@ -3,20 +3,27 @@
 //	clients create BROKERS TOPIC...                       makes the topics
 //	clients produce BROKERS TOPIC PARTITIONS RESULTS      is the producer of franz-go
 //	clients check BROKERS TOPIC=RESULTS...                reads the topics, and holds them against what their producers were told
+//	clients copied BROKERS TOPIC...                       holds each topic against what is committed in TOPIC-copy
 //
 // A producer numbers its records, from 0 on in each partition, until the file RESULTS.stop exists. Then it waits for the last answers and ends. For each record it writes a
 // line: partition, number, offset or "refused" with the reason, and the time of the answer in milliseconds, with tabs. Settings are the client's defaults, but that
 // it is idempotent.
 //
-// check ends with code 0 if each record is there once and in order, 1 if not, 2 if that could not be told.
+// Copier.java and copier.py take BROKERS TOPIC RESULTS. They read the topic in a group and copy it in transactions, until RESULTS.stop exists and they
+// are at its end.
+//
+// check and copied end with code 0 if each record is there once and in order, 1 if not, 2 if that could not be told.
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,7 +36,7 @@ const partitions = 4
 
 func main() {
 	if len(os.Args) < 4 {
-		fmt.Fprintln(os.Stderr, "usage: clients create|produce|check BROKERS TOPIC...")
+		fmt.Fprintln(os.Stderr, "usage: clients create|produce|check|copied BROKERS TOPIC...")
 		os.Exit(2)
 	}
 	brokers, args, wrong, err := strings.Split(os.Args[2], ","), os.Args[3:], 0, error(nil)
@@ -40,6 +47,8 @@ func main() {
 		err = produce(brokers, args[0], args[2])
 	case "check":
 		wrong, err = check(brokers, args, os.Stdout)
+	case "copied":
+		wrong, err = copied(brokers, args, os.Stdout)
 	default:
 		err = fmt.Errorf("%s is not known", os.Args[1])
 	}
@@ -60,7 +69,7 @@ func create(brokers, topics []string) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	made, err := kadm.NewClient(client).CreateTopics(ctx, partitions, -1, nil, topics...)
+	made, err := kadm.NewClient(client).CreateTopics(ctx, partitions, 3, map[string]*string{"min.insync.replicas": new("2")}, topics...)
 	return errors.Join(err, made.Error())
 }
 
@@ -118,9 +127,32 @@ func check(brokers, pairs []string, out io.Writer) (wrong int, err error) {
 	return wrong, nil
 }
 
-// read returns the records of a topic, by partition.
+// copied prints the partitions whose copies differ, and returns how many those are.
+func copied(brokers, topics []string, out io.Writer) (wrong int, err error) {
+	for _, topic := range topics {
+		from, err := read(brokers, topic)
+		to, copyErr := read(brokers, topic+"-copy")
+		if err = errors.Join(err, copyErr); err != nil {
+			return wrong, fmt.Errorf("%s: %w", topic, err)
+		}
+		records, differ := 0, 0
+		for p := range from {
+			records += len(to[p])
+			if !slices.EqualFunc(from[p], to[p], func(a, b *kgo.Record) bool { return bytes.Equal(a.Value, b.Value) }) {
+				fmt.Fprintf(out, "  partition %d has %d records, its copy %d, or others\n", p, len(from[p]), len(to[p]))
+				differ++
+			}
+		}
+		fmt.Fprintf(out, "%s: %d records were copied in transactions, %d partitions differ\n", topic, records, differ)
+		wrong += differ
+	}
+	return wrong, nil
+}
+
+// read returns the committed records of a topic, by partition.
 func read(brokers []string, topic string) (log [partitions][]*kgo.Record, err error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {
 		return log, err
 	}
@@ -131,16 +163,20 @@ func read(brokers []string, topic string) (log [partitions][]*kgo.Record, err er
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return log, err
 	}
-	left := int64(0)
-	ends.Each(func(o kadm.ListedOffset) { left += o.Offset })
-	for left > 0 {
+	left := ends[topic]
+	maps.DeleteFunc(left, func(_ int32, end kadm.ListedOffset) bool { return end.Offset == 0 })
+	for len(left) > 0 {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			return log, fmt.Errorf("%d records could not be read: %w", left, errors.Join(ctx.Err(), fetches.Err()))
+			return log, fmt.Errorf("%d partitions could not be read to their ends: %w", len(left), errors.Join(ctx.Err(), fetches.Err()))
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			log[r.Partition] = append(log[r.Partition], r)
-			left--
+			if !r.Attrs.IsControl() {
+				log[r.Partition] = append(log[r.Partition], r)
+			}
+			if r.Offset+1 >= left[r.Partition].Offset {
+				delete(left, r.Partition)
+			}
 		})
 	}
 	return log, nil

@@ -2,21 +2,28 @@
 //
 //	go run ./test/cluster/reach -store s3://ottla/reach -b 127.0.0.1:9092 -for 60s
 //
-// First the broker, then the store with the same client library (minio-go) and the same number of bytes in each object.
+// First the broker, then the store alone with objects of the same size: through minio-go with its defaults, and with the requests that a broker
+// sends, which cost less processor time. run.sh starts a broker and a store for it.
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
 	"os"
+	"path"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -30,12 +37,16 @@ const (
 	uploads     = 16      // at a time
 	producers   = 8       // each has few requests on the way, and each waits for a commit
 	waitMax     = 2 * time.Minute
+	aloneMax    = 30 * time.Second // the store alone has no checkpoints that would take longer to show
 )
 
+// retention keeps 3 GiB, so that a long run does not fill the store.
+var retention = map[string]*string{"segment.bytes": new("134217728"), "retention.bytes": new("134217728")}
+
 func main() {
-	location := flag.String("store", "", "what the brokers share")
+	location := flag.String("store", "", "the bucket, on the server of AWS_ENDPOINT_URL")
 	brokers := flag.String("b", "127.0.0.1:9092", "a broker")
-	long := flag.Duration("for", time.Minute, "how long each of the two throughputs is measured")
+	long := flag.Duration("for", time.Minute, "how long the throughput of the broker is measured")
 	flag.Parse()
 	if err := run(*location, *brokers, *long); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -50,7 +61,7 @@ func run(location, broker string, long time.Duration) error {
 	}
 	connect := func() (*kgo.Client, error) {
 		return kgo.NewClient(kgo.SeedBrokers(broker), kgo.DefaultProduceTopic("reach"), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(1<<20),
-			kgo.MaxBufferedRecords(100_000), kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.UniformBytesPartitioner(1<<20, true, true, nil)))
+			kgo.MaxBufferedRecords(20_000), kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.UniformBytesPartitioner(1<<20, true, true, nil)))
 	}
 	c, err := connect()
 	if err != nil {
@@ -58,7 +69,7 @@ func run(location, broker string, long time.Duration) error {
 	}
 	defer c.Close()
 	ctx := context.Background()
-	if _, err := kadm.NewClient(c).CreateTopic(ctx, 12, 1, nil, "reach"); err != nil {
+	if _, err := kadm.NewClient(c).CreateTopic(ctx, 12, 1, retention, "reach"); err != nil {
 		return err
 	}
 	record, err := measureSingles(func(i int) error {
@@ -78,12 +89,45 @@ func run(location, broker string, long time.Duration) error {
 	if err != nil {
 		return err
 	}
-	stored, err := measureObjects(ctx, store, long)
+	fmt.Printf("in bulk, for %s: %.0f MB/s of records\n", long, written/1e6)
+	return compare(ctx, location, store, written, min(long, aloneMax))
+}
+
+// compare prints how fast the store takes objects, and which part of that the broker has written.
+func compare(ctx context.Context, location string, store objects.Store, written float64, long time.Duration) error {
+	plain, err := plainPut(location)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("in bulk, for %s each: %.0f MB/s of records, %.0f MB/s of objects of 8 MiB: %.2f\n", long, written/1e6, stored/1e6, written/stored)
+	for _, way := range []struct {
+		name string
+		put  put
+	}{{"minio-go with its defaults", plain}, {"requests like a broker's", store.Put}} {
+		stored, err := measureObjects(ctx, way.put, long)
+		if err != nil {
+			return err
+		}
+		fmt.Printf("the store alone, %s, for %s: %.0f MB/s; the broker has %.2f of that\n", way.name, long, stored/1e6, written/stored)
+	}
 	return nil
+}
+
+type put func(ctx context.Context, name string, data []byte) error
+
+func plainPut(location string) (put, error) {
+	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(location, objects.S3Prefix), "/")
+	at, err := url.Parse(os.Getenv("AWS_ENDPOINT_URL"))
+	if err != nil {
+		return nil, err
+	}
+	c, err := minio.New(at.Host, &minio.Options{Creds: credentials.NewEnvAWS(), Secure: at.Scheme == "https", Region: os.Getenv("AWS_REGION")})
+	if err != nil {
+		return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
+	}
+	return func(ctx context.Context, name string, data []byte) error {
+		_, err := c.PutObject(ctx, bucket, path.Join(prefix, name), bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{})
+		return err
+	}, nil
 }
 
 // measureSingles returns the median and the 99th percentile.
@@ -148,7 +192,7 @@ func produce(ctx context.Context, c *kgo.Client, long time.Duration) (float64, e
 	return float64(acknowledged.Load()) / time.Since(began).Seconds(), nil
 }
 
-func measureObjects(ctx context.Context, store objects.Store, long time.Duration) (float64, error) {
+func measureObjects(ctx context.Context, put put, long time.Duration) (float64, error) {
 	began, sent := time.Now(), atomic.Int64{}
 	data := make([]byte, uploadBytes)
 	for i := range data {
@@ -160,7 +204,7 @@ func measureObjects(ctx context.Context, store objects.Store, long time.Duration
 		all.Go(func() {
 			for n := 0; time.Since(began) < long && errs[i] == nil; n++ {
 				name := fmt.Sprintf("raw/%d", i)
-				if errs[i] = store.Put(ctx, name, data); errs[i] == nil { // the same again, so that the disk does not fill up
+				if errs[i] = put(ctx, name, data); errs[i] == nil { // the same again, so that the disk does not fill up
 					sent.Add(uploadBytes)
 				}
 			}

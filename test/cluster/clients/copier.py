@@ -1,0 +1,63 @@
+"""An application with transactions on confluent-kafka, which is librdkafka: see main.go for what it does."""
+import os
+import sys
+import threading
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+brokers, topic, results = sys.argv[1:]
+copy = topic + "-copy"
+consumer = Consumer({"bootstrap.servers": brokers, "group.id": copy, "group.instance.id": copy, "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+producer = Producer({"bootstrap.servers": brokers, "transactional.id": copy})
+
+
+def retried(call, *arguments):
+    while True:
+        try:
+            return call(*arguments)
+        except KafkaException as e:
+            if not e.args[0].retriable():
+                raise
+
+
+def restart():
+    print("restarts: send_offsets_to_transaction hangs", flush=True)
+    os.execv(sys.executable, [sys.executable, *sys.argv])
+
+
+def send_offsets(offsets):
+    # librdkafka waits for ever if the group's coordinator has left the cluster, with any broker (confluentinc/librdkafka#5511).
+    watchdog = threading.Timer(20, restart)
+    watchdog.start()
+    try:
+        retried(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
+    finally:
+        watchdog.cancel()
+
+
+def at_end():
+    own = consumer.assignment()
+    return own and all(p.offset >= consumer.get_watermark_offsets(p)[1] for p in consumer.committed(own))
+
+
+retried(producer.init_transactions)
+consumer.subscribe([topic])
+while not os.path.exists(results + ".stop") or not at_end():
+    records = [r for r in consumer.consume(5000, 0.2) if not r.error()]
+    if not records:
+        continue
+    producer.begin_transaction()
+    try:
+        for r in records:
+            producer.produce(copy, r.value(), partition=r.partition())
+        send_offsets([TopicPartition(topic, *at) for at in {r.partition(): r.offset() + 1 for r in records}.items()])
+        retried(producer.commit_transaction)
+    except KafkaException as e:
+        if not e.args[0].txn_requires_abort():
+            raise
+        print("aborts:", e, flush=True)
+        retried(producer.abort_transaction)
+        first = {r.partition(): r.offset() for r in reversed(records)}
+        for partition in first.keys() & {p.partition for p in consumer.assignment()}:  # the others begin at their committed offsets
+            consumer.seek(TopicPartition(topic, partition, first[partition]))
+consumer.close()
