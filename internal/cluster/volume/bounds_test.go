@@ -204,3 +204,25 @@ func TestOldReadsDelayNobody(t *testing.T) {
 		}
 	})
 }
+
+// TestFewPositions: small commits lead to checkpoints too, so that a take-over makes a bounded number of requests.
+func TestFewPositions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := objects.NewMem()
+		for range 5 { // no owner alone commits enough
+			v, err := Open(t.Context(), Options{Store: store, Local: disk.NewMem(), Dir: dir, Interval: time.Millisecond})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range checkpointPositions * 3 / 5 {
+				if err := disk.WriteFileSynced(v.FS(), filepath.Join(dir, "x"), []byte{byte(i)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			kill(v)
+		}
+		if last, h, err := newest(t.Context(), store); last-h.Covered > checkpointPositions+10 || err != nil {
+			t.Errorf("a take-over reads the positions %d to %d, %v", h.Covered+1, last, err)
+		}
+	})
+}
