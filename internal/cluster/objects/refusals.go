@@ -1,9 +1,11 @@
 package objects
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 
@@ -66,3 +68,19 @@ func (s *S3) noAnswer(err error) error {
 	}
 	return err
 }
+
+// resetEndsRefusal keeps a refusal whose text ends with its connection. A server that refuses before it has read the request, as one does that wants TLS,
+// resets the connection, and minio-go would report only that.
+type resetEndsRefusal struct{ http.RoundTripper }
+
+func (t resetEndsRefusal) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil && resp.StatusCode == http.StatusBadRequest && resp.Close && resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 {
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, refusalBytesMax))
+		_ = resp.Body.Close()
+		resp.Body = io.NopCloser(bytes.NewReader(text))
+	}
+	return resp, err
+}
+
+const refusalBytesMax = 64 << 10

@@ -65,6 +65,7 @@ func NewS3(location string) (*S3, error) {
 	if o.Transport, err = transport(o.Secure, settings.authorities); err != nil {
 		return nil, err
 	}
+	o.Transport = resetEndsRefusal{o.Transport}
 	core, err := minio.NewCore(at.Host, &o)
 	if err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", bucket, err)
