@@ -296,6 +296,24 @@ func TestTakeOver(t *testing.T) {
 	}
 }
 
+// TestFormerOwnersAreOffline: clients are not told of owners that died before this broker started.
+func TestFormerOwnersAreOffline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		for id := range int32(2) {
+			text := fmt.Appendf(nil, `{"format":1,"id":%d,"process":1,"state":"serves"}`, id+1)
+			if err := c.store.Put(t.Context(), entryName(id+1), text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b := c.start("a:1", 0, disk.NewMem())
+		if others := c.place(c.owner(time.Second)).View.Others(); len(others) != 2 || !others[0].Offline || !others[1].Offline {
+			t.Errorf("%+v", others)
+		}
+		b.stop()
+	})
+}
+
 // TestIdleRequests: three brokers without clients make at most 6 requests a second.
 func TestIdleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

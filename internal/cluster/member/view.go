@@ -65,6 +65,9 @@ func (m *member) look(ctx context.Context) {
 		last, known := m.news.of[e.ID]
 		if !known || e.isNews(&last.entry) {
 			last = heard{e, now}
+			if !known && e.State != StandsBy { // a former owner, which would say that it stands by if it lived
+				last.at = now.Add(-silenceMax)
+			}
 			m.news.of[e.ID] = last
 		}
 		silent := now.Sub(last.at)
