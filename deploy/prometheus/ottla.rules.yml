@@ -11,6 +11,14 @@ groups:
           summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests on {{ $labels.instance }}"
           description: "Memory is bounded. Find the application before it writes to another cluster: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
+      - alert: OttlaProducerSourceLeaks
+        expr: avg_over_time(ottla_producer_source_births_per_second[5m]) > 1
+        for: 30m
+        labels: {severity: warning, horseman: H1}
+        annotations:
+          summary: "user {{ $labels.user }} with client id {{ $labels.client_id }} makes {{ $value | humanize }} producers a second on {{ $labels.instance }}"
+          description: "Run: ottla producers top --bootstrap BROKER:9092"
+          runbook: docs/runbooks/source-leaks.md
       - alert: OttlaProducerMemoryOverBudget
         expr: sum without (share) (ottla_producer_memory_bytes) > ottla_producer_memory_budget_bytes
         for: 10m

@@ -12,6 +12,7 @@ import (
 	"ottla/internal/batch"
 	"ottla/internal/catalog"
 	"ottla/internal/partition"
+	"ottla/internal/pidstore"
 	"ottla/internal/seglog"
 	"ottla/internal/wire"
 )
@@ -78,11 +79,16 @@ func (b *Broker) handleProduce(ctx context.Context, r *wire.Request) wire.Reply 
 			out := &reply.parts[next]
 			next++
 			*out = produced{index: rt.Partitions[j].Partition, code: code, baseOffset: -1, logAppendTime: -1, logStart: -1, leaderEpoch: noEpoch}
-			b.produceOne(&load, r, req, t, rt.Partitions[j].Records, how, out)
+			if seen := b.produceOne(&load, r, req, t, rt.Partitions[j].Records, how, out); t != nil {
+				reply.hold = max(reply.hold, b.countBatch(r, t.Name, seen, now))
+			}
 		}
 	}
 	reply.hurry()
 	if req.Acks == acksNone {
+		if reply.hold > 0 && r.Session.Muter != nil { // there is no answer to hold back
+			r.Session.Muter.Mute(reply.hold)
+		}
 		return b.produceNoAnswer(r, reply)
 	}
 	return reply
@@ -115,26 +121,26 @@ func (b *Broker) partitionText(t producedTopic, index int32) string {
 }
 
 // produceOne checks and appends what the request holds for one partition. Where there is no topic, out.code says why.
-func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic, records []byte, how partition.AppendOptions, out *produced) {
+func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic, records []byte, how partition.AppendOptions, out *produced) (seen pidstore.Seen) {
 	p := partitionOf(t, out.index)
 	if code, why := produceRefusal(r, req, t, p, out.code); code != codeNone {
 		out.fail(code, why)
 		if code == codeNotLeaderOrFollower {
 			out.leaderEpoch = p.LeaderEpoch()
 		}
-		return
+		return seen
 	}
 	bt, code, why := produceBatch(r.Version, records)
 	if code != codeNone {
 		out.fail(code, why)
-		return
+		return seen
 	}
 	var a partition.Appended
 	var err error
 	if h := bt.Header(); h.Transactional() && h.HasProducer() {
 		if req.TransactionID == nil || b.o.Transactions == nil {
 			out.fail(codeTransactionalIDAuth, "a transactional batch needs a transactional id")
-			return
+			return seen
 		}
 		a, err = b.produceInTxn(load, r, req, p, bt, how)
 	} else {
@@ -142,13 +148,15 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	}
 	if err != nil {
 		b.produceFailed(load, p, out, err)
+		b.logRefusedProducer(r, out.code, err)
 		if how.AcksAll && out.code == codeDuplicateSequence {
 			out.ticket, out.waits = a.Ticket, true // clients take it for stored
 		}
-		return
+		return seen
 	}
 	out.baseOffset, out.logAppendTime, out.logStart = a.BaseOffset, a.LogAppendTime, a.LogStart
 	out.ticket, out.waits = a.Ticket, how.AcksAll
+	return a.Seen
 }
 
 // produceRefusal makes the checks that need no look at the records.
@@ -257,10 +265,12 @@ type produceReply struct {
 	oneTopic [1]producedTopic
 	onePart  [1]produced
 	throttle int32 // milliseconds
+	received time.Time
+	hold     time.Duration // from then on, by the quota on new producers
 }
 
 func newProduceReply(b *Broker, r *wire.Request, req *kmsg.ProduceRequest) *produceReply {
-	p := &produceReply{b: b, version: r.Version, session: r.Session, timeout: time.Duration(req.TimeoutMillis) * time.Millisecond}
+	p := &produceReply{b: b, version: r.Version, session: r.Session, received: r.Received, timeout: time.Duration(req.TimeoutMillis) * time.Millisecond}
 	r.Used = float64(r.Bytes)
 	n := 0
 	for i := range req.Topics {
@@ -288,7 +298,9 @@ func (p *produceReply) hurry() {
 }
 
 // Done implements wire.Poller.
-func (p *produceReply) Done() bool {
+func (p *produceReply) Done() bool { return p.hold == 0 && p.isDurable() }
+
+func (p *produceReply) isDurable() bool {
 	for i := range p.parts {
 		if p.parts[i].waits {
 			select {
@@ -305,7 +317,7 @@ func (p *produceReply) Done() bool {
 // ends is REQUEST_TIMED_OUT, and may become durable later.
 func (p *produceReply) Wait(ctx context.Context) (wire.Response, error) {
 	var expired <-chan time.Time
-	if !p.Done() {
+	if !p.isDurable() {
 		timer := time.NewTimer(p.timeout)
 		defer timer.Stop()
 		expired = timer.C
@@ -330,6 +342,16 @@ func (p *produceReply) Wait(ctx context.Context) (wire.Response, error) {
 			}
 		}
 		p.settle(part)
+	}
+	if p.hold > 0 {
+		timer := time.NewTimer(time.Until(p.received.Add(p.hold)))
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+		case <-p.session.Draining:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
 	}
 	return p, nil
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -42,6 +43,9 @@ func (b *Broker) handleApiVersions(_ context.Context, r *wire.Request) wire.Repl
 		resp.ErrorCode = codeInvalidRequest
 		return wire.Ready(resp)
 	}
+	if r.Version >= apiVersionsSoftwareMin {
+		r.Session.SoftwareName, r.Session.SoftwareVersion = softwareName(req.ClientSoftwareName), softwareName(req.ClientSoftwareVersion)
+	}
 	resp.ApiKeys = b.apiKeys()
 	b.addFeatures(resp)
 	return wire.Ready(resp)
@@ -79,6 +83,11 @@ func (b *Broker) apiKeys() []kmsg.ApiVersionsResponseApiKey {
 	}
 	return keys
 }
+
+// softwareNameBytesMax is how much a connection keeps of the name of its library, and of the version.
+const softwareNameBytesMax = 100
+
+func softwareName(s string) string { return strings.Clone(s[:min(len(s), softwareNameBytesMax)]) }
 
 // softwareNameValid matches [a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?.
 func softwareNameValid(s string) bool {

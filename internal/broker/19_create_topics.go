@@ -37,11 +37,14 @@ func (b *Broker) createTopics(r *wire.Request, req *kmsg.CreateTopicsRequest) *k
 	}
 	single, twice := splitDuplicates(names)
 	var specs []catalog.TopicSpec
+	tooMany := b.mutationRefusal(r, createTopicsRefusedMin, req.ValidateOnly)
 	for i := range req.Topics {
 		switch name := req.Topics[i].Topic; {
 		case !single[name]:
 		case name != metadataTopic && !b.mayCreateTopic(r, name): // that one nobody may create
 			resp.Topics = append(resp.Topics, b.createdTopic(name, catalog.Created{Err: errCreateRight}))
+		case tooMany != nil:
+			resp.Topics = append(resp.Topics, b.createdTopic(name, catalog.Created{Err: tooMany}))
 		default:
 			specs = append(specs, topicSpec(&req.Topics[i]))
 		}

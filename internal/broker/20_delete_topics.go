@@ -84,9 +84,19 @@ func (b *Broker) deleteTopics(ctx context.Context, r *wire.Request, req *kmsg.De
 
 // remove deletes topics in one step.
 func (d *topicDeletion) remove(ids [][16]byte) {
+	tooMany := d.b.mutationRefusal(d.r, deleteTopicsRefusedMin, false)
+	for _, id := range ids {
+		if name := d.name[id]; tooMany != nil {
+			d.answer(&name, id, tooMany)
+		} else if t, found := d.b.o.Catalog.TopicByID(id); found {
+			d.r.Used += float64(len(t.Partitions))
+		}
+	}
+	if tooMany != nil {
+		return
+	}
 	for i, err := range d.b.o.Catalog.DeleteTopics(ids) {
 		name := d.name[ids[i]]
-		d.r.Used++
 		if err == nil && d.b.o.Groups != nil {
 			d.b.o.Groups.TopicDeleted(name, ids[i])
 		}

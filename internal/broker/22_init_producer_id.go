@@ -34,6 +34,7 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = noProducerID, noProducerEpoch
+	source := sourceOf(r)
 	switch {
 	case req.TransactionalID != nil && !b.may(r, opWrite, ofTxn, *req.TransactionalID):
 		resp.ErrorCode = codeTransactionalIDAuth
@@ -44,10 +45,12 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 	case req.TransactionalID == nil:
 		if id, ok := b.o.IDs.TryNext(); ok {
 			resp.ProducerID, resp.ProducerEpoch = id, 0
+			b.issued(source, resp, r.Received)
 			break
 		}
 		return replyFunc(func(context.Context) (wire.Response, error) {
 			b.newProducerID(resp)
+			b.issued(source, resp, r.Received)
 			return resp, nil
 		})
 	case b.o.Transactions == nil:
@@ -58,6 +61,7 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 			if resp.ErrorCode = fencedBefore(req.Version, initProducerFencedMin, codeOf(err)); err == nil {
 				resp.ProducerID, resp.ProducerEpoch = who.ID, who.Epoch
 			}
+			b.issued(source, resp, r.Received)
 			return resp, nil
 		})
 	}

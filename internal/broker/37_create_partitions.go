@@ -35,6 +35,7 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 	for _, name := range twice {
 		b.addedPartitions(resp, name, catalog.Refuse(catalog.ErrInvalidRequest, "Duplicate topic name."))
 	}
+	tooMany := b.mutationRefusal(r, createPartitionsRefusedMin, req.ValidateOnly)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if !single[t.Topic] {
@@ -42,6 +43,10 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 		}
 		if !b.may(r, opAlter, ofTopic, t.Topic) {
 			b.addedPartitions(resp, t.Topic, errTopicRight)
+			continue
+		}
+		if tooMany != nil {
+			b.addedPartitions(resp, t.Topic, tooMany)
 			continue
 		}
 		if t.Topic == coordinator.Topic || t.Topic == transactor.Topic {

@@ -2,15 +2,18 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"net"
 	"net/netip"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/catalog"
 	"ottla/internal/quota"
+	"ottla/internal/sources"
 	"ottla/internal/wire"
 )
 
@@ -28,30 +31,38 @@ func (b *Broker) alterQuotas(r *wire.Request) wire.Response {
 	may := b.mayCluster(r, opAlterConfigs)
 	b.quotaChange.Lock()
 	defer b.quotaChange.Unlock()
+	changed := map[quota.Entity]quota.Limits{}
 	for i := range req.Entries {
-		out := kmsg.NewAlterClientQuotasResponseEntry()
-		for _, e := range req.Entries[i].Entity {
+		e, out := &req.Entries[i], kmsg.NewAlterClientQuotasResponseEntry()
+		for _, part := range e.Entity {
 			x := kmsg.NewAlterClientQuotasResponseEntryEntity()
-			x.Type, x.Name = e.Type, e.Name
+			x.Type, x.Name = part.Type, part.Name
 			out.Entity = append(out.Entity, x)
 		}
 		code, why := codeClusterAuth, errClusterRight.Error()
 		if may {
-			code, why = b.alterQuota(&req.Entries[i], req.ValidateOnly)
+			code, why = quotaRefusal(e)
 		}
 		if code != codeNone {
 			out.ErrorCode, out.ErrorMessage = code, &why
+		} else if !req.ValidateOnly {
+			b.stageQuota(changed, e)
 		}
 		resp.Entries = append(resp.Entries, out)
+	}
+	if err := b.storeQuotas(changed); err != nil {
+		code := b.code("set quotas", err)
+		for i := range resp.Entries {
+			if out := &resp.Entries[i]; out.ErrorCode == codeNone {
+				out.ErrorCode, out.ErrorMessage = code, clientMessage(code, err)
+			}
+		}
 	}
 	return resp
 }
 
-// alterQuota changes the limits of one entity.
-func (b *Broker) alterQuota(e *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) (code int16, why string) {
-	if code, why := quotaRefusal(e); code != codeNone || validateOnly {
-		return code, why
-	}
+// stageQuota notes in changed the limits that an entity has after one entry.
+func (b *Broker) stageQuota(changed map[quota.Entity]quota.Limits, e *kmsg.AlterClientQuotasRequestEntry) {
 	entity := quota.Entity{}
 	for _, part := range e.Entity {
 		n := entity.Name(part.Type)
@@ -62,10 +73,11 @@ func (b *Broker) alterQuota(e *kmsg.AlterClientQuotasRequestEntry, validateOnly 
 			n.Text = ip.Unmap().String() // as connections have it
 		}
 	}
-	all := maps.Clone(b.o.Quotas.Entities())
-	limits := maps.Clone(all[entity])
+	limits := changed[entity]
 	if limits == nil {
 		limits = quota.Limits{}
+		maps.Copy(limits, b.o.Quotas.Entities()[entity])
+		changed[entity] = limits
 	}
 	for _, op := range e.Ops {
 		if op.Remove {
@@ -74,23 +86,35 @@ func (b *Broker) alterQuota(e *kmsg.AlterClientQuotasRequestEntry, validateOnly 
 			limits[op.Key] = op.Value
 		}
 	}
-	if maps.Equal(limits, all[entity]) {
-		return codeNone, ""
-	}
-	stored := catalog.Entry{Key: entity.Key(), Value: limits.Text(), Removed: len(limits) == 0}
-	if all[entity] = limits; stored.Removed {
-		delete(all, entity)
-	}
-	if err := b.o.Catalog.SetEntries(catalog.TableQuotas, []catalog.Entry{stored}); err != nil {
-		return b.code("set quotas", err), err.Error()
-	}
-	b.o.Quotas.Replace(all)
-	return codeNone, ""
 }
 
-// quotaKeys are the quotas that an entity may have in Kafka 4.3 (QuotaConfig).
+// storeQuotas makes all changes of a request durable in one step, and puts them in force.
+func (b *Broker) storeQuotas(changed map[quota.Entity]quota.Limits) error {
+	before := b.o.Quotas.Entities()
+	maps.DeleteFunc(changed, func(entity quota.Entity, limits quota.Limits) bool { return maps.Equal(limits, before[entity]) })
+	if len(changed) == 0 {
+		return nil
+	}
+	all, stored := maps.Clone(before), make([]catalog.Entry, 0, len(changed))
+	for entity, limits := range changed {
+		stored = append(stored, catalog.Entry{Key: entity.Key(), Value: limits.Text(), Removed: len(limits) == 0})
+		if all[entity] = limits; len(limits) == 0 {
+			delete(all, entity)
+		}
+	}
+	if err := b.o.Catalog.SetEntries(catalog.TableQuotas, stored); err != nil {
+		return err
+	}
+	b.o.Quotas.Replace(all)
+	return nil
+}
+
+// quotaNameBytesMax bounds a name as it is stored, with its escapes: a user and a client id share an entry of the catalog.
+const quotaNameBytesMax = 32_000
+
+// quotaKeys are the quotas that an entity may have in Kafka 4.3 (QuotaConfig), and those on new producers.
 var (
-	quotaKeysUser = map[string]bool{quota.ProducerBytes: true, quota.ConsumerBytes: true, quota.RequestTime: true, quota.Mutations: true}
+	quotaKeysUser = map[string]bool{quota.ProducerBytes: true, quota.ConsumerBytes: true, quota.RequestTime: true, quota.Mutations: true, quota.Births: true, quota.BirthsTrial: true}
 	quotaKeysIP   = map[string]bool{quota.Connections: true}
 )
 
@@ -108,6 +132,12 @@ func quotaRefusal(e *kmsg.AlterClientQuotasRequestEntry) (code int16, why string
 			return codeInvalidRequest, "Quota " + op.Key + " must be greater than 0"
 		case (op.Key == quota.ProducerBytes || op.Key == quota.ConsumerBytes || op.Key == quota.Connections) && op.Value != math.Trunc(op.Value):
 			return codeInvalidRequest, "Configuration " + op.Key + " must be a whole number"
+		case op.Key == quota.Births || op.Key == quota.BirthsTrial:
+			for _, part := range e.Entity {
+				if part.Type == quota.ClientID && part.Name != nil && sources.Fold(*part.Name) != *part.Name {
+					return codeInvalidRequest, "Quota " + op.Key + " counts by folded client ids, so this one would match nobody: set it for " + sources.Fold(*part.Name)
+				}
+			}
 		}
 	}
 	return codeNone, ""
@@ -127,6 +157,10 @@ func quotaKeysOf(entity []kmsg.AlterClientQuotasRequestEntryEntity) (keys map[st
 			return nil, "Unhandled client quota entity type: " + e.Type
 		case e.Name != nil && *e.Name == "":
 			return nil, "Empty " + e.Type + " not supported"
+		case e.Name != nil && !utf8.ValidString(*e.Name):
+			return nil, "The " + e.Type + " is not valid UTF-8"
+		case e.Name != nil && len((&quota.Entity{User: quota.Name{Text: *e.Name}}).Key()) > quotaNameBytesMax:
+			return nil, fmt.Sprintf("The %s is too long: a quota can name %d bytes, and a control character counts as 6", e.Type, quotaNameBytesMax)
 		case e.Type == quota.IP && e.Name != nil && net.ParseIP(*e.Name) == nil:
 			return nil, *e.Name + " is not a valid IP or resolvable host."
 		}

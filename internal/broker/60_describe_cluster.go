@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/sources"
 	"ottla/internal/wire"
 )
 
@@ -14,6 +15,8 @@ import (
 // Version 1 says which endpoint type the client expects (KIP-919): this is a broker's,
 // there are no controllers to talk to. Version 2 can include fenced brokers (KIP-1073);
 // there are none. Everybody may ask; operations (KIP-430) are told to those who may DESCRIBE the cluster.
+//
+// A tagged field can ask who makes producers (sources.Tag). That needs DESCRIBE on the cluster.
 
 const (
 	endpointBroker     = 1
@@ -45,6 +48,26 @@ func (b *Broker) handleDescribeCluster(_ context.Context, r *wire.Request) wire.
 	resp.ClusterAuthorizedOperations = operationsNotAsked
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperations(r)
+	}
+	return b.withSources(r, req, resp)
+}
+
+// withSources adds the answer to a question about the sources of producers, if the request has one.
+func (b *Broker) withSources(r *wire.Request, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) wire.Reply {
+	switch q, err := b.sourcesQuestion(&req.UnknownTags); {
+	case err != nil:
+		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new(err.Error())
+	case q == nil:
+	case !b.mayCluster(r, opDescribe):
+		resp.ErrorCode = codeClusterAuth
+	default:
+		return replyFunc(func(context.Context) (wire.Response, error) {
+			report, err := b.sourcesReport(r, q)
+			if resp.ErrorCode = b.code("read the sources of producers", err); err == nil {
+				resp.UnknownTags.Set(sources.Tag, sources.Encode(report))
+			}
+			return resp, nil
+		})
 	}
 	return wire.Ready(resp)
 }

@@ -9,6 +9,7 @@ import (
 	"ottla/internal/catalog"
 	"ottla/internal/partition"
 	"ottla/internal/producer"
+	"ottla/internal/sources"
 	"ottla/internal/wire"
 )
 
@@ -21,6 +22,8 @@ import (
 //
 // The coordinator epoch is that of the last marker, -1 before the first. The last timestamp is that of the producer's last batch or marker.
 //
+// A tagged field asks for the source of each producer too (sources.Tag).
+//
 // Rights: READ on each topic.
 
 const (
@@ -29,12 +32,16 @@ const (
 )
 
 func (b *Broker) handleDescribeProducers(_ context.Context, r *wire.Request) wire.Reply {
-	return replyFunc(func(ctx context.Context) (wire.Response, error) {
-		return b.describeProducers(ctx, r, r.Body.(*kmsg.DescribeProducersRequest))
-	})
+	req := r.Body.(*kmsg.DescribeProducersRequest)
+	var named *sourceList
+	if _, asked := sources.Field(&req.UnknownTags); asked && b.o.Sources != nil {
+		named = &sourceList{indexes: map[*sources.Source]uint32{}}
+	}
+	return replyFunc(func(ctx context.Context) (wire.Response, error) { return b.describeProducers(ctx, r, req, named) })
 }
 
-func (b *Broker) describeProducers(ctx context.Context, r *wire.Request, req *kmsg.DescribeProducersRequest) (wire.Response, error) {
+// describeProducers names sources unless named is nil.
+func (b *Broker) describeProducers(ctx context.Context, r *wire.Request, req *kmsg.DescribeProducersRequest, named *sourceList) (wire.Response, error) {
 	load := loadBound{parent: ctx}
 	defer load.end()
 	e := &encoder{flexible: true}
@@ -53,16 +60,21 @@ func (b *Broker) describeProducers(ctx context.Context, r *wire.Request, req *km
 			if err := context.Cause(ctx); err != nil {
 				return nil, err
 			}
-			b.describePartition(&load, e, rt.Topic, index, refusal, &left)
+			b.describePartition(&load, e, rt.Topic, index, refusal, &left, named)
 		}
 		e.noTags()
 	}
-	e.noTags()
+	if named == nil {
+		e.noTags()
+	} else {
+		e.uvarint(1)
+		e.tag(sources.Tag, func(e *encoder) { e.b = sources.Encode(named.all) })
+	}
 	return &describedProducers{body: e.b}, nil
 }
 
 // describePartition encodes one partition and takes what it told from left.
-func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, index int32, refusal error, left *int) {
+func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, index int32, refusal error, left *int, named *sourceList) {
 	e.int32(index)
 	p := b.partitionByName(topic, index)
 	if refusal != nil || p == nil {
@@ -85,7 +97,7 @@ func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, in
 		return
 	}
 	list := encoder{flexible: true}
-	n, err := b.encodeProducers(load.of(p), &list, p, min(*left, describeProducersPartitionMax))
+	n, err := b.encodeProducers(load.of(p), &list, p, min(*left, describeProducersPartitionMax), named)
 	if err != nil {
 		encodeNoProducers(e, b.code("describe the producers of "+p.Dir(), err), nil)
 		return
@@ -101,23 +113,40 @@ func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, in
 var errEnough = errors.New("enough producers described")
 
 // encodeProducers encodes at most limit producers and returns how many.
-func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.Partition, limit int) (n int, err error) {
+func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.Partition, limit int, named *sourceList) (n int, err error) {
+	var ids []int64 // whose sources are wanted
+	var ends []int  // of their fields in e
 	// One more is asked for, to know whether any are left out.
 	err = p.DescribeProducers(ctx, limit+1, func(pid int64, entry producer.Entry) error {
 		if n == limit {
 			return errEnough
 		}
 		n++
-		encodeProducer(e, pid, &entry)
+		if encodeProducer(e, pid, &entry); named == nil {
+			e.noTags()
+		} else {
+			ids, ends = append(ids, pid), append(ends, len(e.b))
+		}
 		return nil
 	})
 	if errors.Is(err, errEnough) {
 		b.log.Info("DescribeProducers left out the less recently active producers", "partition", p.Dir(), "told", n)
 		err = nil
 	}
+	if err != nil || len(ids) == 0 {
+		return n, err
+	}
+	found, err := b.o.Sources.Find(ids)
+	fields, from := e.b, 0
+	e.b = nil
+	for i, end := range ends {
+		e.b, from = append(e.b, fields[from:end]...), end
+		named.encodeTags(e, found[i])
+	}
 	return n, err
 }
 
+// encodeProducer encodes the fields of a producer, without its tags.
 func encodeProducer(e *encoder, pid int64, entry *producer.Entry) {
 	sequence := int32(-1)
 	if last, found := entry.Last(); found {
@@ -136,7 +165,6 @@ func encodeProducer(e *encoder, pid int64, entry *producer.Entry) {
 	}
 	e.int32(coordinatorEpoch)
 	e.int64(start)
-	e.noTags()
 }
 
 func encodeNoProducers(e *encoder, code int16, message *string) {

@@ -25,6 +25,7 @@ import (
 	"ottla/internal/metrics"
 	"ottla/internal/pidstore"
 	"ottla/internal/quota"
+	"ottla/internal/sources"
 	"ottla/internal/transactor"
 	"ottla/internal/wire"
 )
@@ -69,6 +70,10 @@ type Options struct {
 	AutoCreate func() bool
 	// Quotas are the limits of clients; nil: there are none yet.
 	Quotas *quota.Book
+	// Sources knows who has made which producer; nil: that is not counted, and new producers have no quota.
+	Sources *sources.Registry
+	// ProducerMemory returns how much memory the state of producers takes, and may take. Nil: it is not told.
+	ProducerMemory func() (used, budget int64)
 	// Others are the other brokers that share the data, by their ids, with the addresses for the clients of a listener. Nil: there is none.
 	Others func(listener string) []Node
 	// Prove returns nil if this broker still owned its data at a moment after the call. Nil: nobody else can.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/quota"
@@ -30,6 +31,22 @@ func quotaOf(key int16) string {
 	}
 	return ""
 }
+
+// mutationRefusal returns THROTTLING_QUOTA_EXCEEDED if a client is above its controller_mutation_rate, and nil if not or if its version of the request does
+// not know that answer (KIP-599). A new connection is not muted, so without this it could go on at any rate.
+func (b *Broker) mutationRefusal(r *wire.Request, knownFrom int16, validateOnly bool) error {
+	if r.Version < knownFrom || validateOnly || b.o.Quotas.Count(quotaClient(r), quota.Mutations, 0, time.Now()) < time.Millisecond {
+		return nil
+	}
+	return kerr.ThrottlingQuotaExceeded
+}
+
+// The versions from which requests are refused for controller_mutation_rate.
+const (
+	createTopicsRefusedMin     = 6
+	deleteTopicsRefusedMin     = 5
+	createPartitionsRefusedMin = 3
+)
 
 // throttled returns the reply, or one that counts against a limit. took is how long the request was handled until now.
 //

@@ -34,16 +34,19 @@ const (
 
 var quotaTypes = []string{quotaUser, quotaClientID, quotaIP}
 
-// quotaHelp are the quotas of Apache Kafka 4.3. Which ones there are, and which values they take, is the cluster's to say.
+// quotaHelp are the quotas of Apache Kafka 4.3 and of Ottla. Which ones there are, and which values they take, is the cluster's to say.
 const quotaHelp = `Quotas of users, of client ids, and of both together:
   producer_byte_rate         bytes a second that each broker takes
   consumer_byte_rate         bytes a second that each broker sends
   request_percentage         time of the threads of each broker; 100 is one thread
   controller_mutation_rate   partitions a second that are created and deleted
+Only on Ottla, with folded client ids as "ottla producers top" shows them:
+  producer_birth_rate        new producers a second, counted for each partition that they write to
+  producer_birth_rate_trial  the same, but nobody is slowed down: "ottla producers top" says who would be
 Quotas of addresses:
   connection_creation_rate   new connections a second to each broker`
 
-var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
+var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate", "producer_birth_rate", "producer_birth_rate_trial"}
 
 // quotaFlags say for whom a quota is.
 type quotaFlags struct {
@@ -336,6 +339,7 @@ func newQuotaSet(f *clientFlags) *cobra.Command {
 		Example: `  ottla quota set --client-id mailer producer_byte_rate=5000000
   ottla quota set --user payments --client-id audit request_percentage=1
   ottla quota set --default user consumer_byte_rate=50000000
+  ottla quota set --client-id 'producer-*' producer_birth_rate=5
   ottla quota set --ip 10.0.0.7 connection_creation_rate=1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			entity, err := q.one()

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/sources"
 )
 
 // openTxn is a transaction as the leader of one of its partitions knows it: by its producer id.
@@ -31,6 +33,8 @@ type openTxn struct {
 	ID    string `json:"id,omitempty"`
 	State string `json:"state,omitempty"`
 	Abort string `json:"abort,omitempty"` // the command that ends it
+	// Source is who has made the producer, if the broker knows.
+	Source *sources.Source `json:"source,omitempty"`
 }
 
 // hangingFlags say where to look for open transactions.
@@ -56,6 +60,7 @@ isolation.level=read_committed never get past their first record.`,
 				if err != nil {
 					return err
 				}
+				c.addSources(ctx, found)
 				for i := range found {
 					if t := &found[i]; t.Hanging {
 						t.Abort = f.command("txn abort --topic %s --partition %d --start-offset %d", shellWord(t.Topic), t.Partition, t.StartOffset)
@@ -93,6 +98,10 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 	if all {
 		heading = append(heading, "STATE", "TRANSACTIONAL ID")
 	}
+	named := slices.ContainsFunc(found, func(t openTxn) bool { return t.Source != nil })
+	if named {
+		heading = append(heading, "SOURCE")
+	}
 	var rows [][]string
 	var commands []string
 	for i := range found {
@@ -110,6 +119,9 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 			}
 			row = append(row, state, dash(t.ID))
 		}
+		if named {
+			row = append(row, sourceText(t.Source))
+		}
 		rows = append(rows, row)
 		if t.Hanging {
 			commands = append(commands, t.Abort)
@@ -125,6 +137,21 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 		fmt.Fprintln(w, "  "+command)
 	}
 	return nil
+}
+
+// addSources asks who has made the producers. Only Ottla knows, and the transactions are worth showing without it.
+func (c txnClient) addSources(ctx context.Context, found []openTxn) {
+	if len(found) == 0 || !c.knowsSources(ctx) {
+		return
+	}
+	known := map[txnPartition]map[int64]*sources.Source{}
+	for i := range found {
+		t := &found[i]
+		if _, asked := known[t.txnPartition]; !asked {
+			known[t.txnPartition], _ = c.sourcesOn(ctx, t.Topic, []int32{t.Partition})
+		}
+		t.Source = known[t.txnPartition][t.ProducerID]
+	}
 }
 
 // command is a command line of this program for the same cluster. Settings given with -X are left out: they may be passwords.

@@ -1,8 +1,8 @@
 // Package metrics owns every counter, gauge and histogram of the process and the page that shows them.
 //
 // One group per package that counts something, each in a file of its own, resolved once when the
-// process starts: a hot path never looks a label up. Label values come from fixed tables, never from
-// what a client sent, so the number of series is bounded by the code. The package must not know what
+// process starts: a hot path never looks a label up. Label values come from fixed tables, or from
+// a bounded number of topics and sources, so the number of series is bounded by the code. The package must not know what
 // the numbers mean to the rest of the broker, and imports nothing of ours.
 package metrics
 
@@ -25,6 +25,7 @@ type Metrics struct {
 	Cleaner    *Cleaner
 	Cold       *Cold
 	Producers  *Producers
+	Sources    *Sources
 	Partitions *Partitions
 	Groups     *Groups
 	Logins     *Logins
@@ -51,6 +52,7 @@ func New() *Metrics {
 		Cleaner:    newCleaner(factory),
 		Cold:       newCold(factory),
 		Producers:  newProducers(factory),
+		Sources:    newSources(registry),
 		Partitions: newPartitions(factory),
 		Groups:     newGroups(factory),
 		Logins:     newLogins(factory),

@@ -26,7 +26,7 @@ func (n *Node) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.background.cancel = cancel
 	n.background.load, n.background.cancelLoad = context.WithCancel(context.Background())
-	for _, task := range []func(context.Context){n.recoverAll, n.retainLoop, n.cleanLoop, n.sweepLoop, n.watchOffline} {
+	for _, task := range []func(context.Context){n.recoverAll, n.retainLoop, n.cleanLoop, n.sweepLoop, n.sources.Run, n.watchOffline} {
 		n.background.Go(func() { task(ctx) })
 	}
 }

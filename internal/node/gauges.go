@@ -21,6 +21,7 @@ func (n *Node) scraped(page http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now()
 		n.refreshProducers()
+		n.refreshSources(now)
 		n.refreshCertificates(now)
 		n.metrics.Log.Refusing.Set(0)
 		if n.refusing() != nil {

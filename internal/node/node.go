@@ -35,6 +35,7 @@ import (
 	"ottla/internal/quota"
 	"ottla/internal/seglog"
 	"ottla/internal/server"
+	"ottla/internal/sources"
 	"ottla/internal/transactor"
 )
 
@@ -78,6 +79,7 @@ type Node struct {
 	logs         *seglog.Store
 	ids          *pidstore.IDs
 	producers    *pidstore.Store
+	sources      *sources.Registry
 	groupsCold   *coldstate.Store
 	groups       *coordinator.Coordinator
 	transactions *transactor.Coordinator
@@ -133,7 +135,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if n.coldFS = n.fs; o.Shared != nil {
 		n.coldFS = o.Shared.Volume.Background() // the logs have all that a cold store loses
 	}
-	for _, step := range []func() error{n.readCertificates, n.lockUsedDirectory, n.bind, n.lockDirectory, n.openState, n.openProducers, n.attach, n.openGroups, n.openTransactions,
+	for _, step := range []func() error{n.readCertificates, n.lockUsedDirectory, n.bind, n.lockDirectory, n.openState, n.openProducers, n.openSources, n.attach, n.openGroups, n.openTransactions,
 		n.openLogins, n.openRules, n.openQuotas, n.serve, n.serveHTTP} {
 		err := ctx.Err()
 		if err == nil {
@@ -300,7 +302,8 @@ func (n *Node) serve() error {
 	n.advertised = n.resolveAdvertised()
 	o := broker.Options{
 		Catalog: n.catalog, Producers: n.producers, IDs: n.ids, Groups: n.groups, Transactions: n.transactions, Logins: n.logins, Rules: n.rules,
-		Quotas: n.quotas, NodeID: int32(n.config.Int("node.id")), ClusterID: n.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
+		Quotas: n.quotas, Sources: n.sources, ProducerMemory: n.producerMemory,
+		NodeID: int32(n.config.Int("node.id")), ClusterID: n.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
 		Advertised: n.advertisedAddr,
 		AutoCreate: func() bool { return n.catalog.BrokerValue("auto.create.topics.enable") == "true" },
 		DataDir:    absolute(n.dir),

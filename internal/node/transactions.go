@@ -28,7 +28,7 @@ func (n *Node) openTransactions() error {
 		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
 			return n.groups.EndTransaction(ctx, index, marker)
 		},
-		NewID: n.ids.Next,
+		NewID: n.ids.Next, Sources: n.sources,
 		Level: n.transactionLevel,
 		Config: transactor.Config{
 			TimeoutMillisMax: int32(n.config.Int("transaction.max.timeout.ms")),

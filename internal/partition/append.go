@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/batch"
+	"ottla/internal/pidstore"
 	"ottla/internal/producer"
 	"ottla/internal/seglog"
 )
@@ -29,6 +30,7 @@ type Appended struct {
 	// done, for a duplicate of what is durable already. It comes with
 	// producer.ErrDuplicateSequence too.
 	Ticket seglog.Ticket
+	Seen   pidstore.Seen // zero unless a batch of a producer was appended
 }
 
 // AppendOptions say what a batch is, and how urgent. AcksAll, Hurry and Now are those of seglog.AppendOptions.
@@ -156,11 +158,13 @@ func (p *Partition) appendIdempotent(ctx context.Context, l *seglog.Log, b batch
 		return Appended{}, err
 	}
 	h.BaseOffset = base
-	p.prod.Applied(&pin, in, producer.StoredOf(h))
+	seen := p.prod.Applied(&pin, in, producer.StoredOf(h))
 	if in.Marker != producer.NoMarker && base < l.Committed() {
 		p.wake() // who was woken by the commit may have looked before the transaction had ended
 	}
-	return p.appended(l, h, base, t), nil
+	a := p.appended(l, h, base, t)
+	a.Seen = seen
+	return a, nil
 }
 
 func (p *Partition) appended(l *seglog.Log, h batch.Header, base int64, t seglog.Ticket) Appended {

@@ -253,9 +253,15 @@ func (p *Partition) judge(pin *Pin, in producer.Incoming) (producer.Verdict, pro
 	panic("BUG: Check of an entry that is being read")
 }
 
+// Seen is what an append has changed of when its producer was last seen.
+type Seen struct {
+	Born        bool   // the partition did not know the producer
+	Before, Age uint32 // broker ages at the append before, if there was one, and at this one
+}
+
 // Applied remembers a batch that was written to the log after Check said append.
 // Call it under the same hold of the partition's lock.
-func (p *Partition) Applied(pin *Pin, in producer.Incoming, stored producer.Stored) {
+func (p *Partition) Applied(pin *Pin, in producer.Incoming, stored producer.Stored) Seen {
 	if pin.state != pinAppending {
 		panic("BUG: Applied without Check")
 	}
@@ -266,9 +272,11 @@ func (p *Partition) Applied(pin *Pin, in producer.Incoming, stored producer.Stor
 	if n.pending == 0 {
 		n.base, n.baseKnown = n.ahead, n.state == known
 	}
-	if n.state != known {
+	born := n.state != known
+	if born {
 		n.ahead, n.state = producer.Entry{Epoch: in.Epoch}, known
 	}
+	seen := Seen{born, n.ahead.LastSeen, age}
 	pid, first, ends := n.pid, n.ahead.Txn.First, n.ahead.Txn.Ends(in, stored.BaseOffset)
 	n.ahead.Apply(in, stored, age)
 	n.forgotten = false
@@ -294,11 +302,12 @@ func (p *Partition) Applied(pin *Pin, in producer.Incoming, stored producer.Stor
 		sh.mu.Unlock()
 		pin.state = pinHeld
 		p.doneAppendingLocked()
-		return
+		return seen
 	}
 	p.pushLocked(pin.slot)
 	pin.state = pinApplied
 	p.doneAppendingLocked()
+	return seen
 }
 
 func (p *Partition) pushLocked(r ref) {

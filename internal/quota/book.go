@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"hash/maphash"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,8 @@ const (
 	burst = time.Second
 	// aheadMax is how far ahead a meter can get: who sent a gigabyte at a byte a second does not wait for years.
 	aheadMax = time.Hour
+	// HoldMax is aheadMax for births, whose answers are held back: clients wait 30 s for one.
+	HoldMax = 10 * time.Second
 	// metersMax bounds the meters: of more clients the rest shares one for each limit.
 	metersMax = 100_000
 )
@@ -21,6 +24,7 @@ type Client struct{ User, ClientID, IP string }
 
 // Book has the limits in force, and the meters. It is safe for concurrent use.
 type Book struct {
+	seed   maphash.Seed
 	limits atomic.Pointer[map[Entity]Limits]
 	keys   atomic.Pointer[map[string]bool] // of which there is any
 	mu     struct {
@@ -33,32 +37,42 @@ type Book struct {
 // meter is what a limit counts for: one user, one client id, or both.
 type meter struct {
 	key string
-	who Client
+	who uint64 // a hash of the Client, whose id can have 32 KiB; 0: all that have found no room
 }
 
 // NewBook returns a book with some limits.
 func NewBook(all map[Entity]Limits) *Book {
-	b := &Book{}
+	b := &Book{seed: maphash.MakeSeed()}
+	b.mu.meters = map[meter]time.Time{}
 	b.Replace(all)
 	return b
 }
 
-// Replace puts other limits in force. What was done before does not count against them.
+// Replace puts other limits in force. What was done before does not count against a key of which any limit has changed.
 func (b *Book) Replace(all map[Entity]Limits) {
 	if all = maps.Clone(all); all == nil {
 		all = map[Entity]Limits{}
 	}
-	keys := map[string]bool{}
-	for _, limits := range all {
-		for key := range limits {
-			keys[key] = true
+	var before map[Entity]Limits
+	if old := b.limits.Load(); old != nil {
+		before = *old
+	}
+	keys, changed := map[string]bool{}, map[string]bool{}
+	for entity, limits := range all {
+		for key, limit := range limits {
+			keys[key], changed[key] = true, changed[key] || before[entity][key] != limit
+		}
+	}
+	for entity, limits := range before {
+		for key, limit := range limits {
+			changed[key] = changed[key] || all[entity][key] != limit
 		}
 	}
 	b.limits.Store(&all)
 	b.keys.Store(&keys)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.mu.meters = map[meter]time.Time{}
+	maps.DeleteFunc(b.mu.meters, func(m meter, _ time.Time) bool { return changed[m.key] })
 }
 
 // Entities returns the limits in force.
@@ -120,22 +134,25 @@ func (b *Book) Count(c Client, key string, amount float64, now time.Time) time.D
 	if !found {
 		return 0
 	}
+	m, ahead, allowed := meter{key, maphash.Comparable(b.seed, who)}, aheadMax, burst
+	if key == Births || key == BirthsTrial { // at a rate below 1 the first producer is not slowed down either
+		ahead, allowed = HoldMax, max(burst, time.Duration(min(float64(time.Second)/limit, float64(aheadMax))))
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m := meter{key, who}
 	at, known := b.mu.meters[m]
 	if !known && len(b.mu.meters) >= metersMax {
 		b.forgetLocked(now)
 		if len(b.mu.meters) >= metersMax {
-			m.who = Client{}
+			m.who = 0
 			at = b.mu.meters[m]
 		}
 	}
-	if earliest := now.Add(-burst); at.Before(earliest) {
+	if earliest := now.Add(-allowed); at.Before(earliest) {
 		at = earliest
 	}
 	at = at.Add(time.Duration(min(amount/limit*float64(time.Second), float64(aheadMax))))
-	if latest := now.Add(aheadMax); at.After(latest) {
+	if latest := now.Add(ahead); at.After(latest) {
 		at = latest
 	}
 	b.mu.meters[m] = at

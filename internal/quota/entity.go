@@ -20,6 +20,10 @@ const (
 	RequestTime   = "request_percentage"
 	Mutations     = "controller_mutation_rate"
 	Connections   = "connection_creation_rate"
+	// Births limits the first batches of producers on partitions, a second. Client ids are folded for it. Kafka does not have it.
+	Births = "producer_birth_rate"
+	// BirthsTrial is counted in the same way, and slows nobody down.
+	BirthsTrial = "producer_birth_rate_trial"
 )
 
 // Name is one part of an entity.

@@ -83,3 +83,13 @@ func TestKeys(t *testing.T) {
 		}
 	}
 }
+
+// TestOtherKeysStay: a change of one quota forgives nothing of another.
+func TestOtherKeysStay(t *testing.T) {
+	b, now := NewBook(map[Entity]Limits{{User: every}: {ProducerBytes: 1}}), time.Unix(1_000_000, 0)
+	b.Count(Client{User: "u"}, ProducerBytes, 11, now)
+	b.Replace(map[Entity]Limits{{User: every}: {ProducerBytes: 1, Births: 1}})
+	if d := b.Count(Client{User: "u"}, ProducerBytes, 0, now); d != 10*time.Second {
+		t.Errorf("the client waits for %s", d)
+	}
+}

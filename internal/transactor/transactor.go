@@ -30,6 +30,7 @@ import (
 	"ottla/internal/metrics"
 	"ottla/internal/partition"
 	"ottla/internal/seglog"
+	"ottla/internal/sources"
 	"ottla/internal/statelog"
 	"ottla/internal/txn"
 )
@@ -59,6 +60,8 @@ type Options struct {
 	// EndOffsets appends a marker to a partition of __consumer_offsets, whose committed offsets it decides.
 	EndOffsets func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error)
 	NewID      txn.NewID
+	// Sources knows who has made which producer; nil: nobody.
+	Sources *sources.Registry
 	// Level is the feature transaction.version that is in force.
 	Level   func() int16
 	Config  Config

@@ -78,7 +78,8 @@ func (c *Coordinator) lookAt(p *partition.Partition, d statelog.Due) {
 	case t.Decided():
 		_ = l.complete()
 	case t.State == txn.Ongoing:
-		c.log.Info("aborting a transaction that takes longer than its timeout", "id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis)
+		c.log.Info("aborting a transaction that takes longer than its timeout", "id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis,
+			"source", c.o.Sources.Describe(t.ProducerID))
 		if _ = l.fence(); l.state != t { // else the next look does it
 			c.o.Metrics.TimedOut.Inc()
 		}

@@ -42,6 +42,11 @@ type Session struct {
 	// Login is what the handler keeps of a login under way.
 	Login any
 
+	// SoftwareName and SoftwareVersion are what the client has said of its library; empty: nothing.
+	SoftwareName, SoftwareVersion string
+	// Source is what the handler keeps of who makes producers on this connection.
+	Source any
+
 	// Draining is closed when the server stops: a long poll answers at once with what it has. Nil means never.
 	Draining <-chan struct{}
 	// Responses bounds the memory of answers being built or sent on all connections together. A reply that

@@ -1,6 +1,22 @@
 rule_files: [../ottla.rules.yml]
 evaluation_interval: 1m
 tests:
+  - name: a source that leaks beside one that was restarted
+    interval: 1m
+    input_series:
+      - series: ottla_producer_source_births_per_second{instance="o1", user="mailer", client_id="producer-*"}
+        values: 40x60
+      - series: ottla_producer_source_births_per_second{instance="o1", user="billing", client_id="billing"}
+        values: 0x40 200 0x19
+    alert_rule_test:
+      - eval_time: 44m
+        alertname: OttlaProducerSourceLeaks
+        exp_alerts:
+          - exp_labels: {severity: warning, horseman: H1, instance: o1, user: mailer, client_id: "producer-*"}
+            exp_annotations:
+              summary: "user mailer with client id producer-* makes 40 producers a second on o1"
+              description: "Run: ottla producers top --bootstrap BROKER:9092"
+              runbook: docs/runbooks/source-leaks.md
   - name: a leak, a budget that is not kept, an old checkpoint
     interval: 1m
     input_series:

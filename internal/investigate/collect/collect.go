@@ -118,6 +118,7 @@ var sources = []source{
 	sourceACLs,
 	sourceFingerprint,
 	sourceGroups,
+	sourceRegistry,
 	sourceMetrics,
 	sourceLogs,
 }

@@ -240,7 +240,7 @@ func (c *logCounter) count(name string, r clients.Request, at time.Time) {
 
 // attributions are the clients that did most; left is how many more there are.
 func (c *logCounter) attributions() (out []evidence.Attribution, left int64) {
-	out, left = c.tally.Attributions(evidence.AttributionsMax - metricClientsMax)
+	out, left = c.tally.Attributions(evidence.AttributionsMax - metricClientsMax - registryClientsMax)
 	for i := range out {
 		if s := c.spans[out[i].From]; s != nil {
 			out[i].Seconds = s.last.Sub(s.first).Seconds()

@@ -188,7 +188,7 @@ func (b *application) why(part float64) string {
 // source is the name of what saw it first.
 func (b *application) source() string {
 	for _, from := range b.from {
-		for _, source := range []string{evidence.SourceMetrics, evidence.SourceHeapDump} {
+		for _, source := range []string{evidence.SourceMetrics, evidence.SourceHeapDump, evidence.SourceRegistry} {
 			if strings.HasPrefix(from, source) {
 				return source
 			}

@@ -546,6 +546,7 @@ const (
 	SourceACLs         = "acls"
 	SourceFingerprint  = "fingerprint"
 	SourceGroups       = "groups"
+	SourceRegistry     = "producer-sources" // what an Ottla broker knows of who makes its producers
 	SourceMetrics      = "metrics"
 	SourceLogs         = "logs"
 	SourceHeapDump     = "heap dump" // of a dead broker; no source of a live one

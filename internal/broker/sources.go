@@ -1,0 +1,135 @@
+package broker
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/pidstore"
+	"ottla/internal/quota"
+	"ottla/internal/sources"
+	"ottla/internal/wire"
+)
+
+// sessionSource is the source of a connection's requests, for as long as they have the same names.
+type sessionSource struct {
+	clientID, principal, library, version string
+	key                                   sources.Key
+}
+
+// sourceOf returns who sends a request. It is called in Handle; the result may be kept.
+func sourceOf(r *wire.Request) *sources.Key {
+	c := r.Session
+	s, _ := c.Source.(*sessionSource)
+	if s == nil || s.clientID != r.ClientID || s.principal != c.Principal || s.library != c.SoftwareName || s.version != c.SoftwareVersion {
+		s = &sessionSource{clientID: r.ClientID, principal: c.Principal, library: c.SoftwareName, version: c.SoftwareVersion}
+		s.key = sources.NewKey(sources.Source{
+			User: quotaClient(r).User, ClientID: r.ClientID, Address: c.RemoteAddr.Addr().String(), Library: c.SoftwareName, Version: c.SoftwareVersion,
+		})
+		c.Source = s
+	}
+	return &s.key
+}
+
+// issued notes who has got a producer id.
+func (b *Broker) issued(to *sources.Key, resp *kmsg.InitProducerIDResponse, now time.Time) {
+	if b.o.Sources != nil && resp.ErrorCode == codeNone {
+		b.o.Sources.Issued(to, resp.ProducerID, resp.ProducerEpoch, now)
+	}
+}
+
+// countBatch counts a producer's batch for its source. If it is the first on its partition, the result is how long its answer is held back: to mute the
+// connection would do nothing to a producer that writes once and closes.
+func (b *Broker) countBatch(r *wire.Request, topic string, seen pidstore.Seen, now time.Time) (hold time.Duration) {
+	if b.o.Sources == nil || seen == (pidstore.Seen{}) {
+		return 0
+	}
+	source := sourceOf(r)
+	if !seen.Born {
+		b.o.Sources.Wrote(source, seen.Before, seen.Age, now)
+		return 0
+	}
+	birth := sources.Birth{Topic: topic, Age: seen.Age}
+	if !b.o.Quotas.Empty() {
+		client := quota.Client{User: quotaClient(r).User, ClientID: source.ClientID}
+		hold = b.countBirth(client, quota.Births, now)
+		birth.Slowed, birth.WouldSlow = hold > 0, b.countBirth(client, quota.BirthsTrial, now) > 0
+	}
+	b.o.Sources.Born(source, birth, now)
+	return hold
+}
+
+func (b *Broker) countBirth(c quota.Client, key string, now time.Time) time.Duration {
+	wait := b.o.Quotas.Count(c, key, 1, now)
+	if wait > 0 {
+		b.o.Metrics.Quota.Throttled(key, wait)
+	}
+	return wait
+}
+
+// logRefusedProducer says who has sent a batch that does not fit its producer's state. The logger limits how often.
+func (b *Broker) logRefusedProducer(r *wire.Request, code int16, err error) {
+	switch code {
+	case codeOutOfOrderSequence, codeInvalidProducerEpoch, codeInvalidTxnState, codeProducerFenced:
+		b.log.Info("a producer's batch is refused", "answer", kerr.TypedErrorForCode(code).Message, "why", err, "source", sourceOf(r).String())
+	}
+}
+
+// sourcesQuestion returns the question in the tagged fields of a DescribeCluster request; nil if it has none. Tags refer to the frame, so Handle reads it.
+func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
+	text, asked := sources.Field(tags)
+	if !asked || b.o.Sources == nil {
+		return nil, nil
+	}
+	q := &sources.Question{}
+	if err := json.Unmarshal(text, q); err != nil {
+		return nil, fmt.Errorf("the question about sources cannot be read: %w", err)
+	}
+	if len(q.IDs) > sources.QuestionIDsMax {
+		return nil, fmt.Errorf("a question about sources may name %d producer ids, not %d", sources.QuestionIDsMax, len(q.IDs))
+	}
+	return q, nil
+}
+
+// sourcesReport answers a question. Topics that the client may not describe are left out.
+func (b *Broker) sourcesReport(r *wire.Request, q *sources.Question) (report sources.Report, err error) {
+	report = b.o.Sources.Top(q.Top, time.Now())
+	if b.o.ProducerMemory != nil {
+		report.MemoryBytes, report.BudgetBytes = b.o.ProducerMemory()
+	}
+	for i := range report.Top {
+		u := &report.Top[i]
+		all := len(u.Topics)
+		u.Topics = slices.DeleteFunc(u.Topics, func(t sources.Topic) bool { return !b.sees(r, opDescribe, ofTopic, t.Name) })
+		u.MoreTopics = u.MoreTopics || len(u.Topics) < all
+	}
+	if len(q.IDs) > 0 {
+		report.OfIDs, err = b.o.Sources.Find(q.IDs)
+	}
+	return report, err
+}
+
+// sourceList numbers the sources that an answer to DescribeProducers names.
+type sourceList struct {
+	all     []*sources.Source
+	indexes map[*sources.Source]uint32
+}
+
+// encodeTags ends a producer with the index of its source, if that is known.
+func (l *sourceList) encodeTags(e *encoder, s *sources.Source) {
+	if s == nil {
+		e.noTags()
+		return
+	}
+	index, known := l.indexes[s]
+	if !known {
+		index = uint32(len(l.all))
+		l.all, l.indexes[s] = append(l.all, s), index
+	}
+	e.uvarint(1)
+	e.tag(sources.Tag, func(e *encoder) { e.uvarint(index) })
+}

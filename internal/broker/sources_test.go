@@ -1,0 +1,234 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/catalog"
+	"ottla/internal/disk"
+	"ottla/internal/quota"
+	"ottla/internal/sources"
+)
+
+func newStackWithSources(t *testing.T) *stack {
+	fs := disk.NewMem()
+	s := newStackOn(t, fs)
+	s.b.o.Sources = sources.Open(sources.Options{FS: fs, Dir: stackDir, NextID: s.b.o.IDs.Issued(), Age: s.b.o.Producers.Age, Expiration: 24 * time.Hour})
+	return s
+}
+
+// from sends a request with a client id.
+func (s *stack) from(clientID string, req kmsg.Request, version int16) kmsg.Response {
+	r := s.request(req, version)
+	r.ClientID = clientID
+	return s.finish(s.b.Handle(context.Background(), r), req.ResponseKind(), version)
+}
+
+// push sends one batch, of a new producer if id is -1, and returns the id and how long the answer took.
+func (s *stack) push(clientID string, topic *catalog.Topic, index int32, id int64, sequence int32) (int64, time.Duration) {
+	s.tb.Helper()
+	if id < 0 {
+		id = s.from(clientID, kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse).ProducerID
+	}
+	began := time.Now()
+	req := produceRequest(acksAll, "", topic.ID, index, build(s.tb, idempotent(id, 0, sequence, 1), batch.CodecNone, "x"))
+	if resp := s.from(clientID, req, 13).(*kmsg.ProduceResponse); resp.Topics[0].Partitions[0].ErrorCode != 0 || resp.ThrottleMillis != 0 {
+		s.tb.Fatalf("%s: %+v", clientID, resp)
+	}
+	return id, time.Since(began)
+}
+
+// asker is a kmsg.Requestor with some rights; nil: all.
+type asker struct {
+	s      *stack
+	rights []right
+}
+
+func (a asker) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if a.rights == nil {
+		return a.s.do(req, 0), nil
+	}
+	return a.s.as(a.rights, req, 0), nil
+}
+
+func quotaEntry(kind, name, key string, value float64) kmsg.AlterClientQuotasRequestEntry {
+	return kmsg.AlterClientQuotasRequestEntry{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: kind, Name: &name}}, Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: key, Value: value}},
+	}
+}
+
+func (s *stack) alterQuotas(entries ...kmsg.AlterClientQuotasRequestEntry) []kmsg.AlterClientQuotasResponseEntry {
+	req := kmsg.NewPtrAlterClientQuotasRequest()
+	req.Entries = entries
+	return s.do(req, 1).(*kmsg.AlterClientQuotasResponse).Entries
+}
+
+// TestSources: both tagged fields name who made a producer, to those who have the rights.
+func TestSources(t *testing.T) {
+	s := newStackWithSources(t)
+	a, secret := s.topic("a", 2), s.topic("secret", 1)
+	s.session.SoftwareName, s.session.SoftwareVersion = "apache-kafka-java", "4.3.1"
+	var leaked int64
+	for i := range 5 {
+		leaked, _ = s.push(fmt.Sprint("producer-", i), a, 0, -1, 0)
+	}
+	s.push("producer-5", secret, 0, -1, 0)
+	steady, _ := s.push("billing", a, 0, -1, 0)
+	s.push("billing", a, 0, steady, 0) // again
+	s.push("billing", a, 0, steady, 1)
+	s.push("billing", a, 1, steady, 0)
+	leak := sources.Source{User: "ANONYMOUS", ClientID: "producer-*", Address: "127.0.0.1", Library: "apache-kafka-java", Version: "4.3.1"}
+
+	q := sources.Question{Top: 10, IDs: []int64{leaked, steady, steady + 1}}
+	r, err := sources.Ask(t.Context(), asker{s, []right{{opDescribe, ofCluster, "kafka-cluster"}, {opDescribe, ofTopic, "a"}}}, q)
+	if err != nil || len(r.Top) != 2 || r.Living != 8 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	if u := r.Top[0]; u.Source != leak || u.Births != 6 || u.IDs != 6 || fmt.Sprint(u.Topics, u.MoreTopics) != "[{a 5}] true" {
+		t.Errorf("the leak is %+v", u)
+	}
+	if u := r.Top[1]; u.ClientID != "billing" || u.Births != 2 || u.IDs != 1 {
+		t.Errorf("the steady producer is %+v", u)
+	}
+	if *r.OfIDs[0] != leak || r.OfIDs[1].ClientID != "billing" || r.OfIDs[2] != nil {
+		t.Errorf("the ids belong to %v", r.OfIDs)
+	}
+	if _, err := sources.Ask(t.Context(), asker{s, []right{{opRead, ofTopic, "a"}}}, q); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		t.Errorf("without a right on the cluster: %v", err)
+	}
+	if _, err := sources.Ask(t.Context(), asker{s: s}, sources.Question{IDs: make([]int64, sources.QuestionIDsMax+1)}); !errors.Is(err, kerr.InvalidRequest) {
+		t.Errorf("too many ids: %v", err)
+	}
+
+	req := kmsg.NewPtrDescribeProducersRequest()
+	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: []int32{0, 1}}, {Topic: "secret", Partitions: []int32{0}}}
+	if got := sources.Described(s.do(req, 0).(*kmsg.DescribeProducersResponse)); got != nil {
+		t.Errorf("a client that has not asked gets %v", got)
+	}
+	req.UnknownTags.Set(sources.Tag, nil)
+	got := sources.Described(s.as([]right{{opRead, ofTopic, "a"}}, req, 0).(*kmsg.DescribeProducersResponse))
+	if len(got) != 6 || *got[leaked] != leak || got[steady].ClientID != "billing" {
+		t.Errorf("a reader of one topic gets %v", got)
+	}
+
+	line := s.loggedBy(func() {
+		s.from("billing", produceRequest(acksAll, "", a.ID, 0, build(t, idempotent(steady, 0, 9, 1), batch.CodecNone, "x")), 13)
+	})
+	if !strings.Contains(line, "OUT_OF_ORDER_SEQUENCE_NUMBER") || !strings.Contains(line, "client id billing, at 127.0.0.1, with apache-kafka-java 4.3.1") {
+		t.Errorf("a refused batch is logged as %s", line)
+	}
+}
+
+// TestBirthQuota: answers to new producers are held back, those to known producers and to other clients are not, and a trial only counts.
+func TestBirthQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStackWithSources(t)
+		a := s.topic("a", 30)
+		s.alterQuotas(quotaEntry(quota.ClientID, "producer-*", quota.Births, 2), quotaEntry(quota.ClientID, "tried", quota.BirthsTrial, 2),
+			quotaEntry(quota.ClientID, "rare", quota.Births, 0.01))
+		began := time.Now()
+		for i := range 22 {
+			id, _ := s.push(fmt.Sprint("producer-", i), a, 0, -1, 0)
+			_, known := s.push(fmt.Sprint("producer-", i), a, 0, id, 1)
+			_, other := s.push("other", a, 0, -1, 0)
+			if known+other > 0 {
+				t.Fatalf("a known producer waits for %s, another client for %s", known, other)
+			}
+		}
+		if took := time.Since(began); took != 10*time.Second {
+			t.Errorf("22 producers at 2 a second, and 2 at once, took %s", took)
+		}
+		for i, want := range []time.Duration{0, quota.HoldMax, quota.HoldMax} {
+			if _, took := s.push("rare", a, 0, -1, 0); took != want {
+				t.Errorf("producer %d at one in 100 s waits for %s, want %s", i, took, want)
+			}
+		}
+		for i, id := int32(0), int64(-1); i < 12; i++ { // one producer, many partitions
+			var took time.Duration
+			if id, took = s.push("tried", a, i, id, 0); took > 0 {
+				t.Errorf("a trial holds an answer back for %s", took)
+			}
+		}
+		counts := map[string][2]int64{}
+		for _, u := range s.b.o.Sources.Top(10, time.Now()).Top {
+			counts[u.ClientID] = [2]int64{u.Slowed, u.WouldSlow}
+		}
+		if got := fmt.Sprint(counts); got != "map[other:[0 0] producer-*:[20 0] rare:[2 0] tried:[0 10]]" {
+			t.Errorf("slowed, and on trial: %s", got)
+		}
+	})
+}
+
+// TestBadQuotas: each entry that makes no sense is refused with its reason, and the others of the request count.
+func TestBadQuotas(t *testing.T) {
+	s := newStack(t)
+	for why, e := range map[string]kmsg.AlterClientQuotasRequestEntry{
+		"Invalid configuration key":  quotaEntry(quota.User, "u", "producer_rate", 1),
+		"Invalid configuration key ": quotaEntry(quota.IP, "10.0.0.1", quota.Births, 1),
+		"greater than 0":             quotaEntry(quota.User, "u", quota.Births, -1),
+		"greater than":               quotaEntry(quota.User, "u", quota.ProducerBytes, math.Inf(1)),
+		"must be greater":            quotaEntry(quota.User, "u", quota.RequestTime, math.NaN()),
+		"Empty client-id":            quotaEntry(quota.ClientID, "", quota.ProducerBytes, 1),
+		"set it for producer-*":      quotaEntry(quota.ClientID, "producer-1", quota.Births, 1),
+		"too long":                   quotaEntry(quota.ClientID, strings.Repeat("x", math.MaxInt16), quota.ProducerBytes, 1),
+		"UTF-8":                      quotaEntry(quota.ClientID, "\xff", quota.ProducerBytes, 1),
+	} {
+		got := s.alterQuotas(e, quotaEntry(quota.ClientID, "a\x00\n"+why, quota.ProducerBytes, 1))
+		if got[0].ErrorCode != codeInvalidRequest || !strings.Contains(*got[0].ErrorMessage, why) || got[1].ErrorCode != 0 {
+			t.Errorf("want %q: codes %d and %d", why, got[0].ErrorCode, got[1].ErrorCode)
+		}
+	}
+	before := len(s.catalog.Entries(catalog.TableQuotas))
+	var many []kmsg.AlterClientQuotasRequestEntry
+	for i := range 10_000 {
+		many = append(many, quotaEntry(quota.User, fmt.Sprint("u", i), quota.ProducerBytes, 1000))
+	}
+	s.alterQuotas(append(many, quotaEntry(quota.User, "u0", quota.ConsumerBytes, 5))...)
+	u0 := s.b.o.Quotas.Entities()[quota.Entity{User: quota.Name{Text: "u0"}}]
+	if stored := len(s.catalog.Entries(catalog.TableQuotas)); before != 9 || stored != before+10_000 || len(u0) != 2 {
+		t.Errorf("%d entities are stored, then %d; the first user has %v", before, stored, u0)
+	}
+}
+
+// TestMutationQuota: a client that has made too many partitions is refused, also on a new connection, until the time has passed.
+func TestMutationQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStack(t)
+		setQuota(t, s, nil, quota.Mutations, 10)
+		create := func(name string, version int16) (code int16, waitMillis int32) {
+			req := kmsg.NewPtrCreateTopicsRequest()
+			req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: 50, ReplicationFactor: 1}}
+			resp := s.do(req, version).(*kmsg.CreateTopicsResponse)
+			return resp.Topics[0].ErrorCode, resp.ThrottleMillis
+		}
+		remove := kmsg.NewPtrDeleteTopicsRequest()
+		remove.TopicNames = []string{"a"}
+		grow := kmsg.NewPtrCreatePartitionsRequest()
+		grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 60}}
+		if code, _ := create("a", 7); code != 0 {
+			t.Fatal(code)
+		}
+		code, wait := create("b", 7)
+		removed, grown := s.do(remove, 5).(*kmsg.DeleteTopicsResponse).Topics[0], s.do(grow, 3).(*kmsg.CreatePartitionsResponse).Topics[0]
+		if code != codeThrottlingQuotaExceeded || wait != 4000 || removed.ErrorCode != code || grown.ErrorCode != code {
+			t.Errorf("above the quota: codes %d, %d and %d, %d ms", code, removed.ErrorCode, grown.ErrorCode, wait)
+		}
+		if code, wait := create("old", 5); code != 0 || wait != 9000 {
+			t.Errorf("a client that does not know the refusal: code %d, %d ms", code, wait)
+		}
+		<-time.After(9 * time.Second)
+		if got := s.do(remove, 5).(*kmsg.DeleteTopicsResponse); got.Topics[0].ErrorCode != 0 || got.ThrottleMillis != 5000 {
+			t.Errorf("50 partitions are deleted: %+v", got)
+		}
+	})
+}

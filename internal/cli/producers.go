@@ -1,0 +1,221 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/sources"
+)
+
+func newProducers(env *Env) *cobra.Command {
+	f := &clientFlags{}
+	cmd := &cobra.Command{Use: "producers", Short: "Show who makes the producers of an Ottla broker", Args: wantSubcommand, RunE: showHelp}
+	f.add(cmd, env)
+	cmd.AddCommand(newProducersTop(f), newProducersDescribe(f))
+	return cmd
+}
+
+func newProducersTop(f *clientFlags) *cobra.Command {
+	count := 0
+	cmd := &cobra.Command{
+		Use: "top", Short: "List the sources that make the most producers", Args: noArgs,
+		Long: fmt.Sprintf(`Lists sources of producers, those with the most births a second first. It needs DESCRIBE on the cluster.
+
+A source is a user with a client id, an address and a client library. Numbers in client ids are folded: producer-17 is producer-*.
+A birth is the first batch of a producer on a partition; BIRTHS/S is the mean of the last %d seconds.
+LIVING counts the pairs of producer and partition that have written within producer.id.expiration.ms: Apache Kafka keeps each on its heap.
+SLOWED counts births that producer_birth_rate has held back, TRIAL those that producer_birth_rate_trial would have.`, sources.RateSeconds),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if count < 1 {
+				return usageError{fmt.Errorf("--count %d: want at least 1", count)}
+			}
+			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+				report, err := sources.Ask(ctx, c.raw, sources.Question{Top: count})
+				if err == nil && f.output == outputText {
+					err = printSources(cmd.OutOrStdout(), &report)
+				}
+				if err != nil {
+					return sourcesError(err)
+				}
+				return f.finish(cmd, report, nil)
+			})
+		},
+	}
+	cmd.Flags().IntVarP(&count, "count", "n", 20, "how many sources to show")
+	return cmd
+}
+
+func sourcesError(err error) error {
+	switch {
+	case errors.Is(err, sources.ErrUnsupported), isTooOld(err):
+		return fmt.Errorf("%w. `ottla investigate` finds a leak on any cluster", sources.ErrUnsupported)
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return errors.New("sources of producers: this user may not see them: it needs DESCRIBE on the cluster")
+	}
+	return err
+}
+
+func printSources(w io.Writer, r *sources.Report) error {
+	printLine(w, "%.1f births a second, %d living, %d sources", r.BirthsPerSecond, r.Living, r.Sources)
+	if len(r.Top) == 0 {
+		return nil
+	}
+	heading := []string{"BIRTHS/S", "LIVING", "BIRTHS", "USER", "CLIENT ID", "ADDRESS", "LIBRARY", "TOPICS"}
+	limited := slices.ContainsFunc(r.Top, func(u sources.Usage) bool { return u.Slowed+u.WouldSlow > 0 })
+	if limited {
+		heading = slices.Insert(heading, 3, "SLOWED", "TRIAL")
+	}
+	var rows [][]string
+	for _, u := range r.Top {
+		row := []string{
+			strconv.FormatFloat(u.BirthsPerSecond, 'f', 1, 64), strconv.FormatInt(u.Living, 10), strconv.FormatInt(u.Births, 10),
+			dash(u.User), dash(u.ClientID), dash(u.Address), dash(u.Software()), dash(topicNames(&u)),
+		}
+		if u.Source == (sources.Source{}) {
+			row[3] = sources.Others
+		}
+		if limited {
+			row = slices.Insert(row, 3, strconv.FormatInt(u.Slowed, 10), strconv.FormatInt(u.WouldSlow, 10))
+		}
+		rows = append(rows, row)
+	}
+	return table(w, heading, rows)
+}
+
+func topicNames(u *sources.Usage) string {
+	const shown = 3
+	var names []string
+	for _, t := range u.Topics[:min(len(u.Topics), shown)] {
+		names = append(names, t.Name)
+	}
+	if u.MoreTopics || len(u.Topics) > shown {
+		names = append(names, "...")
+	}
+	return strings.Join(names, ",")
+}
+
+// describedProducer is a producer id with who has it.
+type describedProducer struct {
+	ProducerID int64           `json:"producer_id"`
+	Source     *sources.Source `json:"source"` // null: unknown; empty: one of those that the broker does not tell apart
+}
+
+func newProducersDescribe(f *clientFlags) *cobra.Command {
+	topic := ""
+	cmd := &cobra.Command{
+		Use: "describe ID...", Short: "Show who has a producer id", Args: wantArgs(1, sources.QuestionIDsMax, fmt.Sprintf("1 to %d producer ids", sources.QuestionIDsMax)),
+		Long: `Shows who has a producer id: the broker keeps that for the last 2 million ids. "ottla txn producers TOPIC" lists ids.
+It needs DESCRIBE on the cluster, or with --topic READ on that topic.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ids := make([]int64, len(args))
+			for i, arg := range args {
+				var err error
+				if ids[i], err = strconv.ParseInt(arg, 10, 64); err != nil || ids[i] < 0 {
+					return usageError{fmt.Errorf("%q is no producer id: want a number, as `ottla txn producers TOPIC` lists them", arg)}
+				}
+			}
+			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+				found, err := c.sourcesOf(ctx, ids, topic)
+				if err != nil {
+					return sourcesError(err)
+				}
+				return f.printDescribedProducers(cmd, ids, found, topic)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&topic, "topic", "", "look among the producers of this topic")
+	_ = cmd.RegisterFlagCompletionFunc("topic", f.completeTopics)
+	return cmd
+}
+
+func (f *clientFlags) printDescribedProducers(cmd *cobra.Command, ids []int64, found []*sources.Source, topic string) error {
+	var errs []error
+	out := make([]describedProducer, len(ids))
+	for i, id := range ids {
+		out[i] = describedProducer{id, found[i]}
+		switch {
+		case found[i] == nil && topic != "":
+			errs = append(errs, fmt.Errorf("producer %d: topic %s does not know it, or its source is no longer kept", id, typed(topic)))
+		case found[i] == nil:
+			errs = append(errs, fmt.Errorf("producer %d: its source is unknown: it is not among the last 2 million ids, or was made just before a crash", id))
+		case f.output == outputText:
+			printLine(cmd.OutOrStdout(), "producer %d: %s", id, found[i])
+		}
+	}
+	return f.finish(cmd, out, errs)
+}
+
+func sourceText(s *sources.Source) string {
+	if s == nil {
+		return "-"
+	}
+	return s.String()
+}
+
+// sourcesOf returns the sources of ids, in their order. With a topic it looks among the producers of that.
+func (c groupClient) sourcesOf(ctx context.Context, ids []int64, topic string) ([]*sources.Source, error) {
+	if topic == "" {
+		report, err := sources.Ask(ctx, c.raw, sources.Question{IDs: ids})
+		return report.OfIDs, err
+	}
+	if !c.knowsSources(ctx) {
+		return nil, sources.ErrUnsupported
+	}
+	partitions, err := txnClient{c}.partitionsOf(ctx, &hangingFlags{topics: []string{topic}, partition: -1})
+	out := make([]*sources.Source, len(ids))
+	for _, p := range partitions { // one by one: each may have as many producers as an answer holds
+		known, err := c.sourcesOn(ctx, topic, []int32{p.Partition})
+		if err != nil {
+			return nil, mayNot(err, kmsg.ACLOperationRead, topic, "")
+		}
+		for i, id := range ids {
+			if s := known[id]; s != nil {
+				out[i] = s
+			}
+		}
+	}
+	return out, err
+}
+
+// knowsSources says whether the cluster names sources, by a request for no partition: that needs no right.
+func (c groupClient) knowsSources(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	known, err := c.sourcesOn(ctx, "", nil)
+	return err == nil && known != nil
+}
+
+// sourcesOn returns the sources of the producers of some partitions, by producer id. On Ottla the controller leads all partitions.
+func (c groupClient) sourcesOn(ctx context.Context, topic string, partitions []int32) (map[int64]*sources.Source, error) {
+	cluster, err := c.BrokerMetadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	req := kmsg.NewPtrDescribeProducersRequest()
+	req.UnknownTags.Set(sources.Tag, nil)
+	if len(partitions) > 0 {
+		req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: partitions}}
+	}
+	resp, err := req.RequestWith(ctx, c.raw.Broker(int(cluster.Controller)))
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return sources.Described(resp), nil
+}

@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/disk"
+)
+
+// TestSourcesAreNamed: each command that shows a producer says whose it is, and a client id cannot steer the terminal.
+func TestSourcesAreNamed(t *testing.T) {
+	w := &world{t: t, fs: disk.NewMem()}
+	t.Cleanup(w.kill)
+	w.serve(&datadriven.TestData{})
+	run := func(line string) string { return w.run(&datadriven.TestData{Input: line + " -b $B"}) }
+	run("topic create orders")
+	c, err := kgo.NewClient(kgo.SeedBrokers(w.addr), kgo.ClientID("shop\x1b[H-17"), kgo.SoftwareNameAndVersion("lib", "2"), kgo.TransactionalID("tx"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if err := c.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	r, err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).First()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const source = "user ANONYMOUS, client id shop?[H-*, at 127.0.0.1, with lib 2"
+	for _, line := range []string{fmt.Sprint("producers describe ", r.ProducerID), fmt.Sprint("producers describe --topic orders ", r.ProducerID), "txn hanging --all"} {
+		if got := run(line); !strings.Contains(got, source) || strings.Contains(got, "exit code") {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
+	if got := run("producers top"); !regexp.MustCompile(`\n[0-9.]+ +1 +1 +ANONYMOUS +shop\?\[H-\* +127.0.0.1 +lib 2 +orders\n`).MatchString(got) {
+		t.Errorf("producers top: %s", got)
+	}
+	if got := run("producers top -o json"); !strings.Contains(got, `"client_id": "shop?[H-*"`) {
+		t.Errorf("producers top as JSON: %s", got)
+	}
+}
+
+// TestSourcesOfKafka: a broker that skips the tagged fields is not taken for one without producers.
+func TestSourcesOfKafka(t *testing.T) {
+	cluster, _ := transactionsOf(t, nil)
+	w := &world{t: t, addr: cluster.ListenAddrs()[0]}
+	for _, line := range []string{"producers top", "producers describe 1", "producers describe 1 --topic a"} {
+		if got := w.run(&datadriven.TestData{Input: line + " -b $B"}); !strings.Contains(got, "only Ottla does") || !strings.Contains(got, "exit code 1") {
+			t.Errorf("%s: %s", line, got)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package collect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"ottla/internal/investigate/evidence"
+	registry "ottla/internal/sources"
+)
+
+const (
+	registryClientsMax  = 100     // sources that are asked for
+	registryAnswerBytes = 1 << 20 // what is reserved for an answer
+	permissionRegistry  = "DESCRIBE on Cluster"
+	registryFrom        = evidence.SourceRegistry + " of the broker"
+)
+
+var sourceRegistry = source{
+	name:        evidence.SourceRegistry,
+	what:        "who makes producers, if the broker is Ottla",
+	permissions: permissionRegistry,
+	twice:       true,
+	run:         runRegistry,
+	most:        func(*step) (int64, int64) { return 2, registryAnswerBytes / 16 },
+}
+
+// runRegistry keeps what sources have done since the broker knows them. The second round replaces that by what they did in between, if they made
+// producers: an application that leaked last week is not today's.
+func runRegistry(ctx context.Context, s *step) error {
+	brokers := s.answering()
+	if s.scan.Cluster.Vendor != evidence.VendorOttla || len(brokers) == 0 {
+		s.skip("only Ottla knows who made its producers")
+		return nil
+	}
+	report, err := registry.Ask(ctx, s.at(brokers[0], registryAnswerBytes), registry.Question{Top: registryClientsMax})
+	if errors.Is(err, registry.ErrUnsupported) {
+		s.skip("this version of Ottla does not know who made its producers")
+		return nil
+	} else if err != nil {
+		s.trouble(err, permissionRegistry)
+		return nil
+	}
+	s.ok()
+	var found []evidence.Attribution
+	for _, u := range report.Top[:min(len(report.Top), registryClientsMax)] {
+		if u.Births > 0 && u.Source != (registry.Source{}) {
+			found = append(found, attributionOf(&u, s.now().Sub(u.Since).Seconds()))
+		}
+	}
+	s.write(func(scan *evidence.Scan) {
+		if s.round > 0 {
+			if found = since(scan.Attributions, found); len(found) == 0 {
+				return
+			}
+			scan.Attributions = slices.DeleteFunc(scan.Attributions, func(a evidence.Attribution) bool { return a.From == registryFrom })
+		}
+		scan.Attributions = append(scan.Attributions, found...)
+	})
+	return nil
+}
+
+func attributionOf(u *registry.Usage, seconds float64) evidence.Attribution {
+	a := evidence.Attribution{
+		From: registryFrom, ClientID: u.ClientID, Principal: "User:" + u.User, Address: u.Address, Software: u.Software(),
+		Inits: u.IDs, TopicsLeftOut: u.MoreTopics, Seconds: max(seconds, 0),
+	}
+	for _, t := range u.Topics[:min(len(u.Topics), evidence.AttributionTopicsMax)] {
+		a.Topics = append(a.Topics, evidence.TopicUse{Topic: t.Name, Matched: t.Births})
+	}
+	return withFirstTopic(a)
+}
+
+// withFirstTopic names the topic with the most births.
+func withFirstTopic(a evidence.Attribution) evidence.Attribution {
+	slices.SortStableFunc(a.Topics, func(x, y evidence.TopicUse) int { return cmp.Compare(y.Matched, x.Matched) })
+	a.Topic, a.Matched = "", 0
+	if len(a.Topics) > 0 {
+		a.Topic, a.Matched = a.Topics[0].Topic, min(a.Topics[0].Matched, a.Inits)
+	}
+	return a
+}
+
+// since returns those of now that have got producer ids since before, with what is new.
+func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
+	for _, a := range now {
+		i := slices.IndexFunc(before, func(b evidence.Attribution) bool {
+			return b.From == a.From && b.ClientID == a.ClientID && b.Principal == a.Principal && b.Address == a.Address && b.Software == a.Software
+		})
+		if i >= 0 && before[i].Inits <= a.Inits { // else the broker has dropped the source meanwhile, and counts anew
+			old := &before[i]
+			a.Inits, a.Seconds = a.Inits-old.Inits, max(a.Seconds-old.Seconds, 0)
+			for k := range a.Topics {
+				if j := slices.IndexFunc(old.Topics, func(t evidence.TopicUse) bool { return t.Topic == a.Topics[k].Topic }); j >= 0 {
+					a.Topics[k].Matched = max(a.Topics[k].Matched-old.Topics[j].Matched, 0)
+				}
+			}
+		}
+		if a.Inits > 0 {
+			out = append(out, withFirstTopic(a))
+		}
+	}
+	return out
+}

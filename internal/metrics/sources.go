@@ -1,0 +1,66 @@
+package metrics
+
+import (
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// SourceSeriesMax is how many sources of producers have series. Their names are the clients' choice, so only the largest do.
+const SourceSeriesMax = 10
+
+// SourceUse is what one user does with one folded client id. Names are printable and short.
+type SourceUse struct {
+	User, ClientID          string
+	BirthsPerSecond, Living float64
+}
+
+// Sources shows who makes producers, as of the last call of Set.
+type Sources struct {
+	births, living, sourceBirths, sourceLiving *prometheus.Desc
+	mu                                         struct {
+		sync.Mutex
+		births, living float64
+		largest        []SourceUse
+	}
+}
+
+func newSources(r prometheus.Registerer) *Sources {
+	describe := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "producer", name), help, labels, nil)
+	}
+	s := &Sources{
+		births:       describe("births_total", "First batches of a producer id on a partition."),
+		living:       describe("living", "Pairs of partition and producer id that have written within producer.id.expiration.ms."),
+		sourceBirths: describe("source_births_per_second", "Recent births of the 10 largest sources, by user and folded client id.", "user", "client_id"),
+		sourceLiving: describe("source_living", "Living pairs of the 10 largest sources, by user and folded client id.", "user", "client_id"),
+	}
+	r.MustRegister(s)
+	return s
+}
+
+// Set replaces the totals and the sources, of which the first SourceSeriesMax are shown. No two have the same names.
+func (s *Sources) Set(births, living float64, largest []SourceUse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.births, s.mu.living, s.mu.largest = births, living, largest[:min(len(largest), SourceSeriesMax)]
+}
+
+// Describe implements prometheus.Collector.
+func (s *Sources) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{s.births, s.living, s.sourceBirths, s.sourceLiving} {
+		to <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (s *Sources) Collect(to chan<- prometheus.Metric) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	to <- prometheus.MustNewConstMetric(s.births, prometheus.CounterValue, s.mu.births)
+	to <- prometheus.MustNewConstMetric(s.living, prometheus.GaugeValue, s.mu.living)
+	for _, u := range s.mu.largest {
+		to <- prometheus.MustNewConstMetric(s.sourceBirths, prometheus.GaugeValue, u.BirthsPerSecond, u.User, u.ClientID)
+		to <- prometheus.MustNewConstMetric(s.sourceLiving, prometheus.GaugeValue, u.Living, u.User, u.ClientID)
+	}
+}

@@ -1,0 +1,118 @@
+#!/usr/bin/env bash
+# Quotas as the clients of others meet them. It measures times, so it is no part of CI; it wants a machine that does nothing else.
+#   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s, on Ottla and on Apache Kafka at the same time
+#   run.sh PATH/TO/ottla leak    a leak of the Java producer beside three healthy applications, with logins and without
+# Ends with code 1 if a figure is out of its range. PORT is the first of two ports for Kafka.
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+compat=$here/../compat
+part=${2:?usage: run.sh PATH/TO/ottla rates|leak}
+[ -n "${SECRETS:-}" ] || exec "$compat/with-broker.sh" "$1" -- bash "$here/run.sh" "$@"
+dir=$(mktemp -d)
+leak='' failed=0
+trap '[ -z "$leak" ] || kill $leak; [ ! -e "$dir/kafka" ] || bash "$here/../investigate/kafka.sh" kill "$dir/kafka"; rm -rf "$dir"' EXIT
+bash "$compat/jars.sh"
+(cd "$here" && go build -o "$dir/quotas" .)
+java=(java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$compat/.cache/libs/*")
+export PASSWORD=a-password-of-the-test
+
+# judge prints a figure, and whether it is in its range.
+judge() { # WHAT FIGURE LEAST MOST
+  if awk "BEGIN {exit !(${2:--1} >= $3 && ${2:--1} <= $4)}"; then echo "ok    $1: $2"; else echo "FAIL  $1: $2, want $3 to $4" && failed=1; fi
+}
+
+rate() { # CLIENT MODE BROKER
+  case $1 in
+  franz-go) "$dir/quotas" "$2" "$3" "$1" ;;
+  java) "${java[@]}" "$here/Rate.java" "$2" "$3" "$1" ;;
+  librdkafka) "$compat/.cache/confluent-kafka/bin/python" "$here/rate.py" "$2" "$3" "$1" ;;
+  esac
+}
+
+rates() {
+  local -A brokers=([Ottla]=$BOOTSTRAP [Kafka]=127.0.0.1:${PORT:-19390})
+  local clients=(librdkafka java franz-go) broker client mode running
+  bash "$compat/clients/python/confluent-kafka/install.sh"
+  bash "$here/../investigate/kafka.sh" start 4.3.1 "$dir/kafka" "${PORT:-19390}" 1g
+  for broker in "${brokers[@]}"; do
+    for client in "${clients[@]}"; do "$OTTLA" topic create "$client" -b "$broker" >/dev/null; done
+    "$OTTLA" quota set --default client-id producer_byte_rate=10000000 consumer_byte_rate=10000000 -b "$broker" >/dev/null
+  done
+  for mode in produce consume; do
+    running=()
+    for broker in "${!brokers[@]}"; do
+      for client in "${clients[@]}"; do
+        rate "$client" $mode "${brokers[$broker]}" >"$dir/$broker-$client" &
+        running+=($!)
+      done
+    done
+    wait "${running[@]}"
+    for broker in "${!brokers[@]}"; do
+      for client in "${clients[@]}"; do
+        judge "$broker, $client, $mode, MB/s" "$(cat "$dir/$broker-$client")" 9 11
+        # The consumers must not reach the end.
+        [ $mode = consume ] || head -c 150000000 /dev/zero | tr '\0' x | fold -w 10000 | fill "$client" "${brokers[$broker]}"
+      done
+    done
+  done
+}
+
+fill() { # TOPIC BROKER
+  "$OTTLA" quota set --client-id ottla-cli producer_byte_rate=10000000000 -b "$2" >/dev/null
+  "$OTTLA" produce "$1" -b "$2" --compression none
+}
+
+# latencies prints the median time of an answer for each of the healthy applications.
+latencies() { # BROKER LOGIN
+  local app running=()
+  for app in billing search audit; do
+    "$dir/quotas" steady "$1" $app ${2:+$app} >"$dir/$app" &
+    running+=($!)
+  done
+  wait "${running[@]}"
+  cat "$dir/billing" "$dir/search" "$dir/audit" | paste -s
+}
+
+# first prints a field of the first source of `ottla producers top`.
+first() { "$OTTLA" producers top "${admin[@]}" -o json | python3 -c 'import json, sys; print(json.load(sys.stdin)["top"][0].get(sys.argv[1]))' "$1"; }
+
+leak_on() { # BROKER [USER]
+  local before during after began entity=(--client-id 'producer-*') i
+  [ -z "${2:-}" ] || entity=(--user "$2")
+  read -ra before < <(latencies "$1" "${2:-}")
+  began=$SECONDS
+  "${java[@]}" "$here/Leak.java" "$1" mails ${2:+"$2"} &
+  leak=$!
+  until [ "$(first client_id) $(first user)" = "producer-* ${2:-ANONYMOUS}" ] || [ $((SECONDS - began)) -gt 30 ]; do sleep 0.5; done
+  judge "seconds from the start of its JVM until the leak is named" $((SECONDS - began)) 0 10
+  read -ra during < <(latencies "$1" "${2:-}")
+  "$OTTLA" producers top "${admin[@]}"
+  "$OTTLA" quota set "${entity[@]}" producer_birth_rate=1 "${admin[@]}"
+  read -ra after < <(latencies "$1" "${2:-}")
+  "$OTTLA" producers top "${admin[@]}"
+  judge "births a second under the quota" "$(first births_per_second)" 0.7 1.3
+  for i in 0 1 2; do
+    judge "median ms of an application: ${before[i]} before the leak, ${during[i]} beside it, under its quota" "${after[i]}" 0 "$(awk "BEGIN {print 1.25 * ${before[i]}}")"
+  done
+  kill $leak
+  wait $leak || true
+  leak=''
+  "$OTTLA" quota delete "${entity[@]}" "${admin[@]}" >/dev/null
+}
+
+leak() {
+  local name
+  admin=(--config "$SECRETS/admin.properties")
+  for name in billing search audit mailer; do NEW_PASSWORD=$PASSWORD "$OTTLA" user add $name "${admin[@]}" >/dev/null; done
+  for name in billing search audit mails; do "$OTTLA" topic create $name "${admin[@]}" >/dev/null; done
+  echo "== with logins"
+  leak_on "$BOOTSTRAP_SASL_PLAINTEXT" mailer
+  echo "== without logins"
+  leak_on "$BOOTSTRAP"
+}
+
+case $part in
+rates | leak) "$part" ;;
+*) echo "rates or leak, not $part" >&2 && exit 2 ;;
+esac
+exit $failed
