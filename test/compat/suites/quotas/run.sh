@@ -16,7 +16,7 @@ cache=${CACHE:-$here/../../.cache}
 mkdir -p "$cache/quota-tests"
 cache=$(cd "$cache/quota-tests" && pwd)
 export CGO_ENABLED=0 GOWORK=off
-unset KAFKA_VERSION # with an old one, the test of kafka-go returns at once and passes
+export KAFKA_VERSION=4.3.1 # without it, or below 2.6, the test of kafka-go passes without asking the broker
 closing=() code=0
 
 # begin sets name, source and version, and makes dir anew with our part of the test file.
