@@ -47,7 +47,9 @@ func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 	}
 	for _, b := range s.Brokers {
 		does := string(b.State)
-		if !b.Lives {
+		if !b.Lives && does == "left" {
+			does = "stopped"
+		} else if !b.Lives {
 			does = "silent; it said last: " + does
 		}
 		if b.Drained {
@@ -60,7 +62,7 @@ func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 	}
 	printLine(w, "store: %d objects, %.1f MiB; epoch %d, position %d; a take-over reads %.1f MiB of the log",
 		s.Objects, float64(s.Bytes)/(1<<20), s.Epoch, s.Position, float64(s.LogBytes)/(1<<20))
-	requests := "is known when the brokers have run for a minute"
+	requests := "are known when the brokers have run for a minute"
 	if s.Cost.Requests > 0 {
 		requests = fmt.Sprintf("$%.2f", s.Cost.Requests)
 	}

@@ -119,7 +119,9 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	if c.fs.RemoveAll(dir) != nil {
 		return nil, "", nil, fmt.Errorf("no room for temporary files, which the environment variable TMPDIR gives: %w", err)
 	}
-	note = []string{fmt.Sprintf("temporary files were in %s, because others cannot be made: %v. Another directory for them: the environment variable TMPDIR", dir, err)}
+	if !disk.IsOrdered(c.fs) { // the copy of a shared store has no other place, and is temporary itself
+		note = []string{fmt.Sprintf("temporary files were in %s, because others cannot be made: %v. Another directory for them: the environment variable TMPDIR", dir, err)}
+	}
 	scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes)
 	return scratch, dir, note, err
 }

@@ -216,6 +216,10 @@ func (f *fakeS3) list(w http.ResponseWriter, r *http.Request) {
 	}
 	result.EncodingType = r.FormValue("encoding-type")
 	most, _ := strconv.Atoi(r.FormValue("max-keys"))
+	if most > 65535 { // as SeaweedFS
+		refuse(w, http.StatusBadRequest, s3Error{Code: "InvalidArgument", Message: "max-keys is too large."})
+		return
+	}
 	most = min(most, f.pageMax)
 	after := cmp.Or(r.FormValue("continuation-token"), r.FormValue("start-after"))
 	found, _ := f.objects.List(r.Context(), r.FormValue("prefix"), after, most+1)

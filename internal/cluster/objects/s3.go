@@ -188,9 +188,12 @@ func (s *S3) read(ctx context.Context, key string, o minio.GetObjectOptions) (da
 	return b.Bytes(), header.Get("Content-Range") != "", nil
 }
 
+// pageMax is how many names S3 returns at a time. SeaweedFS refuses a request for more than 65,535.
+const pageMax = 1000
+
 // List implements Store.
 func (s *S3) List(ctx context.Context, prefix, after string, most int) (out []Object, err error) {
-	o := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, MaxKeys: most}
+	o := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, MaxKeys: min(most, pageMax)}
 	if after != "" {
 		o.StartAfter = s.prefix + after
 	}
