@@ -169,6 +169,24 @@ func TestBirthQuota(t *testing.T) {
 	})
 }
 
+// TestHeldBatchCounts: a batch whose answer is held back counts against the quota of bytes before that, as its client may never wait for it.
+func TestHeldBatchCounts(t *testing.T) {
+	s, m := newStackWithSources(t), &muted{}
+	a := s.topic("a", 1)
+	s.session.Muter = m
+	setQuota(t, s, nil, quota.Births, 0.001)
+	s.push("", a, 0, -1, 0)
+	setQuota(t, s, nil, quota.ProducerBytes, 1000)
+	ctx, leave := context.WithCancel(t.Context())
+	reply := s.b.Handle(ctx, s.request(produceRequest(acksAll, "", a.ID, 0, build(t, idempotent(7, 0, 0, 1), batch.CodecNone, strings.Repeat("x", 100_000))), 13))
+	if leave(); m.Duration < 90*time.Second {
+		t.Errorf("100 kB at 1 kB/s: the connection is muted for %s", m)
+	}
+	if _, err := reply.Wait(ctx); err == nil {
+		t.Error("the answer was not held back")
+	}
+}
+
 // TestBadQuotas: each entry that makes no sense is refused with its reason, and the others of the request count.
 func TestBadQuotas(t *testing.T) {
 	s := newStack(t)

@@ -62,16 +62,21 @@ func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration
 	if t.key == "" && !b.o.Quotas.Limited(t.client, quota.RequestTime) {
 		return reply
 	}
+	if r.Key == 0 { // a produce counts at once: its answer may be held back, and its client may not wait for it
+		t.count(r.Used)
+	}
 	return t
 }
 
 type throttledReply struct {
 	wire.Reply
-	b      *Broker
-	r      *wire.Request
-	client quota.Client
-	key    string
-	took   time.Duration
+	b       *Broker
+	r       *wire.Request
+	client  quota.Client
+	key     string
+	took    time.Duration
+	counted bool
+	wait    time.Duration // that the client is told
 }
 
 // Done implements wire.Poller.
@@ -86,26 +91,33 @@ func (t *throttledReply) Wait(ctx context.Context) (wire.Response, error) {
 	if err != nil {
 		return answer, err
 	}
-	now, used := time.Now(), t.r.Used
 	if f, is := answer.(*fetch); is {
-		used = f.recordBytes()
+		t.count(f.recordBytes())
+	} else if !t.counted {
+		t.count(t.r.Used)
 	}
+	if x, can := answer.(kmsg.SetThrottleResponse); can && t.wait > 0 {
+		x.SetThrottle(int32(min(t.wait.Milliseconds(), math.MaxInt32)))
+	}
+	return answer, nil
+}
+
+// count charges the request, and mutes its connection if that is too much.
+func (t *throttledReply) count(used float64) {
+	now := time.Now()
+	t.counted = true
 	// request_percentage is in hundredths of a second that one thread has in a second.
 	wait := t.b.o.Quotas.Count(t.client, quota.RequestTime, 100*t.took.Seconds(), now)
 	if t.key != "" {
 		wait = max(wait, t.b.o.Quotas.Count(t.client, t.key, used, now))
 	}
 	if wait < time.Millisecond {
-		return answer, nil
+		return
 	}
-	if x, can := answer.(kmsg.SetThrottleResponse); can {
-		x.SetThrottle(int32(min(wait.Milliseconds(), math.MaxInt32)))
-	}
-	if t.r.Session.Muter != nil {
+	if t.wait = wait; t.r.Session.Muter != nil {
 		t.r.Session.Muter.Mute(wait)
 	}
 	t.b.o.Metrics.Quota.Throttled(cmp.Or(t.key, quota.RequestTime), wait)
-	return answer, nil
 }
 
 // SetThrottle implements kmsg.SetThrottleResponse.

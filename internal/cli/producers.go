@@ -147,7 +147,7 @@ func (f *clientFlags) printDescribedProducers(cmd *cobra.Command, ids []int64, f
 		case found[i] == nil && topic != "":
 			errs = append(errs, fmt.Errorf("producer %d: topic %s does not know it, or its source is no longer kept", id, typed(topic)))
 		case found[i] == nil:
-			errs = append(errs, fmt.Errorf("producer %d: its source is unknown: it is not among the last 2 million ids, or was made just before a crash", id))
+			errs = append(errs, fmt.Errorf("producer %d: its source is unknown: it is not among the last 2 million ids that this cluster has issued, or was issued just before a crash", id))
 		case f.output == outputText:
 			printLine(cmd.OutOrStdout(), "producer %d: %s", id, found[i])
 		}

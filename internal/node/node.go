@@ -80,6 +80,7 @@ type Node struct {
 	ids          *pidstore.IDs
 	producers    *pidstore.Store
 	sources      *sources.Registry
+	birthsBefore int64 // this start: a counter of the metrics begins at 0
 	groupsCold   *coldstate.Store
 	groups       *coordinator.Coordinator
 	transactions *transactor.Coordinator

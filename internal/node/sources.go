@@ -14,6 +14,7 @@ func (n *Node) openSources() error {
 	n.sources = sources.Open(sources.Options{
 		FS: n.coldFS, Dir: n.dir, NextID: n.ids.Issued(), Age: n.producers.Age, Expiration: n.config.Millis("producer.id.expiration.ms"), Logger: n.logger,
 	})
+	n.birthsBefore = n.sources.Top(0, time.Now()).Births
 	return nil
 }
 
@@ -29,6 +30,9 @@ func (n *Node) refreshSources(now time.Time) {
 	var all []metrics.SourceUse
 	indexes := map[[2]string]int{}
 	for _, u := range report.Top {
+		if u.Living == 0 && u.BirthsPerSecond == 0 {
+			continue
+		}
 		names := [2]string{u.User, u.ClientID}
 		if u.Source == (sources.Source{}) {
 			names = [2]string{sources.Others, sources.Others}
@@ -44,5 +48,5 @@ func (n *Node) refreshSources(now time.Time) {
 	slices.SortStableFunc(all, func(a, b metrics.SourceUse) int {
 		return cmp.Or(cmp.Compare(b.BirthsPerSecond, a.BirthsPerSecond), cmp.Compare(b.Living, a.Living))
 	})
-	n.metrics.Sources.Set(float64(report.Births), float64(report.Living), all)
+	n.metrics.Sources.Set(float64(report.Births-n.birthsBefore), float64(report.Living), all)
 }

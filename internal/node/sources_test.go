@@ -38,7 +38,7 @@ func TestSourcesSurvive(t *testing.T) {
 	stop(t, n)
 	n = start(t, fsys)
 	_, page := get(t, n, "/metrics")
-	if !strings.Contains(page, `ottla_producer_source_living{client_id="evil\"}??-*",user="ANONYMOUS"} 2`) || !strings.Contains(page, "ottla_producer_births_total 14\n") ||
+	if !strings.Contains(page, `ottla_producer_source_living{client_id="evil\"}??-*",user="ANONYMOUS"} 2`) || !strings.Contains(page, "ottla_producer_births_total 0\n") ||
 		strings.Count(page, "\nottla_producer_source_living{") != 10 {
 		t.Errorf("metrics: %s", page[strings.Index(page, "ottla_producer_births"):])
 	}

@@ -264,8 +264,13 @@ func (c *conn) read(waited error) (metrics.CloseReason, error) {
 	}
 }
 
-// Mute implements wire.Muter.
-func (c *conn) Mute(wait time.Duration) { c.muted.Store(int64(time.Since(c.server.started) + wait)) }
+// Mute implements wire.Muter. A shorter wait does not end a longer one.
+func (c *conn) Mute(wait time.Duration) {
+	until := int64(time.Since(c.server.started) + wait)
+	for before := c.muted.Load(); before < until && !c.muted.CompareAndSwap(before, until); {
+		before = c.muted.Load()
+	}
+}
 
 // awaitUnmuted returns when requests are read again, or the connection or the server ends.
 func (c *conn) awaitUnmuted() {

@@ -85,15 +85,16 @@ func (r *Registry) load() error {
 func (r *Registry) Run(ctx context.Context) {
 	ticker := time.NewTicker(saveInterval)
 	defer ticker.Stop()
-	for ctx.Err() == nil {
-		save := r.save
+	for {
 		select {
 		case <-r.files.wake:
-			save = func() error { return r.withRing(nil) }
+			r.report(r.withRing(nil))
 		case <-ticker.C:
+			r.report(r.save())
 		case <-ctx.Done():
+			r.report(r.save())
+			return
 		}
-		r.report(save())
 	}
 }
 
@@ -206,17 +207,6 @@ func (r *Registry) sourceOf(number uint32) *Source {
 		return nil
 	}
 	return &r.mu.others.Source
-}
-
-// Marked is Wrote for the marker that ends a transaction, which comes from no connection.
-func (r *Registry) Marked(id int64, before, age uint32, now time.Time) {
-	if r.step(before) == r.step(age) {
-		return
-	}
-	if found, _ := r.Find([]int64{id}); found[0] != nil && *found[0] != (Source{}) {
-		k := keyOf(*found[0])
-		r.Wrote(&k, before, age, now)
-	}
 }
 
 // Describe names the source of a producer id, for a line of the log. A nil Registry knows none.

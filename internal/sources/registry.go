@@ -18,8 +18,10 @@ const (
 	TopicsMax = 8
 	// RateSeconds is the time over which births a second are counted.
 	RateSeconds = 5
-	// dropCount is how many idle sources a full table gives up at a time, when new ones have found no room.
+	// dropCount is how many sources a full table gives up at a time, when new ones have found no room.
 	dropCount = TableMax / 8
+	// recentWeight is as how many living producers a recent birth counts then.
+	recentWeight = 100
 )
 
 // Options say where a registry is kept. All but Logger are required.
@@ -140,7 +142,8 @@ func (r *Registry) Born(k *Key, b Birth, now time.Time) {
 	e.countTopic(b.Topic)
 }
 
-// Wrote keeps a known producer living. Its batch before was appended at the age before. Nearly all calls take no lock.
+// Wrote keeps a known producer living. It was seen last at the age before, maybe by the marker of a transaction: then it is counted in an earlier step.
+// Nearly all calls take no lock.
 func (r *Registry) Wrote(k *Key, before, age uint32, now time.Time) {
 	if r.step(before) == r.step(age) {
 		return
@@ -175,7 +178,7 @@ func (e *entry) countTopic(name string) {
 	e.Topics[fewest], e.MoreTopics = Topic{name, 1}, true
 }
 
-// makeRoomLocked drops the smallest sources without recent births if others have found no room. Their counts go to the others. So a new leak gets a place
+// makeRoomLocked drops the smallest sources if others have found no room. Their counts go to the others. So a new leak gets a place
 // soon, and keeps it.
 func (r *Registry) makeRoomLocked(now time.Time) {
 	if missed := r.mu.missed; !missed || len(r.mu.table) < TableMax {
@@ -184,15 +187,15 @@ func (r *Registry) makeRoomLocked(now time.Time) {
 	}
 	r.mu.missed, r.mu.changed = false, true
 	type size struct {
-		number         uint32
-		recent, living int64
+		number uint32
+		weight int64
 	}
 	second, step := r.second(now), r.step(r.o.Age())
 	sizes := make([]size, 0, len(r.mu.table))
 	for number, e := range r.mu.table {
-		sizes = append(sizes, size{number, e.recent.sum(second-RateSeconds, second), e.Living.sum(step-windowSteps, step)})
+		sizes = append(sizes, size{number, recentWeight*e.recent.sum(second-RateSeconds, second) + e.Living.sum(step-windowSteps, step)})
 	}
-	slices.SortFunc(sizes, func(a, b size) int { return cmp.Or(cmp.Compare(a.recent, b.recent), cmp.Compare(a.living, b.living)) })
+	slices.SortFunc(sizes, func(a, b size) int { return cmp.Compare(a.weight, b.weight) })
 	for _, s := range sizes[:dropCount] {
 		e, others := r.mu.table[s.number], &r.mu.others
 		others.IDs, others.Births = others.IDs+e.IDs, others.Births+e.Births

@@ -141,9 +141,7 @@ func TestLiving(t *testing.T) {
 		if got := b.Top(1, now); got.Living != want || got.Top[0].Living != want || got.Births != 3 {
 			t.Fatalf("at age %d: %+v, want %d living", b.age, got, want)
 		}
-		if b.age%(2*3600) == 3000 { // every second step begins with the marker of a transaction
-			b.Marked(0, b.age, b.age+600, now)
-		} else {
+		if b.age%(2*3600) != 3000 { // every second step begins with the marker of a transaction, of which the registry is not told
 			b.Wrote(k, b.age, b.age+600, now)
 		}
 		if b.age == day/2 {
@@ -165,10 +163,13 @@ func TestLeakAmongMany(t *testing.T) {
 			b.Born(k, Birth{Topic: topic}, time.Now())
 			births++
 		}
-		for i := range TableMax + 1 {
+		for range 50_000 {
+			born(user("paused"), "t")
+		}
+		for i := range TableMax {
 			born(user(fmt.Sprint("u", i)), "t")
 		}
-		b.want("u0,", 0, TableMax)
+		b.want("u0,", 50_000, births-1)
 		for i := range 10_000 {
 			born(user(fmt.Sprint("v", i)), "t")
 			if i%10 == 0 {
@@ -176,6 +177,7 @@ func TestLeakAmongMany(t *testing.T) {
 			}
 			<-time.After(time.Millisecond)
 		}
+		b.want("paused", 0)
 		got := b.Top(2, time.Now())
 		leak := got.Top[1] // behind the others together
 		if got.Sources > TableMax || got.Births != births || got.Living != births || got.BirthsPerSecond != 1100 {

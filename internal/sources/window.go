@@ -24,10 +24,13 @@ func (w *window) add(step int64, n uint32) {
 	*w.at(max(step, w.Step-windowSteps)) += n
 }
 
-// remove takes back an event of a step, if there is one.
+// remove takes back an event of a step or, if it has none, of the latest step before it that has one.
 func (w *window) remove(step int64) {
-	if w.has(step) && *w.at(step) > 0 {
-		*w.at(step)--
+	for step = min(step, w.Step); w.has(step); step-- {
+		if *w.at(step) > 0 {
+			*w.at(step)--
+			return
+		}
 	}
 }
 

@@ -157,9 +157,6 @@ func (c *Coordinator) appendMarker(ctx context.Context, to txn.Partition, who tx
 		AcksAll: true, Now: now, Coordinated: true,
 		Txn: partition.Txn{FromZero: version >= txn.VersionBumps}, // then a marker with the epoch of the transaction is refused
 	})
-	if c.o.Sources != nil && !a.Seen.Born {
-		c.o.Sources.Marked(who.ID, a.Seen.Before, a.Seen.Age, now)
-	}
 	return a.Ticket, err
 }
 

@@ -13,6 +13,7 @@ import (
 const (
 	registryClientsMax  = 100     // sources that are asked for
 	registryAnswerBytes = 1 << 20 // what is reserved for an answer
+	registryIDsMin      = 10      // that a source gets between the rounds, for them to tell more than its totals
 	permissionRegistry  = "DESCRIBE on Cluster"
 	registryFrom        = evidence.SourceRegistry + " of the broker"
 )
@@ -26,8 +27,8 @@ var sourceRegistry = source{
 	most:        func(*step) (int64, int64) { return 2, registryAnswerBytes / 16 },
 }
 
-// runRegistry keeps what sources have done since the broker knows them. The second round replaces that by what they did in between, if they made
-// producers: an application that leaked last week is not today's.
+// runRegistry keeps what sources have done since the broker knows them. The second round replaces that by what they did in between, if one made
+// many producers: an application that leaked last week is not today's.
 func runRegistry(ctx context.Context, s *step) error {
 	brokers := s.answering()
 	if s.scan.Cluster.Vendor != evidence.VendorOttla || len(brokers) == 0 {
@@ -51,7 +52,7 @@ func runRegistry(ctx context.Context, s *step) error {
 	}
 	s.write(func(scan *evidence.Scan) {
 		if s.round > 0 {
-			if found = since(scan.Attributions, found); len(found) == 0 {
+			if found = since(scan.Attributions, found); !slices.ContainsFunc(found, func(a evidence.Attribution) bool { return a.Inits >= registryIDsMin }) {
 				return
 			}
 			scan.Attributions = slices.DeleteFunc(scan.Attributions, func(a evidence.Attribution) bool { return a.From == registryFrom })

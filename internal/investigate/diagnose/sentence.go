@@ -230,6 +230,9 @@ func (f *findings) healthyWords(v *Verdict) string {
 	if statusOf(v.Horsemen, "H1") == Found || statusOf(v.Horsemen, "H4b") == Found {
 		return f.leakWords(v) + ", which does no harm here: " + f.life.Bounded
 	}
+	if statusOf(v.Horsemen, "H1") == Half && f.life.Bounded != "" {
+		return "a leak would do no harm here, and there may be one: " + sentenceOf(v.Horsemen, "H1")
+	}
 	words := "no topic keeps getting new producers"
 	if f.counter.known && f.births.Source == evidence.SourceCounter {
 		if f.counter.count < 1 {
