@@ -8,7 +8,7 @@
 #   BOOTSTRAP_SSL              of one that encrypts and asks for a client certificate
 #   SECRETS                    a directory with ca.pem, which signed the certificate of the broker and that of a client in client.pem and
 #                              client.key, and with admin.properties, how the first user connects
-#   BROKER_LOG                 what the broker writes
+#   BROKER_LOG, BROKER_PID     what the broker writes, and its process
 # With CLUSTER=1 there are three brokers that share a directory, and the addresses are those of one that stands by.
 # What clients may do is restricted where authorizer.class.name is given. The first user may do everything.
 set -uo pipefail
@@ -77,6 +77,7 @@ ssl.truststore.location=$SECRETS/ca.pem
 sasl.mechanism=SCRAM-SHA-512
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="$password";
 END
+export BROKER_PID=${pids[0]}
 export OTTLA SECRETS BROKER_LOG BOOTSTRAP BOOTSTRAP_SASL_PLAINTEXT BOOTSTRAP_SASL_SSL BOOTSTRAP_SSL
 "$@"
 code=$?

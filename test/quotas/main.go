@@ -3,6 +3,7 @@
 //	quotas produce BROKER NAME         writes to the topic NAME with the client id NAME, as fast as it may
 //	quotas consume BROKER NAME         reads that topic from its start
 //	quotas steady BROKER NAME [USER]   writes a record every 10 ms for 10 s, with the password in $PASSWORD; prints the median time of an answer in ms
+//	quotas sources BROKER TOPIC        makes ten million producers with 100,000 client ids
 //
 // produce and consume print the MB/s of values in 30 s, after 15 s in which a broker may let more through. Rate.java and rate.py do the same.
 package main
@@ -34,9 +35,12 @@ func main() {
 
 func run(args []string) error {
 	if len(args) < 3 {
-		return errors.New("usage: quotas produce|consume|steady BROKER NAME [USER]")
+		return errors.New("usage: quotas produce|consume|steady|sources BROKER NAME [USER]")
 	}
 	mode, name := args[0], args[2]
+	if mode == "sources" {
+		return manySources(args[1], name)
+	}
 	opts := []kgo.Opt{kgo.SeedBrokers(args[1]), kgo.ClientID(name), kgo.DefaultProduceTopic(name), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0)}
 	if mode == "consume" {
 		opts = append(opts, kgo.ConsumeTopics(name))

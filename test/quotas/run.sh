@@ -2,11 +2,12 @@
 # Quotas as the clients of others meet them. It measures times, so it is no part of CI; it wants a machine that does nothing else.
 #   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s, on Ottla and on Apache Kafka at the same time
 #   run.sh PATH/TO/ottla leak    a leak of the Java producer beside three healthy applications, with logins and without
+#   run.sh PATH/TO/ottla memory  ten million producers of 100,000 sources
 # Ends with code 1 if a figure is out of its range. PORT is the first of two ports for Kafka.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 compat=$here/../compat
-part=${2:?usage: run.sh PATH/TO/ottla rates|leak}
+part=${2:?usage: run.sh PATH/TO/ottla rates|leak|memory}
 [ -n "${SECRETS:-}" ] || exec "$compat/with-broker.sh" "$1" -- bash "$here/run.sh" "$@"
 dir=$(mktemp -d)
 leak='' failed=0
@@ -111,8 +112,18 @@ leak() {
   leak_on "$BOOTSTRAP"
 }
 
+memory() {
+  local top
+  "$OTTLA" topic create many -b "$BOOTSTRAP" >/dev/null
+  "$dir/quotas" sources "$BOOTSTRAP" many
+  "$OTTLA" producers top -n 3 -b "$BOOTSTRAP"
+  top=$("$OTTLA" producers top -b "$BOOTSTRAP" -o json)
+  judge "MiB of producer state" "$(awk -F '[:,]' '/"memory_bytes"/ {printf "%.1f", $2 / 1048576}' <<<"$top")" 0 32
+  echo "the process has had $(awk '/VmHWM/ {printf "%.0f", $2 / 1024}' "/proc/$BROKER_PID/status") MiB at most"
+}
+
 case $part in
-rates | leak) "$part" ;;
-*) echo "rates or leak, not $part" >&2 && exit 2 ;;
+rates | leak | memory) "$part" ;;
+*) echo "rates, leak or memory, not $part" >&2 && exit 2 ;;
 esac
 exit $failed
