@@ -9,6 +9,9 @@ tests:
       - series: ottla_producer_source_births_per_second{instance="o1", user="billing", client_id="billing"}
         values: 0x40 200 0x19
     alert_rule_test:
+      - eval_time: 20m
+        alertname: OttlaProducerSourceLeaks
+        exp_alerts: []
       - eval_time: 44m
         alertname: OttlaProducerSourceLeaks
         exp_alerts:

@@ -166,7 +166,7 @@ func TestLogsStayBounded(t *testing.T) {
 		t.Fatalf("%d lines, %d too long, %v", lines, c.long, err)
 	}
 	out, left := c.attributions()
-	if len(out) != evidence.AttributionsMax-metricClientsMax || out[0].ClientID != "leak" || out[0].Inits != many/10+1 {
+	if len(out) != evidence.AttributionsMax-metricClientsMax-registryClientsMax || out[0].ClientID != "leak" || out[0].Inits != many/10+1 {
 		t.Errorf("%d given, first %+v", len(out), out[0])
 	}
 	if n := int64(len(out)) + left; n != many+1 {

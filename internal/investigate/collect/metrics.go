@@ -24,7 +24,7 @@ const (
 	metricsLineMax   = 64 << 10 // bytes; longer lines are passed over
 	metricsTimeout   = 10 * time.Second
 	metricsRedirects = 3
-	metricClientsMax = 200 // clients that are kept of all endpoints; logs, which tell more, have the rest of evidence.AttributionsMax
+	metricClientsMax = 200 // clients that are kept of all endpoints; logs, which tell more, have what this and registryClientsMax leave of evidence.AttributionsMax
 )
 
 var sourceMetrics = source{

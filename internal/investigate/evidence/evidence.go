@@ -27,7 +27,7 @@ const (
 	FingerprintKeysMax   = 32 // header keys of one topic
 	SendersMax           = 20 // names of senders of one topic
 	GroupMembersMax      = 5_000
-	AttributionsMax      = 1_000
+	AttributionsMax      = 1_100
 	AttributionTopicsMax = 10 // of one client
 	MetricSeriesMax      = 5_000
 	HeapObjectsMax       = 1_000
