@@ -2,7 +2,7 @@
 //
 //	quotas produce BROKER NAME         writes to the topic NAME with the client id NAME, as fast as it may
 //	quotas consume BROKER NAME         reads that topic from its start
-//	quotas steady BROKER NAME [USER]   writes a record every 10 ms for 10 s, with the password in $PASSWORD; prints the median time of an answer in ms
+//	quotas steady BROKER NAME [USER]   writes a record about every 10 ms for 10 s, with the password in $PASSWORD; prints the median time of an answer in ms
 //	quotas sources BROKER TOPIC        makes ten million producers with 100,000 client ids
 //
 // produce and consume print the MB/s of values in 30 s, after 15 s in which a broker may let more through. Rate.java and rate.py do the same.
@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -81,7 +82,8 @@ func run(args []string) error {
 
 func steady(ctx context.Context, c *kgo.Client) error {
 	var took []time.Duration
-	for end, tick := time.Now().Add(10*time.Second), time.Tick(10*time.Millisecond); time.Now().Before(end); <-tick {
+	// The pauses are random: with a fixed beat an application would wait for the fsync of another one either always or never.
+	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); <-time.After(rand.N(20 * time.Millisecond)) {
 		began := time.Now()
 		if err := c.ProduceSync(ctx, kgo.StringRecord("steady")).FirstErr(); err != nil {
 			return err
