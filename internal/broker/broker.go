@@ -72,8 +72,8 @@ type Options struct {
 	Quotas *quota.Book
 	// Sources knows who has made which producer; nil: that is not counted, and new producers have no quota.
 	Sources *sources.Registry
-	// ProducerMemory returns how much memory the state of producers takes, and may take. Nil: it is not told.
-	ProducerMemory func() (used, budget int64)
+	// Describe adds to a report on sources what only the whole process knows: memory and counters. Nil: they are not told.
+	Describe func(*sources.Report)
 	// Others are the other brokers that share the data, by their ids, with the addresses for the clients of a listener. Nil: there is none.
 	Others func(listener string) []Node
 	// Prove returns nil if this broker still owned its data at a moment after the call. Nil: nobody else can.

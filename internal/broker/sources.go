@@ -98,8 +98,8 @@ func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 // sourcesReport answers a question. Topics that the client may not describe are left out.
 func (b *Broker) sourcesReport(r *wire.Request, q *sources.Question) (report sources.Report, err error) {
 	report = b.o.Sources.Top(q.Top, time.Now())
-	if b.o.ProducerMemory != nil {
-		report.MemoryBytes, report.BudgetBytes = b.o.ProducerMemory()
+	if b.o.Describe != nil {
+		b.o.Describe(&report)
 	}
 	for i := range report.Top {
 		u := &report.Top[i]

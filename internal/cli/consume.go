@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"strconv"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 type consumeFlags struct {
@@ -244,24 +245,6 @@ func (c *consumption) print(fetches kgo.Fetches) (done bool, err error) {
 	return false, nil
 }
 
-type consumedRecord struct {
-	Topic     string           `json:"topic"`
-	Partition int32            `json:"partition"`
-	Offset    int64            `json:"offset"`
-	Timestamp int64            `json:"timestamp_ms"`
-	Key       *string          `json:"key"`
-	KeyBytes  []byte           `json:"key_base64,omitempty"`
-	Value     *string          `json:"value"`
-	ValBytes  []byte           `json:"value_base64,omitempty"`
-	Headers   []consumedHeader `json:"headers,omitempty"`
-}
-
-type consumedHeader struct {
-	Key      string  `json:"key"`
-	Value    *string `json:"value"`
-	ValBytes []byte  `json:"value_base64,omitempty"`
-}
-
 func (c *consumption) printRecord(r *kgo.Record) error {
 	w := c.cmd.OutOrStdout()
 	if c.flags.output == outputText {
@@ -282,24 +265,5 @@ func (c *consumption) printRecord(r *kgo.Record) error {
 		_, err := fmt.Fprintf(w, "%s\n", r.Value)
 		return err
 	}
-	out := consumedRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
-	out.Key, out.KeyBytes = textOrBytes(r.Key)
-	out.Value, out.ValBytes = textOrBytes(r.Value)
-	for _, h := range r.Headers {
-		value, raw := textOrBytes(h.Value)
-		out.Headers = append(out.Headers, consumedHeader{h.Key, value, raw})
-	}
-	return printJSONLine(w, out)
-}
-
-// textOrBytes keeps JSON exact: what is not text goes out in base64, and nothing as null.
-func textOrBytes(b []byte) (*string, []byte) {
-	if b == nil {
-		return nil, nil
-	}
-	if !utf8.Valid(b) {
-		return nil, b
-	}
-	s := string(b)
-	return &s, nil
+	return printJSONLine(w, query.AsJSON(r))
 }

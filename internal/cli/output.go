@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
 )
 
@@ -28,38 +27,8 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// typed writes a name that others chose as it can be given to a command again, and so that it changes neither colours, nor lines, nor
-// columns, which two blanks divide: where it would, as $'a\tb', which shells make the name of.
-func typed(name string) string {
-	isPlain := func(r rune) bool { return r == ' ' || unicode.IsGraphic(r) && !unicode.IsSpace(r) }
-	if utf8.ValidString(name) && !strings.ContainsFunc(name, func(r rune) bool { return !isPlain(r) }) &&
-		!strings.Contains(name, "  ") && !strings.HasPrefix(name, "$'") && strings.TrimSpace(name) == name {
-		return name
-	}
-	var b strings.Builder
-	b.WriteString("$'")
-	for before := rune(0); name != ""; {
-		r, size := utf8.DecodeRuneInString(name)
-		switch {
-		case r == '\'' || r == '\\':
-			b.WriteString(`\` + string(r))
-		case r == '\t':
-			b.WriteString(`\t`)
-		case r == '\n':
-			b.WriteString(`\n`)
-		case r == utf8.RuneError && size == 1, r < ' ', r == ' ' && before == ' ', r == 0x7f:
-			fmt.Fprintf(&b, `\x%02x`, name[0])
-		case isPlain(r):
-			b.WriteRune(r)
-		case r > 0xffff:
-			fmt.Fprintf(&b, `\U%08x`, r)
-		default:
-			fmt.Fprintf(&b, `\u%04x`, r)
-		}
-		before, name = r, name[size:]
-	}
-	return b.String() + "'"
-}
+// typed and shellWord write names that others chose.
+var typed, shellWord = phrase.Typed, phrase.ShellWord
 
 // alignMax is the width to which a column grows. What is longer moves the rest of its own line only.
 const alignMax = 60

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/disk"
+	"ottla/internal/query"
 )
 
 // TestProduceToABrokerThatDies: a broker that takes a batch and never answers ends a produce after its timeout, with what is not known.
@@ -57,7 +58,7 @@ func TestProduceReadsText(t *testing.T) {
 		}
 		var got []string
 		for d := json.NewDecoder(&out); d.More(); {
-			var r consumedRecord
+			var r query.RecordJSON
 			if err := d.Decode(&r); err != nil {
 				t.Fatal(err)
 			}

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/query"
 	"ottla/internal/sources"
 )
 
@@ -168,13 +168,13 @@ func (c groupClient) sourcesOf(ctx context.Context, ids []int64, topic string) (
 		report, err := sources.Ask(ctx, c.raw, sources.Question{IDs: ids})
 		return report.OfIDs, err
 	}
-	if !c.knowsSources(ctx) {
+	if !c.query().KnowsSources(ctx) {
 		return nil, sources.ErrUnsupported
 	}
 	partitions, err := txnClient{c}.partitionsOf(ctx, &hangingFlags{topics: []string{topic}, partition: -1})
 	out := make([]*sources.Source, len(ids))
 	for _, p := range partitions { // one by one: each may have as many producers as an answer holds
-		known, err := c.sourcesOn(ctx, topic, []int32{p.Partition})
+		known, err := c.query().SourcesOn(ctx, p)
 		if err != nil {
 			return nil, mayNot(err, kmsg.ACLOperationRead, topic, "")
 		}
@@ -187,35 +187,4 @@ func (c groupClient) sourcesOf(ctx context.Context, ids []int64, topic string) (
 	return out, err
 }
 
-// knowsSources says whether the cluster names sources, by a request for no partition: that needs no right.
-func (c groupClient) knowsSources(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	known, err := c.sourcesOn(ctx, "", nil)
-	return err == nil && known != nil
-}
-
-// sourcesOn returns the sources of the producers of some partitions, by producer id. On Ottla the controller leads all partitions.
-func (c groupClient) sourcesOn(ctx context.Context, topic string, partitions []int32) (map[int64]*sources.Source, error) {
-	cluster, err := c.BrokerMetadata(ctx)
-	if err != nil {
-		return nil, err
-	}
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.UnknownTags.Set(sources.Tag, nil)
-	if len(partitions) > 0 {
-		req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: partitions}}
-	}
-	resp, err := req.RequestWith(ctx, c.raw.Broker(int(cluster.Controller)))
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return sources.Described(resp), nil
-}
+func (c groupClient) query() *query.Client { return query.On(c.raw) }

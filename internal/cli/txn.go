@@ -120,16 +120,3 @@ func (f *clientFlags) completeTxns(cmd *cobra.Command, args []string, prefix str
 	}
 	return ids, cobra.ShellCompDirectiveNoFileComp
 }
-
-// shellWord writes a name that others chose as one word of a command that can be pasted.
-func shellWord(name string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/@,+-"
-	shown := typed(name)
-	switch {
-	case shown != name: // it is $'...' already
-		return shown
-	case name != "" && strings.Trim(name, plain) == "":
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-}

@@ -171,7 +171,7 @@ func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c tx
 	if err := c.writeAbort(ctx, t); err != nil {
 		return txnError(fmt.Sprintf("topic %s partition %d", typed(t.Topic), t.Partition), err, "WriteTxnMarkers", "0.11")
 	}
-	out := abortedTxn{Executed: true, ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Partitions: []txnPartition{t.txnPartition}}
+	out := abortedTxn{Executed: true, ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Partitions: []txnPartition{t.TopicPartition}}
 	from := ""
 	if t.StartOffset >= 0 {
 		out.StartOffset, from = &t.StartOffset, fmt.Sprintf(", from offset %d on,", t.StartOffset)
@@ -186,11 +186,12 @@ func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c tx
 // somebody else a part of it would be aborted, and the rest committed.
 func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, error) {
 	what := fmt.Sprintf("topic %s partition %d", typed(a.topic), a.partition)
-	at := txnPartition{a.topic, a.partition}
+	at := txnPartition{Topic: a.topic, Partition: a.partition}
 	if _, err := c.partitionsOf(ctx, &hangingFlags{topics: []string{a.topic}, partition: a.partition}); err != nil {
 		return nil, err
 	}
-	open, errs, err := c.describeOpen(ctx, []txnPartition{at})
+	open, errs, err := c.query().DescribeOpen(ctx, []txnPartition{at})
+	err = queryError(err)
 	if err := cmp.Or(err, errors.Join(errs...)); err != nil {
 		return nil, err
 	}
@@ -205,13 +206,13 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 			return nil, fmt.Errorf("%s: the transaction of producer %d has epoch %d, not %d", what, t.ProducerID, t.ProducerEpoch, a.producerEpoch)
 		}
 		one := open[i : i+1]
-		if err := c.findOwners(ctx, one); err != nil {
+		if err := queryError(c.query().FindOwners(ctx, one)); err != nil {
 			return nil, err
 		}
 		if !t.Hanging {
 			return nil, fmt.Errorf("%s: this transaction does not hang: it is that of transactional id %s (%s), and its coordinator will end it. To abort it: ottla txn abort %s", what, typed(t.ID), typed(t.State), shellWord(t.ID))
 		}
-		if still, err := c.confirm(ctx, slices.Clone(one)); err != nil {
+		if still, err := c.query().Confirm(ctx, slices.Clone(one)); err != nil {
 			return nil, err
 		} else if len(still) == 0 {
 			return nil, fmt.Errorf("%s: the transaction of producer %d has ended just now", what, t.ProducerID)
@@ -233,7 +234,7 @@ func (a *abortFlags) unseen() (*openTxn, error) {
 	if a.producerID < 0 || a.producerEpoch < 0 {
 		return nil, usageError{errors.New("this broker does not tell which transactions are open (Apache Kafka does from 2.8 on): name this one with --producer-id, --producer-epoch and --coordinator-epoch")}
 	}
-	return &openTxn{txnPartition: txnPartition{a.topic, a.partition}, ProducerID: a.producerID, ProducerEpoch: a.producerEpoch, CoordinatorEpoch: a.coordinatorEpoch, StartOffset: -1}, nil
+	return &openTxn{TopicPartition: txnPartition{Topic: a.topic, Partition: a.partition}, ProducerID: a.producerID, ProducerEpoch: a.producerEpoch, CoordinatorEpoch: a.coordinatorEpoch, StartOffset: -1}, nil
 }
 
 func (c txnClient) writeAbort(ctx context.Context, t *openTxn) error {

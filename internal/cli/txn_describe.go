@@ -25,11 +25,6 @@ type txnDescription struct {
 	Partitions    []txnPartition `json:"partitions"` // of the running transaction; while it ends, those that do not know yet
 }
 
-type txnPartition struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-}
-
 func newTxnDescribe(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe ID...", Short: "Show the producer, the state and the partitions of transactional ids",
@@ -64,7 +59,7 @@ func describedTxn(t *kmsg.DescribeTransactionsResponseTransactionState, coordina
 	}
 	for _, topic := range t.Topics {
 		for _, p := range topic.Partitions {
-			d.Partitions = append(d.Partitions, txnPartition{topic.Topic, p})
+			d.Partitions = append(d.Partitions, txnPartition{Topic: topic.Topic, Partition: p})
 		}
 	}
 	slices.SortFunc(d.Partitions, func(a, b txnPartition) int {

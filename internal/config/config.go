@@ -372,6 +372,7 @@ func (c *Config) resolve(right bool) {
 	c.resolveQueue()
 	c.checkOrder()
 	c.checkStore()
+	c.checkConsole()
 	c.oldAddresses()
 }
 

@@ -211,7 +211,13 @@ var mainKeys = []Key{
 
 	// Process.
 	{Name: "http.listener", Type: String, Default: "127.0.0.1:9464", Flag: "http", Section: SectionProcess,
-		Doc: "Address of /metrics, /healthz and /readyz; off: none. SSL://HOST:PORT: with TLS; SASL_SSL://HOST:PORT: also with a login, by the name and password of any user (HTTP Basic). /healthz and /readyz ask for none. Certificates are those of the other listeners, or of listener.name.http.ssl.keystore.location and the like."},
+		Doc: "Address of the console, /metrics, /healthz and /readyz; off: none. SSL://HOST:PORT: with TLS; SASL_SSL://HOST:PORT: also with a login, by the name and password of any user (HTTP Basic). /healthz and /readyz ask for none. Certificates are those of the other listeners, or of listener.name.http.ssl.keystore.location and the like."},
+	{Name: "console", Type: String, Nullable: true, Choices: []string{ConsoleOff, ConsoleRead, ConsoleWrite}, Section: SectionProcess,
+		Doc: "The web pages at http.listener: off, read, or write, which allows changes. Not set: write on a loopback address, else off. If any listener asks for a login, the console does too, and its users have their own rights."},
+	{Name: "console.hosts", Type: List, Nullable: true, Section: SectionProcess,
+		Doc: "More host names by which browsers reach the console, such as that of a proxy. Always allowed are IP addresses, localhost, the name of this machine and the advertised names."},
+	{Name: "console.schema.registry.url", Type: Password, Nullable: true, Section: SectionProcess,
+		Doc: "Address of a schema registry, with which the console shows Avro: http://HOST:PORT or https://HOST:PORT, with USER:PASSWORD@ before the host for a login."},
 	{Name: "http.pprof.enable", Type: Boolean, Default: "false", Section: SectionProcess,
 		Doc: "Serve Go profiles under /debug/pprof/ of the same address."},
 	{Name: "shutdown.deadline.ms", Type: Long, Default: "10000", Min: 1, Section: SectionProcess,

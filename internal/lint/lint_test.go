@@ -71,9 +71,11 @@ var imports = map[string][]string{
 	"member":      {"objects", "volume", "disk"},
 	"peers":       {"objects"},
 	"quota":       {},
+	"query":       {"batch", "sources"},
+	"console":     {"query", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients"},
 	"cli": {
-		"node", "inspect", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
+		"node", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
 		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process",
 	},
 }

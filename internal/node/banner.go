@@ -24,6 +24,9 @@ func (n *Node) announce(banner io.Writer) {
 			n.logger.Warn(warning, "listener", l.Name, "address", n.boundTo(l).String())
 		}
 	}
+	if l, _ := n.config.HTTP(); n.console != nil && !l.Loopback() && (!l.TLS || !n.consoleAsksLogin()) {
+		n.logger.Warn("other machines can reach the console, and it has no TLS or no login: use http.listener=SASL_SSL://HOST:PORT, or console=off", "address", n.HTTPAddr())
+	}
 	if !n.directory.clean {
 		n.logger.Info("the last run did not stop cleanly: partitions are recovered at their first use and in the background")
 	}
@@ -66,6 +69,13 @@ func (n *Node) banner() string {
 			scheme = "https"
 		}
 		line("metrics", "%s://%s/metrics  %s", scheme, n.httpBound.Addr(), n.config.Asks(l))
+		if mode := n.config.Console(); mode != config.ConsoleOff {
+			about := map[string]string{config.ConsoleRead: "read-only", config.ConsoleWrite: "allows changes"}[mode]
+			if n.consoleAsksLogin() {
+				about += ", asks for a login"
+			}
+			line("console", "%s://%s/  %s", scheme, n.httpBound.Addr(), about)
+		}
 	}
 	if n.config.Authorizes() {
 		line("rights", "access rules are in force")

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"time"
 
+	"ottla/internal/config"
 	"ottla/internal/login"
 )
 
@@ -31,7 +32,7 @@ func (n *Node) serveHTTP() error {
 func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", page)
-	mux.HandleFunc("GET /{$}", index)
+	mux.HandleFunc("GET /{$}", n.index)
 	if n.config.Bool("http.pprof.enable") {
 		// That is where they are if the program imports net/http/pprof. A program with a broker inside may serve DefaultServeMux to
 		// others, so that import is not ours.
@@ -41,15 +42,21 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 	open.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	open.HandleFunc("GET /readyz", ready)
 	l, _ := n.config.HTTP()
+	rest := http.Handler(mux)
 	switch {
 	case l.Login && n.logins == nil:
-		open.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		rest = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "this broker stands by, and knows no users: ask the one that serves", http.StatusServiceUnavailable)
 		})
 	case l.Login:
-		open.Handle("/", n.forUsers(mux))
-	default:
-		open.Handle("/", mux)
+		rest = n.forUsers(mux)
+	}
+	if n.console == nil {
+		open.Handle("/", rest)
+	} else { // which asks for a login by its own rule
+		open.Handle("/", n.console)
+		open.Handle("/metrics", rest)
+		open.Handle("/debug/pprof/", rest)
 	}
 	n.http = &http.Server{
 		Handler: open, ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpHeaderTimeout,
@@ -68,32 +75,46 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 	})
 }
 
-// forUsers wants the name and the password of a user before next, by the rules of PLAIN.
+// forUsers wants the name and the password of a user before next.
 func (n *Node) forUsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name, password, given := r.BasicAuth()
-		if given {
-			from, _ := netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
-			refused := n.logins.CheckPassword(r.Context(), httpLogins, from.Addr(), name, password)
-			if refused == nil {
-				next.ServeHTTP(w, r)
-				return
-			}
-			n.logins.Failed(login.Failure{Why: refused, Mechanism: login.Plain, Listener: httpLogins, Address: from, Client: r.UserAgent()})
-			delay := time.NewTimer(n.logins.FailedDelay())
-			defer delay.Stop()
-			select {
-			case <-delay.C:
-			case <-r.Context().Done():
-			}
+		if _, known := n.loggedIn(w, r, httpLogins, "log in with the name and password of a user"); known {
+			next.ServeHTTP(w, r)
 		}
-		w.Header().Set("WWW-Authenticate", `Basic realm="ottla", charset="UTF-8"`)
-		http.Error(w, "log in with the name and password of a user", http.StatusUnauthorized)
 	})
 }
 
-func index(w http.ResponseWriter, _ *http.Request) {
-	fmt.Fprint(w, "ottla\n\n/metrics\n/healthz\n/readyz\n")
+// loggedIn returns the user whose name and password a request has, by the rules of PLAIN. Without them it answers the request with a text.
+func (n *Node) loggedIn(w http.ResponseWriter, r *http.Request, listener, text string) (name string, known bool) {
+	name, password, given := r.BasicAuth()
+	if given {
+		from, _ := netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
+		refused := n.logins.CheckPassword(r.Context(), listener, from.Addr(), name, password)
+		if refused == nil {
+			return name, true
+		}
+		n.metrics.Logins.Count(login.Plain, false)
+		n.logins.Failed(login.Failure{Why: refused, Mechanism: login.Plain, Listener: listener, Address: from, Client: r.UserAgent()})
+		delay := time.NewTimer(n.logins.FailedDelay())
+		defer delay.Stop()
+		select {
+		case <-delay.C:
+		case <-r.Context().Done():
+		}
+	}
+	w.Header().Set("WWW-Authenticate", `Basic realm="ottla", charset="UTF-8"`)
+	http.Error(w, text, http.StatusUnauthorized)
+	return "", false
+}
+
+// index is the first page where there is no console.
+func (n *Node) index(w http.ResponseWriter, _ *http.Request) {
+	fmt.Fprint(w, "ottla\n\n/metrics\n/healthz\n/readyz\n\n")
+	if n.config.Console() == config.ConsoleOff {
+		fmt.Fprintln(w, "The console is off here. The key console turns it on, and ottla console serves it on your own machine.")
+	} else {
+		fmt.Fprintln(w, "This broker stands by. The one that serves has the console, and ottla console works with any of them.")
+	}
 }
 
 // ready says whether clients should be sent here. The parts are complete by the time this is served.
@@ -130,6 +151,9 @@ func (n *Node) stopHTTP() {
 		if n.http.Shutdown(ctx) != nil {
 			_ = n.http.Close()
 		}
+	}
+	if n.console != nil {
+		n.console.Close()
 	}
 	if n.httpBound != nil {
 		_ = n.httpBound.Close() // a second close of the same listener does nothing

@@ -27,6 +27,7 @@ import (
 	"ottla/internal/certs"
 	"ottla/internal/coldstate"
 	"ottla/internal/config"
+	"ottla/internal/console"
 	"ottla/internal/coordinator"
 	"ottla/internal/disk"
 	"ottla/internal/login"
@@ -86,6 +87,7 @@ type Node struct {
 	transactions *transactor.Coordinator
 	server       *server.Server
 	http         *http.Server
+	console      *console.Console // nil: it is off
 
 	certificates map[string]*certs.Server // by listener name, of those that encrypt
 	logins       *login.Service           // nil: nobody logs in
@@ -137,7 +139,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		n.coldFS = o.Shared.Volume.Background() // the logs have all that a cold store loses
 	}
 	for _, step := range []func() error{n.readCertificates, n.lockUsedDirectory, n.bind, n.lockDirectory, n.openState, n.openProducers, n.openSources, n.attach, n.openGroups, n.openTransactions,
-		n.openLogins, n.openRules, n.openQuotas, n.serve, n.serveHTTP} {
+		n.openLogins, n.openRules, n.openQuotas, n.serve, n.openConsole, n.serveHTTP} {
 		err := ctx.Err()
 		if err == nil {
 			err = step()
@@ -303,7 +305,7 @@ func (n *Node) serve() error {
 	n.advertised = n.resolveAdvertised()
 	o := broker.Options{
 		Catalog: n.catalog, Producers: n.producers, IDs: n.ids, Groups: n.groups, Transactions: n.transactions, Logins: n.logins, Rules: n.rules,
-		Quotas: n.quotas, Sources: n.sources, ProducerMemory: n.producerMemory,
+		Quotas: n.quotas, Sources: n.sources, Describe: n.describeBroker,
 		NodeID: int32(n.config.Int("node.id")), ClusterID: n.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
 		Advertised: n.advertisedAddr,
 		AutoCreate: func() bool { return n.catalog.BrokerValue("auto.create.topics.enable") == "true" },

@@ -101,8 +101,8 @@ func (u users) Remove(key string) error {
 	return u.catalog.SetEntries(catalog.TableUsers, []catalog.Entry{{Key: key, Removed: true}})
 }
 
-// httpLogins is the name of http.listener where logins are judged. No listener for clients can have it.
-const httpLogins = "http.listener"
+// httpLogins and consoleLogins are the names of http.listener and the console where logins are judged. No listener for clients can have them.
+const httpLogins, consoleLogins = "http.listener", "http.console"
 
 // openLogins opens what judges logins and keeps users. Users can be made before any listener asks for a login.
 func (n *Node) openLogins() (err error) {
@@ -125,13 +125,17 @@ func (n *Node) openLogins() (err error) {
 		}
 		o.Listeners[httpLogins] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: passwords}
 	}
+	asking := maps.Clone(o.Listeners) // without the console: one that nobody can use does no harm
+	if n.config.Console() != config.ConsoleOff && n.consoleAsksLogin() {
+		o.Listeners[consoleLogins] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: n.consolePasswords(asking)}
+	}
 	if n.logins, err = login.New(o); err != nil {
 		return err
 	}
 	if err := n.makeFirstUser(); err != nil {
 		return err
 	}
-	n.warnOfNoUsers(o.Listeners)
+	n.warnOfNoUsers(asking)
 	return nil
 }
 

@@ -18,10 +18,11 @@ func (n *Node) openSources() error {
 	return nil
 }
 
-// producerMemory is broker.Options.ProducerMemory.
-func (n *Node) producerMemory() (used, budget int64) {
+// describeBroker is broker.Options.Describe.
+func (n *Node) describeBroker(r *sources.Report) {
 	stats := n.producers.Stats()
-	return stats.HotBytes + stats.OverlayBytes + n.cold.MemoryInUse().Total(), n.config.Int("producer.state.memory.bytes")
+	r.MemoryBytes, r.BudgetBytes = stats.HotBytes+stats.OverlayBytes+n.cold.MemoryInUse().Total(), n.config.Int("producer.state.memory.bytes")
+	r.Broker = sources.Broker(n.metrics.Totals())
 }
 
 // refreshSources adds up the instances of each application: a quota holds them together, and their addresses change.

@@ -39,8 +39,18 @@ type Report struct {
 	ExpirationMillis int64     `json:"expiration_ms"`
 	MemoryBytes      int64     `json:"memory_bytes"` // that the state of producers takes
 	BudgetBytes      int64     `json:"budget_bytes"`
+	Broker           Broker    `json:"broker"`
 	Top              []Usage   `json:"top"`
 	OfIDs            []*Source `json:"of_ids,omitempty"` // see Registry.Find
+}
+
+// Broker has counters of the broker's process, since its start.
+type Broker struct {
+	ReceivedBytes int64 `json:"received_bytes"`
+	SentBytes     int64 `json:"sent_bytes"`
+	Requests      int64 `json:"requests"`
+	LoginsRefused int64 `json:"logins_refused"`
+	AccessRefused int64 `json:"access_refused"`
 }
 
 // Usage is what a source has done since the table has it.

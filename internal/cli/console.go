@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ottla/internal/config"
+	"ottla/internal/console"
+)
+
+// consoleReadMax is how long a browser may take for a request, and consoleIdleMax how long its connection stays without one.
+const consoleReadMax, consoleIdleMax = 30 * time.Second, time.Minute
+
+func newConsole(env *Env) *cobra.Command {
+	f, o, port := &clientFlags{env: env, output: outputText}, console.Options{}, uint16(0)
+	cmd := &cobra.Command{
+		Use: "console", Short: "Show any Kafka cluster in a browser: producers, topics, messages, groups and brokers", Args: noArgs,
+		Long: `Serves the console for a cluster on a port of this machine, and prints its address. Ctrl-C ends it.
+
+The pages have your rights on the cluster, so the address has a random token: whoever has it on this machine has these rights too.
+Nothing can be changed unless you give --allow-changes. An Ottla broker serves the same pages itself, at http://127.0.0.1:9464/.`,
+		Example: "  ottla console -b kafka.example.com:9092\n  ottla console --config client.properties --allow-changes",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.serveConsole(cmd, o, port) },
+	}
+	p := cmd.Flags()
+	f.connectionFlags.add(p)
+	p.BoolVar(&o.Writable, "allow-changes", false, "allow to create, change and delete topics, send records and reset offsets")
+	p.StringVar(&o.SchemaRegistry, "schema-registry", "", "`address` of a schema registry, to show Avro: http://[USER:PASSWORD@]HOST:PORT")
+	p.Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0: one that is free")
+	p.DurationVar(&f.timeout, "timeout", 15*time.Second, "how long the start waits for the cluster")
+	return cmd
+}
+
+func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port uint16) error {
+	if err := config.CheckRegistry(o.SchemaRegistry); err != nil && o.SchemaRegistry != "" {
+		return usageError{fmt.Errorf("--schema-registry: %w", err)}
+	}
+	ctx, cancel := f.interruptible(cmd.Context())
+	defer cancel()
+	if err := f.groups(ctx, func(ctx context.Context, c groupClient) error { return c.raw.Ping(ctx) }); err != nil {
+		return err
+	}
+	settings, err := f.settings(f.env.Environ)
+	if err != nil {
+		return usageError{err}
+	}
+	connect, err := settings.Options()
+	if err != nil {
+		return usageError{err}
+	}
+	bound, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
+	if err != nil {
+		return fmt.Errorf("%w (another one: --port)", err)
+	}
+	// The token is in the path: a cookie would be sent to every other port of this machine too.
+	o.Root, o.Bootstrap, o.ClientConfig, o.Tool = "/"+rand.Text(), settings.Brokers, f.config, "ottla "+version()
+	o.User = func(http.ResponseWriter, *http.Request) (console.User, bool) {
+		return console.User{Connect: connect}, true
+	}
+	o.Otherwise = "Start ottla console with --allow-changes to allow changes."
+	pages := console.New(o)
+	defer pages.Close()
+	server := &http.Server{
+		Handler: withToken(o.Root, pages), ReadTimeout: consoleReadMax, IdleTimeout: consoleIdleMax, BaseContext: func(net.Listener) context.Context { return ctx },
+	}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	mode := "read-only"
+	if o.Writable {
+		mode = "changes are allowed"
+	}
+	printLine(cmd.OutOrStdout(), "http://%s%s/", bound.Addr(), o.Root)
+	printLine(cmd.ErrOrStderr(), "Open this address in a browser. It shows %s; %s. Ctrl-C ends it.", strings.Join(settings.Brokers, ","), mode)
+	if err := server.Serve(bound); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// withToken refuses requests whose path does not begin with root, in a time that tells nothing of it.
+func withToken(root string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if subtle.ConstantTimeCompare([]byte(r.URL.Path[:min(len(r.URL.Path), len(root))]), []byte(root)) != 1 {
+			http.Error(w, "Open the whole address that ottla console has printed. Each start makes a new one.", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}

@@ -1,0 +1,136 @@
+package console
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/avro"
+)
+
+const (
+	// decodedBytesMax is the largest key or value that is decoded as Avro or JSON.
+	decodedBytesMax = 1 << 20
+	// registryMax is how long the schema registry may take for an answer of up to schemaBytesMax.
+	registryMax, schemaBytesMax = 3 * time.Second, 1 << 20
+	// schemasMax is how many schemas, with those that they refer to, one page asks for. Bytes that only look like Avro name any number.
+	schemasMax = 100
+	// frameBytes begin a value that has its schema in a registry: a zero byte, and the id.
+	frameBytes = 5
+)
+
+// registry is a schema registry as one request sees it. It speaks the REST API of Confluent's, which the others have too.
+type registry struct {
+	ctx     context.Context
+	address string
+	schemas map[uint32]found
+	asked   int
+	down    error // it is not asked again
+}
+
+type found struct {
+	schema *avro.Schema
+	err    error
+}
+
+func newRegistry(ctx context.Context, address string) *registry {
+	return &registry{ctx: ctx, address: strings.TrimSuffix(address, "/"), schemas: map[uint32]found{}}
+}
+
+func isFramed(b []byte) bool { return len(b) >= frameBytes && b[0] == 0 }
+
+// decode returns a framed value as JSON. whole is false if it is too large for that.
+func (r *registry) decode(b []byte, whole bool) ([]byte, error) {
+	switch {
+	case r == nil:
+		return nil, errors.New("the console has no schema registry (the key console.schema.registry.url, or --schema-registry)")
+	case !isFramed(b):
+		return nil, errors.New("it does not begin with a zero byte and the id of a schema")
+	case !whole:
+		return nil, errors.New("it is too large to be decoded here")
+	}
+	id := binary.BigEndian.Uint32(b[1:])
+	f, known := r.schemas[id]
+	if !known {
+		f.schema, f.err = r.parse(&avro.SchemaCache{}, "/schemas/ids/"+strconv.FormatUint(uint64(id), 10), map[string]bool{})
+		if len(r.schemas) < schemasMax {
+			r.schemas[id] = f
+		}
+	}
+	if f.err != nil {
+		return nil, fmt.Errorf("schema %d: %w", id, f.err)
+	}
+	var value any
+	if rest, err := f.schema.Decode(b[frameBytes:], &value); err != nil || len(rest) > 0 {
+		return nil, fmt.Errorf("it does not fit schema %d", id)
+	}
+	return f.schema.EncodeJSON(value)
+}
+
+// registered is a schema as the registry has it.
+type registered struct {
+	Schema     string `json:"schema"`
+	Type       string `json:"schemaType"` // empty: Avro
+	References []struct {
+		Subject string `json:"subject"`
+		Version int    `json:"version"`
+	} `json:"references"`
+}
+
+// parse reads a schema, after those that it refers to and that are not among seen.
+func (r *registry) parse(cache *avro.SchemaCache, path string, seen map[string]bool) (*avro.Schema, error) {
+	seen[path] = true
+	s, err := r.get(path)
+	if err != nil {
+		return nil, err
+	}
+	if s.Type != "" && s.Type != "AVRO" {
+		return nil, fmt.Errorf("its type is %.20q", s.Type)
+	}
+	for _, ref := range s.References {
+		if path := fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(ref.Subject), ref.Version); !seen[path] {
+			if _, err := r.parse(cache, path, seen); err != nil {
+				return nil, fmt.Errorf("%.100q, which it refers to: %w", ref.Subject, err)
+			}
+		}
+	}
+	return cache.Parse(s.Schema)
+}
+
+func (r *registry) get(path string) (s registered, err error) {
+	if r.asked++; r.down != nil {
+		return s, r.down
+	} else if r.asked > schemasMax {
+		return s, fmt.Errorf("a page asks for %d schemas at most", schemasMax)
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, registryMax)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.address+path, nil)
+	if err != nil {
+		return s, errors.New("the address of the schema registry is wrong")
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		r.down = fmt.Errorf("the schema registry does not answer: %w", errors.Unwrap(err)) // without the address, which may have a login
+		return s, r.down
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusOK:
+		if err := json.NewDecoder(io.LimitReader(resp.Body, schemaBytesMax)).Decode(&s); err != nil {
+			return s, fmt.Errorf("the answer of the schema registry cannot be read: %w", err)
+		}
+		return s, nil
+	case http.StatusNotFound:
+		return s, errors.New("the schema registry does not have it")
+	}
+	return s, fmt.Errorf("the schema registry answers with status %d", resp.StatusCode)
+}

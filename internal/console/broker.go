@@ -1,0 +1,115 @@
+package console
+
+import (
+	"fmt"
+
+	"ottla/internal/investigate/phrase"
+	"ottla/internal/query"
+	"ottla/internal/sources"
+)
+
+const (
+	// partitionsAtOnce is how many partitions are asked for their offsets before the page is first shown. With more, the script fetches that part.
+	partitionsAtOnce = 2000
+	// diskFullShare is from which share in use a disk needs attention.
+	diskFullShare = 0.9
+)
+
+type brokerPage struct {
+	Cluster               *query.Cluster
+	Partitions            int
+	Leads                 map[int32]int // partitions, by broker
+	Leaderless, OutOfSync int
+	Later                 bool // Records and Hanging
+	Records               Trend
+	Counters              *counters // nil: only Ottla tells them
+	Disks                 []query.Disk
+	Quotas                []query.Quota
+	Pager                 pager
+	Hanging               []query.OpenTransaction
+	Missing               struct{ Disks, Quotas, Hanging string }
+	Steps                 []step
+}
+
+type counters struct {
+	Received, Sent, Requests, Refusals Trend
+	LoginsRefused, AccessRefused       int64
+}
+
+// step is something to do.
+type step struct{ Text, Link, Command string }
+
+func (r *request) broker() (err error) {
+	p := &brokerPage{Leads: map[int32]int{}}
+	if p.Cluster, err = r.cluster.Cluster(r.ctx); err != nil {
+		return err
+	}
+	p.countPartitions()
+	p.Disks, err = r.cluster.Disks(r.ctx, p.Cluster)
+	p.Missing.Disks = r.why(err)
+	quotas, err := r.cluster.Quotas(r.ctx)
+	p.Missing.Quotas = r.why(err)
+	p.Quotas, p.Pager = paged(r, quotas)
+	if p.Later = p.Partitions > partitionsAtOnce && !r.refreshes(); !p.Later {
+		written, _ := r.cluster.Written(r.ctx, p.Cluster)
+		p.Records = r.growth("cluster", "", written)
+		p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
+		p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.why(err)
+	}
+	var leak *leak
+	if report, err := r.cluster.Sources(r.ctx, sourcesShown); err == nil {
+		p.Counters, leak = r.counters(&report.Broker), r.leakOf(&report)
+	}
+	p.Steps = r.steps(p, leak)
+	return r.show("broker", "broker", "Broker", p)
+}
+
+func (p *brokerPage) countPartitions() {
+	for _, t := range p.Cluster.Topics {
+		p.Partitions += len(t.Partitions)
+		for _, partition := range t.Partitions {
+			if p.Leads[partition.Leader]++; partition.Leader < 0 {
+				p.Leaderless++
+			} else if partition.InSync < partition.Replicas {
+				p.OutOfSync++
+			}
+		}
+	}
+}
+
+func (r *request) counters(b *sources.Broker) *counters {
+	return &counters{
+		r.growth("received", "", b.ReceivedBytes), r.growth("sent", "", b.SentBytes), r.growth("requests", "", b.Requests), r.growth("logins", "", b.LoginsRefused),
+		b.LoginsRefused, b.AccessRefused,
+	}
+}
+
+// steps are what needs attention, the most urgent first.
+func (r *request) steps(p *brokerPage, leak *leak) (out []step) {
+	if p.Leaderless > 0 {
+		out = append(out, step{Text: fmt.Sprintf("%s without a leader. Start the brokers that are missing.", phrase.Plural(float64(p.Leaderless), "partition is", "partitions are"))})
+	}
+	for _, d := range p.Disks {
+		if d.Err != nil {
+			out = append(out, step{Text: fmt.Sprintf("Look at broker %d and its disk: %v.", d.Broker, d.Err)})
+		} else if used := 1 - float64(d.Free)/float64(d.Total); d.Total > 0 && used >= diskFullShare {
+			out = append(out, step{Text: fmt.Sprintf("The disk of broker %d is %s full. Give it more room, or shorten the retention of large topics.", d.Broker, phrase.Percent(used)), Link: "/topics"})
+		}
+	}
+	for _, t := range p.Hanging[:min(len(p.Hanging), readersShown)] {
+		out = append(out, step{
+			Text:    fmt.Sprintf("A transaction hangs on %s, partition %d: consumers with read_committed cannot get past it. Abort it:", t.Topic, t.Partition),
+			Command: r.command("txn abort --topic %s --partition %d --start-offset %d", phrase.ShellWord(t.Topic), t.Partition, t.StartOffset),
+		})
+	}
+	if p.OutOfSync > 0 {
+		out = append(out, step{Text: fmt.Sprintf("%s replicas that are out of sync. Look for a broker that is down or slow.", phrase.Plural(float64(p.OutOfSync), "partition has", "partitions have"))})
+	}
+	if leak != nil {
+		out = append(out, step{Text: leak.String(), Link: "/"})
+	}
+	if p.Counters != nil && p.Counters.Refusals.Known && p.Counters.Refusals.PerSecond > 0 {
+		out = append(out, step{Text: "Logins are being refused. The log of the broker names the users and their addresses."})
+	}
+	return out
+}

@@ -1,0 +1,252 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/query"
+)
+
+const (
+	// limitMax is how many records a page shows, and scanDefault how many a search looks at.
+	limitMax, scanDefault = 500, 1_000_000
+	// problemsMax is how many batches that cannot be read a page names.
+	problemsMax = 10
+	// progressPause is the least time between two reports of progress.
+	progressPause = 100 * time.Millisecond
+)
+
+// read returns what the query asks for.
+func (r *request) read(limitMost int64) (q query.Read, err error) {
+	in := r.get("in")
+	q = query.Read{
+		Topic: r.get("topic"), From: query.From(cmp.Or(r.get("from"), string(query.FromNewest))), Uncommitted: r.get("uncommitted") != "",
+		Search: []byte(r.get("search")), InKey: in == "" || in == "key", InValue: in == "" || in == "value", InHeaders: in == "" || in == "headers",
+	}
+	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
+	limit, limitErr := r.integer("limit", rowsMax, 1, limitMost)
+	q.Partition, q.Limit = int32(partition), int(limit)
+	q.ScanMax, err = r.integer("scan", scanDefault, 1, math.MaxInt64)
+	if err = cmp.Or(partitionErr, limitErr, err); err != nil {
+		return q, err
+	}
+	switch q.From {
+	case query.FromNewest, query.FromStart, query.FromLive:
+	case query.FromOffset:
+		q.Offset, err = r.integer("offset", 0, 0, math.MaxInt64)
+	case query.FromTime:
+		q.Time, err = r.moment("time")
+	default:
+		err = invalid("Messages are read from newest, start, offset, time or live, not from %.50q.", q.From)
+	}
+	if !q.InKey && !q.InValue && !q.InHeaders {
+		err = invalid("A search looks in key, value or headers, not in %.50q.", in)
+	}
+	return q, err
+}
+
+type messagesPage struct {
+	Topics   []string // to choose from, if none is chosen
+	Pager    pager
+	Read     query.Read
+	Streams  bool // the script fetches the records
+	Rows     []recordRow
+	Summary  string
+	Problems []string
+}
+
+func (r *request) messages() error {
+	if r.get("topic") == "" {
+		return r.chooseTopic()
+	}
+	q, err := r.read(limitMax)
+	if err != nil {
+		return err
+	}
+	f, err := r.formatter(previewBytes)
+	if err != nil {
+		return err
+	}
+	p := messagesPage{Read: q, Streams: q.From == query.FromLive || len(q.Search) > 0}
+	if p.Streams {
+		_, err = r.cluster.Topic(r.ctx, q.Topic)
+	} else {
+		var at query.Progress
+		at, err = r.cluster.Read(r.ctx, q, query.Sink{
+			Record: func(record *query.Record) error {
+				p.Rows = append(p.Rows, f.row(record))
+				return nil
+			},
+			Problem: func(err error) { p.Problems = append(p.Problems[:min(len(p.Problems), problemsMax-1)], err.Error()) },
+		})
+		p.Summary = summary(&q, at, len(p.Rows))
+	}
+	if err != nil {
+		return err
+	}
+	return r.show("messages", "messages", "Messages of "+q.Topic, p)
+}
+
+func (r *request) chooseTopic() error {
+	cluster, err := r.cluster.Cluster(r.ctx)
+	if err != nil {
+		return err
+	}
+	var p messagesPage
+	leftOut := r.filter()
+	for _, t := range cluster.Topics {
+		if !t.Internal && !leftOut(t.Name) {
+			p.Topics = append(p.Topics, t.Name)
+		}
+	}
+	p.Topics, p.Pager = paged(r, p.Topics)
+	return r.show("messages", "messages", "Messages", p)
+}
+
+// summary says what a read has done so far.
+func summary(q *query.Read, at query.Progress, shown int) string {
+	text := fmt.Sprintf("Records shown: %d.", shown)
+	switch {
+	case q.From == query.FromLive && at.Skipped > 0:
+		return fmt.Sprintf("New records: %s read, %s skipped because they came too fast.", number(at.Scanned), number(at.Skipped))
+	case q.From == query.FromLive:
+		return fmt.Sprintf("New records: %s read, %s found.", number(at.Scanned), number(at.Found))
+	case len(q.Search) > 0:
+		text = fmt.Sprintf("Searched %s %s and found %s.", number(at.Scanned), map[bool]string{true: "record", false: "records"}[at.Scanned == 1], number(at.Found))
+		if at.Partial {
+			text += " A limit has left records out: raise it, or choose where to begin."
+		}
+	case at.Partial:
+		text += " Only some records of each partition were read: choose a partition to see all."
+	}
+	return text
+}
+
+// event is one line of a stream.
+type event struct {
+	Row     string `json:"row,omitempty"` // HTML
+	Problem string `json:"problem,omitempty"`
+	Summary string `json:"summary,omitempty"`
+	Done    int64  `json:"done,omitempty"`
+	Total   int64  `json:"total,omitempty"`
+	End     bool   `json:"end,omitempty"`
+}
+
+// streamMessages sends records and progress as JSON lines, until the read ends or the browser leaves.
+func (r *request) streamMessages() error {
+	q, err := r.read(limitMax)
+	if err != nil {
+		return err
+	}
+	f, err := r.formatter(previewBytes)
+	if err != nil {
+		return err
+	}
+	r.w.Header().Set("Content-Type", "application/x-ndjson")
+	out, reported, problems := json.NewEncoder(r), time.Time{}, 0
+	at, err := r.cluster.Read(r.ctx, q, query.Sink{
+		Record: func(record *query.Record) error {
+			var html bytes.Buffer
+			if err := templates()["messages"].ExecuteTemplate(&html, "record", r.page("", "", f.row(record))); err != nil {
+				return err
+			}
+			return out.Encode(event{Row: html.String()})
+		},
+		Progress: func(at query.Progress) error {
+			if time.Since(reported) < progressPause {
+				return nil
+			}
+			reported = time.Now()
+			return out.Encode(event{Summary: summary(&q, at, 0), Done: at.Done, Total: at.Total})
+		},
+		Problem: func(err error) {
+			if problems++; problems <= problemsMax {
+				_ = out.Encode(event{Problem: err.Error()}) // the next write fails too
+			}
+		},
+	})
+	if q.From == query.FromLive && r.ctx.Err() != nil {
+		err = invalid("A live view ends after an hour. Load the page again to go on.")
+	}
+	_ = out.Encode(event{Summary: summary(&q, at, 0), Problem: r.why(err), End: true}) // the browser may have left
+	return nil
+}
+
+// record returns the whole record that the query names.
+func (r *request) record() (*query.Record, error) {
+	partition, partitionErr := r.integer("partition", 0, 0, math.MaxInt32)
+	offset, err := r.integer("offset", 0, 0, math.MaxInt64)
+	if err = errors.Join(partitionErr, err); err != nil {
+		return nil, err
+	}
+	return r.cluster.Record(r.ctx, query.TopicPartition{Topic: r.get("topic"), Partition: int32(partition)}, offset)
+}
+
+func (r *request) message() error {
+	f, err := r.formatter(wholeBytes)
+	if err != nil {
+		return err
+	}
+	record, err := r.record()
+	if err != nil {
+		return err
+	}
+	if r.get("raw") != "" {
+		r.attachment(fmt.Sprintf("%s-%d-%d.bin", record.Topic, record.Partition, record.Offset), "application/octet-stream")
+		_, _ = r.Write(record.Value) // the browser may have left
+		return nil
+	}
+	return r.show("message", "messages", fmt.Sprintf("Record %d of %s, partition %d", record.Offset, record.Topic, record.Partition), f.row(record))
+}
+
+func (r *request) send() error {
+	partition, partitionErr := r.integer("to", query.AllPartitions, 0, math.MaxInt32)
+	headers, err := r.pairs("headers")
+	if err = errors.Join(partitionErr, err); err != nil {
+		return err
+	}
+	// Browsers send each line break of a text area as CR LF.
+	record := &kgo.Record{Topic: r.get("topic"), Partition: int32(partition), Value: []byte(strings.ReplaceAll(r.PostFormValue("value"), "\r\n", "\n"))}
+	if key := r.PostFormValue("key"); key != "" {
+		record.Key = []byte(key)
+	}
+	if r.PostFormValue("null") != "" {
+		if len(record.Value) > 0 {
+			return invalid("A tombstone has no value. Remove the value, or clear the box for a tombstone.")
+		}
+		record.Value = nil
+	}
+	for _, h := range headers {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	return r.sendRecord(record)
+}
+
+// sendAgain appends the key, value and headers of a record to its partition, byte for byte.
+func (r *request) sendAgain() error {
+	old, err := r.record()
+	if err != nil {
+		return err
+	}
+	return r.sendRecord(&kgo.Record{Topic: old.Topic, Partition: old.Partition, Key: old.Key, Value: old.Value, Headers: slices.Clone(old.Headers)})
+}
+
+func (r *request) sendRecord(record *kgo.Record) error {
+	sent, err := r.cluster.Send(r.ctx, record)
+	if err != nil {
+		return err
+	}
+	if _, err := r.cluster.Record(r.ctx, query.TopicPartition{Topic: sent.Topic, Partition: sent.Partition}, sent.Offset); err != nil { // as for who may only write
+		return r.done("written", "/topic", "name", sent.Topic)
+	}
+	return r.done("sent", "/message", "topic", sent.Topic, "partition", sent.Partition, "offset", sent.Offset)
+}

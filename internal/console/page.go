@@ -1,0 +1,263 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"html/template"
+	"net"
+	"net/http"
+	"net/url"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/investigate/phrase"
+	"ottla/internal/query"
+)
+
+// templates are the pages by name, each with the layout.
+var templates = sync.OnceValue(func() map[string]*template.Template {
+	layout := template.Must(template.New("").Funcs(template.FuncMap{
+		"name": phrase.Typed, "number": number, "bytes": size, "rate": rate, "span": phrase.Span, "percent": phrase.Percent, "time": clock,
+		"upper": strings.ToUpper, "plain": func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
+	}).ParseFS(files, "pages/layout.html"))
+	out := map[string]*template.Template{}
+	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "problem"} {
+		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))
+	}
+	return out
+})
+
+const unknown = "–"
+
+func number(n any) string {
+	f, _ := strconv.ParseFloat(fmt.Sprint(n), 64)
+	if f < 0 {
+		return unknown
+	}
+	return phrase.Exact(f)
+}
+
+func size(n any) string {
+	f, _ := strconv.ParseFloat(fmt.Sprint(n), 64)
+	if f < 0 {
+		return unknown
+	}
+	return phrase.Bytes(f)
+}
+
+func rate(perSecond float64) string {
+	if perSecond < 100 {
+		return strconv.FormatFloat(perSecond, 'f', 1, 64)
+	}
+	return phrase.Exact(perSecond)
+}
+
+func clock(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.000") }
+
+// page is what every template gets.
+type page struct {
+	*Options
+	r       *request
+	Section string
+	Title   string
+	User    string
+	Notice  string
+	Data    any
+}
+
+// Link returns the address of a page with pairs of key and value. Names are in the query, where any bytes are safe; an empty value is left out.
+func (p *page) Link(to string, pairs ...any) string { return p.r.link(to, nil, pairs...) }
+
+// Here returns the address of another page with the query of this one, changed by some pairs.
+func (p *page) Here(to string, pairs ...any) string { return p.r.link(to, p.r.URL.Query(), pairs...) }
+
+// Get returns a value of this page's query.
+func (p *page) Get(key string) string { return p.r.get(key) }
+
+// Path is that of this page.
+func (p *page) Path() string { return strings.TrimPrefix(p.r.URL.Path, p.Root) }
+
+// With returns the page with other data, for a part of it.
+func (p *page) With(data any) *page {
+	part := *p
+	part.Data = data
+	return &part
+}
+
+func (r *request) get(key string) string { return r.URL.Query().Get(key) }
+
+func (r *request) link(to string, values url.Values, pairs ...any) string {
+	if values == nil {
+		values = url.Values{}
+	}
+	values.Del("done")
+	values.Del("refresh")
+	for i := 0; i+1 < len(pairs); i += 2 {
+		values.Set(fmt.Sprint(pairs[i]), fmt.Sprint(pairs[i+1]))
+	}
+	for key := range values {
+		if values.Get(key) == "" {
+			values.Del(key)
+		}
+	}
+	if len(values) == 0 {
+		return r.c.o.Root + to
+	}
+	return r.c.o.Root + to + "?" + values.Encode()
+}
+
+// refreshes says that the script asks, for a page that is shown already: now the parts that take long are wanted too.
+func (r *request) refreshes() bool { return r.get("refresh") != "" }
+
+// notices are what a page says after a change. The address names one: a text in it could be anybody's.
+var notices = map[string]string{
+	"created": "The topic was created.", "configured": "The configuration was changed.", "grown": "The partitions were added.",
+	"deleted": "The topic was deleted.", "sent": "The record was sent. This is how it is stored.", "written": "The record was sent.",
+	"reset": "The offsets were reset.",
+}
+
+// done sends the browser to a page that says what was done.
+func (r *request) done(notice, to string, pairs ...any) error {
+	http.Redirect(r.w, r.Request, r.link(to, nil, append(pairs, "done", notice)...), http.StatusSeeOther)
+	return nil
+}
+
+func (r *request) page(section, title string, data any) *page {
+	return &page{Options: &r.c.o, r: r, Section: section, Title: title, User: r.user.Name, Notice: notices[r.get("done")], Data: data}
+}
+
+func (r *request) show(name, section, title string, data any) error {
+	return r.render(http.StatusOK, name, r.page(section, title, data))
+}
+
+func (r *request) render(status int, name string, p *page) error {
+	var b bytes.Buffer
+	if err := templates()[name].ExecuteTemplate(&b, "layout", p); err != nil {
+		return &problem{http.StatusInternalServerError, "The page cannot be made: " + err.Error()}
+	}
+	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	r.w.WriteHeader(status)
+	_, _ = r.Write(bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd"))) // fields repeat the query, which may be any bytes; the browser may have left
+	return nil
+}
+
+// problem is an error in words for the user.
+type problem struct {
+	status int
+	text   string
+}
+
+func (p *problem) Error() string { return p.text }
+
+func invalid(format string, args ...any) error {
+	return &problem{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+}
+
+// explain puts an error into words.
+func (r *request) explain(err error) *problem {
+	if known, is := errors.AsType[*problem](err); is {
+		return known
+	}
+	answer, answered := errors.AsType[*kerr.Error](err)
+	switch {
+	case query.IsDenied(err) && answered:
+		return &problem{http.StatusForbidden, "You lack the right for this (" + answer.Message + "). An administrator can give it with ottla acl add."}
+	case errors.Is(err, query.ErrNoRecord):
+		return &problem{http.StatusNotFound, "There is no record at this offset: it is not written yet, was deleted or compacted, or is the marker of a transaction."}
+	case answer == kerr.GroupIDNotFound:
+		return &problem{http.StatusNotFound, "There is no such group."}
+	case answer == kerr.UnknownTopicOrPartition, answer == kerr.UnknownTopicID:
+		return &problem{http.StatusNotFound, "There is no such topic or partition."}
+	case answer == kerr.UnknownMemberID:
+		return &problem{http.StatusConflict, "The group has members. Stop its consumers first."}
+	case answered:
+		return &problem{http.StatusBadRequest, "The broker refuses: " + err.Error()}
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(r.ctx.Err(), context.DeadlineExceeded):
+		return &problem{http.StatusGatewayTimeout, "The cluster at " + r.bootstrap() + " has not answered in time. If you asked for a change, it may still be made."}
+	case errors.As(err, new(*net.OpError)):
+		return &problem{http.StatusBadGateway, "The cluster at " + r.bootstrap() + " cannot be reached: " + err.Error()}
+	}
+	return &problem{http.StatusBadGateway, "The cluster at " + r.bootstrap() + " cannot be asked: " + err.Error()}
+}
+
+// why is explain for a part of a page that is missing; empty for no error.
+func (r *request) why(err error) string {
+	if err == nil {
+		return ""
+	}
+	return r.explain(err).text
+}
+
+func (r *request) fail(err error) {
+	p := r.explain(err)
+	if r.render(p.status, "problem", r.page("", http.StatusText(p.status), p.text)) != nil {
+		http.Error(r.w, p.text, p.status)
+	}
+}
+
+func (r *request) bootstrap() string { return strings.Join(r.c.o.Bootstrap, ",") }
+
+// command returns a command line of ottla for this cluster.
+func (r *request) command(format string, args ...any) string {
+	line := "ottla " + fmt.Sprintf(format, args...) + " -b " + phrase.ShellWord(r.bootstrap())
+	if r.c.o.ClientConfig != "" {
+		line += " --config " + phrase.ShellWord(r.c.o.ClientConfig)
+	}
+	return line
+}
+
+// integer reads a field of the query or the form; usual if it is empty.
+func (r *request) integer(key string, usual, least, most int64) (int64, error) {
+	text := strings.TrimSpace(r.FormValue(key))
+	if text == "" {
+		return usual, nil
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n < least || n > most {
+		return 0, invalid("The field %s has %.50q: want a whole number from %d to %d.", key, text, least, most)
+	}
+	return n, nil
+}
+
+// moment reads a time as the field of a browser sends it, which means UTC here, or with a zone.
+func (r *request) moment(key string) (time.Time, error) {
+	text := strings.Replace(strings.TrimSpace(r.FormValue(key)), " ", "T", 1)
+	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, invalid("The field %s has %.50q: want a time in UTC, such as 2026-01-31T14:00.", key, text)
+}
+
+// rowsMax is how many rows of a list a page has.
+const rowsMax = 50
+
+// pager says which part of a list is shown.
+type pager struct{ First, Last, Total, Previous, Next int } // a page that does not exist is 0
+
+// paged returns the part of a list that the query asks for.
+func paged[T any](r *request, all []T) ([]T, pager) {
+	last := max((len(all)+rowsMax-1)/rowsMax, 1)
+	n, _ := strconv.Atoi(r.get("page"))
+	n = min(max(n, 1), last)
+	rows := all[(n-1)*rowsMax : min(n*rowsMax, len(all))]
+	p := pager{First: (n-1)*rowsMax + 1, Last: (n-1)*rowsMax + len(rows), Total: len(all), Previous: n - 1}
+	if n < last {
+		p.Next = n + 1
+	}
+	return rows, p
+}
+
+// filter returns whether a name is left out by the query's filter.
+func (r *request) filter() func(name string) bool {
+	part := strings.ToLower(r.get("filter"))
+	return func(name string) bool { return part != "" && !strings.Contains(strings.ToLower(name), part) }
+}

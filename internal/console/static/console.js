@@ -1,0 +1,154 @@
+// @ts-check
+// Refreshes the parts of a page that change, and shows searches and live views. All HTML comes from the server's templates.
+"use strict";
+
+/** The first refresh comes soon, since a rate needs a second look. Times are in ms. */
+const firstRefresh = 1200, refreshPause = 2500;
+/** A page that takes long is refreshed less often: the cluster works for it a fifth of the time at most. */
+const pausePerWork = 4;
+
+/**
+ * Shows why the page is out of date; with an empty text, that it is not.
+ * @param {string} why
+ */
+function showStale(why) {
+  const note = document.getElementById("stale");
+  if (!note) return;
+  note.hidden = !why;
+  note.textContent = why && `This page is out of date. ${why}`;
+}
+
+/**
+ * Reads an answer as a page, and throws the words of one that reports a problem.
+ * @param {Response} answer
+ * @returns {Promise<Document>}
+ */
+async function pageOf(answer) {
+  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  if (!answer.ok) throw new Error((page.getElementById("problem") ?? page.body).textContent ?? "");
+  return page;
+}
+
+/**
+ * @param {unknown} error
+ * @returns {string}
+ */
+const words = (error) => (error instanceof Error && !(error instanceof TypeError) ? error.message : "The console does not answer.");
+
+/**
+ * Makes a node like another one, and touches only what differs: so focus, selection, scrolling and open details stay.
+ * @param {Node} shown
+ * @param {Node} fresh
+ */
+function update(shown, fresh) {
+  if (shown.nodeName !== fresh.nodeName) {
+    shown.parentNode?.replaceChild(document.importNode(fresh, true), shown);
+  } else if (shown instanceof Element && fresh instanceof Element) {
+    for (const name of new Set([...shown.getAttributeNames(), ...fresh.getAttributeNames()])) {
+      const value = fresh.getAttribute(name);
+      if (name === "open" || value === shown.getAttribute(name)) continue;
+      if (value === null) shown.removeAttribute(name);
+      else shown.setAttribute(name, value);
+    }
+    fresh.childNodes.forEach((child, i) => (shown.childNodes[i] ? update(shown.childNodes[i], child) : shown.append(document.importNode(child, true))));
+    while (shown.childNodes.length > fresh.childNodes.length) shown.lastChild?.remove();
+  } else if (shown.nodeValue !== fresh.nodeValue) {
+    shown.nodeValue = fresh.nodeValue;
+  }
+}
+
+/** Fetches the page again and again while somebody can see it. */
+async function refresh() {
+  const began = performance.now();
+  if (!document.hidden) {
+    try {
+      const address = new URL(location.href);
+      address.searchParams.set("refresh", "1");
+      const page = await pageOf(await fetch(address.origin + address.pathname + address.search));
+      for (const part of document.querySelectorAll("[data-live]")) {
+        const fresh = page.getElementById(part.id);
+        if (fresh) update(part, fresh);
+      }
+      showStale("");
+    } catch (error) {
+      showStale(words(error));
+    }
+  }
+  setTimeout(refresh, Math.max(refreshPause, pausePerWork * (performance.now() - began)));
+}
+
+/** @typedef {{row?: string, problem?: string, summary?: string, done?: number, total?: number, end?: boolean}} StreamEvent */
+
+/**
+ * Yields the lines of a stream.
+ * @param {ReadableStream<Uint8Array>} body
+ * @returns {AsyncGenerator<StreamEvent>}
+ */
+async function* eventsOf(body) {
+  const reader = body.getReader(), decoder = new TextDecoder();
+  let rest = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = (rest + decoder.decode(part.value, { stream: true })).split("\n");
+    rest = lines.pop() ?? "";
+    for (const line of lines) yield JSON.parse(line);
+  }
+}
+
+/** @param {string} text */
+function addProblem(text) {
+  const note = document.createElement("p");
+  note.className = "note bad";
+  note.textContent = text;
+  document.getElementById("problems")?.append(note);
+}
+
+/**
+ * Shows the records of a search or a live view as they come.
+ * @param {HTMLElement} list
+ */
+async function follow(list) {
+  const progress = /** @type {HTMLProgressElement} */ (document.getElementById("progress"));
+  const stop = /** @type {HTMLButtonElement} */ (document.getElementById("stop"));
+  const summary = /** @type {HTMLElement} */ (document.getElementById("summary"));
+  const control = new AbortController();
+  stop.addEventListener("click", () => control.abort());
+  addEventListener("pagehide", () => control.abort());
+  try {
+    const answer = await fetch(location.origin + list.dataset.stream, { signal: control.signal });
+    if (!answer.ok || !answer.body) return void (await pageOf(answer));
+    let ended = false;
+    for await (const event of eventsOf(answer.body)) {
+      if (event.row) list.insertAdjacentHTML("newestFirst" in list.dataset ? "afterbegin" : "beforeend", event.row);
+      if (list.children.length > Number(list.dataset.limit)) list.lastElementChild?.remove();
+      if (event.problem) addProblem(event.problem);
+      if (event.summary) summary.textContent = event.summary;
+      if (event.total) progress.value = (event.done ?? 0) / event.total;
+      ended = event.end ?? false;
+    }
+    if (!ended) addProblem("The console has stopped answering.");
+  } catch (error) {
+    if (control.signal.aborted) summary.textContent = `Stopped. ${summary.textContent}`;
+    else addProblem(words(error));
+  } finally {
+    progress.hidden = stop.hidden = true;
+  }
+}
+
+/**
+ * Shows only the fields that belong to a choice.
+ * @param {HTMLSelectElement} choice
+ */
+function showFieldsOf(choice) {
+  for (const field of choice.form?.querySelectorAll("label") ?? []) {
+    if (field.dataset.for) field.hidden = !field.dataset.for.split(" ").includes(choice.value);
+  }
+}
+
+for (const choice of document.querySelectorAll("select")) {
+  if (!("chooses" in choice.dataset)) continue;
+  showFieldsOf(choice);
+  choice.addEventListener("change", () => showFieldsOf(choice));
+}
+const records = document.getElementById("records");
+if (records?.dataset.stream) void follow(records);
+if (document.querySelector("[data-live]")) setTimeout(refresh, firstRefresh);

@@ -1,0 +1,149 @@
+package console
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"strings"
+
+	"ottla/internal/query"
+)
+
+const (
+	// groupsAtOnce is how many groups are asked for their offsets before a page is first shown. With more, the script fetches that part.
+	groupsAtOnce = 200
+	// readersShown is how many groups the list of topics names for each.
+	readersShown = 3
+)
+
+type topicRow struct {
+	*query.Topic
+	Rate    Trend
+	Readers []query.Reader
+	More    int // readers that are not named
+}
+
+// readersState says why the groups that read topics are missing, if they are.
+type readersState struct {
+	Later   bool
+	Missing string
+}
+
+// rows measures topics and finds their readers, of which each gets at most some.
+func (r *request) rows(topics []*query.Topic, most int) (rows []topicRow, state readersState, err error) {
+	if err := r.cluster.Measure(r.ctx, topics...); err != nil || len(topics) == 0 {
+		return nil, state, err
+	}
+	for _, t := range topics {
+		rows = append(rows, topicRow{Topic: t, Rate: r.growth("topic", t.Name, t.Written())})
+	}
+	var readers map[string][]query.Reader
+	groups, err := r.cluster.Groups(r.ctx)
+	if state.Later = err == nil && len(groups) > groupsAtOnce && !r.refreshes(); err == nil && !state.Later {
+		readers, err = r.cluster.Readers(r.ctx, groups, topics...)
+	}
+	state.Missing = r.why(err)
+	for i := range rows {
+		all := readers[rows[i].Name]
+		rows[i].Readers, rows[i].More = all[:min(len(all), most)], max(len(all)-most, 0)
+	}
+	return rows, state, nil
+}
+
+func (r *request) topics() error {
+	cluster, err := r.cluster.Cluster(r.ctx)
+	if err != nil {
+		return err
+	}
+	leftOut, internal := r.filter(), r.get("internal") != ""
+	shown, pager := paged(r, slices.DeleteFunc(cluster.Topics, func(t *query.Topic) bool { return leftOut(t.Name) || t.Internal && !internal }))
+	rows, readers, err := r.rows(shown, readersShown)
+	if err != nil {
+		return err
+	}
+	return r.show("topics", "topics", "Topics", map[string]any{"Rows": rows, "Pager": pager, "Readers": readers})
+}
+
+func (r *request) topic() error {
+	t, err := r.cluster.Topic(r.ctx, r.get("name"))
+	if err != nil {
+		return err
+	}
+	rows, readers, err := r.rows([]*query.Topic{t}, rowsMax)
+	if err != nil {
+		return err
+	}
+	settings, err := r.cluster.Settings(r.ctx, t.Name)
+	defaults := len(slices.DeleteFunc(slices.Clone(settings), func(s query.Setting) bool { return !s.Own && !s.OfBroker }))
+	partitions, pager := paged(r, t.Partitions)
+	return r.show("topic", "topics", t.Name, map[string]any{
+		"Topic": rows[0], "Readers": readers, "Partitions": partitions, "Pager": pager,
+		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.why(err),
+	})
+}
+
+// pairs reads the lines KEY=VALUE of a field.
+func (r *request) pairs(field string) (out [][2]string, err error) {
+	for line := range strings.Lines(r.PostFormValue(field)) {
+		if line = strings.TrimRight(line, "\r\n"); strings.TrimSpace(line) == "" {
+			continue
+		}
+		key, value, found := strings.Cut(line, "=")
+		if !found || strings.TrimSpace(key) == "" {
+			return nil, invalid("The field %s has the line %.50q: want KEY=VALUE.", field, line)
+		}
+		out = append(out, [2]string{strings.TrimSpace(key), value})
+	}
+	return out, nil
+}
+
+func (r *request) createTopic() error {
+	name := strings.TrimSpace(r.PostFormValue("name"))
+	partitions, partitionsErr := r.integer("partitions", -1, 1, math.MaxInt32)
+	replicas, replicasErr := r.integer("replicas", -1, 1, math.MaxInt16)
+	lines, err := r.pairs("configuration")
+	if err = errors.Join(partitionsErr, replicasErr, err); err != nil {
+		return err
+	}
+	settings := map[string]*string{}
+	for _, line := range lines {
+		settings[line[0]] = new(strings.TrimSpace(line[1]))
+	}
+	if err := r.cluster.CreateTopic(r.ctx, name, int32(partitions), int16(replicas), settings); err != nil {
+		return err
+	}
+	return r.done("created", "/topics", "filter", name) // not the topic's own page: the brokers of Kafka learn of it a moment later
+}
+
+func (r *request) configureTopic() error {
+	key, value := strings.TrimSpace(r.PostFormValue("key")), new(strings.TrimSpace(r.PostFormValue("value")))
+	if r.PostFormValue("unset") != "" {
+		value = nil
+	}
+	if err := r.cluster.Configure(r.ctx, r.get("name"), map[string]*string{key: value}); err != nil {
+		return err
+	}
+	return r.done("configured", "/topic", "name", r.get("name"))
+}
+
+func (r *request) growTopic() error {
+	count, err := r.integer("partitions", 0, 1, math.MaxInt32)
+	if err == nil {
+		err = r.cluster.GrowTopic(r.ctx, r.get("name"), int(count))
+	}
+	if err != nil {
+		return err
+	}
+	return r.done("grown", "/topic", "name", r.get("name"))
+}
+
+func (r *request) deleteTopic() error {
+	name := r.get("name")
+	if r.PostFormValue("confirm") != name {
+		return invalid("Nothing was deleted: the name that you typed is not that of the topic.")
+	}
+	if err := r.cluster.DeleteTopic(r.ctx, name); err != nil {
+		return err
+	}
+	return r.done("deleted", "/topics")
+}

@@ -1,0 +1,54 @@
+package phrase
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Typed writes a name that others chose as it can be given to a command again, and so that it changes neither colours, nor lines, nor
+// columns, which two blanks divide: where it would, as $'a\tb', which shells make the name of.
+func Typed(name string) string {
+	isPlain := func(r rune) bool { return r == ' ' || unicode.IsGraphic(r) && !unicode.IsSpace(r) }
+	if utf8.ValidString(name) && !strings.ContainsFunc(name, func(r rune) bool { return !isPlain(r) }) &&
+		!strings.Contains(name, "  ") && !strings.HasPrefix(name, "$'") && strings.TrimSpace(name) == name {
+		return name
+	}
+	var b strings.Builder
+	b.WriteString("$'")
+	for before := rune(0); name != ""; {
+		r, size := utf8.DecodeRuneInString(name)
+		switch {
+		case r == '\'' || r == '\\':
+			b.WriteString(`\` + string(r))
+		case r == '\t':
+			b.WriteString(`\t`)
+		case r == '\n':
+			b.WriteString(`\n`)
+		case r == utf8.RuneError && size == 1, r < ' ', r == ' ' && before == ' ', r == 0x7f:
+			fmt.Fprintf(&b, `\x%02x`, name[0])
+		case isPlain(r):
+			b.WriteRune(r)
+		case r > 0xffff:
+			fmt.Fprintf(&b, `\U%08x`, r)
+		default:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		}
+		before, name = r, name[size:]
+	}
+	return b.String() + "'"
+}
+
+// ShellWord writes a name that others chose as one word of a command that can be pasted.
+func ShellWord(name string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/@,+-"
+	shown := Typed(name)
+	switch {
+	case shown != name: // it is $'...' already
+		return shown
+	case name != "" && strings.Trim(name, plain) == "":
+		return name
+	}
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+}

@@ -1,0 +1,31 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+)
+
+// Totals are a few counters, for those who ask through Kafka's protocol.
+type Totals struct {
+	ReceivedBytes, SentBytes, Requests, LoginsRefused, AccessRefused int64
+}
+
+// Totals reads the counters.
+func (m *Metrics) Totals() Totals {
+	t := Totals{ReceivedBytes: count(m.Server.BytesIn), SentBytes: count(m.Server.BytesOut), AccessRefused: count(m.Access.Refused)}
+	for i := range m.Server.api {
+		t.Requests += count(m.Server.api[i].Requests)
+	}
+	for _, outcomes := range m.Logins.by {
+		t.LoginsRefused += count(outcomes.failed)
+	}
+	return t
+}
+
+func count(c prometheus.Counter) int64 {
+	var m dto.Metric
+	if c == nil || c.Write(&m) != nil {
+		return 0
+	}
+	return int64(m.GetCounter().GetValue())
+}

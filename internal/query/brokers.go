@@ -1,0 +1,83 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Disk is a data directory of a broker. Its sizes are Unknown before Apache Kafka 3.3.
+type Disk struct {
+	Broker      int32
+	Dir         string
+	Total, Free int64
+	Err         error
+}
+
+// Disks returns the data directories of all brokers. It needs DESCRIBE on the cluster.
+func (c *Client) Disks(ctx context.Context, cluster *Cluster) (out []Disk, err error) {
+	for _, b := range cluster.Brokers {
+		req := kmsg.NewPtrDescribeLogDirsRequest()
+		req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // null would list all partitions
+		resp, err := req.RequestWith(ctx, c.raw.Broker(int(b.NodeID)))
+		if err != nil {
+			out = append(out, Disk{Broker: b.NodeID, Total: Unknown, Free: Unknown, Err: err})
+			continue
+		}
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return nil, err
+		}
+		for _, d := range resp.Dirs {
+			out = append(out, Disk{b.NodeID, d.Dir, d.TotalBytes, d.UsableBytes, kerr.ErrorForCode(d.ErrorCode)})
+		}
+	}
+	return out, nil
+}
+
+// Quota is one limit.
+type Quota struct {
+	Entity, Key string
+	Value       float64
+}
+
+// Quotas returns all limits, by entity. It needs DESCRIBE_CONFIGS on the cluster.
+func (c *Client) Quotas(ctx context.Context) (out []Quota, err error) {
+	all, err := c.admin.DescribeClientQuotas(ctx, false, nil)
+	for _, q := range all {
+		var parts []string
+		for _, e := range q.Entity {
+			if e.Name == nil {
+				parts = append(parts, "default "+e.Type)
+			} else {
+				parts = append(parts, e.Type+" "+*e.Name)
+			}
+		}
+		for _, v := range q.Values {
+			out = append(out, Quota{strings.Join(parts, ", "), v.Key, v.Value})
+		}
+	}
+	slices.SortFunc(out, func(a, b Quota) int { return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Key, b.Key)) })
+	return out, err
+}
+
+// Written adds up the end offsets of all topics of a cluster; Unknown if one of them is not told.
+func (c *Client) Written(ctx context.Context, cluster *Cluster) (total int64, err error) {
+	ends, errs, err := c.offsets(ctx, partitionsOf(cluster.Topics...), atEnd, readUncommitted)
+	if err != nil || len(errs) > 0 {
+		return Unknown, err
+	}
+	for _, end := range ends {
+		total += end
+	}
+	return total, nil
+}
+
+// Hanging returns the transactions of a cluster that nobody will end. The error may come with some of them.
+func (c *Client) Hanging(ctx context.Context, cluster *Cluster) ([]OpenTransaction, error) {
+	open, errs, err := c.OpenTransactions(ctx, partitionsOf(cluster.Topics...), 0)
+	return slices.DeleteFunc(open, func(t OpenTransaction) bool { return !t.Hanging }), cmp.Or(err, cmp.Or(errs...))
+}

@@ -1,0 +1,179 @@
+// Walks through the console in headless Chromium: see run.sh. One line for each check; ends with code 1 after a failure.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+const { OTTLA_CONSOLE, SECURED_CONSOLE, KAFKA_CONSOLE, PICTURES } = process.env;
+const executablePath = process.env.CHROMIUM ?? execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
+const browser = await chromium.launch({ executablePath });
+const desk = { viewport: { width: 1200, height: 800 } }, phone = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
+let passed = 0, failed = 0;
+
+// check opens a console, and fails also if the page has an error, breaks its policy or asks another address.
+async function check(name, address, options, steps) {
+  const context = await browser.newContext(options), problems = [];
+  const page = await context.newPage();
+  page.setDefaultTimeout(20_000);
+  page.on("pageerror", (e) => problems.push(e.message));
+  page.on("dialog", (d) => problems.push("a script of a record has run") && d.dismiss());
+  page.on("console", (m) => m.text().includes("Content Security Policy") && problems.push(m.text()));
+  page.on("request", (r) => r.url().startsWith(address) || problems.push(`asks for ${r.url()}`));
+  try {
+    await page.goto(address);
+    await steps(page);
+    assert.deepEqual(problems, []);
+    console.log(`PASS ${name}`);
+    passed++;
+  } catch (e) {
+    console.log(`FAIL ${name}: ${e.message}\n     at ${page.url()}: ${(await page.locator("body").innerText()).replace(/\s+/g, " ").slice(0, 1500)}`);
+    failed++;
+  }
+  await context.close();
+}
+
+const says = (page, text) => page.locator("main").getByText(text).first().waitFor();
+const follow = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
+const press = (page, name) => page.getByRole("button", { name, exact: true }).click();
+const fill = (page, label, text) => page.getByLabel(label).first().fill(text);
+const unfold = (page, text) => page.locator("summary", { hasText: text }).click();
+const choose = (page, name, value) => page.locator(`select[name=${name}]`).selectOption(value);
+
+// looksRight wants a page that fits its screen, and that axe finds usable: contrast, labels, keyboard.
+async function looksRight(page, picture) {
+  await page.waitForLoadState();
+  assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= page.viewportSize().width, "the page is wider than the screen");
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate(() => axe.run({ runOnly: ["wcag2a", "wcag2aa"], preload: false }));
+  assert.deepEqual(violations.map((v) => `${v.id}: ${v.nodes[0].html}`), []);
+  if (PICTURES) await page.screenshot({ path: join(PICTURES, `${picture}.png`) });
+}
+
+async function fivePages(page, name, dark) {
+  await says(page, "Investigation");
+  const [red] = (await page.evaluate(() => getComputedStyle(document.body).backgroundColor)).match(/\d+/g).map(Number);
+  assert.equal(red < 128, dark);
+  await looksRight(page, `${name}-producers`);
+  await follow(page, "Topics");
+  await says(page, "billing 2,100");
+  await looksRight(page, `${name}-topics`);
+  await follow(page, "orders");
+  await says(page, "billing is 2,100 behind");
+  await looksRight(page, `${name}-topic`);
+  await follow(page, "Messages");
+  await follow(page, "orders");
+  await says(page, "Records shown: 50.");
+  await looksRight(page, `${name}-messages`);
+  await follow(page, "Groups");
+  await follow(page, "billing");
+  await says(page, "Reset offsets");
+  await looksRight(page, `${name}-group`);
+  await follow(page, "Broker");
+  await says(page, "controller");
+  await looksRight(page, `${name}-broker`);
+}
+
+async function search(page) {
+  await follow(page, "Messages");
+  await follow(page, "orders");
+  await fill(page, "Search for", "Zebulon");
+  await press(page, "Show");
+  await says(page, "Searched 3,000 records and found 1.");
+  await says(page, "order-1234");
+  const [download] = await Promise.all([page.waitForEvent("download"), follow(page, "CSV")]);
+  assert.match(readFileSync(await download.path(), "utf8"), /^partition,.*\n.*order-1234.*Zebulon.*\n$/);
+}
+
+async function changes(page) {
+  const evil = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
+  await follow(page, "Topics");
+  await unfold(page, "Create a topic");
+  await page.getByLabel("Name", { exact: true }).fill("notes");
+  await press(page, "Create");
+  await follow(page, "notes"); // which may come with a refresh
+  await fill(page, "Key", "retention.ms");
+  await fill(page, "Value", "3600000");
+  await press(page, "Set");
+  await says(page, "The configuration was changed.");
+  await follow(page, "Messages of this topic");
+
+  const live = await page.context().newPage();
+  await live.goto(page.url());
+  await choose(live, "from", "live");
+  await press(live, "Show");
+  await says(live, "New records: 0");
+  await unfold(page, "Send a record");
+  await page.locator("textarea[name=value]").fill(evil);
+  await press(page, "Send");
+  await says(page, evil);
+  await press(page, "Send again");
+  await says(live, "offset 1");
+  await says(live, evil);
+  await press(live, "Stop");
+  await says(live, "Stopped.");
+
+  await follow(page, "Topics");
+  await follow(page, "notes");
+  await unfold(page, "Delete this topic");
+  await fill(page, "Type the name", "notes");
+  await press(page, "Delete");
+  await says(page, "The topic was deleted.");
+}
+
+// resetByKeyboard uses no mouse.
+async function resetByKeyboard(page) {
+  const reach = async (text) => {
+    for (let i = 0; i < 60; i++) {
+      await page.keyboard.press("Tab");
+      if ((await page.evaluate(() => document.activeElement.textContent)) === text) return page.keyboard.press("Enter");
+    }
+    assert.fail(`the Tab key does not reach ${text}`);
+  };
+  await reach("Groups");
+  await says(page, "billing");
+  await reach("billing");
+  await says(page, "stays"); // after a refresh
+  await reach("Preview");
+  await says(page, "would read 900 records again and skip 0");
+  await reach("Reset");
+  await says(page, "The offsets were reset.");
+  await says(page, /^3,000$/);
+}
+
+const clusters = [["ottla", OTTLA_CONSOLE], ["kafka", KAFKA_CONSOLE]];
+await Promise.all(clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
+  await press(page, "Investigate");
+  await page.getByLabel("Progress of the investigation").waitFor();
+  await page.locator("#verdict").waitFor({ timeout: 120_000 });
+  assert.match(await page.locator("#investigation").innerText(), /ottla-storm-mails/);
+  await says(page, cluster === "ottla" ? "producer_birth_rate=1" : "What to do");
+})));
+for (const [cluster, address] of clusters) {
+  for (const [device, options] of Object.entries({ desk, phone })) {
+    for (const colorScheme of ["light", "dark"]) {
+      const name = `${cluster}-${device}-${colorScheme}`;
+      await check(`${name}: five pages`, address, { ...options, colorScheme }, (page) => fivePages(page, name, colorScheme === "dark"));
+    }
+  }
+  await check(`${cluster}: search and download, on a phone`, address, phone, search);
+  await check(`${cluster}: create, change, send, watch, delete`, address, desk, changes);
+  await check(`${cluster}: reset offsets without a mouse`, address, desk, resetByKeyboard);
+}
+for (const [user, seesAll, sends] of [["reader", false, false], ["writer", false, true], ["admin", true, true]]) {
+  await check(`${user} sees and does what it may`, SECURED_CONSOLE, { ...desk, httpCredentials: { username: user, password: user } }, async (page) => {
+    await says(page, seesAll ? "Largest sources" : "shown to users with DESCRIBE on the cluster");
+    await follow(page, "Messages");
+    await says(page, "orders");
+    assert.equal(await page.getByText("salaries").count(), seesAll ? 1 : 0);
+    await follow(page, "orders");
+    await says(page, "first of orders");
+    await unfold(page, "Send a record");
+    await press(page, "Send");
+    await says(page, sends ? "The record was sent." : "You lack the right");
+  });
+}
+await browser.close();
+console.log(`${passed} passed, ${failed} failed`);
+process.exit(failed ? 1 : 0);
