@@ -150,7 +150,7 @@ func (p *pushes) begin() error {
 			}
 			p.claimed, p.turn = true, turn
 		}
-		if p.load.stopped.Load() {
+		if p.load.dropsTurns() {
 			p.over, p.claimed = true, false
 			return nil
 		}

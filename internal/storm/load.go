@@ -114,11 +114,14 @@ func (l *load) giveBack(pushes int) {
 	l.claimed.Add(-int64(pushes) * l.pushBytes)
 }
 
+// dropsTurns says that turns which are claimed already are not used any more. The limit of bytes has counted them, so it lets them go on.
+func (l *load) dropsTurns() bool { return l.stopped.Load() && l.reason() != EndedBytes }
+
 // await waits for a turn; false: the load is stopping.
 func (l *load) await(turn time.Time) bool {
 	wait := time.Until(turn)
 	if turn.IsZero() || wait <= 0 {
-		return !l.stopped.Load() || l.reason() == EndedBytes // which whoever has a turn has not reached
+		return !l.dropsTurns()
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
