@@ -59,32 +59,43 @@ func BenchmarkAppend(b *testing.B) {
 // BenchmarkAppendPartitions has 64 appenders, each waiting for its own batch, over some partitions: group commit.
 func BenchmarkAppendPartitions(b *testing.B) {
 	for _, partitions := range []int{1, 4, 64} {
-		b.Run(fmt.Sprintf("partitions=%d", partitions), func(b *testing.B) {
-			s := benchStore(b)
-			logs := make([]*Log, partitions)
-			for i := range logs {
-				logs[i] = benchLog(b, s, fmt.Sprintf("t-%d", i), DefaultConfig())
+		b.Run(fmt.Sprintf("partitions=%d", partitions), func(b *testing.B) { appendTogether(b, 64, partitions, 1<<10) })
+	}
+}
+
+// BenchmarkLargePass has one appender for each partition, with batches that are too large for the journal.
+func BenchmarkLargePass(b *testing.B) {
+	for _, partitions := range []int{1, 4, 12} {
+		b.Run(fmt.Sprintf("partitions=%d", partitions), func(b *testing.B) { appendTogether(b, partitions, partitions, 1<<20) })
+	}
+}
+
+func appendTogether(b *testing.B, appenders, partitions, valueBytes int) {
+	b.Helper()
+	s := benchStore(b)
+	logs := make([]*Log, partitions)
+	for i := range logs {
+		logs[i] = benchLog(b, s, fmt.Sprintf("t-%d", i), DefaultConfig())
+	}
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	b.SetBytes(int64(valueBytes))
+	b.ReportAllocs()
+	b.ResetTimer()
+	for w := range appenders {
+		wg.Go(func() {
+			v := mkBatch(b, 1, testEpochTime, valueBytes, int64(w))
+			for next.Add(1) <= int64(b.N) {
+				_, t, err := logs[w%partitions].Append(v, AppendOptions{Hurry: true, Now: now()})
+				if err != nil {
+					b.Error(err)
+					return
+				}
+				<-t.Done()
 			}
-			var next atomic.Int64
-			var wg sync.WaitGroup
-			b.ReportAllocs()
-			b.ResetTimer()
-			for w := range 64 {
-				wg.Go(func() {
-					v := mkBatch(b, 1, testEpochTime, 1<<10, int64(w))
-					for next.Add(1) <= int64(b.N) {
-						_, t, err := logs[w%partitions].Append(v, AppendOptions{Hurry: true, Now: now()})
-						if err != nil {
-							b.Error(err)
-							return
-						}
-						<-t.Done()
-					}
-				})
-			}
-			wg.Wait()
 		})
 	}
+	wg.Wait()
 }
 
 func BenchmarkRead(b *testing.B) {

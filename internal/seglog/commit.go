@@ -54,8 +54,8 @@ const (
 // The lock order is Log.mu before Store.mu (an append joins under its log's lock); the pass holds neither while it
 // syncs.
 //
-// Rejected: one fsync per log by the appender that comes first (a leader per log). It needs no queue, but sixteen busy
-// partitions make sixteen fsyncs where the device does them one after the other anyway; with one syncfs they share it.
+// Rejected: one fsync per log by the appender that comes first (a leader per log). It needs no queue, but busy partitions
+// could not share a record of the journal or a syncfs.
 // Also rejected: waiting a little for company before a pass. The pass that runs is that wait. A request for many logs is
 // another matter: its appends join without urgency and the last one hurries, so that one pass covers the request.
 type committer struct {

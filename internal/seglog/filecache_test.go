@@ -101,7 +101,7 @@ func TestSyncFSHoldsNoFiles(t *testing.T) {
 	}
 	s = openStore(t, hook)
 	var tickets []Ticket
-	for i := range syncedOneByOneMax + 1 {
+	for i := range passFilesMax + 1 {
 		l := openLog(t, s, OpenOptions{Name: fmt.Sprintf("t-%d", i), Config: cfg})
 		<-l.requestSync().Done()
 		logs = append(logs, l)

@@ -23,10 +23,12 @@ type namedLog struct {
 type namesWay struct {
 	journalBytes int64
 	held         bool
+	filesMax     int // that a pass fsyncs; more take a syncfs
 }
 
-// namesWays are without a journal, with one, and with one and segments that have no file at first.
-var namesWays = []namesWay{{-1, false}, {testJournalBytes, false}, {testJournalBytes, true}}
+// namesWays are without a journal, with one, and with one and segments that have no file at first. Their passes soon
+// need a syncfs; those of the last way fsync many files together.
+var namesWays = []namesWay{{-1, false, 2}, {testJournalBytes, false, 2}, {testJournalBytes, true, 2}, {-1, false, passFilesMax}}
 
 // namesWorld makes several logs on one disk and writes to them.
 type namesWorld struct {
@@ -39,7 +41,7 @@ type namesWorld struct {
 }
 
 func (w *namesWorld) openStore() error {
-	s, err := OpenStore(Options{FS: w.fsys, Dir: "data", FreeBytesMin: -1, Metrics: storeMetrics(), JournalBytes: w.way.journalBytes, TopicID: w.topicID, unwrittenTailMax: testHeldTailMax, writeAgainWait: time.Millisecond})
+	s, err := OpenStore(Options{FS: w.fsys, Dir: "data", FreeBytesMin: -1, Metrics: storeMetrics(), JournalBytes: w.way.journalBytes, TopicID: w.topicID, unwrittenTailMax: testHeldTailMax, writeAgainWait: time.Millisecond, passFilesMax: w.way.filesMax})
 	if err == nil {
 		w.store = s
 	}
@@ -333,6 +335,7 @@ func TestForgottenSyncsAreCaught(t *testing.T) {
 		"the log's directory, by name":   {3, namesWays[0], forgetful{dataDir: true}},
 		"names in the log's directory":   {9, namesWays[0], forgetful{logDir: true}},
 		"the metadata file":              {5, namesWays[0], forgetful{metadata: true}},
+		"names, among many files":        {9, namesWays[3], forgetful{logDir: true}},
 		"a checkpoint, by syncfs":        {len(namesSteps), namesWays[1], forgetful{syncFS: true}},
 		"a checkpoint that makes files":  {len(namesSteps), namesWays[2], forgetful{syncFS: true}},
 	} {
