@@ -54,9 +54,9 @@ func serveNull(ctx context.Context, args []string) error {
 
 const usage = `Measures Ottla beside Apache Kafka, and writes docs/benchmarks.md.
 
-  go run ./bench                                       the first table: ten minutes
+  go run ./bench                                       the first two tables: half an hour
   go run ./bench --sections rest                       all others but 100m: an hour
-  go run ./bench --profile "100 B"                     where the processor time of Ottla goes, in the rows of the first table with this name
+  go run ./bench --profile "100 B"                     where the processor time of Ottla goes, in the rows of those tables with this name
   go run ./bench --sections first --before bin/ottla   another build of Ottla as well
   go run ./bench --render                              only write the page again
   go run ./bench --render --out old.md FILE            a page of one run, however old
@@ -70,9 +70,9 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		fmt.Fprint(os.Stderr, usage)
 		flags.PrintDefaults()
 	}
-	names := flags.String("sections", firstSection, "what to measure, with commas; \"rest\"; \"list\" lists all")
+	names := flags.String("sections", strings.Join(headSections, ","), "what to measure, with commas; \"rest\"; \"list\" lists all")
 	page := flags.String("out", "docs/benchmarks.md", "the `page`; results go to the directory of the same name. With --quick it is bin/bench-quick/benchmarks.md")
-	before := flags.String("before", "", "another `binary` of Ottla, to measure without fsync beside this one")
+	before := flags.String("before", "", "another `binary` of Ottla, to measure beside this one")
 	profile := flags.String("profile", "", "profile Ottla under the loads whose names contain this `text`; nothing is written to the page")
 	render := flags.Bool("render", false, "measure nothing, write the page again: from all results, or from the files that are named")
 	flags.IntVar(&b.rounds, "rounds", 2, "rounds that count; 3 take half as long again")
@@ -113,6 +113,9 @@ func benchmark(ctx context.Context, args []string) (err error) {
 			if slices.Contains(wanted[i].brokers, results.OttlaNoFsync) {
 				wanted[i].brokers = append(slices.Clone(wanted[i].brokers), results.OttlaBefore)
 			}
+			if slices.Contains(wanted[i].brokers, results.Ottla) {
+				wanted[i].brokers = append(slices.Clone(wanted[i].brokers), results.OttlaBeforeFsync)
+			}
 		}
 	}
 	if err := b.describe(ctx, args); err != nil {
@@ -140,7 +143,7 @@ func choose(all []section, names string) ([]section, error) {
 	for name := range strings.SplitSeq(names, ",") {
 		found := len(out)
 		for _, s := range all {
-			if s.Name == name || name == "rest" && s.Name != firstSection && s.Name != hundredMillion {
+			if s.Name == name || name == "rest" && !slices.Contains(headSections, s.Name) && s.Name != hundredMillion {
 				out = append(out, s)
 			}
 		}

@@ -5,7 +5,7 @@ import "testing"
 func TestChoose(t *testing.T) {
 	b := &bench{}
 	all := b.sections()
-	for names, want := range map[string]int{firstSection: 1, "latency,groups": 2, "rest": len(all) - 2, hundredMillion: 1} {
+	for names, want := range map[string]int{firstSection: 1, "latency,groups": 2, "rest": len(all) - 3, hundredMillion: 1} {
 		if got, err := choose(all, names); err != nil || len(got) != want {
 			t.Errorf("%s: %d sections, %v, want %d", names, len(got), err, want)
 		}

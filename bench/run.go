@@ -44,6 +44,7 @@ type bench struct {
 	log     io.Writer
 	rounds  int
 	quick   bool // everything small, to see whether it works
+	warming bool // the round under way does not count
 	profile bool // print where the processor time of Ottla goes
 	// counting is called when the part of a load begins that counts; nil: nobody wants to know.
 	counting func(k *bed.Broker)
@@ -109,6 +110,7 @@ func (b *bench) measure(ctx context.Context, s section) error {
 // record puts a load on a broker, and keeps what came out, or why nothing did.
 func (b *bench) record(ctx context.Context, section string, r row, k *bed.Broker, round int) {
 	began, take := time.Now(), r.load
+	b.warming = round == 0
 	if b.profile && round > 0 {
 		take = b.profiled(r)
 	}

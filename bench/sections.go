@@ -28,7 +28,13 @@ var (
 	limits    = []results.Broker{results.Null, results.NullDisk}
 )
 
-const firstSection = "first"
+const (
+	firstSection  = "first"
+	onDiskSection = "on-disk"
+)
+
+// headSections are measured if the command line names none.
+var headSections = []string{firstSection, onDiskSection}
 
 // sections are all tables, in the order of the page. What is measured with one is in the functions that it names.
 func (b *bench) sections() []section {
@@ -41,8 +47,9 @@ var (
 	small    = workload{recordBytes: 100, partitions: 12, codec: "none"}
 )
 
-func java(w *workload)    { w.java = true }
-func secured(w *workload) { w.secured = true }
+func java(w *workload)        { w.java = true }
+func shortLinger(w *workload) { w.shortLinger = true }
+func secured(w *workload)     { w.secured = true }
 
 func with(w workload, changes ...func(*workload)) workload {
 	for _, change := range changes {
@@ -71,6 +78,21 @@ func (b *bench) firstSections() []section {
 				{name: "Transactions of 10 producers", load: b.transactions(10)},
 				{name: "Producers that write once", load: b.storm(1, storm.Fast)},
 				{name: "After all this", load: residentMemory},
+			},
+		},
+		{
+			Section: results.Section{
+				Name: onDiskSection, Title: "Until 2 GB are on disk", Metrics: []results.Metric{throughput, cpuGigabyte},
+				About: "Both brokers as shipped, with the producers of the first table. The time runs from the first acknowledged record until 2 GB more are acknowledged and sync(1) has returned. " +
+					"`rdkafka_performance` sets `linger.ms=1000`, with which it fills one partition at a time and waits for each request; with the library's own 5 ms it writes to several at once.",
+			},
+			brokers: asShipped,
+			rows: []row{
+				{name: "1 KiB, librdkafka", load: b.produceToDisk(kibibyte)},
+				{name: "1 KiB, librdkafka with `linger.ms=5`", load: b.produceToDisk(with(kibibyte, shortLinger))},
+				{name: "100 B, librdkafka", load: b.produceToDisk(small)},
+				{name: "1 KiB, Java client", load: b.produceToDisk(with(kibibyte, java))},
+				{name: "100 B, Java client", load: b.produceToDisk(with(small, java))},
 			},
 		},
 		{

@@ -19,6 +19,7 @@ type workload struct {
 	partitions  int
 	codec       string
 	secured     bool // over TLS, with a SCRAM login
+	shortLinger bool // librdkafka's own linger.ms, not that of its tool
 	cold        bool // read from the disk, not from the page cache
 }
 
@@ -54,7 +55,11 @@ func (b *bench) producer(k *bed.Broker, w workload, topic, count string) ([]stri
 		args := slices.Concat([]string{"--topic", topic, "--num-records", count, "--record-size", size}, javaProducer, []string{"compression.type=" + w.codec})
 		return b.bed.Java(k, w.secured, "ProducerPerformance", args...), sentRecords()
 	}
-	return b.bed.Rdkafka(k, w.secured, append([]string{"-t", topic, "-c", count, "-s", size, "-z", w.codec}, rdkafkaProducer...)...), column("dr")
+	args := append([]string{"-t", topic, "-c", count, "-s", size, "-z", w.codec}, rdkafkaProducer...)
+	if w.shortLinger {
+		args = append(args, "-X", "linger.ms=5")
+	}
+	return b.bed.Rdkafka(k, w.secured, args...), column("dr")
 }
 
 // fetch reads what was written before: the warm-up writes it, once for each broker.

@@ -133,10 +133,16 @@ const touchedBytes = 3 << 30
 
 // Settle writes what waits in the page cache to disk, so that nobody pays for who was measured before, and gets free memory ready.
 func (b *Bed) Settle(ctx context.Context) error {
-	if _, err := b.Output(ctx, "sync"); err != nil {
+	if err := b.Sync(ctx); err != nil {
 		return err
 	}
 	return touchMemory(touchedBytes)
+}
+
+// Sync returns when all that waits in the page cache is on disk.
+func (b *Bed) Sync(ctx context.Context) error {
+	_, err := b.Output(ctx, "sync")
+	return err
 }
 
 // DropCache makes the kernel forget the pages of all files. That needs root.

@@ -122,7 +122,7 @@ func (b *Bed) NewBroker(ctx context.Context, kind results.Broker, o Options) (_ 
 	default:
 		lines = append(lines, "http.listener="+k.HTTP, "http.pprof.enable=true", "bootstrap.user="+user+":"+password)
 		k.command = []string{b.program("ottla"), "serve", "--config", file}
-		if kind == results.OttlaBefore {
+		if kind == results.OttlaBefore || kind == results.OttlaBeforeFsync {
 			k.command[0] = b.Before
 		}
 	}

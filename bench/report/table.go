@@ -51,6 +51,7 @@ var columns = []struct {
 	{results.KafkaFsync, "Kafka, fsync"},
 	{results.OttlaBefore, "Ottla before, no fsync"},
 	{results.OttlaNoFsync, "Ottla, no fsync"},
+	{results.OttlaBeforeFsync, "Ottla before"},
 	{results.Ottla, "Ottla"},
 	{results.Null, "does nothing"},
 	{results.NullDisk, "only writes and fsyncs"},

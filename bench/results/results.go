@@ -12,13 +12,14 @@ import (
 type Broker string
 
 const (
-	Kafka        Broker = "kafka"         // as shipped: it answers before its records are on disk
-	KafkaFsync   Broker = "kafka-fsync"   // told to fsync before each answer
-	Ottla        Broker = "ottla"         // as shipped: it fsyncs before each answer
-	OttlaNoFsync Broker = "ottla-nofsync" // told to answer before its records are on disk
-	OttlaBefore  Broker = "ottla-before"  // another build of Ottla, told the same
-	Null         Broker = "null"          // answers and keeps nothing: what the client can do
-	NullDisk     Broker = "null-disk"     // answers when the request is on disk: what client and disk can do
+	Kafka            Broker = "kafka"              // as shipped: it answers before its records are on disk
+	KafkaFsync       Broker = "kafka-fsync"        // told to fsync before each answer
+	Ottla            Broker = "ottla"              // as shipped: it fsyncs before each answer
+	OttlaNoFsync     Broker = "ottla-nofsync"      // told to answer before its records are on disk
+	OttlaBefore      Broker = "ottla-before"       // another build of Ottla, told the same
+	OttlaBeforeFsync Broker = "ottla-before-fsync" // that build as shipped
+	Null             Broker = "null"               // answers and keeps nothing: what the client can do
+	NullDisk         Broker = "null-disk"          // answers when the request is on disk: what client and disk can do
 )
 
 // Limit tells whether it is no broker, but shows what no broker can exceed.
