@@ -68,7 +68,7 @@ compat-all: build
 investigate: build
 	bash test/investigate/run.sh bin/ottla
 
-# Side by side with Apache Kafka: the first table of docs/benchmarks.md, in ten minutes. BENCH="--sections rest" measures the others.
+# Side by side with Apache Kafka: the first two tables of docs/benchmarks.md, in half an hour. BENCH="--sections rest" measures the others.
 bench:
 	$(GO) run ./bench $(BENCH)
 

@@ -1,4 +1,4 @@
-// Package report owns the page: tables, and the picture that README.md shows. It must not know how anything is measured: what it
+// Package report owns the page: tables, and the picture of the storm. It must not know how anything is measured: what it
 // prints is in the results, and in page.tmpl.
 package report
 
@@ -21,7 +21,6 @@ var pageText string
 // Page is what the template prints.
 type Page struct {
 	First    *Table   // the first table of the newest run that has it
-	Others   []*Table // of earlier runs
 	Sections []*Table // each from the newest run that has it
 	Runs     []*results.Run
 }
@@ -45,11 +44,10 @@ func Write(page string, files, order []string) error {
 		for _, s := range run.Sections {
 			t := tableOf(run, s)
 			switch {
-			case s.Name == order[0] && p.First == nil:
-				p.First = t
+			case seen[s.Name]:
 			case s.Name == order[0]:
-				p.Others = append(p.Others, t)
-			case !seen[s.Name]:
+				p.First = t
+			default:
 				p.Sections = append(p.Sections, t)
 			}
 			seen[s.Name] = true

@@ -61,7 +61,7 @@ func TestNumber(t *testing.T) {
 	}
 }
 
-// TestPageOfSeveralRuns: the first table is that of the newest run, and those of others follow.
+// TestPageOfSeveralRuns: the first table is that of the newest run alone; an older run adds the tables that the newest lacks.
 func TestPageOfSeveralRuns(t *testing.T) {
 	dir := t.TempDir()
 	newer, older := example(), example()
@@ -84,12 +84,15 @@ func TestPageOfSeveralRuns(t *testing.T) {
 	}
 	text, _ := os.ReadFile(page)
 	last := -1
-	for _, want := range []string{"| Produce (MB/s) |", "commit abc", "## The same loads, 2026-11-01, commit old", "## The storm"} {
+	for _, want := range []string{"| Produce (MB/s) |", "commit abc", "## The storm", "2026-11-01, commit old"} {
 		at := strings.Index(string(text), want)
 		if at <= last {
 			t.Errorf("%q is missing, or too early", want)
 		}
 		last = at
+	}
+	if n := strings.Count(string(text), "commit old"); n != 1 {
+		t.Errorf("%d tables of the older run are shown, want 1", n)
 	}
 	svg, err := os.ReadFile(filepath.Join(dir, "pictures", "storm.svg"))
 	if err != nil || !strings.Contains(string(svg), "Kafka: it &lt;ends&gt;") {
