@@ -109,14 +109,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		if b.bed.Before, err = filepath.Abs(*before); err != nil {
 			return err
 		}
-		for i := range wanted {
-			if slices.Contains(wanted[i].brokers, results.OttlaNoFsync) {
-				wanted[i].brokers = append(slices.Clone(wanted[i].brokers), results.OttlaBefore)
-			}
-			if slices.Contains(wanted[i].brokers, results.Ottla) {
-				wanted[i].brokers = append(slices.Clone(wanted[i].brokers), results.OttlaBeforeFsync)
-			}
-		}
+		addBefore(wanted)
 	}
 	if err := b.describe(ctx, args); err != nil {
 		return err
@@ -135,6 +128,19 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		return nil
 	}
 	return writePage(*page, all, nil)
+}
+
+// addBefore adds the other build of Ottla to the sections, with each of the settings that this build has there.
+func addBefore(sections []section) {
+	for i := range sections {
+		s := &sections[i]
+		if slices.Contains(s.brokers, results.OttlaNoFsync) {
+			s.brokers = append(slices.Clone(s.brokers), results.OttlaBefore)
+		}
+		if slices.Contains(s.brokers, results.Ottla) {
+			s.brokers = append(slices.Clone(s.brokers), results.OttlaBeforeFsync)
+		}
+	}
 }
 
 // choose finds sections by their names.

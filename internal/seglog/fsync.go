@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"sync"
 
 	"ottla/internal/disk"
 	"ottla/internal/logfile"
@@ -30,19 +29,18 @@ const (
 )
 
 // each makes n calls and returns their results, after all have returned. The kernel reports a failed write-back only once, so no result of
-// an fsync may be dropped.
-func (m syncMode) each(n int, call func(i int) error) []error {
-	results := make([]error, n)
-	var others sync.WaitGroup
+// an fsync may be dropped. The results are valid until the next call.
+func (w *flushWork) each(n int, call func(i int) error) []error {
+	w.results = slices.Grow(w.results[:0], n)[:n]
 	for i := range n {
-		if m.together && i < n-1 { // the last one needs no other thread
-			others.Go(func() { results[i] = call(i) })
+		if w.mode.together && i < n-1 { // the last one needs no other thread
+			w.syncing.Go(func() { w.results[i] = call(i) })
 		} else {
-			results[i] = call(i)
+			w.results[i] = call(i)
 		}
 	}
-	others.Wait()
-	return results
+	w.syncing.Wait()
+	return w.results
 }
 
 // errNeedsSyncFS says that a file was not fsynced, and that nothing has failed: syncfs has to cover it.
@@ -51,17 +49,12 @@ var errNeedsSyncFS = errors.New("seglog: the file needs syncfs")
 // syncFiles fsyncs the files of the flush; one failure fails them all. If synced is false and there is no error, syncfs has to follow.
 func (y *flusher) syncFiles() (synced bool, err error) {
 	w := &y.work
-	names := slices.Clone(w.indexes)
-	for _, l := range w.logs {
-		for _, name := range l.texts() {
-			names = append(names, name+logfile.TempSuffix)
-		}
-	}
+	names := w.closedFiles()
 	files := len(w.segments) + len(names)
 	if files > w.mode.filesMax {
 		return false, nil
 	}
-	results := w.mode.each(files, func(i int) error {
+	results := w.each(files, func(i int) error {
 		if i < len(w.segments) {
 			return y.syncSegment(w.segments[i].segment)
 		}
@@ -69,6 +62,30 @@ func (y *flusher) syncFiles() (synced bool, err error) {
 	})
 	results = slices.DeleteFunc(results, func(err error) bool { return errors.Is(err, errNeedsSyncFS) })
 	return len(results) == files, errors.Join(results...)
+}
+
+// closedFiles names the files of the flush that are not segments.
+func (w *flushWork) closedFiles() []string {
+	names := slices.Clone(w.indexes)
+	for _, l := range w.logs {
+		for _, name := range l.texts() {
+			names = append(names, name+logfile.TempSuffix)
+		}
+	}
+	return names
+}
+
+// syncDirs fsyncs the directories of the logs.
+func (y *flusher) syncDirs(logs []*Log) error {
+	if len(logs) == 0 {
+		return nil
+	}
+	return errors.Join(y.work.each(len(logs), func(i int) error {
+		if err := y.s.fs.SyncDir(logs[i].dir); err != nil {
+			return fmt.Errorf("fsync directory %s: %w", logs[i].dir, err)
+		}
+		return nil
+	})...)
 }
 
 // syncSegment fsyncs the file of a segment. A handle that was opened after the last write might not be told of a failed write-back;
