@@ -56,7 +56,7 @@ const usage = `Measures Ottla beside Apache Kafka, and writes docs/benchmarks.md
 
   go run ./bench                                       the first two tables: half an hour
   go run ./bench --sections rest                       all others but 100m: an hour
-  go run ./bench --profile "100 B"                     where the processor time of Ottla goes, in the rows of those tables with this name
+  go run ./bench --profile "100 B"                     where the processor time of Ottla goes, in the first table's rows with this name
   go run ./bench --sections first --before bin/ottla   another build of Ottla as well
   go run ./bench --render                              only write the page again
   go run ./bench --render --out old.md FILE            a page of one run, however old
@@ -134,13 +134,22 @@ func benchmark(ctx context.Context, args []string) (err error) {
 func addBefore(sections []section) {
 	for i := range sections {
 		s := &sections[i]
-		if slices.Contains(s.brokers, results.OttlaNoFsync) {
-			s.brokers = append(slices.Clone(s.brokers), results.OttlaBefore)
-		}
-		if slices.Contains(s.brokers, results.Ottla) {
-			s.brokers = append(slices.Clone(s.brokers), results.OttlaBeforeFsync)
+		s.brokers = withBefore(s.brokers)
+		for j := range s.rows {
+			s.rows[j].brokers = withBefore(s.rows[j].brokers)
 		}
 	}
+}
+
+func withBefore(brokers []results.Broker) []results.Broker {
+	brokers = slices.Clone(brokers) // sections share their lists
+	if slices.Contains(brokers, results.OttlaNoFsync) {
+		brokers = append(brokers, results.OttlaBefore)
+	}
+	if slices.Contains(brokers, results.Ottla) {
+		brokers = append(brokers, results.OttlaBeforeFsync)
+	}
+	return brokers
 }
 
 // choose finds sections by their names.

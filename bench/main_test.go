@@ -1,6 +1,11 @@
 package main
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"ottla/bench/results"
+)
 
 func TestChoose(t *testing.T) {
 	b := &bench{}
@@ -49,6 +54,24 @@ func TestCounters(t *testing.T) {
 		}
 		if got != test.want {
 			t.Errorf("%s: %d, want %d", name, got, test.want)
+		}
+	}
+}
+
+func TestAddBefore(t *testing.T) {
+	b := &bench{}
+	sections := b.sections()
+	addBefore(sections)
+	for _, s := range sections {
+		lists := [][]results.Broker{s.brokers}
+		for _, r := range s.rows {
+			lists = append(lists, r.brokers)
+		}
+		for _, brokers := range lists {
+			if slices.Contains(brokers, results.Ottla) != slices.Contains(brokers, results.OttlaBeforeFsync) ||
+				slices.Contains(brokers, results.OttlaNoFsync) != slices.Contains(brokers, results.OttlaBefore) {
+				t.Errorf("%s: %v does not have both builds with each setting", s.Name, brokers)
+			}
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"ottla/bench/bed"
 	"ottla/bench/results"
-	"ottla/internal/measure"
 )
 
 const (
@@ -32,43 +31,29 @@ func (b *bench) produceToDisk(w workload) load {
 	}
 }
 
-// untilOnDisk measures from the first line in which the tool reports a record, which leaves the start of the tool out.
+// untilOnDisk measures from the first acknowledged record until count more are on disk.
 func (b *bench) untilOnDisk(ctx context.Context, k *bed.Broker, w workload, topic string, count int64) (results.Sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, onDiskMax)
 	defer cancel()
-	var (
-		began       time.Time
-		before      measure.Process
-		usageErr    error
-		first, last int64
-	)
+	var first, last reading
 	command, records := b.producer(k, w, topic, endless)
-	err := b.bed.Follow(ctx, command, func(line string) bool {
-		n, ok := records(line)
-		if !ok || n == 0 {
-			return true
+	err := b.follow(ctx, k, command, records, func(now reading) bool {
+		if last = now; first.at.IsZero() {
+			first = now
 		}
-		if last = n; first == 0 {
-			began, first = time.Now(), n
-			before, usageErr = k.Usage()
-		}
-		return usageErr == nil && last-first < count
+		return last.records-first.records < count
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return results.Sample{}, err
-	case usageErr != nil:
-		return results.Sample{}, usageErr
-	case last-first < count:
-		return results.Sample{}, fmt.Errorf("the tool ended after %d of %d records", last-first, count)
+	}
+	if n := last.records - first.records; n < count {
+		return results.Sample{}, fmt.Errorf("the tool ended after %d of %d records", n, count)
 	}
 	if err := b.bed.Sync(ctx); err != nil {
 		return results.Sample{}, err
 	}
-	took, megabytes := time.Since(began).Seconds(), float64(last-first)*float64(w.recordBytes)/1e6
-	after, err := k.Usage()
-	if err != nil {
+	if last, err = takeReading(k, last.records); err != nil {
 		return results.Sample{}, err
 	}
-	return values(map[string]float64{"throughput": megabytes / took, "cpu": (after.CPU - before.CPU).Seconds() / (megabytes / 1000)}), nil
+	return last.since(first, w), nil
 }

@@ -16,6 +16,9 @@ import (
 func (b *bench) profileOnly(all []section, text string) (out []section) {
 	b.rounds, b.profile = 1, true
 	for _, s := range all {
+		if s.Name == onDiskSection { // its producers are those of the first section
+			continue
+		}
 		var rows []row
 		for _, r := range s.rows {
 			if strings.Contains(r.name, text) {
@@ -29,7 +32,7 @@ func (b *bench) profileOnly(all []section, text string) (out []section) {
 }
 
 // profiled is a load that also prints in which functions Ottla's processor time went while it counted. The profile stays, for
-// go tool pprof. Storms, single records and the rows that end on disk have none: nothing tells when they count.
+// go tool pprof. Storms and single records have none: nothing tells when they count.
 func (b *bench) profiled(r row) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		file, err := os.CreateTemp("", "ottla-*.pprof")

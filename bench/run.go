@@ -94,7 +94,7 @@ func (b *bench) measure(ctx context.Context, s section) error {
 					}
 					running[kind] = k
 				}
-				if err := b.bed.Settle(ctx); err != nil {
+				if err := b.bed.Sync(ctx); err != nil { // so that no broker pays for the writes of the one before
 					return err
 				}
 				b.record(ctx, s.Name, r, running[kind], round)

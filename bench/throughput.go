@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -82,7 +83,7 @@ func (b *bench) fetch(w workload) load {
 			// It may end with 1 though all is delivered, if its last delivery still counts as queued: too few are noticed below.
 			_ = b.bed.Follow(ctx, command, func(string) bool { return true })
 			topics[k.Data] = topic
-			if err := b.bed.Settle(ctx); err != nil {
+			if err := b.bed.Sync(ctx); err != nil {
 				return s, err
 			}
 		}
@@ -113,23 +114,9 @@ func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, reco
 	}
 	ctx, cancel := context.WithTimeout(ctx, toolMax)
 	defer cancel()
-	type reading struct {
-		at      time.Time
-		records int64
-		cpu     time.Duration
-	}
 	var began time.Time
 	var first, last reading
-	err := b.bed.Follow(ctx, command, func(line string) bool {
-		n, ok := records(line)
-		if !ok || n == 0 {
-			return true
-		}
-		usage, err := k.Usage()
-		if err != nil {
-			return false // the broker has ended
-		}
-		now := reading{time.Now(), n, usage.CPU}
+	err := b.follow(ctx, k, command, records, func(now reading) bool {
 		if began.IsZero() {
 			began = now.at
 		}
@@ -144,11 +131,43 @@ func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, reco
 	if err != nil {
 		return results.Sample{}, err
 	}
-	took, megabytes := last.at.Sub(first.at).Seconds(), float64(last.records-first.records)*float64(w.recordBytes)/1e6
-	if least := b.counted() / 8; took < least.Seconds() || megabytes <= 0 {
-		return results.Sample{}, fmt.Errorf("%d records in %.2f s are too few to measure", last.records, took)
+	if took := last.at.Sub(first.at); took < b.counted()/8 || last.records <= first.records {
+		return results.Sample{}, fmt.Errorf("%d records in %.2f s are too few to measure", last.records, took.Seconds())
 	}
-	return values(map[string]float64{"throughput": megabytes / took, "cpu": (last.cpu - first.cpu).Seconds() / (megabytes / 1000)}), nil
+	return last.since(first, w), nil
+}
+
+// reading is the progress of a load: the records that the tool has moved, and the processor time that the broker has used.
+type reading struct {
+	at      time.Time
+	records int64
+	cpu     time.Duration
+}
+
+func takeReading(k *bed.Broker, records int64) (reading, error) {
+	usage, err := k.Usage()
+	return reading{time.Now(), records, usage.CPU}, err
+}
+
+// since returns the throughput and the processor time between two readings.
+func (r reading) since(first reading, w workload) results.Sample {
+	megabytes := float64(r.records-first.records) * float64(w.recordBytes) / 1e6
+	return values(map[string]float64{"throughput": megabytes / r.at.Sub(first.at).Seconds(), "cpu": (r.cpu - first.cpu).Seconds() / (megabytes / 1000)})
+}
+
+// follow runs a tool and calls next for each line that reports records, until next returns false. That leaves the start of the tool out.
+func (b *bench) follow(ctx context.Context, k *bed.Broker, command []string, records counter, next func(reading) bool) error {
+	var ended error // of the broker
+	err := b.bed.Follow(ctx, command, func(line string) bool {
+		n, ok := records(line)
+		if !ok || n == 0 {
+			return true
+		}
+		var now reading
+		now, ended = takeReading(k, n)
+		return ended == nil && next(now)
+	})
+	return errors.Join(err, ended)
 }
 
 // counter reads in a line of a tool how many records it has moved since its begin.

@@ -127,18 +127,6 @@ func tail(text string) string {
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
 }
 
-// touchedBytes is more than any load writes while it is measured. A virtual machine may give free memory back to its host, and then a
-// page that is written for the first time costs ten times as much as its bytes: that would be most of what is measured.
-const touchedBytes = 3 << 30
-
-// Settle writes what waits in the page cache to disk, so that nobody pays for who was measured before, and gets free memory ready.
-func (b *Bed) Settle(ctx context.Context) error {
-	if err := b.Sync(ctx); err != nil {
-		return err
-	}
-	return touchMemory(touchedBytes)
-}
-
 // Sync returns when all that waits in the page cache is on disk.
 func (b *Bed) Sync(ctx context.Context) error {
 	_, err := b.Output(ctx, "sync")
@@ -147,7 +135,7 @@ func (b *Bed) Sync(ctx context.Context) error {
 
 // DropCache makes the kernel forget the pages of all files. That needs root.
 func (b *Bed) DropCache(ctx context.Context) error {
-	if err := b.Settle(ctx); err != nil {
+	if err := b.Sync(ctx); err != nil {
 		return err
 	}
 	return os.WriteFile("/proc/sys/vm/drop_caches", []byte("1\n"), 0o200)

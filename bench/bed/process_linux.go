@@ -7,12 +7,3 @@ import "syscall"
 func childAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
-
-// touchMemory has the kernel use so many bytes of free memory, and free them again.
-func touchMemory(bytes int) error {
-	memory, err := syscall.Mmap(-1, 0, bytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_POPULATE)
-	if err != nil {
-		return err
-	}
-	return syscall.Munmap(memory)
-}

@@ -5,5 +5,3 @@ package bed
 import "syscall"
 
 func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
-
-func touchMemory(int) error { return nil }
