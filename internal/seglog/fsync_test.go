@@ -19,6 +19,7 @@ type gatedFS struct {
 	armed   atomic.Bool
 	waiting atomic.Int32
 	results chan error
+	syncFSs atomic.Int32 // calls since it was armed
 }
 
 type gatedFile struct {
@@ -32,6 +33,13 @@ func (g *gatedFS) Create(name string) (disk.File, error) {
 		return f, err
 	}
 	return gatedFile{f, g}, nil
+}
+
+func (g *gatedFS) SyncFS(dir string) error {
+	if g.armed.Load() {
+		g.syncFSs.Add(1)
+	}
+	return g.FS.SyncFS(dir)
 }
 
 func (f gatedFile) Sync() error {
@@ -123,6 +131,9 @@ func TestPassOfManyFilesUsesSyncFS(t *testing.T) {
 		close(g.results)
 		if <-ticket.Done(); ticket.Err() != nil {
 			t.Error(ticket.Err())
+		}
+		if n := g.syncFSs.Load(); n != 1 {
+			t.Errorf("%d calls of syncfs, want 1", n)
 		}
 		closeStore(t, s)
 	})

@@ -41,7 +41,7 @@ type namesWorld struct {
 }
 
 func (w *namesWorld) openStore() error {
-	s, err := OpenStore(Options{FS: w.fsys, Dir: "data", FreeBytesMin: -1, Metrics: storeMetrics(), JournalBytes: w.way.journalBytes, TopicID: w.topicID, unwrittenTailMax: testHeldTailMax, writeAgainWait: time.Millisecond, passFilesMax: w.way.filesMax})
+	s, err := OpenStore(Options{FS: w.fsys, Dir: "data", FreeBytesMin: -1, Metrics: storeMetrics(), JournalBytes: w.way.journalBytes, TopicID: w.topicID, unwrittenTailMax: testHeldTailMax, writeAgainWait: time.Millisecond, PassFilesMax: w.way.filesMax})
 	if err == nil {
 		w.store = s
 	}

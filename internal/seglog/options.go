@@ -52,12 +52,13 @@ type Options struct {
 	// TopicID says by the name of a log's directory which topic owns it: what is left of another log that had the name is not for it.
 	// Nil: all records of the journal are written back, which is right only where no log is ever deleted.
 	TopicID func(log string) (id [16]byte, owned bool)
-	Metrics *metrics.Log
-	Logger  *slog.Logger
+	// PassFilesMax is how many files a pass fsyncs; more share one syncfs. 0 means the default. Tests lower it to reach syncfs with few files.
+	PassFilesMax int
+	Metrics      *metrics.Log
+	Logger       *slog.Logger
 
 	unwrittenTailMax int           // instead of the constant, in tests; 0: that
 	writeAgainWait   time.Duration // likewise
-	passFilesMax     int           // likewise
 }
 
 // Config is how one topic's logs behave, in Kafka's terms. It is immutable once given to a log; logs may share one.

@@ -66,6 +66,9 @@ func startBroker(fsys disk.FS, settings map[string]string) (*testBroker, error) 
 	return b, nil
 }
 
+// largePasses is a setting of these tests alone. Their passes have too few files to need syncfs, unless it is bySyncFS.
+const largePasses, byFsync, bySyncFS = "test.large.passes", "fsync", "syncfs"
+
 func (b *testBroker) open(settings map[string]string) (err error) {
 	if err := b.fs.MkdirAll(dataDir); err != nil {
 		return err
@@ -123,7 +126,11 @@ func (b *testBroker) open(settings map[string]string) (err error) {
 			return err
 		}
 	}
-	if b.logs, err = seglog.OpenStore(seglog.Options{FS: b.fs, Dir: dataDir, FreeBytesMin: -1, JournalBytes: journal, TopicID: b.catalog.TopicID, Metrics: b.m.Log, Logger: quiet}); err != nil {
+	logs := seglog.Options{FS: b.fs, Dir: dataDir, FreeBytesMin: -1, JournalBytes: journal, TopicID: b.catalog.TopicID, Metrics: b.m.Log, Logger: quiet}
+	if settings[largePasses] == bySyncFS {
+		logs.PassFilesMax = 2
+	}
+	if b.logs, err = seglog.OpenStore(logs); err != nil {
 		return err
 	}
 	b.tellOffline(b.logs.SetOffline)

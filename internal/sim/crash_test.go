@@ -291,11 +291,12 @@ func (r *loopRun) merge(acknowledged *model, inLog []loggedBatch, start int64, n
 
 // crashLoop runs the workload once per operation and returns the first error of what
 // survived, with the number of operations.
-func crashLoop(t *testing.T, stride int64, workload func(*loopRun) error) (int64, error) {
+func crashLoop(t *testing.T, stride int64, passes string, workload func(*loopRun) error) (int64, error) {
 	t.Helper()
 	for k := int64(0); ; k += stride {
 		faults := disk.NewFaults(disk.Fault{At: k, Kind: disk.FaultCrash})
 		r := newLoopRun(t, disk.NewMem(), faults, nil)
+		r.settings[largePasses] = passes
 		crashed := r.run(workload)
 		for kind, survivor := range map[string]*disk.Mem{
 			"kill -9":    r.mem.KillClone(),
@@ -316,14 +317,16 @@ func loopStride() int64 { return longtest.Or[int64](23, 1) }
 
 func TestCrashAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	n, err := crashLoop(t, loopStride(), storageWorkload)
-	if err != nil {
-		t.Fatal(err)
+	for _, passes := range []string{byFsync, bySyncFS} {
+		n, err := crashLoop(t, loopStride(), passes, storageWorkload)
+		if err != nil {
+			t.Fatalf("%s: %v", passes, err)
+		}
+		if n < 50 {
+			t.Fatalf("only %d operations: the workload does not reach the disk", n)
+		}
+		t.Logf("%s: %d operations", passes, n)
 	}
-	if n < 50 {
-		t.Fatalf("only %d operations: the workload does not reach the disk", n)
-	}
-	t.Logf("%d operations", n)
 }
 
 // TestCrashDuringRecovery crashes a run in the middle, and then every operation of
@@ -358,10 +361,15 @@ func TestCrashDuringRecovery(t *testing.T) {
 // the broker must go on or go offline, and after a restart the history must hold.
 func TestFailAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []disk.FaultKind{disk.FaultError, disk.FaultNoSpace, disk.FaultShortWrite} {
+	for _, c := range []struct {
+		kind   disk.FaultKind
+		passes string
+	}{{disk.FaultError, byFsync}, {disk.FaultError, bySyncFS}, {disk.FaultNoSpace, byFsync}, {disk.FaultShortWrite, byFsync}} {
+		kind := c.kind
 		for k := int64(0); ; k += loopStride() {
 			faults := disk.NewFaults(disk.Fault{At: k, Kind: kind})
 			r := newLoopRun(t, disk.NewMem(), faults, nil)
+			r.settings[largePasses] = c.passes
 			if b, err := startBroker(r.fs(), r.settings); err == nil {
 				r.b = b
 				_ = storageWorkload(r) // any step may be refused because of the fault
