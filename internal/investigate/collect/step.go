@@ -125,7 +125,7 @@ func (s *step) progressed(done, total int) {
 func (s *step) deselected() string {
 	switch o := &s.o; {
 	case o.CounterOnly && !s.src.level0:
-		return "not part of a level 0 sweep"
+		return evidence.NotInSweep
 	case s.src.always:
 		return ""
 	case len(o.Only) > 0 && !slices.Contains(o.Only, s.src.name):

@@ -520,6 +520,9 @@ const (
 	Skipped     State = "skipped"     // not asked: not needed, too costly (Why), or switched off
 )
 
+// NotInSweep is the Why of a source that a sweep has skipped. Recorded sweeps are recognised by it, so the text must not change.
+const NotInSweep = "not part of a level 0 sweep"
+
 // Source is the ledger's line of one source.
 type Source struct {
 	Name       string   `json:"name"` // one of the Source* constants

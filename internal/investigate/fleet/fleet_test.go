@@ -54,7 +54,7 @@ func counted(_ collect.Options, pid int64) *evidence.Scan {
 	return &evidence.Scan{
 		Schema: evidence.SchemaVersion, Started: now, Ended: now, Cluster: evidence.Cluster{ID: "id", Vendor: evidence.VendorKafka, VersionLeast: "4.3"},
 		Brokers: []evidence.Broker{{ID: 1, Answered: true}}, Counter: []evidence.CounterProbe{{At: now, Broker: 1, PID: pid}},
-		Sources: []evidence.Source{{Name: evidence.SourceCounter, State: evidence.Seen}, {Name: evidence.SourceTails, State: evidence.Skipped}, {Name: evidence.SourceOffsets, State: evidence.Skipped}},
+		Sources: []evidence.Source{{Name: evidence.SourceCounter, State: evidence.Seen}, {Name: evidence.SourceTails, State: evidence.Skipped}, {Name: evidence.SourceOffsets, State: evidence.Skipped, Why: evidence.NotInSweep}},
 		Budget:  evidence.Budget{Requests: 3, Bytes: 100},
 	}
 }

@@ -233,3 +233,17 @@ func FuzzReplay(f *testing.F) {
 		}
 	})
 }
+
+func TestReplayTellsSweepsFromFullScans(t *testing.T) {
+	for why, want := range map[string]int{evidence.NotInSweep: LevelSweep, "there is no topic": LevelFull} {
+		scan := full(1000, 1<<30, 0, 0)
+		scan.Topics, scan.Partitions, scan.Tails = nil, nil, nil
+		for _, name := range []string{evidence.SourceOffsets, evidence.SourceTails} {
+			*scan.Source(name) = evidence.Source{Name: name, State: evidence.Skipped, Why: why}
+		}
+		row := new(run).recorded("empty", nil, "", func(string) (*evidence.Scan, error) { return scan, nil })
+		if row.Asked != want {
+			t.Errorf("sources skipped because %q: level %d, want %d", why, row.Asked, want)
+		}
+	}
+}

@@ -119,10 +119,8 @@ func versionOf(c *evidence.Cluster) string {
 	return c.VersionLeast + " to " + c.VersionMost
 }
 
-// isSweep: the scan looked at the counter alone.
+// isSweep reports whether the scan was a sweep. A full scan can skip the same sources, for example on a cluster without topics.
 func isSweep(s *evidence.Scan) bool {
-	tails, counter := s.Source(evidence.SourceTails), s.Source(evidence.SourceCounter)
 	offsets := s.Source(evidence.SourceOffsets)
-	skipped := func(src *evidence.Source) bool { return src == nil || src.State == evidence.Skipped }
-	return len(s.Tails) == 0 && len(s.Sets) == 0 && counter != nil && !skipped(counter) && skipped(tails) && skipped(offsets)
+	return offsets != nil && offsets.Why == evidence.NotInSweep
 }
