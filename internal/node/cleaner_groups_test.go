@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,6 +116,9 @@ func TestCommittedOffsetsAreCompacted(t *testing.T) {
 	}
 	if removed == 0 {
 		t.Error("the tombstones are there for ever")
+	}
+	if _, page := get(t, n, "/metrics"); strings.Contains(page, "ottla_group_cold_entries 0\n") {
+		t.Error("the metrics show no entry in the store of groups")
 	}
 	stop(t, n)
 }

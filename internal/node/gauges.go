@@ -6,28 +6,24 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"ottla/internal/coldstate"
 	"ottla/internal/partition"
 )
 
 // scraped wraps the metrics page so that numbers which nobody has reason to keep current are brought up to date when somebody looks.
 func (n *Node) scraped(page http.Handler) http.Handler {
-	logSize := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "ottla_log_size_bytes", Help: "Bytes of all segments of all partitions that are loaded.",
-	})
-	n.metrics.Registry().MustRegister(logSize)
 	var s standstills
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now()
 		n.refreshProducers()
+		_, _ = refreshStore(n.groupsCold) // after an error the gauge keeps its last value
 		n.refreshSources(now)
 		n.refreshCertificates(now)
 		n.metrics.Log.Refusing.Set(0)
 		if n.refusing() != nil {
 			n.metrics.Log.Refusing.Set(1)
 		}
-		logSize.Set(float64(n.refreshPartitions(r.Context(), now, &s)))
+		n.metrics.Log.SizeBytes.Set(float64(n.refreshPartitions(r.Context(), now, &s)))
 		page.ServeHTTP(w, r)
 	})
 }
@@ -37,11 +33,16 @@ func (n *Node) refreshProducers() {
 	m.Producers.EntriesHot.Set(float64(stats.HotEntries))
 	m.Producers.EntriesOverlay.Set(float64(stats.OverlayEntries))
 	m.Producers.CheckpointAgeSeconds.Set(float64(stats.CheckpointAgeSeconds))
-	if entries, err := n.cold.EntriesEstimate(); err == nil {
+	if entries, err := refreshStore(n.cold); err == nil {
 		m.Producers.EntriesCold.Set(float64(entries))
 	}
-	m.Cold.MemoryBytes.Set(float64(n.cold.MemoryInUse().Total()))
-	m.Cold.DiskBytes.Set(float64(n.cold.DiskBytes()))
+}
+
+// refreshStore updates the gauges of a cold store, which sets each of them when it is asked for the value.
+func refreshStore(s *coldstate.Store) (entries int64, err error) {
+	s.MemoryInUse()
+	s.DiskBytes()
+	return s.EntriesEstimate()
 }
 
 func (n *Node) refreshCertificates(now time.Time) {
