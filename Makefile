@@ -6,7 +6,7 @@ FUZZTIME ?= 20000x
 CLUSTERTIME ?= 300
 STORE ?= dir
 
-.PHONY: build test test-long race orders lint golangci fuzz compat compat-all investigate cluster bench bench-100m microbench docs release release-test deploy-test
+.PHONY: build test test-long race race-long orders lint golangci fuzz compat compat-all investigate cluster bench bench-100m microbench docs docs-test release release-test deploy-test
 
 build:
 	$(GO) build -ldflags "-s -w -X ottla/internal/cli.Version=$(VERSION)" -o bin/ottla ./cmd/ottla
@@ -19,10 +19,19 @@ test-long:
 	LONG_TESTS=1 $(GO) test -timeout 30m ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := /(producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy)$$$$
+SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs
+RACE = CGO_ENABLED=1 $(GO) test -race -timeout 30m
+# These tests repeat one workload with a fault at each step. They take a third of the time, so only race-long has them.
+FAULT_LOOPS := Test(FailAtEveryOperation|CrashAtEveryOperation|CorruptStore|FlippedBits)$$
+FAULT_PACKAGES := sim|coldstate
 
+# TestFromAnotherModule builds a module of its own, without the race detector.
 race:
-	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -vE '$(SEQUENTIAL)')
+	$(RACE) -skip TestFromAnotherModule $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL)|$(FAULT_PACKAGES))$$')
+	$(RACE) -skip '$(FAULT_LOOPS)' $$($(GO) list ./... | grep -E '/($(FAULT_PACKAGES))$$')
+
+race-long:
+	$(RACE) -run '$(FAULT_LOOPS)' $$($(GO) list ./... | grep -E '/($(FAULT_PACKAGES))$$')
 
 # The tests under crashes and faults with goroutines in random orders: one minute, or an hour with LONG_TESTS=1. ORDERS="-seed 7" and others: see test/orders.
 orders:
@@ -43,14 +52,8 @@ golangci:
 	@git cat-file -e $(GOLANGCI_SINCE)^{commit} || git fetch --quiet --unshallow
 	$(GOLANGCI) run --new-from-rev $(GOLANGCI_SINCE)
 
-# Every fuzz target for FUZZTIME, a number of runs: with a duration, Go before 1.27 fails now and then at the end of it
-# (golang/go#75804). go test -fuzz takes one target of one package. Minimizing would eat the time of short runs.
 fuzz:
-	@set -e; log=$$(mktemp); trap 'rm -f '$$log EXIT; for pkg in $$(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n 1 dirname | sort -u); do \
-	  for target in $$(grep -hoE '^func Fuzz\w+' $$pkg/*_test.go | cut -c 6-); do \
-	    echo "fuzz $$pkg $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x ./$$pkg > $$log 2>&1 || { tail -40 $$log; exit 1; }; \
-	  done; done
+	GO=$(GO) bash scripts/fuzz.sh $(FUZZTIME)
 
 # Other people's clients and tools against the built binary.
 compat: build
@@ -68,7 +71,7 @@ compat-all: build
 investigate: build
 	bash test/investigate/run.sh bin/ottla
 
-# Side by side with Apache Kafka: the first two tables of docs/benchmarks.md, in half an hour. BENCH="--sections rest" measures the others.
+# Side by side with Apache Kafka: the first two tables of docs/benchmarks.md, in 20 minutes. BENCH="--sections rest" measures the others.
 bench:
 	$(GO) run ./bench $(BENCH)
 
@@ -79,9 +82,13 @@ bench-100m:
 microbench:
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
-# docs/configuration.md is generated from the table of keys.
+# docs/configuration.md is generated from the table of keys, and docs/metrics.md from the registry of metrics.
 docs:
-	$(GO) generate ./internal/config
+	$(GO) generate ./internal/config ./internal/metrics
+
+# Every command in README.md and the manual; the README's `go test ./...` is among them.
+docs-test: build
+	$(GO) run ./test/docs
 
 # Static stripped binaries, packages, images, checksums and bills of materials in dist/; built twice and compared.
 release:

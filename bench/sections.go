@@ -12,8 +12,8 @@ import (
 var (
 	throughput  = results.Metric{Name: "throughput", Unit: "MB/s", Better: results.Higher}
 	rate        = results.Metric{Name: "rate", Unit: "1/s", Better: results.Higher}
-	ackMedian   = results.Metric{Name: "ack-p50", Title: "until the answer, median", Unit: "ms", Better: results.Lower}
-	ackP99      = results.Metric{Name: "ack-p99", Title: "until the answer, 99th percentile", Unit: "ms", Better: results.Lower}
+	ackMedian   = results.Metric{Name: "ack-p50", Title: "until acknowledged, median", Unit: "ms", Better: results.Lower}
+	ackP99      = results.Metric{Name: "ack-p99", Title: "until acknowledged, 99th percentile", Unit: "ms", Better: results.Lower}
 	readMedian  = results.Metric{Name: "consume-p50", Title: "until a consumer has it, median", Unit: "ms", Better: results.Lower}
 	readP99     = results.Metric{Name: "consume-p99", Title: "until a consumer has it, 99th percentile", Unit: "ms", Better: results.Lower}
 	p99         = results.Metric{Name: "p99", Title: "99th percentile", Unit: "ms", Better: results.Lower}
@@ -76,15 +76,15 @@ func (b *bench) firstSections() []section {
 				{name: "Consume, records of 100 B, Java client", load: b.fetch(with(small, java)), brokers: asShipped},
 				{name: "1,000 single records a second", load: b.latency(1000)},
 				{name: "Transactions of 10 producers", load: b.transactions(10)},
-				{name: "Producers that write once", load: b.storm(1, storm.Fast)},
+				{name: "Single-use producers", load: b.storm(1, storm.Fast)},
 				{name: "After all this", load: residentMemory},
 			},
 		},
 		{
 			Section: results.Section{
 				Name: onDiskSection, Title: "Until 2 GB are on disk", Metrics: []results.Metric{throughput, cpuGigabyte},
-				About: "Both brokers as shipped, with the producers of the first table. The time runs from the first acknowledged record until 2 GB more are acknowledged and sync(1) has returned. " +
-					"`rdkafka_performance` sets `linger.ms=1000`, with which it fills one partition at a time and waits for each request; with the library's own 5 ms it writes to several at once.",
+				About: "Both brokers run as shipped, with the producers of the first table. The time runs from the first acknowledged record until 2 GB more are acknowledged and sync(1) has returned. " +
+					"`rdkafka_performance` sets `linger.ms=1000`, so it fills one partition at a time and waits for each request. With the library's default of 5 ms it writes to several at once.",
 			},
 			brokers: asShipped,
 			rows: []row{
@@ -97,9 +97,10 @@ func (b *bench) firstSections() []section {
 		},
 		{
 			Section: results.Section{
-				Name: "limits", Title: "What client and disk can do", Metrics: []results.Metric{throughput, ackMedian, ackP99, rate},
-				About: "The same loads on a server that does nothing: what is reached here is the limit of the client and of loopback. The second one writes each request to one file, all that waits at once, and answers when it is durable: " +
-					"the limit of the disk as well. It writes over blocks that are there; a log has to grow, which costs a disk more. A broker with half of these numbers can gain, one near them cannot.",
+				Name: "limits", Title: "The limits of the client and the disk", Metrics: []results.Metric{throughput, ackMedian, ackP99, rate},
+				About: "The same loads run on two servers that are not brokers. The first does nothing, and shows the limit of the client and of loopback. " +
+					"The second writes all waiting requests to one file and answers when they are durable, which adds the limit of the disk. It overwrites existing blocks; a log has to grow, which costs more. " +
+					"Each row is a single run, so noise can put a broker above it.",
 			},
 			brokers: limits,
 			rows: []row{
@@ -107,9 +108,8 @@ func (b *bench) firstSections() []section {
 				{name: "Produce, records of 100 B, librdkafka", load: b.produce(small)},
 				{name: "Produce, records of 1 KiB, Java client", load: b.produce(with(kibibyte, java))},
 				{name: "Produce, records of 100 B, Java client", load: b.produce(with(small, java))},
-				{name: "Consume, records of 1 KiB, librdkafka", load: b.fetch(kibibyte), brokers: []results.Broker{results.Null}},
 				{name: "1,000 single records a second", load: b.latency(1000)},
-				{name: "Producers that write once", load: b.storm(1, storm.Fast)},
+				{name: "Single-use producers", load: b.storm(1, storm.Fast)},
 			},
 		},
 	}
@@ -133,7 +133,7 @@ func (b *bench) workloadSections() []section {
 		},
 		{
 			Section: results.Section{Name: "fetch", Title: "Consume", Metrics: []results.Metric{throughput, cpuGigabyte},
-				About: "librdkafka reads all partitions, the Java client is the only member of a group. Records come from the page cache but for the last row: before each of its reads the kernel drops the cache, which needs root; what lies below a virtual disk may still hold them."},
+				About: "librdkafka reads all partitions. The Java client is the only member of a group. Records come from the page cache, except in the last row, which drops the cache first and needs root. The host of a virtual disk may still cache them."},
 			brokers: asShipped,
 			rows: []row{
 				{name: "1 KiB, Java client", load: b.fetch(with(kibibyte, java))},
@@ -145,7 +145,7 @@ func (b *bench) workloadSections() []section {
 		},
 		{
 			Section: results.Section{Name: "secured", Title: "Over TLS, with a login", Metrics: []results.Metric{throughput, cpuGigabyte},
-				About: "The same brokers by their listener with `SASL_SSL`: SCRAM-SHA-512, TLS 1.3 with TLS_AES_128_GCM_SHA256, an ECDSA certificate. 12 partitions, not compressed."},
+				About: "The clients connect with `SASL_SSL`: SCRAM-SHA-512, TLS 1.3 with TLS_AES_128_GCM_SHA256, and an ECDSA certificate. Records are not compressed and go to 12 partitions."},
 			brokers: all,
 			rows: []row{
 				{name: "Produce, 1 KiB, librdkafka", load: b.produce(with(kibibyte, secured))},
@@ -157,7 +157,7 @@ func (b *bench) workloadSections() []section {
 		},
 		{
 			Section: results.Section{Name: "latency", Title: "Latency", Metrics: []results.Metric{ackMedian, ackP99, readMedian, readP99},
-				About: "Ten idempotent producers (franz-go, `acks=all`, no linger) send single records of 1 KiB to 12 partitions at a fixed rate, one consumer reads them."},
+				About: "Ten idempotent producers (franz-go, `acks=all`, no linger) send single records of 1 KiB to 12 partitions at a fixed rate. One consumer reads them."},
 			brokers: all,
 			rows:    []row{{name: "200 a second", load: b.latency(200)}, {name: "2,000 a second", load: b.latency(2000)}},
 		},
@@ -175,13 +175,13 @@ func (b *bench) coordinatorSections() []section {
 		},
 		{
 			Section: results.Section{Name: "groups", Title: "Consumer groups", Metrics: []results.Metric{rate, p99, cpuEach},
-				About: "32 clients (franz-go) at a time. A consumer that comes once connects, joins a group of its own, reads a record, commits and leaves."},
+				About: "32 clients (franz-go) run at a time. A single-use consumer connects, joins a group of its own, reads a record, commits and leaves."},
 			brokers: all,
-			rows:    []row{{name: "Offsets committed", load: b.commitOffsets}, {name: "Consumers that come once", load: b.consumeOnce}},
+			rows:    []row{{name: "Offsets committed", load: b.commitOffsets}, {name: "Single-use consumers", load: b.consumeOnce}},
 		},
 		{
 			Section: results.Section{Name: "storm", Title: "Producers that write once, and others", Metrics: []results.Metric{rate, p99, cpuEach},
-				About: "`ottla storm`: each producer gets an id, writes a batch with a record of 100 bytes, and never comes again. The steady producer writes a record every 5 ms meanwhile; its 99th percentile is what others feel."},
+				About: "Each producer of `ottla storm` gets an id, writes one record of 100 bytes, and ends. Meanwhile, a steady producer writes a record every 5 ms. Its 99th percentile shows the effect on other clients."},
 			brokers: all,
 			rows: []row{
 				{name: "Each writes to 100 partitions", load: b.storm(100, storm.Wide)},
@@ -198,8 +198,8 @@ func (b *bench) memorySections() []section {
 	return []section{
 		{
 			Section: results.Section{Name: "remembered", Title: "Memory and restart", Metrics: rememberedMetrics,
-				About: "Producers, or transactional ids, that write once and never again; of the log only the last gigabyte is kept. Then 1,000 producers write five batches each, the broker is stopped and started, and all these batches are sent again. " +
-					"Then it is killed. A restart ends when a partition takes a record. Kafka's heap is 1 GiB, whatever is in it; after a kill its controller waits 9 s for the session of the broker before."},
+				About: "First, each producer or transactional id writes once. The log keeps only its last gigabyte. Then 1,000 producers write five batches each, the broker restarts, and they send all these batches again. " +
+					"Finally, the broker is killed. A restart ends when a partition accepts a record. Kafka has a fixed heap of 1 GiB. After a kill, its controller waits 9 s for the old session to expire."},
 			brokers: asShipped, fresh: true, options: rememberedOptions,
 			rows: []row{
 				{name: "1,000,000 producers", load: b.remembered(1_000_000, storm.Fast)},
@@ -208,7 +208,7 @@ func (b *bench) memorySections() []section {
 			},
 		},
 		{
-			Section: results.Section{Name: "partitions", Title: "Many partitions", About: "One topic. Idle: five seconds, begun five seconds after the topic was made. A restart ends when the end of each partition is known to a client.",
+			Section: results.Section{Name: "partitions", Title: "Many partitions", About: "All partitions belong to one topic. Idle time is measured for five seconds, starting five seconds after the topic was created. A restart ends when a client has the end offset of each partition.",
 				Metrics: []results.Metric{
 					{Name: "create", Title: "create", Unit: "s", Better: results.Lower}, memory, {Name: "idle", Title: "processor, idle", Unit: "% of a core", Better: results.Lower},
 					{Name: "restart", Title: "restart", Unit: "s", Better: results.Lower},
@@ -217,7 +217,7 @@ func (b *bench) memorySections() []section {
 			rows: []row{{name: "1 partition", load: b.partitions(1)}, {name: "10,000 partitions", load: b.partitions(10_000)}},
 		},
 		{
-			Section: results.Section{Name: "deadly", Title: "The storm that ends a broker", About: "The picture in [README.md](../README.md). `ottla storm --mode wide -p 1000`: each producer writes one batch to each of 1,000 partitions, for two minutes. Kafka has a heap of 256 MiB, and 8 MiB instead of 128 for its log cleaner, which leaves the more for producers.",
+			Section: results.Section{Name: "deadly", Title: "The storm that ends a broker", About: "This is the picture in the [README](../README.md). With `ottla storm --mode wide -p 1000`, each producer writes one batch to each of 1,000 partitions, for two minutes. Kafka has a heap of 256 MiB, and 8 MiB instead of 128 for its log cleaner, which leaves more for producers.",
 				Metrics: []results.Metric{{Name: "end", Title: "the end"}, {Name: "entries", Title: "producers of partitions"}, memory}},
 			brokers: asShipped, fresh: true, options: bed.Options{Heap: deadlyHeap, Config: []string{"log.cleaner.dedupe.buffer.size=8388608"}},
 			rows: []row{{name: "Storm", load: b.deadly}},

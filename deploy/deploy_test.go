@@ -130,7 +130,7 @@ func TestSeriesOfAnExpression(t *testing.T) {
 	}
 }
 
-// Every alert is tested to fire, and to keep quiet; its runbook exists.
+// Every alert is tested to fire, and to keep quiet.
 func TestEveryAlertIsTested(t *testing.T) {
 	fires := regexp.MustCompile(`alertname: (\w+)\n\s+exp_alerts:\s*\n\s+- exp_labels`)
 	quiet := regexp.MustCompile(`alertname: (\w+),? *\n?\s*exp_alerts: \[\]`)
@@ -156,9 +156,26 @@ func TestEveryAlertIsTested(t *testing.T) {
 				t.Errorf("%s: no test in which %s is silent", path, m[1])
 			}
 		}
-		for _, m := range regexp.MustCompile(`runbook: (\S+)`).FindAllStringSubmatch(rules, -1) {
-			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
-				t.Errorf("%s: %v", path, err)
+	}
+}
+
+// Every alert names a runbook that exists, and that runbook names the alert: whoever is woken has to see that it is the right page.
+func TestEveryAlertHasARunbook(t *testing.T) {
+	runbook := regexp.MustCompile(`(?m)^ +runbook: (\S+)$`)
+	for _, path := range files(t, "prometheus/*.rules.yml") {
+		rules := strings.Split(read(t, path), "- alert: ")[1:]
+		if len(rules) == 0 {
+			t.Errorf("%s: no alert was found", path)
+		}
+		for _, rule := range rules {
+			alert, _, _ := strings.Cut(rule, "\n")
+			m := runbook.FindStringSubmatch(rule)
+			if m == nil {
+				t.Errorf("%s: %s names no runbook", path, alert)
+			} else if page, err := os.ReadFile(filepath.Join("..", m[1])); err != nil {
+				t.Errorf("%s: %s: %v", path, alert, err)
+			} else if !strings.Contains(string(page), "`"+alert+"`") {
+				t.Errorf("%s does not name its alert %s", m[1], alert)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func TestFromAnotherModule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, program, found := strings.Cut(string(page), "```go\n")
+	_, program, found := strings.Cut(string(page), "```go file=orders_test.go\n")
 	program, _, _ = strings.Cut(program, "```")
 	if !found {
 		t.Fatal("docs/testing.md has no program")

@@ -28,7 +28,7 @@
 // # Limits
 //
 //   - There is one broker, without replicas: no change of a partition's leader can be tested.
-//   - What Ottla does not have is missing here, too: share groups, quotas, delegation tokens. See docs/ARCHITECTURE.md.
+//   - What Ottla does not have is missing here, too: share groups, delegation tokens. See docs/differences.md.
 //   - Time is that of the system: timeouts and retention take as long as they say. The broker does not work in a bubble of testing/synctest.
 //   - The broker shares memory and CPU with the program, and ends with it. If a test ends by os.Exit, or by the timeout of go test, the directory
 //     ottlatest-* stays behind.

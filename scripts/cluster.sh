@@ -3,11 +3,11 @@
 #   cluster.sh start   clients connect to 127.0.0.1:9093, or 9094, or 9095; the data is in ./ottla-cluster
 #   cluster.sh kill    ends the broker that serves with kill -9
 #   cluster.sh stop    stops all; the data stays
-# It uses bin/ottla, and builds it if it is missing.
+# It uses bin/ottla, and builds it if it is missing. CLUSTER_DIR names another directory for the data.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 ottla=bin/ottla
-dir=ottla-cluster
+dir=${CLUSTER_DIR:-ottla-cluster}
 ports=(9093 9094 9095)
 
 running() { # PORT: prints the process that was started for it, if that still runs
@@ -24,7 +24,7 @@ start() {
   mkdir -p "$dir"
   for port in "${ports[@]}"; do
     running "$port" >/dev/null && continue
-    setsid "$ottla" serve --store "$dir/store" --listen "127.0.0.1:$port" --data "$dir/$port" --http off >>"$dir/$port.log" 2>&1 </dev/null &
+    nohup "$ottla" serve --store "$dir/store" --listen "127.0.0.1:$port" --data "$dir/$port" --http off >>"$dir/$port.log" 2>&1 </dev/null &
     echo $! >"$dir/$port.pid"
   done
   for _ in {1..300}; do

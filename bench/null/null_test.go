@@ -31,13 +31,13 @@ func start(t *testing.T, file string) string {
 	return listener.Addr().String()
 }
 
-// TestClient writes and reads as the loads of the benchmark do.
+// TestClient writes as the loads of the benchmark do.
 func TestClient(t *testing.T) {
 	for _, file := range []string{"", filepath.Join(t.TempDir(), "requests")} {
 		addr := start(t, file)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic("t"), kgo.ConsumeTopics("t"))
+		c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic("t"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,10 +49,6 @@ func TestClient(t *testing.T) {
 			if err := c.ProduceSync(ctx, &kgo.Record{Value: []byte("again and again")}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-		}
-		fetched := c.PollRecords(ctx, 1)
-		if err := fetched.Err(); err != nil || fetched.NumRecords() == 0 || string(fetched.Records()[0].Value) != "again and again" {
-			t.Errorf("file %q: read %d records, %v", file, fetched.NumRecords(), err)
 		}
 	}
 }

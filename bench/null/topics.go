@@ -1,22 +1,16 @@
 package null
 
 import (
-	"encoding/binary"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topic is what is known of one: how many partitions it has, and the largest batch that was written to it, which is what readers get.
+// topic is what is known of one.
 type topic struct {
 	partitions int
-	batch      []byte
 }
 
 const (
-	self = 1 // the id of the only broker
-	// end is where each partition ends: no reader gets there.
-	end                     = int64(1) << 50
+	self                    = 1 // the id of the only broker
 	unknownTopicOrPartition = 3
 )
 
@@ -43,12 +37,8 @@ func (s *server) fill(req kmsg.Request, resp kmsg.Response) {
 			delete(s.mu.topics, name)
 			r.Topics = append(r.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name})
 		}
-	case *kmsg.ListOffsetsResponse:
-		listOffsets(req.(*kmsg.ListOffsetsRequest), r)
 	case *kmsg.ProduceResponse:
 		s.produceLocked(req.(*kmsg.ProduceRequest), r)
-	case *kmsg.FetchResponse:
-		s.fetchLocked(req.(*kmsg.FetchRequest), r)
 	}
 }
 
@@ -69,23 +59,6 @@ func (s *server) metadataLocked(req *kmsg.MetadataRequest, r *kmsg.MetadataRespo
 	}
 }
 
-func listOffsets(req *kmsg.ListOffsetsRequest, r *kmsg.ListOffsetsResponse) {
-	const latest = -1
-	for _, asked := range req.Topics {
-		t := kmsg.NewListOffsetsResponseTopic()
-		t.Topic = asked.Topic
-		for _, p := range asked.Partitions {
-			one := kmsg.NewListOffsetsResponseTopicPartition()
-			one.Partition, one.Offset = p.Partition, 0
-			if p.Timestamp == latest {
-				one.Offset = end
-			}
-			t.Partitions = append(t.Partitions, one)
-		}
-		r.Topics = append(r.Topics, t)
-	}
-}
-
 func (s *server) produceLocked(req *kmsg.ProduceRequest, r *kmsg.ProduceResponse) {
 	for _, sent := range req.Topics {
 		t := kmsg.NewProduceResponseTopic()
@@ -96,32 +69,6 @@ func (s *server) produceLocked(req *kmsg.ProduceRequest, r *kmsg.ProduceResponse
 			one.Partition = p.Partition
 			if known == nil {
 				one.ErrorCode = unknownTopicOrPartition
-			} else if len(p.Records) > len(known.batch) {
-				known.batch = slices.Clone(p.Records)
-			}
-			t.Partitions = append(t.Partitions, one)
-		}
-		r.Topics = append(r.Topics, t)
-	}
-}
-
-// fetchLocked answers at once, with one batch for each partition, as far as the reader has room.
-func (s *server) fetchLocked(req *kmsg.FetchRequest, r *kmsg.FetchResponse) {
-	const atBatchOffset, atLastDelta, batchHeader = 0, 23, 61 // in a batch, KIP-98
-	left := int(req.MaxBytes)
-	for _, asked := range req.Topics {
-		t := kmsg.NewFetchResponseTopic()
-		t.Topic = asked.Topic
-		known := s.mu.topics[asked.Topic]
-		for _, p := range asked.Partitions {
-			one := kmsg.NewFetchResponseTopicPartition()
-			one.Partition, one.HighWatermark, one.LastStableOffset, one.LogStartOffset = p.Partition, end, end, 0
-			if known != nil && len(known.batch) > batchHeader && len(known.batch) <= left {
-				// The offset is in no checksum. A reader that begins within a batch leaves out what is before.
-				records := int64(binary.BigEndian.Uint32(known.batch[atLastDelta:])) + 1
-				one.RecordBatches = slices.Clone(known.batch)
-				binary.BigEndian.PutUint64(one.RecordBatches[atBatchOffset:], uint64(p.FetchOffset/records*records))
-				left -= len(known.batch)
 			}
 			t.Partitions = append(t.Partitions, one)
 		}

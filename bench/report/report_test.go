@@ -103,7 +103,7 @@ func TestPageOfSeveralRuns(t *testing.T) {
 // TestOldResults: what runs of before have left can still be read.
 func TestOldResults(t *testing.T) {
 	page := filepath.Join(t.TempDir(), "page.md")
-	if err := Write(page, []string{filepath.Join("..", "..", "docs", "benchmarks.json")}, []string{"first"}); err != nil {
+	if err := Write(page, []string{filepath.Join("testdata", "old-results.json")}, []string{"first"}); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(page)

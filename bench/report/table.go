@@ -36,10 +36,18 @@ func tableOf(run *results.Run, s results.Section) *Table {
 	return t
 }
 
-// Measured says when, and at which commit.
+// Measured says when, at which commit, and in how many rounds.
 func (t *Table) Measured() string {
 	day, _, _ := strings.Cut(cmp.Or(t.Began, t.Run.Began), "T")
-	return day + ", commit " + cmp.Or(t.Commit, t.Run.Commit)
+	rounds := map[int]bool{}
+	for _, s := range t.samples {
+		rounds[s.Round] = true
+	}
+	in := "in one round"
+	if len(rounds) > 1 {
+		in = fmt.Sprintf("in %d rounds", len(rounds))
+	}
+	return day + ", commit " + cmp.Or(t.Commit, t.Run.Commit) + ", " + in
 }
 
 // columns are the brokers, in their order.

@@ -67,6 +67,7 @@ groups:
         annotations:
           summary: "nobody looks at cluster {{ $labels.cluster }}: it did not answer, or the last full scan is over a day old"
           description: "Look at the log of ottla investigate watch"
+          runbook: docs/runbooks/investigation-blind.md
       - alert: KafkaInvestigationDenied
         expr: sum by (cluster) (ottla_investigate_source_state{state="denied", source=~"counter|tails|offsets"}) > 0
         for: 6h
@@ -74,3 +75,4 @@ groups:
         annotations:
           summary: "cluster {{ $labels.cluster }}: {{ $value }} of the sources that a verdict needs are forbidden"
           description: "deploy/kubernetes/acls.sh grants what is used, and no more"
+          runbook: docs/runbooks/investigation-blind.md

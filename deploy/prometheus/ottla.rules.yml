@@ -1,4 +1,4 @@
-# Ottla's own endpoint (http.listen, /metrics). Memory does not grow with producers; a leak still costs requests and disk, and
+# Ottla's own endpoint (http.listener, /metrics). Memory does not grow with producers; a leak still costs requests and disk, and
 # is somebody's mistake.
 groups:
   - name: ottla-producers
@@ -19,13 +19,15 @@ groups:
           summary: "user {{ $labels.user }} with client id {{ $labels.client_id }} makes {{ $value | humanize }} producers a second on {{ $labels.instance }}"
           description: "Run: ottla producers top --bootstrap BROKER:9092"
           runbook: docs/runbooks/source-leaks.md
+      # The cold store can exceed its share a little while it flushes.
       - alert: OttlaProducerMemoryOverBudget
-        expr: sum without (share) (ottla_producer_memory_bytes) > ottla_producer_memory_budget_bytes
+        expr: sum without (share) (ottla_producer_memory_bytes) + ottla_cold_memory_bytes > 1.15 * ottla_producer_memory_budget_bytes
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "producers take more memory than producer.state.memory.bytes on {{ $labels.instance }}: that must not be"
+          summary: "producers take more memory than producer.state.memory.bytes on {{ $labels.instance }}"
           description: "Report it, with the output of /metrics."
+          runbook: docs/runbooks/producer-memory.md
       - alert: OttlaProducerCheckpointOld
         expr: ottla_producer_checkpoint_age_seconds > 900
         for: 15m
@@ -33,6 +35,7 @@ groups:
         annotations:
           summary: "a producer checkpoint on {{ $labels.instance }} is {{ $value | humanizeDuration }} old: the next start replays that much"
           description: "The disk may be slow: look at its latency."
+          runbook: docs/runbooks/checkpoint-old.md
   - name: ottla-retention
     rules:
       # A topic's series begins with its first loss, of which increase() sees nothing: the second half does.
@@ -42,6 +45,7 @@ groups:
         annotations:
           summary: "retention deletes new records of {{ $labels.topic }} on {{ $labels.instance }}: they are dated further back than retention.ms"
           description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+          runbook: docs/runbooks/old-records.md
   - name: ottla-disk
     rules:
       - alert: OttlaAppendsRefused

@@ -20,7 +20,7 @@ import (
 // (KIP-525), from version 7 the topic id.
 //
 // Skipped: the timeout, because the answer comes when the topics are durable; create
-// policies; quotas.
+// policies.
 //
 // Rights: CREATE on the cluster, or on each topic; the answer has the layout and configuration for who may DESCRIBE_CONFIGS of the topic.
 

@@ -87,7 +87,7 @@ func newBrokerAlter(f *clientFlags) *cobra.Command {
 		Use: "alter [ID]", Short: "Change the configuration of a running broker, or of all brokers", Args: wantArgs(0, 1, "one id of a broker, or none for all"),
 		Long: `Changes the configuration of brokers while they run: of one, or, without an id, of all that have no value of their own. It stays when they are started
 again. Which keys can be changed is the cluster's to say. Levels of loggers last until the broker ends.`,
-		Example: `  ottla broker alter --set producer.id.expiration.ms=3600000
+		Example: `  ottla broker alter --set log.retention.ms=86400000
   ottla broker alter 1 --unset log.retention.ms
   ottla broker alter 1 --loggers --set kafka.request.logger=DEBUG`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -30,8 +30,8 @@ prints the requests and the permissions that they need. If a permission is missi
 How to connect is read from these sources; later ones override earlier ones: environment variables (KAFKA_BOOTSTRAP_SERVERS,
 KAFKA_SASL_JAAS_CONFIG, RPK_BROKERS, RPK_USER and the like), --config (a Java client.properties or an rpk.yaml), -X KEY=VALUE, --bootstrap.
 
-Exit codes: 0 healthy; 1 armed: a small leak, or only some of what makes one; 2 storm: a leak that has taken more than a quarter of the heap,
-or will fill it within 7 days; 3 inconclusive; 4 cannot connect; 64 wrong usage.
+Exit codes: 0 healthy; 1 armed: a small leak, or only some of what makes one; 2 storm: a leak that takes or will take more than a quarter of
+the heap, or will fill it within 7 days; 3 inconclusive; 4 cannot connect; 64 wrong usage.
 With --verify-fix: 0 the fix works, 1 its effect cannot be seen yet, 2 it does not work, 3 cannot tell.
 With --fail-on storm the codes 1 and 3 become 0, with --fail-on armed 3 becomes 0.`
 

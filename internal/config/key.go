@@ -38,7 +38,7 @@ type Key struct {
 	Choices  []string
 	Flag     string // name of the key's own command-line flag, if it has one
 	Kafka    bool   // the name and the meaning are Kafka's
-	// KafkaDefault is Kafka's default where ours differs, and Why says why it differs.
+	// KafkaDefault is Kafka's default where ours differs, and Why is a sentence, without its full stop, that says why.
 	KafkaDefault, Why string
 	// Topic names the topic configuration that this key is the default of.
 	Topic string

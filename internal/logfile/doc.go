@@ -1,6 +1,6 @@
 // Package logfile has the formats of the files in a log's directory: their names, what they hold, and how a reader tells what is whole.
 //
-// All but log-start-offset are Kafka's; docs/format/log.md describes each of them. The package knows nothing of a log that is open: it
+// All but log-start-offset are Kafka's; docs/internals/formats/log.md describes each of them. The package knows nothing of a log that is open: it
 // reads and writes what it is given, for the engine (internal/seglog) and for the tools that look at a log while no broker does
 // (internal/logcheck).
 //

@@ -12,6 +12,6 @@ type Access struct {
 
 func newAccess(f promauto.Factory) *Access {
 	return &Access{
-		Refused: f.NewCounter(counterOpts("access", "refused_total", "Times that somebody asked for what access rules do not allow. The log has who and what.")),
+		Refused: f.NewCounter(counterOpts("access", "refused_total", "Operations that access rules denied. The log names the user and the resource.")),
 	}
 }

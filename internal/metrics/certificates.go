@@ -13,8 +13,8 @@ type Certificates struct{ remaining, lifetime *prometheus.GaugeVec }
 func newCertificates(f promauto.Factory) *Certificates {
 	const s = "certificate"
 	return &Certificates{
-		remaining: f.NewGaugeVec(gaugeOpts(s, "remaining_seconds", "Seconds until the certificate ends that a listener shows; below 0 it has ended, and clients refuse it."), []string{"listener"}),
-		lifetime:  f.NewGaugeVec(gaugeOpts(s, "lifetime_seconds", "Seconds from the beginning of that certificate to its end."), []string{"listener"}),
+		remaining: f.NewGaugeVec(gaugeOpts(s, "remaining_seconds", "Seconds until the listener's certificate expires; negative after that."), []string{"listener"}),
+		lifetime:  f.NewGaugeVec(gaugeOpts(s, "lifetime_seconds", "Total validity period of the listener's certificate."), []string{"listener"}),
 	}
 }
 

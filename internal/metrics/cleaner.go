@@ -21,16 +21,16 @@ type Cleaner struct {
 
 func newCleaner(f promauto.Factory) *Cleaner {
 	return &Cleaner{
-		Runs:           f.NewCounter(counterOpts("cleaner", "runs_total", "Logs compacted.")),
+		Runs:           f.NewCounter(counterOpts("cleaner", "runs_total", "Completed compactions of a partition.")),
 		Errors:         f.NewCounter(counterOpts("cleaner", "errors_total", "Compactions that failed.")),
 		BytesRead:      f.NewCounter(counterOpts("cleaner", "read_bytes_total", "Bytes that compaction has read.")),
 		BytesWritten:   f.NewCounter(counterOpts("cleaner", "written_bytes_total", "Bytes that compaction has written.")),
 		RecordsRemoved: f.NewCounter(counterOpts("cleaner", "removed_records_total", "Records that compaction has removed.")),
 		Seconds: f.NewHistogram(prometheus.HistogramOpts{Namespace: namespace, Subsystem: "cleaner", Name: "seconds",
-			Help: "Duration of compacting one log.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 12)}),
-		MaxDirtyRatio:     f.NewGauge(gaugeOpts("cleaner", "max_dirty_ratio", "Largest dirty ratio of a compacted log.")),
-		Uncleanable:       f.NewGauge(gaugeOpts("cleaner", "uncleanable_partitions", "Partitions that cannot be compacted because of damage.")),
-		LastLookSeconds:   f.NewGauge(gaugeOpts("cleaner", "last_look_timestamp_seconds", "When the cleaner last looked for something to do.")),
-		BufferUtilization: f.NewGauge(gaugeOpts("cleaner", "buffer_utilization_ratio", "Use of the buffer for keys in the last compaction.")),
+			Help: "Duration of one compaction of a partition.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 12)}),
+		MaxDirtyRatio:     f.NewGauge(gaugeOpts("cleaner", "max_dirty_ratio", "Largest share of a compacted partition that awaits compaction, from 0 to 1.")),
+		Uncleanable:       f.NewGauge(gaugeOpts("cleaner", "uncleanable_partitions", "Partitions that are not compacted until a restart, because of damage or too small a key buffer.")),
+		LastLookSeconds:   f.NewGauge(gaugeOpts("cleaner", "last_look_timestamp_seconds", "Unix time of the last search for a partition to compact.")),
+		BufferUtilization: f.NewGauge(gaugeOpts("cleaner", "buffer_utilization_ratio", "Share of the key buffer that the last compaction used, from 0 to 1.")),
 	}
 }

@@ -27,16 +27,16 @@ func newCold(f promauto.Factory) *Cold { return newColdNamed(f, "cold", "the col
 // newColdNamed makes the metrics of one cold store: each has a subsystem s of its own.
 func newColdNamed(f promauto.Factory, s, store string) *Cold {
 	return &Cold{
-		MemoryBytes:  f.NewGauge(gaugeOpts(s, "memory_bytes", "Memory that "+store+" holds.")),
-		DiskBytes:    f.NewGauge(gaugeOpts(s, "disk_bytes", "Disk that "+store+" takes.")),
-		Commits:      f.NewCounter(counterOpts(s, "commits_total", "Batches applied to "+store+".")),
+		MemoryBytes:  f.NewGauge(gaugeOpts(s, "memory_bytes", "Memory used by "+store+".")),
+		DiskBytes:    f.NewGauge(gaugeOpts(s, "disk_bytes", "Disk space used by "+store+".")),
+		Commits:      f.NewCounter(counterOpts(s, "commits_total", "Write batches applied to "+store+".")),
 		Reads:        f.NewCounter(counterOpts(s, "reads_total", "Keys looked up in "+store+".")),
-		ReadSeconds:  f.NewHistogram(latencyOpts(s, "read_seconds", "Duration of a look-up in "+store+".")),
+		ReadSeconds:  f.NewHistogram(latencyOpts(s, "read_seconds", "Duration of a lookup in "+store+".")),
 		Flushes:      f.NewCounter(counterOpts(s, "flushes_total", "Times "+store+" was made durable.")),
 		FlushSeconds: f.NewHistogram(latencyOpts(s, "flush_seconds", "Duration of making "+store+" durable.")),
 		Compactions:  f.NewCounter(counterOpts(s, "compactions_total", "Compactions of "+store+".")),
 		CompactionWaits: f.NewCounter(counterOpts(s, "compaction_waits_total",
 			"Times a batch waited because "+store+" had too much to compact.")),
-		Entries: f.NewGauge(gaugeOpts(s, "entries", "Entries in the tables of "+store+", about.")),
+		Entries: f.NewGauge(gaugeOpts(s, "entries", "Estimated number of entries in the files of "+store+".")),
 	}
 }

@@ -18,6 +18,7 @@ type Log struct {
 	FsyncSeconds       prometheus.Histogram // how long the sync of one pass took
 	DirtyLogs          prometheus.Histogram // logs that shared one pass
 	OpenFiles          prometheus.Gauge     // segment files held open
+	SizeBytes          prometheus.Gauge     // of all loaded partitions, as of the last scrape
 	FreeBytes          prometheus.Gauge     // free space of the data directory, as last looked up
 	FreeBytesMin       prometheus.Gauge     // log.free.disk.min.bytes
 	Refusing           prometheus.Gauge     // 1 while nothing is appended for now
@@ -52,29 +53,30 @@ func NewLog(reg prometheus.Registerer) *Log {
 	return &Log{
 		Appends:            counter("appends_total", "Record batches written."),
 		AppendedBytes:      counter("appended_bytes_total", "Bytes of record batches written."),
-		AppendErrors:       counter("append_errors_total", "Appends that failed and left no trace."),
+		AppendErrors:       counter("append_errors_total", "Appends that failed and stored nothing."),
 		ReadBytes:          counter("read_bytes_total", "Bytes of record batches read."),
-		Rolls:              counter("rolls_total", "New active segments."),
+		Rolls:              counter("rolls_total", "Segments started."),
 		SegmentsDeleted:    counter("segments_deleted_total", "Segments dropped by retention or DeleteRecords."),
-		Passes:             counter("commit_passes_total", "Passes of the committer."),
-		Fsyncs:             counter("fsyncs_total", "fdatasync and syncfs calls of the committer."),
+		Passes:             counter("commit_passes_total", "Commit passes."),
+		Fsyncs:             counter("fsyncs_total", "Sync calls for the journal and the segments."),
 		JournalRecords:     counter("journal_records_total", "Commit passes that were made durable by a record of the journal."),
 		JournalBytes:       counter("journal_bytes_total", "Bytes written to the journal, padding included."),
-		JournalCheckpoints: counter("journal_checkpoints_total", "Generations of the journal whose segments were synced by themselves."),
+		JournalCheckpoints: counter("journal_checkpoints_total", "Times that journal space was released because its records were durable in the segments."),
 		FsyncSeconds:       histogram("fsync_seconds", "Duration of the sync of one commit pass.", prometheus.ExponentialBuckets(0.0001, 2, 16)),
-		DirtyLogs:          histogram("commit_pass_logs", "Logs that shared one commit pass.", prometheus.ExponentialBuckets(1, 4, 8)),
+		DirtyLogs:          histogram("commit_pass_logs", "Partitions in one commit pass.", prometheus.ExponentialBuckets(1, 4, 8)),
 		OpenFiles:          gauge("open_files", "Segment files held open."),
-		FreeBytes:          gauge("free_bytes", "Free space of the data directory."),
-		FreeBytesMin:       gauge("free_min_bytes", "Free space below which nothing is appended: log.free.disk.min.bytes; 0: there is no such limit."),
-		Refusing:           gauge("appends_refused", "1 while nothing is appended until there is space again; /readyz says why. Reads go on."),
-		Offline:            gauge("offline", "1 when a failed fsync took the data directory offline."),
-		RecoveredBytes:     counter("recovered_bytes_total", "Tail bytes scanned, rewritten and fsynced at unclean starts."),
-		TruncatedBytes:     counter("truncated_bytes_total", "Torn tail bytes cut at unclean starts."),
-		MissingOffsets:     counter("missing_offsets_total", "Offsets below a durable checkpoint that were not found on disk."),
+		SizeBytes:          gauge("size_bytes", "Bytes in the segments of all loaded partitions."),
+		FreeBytes:          gauge("free_bytes", "Free space on the file system of the data directory."),
+		FreeBytesMin:       gauge("free_min_bytes", "Free space below which appends are refused (log.free.disk.min.bytes); 0 means no limit."),
+		Refusing:           gauge("appends_refused", "1 while appends are refused, usually because the disk is full. /readyz gives the reason."),
+		Offline:            gauge("offline", "1 after a failed write or fsync took the data directory offline."),
+		RecoveredBytes:     counter("recovered_bytes_total", "Bytes at the ends of partitions that were checked and rewritten after a crash."),
+		TruncatedBytes:     counter("truncated_bytes_total", "Bytes of incomplete writes that were cut from partitions after a crash."),
+		MissingOffsets:     counter("missing_offsets_total", "Offsets that were durable but are missing from the disk. Above 0 means data loss."),
 		IndexRebuilds:      counter("index_rebuilds_total", "Segment indexes rebuilt from the log."),
-		IndexWriteErrors:   counter("index_write_errors_total", "Failed writes of derived index files."),
-		BackgroundErrors:   counter("background_errors_total", "Failed unlinks and other background work, retried later."),
-		PendingDeleteDirs:  gauge("pending_delete_directories", "Deleted partitions whose files are not unlinked yet."),
+		IndexWriteErrors:   counter("index_write_errors_total", "Failed writes of index files, which can be rebuilt."),
+		BackgroundErrors:   counter("background_errors_total", "Failures of background work, such as removing files or writing the journal."),
+		PendingDeleteDirs:  gauge("pending_delete_directories", "Deleted partitions whose files are not removed yet."),
 		Deleted:            newDeleted(reg),
 	}
 }

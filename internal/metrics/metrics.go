@@ -6,6 +6,8 @@
 // the numbers mean to the rest of the broker, and imports nothing of ours.
 package metrics
 
+//go:generate go test . -run TestDocumentIsFresh -update
+
 import (
 	"net/http"
 

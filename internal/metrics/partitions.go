@@ -17,8 +17,8 @@ type Partitions struct {
 
 func newPartitions(f promauto.Factory) *Partitions {
 	return &Partitions{
-		Topics:      f.NewGauge(gaugeOpts("", "topics", "Topics.")),
-		Count:       f.NewGauge(gaugeOpts("", "partitions", "Partitions.")),
+		Topics:      f.NewGauge(gaugeOpts("", "topics", "Number of topics.")),
+		Count:       f.NewGauge(gaugeOpts("", "partitions", "Number of partitions.")),
 		Loaded:      f.NewGauge(gaugeOpts("partition", "loaded", "Partitions that are loaded.")),
 		LoadSeconds: f.NewHistogram(latencyOpts("partition", "load_seconds", "Duration of loading a partition.")),
 		LoadErrors:  f.NewCounter(counterOpts("partition", "load_errors_total", "Partitions that failed to load.")),

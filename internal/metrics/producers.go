@@ -26,9 +26,9 @@ type Producers struct {
 
 func newProducers(f promauto.Factory) *Producers {
 	const s = "producer"
-	entries := f.NewGaugeVec(gaugeOpts(s, "entries", "Producer entries by where they are."), []string{"place"})
-	memory := f.NewGaugeVec(gaugeOpts(s, "memory_bytes", "Memory of producer state by share."), []string{"share"})
-	lookups := f.NewCounterVec(counterOpts(s, "lookups_total", "Look-ups of producer entries by outcome."), []string{"outcome"})
+	entries := f.NewGaugeVec(gaugeOpts(s, "entries", "Producer entries, by place. An entry can be in several; the cold count is an estimate."), []string{"place"})
+	memory := f.NewGaugeVec(gaugeOpts(s, "memory_bytes", "Memory reserved for producer entries, without the cold store (ottla_cold_memory_bytes)."), []string{"share"})
+	lookups := f.NewCounterVec(counterOpts(s, "lookups_total", "Lookups of producer entries: in memory (hot), known to be new (new), or in the cold store."), []string{"outcome"})
 	return &Producers{
 		EntriesHot:           entries.WithLabelValues("hot"),
 		EntriesOverlay:       entries.WithLabelValues("overlay"),
@@ -38,13 +38,13 @@ func newProducers(f promauto.Factory) *Producers {
 		LookupNew:            lookups.WithLabelValues("new"),
 		LookupColdHit:        lookups.WithLabelValues("cold_hit"),
 		LookupColdMiss:       lookups.WithLabelValues("cold_miss"),
-		Duplicates:           f.NewCounter(counterOpts(s, "duplicates_total", "Batches recognised as already appended.")),
-		CheckpointAgeSeconds: f.NewGauge(gaugeOpts(s, "checkpoint_age_seconds", "Age of the oldest producer checkpoint that lags its log.")),
+		Duplicates:           f.NewCounter(counterOpts(s, "duplicates_total", "Retried batches that were recognised and not stored again.")),
+		CheckpointAgeSeconds: f.NewGauge(gaugeOpts(s, "checkpoint_age_seconds", "Age of the oldest producer state that is not yet flushed to the cold store.")),
 		MemoryHotBytes:       memory.WithLabelValues("hot"),
 		MemoryOverlayBytes:   memory.WithLabelValues("overlay"),
-		MemoryBudgetBytes:    f.NewGauge(gaugeOpts(s, "memory_budget_bytes", "Configured bound of all producer state in memory.")),
+		MemoryBudgetBytes:    f.NewGauge(gaugeOpts(s, "memory_budget_bytes", "Memory limit for all producer state (producer.state.memory.bytes).")),
 		IDsIssued:            f.NewCounter(counterOpts(s, "ids_issued_total", "Producer ids handed out.")),
 		StateLostOffsets: f.NewCounter(counterOpts(s, "state_lost_offsets_total",
-			"Offsets whose batches neither the log nor the store of producers holds: their retries are not recognised.")),
+			"Offsets whose producer state was lost. Retries of their batches are not recognised.")),
 	}
 }

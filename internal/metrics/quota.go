@@ -16,5 +16,5 @@ func (q *Quota) Throttled(quota string, wait time.Duration) {
 }
 
 func newQuota(f promauto.Factory) *Quota {
-	return &Quota{f.NewCounterVec(counterOpts("quota", "throttled_seconds_total", "How long clients were told to wait because of a quota, in all, by the key of the quota."), []string{"quota"})}
+	return &Quota{f.NewCounterVec(counterOpts("quota", "throttled_seconds_total", "Total time that clients were told to wait, by quota key."), []string{"quota"})}
 }

@@ -32,8 +32,8 @@ func newSources(r prometheus.Registerer) *Sources {
 	s := &Sources{
 		births:       describe("births_total", "First batches of a producer id on a partition."),
 		living:       describe("living", "Pairs of partition and producer id that have written within producer.id.expiration.ms."),
-		sourceBirths: describe("source_births_per_second", "Recent births of the 10 largest sources, by user and folded client id.", "user", "client_id"),
-		sourceLiving: describe("source_living", "Living pairs of the 10 largest sources, by user and folded client id.", "user", "client_id"),
+		sourceBirths: describe("source_births_per_second", "Recent births per second, for the 10 most active sources.", "user", "client_id"),
+		sourceLiving: describe("source_living", "The part of ottla_producer_living that belongs to each of the 10 most active sources.", "user", "client_id"),
 	}
 	r.MustRegister(s)
 	return s

@@ -39,12 +39,12 @@ type Store struct {
 
 // NewStore makes the metrics of a store. They outlive those of a broker that stands by, serves and stands by again: see AddTo.
 func NewStore() *Store {
-	requests := prometheus.NewHistogramVec(latencyOpts("store", "request_seconds", "Duration of a request to the store that brokers share, by its kind."), []string{"request"})
-	failures := prometheus.NewCounterVec(counterOpts("store", "request_failures_total", "Requests to the store that had no useful answer; they are tried again."), []string{"request"})
+	requests := prometheus.NewHistogramVec(latencyOpts("store", "request_seconds", "Duration of a request to the shared store, by kind."), []string{"request"})
+	failures := prometheus.NewCounterVec(counterOpts("store", "request_failures_total", "Failed requests to the shared store. They are retried."), []string{"request"})
 	moved := prometheus.NewCounterVec(counterOpts("store", "bytes_total", "Bytes sent to the store, and received from it."), []string{"direction"})
 	s := &Store{
 		sent: moved.WithLabelValues("sent"), received: moved.WithLabelValues("received"),
-		serves: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Subsystem: "cluster", Name: "serves", Help: "1: this broker serves clients; 0: it stands by. No series has 1: nobody serves."}),
+		serves: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Subsystem: "cluster", Name: "serves", Help: "1 if this broker serves, 0 if it stands by. If no broker reports 1, the cluster is down."}),
 	}
 	s.all = []prometheus.Collector{requests, failures, moved, s.serves}
 	for r := range storeRequests {

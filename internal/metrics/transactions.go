@@ -29,11 +29,11 @@ func newTransactions(f promauto.Factory) *Transactions {
 		Expired:       f.NewCounter(counterOpts(s, "ids_expired_total", "Transactional ids removed because they were not used.")),
 		LoadErrors:    f.NewCounter(counterOpts(s, "load_errors_total", "Partitions of __transaction_state that could not be loaded.")),
 		BadRecords:    f.NewCounter(counterOpts(s, "bad_records_total", "Records in __transaction_state that could not be read.")),
-		Open:          f.NewGauge(gaugeOpts(s, "open", "Transactions that are under way.")),
-		OldestSeconds: f.NewGauge(gaugeOpts(s, "oldest_open_seconds", "Seconds since the oldest transaction that is under way began. Consumers with read_committed wait for it.")),
-		StableLagMax:  f.NewGauge(gaugeOpts(s, "stable_lag_max_offsets", "The most offsets of one partition that consumers with read_committed cannot read yet, because a transaction before them is open.")),
-		StuckSeconds:  f.NewGauge(gaugeOpts(s, "stable_stuck_seconds", "For how long consumers with read_committed have not got on at a partition with more records for them, where it is longest. Counted from the first look at this page.")),
-		TimeoutMax:    f.NewGauge(gaugeOpts(s, "timeout_max_seconds", "The longest timeout that a transaction can have, after which the broker aborts it: transaction.max.timeout.ms.")),
+		Open:          f.NewGauge(gaugeOpts(s, "open", "Open transactions.")),
+		OldestSeconds: f.NewGauge(gaugeOpts(s, "oldest_open_seconds", "Age of the oldest open transaction. Consumers with read_committed wait for it.")),
+		StableLagMax:  f.NewGauge(gaugeOpts(s, "stable_lag_max_offsets", "Largest number of offsets in one partition that an open transaction hides from consumers with read_committed.")),
+		StuckSeconds:  f.NewGauge(gaugeOpts(s, "stable_stuck_seconds", "Longest time that an open transaction has blocked consumers with read_committed on a partition, counted from the first scrape that saw it.")),
+		TimeoutMax:    f.NewGauge(gaugeOpts(s, "timeout_max_seconds", "Longest timeout that a transaction may have (transaction.max.timeout.ms).")),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 const (
 	// timerSlack is how late the kernel may wake the thread of Go's runtime that looks for blocked system calls. While one lasts for
 	// longer than 20 µs, as each fsync does, that thread wakes up every 20 µs and the slack. Of the CPU of a broker that is written to,
-	// 15 to 25 % were those wake-ups (ADR 9).
+	// 15 to 25 % were those wake-ups (docs/internals/decisions.md).
 	timerSlack = 2 * time.Millisecond
 
 	// usualSlack is Linux's default, for the threads that run goroutines: one that has nothing to do sleeps for 3 µs before it takes a goroutine that another

@@ -8,7 +8,7 @@
 // end moves with an append, durable when a power loss cannot take it any more, committed is what readers see. Where fsync is on
 // (flush.messages = 1) committed is durable; where it is off (flush.messages > 1) committed is end, and durable follows.
 //
-// What is appended is durable by a record of the journal (internal/journal) or by a flush, which alone syncs files. ADR 8 has the reasons.
+// What is appended is durable by a record of the journal (internal/journal) or by a flush, which alone syncs files. docs/internals/decisions.md has the reasons.
 //
 // Files of a log, all but the last in Kafka's formats (internal/logfile):
 //

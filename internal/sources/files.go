@@ -13,7 +13,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// The files in the data directory. docs/format/sources.md describes them.
+// The files in the data directory. docs/internals/formats/sources.md describes them.
 const (
 	TableName = "producer-sources.json"
 	RingName  = "producer-sources.ring"

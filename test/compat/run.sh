@@ -10,7 +10,7 @@
 # Further arguments (-run REGEXP, -parts REGEXP, -clients REGEXP, -keep) go to the suite: see main.go. The Kafka jars come from
 # Maven Central into test/compat/.cache, the clients of clients/ into test/compat/.cache/clients; a JDK, Maven and kcat are
 # installed with apt-get where they are missing. Results go to $RESULTS (default test/compat/.cache/results.jsonl, begun
-# anew), the report card to test/compat/.cache/compatibility.md, with --all to docs/compatibility.md.
+# anew), the report card to test/compat/.cache/compatibility.md, with --all to docs/compatibility.md; its data go beside it, as .json.
 # Ends with "N passed, N failed" and, after a failure, with code 1.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

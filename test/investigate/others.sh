@@ -40,7 +40,7 @@ dated_slow() {
 
 # diseases are the two horsemen that a storm of new producers does not bring.
 diseases() {
-  local d=$work/broker port address client="Apache Kafka 4.3.1, other diseases" version=4.3.1
+  local d=$work/broker port address client="Apache Kafka 4.3.1, problems other than a leak" version=4.3.1
   port=$(free_port) address=127.0.0.1:$port
   log "other diseases begin"
   kafka_start 4.3.1 "$d" "$port" 384m log.index.size.max.bytes=65536

@@ -5,7 +5,7 @@ request_log() { # LEVEL
 }
 
 who() {
-  local d=$work/broker port address client="Apache Kafka 4.3.1, which application it is" version=4.3.1
+  local d=$work/broker port address client="Apache Kafka 4.3.1, finding the application" version=4.3.1
   port=$(free_port) address=127.0.0.1:$port
   log "the question which application it is begins"
   kafka_start 4.3.1 "$d" "$port" 256m log.index.size.max.bytes=65536

@@ -119,6 +119,7 @@ tests:
             exp_annotations:
               summary: "nobody looks at cluster away: it did not answer, or the last full scan is over a day old"
               description: "Look at the log of ottla investigate watch"
+              runbook: docs/runbooks/investigation-blind.md
       - eval_time: 1500m
         alertname: KafkaInvestigationBlind
         exp_alerts:
@@ -126,6 +127,7 @@ tests:
             exp_annotations:
               summary: "nobody looks at cluster stuck: it did not answer, or the last full scan is over a day old"
               description: "Look at the log of ottla investigate watch"
+              runbook: docs/runbooks/investigation-blind.md
       - eval_time: 400m
         alertname: KafkaInvestigationDenied
         exp_alerts:
@@ -133,6 +135,7 @@ tests:
             exp_annotations:
               summary: "cluster stuck: 1 of the sources that a verdict needs are forbidden"
               description: "deploy/kubernetes/acls.sh grants what is used, and no more"
+              runbook: docs/runbooks/investigation-blind.md
   - name: a healthy cluster is silent, with a burst of new producers, too
     interval: 1m
     input_series:

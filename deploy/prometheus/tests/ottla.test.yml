@@ -30,7 +30,9 @@ tests:
       - series: ottla_producer_memory_bytes{instance="o1", share="hot"}
         values: 30000000x120
       - series: ottla_producer_memory_bytes{instance="o1", share="overlay"}
-        values: 30000000x120
+        values: 5000000x120
+      - series: ottla_cold_memory_bytes{instance="o1"}
+        values: 25000000x120
       - series: ottla_producer_memory_budget_bytes{instance="o1"}
         values: 50000000x120
       - series: ottla_producer_checkpoint_age_seconds{instance="o1"}
@@ -49,8 +51,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: o1}
             exp_annotations:
-              summary: "producers take more memory than producer.state.memory.bytes on o1: that must not be"
+              summary: "producers take more memory than producer.state.memory.bytes on o1"
               description: "Report it, with the output of /metrics."
+              runbook: docs/runbooks/producer-memory.md
       - eval_time: 60m
         alertname: OttlaProducerCheckpointOld
         exp_alerts:
@@ -58,6 +61,7 @@ tests:
             exp_annotations:
               summary: "a producer checkpoint on o1 is 1h 0m 0s old: the next start replays that much"
               description: "The disk may be slow: look at its latency."
+              runbook: docs/runbooks/checkpoint-old.md
   - name: a producer dates its records in seconds; another topic is trimmed in the ordinary way
     interval: 1m
     input_series:
@@ -75,10 +79,12 @@ tests:
             exp_annotations:
               summary: "retention deletes new records of events on o1: they are dated further back than retention.ms"
               description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+              runbook: docs/runbooks/old-records.md
           - exp_labels: {severity: warning, instance: o1, topic: more, reason: old_when_written}
             exp_annotations:
               summary: "retention deletes new records of more on o1: they are dated further back than retention.ms"
               description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+              runbook: docs/runbooks/old-records.md
       - {eval_time: 90m, alertname: OttlaRecordsOldWhenWritten, exp_alerts: []}
       - eval_time: 130m
         alertname: OttlaRecordsOldWhenWritten
@@ -87,6 +93,7 @@ tests:
             exp_annotations:
               summary: "retention deletes new records of more on o1: they are dated further back than retention.ms"
               description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+              runbook: docs/runbooks/old-records.md
   - name: a healthy broker is silent
     interval: 1m
     input_series:
@@ -96,6 +103,8 @@ tests:
         values: 0+6000x125
       - series: ottla_producer_memory_bytes{instance="o1", share="hot"}
         values: 30000000x125
+      - series: ottla_cold_memory_bytes{instance="o1"}
+        values: 15000000x125
       - series: ottla_producer_memory_budget_bytes{instance="o1"}
         values: 50000000x125
       - series: ottla_producer_checkpoint_age_seconds{instance="o1"}

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// VerdictSchema is the version of the verdict's JSON form (docs/investigate-schema.json).
+// VerdictSchema is the version of the verdict's JSON form (docs/investigate.schema.json).
 const VerdictSchema = 1
 
 // Level is the verdict in one word; its exit codes are those of `ottla investigate`.

@@ -8,7 +8,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Thresholds of the first horseman; docs/horsemen say why.
+// Thresholds of the first horseman, H1 in docs/investigate.md.
 const (
 	shortLife         = 60.0 // seconds: a producer that lives less was made for a task
 	newbornShareFound = 0.5

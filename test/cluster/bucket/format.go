@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// formatVersion is that of docs/format/store.md.
+// formatVersion is that of docs/internals/formats/store.md.
 const formatVersion = 1
 
 // fault is something wrong with what the store has, as opposed to a store that does not answer.

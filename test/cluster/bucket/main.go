@@ -1,4 +1,4 @@
-// Command bucket checks what brokers keep in the store that they share, as docs/format/store.md describes it: that the log of the data directory has no
+// Command bucket checks what brokers keep in the store that they share, as docs/internals/formats/store.md describes it: that the log of the data directory has no
 // hole and one owner at a time, that checksums are right, and that all objects that are referred to are there. It shares no code with the brokers, so that a
 // mistake of theirs, or of the description, shows.
 //

@@ -1,37 +1,85 @@
 package main
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-const lines = `{"group":"clients","client":"one","version":"1.2","what":"one: produces","ok":true,"why":""}
-{"group":"clients","client":"one","version":"1.2","what":"one: reads","ok":false,"why":"lost | 3\nrecords"}
-{"group":"clients","client":"two","version":"2","what":"group","ok":false,"skip":true,"why":"knows no groups"}
+const lines = `{"group":"clients","client":"one (classic)","version":"1.2","what":"one: a","area":"reads in a group, with kills","ok":true,"why":""}
+{"group":"clients","client":"one (consumer)","version":"1.3","what":"one: b","area":"reads in a group, with kills","ok":false,"why":"lost | 3\nrecords"}
+{"group":"clients","client":"two","version":"2","what":"two: reads in a group","ok":false,"skip":true,"why":"a new reason","remark":"is old"}
+{"group":"suites","client":"lib","version":"3","what":"t1","ok":true,"skip":true,"why":"needs share groups"}
+{"group":"suites","client":"lib","version":"3","what":"t2","ok":true,"skip":true,"why":"share groups, which are off"}
+{"group":"suites","client":"lib","version":"3","what":"t3","ok":false,"why":"skipped: no share groups"}
 {"group":"extra","client":"three","version":"","what":"runs","ok":false,"why":""}
 `
 
-func TestCardHidesNothing(t *testing.T) {
-	rows, err := read(strings.NewReader(lines))
+func contentOf(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, passed, failed, skipped := card(rows, "ottla 1")
-	if passed != 1 || failed != 2 || skipped != 1 {
-		t.Errorf("%d passed, %d failed, %d left out", passed, failed, skipped)
+	return string(text)
+}
+
+func TestCardHidesNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("results", []byte(lines), 0o644); err != nil {
+		t.Fatal(err)
 	}
-	for _, want := range []string{"1 checks passed, 2 failed, 1 were left out", "| one | 1.2 | produces; reads | 1 | 1 | 0 |", `- one: reads: lost \| 3 records`,
-		"- two: group: knows no groups", "## extra", "- three: runs: no reason given", "Broker: ottla 1."} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is missing in\n%s", want, text)
+	if failed, err := run("results", "card.md", "ottla 1"); failed != 2 || err != nil {
+		t.Fatalf("%d failed, %v", failed, err)
+	}
+	page, data := contentOf(t, "card.md"), contentOf(t, "card.json")
+	for _, want := range []string{"1 checks passed, 2 failed, 4 were left out", "Broker: ottla 1\n", "(card.json)",
+		"| one |  | 1.2 and 1.3 | group, KIP-848 | 1 | 1 | 0 |", `- one (consumer): b: lost \| 3 records`,
+		"| two |  | 2 |  | 0 | 0 | 1 |", "| two | a new reason | reads in a group |", "Note on two: is old",
+		"| lib | Needs share groups, which Ottla does not have. | 3 checks |", "## extra", "- three: runs: no reason given"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("%q is missing in\n%s", want, page)
 		}
+	}
+	for _, want := range []string{`"t1"`, `"t2"`, `"t3"`, "share groups, which are off"} {
+		if !strings.Contains(data, want) {
+			t.Errorf("%s is missing in\n%s", want, data)
+		}
+	}
+	if failed, err := run("", "card.md", ""); failed != 2 || err != nil || contentOf(t, "card.md") != page || contentOf(t, "card.json") != data {
+		t.Errorf("rendering from the data alone changes the card: %d failed, %v", failed, err)
 	}
 }
 
 func TestBadLinesAreErrors(t *testing.T) {
-	for _, bad := range []string{"{", `{"group":"clients","client":"one"}`, `{"client":"one","what":"x"}`} {
-		if _, err := read(strings.NewReader(bad + "\n")); err == nil {
-			t.Errorf("%s: no error", bad)
+	for _, bad := range []string{"", "{\n", `{"group":"clients","client":"one"}`, `{"client":"one","what":"x"}`} {
+		if _, err := read(strings.NewReader(bad)); err == nil {
+			t.Errorf("%q: no error", bad)
+		}
+	}
+}
+
+func TestCommittedPageIsFresh(t *testing.T) {
+	docs := filepath.Join("..", "..", "..", "docs")
+	data := filepath.Join(docs, "compatibility.json")
+	c, err := load(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if contentOf(t, filepath.Join(docs, "compatibility.md")) != c.page(filepath.Base(data)) {
+		t.Error("docs/compatibility.md is not what its data say: go run ./test/compat/report")
+	}
+	if text, err := c.encode(); err != nil || !bytes.Equal(text, []byte(contentOf(t, data))) {
+		t.Errorf("docs/compatibility.json is not as the generator writes it: %v", err)
+	}
+	// A check that was renamed in the suite would drop out of the table without a word.
+	found := scenariosOf(c.Subjects)
+	for _, s := range scenarios {
+		if !slices.Contains(found, s.name) {
+			t.Errorf("scenario %s: no check begins with %q", s.name, s.begins)
 		}
 	}
 }

@@ -1,0 +1,280 @@
+package lint
+
+import (
+	"go/ast"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// varies stands for a part of a message that is known only at run time.
+const varies = "…"
+
+var (
+	// warningRow is a row of docs/operate.md: | LEVEL | `message` | what to do |. A message that has a backtick is between two.
+	warningRow = regexp.MustCompile("(?m)^\\| (WARN|ERROR) \\| (?:`` (.+?) ``|`([^`]+)`) \\| \\S.* \\|$")
+	formatVerb = regexp.MustCompile(`(%[a-z])+`)
+)
+
+// TestWarningsAreDocumented keeps the promise of docs/operate.md that an operator finds every warning and error there, by its text.
+func TestWarningsAreDocumented(t *testing.T) {
+	fset, sources := load(t)
+	logged := newMessageTracer(sources).warnings()
+	listed := map[string]bool{}
+	for _, row := range warningRow.FindAllStringSubmatch(document(t, filepath.Join(root, "docs", "operate.md")), -1) {
+		line := row[1] + " " + row[2] + row[3]
+		if _, found := logged[line]; !found {
+			t.Errorf("docs/operate.md lists a message that the code does not log: %s", line)
+		}
+		listed[line] = true
+	}
+	if len(listed) == 0 {
+		t.Fatal("no row was found: the pattern is broken")
+	}
+	for _, line := range slices.Sorted(maps.Keys(logged)) {
+		if _, text, _ := strings.Cut(line, " "); text == varies {
+			t.Errorf("%s: the text of this message cannot be found: use a literal, and put what varies into attributes", fset.Position(logged[line]))
+		} else if !listed[line] {
+			t.Errorf("%s: docs/operate.md has no row for: %s", fset.Position(logged[line]), line)
+		}
+	}
+}
+
+// scoped is a node with the function that it is in.
+type scoped[N ast.Node] struct {
+	node N
+	in   *ast.FuncDecl
+	dir  string
+}
+
+// messageTracer follows the message of a call of slog back to its literals. It goes by names, because checking types would take many seconds.
+type messageTracer struct {
+	functions map[string][]scoped[*ast.FuncDecl]
+	calls     map[string][]scoped[*ast.CallExpr]
+	values    map[string][]scoped[ast.Expr] // of constants, variables of packages, and fields
+}
+
+func newMessageTracer(sources []source) *messageTracer {
+	m := &messageTracer{map[string][]scoped[*ast.FuncDecl]{}, map[string][]scoped[*ast.CallExpr]{}, map[string][]scoped[ast.Expr]{}}
+	for _, s := range sources {
+		if s.test || !strings.HasPrefix(s.path, "internal/") {
+			continue
+		}
+		for _, d := range s.file.Decls {
+			m.add(d, filepath.Dir(s.path))
+		}
+	}
+	return m
+}
+
+func (m *messageTracer) add(d ast.Decl, dir string) {
+	f, _ := d.(*ast.FuncDecl)
+	ast.Inspect(d, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			m.functions[n.Name.Name] = append(m.functions[n.Name.Name], scoped[*ast.FuncDecl]{n, f, dir})
+		case *ast.CallExpr:
+			m.calls[lastName(n.Fun)] = append(m.calls[lastName(n.Fun)], scoped[*ast.CallExpr]{n, f, dir})
+		case *ast.ValueSpec:
+			for i, v := range n.Values {
+				m.values[n.Names[i].Name] = append(m.values[n.Names[i].Name], scoped[ast.Expr]{v, f, dir})
+			}
+		case *ast.AssignStmt:
+			if field, is := n.Lhs[0].(*ast.SelectorExpr); is {
+				m.values[field.Sel.Name] = append(m.values[field.Sel.Name], scoped[ast.Expr]{n.Rhs[0], f, dir})
+			}
+		}
+		return true
+	})
+}
+
+// lastName is x of both x and a.b.x.
+func lastName(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.Ident:
+		return e.Name
+	case *ast.SelectorExpr:
+		return e.Sel.Name
+	}
+	return ""
+}
+
+func belowWarning(call *ast.CallExpr) bool {
+	return slices.ContainsFunc(call.Args, func(e ast.Expr) bool { return lastName(e) == "LevelInfo" || lastName(e) == "LevelDebug" })
+}
+
+// warnings returns "LEVEL message" of all that can be logged at these levels, with a place that does so. A level that varies counts as WARN.
+func (m *messageTracer) warnings() map[string]token.Pos {
+	out := map[string]token.Pos{}
+	for name, at := range map[string]int{"Warn": 0, "Error": 0, "WarnContext": 1, "ErrorContext": 1, "Log": 2, "LogAttrs": 2, "NewRecord": 2} {
+		for _, c := range m.calls[name] {
+			method, is := c.node.Fun.(*ast.SelectorExpr)
+			if !is || len(c.node.Args) <= at || lastName(method.X) == "http" || belowWarning(c.node) {
+				continue
+			}
+			if name == "NewRecord" && lastName(c.node.Args[at]) == "Message" { // a handler passes a record on
+				continue
+			}
+			level := "WARN"
+			if strings.HasPrefix(name, "Error") || at == 2 && lastName(c.node.Args[1]) == "LevelError" {
+				level = "ERROR"
+			}
+			for _, text := range m.texts(c.node.Args[at], c.in, c.dir) {
+				out[level+" "+text] = c.node.Pos()
+			}
+		}
+	}
+	return out
+}
+
+// texts returns what an expression can be, or, of a list, its elements.
+func (m *messageTracer) texts(e ast.Expr, in *ast.FuncDecl, dir string) (out []string) {
+	switch e := e.(type) {
+	case *ast.BasicLit:
+		if text, _ := strconv.Unquote(e.Value); text != "" {
+			out = append(out, text)
+		}
+	case *ast.BinaryExpr:
+		for _, left := range m.part(e.X, in, dir) {
+			for _, right := range m.part(e.Y, in, dir) {
+				out = append(out, left+right)
+			}
+		}
+	case *ast.CompositeLit:
+		for _, element := range e.Elts {
+			out = append(out, m.texts(element, in, dir)...)
+		}
+	case *ast.IndexExpr:
+		return m.texts(e.X, in, dir)
+	case *ast.CallExpr:
+		return m.result(e, 0, 1, in, dir)
+	case *ast.SelectorExpr:
+		return m.value(e.Sel.Name, dir)
+	case *ast.Ident:
+		return m.variable(e.Name, in, dir)
+	default:
+		return []string{varies}
+	}
+	return out
+}
+
+// part is texts for an operand of +. Only tables and parameters are followed: other operands are names and values.
+func (m *messageTracer) part(e ast.Expr, in *ast.FuncDecl, dir string) []string {
+	switch e := e.(type) {
+	case *ast.BasicLit, *ast.BinaryExpr, *ast.IndexExpr:
+		return m.texts(e, in, dir)
+	case *ast.Ident:
+		if parameterIndex(in, e.Name) >= 0 {
+			return m.texts(e, in, dir)
+		}
+	}
+	return []string{varies}
+}
+
+func parameterIndex(f *ast.FuncDecl, name string) int {
+	if f == nil {
+		return -1
+	}
+	var names []string
+	for _, field := range f.Type.Params.List {
+		for _, n := range field.Names {
+			names = append(names, n.Name)
+		}
+	}
+	return slices.Index(names, name)
+}
+
+func (m *messageTracer) variable(name string, in *ast.FuncDecl, dir string) (out []string) {
+	if name == "nil" {
+		return nil
+	}
+	if at := parameterIndex(in, name); at >= 0 { // of a wrapper, such as one that limits the rate
+		for _, c := range m.calls[in.Name.Name] {
+			if (c.dir == dir || in.Name.IsExported()) && len(c.node.Args) > at && !belowWarning(c.node) {
+				out = append(out, m.texts(c.node.Args[at], c.in, c.dir)...)
+			}
+		}
+		return out
+	}
+	if in != nil {
+		out = m.assigned(name, in, dir)
+	}
+	if out == nil {
+		return m.value(name, dir)
+	}
+	return out
+}
+
+// assigned returns what a function puts into one of its variables. It leaves out +=, which only adds details at the end.
+func (m *messageTracer) assigned(name string, in *ast.FuncDecl, dir string) (out []string) {
+	is := func(e ast.Expr) bool { id, ok := e.(*ast.Ident); return ok && id.Name == name }
+	ast.Inspect(in, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.RangeStmt:
+			if is(n.Value) {
+				out = append(out, m.texts(n.X, in, dir)...)
+			}
+		case *ast.AssignStmt:
+			at := slices.IndexFunc(n.Lhs, is)
+			if at < 0 || n.Tok == token.ADD_ASSIGN {
+				break
+			}
+			if call, ok := n.Rhs[0].(*ast.CallExpr); ok && len(n.Rhs) == 1 {
+				out = append(out, m.result(call, at, len(n.Lhs), in, dir)...)
+			} else {
+				out = append(out, m.texts(n.Rhs[min(at, len(n.Rhs)-1)], in, dir)...)
+			}
+		}
+		return true
+	})
+	return out
+}
+
+func (m *messageTracer) value(name, dir string) (out []string) {
+	for _, v := range m.values[name] {
+		if v.dir == dir {
+			out = append(out, m.texts(v.node, v.in, dir)...)
+		}
+	}
+	if out == nil {
+		return []string{varies}
+	}
+	return out
+}
+
+// result returns what a call with count results can give as the one at an index.
+func (m *messageTracer) result(call *ast.CallExpr, at, count int, in *ast.FuncDecl, dir string) (out []string) {
+	name := lastName(call.Fun)
+	switch name {
+	case "Sprintf":
+		for _, format := range m.texts(call.Args[0], in, dir) {
+			out = append(out, formatVerb.ReplaceAllString(format, varies))
+		}
+		return out
+	case "append":
+		return m.texts(&ast.CompositeLit{Elts: call.Args[1:]}, in, dir)
+	case "DeleteFunc": // adds nothing to its list
+		return nil
+	}
+	for _, f := range m.functions[name] {
+		if f.node.Type.Results.NumFields() != count || f.dir != dir && !ast.IsExported(name) {
+			continue
+		}
+		ast.Inspect(f.node, func(n ast.Node) bool {
+			if r, ok := n.(*ast.ReturnStmt); ok && len(r.Results) == count {
+				out = append(out, m.texts(r.Results[at], f.node, f.dir)...)
+			}
+			_, nested := n.(*ast.FuncLit)
+			return !nested
+		})
+	}
+	if out == nil {
+		return []string{varies}
+	}
+	return out
+}

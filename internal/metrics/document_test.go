@@ -1,0 +1,168 @@
+package metrics
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+)
+
+var update = flag.Bool("update", false, "write docs/metrics.md anew")
+
+const documentHead = `<!-- Generated from internal/metrics: go generate ./internal/metrics -->
+# Metrics
+
+This page lists every metric that a broker exports at ~/metrics~, for people who write dashboards and alerts.
+[operate.md](operate.md#metrics) names the few to watch first. The metrics of ~ottla investigate watch~ are in [fleet.md](fleet.md).
+
+- Counters start at 0 when the broker starts. The ~ottla_~ counters outside [Cluster](#cluster) also start at 0 when it takes over from another broker.
+- A histogram ~NAME~ has the series ~NAME_bucket~, ~NAME_sum~ and ~NAME_count~.
+- A label with fixed values is shown with them. A metric with any other label appears only once it has a value.
+- A broker that stands by reports 0 for all ~ottla_~ metrics outside [Cluster](#cluster), or omits them.
+`
+
+// sections are the parts of the page. A metric belongs to the one with the longest prefix of its name.
+var sections = []struct{ title, prefixes, about string }{
+	{"Requests and connections", "request server_", ""},
+	{"Topics and partitions", "topics partition", "A partition is loaded at its first use, or in the background after a start."},
+	{"Log and disk", "log_", "A *commit pass* makes all appends since the previous pass durable together. A small pass writes to the *journal* instead of syncing each segment."},
+	{"Compaction", "cleaner_", ""},
+	{"Producers", "producer_", "An *entry* is the state of one producer id on one partition, and a *birth* is the first batch of such a pair.\n" +
+		"Entries are in the *overlay* while they are in use, in the *hot* cache afterwards, and in the *cold* store on disk.\n" +
+		"A *source* is a user and a client id; client ids that differ only in a generated part count as one."},
+	{"Cold store of producers", "cold_", "This key-value store on disk holds all producer entries."},
+	{"Consumer groups", "group_", ""},
+	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
+	{"Transactions", "transaction_", ""},
+	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
+	{"Cluster", "cluster_ store_", "Only brokers that [share a store](cluster.md) export these."},
+}
+
+// anyValue is the value of a label that has no fixed ones.
+const anyValue = "any"
+
+// everything returns the metrics of a broker in a cluster, with a series in each: a vector without one is not gathered, and only that tells its type.
+func everything() *Metrics {
+	m := New()
+	NewStore().AddTo(m)
+	m.Certificates.Set(anyValue, time.Time{}, time.Time{}, time.Time{})
+	m.Quota.Throttled(anyValue, 0)
+	m.Sources.Set(0, 0, []SourceUse{{User: anyValue, ClientID: anyValue}})
+	for reason := range deleteReasons {
+		m.Log.Deleted.Add(anyValue+"-0", reason, 1)
+	}
+	return m
+}
+
+// registered returns the names of all metrics, with series or without, sorted.
+func registered(m *Metrics) (names []string) {
+	descs := make(chan *prometheus.Desc)
+	go func() {
+		m.Registry().Describe(descs)
+		close(descs)
+	}()
+	name := regexp.MustCompile(`fqName: "([^"]+)"`)
+	for d := range descs {
+		names = append(names, name.FindStringSubmatch(d.String())[1])
+	}
+	slices.Sort(names)
+	return names
+}
+
+func sectionOf(name string) int {
+	best, longest := -1, 0
+	for i, s := range sections {
+		for prefix := range strings.FieldsSeq(s.prefixes) {
+			if strings.HasPrefix(name, namespace+"_"+prefix) && len(prefix) > longest {
+				best, longest = i, len(prefix)
+			}
+		}
+	}
+	return best
+}
+
+// labelValues returns the values of each label, sorted.
+func labelValues(f *dto.MetricFamily) map[string][]string {
+	out := map[string][]string{}
+	for _, s := range f.GetMetric() {
+		for _, l := range s.GetLabel() {
+			out[l.GetName()] = append(out[l.GetName()], l.GetValue())
+		}
+	}
+	for label, values := range out {
+		out[label] = slices.Compact(slices.Sorted(slices.Values(values)))
+	}
+	return out
+}
+
+func codeList(words []string, separator string) string {
+	return "~" + strings.Join(words, "~"+separator+"~") + "~"
+}
+
+func documentRow(f *dto.MetricFamily) string {
+	var cells []string
+	values := labelValues(f)
+	for _, label := range slices.Sorted(maps.Keys(values)) {
+		switch {
+		case label == "api": // too many for a cell
+			cells = append(cells, "[~api~](#values-of-the-label-api)")
+		case values[label][0] == anyValue:
+			cells = append(cells, "~"+label+"~")
+		default:
+			cells = append(cells, "~"+label+"~: "+codeList(values[label], ", "))
+		}
+	}
+	return fmt.Sprintf("| ~%s~ | %s | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(cells, "; "), f.GetHelp())
+}
+
+// document returns docs/metrics.md. Until its last line ~ stands for a backtick, which a raw string cannot hold.
+func document(t *testing.T) string {
+	m := everything()
+	families, rows := gather(t, m), make([]string, len(sections))
+	var standard []string
+	for _, name := range registered(m) {
+		switch at := sectionOf(name); {
+		case !strings.HasPrefix(name, namespace):
+			standard = append(standard, name)
+		case families[name] == nil:
+			t.Fatalf("%s has no series: give it one in everything", name)
+		case at < 0:
+			t.Fatalf("%s belongs to none of the sections", name)
+		default:
+			rows[at] += documentRow(families[name])
+		}
+	}
+	page := documentHead
+	for i, s := range sections {
+		page += "\n" + strings.TrimSpace("## "+s.title+"\n\n"+s.about) + "\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n" + rows[i]
+	}
+	page += "\n## Values of the label api\n\nAPIs that are not in this list count as ~other~.\n\n" + codeList(labelValues(families["ottla_requests_total"])["api"], ",\n") + ".\n"
+	page += "\n## Go runtime and process\n\nThese are the standard metrics of the Prometheus client for Go. ~/metrics~ has their types and descriptions.\n\n" + codeList(standard, ",\n") + ".\n"
+	return strings.ReplaceAll(page, "~", "`")
+}
+
+func TestDocumentIsFresh(t *testing.T) {
+	name := filepath.Join("..", "..", "docs", "metrics.md")
+	want := document(t)
+	if *update {
+		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got) != want {
+		t.Errorf("%s is stale: go generate ./internal/metrics", name)
+	}
+}

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Runs every fuzz target: fuzz.sh RUNS, such as 1000x. With a duration in place of a number of runs, Go before 1.27 sometimes fails at the
+# end of it (golang/go#75804).
+set -euo pipefail
+cd "$(dirname "$0")/.."
+runs=${1:?usage: fuzz.sh RUNS}
+go=${GO:-go}
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cache=$("$go" env GOCACHE)/fuzz/ottla # where go test keeps the inputs that it has found
+
+for package in $(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n 1 dirname | sort -u); do
+  # go test -fuzz takes one target, and would link the package again for each.
+  "$go" test -c -vet=off -fuzz . -o "$work/test" "./$package"
+  for target in $(grep -hoE '^func Fuzz\w+' "$package"/*_test.go | cut -c 6-); do
+    echo "fuzz $package $target"
+    # Minimizing would use up the time of a short run.
+    (cd "$package" && "$work/test" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$runs" -test.fuzzminimizetime 1x \
+      -test.fuzzcachedir "$cache/$package") >"$work/log" 2>&1 || { tail -40 "$work/log"; exit 1; }
+  done
+done

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+)
+
+// result is one check, a line of a run; only group, client and what are always there.
+type result struct {
+	Group   string `json:"group"`
+	Client  string `json:"client"`
+	Version string `json:"version"`
+	What    string `json:"what"`
+	OK      bool   `json:"ok"`
+	Why     string `json:"why"`
+	Area    string `json:"area"`   // what many similar checks are about
+	Remark  string `json:"remark"` // what the reader should know of the client
+	Skip    bool   `json:"skip"`   // left out: Why says why
+}
+
+// card is the data file.
+type card struct {
+	Broker   string     `json:"broker"`
+	Date     string     `json:"date"`
+	Subjects []*subject `json:"subjects"`
+}
+
+// subject sums up one client, tool, system or suite.
+type subject struct {
+	Group   string   `json:"group"`
+	Name    string   `json:"name"`
+	Version string   `json:"version"`
+	Passed  int      `json:"passed"`
+	Ran     []string `json:"ran,omitempty"` // checks that passed or failed; similar ones share an entry
+	// RanUnnamed counts the entries that Ran lacks. Only data that were taken from a page, which abridged its lists, have any.
+	RanUnnamed int       `json:"ran_unnamed,omitempty"`
+	Remarks    []string  `json:"remarks,omitempty"`
+	Failed     []outcome `json:"failed,omitempty"`
+	LeftOut    []outcome `json:"left_out,omitempty"`
+}
+
+// outcome is a check that did not pass.
+type outcome struct {
+	Check string `json:"check"`
+	Why   string `json:"why"`
+}
+
+const lineBytesMax = 1 << 20
+
+// read sums up the lines of a run. Subjects are sorted, so that the data files of two runs can be compared.
+func read(r io.Reader) ([]*subject, error) {
+	byName := map[[2]string]*subject{}
+	var subjects []*subject
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, lineBytesMax)
+	for n := 1; lines.Scan(); n++ {
+		var res result
+		if err := json.Unmarshal(lines.Bytes(), &res); err != nil {
+			return nil, fmt.Errorf("line %d: %w", n, err)
+		}
+		if res.Group == "" || res.Client == "" || res.What == "" {
+			return nil, fmt.Errorf("line %d: no group, client or what", n)
+		}
+		key := [2]string{res.Group, res.Client}
+		if byName[key] == nil {
+			byName[key] = &subject{Group: res.Group, Name: res.Client}
+			subjects = append(subjects, byName[key])
+		}
+		byName[key].add(res)
+	}
+	if err := lines.Err(); err != nil {
+		return nil, err
+	}
+	if len(subjects) == 0 {
+		return nil, errors.New("no results")
+	}
+	slices.SortFunc(subjects, func(a, b *subject) int { return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Name, b.Name)) })
+	return subjects, nil
+}
+
+func (s *subject) add(res result) {
+	s.Version = cmp.Or(s.Version, res.Version)
+	s.Remarks = including(s.Remarks, res.Remark)
+	if res.Skip || skippedByWord(res) {
+		s.LeftOut = append(s.LeftOut, outcome{short(res), res.Why})
+		return
+	}
+	s.Ran = including(s.Ran, cmp.Or(res.Area, short(res)))
+	if res.OK {
+		s.Passed++
+	} else {
+		s.Failed = append(s.Failed, outcome{short(res), res.Why})
+	}
+}
+
+// including appends a text unless it is empty or there already.
+func including(list []string, text string) []string {
+	if text == "" || slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
+}
+
+// short is what was checked without the client's name, which stands beside it.
+func short(res result) string {
+	name, _, _ := strings.Cut(res.Client, " (")
+	for _, prefix := range []string{res.Client + ": ", res.Client + " ", name + ": ", name + " "} {
+		if rest, found := strings.CutPrefix(res.What, prefix); found && rest != "" {
+			return rest
+		}
+	}
+	return res.What
+}
+
+// skippedByWord: some runners have no field for what they leave out.
+func skippedByWord(res result) bool {
+	return !res.OK && strings.HasPrefix(res.Why, "skipped")
+}
+
+func (c card) encode() ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false) // people read the file, too
+	e.SetIndent("", " ")
+	err := e.Encode(c)
+	return b.Bytes(), err
+}
+
+func load(name string) (c card, err error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return c, err
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields() // a mistyped "failed" would hide failures
+	if err := d.Decode(&c); err != nil {
+		return c, fmt.Errorf("%s: %w", name, err)
+	}
+	return c, nil
+}
+
+// counts are numbers of checks.
+type counts struct{ passed, failed, leftOut int }
+
+func total(subjects []*subject) (sum counts) {
+	for _, s := range subjects {
+		sum.passed += s.Passed
+		sum.failed += len(s.Failed)
+		sum.leftOut += len(s.LeftOut)
+	}
+	return sum
+}

@@ -1,0 +1,205 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	whyMax   = 400
+	namedMax = 2 // checks that were left out for one reason; more are counted on the page, and named in the data
+)
+
+// page renders the card; data is the name of the data file beside it.
+func (c card) page(data string) string {
+	var b strings.Builder
+	sum := total(c.Subjects)
+	fmt.Fprintf(&b, introduction, data, sum.passed, sum.failed, sum.leftOut)
+	fmt.Fprintf(&b, "- Date of the run: %s\n", escape(c.Date))
+	if c.Broker != "" {
+		fmt.Fprintf(&b, "- Broker: %s\n", escape(c.Broker))
+	}
+	failures(&b, c.Subjects)
+	all := slices.Clone(sections)
+	for _, s := range c.Subjects {
+		if !slices.ContainsFunc(all, func(known section) bool { return known.group == s.Group }) {
+			all = append(all, section{group: s.Group, title: s.Group, table: plainTable("Name")})
+		}
+	}
+	for _, s := range all {
+		s.write(&b, slices.DeleteFunc(slices.Clone(c.Subjects), func(other *subject) bool { return other.Group != s.group }))
+	}
+	omissions(&b, c.Subjects)
+	b.WriteString(repeat)
+	return b.String()
+}
+
+// section is the part of the page about one group.
+type section struct {
+	group, title, text string
+	table              func(*strings.Builder, []*subject)
+}
+
+func (s section) write(b *strings.Builder, subjects []*subject) {
+	if len(subjects) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "\n## %s\n\n", s.title)
+	if s.text != "" {
+		fmt.Fprintf(b, "%s\n\n", s.text)
+	}
+	s.table(b, subjects)
+	for _, one := range subjects {
+		for _, remark := range one.Remarks {
+			fmt.Fprintf(b, "\nNote on %s: %s\n", escape(one.Name), escape(remark))
+		}
+	}
+}
+
+// head begins a table whose last columns are the counts.
+func head(b *strings.Builder, columns ...string) {
+	fmt.Fprintf(b, "| %s | Passed | Failed | Left out |\n|%s---:|---:|---:|\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)))
+}
+
+func row(b *strings.Builder, subjects []*subject, cells ...string) {
+	for _, cell := range cells {
+		fmt.Fprintf(b, "| %s ", escape(cell))
+	}
+	sum := total(subjects)
+	fmt.Fprintf(b, "| %d | %d | %d |\n", sum.passed, sum.failed, sum.leftOut)
+}
+
+// plainTable has a row for each subject.
+func plainTable(column string) func(*strings.Builder, []*subject) {
+	return func(b *strings.Builder, subjects []*subject) {
+		head(b, column, "Version")
+		for _, s := range subjects {
+			row(b, []*subject{s}, s.Name, s.Version)
+		}
+	}
+}
+
+// toolTable has a row for each version: the tools come together.
+func toolTable(b *strings.Builder, subjects []*subject) {
+	head(b, "Tools", "Version")
+	versions, byVersion := groupBy(subjects, func(s *subject) string { return s.Version })
+	for _, version := range versions {
+		var names []string
+		for _, s := range byVersion[version] {
+			names = append(names, s.Name)
+		}
+		row(b, byVersion[version], strings.Join(names, ", "), version)
+	}
+}
+
+// clientTable has a row for each client, which the run names once for each group protocol.
+func clientTable(b *strings.Builder, subjects []*subject) {
+	head(b, "Client", "Language", "Version", "Scenarios")
+	names, byName := groupBy(subjects, func(s *subject) string {
+		return strings.TrimSuffix(strings.TrimSuffix(s.Name, " (classic)"), consumerProtocol)
+	})
+	for _, name := range names {
+		var versions []string
+		for _, s := range byName[name] {
+			versions = including(versions, s.Version)
+		}
+		row(b, byName[name], name, languages[name], strings.Join(versions, " and "), strings.Join(scenariosOf(byName[name]), ", "))
+	}
+}
+
+// consumerProtocol ends the name of a client that ran with group.protocol=consumer.
+const consumerProtocol = " (consumer)"
+
+func scenariosOf(variants []*subject) (names []string) {
+	for _, scenario := range scenarios {
+		for _, s := range variants {
+			if !slices.ContainsFunc(s.Ran, func(check string) bool { return strings.HasPrefix(check, scenario.begins) }) {
+				continue
+			}
+			name := scenario.name
+			if name == "group" && strings.HasSuffix(s.Name, consumerProtocol) {
+				name = "KIP-848"
+			}
+			names = including(names, name)
+		}
+	}
+	return names
+}
+
+func failures(b *strings.Builder, subjects []*subject) {
+	b.WriteString("\n## Failures\n\n")
+	if total(subjects).failed == 0 {
+		b.WriteString("No check failed.\n")
+	}
+	for _, s := range subjects {
+		for _, f := range s.Failed {
+			fmt.Fprintf(b, "- %s: %s: %s\n", escape(s.Name), escape(f.Check), escape(cut(cmp.Or(f.Why, noReason))))
+		}
+	}
+}
+
+func omissions(b *strings.Builder, subjects []*subject) {
+	b.WriteString("\n## Left out\n\n")
+	if total(subjects).leftOut == 0 {
+		b.WriteString("No check was left out.\n")
+		return
+	}
+	b.WriteString("These checks did not run. The data file names each of them.\n\n| Client or suite | Reason | Checks |\n|---|---|---|\n")
+	for _, s := range subjects {
+		reasons, byReason := groupBy(s.LeftOut, func(o outcome) string { return explain(o.Why) })
+		slices.SortStableFunc(reasons, func(x, y string) int { return cmp.Compare(len(byReason[y]), len(byReason[x])) })
+		for _, reason := range reasons {
+			fmt.Fprintf(b, "| %s | %s | %s |\n", escape(s.Name), escape(reason), escape(nameOrCount(byReason[reason])))
+		}
+	}
+}
+
+func nameOrCount(list []outcome) string {
+	if len(list) > namedMax {
+		return fmt.Sprintf("%d checks", len(list))
+	}
+	var names []string
+	for _, o := range list {
+		names = append(names, o.Check)
+	}
+	return strings.Join(names, "; ")
+}
+
+const noReason = "no reason given"
+
+// explain words a runner's reason for readers who do not know the runner. One that is new is shown as it is.
+func explain(why string) string {
+	for _, e := range explanations {
+		if strings.Contains(why, e.has) {
+			return e.text
+		}
+	}
+	return cut(cmp.Or(why, noReason))
+}
+
+// groupBy returns the keys in the order in which they first occur, and the items of each.
+func groupBy[T any](items []T, key func(T) string) (keys []string, groups map[string][]T) {
+	groups = map[string][]T{}
+	for _, item := range items {
+		k := key(item)
+		if groups[k] == nil {
+			keys = append(keys, k)
+		}
+		groups[k] = append(groups[k], item)
+	}
+	return keys, groups
+}
+
+func cut(s string) string {
+	if len(s) <= whyMax {
+		return s
+	}
+	return strings.ToValidUTF8(s[:whyMax], "") + " ..."
+}
+
+// escape makes one line of table text of anything.
+func escape(s string) string {
+	return strings.NewReplacer("|", `\|`, "<", "&lt;", ">", "&gt;", "*", `\*`, "`", "'").Replace(strings.Join(strings.Fields(s), " "))
+}

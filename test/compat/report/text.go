@@ -1,0 +1,81 @@
+package main
+
+// introduction takes the name of the data file, and the numbers of checks that passed, failed and were left out.
+const introduction = `<!-- Generated from %[1]s; do not edit. The wording is in test/compat/report/text.go: go run ./test/compat/report -->
+# Compatibility
+
+Use this page to see whether your Kafka client, tool or framework has been tested with Ottla. It reports one run of unmodified third-party software against a
+single broker. The details of each row are in the data file, [%[1]s](%[1]s).
+
+- Result: **%[2]d checks passed, %[3]d failed, %[4]d were left out**
+`
+
+// sections are the groups in the order of the page; others follow.
+var sections = []section{
+	{"clients", "Clients", `Each client runs with its default settings. The table shows the scenarios that ran for it. A missing scenario was not tested with that client.
+
+- **produce**: it writes records while the broker is killed with SIGKILL and restarted. Every record is read back and compared.
+- **assign**: it reads partitions that are assigned to it directly, without a group.
+- **group**: three group members read while records are written. One member is added, one is killed, one is restarted, and the broker is killed.
+  Every record must arrive, and no record before an acknowledged commit may arrive again.
+- **KIP-848**: the group scenario with the newer consumer group protocol.
+- **transactions**: it copies a topic in transactions, with its offsets, while it and the broker are killed. Each record must be copied exactly once.
+- **login**: it logs in to a secured broker with passwords, tokens or certificates. The broker must refuse requests that no access rule allows.
+- **codecs**: it writes with every compression codec, and the other clients with this scenario read the records.`, clientTable},
+	{"tools", "Apache Kafka's command-line tools", "The tests run the Java class behind each script, and check its output and exit code.", toolTable},
+	{"ecosystem", "Frameworks and connectors", `Most of these scenarios kill and restart the application and the broker, then check that every record arrived. In the rows marked "least rights",
+the application has only the access rules that the security guide gives it.`, plainTable("Software")},
+	{"suites", "Test suites of client libraries", "These are the libraries' own tests, as their source packages ship them.", plainTable("Suite")},
+	{"investigation", "Leak investigation", `These rows test Ottla's diagnostic commands, mostly against Apache Kafka. The tests cause a producer leak with the storm command, find it with the
+investigate and autopsy commands. The steps ` + "`remedies` and `crash`" + ` also run the suggested commands, and revive a broker that ran out of memory.`, plainTable("Subject")},
+	{"broker", "The broker itself", `The row "suite" counts the checks of the test harness, such as restarts and a clean shutdown. The row "txncheck" verifies transactions while the
+broker is killed repeatedly.`, plainTable("Test")},
+}
+
+// scenarios are the short names that the section about clients explains, by how the names of their checks begin.
+var scenarios = []struct{ name, begins string }{
+	{"produce", "produces, also after kill"},
+	{"assign", "reads by assignment"},
+	{"group", "reads in a group"},
+	{"transactions", "copies a topic exactly once"},
+	{"login", "logs in to a secured broker"},
+	{"codecs", "every codec"},
+}
+
+// languages are those of the directories in test/compat/clients.
+var languages = map[string]string{
+	"kcat":               "C",
+	"confluent-kafka-go": "Go", "franz-go": "Go", "kafka-go": "Go", "sarama": "Go",
+	"java-2.8": "Java", "java-3.9": "Java", "java-4.3": "Java",
+	"confluentinc-kafka-javascript": "Node.js", "kafkajs": "Node.js", "node-rdkafka": "Node.js", "platformatic-kafka": "Node.js",
+	"aiokafka": "Python", "confluent-kafka": "Python", "kafka-python": "Python",
+	"rdkafka": "Rust", "rskafka": "Rust",
+}
+
+// explanations stand for the reasons that have these words.
+var explanations = []struct{ has, text string }{
+	{"share groups", "Needs share groups, which Ottla does not have."},
+	{"needs no broker", "Tests the library alone or against its own mock broker."},
+	{"plays with a broker of its own", "Tests the library alone or against its own mock broker."},
+	{"the test skips itself", "The test skipped itself."},
+	{"the test has no such part with this protocol", "Does not apply to this group protocol."},
+	{"does not create topics by itself", "Needs a broker with automatic topic creation turned off."},
+	{"is for people to run", "The suite marks it as a manual test."},
+	{"is known to fail", "The suite marks it as a known issue."},
+	{"a key of Kerberos", "Sets a Kerberos key on the broker; Ottla does not support Kerberos."},
+	{"measures speed", "Is a benchmark."},
+	{"needs several brokers", "Needs several brokers."},
+	{"needs an identity provider", "Needs an identity provider, and contacts a cloud metadata address."},
+	{"tokens that nobody signed", "Logs in with unsigned tokens, which Ottla does not accept."},
+	{"broker still takes produce v2", "Needs a broker that does not advertise Produce version 2."},
+	{"not its default", "The client does not do this by default."},
+	{"the client knows no groups", "The client does not support consumer groups."},
+}
+
+const repeat = `
+## Repeat the run
+
+Run these commands in a clone of the repository. They need Java, Maven, Node.js, Python and Rust, and download the other software. The first tests the clients
+and tools, and writes its report to ` + "`test/compat/.cache/compatibility.md`" + `. The second runs everything, takes hours, and rewrites this page and its data file.
+
+` + "```sh ci\nmake compat\n```\n\n```sh needs=time\nmake compat-all\n```\n"

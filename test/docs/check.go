@@ -1,0 +1,99 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"ottla/internal/cli"
+	"ottla/internal/disk"
+)
+
+// check looks at the shell blocks without running them: their syntax, and the commands and flags of ottla. ciScript is the text of .ci/run.
+func check(blocks []block, ciScript string) error {
+	var errs []error
+	for _, b := range blocks {
+		if b.language != "sh" {
+			continue
+		}
+		if err := checkBlock(b, ciScript); err != nil {
+			errs = append(errs, fmt.Errorf("line %d: %w", b.line, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func checkBlock(b block, ciScript string) error {
+	if out, err := exec.Command("bash", "-n", "-c", b.text).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	for line := range strings.Lines(b.text) {
+		if b.ci && !strings.Contains(ciScript, "\n"+line) {
+			return fmt.Errorf(".ci/run has no step %q", strings.TrimSpace(line))
+		}
+	}
+	for _, args := range ottlaCommands(b.text) {
+		if err := checkFlags(args); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFlags has ottla parse a command line. With --help it does nothing else; a last flag that lacks its value takes only the first --help.
+func checkFlags(args []string) error {
+	if at := slices.Index(args, "--"); at >= 0 {
+		args = args[:at]
+	}
+	// Beside --help, a command that has subcommands ignores a word that is none of them.
+	if cmd, rest, err := cli.Commands().Find(args); err == nil && cmd.HasParent() && cmd.HasSubCommands() && len(rest) > 0 && commandName.MatchString(rest[0]) {
+		if err := cmd.ValidateArgs(rest[:1]); err != nil {
+			return err
+		}
+	}
+	var out bytes.Buffer
+	env := cli.Env{Args: slices.Concat(args, []string{"--help", "--help"}), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, FS: disk.NewMem()}
+	if cli.Run(context.Background(), env) != 0 {
+		return fmt.Errorf("ottla %s: %.300s", strings.Join(args, " "), out.String())
+	}
+	return nil
+}
+
+var (
+	// token is a comment, a redirection, something that ends a command, or a word with its quotes.
+	token       = regexp.MustCompile(`#.*|\d?[<>]+&?\s*[^\s;|&()]+|\$\(|[\n;|&()]|(?:'[^']*'|"[^"]*"|\$[^(\s]|[^\s;|&()<>'"$])+`)
+	commandName = regexp.MustCompile(`^[a-z][a-z-]*$`)
+	assignment  = regexp.MustCompile(`^\w+=`)
+	// wrappers are words after which a command may begin.
+	wrappers = []string{"sudo", "exec", "time", "if", "until", "while", "then", "do", "!"}
+)
+
+// ottlaCommands returns the arguments of each call of ottla in a script. An argument with a variable becomes "1", which most flags accept.
+func ottlaCommands(script string) (commands [][]string) {
+	var words []string
+	for _, t := range token.FindAllString(strings.ReplaceAll(script, "\\\n", " ")+"\n", -1) {
+		switch {
+		case t == "$(" && len(words) > 0 && path.Base(words[0]) == "ottla":
+			words = append(words, "1")
+			fallthrough
+		case t == "$(" || len(t) == 1 && strings.Contains("\n;|&()", t):
+			if len(words) > 0 && path.Base(words[0]) == "ottla" {
+				commands = append(commands, words[1:])
+			}
+			words = nil
+		case t[0] == '#' || strings.IndexAny(strings.TrimLeft(t, "012"), "<>") == 0:
+		case len(words) == 0 && (assignment.MatchString(t) || slices.Contains(wrappers, t)):
+		case strings.Contains(t, "$") && t[0] != '-':
+			words = append(words, "1")
+		default:
+			words = append(words, strings.NewReplacer(`"`, "", "'", "").Replace(t))
+		}
+	}
+	return commands
+}
