@@ -70,6 +70,8 @@ func TestGaps(t *testing.T) {
 	s := newSite(t)
 	s.topic("t", 2)
 	aborts := s.connect(s.node.Addr(), kgo.TransactionalID("aborts"))
+	// Records of different partitions are ordered by their timestamps, and a round can take less than a millisecond.
+	began := time.Now()
 	for round := range 3 {
 		var records []*kgo.Record
 		for i := range 600 {
@@ -79,7 +81,8 @@ func TestGaps(t *testing.T) {
 		s.must(aborts.ProduceSync(t.Context(), records...).FirstErr())
 		s.must(aborts.EndTransaction(t.Context(), kgo.TryAbort))
 		for p := 0; p < 2 && round < 2; p++ {
-			s.produce("t", &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, "v-", 2*round+p)})
+			n := 2*round + p
+			s.produce("t", &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, "v-", n), Timestamp: began.Add(time.Duration(n) * time.Millisecond)})
 		}
 	}
 	s.await("/messages?topic=t", "Records shown: 4.") // markers are written after the answer
