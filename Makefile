@@ -20,18 +20,17 @@ test-long:
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
 SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs
-RACE = CGO_ENABLED=1 $(GO) test -race -timeout 30m
-# These tests repeat one workload with a fault at each step. They take a third of the time, so only race-long has them.
-FAULT_LOOPS := Test(FailAtEveryOperation|CrashAtEveryOperation|CorruptStore|FlippedBits)$$
-FAULT_PACKAGES := sim|coldstate
+RACE = CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
+# These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only
+# race-long has them.
+LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|TransactionsAgainstLog|TransactionCrashes|PendingOffsetsOnDisk)$$
 
 # TestFromAnotherModule builds a module of its own, without the race detector.
 race:
-	$(RACE) -skip TestFromAnotherModule $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL)|$(FAULT_PACKAGES))$$')
-	$(RACE) -skip '$(FAULT_LOOPS)' $$($(GO) list ./... | grep -E '/($(FAULT_PACKAGES))$$')
+	$(RACE) -skip '$(LOOPS)|TestFromAnotherModule'
 
 race-long:
-	$(RACE) -run '$(FAULT_LOOPS)' $$($(GO) list ./... | grep -E '/($(FAULT_PACKAGES))$$')
+	$(RACE) -run '$(LOOPS)'
 
 # The tests under crashes and faults with goroutines in random orders: one minute, or an hour with LONG_TESTS=1. ORDERS="-seed 7" and others: see test/orders.
 orders:
