@@ -31,7 +31,7 @@ type server struct {
 	store *store // nil: nothing is kept
 	mu    struct {
 		sync.Mutex
-		topics map[string]*topic
+		topics map[string]int // the number of partitions, by name
 	}
 }
 
@@ -49,7 +49,7 @@ func Serve(ctx context.Context, listener net.Listener, file string) error {
 		return err
 	}
 	s := &server{host: host, port: int32(number)}
-	s.mu.topics = map[string]*topic{}
+	s.mu.topics = map[string]int{}
 	if file != "" {
 		if s.store, err = newStore(file); err != nil {
 			return fmt.Errorf("null server: %w", err)

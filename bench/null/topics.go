@@ -4,11 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topic is what is known of one.
-type topic struct {
-	partitions int
-}
-
 const (
 	self                    = 1 // the id of the only broker
 	unknownTopicOrPartition = 3
@@ -27,7 +22,7 @@ func (s *server) fill(req kmsg.Request, resp kmsg.Response) {
 		s.metadataLocked(req.(*kmsg.MetadataRequest), r)
 	case *kmsg.CreateTopicsResponse:
 		for _, t := range req.(*kmsg.CreateTopicsRequest).Topics {
-			s.mu.topics[t.Topic] = &topic{partitions: int(t.NumPartitions)}
+			s.mu.topics[t.Topic] = int(t.NumPartitions)
 			made := kmsg.NewCreateTopicsResponseTopic()
 			made.Topic, made.NumPartitions = t.Topic, t.NumPartitions
 			r.Topics = append(r.Topics, made)
@@ -48,10 +43,10 @@ func (s *server) metadataLocked(req *kmsg.MetadataRequest, r *kmsg.MetadataRespo
 	for _, asked := range req.Topics {
 		t := kmsg.NewMetadataResponseTopic()
 		t.Topic = asked.Topic
-		if known := s.mu.topics[*asked.Topic]; known == nil {
+		if partitions, known := s.mu.topics[*asked.Topic]; !known {
 			t.ErrorCode = unknownTopicOrPartition
 		} else {
-			for p := range known.partitions {
+			for p := range partitions {
 				t.Partitions = append(t.Partitions, kmsg.MetadataResponseTopicPartition{Partition: int32(p), Leader: self, Replicas: []int32{self}, ISR: []int32{self}})
 			}
 		}
@@ -63,11 +58,11 @@ func (s *server) produceLocked(req *kmsg.ProduceRequest, r *kmsg.ProduceResponse
 	for _, sent := range req.Topics {
 		t := kmsg.NewProduceResponseTopic()
 		t.Topic = sent.Topic
-		known := s.mu.topics[sent.Topic]
+		_, known := s.mu.topics[sent.Topic]
 		for _, p := range sent.Partitions {
 			one := kmsg.NewProduceResponseTopicPartition()
 			one.Partition = p.Partition
-			if known == nil {
+			if !known {
 				one.ErrorCode = unknownTopicOrPartition
 			}
 			t.Partitions = append(t.Partitions, one)
