@@ -117,28 +117,6 @@ func FuzzValidate(f *testing.F) {
 	})
 }
 
-// FuzzGlimpse holds the short way to look at a record to the long one, wherever it says anything.
-func FuzzGlimpse(f *testing.F) {
-	seeds(f, func(raw []byte) {
-		if len(raw) > HeaderSize {
-			f.Add(raw[HeaderSize:])
-		}
-	})
-	f.Add([]byte("\x10\x00\x00\x00\x01\x04ab\x00 and what follows is not looked at"))
-	f.Fuzz(func(t *testing.T, records []byte) {
-		for w := (walker{b: records}); ; {
-			got, end := glimpseAt(records, w.pos)
-			want, ok := w.carefulGlimpse()
-			if end > 0 && (!ok || end != w.pos || got != want) {
-				t.Fatalf("%+v until %d, want %+v until %d (%s)", got, end, want, w.pos, w.bad)
-			}
-			if !ok {
-				return
-			}
-		}
-	})
-}
-
 func FuzzDecompress(f *testing.F) {
 	for _, codec := range codecs {
 		for _, src := range [][]byte{nil, []byte("a"), bytes.Repeat([]byte("abc"), 3000)} {

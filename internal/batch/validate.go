@@ -154,22 +154,28 @@ func (r *Rules) finish(b Batch, h *Header, target int8, level int, records []byt
 // 0, 1, 2, ...
 func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimestamp int64, ordered bool, err error) {
 	var (
-		w                = walker{b: records}
-		rejected         *RejectedError
-		earliest, latest = r.timestamps(now.UnixMilli())
+		w        = walker{b: records}
+		d        = r.demands(h, now.UnixMilli())
+		count    = int(h.RecordCount)
+		rec      rawRecord
+		rejected *RejectedError
 	)
 	maxTimestamp, ordered = NoTimestamp, true
-	for i := range int(h.RecordCount) {
-		rec, ok := w.glimpse()
-		if !ok {
+	for i := 0; i < count; i++ {
+		var timestamp int64
+		i, timestamp = w.skim(i, count, &d)
+		if maxTimestamp = max(maxTimestamp, timestamp); i == count {
+			break
+		}
+		if !w.next(&rec) {
 			return 0, false, w.err(i)
 		}
-		timestamp := h.BaseTimestamp + rec.timestampDelta
+		timestamp = h.BaseTimestamp + rec.timestampDelta
 		maxTimestamp = max(maxTimestamp, timestamp)
 		ordered = ordered && rec.offsetDelta == int32(i)
-		if r.RequireKey && !rec.keyed {
+		if d.key && rec.key == nil {
 			rejected = rejected.add(ErrInvalidRecord, i, "a compacted topic takes no record without a key")
-		} else if (timestamp < earliest || timestamp > latest) && timestamp != NoTimestamp {
+		} else if (timestamp < d.earliest || timestamp > d.latest) && timestamp != NoTimestamp {
 			rejected = rejected.add(ErrInvalidTimestamp, i, fmt.Sprintf("timestamp %d is out of range, %v before to %v after %d",
 				timestamp, r.TimestampBeforeMax, r.TimestampAfterMax, now.UnixMilli()))
 		}
@@ -183,19 +189,19 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 	return maxTimestamp, ordered, nil
 }
 
-// timestamps is the range of those that records may have. A Duration is at most 2^63 ns, so nothing here overflows.
-func (r *Rules) timestamps(nowMs int64) (earliest, latest int64) {
-	earliest, latest = math.MinInt64, math.MaxInt64
+// demands applies the rules to a batch. A Duration is at most 2^63 ns, so nothing here overflows.
+func (r *Rules) demands(h *Header, nowMs int64) demands {
+	d := demands{baseTimestamp: h.BaseTimestamp, earliest: math.MinInt64, latest: math.MaxInt64, key: r.RequireKey}
 	if r.LogAppendTime {
-		return earliest, latest // the broker's clock takes their place
+		return d // the broker's clock replaces the timestamps
 	}
 	if r.TimestampBeforeMax >= 0 {
-		earliest = nowMs - r.TimestampBeforeMax.Milliseconds()
+		d.earliest = nowMs - r.TimestampBeforeMax.Milliseconds()
 	}
 	if r.TimestampAfterMax >= 0 {
-		latest = nowMs + r.TimestampAfterMax.Milliseconds()
+		d.latest = nowMs + r.TimestampAfterMax.Milliseconds()
 	}
-	return earliest, latest
+	return d
 }
 
 // rebuild writes the batch anew: other codec, or offset deltas put right.
