@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -70,7 +71,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		fmt.Fprint(os.Stderr, usage)
 		flags.PrintDefaults()
 	}
-	names := flags.String("sections", strings.Join(headSections, ","), "what to measure, with commas; \"rest\"; \"list\" lists all")
+	names := flags.String("sections", "", "what to measure, with commas; \"rest\"; \"list\" lists all (default "+strings.Join(headSections, ",")+"; with --profile, "+firstSection+")")
 	page := flags.String("out", "docs/benchmarks.md", "the `page`; results go to the directory of the same name. With --quick it is bin/bench-quick/benchmarks.md")
 	before := flags.String("before", "", "another `binary` of Ottla, to measure beside this one")
 	profile := flags.String("profile", "", "profile Ottla under the loads whose names contain this `text`; nothing is written to the page")
@@ -93,12 +94,9 @@ func benchmark(ctx context.Context, args []string) (err error) {
 			*page = "bin/bench-quick/benchmarks.md"
 		}
 	}
-	wanted, err := choose(all, *names)
+	wanted, err := b.plan(all, *names, *profile)
 	if err != nil {
 		return err
-	}
-	if *profile != "" {
-		wanted = b.profileOnly(wanted, *profile)
 	}
 	fmt.Fprintln(b.log, "preparing: builds, Kafka's jars, librdkafka's tool")
 	if b.bed, err = bed.Prepare(ctx); err != nil {
@@ -150,6 +148,18 @@ func withBefore(brokers []results.Broker) []results.Broker {
 		brokers = append(brokers, results.OttlaBeforeFsync)
 	}
 	return brokers
+}
+
+// plan returns the sections that --sections and --profile ask for.
+func (b *bench) plan(all []section, names, profile string) ([]section, error) {
+	if profile == "" {
+		return choose(all, cmp.Or(names, strings.Join(headSections, ",")))
+	}
+	wanted, err := choose(all, cmp.Or(names, firstSection))
+	if err != nil {
+		return nil, err
+	}
+	return b.profileOnly(wanted, profile)
 }
 
 // choose finds sections by their names.

@@ -20,6 +20,29 @@ func TestChoose(t *testing.T) {
 	}
 }
 
+func TestPlan(t *testing.T) {
+	for _, c := range []struct {
+		names, profile string
+		want           []string // none: an error
+	}{
+		{"", "", headSections},
+		{"", "100 B", []string{firstSection}},
+		{onDiskSection, "100 B", []string{onDiskSection}},
+		{"", "no such row", nil},
+		{"nothing", "100 B", nil},
+	} {
+		b := &bench{}
+		sections, err := b.plan(b.sections(), c.names, c.profile)
+		var got []string
+		for _, s := range sections {
+			got = append(got, s.Name)
+		}
+		if !slices.Equal(got, c.want) || (err != nil) != (c.want == nil) {
+			t.Errorf("--sections %q --profile %q: %v, %v; want %v", c.names, c.profile, got, err, c.want)
+		}
+	}
+}
+
 // TestNames: results are told apart by the names of sections and rows.
 func TestNames(t *testing.T) {
 	b := &bench{}

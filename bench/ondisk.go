@@ -40,6 +40,7 @@ func (b *bench) untilOnDisk(ctx context.Context, k *bed.Broker, w workload, topi
 	err := b.follow(ctx, k, command, records, func(now reading) bool {
 		if last = now; first.at.IsZero() {
 			first = now
+			b.beginCounting(k)
 		}
 		return last.records-first.records < count
 	})

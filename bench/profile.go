@@ -13,22 +13,24 @@ import (
 )
 
 // profileOnly leaves the rows whose names contain a text, and of the brokers Ottla without fsync: what remains is its own work.
-func (b *bench) profileOnly(all []section, text string) (out []section) {
+func (b *bench) profileOnly(all []section, text string) (out []section, err error) {
 	b.rounds, b.profile = 1, true
 	for _, s := range all {
-		if s.Name == onDiskSection { // its producers are those of the first section
-			continue
-		}
 		var rows []row
 		for _, r := range s.rows {
 			if strings.Contains(r.name, text) {
 				rows = append(rows, row{name: r.name, load: r.load})
 			}
 		}
-		s.rows, s.brokers = rows, []results.Broker{results.OttlaNoFsync}
-		out = append(out, s)
+		if len(rows) > 0 {
+			s.rows, s.brokers = rows, []results.Broker{results.OttlaNoFsync}
+			out = append(out, s)
+		}
 	}
-	return out
+	if len(out) == 0 {
+		return nil, fmt.Errorf("--profile: no row of these sections has %q in its name", text)
+	}
+	return out, nil
 }
 
 // profiled is a load that also prints in which functions Ottla's processor time went while it counted. The profile stays, for
@@ -56,6 +58,13 @@ func (b *bench) profiled(r row) load {
 		top, err := b.bed.Output(ctx, "go", "tool", "pprof", "-top", "-nodecount=45", file.Name())
 		fmt.Fprintf(b.log, "%s: %s\n%s", r.name, file.Name(), top)
 		return s, err
+	}
+}
+
+// beginCounting is called when the part of a load begins that counts.
+func (b *bench) beginCounting(k *bed.Broker) {
+	if b.counting != nil {
+		b.counting(k)
 	}
 }
 

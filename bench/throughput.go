@@ -122,8 +122,8 @@ func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, reco
 		}
 		if now.at.Sub(began) < warm || first.at.IsZero() {
 			first = now
-		} else if last == first && b.counting != nil {
-			b.counting(k)
+		} else if last == first {
+			b.beginCounting(k)
 		}
 		last = now
 		return last.at.Sub(first.at) < b.counted()
