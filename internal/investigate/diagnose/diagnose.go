@@ -313,7 +313,7 @@ type Fix struct {
 	Exit    int  `json:"exit"` // 0: the fix works; 1: not yet to be seen; 2: it does not; 3: cannot tell
 	// Points are the live entries, in the order of the scans.
 	Points []FixPoint `json:"points"`
-	Done   time.Time  `json:"done"` // when the last leaked entry is gone, if it goes on so
+	Done   time.Time  `json:"done"` // when the last leaked entry is gone, if it goes on so; zero: not known
 }
 
 // FixPoint is one reading of the live entries and what was predicted for it.

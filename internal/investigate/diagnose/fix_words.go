@@ -36,7 +36,7 @@ func (fix *Fix) judge(first *findings, rs []reading, p prediction) {
 	fix.Stopped = known && last.births <= math.Max(fixStopped*before.births, 0) && !math.IsInf(p.stopped, 1)
 	j.fits = last.entries <= j.predicted*(1+fixTolerance)+newbornEnough
 	fix.Falling = last.measured && j.fits && last.entries < j.highest*(1-fixFell)
-	if fix.Stopped {
+	if fix.Stopped && !last.f.life.keptWithRecords {
 		fix.Done = p.gone(last)
 	}
 	switch {

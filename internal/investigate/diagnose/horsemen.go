@@ -226,7 +226,7 @@ func (f *findings) longLife() Horseman {
 	if !f.life.read {
 		lives = fmt.Sprintf("an entry lives %s by default (%s; the configuration was not read)", phrase.SpanInWords(f.life.Seconds), f.life.Key)
 	}
-	if f.scan.Cluster.Vendor == evidence.VendorOttla {
+	if f.life.keptWithRecords {
 		lives += " or as long as its records, whichever is longer"
 	}
 	if f.life.Longest > 0 {

@@ -33,6 +33,8 @@ type life struct {
 	StateLife
 	read       bool  // the configuration was read
 	entriesMax int64 // what a broker remembers at most, where it forgets the rest (Redpanda); 0: no limit, or it is not known
+	// keptWithRecords says that an idle entry also stays until its records are deleted (Ottla), so that no date follows from Seconds.
+	keptWithRecords bool
 }
 
 // lifeOf goes down the ladder. Configurations that were read decide over the version: a broker that names
@@ -51,6 +53,7 @@ func lifeOf(c *evidence.Cluster, brokers []evidence.Broker, given evidence.Given
 		l := kafkaLife(releases{least: newest, most: newest}, brokers, keyProducerExpiration, day)
 		l.Bounded = "Ottla keeps what it remembers of producers in one memory budget and the rest on disk: memory does not grow with producers"
 		l.Rule = "idle for " + keyProducerExpiration + " and its data gone; idle is measured by the broker's clock"
+		l.keptWithRecords = true
 		return l
 	case evidence.VendorWarpStream:
 		return life{StateLife: StateLife{
