@@ -7,12 +7,12 @@ type demands struct {
 	key              bool
 }
 
-// skim passes over ordinary records that meet the demands, starting with record first. It returns the index of the first other record, or
-// count, and the largest timestamp that it passed. An ordinary record has no headers, no integer longer than shortVarintMax, its index as
-// its offset delta, and at least shortVarintMax bytes behind it.
+// skim advances w over ordinary records that meet the demands, starting with record first. It returns the index of the first record that
+// it cannot pass, or count, and the largest timestamp that it passed, or NoTimestamp. An ordinary record has no headers, no integer
+// longer than shortVarintMax, its index as its offset delta, and at least shortVarintMax bytes after it.
 //
-// With small records this loop is most of the broker's own work, so it makes no calls and reports no errors. The caller reads the record
-// that it stops at with next. FuzzSkim compares the two.
+// With small records this loop is most of the broker's own work. So it reports no errors, and shortVarint is small enough to be inlined.
+// The caller uses next for the record that skim stops at. FuzzSkim compares the two.
 func (w *walker) skim(first, count int, d *demands) (index int, maxTimestamp int64) {
 	b, pos := w.b, w.pos
 	last := len(b) - shortVarintMax // the last position at which shortVarint stays inside b
@@ -58,8 +58,8 @@ func (w *walker) skim(first, count int, d *demands) (index int, maxTimestamp int
 // shortVarintMax is the length in bytes of the longest integer that shortVarint reads.
 const shortVarintMax = 3
 
-// shortVarint reads the integer at b[at:] and returns the position behind it, or len(b) if it is longer than shortVarintMax.
-// The value is still in zigzag encoding: n is 2n, and negative numbers are odd.
+// shortVarint reads the integer at b[at:], which must have shortVarintMax bytes. It returns the position after the integer, or len(b) for
+// an integer that is too long. The value is still in zigzag encoding: n is 2n, and negative numbers are odd.
 func shortVarint(b []byte, at int) (zigzag, next int) {
 	if zigzag = int(b[at]); zigzag < 1<<7 {
 		return zigzag, at + 1

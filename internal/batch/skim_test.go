@@ -93,6 +93,15 @@ func TestSkimOfDamagedRecords(t *testing.T) {
 	}
 }
 
+// TestSkimStaysInsideRecords ends the bytes in the middle of an integer that lies outside the size of its record.
+func TestSkimStaysInsideRecords(t *testing.T) {
+	for _, records := range []string{"\x00\x00\x80\x80", "\x04\x00\x80", "\x0e\x00\x00\x80\x80\x80\x00\x01\x00\x00\x00"} {
+		if checkSkim(t, []byte(records), 0, 1, anyRecord) != 0 {
+			t.Errorf("skim passed %x", records)
+		}
+	}
+}
+
 // FuzzSkim checks that next accepts each record that skim passes.
 func FuzzSkim(f *testing.F) {
 	seeds(f, func(raw []byte) {
