@@ -29,11 +29,19 @@ func TestVerifyFixTopicMadeAnew(t *testing.T) {
 // TestVerifyFixOnOttla: Ottla keeps an entry as long as its records, so the expiration setting gives no date for the last one.
 func TestVerifyFixOnOttla(t *testing.T) {
 	cured := patient{perSecond: 0.5, onset: simulatedNow.Add(-20 * time.Hour), fixed: simulatedNow.Add(5 * time.Minute), life: 6 * time.Hour, sets: true}
-	for vendor, dated := range map[evidence.Vendor]bool{evidence.VendorKafka: true, evidence.VendorOttla: false} {
+	for _, c := range []struct {
+		before, after evidence.Vendor
+		dated         bool
+	}{
+		{evidence.VendorKafka, evidence.VendorKafka, true},
+		{evidence.VendorOttla, evidence.VendorOttla, false},
+		{evidence.VendorKafka, evidence.VendorOttla, false}, // the first scan did not recognise it
+	} {
 		before, after := cured.scan(simulatedNow), cured.scan(simulatedNow.Add(3*time.Hour))
-		before.Cluster.Vendor, after.Cluster.Vendor = vendor, vendor
-		if fix := VerifyFix([]*evidence.Scan{before, after}); fix.Exit != 0 || !fix.Stopped || fix.Done.IsZero() == dated {
-			t.Errorf("%s: exit %d, done %s: %s", vendor, fix.Exit, fix.Done, fix.Sentence)
+		before.Cluster.Vendor, after.Cluster.Vendor = c.before, c.after
+		fix := VerifyFix([]*evidence.Scan{before, after})
+		if fix.Exit != 0 || !fix.Stopped || fix.Done.IsZero() == c.dated || strings.Contains(fix.Sentence, "gone by") != c.dated {
+			t.Errorf("%+v: exit %d, done %s: %s", c, fix.Exit, fix.Done, fix.Sentence)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (j *judgement) stopped() {
 	switch {
 	case len(j.others) > 0:
 		j.say(2, "%s, but another topic leaks: %s", none, j.othersWords())
-	case j.first.life.Bounded != "":
+	case j.first.life.Bounded != "" || j.last.f.life.keptWithRecords:
 		j.say(0, "%s", none)
 	case !j.last.measured && past:
 		j.say(0, "%s; its live entries could not be counted, by the rule the last was gone by %s", none, done)
