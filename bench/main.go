@@ -74,7 +74,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 	names := flags.String("sections", "", "what to measure, with commas; \"rest\"; \"list\" lists all (default "+strings.Join(headSections, ",")+"; with --profile, "+firstSection+")")
 	page := flags.String("out", "docs/benchmarks.md", "the `page`; results go to the directory of the same name. With --quick it is bin/bench-quick/benchmarks.md")
 	before := flags.String("before", "", "another `binary` of Ottla, to measure beside this one")
-	profile := flags.String("profile", "", "profile Ottla under the loads whose names contain this `text`; nothing is written to the page")
+	profile := flags.String("profile", "", "profile Ottla without fsync under the loads whose names contain this `text`; nothing is written to the page")
 	render := flags.Bool("render", false, "measure nothing, write the page again: from all results, or from the files that are named")
 	flags.IntVar(&b.rounds, "rounds", 2, "rounds that count; 3 take half as long again")
 	flags.BoolVar(&b.quick, "quick", false, "small loads and one round, to see whether all works: the numbers are worth nothing")
@@ -84,6 +84,12 @@ func benchmark(ctx context.Context, args []string) (err error) {
 	all := b.sections()
 	if *render {
 		return writePage(*page, all, flags.Args())
+	}
+	if *names == "list" {
+		for _, s := range all {
+			fmt.Printf("%-13s %s\n", s.Name, s.Title)
+		}
+		return nil
 	}
 	if flags.NArg() > 0 || b.rounds < 1 {
 		return fmt.Errorf("%q, %d rounds: see --help", flags.Args(), b.rounds)
@@ -173,11 +179,7 @@ func choose(all []section, names string) ([]section, error) {
 			}
 		}
 		if len(out) == found {
-			var known []string
-			for _, s := range all {
-				known = append(known, s.Name)
-			}
-			return nil, fmt.Errorf("the sections are %s, and \"rest\"", strings.Join(known, ", "))
+			return nil, fmt.Errorf("there is no section %q: see --sections list", name)
 		}
 	}
 	return out, nil

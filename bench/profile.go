@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -28,13 +29,13 @@ func (b *bench) profileOnly(all []section, text string) (out []section, err erro
 		}
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("--profile: no row of these sections has %q in its name", text)
+		return nil, fmt.Errorf("--profile: no row has %q in its name; --sections says where to look, by default in %q", text, firstSection)
 	}
 	return out, nil
 }
 
-// profiled is a load that also prints in which functions Ottla's processor time went while it counted. The profile stays, for
-// go tool pprof. Storms and single records have none: nothing tells when they count.
+// profiled is a load that also prints in which functions Ottla spent its processor time. The profile starts with the measured part and
+// lasts b.counted(), even if the load ends sooner. Its file stays, for go tool pprof. Storms and single records do not mark that start.
 func (b *bench) profiled(r row) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		file, err := os.CreateTemp("", "ottla-*.pprof")
@@ -49,8 +50,11 @@ func (b *bench) profiled(r row) load {
 				saved <- saveProfile(ctx, fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", k.HTTP, max(b.counted().Seconds(), 1)), file)
 			}()
 		}
-		if s, err = r.load(ctx, k); err != nil || b.counting != nil {
-			return s, err
+		if s, err = r.load(ctx, k); err == nil && b.counting != nil {
+			err = errors.New("this load cannot be profiled")
+		}
+		if err != nil {
+			return s, errors.Join(err, os.Remove(file.Name()))
 		}
 		if err := <-saved; err != nil {
 			return s, err
@@ -61,7 +65,7 @@ func (b *bench) profiled(r row) load {
 	}
 }
 
-// beginCounting is called when the part of a load begins that counts.
+// beginCounting marks the start of the measured part of a load.
 func (b *bench) beginCounting(k *bed.Broker) {
 	if b.counting != nil {
 		b.counting(k)

@@ -51,9 +51,7 @@ func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client
 		})
 	}
 	pause(ctx, time.Until(begin))
-	if b.counting != nil {
-		b.counting(k)
-	}
+	b.beginCounting(k)
 	before, err := k.Usage()
 	if err := wait(ctx, &workers); err != nil {
 		return results.Sample{}, err

@@ -88,9 +88,12 @@ func (b *bench) fetch(w workload) load {
 			}
 		}
 		if w.cold {
-			if err := b.bed.DropCache(ctx); err != nil {
-				return s, err
-			}
+			err = b.bed.DropCache(ctx)
+		} else {
+			err = k.CacheTopic(topic)
+		}
+		if err != nil {
+			return s, err
 		}
 		n := strconv.FormatInt(count, 10)
 		if w.java {

@@ -2,8 +2,12 @@ package bed
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -76,4 +80,24 @@ func (k *Broker) DeleteTopic(ctx context.Context, topic string) error {
 			return len(left) == 0
 		})
 	})
+}
+
+// CacheTopic brings the segments of a topic into the page cache. Some virtual machines drop pages that were not used for a few seconds,
+// so a topic that was written earlier may be on disk alone. It reads them twice, because a first read from disk can take that long.
+func (k *Broker) CacheTopic(topic string) error {
+	segments, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*", "*.log")) // the pattern is sound
+	if len(segments) == 0 {
+		return fmt.Errorf("topic %s has no segments in %s", topic, k.Data)
+	}
+	for _, name := range slices.Repeat(segments, 2) {
+		f, err := os.Open(name)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(io.Discard, f)
+		if err := errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
