@@ -38,7 +38,8 @@ orders:
 
 lint:
 	$(GO) vet ./...
-	@test -z "$$(gofmt -l . 2>/dev/null)" || { gofmt -l .; exit 1; }
+	@# Some tests download the source of other projects into .cache.
+	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	$(GO) test ./internal/lint
 
 # What is newer than GOLANGCI_SINCE; tests included. Built once for each version of Go, which must not be older than that of the code.
