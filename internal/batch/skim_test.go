@@ -22,7 +22,7 @@ func checkSkim(t *testing.T, records []byte, first, count int, d demands) int {
 	t.Helper()
 	fast, careful := walker{b: records}, walker{b: records}
 	index, got := fast.skim(first, count, &d)
-	want := int64(NoTimestamp)
+	want := NoTimestamp
 	for i := first; i < index; i++ {
 		var r rawRecord
 		if !careful.next(&r) {
