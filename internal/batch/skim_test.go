@@ -102,6 +102,13 @@ func TestSkimStaysInsideRecords(t *testing.T) {
 	}
 }
 
+// TestSkimOfLongInteger has a record that would be sound if its timestamp ended after three bytes.
+func TestSkimOfLongInteger(t *testing.T) {
+	if checkSkim(t, []byte("\x10\x00\x80\x80\x80\x00\x01\x01\x00\x00\x00\x00"), 0, 1, anyRecord) != 0 {
+		t.Error("skim passed the record")
+	}
+}
+
 // FuzzSkim checks that next accepts each record that skim passes.
 func FuzzSkim(f *testing.F) {
 	seeds(f, func(raw []byte) {
