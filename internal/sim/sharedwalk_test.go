@@ -68,9 +68,10 @@ func (r *sharedWalk) pass() { <-time.After(time.Duration(r.rng.Int64N(int64(10 *
 func (f *formerOwner) sends(batches []sent, e errand) {
 	f.batches, f.landed = batches, make(chan struct{})
 	f.answers, f.errs = make([]outcome, len(batches)), make([]error, len(batches))
+	request := e.request() // it reads the model, which the walk changes while this request is in flight
 	var both sync.WaitGroup
 	both.Go(func() {
-		if resp, err := f.w.try(e.request(), e.version); err == nil {
+		if resp, err := f.w.try(request, e.version); err == nil {
 			f.errand, f.code = e.what, e.code(resp)
 		}
 	})
