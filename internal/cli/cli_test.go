@@ -28,6 +28,7 @@ import (
 //	serve [key=value...]   starts a broker on data directory "data"
 //	stop, kill             ends it cleanly, or as kill -9 would
 //	ottla ARG...           runs a command; the block's input is its stdin, $B is the broker's address
+//	batch TOPIC            writes the lines of the block's input as exactly one batch
 //	member GROUP TOPIC     a consumer joins a group; left: all of them leave
 //	damage FILE            overwrites the middle of a file; damage FILE at=N, cut=N, remove
 //
@@ -67,6 +68,8 @@ func (w *world) command(d *datadriven.TestData) string {
 		return ""
 	case "ottla":
 		return w.run(d)
+	case "batch":
+		return w.batch(d)
 	case "damage":
 		return w.damage(d)
 	case "member":
