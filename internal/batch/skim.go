@@ -7,6 +7,11 @@ type demands struct {
 	key              bool
 }
 
+// timely reports whether a record may have this timestamp. As in Kafka, the limits do not apply to a record without one.
+func (d *demands) timely(timestamp int64) bool {
+	return timestamp >= d.earliest && timestamp <= d.latest || timestamp == NoTimestamp
+}
+
 // skim advances w over ordinary records that meet the demands, starting with record first. It returns the index of the first record that
 // it cannot pass, or count, and the largest timestamp that it passed, or NoTimestamp. An ordinary record has no headers, no integer
 // longer than shortVarintMax, its index as its offset delta, and at least shortVarintMax bytes after it.
@@ -26,7 +31,7 @@ func (w *walker) skim(first, count int, d *demands) (index int, maxTimestamp int
 		}
 		delta, at := shortVarint(b, at)
 		timestamp := d.baseTimestamp + int64(delta>>1^-(delta&1))
-		if at >= end || timestamp < d.earliest || timestamp > d.latest {
+		if at >= end || !d.timely(timestamp) {
 			break
 		}
 		offsetDelta, at := shortVarint(b, at)

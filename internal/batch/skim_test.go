@@ -29,7 +29,7 @@ func checkSkim(t *testing.T, records []byte, first, count int, d demands) int {
 			t.Fatalf("skim passed %v in %x", careful.err(i), records)
 		}
 		timestamp := d.baseTimestamp + r.timestampDelta
-		if int(r.offsetDelta) != i || timestamp < d.earliest || timestamp > d.latest || d.key && r.key == nil {
+		if int(r.offsetDelta) != i || !d.timely(timestamp) || d.key && r.key == nil {
 			t.Fatalf("skim passed record %d, %+v, with demands %+v", i, r, d)
 		}
 		want = max(want, timestamp)
@@ -60,6 +60,7 @@ func TestSkimStopsAtOtherRecords(t *testing.T) {
 		"latest timestamp":            {rawRecord{offsetDelta: 1, timestampDelta: 10, key: key}, between, true},
 		"too early":                   {rawRecord{offsetDelta: 1, timestampDelta: -11, key: key}, between, false},
 		"too late":                    {rawRecord{offsetDelta: 1, timestampDelta: 11, key: key}, between, false},
+		"no timestamp":                {rawRecord{offsetDelta: 1, timestampDelta: NoTimestamp - 100, key: key}, between, true},
 		"empty key":                   {rawRecord{offsetDelta: 1, key: []byte{}}, between, true},
 		"missing key":                 {rawRecord{offsetDelta: 1}, between, false},
 	} {

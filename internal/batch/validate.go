@@ -175,7 +175,7 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 		ordered = ordered && rec.offsetDelta == int32(i)
 		if d.key && rec.key == nil {
 			rejected = rejected.add(ErrInvalidRecord, i, "a compacted topic takes no record without a key")
-		} else if (timestamp < d.earliest || timestamp > d.latest) && timestamp != NoTimestamp {
+		} else if !d.timely(timestamp) {
 			rejected = rejected.add(ErrInvalidTimestamp, i, fmt.Sprintf("timestamp %d is out of range, %v before to %v after %d",
 				timestamp, r.TimestampBeforeMax, r.TimestampAfterMax, now.UnixMilli()))
 		}
