@@ -36,6 +36,7 @@ func TestVerifyFixOnOttla(t *testing.T) {
 		{evidence.VendorKafka, evidence.VendorKafka, true},
 		{evidence.VendorOttla, evidence.VendorOttla, false},
 		{evidence.VendorKafka, evidence.VendorOttla, false}, // the first scan did not recognise it
+		{evidence.VendorOttla, evidence.VendorKafka, false}, // the last did not
 	} {
 		before, after := cured.scan(simulatedNow), cured.scan(simulatedNow.Add(3*time.Hour))
 		before.Cluster.Vendor, after.Cluster.Vendor = c.before, c.after

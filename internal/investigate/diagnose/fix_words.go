@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"ottla/internal/investigate/evidence"
@@ -18,6 +19,7 @@ type judgement struct {
 	name               string
 	highest, predicted float64
 	fits               bool
+	keptWithRecords    bool          // by any scan: all are of one cluster, but not each recognises its vendor
 	others             []*topicFacts // leak now, and did not in the first scan
 }
 
@@ -36,7 +38,8 @@ func (fix *Fix) judge(first *findings, rs []reading, p prediction) {
 	fix.Stopped = known && last.births <= math.Max(fixStopped*before.births, 0) && !math.IsInf(p.stopped, 1)
 	j.fits = last.entries <= j.predicted*(1+fixTolerance)+newbornEnough
 	fix.Falling = last.measured && j.fits && last.entries < j.highest*(1-fixFell)
-	if fix.Stopped && !last.f.life.keptWithRecords {
+	j.keptWithRecords = slices.ContainsFunc(rs, func(r reading) bool { return r.f.life.keptWithRecords })
+	if fix.Stopped && !j.keptWithRecords {
 		fix.Done = p.gone(last)
 	}
 	switch {
@@ -74,7 +77,7 @@ func (j *judgement) stopped() {
 	switch {
 	case len(j.others) > 0:
 		j.say(2, "%s, but another topic leaks: %s", none, j.othersWords())
-	case j.first.life.Bounded != "" || j.last.f.life.keptWithRecords:
+	case j.first.life.Bounded != "" || j.keptWithRecords:
 		j.say(0, "%s", none)
 	case !j.last.measured && past:
 		j.say(0, "%s; its live entries could not be counted, by the rule the last was gone by %s", none, done)
