@@ -129,7 +129,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		}
 	}
 	if *profile != "" {
-		return nil
+		return missingProfiles(b.run.Samples)
 	}
 	return writePage(*page, all, nil)
 }

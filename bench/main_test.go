@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
+	"io"
 	"slices"
 	"testing"
 
+	"ottla/bench/bed"
 	"ottla/bench/results"
 )
 
@@ -40,6 +43,20 @@ func TestPlan(t *testing.T) {
 		if !slices.Equal(got, c.want) || (err != nil) != (c.want == nil) {
 			t.Errorf("--sections %q --profile %q: %v, %v; want %v", c.names, c.profile, got, err, c.want)
 		}
+	}
+}
+
+func TestMissingProfiles(t *testing.T) {
+	b := &bench{log: io.Discard, profile: true}
+	unmarked := row{name: "a storm", load: func(context.Context, *bed.Broker) (results.Sample, error) { return results.Sample{}, nil }}
+	b.record(t.Context(), "storms", unmarked, &bed.Broker{}, 0)
+	if err := missingProfiles(b.run.Samples); err != nil {
+		t.Errorf("after warming up: %v", err)
+	}
+	b.record(t.Context(), "storms", unmarked, &bed.Broker{}, 1)
+	const want = "--profile: a storm: this load cannot be profiled"
+	if err := missingProfiles(b.run.Samples); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
 	}
 }
 

@@ -65,6 +65,16 @@ func (b *bench) profiled(r row) load {
 	}
 }
 
+// missingProfiles returns why loads left no profile. Other runs report a failed load on their page; a profile run has none.
+func missingProfiles(samples []results.Sample) (err error) {
+	for _, s := range samples {
+		if s.Round > 0 && s.Note != "" {
+			err = errors.Join(err, fmt.Errorf("--profile: %s: %s", s.Row, s.Note))
+		}
+	}
+	return err
+}
+
 // beginCounting marks the start of the measured part of a load.
 func (b *bench) beginCounting(k *bed.Broker) {
 	if b.counting != nil {
