@@ -155,6 +155,8 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 			_, _ = f.look(context.WithoutCancel(ctx), topic, limits) // the error that is told is the first
 		}
 		return fmt.Errorf("topic %s: %w", topic, limits.refused(p.mu.large))
+	case errors.Is(p.mu.err, kerr.InvalidRecord) && limits.needsKey && f.keySeparator == "": // kgo drops the broker's own message
+		return fmt.Errorf("topic %s is compacted, so each record needs a key: give --key-separator (%s)", topic, kerr.InvalidRecord.Message)
 	case p.mu.err != nil:
 		return mayNot(f.explain(brokerError("topic "+typed(topic), p.mu.err, "")), kmsg.ACLOperationWrite, topic, "")
 	}

@@ -11,11 +11,12 @@ import (
 	"ottla/internal/batch"
 )
 
-// recordLimits are what bounds a record: the size of the batch that holds it alone.
+// recordLimits are what a record must meet. Sizes are those of the batch that holds it alone.
 type recordLimits struct {
 	client     int32 // --batch-bytes-max, before compression
 	topic      int32 // max.message.bytes, after compression; 0: not known
 	compressed bool
+	needsKey   bool // the topic is compacted
 }
 
 // largeRecord is one that was refused.
@@ -24,11 +25,14 @@ type largeRecord struct {
 	bytes int64 // of a batch with nothing else, not compressed
 }
 
-// take reads the topic's limit.
+// take reads the topic's limits.
 func (l *recordLimits) take(configs []kadm.Config) {
 	for _, c := range configs {
 		if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
 			l.topic = int32(n)
+		}
+		if c.Key == "cleanup.policy" {
+			l.needsKey = strings.Contains(c.MaybeValue(), "compact")
 		}
 	}
 }
