@@ -99,7 +99,7 @@ func (y *flusher) syncSegment(s *segment) error {
 	if err != nil || s.closedDirty.Load() {
 		return errNeedsSyncFS
 	}
-	return y.fsync(f, s.path(logfile.LogSuffix))
+	return y.fsync(f, func() string { return s.path(logfile.LogSuffix) })
 }
 
 // syncFile fsyncs a file that is not open. An index that is missing will be made again.
@@ -111,13 +111,14 @@ func (y *flusher) syncFile(name string) error {
 	if err != nil {
 		return errNeedsSyncFS
 	}
-	return errors.Join(y.fsync(f, name), f.Close())
+	return errors.Join(y.fsync(f, func() string { return name }), f.Close())
 }
 
-func (y *flusher) fsync(f disk.File, name string) error {
+// fsync asks for the name only after a failure, because building that of a segment allocates.
+func (y *flusher) fsync(f disk.File, name func() string) error {
 	y.s.metrics.Fsyncs.Inc()
 	if err := f.Sync(); err != nil {
-		return fmt.Errorf("fsync %s: %w", name, err)
+		return fmt.Errorf("fsync %s: %w", name(), err)
 	}
 	return nil
 }
