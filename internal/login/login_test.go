@@ -174,8 +174,17 @@ func TestUnknownUsersLookLikeOthers(t *testing.T) {
 		_, other, _ := firstOfScram(t, s, mechanism, "nobody2")
 		_, known, want := firstOfScram(t, s, mechanism, "user1")
 		again := newTestService(t, store)
-		if _, same, _ := firstOfScram(t, again, mechanism, "nobody"); same != salt || other == salt || iterations != want || len(salt)/4 != len(known)/4 {
+		if _, same, _ := firstOfScram(t, again, mechanism, "nobody"); same != salt || other == salt || iterations != want {
 			t.Errorf("%s: %s and %s after a restart, %s of another, %s; known users have %s, %s", mechanism, salt, same, other, iterations, known, want)
+		}
+		// Kafka's salt is a number without leading zeros: one in 60 has fewer than 25 digits, whether the user exists or not.
+		longest := 0
+		for i := range 10 {
+			_, invented, _ := firstOfScram(t, s, mechanism, fmt.Sprint("nobody", i))
+			longest = max(longest, len(invented))
+		}
+		if longest != len(known) {
+			t.Errorf("%s: unknown users have salts of up to %d characters, known ones of %d", mechanism, longest, len(known))
 		}
 	}
 	told := map[string]bool{}
