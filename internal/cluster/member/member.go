@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -80,6 +81,7 @@ type member struct {
 	reason  string // why it takes over; of run
 	failed  chan error
 	twin    Entry         // that was found at the last beat; of beat
+	covered atomic.Bool   // a twin that has to end wrote over the entry
 	drained chan struct{} // the broker is to serve no more
 	view    View
 	news    struct { // the last of each broker
@@ -394,8 +396,12 @@ func (m *member) tellLast(s State, epoch int32) {
 // beats tells the others again and again that this process lives, and finds out whether the volume is still its own also if nobody writes.
 func (m *member) beats(ctx context.Context) {
 	for {
+		pause := beatInterval
+		if m.covered.Swap(false) {
+			pause /= 2 // a twin that beats in step with this process, and writes last, would only ever read its own entry
+		}
 		select {
-		case <-time.After(beatInterval):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
@@ -445,10 +451,14 @@ func (m *member) beat(ctx context.Context) {
 	}
 }
 
-// hasTwin finds another process with the same number. One of the two ends.
+// hasTwin finds another process with the same number. The one with the lower process number ends.
 func (m *member) hasTwin(ctx context.Context) bool {
 	e, err := read(ctx, m.o.Store, entryName(m.id))
-	if err != nil || e.Process == m.process || e.Process == 0 || e.State == Left || e.Process < m.process {
+	if err != nil || e.Process == m.process || e.Process == 0 || e.State == Left {
+		return false
+	}
+	if e.Process < m.process {
+		m.covered.Store(true)
 		return false
 	}
 	before := m.twin

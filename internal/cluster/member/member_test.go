@@ -24,7 +24,9 @@ type cluster struct {
 	t        *testing.T
 	store    *objects.Mem
 	requests atomic.Int64 // to the store
-	mu       struct {
+	// putAt is how long, by address, a Put takes to arrive. Its answer then comes after putTime.
+	putAt map[string]time.Duration
+	mu    struct {
 		sync.Mutex
 		serving map[string]Place // by address
 		past    []string         // addresses, in the order in which they have served
@@ -106,8 +108,14 @@ func (s farStore) Put(ctx context.Context, name string, data []byte) error {
 	if err := s.b.reached(ctx); err != nil {
 		return err
 	}
+	if at, slow := s.b.c.putAt[s.b.address]; slow {
+		<-time.After(at)
+		defer func() { <-time.After(putTime - at) }()
+	}
 	return s.Store.Put(ctx, name, data)
 }
+
+const putTime = 30 * time.Millisecond
 
 func (s farStore) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
 	if err := s.b.reached(ctx); err != nil {
@@ -359,8 +367,22 @@ func TestRestart(t *testing.T) {
 
 // TestTwins: of two brokers with the same node.id one ends, and says why.
 func TestTwins(t *testing.T) {
+	testTwins(t, nil)
+}
+
+// TestTwinsInStep: both read before either writes, and the same one always writes last. That hides a twin only if the last one has the
+// lower process number, which is random.
+func TestTwinsInStep(t *testing.T) {
+	for range 20 {
+		testTwins(t, map[string]time.Duration{"a:1": putTime / 3, "b:1": putTime / 2})
+	}
+}
+
+func testTwins(t *testing.T, putAt map[string]time.Duration) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
+		c.putAt = putAt
 		a, b := c.start("a:1", 7, disk.NewMem()), c.start("b:1", 7, disk.NewMem())
 		var err error
 		select {
