@@ -29,7 +29,8 @@ func checkSkim(t *testing.T, records []byte, first, count int, d demands) int {
 			t.Fatalf("skim passed %v in %x", careful.err(i), records)
 		}
 		timestamp := d.baseTimestamp + r.timestampDelta
-		if int(r.offsetDelta) != i || !d.timely(timestamp) || d.key && r.key == nil {
+		outOfRange := (timestamp < d.earliest || timestamp > d.latest) && timestamp != NoTimestamp // not d.timely, which skim uses
+		if int(r.offsetDelta) != i || outOfRange || d.key && r.key == nil {
 			t.Fatalf("skim passed record %d, %+v, with demands %+v", i, r, d)
 		}
 		want = max(want, timestamp)
