@@ -127,7 +127,7 @@ formats: build
 
 # A rolling upgrade of a cluster from the last released commit, and back, under Kafka Streams.
 upgrade-test: build
-	old=$$($(GO) run ./test/harness/released 23fa633) && bash test/cluster/upgrade.sh "$$old" bin/ottla
+	old=$$($(GO) run ./test/harness/run released 23fa633) && bash test/cluster/upgrade.sh "$$old" bin/ottla
 
 # A walk through the console in Chromium. LONG_TESTS=1 adds the console for Apache Kafka.
 console: build

@@ -121,7 +121,7 @@ go build -o "$work/binary" ./cmd/ottla
 go run ./scripts/manual "$work/manual"
 go -C release build -o "$work/release" .
 new=$(pack "$work/binary" HEAD)
-old_binary=$(go run ./test/harness/released "$OLD")
+old_binary=$(go run ./test/harness/run released "$OLD")
 old=$(pack "$old_binary" "$OLD")
 
 for format in $kinds; do

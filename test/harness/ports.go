@@ -29,3 +29,15 @@ func FreeAddress() (*net.TCPAddr, error) {
 	}
 	return nil, fmt.Errorf("no port from %d to %d is free", firstPort, firstPort+ports-1)
 }
+
+// FreeAddresses sets each of the strings to a result of FreeAddress.
+func FreeAddresses(addresses ...*string) error {
+	for _, address := range addresses {
+		free, err := FreeAddress()
+		if err != nil {
+			return err
+		}
+		*address = free.String()
+	}
+	return nil
+}
