@@ -72,7 +72,7 @@ compat: build
 # Three brokers that share a store, which are killed again and again for some minutes. STORE=s3 uses a local S3 server,
 # and STORE=delayed one with the latency of S3.
 cluster: build
-	bash test/cluster/run.sh bin/ottla $(CLUSTERTIME) $(STORE) clients $(CLUSTER)
+	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -others -for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
 
 # Takeovers, the size of the local copy and uploads on a store with the latency of S3; fails if a limit is missed. It needs an
 # idle machine and up to 60 GB of disk. REACH="latency" or REACH="-partitions 1000 upload" runs others: see test/cluster/reach.

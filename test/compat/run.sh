@@ -59,7 +59,7 @@ finish() { "$cache/report" -results "$RESULTS" -out "$card" -broker "$broker" -s
 # A minute of test/txncheck. Its last lines say what it saw.
 txncheck() {
   local code=0 log=$cache/txncheck.log
-  bash "$root/test/txncheck/run.sh" "$binary" 60 >"$log" 2>&1 || code=$?
+  go -C "$root" run ./test/txncheck -ottla "$binary" -for 60s >"$log" 2>&1 || code=$?
   tail -n 5 "$log"
   python3 - $code "$log" >>"$RESULTS" <<'PY'
 import json, sys

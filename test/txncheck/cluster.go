@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,7 +57,7 @@ func faultNames() (names []string) {
 func (c *cluster) disturb() (err error) {
 	if len(c.left) == 0 {
 		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
-			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.name == storeFault && c.killStore == ""
+			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.name == storeFault && !c.hasStoreServer()
 		})
 		c.random.Shuffle(len(c.left), func(i, k int) { c.left[i], c.left[k] = c.left[k], c.left[i] })
 	}
@@ -158,16 +159,25 @@ func (c *cluster) stopForAWhile() (outage time.Duration, err error) {
 // terminate asks the broker that serves to end.
 func (c *cluster) terminate() (outage time.Duration, err error) {
 	ended, began := c.serving, time.Now()
-	if err := errors.Join(c.signal(ended, syscall.SIGTERM), c.awaitEnd(ended)); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), startMax)
+	defer cancel()
+	b, stopped := c.own.cluster.Brokers[ended], make(chan error, 1)
+	go func() { stopped <- b.Stop(ctx) }()
+	if err := c.awaitEnd(ended); err != nil {
 		return 0, err
 	}
 	outage, err = c.outage(began)
-	return outage, errors.Join(err, c.restart(ended))
+	return outage, errors.Join(err, <-stopped, c.restart(ended))
 }
 
-// interruptStore has the server of the store killed and started again. What counts begins when it is back.
+// interruptStore kills the server of the store, and starts it again a little later. The outage counts from its return.
 func (c *cluster) interruptStore() (time.Duration, error) {
-	if err := shell(c.killStore); err != nil {
+	const down = 2 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), startMax)
+	defer cancel()
+	c.own.store.Kill()
+	wait(ctx, down)
+	if err := c.own.store.Restart(ctx); err != nil {
 		return 0, err
 	}
 	return c.outage(time.Now())
@@ -176,11 +186,11 @@ func (c *cluster) interruptStore() (time.Duration, error) {
 // restart starts brokers that have ended, some of them without their local data.
 func (c *cluster) restart(brokers ...int) (err error) {
 	for _, b := range brokers {
-		withoutData := c.random.IntN(3) == 0
-		if withoutData {
+		if c.random.IntN(3) == 0 {
 			c.notes = append(c.notes, ", "+c.brokers[b]+" has lost its local data")
+			err = errors.Join(err, os.RemoveAll(c.own.cluster.Brokers[b].Data))
 		}
-		err = errors.Join(err, c.start(b, withoutData))
+		err = errors.Join(err, c.own.cluster.Relaunch(b))
 	}
 	return err
 }

@@ -48,7 +48,7 @@ func record(ctx context.Context, o options, out io.Writer) ([]history.Operation,
 	defer l.admin.Close()
 	fmt.Fprintf(out, "topics %s and %s, seed %d\n", l.inputs, l.copies, o.seed)
 	err = l.underFire(ctx)
-	if len(o.pidFiles) > 0 {
+	if o.own != nil {
 		fmt.Fprintf(out, "the broker was killed %d times\n", l.kills)
 	}
 	l.mu.Lock()
@@ -103,7 +103,7 @@ func (l *load) underFire(ctx context.Context) (err error) {
 		}
 	}
 	copiers.Go(func() { l.watchGroup(copying) })
-	if len(l.pidFiles) > 0 {
+	if l.own != nil {
 		err = l.killRepeatedly(writing, rand.New(rand.NewPCG(l.seed, uint64(l.clients))))
 	} else {
 		wait(writing, l.duration)

@@ -5,10 +5,12 @@
 // transactional id to a successor or are dropped in the middle. At the end everything is read again from the beginning, and
 // package history holds the two against each other.
 //
-//	go run ./test/txncheck -b 127.0.0.1:9092 -for 60s -clients 8 -kill-pid-file PID -start COMMAND
+//	go run ./test/txncheck -ottla BINARY -for 60s             one broker, which is killed again and again
+//	go run ./test/txncheck -ottla BINARY -store s3 -others    three brokers on a store, with the faults of cluster.go
+//	go run ./test/txncheck -b HOST:PORT                       brokers that run already, and are not disturbed
 //
-// run.sh does all of it with a broker of its own. Of several brokers that take over from each other all addresses go into -b, and each has its own -kill-pid-file and
-// -start, in the same order: see faults.go for what befalls them, and ../cluster/run.sh for how it is done.
+// Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
+// after a failure. A broker that exits by itself and a fault in the store count as anomalies.
 //
 // Code 0: no anomaly; 1: anomalies, each with its values, transactions, offsets and times; 2: it could not be told, as when nothing
 // was committed.
@@ -17,7 +19,7 @@
 // this package use brokers that make mistakes. -control makes the clients do what must be found out: with uncommitted-reads they read
 // with read_uncommitted, which is to be called "aborted read"; with resends a producer without idempotence sends some records again,
 // which is to be called "duplicate". And a build of Ottla with a deliberate mistake: change one rule in a copy of its source, build it,
-// and give that binary to run.sh for a minute or more. Rules worth breaking, and what that should be called:
+// and give that binary to -ottla for a minute or more. Rules worth breaking, and what that should be called:
 //
 //   - the last stable offset is before the first open transaction: always give the end of the log ("aborted read")
 //   - a commit marks every partition of the transaction: leave out the last one ("stuck" or "torn read")
@@ -66,18 +68,12 @@ type options struct {
 	valuesMax  int
 	control    string
 	killEvery  time.Duration
-	pidFiles   []string
-	starts     []string
-	killStore  string
 	only       []string // faults of several brokers; empty: all
-}
+	history    string   // the file to which it is written
 
-// list adds to a list each time that a flag is given.
-func list(to *[]string) func(string) error {
-	return func(text string) error {
-		*to = append(*to, text)
-		return nil
-	}
+	ottla, storeKind   string
+	others, checkStore bool
+	own                *own // nil with -b
 }
 
 func main() {
@@ -98,37 +94,54 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags.DurationVar(&o.timeout, "transaction-timeout", 5*time.Second, "after which the broker is to abort")
 	flags.IntVar(&o.valuesMax, "values", 200_000, "the load ends early after so many `values`, which bounds the memory: 2 to 3 KB for each with 8 clients")
 	flags.StringVar(&o.control, "control", "", "a mistake of the clients that must be found: "+controlUncommittedReads+" or "+controlResends)
-	flags.Func("kill-pid-file", "the `file` with the process id of the broker, which is killed at random times; once for each broker", list(&o.pidFiles))
-	flags.Func("start", "the shell `command` that starts the broker again, writes that file and returns; once for each broker. "+
-		"With several brokers it waits for the end of the process before, and removes the local data if $"+withoutDataEnv+" is set", list(&o.starts))
-	flags.StringVar(&o.killStore, "kill-store", "", "the shell `command` that kills the server of the brokers' store, and returns when it is back")
-	flags.Func("fault", "only this `fault` of several brokers; may be given several times: "+strings.Join(faultNames(), ", "), list(&o.only))
+	flags.StringVar(&o.ottla, "ottla", "", "start and kill brokers of this `binary`")
+	flags.StringVar(&o.storeKind, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
+	flags.BoolVar(&o.checkStore, "check-store", true, "with -store: check its objects at the end, with test/cluster/bucket")
+	flags.BoolVar(&o.others, "others", false, "with -store: also run the producers and copiers of test/cluster/clients")
+	flags.Func("fault", "only this `fault` of several brokers; may be given several times: "+strings.Join(faultNames(), ", "), func(name string) error {
+		o.only = append(o.only, name)
+		return nil
+	})
 	flags.DurationVar(&o.killEvery, "kill-every", 10*time.Second, "how long the broker lives on average")
-	save := flags.String("history", "", "write the history to this `file`, as JSON lines")
+	flags.StringVar(&o.history, "history", "", "write the history to this `file`, as JSON lines")
 	judge := flags.String("judge", "", "judge the history in this `file` and do nothing else")
 	if err := flags.Parse(args); err != nil {
 		return codeUntold
 	}
 	o.brokers = strings.FieldsFunc(*brokers, func(r rune) bool { return r == ',' })
-	operations, err := operationsFrom(ctx, *judge, o, out)
-	if *save != "" && len(operations) > 0 {
-		err = errors.Join(err, saveHistory(*save, operations))
+	if err := o.check(); err != nil && *judge == "" {
+		return untold(problems, err)
+	}
+	switch {
+	case *judge != "":
+		operations, err := readHistory(*judge)
+		if err != nil {
+			return untold(problems, err)
+		}
+		return verdict(operations, out, problems)
+	case len(o.brokers) == 0:
+		return runOnOwn(ctx, o, out, problems)
+	}
+	return recordAndJudge(ctx, o, out, problems)
+}
+
+func untold(problems io.Writer, err error) int {
+	fmt.Fprintln(problems, "txncheck:", err)
+	return codeUntold
+}
+
+func recordAndJudge(ctx context.Context, o options, out, problems io.Writer) int {
+	operations, err := record(ctx, o, out)
+	if o.history != "" && len(operations) > 0 {
+		err = errors.Join(err, saveHistory(o.history, operations))
 	}
 	if err != nil {
-		fmt.Fprintln(problems, "txncheck:", err)
-		return codeUntold
+		return untold(problems, err)
 	}
 	return verdict(operations, out, problems)
 }
 
-// operationsFrom reads a history from a file, or makes one.
-func operationsFrom(ctx context.Context, file string, o options, out io.Writer) ([]history.Operation, error) {
-	if file == "" {
-		if err := o.check(); err != nil {
-			return nil, err
-		}
-		return record(ctx, o, out)
-	}
+func readHistory(file string) ([]history.Operation, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
@@ -139,16 +152,14 @@ func operationsFrom(ctx context.Context, file string, o options, out io.Writer) 
 
 func (o options) check() error {
 	switch {
-	case len(o.brokers) == 0:
-		return errors.New("-b is missing")
+	case (len(o.brokers) == 0) == (o.ottla == ""):
+		return errors.New("exactly one of -b and -ottla is needed")
 	case o.clients < 2 || o.partitions < 2:
 		return errors.New("less than 2 clients or partitions show nothing")
-	case len(o.pidFiles) != len(o.starts):
-		return errors.New("-kill-pid-file and -start go together")
-	case len(o.pidFiles) > 0 && len(o.pidFiles) != len(o.brokers):
-		return errors.New("-b, -kill-pid-file and -start do not name the same number of brokers")
-	case o.killStore == "" && slices.Contains(o.only, storeFault):
-		return errors.New("-fault " + storeFault + " needs -kill-store")
+	case o.storeKind != "" && o.ottla == "":
+		return errors.New("-store needs -ottla")
+	case slices.Contains(o.only, storeFault) && !o.hasStoreServer():
+		return errors.New("-fault " + storeFault + " needs -store s3 or delayed")
 	case o.duration <= 0 || o.timeout <= 0 || o.killEvery <= 0 || o.valuesMax <= 0:
 		return errors.New("durations and -values must be above 0")
 	case o.control != "" && o.control != controlUncommittedReads && o.control != controlResends:
@@ -159,8 +170,13 @@ func (o options) check() error {
 			return fmt.Errorf("-fault %s is not known", name)
 		}
 	}
+	if o.storeKind == "" && (o.others || len(o.only) > 0) {
+		return errors.New("-others and -fault need -store")
+	}
 	return nil
 }
+
+func (o options) hasStoreServer() bool { return o.storeKind == "s3" || o.storeKind == "delayed" }
 
 func saveHistory(file string, operations []history.Operation) error {
 	f, err := os.Create(file)
@@ -174,8 +190,7 @@ func saveHistory(file string, operations []history.Operation) error {
 func verdict(operations []history.Operation, out, problems io.Writer) int {
 	anomalies, err := history.Check(operations)
 	if err != nil {
-		fmt.Fprintln(problems, "txncheck:", err)
-		return codeUntold
+		return untold(problems, err)
 	}
 	fmt.Fprintln(out, history.Count(operations))
 	const most = 10 // of each fault

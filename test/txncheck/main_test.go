@@ -92,10 +92,12 @@ func TestRefusals(t *testing.T) {
 		args []string
 		want string
 	}{
-		{nil, "-b is missing"},
+		{nil, "exactly one of"},
 		{[]string{"-b", "x", "-clients", "1"}, "less than 2"},
-		{[]string{"-b", "x", "-start", "true"}, "go together"},
-		{[]string{"-b", "x,y", "-kill-pid-file", "x", "-start", "true"}, "same number of brokers"},
+		{[]string{"-b", "x", "-ottla", "x"}, "exactly one of"},
+		{[]string{"-b", "x", "-store", "dir"}, "-store needs -ottla"},
+		{[]string{"-ottla", "x", "-store", "dir", "-fault", "store"}, "needs -store s3"},
+		{[]string{"-ottla", "x", "-others"}, "need -store"},
 		{[]string{"-b", "x", "-control", "x"}, "-control x is not known"},
 		{[]string{"-b", "x", "-fault", "x"}, "-fault x is not known"},
 		{[]string{"-b", "x", "-for", "0s"}, "above 0"},

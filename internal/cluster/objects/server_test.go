@@ -8,7 +8,7 @@ import (
 )
 
 // TestServer holds a real server to what Store promises. OTTLA_TEST_STORE names a location there, and the server and credentials are those of the AWS
-// tools: test/cluster/s3.sh starts one and prints its settings.
+// tools: `go run ./test/harness/run store s3 DIR` starts one and prints its settings.
 func TestServer(t *testing.T) {
 	location := os.Getenv("OTTLA_TEST_STORE")
 	if location == "" {

@@ -12,7 +12,7 @@ import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** An application with transactions, as it is written for Apache Kafka: see main.go for what it does. */
+/** An application with transactions, as it is written for Apache Kafka: see clients.go for what it does. */
 class Copier {
     public static void main(String[] args) {
         String topic = args[1], copy = topic + "-copy";

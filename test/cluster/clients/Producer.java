@@ -7,7 +7,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The producer of Apache Kafka: see main.go for what it does. It is idempotent by default. */
+/** The producer of Apache Kafka: see clients.go for what it does. It is idempotent by default. */
 class Producer {
     public static void main(String[] args) throws Exception {
         String topic = args[1], results = args[3];

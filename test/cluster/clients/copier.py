@@ -1,4 +1,4 @@
-"""An application with transactions on confluent-kafka, which is librdkafka: see main.go for what it does."""
+"""An application with transactions on confluent-kafka, which is librdkafka: see clients.go for what it does."""
 import os
 import sys
 import threading

@@ -1,4 +1,4 @@
-"""The producer of confluent-kafka, which is librdkafka: see main.go for what it does."""
+"""The producer of confluent-kafka, which is librdkafka: see clients.go for what it does."""
 import os
 import sys
 import time

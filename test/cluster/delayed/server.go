@@ -27,6 +27,9 @@ import (
 // Bucket is the name of the only bucket.
 const Bucket = "ottla"
 
+// AccessKey and SecretKey are the credentials in Env. This server accepts any.
+const AccessKey, SecretKey = "test-access-key", "test-secret-key"
+
 // Delays are the times that the server adds to requests. The zero value adds none.
 type Delays struct {
 	Put       time.Duration // for each PUT
@@ -75,12 +78,12 @@ func (s *Server) Close() error {
 	return s.http.Close()
 }
 
-// Env returns the environment variables, as KEY=VALUE, with which a client uses this server and no other address.
-// The caller removes all other variables that start with AWS_.
-func (s *Server) Env() []string {
+// Env returns the environment variables, as KEY=VALUE, with which a client uses the server at endpoint and no other
+// address. The caller removes all other variables that start with AWS_.
+func Env(endpoint string) []string {
 	return []string{
-		"AWS_ENDPOINT_URL=" + s.URL, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=test-access-key",
-		"AWS_SECRET_ACCESS_KEY=test-secret-key", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null",
+		"AWS_ENDPOINT_URL=" + endpoint, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=" + AccessKey,
+		"AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null",
 		"AWS_EC2_METADATA_DISABLED=true",
 	}
 }

@@ -180,7 +180,7 @@ func startWithClient(t *testing.T, dir, prefix string) (*Server, objects.Store) 
 			t.Setenv(key, "")
 		}
 	}
-	for _, variable := range s.Env() {
+	for _, variable := range Env(s.URL) {
 		key, value, _ := strings.Cut(variable, "=")
 		t.Setenv(key, value)
 	}

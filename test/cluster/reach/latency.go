@@ -76,7 +76,7 @@ func (r *run) sampleLatencies(ctx context.Context, volume string) error {
 
 // sample prints the median and the 99th percentile of an operation.
 func (r *run) sample(ctx context.Context, name string, operation func(*kgo.Client) error, opts ...kgo.Opt) error {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.addresses()...), kgo.DefaultProduceTopic("latency"), kgo.ProducerLinger(0))...)
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.cluster.Addresses()...), kgo.DefaultProduceTopic("latency"), kgo.ProducerLinger(0))...)
 	if err != nil {
 		return err
 	}

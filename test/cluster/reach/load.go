@@ -13,19 +13,9 @@ import (
 // load is the producers of one topic.
 type load []*producer
 
-// addresses returns those of the brokers that were not killed.
-func (r *run) addresses() (out []string) {
-	for _, b := range r.brokers {
-		if !b.Stopped() {
-			out = append(out, b.Address)
-		}
-	}
-	return out
-}
-
 // admin calls f with a client that waits as long as a slow broker needs.
 func (r *run) admin(f func(*kadm.Client) error) error {
-	c, err := kadm.NewOptClient(kgo.SeedBrokers(r.addresses()...), kgo.RequestTimeoutOverhead(min(r.timeout, 10*time.Minute)))
+	c, err := kadm.NewOptClient(kgo.SeedBrokers(r.cluster.Addresses()...), kgo.RequestTimeoutOverhead(min(r.timeout, 10*time.Minute)))
 	if err != nil {
 		return err
 	}
@@ -44,7 +34,7 @@ func (r *run) newLoad(ctx context.Context, topic string, partitions, producers i
 	}
 	l := make(load, min(producers, partitions))
 	for i := range l {
-		l[i] = &producer{brokers: r.addresses(), topic: topic, inFlight: inFlightMax}
+		l[i] = &producer{brokers: r.cluster.Addresses(), topic: topic, inFlight: inFlightMax}
 		for partition := i; partition < partitions; partition += len(l) {
 			l[i].partitions = append(l[i].partitions, int32(partition))
 		}

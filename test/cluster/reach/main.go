@@ -48,27 +48,28 @@ var sections = []section{
 }
 
 type options struct {
-	ottla, store string
-	delays       delayed.Delays
-	settings     []string
-	partitions   int
-	mib          int64
-	producers    int
-	requestKiB   int
-	cacheMiB     int64
-	samples      int
-	busyRate     int // in MB/s
-	duration     time.Duration
-	timeout      time.Duration
-	untimed      bool
-	keep         bool
-	storeParent  string
+	ottla       string
+	storeKind   string
+	delays      delayed.Delays
+	settings    []string
+	partitions  int
+	mib         int64
+	producers   int
+	requestKiB  int
+	cacheMiB    int64
+	samples     int
+	busyRate    int // in MB/s
+	duration    time.Duration
+	timeout     time.Duration
+	untimed     bool
+	keep        bool
+	storeParent string
 }
 
 func parseFlags() (o options) {
 	o.delays = delayed.S3()
 	flag.StringVar(&o.ottla, "ottla", "bin/ottla", "the broker's `binary`")
-	flag.StringVar(&o.store, "store", "delayed", "delayed, or s3 for versitygw, which has no counts for takeover and upload")
+	flag.StringVar(&o.storeKind, "store", "delayed", "delayed, or s3 for versitygw, which has no counts for takeover and upload")
 	flag.DurationVar(&o.delays.Put, "put", o.delays.Put, "the delay of each PUT")
 	flag.DurationVar(&o.delays.PutPerMiB, "put-per-mib", o.delays.PutPerMiB, "the additional delay of a PUT for each MiB")
 	flag.DurationVar(&o.delays.Other, "other", o.delays.Other, "the delay of each other request")
@@ -117,9 +118,9 @@ func (o options) choose(names []string) (chosen []section, err error) {
 		}
 	}
 	switch {
-	case o.store != "delayed" && o.store != "s3":
-		return nil, fmt.Errorf("-store is delayed or s3, not %q", o.store)
-	case o.store == "s3" && slices.ContainsFunc(chosen, func(s section) bool { return s.counts }):
+	case o.storeKind != "delayed" && o.storeKind != "s3":
+		return nil, fmt.Errorf("-store is delayed or s3, not %q", o.storeKind)
+	case o.storeKind == "s3" && slices.ContainsFunc(chosen, func(s section) bool { return s.counts }):
 		return nil, errors.New("takeover and upload need -store delayed")
 	case o.partitions < 0 || o.mib < 0:
 		return nil, errors.New("-partitions and -mib must not be negative")

@@ -6,15 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	"ottla/test/cluster/delayed"
 	"ottla/test/harness"
 )
 
@@ -24,13 +20,11 @@ const freeBytesMin = 2 << 30
 // run is one section in progress, with its store and its brokers.
 type run struct {
 	options
-	dir      string
-	storeDir string
-	location string
-	server   *delayed.Server // nil with -store s3
-	brokers  []*harness.Broker
-	missed   []error
-	abort    context.CancelCauseFunc
+	dir     string
+	store   *harness.Store
+	cluster *harness.Cluster
+	missed  []error
+	abort   context.CancelCauseFunc
 }
 
 func runSection(ctx context.Context, s section, o options) error {
@@ -46,17 +40,16 @@ func runSection(ctx context.Context, s section, o options) error {
 	if err != nil {
 		return err
 	}
-	r := &run{options: o, dir: dir, storeDir: storeDir, location: "s3://" + delayed.Bucket, abort: abort}
+	r := &run{options: o, dir: dir, abort: abort}
 	go r.watchFreeSpace(ctx)
-	stopStore, err := r.startStore()
+	r.store, err = harness.StartStore(ctx, harness.StoreOptions{Kind: o.storeKind, Dir: storeDir, Delays: o.delays})
 	if err == nil {
+		r.cluster = &harness.Cluster{Binary: o.ottla, Dir: dir, Store: r.store.Location}
 		if err = s.measure(ctx, r); ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		for _, b := range r.brokers {
-			b.Kill()
-		}
-		err = errors.Join(err, stopStore())
+		err = errors.Join(err, r.cluster.Close())
+		r.store.Kill()
 	}
 	err = errors.Join(append(r.missed, err)...)
 	if !o.keep {
@@ -97,71 +90,16 @@ func (r *run) watchFreeSpace(ctx context.Context) {
 	}
 }
 
-// startStore starts the S3 server, and points the environment of this process and of the brokers to it.
-func (r *run) startStore() (stop func() error, err error) {
-	dir := r.storeDir
-	if r.store == "delayed" {
-		if r.server, err = delayed.Start(dir, 0, r.delays); err != nil {
-			return nil, err
-		}
-		return r.server.Close, setEnv(r.server.Env())
-	}
-	address, err := harness.FreeAddress()
-	if err != nil {
-		return nil, err
-	}
-	port := strconv.Itoa(address.Port)
-	script := func(args ...string) ([]byte, error) {
-		cmd := exec.Command("bash", append([]string{"test/cluster/s3.sh"}, args...)...)
-		cmd.Stderr = os.Stderr
-		return cmd.Output()
-	}
-	exports, err := script("env", port)
-	if err != nil {
-		return nil, err
-	}
-	var env []string
-	for line := range strings.Lines(string(exports)) {
-		if variable, found := strings.CutPrefix(strings.TrimSpace(line), "export "); found {
-			env = append(env, variable)
-		}
-	}
-	if err := setEnv(env); err != nil {
-		return nil, err
-	}
-	_, err = script("start", dir, port)
-	return func() error { _, err := script("stop", dir); return err }, err
-}
-
-// setEnv replaces all settings of AWS and Ottla in the environment.
-func setEnv(env []string) (err error) {
-	for _, variable := range os.Environ() {
-		if key, _, _ := strings.Cut(variable, "="); strings.HasPrefix(key, "AWS_") || strings.HasPrefix(key, "OTTLA_") {
-			err = errors.Join(err, os.Unsetenv(key))
-		}
-	}
-	for _, variable := range env {
-		key, value, _ := strings.Cut(variable, "=")
-		err = errors.Join(err, os.Setenv(key, value))
-	}
-	return err
-}
-
 // startBroker starts a broker with an empty local copy, and waits until it serves or stands by. The flag -set overrides
 // the settings. If the broker exits without being killed, the section is aborted.
 func (r *run) startBroker(ctx context.Context, settings ...string) (*harness.Broker, error) {
-	name := fmt.Sprintf("broker%d", len(r.brokers)+1)
-	b, err := harness.Start(ctx, harness.Options{
-		Binary: r.ottla, Store: r.location, Settings: append(settings, r.settings...),
-		Data: filepath.Join(r.dir, "local", name), Log: filepath.Join(r.dir, name+".log"),
-	})
+	b, err := r.cluster.Add(ctx, append(settings, r.settings...)...)
 	if err != nil {
 		return nil, err
 	}
-	r.brokers = append(r.brokers, b)
 	go func() {
 		if <-b.Exited(); !b.Stopped() {
-			r.abort(fmt.Errorf("%s exited; see %s", name, b.Log))
+			r.abort(fmt.Errorf("a broker has exited; see %s", b.Log))
 		}
 	}()
 	return b, nil

@@ -48,10 +48,10 @@ func takeover(ctx context.Context, r *run) error {
 		return fmt.Errorf("the standby took over before the kill: %s", line.Text)
 	}
 	fmt.Printf("before the kill: %d partitions, %s\n", r.partitions, rate(l.bytes(), time.Since(start)))
-	before, killedAt := r.server.Counts(), time.Now()
+	before, killedAt := r.store.Delayed.Counts(), time.Now()
 	first.Kill()
 	if <-finished; produceErr != nil {
-		fmt.Printf("requests in the %.1f s since the kill: %s\n", time.Since(killedAt).Seconds(), r.server.Counts().Since(before))
+		fmt.Printf("requests in the %.1f s since the kill: %s\n", time.Since(killedAt).Seconds(), r.store.Delayed.Counts().Since(before))
 		l.printWaiting()
 		return produceErr
 	}
@@ -90,7 +90,7 @@ func (p *producer) produceAcross(ctx context.Context, victim *harness.Broker, sm
 }
 
 func (r *run) limitReads(name string, before delayed.Counts) {
-	counts := r.server.Counts().Since(before)
+	counts := r.store.Delayed.Counts().Since(before)
 	gets := counts.Total(delayed.Get)
 	r.limit(fmt.Sprintf("%s, in %d GETs", name, gets.Requests), float64(gets.Bytes)/mib, takeoverMiBMax, "MiB")
 	fmt.Println("  requests:", counts)

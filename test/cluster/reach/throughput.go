@@ -45,7 +45,7 @@ func throughput(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	return measureThroughput(ctx, r.location+"/alone", b.Address, r.duration)
+	return measureThroughput(ctx, r.store.Location+"/alone", b.Address, r.duration)
 }
 
 func measureThroughput(ctx context.Context, location, broker string, long time.Duration) error {

@@ -55,7 +55,7 @@ func upload(ctx context.Context, r *run) error {
 	if err := pause(ctx, settleTime); err != nil {
 		return err
 	}
-	counts := r.server.Counts()
+	counts := r.store.Delayed.Counts()
 	r.limit("uploaded for each byte produced", float64(counts.Total(delayed.Put).Bytes)/float64(all.bytes()), uploadRatioMax, "bytes")
 	fmt.Println("  requests:", counts)
 	return r.printSizes(ctx)
@@ -96,7 +96,7 @@ func (r *run) printSizes(ctx context.Context) error {
 		for _, dirs := range brokers {
 			topics = max(topics, dirs.Size())
 		}
-		size := func(prefix string) float64 { return float64(r.server.Size(prefix)) / mib }
+		size := func(prefix string) float64 { return float64(r.store.Delayed.Size(prefix)) / mib }
 		fmt.Printf("%s later the store has %.0f MiB (data/ %.0f, log/ and part/ %.0f), %.2f times the %.0f MiB of the topics\n",
 			settleTime, size(""), size("data/"), size("log/")+size("part/"), size("")*mib/float64(topics), float64(topics)/mib)
 		return nil

@@ -23,6 +23,7 @@ var commands = []struct {
 }{
 	{"port", "", port},
 	{"released", "COMMIT", released},
+	{"store", "s3|delayed DIR", store},
 }
 
 func main() {

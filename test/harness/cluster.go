@@ -1,0 +1,73 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+)
+
+// Cluster is a number of brokers on one store. The caller must close it. It is not safe for concurrent use.
+type Cluster struct {
+	Binary  string // for each broker that starts from now on
+	Dir     string // holds a log for each broker, and their local copies below local/
+	Store   string // the location; if it is empty, the cluster can have only one broker
+	Brokers []*Broker
+
+	crashes []error
+}
+
+// Add starts one more broker, and returns when it serves or stands by.
+func (c *Cluster) Add(ctx context.Context, settings ...string) (*Broker, error) {
+	name := fmt.Sprint("broker", len(c.Brokers)+1)
+	b, err := Start(ctx, Options{
+		Binary: c.Binary, Store: c.Store, Settings: settings,
+		Data: filepath.Join(c.Dir, "local", name), Log: filepath.Join(c.Dir, name+".log"),
+	})
+	if err == nil {
+		c.Brokers = append(c.Brokers, b)
+	}
+	return b, err
+}
+
+// Addresses returns the addresses of the brokers that were not stopped or killed.
+func (c *Cluster) Addresses() (addresses []string) {
+	for _, b := range c.Brokers {
+		if !b.Stopped() {
+			addresses = append(addresses, b.Address)
+		}
+	}
+	return addresses
+}
+
+// Relaunch kills broker i if it still runs, and replaces it by one with the same address and data. It does not wait
+// for the new broker, so that several can race for the store.
+func (c *Cluster) Relaunch(i int) error {
+	c.kill(c.Brokers[i])
+	o := c.Brokers[i].Options
+	o.Binary = c.Binary
+	b, err := Launch(o)
+	if err == nil {
+		c.Brokers[i] = b
+	}
+	return err
+}
+
+// Close kills all brokers. It fails if a broker, also a replaced one, has exited by itself or with an error.
+func (c *Cluster) Close() error {
+	for _, b := range c.Brokers {
+		c.kill(b)
+	}
+	return errors.Join(c.crashes...)
+}
+
+func (c *Cluster) kill(b *Broker) {
+	expected := b.Alive() || b.Stopped()
+	b.Kill()
+	exit, failed := errors.AsType[*exec.ExitError](b.Wait())
+	if !expected || failed && exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
+		c.crashes = append(c.crashes, b.failure("has exited by itself", b.Wait()))
+	}
+}
