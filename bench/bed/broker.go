@@ -11,11 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/bench/results"
 	"ottla/internal/measure"
@@ -41,17 +37,9 @@ var shared = []string{
 	"sasl.enabled.mechanisms=SCRAM-SHA-512",
 }
 
-// kafkaOnly is what a single Kafka needs.
-var kafkaOnly = []string{
-	"process.roles=broker,controller",
-	"node.id=1",
-	"controller.listener.names=CONTROLLER",
-	"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL",
-	"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
-	"offsets.topic.replication.factor=1",
-	"transaction.state.log.replication.factor=1",
-	"transaction.state.log.min.isr=1",
-}
+// kafkaOnly is what Kafka needs for SCRAM.
+const kafkaOnly = "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=" +
+	"org.apache.kafka.common.security.scram.ScramLoginModule required;"
 
 const kafkaHeap = "1g"
 
@@ -64,7 +52,7 @@ func jvm(heap string) []string {
 func Setup() []results.Setting {
 	return []results.Setting{
 		{Name: "Both brokers", Value: strings.Join(shared, " ")},
-		{Name: "Kafka, also", Value: strings.Join(kafkaOnly, " ")},
+		{Name: "Kafka, also", Value: "process.roles=broker,controller " + strings.Join(harness.KafkaSingle, " ") + " " + kafkaOnly},
 		{Name: "Kafka's JVM", Value: strings.Join(jvm(kafkaHeap), " ")},
 		{Name: "Kafka with fsync", Value: each},
 		{Name: "Ottla without fsync", Value: never},
@@ -86,103 +74,92 @@ type Broker struct {
 	Data    string
 	Ready   time.Duration // from the last start of the process to its first answers
 
-	bed     *Bed
-	command []string
-	cmd     *exec.Cmd
-	ended   chan struct{}
+	kafka   *harness.Kafka // nil for other kinds
+	launch  func(context.Context) (*harness.Process, error)
+	process *harness.Process // of the last start
 }
 
 // NewBroker makes a broker with an empty data directory, and starts it.
 func (b *Bed) NewBroker(ctx context.Context, kind results.Broker, o Options) (_ *Broker, err error) {
-	k := &Broker{Kind: kind, bed: b, Data: b.File(string(kind))}
-	if err := os.Mkdir(k.Data, 0o755); err != nil {
+	k := &Broker{Kind: kind, Data: b.File(string(kind))}
+	if err := errors.Join(os.Mkdir(k.Data, 0o755), harness.FreeAddresses(&k.Addr, &k.Secured, &k.HTTP)); err != nil {
 		return nil, err
 	}
-	var controller string
-	for _, addr := range []*string{&k.Addr, &k.Secured, &k.HTTP, &controller} {
-		free, err := harness.FreeAddress()
-		if err != nil {
-			return nil, err
-		}
-		*addr = free.String()
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	file := k.Data + ".properties"
-	listeners := "listeners=PLAINTEXT://" + k.Addr + ",SASL_SSL://" + k.Secured
-	lines := append([]string{"log.dirs=" + k.Data, "ssl.keystore.type=PEM", "ssl.keystore.location=" + b.certificate()}, shared...)
-	switch kind {
-	case results.Null:
-		k.command = []string{self, "null", k.Addr}
-	case results.NullDisk:
-		k.command = []string{self, "null", k.Addr, filepath.Join(k.Data, "requests")}
-	case results.Kafka, results.KafkaFsync:
-		listeners += ",CONTROLLER://" + controller
-		lines = append(append(lines, "controller.quorum.voters=1@"+controller), kafkaOnly...)
-		k.command = append(append([]string{"java"}, jvm(cmp.Or(o.Heap, kafkaHeap))...), "-cp", b.libs+"/*", "kafka.Kafka", file)
-	default:
-		lines = append(lines, "http.listener="+k.HTTP, "http.pprof.enable=true", "bootstrap.user="+user+":"+password)
-		k.command = []string{b.program("ottla"), "serve", "--config", file}
-		if kind == results.OttlaBefore || kind == results.OttlaBeforeFsync {
-			k.command[0] = b.Before
-		}
-	}
+	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + b.program("broker.pem")}, shared...)
 	switch kind {
 	case results.KafkaFsync:
-		lines = append(lines, each)
+		settings = append(settings, each)
 	case results.OttlaNoFsync, results.OttlaBefore:
-		lines = append(lines, never)
+		settings = append(settings, never)
 	}
-	lines = append(append(lines, listeners), o.Config...)
-	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
-		return nil, err
+	settings = append(settings, o.Config...)
+	switch kind {
+	case results.Null:
+		err = k.asNull()
+	case results.NullDisk:
+		err = k.asNull(filepath.Join(k.Data, "requests"))
+	case results.Kafka, results.KafkaFsync:
+		err = k.asKafka(ctx, b.libs, cmp.Or(o.Heap, kafkaHeap), settings)
+	case results.OttlaBefore, results.OttlaBeforeFsync:
+		k.asOttla(b.Before, settings)
+	default:
+		k.asOttla(b.program("ottla"), settings)
 	}
-	if kind == results.Kafka || kind == results.KafkaFsync {
-		if _, err := b.Output(ctx, "java", "-cp", b.libs+"/*", "kafka.tools.StorageTool", "format", "-t", "b3R0bGEtYmVuY2gta3JhZg", "-c", file,
-			"--add-scram", fmt.Sprintf("SCRAM-SHA-512=[name=%s,password=%s]", user, password)); err != nil {
-			return nil, err
-		}
+	if err == nil {
+		err = k.Start(ctx)
 	}
-	if err := k.Start(ctx); err != nil {
+	if err != nil {
 		return nil, errors.Join(err, k.Discard())
 	}
 	return k, nil
 }
 
-// Start starts the process, and returns when it answers.
-func (k *Broker) Start(ctx context.Context) error {
-	log, err := os.Create(k.Data + ".log")
-	if err != nil {
-		return err
+func (k *Broker) asNull(args ...string) error {
+	self, err := os.Executable()
+	k.launch = func(context.Context) (*harness.Process, error) {
+		return harness.StartProcess(exec.Command(self, append([]string{"null", k.Addr}, args...)...), k.Data+".log")
 	}
-	defer log.Close()
-	k.cmd, k.ended = k.bed.command(ctx, k.command[0], k.command[1:]...), make(chan struct{})
-	k.cmd.Stdout, k.cmd.Stderr = log, log
-	began := time.Now()
-	if err := k.cmd.Start(); err != nil {
-		k.cmd = nil
-		return err
-	}
-	go func(cmd *exec.Cmd, ended chan struct{}) {
-		_ = cmd.Wait() // how it ended is in ProcessState
-		close(ended)
-	}(k.cmd, k.ended)
-	client, err := kgo.NewClient(kgo.SeedBrokers(k.Addr))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	err = k.Await(ctx, startMax, func() bool {
-		answer, err := client.SeedBrokers()[0].Request(ctx, kmsg.NewPtrMetadataRequest())
-		return err == nil && len(answer.(*kmsg.MetadataResponse).Brokers) > 0
+	return err
+}
+
+func (k *Broker) asKafka(ctx context.Context, libs, heap string, settings []string) (err error) {
+	k.kafka, err = harness.NewKafka(ctx, harness.KafkaOptions{
+		Dir: k.Data + ".kafka", Data: k.Data, Address: k.Addr, Listeners: []string{"SASL_SSL://" + k.Secured},
+		Settings: append(settings, kafkaOnly), Users: []string{user + ":" + password}, JVM: jvm(heap), ClassPath: libs + "/*",
 	})
-	if err != nil {
-		text, _ := os.ReadFile(k.Data + ".log") // it only adds to the error
-		return fmt.Errorf("%s does not start: %w: %s", k.Kind, err, tail(string(text)))
+	k.launch = func(ctx context.Context) (*harness.Process, error) {
+		err := k.kafka.Launch(ctx)
+		return k.kafka.Process, err
 	}
-	k.Ready = time.Since(began)
+	return err
+}
+
+func (k *Broker) asOttla(binary string, settings []string) {
+	k.launch = func(context.Context) (*harness.Process, error) {
+		b, err := harness.Launch(harness.Options{
+			Binary: binary, Data: k.Data, Log: k.Data + ".log", HTTP: k.HTTP,
+			Listeners: []string{"PLAINTEXT://" + k.Addr, "SASL_SSL://" + k.Secured},
+			Settings:  append(settings, "http.pprof.enable=true"),
+			Env:       []string{"OTTLA_BOOTSTRAP_USER=" + user + ":" + password},
+		})
+		if err != nil {
+			return nil, err
+		}
+		return b.Process, nil
+	}
+}
+
+// Start starts the process, and returns when it answers.
+func (k *Broker) Start(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, startMax)
+	defer cancel()
+	if k.process, err = k.launch(ctx); err != nil {
+		return err
+	}
+	if err := k.process.AwaitMetadata(ctx, k.Addr); err != nil {
+		return fmt.Errorf("%s does not start: %w", k.Kind, err)
+	}
+	k.Ready = time.Since(k.process.Started)
 	return nil
 }
 
@@ -190,53 +167,31 @@ func (k *Broker) Start(ctx context.Context) error {
 func (k *Broker) Await(ctx context.Context, most time.Duration, done func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	ticker := time.NewTicker(lookEvery)
-	defer ticker.Stop()
-	for !done() {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-k.ended:
-			return fmt.Errorf("the process has ended: %v", k.cmd.ProcessState)
-		case <-ticker.C:
+	return k.process.Poll(ctx, func() error {
+		if !done() {
+			return errors.New("the condition does not hold")
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // Alive tells whether the process runs.
-func (k *Broker) Alive() bool {
-	if k.cmd == nil {
-		return false
-	}
-	select {
-	case <-k.ended:
-		return false
-	default:
-		return true
-	}
-}
+func (k *Broker) Alive() bool { return k.process != nil && k.process.Alive() }
 
 // Stop ends the process as an operator does.
 func (k *Broker) Stop(ctx context.Context) error {
-	if err := k.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		return err
+	ctx, cancel := context.WithTimeout(ctx, stopMax)
+	defer cancel()
+	if k.kafka != nil {
+		return k.kafka.Stop(ctx)
 	}
-	select {
-	case <-k.ended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(stopMax):
-		return fmt.Errorf("%s did not stop within %v", k.Kind, stopMax)
-	}
+	return k.process.Stop(ctx)
 }
 
 // Kill ends the process as a crash does.
 func (k *Broker) Kill() {
-	if k.Alive() {
-		_ = k.cmd.Process.Kill() // it may have ended since
-		<-k.ended
+	if k.process != nil {
+		k.process.Kill()
 	}
 }
 
@@ -247,7 +202,7 @@ func (k *Broker) Discard() error {
 }
 
 // PID is the id of the process.
-func (k *Broker) PID() int { return k.cmd.Process.Pid }
+func (k *Broker) PID() int { return k.process.Pid() }
 
 // Usage is the processor time that the process has taken, in steps of 10 ms, and its resident memory.
 func (k *Broker) Usage() (measure.Process, error) { return measure.ReadProcess(k.PID()) }

@@ -1,50 +1,24 @@
 package bed
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
-	"fmt"
-	"math/big"
-	"net"
 	"os"
-	"time"
+
+	"ottla/test/harness"
 )
 
 // The user that exists on all brokers.
 const user, password = "bench", "only-on-loopback"
 
-// certificate is the file with the brokers' key and certificate, which clients trust.
-func (b *Bed) certificate() string { return b.program("broker.pem") }
+// certificate is the file with the certificate that clients trust.
+func (b *Bed) certificate() string { return b.program("ca.pem") }
 
 // javaLogin is the file that tells Java's clients how to log in.
 func (b *Bed) javaLogin() string { return b.program("login.properties") }
 
 func (b *Bed) makeCertificate() error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return err
-	}
-	certificate := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: user}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(0, 0, 2), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		BasicConstraintsValid: true, IsCA: true,
-	}
-	signed, err := x509.CreateCertificate(rand.Reader, certificate, certificate, &key.PublicKey, key)
-	if err != nil {
-		return err
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return err
-	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})...)
-	login := fmt.Sprintf("security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location=%s\nsasl.mechanism=SCRAM-SHA-512\n"+
-		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"%s\" password=\"%s\";\n", b.certificate(), user, password)
-	return errors.Join(os.WriteFile(b.certificate(), text, 0o600), os.WriteFile(b.javaLogin(), []byte(login), 0o600))
+	login := harness.ClientProperties(b.work, user, password)
+	return errors.Join(harness.WriteCertificates(b.work, user), os.WriteFile(b.javaLogin(), []byte(login), 0o600))
 }
 
 // Java is the command line of one of Apache Kafka's tools, as its scripts have it.

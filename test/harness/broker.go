@@ -3,9 +3,13 @@ package harness
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Options describe an Ottla broker.
@@ -71,4 +75,20 @@ func Launch(o Options) (*Broker, error) {
 func (b *Broker) Restart(ctx context.Context) (*Broker, error) {
 	b.Kill()
 	return Start(ctx, b.Options)
+}
+
+// AwaitMetadata waits until a Metadata response from address lists a broker. It fails if the process exits first.
+func (p *Process) AwaitMetadata(ctx context.Context, address string, opts ...kgo.Opt) error {
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(address)}, opts...)...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return p.Poll(ctx, func() error {
+		response, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client.SeedBrokers()[0])
+		if err == nil && len(response.Brokers) == 0 {
+			return errors.New("the metadata lists no broker")
+		}
+		return err
+	})
 }

@@ -68,6 +68,6 @@ func (c *Cluster) kill(b *Broker) {
 	b.Kill()
 	exit, failed := errors.AsType[*exec.ExitError](b.Wait())
 	if !expected || failed && exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
-		c.crashes = append(c.crashes, b.failure("has exited by itself", b.Wait()))
+		c.crashes = append(c.crashes, b.Failure("has exited by itself", b.Wait()))
 	}
 }

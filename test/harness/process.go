@@ -119,13 +119,13 @@ func (p *Process) Await(ctx context.Context, texts ...string) (Line, error) {
 			return line, nil
 		}
 		if !alive {
-			return Line{}, p.failure(fmt.Sprintf("exited before it logged %q", texts), p.exitErr)
+			return Line{}, p.Failure(fmt.Sprintf("exited before it logged %q", texts), p.exitErr)
 		}
 		select {
 		case <-changed:
 		case <-p.exited:
 		case <-ctx.Done():
-			return Line{}, p.failure(fmt.Sprintf("has not logged %q", texts), context.Cause(ctx))
+			return Line{}, p.Failure(fmt.Sprintf("has not logged %q", texts), context.Cause(ctx))
 		}
 	}
 }
@@ -142,15 +142,15 @@ func (p *Process) Poll(ctx context.Context, try func() error) error {
 		select {
 		case <-ticker.C:
 		case <-p.exited:
-			return p.failure("has exited", p.exitErr)
+			return p.Failure("has exited", p.exitErr)
 		case <-ctx.Done():
-			return p.failure("is not ready", errors.Join(context.Cause(ctx), err))
+			return p.Failure("is not ready", errors.Join(context.Cause(ctx), err))
 		}
 	}
 }
 
-// failure returns an error that includes the end of the log, because temporary directories rarely outlive a check.
-func (p *Process) failure(what string, cause error) error {
+// Failure returns an error that includes the end of the log, because temporary directories rarely outlive a check.
+func (p *Process) Failure(what string, cause error) error {
 	if cause == nil {
 		cause = errors.New("exit status 0")
 	}
@@ -206,7 +206,7 @@ func (p *Process) Kill() { _ = p.end(syscall.SIGKILL) }
 func (p *Process) Stop(ctx context.Context) error {
 	defer context.AfterFunc(ctx, p.Kill)()
 	if err := p.end(syscall.SIGTERM); err != nil {
-		return p.failure("did not stop cleanly", err)
+		return p.Failure("did not stop cleanly", err)
 	}
 	return nil
 }

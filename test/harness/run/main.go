@@ -1,8 +1,8 @@
 // Command run offers the harness to shell scripts:
 //
-//	go run ./test/harness/run COMMAND [ARGUMENT...]
+//	test/harness/run.sh COMMAND [ARGUMENT...]
 //
-// Without arguments, it lists its commands. Each is documented in its file.
+// Without arguments, it lists its commands. Each is documented at its function.
 package main
 
 import (
@@ -13,6 +13,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"syscall"
+
+	"ottla/test/harness"
 )
 
 var errUsage = errors.New("wrong arguments")
@@ -21,20 +23,48 @@ var commands = []struct {
 	name, usage string
 	run         func(ctx context.Context, args []string) error
 }{
+	{"with", "BINARY [KEY=VALUE...] -- COMMAND...", with},
+	{"ottla", "BINARY DIR [KEY=VALUE...]", startOttla},
+	{"kafka", "VERSION DIR HEAP [KEY=VALUE...]", startKafka},
+	{"resume", "DIR", withArgument(resume)},
+	{"stop", "DIR", withArgument(stop)},
+	{"kill", "DIR", withArgument(kill)},
+	{"keep", "DIR (internal)", withArgument(keep)},
 	{"port", "", port},
-	{"released", "COMMIT", released},
 	{"store", "s3|delayed DIR", store},
+	{"certificates", "DIR", withArgument(certificates)},
+	{"classpath", "VERSION", printing(harness.KafkaClassPath)},
+	{"released", "COMMIT", printing(harness.Released)},
+}
+
+func withArgument(f func(context.Context, string) error) func(context.Context, []string) error {
+	return func(ctx context.Context, args []string) error {
+		if len(args) != 1 {
+			return errUsage
+		}
+		return f(ctx, args[0])
+	}
+}
+
+func printing(f func(context.Context, string) (string, error)) func(context.Context, []string) error {
+	return withArgument(func(ctx context.Context, arg string) error {
+		result, err := f(ctx, arg)
+		if err == nil {
+			fmt.Println(result)
+		}
+		return err
+	})
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := errUsage
 	for _, c := range commands {
 		if len(os.Args) > 1 && os.Args[1] == c.name {
 			err = c.run(ctx, os.Args[2:])
 		}
 	}
-	stop()
+	cancel()
 	if err == nil {
 		return
 	}

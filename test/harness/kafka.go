@@ -1,0 +1,195 @@
+package harness
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// KafkaVersion is the newest version of Apache Kafka that the checks use.
+const KafkaVersion = "4.3.1"
+
+// KafkaSingle are the settings that every Kafka gets, because it has no other brokers to replicate to.
+var KafkaSingle = []string{
+	"offsets.topic.replication.factor=1",
+	"transaction.state.log.replication.factor=1",
+	"transaction.state.log.min.isr=1",
+}
+
+// KafkaSmall are settings for a Kafka that is to start quickly, fit a small heap, and create no topic by itself.
+var KafkaSmall = []string{
+	"offsets.topic.num.partitions=4",
+	"transaction.state.log.num.partitions=4",
+	"group.initial.rebalance.delay.ms=0",
+	"auto.create.topics.enable=false",
+	"log.cleaner.dedupe.buffer.size=8388608",
+}
+
+// briefJVM are the options of a JVM that does little work.
+var briefJVM = []string{"-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
+
+// KafkaOptions describe a single broker of Apache Kafka. Only Dir is required.
+type KafkaOptions struct {
+	Version    string   // 2.3.1 or later; below 3.3, it gets a ZooKeeper in a separate JVM
+	Dir        string   // for server.properties, stdout.log, logs/server.log and logs/controller.log
+	Data       string   // its log directory; Dir/data by default
+	Address    string   // of its plaintext listener; a free one by default
+	Controller string   // the address of its controller or ZooKeeper; a free one by default
+	Listeners  []string // further ones, as PROTOCOL://HOST:PORT
+	Settings   []string // as KEY=VALUE
+	Users      []string // as NAME:PASSWORD, for SCRAM-SHA-512; needs Kafka 3.5 or later
+	JVM        []string // the options of its JVM; -Xmx512m by default
+	ClassPath  string   // replaces the jars of KafkaClassPath; the harness then does not configure logging
+}
+
+// Kafka is a broker of Apache Kafka. It keeps its addresses and data when it is started again.
+type Kafka struct {
+	KafkaOptions
+	Java []string // the arguments of java that select the jars and the logging
+
+	*Process  `json:"-"` // of the last start
+	zooKeeper *Process
+}
+
+// StartKafka calls NewKafka and Start. The caller must stop or kill the broker.
+func StartKafka(ctx context.Context, o KafkaOptions) (*Kafka, error) {
+	k, err := NewKafka(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return k, k.Start(ctx)
+}
+
+// NewKafka fetches the jars, writes the configuration, and formats the log directory if it is new.
+func NewKafka(ctx context.Context, o KafkaOptions) (k *Kafka, err error) {
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return nil, err
+	}
+	o.Version, o.Data = cmp.Or(o.Version, KafkaVersion), cmp.Or(o.Data, filepath.Join(o.Dir, "data"))
+	if o.JVM == nil {
+		o.JVM = []string{"-Xmx512m"}
+	}
+	for _, address := range []*string{&o.Address, &o.Controller} {
+		if *address == "" {
+			err = errors.Join(err, FreeAddresses(address))
+		}
+	}
+	k = &Kafka{KafkaOptions: o, Java: []string{"-cp", o.ClassPath}}
+	if err := errors.Join(err, os.MkdirAll(k.file("logs"), 0o755), k.writeProperties()); err != nil {
+		return nil, err
+	}
+	if o.ClassPath == "" {
+		if k.Java, err = k.withLogging(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := os.Stat(filepath.Join(k.Data, "meta.properties")); err == nil || k.hasZooKeeper() {
+		return k, nil
+	}
+	// Only the class path is passed on, so that the tool does not write to the broker's logs.
+	args := slices.Concat(briefJVM, k.Java[len(k.Java)-2:], []string{"kafka.tools.StorageTool", "format",
+		"-t", "b3R0bGEtdGVzdC1jbHVzdA", "-c", k.file("server.properties")})
+	for _, user := range k.Users {
+		name, password, _ := strings.Cut(user, ":")
+		args = append(args, "--add-scram", fmt.Sprintf("SCRAM-SHA-512=[name=%s,password=%s]", name, password))
+	}
+	if out, err := exec.CommandContext(ctx, "java", args...).CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("failed to format %s: %w\n%s", k.Data, err, out)
+	}
+	return k, nil
+}
+
+func (k *Kafka) file(name string) string { return filepath.Join(k.Dir, name) }
+
+func (k *Kafka) hasZooKeeper() bool { return below(k.Version, 3, 3) }
+
+func (k *Kafka) writeProperties() error {
+	listeners := "listeners=" + strings.Join(append([]string{"PLAINTEXT://" + k.Address}, k.Listeners...), ",")
+	lines := []string{"broker.id=1", "zookeeper.connect=" + k.Controller, listeners}
+	if !k.hasZooKeeper() {
+		lines = []string{"process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@" + k.Controller,
+			"controller.listener.names=CONTROLLER", listeners + ",CONTROLLER://" + k.Controller,
+			"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL," +
+				"SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"}
+	}
+	lines = slices.Concat(lines, []string{"log.dirs=" + k.Data}, KafkaSingle, k.Settings)
+	return os.WriteFile(k.file("server.properties"), []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+}
+
+// Start starts the broker, and returns when it serves. If it fails, no process remains.
+func (k *Kafka) Start(ctx context.Context) error {
+	err := k.Launch(ctx)
+	if err == nil {
+		err = k.AwaitMetadata(ctx, k.Address)
+	}
+	if err != nil {
+		k.Kill()
+	}
+	return err
+}
+
+// Launch is like Start, but does not wait for the broker. It first kills what remains of the last start.
+func (k *Kafka) Launch(ctx context.Context) error {
+	k.Kill()
+	if k.hasZooKeeper() {
+		if err := k.startZooKeeper(ctx); err != nil {
+			return err
+		}
+	}
+	args := slices.Concat(k.JVM, k.Java, []string{"kafka.Kafka", k.file("server.properties")})
+	p, err := StartProcess(exec.Command("java", args...), k.file("stdout.log"))
+	if err == nil {
+		k.Process = p
+	}
+	return err
+}
+
+func (k *Kafka) startZooKeeper(ctx context.Context) error {
+	host, port, err := net.SplitHostPort(k.Controller)
+	if err != nil {
+		return err
+	}
+	config := fmt.Sprintf("clientPortAddress=%s\nclientPort=%s\ndataDir=%s\n", host, port, k.file("zookeeper"))
+	if err := os.WriteFile(k.file("zookeeper.properties"), []byte(config), 0o600); err != nil {
+		return err
+	}
+	args := slices.Concat(briefJVM, k.Java, []string{"-Dzookeeper.admin.enableServer=false",
+		"org.apache.zookeeper.server.ZooKeeperServerMain", k.file("zookeeper.properties")})
+	if k.zooKeeper, err = StartProcess(exec.Command("java", args...), k.file("zookeeper.log")); err != nil {
+		return err
+	}
+	return k.zooKeeper.Poll(ctx, func() error {
+		conn, err := net.Dial("tcp", k.Controller)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
+
+// Kill kills the broker and its ZooKeeper. It may be called at any time, also again.
+func (k *Kafka) Kill() {
+	for _, p := range []*Process{k.Process, k.zooKeeper} {
+		if p != nil {
+			p.Kill()
+		}
+	}
+}
+
+// Stop sends SIGTERM, and fails unless the broker shuts down before ctx is done.
+func (k *Kafka) Stop(ctx context.Context) error {
+	defer k.Kill()
+	err := k.Process.Stop(ctx)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 128+int(syscall.SIGTERM) {
+		return nil // This is how a JVM exits after its shutdown hooks.
+	}
+	return err
+}

@@ -1,0 +1,206 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"ottla/test/harness"
+)
+
+// A daemon is a broker that outlives the command that started it. Its parent is a keeper: a process of this program
+// that runs until the command stop or kill. The directory of a daemon has these files for scripts:
+//
+//	address     HOST:PORT of the plaintext listener; it never changes
+//	pid         the process id of the broker, until stop or kill
+//	data        the data directory
+//	stdout.log  the output of all starts
+type daemon struct {
+	Ottla *harness.Options
+	Kafka *harness.Kafka
+}
+
+const (
+	daemonFile = "daemon.json"
+	keeperFile = "keeper" // holds the process id of the keeper, which locks it while it runs
+	stopMax    = 30 * time.Second
+)
+
+// startOttla starts Ottla as a daemon.
+func startOttla(ctx context.Context, args []string) error {
+	if len(args) < 2 {
+		return errUsage
+	}
+	binary, err1 := filepath.Abs(args[0])
+	dir, err2 := filepath.Abs(args[1])
+	o := harness.Options{Binary: binary, Settings: args[2:]}
+	o.Data, o.Log = filepath.Join(dir, "data"), filepath.Join(dir, "stdout.log")
+	if err := errors.Join(err1, err2, os.MkdirAll(dir, 0o755), harness.FreeAddresses(&o.Address)); err != nil {
+		return err
+	}
+	return daemon{Ottla: &o}.start(ctx, dir, o.Address)
+}
+
+// startKafka starts Apache Kafka as a daemon, with harness.KafkaSmall and a heap such as 256m. If DIR has had one, the
+// new one gets its addresses and data. LISTENERS and SCRAM_USERS in the environment hold the words of Listeners and
+// Users in harness.KafkaOptions.
+func startKafka(ctx context.Context, args []string) error {
+	if len(args) < 3 {
+		return errUsage
+	}
+	o := harness.KafkaOptions{
+		Version: args[0], Dir: args[1], JVM: []string{"-Xmx" + args[2]}, Settings: slices.Concat(harness.KafkaSmall, args[3:]),
+		Listeners: strings.Fields(os.Getenv("LISTENERS")), Users: strings.Fields(os.Getenv("SCRAM_USERS")),
+	}
+	if old, err := load(o.Dir); err == nil && old.Kafka != nil {
+		o.Address, o.Controller = old.Kafka.Address, old.Kafka.Controller
+	}
+	k, err := harness.NewKafka(ctx, o)
+	if err != nil {
+		return err
+	}
+	return daemon{Kafka: k}.start(ctx, k.Dir, k.Address)
+}
+
+func (d daemon) start(ctx context.Context, dir, address string) error {
+	text, err := json.Marshal(d)
+	if err := errors.Join(err, write(dir, daemonFile, string(text)), write(dir, "address", address)); err != nil {
+		return err
+	}
+	return resume(ctx, dir)
+}
+
+func write(dir, name string, value any) error {
+	return os.WriteFile(filepath.Join(dir, name), fmt.Appendln(nil, value), 0o600)
+}
+
+func load(dir string) (d daemon, err error) {
+	text, err := os.ReadFile(filepath.Join(dir, daemonFile))
+	if err != nil {
+		return d, err
+	}
+	return d, json.Unmarshal(text, &d)
+}
+
+// resume kills a daemon if it runs, starts it again, and returns when it serves. After START_SECONDS (60) it fails, but
+// leaves the broker running, so that a script can inspect it. Kafka reads its server.properties as it is now. In the
+// environment, KAFKA_HEAP_OPTS replaces its heap, and JVM_OPTS adds options.
+func resume(ctx context.Context, dir string) error {
+	self, err := os.Executable()
+	if err := errors.Join(err, kill(ctx, dir)); err != nil {
+		return err
+	}
+	keeper := exec.Command(self, "keep", dir)
+	keeper.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	output, err := keeper.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := keeper.Start(); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = keeper.Process.Signal(syscall.SIGTERM) })()
+	if result, err := io.ReadAll(output); err != nil || string(result) != "ready" {
+		return errors.Join(fmt.Errorf("the broker in %s did not start: %s", dir, result), err)
+	}
+	return nil
+}
+
+// keep is the keeper. It prints "ready" or an error, and closes its output.
+func keep(ctx context.Context, dir string) error {
+	lock, err := os.Create(filepath.Join(dir, keeperFile))
+	if err == nil {
+		defer lock.Close()
+		err = errors.Join(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX), write(dir, keeperFile, os.Getpid()))
+	}
+	var end func()
+	if err == nil {
+		end, err = launch(ctx, dir)
+	}
+	if err != nil {
+		fmt.Print(err)
+	} else {
+		fmt.Print("ready")
+	}
+	_ = os.Stdout.Close()
+	if end != nil {
+		<-ctx.Done()
+		end()
+	}
+	return err
+}
+
+// launch starts the broker and waits for it. If a process was started, end is not nil, also after an error.
+func launch(ctx context.Context, dir string) (end func(), err error) {
+	d, err1 := load(dir)
+	limit, err2 := time.ParseDuration(cmp.Or(os.Getenv("START_SECONDS"), "60") + "s")
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if k := d.Kafka; k != nil {
+		k.JVM = strings.Fields(cmp.Or(os.Getenv("KAFKA_HEAP_OPTS"), k.JVM[0]) + " -XX:+UseG1GC -XX:MaxGCPauseMillis=20 " +
+			"-XX:InitiatingHeapOccupancyPercent=35 -Djava.awt.headless=true " + os.Getenv("JVM_OPTS"))
+		if err := k.Launch(ctx); err != nil {
+			return k.Kill, err
+		}
+		return k.Kill, errors.Join(write(dir, "pid", k.Pid()), k.AwaitMetadata(ctx, k.Address))
+	}
+	b, err := harness.Launch(*d.Ottla)
+	if err != nil {
+		return nil, err
+	}
+	return b.Kill, errors.Join(write(dir, "pid", b.Pid()), b.AwaitMetadata(ctx, b.Address))
+}
+
+// signalPid sends a signal to the process whose id is in a file.
+func signalPid(file string, s syscall.Signal) error {
+	text, err1 := os.ReadFile(file)
+	pid, err2 := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	return syscall.Kill(pid, s)
+}
+
+// stop ends a daemon with SIGTERM, or after stopMax with SIGKILL.
+func stop(ctx context.Context, dir string) error {
+	ticker, late := time.NewTicker(20*time.Millisecond), time.Now().Add(stopMax)
+	defer ticker.Stop()
+	for s := syscall.SIGTERM; signalPid(filepath.Join(dir, "pid"), s) == nil && ctx.Err() == nil; s = 0 {
+		if now := <-ticker.C; now.After(late) {
+			fmt.Fprintf(os.Stderr, "the broker in %s has not stopped after %v; killing it\n", dir, stopMax)
+			break
+		}
+	}
+	return kill(ctx, dir)
+}
+
+// kill ends a daemon with SIGKILL, and waits for its exit. It does nothing if none runs.
+func kill(_ context.Context, dir string) error {
+	lock, err := os.Open(filepath.Join(dir, keeperFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
+		if err := signalPid(lock.Name(), syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return err
+		}
+	}
+	return errors.Join(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX), os.RemoveAll(filepath.Join(dir, "pid")))
+}

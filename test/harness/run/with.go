@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"ottla/test/harness"
+)
+
+const adminPassword = "first-of-all"
+
+// certificates calls harness.WriteCertificates.
+func certificates(_ context.Context, dir string) error {
+	return harness.WriteCertificates(dir, "client")
+}
+
+// with runs a command with a temporary Ottla broker, and exits as the command does. The command's environment has:
+//
+//	OTTLA                     the binary
+//	BOOTSTRAP                 HOST:PORT of a listener without authentication
+//	BOOTSTRAP_SASL_PLAINTEXT  of one with SCRAM
+//	BOOTSTRAP_SASL_SSL        of one with SCRAM over TLS
+//	BOOTSTRAP_SSL             of one that requires a client certificate
+//	SECRETS                   a directory with the files of harness.WriteCertificates, and with admin.properties for
+//	                          the first user, who may do everything
+//	BROKER_LOG, BROKER_PID    the log and the process id of the broker
+//
+// With CLUSTER=1, three brokers share a store, and the addresses are those of a standby.
+func with(ctx context.Context, args []string) error {
+	dashes := slices.Index(args, "--")
+	if dashes < 1 || dashes == len(args)-1 {
+		return errUsage
+	}
+	dir, err := os.MkdirTemp("", "ottla-with-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	o := harness.Options{Env: []string{"OTTLA_BOOTSTRAP_USER=admin:" + adminPassword}, Settings: append([]string{
+		"ssl.keystore.location=" + dir + "/broker.pem", "ssl.truststore.location=" + dir + "/ca.pem", "ssl.client.auth=required",
+	}, args[1:dashes]...)}
+	if o.Binary, err = filepath.Abs(args[0]); err != nil {
+		return err
+	}
+	if err := certificates(ctx, dir); err != nil {
+		return err
+	}
+	brokers := make([]*harness.Broker, 1)
+	if os.Getenv("CLUSTER") != "" {
+		brokers, o.Store = make([]*harness.Broker, 3), filepath.Join(dir, "store")
+	}
+	var plain, sasl, saslSSL, ssl string
+	for i := range brokers {
+		if err := harness.FreeAddresses(&plain, &sasl, &saslSSL, &ssl); err != nil {
+			return err
+		}
+		o.Listeners = []string{"PLAINTEXT://" + plain, "SASL_PLAINTEXT://" + sasl, "SASL_SSL://" + saslSSL, "SSL://" + ssl}
+		o.Data = filepath.Join(dir, "broker-"+strconv.Itoa(i))
+		o.Log = o.Data + ".log"
+		starting, cancel := context.WithTimeout(ctx, time.Minute)
+		brokers[i], err = harness.Start(starting, o)
+		if cancel(); err != nil {
+			return err
+		}
+		defer brokers[i].Kill()
+	}
+	admin := "bootstrap.servers=" + saslSSL + "\n" + harness.ClientProperties(dir, "admin", adminPassword)
+	if err := os.WriteFile(filepath.Join(dir, "admin.properties"), []byte(admin), 0o600); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, args[dashes+1], args[dashes+2:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // Its traps must run.
+	cmd.Env = append(os.Environ(), "OTTLA="+o.Binary, "SECRETS="+dir, "BOOTSTRAP="+plain, "BOOTSTRAP_SSL="+ssl,
+		"BOOTSTRAP_SASL_PLAINTEXT="+sasl, "BOOTSTRAP_SASL_SSL="+saslSSL,
+		"BROKER_LOG="+brokers[0].Log, fmt.Sprint("BROKER_PID=", brokers[0].Pid()))
+	if err = cmd.Run(); !brokers[0].Alive() && ctx.Err() == nil {
+		return errors.Join(err, brokers[0].Failure("has exited", brokers[0].Wait()))
+	}
+	return err
+}
