@@ -127,12 +127,12 @@ formats: build
 
 # A rolling upgrade of a cluster from the last released commit, and back, under Kafka Streams.
 upgrade-test: build
-	old=$$($(GO) run ./test/harness/run released 23fa633) && bash test/cluster/upgrade.sh "$$old" bin/ottla
+	$(GO) run ./test/cluster/upgrade
 
 # A walk through the console in Chromium. LONG_TESTS=1 adds the console for Apache Kafka.
 console: build
-	bash test/console/run.sh bin/ottla
+	$(GO) run ./test/console
 
 # Alert rules, dashboard, manifests and the gate that are shipped.
-deploy-test:
+deploy-test: build
 	bash deploy/test.sh

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests everything in deploy/: alert rules by promtool, the dashboard against Grafana's types, manifests against Kubernetes' types, scripts,
 # and that every series and every command line in it exists. One line for each: PASS, FAIL or SKIP; ends with 1 if one failed.
-# What it needs and does not find it fetches into CACHE (test/compat/.cache/deploy): promtool from Debian's prometheus
+# It needs bin/ottla. What else it needs and does not find it fetches into CACHE (test/compat/.cache/deploy): promtool from Debian's prometheus
 # package, which is unpacked and not installed; the Go modules and npm packages of the checks.
 set -uo pipefail
 deploy=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -89,24 +89,18 @@ EOF
   rm -rf "$dir"
 }
 
-# The same with a real one, against a broker: one producer passes, 300 do not.
+# The same with a real one, against a broker: one producer passes, 300 do not. The harness sets OTTLA and BOOTSTRAP.
 gate_live() {
-  local dir ottla pid code=0 port=${PORT:-21599}
-  dir=$(mktemp -d)
-  ottla=$dir/ottla
-  (cd "$deploy/.." && CGO_ENABLED=0 timeout 600 go build -o "$ottla" ./cmd/ottla) || return 1
-  "$ottla" serve --data "$dir/data" --listen "127.0.0.1:$port" --http off >"$dir/log" 2>&1 &
-  pid=$!
-  # shellcheck disable=SC2064
-  trap "kill $pid 2>/dev/null; wait $pid 2>/dev/null; rm -rf '$dir'; trap - RETURN" RETURN
-  for _ in $(seq 100); do (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null && break || sleep 0.1; done
-  "$ottla" topic create audit --bootstrap "127.0.0.1:$port" || return 1
-  export OTTLA=$ottla GATE_OUT=$dir GATE_INTERVAL=1s
-  bash "$deploy/ci-gate/gate.sh" "127.0.0.1:$port" bash -c "seq 1000 | '$ottla' produce audit --bootstrap 127.0.0.1:$port" || { echo "one producer does not pass: $?"; return 1; }
-  [ -s "$dir/investigate.html" ] || { echo "no report"; return 1; }
-  bash "$deploy/ci-gate/gate.sh" "127.0.0.1:$port" "$ottla" storm --bootstrap "127.0.0.1:$port" --mode fast --max-producers 300 --keep --quiet || code=$?
+  local code=0
+  export GATE_OUT=$SECRETS/gate GATE_INTERVAL=1s # The harness removes that directory.
+  "$OTTLA" topic create audit --bootstrap "$BOOTSTRAP" || return 1
+  bash "$deploy/ci-gate/gate.sh" "$BOOTSTRAP" bash -c "seq 1000 | '$OTTLA' produce audit --bootstrap $BOOTSTRAP" || { echo "one producer does not pass: $?"; return 1; }
+  [ -s "$GATE_OUT/investigate.html" ] || { echo "no report"; return 1; }
+  bash "$deploy/ci-gate/gate.sh" "$BOOTSTRAP" "$OTTLA" storm --bootstrap "$BOOTSTRAP" --mode fast --max-producers 300 --keep --quiet || code=$?
   [ $code = 1 ] || [ $code = 2 ] || { echo "300 producers pass: $code"; return 1; }
 }
+export -f gate_live
+export deploy
 
 # What is granted is exactly what is used, and taken back again.
 acls() {
@@ -140,6 +134,6 @@ check "dashboard against Grafana's types" grafana
 check "manifests against Kubernetes' types" kubernetes
 for file in "$deploy"/*.sh "$deploy"/*/*.sh; do check "syntax of ${file#"$deploy"/}" syntax "$file"; done
 check "the gate passes on verdicts" gate
-check "the gate against a broker" gate_live
+check "the gate against a broker" go -C "$deploy/.." run ./test/harness/run with bin/ottla -- bash -uo pipefail -c gate_live
 check "access rules: what is used, no more" acls
 exit $failed

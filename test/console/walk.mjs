@@ -1,4 +1,4 @@
-// Walks through the console in headless Chromium: see run.sh. One line for each check; ends with code 1 after a failure.
+// Walks through the console in headless Chromium: see main.go. One line for each check; ends with code 1 after a failure.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";

@@ -36,11 +36,15 @@ func (l *load) killRepeatedly(ctx context.Context, random *rand.Rand) (err error
 
 // killAndStart is what befalls a single broker.
 func (l *load) killAndStart() error {
+	ctx, cancel := context.WithTimeout(context.Background(), startMax)
+	defer cancel()
+	if l.own.kafka != nil {
+		l.kills++
+		return l.own.restartKafka(ctx)
+	}
 	if err := errors.Join(l.kill(0), l.own.cluster.Relaunch(0)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), startMax)
-	defer cancel()
 	return awaitBroker(ctx, l.admin)
 }
 

@@ -7,6 +7,7 @@
 //
 //	go run ./test/txncheck -ottla BINARY -for 60s             one broker, which is killed again and again
 //	go run ./test/txncheck -ottla BINARY -store s3 -others    three brokers on a store, with the faults of cluster.go
+//	go run ./test/txncheck -kafka 4.3.1                       Apache Kafka, which is killed again and again
 //	go run ./test/txncheck -b HOST:PORT                       brokers that run already, and are not disturbed
 //
 // Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
@@ -71,9 +72,9 @@ type options struct {
 	only       []string // faults of several brokers; empty: all
 	history    string   // the file to which it is written
 
-	ottla, storeKind   string
-	others, checkStore bool
-	own                *own // nil with -b
+	ottla, kafka, storeKind string
+	others, checkStore      bool
+	own                     *own // nil with -b
 }
 
 func main() {
@@ -95,6 +96,7 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags.IntVar(&o.valuesMax, "values", 200_000, "the load ends early after so many `values`, which bounds the memory: 2 to 3 KB for each with 8 clients")
 	flags.StringVar(&o.control, "control", "", "a mistake of the clients that must be found: "+controlUncommittedReads+" or "+controlResends)
 	flags.StringVar(&o.ottla, "ottla", "", "start and kill brokers of this `binary`")
+	flags.StringVar(&o.kafka, "kafka", "", "start and kill Apache Kafka of this `version`, 3.3 or later")
 	flags.StringVar(&o.storeKind, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
 	flags.BoolVar(&o.checkStore, "check-store", true, "with -store: check its objects at the end, with test/cluster/bucket")
 	flags.BoolVar(&o.others, "others", false, "with -store: also run the producers and copiers of test/cluster/clients")
@@ -152,8 +154,8 @@ func readHistory(file string) ([]history.Operation, error) {
 
 func (o options) check() error {
 	switch {
-	case (len(o.brokers) == 0) == (o.ottla == ""):
-		return errors.New("exactly one of -b and -ottla is needed")
+	case len(slices.DeleteFunc([]bool{len(o.brokers) > 0, o.ottla != "", o.kafka != ""}, func(set bool) bool { return !set })) != 1:
+		return errors.New("exactly one of -b, -ottla and -kafka is needed")
 	case o.clients < 2 || o.partitions < 2:
 		return errors.New("less than 2 clients or partitions show nothing")
 	case o.storeKind != "" && o.ottla == "":

@@ -21,6 +21,8 @@ const abortSoon = "transaction.abort.timed.out.transaction.cleanup.interval.ms=1
 type own struct {
 	cluster harness.Cluster
 	store   *harness.Store // nil for a single broker
+
+	kafka, controller *harness.Kafka // with -kafka
 }
 
 // runOnOwn starts the servers, runs all checks on them, and returns the exit code.
@@ -50,6 +52,9 @@ func runOnOwn(ctx context.Context, o options, out, problems io.Writer) (code int
 
 // start returns the addresses of the brokers.
 func (w *own) start(ctx context.Context, o options) (addresses []string, err error) {
+	if o.kafka != "" {
+		return w.startKafka(ctx, o.kafka)
+	}
 	brokers := 1
 	if o.storeKind != "" {
 		w.store, err = harness.StartStore(ctx, harness.StoreOptions{Kind: o.storeKind, Dir: filepath.Join(w.cluster.Dir, "store"), Delays: delayed.S3()})
@@ -69,6 +74,11 @@ func (w *own) start(ctx context.Context, o options) (addresses []string, err err
 }
 
 func (w *own) close() error {
+	for _, k := range []*harness.Kafka{w.kafka, w.controller} {
+		if k != nil {
+			k.Kill()
+		}
+	}
 	if w.store != nil {
 		defer w.store.Kill()
 	}

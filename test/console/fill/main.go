@@ -1,4 +1,4 @@
-// Fill gives the broker at the address in its argument 10,000 topics of 10 partitions, and a group for each. See ../reach.sh.
+// Fill gives the broker at the address in its argument 10,000 topics of 10 partitions, and a group for each. See ../measure.sh.
 package main
 
 import (

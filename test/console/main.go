@@ -1,0 +1,172 @@
+// Command console lets headless Chromium walk through the console as a user would: that of an Ottla broker, and that of
+// one with authentication. With LONG_TESTS=1 it also walks through ottla console for Apache Kafka. Run it in the root
+// of the repository, after make build:
+//
+//	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure]
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"ottla/test/harness"
+)
+
+const (
+	startMax = 2 * time.Minute // for a broker or a console
+	walkMax  = 10 * time.Minute
+)
+
+var (
+	ottla    = flag.String("ottla", "bin/ottla", "the `binary`")
+	pictures = flag.String("pictures", "", "save a picture of each page in this `directory`")
+	measures = flag.Bool("measure", false, "run measure.sh instead of the walk")
+)
+
+// session has the processes of one run, and their directory.
+type session struct {
+	dir       string
+	processes []*harness.Process
+}
+
+func main() {
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	dir, err := os.MkdirTemp("", "console-")
+	if err != nil {
+		log.Fatal(err)
+	}
+	s := &session{dir: dir}
+	if *measures {
+		err = s.measure(ctx)
+	} else {
+		err = s.walk(ctx)
+	}
+	for _, p := range s.processes {
+		p.Kill()
+	}
+	if err != nil {
+		log.Fatalf("%v\nkept: %s", err, dir)
+	}
+	_ = os.RemoveAll(dir) // The check has passed.
+}
+
+// run runs a command line, whose words have no spaces, with more variables in its environment.
+func run(ctx context.Context, line string, env ...string) error {
+	words := strings.Fields(line)
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(append(os.Environ(), "OTTLA="+*ottla), env...), os.Stdout, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w", line, err)
+	}
+	return nil
+}
+
+func (s *session) measure(ctx context.Context) error {
+	b, err := s.broker(ctx, "ottla", "PLAINTEXT", harness.Options{})
+	if err != nil {
+		return err
+	}
+	return run(ctx, "bash test/console/measure.sh", "BOOTSTRAP="+b.Address, "CONSOLE=http://"+b.HTTP, fmt.Sprint("BROKER_PID=", b.Pid()), "WORK="+s.dir)
+}
+
+func (s *session) walk(ctx context.Context) error {
+	err := run(ctx, "bash test/console/prepare.sh tools")
+	if err != nil {
+		return err
+	}
+	var kafkaConsole string
+	if os.Getenv("LONG_TESTS") == "1" {
+		if kafkaConsole, err = s.kafka(ctx); err != nil {
+			return err
+		}
+	}
+	plain, err := s.broker(ctx, "ottla", "PLAINTEXT", harness.Options{})
+	if err != nil {
+		return err
+	}
+	if err := s.fill(ctx, plain.Address); err != nil {
+		return err
+	}
+	secured, err := s.broker(ctx, "secured", "SASL_PLAINTEXT", harness.Options{
+		Env:      []string{"OTTLA_BOOTSTRAP_USER=admin:admin"},
+		Settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+	})
+	if err != nil {
+		return err
+	}
+	if err := run(ctx, "bash test/console/prepare.sh accounts", "BOOTSTRAP="+secured.Address); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, walkMax)
+	defer cancel()
+	return run(ctx, "node test/compat/.cache/console/walk.mjs", "OTTLA_CONSOLE=http://"+plain.HTTP+"/",
+		"SECURED_CONSOLE=http://"+secured.HTTP+"/", "KAFKA_CONSOLE="+kafkaConsole, "PICTURES="+*pictures)
+}
+
+// broker starts a broker with its console, and with one listener of the given protocol.
+func (s *session) broker(ctx context.Context, name, protocol string, o harness.Options) (*harness.Broker, error) {
+	if err := harness.FreeAddresses(&o.Address, &o.HTTP); err != nil {
+		return nil, err
+	}
+	o.Binary, o.Listeners = *ottla, []string{protocol + "://" + o.Address}
+	o.Data, o.Log = filepath.Join(s.dir, name), filepath.Join(s.dir, name+".log")
+	ctx, cancel := context.WithTimeout(ctx, startMax)
+	defer cancel()
+	b, err := harness.Start(ctx, o)
+	if err == nil {
+		s.processes = append(s.processes, b.Process)
+	}
+	return b, err
+}
+
+// kafka starts and fills Apache Kafka, and returns the URL of a console for it.
+func (s *session) kafka(ctx context.Context) (url string, err error) {
+	k, err := harness.NewKafka(ctx, harness.KafkaOptions{Dir: filepath.Join(s.dir, "kafka"), Settings: harness.KafkaSmall, JVM: []string{"-Xmx256m"}})
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*startMax)
+	defer cancel()
+	if err := k.Start(ctx); err != nil {
+		return "", err
+	}
+	s.processes = append(s.processes, k.Process)
+	if err := s.fill(ctx, k.Address); err != nil {
+		return "", err
+	}
+	console, err := s.start("console", "-b", k.Address, "--allow-changes")
+	if err != nil {
+		return "", err
+	}
+	line, err := console.Await(ctx, "http://")
+	return strings.TrimSpace(line.Text), err
+}
+
+// fill gives a broker orders, a group that lags, and an application that leaks producers.
+func (s *session) fill(ctx context.Context, address string) error {
+	if err := run(ctx, "bash test/console/prepare.sh orders", "BOOTSTRAP="+address); err != nil {
+		return err
+	}
+	_, err := s.start("storm", "--mode", "faithful", "--rate", "40", "--max-seconds", "280", "--topic", "ottla-storm-mails", "--quiet", "-b", address)
+	return err
+}
+
+// start runs a command of ottla in the background.
+func (s *session) start(args ...string) (*harness.Process, error) {
+	p, err := harness.StartProcess(exec.Command(*ottla, args...), filepath.Join(s.dir, args[0]+".log"))
+	if err == nil {
+		s.processes = append(s.processes, p)
+	}
+	return p, err
+}

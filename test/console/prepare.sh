@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# The steps that main.go runs before the walk: prepare.sh STEP. OTTLA is the binary, and BOOTSTRAP the broker.
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+cache=$here/../compat/.cache/console
+
+# tools installs Chromium and its driver if they are missing, and checks the types of the console's script.
+tools() {
+  command -v chromium >/dev/null || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium fonts-liberation; } >&2
+  if ! cmp -s "$here/package.json" "$cache/installed.json"; then
+    mkdir -p "$cache"
+    (cd "$cache" && cp "$here/package.json" . && npm install --no-audit --no-fund --silent >&2 && cp package.json installed.json)
+  fi
+  cp "$here/walk.mjs" "$cache/"
+  "$cache/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --target es2022 --lib es2022,dom,dom.iterable "$here/../../internal/console/static/console.js"
+  echo "PASS the types of console.js"
+}
+
+# orders creates a topic with orders, and a group that lags.
+orders() {
+  "$OTTLA" topic create orders --partitions 3 -b "$BOOTSTRAP" >/dev/null
+  seq 3000 | awk '{printf "order-%d|{\"id\":%d,\"customer\":\"%s\",\"items\":%d,\"total\":%.2f}\n", $1, $1, $1 == 1234 ? "Zebulon" : $1 % 2 ? "alice" : "bob", $1 % 5 + 1, $1 % 97 * 1.7 + 4}' |
+    "$OTTLA" produce orders --key-separator '|' -b "$BOOTSTRAP"
+  "$OTTLA" consume orders --group billing --from start -n 1 -b "$BOOTSTRAP" >/dev/null # waits until a new cluster has a coordinator
+  "$OTTLA" group --reset-offsets --group billing --topic orders --to-offset 300 --execute -b "$BOOTSTRAP" >/dev/null
+}
+
+# accounts creates two topics, and two users with ACLs for one of them.
+accounts() {
+  local admin=(-b "$BOOTSTRAP" -X user=admin -X pass=admin -X sasl.mechanism=SCRAM-SHA-512)
+  for topic in orders salaries; do
+    "$OTTLA" topic create $topic "${admin[@]}" >/dev/null
+    echo "first of $topic" | "$OTTLA" produce $topic "${admin[@]}"
+  done
+  for user in reader writer; do NEW_PASSWORD=$user "$OTTLA" user add $user "${admin[@]}" >/dev/null; done
+  "$OTTLA" acl add --user reader --operation read --topic orders "${admin[@]}" >/dev/null
+  "$OTTLA" acl add --user writer --operation read,write --topic orders "${admin[@]}" >/dev/null
+}
+
+"$1"
