@@ -40,7 +40,7 @@ type copier struct {
 // with the same transactional id, and so is the broker. In the end each record must have been copied exactly once.
 func (s *suite) copies(ctx context.Context) {
 	const name = "copies in transactions"
-	if s.broker.cmd == nil {
+	if s.broker.launch == nil {
 		s.check(ctx, name, func(context.Context) error { return fmt.Errorf("%w: the broker is not our process", errSkip) })
 		return
 	}
@@ -66,7 +66,6 @@ func (s *suite) copies(ctx context.Context) {
 	s.playCopies(ctx, copiers, acts)
 }
 
-// playCopies is on the main goroutine, which alone may start the broker.
 func (s *suite) playCopies(ctx context.Context, copiers []*copier, acts []*act) {
 	defer func() {
 		for _, a := range acts {

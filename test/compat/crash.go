@@ -39,7 +39,7 @@ type stream struct {
 // crash kills the broker with -9, and once stops it, under idempotent producers: nothing may be lost, doubled or reordered.
 func (s *suite) crash(ctx context.Context) {
 	const name = "kill -9 under idempotent producers"
-	if s.broker.cmd == nil {
+	if s.broker.launch == nil {
 		s.check(ctx, name, func(context.Context) error { return fmt.Errorf("%w: not our process", errSkip) })
 		return
 	}

@@ -138,7 +138,8 @@ func (s *suite) installAll(ctx context.Context, all []*driver) []*driver {
 			same := byDir[dir]
 			who := same[0].subject()
 			there[i] = s.check(about(ctx, who), same[0].client+": install", func(context.Context) error {
-				version, err := s.install(ctx, dir)
+				once, _ := s.installs.LoadOrStore(dir, sync.OnceValues(func() (string, error) { return s.install(ctx, dir) }))
+				version, err := once.(func() (string, error))()
 				for _, d := range same {
 					d.version = version
 				}

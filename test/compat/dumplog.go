@@ -25,7 +25,7 @@ func (s *suite) dumpLog(ctx context.Context) {
 		s.check(ctx, "kafka-dump-log --print-data-log "+c.topic, func(ctx context.Context) error { return s.dumpRecords(ctx, c.topic, c.codec) })
 	}
 	s.check(ctx, "kafka-dump-log --print-data-log crash-java", func(ctx context.Context) error { return s.dumpStream(ctx, "crash-java") })
-	if s.broker.command == nil {
+	if s.broker.launch == nil {
 		return // the indexes of a running broker are longer than what they hold
 	}
 	s.check(ctx, "the log of perf has rolled", func(context.Context) error {
@@ -35,8 +35,12 @@ func (s *suite) dumpLog(ctx context.Context) {
 		}
 		return err
 	})
+	s.checkIndexes(ctx, "every index")
+}
+
+func (s *suite) checkIndexes(ctx context.Context, which string) {
 	for _, flag := range []string{"--index-sanity-check", "--verify-index-only"} {
-		s.check(ctx, "kafka-dump-log "+flag+", every index", func(ctx context.Context) error { return s.verifyIndexes(ctx, flag) })
+		s.check(ctx, "kafka-dump-log "+flag+", "+which, func(ctx context.Context) error { return s.verifyIndexes(ctx, flag) })
 	}
 }
 
@@ -107,7 +111,7 @@ func (s *suite) dumpRecords(ctx context.Context, topic, codec string) error {
 
 // dumpStream counts the records of the crash test in the files themselves.
 func (s *suite) dumpStream(ctx context.Context, topic string) error {
-	if s.broker.command == nil {
+	if s.broker.launch == nil {
 		return fmt.Errorf("%w: no crash test", errSkip)
 	}
 	files, err := s.files(topic, ".log")

@@ -85,7 +85,7 @@ func (s *suite) idleReaders(topic string) []*idleReader {
 // know any more looks to them like a truncated log.
 func (s *suite) idle(ctx context.Context) {
 	const name, topic = "consumers at the end of an idle partition, two kills", "idle"
-	if s.broker.cmd == nil {
+	if s.broker.launch == nil {
 		s.check(ctx, name, func(context.Context) error { return fmt.Errorf("%w: not our process", errSkip) })
 		return
 	}

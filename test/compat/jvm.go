@@ -20,6 +20,8 @@ type jvm struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser
 
+	toolMu sync.Mutex // Tools print to the JVM's standard output, so only one may run at a time.
+
 	mu struct {
 		sync.Mutex
 		next    int64
@@ -144,6 +146,8 @@ func (j *jvm) tool(ctx context.Context, class string, args ...string) (toolResul
 	if args == nil {
 		args = []string{}
 	}
+	j.toolMu.Lock()
+	defer j.toolMu.Unlock()
 	a, err := j.call(ctx, map[string]any{"command": "tool", "class": class, "args": args})
 	return a.toolResult, err
 }

@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -47,10 +46,14 @@ type suite struct {
 	dir      string // for files of the suite itself
 	started  time.Time
 
-	mu struct {
-		sync.Mutex
-		passed, failed, skipped, known int
-	}
+	mu       *tally
+	installs *sync.Map // for each driver's directory, a function that installs it once
+}
+
+// tally counts the results of all brokers.
+type tally struct {
+	sync.Mutex
+	passed, failed, skipped, known int
 }
 
 // check runs f and tells whether it passed.
@@ -109,11 +112,7 @@ func (s *suite) knownFailure(name string) string {
 // path is a fresh file name in the suite's directory.
 func (s *suite) path(name string) string { return filepath.Join(s.dir, name) }
 
-func main() {
-	// Children die with the thread that started them (see broker.go): this one stays.
-	runtime.LockOSThread()
-	os.Exit(run())
-}
+func main() { os.Exit(run()) }
 
 func run() int {
 	var o options
@@ -161,7 +160,7 @@ func setUp(ctx context.Context, o options) (s *suite, stop func(), err error) {
 	if err != nil {
 		return nil, func() {}, err
 	}
-	s = &suite{options: o, dir: dir, started: time.Now(), versions: clientVersions(o.cache),
+	s = &suite{options: o, dir: dir, started: time.Now(), versions: clientVersions(o.cache), mu: &tally{}, installs: &sync.Map{},
 		known: fileLines(filepath.Join(o.drivers, "..", "known-failures.txt"))}
 	if s.results, err = openRecorder(o.results); err != nil {
 		return s, func() {}, err
@@ -182,24 +181,27 @@ func setUp(ctx context.Context, o options) (s *suite, stop func(), err error) {
 	if s.jvm, err = startJVM(o.cache); err != nil {
 		return s, stop, err
 	}
-	s.broker, err = newBroker(ctx, s)
+	s.broker, err = newBroker(ctx, o, s.path("broker"))
 	return s, stop, err
 }
 
 // part is a group of checks that needs no other.
 type part struct {
-	name string
-	run  func(s *suite, ctx context.Context)
+	name   string
+	run    func(s *suite, ctx context.Context)
+	second bool // it runs on the second broker
 }
 
+// The part world mostly waits for session timeouts, so it runs on a second broker while the first is checked. The part
+// copies follows it there: its input has a fixed rate, and the copiers fall behind while the clients of world start.
 func parts() []part {
 	return []part{
-		{"base", (*suite).base},
-		{"tools", (*suite).tools},
-		{"world", (*suite).world},
-		{"copies", (*suite).copies},
-		{"secured", (*suite).secured},
-		{"end", (*suite).end},
+		{"base", (*suite).base, false},
+		{"tools", (*suite).tools, false},
+		{"world", (*suite).world, true},
+		{"copies", (*suite).copies, true},
+		{"secured", (*suite).secured, false},
+		{"end", (*suite).end, false},
 	}
 }
 
@@ -211,10 +213,43 @@ func partNames() (names []string) {
 }
 
 func (s *suite) all(ctx context.Context) {
+	var first, second []part
 	for _, p := range parts() {
-		if s.options.parts == nil || s.options.parts.MatchString(p.name) {
-			p.run(s, ctx)
+		switch {
+		case s.options.parts != nil && !s.options.parts.MatchString(p.name):
+		case p.second && s.broker.launch != nil:
+			second = append(second, p)
+		default:
+			first = append(first, p)
 		}
+	}
+	var wg sync.WaitGroup
+	if other := *s; len(second) > 0 {
+		wg.Go(func() { other.onSecondBroker(ctx, second) })
+	}
+	for _, p := range first {
+		p.run(s, ctx)
+	}
+	wg.Wait()
+}
+
+// onSecondBroker replaces s.broker, so s must be a copy of the suite.
+func (s *suite) onSecondBroker(ctx context.Context, parts []part) {
+	b, err := newBroker(ctx, s.options, s.path("second"))
+	defer b.kill()
+	if err != nil {
+		s.options.only = nil // The failure counts whatever -run selects.
+		s.check(ctx, "the second broker starts", func(context.Context) error { return err })
+		return
+	}
+	s.broker = b
+	for _, p := range parts {
+		p.run(s, ctx)
+	}
+	s.check(ctx, "the second broker stops on SIGTERM", func(context.Context) error { return b.terminate() })
+	s.checkIndexes(ctx, "every index of the second broker")
+	if s.failures() > 0 {
+		b.printLog()
 	}
 }
 

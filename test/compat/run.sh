@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Other people's clients and tools against a broker, as a black box:
-#   run.sh PATH/TO/ottla          starts that binary on a free loopback port, in a temporary data directory; then, without
-#                                 further arguments, a minute of test/txncheck and the step of test/investigate that needs no Kafka
+#   run.sh PATH/TO/ottla          starts that binary on a free loopback port, in a temporary data directory; without further
+#                                 arguments, a minute of test/txncheck and the step of test/investigate that needs no Kafka run concurrently
 #   run.sh --all PATH/TO/ottla    also the clients that are slow to install, the systems of ecosystem/, the test suites of
 #                                 suites/ and all of test/investigate, and writes docs/compatibility.md
 #   run.sh --reference            the clients and tools against Apache Kafka itself, from the same jars
@@ -74,11 +74,15 @@ PY
 
 if [ -z "$all" ]; then
   code=0
-  "$cache/suite" "${args[@]}" "$@" || code=$?
+  "$cache/suite" "${args[@]}" "$@" &
+  suite=$!
+  trap 'kill $suite 2>/dev/null || true' EXIT
   if [ -n "$binary" ] && [ $# = 0 ]; then
     txncheck || code=1
     bash "$root/test/investigate/run.sh" "$binary" ottla || code=1
   fi
+  wait $suite || code=1
+  trap - EXIT
   "$cache/report" -results "$RESULTS" -out "$card" >&2 || true
   exit $code
 fi
@@ -99,7 +103,7 @@ settings=(num.partitions=4 connections.max.reauth.ms=4000
   authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true)
 for suite in franz-go librdkafka; do
   before=$(wc -l <"$RESULTS")
-  "$here/with-broker.sh" "$binary" "${settings[@]}" -- "$here/suites/$suite/run.sh" || true
+  "$root/test/harness/run.sh" with "$binary" "${settings[@]}" -- "$here/suites/$suite/run.sh" || true
   [ "$(wc -l <"$RESULTS")" -gt "$before" ] || incomplete suites "$suite"
 done
 say "ecosystem"

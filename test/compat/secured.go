@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +22,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"ottla/test/harness"
 )
 
 const (
@@ -41,7 +45,7 @@ var (
 
 // vault is what a secured broker and its clients need to know of each other.
 type vault struct {
-	*authority
+	trusted   *x509.CertPool
 	dir       string
 	sasl, ssl string // addresses: of logins, of client certificates
 	token     string
@@ -93,25 +97,31 @@ func (s *suite) failures() int {
 }
 
 func (s *suite) newVault() (v *vault, err error) {
-	v = &vault{dir: s.path("secured")}
-	if v.authority, err = newAuthority(); err != nil {
+	v = &vault{dir: s.path("secured"), trusted: x509.NewCertPool()}
+	if err := errors.Join(os.Mkdir(v.dir, 0o700), harness.WriteCertificates(v.dir, appUser)); err != nil {
 		return nil, err
 	}
-	if v.token, err = v.authority.token(appUser, securedAudience); err != nil {
-		return nil, err
-	}
-	ports, err := freePorts(2)
+	ca, err := os.ReadFile(v.file("ca.pem"))
 	if err != nil {
 		return nil, err
 	}
-	v.sasl, v.ssl = ports[0], ports[1]
-	return v, errors.Join(os.Mkdir(v.dir, 0o700), v.writeCertificate(v.file("ca.pem")), v.writeKeySet(v.file("jwks.json")),
-		v.issue(v.file("broker.pem"), "broker", x509.ExtKeyUsageServerAuth, net.IPv4(127, 0, 0, 1)),
-		v.issue(v.file("app.pem"), appUser, x509.ExtKeyUsageClientAuth),
+	v.trusted.AppendCertsFromPEM(ca)
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	if v.token, err = (issuer{key}).token(appUser, securedAudience); err != nil {
+		return nil, err
+	}
+	if err := harness.FreeAddresses(&v.sasl, &v.ssl); err != nil {
+		return nil, err
+	}
+	admin := "bootstrap.servers=" + v.sasl + "\n" + harness.ClientProperties(v.dir, adminUser, adminPassword)
+	return v, errors.Join(issuer{key}.writeKeySet(v.file("jwks.json")),
 		os.WriteFile(v.file("first-user"), []byte(adminUser+":"+adminPassword), 0o600),
 		os.WriteFile(v.file("app-password"), []byte(appPassword), 0o600),
 		os.WriteFile(v.file("server.properties"), []byte(v.serverProperties()), 0o600),
-		os.WriteFile(v.file("admin.properties"), []byte(v.adminProperties()), 0o600))
+		os.WriteFile(v.file("admin.properties"), []byte(admin), 0o600))
 }
 
 func (v *vault) serverProperties() string {
@@ -131,21 +141,10 @@ bootstrap.user.file=%s
 `, v.sasl, v.ssl, v.file("data"), v.file("broker.pem"), v.file("ca.pem"), v.file("jwks.json"), securedAudience, v.file("first-user"))
 }
 
-// adminProperties is for Kafka's tools and for ottla.
-func (v *vault) adminProperties() string {
-	return fmt.Sprintf(`bootstrap.servers=%s
-security.protocol=SASL_SSL
-ssl.truststore.type=PEM
-ssl.truststore.location=%s
-sasl.mechanism=SCRAM-SHA-512
-sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";
-`, v.sasl, v.file("ca.pem"), adminUser, adminPassword)
-}
-
 func (s *suite) securedBroker(v *vault) *broker {
-	login := []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: v.trusted()}), kgo.SASL(scram.Auth{User: adminUser, Pass: adminPassword}.AsSha512Mechanism())}
+	login := []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: v.trusted}), kgo.SASL(scram.Auth{User: adminUser, Pass: adminPassword}.AsSha512Mechanism())}
 	return &broker{name: "secured ottla", bootstrap: v.sasl, login: login, data: v.file("data"), log: v.file("broker.log"),
-		command: []string{s.options.ottla, "serve", "--config", v.file("server.properties")}}
+		launch: launchOttla(harness.Options{Binary: s.options.ottla, Config: v.file("server.properties"), Log: v.file("broker.log")})}
 }
 
 // leastRights makes the user whom all clients log in as, as docs/security.md tells administrators to.
@@ -231,7 +230,7 @@ func (v *vault) logins(client string, mechanisms []string) (out []login) {
 	for _, m := range mechanisms {
 		out = append(out, login{"produces and reads after a login with " + m, topic + m, v.password(m, appPassword), (*act).producesAndReads})
 	}
-	certificate := []string{"BOOTSTRAP=" + v.ssl, "TLS_CA=" + v.file("ca.pem"), "TLS_CERTIFICATE=" + v.file("app.pem")}
+	certificate := []string{"BOOTSTRAP=" + v.ssl, "TLS_CA=" + v.file("ca.pem"), "TLS_CERTIFICATE=" + v.file("client.pem")}
 	right, wrong := v.password(mechanisms[0], appPassword), v.password(mechanisms[0], "guessed")
 	return append(out,
 		login{"produces and reads with a client certificate", topic + "certificate", certificate, (*act).producesAndReads},
@@ -304,7 +303,7 @@ func (a *act) refusedToRead(ctx context.Context) error {
 
 // noCertificate connects where one is required. The client's side of the handshake is over before the broker has looked.
 func (v *vault) noCertificate(ctx context.Context) error {
-	conn, err := (&tls.Dialer{Config: &tls.Config{RootCAs: v.trusted()}}).DialContext(ctx, "tcp", v.ssl)
+	conn, err := (&tls.Dialer{Config: &tls.Config{RootCAs: v.trusted}}).DialContext(ctx, "tcp", v.ssl)
 	if err != nil {
 		return err
 	}

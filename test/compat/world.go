@@ -41,7 +41,7 @@ type act struct {
 
 // world plays all drivers at the same time, step by step: one broker is killed for all of them.
 func (s *suite) world(ctx context.Context) {
-	if s.broker.cmd == nil {
+	if s.broker.launch == nil {
 		s.check(ctx, "clients of the world", func(context.Context) error { return fmt.Errorf("%w: the broker is not our process", errSkip) })
 		return
 	}
@@ -65,7 +65,6 @@ func (s *suite) world(ctx context.Context) {
 	}
 }
 
-// play is on the main goroutine, which alone may start the broker.
 func (s *suite) play(ctx context.Context, acts []*act) {
 	defer func() {
 		for _, a := range acts {

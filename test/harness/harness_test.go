@@ -1,8 +1,12 @@
 package harness
 
 import (
+	"errors"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -43,5 +47,38 @@ func TestFreeAddressesDiffer(t *testing.T) {
 			t.Fatalf("got %v again, %v", address, err)
 		}
 		seen[address.Port] = true
+	}
+}
+
+// TestChildDiesWithParent kills a copy of this test. The copy's child holds a pipe, which closes when it exits.
+func TestChildDiesWithParent(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux kills a child with its parent")
+	}
+	if log := os.Getenv("HARNESS_CHILD_LOG"); log != "" {
+		child := exec.Command("sh", "-c", "echo started; for i in $(seq 100); do sleep 0.05; done; echo survived")
+		child.Stdout = os.Stdout
+		p, err := StartProcess(child, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Fatal("the child has exited:", p.Wait())
+	}
+	parent := exec.Command(os.Args[0], "-test.run=^TestChildDiesWithParent$")
+	parent.Env = append(os.Environ(), "HARNESS_CHILD_LOG="+filepath.Join(t.TempDir(), "log"))
+	output, err := parent.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := parent.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer parent.Wait()
+	_, err = io.ReadFull(output, make([]byte, len("started\n")))
+	if err := errors.Join(err, parent.Process.Kill()); err != nil {
+		t.Fatal(err)
+	}
+	if rest, err := io.ReadAll(output); err != nil || len(rest) > 0 {
+		t.Errorf("after the kill, the child printed %q, %v", rest, err)
 	}
 }

@@ -148,7 +148,7 @@ treat() {
   else
     command=$(remedy producer.id.expiration.ms) || { echo "$command"; return 1; }
   fi
-  pasting "$work/broker" "$port"
+  pasting "$work/broker"
   paste "$(sed -E "s/(expiration\.ms=)[0-9]+/\1$life_ms/" <<<"$command")" || return 1
   grep -v '^#' <<<"$command"
 }
@@ -189,12 +189,12 @@ measure() {
 }
 
 chain_kafka() { # VERSION
-  local d=$work/broker port address properties measured_at histograms began_at ending
-  port=$(free_port) address=127.0.0.1:$port client="Apache Kafka $1" version=$1
+  local d=$work/broker address properties measured_at histograms began_at ending
+  client="Apache Kafka $1" version=$1
   properties=(log.roll.ms=15000 log.index.size.max.bytes=65536 controlled.shutdown.enable=false)
   kafka_below "$1" 3.4 || properties+=(producer.id.expiration.check.interval.ms=2000)
   log "Kafka $1 begins"
-  kafka_start "$1" "$d" "$port" $heap "${properties[@]}"
+  kafka_start "$1" "$d" $heap "${properties[@]}"
   healthy_load
   check "a healthy load that looks ill is healthy" look healthy 0 --html "$work/healthy.html"
   histogram "$d" "$work/histogram-before.txt"
@@ -218,16 +218,11 @@ chain_kafka() { # VERSION
   check "long-lived producers have not noticed" unharmed
 }
 
-serve_ottla() { # DIR
-  mkdir -p "$1"
-  (setsid "$ottla" serve --listen "$address" --data "$1/data" --http off >"$1/log" 2>&1 </dev/null & echo $! >"$1/pid")
-  kafka_await 30 "$(cat "$1/pid")" kafka_listens "$port"
-}
-
 chain_ottla() {
-  local d=$work/broker port address began_at ending
-  port=$(free_port) address=127.0.0.1:$port client=Ottla version=$("$ottla" version | head -1 | sed 's/^ottla *//')
-  serve_ottla "$d"
+  local d=$work/broker address began_at ending
+  client=Ottla version=$("$ottla" version | head -1 | sed 's/^ottla *//')
+  "$harness" ottla "$ottla" "$d"
+  address=$(<"$d/address")
   healthy_load
   check "a healthy load that looks ill is healthy" look healthy 0
   leak
@@ -237,7 +232,7 @@ chain_ottla() {
   ended healthy
   check "long-lived producers have not noticed" unharmed
   check "retries of 200 producers that were used once are all exact" retried
-  kafka_stop "$d"
+  "$harness" stop "$d"
   check "autopsy of its data directory says that there is no danger" autopsy_ottla "$d/data"
 }
 retried() { timeout 60 "$ottla" storm -b "$address" -n 5000 --retry-sample 200 --require-exact -q -o json >"$work/retry.json" && judge "$work/retry.json" '{v["retry"]["exact"]} == 200'; }

@@ -4,24 +4,23 @@
 # a start, and then does what the autopsy of the remains says, and nothing else. From 3.4 on the broker has a dynamic value of its own for how long
 # they stay, which counts more than its server.properties.
 crash() {
-  local d=$work/broker port address client="Apache Kafka $1, -Xmx256m, a crash loop" version=$1 own="--entity-type brokers --entity-name 1"
+  local d=$work/broker address client="Apache Kafka $1, -Xmx256m, a crash loop" version=$1 own="--entity-type brokers --entity-name 1"
   local -a properties=(log.roll.ms=30000 log.index.size.max.bytes=65536 controlled.shutdown.enable=false)
-  port=$(free_port) address=127.0.0.1:$port
   export START_SECONDS=${START_SECONDS:-300} PASTE_SECONDS=320 JVM_OPTS="${JVM_OPTS:-} -XX:+ExitOnOutOfMemoryError"
   kafka_below "$1" 3.4 || properties+=(producer.id.expiration.check.interval.ms=2000) # instead of ten minutes
-  kafka_start "$1" "$d" "$port" 256m "${properties[@]}"
+  kafka_start "$1" "$d" 256m "${properties[@]}"
   # shellcheck disable=SC2086
   kafka_below "$1" 3.4 || check "its expiration is changed" "$ottla" kafka-configs.sh --bootstrap-server "$address" --alter $own --add-config producer.id.expiration.ms=172800000
   check "a storm fills the heap" filled
-  kafka_kill "$d"
+  "$harness" kill "$d"
   check "the same heap is not enough for a start" dead_again "$d"
-  kafka_kill "$d"
+  "$harness" kill "$d"
   "$ottla" autopsy --heap 256m --kafka-version "$1" --fail-on never -o json "$d/data" >"$work/ill.json" 2>"$work/autopsy.err" || true
   check "the autopsy prints a way out" judge "$work/ill.json" '{[r["id"] for r in v["remedies"]]}' 'any(r["id"] == "R1-crash-loop" for r in v["remedies"])'
   kafka_below "$1" 3.4 || check "it changes the value that is in force" judge "$work/ill.json" \
     "[\"$own --add-config producer.id.expiration.ms=600000\" in r[\"command\"] and \"printf\" not in r[\"command\"] for r in v[\"remedies\"] if r[\"id\"] == \"R1-crash-loop\"] == [True]"
-  pasting "$d" "$port"
-  printf '#!/usr/bin/env bash\n[ "$*" = "-daemon $SERVER_PROPERTIES" ] && exec bash %q resume %q\n' "$here/kafka.sh" "$d" >"$work/bin/kafka-server-start.sh"
+  pasting "$d"
+  printf '#!/usr/bin/env bash\n[ "$*" = "-daemon $SERVER_PROPERTIES" ] && exec %q resume %q\n' "$harness" "$d" >"$work/bin/kafka-server-start.sh"
   chmod +x "$work/bin/kafka-server-start.sh"
   export BROKER=$address
   check "the printed command starts the broker" paste "$(part R1-crash-loop command)"
@@ -41,12 +40,12 @@ filled() {
 # dead_again: it ends for want of memory while it starts, or what it remembers fills its heap.
 dead_again() { # DIR
   local pid
-  if START_SECONDS=180 kafka_resume "$1" >"$work/restart.log" 2>&1; then
+  if START_SECONDS=180 "$harness" resume "$1" >"$work/restart.log" 2>&1; then
     full "$address"
     return
   fi
   pid=$(cat "$1/pid")
-  if kafka_gone "$pid"; then
+  if gone "$pid"; then
     grep -h OutOfMemoryError "$1/stdout.log" "$1/logs/server.log" | tail -n 1 | grep .
   else
     jstat -gcutil "$pid" | awk 'NR == 2 {print "it does not come up, " $4 " % of its old generation are taken"; exit !($4 > 95)}'

@@ -13,9 +13,9 @@ full() {
   esac
 }
 # stays_dead: with the same heap it does not come up again, or is full as it was before.
-stays_dead() { # DIR PORT
-  START_SECONDS=45 kafka_start 4.3.1 "$1" "$2" 256m >"$work/restart.log" 2>&1 || { echo "it does not come up in 45 s"; return 0; }
-  full "127.0.0.1:$2"
+stays_dead() { # DIR
+  START_SECONDS=45 kafka_start 4.3.1 "$1" 256m >"$work/restart.log" 2>&1 || { echo "it does not come up in 45 s"; return 0; }
+  full "$address"
 }
 wide=(storm -m wide -p 1000 --topic ottla-storm-death --keep --connections 4 --record-bytes 16 -o json)
 
@@ -41,10 +41,10 @@ names_topic() { # OUT EXPRESSION...
 }
 
 death() {
-  local d=$work/broker port address ending dumps
-  port=$(free_port) address=127.0.0.1:$port client="Apache Kafka 4.3.1, -Xmx256m" version=4.3.1 dumps="-XX:+HeapDumpOnOutOfMemoryError -XX:HeapDumpPath=$d"
+  local d=$work/broker address ending dumps
+  client="Apache Kafka 4.3.1, -Xmx256m" version=4.3.1 dumps="-XX:+HeapDumpOnOutOfMemoryError -XX:HeapDumpPath=$d"
   log "the death of Kafka 4.3.1 begins"
-  JVM_OPTS=$dumps kafka_start 4.3.1 "$d" "$port" 256m log.roll.ms=30000 log.roll.jitter.ms=5000 log.index.size.max.bytes=65536
+  JVM_OPTS=$dumps kafka_start 4.3.1 "$d" 256m log.roll.ms=30000 log.roll.jitter.ms=5000 log.index.size.max.bytes=65536
   begin storm "$ottla" "${wide[@]}" -b "$address" -n 100000 --max-seconds 240 --stall 20s
   watch_dying "$d" storm
   await 200 gone_storm || true
@@ -52,7 +52,7 @@ death() {
   check "a storm of producers that write to 1,000 partitions ends its answers" storm_stalled
   check "it bears no more producers, though the storm is over" full "$address"
   check "the JVM writes a heap dump when its memory is full" dumped "$d"
-  kafka_kill "$d"
+  "$harness" kill "$d"
   check "autopsy of the heap dump finds a storm" remains dump "$d"/java_pid*.hprof
   check "autopsy of the heap dump names topic and partition" names_topic dump '{v["heap"]["entries"]} > 100000' '{len(v["suspects"])} > 5'
   check "autopsy of the histograms finds a storm and its rate" remains histogram "$work"/histogram-*.txt
@@ -62,7 +62,7 @@ death() {
   check "autopsy of all remains finds a storm" remains all "$d"/java_pid*.hprof "$work"/histogram-*.txt "$d/data" "$d/logs" "$d/stdout.log"
   check "autopsy of all remains names topic and partition, and the death" names_topic all '{v["heap"].get("died")} == True'
   rm -f "$d"/java_pid*.hprof
-  check "the same heap is not enough after a restart" stays_dead "$d" "$port"
+  check "the same heap is not enough after a restart" stays_dead "$d"
 }
 # dumped: a JVM that is busy with garbage takes its time to find that nothing is left, and finds it only while somebody asks for memory. Kafka ends itself if
 # certain threads get none, also while the dump is written: a start with the same data then fills the heap again.
@@ -71,7 +71,7 @@ dumped() {
   for try in {1..6}; do
     if ! kill -0 "$(cat "$1/pid")" 2>/dev/null && ! grep -q 'Heap dump file created' "$1/stdout.log"; then
       rm -f "$1"/java_pid*.hprof
-      JVM_OPTS=$dumps START_SECONDS=30 kafka_resume "$1" >>"$work/resumed.log" 2>&1 || true
+      JVM_OPTS=$dumps START_SECONDS=30 "$harness" resume "$1" >>"$work/resumed.log" 2>&1 || true
       full "$address" >/dev/null || true
     fi
     if await 30 grep -q 'Heap dump file created' "$1/stdout.log"; then

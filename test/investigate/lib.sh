@@ -43,28 +43,34 @@ running() { kill -0 "${began[$1]}" 2>/dev/null; }
 ended() {
   ending=0
   kill -INT "${began[$1]}" 2>/dev/null || true
-  kafka_await 20 $$ kafka_gone "${began[$1]}" || kill -9 -- "-${began[$1]}" 2>/dev/null || true
+  await 20 gone "${began[$1]}" || kill -9 -- "-${began[$1]}" 2>/dev/null || true
   wait "${began[$1]}" 2>/dev/null || ending=$?
   unset "began[$1]"
 }
 
 # await SECONDS command... runs it until it succeeds.
-await() { kafka_await "$1" $$ "${@:2}"; }
+await() {
+  local end=$((SECONDS + $1))
+  until "${@:2}"; do
+    [ "$SECONDS" -lt "$end" ] || return 1
+    sleep 0.2
+  done
+}
+gone() { ! kill -0 "$1" 2>/dev/null; }
 
-free_port() { # of which the next one is free too; PORTS is where it may lie
-  python3 - "${PORTS:-21000-31999}" <<'PY'
-import random, socket, sys
-least, most = map(int, sys.argv[1].split("-"))
-while True:
-    port, held = random.randrange(least, most), []
-    try:
-        for p in (port, port + 1):
-            s = socket.socket(); s.bind(("127.0.0.1", p)); held.append(s)
-    except OSError:
-        continue
-    print(port)
-    break
-PY
+# The harness starts and ends the brokers. Its daemon.go describes the commands, and the files in a broker's directory.
+harness=$root/test/harness/run.sh
+
+# kafka_start VERSION DIR HEAP [KEY=VALUE...] starts a broker, and sets address.
+kafka_start() { "$harness" kafka "$@" && address=$(<"$2/address"); }
+
+# kafka_below VERSION LIMIT reports whether the version is older.
+kafka_below() { [ "$1" != "$2" ] && [ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -1)" = "$1" ]; }
+
+# kafka_tool VERSION CLASS ARGUMENT... runs the class of one of Kafka's scripts.
+kafka_tool() {
+  timeout -k 5 120 java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dlog4j2.level=error \
+    -cp "$("$harness" classpath "$1")" "${@:2}"
 }
 
 # histogram DIR FILE: the live objects of a broker, after a collection of garbage, with the time before them. Bounded in time.

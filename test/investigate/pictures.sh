@@ -12,16 +12,14 @@ record=
 ottla=$(realpath "${1:?usage: pictures.sh [--record] PATH/TO/ottla}")
 work=$(mktemp -d)
 leak=
-trap '[ -z "$leak" ] || kill -9 $leak || true; [ ! -e "$work/broker/pid" ] || kafka_kill "$work/broker"; rm -rf "$work"' EXIT
+trap '[ -z "$leak" ] || kill -9 $leak || true; [ -z "$record" ] || "$harness" kill "$work/broker"; rm -rf "$work"' EXIT
 
 # past MODE MINUTES TOPIC PUSHES writes what would have been written so many minutes ago.
 past() { "$ottla" storm -b "$address" -m "$1" --ahead "-${2}m" --topic "ottla-storm-$3" -n "$4" --keep -q "${@:5}" >/dev/null; }
 
 if [ -n "$record" ]; then
-  source "$here/kafka.sh"
   source "$here/lib.sh"
-  port=$(free_port) address=127.0.0.1:$port
-  kafka_start 4.3.1 "$work/broker" "$port" 384m log.index.size.max.bytes=65536
+  kafka_start 4.3.1 "$work/broker" 384m log.index.size.max.bytes=65536
   how=(--topic-config retention.ms=-1 -p 3)
   for minutes in $(seq 14400 -480 0); do
     past control "$minutes" orders 200 "${how[@]}"

@@ -2,37 +2,38 @@
 
 # remedies VERSION makes a leak, has its report printed, and runs command, check and undo of each remedy against the broker.
 remedies() {
-  local d=$work/broker port address id client="Apache Kafka $1, remedies" version=$1 topic=ottla-storm-remedies
+  local d=$work/broker address id client="Apache Kafka $1, remedies" version=$1 topic=ottla-storm-remedies
   local -a properties=(allow.everyone.if.no.acl.found=true super.users=User:ANONYMOUS "authorizer.class.name=$(authorizer "$1")")
-  port=$(free_port) address=127.0.0.1:$port
-  kafka_start "$1" "$d" "$port" $heap "${properties[@]}"
+  kafka_start "$1" "$d" $heap "${properties[@]}"
   storm --topic $topic -n 20000 -p 3 --topic-config retention.ms=3600000
   begin leak "$ottla" storm -b "$address" --rate 200 --topic $topic --reuse-topic -n 100000 --max-seconds 60 -o json
   reported "$1"
   ended leak
-  pasting "$d" "$port"
+  pasting "$d"
   while read -r id; do
     check "$id does as printed, and is taken back as printed" pasted "$id"
   done < <(judge_remedies)
 }
 
-# pasting DIR PORT prepares for what a report prints: ottla, and what only an administrator knows. Below 2.6 quotas are made in ZooKeeper, by
+# pasting DIR prepares for what a report prints: ottla, and what only an administrator knows. Below 2.6 quotas are made in ZooKeeper, by
 # Kafka's scripts.
 pasting() {
-  local kafka
-  mkdir -p "$work/bin"
-  ! kafka_below "$version" 2.6 || kafka_scripts "$version" "$work/bin"
-  ln -sf "$ottla" "$work/bin/ottla"
-  kafka="bash $(printf %q "$here/kafka.sh")"
-  export SERVER_PROPERTIES=$1/server.properties ZOOKEEPER=127.0.0.1:$(($2 + 1))
-  RESTART="$kafka stop $(printf %q "$1") && START_SECONDS=${START_SECONDS:-180} $kafka resume $(printf %q "$1")"
-  export RESTART
+  local script
+  only_ottla "$1"
+  ZOOKEEPER=$(sed -n 's/^zookeeper.connect=//p' "$SERVER_PROPERTIES")
+  export ZOOKEEPER
+  kafka_below "$version" 2.6 || return 0
+  for script in configs:Config topics:Topic acls:Acl delete-records:DeleteRecords; do
+    printf '#!/usr/bin/env bash\nharness=%q\n%s\nkafka_tool %s "$@"\n' "$harness" "$(declare -f kafka_tool)" \
+      "$version kafka.admin.${script#*:}Command" >"$work/bin/kafka-${script%:*}.sh"
+    chmod +x "$work/bin/kafka-${script%:*}.sh"
+  done
 }
 
 authorizer() { # VERSION
   if kafka_below "$1" 2.4; then
     echo kafka.security.auth.SimpleAclAuthorizer
-  elif kafka_zookeeper "$1"; then
+  elif kafka_below "$1" 3.3; then
     echo kafka.security.authorizer.AclAuthorizer
   else
     echo org.apache.kafka.metadata.authorizer.StandardAuthorizer

@@ -13,12 +13,11 @@
 #   two-VERSION       two applications leak at the same time: each is found, and what is printed against them works
 #   crash-VERSION     a broker that dies again at each start is brought back by what is printed
 #   page              the HTML report in a browser
-# --quick leaves out all versions but the oldest and the newest, and what comes after ottla. The jars come from Maven Central: see kafka.sh. Results go to $RESULTS,
+# --quick leaves out all versions but the oldest and the newest, and what comes after ottla. The jars come from Maven Central. Results go to $RESULTS,
 # one JSON object a line, as those of test/compat. LANES (2) chains run side by side; KEEP keeps what they leave.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
-source "$here/kafka.sh"
 source "$here/lib.sh"
 source "$here/death.sh"
 source "$here/chain.sh"
@@ -54,7 +53,7 @@ finish() {
   done
   [ ${#pids[@]} = 0 ] || kill -TERM "${pids[@]}" 2>/dev/null || true
   wait || true
-  for file in "${pids[@]}"; do kafka_await 90 $$ kafka_gone "$file" || true; done
+  for file in "${pids[@]}"; do await 90 gone "$file" || true; done
   cat "$RESULTS" >>"$to"
   if [ -n "${KEEP:-}" ] || { [ -s "$RESULTS" ] && grep -q '"ok": false' "$RESULTS"; }; then
     rm -rf "$all"/*/*.hprof
@@ -81,9 +80,7 @@ step() (
       kill -9 -- "-${began[$name]}" 2>/dev/null || true
       wait "${began[$name]}" 2>/dev/null || true
     done
-    for dir in "$work"/*/pid; do
-      [ ! -e "$dir" ] || kafka_kill "$(dirname "$dir")"
-    done
+    for dir in "$work"/*/; do "$harness" kill "$dir"; done
   }
   trap tidy EXIT
   trap 'exit 124' TERM
@@ -120,8 +117,8 @@ whole() {
 go build -o "$all/" "$root/test/investigate/healthy" "$root/test/investigate/leaky"
 for name in "${steps[@]}"; do
   case $name in
-    death | slow | who | diseases | secured) kafka_fetch 4.3.1 >/dev/null || true ;; # its step fails
-    [0-9]* | remedies-* | crash-* | two-*) kafka_fetch "${name##*-}" >/dev/null || true ;;
+    death | slow | who | diseases | secured) "$harness" classpath 4.3.1 >/dev/null || true ;; # its step fails
+    [0-9]* | remedies-* | crash-* | two-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
   esac

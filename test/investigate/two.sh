@@ -3,12 +3,13 @@
 
 # two VERSION: mails leaks for a minute, then receipts too, more slowly. Their applications have addresses of their own.
 two() {
-  local d=$work/broker port address heap=256m version=$1 client="Apache Kafka $1, two leaks" ending n measured_at
+  local d=$work/broker address heap=256m version=$1 client="Apache Kafka $1, two leaks" ending n measured_at
   local -A since=()
-  port=$(free_port) address=127.0.0.1:$port
   log "two leaks on Kafka $1 begin"
-  kafka_start "$1" "$d" "$port" $heap log.index.size.max.bytes=65536 controlled.shutdown.enable=false zookeeper.session.timeout.ms=6000
+  kafka_start "$1" "$d" $heap log.index.size.max.bytes=65536 controlled.shutdown.enable=false zookeeper.session.timeout.ms=6000
   only_ottla "$d"
+  export LOG_DIR=$d/logs
+  ln -sf server.log "$LOG_DIR/kafka-request.log"
   healthy_load -duration 30m -transactions=false # a transactional producer does not survive every restart of a broker
   sleep 20 # what began a moment before a leak cannot be told from it
   application mails mail-gateway 127.0.0.2 120
@@ -37,19 +38,16 @@ two() {
   check "--verify-fix sees that both leaks are over and their memory is free" repaired
   ended healthy
   check "long-lived producers have not noticed" unharmed
-  kafka_kill "$d"
+  "$harness" kill "$d"
   [ "$1" != 4.3.1 ] || two_deaths
 }
 
 # only_ottla DIR prepares for what a report prints: no script of Kafka is there, and what only an administrator knows is in variables.
 only_ottla() {
-  local kafka
   mkdir -p "$work/bin"
   ln -sf "$ottla" "$work/bin/ottla"
-  kafka="bash $(printf %q "$here/kafka.sh")"
-  RESTART="$kafka stop $(printf %q "$1") && START_SECONDS=180 $kafka resume $(printf %q "$1")"
-  export RESTART SERVER_PROPERTIES=$1/server.properties LOG_DIR=$1/logs
-  ln -sf server.log "$LOG_DIR/kafka-request.log"
+  printf -v RESTART '%q stop %q && START_SECONDS=%q %q resume %q' "$harness" "$1" "${START_SECONDS:-180}" "$harness" "$1"
+  export RESTART SERVER_PROPERTIES=$1/server.properties
 }
 
 # application TOPIC CLIENT_ID ADDRESS RATE [OPTION...] begins one that leaks; since[TOPIC] is when.
@@ -112,9 +110,8 @@ two_remains() {
   kill -9 "$(cat "$1/pid")"
   autopsy remains "$1/data" "$1/logs/server.log" "$work/histogram-one.txt" "$work/histogram-two.txt" &&
     two_found remains "$(made mails)" "$(made receipts)" '{[[w["name"] for w in l["who"] if w["what"] == "client id"] for l in v["leaks"]]} == [["mail-gateway"], ["billing"]]' || code=1
-  [ ! -e "$1/zookeeper.pid" ] || sleep 10
-  kafka_kill "$1"
-  kafka_resume "$1" || return 1
+  [ ! -e "$1/zookeeper" ] || sleep 10
+  "$harness" resume "$1" || return 1
   return $code
 }
 
@@ -168,22 +165,22 @@ made() { grep -o '[0-9]* producers' "$work/$1.log" | tail -n 1 | cut -d' ' -f1; 
 # the broker is started with again.
 two_deaths() {
   local d=$work/dying
-  kafka_start "$version" "$d" "$port" $heap log.index.size.max.bytes=65536
+  kafka_start "$version" "$d" $heap log.index.size.max.bytes=65536
   application mails mail-gateway 127.0.0.2 20 -partitions 200 -spread 200
   sleep 60
   await 200 leaked 1000 mails || log "mails leaks slowly: $(tail -n 1 "$work/mails.log")"
   application receipts billing 127.0.0.3 20 -partitions 100 -spread 100
   await 200 leaked 1000 receipts || log "receipts leaks slowly: $(tail -n 1 "$work/receipts.log")"
   histogram "$d" "$work/histogram-before.txt"
-  kafka_kill "$d"
+  "$harness" kill "$d"
   ended mails
   ended receipts
   check "both leaks leave more than a smaller heap can take" out_of_memory "$d"
-  kafka_kill "$d"
+  "$harness" kill "$d"
   check "an OutOfMemoryError leaves the same two findings" two_dead "$d"
 }
 out_of_memory() { # DIR
-  ! KAFKA_HEAP_OPTS=-Xmx128m JVM_OPTS=-XX:+ExitOnOutOfMemoryError START_SECONDS=180 kafka_resume "$1" >"$work/restart.log" 2>&1 || { echo "it starts"; return 1; }
+  ! KAFKA_HEAP_OPTS=-Xmx128m JVM_OPTS=-XX:+ExitOnOutOfMemoryError START_SECONDS=180 "$harness" resume "$1" >"$work/restart.log" 2>&1 || { echo "it starts"; return 1; }
   grep -h OutOfMemoryError "$1/stdout.log" "$1/logs/server.log" | tail -n 1 | grep .
 }
 two_dead() {

@@ -5,17 +5,16 @@ request_log() { # LEVEL
 }
 
 who() {
-  local d=$work/broker port address client="Apache Kafka 4.3.1, finding the application" version=4.3.1
-  port=$(free_port) address=127.0.0.1:$port
+  local d=$work/broker address client="Apache Kafka 4.3.1, finding the application" version=4.3.1
   log "the question which application it is begins"
-  kafka_start 4.3.1 "$d" "$port" 256m log.index.size.max.bytes=65536
+  kafka_start 4.3.1 "$d" 256m log.index.size.max.bytes=65536
   begin healthy "$all/healthy" -bootstrap "$address" -duration 170s -pods 5 -transactions=false
   storm -m fast -n 3000 --topic ottla-storm-who || log "the storm before the leak fails" # so many are no restart of applications
   begin leak "$ottla" storm -b "$address" -m faithful --connections 8 --rate 40 --topic ottla-storm-who --reuse-topic --keep -n 100000 --max-seconds 160 -o json
   await 60 leaked 100 || log "the leak is slow: $(tail -n 1 "$work/leak.log")"
   check "where nothing tells, the report has the command that would" asks_who
   "$ottla" topic create mails -b "$address" >"$work/mails.out" 2>&1 || log "$(tail -n 1 "$work/mails.out")"
-  begin mailer java -Xmx64m -XX:+UseSerialGC -cp "$(kafka_fetch 4.3.1)" "$here/Mailer.java" "$address" ottla-storm-who mails 60
+  begin mailer java -Xmx64m -XX:+UseSerialGC -cp "$("$harness" classpath 4.3.1)" "$here/Mailer.java" "$address" ottla-storm-who mails 60
   await 90 sent_mails 60 || log "the mailer is slow: $(tail -n 1 "$work/mailer.log")"
   check "without a log, the records and a consumer group name an application" named_by_records
   ended mailer

@@ -3,15 +3,15 @@
 #   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s, on Ottla and on Apache Kafka at the same time
 #   run.sh PATH/TO/ottla leak    a leak of the Java producer beside three healthy applications, with logins and without
 #   run.sh PATH/TO/ottla memory  ten million producers of 100,000 sources
-# Ends with code 1 if a figure is out of its range. PORT is the first of two ports for Kafka.
+# Ends with code 1 if a figure is out of its range.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-compat=$here/../compat
+compat=$here/../compat harness=$here/../harness/run.sh
 part=${2:?usage: run.sh PATH/TO/ottla rates|leak|memory}
-[ -n "${SECRETS:-}" ] || exec "$compat/with-broker.sh" "$1" -- bash "$here/run.sh" "$@"
+[ -n "${SECRETS:-}" ] || exec "$harness" with "$1" -- bash "$here/run.sh" "$@"
 dir=$(mktemp -d)
 leak='' failed=0
-trap '[ -z "$leak" ] || kill $leak; [ ! -e "$dir/kafka" ] || bash "$here/../investigate/kafka.sh" kill "$dir/kafka"; rm -rf "$dir"' EXIT
+trap '[ -z "$leak" ] || kill $leak; "$harness" kill "$dir/kafka"; rm -rf "$dir"' EXIT
 bash "$compat/jars.sh"
 (cd "$here" && go build -o "$dir/quotas" .)
 java=(java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$compat/.cache/libs/*")
@@ -31,10 +31,10 @@ rate() { # CLIENT MODE BROKER
 }
 
 rates() {
-  local -A brokers=([Ottla]=$BOOTSTRAP [Kafka]=127.0.0.1:${PORT:-19390})
   local clients=(librdkafka java franz-go) broker client mode running
   bash "$compat/clients/python/confluent-kafka/install.sh"
-  bash "$here/../investigate/kafka.sh" start 4.3.1 "$dir/kafka" "${PORT:-19390}" 1g
+  "$harness" kafka 4.3.1 "$dir/kafka" 1g
+  local -A brokers=([Ottla]=$BOOTSTRAP [Kafka]=$(<"$dir/kafka/address"))
   for broker in "${brokers[@]}"; do
     for client in "${clients[@]}"; do "$OTTLA" topic create "$client" -b "$broker" >/dev/null; done
     "$OTTLA" quota set --default client-id producer_byte_rate=10000000 consumer_byte_rate=10000000 -b "$broker" >/dev/null

@@ -3,9 +3,9 @@
 //
 // To record again, start a newly formatted Apache Kafka, and have it write its answers into the scripts:
 //
-//	bash test/investigate/kafka.sh start 4.3.1 DIR PORT 512m transaction.abort.timed.out.transaction.cleanup.interval.ms=1000
-//	go test ./test/transactions -kafka 127.0.0.1:PORT -restart 'K=../investigate/kafka.sh; bash $K stop DIR && bash $K resume DIR' -rewrite
-//	bash test/investigate/kafka.sh kill DIR
+//	test/harness/run.sh kafka 4.3.1 DIR 512m transaction.abort.timed.out.transaction.cleanup.interval.ms=1000
+//	go test ./test/transactions -kafka $(cat DIR/address) -restart 'H=../harness/run.sh; $H stop DIR && $H resume DIR' -rewrite
+//	test/harness/run.sh kill DIR
 //
 // Without -rewrite the broker's answers are compared with those recorded. Without -kafka, Ottla is started in the process for each
 // script. -run 'TestScripts/fencing' takes one script.

@@ -4,8 +4,6 @@ topics=(connect-configs-$run connect-offsets-$run connect-status-$run)
 port=()
 connect_main=org.apache.kafka.connect.cli.ConnectDistributed
 
-free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
-
 # worker N starts worker N of the cluster, again when it was there before. worker_more is more of its configuration.
 worker() {
   local n=$1

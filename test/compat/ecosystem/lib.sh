@@ -60,6 +60,7 @@ stop() {
   kill9 "$1"
 }
 gone() { ! kill -0 "$1" 2>/dev/null; }
+free_port() { "$eco/../../harness/run.sh" port; }
 
 # await SECONDS command... runs it until it succeeds.
 await() {

@@ -1,7 +1,7 @@
 # A broker that allows users only what access rules say, for the scenarios that need one; sourced before lib.sh. The scenario runs with the
-# environment of with-broker.sh. Who connects to $BOOTSTRAP, without a login, may do everything.
+# environment of `test/harness/run.sh with`. Who connects to $BOOTSTRAP, without a login, may do everything.
 compat=$(dirname "${BASH_SOURCE[0]}")/..
-[ -n "${SECRETS:-}" ] || exec "$compat/with-broker.sh" "${OTTLA:-$compat/../../bin/ottla}" \
+[ -n "${SECRETS:-}" ] || exec "$compat/../harness/run.sh" with "${OTTLA:-$compat/../../bin/ottla}" \
   authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS -- "$0" "$@"
 export NEW_PASSWORD=rights-are-few # of users that `ottla user add` makes
 

@@ -21,7 +21,6 @@ unpacked() {
   for deb in "$to"/debs/*.deb; do dpkg -x "$deb" "$to"; done
   touch "$to/stamp"
 }
-free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 listens() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 # send PORT FROM TO sends lines as RFC 3164 messages over TCP, some at a time.
 send() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The tests of franz-go's pkg/kgo, as they come in its module, against the broker of ../../with-broker.sh, which creates topics by
+# The tests of franz-go's pkg/kgo, as they come in its module, against the broker of `test/harness/run.sh with`, which creates topics by
 # itself. Those of pkg/kadm ask no broker, and pkg/sasl has none.
 #   RESULTS          file that gets a JSON line for each test; without it the results are only printed
 #   CACHE            where the tests are kept, compiled (default test/compat/.cache)
@@ -8,7 +8,7 @@
 # skip.txt says what is left out and why. Ends with code 1 after a failure.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-: "${SECRETS:?run it with with-broker.sh}"
+: "${SECRETS:?run it as the command of test/harness/run.sh with}"
 cache=${CACHE:-$here/../../.cache}
 results=${RESULTS:-/dev/null}
 mkdir -p "$cache/kgo-tests"

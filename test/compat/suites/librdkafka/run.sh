@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # librdkafka's own tests (its directory tests/, as it comes in the npm package of a client) against the broker of
-# ../../with-broker.sh. It has 4 partitions for a new topic (num.partitions), creates topics by itself, follows access rules
+# `test/harness/run.sh with`. It has 4 partitions for a new topic (num.partitions), creates topics by itself, follows access rules
 # (authorizer.class.name), allows what no rule is about (allow.everyone.if.no.acl.found), and wants a new login after some seconds
 # (connections.max.reauth.ms).
 #   RESULTS   file that gets a JSON line for each test; without it the results are only printed
@@ -13,7 +13,7 @@
 # Every test that reads in groups runs once for each group protocol. Ends with code 1 after a failure.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-: "${SECRETS:?run it with with-broker.sh}"
+: "${SECRETS:?run it as the command of test/harness/run.sh with}"
 cache=${CACHE:-$here/../../.cache}
 mkdir -p "$cache/librdkafka-tests"
 dir=$(cd "$cache/librdkafka-tests" && pwd)
@@ -56,15 +56,15 @@ END
 configuration ssl "$BOOTSTRAP_SSL" <<END
 security.protocol=ssl
 ssl.ca.location=$SECRETS/ca.pem
-ssl.certificate.location=$SECRETS/client.pem
+ssl.certificate.location=$SECRETS/client.crt
 ssl.key.location=$SECRETS/client.key
 ssl.key.password=$password
 END
 # The same certificates in other forms.
 openssl x509 -in "$SECRETS/ca.pem" -outform DER -out "$runs/ca.der"
-openssl x509 -in "$SECRETS/client.pem" -outform DER -out "$runs/client.der"
-openssl pkcs12 -export -in "$SECRETS/client.pem" -inkey "$SECRETS/client.key" -certfile "$SECRETS/ca.pem" -passout pass:$password -out "$runs/client.p12"
-export SSL_ca_der=$runs/ca.der SSL_all_cas_pem=$SECRETS/ca.pem SSL_pub_der=$runs/client.der SSL_pub_pem=$SECRETS/client.pem \
+openssl x509 -in "$SECRETS/client.crt" -outform DER -out "$runs/client.der"
+openssl pkcs12 -export -in "$SECRETS/client.crt" -inkey "$SECRETS/client.key" -certfile "$SECRETS/ca.pem" -passout pass:$password -out "$runs/client.p12"
+export SSL_ca_der=$runs/ca.der SSL_all_cas_pem=$SECRETS/ca.pem SSL_pub_der=$runs/client.der SSL_pub_pem=$SECRETS/client.crt \
   SSL_priv_pem=$SECRETS/client.key SSL_pkcs=$runs/client.p12 SSL_password=$password
 
 # What the tests call of a Kafka: its scripts, for which ottla stands in, and Java programs of their own.

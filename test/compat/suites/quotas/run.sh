@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The tests of DescribeClientQuotas and AlterClientQuotas that come in the modules of sarama, kafka-go and franz-go's pkg/kfake, against
-# the broker of ../../with-broker.sh, which must have no quotas yet. Each test is copied unchanged from its module and appended to
+# the broker of `test/harness/run.sh with`, which must have no quotas yet. Each test is copied unchanged from its module and appended to
 # NAME.go.in, which replaces the helpers that find a broker. No TestMain or other test of those modules is compiled.
 #   RESULTS          file that gets a JSON line for each test (needs jq); without it the results are only printed
 #   CACHE            where the tests are copied and compiled (default test/compat/.cache)
@@ -10,7 +10,7 @@
 # Ends with code 1 after a failure.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-: "${SECRETS:?run it with with-broker.sh}" "${BOOTSTRAP:?run it with with-broker.sh}"
+: "${SECRETS:?run it as the command of test/harness/run.sh with}" "${BOOTSTRAP:?run it as the command of test/harness/run.sh with}"
 root=$here/../../../..
 cache=${CACHE:-$here/../../.cache}
 mkdir -p "$cache/quota-tests"
