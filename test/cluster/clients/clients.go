@@ -33,7 +33,7 @@ import (
 
 const (
 	partitions = 4
-	finishMax  = 5 * time.Minute // for each client, after it was told to stop
+	waitMax    = 5 * time.Minute // for a client to start, and to finish after it was told to stop
 
 	// The paths are relative to the root of the repository.
 	sources = "test/cluster/clients/"
@@ -84,6 +84,22 @@ func Start(ctx context.Context, brokers []string, dir string) (*Group, error) {
 		}
 		g.processes[name] = p
 	}
+	// On a busy machine, Java can take longer to start than the faults last.
+	starting, cancel := context.WithTimeout(ctx, waitMax)
+	defer cancel()
+	for _, name := range []string{"librdkafka", "java"} {
+		err := g.processes[name].Poll(starting, func() error {
+			info, err := os.Stat(filepath.Join(dir, name))
+			if err == nil && info.Size() == 0 {
+				err = errors.New("it has no results yet")
+			}
+			return err
+		})
+		if err != nil {
+			g.Kill()
+			return nil, err
+		}
+	}
 	return g, nil
 }
 
@@ -122,7 +138,7 @@ func (g *Group) wait(name string) error {
 	if p == nil {
 		return <-g.produced
 	}
-	defer time.AfterFunc(finishMax, p.Kill).Stop()
+	defer time.AfterFunc(waitMax, p.Kill).Stop()
 	if err := p.Wait(); err != nil {
 		return fmt.Errorf("%w; see %s.log", err, filepath.Join(g.dir, name))
 	}
@@ -154,7 +170,7 @@ func produce(ctx context.Context, brokers []string, topic, results string) error
 	defer client.Close()
 	sending, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	context.AfterFunc(ctx, func() { time.AfterFunc(finishMax, cancel) })
+	context.AfterFunc(ctx, func() { time.AfterFunc(waitMax, cancel) })
 	for number := 0; ctx.Err() == nil; number++ {
 		for p := range int32(partitions) {
 			client.Produce(sending, &kgo.Record{Topic: topic, Partition: p, Value: strconv.AppendInt(nil, int64(number), 10)}, func(r *kgo.Record, err error) {
@@ -179,6 +195,9 @@ func check(brokers []string, dir string, out io.Writer) (wrong int, err error) {
 			return wrong, err
 		}
 		answers, err := parse(string(results))
+		if err == nil && len(answers) == 0 {
+			err = errors.New("the producer has sent no record")
+		}
 		if err != nil {
 			return wrong, fmt.Errorf("%s: %w", file, err)
 		}
