@@ -151,10 +151,24 @@ func (s *Store) makeRoomLocked(reserveBytes int64) error {
 	if err := s.waitRoom(s.memtable.flushing); err != nil {
 		return err
 	}
+	if s.shares.deferredSublevels > 0 {
+		s.slot.deferWhile(s.defers) // until the next Flush
+	}
 	if err := s.waitCompacted(); err != nil {
 		return err
 	}
 	return s.rotateLocked()
+}
+
+// defers reports whether compactions should wait for level 0 to grow.
+//
+// Keys start with the partition, so new entries of many partitions lie between the old ones, and each compaction
+// rewrites old entries too. If level 0 is compacted at a fixed size, an entry is rewritten more often the larger the
+// store is. If that size is a fixed share of the store, the number of rewrites is constant.
+func (s *Store) defers() bool {
+	m := s.db.Metrics()
+	level0 := &m.Levels[0]
+	return int(level0.Sublevels) < s.shares.deferredSublevels && level0.TablesSize*deferredShare < m.Total().TablesSize
 }
 
 // waitRoom waits out a full disk, unless EndWaits was called: then the next failure ends the wait.
@@ -186,7 +200,7 @@ func (s *Store) waitCompacted() error {
 	var failed <-chan struct{}
 	for {
 		changed := s.guard.changes()
-		if s.db.Metrics().Levels[0].Sublevels < level0SublevelsMax || !s.slot.busy() {
+		if int(s.db.Metrics().Levels[0].Sublevels) < s.shares.waitSublevels() || !s.slot.busy() {
 			return nil
 		}
 		s.metrics.CompactionWaits.Inc()

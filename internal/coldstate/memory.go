@@ -2,6 +2,7 @@ package coldstate
 
 import (
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
@@ -19,8 +20,19 @@ const (
 	firstArenaBytes = 256 << 10
 	// arenaReserveBytes is what an empty memtable takes, and some room for the estimate of nodes to be wrong.
 	arenaReserveBytes = 4 << 10
-	// level0SublevelsMax is how deep it may get before commits wait for the compaction.
+	// level0SublevelsMax is how deep level 0 may get before commits wait for the compaction, unless compactions are
+	// deferred; see shares.waitSublevels.
 	level0SublevelsMax = 16
+	// deferredShare is the ratio of the store's size to that of level 0 at which a deferral ends.
+	deferredShare = 24
+	// deferredSublevelsMax ends the deferral in a very large store, because every lookup checks each sublevel.
+	deferredSublevelsMax = 32
+	// deferredSublevelBytes is the part of the budget that allows one deferred sublevel. A compaction holds buffers
+	// for each sublevel that it reads.
+	deferredSublevelBytes = 512 << 10
+	// filterBitsPerKey gives the Bloom filters of level 0 about 2 % of false positives. A filter then takes about 1 % of
+	// the size of a memtable in the block cache.
+	filterBitsPerKey = 8
 	// baseLevelTables is how many tables the level that level 0 is compacted into has before they move on. Where many partitions are
 	// written to, each compaction rewrites all of them: with 32, entries of 100 partitions took 4.2 to 5.4 us of CPU each, with 4
 	// 2.0 to 3.0, and look-ups the same.
@@ -53,6 +65,8 @@ type shares struct {
 	// level0Sublevels is how deep level 0 gets before it is compacted: fewer mean cheaper look-ups, more mean that the tail
 	// of each partition in the level below is rewritten less often.
 	level0Sublevels int
+	// deferredSublevels is the depth of level 0 up to which compactions may be deferred; 0 disables deferral.
+	deferredSublevels int
 }
 
 // split divides what is left of a budget after fixedBytes: half for the two memtables, a quarter for the block cache, the
@@ -75,6 +89,18 @@ func split(memoryBytes int64) shares {
 	}
 	return h
 }
+
+// withDeferral returns the shares with deferred compactions, if the budget allows for a deeper level 0.
+func (h shares) withDeferral(memoryBytes int64) shares {
+	if n := int(min((memoryBytes-fixedBytes)/deferredSublevelBytes, deferredSublevelsMax)); n > h.level0Sublevels {
+		h.deferredSublevels = n
+	}
+	return h
+}
+
+// waitSublevels returns the depth of level 0 at which commits wait. It leaves room for the flushes that arrive while
+// deferred compactions catch up.
+func (h shares) waitSublevels() int { return max(level0SublevelsMax, h.deferredSublevels*5/2) }
 
 // pebbleOptions returns the options that keep Pebble within the shares. The caller unreferences Cache and FileCache.
 func (h shares) pebbleOptions() *pebble.Options {
@@ -110,6 +136,11 @@ func (h shares) pebbleOptions() *pebble.Options {
 		o.Levels[i].BlockSize = h.blockBytes
 		o.Levels[i].IndexBlockSize = h.indexBlockBytes
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.SnappyCompression }
+	}
+	if h.deferredSublevels > 0 {
+		// With filters, a deep level 0 costs a lookup no reads. Those of the other levels would not fit in the cache.
+		o.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey)
+		o.Levels[1].FilterPolicy = pebble.NoFilterPolicy // the lower levels inherit it
 	}
 	return o
 }

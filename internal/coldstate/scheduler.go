@@ -7,7 +7,7 @@ import (
 )
 
 // scheduler lets Pebble run one compaction at a time, and none once the store is dead: a compaction that fails is tried
-// again at once.
+// again at once. It also starts none while compactions are deferred; see Store.defers.
 //
 // Lock order: Pebble calls TrySchedule with its mutex held, so the scheduler never calls Pebble with its own held.
 type scheduler struct {
@@ -18,6 +18,8 @@ type scheduler struct {
 		idle         *sync.Cond // no grant is being made
 		running      bool
 		granting     bool
+		defers       func() bool // see deferWhile
+		refused      bool        // TrySchedule has failed since the last grant started
 		unregistered bool
 	}
 }
@@ -48,7 +50,9 @@ func (c *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.unregistered || c.mu.running {
+	// defers calls Pebble, so it cannot be evaluated here.
+	if c.mu.unregistered || c.mu.running || c.mu.defers != nil {
+		c.mu.refused = true
 		return false, nil
 	}
 	c.mu.running = true
@@ -81,22 +85,44 @@ func (c *scheduler) Done() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.running = false
+	if !dead {
+		c.grantLocked()
+	}
+}
+
+// deferWhile starts no compaction while defers returns true; nil ends the deferral. A running compaction continues.
+// defers is called now and after each compaction, without a lock held.
+func (c *scheduler) deferWhile(defers func() bool) {
+	dead := c.guard.err() != nil
+	defer c.guard.notifyChanged() // as in Done: the slot is busy during a grant
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.defers = defers
+	if !dead {
+		c.grantLocked()
+	}
+}
+
+// grantLocked offers a free slot to Pebble, which never requests it again after a refusal. It releases the lock while
+// it calls Pebble.
+func (c *scheduler) grantLocked() {
 	for c.mu.granting {
 		c.mu.idle.Wait()
 	}
-	if dead || c.mu.unregistered || c.mu.running {
-		return
+	for again := true; again && !c.mu.unregistered && !c.mu.running; {
+		// The slot is taken while the database is asked, so that nobody else gets it.
+		c.mu.granting, c.mu.running, c.mu.refused = true, true, false
+		defers := c.mu.defers
+		c.mu.Unlock()
+		waiting, _ := c.db.GetWaitingCompaction()
+		accepted := waiting && (defers == nil || !defers()) && c.db.Schedule(c)
+		c.mu.Lock()
+		// A compaction that was accepted may already be done and have given the slot back: only a refusal frees it here.
+		if !accepted {
+			c.mu.running = false
+		}
+		again = !accepted && c.mu.refused
+		c.mu.granting = false
+		c.mu.idle.Broadcast()
 	}
-	// The slot is taken while the database is asked, so that nobody else gets it.
-	c.mu.granting, c.mu.running = true, true
-	c.mu.Unlock()
-	waiting, _ := c.db.GetWaitingCompaction()
-	accepted := waiting && c.db.Schedule(c)
-	c.mu.Lock()
-	// A compaction that was accepted may already be done and have given the slot back: only a refusal frees it here.
-	if !accepted {
-		c.mu.running = false
-	}
-	c.mu.granting = false
-	c.mu.idle.Broadcast()
 }

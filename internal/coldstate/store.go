@@ -51,6 +51,9 @@ type Options struct {
 	Dir string
 	// MemoryBytes bounds everything the store allocates; less than MemoryBytesMin counts as that.
 	MemoryBytes int64
+	// DeferCompactions lets a large store compact less often while commits fill one memtable after another, up to the
+	// next Flush. This keeps the cost of a new entry constant as the store grows, but slows scans in the meantime.
+	DeferCompactions bool
 	// OnFatal is called at most once, on a goroutine of its own, with an error that satisfies errors.Is(err, ErrFatal),
 	// and ErrCorrupt too if damaged content is the reason.
 	OnFatal func(error)
@@ -104,6 +107,14 @@ type Store struct {
 // Open opens or makes the store in o.Dir. A store whose files are damaged gives ErrCorrupt, one of a newer version
 // ErrNewerFormat; every other error is the file system's. On a volume, damage gives disk.ErrDamaged instead: see damage.
 func Open(o Options) (*Store, error) {
+	h := split(o.MemoryBytes)
+	if o.DeferCompactions {
+		h = h.withDeferral(o.MemoryBytes)
+	}
+	return open(o, h)
+}
+
+func open(o Options, h shares) (*Store, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -117,7 +128,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{
 		guard:    g,
 		fs:       newGuardedFS(o.FS, g),
-		shares:   split(o.MemoryBytes),
+		shares:   h,
 		slot:     newScheduler(g),
 		metrics:  o.Metrics,
 		stopping: make(chan struct{}),
@@ -205,6 +216,11 @@ func (s *Store) Flush() error {
 	}
 	if err != nil {
 		return err
+	}
+	select {
+	case <-s.stopping: // Close would have to wait for the compaction
+	default:
+		s.slot.deferWhile(nil)
 	}
 	s.metrics.Flushes.Inc()
 	s.metrics.FlushSeconds.Observe(time.Since(start).Seconds())

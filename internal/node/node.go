@@ -248,7 +248,10 @@ func (n *Node) openStore(name string, memoryBytes int64, m *metrics.Cold, damage
 	if err := n.fs.MkdirAll(dir); err != nil {
 		return nil, err
 	}
-	o := coldstate.Options{FS: n.coldFS, Dir: dir, MemoryBytes: memoryBytes, OnFatal: n.goOffline, Metrics: m, Logger: n.logger}
+	o := coldstate.Options{
+		FS: n.coldFS, Dir: dir, MemoryBytes: memoryBytes, OnFatal: n.goOffline, Metrics: m, Logger: n.logger,
+		DeferCompactions: name == producersDir, // groups overwrite their keys and depend on fast scans
+	}
 	store, err := coldstate.Open(o)
 	if !errors.Is(err, coldstate.ErrCorrupt) {
 		return store, err
