@@ -65,7 +65,7 @@ const usage = `Measures Ottla beside Apache Kafka, and writes docs/benchmarks.md
 `
 
 func benchmark(ctx context.Context, args []string) (err error) {
-	b := &bench{log: os.Stderr}
+	b := &bench{log: os.Stderr, running: map[results.Broker]*bed.Broker{}, backlogs: map[backlog]string{}}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.Usage = func() {
 		fmt.Fprint(os.Stderr, usage)
@@ -109,6 +109,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.bed.Close()) }()
+	defer b.discard()
 	if *before != "" {
 		if b.bed.Before, err = filepath.Abs(*before); err != nil {
 			return err

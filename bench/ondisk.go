@@ -11,7 +11,7 @@ import (
 
 const (
 	onDiskBytes  = 2_000_000_000
-	warmingBytes = onDiskBytes / 10 // enough for Kafka's compiler
+	warmingBytes = onDiskBytes / 20 // in each run that warms Kafka up
 	onDiskMax    = 10 * time.Minute
 )
 
@@ -53,8 +53,10 @@ func (b *bench) untilOnDisk(ctx context.Context, k *bed.Broker, w workload, topi
 	if err := b.bed.Sync(ctx); err != nil {
 		return results.Sample{}, err
 	}
-	if last, err = takeReading(k, last.records); err != nil {
+	synced, err := b.takeReading(k, last.records)
+	if err != nil {
 		return results.Sample{}, err
 	}
-	return last.since(first, w), nil
+	synced.clientCPU = last.clientCPU // The tool has exited.
+	return synced.since(first, w), nil
 }

@@ -52,12 +52,12 @@ func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client
 	}
 	pause(ctx, time.Until(begin))
 	b.beginCounting(k)
-	before, err := k.Usage()
+	before, err := b.takeReading(k, 0)
 	if err := wait(ctx, &workers); err != nil {
 		return results.Sample{}, err
 	}
 	seconds := time.Since(begin).Seconds()
-	after, err2 := k.Usage()
+	after, err2 := b.takeReading(k, 0)
 	var all measure.Histogram
 	for i := range took {
 		all.Add(&took[i])
@@ -68,8 +68,8 @@ func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client
 	if all.Count == 0 {
 		return results.Sample{}, errors.New("nothing was done in time")
 	}
-	return values(map[string]float64{
-		"rate": float64(all.Count) / seconds, "p99": all.Quantile(0.99).Seconds() * 1000, "cpu-each": float64((after.CPU - before.CPU).Microseconds()) / float64(all.Count),
+	return after.withCores(before, map[string]float64{
+		"rate": float64(all.Count) / seconds, "p99": all.Quantile(0.99).Seconds() * 1000, "cpu-each": float64((after.cpu - before.cpu).Microseconds()) / float64(all.Count),
 	}), nil
 }
 

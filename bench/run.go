@@ -19,8 +19,8 @@ type section struct {
 	results.Section
 	brokers []results.Broker // the columns
 	rows    []row
-	// fresh gives each measurement a broker of its own, which it may stop and start, and takes one round. Else all brokers of the
-	// section run until its end, one of them has work, and a round that does not count warms them up.
+	// fresh gives each measurement a broker of its own, which it may stop and start, and takes one round. Otherwise the brokers
+	// keep running from one section to the next, and one of them has work.
 	fresh   bool
 	options bed.Options
 }
@@ -30,6 +30,7 @@ type row struct {
 	name    string
 	brokers []results.Broker // only these; empty: all of the section
 	load    load
+	idle    bool // it only reads a value, so there is nothing to warm up
 }
 
 // load puts work on a broker and returns what came out.
@@ -49,31 +50,21 @@ type bench struct {
 	// counting is called when the part of a load begins that counts; nil: nobody wants to know.
 	counting func(k *bed.Broker)
 	run      results.Run
+
+	running  map[results.Broker]*bed.Broker
+	backlogs map[backlog]string // the names of their topics
 }
 
 // measure takes the samples of a section: round by round, row by row, broker by broker. Every other round takes the brokers in
-// the reverse order, so that none always follows the same one.
+// the reverse order, so that none always follows the same one. Kafka warms up just before its first run of a row.
 func (b *bench) measure(ctx context.Context, s section) error {
 	b.run.Sections = append(b.run.Sections, s.Section)
-	running := map[results.Broker]*bed.Broker{}
-	end := func(kind results.Broker) {
-		if k := running[kind]; k != nil {
-			if err := k.Discard(); err != nil {
-				fmt.Fprintln(b.log, err)
-			}
-			delete(running, kind)
-		}
+	rounds := b.rounds
+	if s.fresh {
+		rounds = 1
+		b.discard()
 	}
-	defer func() {
-		for kind := range running {
-			end(kind)
-		}
-	}()
-	first, last := 0, b.rounds
-	if s.fresh || b.quick {
-		first, last = 1, 1
-	}
-	for round := first; round <= last; round++ {
+	for round := 1; round <= rounds; round++ {
 		for _, r := range s.rows {
 			kinds := slices.Clone(s.brokers)
 			if len(r.brokers) > 0 {
@@ -83,28 +74,65 @@ func (b *bench) measure(ctx context.Context, s section) error {
 				slices.Reverse(kinds)
 			}
 			for _, kind := range kinds {
-				if kind.Limit() && round < last { // once is enough for a limit
+				if kind.Limit() && round < rounds { // once is enough for a limit
 					continue
 				}
-				if k := running[kind]; k == nil || !k.Alive() { // it may have died of the load before
-					end(kind)
-					k, err := b.bed.NewBroker(ctx, kind, s.options)
-					if err != nil {
-						return err
-					}
-					running[kind] = k
-				}
-				if err := b.bed.Sync(ctx); err != nil { // so that no broker pays for the writes of the one before
+				if err := b.measureOne(ctx, s, r, kind, round); err != nil {
 					return err
-				}
-				b.record(ctx, s.Name, r, running[kind], round)
-				if s.fresh {
-					end(kind)
 				}
 			}
 		}
 	}
-	return ctx.Err()
+	return errors.Join(ctx.Err(), b.deleteBacklogs(ctx))
+}
+
+func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.Broker, round int) error {
+	k, err := b.broker(ctx, kind, s.options)
+	if err != nil {
+		return err
+	}
+	if kafka := kind == results.Kafka || kind == results.KafkaFsync; kafka && round == 1 && !s.fresh && !b.quick && !r.idle {
+		if err := b.warm(ctx, s, r, k); err != nil {
+			return err
+		}
+	}
+	if err := b.bed.Sync(ctx); err != nil { // so that no broker pays for the writes of the one before
+		return err
+	}
+	b.record(ctx, s.Name, r, k, round)
+	if s.fresh {
+		b.discard()
+	}
+	return nil
+}
+
+// broker returns the running broker of a kind, and starts it if necessary. One that has exited is an error,
+// because a new Kafka would be cold.
+func (b *bench) broker(ctx context.Context, kind results.Broker, o bed.Options) (k *bed.Broker, err error) {
+	process := kind
+	if kind == results.KafkaFsync {
+		process = results.Kafka
+	}
+	if k = b.running[process]; k != nil && !k.Alive() {
+		return nil, fmt.Errorf("%s has exited", process)
+	}
+	if k == nil {
+		if k, err = b.bed.NewBroker(ctx, process, o); err != nil {
+			return nil, err
+		}
+		b.running[process] = k
+	}
+	return k, k.Become(ctx, kind)
+}
+
+// discard stops all brokers and removes their data.
+func (b *bench) discard() {
+	for _, k := range b.running {
+		if err := k.Discard(); err != nil {
+			fmt.Fprintln(b.log, err)
+		}
+	}
+	clear(b.running)
 }
 
 // record puts a load on a broker, and keeps what came out, or why nothing did.
@@ -116,6 +144,7 @@ func (b *bench) record(ctx context.Context, section string, r row, k *bed.Broker
 	}
 	s, err := take(ctx, k)
 	s.Section, s.Row, s.Broker, s.Round = section, r.name, k.Kind, round
+	s.Seconds = time.Since(began).Seconds()
 	if err != nil {
 		s.Note = err.Error()
 	}
@@ -124,7 +153,7 @@ func (b *bench) record(ctx context.Context, section string, r row, k *bed.Broker
 	for _, name := range slices.Sorted(maps.Keys(s.Values)) {
 		text = append(text, fmt.Sprintf("%s %.4g", name, s.Values[name]))
 	}
-	fmt.Fprintf(b.log, "%s, %s, round %d, %.1f s: %s %s\n", r.name, k.Kind, round, time.Since(began).Seconds(), strings.Join(text, ", "), s.Note)
+	fmt.Fprintf(b.log, "%s, %s, round %d, %.1f s: %s %s\n", r.name, k.Kind, round, s.Seconds, strings.Join(text, ", "), s.Note)
 }
 
 // seconds is a time at full size, and less for --quick.

@@ -50,6 +50,8 @@ var (
 func java(w *workload)        { w.java = true }
 func shortLinger(w *workload) { w.shortLinger = true }
 func secured(w *workload)     { w.secured = true }
+func cold(w *workload)        { w.cold = true }
+func javaBatches(w *workload) { w.batchBytes = 16 << 10 }
 
 func with(w workload, changes ...func(*workload)) workload {
 	for _, change := range changes {
@@ -77,7 +79,7 @@ func (b *bench) firstSections() []section {
 				{name: "1,000 single records a second", load: b.latency(1000)},
 				{name: "Transactions of 10 producers", load: b.transactions(10)},
 				{name: "Single-use producers", load: b.storm(1, storm.Fast)},
-				{name: "After all this", load: residentMemory},
+				{name: "After all this", load: residentMemory, brokers: asShipped, idle: true},
 			},
 		},
 		{
@@ -121,7 +123,7 @@ func (b *bench) workloadSections() []section {
 		{
 			Section: results.Section{Name: "produce", Title: "Produce: partitions and compression", Metrics: []results.Metric{throughput, cpuGigabyte},
 				About: "librdkafka's tool sends the same bytes in each record, so that a compressed batch is almost empty: that row measures requests. The Java tool sends random letters, which hardly shrink."},
-			brokers: all,
+			brokers: asShipped,
 			rows: []row{
 				{name: "1 KiB, 1 partition, librdkafka", load: b.produce(with(kibibyte, func(w *workload) { w.partitions = 1 }))},
 				{name: "1 KiB, 1 partition, Java client", load: b.produce(with(kibibyte, func(w *workload) { w.partitions, w.java = 1, true }))},
@@ -132,15 +134,28 @@ func (b *bench) workloadSections() []section {
 			},
 		},
 		{
-			Section: results.Section{Name: "fetch", Title: "Consume", Metrics: []results.Metric{throughput, cpuGigabyte},
-				About: "librdkafka reads all partitions. The Java client is the only member of a group. Records come from the page cache, except in the last row, which drops the cache first and needs root. The host of a virtual disk may still cache them."},
+			Section: results.Section{Name: "lean", Title: "Consume, with clients that cost little", Metrics: []results.Metric{throughput, cpuGigabyte},
+				About: "Four consumers read three partitions each, with records of 1 KiB. They fetch with the Java client's default sizes, receive all bytes, and decode only the headers of the batches. " +
+					"librdkafka writes batches of up to 1 MB, and the Java client of up to 16 KiB. A row \"from disk\" drops the page cache, which needs root, and reads 2.5 GB once. The host of a virtual disk may still cache them."},
+			brokers: asShipped,
+			rows: []row{
+				{name: "Batches of 1 MB", load: b.fetchLean(kibibyte)},
+				{name: "Batches of 16 KiB", load: b.fetchLean(with(kibibyte, javaBatches))},
+				{name: "Batches of one record", load: b.fetchLean(with(kibibyte, func(w *workload) { w.batchBytes = oneRecord }))},
+				{name: "Batches of 1 MB, from disk", load: b.fetchLean(with(kibibyte, cold))},
+				{name: "Batches of 16 KiB, from disk", load: b.fetchLean(with(kibibyte, javaBatches, cold))},
+			},
+		},
+		{
+			Section: results.Section{Name: "fetch", Title: "Consume, with real clients", Metrics: []results.Metric{throughput, cpuGigabyte},
+				About: "librdkafka reads all partitions. The Java client is the only member of a group. Records come from the page cache, except in the last row."},
 			brokers: asShipped,
 			rows: []row{
 				{name: "1 KiB, Java client", load: b.fetch(with(kibibyte, java))},
 				{name: "100 B, librdkafka", load: b.fetch(small)},
 				{name: "1 KiB, 100 partitions, librdkafka", load: b.fetch(with(kibibyte, func(w *workload) { w.partitions = 100 }))},
 				{name: "100 B, lz4, librdkafka", load: b.fetch(with(small, func(w *workload) { w.codec = "lz4" }))},
-				{name: "1 KiB, librdkafka, from disk", load: b.fetch(with(kibibyte, func(w *workload) { w.cold = true }))},
+				{name: "1 KiB, librdkafka, from disk", load: b.fetch(with(kibibyte, cold))},
 			},
 		},
 		{
@@ -182,7 +197,7 @@ func (b *bench) coordinatorSections() []section {
 		{
 			Section: results.Section{Name: "storm", Title: "Producers that write once, and others", Metrics: []results.Metric{rate, p99, cpuEach},
 				About: "Each producer of `ottla storm` gets an id, writes one record of 100 bytes, and ends. Meanwhile, a steady producer writes a record every 5 ms. Its 99th percentile shows the effect on other clients."},
-			brokers: all,
+			brokers: asShipped,
 			rows: []row{
 				{name: "Each writes to 100 partitions", load: b.storm(100, storm.Wide)},
 				{name: "A steady producer, alone", load: b.bystander(0)},
@@ -221,6 +236,12 @@ func (b *bench) memorySections() []section {
 				Metrics: []results.Metric{{Name: "end", Title: "the end"}, {Name: "entries", Title: "producers of partitions"}, memory}},
 			brokers: asShipped, fresh: true, options: bed.Options{Heap: deadlyHeap, Config: []string{"log.cleaner.dedupe.buffer.size=8388608"}},
 			rows: []row{{name: "Storm", load: b.deadly}},
+		},
+		{
+			Section: results.Section{Name: "entries", Title: "100 million entries", Metrics: entriesMetrics(),
+				About: "An entry is the state of one producer on one partition. Each producer of `ottla storm --mode wide` writes one record to each of 200 partitions. The rows show the new entries a second while the store grows."},
+			brokers: []results.Broker{results.Ottla}, fresh: true,
+			rows: []row{{name: "Entries", load: b.entries(100_000_000)}},
 		},
 		{
 			Section: results.Section{Name: hundredMillion, Title: "100 million producers", Metrics: rememberedMetrics, About: "As in *Memory and restart*, for Ottla alone."},

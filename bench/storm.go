@@ -34,12 +34,17 @@ func (b *bench) storm(partitions int, mode storm.Mode) load {
 			if mode == storm.Wide {
 				o.Connections = 4
 			}
-			done, err := storm.Run(ctx, o, nil)
+			first, err := b.takeReading(k, 0)
 			if err != nil {
 				return err
 			}
+			done, err := storm.Run(ctx, o, nil)
+			last, errReading := b.takeReading(k, 0)
+			if err := errors.Join(err, errReading); err != nil {
+				return err
+			}
 			l := done.Loads[0]
-			s = values(map[string]float64{"rate": l.PushesPerSecond, "p99": l.Latency.P99})
+			s = last.withCores(first, map[string]float64{"rate": l.PushesPerSecond, "p99": l.Latency.P99})
 			for _, p := range done.Processes {
 				s.Values["cpu-each"] = p.CPUSeconds * 1e6 / float64(l.Pushes)
 			}

@@ -17,6 +17,7 @@ import (
 type workload struct {
 	java        bool // Kafka's own tools; else librdkafka's
 	recordBytes int
+	batchBytes  int // the largest batch that a consumer finds; 0 means 1 MB
 	partitions  int
 	codec       string
 	secured     bool // over TLS, with a SCRAM login
@@ -27,6 +28,8 @@ type workload struct {
 const (
 	endless = "1000000000" // records: the measurement ends before
 	toolMax = time.Minute  // for one measurement, which takes seconds
+
+	oneRecord = 2000 // as batchBytes: a batch holds one record of 1 KiB
 )
 
 // What the tools are told beside the workload. rdkafka_performance sets linger.ms=1000 by itself.
@@ -63,51 +66,6 @@ func (b *bench) producer(k *bed.Broker, w workload, topic, count string) ([]stri
 	return b.bed.Rdkafka(k, w.secured, args...), column("dr")
 }
 
-// fetch reads what was written before: the warm-up writes it, once for each broker.
-func (b *bench) fetch(w workload) load {
-	topics := map[string]string{} // by the broker's directory
-	perSecond := 1_250_000.0
-	if w.recordBytes < 1024 {
-		perSecond = 4_000_000
-	}
-	count := int64(perSecond * b.seconds(2).Seconds())
-	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
-		topic := topics[k.Data]
-		if topic == "" {
-			topic = fmt.Sprintf("fetch-%d", time.Now().UnixNano())
-			if err := k.CreateTopic(ctx, topic, w.partitions); err != nil {
-				return s, err
-			}
-			fill := workload{recordBytes: w.recordBytes, codec: w.codec}
-			command, _ := b.producer(k, fill, topic, strconv.FormatInt(count, 10))
-			// It may end with 1 though all is delivered, if its last delivery still counts as queued: too few are noticed below.
-			_ = b.bed.Follow(ctx, command, func(string) bool { return true })
-			topics[k.Data] = topic
-			if err := b.bed.Sync(ctx); err != nil {
-				return s, err
-			}
-		}
-		if w.cold {
-			err = b.bed.DropCache(ctx)
-		} else {
-			err = k.CacheTopic(topic)
-		}
-		if err != nil {
-			return s, err
-		}
-		n := strconv.FormatInt(count, 10)
-		if w.java {
-			command := b.bed.Java(k, w.secured, "ConsumerPerformance", append([]string{"--topic", topic, "--num-records", n}, javaConsumer...)...)
-			return b.watch(ctx, k, command, fetchedRecords, w)
-		}
-		args := append([]string{"-t", topic, "-c", n}, rdkafkaConsumer...)
-		for p := range w.partitions {
-			args = append(args, "-p", strconv.Itoa(p))
-		}
-		return b.watch(ctx, k, b.bed.Rdkafka(k, w.secured, args...), column("msgs"), w)
-	}
-}
-
 // watch runs a tool, reads how many records it has moved, and measures two seconds of it, or less if it ends before. They begin half a
 // second after its first record, and with Java two seconds: by then its own compiler has done most of its work.
 func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, records counter, w workload) (results.Sample, error) {
@@ -140,22 +98,30 @@ func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, reco
 	return last.since(first, w), nil
 }
 
-// reading is the progress of a load: the records that the tool has moved, and the processor time that the broker has used.
+// reading is the progress of a load: the records that the tool has moved, and the processor time that the broker and the
+// client have used.
 type reading struct {
-	at      time.Time
-	records int64
-	cpu     time.Duration
+	at             time.Time
+	records        int64
+	cpu, clientCPU time.Duration
 }
 
-func takeReading(k *bed.Broker, records int64) (reading, error) {
+func (b *bench) takeReading(k *bed.Broker, records int64) (reading, error) {
 	usage, err := k.Usage()
-	return reading{time.Now(), records, usage.CPU}, err
+	return reading{time.Now(), records, usage.CPU, b.bed.ClientCPU()}, err
 }
 
 // since returns the throughput and the processor time between two readings.
 func (r reading) since(first reading, w workload) results.Sample {
 	megabytes := float64(r.records-first.records) * float64(w.recordBytes) / 1e6
-	return values(map[string]float64{"throughput": megabytes / r.at.Sub(first.at).Seconds(), "cpu": (r.cpu - first.cpu).Seconds() / (megabytes / 1000)})
+	return r.withCores(first, map[string]float64{"throughput": megabytes / r.at.Sub(first.at).Seconds(), "cpu": (r.cpu - first.cpu).Seconds() / (megabytes / 1000)})
+}
+
+// withCores returns a sample of the values, and of the cores that the broker and the client used between two readings.
+func (r reading) withCores(first reading, v map[string]float64) results.Sample {
+	seconds := r.at.Sub(first.at).Seconds()
+	v[results.BrokerCores], v[results.ClientCores] = (r.cpu-first.cpu).Seconds()/seconds, (r.clientCPU-first.clientCPU).Seconds()/seconds
+	return values(v)
 }
 
 // follow runs a tool and calls next for each line that reports records, until next returns false. That leaves the start of the tool out.
@@ -167,7 +133,7 @@ func (b *bench) follow(ctx context.Context, k *bed.Broker, command []string, rec
 			return true
 		}
 		var now reading
-		now, ended = takeReading(k, n)
+		now, ended = b.takeReading(k, n)
 		return ended == nil && next(now)
 	})
 	return errors.Join(err, ended)

@@ -25,6 +25,8 @@ type Bed struct {
 	libs    string // Apache Kafka's jars
 	rdkafka string // librdkafka's rdkafka_performance
 	files   int    // made so far
+
+	followed int // the process id of the tool that Follow runs, or 0
 }
 
 // runDir is the directory of a run, with its process id.
@@ -144,6 +146,8 @@ func (b *Bed) Follow(ctx context.Context, command []string, next func(line strin
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	b.followed = cmd.Process.Pid
+	defer func() { b.followed = 0 }()
 	enough, last := false, ""
 	for lines := newLines(out); lines.Scan(); {
 		if last = lines.Text(); !next(last) {

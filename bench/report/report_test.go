@@ -43,6 +43,26 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestClientLimitAndWarmUp(t *testing.T) {
+	for _, c := range []struct {
+		client, kafka float64
+		marked        bool
+	}{{1.4, 0.5, true}, {1.2, 0.8, false}, {0.5, 0.1, false}} {
+		run := example()
+		for i, s := range run.Samples {
+			run.Samples[i].Seconds, s.Values[results.ClientCores] = 35, c.client
+			if s.Broker == results.Kafka {
+				s.Values[results.BrokerCores] = c.kafka
+			}
+		}
+		run.Samples = append(run.Samples, run.Samples[0])
+		table := tableOf(run, run.Sections[0])
+		if marked := strings.Contains(table.Main(), "†"); marked != c.marked || table.WarmUp() != "70" {
+			t.Errorf("%+v: marked is %v, and the warm-up took %q", c, marked, table.WarmUp())
+		}
+	}
+}
+
 func TestLowerIsBetter(t *testing.T) {
 	l := &line{better: results.Lower, cells: map[results.Broker]*cell{results.Kafka: {values: []float64{4}}, results.Ottla: {values: []float64{1}}}}
 	if times, clear, ok := l.compare(results.Kafka, results.Ottla); times != 4 || !clear || !ok {

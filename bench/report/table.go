@@ -50,6 +50,42 @@ func (t *Table) Measured() string {
 	return day + ", commit " + cmp.Or(t.Commit, t.Run.Commit) + ", " + in
 }
 
+// WarmUp lists for each row how long Kafka ran its load before it had settled.
+func (t *Table) WarmUp() string {
+	var rows []string
+	seconds := map[string]float64{}
+	for _, s := range t.Run.Samples {
+		if s.Section == t.Name && s.Round == 0 && s.Seconds > 0 {
+			if seconds[s.Row] == 0 {
+				rows = append(rows, s.Row)
+			}
+			seconds[s.Row] += s.Seconds
+		}
+	}
+	for i, row := range rows {
+		rows[i] = fmt.Sprintf("%.0f", seconds[row])
+	}
+	return strings.Join(rows, ", ")
+}
+
+// clientLimits reports whether the client, not the broker, set the rate of a row. That is so if, with each broker as
+// shipped, the client kept a core busy and took at least twice the broker's processor time.
+func (t *Table) clientLimits(row string) bool {
+	const busyCore = 0.9
+	for _, broker := range []results.Broker{results.Kafka, results.Ottla} {
+		var runs, clientCores, brokerCores float64
+		for _, s := range t.samples {
+			if s.Row == row && s.Broker == broker {
+				runs, clientCores, brokerCores = runs+1, clientCores+s.Values[results.ClientCores], brokerCores+s.Values[results.BrokerCores]
+			}
+		}
+		if runs == 0 || clientCores < busyCore*runs || clientCores < 2*brokerCores {
+			return false
+		}
+	}
+	return true
+}
+
 // columns are the brokers, in their order.
 var columns = []struct {
 	broker results.Broker
@@ -77,6 +113,7 @@ var comparisons = []struct {
 
 // line is a line of a table: a metric of a row.
 type line struct {
+	row    string
 	title  string
 	better results.Better
 	cells  map[results.Broker]*cell
@@ -103,7 +140,7 @@ func (t *Table) lines(details bool) (out []*line) {
 			}
 			l := rows[s.Row]
 			if l == nil {
-				l = &line{title: title(s.Row, m), better: m.Better, cells: map[results.Broker]*cell{}}
+				l = &line{row: s.Row, title: title(s.Row, m), better: m.Better, cells: map[results.Broker]*cell{}}
 				rows[s.Row] = l
 				out = append(out, l)
 			}
@@ -176,6 +213,9 @@ func (t *Table) markdown(lines []*line) string {
 	head, table := []string{""}, make([][]string, len(lines))
 	for i, l := range lines {
 		table[i] = []string{l.title}
+		if t.clientLimits(l.row) {
+			table[i][0] += " †"
+		}
 	}
 	add := func(title string, text func(*line) string) {
 		column := make([]string, len(lines))

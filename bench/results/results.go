@@ -67,7 +67,16 @@ type Sample struct {
 	Texts   map[string]string  `json:"texts,omitempty"` // values in words
 	Note    string             `json:"note,omitempty"`  // what went wrong
 	Curve   [][2]float64       `json:"curve,omitempty"` // resident memory in MiB along what the broker had to remember
+
+	Seconds         float64 `json:"seconds,omitempty"`          // of the whole run, with its preparation
+	CompilerSeconds float64 `json:"compiler_seconds,omitempty"` // processor time of the JVM's compilers, in round 0
 }
+
+// BrokerCores and ClientCores are the keys in Sample.Values of the processor time divided by the elapsed time.
+const (
+	BrokerCores = "broker-cores"
+	ClientCores = "client-cores"
+)
 
 // Setting is something that brokers or clients were told.
 type Setting struct {

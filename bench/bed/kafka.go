@@ -1,0 +1,77 @@
+package bed
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ottla/bench/results"
+	"ottla/internal/measure"
+)
+
+// Become switches a running Kafka between results.Kafka and results.KafkaFsync, so that one warm JVM serves both.
+func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
+	if kind == k.Kind {
+		return nil
+	}
+	setting := never
+	if kind == results.KafkaFsync {
+		setting = each
+	}
+	name, value, _ := strings.Cut(setting, "=")
+	return k.Admin(ctx, func(ctx context.Context, admin *kadm.Client) error {
+		responses, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: name, Value: &value}})
+		if err == nil {
+			err = responses[0].Err
+		}
+		if err != nil {
+			return fmt.Errorf("failed to set %s: %w", setting, err)
+		}
+		k.Kind = kind
+		return k.Await(ctx, time.Minute, func() bool { // The controller responds before the broker has the change.
+			described, _ := admin.DescribeBrokerConfigs(ctx)
+			for _, broker := range described {
+				for _, c := range broker.Configs {
+					if c.Key == name && c.MaybeValue() == value {
+						return true
+					}
+				}
+			}
+			return false
+		})
+	})
+}
+
+// CompilerCPU returns the processor time that the JVM's just-in-time compilers have taken.
+func (k *Broker) CompilerCPU() (sum time.Duration, err error) {
+	tasks := fmt.Sprintf("/proc/%d/task/", k.PID())
+	threads, err := os.ReadDir(tasks)
+	found := false
+	for _, thread := range threads {
+		// The names are "C1 CompilerThread0" and "C2 CompilerThread0", of which Linux keeps 15 characters.
+		if name, _ := os.ReadFile(tasks + thread.Name() + "/comm"); !strings.Contains(string(name), "CompilerThre") {
+			continue
+		}
+		stat, _ := os.ReadFile(tasks + thread.Name() + "/schedstat") // The thread may have exited.
+		running, _, _ := strings.Cut(string(stat), " ")
+		if nanoseconds, err := strconv.ParseInt(running, 10, 64); err == nil {
+			sum, found = sum+time.Duration(nanoseconds), true
+		}
+	}
+	if err == nil && !found {
+		err = fmt.Errorf("%s has no schedstat of a compiler thread", tasks)
+	}
+	return sum, err
+}
+
+// ClientCPU returns the processor time of this process, which runs the Go clients, and of the tool that Follow runs.
+func (b *Bed) ClientCPU() time.Duration {
+	self, _ := measure.ReadProcess(os.Getpid())
+	tool, _ := measure.ReadProcess(b.followed) // It stays readable until Follow has waited for it.
+	return self.CPU + tool.CPU
+}

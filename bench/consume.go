@@ -1,0 +1,160 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/bench/bed"
+	"ottla/bench/results"
+)
+
+// leanConsumers is how many lean consumers share the partitions of a topic, as the members of a group would.
+const leanConsumers = 4
+
+// backlog identifies a topic that was filled for consumers.
+type backlog struct {
+	broker                              *bed.Broker
+	recordBytes, batchBytes, partitions int
+	codec                               string
+}
+
+// records returns how many records a consumer of the workload finds: more than a real client reads in a measurement.
+func (b *bench) records(w workload) int64 {
+	perSecond := 1_250_000.0
+	switch {
+	case w.batchBytes == oneRecord:
+		perSecond = 100_000 // They are slow to write, and only lean consumers read them, again and again.
+	case w.recordBytes < 1024:
+		perSecond = 4_000_000
+	}
+	return int64(perSecond * b.seconds(2).Seconds())
+}
+
+// prepare returns a topic with the records of the workload, in the page cache or not. Rows share such topics until the
+// end of their section.
+func (b *bench) prepare(ctx context.Context, k *bed.Broker, w workload) (string, error) {
+	key := backlog{k, w.recordBytes, w.batchBytes, w.partitions, w.codec}
+	topic := b.backlogs[key]
+	if topic == "" {
+		topic = fmt.Sprintf("fetch-%d-%d", len(b.run.Samples), len(b.backlogs))
+		if err := k.CreateTopic(ctx, topic, w.partitions); err != nil {
+			return "", err
+		}
+		if err := errors.Join(fill(ctx, k, topic, w, b.records(w)), b.bed.Sync(ctx)); err != nil {
+			return "", err
+		}
+		b.backlogs[key] = topic
+	}
+	if w.cold {
+		return topic, b.bed.DropCache(ctx)
+	}
+	return topic, k.CacheTopic(topic)
+}
+
+// deleteBacklogs deletes the topics of prepare.
+func (b *bench) deleteBacklogs(ctx context.Context) (err error) {
+	for key, topic := range b.backlogs {
+		if key.broker.Alive() {
+			err = errors.Join(err, key.broker.DeleteTopic(ctx, topic))
+		}
+	}
+	clear(b.backlogs)
+	return err
+}
+
+// fill writes count records. Each partition gets about a megabyte in turn, so that batches are full.
+func fill(ctx context.Context, k *bed.Broker, topic string, w workload, count int64) error {
+	const turnBytes = 950_000
+	codec, batchBytes := kgo.NoCompression(), 1_000_000
+	if w.codec == "lz4" {
+		codec = kgo.Lz4Compression()
+	}
+	turn := int64(turnBytes / (w.recordBytes + 10))
+	if w.batchBytes > 0 {
+		batchBytes, turn = w.batchBytes, 1 // A request has one batch for each partition.
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(k.Addr), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(int32(batchBytes)), kgo.MaxBufferedRecords(200_000))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	value := bytes.Repeat([]byte("ottla "), w.recordBytes)[:w.recordBytes]
+	for i := int64(0); i < count && ctx.Err() == nil; i++ {
+		client.Produce(ctx, &kgo.Record{Partition: int32(i / turn % int64(w.partitions)), Value: value}, func(_ *kgo.Record, err error) {
+			if err != nil {
+				cancel(err)
+			}
+		})
+	}
+	return errors.Join(client.Flush(ctx), context.Cause(ctx))
+}
+
+// fetch reads a topic with the tool of librdkafka or of Kafka.
+func (b *bench) fetch(w workload) load {
+	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
+		topic, err := b.prepare(ctx, k, w)
+		if err != nil {
+			return results.Sample{}, err
+		}
+		n := strconv.FormatInt(b.records(w), 10)
+		if w.java {
+			command := b.bed.Java(k, w.secured, "ConsumerPerformance", slices.Concat([]string{"--topic", topic, "--num-records", n}, javaConsumer)...)
+			return b.watch(ctx, k, command, fetchedRecords, w)
+		}
+		args := append([]string{"-t", topic, "-c", n}, rdkafkaConsumer...)
+		for p := range w.partitions {
+			args = append(args, "-p", strconv.Itoa(p))
+		}
+		return b.watch(ctx, k, b.bed.Rdkafka(k, w.secured, args...), column("msgs"), w)
+	}
+}
+
+// fetchLean reads a topic with lean consumers. From the page cache they read it again and again, and from disk once.
+func (b *bench) fetchLean(w workload) load {
+	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
+		topic, err := b.prepare(ctx, k, w)
+		if err != nil {
+			return results.Sample{}, err
+		}
+		b.beginCounting(k)
+		first, err := b.takeReading(k, 0)
+		if err != nil {
+			return results.Sample{}, err
+		}
+		var (
+			consumers sync.WaitGroup
+			records   atomic.Int64
+			errs      [leanConsumers]error
+		)
+		for i := range leanConsumers {
+			c := leanConsumer{topic: topic, records: &records}
+			for p := i; p < w.partitions; p += leanConsumers {
+				c.partitions = append(c.partitions, int32(p))
+			}
+			if !w.cold {
+				c.until = first.at.Add(b.counted())
+			}
+			consumers.Go(func() { errs[i] = c.run(ctx, k.Addr) })
+		}
+		consumers.Wait()
+		last, err := b.takeReading(k, records.Load())
+		if w.cold && last.records != b.records(w) {
+			err = errors.Join(err, fmt.Errorf("read %d of %d records", last.records, b.records(w)))
+		}
+		if err := errors.Join(append(errs[:], err)...); err != nil {
+			return results.Sample{}, err
+		}
+		return last.since(first, w), nil
+	}
+}

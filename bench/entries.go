@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ottla/bench/bed"
+	"ottla/bench/results"
+	"ottla/internal/storm"
+)
+
+const (
+	entriesPartitions = 200
+	entriesSteps      = 10
+)
+
+// entriesMetrics are the rate and the processor time of each tenth of the entries.
+func entriesMetrics() (metrics []results.Metric) {
+	for step := 1; step <= entriesSteps; step++ {
+		title := fmt.Sprintf("from %d to %d %%", (step-1)*100/entriesSteps, step*100/entriesSteps)
+		metrics = append(metrics,
+			results.Metric{Name: fmt.Sprint("rate-", step), Title: title, Unit: rate.Unit, Better: results.Higher},
+			results.Metric{Name: fmt.Sprint("cpu-", step), Title: title, Unit: cpuEach.Unit, Better: results.Lower, Detail: true})
+	}
+	return append(metrics, results.Metric{Name: "kept", Title: "the last rate divided by the first", Better: results.Higher}, memory)
+}
+
+// entries has the broker store n producer entries, and measures whether that gets slower.
+func (b *bench) entries(n int64) load {
+	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
+		const topic = storm.TopicPrefix + "entries"
+		s := values(map[string]float64{})
+		if err := k.CreateTopic(ctx, topic, entriesPartitions); err != nil {
+			return s, err
+		}
+		o := stormOf(k, topic, time.Hour)
+		o.Mode, o.Partitions, o.Connections, o.RecordBytes = storm.Wide, entriesPartitions, 4, 16
+		o.MaxProducers, o.Keep = b.number(n)/entriesPartitions/entriesSteps, true
+		for step := 1; step <= entriesSteps; step++ {
+			first, err := b.takeReading(k, 0)
+			if err != nil {
+				return s, err
+			}
+			done, err := storm.Run(ctx, o, nil)
+			if err != nil {
+				return s, err
+			}
+			last, err := b.takeReading(k, done.Loads[0].Entries)
+			if err != nil {
+				return s, err
+			}
+			perSecond, each := float64(last.records)/last.at.Sub(first.at).Seconds(), float64((last.cpu-first.cpu).Microseconds())/float64(last.records)
+			s.Values[fmt.Sprint("rate-", step)], s.Values[fmt.Sprint("cpu-", step)] = perSecond, each
+			s.Values["kept"] = perSecond / s.Values["rate-1"]
+			fmt.Fprintf(b.log, "step %d of %d: %.0f entries a second, %.1f µs each\n", step, entriesSteps, perSecond, each)
+		}
+		usage, err := k.Usage()
+		s.Values[memory.Name] = float64(usage.RSSBytes) / mebibyte
+		return s, err
+	}
+}

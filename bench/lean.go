@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+)
+
+// leanVersion is the last version of Fetch that identifies topics by name.
+const leanVersion = 12
+
+// leanConsumer costs little more than receiving the bytes, so that the broker limits its rate. It fetches with the
+// default sizes of Kafka's Java consumer, and reads only the headers of the batches.
+type leanConsumer struct {
+	topic      string
+	partitions []int32
+	until      time.Time     // it starts again at the end of the topic until then; if zero, it reads the topic once
+	records    *atomic.Int64 // counts what it has received
+}
+
+func (c leanConsumer) run(ctx context.Context, address string) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(toolMax)); err != nil {
+		return err
+	}
+	request := kmsg.NewPtrFetchRequest()
+	request.Version, request.MaxBytes, request.MinBytes, request.MaxWaitMillis = leanVersion, 50<<20, 1, 500
+	request.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic}}
+	wanted := &request.Topics[0].Partitions
+	for _, index := range c.partitions {
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.PartitionMaxBytes = index, 1<<20
+		*wanted = append(*wanted, p)
+	}
+	var buffer []byte
+	for len(*wanted) > 0 && ctx.Err() == nil && (c.until.IsZero() || time.Now().Before(c.until)) {
+		var response *kmsg.FetchResponse
+		if response, buffer, err = exchange(conn, request, buffer); err != nil {
+			return err
+		}
+		if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != len(*wanted) {
+			return errors.Join(errors.New("a response lacks partitions"), kerr.ErrorForCode(response.ErrorCode))
+		}
+		for i, p := range response.Topics[0].Partitions {
+			if err := c.advance(&(*wanted)[i], p); err != nil {
+				return fmt.Errorf("partition %d: %w", p.Partition, err)
+			}
+		}
+		*wanted = slices.DeleteFunc(*wanted, func(p kmsg.FetchRequestTopicPartition) bool { return p.FetchOffset < 0 })
+	}
+	return ctx.Err()
+}
+
+// advance moves the offset past the complete batches of a response, and to -1 if the partition is finished.
+func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.FetchResponseTopicPartition) error {
+	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+		return err
+	}
+	from := wanted.FetchOffset
+	for data := p.RecordBatches; len(data) >= batch.HeaderSize; {
+		h, err := batch.DecodeHeader(data)
+		if err != nil || h.BaseOffset != wanted.FetchOffset {
+			return errors.Join(fmt.Errorf("received no batch at offset %d", wanted.FetchOffset), err)
+		}
+		if h.Size() > int64(len(data)) {
+			break // Kafka fills the response with the start of the next batch.
+		}
+		wanted.FetchOffset, data = h.LastOffset()+1, data[h.Size():]
+	}
+	c.records.Add(wanted.FetchOffset - from)
+	if wanted.FetchOffset == p.HighWatermark {
+		wanted.FetchOffset = 0
+		if c.until.IsZero() {
+			wanted.FetchOffset = -1
+		}
+	}
+	return nil
+}
+
+// exchange sends a request and reads its response, which refers to the returned buffer.
+func exchange(conn net.Conn, request *kmsg.FetchRequest, buffer []byte) (*kmsg.FetchResponse, []byte, error) {
+	const headerBytes = 5 // the correlation id, and no tags
+	buffer = kmsg.NewRequestFormatter().AppendRequest(buffer[:0], request, 0)
+	if _, err := conn.Write(buffer); err != nil {
+		return nil, nil, err
+	}
+	if _, err := io.ReadFull(conn, buffer[:4]); err != nil {
+		return nil, nil, err
+	}
+	size := max(int(binary.BigEndian.Uint32(buffer)), headerBytes)
+	buffer = slices.Grow(buffer[:0], size)[:size]
+	if _, err := io.ReadFull(conn, buffer); err != nil {
+		return nil, nil, err
+	}
+	response := &kmsg.FetchResponse{Version: leanVersion}
+	return response, buffer, response.ReadFrom(buffer[headerBytes:])
+}

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ottla/bench/bed"
+	"ottla/bench/results"
+)
+
+// A load on Kafka has settled when its results have stopped improving and the JVM has stopped compiling. Either alone
+// is not enough: noise hides a slow improvement, and heap and caches grow without any compilation.
+const (
+	settleRuns        = 2    // the last runs that are compared with as many before them
+	settleGainMax     = 1.10 // how many times better they may be
+	settleCompilerMax = 0.05 // the share of a core that the compilers may take during them
+	settleMax         = 4 * time.Minute
+)
+
+// warm repeats a load on Kafka until it has settled. These runs are recorded as round 0.
+//
+// With fsync it is the same JVM, which has settled without fsync just before. Only the compilers are watched then.
+func (b *bench) warm(ctx context.Context, s section, r row, k *bed.Broker) error {
+	first := len(b.run.Samples)
+	for began := time.Now(); ctx.Err() == nil; {
+		before, err := k.CompilerCPU()
+		if err != nil {
+			return err
+		}
+		b.record(ctx, s.Name, r, k, 0)
+		runs := b.run.Samples[first:]
+		last := &runs[len(runs)-1]
+		if last.Note != "" || !k.Alive() {
+			return nil
+		}
+		after, err := k.CompilerCPU()
+		if err != nil {
+			return err
+		}
+		last.CompilerSeconds = (after - before).Seconds()
+		if compiled(runs) && (k.Kind == results.KafkaFsync || steady(runs, s.Metrics)) {
+			break
+		}
+		if time.Since(began) > settleMax {
+			last.Note = fmt.Sprintf("the load had not settled after %v", settleMax)
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// compiled reports whether the JVM's compilers were almost idle during the last runs.
+func compiled(runs []results.Sample) bool {
+	var compiler, elapsed float64
+	for _, s := range runs[max(len(runs)-settleRuns, 0):] {
+		compiler, elapsed = compiler+s.CompilerSeconds, elapsed+s.Seconds
+	}
+	return compiler <= settleCompilerMax*elapsed
+}
+
+// steady reports whether the last runs were no better than those before them. It ignores the 99th percentiles, which
+// single pauses decide.
+func steady(runs []results.Sample, metrics []results.Metric) bool {
+	n := len(runs)
+	if n < 2*settleRuns {
+		return false
+	}
+	for _, m := range metrics {
+		if slices.Contains([]results.Metric{ackP99, readP99, p99}, m) {
+			continue
+		}
+		var earlier, later float64
+		for i := range settleRuns {
+			earlier += runs[n-1-settleRuns-i].Values[m.Name]
+			later += runs[n-1-i].Values[m.Name]
+		}
+		if m.Better == results.Higher && later > settleGainMax*earlier || m.Better == results.Lower && earlier > settleGainMax*later {
+			return false
+		}
+	}
+	return true
+}
