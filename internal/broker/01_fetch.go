@@ -77,6 +77,7 @@ type fetchPart struct {
 	highWater, logStart int64
 	stable              int64 // the last stable offset
 	data                []byte
+	span                *seglog.Span       // in place of data, if the records are sent from their file
 	aborted             []pidstore.Aborted // with data in the answer
 	diverges            bool
 	divergingEpoch      int32
@@ -85,6 +86,14 @@ type fetchPart struct {
 
 	next     int64 // offset behind what was counted
 	readable int64 // bytes counted for min_bytes
+}
+
+// size returns the bytes of records in the response.
+func (p *fetchPart) size() int64 {
+	if p.span != nil {
+		return p.span.Len()
+	}
+	return int64(len(p.data))
 }
 
 // fetch is one fetch request, its reply and its answer.
@@ -242,9 +251,10 @@ func (f *fetch) readAll(load *loadBound) error {
 			continue
 		}
 		if err := f.read(load, part, left, first); err != nil {
+			f.Release()
 			return err
 		}
-		if n := int64(len(part.data)); n > 0 {
+		if n := part.size(); n > 0 {
 			first = false
 			left = max(left-n, 0)
 		}
@@ -301,6 +311,9 @@ func (f *fetch) readRecords(ctx context.Context, part *fetchPart, end, left int6
 		part.readable = max(int64(part.want.bytesMax), 1)
 		return nil
 	}
+	if f.locate(ctx, part, bytesMax, end) {
+		return nil
+	}
 	r, aborted, err := f.readPartition(ctx, part, fetchBuffer(bytesMax, part.highWater-part.want.offset), part.want.offset, int(bytesMax), first)
 	r.Data = fitBuffer(r.Data)
 	f.giveBack(bytesMax - int64(len(r.Data)))
@@ -312,9 +325,26 @@ func (f *fetch) readRecords(ctx context.Context, part *fetchPart, end, left int6
 	default:
 		part.data, part.aborted = r.Data, aborted
 		part.highWater, part.stable, part.logStart = r.HighWatermark, r.Stable, r.LogStart
-		f.count(part, r.Data, end)
+		f.count(part, part.size(), offsetBehind(r.Data, part.next), end)
 	}
 	return nil
+}
+
+// locate finds records that the connection can send straight from their file, and reports whether there are any. They
+// count against the budget of responses like copied ones.
+func (f *fetch) locate(ctx context.Context, part *fetchPart, bytesMax, end int64) bool {
+	if f.session == nil || !f.session.SendsFiles {
+		return false
+	}
+	r := part.p.Locate(ctx, part.want.offset, int(bytesMax), f.readCommitted)
+	if r.Span == nil {
+		return false
+	}
+	f.giveBack(bytesMax - r.Len())
+	part.span, part.aborted = r.Span, r.Aborted
+	part.highWater, part.stable, part.logStart = r.HighWatermark, r.Stable, r.LogStart
+	f.count(part, r.Len(), r.Next, end)
+	return true
 }
 
 // end is where the records end that the client may see.
@@ -437,8 +467,12 @@ func (f *fetch) giveBack(n int64) {
 // Release implements wire.Releaser.
 func (f *fetch) Release() {
 	for i := range f.parts {
-		keepBuffer(f.parts[i].data)
-		f.parts[i].data = nil
+		part := &f.parts[i]
+		keepBuffer(part.data)
+		if part.span != nil {
+			part.span.Release()
+		}
+		part.data, part.span = nil, nil
 	}
 	f.giveBack(f.acquired)
 }

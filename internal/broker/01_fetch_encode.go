@@ -1,6 +1,10 @@
 package broker
 
-import "net"
+import (
+	"net"
+
+	"ottla/internal/wire"
+)
 
 // Key implements wire.Response.
 func (f *fetch) Key() int16 { return 1 }
@@ -10,7 +14,7 @@ func (f *fetch) IsFlexible() bool { return f.version >= fetchFlexibleV }
 
 // AppendTo implements wire.Response.
 func (f *fetch) AppendTo(dst []byte) []byte {
-	return f.encode(dst, func(e *encoder, data []byte) { e.b = append(e.b, data...) })
+	return f.encode(dst, func(e *encoder, p *fetchPart) { e.b = append(e.b, p.data...) })
 }
 
 // segmentBytesMin is the least size of records that is worth a buffer of its own.
@@ -19,20 +23,30 @@ const segmentBytesMin = 4 << 10
 // AppendBuffers implements wire.SegmentedResponse: records are not copied.
 func (f *fetch) AppendBuffers(dst net.Buffers) net.Buffers {
 	from := 0
-	rest := f.encode(nil, func(e *encoder, data []byte) {
-		if len(data) < segmentBytesMin {
-			e.b = append(e.b, data...)
+	rest := f.encode(nil, func(e *encoder, p *fetchPart) {
+		if p.span == nil && len(p.data) < segmentBytesMin {
+			e.b = append(e.b, p.data...)
 			return
 		}
 		// A later append may move e.b; what is cut off here stays as it is.
-		dst = append(dst, e.b[from:len(e.b):len(e.b)], data)
+		dst = append(dst, e.b[from:len(e.b):len(e.b)], p.data) // nil for a span
 		from = len(e.b)
 	})
 	return append(dst, rest[from:])
 }
 
+// Files implements wire.FileResponse.
+func (f *fetch) Files() (files []wire.FileRange) {
+	for i := range f.parts {
+		if span := f.parts[i].span; span != nil { // A part with records is never omitted.
+			files = append(files, span)
+		}
+	}
+	return files
+}
+
 // encode writes the answer; records puts in those of one partition.
-func (f *fetch) encode(dst []byte, records func(*encoder, []byte)) []byte {
+func (f *fetch) encode(dst []byte, records func(*encoder, *fetchPart)) []byte {
 	e := &encoder{b: dst, flexible: f.IsFlexible()}
 	e.int32(f.throttle)
 	if f.version >= fetchSessionMin {
@@ -71,7 +85,7 @@ func (f *fetch) eachTopic(fn func([]fetchPart)) int {
 	return runs
 }
 
-func (f *fetch) encodeTopic(e *encoder, parts []fetchPart, records func(*encoder, []byte)) bool {
+func (f *fetch) encodeTopic(e *encoder, parts []fetchPart, records func(*encoder, *fetchPart)) bool {
 	if f.version >= fetchTopicIDMin {
 		e.id(parts[0].key.id)
 	} else {
@@ -104,7 +118,7 @@ func (f *fetch) listsAborted(p *fetchPart) bool {
 }
 
 // encodePart says whether it named the leader.
-func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, []byte)) bool {
+func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, *fetchPart)) bool {
 	e.int32(p.key.index)
 	e.int16(p.code)
 	e.int64(p.highWater)
@@ -125,8 +139,8 @@ func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, []by
 	if f.version >= 11 {
 		e.int32(-1) // preferred read replica
 	}
-	e.bytesLen(len(p.data))
-	records(e, p.data)
+	e.bytesLen(int(p.size()))
+	records(e, p)
 	if !f.IsFlexible() {
 		return false
 	}

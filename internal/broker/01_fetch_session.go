@@ -360,7 +360,7 @@ func (s *fetchSession) settle(epoch int32, parts []fetchPart) bool {
 		}
 		remembered.resolvedName = p.resolvedName
 		p.omit = !remembered.mustAnswer(p)
-		if len(p.data) > 0 {
+		if p.size() > 0 {
 			remembered.unlink()
 			s.pushLocked(remembered)
 		}
@@ -370,7 +370,7 @@ func (s *fetchSession) settle(epoch int32, parts []fetchPart) bool {
 
 // mustAnswer is CachedPartition.maybeUpdateResponseData.
 func (p *sessionPart) mustAnswer(r *fetchPart) bool {
-	must := len(r.data) > 0 || p.highWater != r.highWater || p.logStart != r.logStart || r.diverges
+	must := r.size() > 0 || p.highWater != r.highWater || p.logStart != r.logStart || r.diverges
 	p.highWater, p.logStart = r.highWater, r.logStart
 	if r.code != codeNone {
 		p.highWater = -1 // so that the partition is answered when the error is gone

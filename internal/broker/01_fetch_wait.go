@@ -28,9 +28,9 @@ func (f *fetch) enough() bool {
 // count adds whole batches to what is readable. A partition that has more than fits
 // counts as full: it can give its share of min_bytes. end is that of before the data
 // was read: what came since is not what did not fit.
-func (f *fetch) count(part *fetchPart, data []byte, end int64) {
-	part.readable += int64(len(data))
-	part.next = offsetBehind(data, part.next)
+func (f *fetch) count(part *fetchPart, size, next, end int64) {
+	part.readable += size
+	part.next = next
 	if part.next < end {
 		part.readable = max(part.readable, int64(part.want.bytesMax), 1)
 	}
@@ -138,7 +138,7 @@ func (f *fetch) measurePart(ctx context.Context, part *fetchPart, scratch *[]byt
 	if err != nil {
 		return true
 	}
-	f.count(part, r.Data, f.end(s))
+	f.count(part, int64(len(r.Data)), offsetBehind(r.Data, part.next), f.end(s))
 	if *scratch = r.Data; cap(r.Data) > scratchBytesMax {
 		*scratch = nil
 	}

@@ -128,7 +128,7 @@ func (f *fetch) SetThrottle(millis int32) { f.throttle = millis }
 
 func (f *fetch) recordBytes() (total float64) {
 	for i := range f.parts {
-		total += float64(len(f.parts[i].data))
+		total += float64(f.parts[i].size())
 	}
 	return total
 }

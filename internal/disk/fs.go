@@ -96,6 +96,14 @@ type Writebacker interface {
 	StartWriteback(length int64) error
 }
 
+// Sender is a File whose bytes the kernel can send to a socket without copying them.
+type Sender interface {
+	// Load reads a range of the file into the page cache.
+	Load(offset, length int64) error
+	// SendTo writes a range of the file to a socket, within the socket's write deadline. It returns the bytes written.
+	SendTo(conn syscall.RawConn, offset, length int64) (int64, error)
+}
+
 // DirectAlignment is what addresses, offsets and lengths of direct writes are multiples of, in bytes.
 const DirectAlignment = 4096
 

@@ -13,7 +13,7 @@ import (
 
 const (
 	scanChunkBytes = 64 << 10 // read at once while batches are small
-	scanProbeBytes = 4 << 10  // read first, and where batches are larger than a chunk helps
+	scanProbeBytes = 4 << 10  // read first
 	// crcFrom is where the part of a batch that its checksum covers begins (the attributes).
 	crcFrom = 21
 )
@@ -88,7 +88,9 @@ func (s *Scanner) window(n int64) ([]byte, error) {
 		return (*s.buf)[s.Pos-s.at:][:n], nil
 	}
 	want := int64(scanChunkBytes)
-	if s.n == 0 || s.last > 2*scanProbeBytes {
+	if s.last > 2*scanProbeBytes {
+		want = n // The next batch is probably large too, so only its header is of use.
+	} else if s.n == 0 {
 		want = scanProbeBytes // most often a fetch knows where to begin, and looks at one header only
 	}
 	want = min(max(want, n), s.end-s.Pos)

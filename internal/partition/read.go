@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ottla/internal/batch"
+	"ottla/internal/pidstore"
 	"ottla/internal/producer"
 	"ottla/internal/seglog"
 )
@@ -125,6 +126,37 @@ func (p *Partition) Read(ctx context.Context, dst []byte, offset int64, bytesMax
 	// The offsets are taken after the read, so that the high watermark is never
 	// behind the records that go with it.
 	return ReadResult{Data: data, State: p.state(l)}, err
+}
+
+// Located is a result of Locate.
+type Located struct {
+	*seglog.Span
+	State
+	Aborted []pidstore.Aborted // only with readCommitted
+}
+
+// Locate is like Read or ReadCommitted, but leaves the batches in their file. If it returns no Span, the caller must use
+// one of those methods instead; see seglog.Log.Locate.
+func (p *Partition) Locate(ctx context.Context, offset int64, bytesMax int, readCommitted bool) (r Located) {
+	l, err := p.open(ctx)
+	if err != nil {
+		return r
+	}
+	forgetting := p.prod.Forgetting()
+	r.State = p.state(l)
+	if !readCommitted {
+		r.Span = l.Locate(offset, r.HighWatermark, bytesMax)
+		return r
+	}
+	if r.Span = l.Locate(offset, r.Stable, bytesMax); r.Span == nil {
+		return r
+	}
+	// As in ReadCommitted, the list is incomplete if compaction has dropped aborted transactions in the meantime.
+	if r.Aborted, err = p.prod.Aborted(offset, r.Next); err != nil || p.prod.Forgetting() != forgetting {
+		r.Release()
+		return Located{}
+	}
+	return r
 }
 
 // walkReadBytes is how much of a log Walk reads at a time.

@@ -109,6 +109,8 @@ func newConn(s *Server, nc net.Conn, l *Listener) *conn {
 		Responses:  s.responses,
 	}
 	c.session.Muter = c
+	_, plain := nc.(*net.TCPConn)
+	c.session.SendsFiles = plain && c.input.raw != nil
 	_, c.session.PassedOn = nc.(PassedOn)
 	return c
 }

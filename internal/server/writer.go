@@ -27,10 +27,11 @@ const (
 // serves another connection later.
 type writer struct {
 	conn     *conn
-	queue    chan *inFlight // nil in it: look whether the connection is busy
-	out      *[]byte        // gathered, nil between bursts
-	segments net.Buffers    // scratch: the body that follows out
-	vector   net.Buffers    // scratch: what writev gets and consumes
+	queue    chan *inFlight   // nil in it: look whether the connection is busy
+	out      *[]byte          // gathered, nil between bursts
+	segments net.Buffers      // scratch: the body that follows out
+	files    []wire.FileRange // the ranges for which the nil segments stand
+	vector   net.Buffers      // scratch: what writev gets and consumes
 }
 
 // writer returns one for a connection, to be run.
@@ -186,11 +187,10 @@ func (w *writer) encode(f *inFlight, response wire.Response) (err error) {
 	if err != nil {
 		return err
 	}
-	total := 0
-	for _, s := range w.segments {
-		total += len(s)
+	if r, ok := response.(wire.FileResponse); ok {
+		w.files = r.Files()
 	}
-	if total <= copyBytesMax {
+	if len(w.files) == 0 && w.bodyBytes() <= copyBytesMax {
 		for _, s := range w.segments {
 			*w.out = append(*w.out, s...)
 		}
@@ -203,23 +203,30 @@ func (w *writer) encode(f *inFlight, response wire.Response) (err error) {
 	return nil
 }
 
+// bodyBytes returns the size of the body that follows out.
+func (w *writer) bodyBytes() (total int) {
+	for _, s := range w.segments {
+		total += len(s)
+	}
+	for _, f := range w.files {
+		total += int(f.Len())
+	}
+	return total
+}
+
 // flush sends what is gathered: out, and the segments after it.
 func (w *writer) flush() {
 	if w.out == nil || len(*w.out) == 0 {
 		return
 	}
 	c := w.conn
-	total := len(*w.out)
-	for _, s := range w.segments {
-		total += len(s)
-	}
-	n, err := w.send(total)
+	n, err := w.send(len(*w.out) + w.bodyBytes())
 	if n > 0 && c.served {
 		c.answered.Store(true)
 	}
 	c.server.options.Metrics.BytesOut.Add(float64(n))
 	clear(w.segments)
-	w.segments = w.segments[:0]
+	w.segments, w.files = w.segments[:0], nil
 	*w.out = (*w.out)[:0]
 	if cap(*w.out) > 2*flushBytes {
 		w.putBuffer()
@@ -255,7 +262,7 @@ func (w *writer) send(total int) (int64, error) {
 	}
 	w.vector = append(append(w.vector[:0], *w.out), w.segments...)
 	defer clear(w.vector)
-	if total <= 2*writePieceBytes {
+	if len(w.files) == 0 && total <= 2*writePieceBytes {
 		return w.writeBuffers(w.vector)
 	}
 	return w.sendPieces(now.Add(transferTimeout(total)))
@@ -265,6 +272,7 @@ func (w *writer) send(total int) (int64, error) {
 func (w *writer) sendPieces(until time.Time) (sent int64, err error) {
 	c := w.conn
 	var scratch net.Buffers
+	files, from := w.files, int64(0) // The first of the files has been sent up to from.
 	for rest := w.vector; len(rest) > 0 && err == nil; {
 		now := time.Now()
 		c.writing.Store(int64(now.Sub(c.server.started)) + 1)
@@ -274,8 +282,16 @@ func (w *writer) sendPieces(until time.Time) (sent int64, err error) {
 		if err := c.nc.SetWriteDeadline(c.writeDeadline); err != nil {
 			return sent, err
 		}
+		var n int64
+		if rest[0] == nil {
+			n, err = files[0].SendTo(c.input.raw, from, min(files[0].Len()-from, writePieceBytes))
+			if sent, from = sent+n, from+n; from == files[0].Len() {
+				rest, files, from = rest[1:], files[1:], 0
+			}
+			continue
+		}
 		piece, left := scratch[:0], writePieceBytes
-		for len(rest) > 0 && left > 0 {
+		for len(rest) > 0 && rest[0] != nil && left > 0 {
 			b := rest[0][:min(left, len(rest[0]))]
 			piece, left = append(piece, b), left-len(b)
 			if rest[0] = rest[0][len(b):]; len(rest[0]) == 0 {
@@ -283,7 +299,6 @@ func (w *writer) sendPieces(until time.Time) (sent int64, err error) {
 			}
 		}
 		scratch = piece
-		var n int64
 		n, err = w.writeBuffers(piece)
 		sent += n
 	}

@@ -36,6 +36,11 @@ func AppendSegmented(dst []byte, segments net.Buffers, correlationID int32, r Se
 	for _, s := range segments[first:] {
 		size += len(s)
 	}
+	if r, ok := r.(FileResponse); ok {
+		for _, f := range r.Files() {
+			size += int(f.Len())
+		}
+	}
 	if size > math.MaxInt32 {
 		return dst[:start], segments[:first], fmt.Errorf("%w: %d bytes", ErrResponseTooLarge, size)
 	}

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,6 +54,9 @@ type Session struct {
 	// is about to build a big answer acquires its size and gives it back in its response's Release. Nil in
 	// tests that do not care.
 	Responses *Budget
+
+	// SendsFiles reports whether the connection can send a FileResponse. Only plain TCP can.
+	SendsFiles bool
 
 	// Muter puts off the next request of the client. Nil in tests that do not care.
 	Muter Muter
@@ -108,6 +112,20 @@ type Response interface {
 type SegmentedResponse interface {
 	Response
 	AppendBuffers(dst net.Buffers) net.Buffers
+}
+
+// FileResponse is a SegmentedResponse of which some parts may still be in files. Each nil buffer from AppendBuffers stands
+// for the next of these ranges. It may have ranges only if Session.SendsFiles is set.
+type FileResponse interface {
+	SegmentedResponse
+	Files() []FileRange
+}
+
+// FileRange is a range of a file. It is valid until its response is released.
+type FileRange interface {
+	Len() int64
+	// SendTo writes length bytes of the range, from its byte from on, and returns how many it has written.
+	SendTo(conn syscall.RawConn, from, length int64) (int64, error)
 }
 
 // Releaser is a Response that holds something, a pooled buffer or a share of a Budget. Release is called

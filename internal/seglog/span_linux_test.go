@@ -1,0 +1,124 @@
+package seglog
+
+import (
+	"bytes"
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"ottla/internal/disk"
+	"ottla/internal/logfile"
+)
+
+const spanBatches = 200
+
+// spanLog returns a log on the real disk, with large and small batches of three records.
+func spanLog(t *testing.T) (*Store, *Log) {
+	t.Helper()
+	s, err := OpenStore(Options{FS: disk.OS(), Dir: t.TempDir(), FreeBytesMin: -1, Metrics: storeMetrics(), OpenFilesMax: 4})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { closeStore(t, s) })
+	c := testConfig()
+	c.SegmentBytes = 1 << 20
+	l := openLog(t, s, OpenOptions{Config: c})
+	for i := range int64(spanBatches) {
+		mustAppend(t, l, mkBatch(t, 3, testEpochTime, []int{10, 20_000, 3000, 10, 500}[i%5], i))
+	}
+	return s, l
+}
+
+// sent returns the bytes of a span, which it sends in two parts, and releases it.
+func sent(t *testing.T, p *Span) []byte {
+	t.Helper()
+	defer p.Release()
+	f, err := os.Create(filepath.Join(t.TempDir(), "sent"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	raw, _ := f.SyscallConn()
+	for _, part := range [][2]int64{{0, 100}, {100, p.Len() - 100}} {
+		if n, err := p.SendTo(raw, part[0], part[1]); n != part[1] || err != nil {
+			t.Fatalf("sent %d of %d bytes: %v", n, part[1], err)
+		}
+	}
+	data, _ := os.ReadFile(f.Name())
+	return data
+}
+
+func TestSpanEqualsRead(t *testing.T) {
+	_, l := spanLog(t)
+	spans := 0
+	for offset := int64(0); offset <= l.End(); offset += 13 {
+		const bytesMax = 300_000
+		want, err := l.Read(nil, offset, bytesMax, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := l.Locate(offset, math.MaxInt64, bytesMax)
+		if p == nil {
+			if len(want) >= SpanBytesMin+unwrittenTailMax {
+				t.Errorf("offset %d: no span for %d bytes", offset, len(want))
+			}
+			continue
+		}
+		spans++
+		got := sent(t, p)
+		whole, last, _ := wholeBatches(got, true)
+		if !bytes.HasPrefix(want, got) || len(want)-len(got) > unwrittenTailMax || whole != len(got) || p.Next != last+1 {
+			t.Errorf("offset %d: sent %d bytes up to offset %d, and Read returns %d", offset, len(got), p.Next, len(want))
+		}
+	}
+	if spans == 0 {
+		t.Error("no span was tested")
+	}
+}
+
+func TestSpanStops(t *testing.T) {
+	s, l := spanLog(t)
+	p := l.Locate(0, 60, 1<<20)
+	size := int64(len(sent(t, p)))
+	if p.Next != 60 {
+		t.Errorf("a span before offset 60 ends at %d", p.Next)
+	}
+	// No checksum covers the base offset, so a client would believe a corrupt one.
+	f, err := os.OpenFile(l.mu.segments[0].path(logfile.LogSuffix), os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(make([]byte, 8), size); err != nil {
+		t.Fatal(err)
+	}
+	if got := sent(t, l.Locate(0, math.MaxInt64, 1<<20)); int64(len(got)) != size {
+		t.Errorf("a span has %d bytes, and the corrupt batch starts at %d", len(got), size)
+	}
+	if err := f.Truncate(size - 1); err != nil {
+		t.Fatal(err)
+	}
+	if l.Locate(0, math.MaxInt64, 1<<20) != nil || s.spans.Load() != 0 {
+		t.Errorf("a truncated file has a span, or %d spans were not released", s.spans.Load())
+	}
+}
+
+func TestSpanOutlivesItsLog(t *testing.T) {
+	s, l := spanLog(t)
+	want, _ := l.Read(nil, 0, 1<<19, true)
+	first, second := l.Locate(0, math.MaxInt64, 1<<19), l.Locate(0, math.MaxInt64, 1<<19)
+	if l.Locate(0, math.MaxInt64, 1<<19) != nil {
+		t.Error("spans hold more than half of the files that may be open")
+	}
+	if _, err := l.DeleteRecords(l.Committed()); err != nil {
+		t.Fatal(err)
+	}
+	afterTrim := sent(t, first)
+	if err := s.DeleteLog(l.Name(), l); err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(afterTrim, want) || !bytes.Equal(sent(t, second), want) {
+		t.Error("the deletion has changed a span")
+	}
+}
