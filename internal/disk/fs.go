@@ -98,9 +98,12 @@ type Writebacker interface {
 
 // Sender is a File whose bytes the kernel can send to a socket without copying them.
 type Sender interface {
+	// Cached reports whether the byte at offset is known to be in the page cache.
+	Cached(offset int64) bool
 	// Load reads a range of the file into the page cache.
 	Load(offset, length int64) error
 	// SendTo writes a range of the file to a socket, within the socket's write deadline. It returns the bytes written.
+	// An error that the file may have caused is an *fs.PathError.
 	SendTo(conn syscall.RawConn, offset, length int64) (int64, error)
 }
 

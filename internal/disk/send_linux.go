@@ -4,31 +4,36 @@ import (
 	"errors"
 	"io"
 	"os"
-	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// devNull stays open as long as the process.
-var devNull = sync.OnceValues(func() (syscall.RawConn, error) {
-	f, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
-	if err != nil {
-		return nil, err
-	}
-	return f.SyscallConn()
-})
+// devNull is opened at its first use, and stays open as long as the process.
+var devNull atomic.Pointer[os.File]
 
-// Load implements Sender. Sending to /dev/null copies nothing. Unlike readahead(2), it reports errors, and the kernel
-// reads further ahead as it does for any sequential reader.
-func (f osFile) Load(offset, length int64) error {
-	null, err := devNull()
-	if err != nil {
+// Cached implements Sender.
+func (f osFile) Cached(offset int64) bool {
+	return control(f.File, func(fd int) error {
+		_, err := unix.Preadv2(fd, [][]byte{{0}}, offset, unix.RWF_NOWAIT)
 		return err
+	}) == nil
+}
+
+// Load implements Sender. Sending to /dev/null copies nothing. Unlike with readahead(2), the kernel reads further
+// ahead, as it does for any sequential reader.
+func (f osFile) Load(offset, length int64) error {
+	if devNull.Load() == nil {
+		null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+		if err != nil {
+			return err
+		}
+		if !devNull.CompareAndSwap(nil, null) {
+			_ = null.Close()
+		}
 	}
-	var inner error
-	err = null.Control(func(fd uintptr) { inner = f.send(int(fd), &offset, offset+length) })
-	return errors.Join(err, inner)
+	return control(devNull.Load(), func(fd int) error { return f.send(fd, &offset, offset+length) })
 }
 
 // SendTo implements Sender.
@@ -39,7 +44,12 @@ func (f osFile) SendTo(conn syscall.RawConn, offset, length int64) (int64, error
 		inner = f.send(int(fd), &at, offset+length)
 		return !errors.Is(inner, unix.EAGAIN)
 	})
-	if err == nil && inner != nil {
+	switch {
+	case err != nil || inner == nil:
+	case errors.Is(inner, unix.EPIPE) || errors.Is(inner, unix.ECONNRESET) || errors.Is(inner, unix.ETIMEDOUT) ||
+		errors.Is(inner, unix.EHOSTUNREACH) || errors.Is(inner, unix.ENETUNREACH):
+		err = os.NewSyscallError("sendfile", inner)
+	default:
 		err = &os.PathError{Op: "sendfile", Path: f.Name(), Err: inner}
 	}
 	return at - offset, err

@@ -27,6 +27,9 @@ type segment struct {
 	used     atomic.Bool // looked at since the cache's hand last passed
 	dropped  atomic.Bool // out of the list; unlink when the last reference goes
 	unlinked atomic.Bool // unlinking is somebody's job already
+	// sendFailed is set when a Span could not read the file. No further ones are created then.
+	sendFailed atomic.Bool
+	loadsLeft  atomic.Int32 // see loadsAfterMiss
 	// inFile is how many bytes the file has; what is behind them is unwritten. synced is how many of them are durable there, and only a
 	// flush moves it. While it is 0 the name of the file may not be durable either.
 	inFile, synced atomic.Int64

@@ -1,14 +1,24 @@
 package seglog
 
 import (
+	"errors"
+	"io/fs"
 	"syscall"
 
+	"ottla/internal/batch"
 	"ottla/internal/disk"
 	"ottla/internal/logfile"
 )
 
-// SpanBytesMin is the size of the smallest Span. Fewer bytes are cheaper to copy.
-const SpanBytesMin = 128 << 10
+const (
+	// SpanBytesMin is the size of the smallest Span. Fewer bytes are cheaper to copy.
+	SpanBytesMin = 128 << 10
+	// spanHeadersMax is how many headers cost as much to read as a search of the index.
+	spanHeadersMax = 16
+	// loadsAfterMiss is how many further spans of a segment are loaded without a check, once one was not in the page
+	// cache. Loading cached bytes adds a tenth to the processor time, but a check that misses disturbs the read-ahead.
+	loadsAfterMiss = 64
+)
 
 // Span is a run of whole, committed batches that stays in its segment's file until it is sent. It keeps that file open
 // and unchanged until Release, also if retention, compaction or the deletion of the topic removes the segment.
@@ -25,7 +35,13 @@ func (p *Span) Len() int64 { return p.size }
 
 // SendTo writes length bytes of the span, from its byte from on, to a socket.
 func (p *Span) SendTo(conn syscall.RawConn, from, length int64) (int64, error) {
-	return p.file.SendTo(conn, p.pos+from, length)
+	n, err := p.file.SendTo(conn, p.pos+from, length)
+	// In the middle of a response, an error can only close the connection. The client's retry must go through Read,
+	// which reports the error for this partition alone.
+	if _, ofFile := errors.AsType[*fs.PathError](err); ofFile {
+		p.s.sendFailed.Store(true)
+	}
+	return n, err
 }
 
 // Release must be called exactly once.
@@ -34,8 +50,8 @@ func (p *Span) Release() {
 	p.s.release()
 }
 
-// Locate is like Read, but leaves the batches in the file, and takes only those that start before the offset end. It
-// checks their headers as Read does.
+// Locate is like Read, but leaves the batches in the file, and takes only those that start before the offset end. Unlike
+// Read, it checks only the headers at both ends of a long run of small batches.
 //
 // It returns nil if the batches are smaller than SpanBytesMin, if the file cannot send them, if too many spans exist,
 // and after any error. The caller then uses Read, which reports the error.
@@ -64,8 +80,8 @@ func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
 }
 
 func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
-	limit := min(v.limit, v.s.inFile.Load())
-	if limit-max(v.hint, 0) < SpanBytesMin { // A consumer that has caught up pays for no further system call.
+	inFile := min(v.limit, v.s.inFile.Load())
+	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() { // A consumer that has caught up pays nothing.
 		return nil
 	}
 	f, _ := v.s.handle(false)
@@ -73,25 +89,63 @@ func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
 	if !ok {
 		return nil
 	}
-	pos, _, err := l.seek(v, offset)
-	limit = min(limit, pos+bytesMax)
-	// Without Load, each header that is not cached would be a small read from the disk. And an error of the disk would
-	// occur in the middle of the response, where it can only close the connection.
-	if err != nil || limit-pos < SpanBytesMin || file.Load(pos, limit-pos) != nil {
+	pos, h, err := l.seek(v, offset)
+	limit := min(inFile, pos+bytesMax)
+	if err != nil || limit-pos < max(SpanBytesMin, h.Size()) || h.BaseOffset >= end || v.s.load(file, pos, limit) != nil {
 		return nil
 	}
-	p := &Span{Next: -1, s: v.s, file: file, pos: pos}
-	sc := logfile.NewScanner(f, pos, limit)
+	p := &Span{Next: h.LastOffset() + 1, s: v.s, file: file, pos: pos, size: h.Size()}
+	sc := logfile.NewScanner(f, pos+p.size, inFile)
 	defer sc.Close()
-	for {
+	// take extends the span to the end of the scanner's next batch, if that is valid and fits.
+	take := func(valid func(batch.Header) bool) bool {
 		h, err := sc.Next()
-		if err != nil || h.BaseOffset < p.Next || h.BaseOffset >= end {
-			break
+		if err != nil || sc.Pos > limit || h.BaseOffset < p.Next || h.BaseOffset >= end || !valid(h) {
+			return false
 		}
 		p.Next, p.size = h.LastOffset()+1, sc.Pos-pos
+		return true
+	}
+	if limit-pos > spanHeadersMax*h.Size() {
+		if e, ok := v.lastEntry(limit-h.Size(), end); ok && int64(e.Pos) > sc.Pos {
+			sc.Pos = int64(e.Pos)
+			take(func(h batch.Header) bool { return h.LastOffset() == v.s.base+int64(e.Rel) })
+			sc.Pos = pos + p.size
+		}
+	}
+	for more := true; more; {
+		more = take(func(batch.Header) bool { return true })
 	}
 	if p.size < SpanBytesMin {
 		return nil
 	}
 	return p
+}
+
+// lastEntry returns the last entry of the offset index whose batch starts at or before pos, and ends before the offset end.
+func (v view) lastEntry(pos, end int64) (e logfile.OffsetEntry, found bool) {
+	err := v.s.withIndex(logfile.IndexSuffix, logfile.OffsetEntryBytes, v.onFile, func(f disk.File, n int) error {
+		b, ok, err := logfile.SearchIndex(f, n, logfile.OffsetEntryBytes, func(b []byte) bool {
+			e := logfile.DecodeOffsetEntry(b)
+			return int64(e.Pos) <= pos && v.s.base+int64(e.Rel) < end
+		})
+		if found = ok; ok {
+			e = logfile.DecodeOffsetEntry(b)
+		}
+		return err
+	})
+	return e, found && err == nil
+}
+
+// load reads a range into the page cache unless it is there. That keeps the reads of the disk sequential, which the reads
+// of single headers would not be.
+func (s *segment) load(file disk.Sender, from, to int64) error {
+	if s.loadsLeft.Load() > 0 {
+		s.loadsLeft.Add(-1)
+	} else if file.Cached(to - 1) {
+		return nil
+	} else {
+		s.loadsLeft.Store(loadsAfterMiss)
+	}
+	return file.Load(from, to-from)
 }

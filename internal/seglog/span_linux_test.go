@@ -93,14 +93,26 @@ func TestSpanStops(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 8), size); err != nil {
 		t.Fatal(err)
 	}
-	if got := sent(t, l.Locate(0, math.MaxInt64, 1<<20)); int64(len(got)) != size {
-		t.Errorf("a span has %d bytes, and the corrupt batch starts at %d", len(got), size)
+	// The first span starts with a small batch and uses the index. The second reads every header.
+	for offset, bytesMax := range map[int64]int{0: int(size) + 200, 3: 900_000} {
+		p := l.Locate(offset, math.MaxInt64, bytesMax)
+		if sent(t, p); p.pos+p.size != size {
+			t.Errorf("a span from offset %d ends at %d, and the corrupt batch starts at %d", offset, p.pos+p.size, size)
+		}
 	}
+	p = l.Locate(0, 60, 1<<20)
 	if err := f.Truncate(size - 1); err != nil {
 		t.Fatal(err)
 	}
-	if l.Locate(0, math.MaxInt64, 1<<20) != nil || s.spans.Load() != 0 {
-		t.Errorf("a truncated file has a span, or %d spans were not released", s.spans.Load())
+	null, _ := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	defer null.Close()
+	raw, _ := null.SyscallConn()
+	if _, err := p.SendTo(raw, 0, p.Len()); err == nil {
+		t.Error("a truncated file was sent")
+	}
+	p.Release()
+	if l.Locate(0, 45, 1<<20) != nil || s.spans.Load() != 0 {
+		t.Errorf("a file that has failed gets a span, or %d spans were not released", s.spans.Load())
 	}
 }
 
