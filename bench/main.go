@@ -128,6 +128,9 @@ func benchmark(ctx context.Context, args []string) (err error) {
 				return err
 			}
 		}
+		if err := b.deleteBacklogs(ctx); err != nil {
+			return err
+		}
 	}
 	if *profile != "" {
 		return missingProfiles(b.run.Samples)

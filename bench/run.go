@@ -83,7 +83,7 @@ func (b *bench) measure(ctx context.Context, s section) error {
 			}
 		}
 	}
-	return errors.Join(ctx.Err(), b.deleteBacklogs(ctx))
+	return ctx.Err()
 }
 
 func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.Broker, round int) error {

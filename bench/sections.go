@@ -66,7 +66,7 @@ func (b *bench) firstSections() []section {
 		{
 			Section: results.Section{
 				Name: firstSection, Title: "Ten loads", Metrics: []results.Metric{throughput, ackMedian, ackP99, rate, memory, cpuGigabyte, cpuEach},
-				About: "Records are not compressed and go to 12 partitions, from one idempotent producer with `acks=all`.",
+				About: "Records are not compressed and go to 12 partitions, from one idempotent producer with `acks=all`. The last row includes Kafka's warm-up, so Kafka has done more work by then.",
 			},
 			brokers: all,
 			rows: []row{
@@ -239,7 +239,7 @@ func (b *bench) memorySections() []section {
 		},
 		{
 			Section: results.Section{Name: "entries", Title: "100 million entries", Metrics: entriesMetrics(),
-				About: "An entry is the state of one producer on one partition. Each producer of `ottla storm --mode wide` writes one record to each of 200 partitions. The rows show the new entries a second while the store grows."},
+				About: "An entry is the state of one producer on one partition. Each producer of `ottla storm --mode wide` writes one record of 16 bytes to each of 200 partitions. The rows show the new entries a second while the store grows."},
 			brokers: []results.Broker{results.Ottla}, fresh: true,
 			rows: []row{{name: "Entries", load: b.entries(100_000_000)}},
 		},

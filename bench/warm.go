@@ -16,30 +16,35 @@ const (
 	settleRuns        = 2    // the last runs that are compared with as many before them
 	settleGainMax     = 1.10 // how many times better they may be
 	settleCompilerMax = 0.05 // the share of a core that the compilers may take during them
-	settleMax         = 4 * time.Minute
+	settleMax         = 3 * time.Minute
+	settleFailuresMax = 3
 )
 
 // warm repeats a load on Kafka until it has settled. These runs are recorded as round 0.
 //
 // With fsync it is the same JVM, which has settled without fsync just before. Only the compilers are watched then.
 func (b *bench) warm(ctx context.Context, s section, r row, k *bed.Broker) error {
-	first := len(b.run.Samples)
+	var runs []results.Sample // those that succeeded
+	failures := 0
 	for began := time.Now(); ctx.Err() == nil; {
 		before, err := k.CompilerCPU()
 		if err != nil {
 			return err
 		}
 		b.record(ctx, s.Name, r, k, 0)
-		runs := b.run.Samples[first:]
-		last := &runs[len(runs)-1]
-		if last.Note != "" || !k.Alive() {
-			return nil
+		last := &b.run.Samples[len(b.run.Samples)-1]
+		if last.Note != "" { // A cold broker may get nothing done in one run.
+			if failures++; failures == settleFailuresMax || !k.Alive() {
+				break
+			}
+			continue
 		}
 		after, err := k.CompilerCPU()
 		if err != nil {
 			return err
 		}
 		last.CompilerSeconds = (after - before).Seconds()
+		runs = append(runs, *last)
 		if compiled(runs) && (k.Kind == results.KafkaFsync || steady(runs, s.Metrics)) {
 			break
 		}

@@ -86,10 +86,7 @@ func (b *Bed) NewBroker(ctx context.Context, kind results.Broker, o Options) (_ 
 		return nil, err
 	}
 	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + b.program("broker.pem")}, shared...)
-	switch kind {
-	case results.KafkaFsync:
-		settings = append(settings, each)
-	case results.OttlaNoFsync, results.OttlaBefore:
+	if kind == results.OttlaNoFsync || kind == results.OttlaBefore {
 		settings = append(settings, never)
 	}
 	settings = append(settings, o.Config...)
@@ -98,7 +95,7 @@ func (b *Bed) NewBroker(ctx context.Context, kind results.Broker, o Options) (_ 
 		err = k.asNull()
 	case results.NullDisk:
 		err = k.asNull(filepath.Join(k.Data, "requests"))
-	case results.Kafka, results.KafkaFsync:
+	case results.Kafka: // Become turns fsync on.
 		err = k.asKafka(ctx, b.libs, cmp.Or(o.Heap, kafkaHeap), settings)
 	case results.OttlaBefore, results.OttlaBeforeFsync:
 		k.asOttla(b.Before, settings)

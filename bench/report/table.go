@@ -53,17 +53,21 @@ func (t *Table) Measured() string {
 // WarmUp lists for each row how long Kafka ran its load before it had settled.
 func (t *Table) WarmUp() string {
 	var rows []string
-	seconds := map[string]float64{}
+	seconds, unsettled := map[string]float64{}, map[string]map[results.Broker]bool{}
 	for _, s := range t.Run.Samples {
 		if s.Section == t.Name && s.Round == 0 && s.Seconds > 0 {
 			if seconds[s.Row] == 0 {
-				rows = append(rows, s.Row)
+				rows, unsettled[s.Row] = append(rows, s.Row), map[results.Broker]bool{}
 			}
 			seconds[s.Row] += s.Seconds
+			unsettled[s.Row][s.Broker] = s.Note != "" // The last run decides.
 		}
 	}
 	for i, row := range rows {
 		rows[i] = fmt.Sprintf("%.0f", seconds[row])
+		if unsettled[row][results.Kafka] || unsettled[row][results.KafkaFsync] {
+			rows[i] += " (not settled)"
+		}
 	}
 	return strings.Join(rows, ", ")
 }
