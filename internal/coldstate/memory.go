@@ -37,6 +37,9 @@ const (
 	// written to, each compaction rewrites all of them: with 32, entries of 100 partitions took 4.2 to 5.4 us of CPU each, with 4
 	// 2.0 to 3.0, and look-ups the same.
 	baseLevelTables = 4
+	// smallTableLevels is how many levels below 0 keep the size of the base level's tables in a store that defers. With
+	// larger tables, one compaction rewrites hundreds of megabytes, and commits wait for it because level 0 fills up.
+	smallTableLevels = 3
 	// neverStall keeps Pebble from waiting by itself, where neither Close nor a failure could interrupt it.
 	neverStall = 1000
 
@@ -130,7 +133,9 @@ func (h shares) pebbleOptions() *pebble.Options {
 	for i := 1; i < len(o.TargetFileSizes); i++ {
 		// Lower levels have larger tables, so that their number, and with it their metadata, stays small.
 		o.TargetFileSizes[i] = size
-		size = min(4*size, tableBytesMax)
+		if h.deferredSublevels == 0 || i >= smallTableLevels {
+			size = min(4*size, tableBytesMax)
+		}
 	}
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = h.blockBytes

@@ -79,7 +79,7 @@ func TestCompactionCostStaysFlat(t *testing.T) {
 		defer closeTest(t, w.Store)
 		first := w.add(wideStep)
 		// Without deferral, the later entries cost 10.7 in the short run, and more in the long one.
-		const costMax = 9
+		const costMax = 8
 		later := w.add(longtest.Or(3, 9) * wideStep)
 		t.Logf("bytes compacted per byte added: %.1f at first, %.1f later", first, later)
 		if later > costMax {
