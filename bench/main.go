@@ -55,8 +55,8 @@ func serveNull(ctx context.Context, args []string) error {
 
 const usage = `Measures Ottla beside Apache Kafka, and writes docs/benchmarks.md.
 
-  go run ./bench                                       the first two tables: 20 minutes
-  go run ./bench --sections rest                       all others but 100m: an hour
+  go run ./bench                                       the first two tables: 15 minutes
+  go run ./bench --sections rest                       all others but 100m: 45 minutes
   go run ./bench --profile "100 B"                     where the processor time of Ottla goes, in the first table's rows with this name
   go run ./bench --sections first --before bin/ottla   another build of Ottla as well
   go run ./bench --render                              only write the page again

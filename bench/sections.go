@@ -251,7 +251,7 @@ func (b *bench) memorySections() []section {
 	}
 }
 
-// hundredMillion is measured only if it is named: it takes half an hour.
+// hundredMillion is measured only if it is named: it takes a quarter of an hour.
 const hundredMillion = "100m"
 
 var (
