@@ -30,6 +30,9 @@ type segment struct {
 	// sendFailed is set when a Span could not read the file. No further ones are created then.
 	sendFailed atomic.Bool
 	loadsLeft  atomic.Int32 // see loadsAfterMiss
+	// foundBytes is the size of the file before this process appended to it. The batch headers in there may be corrupt;
+	// spans have checked those before checkedBytes.
+	foundBytes, checkedBytes atomic.Int64
 	// inFile is how many bytes the file has; what is behind them is unwritten. synced is how many of them are durable there, and only a
 	// flush moves it. While it is 0 the name of the file may not be durable either.
 	inFile, synced atomic.Int64
@@ -70,6 +73,8 @@ func (s *segment) resize(size int64) {
 	s.size = size
 	s.inFile.Store(size)
 	s.synced.Store(size)
+	s.foundBytes.Store(size)
+	s.checkedBytes.Store(0)
 }
 
 // hasFile says that the .log file has been created.

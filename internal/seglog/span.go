@@ -51,7 +51,8 @@ func (p *Span) Release() {
 }
 
 // Locate is like Read, but leaves the batches in the file, and takes only those that start before the offset end. Unlike
-// Read, it checks only the headers at both ends of a long run of small batches.
+// Read, it checks only the headers at both ends of a long run of small batches, if this process has appended them or
+// has checked them before.
 //
 // It returns nil if the batches are smaller than SpanBytesMin, if the file cannot send them, if too many spans exist,
 // and after any error. The caller then uses Read, which reports the error.
@@ -106,7 +107,8 @@ func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
 		p.Next, p.size = h.LastOffset()+1, sc.Pos-pos
 		return true
 	}
-	if limit-pos > spanHeadersMax*h.Size() {
+	checked := v.s.checkedBytes.Load()
+	if trusted := pos >= v.s.foundBytes.Load() || limit <= checked; trusted && limit-pos > spanHeadersMax*h.Size() {
 		if e, ok := v.lastEntry(limit-h.Size(), end); ok && int64(e.Pos) > sc.Pos {
 			sc.Pos = int64(e.Pos)
 			take(func(h batch.Header) bool { return h.LastOffset() == v.s.base+int64(e.Rel) })
@@ -115,6 +117,9 @@ func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
 	}
 	for more := true; more; {
 		more = take(func(batch.Header) bool { return true })
+	}
+	if pos <= checked && pos+p.size > checked {
+		v.s.checkedBytes.CompareAndSwap(checked, pos+p.size)
 	}
 	if p.size < SpanBytesMin {
 		return nil

@@ -16,18 +16,28 @@ const spanBatches = 200
 // spanLog returns a log on the real disk, with large and small batches of three records.
 func spanLog(t *testing.T) (*Store, *Log) {
 	t.Helper()
-	s, err := OpenStore(Options{FS: disk.OS(), Dir: t.TempDir(), FreeBytesMin: -1, Metrics: storeMetrics(), OpenFilesMax: 4})
+	s, l := openSpanLog(t, t.TempDir())
+	t.Cleanup(func() { closeStore(t, s) })
+	fillSpanLog(t, l)
+	return s, l
+}
+
+func openSpanLog(t *testing.T, dir string) (*Store, *Log) {
+	t.Helper()
+	s, err := OpenStore(Options{FS: disk.OS(), Dir: dir, FreeBytesMin: -1, Metrics: storeMetrics(), OpenFilesMax: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeStore(t, s) })
 	c := testConfig()
 	c.SegmentBytes = 1 << 20
-	l := openLog(t, s, OpenOptions{Config: c})
+	return s, openLog(t, s, OpenOptions{Config: c})
+}
+
+func fillSpanLog(t *testing.T, l *Log) {
+	t.Helper()
 	for i := range int64(spanBatches) {
 		mustAppend(t, l, mkBatch(t, 3, testEpochTime, []int{10, 20_000, 3000, 10, 500}[i%5], i))
 	}
-	return s, l
 }
 
 // sent returns the bytes of a span, which it sends in two parts, and releases it.
@@ -113,6 +123,28 @@ func TestSpanStops(t *testing.T) {
 	p.Release()
 	if l.Locate(0, 45, 1<<20) != nil || s.spans.Load() != 0 {
 		t.Errorf("a file that has failed gets a span, or %d spans were not released", s.spans.Load())
+	}
+}
+
+// The first batch is small, so the span would skip the corrupt header if it trusted the file.
+func TestSpanChecksAllHeadersAfterRestart(t *testing.T) {
+	dir := t.TempDir()
+	s, l := openSpanLog(t, dir)
+	fillSpanLog(t, l)
+	size := int64(len(sent(t, l.Locate(0, 60, 1<<20))))
+	name := l.mu.segments[0].path(logfile.LogSuffix)
+	closeStore(t, s)
+	data, _ := os.ReadFile(name)
+	clear(data[size : size+8])
+	if err := os.WriteFile(name, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s, l = openSpanLog(t, dir)
+	defer closeStore(t, s)
+	for range 2 {
+		if got := sent(t, l.Locate(0, math.MaxInt64, 900_000)); int64(len(got)) != size {
+			t.Errorf("a span has %d bytes, and the corrupt batch starts at %d", len(got), size)
+		}
 	}
 }
 
