@@ -119,12 +119,23 @@ func benchmark(ctx context.Context, args []string) (err error) {
 	if err := b.describe(ctx, args); err != nil {
 		return err
 	}
-	for _, s := range wanted {
+	if err := b.measureAll(ctx, wanted, *page); err != nil {
+		return err
+	}
+	if *profile != "" {
+		return missingProfiles(b.run.Samples)
+	}
+	return writePage(*page, all, nil)
+}
+
+// measureAll saves the results after each section, so that a failure loses only the current one.
+func (b *bench) measureAll(ctx context.Context, sections []section, page string) error {
+	for _, s := range sections {
 		if err := b.measure(ctx, s); err != nil {
-			return err // the sections before are saved
+			return err
 		}
-		if *profile == "" {
-			if err := b.save(*page); err != nil {
+		if !b.profile {
+			if err := b.save(page); err != nil {
 				return err
 			}
 		}
@@ -132,10 +143,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 			return err
 		}
 	}
-	if *profile != "" {
-		return missingProfiles(b.run.Samples)
-	}
-	return writePage(*page, all, nil)
+	return nil
 }
 
 // addBefore adds the other build of Ottla to the sections, with each of the settings that this build has there.
