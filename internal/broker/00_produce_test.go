@@ -37,6 +37,8 @@ func TestProduceRefusals(t *testing.T) {
 	topic := s.topic("orders", 1, "max.message.bytes", "1000")
 	ok := func() []byte { return build(t, plain(1), batch.CodecNone, "v") }
 	change := func(at int, to byte) []byte { b := ok(); b[at] = to; return b }
+	wrongCRC := ok()
+	wrongCRC[17] ^= 0xff // The checksum covers the current time, so any fixed byte is sometimes right.
 	transactional := idempotent(7, 0, 0, 1)
 	transactional.Attributes = 1 << 4
 	control := plain(1)
@@ -57,7 +59,7 @@ func TestProduceRefusals(t *testing.T) {
 		{"half a batch", 9, "orders", 0, acksAll, ok()[:40], codeInvalidRecord},
 		{"old format", 9, "orders", 0, acksAll, change(16, 1), codeInvalidRecord},
 		{"unknown format", 9, "orders", 0, acksAll, change(16, 9), codeCorruptMessage},
-		{"wrong crc", 9, "orders", 0, acksAll, change(17, 0xff), codeCorruptMessage},
+		{"wrong crc", 9, "orders", 0, acksAll, wrongCRC, codeCorruptMessage},
 		{"too large", 9, "orders", 0, acksAll, build(t, plain(1), batch.CodecNone, string(make([]byte, 2000))), codeMessageTooLarge},
 		{"zstd before version 7", 6, "orders", 0, acksAll, build(t, plain(1), batch.CodecZstd, "v"), codeUnsupportedCompression},
 		{"transactional batch", 9, "orders", 0, acksAll, build(t, transactional, batch.CodecNone, "v"), codeTransactionalIDAuth},
