@@ -142,6 +142,22 @@ type Topic struct {
 
 	// Maybe: it may as well be healthy, after a restart of many producers. Beside a leak for sure nothing is done about it.
 	Maybe bool `json:"maybe,omitempty"`
+	// Minor is set if the topic's producers are too few to matter to the heap, as those of short jobs are. Such a topic
+	// is not called a leak.
+	Minor bool `json:"minor,omitempty"`
+	// Transactional is set if each of its producers has a new transactional id. Blocking or deleting the topic neither
+	// stops nor frees those ids.
+	Transactional bool `json:"transactional,omitempty"`
+	// Confidence is CONFIRMED only if two readings saw this leak run and a broker counted its entries.
+	Confidence Confidence `json:"confidence,omitempty"`
+	// Pace describes BirthsPerSecond and EntriesPerSecond, which are 0 for a leak that has stopped.
+	Pace Pace `json:"pace"`
+	// Parts is this leak's part of the fullest broker's heap.
+	Parts []HeapPart `json:"parts,omitempty"`
+	// Application is a short name for the application, or empty if no evidence ties one to this topic.
+	Application string `json:"application,omitempty"`
+	// DiskBytesPerDay is the growth of the producer store that this leak causes on Ottla.
+	DiskBytesPerDay float64 `json:"disk_bytes_per_day,omitempty"`
 }
 
 // Suspect is an application that may be the leak, and what speaks for it.
@@ -199,6 +215,9 @@ type Heap struct {
 	// BombBytes is what a replay of the longest-retained suspect partition puts on a new replica's heap at once.
 	BombBytes float64 `json:"bomb_bytes,omitempty"`
 	BombTopic string  `json:"bomb_topic,omitempty"`
+	// Parts has all that short-lived clients leave on this heap. Bytes, Plateau and Share cover only the producer
+	// entries, but the time until the heap is full covers all parts.
+	Parts []HeapPart `json:"parts,omitempty"`
 }
 
 // HeapSize is one row of the table for heaps of an unknown size.
@@ -270,6 +289,12 @@ type Verdict struct {
 	// OnHeap is what else is on the heap of a dead broker, and Growth how its entries became more.
 	OnHeap []HeapCause `json:"on_heap,omitempty"`
 	Growth *Growth     `json:"growth,omitempty"`
+
+	Leftovers []Leftover      `json:"leftovers,omitempty"`
+	Missing   []MissingBroker `json:"missing_brokers,omitempty"`
+	Certainty []Certainty     `json:"certainty,omitempty"`
+	// Holding summarizes what the fullest broker holds and gains, for the line below the table of leaks.
+	Holding string `json:"holding,omitempty"`
 
 	Remedies []Remedy `json:"remedies,omitempty"`
 	Blind    []Blind  `json:"blind,omitempty"`

@@ -83,6 +83,7 @@ func (d *decoder) fields(s *Scan) map[string]func() error {
 		"attributions": list(d, &s.Attributions, AttributionsMax, func(a *Attribution) int { return len(a.Topics) }),
 		"metrics":      list(d, &s.Metrics, MetricSeriesMax, func(m *BrokerMetrics) int { return len(m.Values) }),
 		"heap_objects": list(d, &s.HeapObjects, HeapObjectsMax, func(*HeapObjects) int { return 0 }),
+		"tallies":      list(d, &s.Tallies, TalliesMax, func(*Tally) int { return 0 }),
 		"sources":      list(d, &s.Sources, SourcesMax, func(s *Source) int { return len(s.Errors) }),
 	}
 }

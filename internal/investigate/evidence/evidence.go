@@ -69,6 +69,7 @@ type Scan struct {
 	Attributions []Attribution     `json:"attributions,omitempty"`
 	Metrics      []BrokerMetrics   `json:"metrics,omitempty"`
 	HeapObjects  []HeapObjects     `json:"heap_objects,omitempty"` // of one broker, those that rules know
+	Tallies      []Tally           `json:"tallies,omitempty"`
 	// UsedOnce are the different producer ids that wrote one batch, of all partitions together; 0: not counted.
 	UsedOnce int64 `json:"used_once,omitempty"`
 
