@@ -146,7 +146,7 @@ func (k *Broker) asOttla(binary string, settings []string) {
 	}
 }
 
-// Start starts the process, and returns when it answers.
+// Start starts the process, and returns when it responds.
 func (k *Broker) Start(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()

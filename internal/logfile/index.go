@@ -159,26 +159,8 @@ func IndexSize(f disk.File, entryBytes int64) (int, error) {
 // It reads a few entries of the file, never all.
 func SearchIndex(f disk.File, n int, entryBytes int, atMost func(entry []byte) bool) (entry []byte, found bool, err error) {
 	var buf [indexProbe * TimeEntryBytes]byte
-	lo, hi := 0, n // the answer is in [lo-1, hi-1]
-	for hi-lo >= indexProbe {
-		mid := int(uint(lo+hi) >> 1)
-		if err := ReadFull(f, buf[:entryBytes], int64(mid)*int64(entryBytes)); err != nil {
-			return nil, false, err
-		}
-		if atMost(buf[:entryBytes]) {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	// One entry before lo is known to satisfy, but its bytes are gone: read it again with the rest.
-	from := max(lo-1, 0)
-	to := min(hi, from+indexProbe)
-	if to == from {
-		return nil, false, nil
-	}
-	block := buf[:(to-from)*entryBytes]
-	if err := ReadFull(f, block, int64(from)*int64(entryBytes)); err != nil {
+	block, err := ReadIndexAround(f, n, entryBytes, buf[:indexProbe*entryBytes], atMost)
+	if err != nil {
 		return nil, false, err
 	}
 	for ; len(block) > 0 && atMost(block[:entryBytes]); block = block[entryBytes:] {
@@ -218,4 +200,27 @@ func ValidTimes(b []byte, entriesMax int) []TimeEntry {
 		out = append(out, e)
 	}
 	return out
+}
+
+// ReadIndexAround fills buf with consecutive entries of an index of n entries, and returns the filled part. The last
+// entry for which atMost holds is among the first indexProbe of them, so buf must have space for that many.
+func ReadIndexAround(f disk.File, n, entryBytes int, buf []byte, atMost func(entry []byte) bool) ([]byte, error) {
+	lo, hi := 0, n // That entry is in [lo-1, hi-1].
+	for hi-lo >= indexProbe {
+		mid := int(uint(lo+hi) >> 1)
+		if err := ReadFull(f, buf[:entryBytes], int64(mid)*int64(entryBytes)); err != nil {
+			return nil, err
+		}
+		if atMost(buf[:entryBytes]) {
+			lo = mid + 1
+		} else {
+			hi = mid
+		}
+	}
+	from := max(lo-1, 0)
+	buf = buf[:min(n-from, len(buf)/entryBytes)*entryBytes]
+	if len(buf) == 0 {
+		return nil, nil
+	}
+	return buf, ReadFull(f, buf, int64(from)*int64(entryBytes))
 }

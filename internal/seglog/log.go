@@ -18,6 +18,7 @@ const readCursors = 4
 type cursor struct {
 	seg         *segment
 	offset, pos int64
+	stops       []logfile.OffsetEntry // where the reader's next spans probably end; never modified
 }
 
 // Log is one partition's directory: an append-only sequence of batches in segments.

@@ -19,6 +19,8 @@ type view struct {
 	// timesOnFile is the same for the time index.
 	timesOnFile int
 	hint        int64 // a batch boundary at or before the offset; below zero: none
+	// stops are those of the cursor that gave the hint.
+	stops []logfile.OffsetEntry
 }
 
 // Read appends whole batches to dst, from the one that holds offset on, up to the committed end or the end of a segment.
@@ -76,6 +78,12 @@ func (l *Log) viewAt(offset int64) (v view, next int64, err error) {
 	if i+1 < len(l.mu.segments) {
 		next = l.mu.segments[i+1].base
 	}
+	for _, c := range l.mu.cursors {
+		if c.seg == v.s && c.offset == offset && c.pos > 0 {
+			v.hint, v.stops = c.pos, c.stops
+			return v, next, nil
+		}
+	}
 	v.hint = l.hintLocked(v.s, offset)
 	return v, next, nil
 }
@@ -97,14 +105,9 @@ func (l *Log) viewLocked(i int) view {
 	return v
 }
 
-// hintLocked looks for a place to start from that needs no file: where an earlier read ended, or an entry of the index
+// hintLocked looks for a place to start from that needs no file: the start of the segment, or an entry of the index
 // that is still in memory.
 func (l *Log) hintLocked(s *segment, offset int64) int64 {
-	for _, c := range l.mu.cursors {
-		if c.seg == s && c.offset == offset && c.pos > 0 {
-			return c.pos
-		}
-	}
 	if offset == s.base {
 		return 0
 	}

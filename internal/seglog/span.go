@@ -3,6 +3,8 @@ package seglog
 import (
 	"errors"
 	"io/fs"
+	"slices"
+	"sync"
 	"syscall"
 
 	"ottla/internal/batch"
@@ -18,7 +20,14 @@ const (
 	// loadsAfterMiss is how many further spans of a segment are loaded without a check, once one was not in the page
 	// cache. Loading cached bytes adds a tenth to the processor time, but a check that misses disturbs the read-ahead.
 	loadsAfterMiss = 64
+	// stopsMax is how many ends of spans one search of the index finds, within indexWindowBytes of the index.
+	stopsMax         = 16
+	indexWindowBytes = 12 << 10
+	// stopSlackBytes is how far before the end of a span a stop may be, however small the batches are.
+	stopSlackBytes = 16 << 10
 )
+
+var indexWindows = sync.Pool{New: func() any { return new([indexWindowBytes]byte) }}
 
 // Span is a run of whole, committed batches that stays in its segment's file until it is sent. It keeps that file open
 // and unchanged until Release, also if retention, compaction or the deletion of the topic removes the segment.
@@ -68,21 +77,21 @@ func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
 	var p *Span
 	// Slow clients hold their spans for long. They must not keep more files open than the store allows.
 	if int(l.store.spans.Add(1)) <= l.store.files.max/2 {
-		p = l.locate(v, offset, end, int64(bytesMax))
+		p = l.locate(&v, offset, end, int64(bytesMax))
 	}
 	if p == nil {
 		l.store.spans.Add(-1)
 		v.s.release()
 		return nil
 	}
-	l.remember(cursor{seg: v.s, offset: p.Next, pos: p.pos + p.size})
+	l.remember(cursor{seg: v.s, offset: p.Next, pos: p.pos + p.size, stops: v.stops})
 	l.store.metrics.ReadBytes.Add(float64(p.size))
 	return p
 }
 
-func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
+func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	inFile := min(v.limit, v.s.inFile.Load())
-	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() { // A consumer that has caught up pays nothing.
+	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() { // A consumer that has caught up needs no I/O here.
 		return nil
 	}
 	f, _ := v.s.handle(false)
@@ -90,7 +99,7 @@ func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
 	if !ok {
 		return nil
 	}
-	pos, h, err := l.seek(v, offset)
+	pos, h, err := l.seek(*v, offset)
 	limit := min(inFile, pos+bytesMax)
 	if err != nil || limit-pos < max(SpanBytesMin, h.Size()) || h.BaseOffset >= end || v.s.load(file, pos, limit) != nil {
 		return nil
@@ -109,7 +118,7 @@ func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
 	}
 	checked := v.s.checkedBytes.Load()
 	if trusted := pos >= v.s.foundBytes.Load() || limit <= checked; trusted && limit-pos > spanHeadersMax*h.Size() {
-		if e, ok := v.lastEntry(limit-h.Size(), end); ok && int64(e.Pos) > sc.Pos {
+		if e, ok := v.stopNear(limit-h.Size(), max(spanHeadersMax/2*h.Size(), stopSlackBytes), bytesMax, end); ok && int64(e.Pos) > sc.Pos {
 			sc.Pos = int64(e.Pos)
 			take(func(h batch.Header) bool { return h.LastOffset() == v.s.base+int64(e.Rel) })
 			sc.Pos = pos + p.size
@@ -127,19 +136,52 @@ func (l *Log) locate(v view, offset, end, bytesMax int64) *Span {
 	return p
 }
 
-// lastEntry returns the last entry of the offset index whose batch starts at or before pos, and ends before the offset end.
-func (v view) lastEntry(pos, end int64) (e logfile.OffsetEntry, found bool) {
-	err := v.s.withIndex(logfile.IndexSuffix, logfile.OffsetEntryBytes, v.onFile, func(f disk.File, n int) error {
-		b, ok, err := logfile.SearchIndex(f, n, logfile.OffsetEntryBytes, func(b []byte) bool {
-			e := logfile.DecodeOffsetEntry(b)
-			return int64(e.Pos) <= pos && v.s.base+int64(e.Rel) < end
+// stopNear returns an entry of the offset index at most slack bytes before pos, or else the closest one before that.
+// Its batch ends before the offset end. Searching the index takes a tenth of the processor time of a span, so each search
+// also finds the stops of the reader's next spans, which it expects to be step bytes apart.
+func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool) {
+	within := func(e logfile.OffsetEntry) bool { return int64(e.Pos) <= pos && v.s.base+int64(e.Rel) < end }
+	if len(v.stops) == 0 || !within(v.stops[0]) || int64(v.stops[0].Pos) < pos-slack {
+		v.stops = nil
+		buf := indexWindows.Get().(*[indexWindowBytes]byte)
+		defer indexWindows.Put(buf)
+		// After an error there are no stops, and the caller reads every header.
+		_ = v.s.withIndex(logfile.IndexSuffix, logfile.OffsetEntryBytes, v.onFile, func(f disk.File, n int) error {
+			window, err := logfile.ReadIndexAround(f, n, logfile.OffsetEntryBytes, buf[:], func(b []byte) bool {
+				return within(logfile.DecodeOffsetEntry(b))
+			})
+			if err == nil {
+				v.stops = stopsIn(window, within, step)
+			}
+			return err
 		})
-		if found = ok; ok {
-			e = logfile.DecodeOffsetEntry(b)
+	}
+	if len(v.stops) == 0 {
+		return logfile.OffsetEntry{}, false
+	}
+	e := v.stops[0]
+	v.stops = v.stops[1:]
+	return e, true
+}
+
+// stopsIn returns the last entry of the window that is within, followed by entries that are at most step bytes apart.
+func stopsIn(window []byte, within func(logfile.OffsetEntry) bool, step int64) []logfile.OffsetEntry {
+	var stops []logfile.OffsetEntry
+	for b := range slices.Chunk(window, logfile.OffsetEntryBytes) {
+		switch e, n := logfile.DecodeOffsetEntry(b), len(stops); {
+		case within(e):
+			stops = append(stops[:0], e)
+		case n == 0:
+			return nil
+		case n > 1 && int64(e.Pos) <= int64(stops[n-2].Pos)+step:
+			stops[n-1] = e
+		case n == stopsMax:
+			return stops
+		default:
+			stops = append(stops, e)
 		}
-		return err
-	})
-	return e, found && err == nil
+	}
+	return stops
 }
 
 // load reads a range into the page cache unless it is there. That keeps the reads of the disk sequential, which the reads

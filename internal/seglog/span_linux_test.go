@@ -166,3 +166,30 @@ func TestSpanOutlivesItsLog(t *testing.T) {
 		t.Error("the deletion has changed a span")
 	}
 }
+
+// A reader that continues needs the index only for its first span, and its spans are still as long as they can be.
+func TestSpansOfOneReaderShareASearch(t *testing.T) {
+	s, l := openSpanLog(t, t.TempDir())
+	defer closeStore(t, s)
+	for i := range int64(400) { // These close the first segment, so that its index is in its file.
+		mustAppend(t, l, mkBatch(t, 3, testEpochTime, 1000, i))
+	}
+	const bytesMax = SpanBytesMin + 10_000
+	first := l.Locate(0, math.MaxInt64, bytesMax)
+	size, offset := int64(len(sent(t, first))), first.Next
+	for range 5 {
+		v, _, err := l.viewAt(offset)
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.s.release()
+		p := l.Locate(offset, math.MaxInt64, bytesMax)
+		if len(v.stops) == 0 || int64(v.stops[0].Pos) < p.pos+size-stopSlackBytes || int64(v.stops[0].Pos) >= p.pos+size {
+			t.Errorf("the span at %d of %d bytes had the stops %v", p.pos, p.size, v.stops)
+		}
+		if got := sent(t, p); int64(len(got)) != size {
+			t.Errorf("the span from offset %d has %d bytes, want %d", offset, len(got), size)
+		}
+		offset = p.Next
+	}
+}

@@ -1,7 +1,7 @@
 // Package clients checks that brokers keep what they have acknowledged to franz-go, librdkafka and the Java client.
 //
 // Each client has an idempotent producer with otherwise default settings. It numbers its records from 0 in each
-// partition until it is told to stop, and then waits for the last responses. For each record it writes a line to the
+// partition until it is stopped, and then waits for the last responses. For each record it writes a line to the
 // file RESULTS, with tabs: the partition, the number, the offset or "refused" with the reason, and the time of the
 // response in milliseconds. Producer.java and producer.py take BROKERS TOPIC PARTITIONS RESULTS, and stop when the file
 // RESULTS.stop exists.
