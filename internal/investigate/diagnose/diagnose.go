@@ -327,29 +327,3 @@ func SuspectTopics(s *evidence.Scan, most int) []string { return suspectTopics(s
 func EntryBytes(version string, batches float64, heapMax int64, compactHeaders bool) float64 {
 	return entryBytes(parseRelease(version), batches, heapMax, compactHeaders)
 }
-
-// Fix is the verdict on a remedy that was applied between two scans.
-type Fix struct {
-	Schema   int    `json:"schema"`
-	Sentence string `json:"sentence"`
-	// Stopped: births are back to what a healthy cluster has. Falling: live entries decay as predicted.
-	Stopped bool `json:"births_stopped"`
-	Falling bool `json:"entries_falling"`
-	Exit    int  `json:"exit"` // 0: the fix works; 1: not yet to be seen; 2: it does not; 3: cannot tell
-	// Points are the live entries, in the order of the scans.
-	Points []FixPoint `json:"points"`
-	Done   time.Time  `json:"done"` // when the last leaked entry is gone, if it goes on so; zero: not known
-}
-
-// FixPoint is one reading of the live entries and what was predicted for it.
-type FixPoint struct {
-	At        time.Time `json:"at"`
-	Entries   int64     `json:"entries"`
-	Predicted int64     `json:"predicted"`
-	Births    float64   `json:"births_per_second"`
-	Source    string    `json:"source"`
-}
-
-// VerifyFix compares scans of the same cluster in the order of their times: the first before the remedy, the rest after it. It
-// wants at least two.
-func VerifyFix(scans []*evidence.Scan) *Fix { return verifyFix(scans) }

@@ -10,6 +10,51 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
+// Fix is the verdict on a remedy that was applied between two scans.
+type Fix struct {
+	Schema int `json:"schema"`
+	// Word is "FIXED", "PARTLY FIXED", "NOT FIXED" or "CANNOT TELL", for the exit codes 0 to 3.
+	Word string `json:"word"`
+	// Sentence is "The fix works: ", "Not yet: ", "It does not work: " or "Cannot tell: ", and then one short sentence.
+	Sentence string `json:"sentence"`
+	// Details are further sentences, the most important first.
+	Details []string `json:"details,omitempty"`
+	// Stopped is set if every leak of the first scan has stopped, and Falling if their entries expire as predicted.
+	Stopped bool `json:"births_stopped"`
+	Falling bool `json:"entries_falling"`
+	Exit    int  `json:"exit"` // 0: the fix works; 1: not yet to be seen; 2: it does not; 3: cannot tell
+	// Rows compare the first scan with the last. The times of both are in Points.
+	Rows []FixRow `json:"rows,omitempty"`
+	// Points are the live entries, in the order of the scans.
+	Points []FixPoint `json:"points"`
+	Done   time.Time  `json:"done"` // when the last leaked entry is gone, if it goes on so; zero: not known
+}
+
+// FixRow is the number of entries, or the rate of one leak, before and after the remedy. All fields are ready to print.
+type FixRow struct {
+	Name   string `json:"name"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+	Note   string `json:"note,omitempty"`
+}
+
+// FixPoint is one reading of the live entries and what was predicted for it.
+type FixPoint struct {
+	At        time.Time `json:"at"`
+	Entries   int64     `json:"entries"`
+	Predicted int64     `json:"predicted"`
+	Births    float64   `json:"births_per_second"`
+	Source    string    `json:"source"`
+}
+
+// VerifyFix compares scans of the same cluster in the order of their times: the first before the remedy, the rest after
+// it. It needs at least two.
+func VerifyFix(scans []*evidence.Scan) *Fix {
+	fix := verifyFix(scans)
+	fix.Word = [...]string{"FIXED", "PARTLY FIXED", "NOT FIXED", "CANNOT TELL"}[fix.Exit]
+	return fix
+}
+
 const (
 	// fixTolerance is how far live entries may lie above what was predicted.
 	fixTolerance = 0.15
