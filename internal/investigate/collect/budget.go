@@ -20,6 +20,7 @@ type budget struct {
 		sync.Mutex
 		bytes, requests int64 // used
 		reservedBytes   int64
+		heldBytes       int64
 		reserved        int64 // requests
 		exhausted       bool
 	}
@@ -33,7 +34,7 @@ func (b *budget) reserve(most int64) error {
 	case b.mu.requests+b.mu.reserved+1 > b.requestsMax:
 		b.mu.exhausted = true
 		return errRequests
-	case b.mu.bytes+b.mu.reservedBytes+most > b.bytesMax:
+	case b.mu.bytes+b.mu.reservedBytes+b.mu.heldBytes+most > b.bytesMax:
 		b.mu.exhausted = true
 		return errBytes
 	}
@@ -49,6 +50,13 @@ func (b *budget) giveBack(most int64) {
 	b.mu.reservedBytes -= most
 }
 
+// hold sets the number of bytes that requests may not use yet.
+func (b *budget) hold(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.heldBytes = bytes
+}
+
 // charge counts what went over the network.
 func (b *budget) charge(bytes, requests int64) {
 	b.mu.Lock()
@@ -61,7 +69,7 @@ func (b *budget) charge(bytes, requests int64) {
 func (b *budget) left() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return max(0, b.bytesMax-b.mu.bytes-b.mu.reservedBytes)
+	return max(0, b.bytesMax-b.mu.bytes-b.mu.reservedBytes-b.mu.heldBytes)
 }
 
 func (b *budget) used() evidence.Budget {

@@ -25,7 +25,7 @@ const (
 
 var sourceClock = source{
 	name:        evidence.SourceClock,
-	what:        "if there is a leak: producer ids at some fifty times in the past, and some stretches of the topics under suspicion, for the date of its beginning",
+	what:        "if there is a leak, the time when it began, from older batch headers of the suspect topics",
 	permissions: permissionTopic + ", " + permissionRead,
 	run:         runClock,
 	most: func(s *step) (int64, int64) {
@@ -55,7 +55,7 @@ type probe struct {
 }
 
 func runClock(ctx context.Context, s *step) error {
-	suspects := diagnose.SuspectTopics(s.scan, clockSuspects)
+	suspects := diagnose.SuspectTopics(s.scan, pastTopics)
 	if len(suspects) == 0 {
 		return nil // there is no leak to date
 	}
@@ -67,7 +67,7 @@ func runClock(ctx context.Context, s *step) error {
 	}
 	c := &clock{step: s, taken: map[int64][]evidence.ClockPoint{}}
 	c.first = s.firstTimes(ctx, suspects, idempotent)
-	c.choose(suspects)
+	c.choose(suspects[:min(len(suspects), clockSuspects)])
 	now := s.now().UnixMilli()
 	from := now
 	for _, p := range c.parts {
@@ -85,7 +85,7 @@ func runClock(ctx context.Context, s *step) error {
 	c.read(ctx, times, false)
 	c.refine(ctx)
 	s.write(func(scan *evidence.Scan) { scan.Clock = c.points() })
-	s.datePast(ctx)
+	s.datePast(ctx, c.first)
 	return nil
 }
 

@@ -58,6 +58,9 @@ const (
 	DefaultSetMax      = 250_000
 )
 
+// secondRoundShare is the percentage of the bytes left after the first tails that is kept for the second round.
+const secondRoundShare = 20
+
 // ClientID is the client id of all requests, so that an administrator can tell them apart and throttle them.
 const ClientID = clients.Investigator
 
@@ -79,7 +82,8 @@ type ErrConnect struct{ Cause error }
 func (e *ErrConnect) Error() string {
 	s := "cannot connect: " + e.Cause.Error()
 	if strings.Contains(s, noAnswer) || errors.Is(e.Cause, context.DeadlineExceeded) {
-		s += "\nIf the broker runs, its heap may be full: on its machine, jcmd PID GC.class_histogram | ottla autopsy - tells"
+		s += "\nTry another broker. If this one runs, its heap may be full. On its machine, run:\n" +
+			"  jcmd PID GC.class_histogram | ottla autopsy -"
 	}
 	return s
 }
@@ -112,6 +116,7 @@ var sources = []source{
 	sourceOffsets,
 	sourceCounter,
 	sourceTails,
+	sourceCoordinators,
 	sourceClock,
 	sourceSets,
 	sourceTransactions,
@@ -149,7 +154,11 @@ func Scan(ctx context.Context, o Options) (*evidence.Scan, error) {
 		if i == 0 && !s.anybody() {
 			return nil, &ErrConnect{s.unreachable()}
 		}
+		if sources[i].name == evidence.SourceTails {
+			s.budget.hold(s.budget.left() * secondRoundShare / 100)
+		}
 	}
+	s.budget.hold(0)
 	s.readAgain(ctx, lines)
 	for i := range sources {
 		scan.Sources = append(scan.Sources, lines[sources[i].name].ledger())
@@ -162,12 +171,22 @@ func Scan(ctx context.Context, o Options) (*evidence.Scan, error) {
 
 // readAgain runs the second rounds, after what became of the topics was asked.
 func (s *session) readAgain(ctx context.Context, lines map[string]*step) {
+	// The wait ends early enough for the second round to fit into the scan's time, even if a broker times out.
+	now := s.now()
+	last := now.Add(s.o.Interval)
+	if deadline, ok := ctx.Deadline(); ok {
+		last = deadline.Add(-min(3*s.o.Timeout, deadline.Sub(now)/2))
+	}
 	renewed := false
 	for i := range sources {
 		step := lines[sources[i].name]
+		due := step.ended.Add(s.o.Interval)
+		if due.After(last) {
+			due = last
+		}
 		switch {
 		case !sources[i].twice || !step.again():
-		case s.waitShown(ctx, step.ended.Add(s.o.Interval)):
+		case s.waitShown(ctx, due):
 			if topics := lines[evidence.SourceMetadata]; !renewed && topics.again() {
 				renewed = true
 				topics.runRound(ctx, 1)

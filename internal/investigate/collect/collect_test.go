@@ -497,15 +497,17 @@ func TestOnlyAndSkip(t *testing.T) {
 	wantState(t, scan, evidence.SourceMetadata, evidence.Partly)
 }
 
-// TestLevelZero: one probe per broker and nothing else.
+// TestLevelZero: one probe per broker, the settings of one broker, and nothing else.
 func TestLevelZero(t *testing.T) {
 	c := fake(t)
-	var inits, others atomic.Int64
+	var inits, configs, others atomic.Int64
 	c.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		switch req.Key() {
 		case int16(kmsg.InitProducerID):
 			inits.Add(1)
+		case int16(kmsg.DescribeConfigs):
+			configs.Add(1)
 		case int16(kmsg.ApiVersions):
 		case int16(kmsg.Metadata):
 			if req.(*kmsg.MetadataRequest).Topics == nil {
@@ -519,8 +521,8 @@ func TestLevelZero(t *testing.T) {
 	o := quick(c)
 	o.CounterOnly = true
 	scan := mustScan(t, o)
-	if inits.Load() != 4 || others.Load() != 0 || len(scan.Counter) != 4 {
-		t.Errorf("%d probes, %d other requests, %d kept", inits.Load(), others.Load(), len(scan.Counter))
+	if inits.Load() != 4 || configs.Load() != 1 || others.Load() != 0 || len(scan.Counter) != 4 {
+		t.Errorf("%d probes, %d for settings, %d other requests, %d kept", inits.Load(), configs.Load(), others.Load(), len(scan.Counter))
 	}
 }
 

@@ -24,6 +24,7 @@ var (
 	brokerKeys = []string{
 		keyExpiration, "producer.id.expiration.check.interval.ms",
 		"transactional.id.expiration.ms", "transaction.remove.expired.transaction.cleanup.interval.ms", "transaction.max.timeout.ms",
+		"offsets.retention.minutes", "offsets.retention.check.interval.ms",
 		"log.retention.ms", "log.retention.minutes", "log.retention.hours", "log.retention.bytes", "log.retention.check.interval.ms",
 		"log.cleanup.policy", "log.segment.bytes", "log.roll.ms", "log.roll.hours", "log.message.timestamp.type",
 		"log.message.timestamp.difference.max.ms", "log.message.timestamp.after.max.ms",
@@ -48,7 +49,8 @@ const (
 
 var sourceConfigs = source{
 	name:        evidence.SourceConfigs,
-	what:        "named configuration keys of each broker and topic: state life, retention, replication",
+	level0:      true,
+	what:        "the settings for expiration, retention and replication, of each broker and topic",
 	permissions: "DESCRIBE_CONFIGS on Cluster, DESCRIBE_CONFIGS on the topics",
 	run:         askConfigs,
 	most: func(s *step) (int64, int64) {
@@ -71,7 +73,11 @@ func askBrokerConfigs(ctx context.Context, s *step) {
 	for i := range s.scan.Brokers {
 		brokers[s.scan.Brokers[i].ID] = &s.scan.Brokers[i]
 	}
-	perBroker(ctx, s, oneEach(s.answering()), func(ctx context.Context, id int32, _ struct{}) {
+	ids := s.answering()
+	if s.o.CounterOnly { // a sweep needs only the vendor, and Ottla offers the same APIs as Kafka
+		ids = ids[:min(len(ids), 1)]
+	}
+	perBroker(ctx, s, oneEach(ids), func(ctx context.Context, id int32, _ struct{}) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Resources = []kmsg.DescribeConfigsRequestResource{resource(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id)), brokerKeys)}
 		req.IncludeSynonyms = true // for values that were set and are not in force

@@ -57,6 +57,10 @@ func runGroups(ctx context.Context, s *step) error {
 	r := &groupsRun{step: s, members: map[evidence.GroupMember]int64{}}
 	known := applicationsSeen(s.scan)
 	perBroker(ctx, s, oneEach(s.answering()), func(ctx context.Context, broker int32, _ struct{}) {
+		if !s.mayListMembers(broker) {
+			s.leftOut(fmt.Sprintf("broker %d may have too many groups to list, and cannot filter them by state", broker))
+			return
+		}
 		if err := r.broker(ctx, broker, known); err != nil {
 			s.trouble(err, permissionGroups)
 			return
@@ -90,6 +94,14 @@ func runGroups(ctx context.Context, s *step) error {
 	}
 	s.write(func(scan *evidence.Scan) { scan.Groups = out })
 	return nil
+}
+
+// mayListMembers reports whether a broker's list of the groups with members is bounded. A broker without the filter by
+// state also lists the empty groups, which are the ones that pile up.
+func (s *step) mayListMembers(broker int32) bool {
+	const stateFilterVersion = 4
+	c := s.censuses[evidence.ConsumerGroups]
+	return s.version(broker, kmsg.ListGroups) >= stateFilterVersion || c != nil && c.hasFew(broker)
 }
 
 // applicationsSeen are the names that records have for who sent them: groups of these names come first.

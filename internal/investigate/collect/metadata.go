@@ -5,6 +5,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,7 +28,7 @@ const permissionTopic = "DESCRIBE on Topic"
 // askMetadata reads topics in the first round and what became of them in the second. That one only helps the others: if nobody answers it, the scan
 // goes on with what it has.
 func askMetadata(ctx context.Context, s *step) error {
-	resp, err := s.readTopics(ctx)
+	resp, err := s.readTopics(ctx, s.o.Topics)
 	switch {
 	case s.round == 0 && err == nil:
 		s.ok()
@@ -38,12 +41,13 @@ func askMetadata(ctx context.Context, s *step) error {
 	return nil
 }
 
-// readTopics asks one broker after another until one answers: they all know the same.
-func (s *step) readTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
+// readTopics requests the named topics, or all if there are no names. It tries one broker after another until one
+// responds.
+func (s *step) readTopics(ctx context.Context, names []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	if len(s.o.Topics) > 0 {
+	if len(names) > 0 {
 		req.Topics = []kmsg.MetadataRequestTopic{}
-		for _, name := range s.o.Topics {
+		for _, name := range names {
 			t := kmsg.NewMetadataRequestTopic()
 			t.Topic = kmsg.StringPtr(name)
 			req.Topics = append(req.Topics, t)
@@ -53,6 +57,7 @@ func (s *step) readTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
 	for _, broker := range s.answering() {
 		var resp *kmsg.MetadataResponse
 		if resp, err = req.RequestWith(ctx, s.at(broker, min(answerMax, s.budget.left()))); err == nil {
+			s.admit(resp.Brokers)
 			return resp, nil
 		}
 		if ctx.Err() != nil || errors.Is(err, errRequests) {
@@ -62,12 +67,64 @@ func (s *step) readTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
 	return nil, err
 }
 
+// admit allows requests to brokers that have joined since the scan started, because they may lead partitions now. They
+// are not added to the scan, which has no first reading of them.
+func (s *session) admit(brokers []kmsg.MetadataResponseBroker) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range brokers {
+		if id := brokers[i].NodeID; s.brokers[id] == nil && len(s.brokers) < evidence.BrokersMax {
+			s.brokers[id] = &manners{}
+		}
+	}
+}
+
+// leaderPause is the time between two attempts to find the new leader of a partition.
+const leaderPause = time.Second
+
+// followLeaders calls try, and again with fresh metadata for the partitions that it returns as failed. Partitions that
+// responded earlier in the scan are retried for Options.Timeout in each round, which covers an election or a takeover.
+// The others are retried once. Only the failures of the last attempt enter the ledger.
+func (s *step) followLeaders(ctx context.Context, parts []*evidence.Partition, try func(*step, []*evidence.Partition) (failed []*evidence.Partition)) {
+	responded := func(p *evidence.Partition) bool { _, ok := s.firstEnds[p]; return ok }
+	for n := 0; ; n++ {
+		attempt := s.aside()
+		var led, failed []*evidence.Partition
+		for _, p := range parts {
+			if p.Leader >= 0 {
+				led = append(led, p)
+			} else if p.Error != topicDeleted {
+				attempt.trouble(partitionError(p, kerr.LeaderNotAvailable), "")
+				failed = append(failed, p)
+			}
+		}
+		parts = append(failed, try(attempt, led)...)
+		retry := len(parts) > 0 && attempt.mu.transient && ctx.Err() == nil
+		if retry && n > 0 {
+			retry = s.waited < s.o.Timeout && slices.ContainsFunc(parts, responded) && s.waitUntil(ctx, s.now().Add(leaderPause))
+			s.waited += leaderPause
+		}
+		if !retry {
+			s.adopt(attempt)
+			return
+		}
+		names := map[string]bool{}
+		for _, p := range parts {
+			names[p.Topic] = true
+		}
+		topics := slices.Sorted(maps.Keys(names))
+		if resp, err := attempt.readTopics(ctx, topics); err == nil {
+			attempt.renewTopics(resp, topics...)
+		}
+	}
+}
+
 // topicDeleted is the error of partitions that a second reading does not find.
 const topicDeleted = "deleted during the scan"
 
 // renewTopics takes over new leaders. Partitions that are gone have none and are not asked again; topics that are new are counted, since nothing
-// is known of them to compare with.
-func (s *step) renewTopics(resp *kmsg.MetadataResponse) {
+// is known of them to compare with. only is the sorted names that were requested, if they are not all of the scan's.
+func (s *step) renewTopics(resp *kmsg.MetadataResponse, only ...string) {
 	now := make(map[string]*kmsg.MetadataResponseTopic, len(resp.Topics))
 	for i := range resp.Topics {
 		if t := &resp.Topics[i]; t.Topic != nil {
@@ -81,7 +138,9 @@ func (s *step) renewTopics(resp *kmsg.MetadataResponse) {
 			old := &scan.Topics[i]
 			t := now[old.Name]
 			delete(now, old.Name)
+			_, requested := slices.BinarySearch(only, old.Name)
 			switch {
+			case len(only) > 0 && !requested:
 			case t == nil || errors.Is(coded(t.ErrorCode), kerr.UnknownTopicOrPartition):
 				leaders[old.Name] = nil
 			case coded(t.ErrorCode) != nil: // nothing is said of it

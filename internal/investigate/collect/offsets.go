@@ -1,8 +1,10 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"ottla/internal/investigate/diagnose"
@@ -14,16 +16,18 @@ const (
 	lifeUnknown = 7 * 24 * time.Hour
 	// firstTimesMax bounds how many topics are asked for the time of their oldest record.
 	firstTimesMax = 5_000
+	// firstTimePartitions is the number of partitions of each topic that are asked for it.
+	firstTimePartitions = 3
 )
 
 var sourceOffsets = source{
 	name:        evidence.SourceOffsets,
-	what:        "first, last and life-ago offsets of each partition: the most producers that it can have; time of each topic's oldest record",
+	what:        "the offsets of each partition, which limit its number of producers, and the time of each topic's oldest record",
 	permissions: permissionTopic,
 	run:         askOffsets,
 	most: func(s *step) (int64, int64) {
 		p, t, b := int64(len(s.scan.Partitions)), int64(len(s.scan.Topics)), int64(len(s.scan.Brokers))
-		t = min(t, firstTimesMax)
+		t = min(p, min(t, firstTimesMax)*firstTimePartitions)
 		return 2*p/offsetsAtOnce + (p+t)/timesAtOnce + 4*b, offsetBytes*(3*p+t) + 4*topicBytes*min(p, t*b)
 	},
 }
@@ -66,7 +70,8 @@ func askOffsets(ctx context.Context, s *step) error {
 	return nil
 }
 
-// askFirstTimes asks one partition of each topic for its oldest record that has a time.
+// askFirstTimes finds the time of each topic's oldest record. It asks the partitions with the lowest indexes, because
+// those that were added later have only younger records.
 func (s *step) askFirstTimes(ctx context.Context, full []*evidence.Partition) {
 	topics := make(map[string]*evidence.Topic, len(s.scan.Topics))
 	for i := range s.scan.Topics {
@@ -74,16 +79,17 @@ func (s *step) askFirstTimes(ctx context.Context, full []*evidence.Partition) {
 			topics[t.Name] = t
 		}
 	}
-	chosen := map[string]bool{}
+	slices.SortStableFunc(full, func(a, b *evidence.Partition) int { return cmp.Compare(a.Index, b.Index) })
+	chosen := map[string]int{}
 	var work []*evidence.Partition
 	leftOut := map[string]bool{}
 	for _, p := range full {
 		switch {
-		case topics[p.Topic] == nil || chosen[p.Topic]:
-		case len(chosen) >= firstTimesMax:
+		case topics[p.Topic] == nil || chosen[p.Topic] == firstTimePartitions:
+		case chosen[p.Topic] == 0 && len(chosen) >= firstTimesMax:
 			leftOut[p.Topic] = true
 		default:
-			chosen[p.Topic] = true
+			chosen[p.Topic]++
 			work = append(work, p)
 		}
 	}
@@ -91,8 +97,8 @@ func (s *step) askFirstTimes(ctx context.Context, full []*evidence.Partition) {
 		s.leftOut(fmt.Sprintf("%d topics were not asked for their oldest record", len(leftOut)))
 	}
 	s.askAt(ctx, work, 1, func(p *evidence.Partition, offset, timestamp int64) {
-		if offset >= 0 && timestamp > 0 {
-			topics[p.Topic].FirstTime = timestamp
+		if t := topics[p.Topic]; offset >= 0 && timestamp > 0 && (t.FirstTime == 0 || timestamp < t.FirstTime) {
+			t.FirstTime = timestamp
 		}
 	})
 }

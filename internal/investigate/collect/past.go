@@ -3,6 +3,7 @@ package collect
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 
@@ -19,9 +20,11 @@ const (
 	pastBirths   = 16 // that a stretch should have, if the leak had begun by then
 	pastBytesMin = 32 << 10
 	pastBytesMax = 256 << 10
+	// pastBirthsFactor is how many times fewer new producers than the busiest partition the chosen one may have.
+	pastBirthsFactor = 10
 )
 
-// dating is the search for the beginning of one topic's leak, in the partition that gets most of its new producers.
+// dating is the search for the beginning of one topic's leak, in one partition.
 type dating struct {
 	part  *evidence.Partition
 	share float64 // of births in the batches of today
@@ -31,32 +34,42 @@ type dating struct {
 	past  []evidence.Past
 }
 
-// datings begin at the tails, where births go on.
-func (s *step) datings() (out []*dating) {
+// datings chooses a partition of each suspect, and starts at its tail. first has the time of each partition's oldest
+// record. The oldest partition is chosen, because one that was added during the leak would date the leak by its own
+// creation.
+func (s *step) datings(first map[*evidence.Partition]int64) (out []*dating) {
 	for _, topic := range diagnose.SuspectTopics(s.scan, pastTopics) {
-		var newest *evidence.Tail
+		parts := map[int32]*evidence.Partition{}
+		for _, p := range partitionsOf(s.scan, func(p *evidence.Partition) bool { return p.Topic == topic }) {
+			parts[p.Index] = p
+		}
+		var tails []*evidence.Tail
+		var most int64
 		for i := range s.scan.Tails {
-			if t := &s.scan.Tails[i]; t.Topic == topic && t.Batches > 0 && t.Births() > 0 && (newest == nil || t.Births() > newest.Births()) {
-				newest = t
+			if t := &s.scan.Tails[i]; t.Topic == topic && parts[t.Partition] != nil && t.Batches > 0 {
+				tails, most = append(tails, t), max(most, t.Births())
 			}
 		}
-		if newest == nil {
+		if most == 0 {
 			continue
 		}
+		tails = slices.DeleteFunc(tails, func(t *evidence.Tail) bool { return t.Births()*pastBirthsFactor < most })
+		since := func(t *evidence.Tail) int64 { return cmp.Or(first[parts[t.Partition]], math.MaxInt64) }
+		newest := slices.MinFunc(tails, func(a, b *evidence.Tail) int {
+			return cmp.Or(cmp.Compare(since(a), since(b)), cmp.Compare(a.Partition, b.Partition))
+		})
 		births := newest.Births()
-		for _, p := range partitionsOf(s.scan, func(p *evidence.Partition) bool { return p.Topic == topic && p.Index == newest.Partition }) {
-			out = append(out, &dating{
-				part: p, share: float64(births) / float64(newest.Batches), next: newest.From,
-				bytes: int32(min(max(pastBirths*newest.Bytes/births, pastBytesMin), pastBytesMax)),
-			})
-		}
+		out = append(out, &dating{
+			part: parts[newest.Partition], share: float64(births) / float64(newest.Batches), next: newest.From,
+			bytes: int32(min(max(pastBirths*newest.Bytes/births, pastBytesMin), pastBytesMax)),
+		})
 	}
 	return out
 }
 
 // datePast reads stretches of the logs of topics under suspicion, one of each in a round, until the rules know when its leak began.
-func (s *step) datePast(ctx context.Context) {
-	all := s.datings()
+func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64) {
+	all := s.datings(first)
 	left := slices.Clone(all)
 	for len(left) > 0 && ctx.Err() == nil {
 		// The first partition of an answer always gives a whole batch, others nothing if it is larger than asked for: who got least comes first.

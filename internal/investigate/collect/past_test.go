@@ -36,3 +36,25 @@ func TestEachLeakIsDated(t *testing.T) {
 		}
 	}
 }
+
+// Partitions that were added during a leak have only its recent part, even if they now get most of it.
+func TestAddedPartitionsDoNotMoveTheStart(t *testing.T) {
+	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(5, "leak"))
+	began := time.Now().Add(-30 * time.Minute).UnixMilli()
+	write(t, c, "leak", 0, leak(1000, 90, began, 20_000)...)
+	for p := range int32(4) {
+		write(t, c, "leak", p+1, leak(int64(2000+1000*p), 120, began+20*60_000, 5000)...)
+	}
+	s := firstSources(t, quick(c))
+	slices.SortStableFunc(s.scan.Partitions, func(a, b evidence.Partition) int { return int(b.Index - a.Index) })
+	topic := &s.scan.Topics[slices.IndexFunc(s.scan.Topics, func(t evidence.Topic) bool { return t.Name == "leak" })]
+	topic.FirstTime = 0
+	if s.step(&sourceOffsets).runRound(t.Context(), 0); topic.FirstTime != began {
+		t.Errorf("the oldest record is from %d, want %d", topic.FirstTime, began)
+	}
+	s.step(&sourceTails).runRound(t.Context(), 0)
+	s.step(&sourceClock).runRound(t.Context(), 0)
+	if !slices.ContainsFunc(s.scan.Past, func(p evidence.Past) bool { return p.Since == began }) {
+		t.Errorf("no stretch has the start %d: %+v", began, s.scan.Past)
+	}
+}

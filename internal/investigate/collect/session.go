@@ -68,6 +68,10 @@ type session struct {
 	seed    string         // the bootstrap address that answered
 	scan    *evidence.Scan // guarded by mu while a source runs
 
+	// These are kept from the first round for the second. Each is used by one source at a time.
+	firstEnds map[*evidence.Partition]mark
+	censuses  map[evidence.Kind]*census
+
 	mu       sync.Mutex
 	brokers  map[int32]*manners
 	reported struct {
@@ -88,6 +92,7 @@ type manners struct {
 func open(ctx context.Context, o Options) (*session, error) {
 	s := &session{
 		o: o, now: time.Now, brokers: map[int32]*manners{},
+		firstEnds: map[*evidence.Partition]mark{}, censuses: map[evidence.Kind]*census{},
 		budget: &budget{bytesMax: o.BytesMax, requestsMax: o.RequestsMax},
 	}
 	s.started = s.now()
@@ -304,6 +309,8 @@ func (s *session) judge(broker int32, err error) {
 	case err == nil:
 		m.failures, m.timeouts = 0, 0
 	case classify(err) != evidence.Failed:
+	case errors.Is(err, syscall.ECONNREFUSED): // costs no time, and the broker may be restarting
+		m.failures++
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), isDial(err):
 		m.timeouts++
 	default:
@@ -344,7 +351,8 @@ func (s *session) version(broker int32, key kmsg.Key) int16 {
 	return -1
 }
 
-// answering lists the brokers that may still be asked, in the order of their ids in the scan.
+// answering lists the brokers that may still be asked, in the order of the scan. Those whose last request timed out
+// come last.
 func (s *session) answering() []int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -354,6 +362,7 @@ func (s *session) answering() []int32 {
 			out = append(out, id)
 		}
 	}
+	slices.SortStableFunc(out, func(a, b int32) int { return s.brokers[a].timeouts - s.brokers[b].timeouts })
 	return out
 }
 

@@ -96,13 +96,13 @@ func (s *step) setsWanted() []*evidence.Partition {
 // stillSmall asks for the ends of logs once more and leaves out what has grown above the cap since the first sources: a storm makes hundreds of
 // thousands of producers in the minutes that tails and clock may take. A partition whose leader does not answer keeps its bound.
 func (s *step) stillSmall(ctx context.Context, parts []*evidence.Partition) []*evidence.Partition {
-	ends := s.session.step(s.src).ends(ctx, parts) // what becomes of these is not what becomes of the source
+	ends := s.aside().ends(ctx, parts)
 	grown := 0
 	out := parts[:0]
 	s.write(func(*evidence.Scan) {
 		for _, p := range parts {
 			if end, told := ends[p]; told {
-				p.End = max(p.End, end)
+				p.End = max(p.End, end.offset)
 			}
 			if p.Bound() > s.o.SetMax {
 				grown++

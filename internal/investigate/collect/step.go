@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"ottla/internal/investigate/evidence"
 )
 
@@ -18,12 +20,16 @@ type step struct {
 	src   *source
 	round int // 0, then 1 for sources that are asked twice
 	ended time.Time
+	// pending is set if the second round is useful even though the first had nothing to read.
+	pending bool
+	waited  time.Duration // for new leaders, in this round
 
 	mu struct {
 		sync.Mutex
 		line       evidence.Source
 		seen       int                    // answers
 		troubles   map[evidence.State]int // requests that were not answered, by what kept them
+		transient  bool                   // a failure may go away with a retry
 		permission []string
 		skipped    string
 		cut        []string // what was left out on purpose
@@ -37,6 +43,24 @@ func (s *session) step(src *source) *step {
 	st.mu.line.Name = src.name
 	st.mu.troubles = map[evidence.State]int{}
 	return st
+}
+
+// aside returns a step whose requests do not change this source's state in the ledger.
+func (s *step) aside() *step { return s.session.step(s.src) }
+
+// adopt adds the failures of a step that aside returned, and that is no longer in use.
+func (s *step) adopt(other *step) {
+	for _, permission := range other.mu.permission {
+		s.lacks(permission)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for state, n := range other.mu.troubles {
+		s.mu.troubles[state] += n
+	}
+	for _, text := range other.mu.line.Errors {
+		s.noteErrorLocked(text)
+	}
 }
 
 // write runs f while no other goroutine writes into the scan.
@@ -63,7 +87,13 @@ func (s *step) trouble(err error, permission string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.troubles[state]++
-	text := plain(err)
+	if code, ok := errors.AsType[*kerr.Error](err); state == evidence.Failed && (!ok || code.Retriable) {
+		s.mu.transient = true
+	}
+	s.noteErrorLocked(plain(err))
+}
+
+func (s *step) noteErrorLocked(text string) {
 	if len(s.mu.line.Errors) < evidence.SourceErrorsMax && !slices.Contains(s.mu.line.Errors, text) {
 		s.mu.line.Errors = append(s.mu.line.Errors, text)
 	}
@@ -138,7 +168,7 @@ func (s *step) deselected() string {
 
 // runRound runs one round. What the round read and how long it took is added to the source's line.
 func (s *step) runRound(ctx context.Context, round int) {
-	s.round = round
+	s.round, s.waited = round, 0
 	defer func() { s.ended = s.now() }()
 	if why := s.deselected(); why != "" {
 		s.skip(why)
@@ -169,7 +199,7 @@ func (s *step) runRound(ctx context.Context, round int) {
 func (s *step) again() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.seen > 0 && s.mu.skipped == "" && !s.o.CounterOnly
+	return (s.mu.seen > 0 || s.pending) && s.mu.skipped == "" && !s.o.CounterOnly
 }
 
 // ledger is the source's line.

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -40,13 +42,13 @@ const (
 
 var sourceTails = source{
 	name: evidence.SourceTails, twice: true,
-	what:        "the last batch headers of partitions: newborn producers, idempotence, codecs, dates from the future",
+	what:        "the newest batch headers of the partitions, read twice: new producers, idempotence, and dates in the future",
 	permissions: permissionRead,
 	run:         runTails,
 	most: func(s *step) (int64, int64) {
 		n := int64(len(s.scan.Partitions))
 		bytes := min(n*tailBytesMax*3, s.o.BytesMax*2*tailsShare/100)
-		return n*3/8 + int64(len(s.scan.Brokers))*6 + tailsAloneMax, bytes
+		return n*3/8 + int64(len(s.scan.Brokers))*6 + 2*tailsAloneMax, bytes
 	},
 }
 
@@ -73,7 +75,7 @@ func runTails(ctx context.Context, s *step) error {
 		r.mu.room = evidence.ProducersMax * tailProducersShare / 100
 		r.wide(ctx)
 	} else {
-		r.read(ctx, r.suspects(ctx), r.fetchRequestBytes())
+		r.second(ctx)
 	}
 	r.keep()
 	return nil
@@ -87,13 +89,9 @@ func (r *tailsRun) share() int64 {
 // wide is the first round: the largest bound first, one partition of each topic before the second of any. Since most partitions give less
 // than they might, it goes on until the bytes are used.
 func (r *tailsRun) wide(ctx context.Context) {
-	ends := r.ends(ctx, partitionsOf(r.scan, func(p *evidence.Partition) bool { return p.End < 0 }))
-	var parts []*evidence.Partition
-	for _, p := range partitionsOf(r.scan, func(p *evidence.Partition) bool { return p.Bound() != 0 }) {
-		if end := max(p.End, ends[p]); end > 0 && end > p.Start {
-			parts = append(parts, p)
-		}
-	}
+	ends := r.currentEnds(ctx)
+	r.firstEnds, r.pending = ends, len(ends) > 0
+	parts := partitionsOf(r.scan, func(p *evidence.Partition) bool { return p.Bound() != 0 && ends[p].offset > max(p.Start, 0) })
 	parts, left := choose(parts, tailsOfTopicMax)
 	if len(parts) == 0 {
 		return
@@ -105,59 +103,178 @@ func (r *tailsRun) wide(ctx context.Context) {
 		n := min(int(share/2/bytes), len(parts))
 		work := make([]stretch, n)
 		for i, p := range parts[:n] {
-			work[i] = stretch{p, max(p.Start, max(p.End, ends[p])-bytes/tailBatchBytes, 0), int32(bytes)}
+			work[i] = stretch{p, max(p.Start, ends[p].offset-bytes/tailBatchBytes, 0), int32(bytes)}
 		}
 		parts = parts[n:]
 		before := r.budget.used().Bytes
-		r.read(ctx, work, r.fetchRequestBytes())
+		r.readAtLeaders(ctx, work)
 		again, alone := r.improve(work, share/2)
-		r.read(ctx, again, r.fetchRequestBytes())
-		r.read(ctx, alone, 0)
+		r.read(ctx, r.step, again, r.fetchRequestBytes())
+		r.read(ctx, r.step, alone, 0)
 		share -= max(r.budget.used().Bytes-before, 1)
 	}
 	if left += len(parts); left > 0 {
-		r.leftOut(fmt.Sprintf("%d partitions, those with the fewest records since the state's life, were not sampled", left))
+		r.leftOut(fmt.Sprintf("the %d partitions with the fewest recent records were not sampled", left))
 	}
 }
 
-// suspects chooses what came since the first round in the topics that it points to.
-func (r *tailsRun) suspects(ctx context.Context) []stretch {
-	topics := diagnose.SuspectTopics(r.scan, tailSuspectsMax)
-	parts := partitionsOf(r.scan, func(p *evidence.Partition) bool { return slices.Contains(topics, p.Topic) && p.Bound() != 0 })
-	parts, left := choose(parts, tailsOfSuspectMax)
-	if left > 0 {
-		r.leftOut(fmt.Sprintf("%d partitions of the suspects were not sampled again", left))
+// currentEnds returns the ends of all partitions that applications write to.
+func (r *tailsRun) currentEnds(ctx context.Context) map[*evidence.Partition]mark {
+	parts := partitionsOf(r.scan, func(p *evidence.Partition) bool { return true })
+	for p := range r.firstEnds {
+		if p.Leader < 0 { // an election may be in progress
+			parts = append(parts, p)
+		}
 	}
-	ends := r.ends(ctx, parts)
-	before := map[string]*evidence.Tail{}
-	for i := range r.scan.Tails {
-		t := &r.scan.Tails[i]
-		before[fmt.Sprint(t.Topic, "/", t.Partition)] = t
-	}
+	ends := map[*evidence.Partition]mark{}
+	r.followLeaders(ctx, parts, func(s *step, parts []*evidence.Partition) []*evidence.Partition {
+		maps.Copy(ends, s.ends(ctx, parts))
+		return slices.DeleteFunc(parts, func(p *evidence.Partition) bool { _, ok := ends[p]; return ok })
+	})
+	return ends
+}
+
+// second is the second round. It reads what was written since the first.
+func (r *tailsRun) second(ctx context.Context) {
+	ends := r.currentEnds(ctx)
+	before := r.firstTails()
 	var work []stretch
-	share := r.share()
-	for _, p := range parts {
-		end, told := ends[p]
-		if !told || share < tailBytesMax {
+	var still []*evidence.Partition
+	share, left := r.share(), 0
+	for _, p := range r.secondChoice(ends) {
+		if share < tailBytesMax {
+			left++
 			continue
 		}
-		from := max(p.Start, p.End, 0)
-		if t := before[fmt.Sprint(p.Topic, "/", p.Index)]; t != nil && t.To > 0 {
-			from = max(from, t.To)
-			if t.To > t.From { // no more than what fits, by what an offset took before
-				from = max(from, end-max(tailBytesMax*(t.To-t.From)/max(t.Bytes, 1), 1))
+		end := ends[p].offset
+		from, fits := r.firstEnds[p].offset, int64(tailBytesMax/tailBatchBytes)
+		if t := before[p]; t != nil {
+			from = max(t.End, t.To)
+			if t.To > t.From {
+				fits = max(tailBytesMax*(t.To-t.From)/max(t.Bytes, 1), 1)
 			}
 		}
-		r.write(func(*evidence.Scan) { p.End = max(p.End, end) }) // what it may hold now
-		if from >= end {                                          // nothing new, which is an answer too
-			t := &r.counter(p).tail
-			t.From, t.To, t.End = end, end, end
+		if from = max(from, p.Start, end-fits); from >= end {
+			still = append(still, p)
 			continue
 		}
 		share -= tailBytesMax
 		work = append(work, stretch{p, from, tailBytesMax})
 	}
-	return work
+	r.readAtLeaders(ctx, work)
+	// A topic's idle partitions alone would look like a leak that has stopped.
+	unread := r.readAlone(ctx, work, ends)
+	for _, p := range still {
+		if !unread[p.Topic] {
+			r.mu.got[p] = &tailCounter{tail: endTail(p, 1, ends[p])}
+			r.ok()
+		}
+	}
+	for p, c := range r.mu.got {
+		if first, ok := r.firstEnds[p]; !ok {
+			c.tail.Round = 0 // it had no leader before, so this is its only reading
+		} else if before[p] == nil {
+			r.write(func(scan *evidence.Scan) { scan.Tails = append(scan.Tails, endTail(p, 0, first)) })
+		}
+	}
+	if left > 0 {
+		r.leftOut(fmt.Sprintf("%d partitions were not read a second time, because of the limit of bytes", left))
+	}
+}
+
+// firstTails returns the tails of the first round by partition.
+func (r *tailsRun) firstTails() map[*evidence.Partition]*evidence.Tail {
+	type key struct {
+		topic string
+		index int32
+	}
+	tails := make(map[key]*evidence.Tail, len(r.scan.Tails))
+	for i := range r.scan.Tails {
+		t := &r.scan.Tails[i]
+		tails[key{t.Topic, t.Partition}] = t
+	}
+	out := make(map[*evidence.Partition]*evidence.Tail, len(tails))
+	for p := range r.firstEnds {
+		if t := tails[key{p.Topic, p.Index}]; t != nil {
+			out[p] = t
+		}
+	}
+	return out
+}
+
+// secondChoice returns the partitions of the suspects, and then those of the other topics that grew, in which a leak
+// may have started since. It also updates the partitions' ends in the scan.
+func (r *tailsRun) secondChoice(ends map[*evidence.Partition]mark) []*evidence.Partition {
+	suspects := diagnose.SuspectTopics(r.scan, tailSuspectsMax)
+	grew := map[string]bool{}
+	r.write(func(*evidence.Scan) {
+		for p, end := range ends {
+			grew[p.Topic] = grew[p.Topic] || end.offset > r.firstEnds[p].offset
+			p.End = max(p.End, end.offset)
+		}
+	})
+	var ofSuspects, others []*evidence.Partition
+	for p := range ends {
+		switch {
+		case p.Bound() == 0:
+		case slices.Contains(suspects, p.Topic):
+			ofSuspects = append(ofSuspects, p)
+		case grew[p.Topic]:
+			others = append(others, p)
+		}
+	}
+	ofSuspects, left := choose(ofSuspects, tailsOfSuspectMax)
+	if left > 0 {
+		r.leftOut(fmt.Sprintf("%d partitions of the suspects were not sampled again", left))
+	}
+	others, _ = choose(others, tailsOfTopicMax)
+	return append(ofSuspects, others...)
+}
+
+// readAlone fetches, in separate requests, the last batch of each partition whose batches were too large for a shared
+// one. It discards the readings that still have no batch, and returns the topics that lack a reading.
+func (r *tailsRun) readAlone(ctx context.Context, work []stretch, ends map[*evidence.Partition]mark) map[string]bool {
+	empty := func(p *evidence.Partition) bool { c := r.mu.got[p]; return c != nil && c.tail.To <= c.tail.From }
+	var alone []stretch
+	for _, w := range work {
+		if empty(w.part) && len(alone) < tailsAloneMax && int64(len(alone)+1)*wholeBatch <= r.share()/2 {
+			alone = append(alone, stretch{w.part, ends[w.part].offset - 1, w.most})
+		}
+	}
+	r.read(ctx, r.step, alone, 0)
+	unread := map[string]bool{}
+	for _, w := range work {
+		if empty(w.part) {
+			delete(r.mu.got, w.part)
+			r.leftOut("some partitions with large batches were not read a second time")
+		}
+		unread[w.part.Topic] = unread[w.part.Topic] || r.mu.got[w.part] == nil
+	}
+	return unread
+}
+
+// endTail returns a reading of a partition's end without any batch.
+func endTail(p *evidence.Partition, round int, end mark) evidence.Tail {
+	return evidence.Tail{
+		Topic: p.Topic, Partition: p.Index, Round: round, At: end.at.UTC(), From: end.offset, To: end.offset, End: end.offset,
+	}
+}
+
+// readAtLeaders is like read, but follows the partitions whose leader changes.
+func (r *tailsRun) readAtLeaders(ctx context.Context, work []stretch) {
+	parts := make([]*evidence.Partition, len(work))
+	stretches := make(map[*evidence.Partition]stretch, len(work))
+	for i, w := range work {
+		parts[i], stretches[w.part] = w.part, w
+	}
+	r.followLeaders(ctx, parts, func(s *step, parts []*evidence.Partition) []*evidence.Partition {
+		some := make([]stretch, len(parts))
+		for i, p := range parts {
+			some[i] = stretches[p]
+		}
+		r.read(ctx, s, some, r.fetchRequestBytes())
+		return slices.DeleteFunc(parts, func(p *evidence.Partition) bool { return r.mu.got[p] != nil })
+	})
 }
 
 // improve says what to read again after the first read. A read that ended long before the end of the log was of an old stretch; one that
@@ -169,7 +286,7 @@ func (r *tailsRun) improve(work []stretch, share int64) (again, alone []stretch)
 			continue
 		}
 		t := &c.tail
-		end := max(w.part.End, t.To)
+		end := max(w.part.End, r.firstEnds[w.part].offset, t.To)
 		switch span := t.To - t.From; {
 		case t.Bytes == 0 && end > w.from:
 			if r.alone < tailsAloneMax && share >= wholeBatch {
@@ -194,10 +311,11 @@ func (r *tailsRun) improve(work []stretch, share int64) (again, alone []stretch)
 	return again, alone
 }
 
-// read fetches, with several partitions in a request as long as they are not more than mostBytes together.
-func (r *tailsRun) read(ctx context.Context, work []stretch, mostBytes int32) {
-	perBroker(ctx, r.step, fetchRequests(work, mostBytes), func(ctx context.Context, broker int32, some []stretch) {
-		r.fetch(ctx, broker, some, func(f fetched) {
+// read fetches, with several partitions in a request as long as they are not more than mostBytes together. Failures go to s.
+func (r *tailsRun) read(ctx context.Context, s *step, work []stretch, mostBytes int32) {
+	perBroker(ctx, s, fetchRequests(work, mostBytes), func(ctx context.Context, broker int32, some []stretch) {
+		s.fetch(ctx, broker, some, func(f fetched) {
+			r.ok()
 			c := newTailCounter(f.part.Topic, f.part.Index, r.round, r.now().UTC())
 			c.add(f.records)
 			c.tail.End = max(f.end, c.tail.To)
@@ -208,19 +326,6 @@ func (r *tailsRun) read(ctx context.Context, work []stretch, mostBytes int32) {
 			}
 		})
 	})
-}
-
-// counter is the partition's, made if there is none.
-func (r *tailsRun) counter(p *evidence.Partition) *tailCounter {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	c := r.mu.got[p]
-	if c == nil {
-		c = newTailCounter(p.Topic, p.Index, r.round, r.now().UTC())
-		r.mu.got[p] = c
-		r.step.ok()
-	}
-	return c
 }
 
 // keep writes the round's tails into the scan, those of the largest partitions first: they get the room for producers.
@@ -243,15 +348,21 @@ func (r *tailsRun) keep() {
 	})
 }
 
-// ends asks for the ends of logs now.
-func (s *step) ends(ctx context.Context, parts []*evidence.Partition) map[*evidence.Partition]int64 {
-	out := make(map[*evidence.Partition]int64, len(parts))
+// mark is the end of a partition at some time.
+type mark struct {
+	offset int64
+	at     time.Time
+}
+
+// ends requests the current ends of partitions. The result lacks those whose request failed.
+func (s *step) ends(ctx context.Context, parts []*evidence.Partition) map[*evidence.Partition]mark {
+	out := make(map[*evidence.Partition]mark, len(parts))
 	var mu sync.Mutex
 	s.lookups(ctx, parts, latest, func(f found) {
 		mu.Lock()
 		defer mu.Unlock()
 		if f.offset >= 0 {
-			out[f.part] = f.offset
+			out[f.part] = mark{f.offset, s.now()}
 		}
 	})
 	return out

@@ -180,18 +180,24 @@ func idPrefix(id string) (prefix string, counted bool) {
 	return prefix, counted
 }
 
-// maskedID keeps the beginning of an id, and a hash of it all, so that equal ones can be seen to be equal.
-func maskedID(id string) string {
+// maskedPrefix returns the start of an id that may be shown: the part before its first digit or random part, or else its
+// first words.
+func maskedPrefix(id string) string {
 	prefix, counted := idPrefix(id)
-	if !counted { // keep to its first words
+	if !counted {
 		if i := strings.LastIndexAny(prefix, "-_.:/@"); i >= 0 {
 			prefix = prefix[:i+1]
 		} else {
 			prefix = prefix[:min(len(prefix), 4)]
 		}
 	}
+	return strings.ToValidUTF8(prefix, "")
+}
+
+// maskedID keeps the beginning of an id, and a hash of it all, so that equal ones can be seen to be equal.
+func maskedID(id string) string {
 	sum := sha256.Sum256([]byte(id))
-	return strings.ToValidUTF8(prefix, "") + "#" + hex.EncodeToString(sum[:4])
+	return maskedPrefix(id) + "#" + hex.EncodeToString(sum[:4])
 }
 
 // trimPrefixes keeps the commonest.

@@ -219,10 +219,13 @@ type CounterProbe struct {
 }
 
 // Tail is what the batch headers of a stretch of one partition said. Nothing was decompressed.
+//
+// A tail with From equal to To is a reading of the partition's end alone. In round 1 it means that nothing was written
+// since round 0. A partition that could not be read has no tail in that round.
 type Tail struct {
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`
-	Round     int       `json:"round"` // 0, 1: a leak must show in both; 1 has only what came after the stretch of 0, in topics under suspicion
+	Round     int       `json:"round"` // 0, 1: a leak must show in both; 1 has only what came after the stretch of 0, in suspects and in topics that grew
 	At        time.Time `json:"at"`    // when it was fetched
 	From      int64     `json:"from"`  // first offset seen
 	To        int64     `json:"to"`    // the next one after the last seen
@@ -345,7 +348,8 @@ type ProducerSet struct {
 // AgeLimits are the upper limits of ProducerSet.Ages; the last class has none.
 var AgeLimits = [8]time.Duration{time.Minute, 10 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour, 48 * time.Hour, 7 * 24 * time.Hour, 30 * 24 * time.Hour}
 
-// TransactionsSeen is what ListTransactions said.
+// TransactionsSeen is what ListTransactions said about a sample of the producers in the tails. Listed, States and
+// Prefixes count only that sample. The number of transactional ids in the cluster is in Scan.Tallies.
 type TransactionsSeen struct {
 	Listed  int64            `json:"listed"`
 	States  map[string]int64 `json:"states,omitempty"`
@@ -544,6 +548,7 @@ const (
 	SourceOffsets      = "offsets"
 	SourceCounter      = "counter"
 	SourceTails        = "tails"
+	SourceCoordinators = "coordinators" // the tallies
 	SourceClock        = "clock"
 	SourceSets         = "describe-producers"
 	SourceTransactions = "transactions"

@@ -41,6 +41,9 @@ type Tally struct {
 	RateBasis Basis   `json:"rate_basis,omitempty"`
 	// OffsetsEach is the mean number of committed offsets of a new group, or 0 if that is unknown.
 	OffsetsEach float64 `json:"offsets_each,omitempty"`
+	// Uncommitted is the share of the new groups that commit no offset. Coordinators remove such a group within minutes
+	// after its last member has left.
+	Uncommitted float64 `json:"uncommitted_share,omitempty"`
 	// Prefix is the most common start of the new names, up to their first digit or random part.
 	Prefix string `json:"prefix,omitempty"`
 	Source string `json:"source"` // one of the Source* constants

@@ -1,0 +1,327 @@
+package collect
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/maphash"
+	"time"
+	"unicode/utf16"
+
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	// familyMin is the number of names from which a common prefix means that a program generates them.
+	familyMin = 10
+	// oneShotShare is the share of a family's names that must be in only one window for it to count as used once.
+	oneShotShare = 0.9
+)
+
+// census counts the transactional ids or the consumer groups of a cluster. It keeps hashes and prefixes, not names.
+type census struct {
+	*stateKind
+	shards   []*shard // by partition index
+	families map[string]*family
+	offsets  map[uint64]struct{} // hashes of the keys of committed offsets
+	seed     maphash.Seed
+	records  int       // decoded in this round
+	hidden   bool      // ACLs may hide names from lists
+	few      []int32   // the coordinators that are known to have few names
+	absent   time.Time // when the first round found that the log does not exist
+}
+
+// shard is one partition of a state log, and the names that hash to it.
+type shard struct {
+	part    *evidence.Partition
+	names   map[uint64]*name
+	rounds  [2]shardRound
+	sampled bool // a part of the log was skipped
+}
+
+// shardRound is what one round learned of a shard.
+type shardRound struct {
+	end    mark      // zero if it is unknown
+	read   bool      // the log was read or sampled up to end
+	listed time.Time // when the coordinator listed the names; zero if it did not
+}
+
+// name is one transactional id or consumer group.
+type name struct {
+	family *family
+	// written is the window of its first record, and deleted that of its tombstone if no record follows that.
+	written, deleted *window
+	recurs           bool // it has records in several windows of one round
+	offsets          int32
+	listed           [2]bool
+}
+
+func (n *name) live() bool { return n.written != nil && n.deleted == nil }
+
+// family is the names that share a prefix.
+type family struct {
+	prefix         string
+	logged, recur  int // names with records, and those of them in several windows
+	committed      int // names with committed offsets
+	offsets        int
+	current, fresh int // set by tally: names that exist, and those of them that are new
+}
+
+// oneShot reports whether the family's names are used once. Only then do the skipped parts of a log hold more of them;
+// otherwise they hold more records of the same names.
+func (f *family) oneShot() bool {
+	return f.logged >= familyMin && float64(f.logged-f.recur) >= oneShotShare*float64(f.logged)
+}
+
+func newCensus(kind *stateKind) *census {
+	return &census{stateKind: kind, families: map[string]*family{}, offsets: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
+}
+
+// shardOf returns the shard of a name. Kafka chooses it by Java's String.hashCode.
+func (c *census) shardOf(id string) *shard {
+	var hash int32
+	for _, unit := range utf16.Encode([]rune(id)) {
+		hash = 31*hash + int32(unit)
+	}
+	return c.shards[int(max(hash, -hash, 0))%len(c.shards)]
+}
+
+// find returns a name's entry, and creates it if necessary.
+func (c *census) find(sh *shard, id string) *name {
+	hash := maphash.String(c.seed, id)
+	n := sh.names[hash]
+	if n == nil {
+		prefix := maskedPrefix(id)
+		if c.families[prefix] == nil {
+			c.families[prefix] = &family{prefix: prefix}
+		}
+		n = &name{family: c.families[prefix]}
+		sh.names[hash] = n
+	}
+	return n
+}
+
+// note adds one record of the log. A key starts with a 16-bit type and the name, as a string with a 16-bit length.
+func (c *census) note(sh *shard, w *window, key []byte, tombstone bool) {
+	if len(key) < 4 {
+		return
+	}
+	kind, length := binary.BigEndian.Uint16(key), int(binary.BigEndian.Uint16(key[2:]))
+	if kind >= c.keyTypes || length > len(key)-4 {
+		return
+	}
+	n := c.find(sh, string(key[4:4+length]))
+	if tombstone {
+		n.deleted = w
+		return
+	}
+	n.deleted = nil
+	switch {
+	case n.written == nil:
+		n.written = w
+		n.family.logged++
+	case n.written != w && n.written.round == w.round && !n.recurs:
+		n.recurs = true
+		n.family.recur++
+	}
+	if kind >= c.offsetKeyTypes {
+		return
+	}
+	hash := maphash.Bytes(c.seed, key)
+	if _, seen := c.offsets[hash]; !seen {
+		c.offsets[hash] = struct{}{}
+		n.family.offsets++
+		if n.offsets++; n.offsets == 1 {
+			n.family.committed++
+		}
+	}
+}
+
+// most returns a cautious limit for the length of the shard's list; ok is false if nothing limits it. Unlike estimate,
+// it assumes that every name in only one window stands for more.
+func (sh *shard) most(round int) (n float64, ok bool) {
+	now, before := &sh.rounds[round], &sh.rounds[0]
+	if now.end.at.IsZero() {
+		return 0, false
+	}
+	if !now.read {
+		if !before.listed.IsZero() {
+			return sh.listed(0) + float64(now.end.offset-before.end.offset), true
+		}
+		return float64(now.end.offset - max(sh.part.Start, 0)), true
+	}
+	for _, name := range sh.names {
+		if name.live() && !name.recurs {
+			n += name.written.weight()
+		} else if name.live() || name.listed[0] {
+			n++
+		}
+	}
+	return n, true
+}
+
+func (sh *shard) listed(round int) (n float64) {
+	for _, name := range sh.names {
+		if name.listed[round] {
+			n++
+		}
+	}
+	return n
+}
+
+// estimate returns the number of names according to the log.
+func (sh *shard) estimate() float64 {
+	var seen, unseen float64
+	for _, n := range sh.names {
+		if n.live() {
+			seen++
+		}
+		if n.recurs || !n.family.oneShot() {
+			continue
+		}
+		if n.written != nil {
+			unseen += n.written.weight() - 1
+		}
+		if n.deleted != nil {
+			unseen -= n.deleted.weight() - 1
+		}
+	}
+	return seen + max(unseen, 0)
+}
+
+// hasList reports whether the round has a list of the shard that nothing shows to be incomplete. Brokers silently omit
+// the names that an ACL denies, and those of a shard that has just moved.
+func (c *census) hasList(sh *shard, round int) bool {
+	r := &sh.rounds[round]
+	if r.listed.IsZero() || c.hidden {
+		return false
+	}
+	if !r.read || sh.sampled {
+		return true
+	}
+	logged, missing := 0, 0
+	for _, n := range sh.names {
+		if n.live() && n.written.round <= round {
+			logged++
+			if !n.listed[round] {
+				missing++
+			}
+		}
+	}
+	return missing*10 <= logged // some may have expired in between
+}
+
+// count returns the shard's number of names in the latest round that has one.
+func (c *census) count(sh *shard) (n float64, at time.Time, basis evidence.Basis) {
+	for round := 1; round >= 0; round-- {
+		switch r := &sh.rounds[round]; {
+		case c.hasList(sh, round):
+			return sh.listed(round), r.listed, evidence.Counted
+		case r.read:
+			return sh.estimate(), r.end.at, evidence.Estimated
+		}
+	}
+	for round := 1; round >= 0; round-- {
+		if r := &sh.rounds[round]; !r.listed.IsZero() {
+			return sh.listed(round), r.listed, evidence.AtLeast
+		}
+	}
+	return 0, time.Time{}, evidence.AtLeast
+}
+
+// growth returns the number of names that are new in the second round, and the time between the rounds. That time is 0
+// unless the shard was read twice in the same way.
+func (c *census) growth(sh *shard) (fresh, seconds float64, basis evidence.Basis) {
+	first, second := &sh.rounds[0], &sh.rounds[1]
+	byLists := c.hasList(sh, 0) && c.hasList(sh, 1)
+	switch {
+	case byLists:
+		seconds, basis = second.listed.Sub(first.listed).Seconds(), evidence.Counted
+	case first.read && second.read:
+		seconds, basis = second.end.at.Sub(first.end.at).Seconds(), evidence.Estimated
+	default:
+		return 0, 0, evidence.AtLeast
+	}
+	for _, n := range sh.names {
+		switch {
+		case byLists && n.listed[1] && !n.listed[0]:
+			fresh++
+		case !byLists && n.live() && n.written.round == 1 && (!sh.sampled || n.family.oneShot()):
+			fresh += n.written.weight()
+		default:
+			continue
+		}
+		n.family.fresh++
+	}
+	return fresh, seconds, basis
+}
+
+// weaker returns the less certain of two bases.
+func weaker(a, b evidence.Basis) evidence.Basis {
+	if a == evidence.AtLeast || b == evidence.Counted {
+		return a
+	}
+	return b
+}
+
+// tally sums up the shards. It reports false if the evidence gives neither a number nor a useful lower bound.
+func (c *census) tally() (evidence.Tally, bool) {
+	t := evidence.Tally{Kind: c.kind, Basis: evidence.Counted, RateBasis: evidence.Counted, Source: evidence.SourceCoordinators}
+	for _, f := range c.families {
+		f.current, f.fresh = 0, 0
+	}
+	shards := map[evidence.Basis]int{}
+	for _, sh := range c.shards {
+		n, at, basis := c.count(sh)
+		t.Count, t.Basis = t.Count+n, weaker(t.Basis, basis)
+		shards[basis]++
+		if at.After(t.At) {
+			t.At = at.UTC()
+		}
+		fresh, seconds, basis := c.growth(sh)
+		if t.RateBasis = weaker(t.RateBasis, basis); seconds > 0 {
+			t.PerSecond, t.Seconds = t.PerSecond+fresh/seconds, max(t.Seconds, seconds)
+		}
+		for _, n := range sh.names {
+			if n.live() || n.listed[0] || n.listed[1] {
+				n.family.current++
+			}
+		}
+	}
+	if t.Seconds == 0 {
+		t.RateBasis = ""
+	}
+	switch t.Basis {
+	case evidence.Counted:
+		t.How = "listed by the coordinators"
+	case evidence.Estimated:
+		t.How = "estimated from the keys in " + c.topic
+	default:
+		t.How = fmt.Sprintf("incomplete for %d of the %d partitions of %s", shards[evidence.AtLeast], len(c.shards), c.topic)
+	}
+	c.describe(&t)
+	return t, t.Basis != evidence.AtLeast || t.Count > 0
+}
+
+// describe adds what is known of the family with the most new names, or else with the most names.
+func (c *census) describe(t *evidence.Tally) {
+	var top *family
+	rank := func(f *family) int64 { // a few new names do not outrank a pile of old ones
+		if f.fresh >= familyMin {
+			return int64(f.fresh) << 32
+		}
+		return int64(f.current)
+	}
+	for _, f := range c.families {
+		if f.current >= familyMin && (top == nil || rank(f) > rank(top) || rank(f) == rank(top) && f.prefix < top.prefix) {
+			top = f
+		}
+	}
+	if top == nil {
+		return
+	}
+	t.Prefix = top.prefix
+	if c.offsetKeyTypes > 0 && top.logged >= familyMin {
+		t.OffsetsEach = float64(top.offsets) / float64(top.logged)
+		t.Uncommitted = 1 - float64(top.committed)/float64(top.logged)
+	}
+}

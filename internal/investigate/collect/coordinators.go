@@ -1,0 +1,268 @@
+package collect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// Limits of the lists of transactional ids and consumer groups, in names. A list has no pages, and a broker builds all
+// of it on its heap.
+const (
+	listOfBrokerMax  = 20_000
+	listOfClusterMax = 200_000
+	listedNameBytes  = 100 // of one name in a response, on average
+)
+
+var sourceCoordinators = source{
+	name:        evidence.SourceCoordinators,
+	twice:       true,
+	what:        "the number of transactional ids and consumer groups, and its growth; they are listed only if their logs show that they are few",
+	permissions: "DESCRIBE and READ on __transaction_state and __consumer_offsets, " + permissionTransactions + ", " + permissionGroups,
+	run:         runCoordinators,
+	most: func(s *step) (int64, int64) {
+		brokers, runs := int64(len(s.scan.Brokers)), int64(2*len(stateKinds))
+		lists := min(brokers*listOfBrokerMax, listOfClusterMax) * listedNameBytes
+		return runs * (3 + brokers*(3+2*stateLogWindows)), runs * (s.o.BytesMax*stateLogShare/100 + lists)
+	},
+}
+
+// stateKind describes how coordinators keep one kind of state.
+type stateKind struct {
+	kind       evidence.Kind
+	topic      string // the state log
+	source     string // skipping this source also skips the kind
+	permission string
+	// Keys of a type below keyTypes create or delete a name, and those below offsetKeyTypes are committed offsets. The
+	// other types describe the members of groups.
+	keyTypes, offsetKeyTypes uint16
+	list                     func(context.Context, kmsg.Requestor) ([]string, error)
+	mayDescribe              func(*step, context.Context) error
+}
+
+var stateKinds = []*stateKind{
+	{
+		kind: evidence.TransactionalIDs, topic: "__transaction_state", source: evidence.SourceTransactions,
+		permission: permissionTransactions, keyTypes: 1, list: listTransactionalIDs, mayDescribe: (*step).mayDescribe,
+	},
+	{
+		kind: evidence.ConsumerGroups, topic: "__consumer_offsets", source: evidence.SourceGroups,
+		permission: permissionGroups, keyTypes: 4, offsetKeyTypes: 2, list: listGroupIDs, mayDescribe: (*step).mayDescribeGroups,
+	},
+}
+
+func listTransactionalIDs(ctx context.Context, broker kmsg.Requestor) (ids []string, err error) {
+	resp, err := kmsg.NewPtrListTransactionsRequest().RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	for i := range resp.TransactionStates {
+		ids = append(ids, resp.TransactionStates[i].TransactionalID)
+	}
+	return ids, coded(resp.ErrorCode)
+}
+
+func listGroupIDs(ctx context.Context, broker kmsg.Requestor) (ids []string, err error) {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	for i := range resp.Groups {
+		ids = append(ids, resp.Groups[i].Group)
+	}
+	return ids, coded(resp.ErrorCode)
+}
+
+// runCoordinators takes one reading of each kind, and replaces the scan's tallies.
+func runCoordinators(ctx context.Context, s *step) error {
+	var tallies []evidence.Tally
+	for _, kind := range stateKinds {
+		if slices.Contains(s.o.Skip, kind.source) {
+			s.leftOut(fmt.Sprintf("%s were not counted because of --skip %s", kind.kind, kind.source))
+			continue
+		}
+		if s.censuses[kind.kind] == nil {
+			s.censuses[kind.kind] = newCensus(kind)
+		}
+		if t, ok := s.censuses[kind.kind].read(ctx, s); ok {
+			tallies = append(tallies, t)
+		}
+	}
+	s.write(func(scan *evidence.Scan) { scan.Tallies = tallies })
+	return nil
+}
+
+// read takes this round's reading, and returns the tally of all rounds so far.
+func (c *census) read(ctx context.Context, s *step) (evidence.Tally, bool) {
+	err := c.locate(ctx, s)
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition) && len(c.shards) == 0:
+		return c.withoutLog(s)
+	case err != nil:
+		s.trouble(fmt.Errorf("%s: %w", c.topic, err), "DESCRIBE on Topic "+c.topic)
+		if len(c.shards) == 0 {
+			return evidence.Tally{}, false
+		}
+	}
+	var parts []*evidence.Partition
+	for _, sh := range c.shards {
+		if sh.part.Leader >= 0 {
+			parts = append(parts, sh.part)
+		}
+	}
+	if n := len(c.shards) - len(parts); n > 0 {
+		s.leftOut(fmt.Sprintf("%d partitions of %s have no leader", n, c.topic))
+	}
+	s.askAt(ctx, parts, earliest, func(p *evidence.Partition, offset, _ int64) { p.Start = offset })
+	ends := s.ends(ctx, parts)
+	for _, sh := range c.shards {
+		sh.rounds[s.round].end = ends[sh.part]
+	}
+	c.readLog(ctx, s)
+	c.listNames(ctx, s)
+	return c.tally()
+}
+
+// withoutLog returns the tally of a cluster that has no such state log. Kafka creates the log for the first client
+// that needs it. Other implementations keep the state elsewhere, so that nothing follows from its absence.
+func (c *census) withoutLog(s *step) (evidence.Tally, bool) {
+	if v := s.scan.Cluster.Vendor; v != evidence.VendorKafka && v != evidence.VendorAutoMQ && v != evidence.VendorOttla {
+		s.trouble(errUnsupported{c.topic}, "")
+		return evidence.Tally{}, false
+	}
+	s.ok()
+	t := evidence.Tally{
+		Kind: c.kind, At: s.now().UTC(), Basis: evidence.Counted, Source: evidence.SourceCoordinators, How: c.topic + " does not exist",
+	}
+	if s.round == 0 {
+		c.absent = t.At
+	} else if !c.absent.IsZero() {
+		t.Seconds, t.RateBasis = t.At.Sub(c.absent).Seconds(), evidence.Counted
+	}
+	return t, true
+}
+
+// locate finds the partitions of the state log and their current leaders. The scan's own list of partitions lacks them
+// if it is limited to some topics.
+func (c *census) locate(ctx context.Context, s *step) error {
+	listed := slices.ContainsFunc(s.scan.Topics, func(t evidence.Topic) bool { return t.Name == c.topic })
+	if !listed && len(c.shards) == 0 {
+		if err := s.topicExists(ctx, c.topic); err != nil {
+			return err
+		}
+	}
+	resp, err := s.readTopics(ctx, []string{c.topic})
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 {
+		return errNothing
+	}
+	t := &resp.Topics[0]
+	if err := coded(t.ErrorCode); err != nil {
+		return err
+	}
+	if len(t.Partitions) == 0 || len(c.shards) > 0 && len(c.shards) != len(t.Partitions) {
+		return errNothing
+	}
+	for i := len(c.shards); i < len(t.Partitions); i++ {
+		sh := &shard{part: &evidence.Partition{Topic: c.topic, Index: int32(i), Leader: -1, Start: -1}, names: map[uint64]*name{}}
+		if !c.absent.IsZero() { // the log was created between the rounds, so the first reading is empty
+			sh.rounds[0] = shardRound{end: mark{at: c.absent}, read: true, listed: c.absent}
+		}
+		c.shards = append(c.shards, sh)
+	}
+	for i := range t.Partitions {
+		if p := &t.Partitions[i]; p.Partition >= 0 && int(p.Partition) < len(c.shards) {
+			c.shards[p.Partition].part.Leader = p.Leader
+		}
+	}
+	return nil
+}
+
+// topicExists returns nil if a topic exists and may be described. It uses ListOffsets, because older versions of Kafka
+// create an internal topic that a Metadata request names.
+func (s *step) topicExists(ctx context.Context, topic string) error {
+	err := errNothing
+	for _, broker := range s.answering() {
+		s.aside().lookup(ctx, broker, []*evidence.Partition{{Topic: topic}}, latest, func(f found) { err = f.err })
+		if errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.LeaderNotAvailable) {
+			return nil
+		}
+		if !errors.Is(err, errNothing) {
+			break
+		}
+	}
+	return err
+}
+
+// listNames requests the names from each coordinator whose shards are known to have few.
+func (c *census) listNames(ctx context.Context, s *step) {
+	most, unbounded := map[int32]float64{}, map[int32]bool{}
+	for _, sh := range c.shards {
+		n, ok := sh.most(s.round)
+		most[sh.part.Leader] += n
+		unbounded[sh.part.Leader] = unbounded[sh.part.Leader] || !ok
+	}
+	limit := float64(min(listOfBrokerMax, listOfClusterMax/len(most)))
+	var brokers []int32
+	for broker, n := range most {
+		if !unbounded[broker] && n <= limit {
+			brokers = append(brokers, broker)
+		}
+	}
+	c.few = brokers
+	if len(brokers) > 0 && !c.hidden {
+		if err := c.mayDescribe(s, ctx); err != nil {
+			c.hidden = true
+			s.trouble(err, c.permission)
+		}
+	}
+	var mu sync.Mutex
+	perBroker(ctx, s, oneEach(brokers), func(ctx context.Context, broker int32, _ struct{}) {
+		ids, err := c.list(ctx, s.at(broker, int64(most[broker]+1)*listedNameBytes))
+		if err == nil {
+			s.ok()
+			mu.Lock()
+			defer mu.Unlock()
+			c.keepList(broker, s.round, s.now(), ids)
+		} else if classify(err) != evidence.Unsupported { // before Kafka 3.0, the log is all that there is
+			s.trouble(err, c.permission)
+		}
+	})
+	for _, sh := range c.shards {
+		if r := &sh.rounds[s.round]; !r.read && r.listed.IsZero() {
+			s.leftOut(fmt.Sprintf("some %s were neither listed nor read from %s", c.kind, c.topic))
+		}
+	}
+}
+
+// hasFew reports whether a broker is known to coordinate few names, or none.
+func (c *census) hasFew(broker int32) bool {
+	if len(c.shards) == 0 {
+		return !c.absent.IsZero()
+	}
+	return slices.Contains(c.few, broker) || !slices.ContainsFunc(c.shards, func(sh *shard) bool { return sh.part.Leader == broker })
+}
+
+// keepList notes the names of the shards that a broker leads.
+func (c *census) keepList(broker int32, round int, at time.Time, ids []string) {
+	for _, sh := range c.shards {
+		if sh.part.Leader == broker {
+			sh.rounds[round].listed = at
+		}
+	}
+	for _, id := range ids {
+		if sh := c.shardOf(id); sh.part.Leader == broker {
+			c.find(sh, id).listed[round] = true
+		}
+	}
+}

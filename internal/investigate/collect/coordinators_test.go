@@ -1,0 +1,263 @@
+package collect
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/investigate/evidence"
+)
+
+// coordinators is a cluster of two brokers. Broker i leads partition i of both state logs, and lists its names.
+type coordinators struct {
+	*kfake.Cluster
+	t      *testing.T
+	client *kgo.Client
+
+	mu      sync.Mutex
+	names   [2][]string
+	lists   int  // unfiltered ones
+	loading bool // broker 1 is still loading
+}
+
+func newCoordinators(t *testing.T, opts ...kfake.Opt) *coordinators {
+	opts = append(opts, kfake.NumBrokers(2), kfake.SeedTopics(2, "__consumer_offsets", "__transaction_state"))
+	c := &coordinators{Cluster: fake(t, opts...), t: t}
+	for _, kind := range stateKinds {
+		for i := range int32(2) {
+			if err := c.MoveTopicPartition(kind.topic, i, i); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	var err error
+	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.client.Close)
+	c.ControlKey(int16(kmsg.ListGroups), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
+		for _, name := range c.list(&resp.ErrorCode) {
+			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: name})
+		}
+		return resp, nil, true
+	})
+	c.ControlKey(int16(kmsg.ListTransactions), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
+		for _, name := range c.list(&resp.ErrorCode) {
+			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{TransactionalID: name})
+		}
+		return resp, nil, true
+	})
+	return c
+}
+
+func (c *coordinators) list(code *int16) []string {
+	c.KeepControl()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lists++
+	if c.loading && c.CurrentNode() == 1 {
+		*code = kerr.CoordinatorLoadInProgress.Code
+		return nil
+	}
+	return c.names[c.CurrentNode()]
+}
+
+// add creates names with two records each in both logs, which for a group are two committed offsets. With tombstone it
+// deletes them, and all other names from the lists.
+func (c *coordinators) add(names []string, tombstone bool) {
+	var byShard [2][]string
+	census := census{shards: []*shard{{}, {}}}
+	for _, name := range names {
+		i := slices.Index(census.shards, census.shardOf(name))
+		byShard[i] = append(byShard[i], name)
+	}
+	for i, names := range byShard {
+		var log []byte
+		for some := range slices.Chunk(names, 20) {
+			var records []batch.Record
+			for _, name := range some {
+				for partition := range byte(2) {
+					key := append(binary.BigEndian.AppendUint32(nil, uint32(len(name))), name...)
+					r := batch.Record{Offset: int64(len(records)), Timestamp: 1, Key: append(key, partition)}
+					if !tombstone {
+						r.Value = []byte("state")
+					}
+					records = append(records, r)
+				}
+			}
+			var err error
+			h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, MaxTimestamp: 1}
+			if log, err = batch.Build(log[:0], h, batch.CodecNone, records); err != nil {
+				c.t.Fatal(err)
+			}
+			c.append(int32(i), log)
+		}
+		c.mu.Lock()
+		c.names[i] = slices.Compact(slices.Sorted(slices.Values(append(c.names[i], names...))))
+		if tombstone {
+			c.names[i] = nil
+		}
+		c.mu.Unlock()
+	}
+}
+
+func (c *coordinators) append(partition int32, records []byte) {
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, 5000
+	for _, kind := range stateKinds {
+		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{
+			Topic: kind.topic, TopicID: c.TopicInfo(kind.topic).TopicID,
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: records}},
+		})
+	}
+	resp, err := req.RequestWith(c.t.Context(), c.client.Broker(int(partition)))
+	if err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		c.t.Fatal(resp, err)
+	}
+}
+
+func numbered(prefix string, from, to int) (names []string) {
+	for i := from; i < to; i++ {
+		names = append(names, fmt.Sprint(prefix, i))
+	}
+	return names
+}
+
+// scan returns the tallies, after calling between between the rounds. The logs get a budget of 400 KiB each.
+func (c *coordinators) scan(between func()) []evidence.Tally {
+	o := quick(c.Cluster)
+	o.Only, o.BytesMax, o.Topics = []string{evidence.SourceCoordinators}, 8<<20, []string{"audit"}
+	return rounds(c.t, o, between).Tallies
+}
+
+// wantTallies checks both kinds. An estimate may be off by a tenth.
+func wantTallies(t *testing.T, tallies []evidence.Tally, basis evidence.Basis, count, fresh float64) {
+	t.Helper()
+	slack := 0.0
+	if basis == evidence.Estimated {
+		slack = 0.1
+	}
+	if len(tallies) != 2 {
+		t.Fatalf("tallies: %+v", tallies)
+	}
+	for _, got := range tallies {
+		// The shards' intervals differ a little, and Seconds is the longest.
+		created := got.PerSecond * got.Seconds
+		if got.Basis != basis || got.RateBasis != basis || math.Abs(got.Count-count) > slack*count || created < 0.99*fresh || created > 2*fresh {
+			t.Errorf("got %+v, want %s %.0f, of which %.0f are new", got, basis, count, fresh)
+		}
+	}
+}
+
+func TestFewNamesAreListed(t *testing.T) {
+	c := newCoordinators(t)
+	c.add(append(numbered("job-", 0, 300), "billing"), false)
+	tallies := c.scan(func() { c.add(numbered("job-", 290, 340), false) })
+	wantTallies(t, tallies, evidence.Counted, 341, 40)
+	if groups := tallies[1]; groups.Prefix != "job-" || groups.OffsetsEach != 2 || groups.Uncommitted != 0 {
+		t.Errorf("groups: %+v", groups)
+	}
+	wantTallies(t, c.scan(func() {}), evidence.Counted, 341, 0)
+}
+
+func TestManyNamesAreNeverListed(t *testing.T) {
+	c := newCoordinators(t)
+	const n = 2*listOfBrokerMax + 6000
+	c.add(numbered("job-", 0, n), false)
+	wantTallies(t, c.scan(func() { c.add(numbered("job-", n, n+100), false) }), evidence.Estimated, n+100, 100)
+	if c.lists > 0 {
+		t.Errorf("%d lists of %d names were requested", c.lists, n)
+	}
+}
+
+// A long log of a few names is not a leak, even if the sample misses most of it and no list is available.
+func TestBusyNamesAreNotExtrapolated(t *testing.T) {
+	c := newCoordinators(t)
+	var names []string
+	for i := range 400 {
+		names = append(append(names, numbered("app-", 0, 100)...), fmt.Sprintf("rare%c%c-x", 'g'+i%20, 'g'+i/20))
+	}
+	c.add(names, false)
+	c.loading = true
+	for _, got := range c.scan(func() { c.add(names[:5000], false) }) {
+		if got.Basis != evidence.Estimated || got.Count < 100 || got.Count > 500 || got.PerSecond != 0 {
+			t.Errorf("got %+v, want at most 500 names and no new ones", got)
+		}
+	}
+}
+
+func TestIncompleteListsAreNotCounts(t *testing.T) {
+	c := newCoordinators(t)
+	c.add(numbered("job-", 0, 300), false)
+	all := c.names
+	c.names[0] = nil // hidden by an ACL that denies the prefix
+	wantTallies(t, c.scan(func() {}), evidence.Estimated, 300, 0)
+
+	c.mu.Lock()
+	c.names, c.loading = all, true
+	c.mu.Unlock()
+	wantTallies(t, c.scan(func() {}), evidence.Estimated, 300, 0)
+
+	denied := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+	wantTallies(t, c.scan(func() {}), evidence.AtLeast, float64(len(all[0])), 0)
+	denied.Remove()
+
+	c.add(numbered("job-", 0, 300), true)
+	wantTallies(t, c.scan(func() {}), evidence.Estimated, 0, 0)
+
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+	c.lists = 0
+	if tallies := c.scan(func() {}); len(tallies) > 0 || c.lists > 0 {
+		t.Errorf("without offsets: %d lists, %+v", c.lists, tallies)
+	}
+}
+
+// Only Kafka creates the logs on first use, so only there does their absence mean that there are no names.
+func TestClusterWithoutStateLogs(t *testing.T) {
+	c := fake(t, kfake.NumBrokers(1))
+	for vendor, want := range map[evidence.Vendor]int{evidence.VendorKafka: 2, evidence.VendorRedpanda: 0} {
+		s := firstSources(t, quick(c))
+		s.scan.Cluster.Vendor = vendor
+		s.step(&sourceCoordinators).runRound(t.Context(), 0)
+		if got := s.scan.Tallies; len(got) != want || want > 0 && (got[0].Count != 0 || got[0].Basis != evidence.Counted) {
+			t.Errorf("%s: %+v", vendor, got)
+		}
+	}
+}
+
+func TestShardOfIsKafkas(t *testing.T) {
+	c := census{}
+	for range 50 {
+		c.shards = append(c.shards, &shard{})
+	}
+	// The hash codes are 99162322, math.MinInt32 and 1772899.
+	for name, want := range map[string]int{"hello": 22, "polygenelubricants": 0, "😀": 49} {
+		if got := slices.Index(c.shards, c.shardOf(name)); got != want {
+			t.Errorf("%s is in shard %d, want %d", name, got, want)
+		}
+	}
+}
+
+func TestGroupsWithoutTheStateFilter(t *testing.T) {
+	c := newCoordinators(t)
+	s := firstSources(t, quick(c.Cluster))
+	s.brokers[0].versions[int16(kmsg.ListGroups)] = 3
+	if s.step(&sourceGroups).mayListMembers(0) {
+		t.Error("a list without a filter is allowed although nothing limits it")
+	}
+	s.step(&sourceCoordinators).runRound(t.Context(), 0)
+	if !s.step(&sourceGroups).mayListMembers(0) {
+		t.Error("the list of an empty log is not allowed")
+	}
+}

@@ -1,0 +1,152 @@
+package collect
+
+import (
+	"context"
+	"sync"
+
+	"ottla/internal/batch"
+	"ottla/internal/investigate/evidence"
+)
+
+// Limits of reading a state log, in one round.
+const (
+	// stateLogShare is the percentage of the budget's bytes that is planned for one log. Batches that are larger than a
+	// window may use as much again.
+	stateLogShare = 5
+	// stateLogWindows is the number of fetches of one partition. If they cannot cover it, they are spread over it.
+	stateLogWindows     = 8
+	stateWindowBytesMin = 8 << 10
+	stateWindowBytesMax = 1 << 20
+	// stateRecordsMax limits the records that are decoded, and so the names in memory, however well they compress.
+	stateRecordsMax = 500_000
+)
+
+// window is a run of offsets that was read without a gap.
+type window struct {
+	round         int
+	read, skipped int64 // offsets in the window, and between it and the next one
+}
+
+// weight returns how many records of the log one record of the window stands for.
+func (w *window) weight() float64 { return 1 + float64(w.skipped)/float64(max(w.read, 1)) }
+
+// cursor is the position in one partition of a state log.
+type cursor struct {
+	shard     *shard
+	next, end int64
+	left      int // fetches
+	window    *window
+}
+
+// readLog reads each shard from the end that the first round saw, or else from its start, to its current end.
+func (c *census) readLog(ctx context.Context, s *step) {
+	var cursors []*cursor
+	for _, sh := range c.shards {
+		now := &sh.rounds[s.round]
+		if now.end.at.IsZero() {
+			continue
+		}
+		from := sh.part.Start
+		if before := &sh.rounds[0]; s.round > 0 && before.read {
+			from = max(from, before.end.offset)
+		}
+		if now.read = from >= now.end.offset; !now.read && from >= 0 {
+			cursors = append(cursors, &cursor{shard: sh, next: from, end: now.end.offset, left: stateLogWindows})
+		}
+	}
+	share := min(s.budget.left()/2, s.o.BytesMax*stateLogShare/100)
+	bytes := share / int64(max(len(cursors), 1)) / stateLogWindows
+	bytes = min(max(bytes, stateWindowBytesMin), stateWindowBytesMax)
+	limit := s.budget.used().Bytes + 2*share
+	c.records = 0
+	all := cursors
+	for len(cursors) > 0 && s.budget.used().Bytes < limit && c.records < stateRecordsMax && ctx.Err() == nil {
+		more, stuck := c.readWindows(ctx, s, cursors, int32(bytes), s.fetchRequestBytes())
+		// Only the first partition of a response gets a batch that is larger than the window.
+		for i := 0; i < len(stuck) && s.budget.used().Bytes < limit; i++ {
+			alone, _ := c.readWindows(ctx, s, stuck[i:i+1], int32(bytes), 0)
+			more = append(more, alone...)
+		}
+		cursors = more
+	}
+	for _, cur := range all {
+		if cur.window != nil {
+			cur.window.skipped += max(cur.end-cur.next, 0)
+			cur.shard.sampled = cur.shard.sampled || cur.window.skipped > 0
+			cur.shard.rounds[s.round].read = true
+		}
+	}
+}
+
+// readWindows fetches once at each cursor. It returns the cursors that have more to read, and those that got no whole
+// batch.
+func (c *census) readWindows(ctx context.Context, s *step, cursors []*cursor, bytes, requestBytes int32) (more, stuck []*cursor) {
+	work := make([]stretch, len(cursors))
+	byPart := make(map[*evidence.Partition]*cursor, len(cursors))
+	for i, cur := range cursors {
+		work[i], byPart[cur.shard.part] = stretch{cur.shard.part, cur.next, bytes}, cur
+	}
+	var mu sync.Mutex
+	perBroker(ctx, s, fetchRequests(work, requestBytes), func(ctx context.Context, broker int32, some []stretch) {
+		s.fetch(ctx, broker, some, func(f fetched) {
+			mu.Lock()
+			defer mu.Unlock()
+			cur := byPart[f.part]
+			w := cur.window
+			if w == nil || w.skipped > 0 {
+				w = &window{round: s.round}
+			}
+			to := c.decode(cur, w, f.records)
+			if to == cur.next {
+				stuck = append(stuck, cur)
+			} else if cur.advance(w, to) {
+				more = append(more, cur)
+			}
+		})
+	})
+	return more, stuck
+}
+
+// advance adds the offsets before to to the window, and reports whether to fetch again. It skips as many offsets as the
+// remaining fetches cannot cover.
+func (cur *cursor) advance(w *window, to int64) bool {
+	span := to - cur.next
+	cur.window, cur.next, cur.left = w, to, cur.left-1
+	w.read += span
+	if cur.left == 0 || to >= cur.end {
+		return false
+	}
+	if w.skipped = max((cur.end-to)/int64(cur.left)-span, 0); w.skipped > 0 {
+		cur.next += w.skipped
+		cur.shard.sampled = true
+	}
+	return true
+}
+
+// decode notes the records of the whole batches in a response, and returns the offset after the last of them.
+func (c *census) decode(cur *cursor, w *window, records []byte) int64 {
+	to := cur.next
+	for to < cur.end && c.records < stateRecordsMax {
+		b, err := batch.Parse(records)
+		if err != nil {
+			break
+		}
+		records = records[b.Size():]
+		h := b.Header()
+		if !h.Control() {
+			unfolded, err := unfold(b.Bytes())
+			if err == nil {
+				err = unfolded.Records(func(r batch.Record) error {
+					c.records++
+					c.note(cur.shard, w, r.Key, r.Value == nil)
+					return nil
+				})
+			}
+			if err != nil {
+				break
+			}
+		}
+		to = max(to, min(h.LastOffset()+1, cur.end))
+	}
+	return to
+}
