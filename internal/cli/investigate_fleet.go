@@ -21,7 +21,7 @@ const fleetLong = `Investigate all clusters of a list, several at a time, and pr
 
 The list is YAML: name, bootstrap, config (a client.properties), x (KEY=VALUE as after -X), heap, version, labels, level,
 timeout, max-bytes of each cluster; defaults: for all of them; concurrency. At level 0 each broker is asked for one
-producer id, once a day is enough: with --state DIR the difference between two runs is births per day. At level 1
+producer id, once a day is enough: with --state DIR the difference between two runs gives the new producers per day. At level 1
 each cluster is scanned in full. ` + "`ottla investigate fleet.yaml`" + ` is short for ` + "`ottla investigate fleet fleet.yaml`" + `.
 
 Exit codes: that of the worst cluster, in this order: 2 storm, 1 armed, 3 inconclusive, 4 cannot connect, 0 healthy; 64 usage.
@@ -80,7 +80,7 @@ func (f *fleetFlags) add(cmd *cobra.Command) {
 	p.StringVar(&f.state, "state", "", "directory where runs remember, one file for each cluster and day")
 	p.DurationVar(&f.resume, "resume-within", 0, "do not ask clusters again that answered within this time: goes on after a stopped run")
 	p.BoolVar(&f.baseline, "baseline", false, "say what is new, worse and better since the last run")
-	p.BoolVar(&f.escalate, "escalate", false, "scan in full where a sweep shows too many births")
+	p.BoolVar(&f.escalate, "escalate", false, "scan a cluster in full if its sweep shows too many new producers")
 	p.Float64Var(&f.births, "births-per-day", fleet.DefaultBirthsPerDay, "how many new producers a day a sweep lets pass")
 	p.StringVar(&f.replay, "replay", "", "judge the recorded scans of a directory (*.json, *.json.gz) instead of asking")
 	p.StringVar(&f.record, "record", "", "record each scan in this directory")
@@ -155,7 +155,17 @@ func (f *fleetFlags) run(cmd *cobra.Command, env *Env, args []string) error {
 		f.markdown: func(w io.Writer) error { return fleet.Markdown(w, r) },
 	})
 	lost = errors.Join(lost, f.print(cmd.OutOrStdout(), env, r))
+	warnUnreachable(cmd.ErrOrStderr(), r)
 	return exitWith(cmd.ErrOrStderr(), lost, exitOf(r.ExitFor(f.failOn)))
+}
+
+// warnUnreachable names the clusters that did not respond, because the exit code may not show that there are any.
+func warnUnreachable(w io.Writer, r *fleet.Report) {
+	for i := range r.Rows {
+		if row := &r.Rows[i]; row.Level == fleet.Unreachable {
+			fmt.Fprintf(w, "ottla: cluster %s is unreachable: %s\n", report.Clean(row.Name), report.Clean(row.Why))
+		}
+	}
 }
 
 // directories opens what runs write into.

@@ -62,10 +62,13 @@ func TestFleetCommand(t *testing.T) {
 		}
 	}
 	// Ids of this cluster are random, so a sweep tells nothing, and --escalate makes it a full scan.
-	code, out, _ = command(t, nil, "investigate", "fleet", list, "--level", "0", "--state", state, "--baseline", "--escalate", "-o", "json", "--fail-on", "armed")
+	code, out, problems = command(t, nil, "investigate", "fleet", list, "--level", "0", "--state", state, "--baseline", "--escalate", "-o", "json", "--fail-on", "armed")
 	var report fleet.Report
 	if err := json.Unmarshal([]byte(out), &report); err != nil || code != exitOK || report.Clusters != 3 || report.Schema != fleet.ReportSchema {
 		t.Fatalf("exit %d, %v\n%s", code, err, out)
+	}
+	if !strings.Contains(problems, "cluster dead is unreachable") || !strings.Contains(problems, "deaf") || strings.Contains(problems, "alive") {
+		t.Errorf("standard error does not name exactly the unreachable clusters:\n%s", problems)
 	}
 	for _, row := range report.Rows {
 		if row.Name == "alive" && (!row.Escalated || row.Change == fleet.ChangeNew) || row.Name != "alive" && (row.Level != fleet.Unreachable || row.Why == "") {

@@ -14,8 +14,8 @@ import (
 
 const watchLong = `Investigate one cluster over and over, and serve what is seen as Prometheus metrics (ottla_investigate_*).
 
-Full scans follow each other at --every; the counter of producer ids alone is read at --counter-every, so that births are
-counted, not sampled. A cluster that goes away shows as level 3 and up 0, with the last scan's numbers as they were and its
+Full scans follow each other at --every; the counter of producer ids alone is read at --counter-every, so that new
+producers are counted, not sampled. A cluster that goes away shows as level 3 and up 0, with the last scan's numbers as they were and its
 time; when it answers again, a full scan follows at once.
 
 --once makes one full scan, prints the metrics and ends. --textfile FILE writes them, atomically, for node_exporter's
@@ -35,7 +35,7 @@ type watchFlags struct {
 func newInvestigateWatch(env *Env) *cobra.Command {
 	f := watchFlags{}
 	cmd := &cobra.Command{
-		Use: "watch", Short: "Watch one cluster: producer births, heap and time to out-of-memory as Prometheus metrics", Long: watchLong,
+		Use: "watch", Short: "Watch one cluster, and export its new producers, heap and time left as Prometheus metrics", Long: watchLong,
 		Example: "  ottla investigate watch -b kafka1.example.com:9092 --heap 6g\n" +
 			"  ottla investigate watch --config client.properties --once --textfile /var/lib/node_exporter/ottla.prom",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -62,7 +62,7 @@ func (f *watchFlags) add(cmd *cobra.Command) {
 	p.DurationVar(&f.w.CounterEvery, "counter-every", watch.DefaultCounterEvery, "time between readings of the counter of producer ids")
 	p.IntVar(&f.w.Topics, "topics", watch.DefaultTopics, "how many topics may have series")
 	f.addLimits(cmd)
-	p.BoolVarP(&f.quiet, "quiet", "q", false, "no lines on changes of the level and on failures")
+	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not log verdict changes or failures")
 }
 
 func (f *watchFlags) run(cmd *cobra.Command, env *Env) error {

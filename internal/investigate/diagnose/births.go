@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
@@ -19,10 +20,12 @@ const (
 	// counterSecondsMin is the shortest time between a broker's first and last probe that tells a rate: probes in a row show one moment,
 	// and a broker that pauses to collect garbage hands out many ids right after it.
 	counterSecondsMin = 2.0
+	// counterCoverage is the share of the interval that a broker's probes must span for it to count as measured.
+	counterCoverage = 0.75
 )
 
-// jumps takes out of ascending ids what starts of Ottla leave between them (evidence.RestartJump). How many producers were made between
-// the readings on both sides of a start is not known, and taken as none.
+// jumps removes from the clock's ascending ids the gaps that starts of Ottla leave (evidence.RestartJump). The number of
+// producers between the readings on both sides of a start is unknown, and is taken as none.
 type jumps struct{ last, left int64 }
 
 func (j *jumps) without(pid int64) int64 {
@@ -36,6 +39,8 @@ func (j *jumps) without(pid int64) int64 {
 // birthFacts is what the counter says. The zero value: nothing.
 type birthFacts struct {
 	exact            bool // every broker was probed twice within one block, or the counter is global
+	partial          bool // some broker was not probed over the whole interval, so the rate is a lower bound
+	restarted        bool // earlier probes were ignored, because a restart or a takeover lies after them
 	known            bool
 	seconds          float64 // between the first and the last probe
 	count            float64
@@ -47,11 +52,14 @@ type birthFacts struct {
 
 // idModel is the model that was found, or what the vendor is known for.
 func idModel(c *evidence.Cluster) evidence.IDModel {
+	if c.Vendor == evidence.VendorOttla { // all its brokers pass the request on to the one that serves
+		return evidence.IDsGlobal
+	}
 	if c.IDs != evidence.IDsUnknown {
 		return c.IDs
 	}
 	switch c.Vendor {
-	case evidence.VendorKafka, evidence.VendorAutoMQ, evidence.VendorOttla:
+	case evidence.VendorKafka, evidence.VendorAutoMQ:
 		return evidence.IDsInBlocks
 	case evidence.VendorRedpanda:
 		return evidence.IDsGlobal
@@ -72,34 +80,67 @@ func birthsOf(s *evidence.Scan) birthFacts {
 		}
 	}
 	slices.SortStableFunc(probes, func(a, b evidence.CounterProbe) int { return a.At.Compare(b.At) })
-	if len(probes) < 2 {
+	from := lastRestart(probes, b.model)
+	if b.restarted, probes = from > 0, probes[from:]; len(probes) < 2 {
 		return b
 	}
-	var between jumps
-	for i := range probes {
-		probes[i].PID = between.without(probes[i].PID)
-	}
+	failed := failedSince(s, probes[0].At)
 	if b.model == evidence.IDsGlobal {
-		b.global(probes, failed(s))
+		b.global(probes, float64(len(failed)))
 	} else {
-		b.blocks(probes, len(s.Brokers), failed(s))
+		b.blocks(probes, issuers(s, probes), failed)
 	}
 	return b
 }
 
-// failed counts probes that may have burned an id without telling which.
-func failed(s *evidence.Scan) (n float64) {
-	for _, p := range s.Counter {
-		if p.PID < 0 && p.Error != "" {
-			n++
+// lastRestart returns the index of the first probe after the last discontinuity in the ids, or 0. Ids leap when Ottla
+// starts or another broker takes over, and fall when a cluster is recreated. No rate spans such a point.
+func lastRestart(probes []evidence.CounterProbe, model evidence.IDModel) (from int) {
+	last, highest := map[int32]int64{}, int64(0)
+	for i, p := range probes {
+		before, seen := last[p.Broker]
+		fell := seen && p.PID <= before || model == evidence.IDsGlobal && p.PID < highest-blockSize
+		if i > 0 && (fell || p.PID-highest >= evidence.RestartJump) {
+			from, highest = i, 0
+			clear(last)
 		}
+		last[p.Broker], highest = p.PID, max(highest, p.PID)
 	}
-	return n
+	return from
 }
 
-// global: one ascending counter; own probes lie in between.
+// issuers counts the brokers that may have handed out ids. A broker that is down is no longer in Scan.Brokers, but it
+// is still a replica, or it responded to an earlier probe.
+func issuers(s *evidence.Scan, probes []evidence.CounterProbe) int {
+	ids := map[int32]bool{}
+	for i := range s.Brokers {
+		ids[s.Brokers[i].ID] = true
+	}
+	for i := range s.Partitions {
+		for _, id := range s.Partitions[i].Replicas {
+			ids[id] = true
+		}
+	}
+	for _, p := range probes {
+		ids[p.Broker] = true
+	}
+	return len(ids)
+}
+
+// failedSince returns the broker of each probe that may have used up an id without returning it.
+func failedSince(s *evidence.Scan, since time.Time) (brokers []int32) {
+	for _, p := range s.Counter {
+		if p.PID < 0 && p.Error != "" && !p.At.Before(since) {
+			brokers = append(brokers, p.Broker)
+		}
+	}
+	return brokers
+}
+
+// global measures one ascending counter. Concurrent probes may return in another order than their ids.
 func (b *birthFacts) global(probes []evidence.CounterProbe, failed float64) {
-	first, last := probes[0], probes[len(probes)-1]
+	byID := func(x, y evidence.CounterProbe) int { return compare(x.PID, y.PID) }
+	first, last := slices.MinFunc(probes, byID), slices.MaxFunc(probes, byID)
 	b.seconds = last.At.Sub(first.At).Seconds()
 	moved := float64(last.PID) - float64(first.PID) - float64(len(probes)-1)
 	if b.seconds < counterSecondsMin || moved < 0 {
@@ -118,7 +159,7 @@ func (b *birthFacts) set(births, off float64) {
 // blocks adds up what each broker handed out between its own first and last probe: exact within a block. A broker that went on to
 // another block handed out the rest of the old one and the beginning of the new one; blocks that were fetched in the meantime
 // and that no probe fell in were used up by one of those brokers, or lie ready.
-func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed float64) {
+func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed []int32) {
 	byBroker := map[int32][]evidence.CounterProbe{}
 	ids := []int32{}
 	for _, p := range probes {
@@ -128,21 +169,22 @@ func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed 
 		byBroker[p.Broker] = append(byBroker[p.Broker], p)
 	}
 	slices.Sort(ids)
-	w := walk{seen: map[int64]bool{}, off: failed}
+	w := walk{seen: map[int64]bool{}, off: float64(len(failed)), seconds: probes[len(probes)-1].At.Sub(probes[0].At).Seconds()}
 	for _, id := range ids {
-		if !w.broker(byBroker[id]) {
-			return // ids went down: the model is wrong
-		}
+		w.broker(byBroker[id], slices.Contains(failed, id))
 	}
-	if w.probed == 0 || w.seconds < counterSecondsMin {
+	if w.probed == 0 {
 		return
 	}
-	if b.known, b.seconds = true, w.seconds; len(ids) == 1 && brokers <= 1 {
+	if b.known, b.seconds = true, w.seconds; brokers == 1 {
 		// All blocks are this broker's: what lies between two probes was handed out, or dropped by a restart.
-		b.alone(probes, failed)
+		b.set(float64(probes[len(probes)-1].PID-probes[0].PID)-float64(len(probes)-1), w.off)
+		b.exact = w.off == float64(len(failed))
+		b.how = fmt.Sprintf("one broker: %s - %s, minus %d own probes, in %s", phrase.Exact(float64(probes[len(probes)-1].PID)),
+			phrase.Exact(float64(probes[0].PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
 		return
 	}
-	missing := math.Max(float64(brokers-w.probed), 0)
+	missing := float64(brokers - w.probed)
 	unseen := w.unseen()
 	if w.crossed > 0 || missing > 0 {
 		w.births += float64(blockSize) * unseen
@@ -152,64 +194,44 @@ func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed 
 		w.off += blockSize * float64(w.crossed) // fetched ahead before the first probe, used up before the last
 	}
 	w.off += 2 * blockSize * missing
-	b.exact = w.crossed == 0 && missing == 0
+	b.exact, b.partial = w.crossed == 0 && missing == 0, missing > 0
 	b.set(w.births, w.off)
-	b.how = fmt.Sprintf("%d brokers probed over %s, %d of them within one block of ids: own probes left out", w.probed, phrase.SpanInWords(b.seconds), w.probed-w.crossed)
-}
-
-func (b *birthFacts) alone(probes []evidence.CounterProbe, failed float64) {
-	first, last := probes[0], probes[len(probes)-1]
-	off := failed
-	if b.seconds > restartAfter && last.PID/blockSize != first.PID/blockSize {
-		off += 2 * blockSize
-	}
-	b.exact = off == failed
-	b.set(math.Max(float64(last.PID)-float64(first.PID)-float64(len(probes)-1), 0), off)
-	b.how = fmt.Sprintf("one broker: %s - %s, minus %d own probes, in %s", phrase.Exact(float64(last.PID)), phrase.Exact(float64(first.PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
+	b.how = fmt.Sprintf("%d of %d brokers probed over %s, without own probes", w.probed, brokers, phrase.SpanInWords(b.seconds))
 }
 
 // walk adds up brokers.
 type walk struct {
 	probed, crossed int
 	births, off     float64
-	seconds         float64 // the longest time of a broker; all are probed at about the same times
+	seconds         float64 // between the first and the last probe of any broker
 	seen            map[int64]bool
 	firstMost       int64 // highest block at the brokers' first probes
 	lastMost        int64
 }
 
-func (w *walk) broker(probes []evidence.CounterProbe) bool {
+// broker adds one broker's probes. A broker that also failed a probe may have restarted.
+func (w *walk) broker(probes []evidence.CounterProbe, failed bool) {
 	first, last := probes[0], probes[len(probes)-1]
 	w.firstMost, w.lastMost = max(w.firstMost, first.PID/blockSize), max(w.lastMost, last.PID/blockSize)
 	for _, p := range probes {
 		w.seen[p.PID/blockSize] = true
 	}
-	seconds := last.At.Sub(first.At).Seconds()
-	if len(probes) < 2 || seconds <= 0 {
-		return true
+	if last.At.Sub(first.At).Seconds() >= max(counterCoverage*w.seconds, counterSecondsMin) {
+		w.probed++
 	}
-	w.probed++
-	crossed := false
 	for i := 1; i < len(probes); i++ {
-		a, b := probes[i-1].PID, probes[i].PID
-		switch {
-		case b <= a:
-			return false
-		case a/blockSize == b/blockSize:
+		if a, b := probes[i-1].PID, probes[i].PID; a/blockSize == b/blockSize {
 			w.births += float64(b - a - 1)
-		default:
-			crossed = true
+		} else {
 			w.births += float64(blockSize-1-a%blockSize) + float64(b%blockSize)
 		}
 	}
-	if crossed {
+	if first.PID/blockSize != last.PID/blockSize {
 		w.crossed++
-		if seconds > restartAfter {
+		if w.seconds > restartAfter || failed {
 			w.off += 2 * blockSize
 		}
 	}
-	w.seconds = math.Max(w.seconds, seconds)
-	return true
 }
 
 // unseen counts blocks above the highest one of the first probes, up to the highest of the last, that no probe fell in.
@@ -231,8 +253,8 @@ func (b *birthFacts) counterMost(brokers int) int64 {
 	return b.most + pidError(b.model, brokers) + int64(math.Min(4*b.count, 1e12))
 }
 
-// births chooses among the ways to know the rate: the counter where it is sharp enough, ids of newborn producers in two rounds, the
-// clock's slope, and at last what the sampled topics show.
+// birthRate returns the current rate: that of the counter if it is precise enough, else that of the topics that were
+// read twice. Only for the files of a dead broker, which have no present, is it the mean of the past.
 func (f *findings) birthRate() Births {
 	b := Births{Ever: -1}
 	if f.counter.most >= 0 && f.counter.most < everMax {
@@ -241,79 +263,60 @@ func (f *findings) birthRate() Births {
 	if n := len(f.kink.curve); f.scan.Remains && n > 0 && f.kink.curve[n-1].PID < everMax {
 		b.Ever = f.kink.curve[n-1].PID
 	}
-	off := float64(pidError(f.counter.model, brokersOf(f.scan)))
-	sharp := func(rate, off float64) bool { return off <= 0.5*rate || off < birthsPerSecondMin }
 	c := &f.counter
-	if c.known && sharp(c.perSecond, c.error) {
+	if rate, off, ok := f.clockSlope(); ok && f.scan.Remains {
+		return withRate(b, rate, off, evidence.SourceClock, "slope of the ids over time, a mean since then")
+	}
+	sum, sampled := f.topicsRate()
+	switch g := f.remembered.growth; {
+	case c.known && (precise(c.perSecond, c.error) || sampled == 0 || sum < 0.5*c.perSecond):
+		b.AtLeast = c.partial
 		return withRate(b, c.perSecond, c.error, evidence.SourceCounter, c.how)
-	}
-	if rate, seconds := f.betweenRounds(); seconds > 0 && sharp(rate, off/seconds) {
-		return withRate(b, rate, off/seconds, evidence.SourceTails, "highest newborn id of the second round minus that of the first")
-	}
-	k := &f.kink
-	if n := len(k.curve); n >= 2 && f.counter.model != evidence.IDsRandom && f.counter.model != evidence.IDsUnknown {
-		from := float64(k.curve[0].Time)
-		if k.known {
-			from = k.at
-		}
-		if seconds := (float64(k.curve[n-1].Time) - from) / 1000; seconds > 0 && sharp(k.last, off/seconds) {
-			return withRate(b, math.Max(k.last, 0), off/seconds, evidence.SourceClock, "slope of the ids over time, a mean since then")
-		}
-	}
-	if c.known {
-		return withRate(b, c.perSecond, c.error, evidence.SourceCounter, c.how)
-	}
-	sum, sampled := 0.0, int64(0)
-	for _, t := range f.topics {
-		sum, sampled = sum+t.births, sampled+t.newborn
-	}
-	if sampled > 0 {
-		f.birthsOfTopics = true
-		return withRate(b, sum, sum/math.Sqrt(float64(sampled)), evidence.SourceTails, "newborn producers of the sampled topics by time: at least")
-	}
-	if g := f.remembered.growth; g != nil && !g.Guessed && g.PerSecond > 0 {
+	case sampled > 0:
+		f.birthsOfTopics, b.AtLeast = true, true
+		return withRate(b, sum, sum/math.Sqrt(float64(sampled)), evidence.SourceTails, "new producers of the sampled topics: at least")
+	case g != nil && !g.Guessed && g.PerSecond > 0:
+		b.AtLeast = true
 		return withRate(b, g.PerSecond, 0, g.Source, "growth of entries, without those that went: at least")
 	}
 	return b
 }
+
+// precise reports whether a rate's error is small enough for the rate to be used.
+func precise(rate, off float64) bool { return off <= 0.5*rate || off < birthsPerSecondMin }
 
 func withRate(b Births, perSecond, off float64, source, how string) Births {
 	b.Known, b.PerSecond, b.Error, b.Source, b.How = true, finite(perSecond), finite(off), source, how
 	return b
 }
 
-// betweenRounds is the rise of the highest newborn id between the first and the last round of tails.
-func (f *findings) betweenRounds() (perSecond, seconds float64) {
-	if m := f.counter.model; m == evidence.IDsRandom || m == evidence.IDsUnknown {
-		return 0, 0
+// clockSlope returns the mean rate since the clock's kink, or over all of its readings.
+func (f *findings) clockSlope() (perSecond, off float64, ok bool) {
+	k, model := &f.kink, f.counter.model
+	if len(k.curve) < 2 || model == evidence.IDsRandom || model == evidence.IDsUnknown {
+		return 0, 0, false
 	}
-	type end struct {
-		pid int64
-		at  int64
+	from := float64(k.curve[0].Time)
+	if k.known {
+		from = k.at
 	}
-	rounds := map[int]*end{}
-	limit := f.counter.counterMost(len(f.scan.Brokers))
+	seconds := (float64(k.curve[len(k.curve)-1].Time) - from) / 1000
+	off = float64(pidError(model, brokersOf(f.scan))) / seconds
+	return math.Max(k.last, 0), off, seconds > 0 && precise(k.last, off)
+}
+
+// topicsRate sums the rates of the topics that were read twice, and counts the new producers behind that sum.
+func (f *findings) topicsRate() (perSecond float64, sampled int64) {
+	twice := map[string]bool{}
 	for i := range f.scan.Tails {
-		t := &f.scan.Tails[i]
-		for j := range t.Producers {
-			p := &t.Producers[j]
-			if !p.Born || p.Transactional || limit > 0 && p.PID > limit {
-				continue
-			}
-			e := rounds[t.Round]
-			if e == nil {
-				e = &end{pid: -1}
-				rounds[t.Round] = e
-			}
-			if p.PID > e.pid {
-				e.pid, e.at = p.PID, t.At.UnixMilli()
-			}
+		if t := &f.scan.Tails[i]; t.Round > 0 {
+			twice[t.Topic] = true
 		}
 	}
-	first, last := rounds[0], rounds[1]
-	if first == nil || last == nil || last.at <= first.at || last.pid-first.pid >= evidence.RestartJump {
-		return 0, 0
+	for _, t := range f.topics {
+		if twice[t.name] || f.scan.Remains {
+			perSecond, sampled = perSecond+t.births, sampled+t.newborn
+		}
 	}
-	seconds = float64(last.at-first.at) / 1000
-	return math.Max(float64(last.pid-first.pid)/seconds, 0), seconds
+	return perSecond, sampled
 }

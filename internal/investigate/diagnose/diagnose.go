@@ -88,6 +88,8 @@ type Births struct {
 	Error     float64 `json:"error"` // plus or minus, per second
 	Source    string  `json:"source"`
 	How       string  `json:"how"`
+	// AtLeast is set if the rate covers only some of the brokers or topics.
+	AtLeast bool `json:"at_least,omitempty"`
 	// Ever is about how many producers the cluster ever made; -1 if the ids do not tell.
 	Ever int64 `json:"ever"`
 }

@@ -246,8 +246,8 @@ func TestStartsOfOttlaAreNoBirths(t *testing.T) {
 	for i, pid := range []int64{5_000, 5_011, 3_400_000_000, 3_400_000_021} {
 		s.Counter = append(s.Counter, evidence.CounterProbe{At: at.Add(time.Duration(i) * 10 * time.Second), PID: pid})
 	}
-	if b := BirthsByCounter(s); !b.Known || b.Count != 30 {
-		t.Errorf("%+v, want 10 births before the start and 20 after it", b)
+	if b := BirthsByCounter(s); !b.Known || b.Count != 20 || b.Seconds != 10 {
+		t.Errorf("%+v, want the 20 producers of the 10 seconds after the start", b)
 	}
 	curve := runningMax([]evidence.ClockPoint{{Time: 1, PID: 100}, {Time: 2, PID: 2_900_000_000}, {Time: 3, PID: 2_900_000_050}})
 	if rise := curve[2].PID - curve[0].PID; rise != 51 {

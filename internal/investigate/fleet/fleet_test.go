@@ -166,7 +166,7 @@ func TestSweepsMakeBirthsPerDay(t *testing.T) {
 		if r := row(t, second, "ottla"); r.Level != diagnose.Healthy || r.UntilFull != Never || !strings.Contains(r.Sentence, "500000 new producers a day") || !strings.Contains(r.Why, "memory does not grow") || r.suspicious() {
 			t.Errorf("ottla: %+v", r)
 		}
-		if r := row(t, second, "anew"); r.Level != diagnose.Inconclusive || !strings.Contains(r.Why, "made anew") {
+		if r := row(t, second, "anew"); r.Level != diagnose.Inconclusive || !strings.Contains(r.Why, "recreated") {
 			t.Errorf("anew: %+v", r)
 		}
 		if second.Exit != 1 || second.ExitFor("storm") != 0 || second.ExitFor("never") != 0 {

@@ -63,13 +63,17 @@ func about(assumed bool) string {
 }
 
 func (r *Row) birthWords() string {
-	switch {
-	case !r.BirthsKnown:
-		return "?"
-	case r.Asked == LevelSweep:
-		return phrase.Count(r.BirthsPerSecond*secondsPerDay) + "/day"
+	rate := phrase.Rate(r.BirthsPerSecond)
+	if r.Asked == LevelSweep {
+		rate = phrase.Count(r.BirthsPerSecond*secondsPerDay) + "/day"
 	}
-	return phrase.Rate(r.BirthsPerSecond)
+	switch {
+	case !r.BirthsKnown, r.BirthsAtLeast && r.BirthsPerSecond == 0:
+		return "?"
+	case r.BirthsAtLeast:
+		return "at least " + rate
+	}
+	return rate
 }
 
 func (r *Row) untilWords() string {
@@ -93,7 +97,7 @@ func (r *Row) changeWords() string {
 func (r *Row) note() string {
 	switch {
 	case r.Asked == LevelSweep && r.Level == diagnose.Armed:
-		return "ask at level 1, or with --escalate"
+		return "scan it with --level 1, or use --escalate"
 	case r.Resumed:
 		return "as of " + phrase.Clock(r.At)
 	case r.Escalated:
@@ -111,7 +115,7 @@ func labelWords(labels map[string]string) string {
 	return strings.Join(out, " ")
 }
 
-var heading = []string{"CLUSTER", "VENDOR", "BIRTHS", "TOP TOPIC", "HEAP", "OUT OF MEMORY", "LEVEL", "CHANGE", ""}
+var heading = []string{"CLUSTER", "VENDOR", "NEW PRODUCERS", "TOP TOPIC", "HEAP", "OUT OF MEMORY", "LEVEL", "CHANGE", ""}
 
 func (l *line) cells() []string {
 	why := l.Why
@@ -161,7 +165,7 @@ func Terminal(w io.Writer, r *Report, colour bool) error {
 		fmt.Fprintln(out, strings.TrimRight(text.String(), " "))
 	}
 	if assumed {
-		fmt.Fprintln(out, "\n~ nothing told the size of the heap: taken for 6 GiB. `heap:` in the list says it.")
+		fmt.Fprintln(out, "\n~ The heap size is unknown, so 6 GiB is assumed. Set `heap:` in the list.")
 	}
 	for _, note := range r.Notes {
 		fmt.Fprintf(out, "\nnote: %s\n", report.Clean(note))

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -44,6 +45,7 @@ type Row struct {
 	Brokers   int             `json:"brokers"`
 
 	BirthsKnown     bool    `json:"births_known"`
+	BirthsAtLeast   bool    `json:"births_at_least,omitempty"` // the rate covers only some brokers or topics
 	BirthsPerSecond float64 `json:"births_per_second"`
 	BirthsError     float64 `json:"births_error_per_second"`
 	BirthsSeconds   float64 `json:"births_over_seconds,omitempty"` // the time between the readings of a sweep
@@ -57,7 +59,7 @@ type Row struct {
 	UntilFull   float64 `json:"seconds_until_full"`
 	HeapAssumed bool    `json:"heap_assumed,omitempty"`
 
-	Change   string  `json:"change,omitempty"` // since the last run: new, worse, better, same, lost, back, now known
+	Change   string  `json:"change,omitempty"` // since the last run: new, worse, better, same, lost, back, now known, now unknown
 	Was      string  `json:"was,omitempty"`    // what it was then, in words
 	Seconds  float64 `json:"seconds"`          // that asking took
 	Bytes    int64   `json:"bytes"`
@@ -87,14 +89,20 @@ func (r *Row) ofVerdict(v *diagnose.Verdict) {
 	r.Level, r.Sentence, r.Version, r.Asked = v.Level, v.Sentence, v.Version, LevelFull
 	if v.Births.Known {
 		r.BirthsKnown, r.BirthsPerSecond, r.BirthsError, r.BirthsSeconds = true, v.Births.PerSecond, v.Births.Error, 0
+		r.BirthsAtLeast = v.Births.AtLeast
 	}
 	r.Ever = v.Births.Ever
-	if len(v.Suspects) > 0 {
-		r.TopTopic, r.TopExplains = v.Suspects[0].Name, math.Max(v.Suspects[0].Explains, 0)
+	if i := slices.IndexFunc(v.Suspects, func(t diagnose.Topic) bool { return !t.Minor }); i >= 0 {
+		r.TopTopic, r.TopExplains = v.Suspects[i].Name, math.Max(v.Suspects[i].Explains, 0)
+	}
+	var why []string
+	for _, b := range v.Missing {
+		why = append(why, fmt.Sprintf("broker %d did not answer", b.ID))
 	}
 	if v.Level == diagnose.Inconclusive {
-		r.Why = blindness(v)
+		why = append(why, blindness(v))
 	}
+	r.Why = strings.Join(why, "; ")
 	if v.Worst == nil || v.Level == diagnose.Inconclusive {
 		return
 	}
@@ -188,13 +196,14 @@ func sortRows(rows []Row) {
 
 // The values of Row.Change.
 const (
-	ChangeNew    = "new"
-	ChangeWorse  = "worse"
-	ChangeBetter = "better"
-	ChangeSame   = "same"
-	ChangeLost   = "lost"      // answered the last time
-	ChangeBack   = "back"      // did not answer the last time
-	ChangeKnown  = "now known" // was inconclusive the last time: nobody knows whether it changed
+	ChangeNew     = "new"
+	ChangeWorse   = "worse"
+	ChangeBetter  = "better"
+	ChangeSame    = "same"
+	ChangeLost    = "lost"        // answered the last time
+	ChangeBack    = "back"        // did not answer the last time
+	ChangeKnown   = "now known"   // was inconclusive the last time: nobody knows whether it changed
+	ChangeUnknown = "now unknown" // was armed or a storm, and is inconclusive now, which is no improvement
 )
 
 const (
@@ -223,6 +232,10 @@ func (r *Row) compare(was *Row) {
 		r.Change = ChangeKnown
 		return
 	}
+	if r.Level == diagnose.Inconclusive && severity(was.Level) > severity(r.Level) {
+		r.Change = ChangeUnknown
+		return
+	}
 	worse := func(a, b *Row) bool { // b than a
 		if sa, sb := severity(a.Level), severity(b.Level); sa != sb {
 			return sb > sa
@@ -234,7 +247,7 @@ func (r *Row) compare(was *Row) {
 			// Time that merely passed makes nothing worse.
 			return a.UntilFull-b.UntilFull > 1.2*math.Abs(b.At.Sub(a.At).Seconds())
 		}
-		return a.BirthsKnown && b.BirthsKnown && a.Asked == b.Asked && b.BirthsPerSecond > math.Max(birthsFactor*a.BirthsPerSecond, birthsNoise)
+		return a.BirthsKnown && !a.BirthsAtLeast && b.BirthsKnown && a.Asked == b.Asked && b.BirthsPerSecond > math.Max(birthsFactor*a.BirthsPerSecond, birthsNoise)
 	}
 	switch {
 	case worse(was, r):

@@ -140,7 +140,12 @@ func (s *State) before(cluster string, now time.Time) earlier {
 		if len(r.Probes) == 0 {
 			continue
 		}
-		e.probe = r
+		// The newer readings are kept too, because only those after a restart can be used.
+		older := *r
+		if e.probe != nil {
+			older.Probes = slices.Concat(r.Probes, e.probe.Probes)
+		}
+		e.probe = &older
 		if now.Sub(r.Probes[len(r.Probes)-1].At) >= sweepAge {
 			break
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
@@ -18,7 +17,7 @@ const (
 	sweepLeast = 60
 )
 
-// sweep judges a reading of the counter, with an earlier one if there is: the difference is births per day.
+// sweep judges a reading of the counter, with an earlier one if there is: the difference is new producers per day.
 func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 	r.ofScan(s)
 	r.Asked = LevelSweep
@@ -33,61 +32,81 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 		return
 	}
 	if alone.Model == evidence.IDsRandom || alone.Model == evidence.IDsUnknown {
-		r.inconclusive("how producer ids are handed out is not known here: a scan at level 1 tells more")
+		r.inconclusive("this cluster's producer ids cannot be counted; scan it at level 1")
 		r.counterTellsNothing = true
 		return
 	}
 	r.Ever = alone.Most
-	if src := s.Source(evidence.SourceCounter); src != nil && src.State == evidence.Partly {
-		r.Why = "not all brokers told their counter: " + src.Why
-	}
+	var b diagnose.CounterBirths
 	if earlier != nil {
 		now.Counter = append(slices.Clone(earlier.Probes), s.Counter...)
-		b := diagnose.BirthsByCounter(&now)
-		switch {
-		case !b.Known:
-			r.inconclusive("ids went down since the last reading: the cluster was made anew; ask again in a day")
-			return
-		case b.Seconds >= sweepLeast:
-			r.births(&b, most)
-			r.harmless(s)
-			return
-		}
+		b = diagnose.BirthsByCounter(&now)
 	}
-	if alone.Most >= 0 && float64(alone.Most) <= most {
+	missed := alone.Model == evidence.IDsInBlocks && missedBrokers(s)
+	switch {
+	case b.Known && b.Seconds >= sweepLeast:
+		b.AtLeast = b.AtLeast || missed
+		r.births(&b, most)
+	case b.Restarted:
+		r.inconclusive("the cluster was restarted or recreated since the last reading; the next sweep gives a rate")
+	case missed:
+		r.inconclusive("some brokers gave no producer id" + sourceWhy(s, evidence.SourceCounter))
+	case alone.Most >= 0 && float64(alone.Most) <= most:
 		r.Level, r.UntilFull = diagnose.Healthy, Never
-		r.Sentence = fmt.Sprintf("At most about %d producers were ever made here.", alone.Most)
-		return
+		r.Sentence = fmt.Sprintf("This cluster has had at most about %d producers.", alone.Most)
+	case earlier == nil:
+		r.inconclusive("first reading; the next sweep gives a rate")
+	case s.Ended.Sub(earlier.At).Seconds() < sweepLeast:
+		r.inconclusive("the last reading is less than a minute old, which is too short for a rate")
+	default:
+		r.inconclusive("no broker gave a producer id in both readings")
 	}
-	if earlier != nil {
-		r.inconclusive("the last reading is not a minute old: too little for a rate")
-		return
+	// On Ottla the rate does not decide the verdict, so neither does the lack of one after a takeover.
+	if s.Cluster.Vendor == evidence.VendorOttla && (r.Level == diagnose.Armed || b.Restarted) {
+		r.harmless()
 	}
-	r.inconclusive("first reading: births are known from the second on")
 }
 
-// births judges by the rate.
+// missedBrokers reports whether a broker of the scan gave no producer id.
+func missedBrokers(s *evidence.Scan) bool {
+	gave := map[int32]bool{}
+	for _, p := range s.Counter {
+		gave[p.Broker] = gave[p.Broker] || p.PID >= 0
+	}
+	return slices.ContainsFunc(s.Brokers, func(b evidence.Broker) bool { return !gave[b.ID] })
+}
+
+// births judges by the rate. A lower bound can exceed the limit, but cannot show that the cluster is below it.
 func (r *Row) births(b *diagnose.CounterBirths, most float64) {
-	perDay := b.Count / b.Seconds * secondsPerDay
-	r.BirthsKnown, r.BirthsPerSecond, r.BirthsError, r.BirthsSeconds = true, b.Count/b.Seconds, b.Error/b.Seconds, b.Seconds
-	if perDay <= most {
-		r.Level, r.UntilFull = diagnose.Healthy, Never
-		r.Sentence = fmt.Sprintf("%.0f new producers a day.", math.Round(perDay))
-		return
+	r.BirthsKnown, r.BirthsAtLeast, r.BirthsSeconds = true, b.AtLeast, b.Seconds
+	r.BirthsPerSecond, r.BirthsError = b.Count/b.Seconds, b.Error/b.Seconds
+	switch {
+	case r.BirthsPerSecond*secondsPerDay > most:
+		r.Level = diagnose.Armed
+		r.Sentence = fmt.Sprintf("%s The limit is %.0f. A scan at level 1 finds the application.", r.perDay(), most)
+	case b.AtLeast:
+		r.inconclusive("some brokers were not read twice, so the rate may be higher")
+	default:
+		r.Level, r.UntilFull, r.Sentence = diagnose.Healthy, Never, r.perDay()
 	}
-	r.Level = diagnose.Armed
-	r.Sentence = fmt.Sprintf("%.0f new producers a day, above %.0f: a scan at level 1 says whose they are.", math.Round(perDay), most)
 }
 
-// harmless: where memory does not grow with producers, births are no danger, as a full scan says too.
-func (r *Row) harmless(s *evidence.Scan) {
-	life := diagnose.LifeOf(&s.Cluster, s.Brokers, s.Given)
-	if r.Level != diagnose.Armed || s.Cluster.Vendor != evidence.VendorOttla || life.Bounded == "" {
-		return
+func (r *Row) perDay() string {
+	text := fmt.Sprintf("%.0f new producers a day.", math.Round(r.BirthsPerSecond*secondsPerDay))
+	if r.BirthsAtLeast {
+		return "At least " + text
 	}
+	return text
+}
+
+// harmless gives the verdict that a full scan of Ottla gives.
+func (r *Row) harmless() {
 	r.Level, r.UntilFull = diagnose.Healthy, Never
-	r.Sentence = fmt.Sprintf("%.0f new producers a day, which does no harm here: %s.", math.Round(r.BirthsPerSecond*secondsPerDay), life.Bounded)
-	r.Why = strings.TrimPrefix(r.Why+"; no harm: "+life.Bounded, "; ")
+	r.Sentence, r.Why = "The rate of new producers is unknown.", "a restart or takeover hides the rate; memory is not at risk"
+	if r.BirthsKnown {
+		r.Sentence, r.Why = r.perDay(), "many new producers, but memory does not grow with them"
+	}
+	r.Sentence += " Ottla's memory is not at risk."
 }
 
 func (r *Row) inconclusive(why string) { r.Level, r.Why = diagnose.Inconclusive, why }
@@ -103,7 +122,7 @@ func sourceWhy(s *evidence.Scan, name string) string {
 		return ""
 	}
 	if src.Permission != "" {
-		return fmt.Sprintf(": %s; it takes %s", src.Why, src.Permission)
+		return fmt.Sprintf(": %s; it needs %s", src.Why, src.Permission)
 	}
 	return ": " + src.Why
 }

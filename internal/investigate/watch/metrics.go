@@ -15,25 +15,27 @@ import (
 
 // The names of the metrics. All carry the label cluster. Alert rules and dashboards rest on them: they are not renamed.
 const (
-	MetricPIDBirths         = "ottla_investigate_pid_births_total"             // counter; since the watch began, own probes left out
-	MetricBirthsPerSecond   = "ottla_investigate_births_per_second"            // gauge; absent while not known
-	MetricNewbornRatio      = "ottla_investigate_newborn_ratio"                // gauge by topic, 0 to 1
-	MetricExplainedRatio    = "ottla_investigate_explained_ratio"              // gauge by topic, 0 to 1: part of the cluster's births
-	MetricStateHeapBytes    = "ottla_investigate_state_heap_bytes"             // gauge by broker
-	MetricPlateauHeapBytes  = "ottla_investigate_plateau_heap_bytes"           // gauge by broker
-	MetricHeapMaxBytes      = "ottla_investigate_heap_max_bytes"               // gauge by broker and known ("true"; "false": taken to be 6 GiB)
-	MetricTimeToOOM         = "ottla_investigate_time_to_oom_seconds"          // gauge by broker; +Inf: never
-	MetricLiveEntries       = "ottla_investigate_live_entries"                 // gauge by broker
-	MetricLevel             = "ottla_investigate_level"                        // gauge: 0 healthy, 1 armed, 2 storm, 3 inconclusive or away; absent until the first scan ended
-	MetricUp                = "ottla_investigate_up"                           // gauge: 1 if the last attempt reached the cluster
-	MetricLastScanTimestamp = "ottla_investigate_last_scan_timestamp_seconds"  // gauge; of the last full scan that was answered; 0: none yet
-	MetricScanDuration      = "ottla_investigate_scan_duration_seconds"        // gauge; of that scan
-	MetricScanBytes         = "ottla_investigate_scan_bytes_total"             // counter; read from the network by all scans
-	MetricScans             = "ottla_investigate_scans_total"                  // counter by kind (full, counter) and result (answered, failed)
-	MetricSourceState       = "ottla_investigate_source_state"                 // gauge by source and state: 1 for the state that it is in
-	MetricInitPerProduce    = "ottla_investigate_init_producer_id_per_produce" // gauge; absent while not known; a healthy cluster is near 0
-	labelCluster            = "cluster"
-	labelTopic, labelBroker = "topic", "broker"
+	MetricPIDBirths          = "ottla_investigate_pid_births_total"             // counter; since the watch began, own probes left out
+	MetricBirthsPerSecond    = "ottla_investigate_births_per_second"            // gauge; absent while not known
+	MetricNewbornRatio       = "ottla_investigate_newborn_ratio"                // gauge by topic, 0 to 1
+	MetricExplainedRatio     = "ottla_investigate_explained_ratio"              // gauge by topic, 0 to 1: part of the cluster's births
+	MetricStateHeapBytes     = "ottla_investigate_state_heap_bytes"             // gauge by broker
+	MetricPlateauHeapBytes   = "ottla_investigate_plateau_heap_bytes"           // gauge by broker
+	MetricHeapMaxBytes       = "ottla_investigate_heap_max_bytes"               // gauge by broker and known ("true"; "false": taken to be 6 GiB)
+	MetricTimeToOOM          = "ottla_investigate_time_to_oom_seconds"          // gauge by broker; +Inf: never
+	MetricLiveEntries        = "ottla_investigate_live_entries"                 // gauge by broker
+	MetricLevel              = "ottla_investigate_level"                        // gauge: 0 healthy, 1 armed, 2 storm, 3 inconclusive or away; absent until the first scan ended
+	MetricUp                 = "ottla_investigate_up"                           // gauge: 1 if the last attempt reached the cluster
+	MetricLastScanTimestamp  = "ottla_investigate_last_scan_timestamp_seconds"  // gauge; of the last full scan that was answered; 0: none yet
+	MetricScanDuration       = "ottla_investigate_scan_duration_seconds"        // gauge; of that scan
+	MetricScanBytes          = "ottla_investigate_scan_bytes_total"             // counter; read from the network by all scans
+	MetricScans              = "ottla_investigate_scans_total"                  // counter by kind (full, counter) and result (answered, failed)
+	MetricSourceState        = "ottla_investigate_source_state"                 // gauge by source and state: 1 for the state that it is in
+	MetricInitPerProduce     = "ottla_investigate_init_producer_id_per_produce" // gauge; absent while not known; a healthy cluster is near 0
+	MetricLeftovers          = "ottla_investigate_leftovers"                    // gauge by kind and basis; absent while not known
+	MetricLeftoversPerSecond = "ottla_investigate_leftovers_per_second"         // the same
+	labelCluster             = "cluster"
+	labelTopic, labelBroker  = "topic", "broker"
 )
 
 // DefaultTopics is how many topics have series, unless said otherwise.
@@ -47,7 +49,7 @@ var sourceStates = []evidence.State{evidence.Seen, evidence.Partly, evidence.Den
 // descs are the descriptions of all series.
 type descs struct {
 	births, perSecond, newborn, explained, state, plateau, heapMax, untilFull, live, level, up *prometheus.Desc
-	lastScan, duration, bytes, scans, source, initPerProduce                                   *prometheus.Desc
+	lastScan, duration, bytes, scans, source, initPerProduce, leftovers, leftoverRate          *prometheus.Desc
 }
 
 func newDescs() *descs {
@@ -57,12 +59,12 @@ func newDescs() *descs {
 	return &descs{
 		births:         d(MetricPIDBirths, "Producer ids handed out since the watch began, its own probes left out."),
 		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, by the last readings of the counter or the last scan."),
-		newborn:        d(MetricNewbornRatio, "Share of newborn producers among the sampled producers of a topic.", labelTopic),
-		explained:      d(MetricExplainedRatio, "Share of the cluster's producer births that a topic explains.", labelTopic),
+		newborn:        d(MetricNewbornRatio, "Share of new producers among the sampled producers of a topic.", labelTopic),
+		explained:      d(MetricExplainedRatio, "Share of the cluster's new producers that a topic explains.", labelTopic),
 		state:          d(MetricStateHeapBytes, "Heap that producer entries take on a broker now.", labelBroker),
-		plateau:        d(MetricPlateauHeapBytes, "Heap that producer entries will take on a broker if births go on as they are.", labelBroker),
+		plateau:        d(MetricPlateauHeapBytes, "Heap that producer entries will take on a broker if new producers keep their current rate.", labelBroker),
 		heapMax:        d(MetricHeapMaxBytes, "Largest heap of a broker. known=\"false\": nothing told it, and 6 GiB is assumed.", labelBroker, "known"),
-		untilFull:      d(MetricTimeToOOM, "Seconds until a broker's heap is full of producer entries; +Inf: never.", labelBroker),
+		untilFull:      d(MetricTimeToOOM, "Seconds until a broker's heap is full; +Inf: never.", labelBroker),
 		live:           d(MetricLiveEntries, "Producer entries that a broker holds, one for each producer and partition.", labelBroker),
 		level:          d(MetricLevel, "Verdict: 0 healthy, 1 armed, 2 storm, 3 inconclusive or not reachable."),
 		up:             d(MetricUp, "1 if the cluster answered the last time it was asked."),
@@ -71,6 +73,8 @@ func newDescs() *descs {
 		bytes:          d(MetricScanBytes, "Bytes that scans have read from the cluster."),
 		scans:          d(MetricScans, "Scans by kind (full, counter) and result (answered, failed).", "kind", "result"),
 		source:         d(MetricSourceState, "1 for the state that a source of evidence was in at the last full scan.", "source", "state"),
+		leftovers:      d(MetricLeftovers, "Transactional ids or consumer groups that the coordinators keep.", "kind", "basis"),
+		leftoverRate:   d(MetricLeftoversPerSecond, "New transactional ids or consumer groups per second.", "kind", "basis"),
 		initPerProduce: d(MetricInitPerProduce, "InitProducerId requests per Produce request, where brokers' metrics tell. Healthy is near 0; above 0.05 producers are recreated."),
 	}
 }
@@ -100,6 +104,7 @@ type shown struct {
 	brokers        []brokerState
 	topics         []topicState
 	sources        []evidence.Source
+	tallies        []evidence.Tally
 }
 
 type brokerState struct {
@@ -107,6 +112,7 @@ type brokerState struct {
 	entries                            int64
 	bytes, plateau, heapMax, untilFull float64
 	heapKnown                          bool
+	unsure                             bool // the evidence could not have shown that the heap fills
 }
 
 type topicState struct {
@@ -176,6 +182,9 @@ func (m *Metrics) Collect(out chan<- prometheus.Metric) {
 	for _, b := range s.brokers {
 		b.collect(d, send)
 	}
+	for i := range s.tallies {
+		collectTally(&s.tallies[i], d, send)
+	}
 	for _, t := range s.topics {
 		send(d.newborn, prometheus.GaugeValue, t.newborn, t.name)
 		if t.explained >= 0 {
@@ -199,7 +208,16 @@ func (b *brokerState) collect(d *descs, send func(*prometheus.Desc, prometheus.V
 	send(d.plateau, prometheus.GaugeValue, b.plateau, id)
 	send(d.heapMax, prometheus.GaugeValue, b.heapMax, id, strconv.FormatBool(b.heapKnown))
 	send(d.live, prometheus.GaugeValue, float64(b.entries), id)
-	send(d.untilFull, prometheus.GaugeValue, b.untilFull, id)
+	if !b.unsure || !math.IsInf(b.untilFull, 1) {
+		send(d.untilFull, prometheus.GaugeValue, b.untilFull, id)
+	}
+}
+
+func collectTally(t *evidence.Tally, d *descs, send func(*prometheus.Desc, prometheus.ValueType, float64, ...string)) {
+	send(d.leftovers, prometheus.GaugeValue, t.Count, string(t.Kind), string(t.Basis))
+	if t.Seconds > 0 {
+		send(d.leftoverRate, prometheus.GaugeValue, t.PerSecond, string(t.Kind), string(t.RateBasis))
+	}
 }
 
 // stateOf shows one broker's heap. Where nothing told its size, the row for heapAssumed counts.

@@ -31,6 +31,8 @@ const (
 	counterTimeMax = 30 * time.Second
 	// idleScansMax is how many scans in a row a topic keeps its series without being a suspect.
 	idleScansMax = 6
+	// rateSecondsMin is the shortest time between two readings that gives a rate.
+	rateSecondsMin = 3
 )
 
 // Options say what is watched, and how often. Ask and Scan.Bootstrap are wanted, the rest may be zero.
@@ -59,8 +61,10 @@ type Watch struct {
 }
 
 type reading struct {
-	at    time.Time
-	count float64
+	at     time.Time
+	count  float64
+	rate   float64                 // since the reading before; -1 if it is unknown
+	probes []evidence.CounterProbe // of this reading, and of later ones that were too early for a rate
 }
 
 type requestTotals struct{ inits, produces float64 }
@@ -153,6 +157,7 @@ func (w *Watch) failed(ctx context.Context, kind int, err error) {
 	if ctx.Err() != nil {
 		return // the watch ends; nothing is known of the cluster
 	}
+	w.reading = reading{}
 	w.probes = nil // births from before would be taken for today's when it is back
 	wasUp := false
 	w.metrics.update(func(s *shown) {
@@ -169,6 +174,9 @@ func (w *Watch) failed(ctx context.Context, kind int, err error) {
 func (w *Watch) counter(ctx context.Context) error {
 	o := w.o.Scan
 	o.CounterOnly = true
+	if w.births.model != evidence.IDsUnknown { // the settings are read only to recognise the vendor
+		o.Skip = append(slices.Clone(o.Skip), evidence.SourceConfigs)
+	}
 	o.TimeMax = min(cmp.Or(o.TimeMax, counterTimeMax), counterTimeMax)
 	scan, err := w.o.Ask(ctx, o)
 	if err != nil {
@@ -184,7 +192,7 @@ func (w *Watch) counter(ctx context.Context) error {
 		s.up = true
 		s.bytes += scan.Budget.Bytes
 		s.births = w.births.shown
-		if rate >= 0 {
+		if w.births.known() { // otherwise the last full scan is the only source of a rate
 			s.rate = rate
 		}
 	})
@@ -195,8 +203,9 @@ func (w *Watch) counter(ctx context.Context) error {
 func (w *Watch) count(scan *evidence.Scan) float64 {
 	probes := slices.Clone(scan.Counter)
 	slices.SortStableFunc(probes, func(a, b evidence.CounterProbe) int { return a.At.Compare(b.At) })
-	model := scan.Cluster.IDs // only a full scan finds out; before the first, it is what the vendor is known for
-	if model == evidence.IDsUnknown && w.births.model == evidence.IDsUnknown {
+	// Only a full scan finds out how ids are handed out. Before the first one, the vendor decides.
+	model := w.births.model
+	if scan.Cluster.IDs != evidence.IDsUnknown || model == evidence.IDsUnknown {
 		model = diagnose.BirthsByCounter(scan).Model
 	}
 	w.births.round(model, probes)
@@ -205,15 +214,28 @@ func (w *Watch) count(scan *evidence.Scan) float64 {
 	if !w.births.known() || len(probes) == 0 {
 		return -1
 	}
-	was, is := w.reading, reading{probes[len(probes)-1].At, w.births.shown}
+	was, is := w.reading, reading{probes[len(probes)-1].At, w.births.shown, -1, probes}
+	both := slices.Concat(was.probes, probes)
+	b := diagnose.BirthsByCounter(&evidence.Scan{Cluster: evidence.Cluster{IDs: model}, Brokers: scan.Brokers, Counter: both})
 	seconds := is.at.Sub(was.at).Seconds()
-	if was.at.IsZero() || seconds >= 1 {
-		w.reading = is
+	if !was.at.IsZero() && seconds < rateSecondsMin {
+		w.reading.probes = both
+		return was.rate
 	}
-	if was.at.IsZero() || seconds < 1 {
+	if !was.at.IsZero() && b.Known && !b.Restarted {
+		is.rate = exported(max(0, is.count-was.count)/seconds, b.AtLeast)
+	}
+	w.reading = is
+	return is.rate
+}
+
+// exported returns the rate to export, or -1. A lower bound is exported only if it is high enough for an alert, because a
+// low one would read as healthy.
+func exported(perSecond float64, atLeast bool) float64 {
+	if atLeast && perSecond <= 1.0/60 {
 		return -1
 	}
-	return max(0, is.count-was.count) / seconds
+	return perSecond
 }
 
 // full makes a full scan and judges it together with the readings since the last one: over minutes the counter is exact where over
@@ -244,7 +266,10 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate float64, too
 	perProduce := w.perProduce(scan.Metrics)
 	var brokers []brokerState
 	for i := range v.Heap {
-		brokers = append(brokers, stateOf(&v.Heap[i]))
+		b := stateOf(&v.Heap[i])
+		missing := slices.ContainsFunc(v.Missing, func(m diagnose.MissingBroker) bool { return m.ID == b.broker })
+		b.unsure = v.Level == diagnose.Inconclusive || missing
+		brokers = append(brokers, b)
 	}
 	was, first := 0, false
 	w.metrics.update(func(s *shown) {
@@ -253,13 +278,14 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate float64, too
 		s.up, s.level = true, v.Exit
 		s.births, s.rate = w.births.shown, rate
 		if rate < 0 && v.Births.Known {
-			s.rate = v.Births.PerSecond
+			s.rate = exported(v.Births.PerSecond, v.Births.AtLeast)
 		}
 		if s.initPerProduce = perProduce; perProduce < 0 {
 			s.initPerProduce = -1
 		}
 		s.lastScan, s.duration, s.bytes = scan.Ended, took, s.bytes+scan.Budget.Bytes
 		s.brokers, s.sources = brokers, scan.Sources[:min(len(scan.Sources), evidence.SourcesMax)]
+		s.tallies = scan.Tallies
 		s.topics = nextTopics(s.topics, v, w.o.Topics)
 	})
 	if first || was != v.Exit {
@@ -313,6 +339,8 @@ func nextTopics(old []topicState, v *diagnose.Verdict, most int) []topicState {
 	for _, t := range old {
 		if now := suspects[t.name]; now != nil {
 			t = topicState{name: t.name, newborn: now.NewbornShare, explained: explains(now)}
+		} else if v.Level == diagnose.Inconclusive { // the scan could not show that the topic has recovered
+			t.idle++
 		} else {
 			t.newborn, t.explained, t.idle = 0, min(t.explained, 0), t.idle+1
 		}

@@ -449,3 +449,41 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	runtime.KeepAlive(w)
 }
+
+func TestNoRateAcrossATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{began: time.Now(), perMinute: 6000}
+		w, err := New(Options{Cluster: "c", Ask: c.ask})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, rate := range []string{"", "100", "", "100"} {
+			if i == 2 {
+				c.burned += evidence.RestartJump
+			}
+			if err := w.counter(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			want(t, w, `ottla_investigate_births_per_second{cluster="c"}`, rate)
+			<-time.After(time.Minute)
+		}
+	})
+}
+
+func TestTalliesAndUnknownsAreShown(t *testing.T) {
+	w, err := New(Options{Cluster: "c", Ask: (&cluster{}).ask})
+	if err != nil {
+		t.Fatal(err)
+	}
+	scan := &evidence.Scan{Tallies: []evidence.Tally{
+		{Kind: evidence.TransactionalIDs, Count: 900, Basis: evidence.Counted, PerSecond: 13, Seconds: 20, RateBasis: evidence.Counted},
+		{Kind: evidence.ConsumerGroups, Count: 7, Basis: evidence.AtLeast},
+	}}
+	for level, left := range map[diagnose.Level]string{diagnose.Healthy: "+Inf", diagnose.Inconclusive: ""} {
+		w.show(scan, &diagnose.Verdict{Level: level, Heap: []diagnose.Heap{{Broker: 1, HeapMax: 1, UntilFull: -1}}}, -1, 0)
+		want(t, w, `ottla_investigate_time_to_oom_seconds{broker="1",cluster="c"}`, left)
+	}
+	want(t, w, `ottla_investigate_leftovers{basis="at least",cluster="c",kind="consumer groups"}`, "7")
+	want(t, w, `ottla_investigate_leftovers_per_second{basis="counted",cluster="c",kind="transactional ids"}`, "13")
+	want(t, w, `ottla_investigate_leftovers_per_second{basis="",cluster="c",kind="consumer groups"}`, "")
+}
