@@ -114,10 +114,7 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 	if o := f.pastOf(t); o != nil {
 		return o
 	}
-	only := t.leak != noLeak || t.churn
-	for _, other := range f.ranked {
-		only = only && (other == t || other.leak != realLeak && !other.churn)
-	}
+	only := t.leak != noLeak && !slices.ContainsFunc(f.ranked, func(other *topicFacts) bool { return other != t && other.leak == realLeak })
 	if k := &f.kink; only && k.known {
 		o := &Onset{Known: true, At: momentOf(k.at), Earliest: momentOf(k.earliest), Latest: momentOf(k.latest), Before: finite(k.before), After: finite(k.last), PIDError: pidError(f.counter.model, brokersOf(f.scan))}
 		if begun := f.begun(t); begun >= k.earliest {
@@ -149,7 +146,13 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 		if i < 0 {
 			continue
 		}
-		if o := onsetBy(past, i); out == nil || o.Latest.Before(out.Latest) || o.Latest.Equal(out.Latest) && !o.Known {
+		o := onsetBy(past, i)
+		// A partition that was added later starts with new producers, however old the leak is.
+		if first := &past[i]; first.From == 0 && first.Through && t.topic != nil && t.topic.FirstTime > 0 && first.Since-t.topic.FirstTime > 2*beginningExact &&
+			len(f.partitions[t.name]) > len(byPartition) {
+			o.Known, o.At, o.Earliest = false, time.Time{}, time.Time{}
+		}
+		if out == nil || o.Latest.Before(out.Latest) || o.Latest.Equal(out.Latest) && !o.Known {
 			out = o
 		}
 	}

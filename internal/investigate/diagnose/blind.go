@@ -1,10 +1,6 @@
 package diagnose
 
-import (
-	"fmt"
-
-	"ottla/internal/investigate/evidence"
-)
+import "ottla/internal/investigate/evidence"
 
 // sourceFacts says of each source what the verdict lacks without it, and what would usually allow it.
 var sourceFacts = []struct{ name, matters, permission string }{
@@ -16,10 +12,10 @@ var sourceFacts = []struct{ name, matters, permission string }{
 	{evidence.SourceTails, "which topic gets new producers, and how many, cannot be seen", "READ on the topics"},
 	{evidence.SourceClock, "when it began cannot be dated", "READ on the topics"},
 	{evidence.SourceSets, "live entries are computed from rates, not counted", "READ on the topics"},
-	{evidence.SourceTransactions, "whether producers have a stable transactional id was not looked up", "DESCRIBE on the transactional ids"},
+	{evidence.SourceTransactions, "the transactional ids are not counted", "DESCRIBE on the transactional ids"},
 	{evidence.SourceACLs, "who may write to the suspect topics is not known", "DESCRIBE on Cluster"},
 	{evidence.SourceFingerprint, "what the suspect application writes was not looked at", "READ on the topics"},
-	{evidence.SourceGroups, "where an application that is named may also read, and so its address, is not known", "DESCRIBE on the groups"},
+	{evidence.SourceGroups, "the consumer groups are not counted, and their members do not help to find an application", "DESCRIBE on the groups"},
 	{evidence.SourceMetrics, "the heap's size and its live bytes are not known", "a metrics URL (--metrics) or --heap"},
 	{evidence.SourceLogs, "", // see clientsLacked
 		"request logs of the brokers (--logs)"},
@@ -62,11 +58,11 @@ func (f *findings) blind() []Blind {
 		}
 		out = append(out, b)
 	}
-	if n := f.silentBrokers(); n > 0 {
-		out = append(out, Blind{
-			Source: evidence.SourceMetadata, State: evidence.Partly, Why: fmt.Sprintf("%d of %d brokers did not answer", n, len(f.scan.Brokers)),
-			Matters: "partitions that they lead were not read",
-		})
+	if ids := f.missingIDs(true); len(ids) > 0 {
+		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "is", "are") + " down", Matters: "the figures for such a broker come from the other replicas"})
+	}
+	if ids := f.missingIDs(false); len(ids) > 0 {
+		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "did", "did") + " not answer", Matters: "partitions that they lead were not read"})
 	}
 	return out
 }
@@ -84,13 +80,4 @@ func (f *findings) lacks(source string, state evidence.State, matters string) st
 		return "what else is on the heap is estimated"
 	}
 	return matters
-}
-
-func (f *findings) silentBrokers() (n int) {
-	for i := range f.scan.Brokers {
-		if b := &f.scan.Brokers[i]; !b.Answered && b.Error != "" {
-			n++
-		}
-	}
-	return n
 }

@@ -46,6 +46,8 @@ type Leftover struct {
 	// its own part of the leaked heap in HeapShare.
 	Unattributed bool    `json:"unattributed,omitempty"`
 	HeapShare    float64 `json:"heap_share,omitempty"`
+
+	growing bool // PerSecond is no accident of a few clients that started, and is part of the forecast
 }
 
 // HeapPart is what one kind of state takes on one broker's heap.

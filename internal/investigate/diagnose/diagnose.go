@@ -144,13 +144,14 @@ type Topic struct {
 
 	// Maybe: it may as well be healthy, after a restart of many producers. Beside a leak for sure nothing is done about it.
 	Maybe bool `json:"maybe,omitempty"`
-	// Minor is set if the topic's producers are too few to matter to the heap, as those of short jobs are. Such a topic
+	// Minor is set, along with Maybe, if the topic's producers are too few to matter to the heap, as those of short jobs are. Such a topic
 	// is not called a leak.
 	Minor bool `json:"minor,omitempty"`
 	// Transactional is set if each of its producers has a new transactional id. Blocking or deleting the topic neither
 	// stops nor frees those ids.
 	Transactional bool `json:"transactional,omitempty"`
-	// Confidence is CONFIRMED only if two readings saw this leak run and a broker counted its entries.
+	// Confidence is CONFIRMED only if two readings saw this leak run and a second source agrees, or if a broker counted
+	// so many of its entries that they take a quarter of the heap.
 	Confidence Confidence `json:"confidence,omitempty"`
 	// Pace describes BirthsPerSecond and EntriesPerSecond, which are 0 for a leak that has stopped.
 	Pace Pace `json:"pace"`
@@ -270,7 +271,7 @@ type Verdict struct {
 	Level    Level     `json:"level"`
 	Exit     int       `json:"exit"`
 	Sentence string    `json:"sentence"`          // the verdict as one sentence; everything else is its reasons
-	Details  []string  `json:"details,omitempty"` // at most three further sentences, and three more about leaks beside the largest
+	Details  []string  `json:"details,omitempty"` // short sentences: what makes the figures doubtful, then the cause
 
 	Cluster    evidence.Cluster `json:"cluster"`
 	Bootstrap  []string         `json:"bootstrap"`

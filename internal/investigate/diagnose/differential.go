@@ -3,35 +3,64 @@ package diagnose
 import (
 	"fmt"
 
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
 // Thresholds of the other causes that look alike from outside.
 const (
-	manyPartitions  = 4_000   // replicas on one broker
-	tooMany         = 10_000  // of them: Kafka's own advice is less than 4,000 a broker
-	manyTransaction = 100_000 // transactional ids: some 300 bytes each on their coordinators
+	manyPartitions = 4_000  // replicas on one broker
+	tooMany        = 10_000 // of them: Kafka's own advice is less than 4,000 a broker
 )
 
 // others says of each other cause what the scan can tell of it.
 func (f *findings) others() []Other {
-	return append([]Other{f.otherTransactions(), f.otherPartitions(), f.otherGroups(), f.otherConnections()}, f.otherOpen()...)
+	return append([]Other{
+		f.otherLeftover(evidence.TransactionalIDs, "transactional ids"), f.otherPartitions(),
+		f.otherLeftover(evidence.ConsumerGroups, "consumer groups and their offsets"), f.otherConnections(),
+	}, f.otherOpen()...)
 }
 
-func (f *findings) otherTransactions() Other {
-	o := Other{Name: "transactional ids", Status: NotChecked, Why: "transactions were not listed (DESCRIBE on the transactional ids)"}
-	t := f.scan.Transactions
-	if t == nil {
-		return o
+func (f *findings) otherLeftover(kind evidence.Kind, name string) Other {
+	l := f.leftover(kind)
+	return Other{Name: name, Status: f.leftoverStatus(&l), Why: leftoverWords(&l)}
+}
+
+// leftoverStatus rules a kind out only if neither its count nor its rate is a lower bound. A dead broker has no rate.
+func (f *findings) leftoverStatus(l *Leftover) Status {
+	complete := func(b evidence.Basis) bool { return b != evidence.Unchecked && b != evidence.AtLeast }
+	switch {
+	case l.Leaks && (l.growing || f.scan.Remains):
+		return Found
+	case l.Leaks, l.growing && l.PerSecond >= harmlessRate:
+		return Half
+	case complete(l.Basis) && (complete(l.RateBasis) || f.scan.Remains):
+		return Absent
 	}
-	n := f.transactionalIDs()
-	o.Status, o.Why = Absent, fmt.Sprintf("%s transactional ids are remembered", phrase.Exact(float64(max(n, 0))))
-	if n >= manyTransaction {
-		o.Status, o.Why = Found, o.Why+": they live on their coordinators' heap for transactional.id.expiration.ms (7 days)"
-	} else if n >= manyTransaction/10 {
-		o.Status = Half
+	return NotChecked
+}
+
+// leftoverWords describes how many transactional ids or groups there are, and how many are added.
+func leftoverWords(l *Leftover) string {
+	s := fmt.Sprintf("the %s were not counted", l.Kind)
+	if l.Basis != evidence.Unchecked {
+		s = fmt.Sprintf("coordinators keep %s %s, each for %s (%s)", amount(l.Count, l.Basis), l.Kind, phrase.SpanInWords(l.LifeSeconds), l.Key)
 	}
-	return o
+	if l.growing {
+		s += ", and get " + phrase.RateInWords(l.PerSecond, "more")
+	}
+	return s
+}
+
+// amount is a count with the word for its basis.
+func amount(n float64, basis evidence.Basis) string {
+	switch basis {
+	case evidence.Counted:
+		return phrase.Count(n)
+	case evidence.Estimated:
+		return "about " + phrase.Count(n)
+	}
+	return string(basis) + " " + phrase.Count(n)
 }
 
 func (f *findings) otherPartitions() Other {
@@ -56,20 +85,6 @@ func (f *findings) otherPartitions() Other {
 		o.Status = Found
 	} else if most >= manyPartitions {
 		o.Status = Half
-	}
-	return o
-}
-
-func (f *findings) otherGroups() Other {
-	o := Other{Name: "consumer groups and their offsets", Status: NotChecked, Why: "a scan does not ask for them: a class histogram with many OffsetAndMetadata tells (ottla autopsy)"}
-	records := int64(0)
-	for _, p := range f.partitions["__consumer_offsets"] {
-		if p.Since >= 0 && p.End >= p.Since {
-			records += p.End - p.Since
-		}
-	}
-	if records > 0 {
-		o.Why = fmt.Sprintf("%s offset commits since entries last expired; %s", phrase.Exact(float64(records)), o.Why)
 	}
 	return o
 }

@@ -1,9 +1,9 @@
 package diagnose
 
 import (
+	"maps"
 	"math"
 	"slices"
-	"sort"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -13,21 +13,28 @@ type findings struct {
 	scan       *evidence.Scan
 	version    releases
 	life       life
-	heapMax    int64 // of any broker, given or by metrics: decides the size of pointers
+	heapMax    int64   // of any broker, given or by metrics: decides the size of pointers
+	cleaner    float64 // bytes of the log cleaner's buffer
 	partitions map[string][]*evidence.Partition
 	sets       map[partitionKey]*evidence.ProducerSet
+	setsBasis  evidence.Basis
 	counter    birthFacts
 	remembered remembered
 	kink       kink
 	topics     []*topicFacts // every sampled topic, in the order of names
 	byName     map[string]*topicFacts
-	ranked     []*topicFacts // those that leak or may, and those with ids that churn: largest first
+	ranked     []*topicFacts // those that leak or may: largest first
 	births     Births
+	missing    []MissingBroker
+	leftovers  []Leftover
 	heap       []Heap
 	loaded     map[int32]*load // by broker
-	idempotent share           // of the ranked topics' batches, or of all where none leaks
-	covered    float64
-	readers    *readers // made when the first topic is asked about
+	// unattributed is the part of loaded that no topic accounts for, by kind and broker.
+	unattributed map[evidence.Kind]map[int32]*load
+	coordinators map[evidence.Kind]map[int32]float64 // each broker's part of the transactional ids and groups
+	idempotent   share                               // of the ranked topics' batches, or of all where none leaks
+	covered      float64
+	readers      *readers // made when the first topic is asked about
 	// birthsOfTopics: the rate of births is the sum of the sampled topics, so that what they explain of it says nothing.
 	birthsOfTopics bool
 }
@@ -50,6 +57,7 @@ func examine(s *evidence.Scan) *findings {
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOf(&s.Cluster, s.Brokers, s.Given),
 		partitions: map[string][]*evidence.Partition{}, byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: rememberedOf(s),
+		cleaner: cleanerBufferOf(s.Brokers),
 	}
 	for _, m := range metricsOf(s) {
 		if s.Given.HeapBytes <= 0 {
@@ -60,18 +68,20 @@ func examine(s *evidence.Scan) *findings {
 		p := &s.Partitions[i]
 		f.partitions[p.Topic] = append(f.partitions[p.Topic], p)
 	}
-	f.counter = birthsOf(s)
-	off := pidError(f.counter.model, brokersOf(s))
+	f.counter, f.setsBasis = birthsOf(s), f.basisOfSets()
 	most := f.counter.counterMost(len(s.Brokers))
-	f.kink = f.clock(most, off)
+	f.kink = f.clock(most, pidError(f.counter.model, brokersOf(s)))
+	f.missing, f.coordinators = missingBrokers(s), f.coordinatorShares()
 	for _, t := range samplesOf(s) {
-		facts := factsOf(t, most)
+		facts := factsOf(t, most, len(f.missing) == 0)
 		facts.stay = f.stay(facts)
-		facts.judge(&f.counter, &f.kink, float64(off), f.fillsHeap(facts))
+		f.judge(facts)
 		f.topics = append(f.topics, facts)
 		f.byName[t.name] = facts
+		if facts.leak != noLeak {
+			f.ranked = append(f.ranked, facts)
+		}
 	}
-	f.rank()
 	f.births = f.birthRate()
 	f.countBatches()
 	f.covered = f.coverage()
@@ -91,7 +101,7 @@ func (f *findings) clock(most, off int64) kink {
 		}
 	}
 	if len(f.scan.Clock) == 0 {
-		return kink{why: "no batch of a newborn producer was read from the past"}
+		return kink{why: "no first batch of a producer was read from earlier records"}
 	}
 	until := int64(0)
 	if !f.scan.Ended.IsZero() {
@@ -136,14 +146,6 @@ func (f *findings) stay(t *topicFacts) float64 {
 	return stay
 }
 
-func (f *findings) rank() {
-	for _, t := range f.topics {
-		if t.leak != noLeak || t.churn {
-			f.ranked = append(f.ranked, t)
-		}
-	}
-}
-
 func (f *findings) countBatches() {
 	count := func(topics []*topicFacts) {
 		for _, t := range topics {
@@ -158,22 +160,22 @@ func (f *findings) countBatches() {
 	}
 }
 
+func (f *findings) internalTopics() map[string]bool {
+	internal := map[string]bool{}
+	for i := range f.scan.Topics {
+		internal[f.scan.Topics[i].Name] = f.scan.Topics[i].Internal
+	}
+	return internal
+}
+
 // coverage is the share of what could hold live producers that was sampled: partitions weighted by their bound, internal topics left out.
 func (f *findings) coverage() float64 {
 	if f.scan.Remains {
 		return f.looked()
 	}
-	internal := map[string]bool{}
-	for i := range f.scan.Topics {
-		internal[f.scan.Topics[i].Name] = f.scan.Topics[i].Internal
-	}
-	names := make([]string, 0, len(f.partitions))
-	for name := range f.partitions {
-		names = append(names, name)
-	}
-	sort.Strings(names)
+	internal := f.internalTopics()
 	var c share
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(f.partitions)) {
 		if internal[name] {
 			continue
 		}
@@ -183,40 +185,32 @@ func (f *findings) coverage() float64 {
 				weight = 1
 			}
 			c.whole += weight
-			if f.byName[name] != nil {
+			if f.byName[name] != nil && p.Leader >= 0 && !f.isMissing(p.Leader) {
 				c.part += weight
 			}
 		}
 	}
+	c.whole += float64(max(f.scan.PartitionsLeftOut, 0))
 	if c.whole == 0 {
 		return 1
 	}
 	return c.of()
 }
 
-// leakTopics are the topics with a leak for sure, of producers or of transactional ids: the largest first.
-func (f *findings) leakTopics() (out []*topicFacts) {
-	for _, t := range f.ranked {
-		if t.leak == realLeak || t.churn {
-			out = append(out, t)
-		}
-	}
-	return out
+// leakTopics returns the topics that certainly have a leak, running or not, the largest first.
+func (f *findings) leakTopics() []*topicFacts {
+	return slices.DeleteFunc(slices.Clone(f.ranked), func(t *topicFacts) bool { return t.leak != realLeak })
 }
 
-// leaks: some topic leaks for sure, producers or transactional ids.
+// leaks reports whether there certainly is a leak of any kind, running or not.
 func (f *findings) leaks() bool {
-	return slices.ContainsFunc(f.ranked, func(t *topicFacts) bool { return t.leak == realLeak || t.churn })
+	return len(f.leakTopics()) > 0 || slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.Leaks })
 }
 
-// leaking are the topics that leak for sure.
-func (f *findings) leaking() (out []*topicFacts) {
-	for _, t := range f.ranked {
-		if t.leak == realLeak {
-			out = append(out, t)
-		}
-	}
-	return out
+// running reports whether there is a leak that has not been seen to stop.
+func (f *findings) running() bool {
+	return slices.ContainsFunc(f.leakTopics(), func(t *topicFacts) bool { return t.pace.Activity != Stopped }) ||
+		slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.Leaks && l.growing })
 }
 
 func (f *findings) verdict() *Verdict {
@@ -224,7 +218,7 @@ func (f *findings) verdict() *Verdict {
 	v := &Verdict{
 		Schema: VerdictSchema, Tool: s.Tool, At: s.Ended, Cluster: s.Cluster, Bootstrap: s.Bootstrap, Version: f.version.String(),
 		Brokers: len(s.Brokers), Topics: len(s.Topics), Partitions: len(s.Partitions) + max(s.PartitionsLeftOut, 0),
-		Births: f.births, Life: f.life.StateLife, Heap: f.heap,
+		Births: f.births, Life: f.life.StateLife, Heap: f.heap, Leftovers: f.leftovers, Missing: f.missing,
 	}
 	if v.Topics == 0 {
 		v.Topics = len(f.partitions)
@@ -243,7 +237,7 @@ func (f *findings) verdict() *Verdict {
 	v.Blind = f.blind()
 	v.Ledger = f.ledger(v)
 	v.Sentence, v.Details = f.sentence(v)
-	v.Details = append(f.remainsDetails(v), v.Details...)
+	v.Certainty, v.Holding = f.certainty(), f.holding()
 	v.Remedies = withEndTransactions(remedies(s, v), s)
 	return v
 }

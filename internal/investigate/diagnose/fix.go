@@ -162,7 +162,7 @@ func read(f, prev *findings, suspects []*topicFacts) reading {
 			seen++
 		}
 		goesOn := now.leak != noLeak && now.lastBirth >= f.scan.Started.UnixMilli() // what leaked before needs no more proof
-		if now.leak == realLeak || now.churn || goesOn {
+		if now.leak == realLeak && now.pace.Activity != Stopped || goesOn {
 			r.births += now.entries
 			r.still = append(r.still, topicBirth{t.name, now.entries})
 		}
@@ -219,7 +219,7 @@ func (r *reading) standIn(suspects []*topicFacts) {
 // newLeaks are the topics that leak and are not among the suspects.
 func newLeaks(f *findings, suspects []*topicFacts) (out []*topicFacts) {
 	for _, t := range f.ranked {
-		if (t.leak == realLeak || t.churn) && !slices.ContainsFunc(suspects, func(s *topicFacts) bool { return s.name == t.name }) {
+		if t.leak == realLeak && t.pace.Activity != Stopped && !slices.ContainsFunc(suspects, func(s *topicFacts) bool { return s.name == t.name }) {
 			out = append(out, t)
 		}
 	}
@@ -340,7 +340,7 @@ func predictor(first *findings, rs []reading) prediction {
 	}
 	age := math.Inf(1)
 	for _, t := range first.ranked {
-		age = math.Min(age, first.leakAge(t))
+		age = math.Min(age, first.age(t, false))
 	}
 	if p.rate > 0 {
 		// What is there was born at this rate, however long ago it began.

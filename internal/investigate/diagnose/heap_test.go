@@ -79,7 +79,7 @@ func TestRecordsCountLiveEntries(t *testing.T) {
 func TestRateByTheEndsOfPartitions(t *testing.T) {
 	at := time.Date(2026, 11, 3, 14, 10, 0, 0, time.UTC)
 	tails := []*evidence.Tail{{From: 1900, To: 2200, End: 2200, At: at}, {From: 2600, To: 2610, End: 3000, At: at.Add(10 * time.Second)}}
-	if got := partitionRateOf(0, tails, 310, false); got.perSecond != 80 || !got.byOffsets {
+	if got := partitionRateOf(tails, 300, 10, false); got.later/got.seconds() != 80 {
 		t.Errorf("%+v, want 80 a second by offsets", got)
 	}
 }
@@ -115,11 +115,11 @@ func makeOlder(s *evidence.Scan) {
 }
 
 // TestEntriesOfABurstThatIsOver: nothing leaks any more, and before 2.8 no broker counts what is left; the records of the topic that the burst
-// began with do. In a topic that is older they do not, and the verdict says so.
+// began with do. In a topic that is older, the rate and the length of the burst do.
 func TestEntriesOfABurstThatIsOver(t *testing.T) {
 	s, records := burstThatIsOver()
 	v := Diagnose(s)
-	if v.Level != Healthy || len(v.Suspects) != 0 || records < 15_000 {
+	if v.Level != Armed || len(v.Suspects) != 1 || v.Suspects[0].Pace.Activity != Stopped || records < 15_000 {
 		t.Fatalf("%s: %d records", v.Sentence, records)
 	}
 	if got := v.Worst.Entries; math.Abs(float64(got)/float64(records)-1) > 0.05 || v.Worst.Bytes < float64(got)*100 || v.Worst.Plateau != 0 || v.Worst.UntilFull != -1 {
@@ -127,13 +127,13 @@ func TestEntriesOfABurstThatIsOver(t *testing.T) {
 	}
 	s, _ = burstThatIsOver()
 	makeOlder(s)
-	if v = Diagnose(s); v.Worst.Entries != 0 || !strings.Contains(v.Worst.Source, "which nothing tells here") {
+	if v = Diagnose(s); math.Abs(float64(v.Worst.Entries)/float64(records)-1) > 0.1 || v.Worst.Parts[0].Basis != evidence.Estimated {
 		t.Errorf("%+v", v.Worst)
 	}
 }
 
-// TestPartitionsThatWereAsked: of a burst that is over, a partition whose broker was asked counts as it answered, the others by their records;
-// where those do not count them the verdict says that something is left out.
+// TestPartitionsThatWereAsked: of a burst that is over, a partition whose broker was asked counts as it answered, the others by their records
+// or their rate.
 func TestPartitionsThatWereAsked(t *testing.T) {
 	const answered = 1_000_000
 	ask := func(s *evidence.Scan) (others int64) {
@@ -151,14 +151,14 @@ func TestPartitionsThatWereAsked(t *testing.T) {
 	s, _ := burstThatIsOver()
 	others := ask(s)
 	v := Diagnose(s)
-	if got := v.Worst.Entries - answered; others < 10_000 || math.Abs(float64(got)/float64(others)-1) > 0.05 || strings.Contains(v.Worst.Source, "nothing tells") {
+	if got := v.Worst.Entries - answered; others < 10_000 || math.Abs(float64(got)/float64(others)-1) > 0.05 {
 		t.Errorf("%+v: %d entries in partitions that were not asked, want %d", v.Worst, got, others)
 	}
 	s, _ = burstThatIsOver()
 	makeOlder(s)
 	ask(s)
-	if v = Diagnose(s); v.Worst.Entries != answered || !strings.Contains(v.Worst.Source, "which nothing tells here") {
-		t.Errorf("%+v, want %d entries and that there are more", v.Worst, answered)
+	if v = Diagnose(s); math.Abs(float64(v.Worst.Entries-answered)/float64(others)-1) > 0.15 {
+		t.Errorf("%+v, want about %d entries", v.Worst, answered+others)
 	}
 }
 
@@ -181,11 +181,11 @@ func TestMetricsCountABurstThatIsOver(t *testing.T) {
 	s, _ := burstThatIsOver()
 	makeOlder(s)
 	s.Metrics = append(s.Metrics, evidence.BrokerMetrics{Broker: 0, At: s.Ended, Values: map[string]float64{evidence.MetricProducerIDs: 20_000}})
-	if v := Diagnose(s); v.Worst.Entries != 20_000 || strings.Contains(v.Worst.Source, "nothing tells") {
+	if v := Diagnose(s); v.Worst.Entries != 20_000 || v.Worst.Parts[0].Basis != evidence.Counted {
 		t.Errorf("%+v, want 20000 entries and nothing left out", v.Worst)
 	}
 	s.Metrics[0].Values = map[string]float64{evidence.MetricHeapUsed: 1 << 28}
-	if v := Diagnose(s); !strings.Contains(v.Worst.Source, "which nothing tells here") {
+	if v := Diagnose(s); v.Worst.Parts[0].Basis != evidence.Estimated {
 		t.Errorf("%+v: the metrics do not count entries", v.Worst)
 	}
 }
@@ -272,7 +272,7 @@ func TestAnApplicationMayUseFewPartitions(t *testing.T) {
 	s := h.scan()
 	s.Sets, s.Given.HeapBytes = nil, 1<<30
 	v := Diagnose(s)
-	if got := v.Suspects[0].EntriesPerSecond; math.Abs(got/500-1) > 0.1 || !strings.Contains(v.Sentence, "for each write to invoices") {
+	if got := v.Suspects[0].EntriesPerSecond; math.Abs(got/500-1) > 0.1 || !strings.Contains(v.Details[0], "a new producer for each write") {
 		t.Errorf("%.0f entries a second, want 500; %s", got, v.Sentence)
 	}
 	for i := range s.Partitions {
@@ -312,7 +312,8 @@ func TestFullOfSomethingElse(t *testing.T) {
 		Sets:    []evidence.ProducerSet{{Topic: "a", Producers: 20, Broker: 1}},
 		Metrics: []evidence.BrokerMetrics{{Broker: 1, At: now, Values: map[string]float64{evidence.MetricHeapMax: 6 << 30, evidence.MetricHeapAfterGC: 5.6 * (1 << 30)}}},
 	}
-	if v := Diagnose(s); v.Level != Armed || !strings.HasSuffix(v.Sentence, "may be full now, but not of producers: their entries take 8.28 KiB.") {
+	if v := Diagnose(s); v.Level != Armed || !strings.HasSuffix(v.Sentence, "may run out of memory at any moment.") ||
+		!slices.Contains(v.Details, "No leak was seen. Short-lived clients take 8.28 KiB of the heap.") {
 		t.Errorf("%s", v.Sentence)
 	}
 }

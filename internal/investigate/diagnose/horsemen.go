@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
@@ -16,8 +15,6 @@ const (
 	shareFound      = 0.25 // of the heap, by the plateau
 	shareAbsent     = 0.05
 	noStableFound   = 0.95
-	churnFound      = 1_000 // transactional ids of one prefix
-	churnArmed      = 200
 	// counterEnough is how many births between probes are no accident of a tool or two that started.
 	counterEnough = 20
 	// counterSeconds is the shortest time over which a counter at rest speaks for health.
@@ -44,60 +41,66 @@ func (f *findings) horsemen() []Horseman {
 // recreated is H1.
 func (f *findings) recreated() Horseman {
 	h := Horseman{ID: "H1", Name: "recreated producer", Status: NotChecked}
-	leaks := f.leaking()
+	plain := slices.DeleteFunc(slices.Clone(f.ranked), func(t *topicFacts) bool { return t.transactional })
+	running := slices.DeleteFunc(slices.Clone(plain), func(t *topicFacts) bool { return t.leak != realLeak || t.pace.Activity == Stopped })
 	switch {
-	case len(leaks) > 0:
-		f.recreatedFound(&h, leaks)
+	case len(running) > 0:
+		f.recreatedFound(&h, running)
 	case (f.manyUsedOnce() || f.growing()) && f.byNumbers(&h):
-	case f.setsSayFresh():
+	case len(plain) > 0 && plain[0].leak == realLeak:
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = "the brokers remember producers that wrote one record each, but no new ones were seen to be born"
-	case len(f.ranked) > 0 && f.ranked[0].leak == maybeLeak:
-		t := f.ranked[0]
+		h.Sentence = fmt.Sprintf("%s has had no new producer since %s, but its old entries remain", plain[0].name, moment(plain[0].pace.Last, f.scan.Ended))
+	case len(plain) > 0:
 		h.Status, h.Confidence = Half, Possible
-		h.Sentence = fmt.Sprintf("%s: %s newborn producers; %s", t.name, phrase.Exact(float64(t.newborn)), t.why)
-	case f.counterSaysLeak():
+		h.Sentence = fmt.Sprintf("%s got %s new producers, and %s", plain[0].name, phrase.Exact(float64(plain[0].newborn)), plain[0].why)
+	case f.unexplained():
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("the cluster hands out %s, but no sampled topic shows who uses them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
-		if len(f.topics) == 0 {
-			h.Sentence = fmt.Sprintf("the cluster hands out %s; topics could not be read to see who uses them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
-		}
+		h.Sentence = fmt.Sprintf("the cluster hands out %s, and no topic that could be read shows which application uses them", phrase.RateInWords(f.counter.perSecond, "new producer ids"))
 	case f.historySaysLeak():
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("the cluster handed out %s, and nothing that was seen shows who used them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
+		h.Sentence = fmt.Sprintf("the cluster handed out %s, and nothing shows which application used them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
+	case f.setsSayFresh() && len(f.ranked) == 0:
+		h.Status, h.Confidence = Half, Likely
+		h.Sentence = "the brokers remember many producers that wrote one record each, but no new ones were seen"
 	case f.byNumbers(&h):
-	case len(f.topics) > 0:
-		h.Status = Absent
-		newborn, total := int64(0), int64(0)
-		for _, t := range f.topics {
-			newborn, total = newborn+t.newborn, total+t.total
-		}
-		h.Sentence = fmt.Sprintf("%s of %s producers were born in the sample, and none of the sampled topics (%d) keeps getting new ones", phrase.Exact(float64(newborn)), phrase.Exact(float64(total)), len(f.topics))
-		for _, t := range f.topics {
-			if h.Why == "" && t.why != "" {
-				h.Why = t.name + ": " + t.why
-			}
-		}
-		if f.covered < 0.5 {
-			h.Why = fmt.Sprintf("only %s of the records that may hold live producers are in topics that could be sampled", phrase.Percent(f.covered))
-		}
-	case f.logsSayLeak(&h):
-	case f.unanswered():
-		h.Sentence = "the brokers did not answer when the topics were to be read"
-		h.Why = "a broker whose heap is full collects garbage instead: on its machine, jcmd PID GC.class_histogram | ottla autopsy - tells"
-	case f.counterAtRest():
-		h.Status = Absent
-		h.Sentence = fmt.Sprintf("%s producer ids were handed out in %s", phrase.Count(f.counter.count), phrase.SpanInWords(f.counter.seconds))
-	case f.scan.Remains:
-		h.Sentence, h.Why = "no entry of a producer was seen", "the log directory, a whole class histogram, a heap dump or server.log has them"
+	case len(f.topics) == 0 && f.logsSayLeak(&h):
 	default:
-		h.Sentence = "neither batches nor the counter of producer ids could be seen"
-		h.Why = "READ on the topics, or IDEMPOTENT_WRITE for the counter, would tell"
+		f.recreatedAbsent(&h)
 	}
 	if f.births.Known {
 		h.Evidence = append(h.Evidence, Number{Name: "producer ids handed out", Value: f.births.PerSecond * 60, Unit: "/min", Error: f.births.Error * 60, Source: f.births.Source, How: f.births.How})
 	}
 	return h
+}
+
+// recreatedAbsent rules H1 out if a leak would have shown: in the topics, all of which were read, or in the counter.
+func (f *findings) recreatedAbsent(h *Horseman) {
+	tails := f.scan.Source(evidence.SourceTails)
+	switch {
+	case len(f.topics) == 0 && tails != nil && tails.State == evidence.Failed && f.life.Bounded == "":
+		// A broker that does nothing hands out no producer ids either.
+		h.Sentence = "the brokers did not answer when the topics were to be read"
+		h.Why = "a full heap can do that; on a broker's machine, run: jcmd PID GC.class_histogram | ottla autopsy -"
+	case len(f.topics) > 0 && (f.covered >= 1 || f.scan.Remains || f.counterClears()):
+		total := int64(0)
+		for _, t := range f.topics {
+			if total += t.total - t.newTransactional; h.Why == "" && t.why != "" {
+				h.Why = t.name + ": " + t.why
+			}
+		}
+		h.Status, h.Sentence = Absent, fmt.Sprintf("no leak among the %s that were seen", phrase.Plural(float64(total), "producer", "producers"))
+	case f.counterClears():
+		h.Status = Absent
+		h.Sentence = fmt.Sprintf("%s producer ids were handed out in %s", phrase.Count(f.counter.count), phrase.SpanInWords(f.counter.seconds))
+	case f.scan.Remains:
+		h.Sentence, h.Why = "no producer entry was seen", "the log directory, a whole class histogram, a heap dump or server.log has them"
+	case len(f.topics) > 0:
+		h.Sentence = "some topics could not be read, and the counter of producer ids does not rule out a leak in them"
+		h.Why = "READ on all topics, or IDEMPOTENT_WRITE for the counter, would decide it"
+	default:
+		h.Sentence = "neither records nor the counter of producer ids could be read"
+		h.Why = "READ on the topics, or IDEMPOTENT_WRITE for the counter, would decide it"
+	}
 }
 
 func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
@@ -121,7 +124,7 @@ func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 	if slices.ContainsFunc(f.heap, func(h Heap) bool { return h.Slowed }) {
 		now = " now that the broker hardly answers"
 	}
-	h.Sentence = fmt.Sprintf("%s gets %s%s; each writes %s and lives %s (medians)", t.name, phrase.RateInWords(t.births, "new producers"), now, phrase.Plural(t.batchesMedian, "batch", "batches"), phrase.SpanInWords(t.lifeMedian))
+	h.Sentence = fmt.Sprintf("%s gets %s%s; each writes %s (median)", t.name, phrase.RateInWords(t.births, "new producers"), now, phrase.Plural(t.batchesMedian, "batch", "batches"))
 	for _, other := range leaks[1:min(len(leaks), leaksNamed+1)] {
 		h.Sentence += fmt.Sprintf("; %s gets %s", other.name, phrase.RateInWords(other.births, ""))
 	}
@@ -132,23 +135,13 @@ func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 		h.Why = "their ids were not handed out by this cluster: batches are copied here from another one, where these producers are made"
 	}
 	h.Evidence = append(h.Evidence,
-		Number{Name: "newborn share of " + t.name, Value: t.share, Unit: "share", Source: evidence.SourceTails, How: fmt.Sprintf("%d of %d producer ids", t.newborn, t.total)},
-		Number{Name: "new producers in " + t.name, Value: t.births * 60, Unit: "/min", Source: evidence.SourceTails, How: t.how()},
+		Number{Name: "share of new producers in " + t.name, Value: t.share, Unit: "share", Source: evidence.SourceTails, How: fmt.Sprintf("%d of %d producer ids", t.newborn, t.total)},
+		Number{Name: "new producers in " + t.name, Value: t.births * 60, Unit: "/min", Source: evidence.SourceTails, How: t.how},
 		Number{Name: "batches per producer, median", Value: t.batchesMedian, Source: evidence.SourceTails},
 		Number{Name: "life of a producer, median, at least", Value: t.lifeMedian, Unit: "s", Source: evidence.SourceTails})
 	if t.survival >= 0 {
-		h.Evidence = append(h.Evidence, Number{Name: "newborns that wrote again in the next round", Value: t.survival, Unit: "share", Source: evidence.SourceTails})
+		h.Evidence = append(h.Evidence, Number{Name: "new producers that wrote again in the second reading", Value: t.survival, Unit: "share", Source: evidence.SourceTails})
 	}
-}
-
-func (f *topicFacts) how() string {
-	if f.ofRounds {
-		return "newborns that only the second round showed / seconds between the rounds"
-	}
-	if f.byOffsets {
-		return "newborns per record x records between the rounds / seconds"
-	}
-	return "newborns / time from the tail's first batch to the fetch"
 }
 
 // setsSayFresh: DescribeProducers shows very many producers that wrote one record.
@@ -163,28 +156,24 @@ func (f *findings) setsSayFresh() bool {
 	return all >= 10*newbornEnough && float64(fresh) >= newbornShareFound*float64(all)
 }
 
-// counterSaysLeak: the counter moves and no topic explains it, not even by producers that live on.
-func (f *findings) counterSaysLeak() bool {
+// unexplained reports whether the cluster hands out producer ids that no topic and no transactional id accounts for.
+func (f *findings) unexplained() bool {
 	c := &f.counter
-	if !c.known || c.count < counterEnough || c.perSecond-c.error < birthsPerSecondMin {
-		return false
-	}
-	explained := 0.0
-	for _, t := range f.topics {
-		explained += t.localBirths()
-	}
-	return explained < 0.5*c.perSecond
+	return c.known && c.count >= counterEnough && c.perSecond-c.error >= birthsPerSecondMin && f.birthsAccounted() < explainedEnough*c.perSecond
 }
 
-// unanswered: the topics were not read, though it was allowed. Then a counter at rest is no sign of health, but of a broker that does nothing.
-func (f *findings) unanswered() bool {
-	s := f.scan.Source(evidence.SourceTails)
-	return s != nil && s.State == evidence.Failed && len(f.topics) == 0 && f.life.Bounded == ""
+// counterClears reports whether the counter leaves no room for a leak beyond what was seen.
+func (f *findings) counterClears() bool {
+	c := &f.counter
+	return c.known && c.seconds >= counterSeconds && (c.perSecond+c.error-f.birthsAccounted()/explainedEnough)*c.seconds < counterEnough
 }
 
-func (f *findings) counterAtRest() bool {
-	c := &f.counter
-	return c.known && c.seconds >= counterSeconds && c.count+c.error*c.seconds < counterEnough
+// birthsAccounted returns the producer ids a second that the sampled topics, and transactional ids without a topic, use.
+func (f *findings) birthsAccounted() float64 {
+	if l := f.leftover(evidence.TransactionalIDs); l.Unattributed {
+		return f.birthsSeen() + l.PerSecond
+	}
+	return f.birthsSeen()
 }
 
 // idempotence is H2.
@@ -207,7 +196,7 @@ func (f *findings) idempotence() Horseman {
 	switch {
 	case part >= idempotentFound:
 		h.Status, h.Confidence = Found, Likely
-	case f.leaks():
+	case len(f.leakTopics()) > 0:
 		// What others write to these topics without ids makes the leak no smaller.
 		h.Status, h.Confidence = Found, Likely
 		h.Sentence += ", those of the short-lived producers among them"
@@ -237,8 +226,8 @@ func (f *findings) longLife() Horseman {
 	case f.life.Bounded != "":
 		h.Status, h.Sentence, h.Why = Absent, lives, f.life.Bounded
 		return h
-	case len(f.heap) == 0 || len(f.topics) == 0 && f.heap[0].Bytes == 0:
-		h.Sentence, h.Why = lives, "without the rate of new producers there is no plateau to compute"
+	case len(f.heap) == 0 || len(f.topics) == 0 && f.heap[0].Bytes == 0 || f.unexplained() && len(f.ranked) == 0:
+		h.Sentence, h.Why = lives, "without the rate of new producers their peak cannot be computed"
 		return h
 	}
 	worst := &f.heap[0]
@@ -248,7 +237,7 @@ func (f *findings) longLife() Horseman {
 	if guessed {
 		h.Sentence += " (its size is a guess: --heap tells)"
 	}
-	h.Evidence = append(h.Evidence, Number{Name: "plateau on the fullest broker", Value: worst.Plateau, Unit: "bytes", Source: "computed", How: worst.Source})
+	h.Evidence = append(h.Evidence, Number{Name: "peak on the fullest broker", Value: worst.Plateau, Unit: "bytes", Source: "computed", How: worst.Source})
 	switch {
 	case part > shareFound:
 		h.Status, h.Confidence = Found, Likely
@@ -287,13 +276,15 @@ func (f *findings) judgedUntilFull(h *Heap) (soonest, latest float64) {
 
 // noStableID is H4.
 func (f *findings) noStableID() Horseman {
-	h := Horseman{ID: "H4", Name: "no stable id", Status: NotChecked, Sentence: "no newborn producers to ask it of"}
+	h := Horseman{ID: "H4", Name: "no stable id", Status: NotChecked, Sentence: "no new producers were seen"}
 	newborn, stable, rose := int64(0), int64(0), int64(0)
 	for _, t := range f.ranked {
-		newborn, stable, rose = newborn+t.newborn, stable+t.stable, rose+t.rose
+		if !t.transactional {
+			newborn, stable, rose = newborn+t.newborn-t.newTransactional, stable+t.stable, rose+t.rose
+		}
 	}
 	if newborn+stable == 0 {
-		if len(f.topics) > 0 {
+		if len(f.topics) > 0 && !f.unexplained() {
 			h.Status = Absent
 		} else {
 			h.Why = f.wouldTell("READ on the topics")
@@ -303,7 +294,7 @@ func (f *findings) noStableID() Horseman {
 	// A newborn id that turns out to belong to a transactional id has a stable one after all.
 	part := share{math.Max(float64(newborn-rose-f.transactionsKnown()), 0), float64(newborn + stable)}.of()
 	h.Sentence = fmt.Sprintf("%s of the suspect topics' %s short-lived producers have no transactional id and an epoch of 0: nothing ties them to those before", phrase.Percent(part), phrase.Exact(float64(newborn+stable)))
-	h.Evidence = []Number{{Name: "newborn without a stable id", Value: part, Unit: "share", Source: evidence.SourceTails}}
+	h.Evidence = []Number{{Name: "new producers without a stable id", Value: part, Unit: "share", Source: evidence.SourceTails}}
 	switch {
 	case part >= noStableFound:
 		h.Status = Found
@@ -312,22 +303,12 @@ func (f *findings) noStableID() Horseman {
 		} else {
 			h.Confidence = Likely
 		}
-	case newborn == 0:
-		h.Status, h.Sentence = Absent, "the suspect topics' producers all have a transactional id"
 	case float64(rose) >= 0.5*float64(newborn):
 		h.Status, h.Sentence = Absent, "producers come back under the same id with a risen epoch"
 	default:
 		h.Status, h.Confidence = Half, Likely
 	}
 	return h
-}
-
-// transactionalIDs is how many there are.
-func (f *findings) transactionalIDs() int64 {
-	if t := f.scan.Transactions; t != nil {
-		return t.Listed + max(t.LeftOut, 0)
-	}
-	return 0
 }
 
 // wouldTell is what would have shown more: a permission on a live cluster, files of a dead broker.
@@ -362,47 +343,25 @@ func (f *findings) transactionsKnown() int64 {
 
 // idChurn is H4b.
 func (f *findings) idChurn() Horseman {
-	h := Horseman{ID: "H4b", Name: "churn of transactional ids", Status: NotChecked, Sentence: "no transactions were listed"}
-	var churning *topicFacts
-	for _, t := range f.ranked {
-		if t.churn {
-			churning = t
-			break
-		}
+	l := f.leftover(evidence.TransactionalIDs)
+	h := Horseman{ID: "H4b", Name: "churn of transactional ids", Status: f.leftoverStatus(&l), Sentence: leftoverWords(&l)}
+	if l.Basis != evidence.Unchecked {
+		h.Evidence = []Number{{Name: "transactional ids, " + string(l.Basis), Value: l.Count, Unit: "ids", Source: evidence.SourceTransactions, How: l.How}}
 	}
-	prefix, most := "", int64(0)
-	if t := f.scan.Transactions; t != nil {
-		names := make([]string, 0, len(t.Prefixes))
-		for name := range t.Prefixes {
-			names = append(names, name)
-		}
-		sort.Strings(names)
-		for _, name := range names {
-			if t.Prefixes[name] > most {
-				prefix, most = name, t.Prefixes[name]
-			}
-		}
-		h.Status, h.Sentence = Absent, fmt.Sprintf("%s transactional ids", phrase.Exact(math.Max(float64(t.Listed), 0)))
-		if len(names) > 0 {
-			h.Sentence += fmt.Sprintf(", at most %s of one prefix", phrase.Exact(float64(most)))
-		}
-		h.Evidence = []Number{{Name: "transactional ids of one prefix", Value: float64(most), Unit: "ids", Source: evidence.SourceTransactions, How: prefix}}
-	} else if len(f.topics) > 0 && churning == nil {
-		h.Status, h.Sentence = Absent, "no topic is written by transactional producers that are used once"
-	}
+	i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.transactional })
 	switch {
-	case churning != nil:
-		h.Status, h.Confidence = Found, Likely
-		if most >= churnArmed {
+	case i >= 0:
+		h.Sentence = fmt.Sprintf("each producer of %s has a new transactional id; %s", f.ranked[i].name, h.Sentence)
+		if h.Confidence = Likely; f.ranked[i].leak != realLeak && !l.Leaks {
+			h.Status, h.Confidence = Half, Possible
+		} else if t := f.scan.Transactions; t != nil && t.Listed >= newbornEnough {
 			h.Confidence = Confirmed
 		}
-		h.Sentence = fmt.Sprintf("%s is written by transactional producers in their first epoch, each used once; coordinators keep each transactional id for %s", churning.name, f.idLife())
-	case f.scan.Remains && f.transactionalIDs() >= manyTransaction:
-		h.Status, h.Confidence = Half, Possible
-		h.Sentence = fmt.Sprintf("%s transactional ids are remembered: applications may make new ones instead of keeping theirs", phrase.Count(float64(f.transactionalIDs())))
-	case most >= churnFound:
-		h.Status, h.Confidence = Half, Possible
-		h.Sentence = fmt.Sprintf("%s transactional ids begin with %q; whether each is used once was not seen", phrase.Exact(float64(most)), prefix)
+	case h.Status == Found || h.Status == Half:
+		h.Confidence = Likely
+	case h.Status == NotChecked && !f.scan.Remains && f.counterClears():
+		// Each new transactional id takes a producer id.
+		h.Status, h.Sentence = Absent, "the counter of producer ids shows no new transactional ids beyond those in the sample"
 	}
 	return h
 }
@@ -437,7 +396,7 @@ func (f *findings) immortal() Horseman {
 		}
 		h.Evidence = []Number{{Name: "batches dated over an hour ahead", Value: float64(batches), Source: evidence.SourceTails}, {Name: "live entries with such a date", Value: float64(held), Source: evidence.SourceSets}}
 	case len(f.topics) > 0 || len(f.sets) > 0 && !f.scan.Remains: // of a dead broker's partitions there may be numbers alone
-		h.Status, h.Sentence = Absent, "no record is dated in the future"
+		h.Status, h.Sentence = Absent, "no record that was read is dated in the future"
 	}
 	return h
 }

@@ -42,13 +42,13 @@ func TestTwoLeaks(t *testing.T) {
 		since time.Time
 	}{{"mail-gateway", h.now.Add(-2 * time.Hour)}, {"billing", h.now.Add(-time.Hour)}} {
 		leak := &v.Suspects[i]
-		if len(leak.Who) == 0 || leak.Who[0].Name != want.who || leak.Who[0].Confidence != Confirmed {
+		if len(leak.Who) == 0 || leak.Who[0].Name != want.who || leak.Who[0].Confidence != Confirmed || leak.Application != want.who {
 			t.Errorf("%s: %+v", leak.Name, leak.Who)
 		}
 		if o := leak.Onset; o == nil || !o.Known || o.At.Sub(want.since).Abs() > time.Minute || len(o.NewTopics) != 1 || o.NewTopics[0] != leak.Name {
 			t.Errorf("%s began at %s: %+v", leak.Name, want.since, o)
 		}
-		if leak.Frees == nil || math.Abs(leak.Frees.Bytes/v.Worst.Bytes-leak.HeapShare) > 0.01 {
+		if leak.Frees == nil || leak.Frees.Bytes != leak.Parts[0].Bytes {
 			t.Errorf("%s: %+v of %v", leak.Name, leak.Frees, v.Worst.Bytes)
 			continue
 		}
@@ -57,16 +57,13 @@ func TestTwoLeaks(t *testing.T) {
 	if math.Abs(freed/v.Worst.Bytes-1) > 0.01 {
 		t.Errorf("the repairs free %v of %v bytes", freed, v.Worst.Bytes)
 	}
-	for _, want := range []string{"2 topics leak producers; the largest leak, ", "for each write to mails, ", " a second since 7 Nov 10:00;"} {
-		if !strings.Contains(v.Sentence, want) {
-			t.Errorf("%q lacks %q", v.Sentence, want)
-		}
+	// mails gets 32 entries a second and receipts 10, and mails is an hour ahead.
+	if share := v.Suspects[0].HeapShare; share < 32.0/42 || share > 64.0/74 || math.Abs(share+v.Suspects[1].HeapShare-1) > 1e-9 {
+		t.Errorf("the shares are %v and %v", share, v.Suspects[1].HeapShare)
 	}
 	details := strings.Join(v.Details, "\n")
-	for _, want := range []string{"Suspect for mails: client id mail-gateway", "for each write to receipts, ", " a second since 7 Nov 11:00. Suspect for receipts: client id billing"} {
-		if !strings.Contains(details, want) {
-			t.Errorf("%q lacks %q", details, want)
-		}
+	if !strings.Contains(details, "Two applications create a new producer for each write.") {
+		t.Errorf("%s", details)
 	}
 	if strings.Contains(details, "orders") || strings.Contains(details, "audit") {
 		t.Errorf("a healthy topic is named: %s", details)

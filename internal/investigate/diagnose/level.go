@@ -1,7 +1,7 @@
 package diagnose
 
 import (
-	"math"
+	"slices"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -20,60 +20,50 @@ func statusOf(hs []Horseman, id string) Status {
 
 // level is the verdict in one word.
 //
-// A storm needs the cause (H1, or H4b, and H2) and the danger: more than a quarter of a broker's heap, or full within a week. A
-// heap of unknown size is judged as 6 GiB, and the details say so. Where memory does not grow with producers there is no storm:
-// on Ottla a leak is harmless, on Redpanda it costs other producers their state, which arms it. What H1 could not see decides between
-// healthy and inconclusive.
+// A storm needs a leak and a heap in danger. A leak that has stopped is one only if the heap is full already. Where
+// memory does not grow with producers there is no storm: on Ottla a leak is harmless, and on Redpanda it costs other
+// producers their state. Healthy needs evidence that could have shown a leak.
 func (f *findings) level(v *Verdict) Level {
 	h1, h4b := statusOf(v.Horsemen, "H1"), statusOf(v.Horsemen, "H4b")
-	leaks := h1 == Found || h4b == Found
 	if f.scan.Cluster.Vendor == evidence.VendorOttla && f.life.Bounded != "" {
-		if h1 == NotChecked && !f.scan.Remains {
+		if h1 == NotChecked && !f.scan.Remains && !f.leaks() {
 			return Inconclusive
 		}
 		return Healthy
 	}
-	danger := f.danger()
+	danger := f.endangered() && f.life.Bounded == ""
+	full := f.death() != nil || len(f.heap) > 0 && f.deadline(&f.heap[0]) == 0
+	storm := h1 == Found || f.running() || full && (f.leaks() || h1 == Half && f.growing() && f.death() != nil)
+	young := slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.growing && l.PerSecond >= harmlessRate })
 	switch {
-	case leaks && statusOf(v.Horsemen, "H2") == Found && danger && f.life.Bounded == "" && f.scan.Cluster.Vendor != evidence.VendorWarpStream:
+	case storm && danger && f.scan.Cluster.Vendor != evidence.VendorWarpStream:
 		return Storm
-	case h1 == Half && danger && f.growing() && f.death() != nil: // it grew until the broker had no memory left
-		return Storm
-	case leaks, h1 == Half, h4b == Half, statusOf(v.Horsemen, "H5") == Found, danger && f.life.Bounded == "":
+	case f.leaks(), len(f.ranked) > 0, young, danger, h1 == Found, h1 == Half, h4b == Half, statusOf(v.Horsemen, "H5") == Found:
 		return Armed
-	case h1 == NotChecked:
-		return Inconclusive
-	case f.covered < 0.5 && !f.counterAtRest() && f.tailsMissing(), f.death() != nil:
+	case h1 == NotChecked, f.death() != nil, len(f.missingIDs(false)) > 0, f.groupsFailed():
 		return Inconclusive
 	}
 	return Healthy
 }
 
-// tailsMissing: the topics that were not sampled were refused or failed, not left out as harmless.
-func (f *findings) tailsMissing() bool {
-	s := f.scan.Source(evidence.SourceTails)
-	if s == nil {
-		return !f.scan.Remains // its rule on H1 has asked for what is missing
-	}
-	switch s.State {
-	case evidence.Denied, evidence.Failed, evidence.Partly:
-		return true
-	}
-	return false
+// groupsFailed reports whether the scan tried to measure the rate of new consumer groups, and could not. The counter
+// of producer ids covers the other two kinds of leak, but not this one.
+func (f *findings) groupsFailed() bool {
+	s, rate := f.scan.Source(evidence.SourceGroups), f.leftover(evidence.ConsumerGroups).RateBasis
+	return s != nil && (s.State == evidence.Denied || s.State == evidence.Failed) && rate == evidence.Unchecked
 }
 
-// danger: any broker's heap.
-func (f *findings) danger() bool {
+// endangered reports whether short-lived clients take more than a quarter of any broker's heap, now or later, or
+// whether one is full within a week. A heap of unknown size is judged as 6 GiB.
+func (f *findings) endangered() bool {
 	for i := range f.heap {
 		h := &f.heap[i]
 		heapMax, guessed := f.judgedHeap(h)
-		if shareOf(h.Plateau, heapMax) > shareFound || shareOf(h.Bytes, heapMax) > shareFound {
-			return true
-		}
-		if (guessed || f.scan.Remains && h.PerSecond <= 0) && shareOf(math.Max(h.Plateau, h.Bytes), heapMax) < shareAbsent {
+		part := shareOf(h.peak(), heapMax)
+		if (guessed || f.scan.Remains && h.PerSecond <= 0) && part < shareAbsent {
 			continue // a heap of this size would be, or is, full of something else
 		}
-		if until, _ := f.judgedUntilFull(h); until >= 0 && until < dangerSoon {
+		if part > shareFound || f.deadline(h) < dangerSoon {
 			return true
 		}
 	}

@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"math"
-	"slices"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -13,6 +12,7 @@ type liveEntries struct {
 	bound  float64 // by offsets; -1: not known
 	source string
 	exact  bool
+	each   []float64 // for each of the topic's partitions
 }
 
 type partitionKey struct {
@@ -36,21 +36,29 @@ func exactSets(s *evidence.Scan) map[partitionKey]*evidence.ProducerSet {
 	return out
 }
 
-// leakAge is how long births have gone on in a topic, in seconds, as far as that can be told: the clock's onset, but not longer than
-// the topic exists; +Inf if neither is known.
-func (f *findings) leakAge(t *topicFacts) float64 {
+// age returns the seconds since a topic's leak began, or +Inf if that is unknown. With young set, it also takes the first
+// new producer of the sample for the start, if the sample reaches well before it.
+func (f *findings) age(t *topicFacts, young bool) float64 {
 	now := float64(f.scan.Ended.UnixMilli())
-	age := math.Inf(1)
-	if f.kink.known {
-		age = math.Max(now-f.kink.at, 0) / 1000
+	began := math.Inf(-1)
+	if o := f.pastOf(t); o != nil && o.Known {
+		began = float64(o.At.UnixMilli())
+	} else if f.kink.known {
+		began = f.kink.at
 	}
-	if t.topic != nil && t.topic.FirstTime > 0 && now > float64(t.topic.FirstTime) {
-		// The oldest record may be younger than the topic where retention cut it, which only matters below the state's life.
-		if since := (now - float64(t.topic.FirstTime)) / 1000; !f.cutByRetention(t.topic, since) {
-			age = math.Min(age, since)
-		}
+	// The oldest record may be younger than the topic where retention cut it, which only matters below the state's life.
+	if c := t.topic; c != nil && c.FirstTime > 0 && now > float64(c.FirstTime) && !f.cutByRetention(c, (now-float64(c.FirstTime))/1000) {
+		began = math.Max(began, float64(c.FirstTime))
 	}
-	return age
+	if young && (t.reached || float64(t.firstBirth-t.common) > overGaps*t.meanGap()) {
+		began = math.Max(began, float64(t.firstBirth))
+	}
+	return math.Max(now-began, 0) / 1000
+}
+
+// activeSeconds returns for how long a topic has got new producers within the last life seconds.
+func (f *findings) activeSeconds(t *topicFacts, life float64) float64 {
+	return math.Max(math.Min(f.age(t, t.over), life)-t.quiet(), 0)
 }
 
 func (f *findings) cutByRetention(t *evidence.Topic, since float64) bool {
@@ -58,44 +66,44 @@ func (f *findings) cutByRetention(t *evidence.Topic, since float64) bool {
 	return retention > 0 && since > 0.5*retention
 }
 
-// live counts a topic's entries: exactly where DescribeProducers answered, by rate and age where not, never above the bound by offsets.
+// live counts a topic's entries in each partition: exactly where a broker listed them, else from its records or the rate,
+// and never above the number of its records.
 func (f *findings) live(t *topicFacts) liveEntries {
-	out := liveEntries{count: -1, bound: -1}
 	parts := f.partitions[t.name]
-	exact, exactParts, bound, bounded, empty := 0.0, 0, 0.0, 0, 0
-	for _, p := range parts {
-		if set := f.sets[partitionKey{p.Topic, p.Index}]; set != nil {
-			exact, exactParts = exact+f.carriedOn(t, set), exactParts+1
-		} else if p.Bound() == 0 {
-			empty++
+	out := liveEntries{exact: true, each: make([]float64, len(parts))}
+	density, byRate := f.entriesPerRecord(t), t.whileActive*f.activeSeconds(t, t.stay)
+	if most := f.counter.counterMost(len(f.scan.Brokers)); most > 0 && t.foreign == 0 {
+		byRate = math.Min(byRate, float64(most)*t.fanOut())
+	}
+	for i, p := range parts {
+		set, bound := f.sets[partitionKey{p.Topic, p.Index}], float64(p.Bound())
+		if bound < 0 || out.bound < 0 {
+			out.bound = -1
+		} else {
+			out.bound += bound
 		}
-		if b := p.Bound(); b >= 0 {
-			bound, bounded = bound+float64(b), bounded+1
+		source := evidence.SourceSets
+		switch {
+		case set != nil:
+			out.each[i] = f.carriedOn(t, set, t.rateIn(p))
+		case bound == 0:
+			continue
+		case bound > 0 && density > 0:
+			out.each[i], source = bound*density, evidence.SourceOffsets+": records within the state's life and 10 minutes x producers a record"
+		default:
+			out.each[i], source = byRate*t.partOf(p), "computed: rate x min(age, life)"
+			// The offsets were read before the tails, so what came since is allowed on top.
+			if bound > 0 {
+				out.each[i] = math.Min(out.each[i], bound+t.rateIn(p)*f.scanSeconds())
+			}
+		}
+		if out.count += out.each[i]; out.exact {
+			out.exact, out.source = set != nil, source
 		}
 	}
-	if bounded > 0 && bounded == len(parts) {
-		out.bound = finite(bound)
-	}
-	if exactParts > 0 {
-		out.count = finite(exact * float64(len(parts)-empty) / float64(exactParts))
-		out.exact = exactParts+empty == len(parts)
-		out.source = evidence.SourceSets
-		return out
-	}
-	if density := f.entriesPerRecord(t); density > 0 && out.bound >= 0 {
-		out.count, out.source = finite(out.bound*density), evidence.SourceOffsets+": records within the state's life and 10 minutes x producers a record"
-		return out
-	}
-	if t.entries > 0 {
-		out.count = finite(t.entries * math.Min(f.leakAge(t), t.stay))
-		if most := f.counter.counterMost(len(f.scan.Brokers)); most > 0 && t.foreign == 0 { // no more than were ever made
-			out.count = math.Min(out.count, float64(most)*t.fanOut())
-		}
-		out.source = "computed: rate x min(age, life)"
-		// Offsets were read before the tails: what came since is allowed on top.
-		if most := out.bound + t.entries*f.scanSeconds(); out.bound >= 0 && out.count > most {
-			out.count, out.source = most, evidence.SourceOffsets+": no more than there are records"
-		}
+	out.count, out.exact = finite(out.count), out.exact && out.source != ""
+	if len(parts) == 0 {
+		out.count, out.bound = -1, -1
 	}
 	return out
 }
@@ -122,20 +130,6 @@ func (f *findings) entriesPerRecord(t *topicFacts) float64 {
 	return math.Min(float64(entries+t.leftOut)/t.offsets, 1)
 }
 
-// leftBehind is how many entries the births of a topic have left that are over. It is known where the topic began with the onset: then
-// its records are theirs, and count them. In an older one a restart looks the same, and most records are of producers that live on.
-func (f *findings) leftBehind(t *topicFacts) (n float64, known bool) {
-	density, live := f.entriesPerRecord(t), f.live(t)
-	if density <= 0 || live.bound < 0 || !f.kink.known || t.topic == nil || float64(t.topic.FirstTime) < f.kink.at-1000*onsetSlackSeconds {
-		return 0, false
-	}
-	n = live.bound * density
-	if most := f.counter.counterMost(len(f.scan.Brokers)); most > 0 {
-		n = math.Min(n, float64(most)*t.fanOut())
-	}
-	return finite(n), true
-}
-
 const (
 	// allNewborn is the share of newborn producers from which on a topic's records are those of the leak.
 	allNewborn = 0.9
@@ -144,17 +138,32 @@ const (
 )
 
 // carriedOn is what a set has become by the end of the scan: a storm goes on while the other sources are asked.
-func (f *findings) carriedOn(t *topicFacts, set *evidence.ProducerSet) float64 {
+func (f *findings) carriedOn(t *topicFacts, set *evidence.ProducerSet, perSecond float64) float64 {
 	n := float64(set.Producers)
-	if t.leak != realLeak || t.written <= 0 {
+	if t.pace.Activity != Running {
 		return n
 	}
-	perPartition := t.entries / float64(t.written)
-	if i, sampled := slices.BinarySearchFunc(t.entryRates, set.Partition, func(r partitionRate, index int32) int { return compare(int64(r.index), int64(index)) }); sampled {
-		perPartition = t.entryRates[i].perSecond
-	}
 	late := math.Max(math.Min(f.scan.Ended.Sub(set.At).Seconds(), f.scanSeconds()), 0)
-	return math.Max(n, math.Min(n+perPartition*late, perPartition*t.stay))
+	return math.Max(n, math.Min(n+perSecond*late, perSecond*t.stay))
+}
+
+// entriesBasis returns how well the entries of a broker are known without metrics.
+func (f *findings) entriesBasis(broker int32) evidence.Basis {
+	if f.isMissing(broker) || len(f.scan.Partitions) == 0 {
+		return evidence.Estimated
+	}
+	return f.setsBasis
+}
+
+// basisOfSets reports whether brokers listed the producers of all partitions that applications have written to.
+func (f *findings) basisOfSets() evidence.Basis {
+	internal := f.internalTopics()
+	for i := range f.scan.Partitions {
+		if p := &f.scan.Partitions[i]; p.Bound() != 0 && !internal[p.Topic] && f.sets[partitionKey{p.Topic, p.Index}] == nil {
+			return evidence.Estimated
+		}
+	}
+	return evidence.Counted
 }
 
 // scanSeconds is how long the scan took, as far as that makes sense.

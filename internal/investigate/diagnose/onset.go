@@ -51,7 +51,7 @@ func (f *findings) onset() Onset {
 // mayLeak leaves out topics that were found to be healthy, and, where a leak is known, those that nothing is known of.
 func (f *findings) mayLeak(topic string) bool {
 	if t := f.byName[topic]; t != nil {
-		return t.leak != noLeak || t.churn
+		return t.leak != noLeak
 	}
 	return len(f.ranked) == 0
 }
@@ -60,7 +60,7 @@ func (f *findings) mayLeak(topic string) bool {
 // leaks each has an onset of its own.
 func (f *findings) undated(o *Onset) {
 	now := f.scan.Ended
-	if leaking := f.leaking(); len(leaking) > 0 {
+	if leaking := f.leakTopics(); len(leaking) > 0 && f.running() {
 		t := leaking[0]
 		if begun := f.begun(t); begun > 0 && now.Sub(momentOf(begun)) < day && len(leaking) == 1 {
 			o.Earliest = momentOf(begun)
@@ -68,7 +68,7 @@ func (f *findings) undated(o *Onset) {
 		}
 		return
 	}
-	if !f.births.Known || f.births.PerSecond >= birthsPerSecondMin || f.leaks() || f.kink.whole < birthsPerSecondMin && len(f.ranked) == 0 {
+	if !f.births.Known || f.births.PerSecond >= birthsPerSecondMin || f.running() || f.kink.whole < birthsPerSecondMin && len(f.ranked) == 0 {
 		return
 	}
 	last := int64(0)
@@ -81,7 +81,7 @@ func (f *findings) undated(o *Onset) {
 		}
 	}
 	if last > 0 && last <= now.UnixMilli() {
-		o.Why = "no leak goes on: the last newborn producer was seen on " + moment(momentOf(float64(last)), now)
+		o.Why = "no leak goes on: the last new producer was seen at " + moment(momentOf(float64(last)), now)
 	}
 }
 

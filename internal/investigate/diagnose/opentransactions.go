@@ -92,13 +92,3 @@ func withEndTransactions(rs []Remedy, s *evidence.Scan) []Remedy {
 	}
 	return slices.Insert(rs, at, endTransactions(s)...)
 }
-
-// idLife is how long a coordinator keeps a transactional id that is not used again.
-func (f *findings) idLife() string {
-	for _, key := range []string{keyTransactionalExpiration, keyRedpandaExpiration} {
-		if v := valueOf(f.scan.Brokers, key); v.found {
-			return fmt.Sprintf("%s (%s)", phrase.SpanInWords(v.number/1000), key)
-		}
-	}
-	return fmt.Sprintf("%s (the default of %s)", phrase.SpanInWords(week.Seconds()), keyTransactionalExpiration)
-}

@@ -187,7 +187,7 @@ func checkSane(t *testing.T, v *Verdict) {
 	default:
 		t.Errorf("level %q", v.Level)
 	}
-	if v.Exit != v.Level.Exit() || v.Sentence == "" || len(v.Horsemen) != 6 || len(v.Details) > detailsMax+leaksNamed+1 || len(v.Suspects) > SuspectsMax {
+	if v.Exit != v.Level.Exit() || v.Sentence == "" || len(v.Horsemen) != 6 || len(v.Details) > 10 || len(v.Suspects) > SuspectsMax {
 		t.Errorf("exit %d, level %s, %q, %d horsemen, %d details, %d suspects", v.Exit, v.Level, v.Sentence, len(v.Horsemen), len(v.Details), len(v.Suspects))
 	}
 	if v.Explained > 1 || v.Explained < 0 && v.Explained != -1 {

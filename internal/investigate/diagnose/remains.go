@@ -115,17 +115,12 @@ func (f *findings) grownToo(loads map[int32]*load) {
 		return
 	}
 	id := f.scan.Brokers[0].ID
-	l := loads[id]
-	if l == nil {
-		l = &load{}
-		loads[id] = l
-	}
-	if l.rate > 0 {
+	l := loadAt(loads, id)
+	if l.entries.rate > 0 {
 		return
 	}
 	stay, per := f.life.Seconds+checkInterval.Seconds(), f.entryBytes(math.Max(f.remembered.batches, 1))
-	l.inflow = inflow{}
-	l.add(rate, stay, per)
+	l.entries.add(pileOf(0, rate, stay, per), 1)
 }
 
 // projected is the growth that dates are told from; 0 if it was seen for too short a time.
@@ -225,11 +220,7 @@ func (f *findings) historySaysLeak() bool {
 	if !f.scan.Remains || b.Source != evidence.SourceClock || b.PerSecond-b.Error < birthsPerSecondMin {
 		return false
 	}
-	explained := 0.0
-	for _, t := range f.topics {
-		explained += t.localBirths()
-	}
-	return explained < 0.5*b.PerSecond
+	return f.birthsSeen() < explainedEnough*b.PerSecond
 }
 
 // death is the OutOfMemoryError that a broker reported, or nil.

@@ -43,7 +43,7 @@ func (f *findings) harmlessWords(v *Verdict) string {
 	if f.scan.Cluster.Vendor == evidence.VendorOttla {
 		words := "no danger: this is a data directory of Ottla; " + f.life.Bounded
 		if f.leaks() {
-			words += "; an application does leak producers, though: " + f.leakWords(v)
+			words += "; an application does leak producers, though"
 		}
 		return words
 	}
@@ -100,4 +100,15 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 		out = append(out, fmt.Sprintf("New producers: %s (%s).", phrase.RateInWords(b.PerSecond, ""), b.How))
 	}
 	return out
+}
+
+// remainsHeadline returns the first sentence of the verdict on a dead broker.
+func (f *findings) remainsHeadline(v *Verdict) string {
+	switch v.Level {
+	case Healthy:
+		return f.harmlessWords(v) + "."
+	case Inconclusive:
+		return f.openWords(v) + "."
+	}
+	return sentenceOf(v.Horsemen, "H1") + "; " + f.takenWords(v) + "."
 }

@@ -32,8 +32,8 @@ type restOfHeap struct {
 }
 
 // restOf takes what lives after a collection from the metrics, else what an idle broker holds and what a busy one may.
-func (f *findings) restOf(id int32, l *load, m brokerMetric, heapMax, entries float64) restOfHeap {
-	cleaner := f.cleanerBuffer(id)
+func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
+	cleaner, entries := f.cleaner, l.at(0)
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
 	if m.afterGC > entries && m.afterGC <= heapMax {
 		r.least = math.Max(m.afterGC-entries, math.Min(r.least, idleHeap))
@@ -44,6 +44,9 @@ func (f *findings) restOf(id int32, l *load, m brokerMetric, heapMax, entries fl
 	r.most = r.least + math.Min(busyShare*heapMax, math.Max(Fillable*heapMax-r.least, 0)/2)
 	r.source = fmt.Sprintf("not measured: an idle broker holds %s, of it %s for the log cleaner (%s); connections, requests and groups come on top",
 		phrase.Bytes(r.least), phrase.Bytes(math.Min(cleaner, r.least)), keyCleanerBuffer)
+	if !f.life.read { // Without the settings, the buffer may as well be small.
+		r.least = math.Min(r.least, idleHeap+float64(l.partitions)*partitionHeap)
+	}
 	if used := m.used - entries; m.used > 0 && used < r.most { // garbage included
 		r.most = math.Max(used, idleHeap)
 		r.least = math.Min(r.least, r.most)
@@ -52,44 +55,25 @@ func (f *findings) restOf(id int32, l *load, m brokerMetric, heapMax, entries fl
 	return r
 }
 
-// cleanerBuffer is what the log cleaner of a broker allocates for good.
-func (f *findings) cleanerBuffer(id int32) float64 {
-	for i := range f.scan.Brokers {
-		b := &f.scan.Brokers[i]
-		if b.ID != id {
-			continue
-		}
-		if b.Configs[keyCleanerEnabled].Value == "false" {
-			return 0
-		}
-		if n := numberOf(b.Configs[keyCleanerBuffer].Value); n > 0 {
-			return n
+// cleanerBufferOf returns the bytes that the log cleaner allocates for good: the most of any broker that reported its
+// settings, since those that did not are probably set up alike.
+func cleanerBufferOf(brokers []evidence.Broker) float64 {
+	most := -1.0
+	for i := range brokers {
+		if c := brokers[i].Configs; c[keyCleanerEnabled].Value == "false" {
+			most = max(most, 0)
+		} else if n := numberOf(c[keyCleanerBuffer].Value); n > 0 {
+			most = max(most, n)
 		}
 	}
-	return cleanerBuffer
+	if most < 0 {
+		return cleanerBuffer
+	}
+	return most
 }
 
 // untilFull are the times until a heap of one size is full, in seconds: until a broker mostly collects garbage, with the most that may be on
 // the heap besides, and until not one byte is left, with the least. 0 is now, -1 never, as births end in a plateau that fits.
-func (r restOfHeap) untilFull(l *load, bytes, plateau, heapMax float64) (soonest, latest float64) {
-	after := func(rest, limit float64) float64 {
-		room := limit - rest - bytes
-		switch {
-		case room <= 0 && bytes > 0:
-			return 0
-		case l.byteRate <= 0 || rest+plateau <= limit:
-			return -1
-		}
-		return finite(math.Max(room, 0) / l.byteRate)
-	}
-	return after(r.most, Fillable*heapMax), after(r.least, heapMax)
-}
-
-// beforeItSlowed is the load at the rate at which entries have come since births began. A broker whose heap is nearly full mostly collects
-// garbage, and takes few new producers: that is no sign of time left.
-func (l *load) beforeItSlowed() *load {
-	earlier := *l
-	earlier.inflow = l.mean
-	earlier.plateauBytes = math.Max(l.plateauBytes, l.mean.plateauBytes)
-	return &earlier
+func (r restOfHeap) untilFull(l *load, heapMax float64) (soonest, latest float64) {
+	return l.until(Fillable*heapMax - r.most), l.until(heapMax - r.least)
 }

@@ -11,9 +11,8 @@ import (
 // seen is one producer id in one topic, over all sampled partitions and rounds.
 type seen struct {
 	pid         int64
-	born        bool // began in the sample, in epoch 0, without transactions
+	born        bool // its first batch is in the sample
 	txn         bool
-	txnBorn     bool // its first batch was seen, in epoch 0 of a transactional id: an id that was used before has a higher one
 	epoch       int16
 	batches     int64
 	first, last int64 // ms since 1970
@@ -32,35 +31,23 @@ type topicSample struct {
 	written    int             // of these, which may have records of living producers: an application may use few of them
 	replicas   int             // of a partition, the most
 	sampled    int             // partitions
-	rounds     int
-	reached    bool // some tail reaches the partition's beginning
+	reached    bool            // some tail reaches the partition's beginning
 
-	batches, idempotent, transactional int64
-	leftOut, newbornLeftOut            int64
-	future, futureTime                 int64
-	logAppendTime                      int64
-	offsets                            float64 // covered by the tails, each once
-	at                                 int64   // of the last fetch, ms since 1970
+	batches, idempotent     int64
+	leftOut, newbornLeftOut int64
+	future, futureTime      int64
+	logAppendTime           int64
+	offsets                 float64 // covered by the tails, each once
+	at                      int64   // of the last fetch, ms since 1970
 
 	producers []seen // by id
-	// entryRates are newborn entries per second of each sampled partition, by index.
+	// entryRates has one element for each sampled partition, in the order of their indexes.
 	entryRates []partitionRate
-	txnRates   []partitionRate // the same for transactional ids that began in the sample
-	// laterEntries are newborn entries that only a later round showed, over laterPartitions that were read twice, laterSeconds apart.
-	laterEntries    int64
-	laterPartitions int
-	laterSeconds    float64
 	// common is the time from which on all sampled tails overlap.
 	common int64
 	// summaries are tails whose newborn producers are summed up, not listed; usedOnce is how many ids they are at most, 0: not known.
 	summaries []*evidence.Tail
 	usedOnce  int64
-}
-
-type partitionRate struct {
-	index     int32
-	perSecond float64
-	byOffsets bool
 }
 
 // topicShape is a topic's partitions: number, replicas, first offsets.
@@ -149,7 +136,6 @@ func (t *topicSample) merge(tails []*evidence.Tail, start map[int32]int64) {
 
 func (t *topicSample) mergePartition(tails []*evidence.Tail, merged map[int64]*seen, reached bool) {
 	t.sampled++
-	t.rounds = max(t.rounds, len(tails))
 	t.reached = t.reached || reached
 	t.common = max(t.common, tails[0].FirstTime)
 	here := map[int64]*seen{}
@@ -161,34 +147,22 @@ func (t *topicSample) mergePartition(tails []*evidence.Tail, merged map[int64]*s
 			addHere(here, &tail.Producers[j], i, overlaps, moved)
 		}
 	}
-	born, churned := int64(0), int64(0)
+	var earlier, later float64
 	for pid, p := range here {
-		if p.born {
-			born++
-			if p.later {
-				t.laterEntries++
-			}
-		} else if p.churned() {
-			churned++
+		switch {
+		case p.born && p.later:
+			later++
+		case p.born:
+			earlier++
 		}
-		all := merged[pid]
-		if all == nil {
+		if all := merged[pid]; all != nil {
+			all.join(p)
+		} else {
 			copied := *p
 			merged[pid] = &copied
-			continue
 		}
-		all.join(p)
 	}
-	for _, tail := range tails {
-		born += max(tail.NewbornLeftOut, 0)
-	}
-	if between := tails[len(tails)-1].At.Sub(tails[0].At).Seconds(); len(tails) > 1 && between > 0 {
-		t.laterPartitions++
-		t.laterSeconds = math.Max(t.laterSeconds, between)
-	}
-	index := tails[0].Partition
-	t.entryRates = append(t.entryRates, partitionRateOf(index, tails, born, reached))
-	t.txnRates = append(t.txnRates, partitionRateOf(index, tails, churned, reached))
+	t.entryRates = append(t.entryRates, partitionRateOf(tails, earlier, later, reached))
 }
 
 // count adds a tail's totals; batches that an earlier round had already seen are left out in proportion.
@@ -201,7 +175,6 @@ func (t *topicSample) count(tail *evidence.Tail, overlaps bool, before *evidence
 	t.offsets += math.Max(float64(tail.To)-float64(tail.From), 0) * fresh
 	t.batches += part(tail.Batches)
 	t.idempotent += part(tail.Idempotent)
-	t.transactional += part(tail.Transactional)
 	t.logAppendTime += part(tail.LogAppendTime)
 	t.future += part(tail.Future)
 	t.futureTime = max(t.futureTime, tail.FutureTime)
@@ -236,76 +209,21 @@ func addHere(here map[int64]*seen, p *evidence.Producer, round int, overlaps, mo
 		h.first, h.last = min(h.first, p.FirstTime), max(h.last, p.LastTime)
 		h.epoch, h.txn = max(h.epoch, p.Epoch), h.txn || p.Transactional
 	}
-	if p.Born && !p.Transactional {
+	// A transactional id that is used again gets a higher epoch. With transaction version 2 so does each transaction,
+	// and then the epoch of a new id stays below the number of its batches.
+	if p.Transactional && p.FirstSequence == 0 && int32(p.Epoch) < max(p.Batches, 1) || p.Born && !p.Transactional {
 		h.born, h.bornIn = true, 1
 	}
-	h.txnBorn = h.txnBorn || p.Transactional && p.Epoch == 0 && p.FirstSequence == 0
 }
 
-// churned: a transactional id's first producer began here. One that lives on in epoch 0, as of a transactional id that was never used
-// by a second process, is seen in the middle of its sequences.
-func (s *seen) churned() bool { return s.txn && s.txnBorn && s.epoch == 0 }
-
 func (s *seen) join(p *seen) {
-	s.born, s.txn, s.txnBorn = s.born || p.born, s.txn || p.txn, s.txnBorn || p.txnBorn
+	s.born, s.txn = s.born || p.born, s.txn || p.txn
 	s.epoch, s.batches = max(s.epoch, p.epoch), s.batches+p.batches
 	s.first, s.last = min(s.first, p.first), max(s.last, p.last)
 	s.partitions, s.bornIn = s.partitions+p.partitions, s.bornIn+p.bornIn
 	s.comparable, s.again = s.comparable || p.comparable, s.again || p.again
 	s.later = s.later && p.later
 }
-
-// offsetsEnough is the fewest records between two rounds from which a rate is taken: it needs no producer's clock.
-const offsetsEnough = 50
-
-// partitionRateOf is entries per second in one partition: by the offsets that went by between the rounds, else by the
-// batches' times up to the moment of the fetch, silence included.
-func partitionRateOf(index int32, tails []*evidence.Tail, born int64, reached bool) partitionRate {
-	out := partitionRate{index: index}
-	if born <= 0 {
-		return out
-	}
-	first, last := tails[0], tails[len(tails)-1]
-	covered, to := 0.0, int64(math.MinInt64)
-	for _, t := range tails {
-		if t.To > t.From {
-			covered += float64(t.To) - float64(max(t.From, to))
-			to = max(to, t.To)
-		}
-	}
-	between := last.At.Sub(first.At).Seconds()
-	if moved := float64(endOf(last)) - float64(endOf(first)); len(tails) > 1 && moved >= offsetsEnough && between > 0 && covered > 0 {
-		out.perSecond, out.byOffsets = float64(born)/covered*moved/between, true
-		return out
-	}
-	seconds := 0.0
-	for i, t := range tails {
-		end := math.Max(float64(t.At.UnixMilli()), float64(min(t.LastTime, t.At.UnixMilli()+60_000)))
-		begin := float64(t.FirstTime)
-		if i > 0 {
-			// Between the rounds nothing may be missing: then the time between counts too.
-			if t.From <= tails[i-1].To {
-				begin = float64(tails[i-1].At.UnixMilli())
-			}
-		}
-		if t.FirstTime > 0 && end > begin {
-			seconds += (end - begin) / 1000
-		}
-	}
-	if seconds < 0.001 {
-		return out
-	}
-	// The first of n births opens the interval that the others fall in, unless the log begins there anyway.
-	n := float64(born)
-	if n > 1 && !reached {
-		n--
-	}
-	out.perSecond = n / seconds
-	return out
-}
-
-// endOf is where the partition ended when the tail was fetched, as far as that is known.
-func endOf(t *evidence.Tail) int64 { return max(t.End, t.To) }
 
 // compacted says whether a topic's cleanup policy includes compaction, which keeps only a producer's last batch.
 func compacted(t *evidence.Topic) bool {

@@ -198,36 +198,6 @@ func (t *treatment) knownByRequests() bool {
 // traceHeaders have a trace id and no name, in lower case.
 var traceHeaders = []string{"traceparent", "b3", "x-b3-traceid", "uber-trace-id", "x-datadog-trace-id", "sentry-trace", "elasticapmtraceparent", "newrelic", "x-amzn-trace-id", "x_instana_t"}
 
-// whoOf names the application behind a leak, or says what would name it. who are its suspects; topic is its topic where there are several.
-func (f *findings) whoOf(topic string, who []Suspect) string {
-	if len(who) > 0 && (who[0].names() || who[0].Confidence != Possible) {
-		return suspectWords(topic, &who[0])
-	}
-	if len(f.ranked) == 0 || f.scan.Remains {
-		return ""
-	}
-	s := "No source that was asked names the application"
-	if topic == "" {
-		topic = f.ranked[0].name
-	} else {
-		s += " that writes to " + topic
-	}
-	s += "."
-	for _, w := range who {
-		if w.What == string(evidence.SenderClass) {
-			s += " Its records hold objects of the class " + w.Name + "."
-			break
-		}
-	}
-	if header := f.traceHeader(topic); header != "" {
-		s += " The header " + header + " of its records has a trace id, by which a tracing system finds the service (--show-ids prints one)."
-	}
-	if logs := f.scan.Source(evidence.SourceLogs); logs != nil && logs.State == evidence.Seen {
-		return s + " The logs that were read have none of its requests."
-	}
-	return s + " A request log of the brokers names it (--logs)."
-}
-
 // traceHeader is the header with a trace id that records of a topic have; empty if they have none.
 func (f *findings) traceHeader(topic string) string {
 	for i := range f.scan.Fingerprints {

@@ -85,25 +85,12 @@ func TestWhatLogsWouldTell(t *testing.T) {
 }
 
 // Where nothing names the application, the report says what would.
-func TestWhatWouldNameTheApplication(t *testing.T) {
-	read := []evidence.Source{{Name: evidence.SourceLogs, State: evidence.Seen}}
-	for _, c := range []struct {
-		topic   string
-		prints  evidence.Fingerprint
-		who     []Suspect
-		sources []evidence.Source
-		want    string
-	}{
-		{"", evidence.Fingerprint{}, nil, nil, "No source that was asked names the application. A request log of the brokers names it (--logs)."},
-		{"audit", evidence.Fingerprint{HeaderKeys: map[string]int64{"Traceparent": 1, "other": 1}}, nil, read, "No source that was asked names the application that writes to audit. The header Traceparent of its records has a trace id, by which a tracing system finds the service (--show-ids prints one). The logs that were read have none of its requests."},
-		{"", evidence.Fingerprint{}, []Suspect{{What: "class", Name: "com.example.Invoice", Confidence: Possible}}, nil, "No source that was asked names the application. Its records hold objects of the class com.example.Invoice. A request log of the brokers names it (--logs)."},
-		{"", evidence.Fingerprint{}, []Suspect{{What: "principal", Name: "User:ANONYMOUS", Confidence: Possible}}, nil, "No source that was asked names the application. A request log of the brokers names it (--logs)."},
-		{"", evidence.Fingerprint{}, []Suspect{{What: "principal", Name: "User:a", Confidence: Possible, Why: "one of 2"}}, nil, "Suspect: principal User:a (POSSIBLE): one of 2."},
-	} {
-		c.prints.Topic = "audit"
-		f := &findings{scan: &evidence.Scan{Fingerprints: []evidence.Fingerprint{c.prints}, Sources: c.sources}, ranked: []*topicFacts{{topicSample: &topicSample{name: "audit"}}}}
-		if got := f.whoOf(c.topic, c.who); got != c.want {
-			t.Errorf("got  %s\nwant %s", got, c.want)
+func TestATraceHeaderLeadsToTheApplication(t *testing.T) {
+	for key, want := range map[string]bool{"Traceparent": true, "other": false} {
+		f := &findings{scan: &evidence.Scan{Fingerprints: []evidence.Fingerprint{{Topic: "audit", HeaderKeys: map[string]int64{key: 1}}}}}
+		who := f.byFingerprint(&topicFacts{topicSample: &topicSample{name: "audit"}})
+		if len(who) != 1 || strings.Contains(who[0].Why, "the trace id in "+key) != want || f.applicationName(who) != "" {
+			t.Errorf("%s: %+v", key, who)
 		}
 	}
 }

@@ -3,336 +3,295 @@ package diagnose
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
-const detailsMax = 3
-
-// sentence is the verdict in one sentence, and at most three more.
-func (f *findings) sentence(v *Verdict) (string, []string) {
-	var first string
-	var details []string
-	switch v.Level {
-	case Storm:
-		first = "STORM: " + f.leakWords(v) + "; " + f.heapWords(v) + "."
-	case Armed:
-		first = "ARMED: " + f.armedWords(v) + "."
-	case Healthy:
-		first = "Healthy: " + f.healthyWords(v) + "."
-	default:
-		first = "Inconclusive: " + f.blindWords(v) + "."
-	}
-	if who := f.whoWords(v); who != "" {
-		details = append(details, who)
-	}
-	further := f.furtherLeaks(v)
-	details = append(details, further...)
-	if v.Worst != nil && v.Worst.HeapMax == 0 && (v.Level == Storm || v.Level == Armed) && v.Worst.Plateau > 0 {
-		heapMax, _ := f.judgedHeap(v.Worst)
-		details = append(details, fmt.Sprintf("The brokers' heap size is not known; it was judged as %s, which is a guess: --heap or --metrics tells it.", phrase.Bytes(heapMax)))
-	}
-	if words := f.explainedWords(v); words != "" {
-		details = append(details, words)
-	}
-	if len(v.Onset.NewTopics) > 0 && v.Onset.Known && len(f.ranked) > 0 && len(f.leakTopics()) < 2 { // else each leak says since when it is there
-		details = append(details, "Topics that began since: "+strings.Join(v.Onset.NewTopics[:min(len(v.Onset.NewTopics), 3)], ", ")+".")
-	}
-	if len(v.Suspects) > 0 && v.Worst != nil && v.Worst.BombBytes > 2*math.Max(v.Worst.Plateau, 64<<20) {
-		details = append(details, fmt.Sprintf("Moving %s to another broker brings back every producer in its log at once: %s of heap.", v.Worst.BombTopic, phrase.Bytes(v.Worst.BombBytes)))
-	}
-	return first, details[:min(len(details), detailsMax+len(further))]
-}
-
-// leakWords are the leak, or how many there are and the largest of them.
-func (f *findings) leakWords(v *Verdict) string {
-	if len(v.Suspects) == 0 && f.scan.Remains {
-		return sentenceOf(v.Horsemen, "H1")
-	}
-	if len(v.Suspects) == 0 {
-		return "new producers are made at " + phrase.RateInWords(v.Births.PerSecond, "")
-	}
-	words := f.leakOf(v, 0)
-	if n := len(f.leakTopics()); n > 1 {
-		return fmt.Sprintf("%d topics leak producers; the largest leak, %s of their heap: %s", n, phrase.Percent(v.Suspects[0].HeapShare), words)
-	}
-	return words
-}
-
-// leakOf is one leak: what the application does wrong, how often and since when.
-func (f *findings) leakOf(v *Verdict, i int) string {
-	t, facts := &v.Suspects[i], f.ranked[i]
-	perSecond, slowed := t.BirthsPerSecond, ""
-	if mean := f.meanBirths(facts); v.Worst != nil && v.Worst.Slowed && mean > perSecond {
-		slowed = fmt.Sprintf(" (%s now that the broker hardly answers)", phrase.RateInWords(perSecond, ""))
-		perSecond = mean
-	}
-	words := makesWords(t.Name, t.BatchesMedian/facts.fanOut(), facts.churn && facts.leak != realLeak)
-	if facts.foreign*2 > facts.newborn {
-		words = t.Name + " gets new producers that were made on another cluster and copied here"
-	}
-	return strings.TrimSpace(fmt.Sprintf("%s, %s %s", words, phrase.RateInWords(perSecond, ""), since(t.Onset, v.At))) + slowed
-}
-
-// leaksNamed is how many leaks beside the largest have a sentence of their own.
+// leaksNamed is how many topics a sentence names after the first.
 const leaksNamed = 2
 
-// furtherLeaks are the leaks beside the largest, each with its application.
-func (f *findings) furtherLeaks(v *Verdict) (out []string) {
-	n := min(len(f.leakTopics()), len(v.Suspects))
-	if v.Level != Armed && v.Level != Storm {
-		return nil
+// sentence returns the verdict's first sentence, which says what happens and when, and the sentences after it: first what
+// makes the figures doubtful, then the cause.
+func (f *findings) sentence(v *Verdict) (string, []string) {
+	prefix := map[Level]string{Storm: "STORM: ", Armed: "ARMED: ", Healthy: "Healthy: ", Inconclusive: "Inconclusive: "}[v.Level]
+	if f.scan.Remains {
+		return prefix + f.remainsHeadline(v), append(f.remainsDetails(v), f.causeWords(v)...)
 	}
-	if len(v.Suspects) == 0 { // requests name applications, not topics
-		apps := Applications(f.scan.Attributions, "")
-		for i := 1; i < min(len(apps), leaksNamed+1); i++ {
-			if apps[i].Confidence != Possible {
-				out = append(out, suspectWords("", &apps[i]))
-			}
-		}
-		return out
+	first, then := f.headline(v)
+	return prefix + first, slices.DeleteFunc(slices.Concat(f.doubts(v), then), func(s string) bool { return s == "" })
+}
+
+func (f *findings) headline(v *Verdict) (first string, then []string) {
+	h1 := &v.Horsemen[0]
+	switch {
+	case v.Level == Storm:
+		return f.forecast(), f.causeWords(v)
+	case f.leaks() && !f.running():
+		return f.stoppedWords()
+	case f.leaks():
+		return f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + ".", []string{f.forecast()}
+	case v.Level == Armed && len(f.ranked) > 0:
+		t := f.ranked[0]
+		return t.name + " may be leaking producers.", []string{sentenceFrom(t.why), "Scan again in 15 minutes."}
+	case h1.Status == NotChecked && v.Level == Inconclusive:
+		return sentenceFrom(h1.Sentence), []string{sentenceFrom(h1.Why)}
+	case v.Level == Inconclusive:
+		return "No leak was seen, but the scan could not rule one out.", nil
 	}
-	for i := 1; i < min(n, leaksNamed+1); i++ {
-		t := &v.Suspects[i]
-		s := fmt.Sprintf("%s of the leaked heap: %s.", phrase.Percent(t.HeapShare), f.leakOf(v, i))
-		if who := f.whoOf(t.Name, t.Who); who != "" {
-			s += " " + who
+	for _, id := range []string{"H1", "H5", "H4b"} {
+		if status := statusOf(v.Horsemen, id); status == Found || status == Half {
+			return sentenceFrom(sentenceOf(v.Horsemen, id)), f.namedByRequests()
 		}
-		out = append(out, s)
 	}
-	if n > leaksNamed+1 {
-		var names []string
-		for i := leaksNamed + 1; i < n; i++ {
-			names = append(names, v.Suspects[i].Name)
+	if l := f.leftover(evidence.ConsumerGroups); f.leftoverStatus(&l) == Half {
+		return "An application may be leaking consumer groups.", []string{sentenceFrom(leftoverWords(&l)), "Scan again in 15 minutes."}
+	}
+	if v.Level == Armed {
+		return f.forecast(), []string{"No leak was seen. Short-lived clients take " + phrase.Bytes(v.Worst.taken()) + " of the heap."}
+	}
+	return "No application leaks producers.", nil
+}
+
+// namedByRequests names the applications that request logs show to create producers, where no topic is known.
+func (f *findings) namedByRequests() (out []string) {
+	for _, w := range Applications(f.scan.Attributions, "") {
+		if w.Confidence != Possible && len(out) <= leaksNamed {
+			out = append(out, fmt.Sprintf("The %s %s keeps creating producers.", w.What, w.Name))
 		}
-		out = append(out, "Smaller leaks: "+some(names)+".")
 	}
 	return out
 }
 
-// makesWords says what the application does wrong. batches are those that one producer writes to a partition.
-func makesWords(topic string, batches float64, transactional bool) string {
-	producer := "producer"
-	if transactional {
-		producer = "transactional producer"
+// forecast is the sentence on what becomes of the brokers' memory.
+func (f *findings) forecast() string {
+	switch vendor := f.scan.Cluster.Vendor; {
+	case vendor == evidence.VendorOttla:
+		return "Ottla's memory is not at risk."
+	case vendor == evidence.VendorRedpanda && f.life.Bounded != "":
+		return "Redpanda forgets the longest idle producers to make room, and may then store a retry twice."
+	case vendor == evidence.VendorWarpStream:
+		return "The cost of that to WarpStream is unknown."
+	case len(f.heap) == 0:
+		return "The brokers' heaps are unknown."
 	}
-	switch {
-	case batches < 1.5:
-		return fmt.Sprintf("an application makes a new %s for each write to %s", producer, topic)
-	case batches <= batchesRemembered:
-		return fmt.Sprintf("an application makes a new %s for every few writes to %s", producer, topic)
+	worst := &f.heap[0]
+	soonest, latest := f.judgedUntilFull(worst)
+	if soonest < 0 {
+		return fmt.Sprintf("The leaked state will reach %s on %s, %s of its heap.", phrase.Bytes(worst.peak()), brokerName(worst.Broker),
+			phrase.Percent(shareOf(worst.peak(), worst.JudgedMax)))
 	}
-	return fmt.Sprintf("an application keeps making new %ss for %s", producer, topic)
+	var ids []int32
+	for i := range f.heap {
+		if h := &f.heap[i]; i == 0 || !f.isMissing(h.Broker) && f.deadline(h) <= math.Max(latest, nearlySame*soonest) {
+			ids = append(ids, h.Broker)
+		}
+	}
+	slices.Sort(ids)
+	words := brokersWords(ids, "will", "will") + " run out of memory " + whenWords(soonest, latest)
+	if latest < 0 {
+		words = brokersWords(ids, "may", "may") + " run out of memory " + whenWords(soonest, soonest)
+	}
+	return sentenceFrom(words)
 }
 
-// since is when a leak began, as far as that is known.
-func since(o *Onset, now time.Time) string {
-	switch {
-	case o == nil:
-		return ""
-	case o.Known:
-		return "since " + moment(o.At, now)
-	case !o.Earliest.IsZero():
-		return "since " + moment(o.Earliest, now) + " at the earliest"
-	case !o.Latest.IsZero():
-		return "since before " + moment(o.Latest, now)
+// whenWords says when something happens, in a range of seconds. A forecast is not exact to less than a minute.
+func whenWords(soonest, latest float64) string {
+	switch minute := time.Minute.Seconds(); {
+	case latest < minute:
+		return "at any moment"
+	case soonest < minute:
+		return "within " + phrase.SpanInWords(latest)
+	case latest < nearlySame*soonest:
+		return "in " + phrase.SpanInWords(soonest)
 	}
-	return ""
+	return "in " + phrase.SpansInWords(soonest, latest)
 }
 
-func (f *findings) heapWords(v *Verdict) string {
-	if f.scan.Remains {
-		return f.takenWords(v)
-	}
-	w := v.Worst
-	if w == nil {
-		return "the brokers' heap is not known"
-	}
-	heapMax, guessed := f.judgedHeap(w)
-	until, most := f.judgedUntilFull(w)
-	heap := fmt.Sprintf("broker %d's heap of %s", w.Broker, phrase.Bytes(heapMax))
-	if guessed {
-		heap = fmt.Sprintf("a broker heap of %s (a guess)", phrase.Bytes(heapMax))
-	}
-	if until >= 0 {
-		return heap + " " + FullWords(until, most)
-	}
-	return fmt.Sprintf("producer state comes to %s, %s of %s", phrase.Bytes(math.Max(w.Plateau, w.Bytes)), phrase.Percent(shareOf(math.Max(w.Plateau, w.Bytes), heapMax)), heap)
-}
-
-// FullWords says when a heap is full: "is full in 2 hours", or a range where the rest of the heap is not known. soonest and latest are seconds;
-// 0 is now, -1 never.
+// FullWords says when a heap is full, such as "is full in 2 hours". The ends of the range are seconds, or -1 for never.
 func FullWords(soonest, latest float64) string {
 	switch {
 	case soonest < 0:
 		return "does not fill up"
-	case soonest == 0 && latest == 0:
+	case latest == 0:
 		return "is full now"
-	case soonest == 0 && latest < 0:
-		return "may be full now"
-	case soonest == 0:
-		return "is full now or within " + phrase.SpanInWords(latest)
 	case latest < 0:
-		return "may be full in " + phrase.SpanInWords(soonest)
-	case latest < nearlySame*soonest:
-		return "is full in " + phrase.SpanInWords(soonest)
+		return "may be full " + whenWords(soonest, soonest)
 	}
-	return "is full in " + phrase.SpansInWords(soonest, latest)
+	return "is full " + whenWords(soonest, latest)
 }
 
 // nearlySame: the ends of a range that are this close are one time.
 const nearlySame = 1.2
 
-func (f *findings) armedWords(v *Verdict) string {
-	h1, h5 := statusOf(v.Horsemen, "H1"), statusOf(v.Horsemen, "H5")
-	leaks := h1 == Found || statusOf(v.Horsemen, "H4b") == Found
+// causeWords says what the applications do wrong, and how long the brokers remember it.
+func (f *findings) causeWords(v *Verdict) []string {
+	if !f.leaks() {
+		return f.namedByRequests()
+	}
+	topics := f.leakTopics()
+	each := len(topics) > 0 && !slices.ContainsFunc(topics, func(t *topicFacts) bool { return t.batchesMedian/t.fanOut() >= 1.5 })
+	out := []string{f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + "."}
 	switch {
-	case leaks && v.Cluster.Vendor == evidence.VendorRedpanda && f.life.Bounded != "":
-		return f.leakWords(v) + "; Redpanda forgets the longest idle producers to make room, and does not recognise them when they write again"
-	case leaks && v.Cluster.Vendor == evidence.VendorWarpStream:
-		return f.leakWords(v) + "; what that costs WarpStream is not known"
-	case leaks:
-		return f.leakWords(v) + "; " + f.heapWords(v)
-	case h1 == Half && f.scan.Remains && f.remembered.known:
-		return sentenceOf(v.Horsemen, "H1") + "; " + f.takenWords(v)
-	case h1 == Half && f.danger() && v.Worst != nil && v.Worst.UntilFull >= 0:
-		return sentenceOf(v.Horsemen, "H1") + "; if it goes on, " + f.heapWords(v)
-	case h1 == Half:
-		return sentenceOf(v.Horsemen, "H1")
-	case h5 == Found:
-		return sentenceOf(v.Horsemen, "H5")
-	case statusOf(v.Horsemen, "H4b") == Half:
-		return sentenceOf(v.Horsemen, "H4b")
+	case len(topics) > 0 && topics[0].foreign*2 > topics[0].newborn:
+		out[0] = topics[0].name + " gets producers that were created on another cluster and copied here."
+	case each && !slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.Unattributed }):
+		out[0] = f.leakersWords(v, "create", "creates") + " a new producer for each write."
 	}
-	words := f.heapWords(v)
-	if w := v.Worst; w != nil && w.HeapMax > 0 && math.Max(w.Plateau, w.Bytes) < shareAbsent*w.HeapMax {
-		words += ", but not of producers: their entries take " + phrase.Bytes(w.Bytes)
+	// Only the kind that grows largest has its lifetime here.
+	if len(f.heap) > 0 && len(f.heap[0].Parts) > 0 {
+		horizon, l := f.deadline(&f.heap[0]), f.loaded[f.heap[0].Broker]
+		kind := slices.MaxFunc(kinds, func(a, b evidence.Kind) int { return int(math.Copysign(1, l.of(a).at(horizon)-l.of(b).at(horizon))) })
+		if kind == evidence.ProducerEntries {
+			out[0] += " Brokers keep each producer for " + phrase.SpanInWords(f.life.Seconds) + "."
+		} else {
+			out[0] += fmt.Sprintf(" Brokers keep %s for %s.", kind, phrase.SpanInWords(f.lifeOfKind(kind)))
+		}
 	}
-	return words
+	return out
+}
+
+// leakersWords returns the number of leaking applications as the subject of a verb. Topics that have the same
+// application count once.
+func (f *findings) leakersWords(v *Verdict, many, one string) string {
+	var names []string
+	n := 0
+	for i := range v.Suspects {
+		t := &v.Suspects[i]
+		if t.Maybe || t.Pace.Activity == Stopped && f.running() || t.Application != "" && slices.Contains(names, t.Application) {
+			continue
+		}
+		names, n = append(names, t.Application), n+1
+	}
+	for _, l := range f.leftovers {
+		n += order(l.Unattributed && (l.growing || !f.running()))
+	}
+	if n <= 1 {
+		return "An application " + one
+	}
+	count := strconv.Itoa(n)
+	if words := []string{2: "Two", 3: "Three", 4: "Four", 5: "Five"}; n < len(words) {
+		count = words[n]
+	}
+	return count + " applications " + many
+}
+
+// leakedWords lists the kinds of things that are leaked.
+func (f *findings) leakedWords() string {
+	var what []string
+	if slices.ContainsFunc(f.leakTopics(), func(t *topicFacts) bool { return !t.transactional }) {
+		what = append(what, "producers")
+	}
+	for _, l := range f.leftovers {
+		if l.Leaks {
+			what = append(what, string(l.Kind))
+		}
+	}
+	return and(what)
+}
+
+func (f *findings) stoppedWords() (first string, then []string) {
+	topics := f.leakTopics()
+	if first = "The leak has stopped."; len(topics) > 1 {
+		first = "The leaks have stopped."
+	}
+	var names []string
+	var last time.Time
+	for _, t := range topics {
+		if names = append(names, t.name); t.pace.Last.After(last) {
+			last = t.pace.Last
+		}
+	}
+	switch n := len(names); {
+	case n == 0:
+		first = "Coordinators keep many unused " + f.leakedWords() + "."
+	case n == 1:
+		then = append(then, fmt.Sprintf("%s has had no new producer since %s.", names[0], moment(last, f.scan.Ended)))
+	default:
+		if n > leaksNamed+1 {
+			names = append(names[:leaksNamed], fmt.Sprintf("%d more topics", n-leaksNamed))
+		}
+		then = append(then, fmt.Sprintf("%s have had no new producer since %s.", and(names), moment(last, f.scan.Ended)))
+	}
+	return first, then
+}
+
+// doubts returns a sentence for each thing that makes the figures doubtful.
+func (f *findings) doubts(v *Verdict) (out []string) {
+	if ids := f.missingIDs(true); len(ids) > 0 {
+		s := sentenceFrom(brokersWords(ids, "is", "are") + " down")
+		if len(f.ranked) > 0 && f.life.Bounded == "" {
+			s += " A broker loads the entries of its replicas again when it starts."
+		}
+		out = append(out, s)
+	}
+	if ids := f.missingIDs(false); len(ids) > 0 {
+		out = append(out, sentenceFrom(brokersWords(ids, "did", "did")+" not answer, so some figures are estimates"))
+	}
+	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured }); i >= 0 {
+		t := f.ranked[i]
+		out = append(out, fmt.Sprintf("The current rate of %s is unknown. Its last new producer was seen at %s.", t.name, moment(t.pace.To, f.scan.Ended)))
+	}
+	if len(f.ranked) > 0 && f.unexplained() {
+		out = append(out, "Most of the cluster's new producers write to no topic that was read. The forecast omits them.")
+	}
+	if f.groupsFailed() {
+		out = append(out, "The consumer groups could not be checked.")
+	}
+	if w := v.Worst; w != nil && w.HeapMax == 0 && f.leaks() && w.peak() > 0 {
+		out = append(out, fmt.Sprintf("This assumes heaps of %s. Give the brokers' -Xmx with --heap.", phrase.Bytes(w.JudgedMax)))
+	}
+	if w := v.Worst; w != nil && len(f.ranked) > 0 && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {
+		out = append(out, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))
+	}
+	return out
+}
+
+// brokersWords names brokers as the subject of a verb: "broker 3 is", "brokers 1 and 2 are", "12 brokers are".
+func brokersWords(ids []int32, one, many string) string {
+	const namedMax = 5
+	switch {
+	case len(ids) == 1:
+		return brokerName(ids[0]) + " " + one
+	case len(ids) > namedMax:
+		return fmt.Sprintf("%d brokers %s", len(ids), many)
+	}
+	var names []string
+	for _, id := range ids {
+		names = append(names, strconv.Itoa(int(id)))
+	}
+	return "brokers " + and(names) + " " + many
+}
+
+// and joins words as a list: "a, b and c".
+func and(words []string) string {
+	if n := len(words); n > 1 {
+		return strings.Join(words[:n-1], ", ") + " and " + words[n-1]
+	}
+	return strings.Join(words, "")
+}
+
+// sentenceFrom makes a sentence of a clause. A first word that may be the name of a topic keeps its case, and a
+// command at the end gets no full stop.
+func sentenceFrom(clause string) string {
+	word, _, _ := strings.Cut(clause, " ")
+	if slices.Contains([]string{"a", "broker", "brokers", "coordinators", "it", "its", "neither", "no", "some", "the"}, word) {
+		clause = string(unicode.ToUpper(rune(clause[0]))) + clause[1:]
+	}
+	if clause == "" || strings.HasSuffix(clause, " -") {
+		return clause
+	}
+	return clause + "."
 }
 
 func sentenceOf(hs []Horseman, id string) string {
-	for i := range hs {
-		if hs[i].ID == id {
-			return hs[i].Sentence
-		}
+	if i := slices.IndexFunc(hs, func(h Horseman) bool { return h.ID == id }); i >= 0 {
+		return hs[i].Sentence
 	}
 	return ""
-}
-
-func (f *findings) healthyWords(v *Verdict) string {
-	if f.scan.Remains {
-		return f.harmlessWords(v)
-	}
-	if statusOf(v.Horsemen, "H1") == Found || statusOf(v.Horsemen, "H4b") == Found {
-		return f.leakWords(v) + ", which does no harm here: " + f.life.Bounded
-	}
-	if statusOf(v.Horsemen, "H1") == Half && f.life.Bounded != "" {
-		return "a leak would do no harm here, and there may be one: " + sentenceOf(v.Horsemen, "H1")
-	}
-	words := "no topic keeps getting new producers"
-	if f.counter.known && f.births.Source == evidence.SourceCounter {
-		if f.counter.count < 1 {
-			words += fmt.Sprintf(", and not one producer id was handed out in %s", phrase.SpanInWords(f.counter.seconds))
-		} else {
-			words += fmt.Sprintf(", and %s producer ids were handed out in %s", phrase.Count(f.counter.count), phrase.SpanInWords(f.counter.seconds))
-		}
-	}
-	if len(f.topics) == 0 {
-		words = sentenceOf(v.Horsemen, "H1")
-	}
-	return words
-}
-
-func (f *findings) blindWords(v *Verdict) string {
-	if f.scan.Remains {
-		return f.openWords(v)
-	}
-	if f.unanswered() {
-		return v.Horsemen[0].Sentence + ": " + v.Horsemen[0].Why
-	}
-	missing := ""
-	for i := range v.Blind {
-		b := &v.Blind[i]
-		if b.Source == evidence.SourceTails || b.Source == evidence.SourceCounter {
-			if missing != "" {
-				missing += "; "
-			}
-			missing += b.Matters
-			if b.Permission != "" {
-				missing += " (" + b.Permission + ")"
-			}
-		}
-	}
-	if missing == "" {
-		missing = "neither new producers nor the counter of producer ids could be seen"
-	}
-	return missing
-}
-
-func (f *findings) explainedWords(v *Verdict) string {
-	if len(v.Suspects) == 0 || v.Explained <= 0 {
-		return ""
-	}
-	words := fmt.Sprintf("That is %s of the new producers of the whole cluster", phrase.Percent(v.Suspects[0].Explains))
-	if n := len(v.Suspects); n > 1 {
-		words = fmt.Sprintf("Of the new producers of the whole cluster, %s are for %s, and %s for the %d suspects together", phrase.Percent(v.Suspects[0].Explains), v.Suspects[0].Name, phrase.Percent(v.Explained), n)
-	}
-	if v.Explained < explainedEnough {
-		words += "; where the others write was not seen"
-	}
-	return words + "."
-}
-
-const (
-	// explainedEnough is the share of the births from which on the suspects are all that matters.
-	explainedEnough = 0.5
-	// coveredAll is the share of what may hold producers from which on all topics count as looked at.
-	coveredAll = 0.95
-)
-
-// allBirths is the rate that the topics' parts are taken of. Where all topics were looked at and get about as many new producers as the cluster
-// makes, it is their sum: the difference is the error of two rates that were measured at different times, not somebody else's producers.
-func (f *findings) allBirths(local []float64) float64 {
-	seen := 0.0
-	for _, births := range local {
-		seen += births
-	}
-	for _, t := range f.topics {
-		if t.leak == noLeak && !t.churn {
-			seen += t.localBirths()
-		}
-	}
-	if f.births.PerSecond > 0 && f.covered >= coveredAll && seen >= explainedEnough*f.births.PerSecond {
-		return seen
-	}
-	return f.births.PerSecond
-}
-
-func (f *findings) whoWords(v *Verdict) string {
-	var who []Suspect
-	topic := ""
-	switch {
-	case v.Level != Armed && v.Level != Storm:
-		return ""
-	case len(v.Suspects) > 0:
-		if who = v.Suspects[0].Who; len(f.leakTopics()) > 1 {
-			topic = v.Suspects[0].Name
-		}
-	default:
-		who = Applications(f.scan.Attributions, "")
-	}
-	return f.whoOf(topic, who)
-}
-
-// suspectWords name the application behind a leak; with its topic where there are several.
-func suspectWords(topic string, who *Suspect) string {
-	s := "Suspect"
-	if topic != "" {
-		s += " for " + topic
-	}
-	return fmt.Sprintf("%s: %s %s (%s): %s.", s, who.What, who.Name, who.Confidence, who.Why)
 }

@@ -13,43 +13,50 @@ import (
 // suspectsOfTopicMax is the longest list of applications named for one topic.
 const suspectsOfTopicMax = 8
 
-// suspects are the ranked topics, and how much of the cluster's births they explain; -1 if births are not known.
-func (f *findings) suspects() ([]Topic, float64) {
-	var out []Topic
-	explained, bytes := 0.0, 0.0
-	local := make([]float64, len(f.ranked))
-	for i, t := range f.ranked {
-		bytes += t.weight
-		local[i] = t.localBirths()
-		if f.births.Source == evidence.SourceClock { // a mean since the onset is compared to one
-			local[i] = math.Max(local[i], f.meanBirths(t))
-		}
+const (
+	// explainedEnough is the share of the cluster's new producers from which on the sampled topics account for them.
+	explainedEnough = 0.5
+	// coveredAll is the share of the records from which on all topics count as read.
+	coveredAll = 0.95
+	// birthsConfirm is how many new producers the second reading must show to confirm a leak.
+	birthsConfirm = 10
+	// ottlaEntryBytes is what an entry takes in Ottla's producer store on disk, as docs/operate.md has it.
+	ottlaEntryBytes = 25
+)
+
+// listed returns the topics that the verdict lists: the leaks, and after them the minor ones.
+func (f *findings) listed() []*topicFacts {
+	return append(slices.Clone(f.ranked), slices.DeleteFunc(slices.Clone(f.topics), func(t *topicFacts) bool { return !t.minor })...)
+}
+
+// suspects returns the listed topics, and their share of the cluster's new producers, which is -1 if that is unknown.
+func (f *findings) suspects() (out []Topic, explained float64) {
+	all, known := f.births.PerSecond, f.births.Known && !f.birthsOfTopics
+	// If all topics were read and have about the cluster's rate, the difference is only the error of two measurements.
+	if seen := f.birthsSeen(); f.covered >= coveredAll && seen >= explainedEnough*all {
+		all = seen
 	}
-	all := f.allBirths(local)
-	for i, t := range f.ranked[:min(len(f.ranked), SuspectsMax)] {
+	listed := f.listed()
+	for _, t := range listed[:min(len(listed), SuspectsMax)] {
 		topic := f.topicOf(t)
-		if f.births.Known && !f.birthsOfTopics && all > 0 {
-			topic.Explains = math.Min(local[i]/all, 1)
+		if known {
+			topic.Explains = share{t.localBirths(), all}.of()
 			explained += topic.Explains
-		}
-		if bytes > 0 {
-			topic.HeapShare = finite(t.weight / bytes)
 		}
 		out = append(out, topic)
 	}
-	if !f.births.Known || f.birthsOfTopics {
+	if !known {
 		return out, -1
 	}
 	return out, math.Min(explained, 1)
 }
 
-// meanBirths is a topic's births a second since they began, by the entries that they left; 0 if that is not known.
-func (f *findings) meanBirths(t *topicFacts) float64 {
-	live := f.live(t)
-	if live.count <= 0 {
-		return 0
+// birthsSeen returns the new producers a second of all sampled topics.
+func (f *findings) birthsSeen() (perSecond float64) {
+	for _, t := range f.topics {
+		perSecond += t.localBirths()
 	}
-	return finite(live.count / t.fanOut() / math.Min(f.leakAge(t), t.stay))
+	return perSecond
 }
 
 // localBirths leaves out the ids of other clusters.
@@ -67,7 +74,14 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 		NewbornShare: t.share, BatchesMedian: finite(t.batchesMedian), LifeMedian: finite(t.lifeMedian), BirthsPerSecond: t.births, EntriesPerSecond: t.entries,
 		Live: -1, LiveBound: int64(live.bound), LiveSource: live.source, PIDLeast: t.least, PIDMost: t.most, Lives: t.lives,
 	}
-	out.Maybe = t.leak != realLeak && !t.churn
+	out.Maybe, out.Minor, out.Transactional, out.Pace, out.HeapShare = t.leak != realLeak, t.minor, t.transactional, t.pace, t.weight
+	out.Confidence = f.confidenceOf(t, &live)
+	if len(f.heap) > 0 && len(f.heap[0].Parts) > 0 && t.loads[f.heap[0].Broker] != nil {
+		out.Parts = f.parts(t.loads[f.heap[0].Broker], f.heap[0].Parts[0].Basis)
+	}
+	if f.scan.Cluster.Vendor == evidence.VendorOttla {
+		out.DiskBytesPerDay = finite(t.entries * day.Seconds() * ottlaEntryBytes)
+	}
 	if t.batches > 0 {
 		out.IdempotentShare = math.Min(float64(t.idempotent)/float64(t.batches), 1)
 	}
@@ -75,7 +89,45 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 		out.Live = int64(math.Min(live.count, 1e18))
 	}
 	out.Who, out.Onset, out.Frees = f.tellApart(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
+	out.Application = f.applicationName(out.Who)
 	return out
+}
+
+// confidenceOf rates the evidence for one leak. A remedy that loses records needs Confirmed.
+func (f *findings) confidenceOf(t *topicFacts, live *liveEntries) Confidence {
+	if t.leak != realLeak || len(f.heap) == 0 {
+		return Possible
+	}
+	counted := live.source == evidence.SourceSets && live.count > 0
+	agrees := f.counter.known && f.counter.perSecond-f.counter.error >= explainedEnough*t.births
+	h := &f.heap[0]
+	fills := counted && t.loads[h.Broker] != nil && shareOf(t.loads[h.Broker].entries.bytes, h.JudgedMax) > shareFound
+	if fills || t.pace.Activity == Running && t.between >= birthsConfirm && (counted || agrees) {
+		return Confirmed
+	}
+	return Likely
+}
+
+// applicationName returns a short name for the first of a leak's suspects, or "" if that is only a guess.
+func (f *findings) applicationName(who []Suspect) string {
+	if len(who) == 0 || !who[0].names() || who[0].Confidence == Possible {
+		return ""
+	}
+	w := &who[0]
+	if w.Source == evidence.SourceTransactions {
+		prefix, _, _ := strings.Cut(w.Name, "#")
+		return "transactional ids " + prefix
+	}
+	var addresses []string
+	for i := range f.scan.Attributions {
+		if a := &f.scan.Attributions[i]; w.is(a) && a.Address != w.Name && len(addresses) < 2 {
+			addresses = with(addresses, a.Address)
+		}
+	}
+	if len(addresses) == 1 {
+		return w.Name + " at " + addresses[0]
+	}
+	return w.Name
 }
 
 // who gathers what points to the application: headers that name it, logs, access rules, transactional ids, what its records look like. The
@@ -159,7 +211,7 @@ func (f *findings) byTransaction(t *topicFacts, r *readers) []Suspect {
 	var out []Suspect
 	for _, known := range f.scan.Transactions.Known {
 		i, found := slices.BinarySearchFunc(t.producers, known.PID, func(p seen, pid int64) int { return compare(p.pid, pid) })
-		if !found || !t.producers[i].txn || !t.churn {
+		if !found || !t.producers[i].txn || !t.producers[i].born || !t.transactional {
 			continue
 		}
 		id, _, _ := strings.Cut(known.ID, "#") // the rest is masked
@@ -188,7 +240,11 @@ func (f *findings) byFingerprint(t *topicFacts) []Suspect {
 				keys = append(keys, key)
 			}
 			sort.Strings(keys)
-			out = append(out, Suspect{"header keys", strings.Join(keys[:min(len(keys), 8)], ", "), Possible, evidence.SourceFingerprint, "headers of the records that newborn producers write"})
+			why := "headers of the records that new producers write"
+			if header := f.traceHeader(t.name); header != "" {
+				why += "; a tracing system finds the service by the trace id in " + header + " (--show-ids prints one)"
+			}
+			out = append(out, Suspect{"header keys", strings.Join(keys[:min(len(keys), 8)], ", "), Possible, evidence.SourceFingerprint, why})
 		}
 		if p.SchemaID > 0 {
 			out = append(out, Suspect{"schema", fmt.Sprint(p.SchemaID), Possible, evidence.SourceFingerprint, "schema id of the records: the schema registry knows its subject and owner"})

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -9,33 +10,35 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// hold counts bytes of the topic's entries on a broker.
-func (f *topicFacts) hold(broker int32, bytes float64) {
-	if f.held == nil {
-		f.held = map[int32]float64{}
-	}
-	f.held[broker] += finite(bytes)
-}
-
-// weigh puts the topics that leak for sure before those that may, and the one whose entries take most heap first: of what is there now, or, where
-// that is not known of each, of what is there when it has stopped growing.
+// weigh ranks the leaks by the heap that they will take when the first broker is full, or else at their peak. That
+// counts both what they hold and how fast they grow. Certain leaks come before possible ones.
 func (f *findings) weigh() {
-	known := true
+	horizon, total := math.Inf(1), 0.0
+	if len(f.heap) > 0 {
+		horizon = f.deadline(&f.heap[0])
+	}
+	weight := func(loads map[int32]*load) (bytes float64) {
+		for _, id := range slices.Sorted(maps.Keys(loads)) {
+			bytes += loads[id].at(horizon)
+		}
+		total += bytes
+		return finite(bytes)
+	}
 	for _, t := range f.ranked {
-		t.weight = 0
-		for _, bytes := range t.held {
-			t.weight += bytes
-		}
-		known = known && t.weight > 0
+		t.weight = weight(t.loads)
 	}
-	if !known {
-		for _, t := range f.ranked {
-			t.weight = finite(t.entries * t.stay * f.entrySize(t) * float64(t.replicas))
+	for i := range f.leftovers {
+		if l := &f.leftovers[i]; l.Unattributed {
+			l.HeapShare = weight(f.unattributed[l.Kind])
 		}
 	}
-	slices.SortStableFunc(f.ranked, func(a, b *topicFacts) int {
-		return cmp.Or(order(b.leak == realLeak)-order(a.leak == realLeak), cmp.Compare(b.weight, a.weight))
-	})
+	for i := range f.leftovers {
+		f.leftovers[i].HeapShare = share{f.leftovers[i].HeapShare, finite(total)}.of()
+	}
+	for _, t := range f.ranked {
+		t.weight = share{t.weight, finite(total)}.of()
+	}
+	slices.SortStableFunc(f.ranked, func(a, b *topicFacts) int { return cmp.Or(int(b.leak-a.leak), cmp.Compare(b.weight, a.weight)) })
 }
 
 func order(first bool) int {
@@ -48,22 +51,22 @@ func order(first bool) int {
 // freedBy is what is free on the fullest broker when no new producers write to the topic any more and the last of its entries has gone; nil if
 // nothing tells how much there is.
 func (f *findings) freedBy(t *topicFacts) *Relief {
-	if len(f.heap) == 0 {
+	if len(f.heap) == 0 || f.heap[0].Bytes <= 0 {
 		return nil
 	}
 	h := &f.heap[0]
-	l := f.loaded[h.Broker]
-	if l == nil || l.bytes <= 0 || t.held[h.Broker] <= 0 || h.Bytes <= 0 {
+	l := t.loads[h.Broker]
+	if l == nil || l.entries.bytes <= 0 {
 		return nil
 	}
-	bytes := finite(h.Bytes * math.Min(t.held[h.Broker]/l.bytes, 1))
+	bytes := finite(math.Min(l.entries.bytes, h.Bytes))
 	return &Relief{Broker: h.Broker, Bytes: bytes, Share: shareOf(bytes, h.HeapMax), Seconds: t.stay}
 }
 
 // tellApart leaves applications POSSIBLE where several topics leak and nothing shows which of them each writes to: the busiest one would be named
 // for all.
 func (f *findings) tellApart(topic string, who []Suspect) []Suspect {
-	if len(f.leakTopics()) < 2 {
+	if len(f.listed()) < 2 {
 		return who
 	}
 	for i := range who {

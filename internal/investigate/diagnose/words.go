@@ -6,13 +6,16 @@ import (
 	"time"
 )
 
-// moment is a time in a sentence; the year only where it is another one than now's.
+// moment is a time in a sentence; it has the day and the year only if they are not those of now.
 func moment(t, now time.Time) string {
 	t, now = t.UTC(), now.UTC()
-	if t.Year() != now.Year() {
-		return t.Format("2 Jan 2006 15:04")
+	switch {
+	case t.Year() != now.Year():
+		return t.Format("2 Jan 2006 15:04 UTC")
+	case t.YearDay() != now.YearDay():
+		return t.Format("2 Jan 15:04 UTC")
 	}
-	return t.Format("2 Jan 15:04")
+	return t.Format("15:04 UTC")
 }
 
 // brokerName names a broker in a sentence. The files of a dead one may not tell its number.

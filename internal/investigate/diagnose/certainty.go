@@ -1,0 +1,101 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/phrase"
+)
+
+// holding summarizes what the leaks have left on the fullest broker, and how fast that grows.
+func (f *findings) holding() string {
+	if len(f.heap) == 0 || len(f.ranked) == 0 && !f.leaks() {
+		return ""
+	}
+	if f.scan.Cluster.Vendor == evidence.VendorOttla {
+		return f.diskWords()
+	}
+	h := &f.heap[0]
+	var what []string
+	for _, p := range h.Parts {
+		if p.Count >= 1 && (p.Kind == evidence.ProducerEntries || f.leftover(p.Kind).Leaks) {
+			what = append(what, amount(p.Count, p.Basis)+" "+string(p.Kind))
+		}
+	}
+	if len(what) == 0 {
+		return ""
+	}
+	s := sentenceFrom(fmt.Sprintf("%s holds %s", brokerName(h.Broker), and(what))) + " They take " + phrase.Bytes(h.taken())
+	if h.HeapMax > 0 {
+		s += " of its " + phrase.Bytes(h.HeapMax) + " heap"
+	}
+	if l := f.loaded[h.Broker]; f.running() && !f.scan.Remains && l.at(time.Hour.Seconds()) > l.at(0) {
+		s += ", and " + phrase.Bytes(l.at(time.Hour.Seconds())-l.at(0)) + " more in an hour"
+	}
+	return s + "."
+}
+
+// diskWords is the forecast for Ottla, which keeps an entry on disk for as long as its records.
+func (f *findings) diskWords() string {
+	perSecond, longest := 0.0, 0.0
+	for _, t := range f.ranked {
+		if perSecond += t.entries; t.topic == nil || longest < 0 {
+			continue
+		}
+		if retention := numberOf(t.topic.Configs["retention.ms"].Value); retention < 0 || compacted(t.topic) {
+			longest = -1
+		} else {
+			longest = max(longest, retention/1000)
+		}
+	}
+	if perSecond <= 0 {
+		return ""
+	}
+	s := fmt.Sprintf("Their entries take about %s of disk a day, and stay as long as the records", phrase.Bytes(perSecond*day.Seconds()*ottlaEntryBytes))
+	if longest > 0 {
+		return fmt.Sprintf("%s: %s, which makes %s.", s, phrase.SpanInWords(longest), phrase.Bytes(perSecond*max(longest, f.life.Seconds)*ottlaEntryBytes))
+	}
+	return s + "."
+}
+
+// certainty returns what was counted, what was estimated, and what was not checked, in at most one line each.
+func (f *findings) certainty() (out []Certainty) {
+	things := map[evidence.Basis][]string{}
+	add := func(basis evidence.Basis, what string) {
+		if basis != evidence.Counted && basis != evidence.Unchecked {
+			basis = evidence.Estimated
+		}
+		things[basis] = append(things[basis], what)
+	}
+	onHeap := len(f.heap) > 0 && len(f.heap[0].Parts) > 0
+	if onHeap && (f.heap[0].Entries > 0 || f.heap[0].Parts[0].Basis == evidence.Counted) {
+		add(f.heap[0].Parts[0].Basis, "the producer entries")
+	}
+	for _, l := range f.leftovers {
+		add(l.Basis, "the "+string(l.Kind))
+	}
+	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity != Unmeasured }); i >= 0 && !f.ranked[i].pace.From.IsZero() {
+		p := &f.ranked[i].pace
+		add(evidence.Counted, fmt.Sprintf("the new producers between %s and %s UTC", p.From.UTC().Format(time.TimeOnly), p.To.UTC().Format(time.TimeOnly)))
+	} else if len(f.ranked) > 0 {
+		add(evidence.Estimated, "the rate of new producers")
+	}
+	if f.covered < 1 && !f.scan.Remains {
+		add(evidence.Unchecked, "some topics")
+	}
+	if !f.scan.Remains {
+		add(evidence.Unchecked, "connections, which can also fill a heap")
+	}
+	if onHeap && f.leaks() && f.heap[0].RestLeast < f.heap[0].RestMost {
+		h := &f.heap[0]
+		add(evidence.Estimated, fmt.Sprintf("the rest of the heap, at %s to %s (--metrics measures it)", phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost)))
+	}
+	for _, basis := range []evidence.Basis{evidence.Counted, evidence.Estimated, evidence.Unchecked} {
+		if len(things[basis]) > 0 {
+			out = append(out, Certainty{Basis: basis, What: and(things[basis])})
+		}
+	}
+	return out
+}

@@ -1,0 +1,170 @@
+package diagnose
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// until drops the events from a time on.
+func until(events []event, end time.Time) []event {
+	return slices.DeleteFunc(events, func(e event) bool { return !e.at.Before(end) })
+}
+
+// jobs start every 10 s, and each sends 30 batches with one producer.
+func (h *history) jobs(topic string) []event { return h.leak(topic, 0.1, ago(time.Hour), 30, 1) }
+
+// smallHeaps returns the scan of a history whose brokers have heaps of 200 MiB, and a small buffer for the log cleaner.
+func (h *history) smallHeaps() *evidence.Scan {
+	s := h.scan()
+	s.Given.HeapBytes = 200 << 20
+	for i := range s.Brokers {
+		s.Brokers[i].Configs[keyCleanerBuffer] = evidence.Value{Value: "16777216"}
+	}
+	return s
+}
+
+// leakUntil returns a cluster with jobs, and with a leak of 70 producers a second that ends at a time.
+func leakUntil(end time.Time, jobsTopic string) *evidence.Scan {
+	h := newHistory(1, 3)
+	h.topic("mail", 6)
+	h.topic("exports", 3)
+	h.run(append(h.jobs(jobsTopic), until(h.leak("mail", 70, ago(15*time.Minute), 1, 1), end)...))
+	return h.smallHeaps()
+}
+
+func TestJobsAreNoLeak(t *testing.T) {
+	h := newHistory(1, 3)
+	h.topic("exports", 3)
+	h.run(h.jobs("exports"))
+	if v := Diagnose(h.smallHeaps()); v.Level != Healthy || len(v.Suspects) != 1 || !v.Suspects[0].Minor {
+		t.Errorf("%s %+v", v.Sentence, v.Suspects)
+	}
+	v := Diagnose(leakUntil(simulatedNow.Add(time.Hour), "exports"))
+	if v.Level != Storm || len(v.Suspects) != 2 || v.Suspects[0].Confidence != Confirmed || !v.Suspects[1].Minor || v.Suspects[1].Confidence != Possible {
+		t.Errorf("%s %+v", v.Sentence, v.Suspects)
+	}
+}
+
+func TestALeakThatHasStopped(t *testing.T) {
+	for _, quiet := range []time.Duration{time.Second, time.Minute, 9 * time.Minute} {
+		for _, jobsTopic := range []string{"exports", "mail"} {
+			v := Diagnose(leakUntil(ago(quiet), jobsTopic))
+			if len(v.Suspects) == 0 || v.Suspects[0].Name != "mail" {
+				t.Fatalf("%v, jobs in %s: %s %+v", quiet, jobsTopic, v.Sentence, v.Suspects)
+			}
+			if mail := v.Suspects[0]; v.Level != Armed || mail.BirthsPerSecond > 1 || jobsTopic == "exports" && mail.Pace.Activity != Stopped {
+				t.Errorf("%v, jobs in %s: %s %+v", quiet, jobsTopic, v.Sentence, mail)
+			}
+		}
+	}
+}
+
+// A leak that runs for a few seconds of each minute has not stopped when a scan falls into a pause.
+func TestALeakInWaves(t *testing.T) {
+	h := newHistory(1, 3)
+	h.topic("mail", 6)
+	h.run(slices.DeleteFunc(h.leak("mail", 100, ago(time.Hour), 1, 1), func(e event) bool { return e.at.Second() < 40 || e.at.Second() >= 46 }))
+	v := Diagnose(h.smallHeaps())
+	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Running || math.Abs(mail.BirthsPerSecond/10-1) > 0.2 {
+		t.Errorf("%s %+v", v.Sentence, mail)
+	}
+}
+
+// While a broker is frozen, nothing may be written. That is no sign that the leak has stopped.
+func TestAFrozenBrokerStopsNoLeak(t *testing.T) {
+	s := leakUntil(ago(5*time.Second), "exports")
+	s.Brokers[2].Answered, s.Brokers[2].Configs = false, nil
+	v := Diagnose(s)
+	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Unmeasured || math.Abs(mail.BirthsPerSecond/70-1) > 0.1 || mail.Confidence == Confirmed {
+		t.Errorf("%s %+v", v.Sentence, mail)
+	}
+	if !strings.HasPrefix(v.Details[0], "Broker 2 did not answer") {
+		t.Errorf("%q", v.Details)
+	}
+}
+
+func TestABrokerThatIsDown(t *testing.T) {
+	s := leakUntil(simulatedNow.Add(time.Hour), "exports")
+	all := Diagnose(s)
+	s.Brokers = s.Brokers[1:]
+	v := Diagnose(s)
+	if !slices.Equal(v.Missing, []MissingBroker{{ID: 0, Down: true}}) || !strings.HasPrefix(v.Details[0], "Broker 0 is down.") ||
+		!strings.HasPrefix(v.Sentence, "STORM: Brokers 1 and 2 will run out of memory") {
+		t.Errorf("%s %q %+v", v.Sentence, v.Details, v.Missing)
+	}
+	for _, h := range v.Heap {
+		if math.Abs(h.UntilFull/all.Worst.UntilFull-1) > 0.01 {
+			t.Errorf("broker %d is full in %.0f s, and with all brokers up in %.0f s", h.Broker, h.UntilFull, all.Worst.UntilFull)
+		}
+	}
+}
+
+// A short life of producer entries does not help against transactional ids, with either version of transactions.
+func TestTransactionalIDsFillTheHeap(t *testing.T) {
+	for _, transactions := range []int16{1, 3} {
+		h := newHistory(1, 3)
+		h.topic("invoices", 3)
+		var events []event
+		for at := ago(20 * time.Minute); at.Before(h.now.Add(25 * time.Second)); at = at.Add(time.Second / 13) {
+			events = append(events, event{at, func(at time.Time) {
+				pid := h.id(at)
+				for epoch := range transactions {
+					h.write("invoices", int(pid%3), stored{at: at, pid: pid, epoch: epoch, txn: true, records: 1})
+				}
+			}})
+		}
+		h.run(events)
+		s := h.smallHeaps()
+		for i := range s.Brokers {
+			s.Brokers[i].Configs[keyProducerExpiration] = evidence.Value{Value: "600000"}
+		}
+		v := Diagnose(s)
+		ids, want := v.Leftovers[0], (200<<20-v.Worst.RestLeast)/(13.0/3*transactionalIDBytes)
+		if v.Level != Storm || !v.Suspects[0].Transactional || math.Abs(ids.Count/(13*1220)-1) > 0.1 || ids.Unattributed ||
+			math.Abs(v.Worst.UntilFullMost/want-1) > 0.15 {
+			t.Errorf("%d transactions each: %s %+v %+v", transactions, v.Sentence, ids, v.Worst)
+		}
+	}
+}
+
+func TestLeftoversWithoutATopic(t *testing.T) {
+	for _, kind := range kinds[1:] {
+		for _, c := range []struct {
+			count, perSecond float64
+			basis            evidence.Basis
+			want             Level
+		}{
+			{12_000, 10, evidence.Counted, Storm},
+			{5e8, 10, evidence.AtMost, Storm},
+			{300, 10, evidence.Counted, Armed}, // Many applications may just be starting.
+			{300, 0.1, evidence.Counted, Healthy},
+			{5_000, 0, evidence.Counted, Healthy},
+			{5e8, 0, evidence.AtMost, Healthy},
+			{map[evidence.Kind]float64{evidence.TransactionalIDs: 90e6 / transactionalIDBytes, evidence.ConsumerGroups: 90e6 / groupBytes}[kind], 0, evidence.Estimated, Armed},
+		} {
+			h, events := healthyBase(1)
+			h.run(events)
+			s := h.smallHeaps()
+			s.Tallies = []evidence.Tally{{Kind: kind, Count: c.count, Basis: c.basis, PerSecond: c.perSecond, Seconds: 20, RateBasis: evidence.Estimated}}
+			v := Diagnose(s)
+			if checkSane(t, v); v.Level != c.want {
+				t.Errorf("%s %+v: %s", kind, c, v.Sentence)
+			}
+		}
+	}
+}
+
+// A partition that was added later does not date a leak.
+func TestAddedPartitionsDoNotDateALeak(t *testing.T) {
+	s := leakUntil(simulatedNow.Add(time.Hour), "exports")
+	added := ago(time.Minute).UnixMilli()
+	s.Past = []evidence.Past{{Topic: "mail", Partition: 5, To: 700, Batches: 700, Births: 700, FirstTime: added, Since: added, Through: true}}
+	if o := Diagnose(s).Suspects[0].Onset; o == nil || o.Known || o.Latest.UnixMilli() != added {
+		t.Errorf("%+v", o)
+	}
+}

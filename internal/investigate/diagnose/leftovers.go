@@ -1,0 +1,179 @@
+package diagnose
+
+import (
+	"math"
+	"slices"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// The bytes that a coordinator keeps for each item. docs/internals/measurements.md has the method.
+const (
+	transactionalIDBytes = 600
+	groupBytes           = 1500
+	offsetBytes          = 200
+)
+
+const keyOffsetsRetention = "offsets.retention.minutes"
+
+// coordinatorTopics maps each kind to the topic whose leaders keep it.
+var coordinatorTopics = map[evidence.Kind]string{
+	evidence.TransactionalIDs: "__transaction_state", evidence.ConsumerGroups: "__consumer_offsets",
+}
+
+// coordinatorShares returns each broker's share of the transactional ids and of the groups. Their names are hashed over
+// the partitions of one topic. If that topic is not visible, the brokers are taken to have equal shares.
+func (f *findings) coordinatorShares() map[evidence.Kind]map[int32]float64 {
+	out := map[evidence.Kind]map[int32]float64{}
+	for kind, topic := range coordinatorTopics {
+		var leaders []int32
+		for _, p := range f.partitions[topic] {
+			if p.Leader >= 0 && !f.scan.Remains {
+				leaders = append(leaders, p.Leader)
+			}
+		}
+		if len(leaders) == 0 {
+			for i := range f.scan.Brokers {
+				leaders = append(leaders, f.scan.Brokers[i].ID)
+			}
+		}
+		out[kind] = map[int32]float64{}
+		for _, id := range leaders {
+			out[kind][id] += 1 / float64(len(leaders))
+		}
+	}
+	return out
+}
+
+// spread adds each coordinator's share of a pile of the whole cluster to its load.
+func (f *findings) spread(loads map[int32]*load, kind evidence.Kind, p pile) {
+	if p.count <= 0 && p.rate <= 0 {
+		return
+	}
+	for id, part := range f.coordinators[kind] {
+		loadAt(loads, id).of(kind).add(p, part)
+	}
+}
+
+// lifeOfKind returns the seconds for which a coordinator keeps a transactional id or a group that is not used again.
+func (f *findings) lifeOfKind(kind evidence.Kind) float64 {
+	if kind == evidence.ConsumerGroups {
+		if v := valueOf(f.scan.Brokers, keyOffsetsRetention); v.found {
+			return math.Min(v.number*60, lifeMax.Seconds())
+		}
+		return week.Seconds()
+	}
+	for _, key := range []string{keyTransactionalExpiration, keyRedpandaExpiration} {
+		if v := valueOf(f.scan.Brokers, key); v.found {
+			return v.number / 1000
+		}
+	}
+	return week.Seconds()
+}
+
+// transactionalIDsOf estimates how many transactional ids a topic's new producers have left, and their rate. The ids
+// outlive the entries, so only the leak's age gives their number. If that is unknown, the entries are a lower bound.
+func (f *findings) transactionalIDsOf(t *topicFacts) (count, rate float64) {
+	part := share{float64(t.newTransactional), float64(t.newborn)}.of()
+	if part == 0 {
+		return 0, 0
+	}
+	count = math.Max(f.live(t).count, 0)
+	if !math.IsInf(f.age(t, t.over), 1) {
+		count = math.Max(count, t.whileActive*f.activeSeconds(t, f.lifeOfKind(evidence.TransactionalIDs)))
+	}
+	if t.span == 0 || t.span >= spanLeast {
+		rate = t.births
+	}
+	return finite(part * count / t.fanOut()), part * rate
+}
+
+// leftover returns the findings on transactional ids or on groups.
+func (f *findings) leftover(kind evidence.Kind) Leftover {
+	if i := slices.IndexFunc(f.leftovers, func(l Leftover) bool { return l.Kind == kind }); i >= 0 {
+		return f.leftovers[i]
+	}
+	return Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked}
+}
+
+// addLeftovers finds the transactional ids and groups of the cluster, and adds them to the loads of their coordinators.
+func (f *findings) addLeftovers(loads map[int32]*load) {
+	f.unattributed = map[evidence.Kind]map[int32]*load{}
+	for _, kind := range kinds[1:] {
+		l := Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked, LifeSeconds: f.lifeOfKind(kind)}
+		l.Key, l.BytesEach = keyOffsetsRetention, groupBytes+offsetBytes
+		var ofTopics pile
+		if kind == evidence.TransactionalIDs {
+			l.Key, l.BytesEach = keyTransactionalExpiration, transactionalIDBytes
+			ofTopics = f.idsOfTopics(&l)
+		}
+		f.addTally(&l)
+		all := pileOf(l.Count, 0, 0, l.BytesEach)
+		if l.Basis == evidence.AtMost { // An upper bound is no evidence that they exist.
+			all = pileOf(math.Min(ofTopics.count, l.Count), 0, 0, l.BytesEach)
+		}
+		if l.growing {
+			all.add(pileOf(0, l.PerSecond, l.LifeSeconds, l.BytesEach), 1)
+		}
+		f.spread(loads, kind, all)
+
+		own := map[int32]*load{}
+		f.spread(own, kind, all)
+		// As with producers, fewer than youngBirths may be a start of many applications. Without a count, the rate decides.
+		uncounted := l.Basis == evidence.Unchecked || l.Basis == evidence.AtLeast || l.Basis == evidence.AtMost && l.Count >= youngBirths
+		many := all.count >= youngBirths || uncounted && ofTopics.rate == 0 && all.rate >= harmlessRate
+		attributed := l.Leaks && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
+		l.Leaks = l.Leaks || many && !f.harmless(all.rate, own)
+		if l.Unattributed = l.Leaks && !attributed; l.Unattributed {
+			all.add(ofTopics, -1)
+			f.unattributed[kind] = map[int32]*load{}
+			f.spread(f.unattributed[kind], kind, pileOf(math.Max(all.count, 0), math.Max(all.rate, 0), l.LifeSeconds, l.BytesEach))
+		}
+		f.leftovers = append(f.leftovers, l)
+	}
+}
+
+// idsOfTopics sets what the sampled topics show of transactional ids, and returns that as a pile. Ids that write to
+// other topics or to none are missing from it.
+func (f *findings) idsOfTopics(l *Leftover) (all pile) {
+	for _, t := range f.listed() {
+		count, rate := f.transactionalIDsOf(t)
+		all.add(pileOf(count, rate, l.LifeSeconds, l.BytesEach), 1)
+		l.Leaks = l.Leaks || t.transactional && t.leak == realLeak
+	}
+	if all.count > 0 || all.rate > 0 {
+		l.Count, l.PerSecond, l.growing, l.At = finite(all.count), finite(all.rate), all.rate > 0, f.scan.Ended
+		l.Basis, l.RateBasis, l.How = evidence.Estimated, evidence.AtLeast, "new transactional producers in the sampled topics"
+	}
+	return all
+}
+
+// addTally improves a leftover with the scan's own figures for its kind.
+func (f *findings) addTally(l *Leftover) {
+	i := slices.IndexFunc(f.scan.Tallies, func(t evidence.Tally) bool { return t.Kind == l.Kind })
+	if i < 0 {
+		return
+	}
+	t := &f.scan.Tallies[i]
+	bounded := func(n float64) float64 { return math.Max(math.Min(finite(n), 1e15), 0) }
+	l.Prefix = t.Prefix
+	if t.OffsetsEach > 0 {
+		l.BytesEach = groupBytes + bounded(t.OffsetsEach)*offsetBytes
+	}
+	if t.Basis == evidence.Counted || t.Basis == evidence.Estimated || t.Basis == evidence.AtLeast && t.Count >= l.Count ||
+		t.Basis == evidence.AtMost && l.Basis == evidence.Unchecked {
+		l.Count, l.Basis, l.At, l.How = bounded(t.Count), t.Basis, t.At, t.How
+	}
+	if t.Seconds <= 0 {
+		return
+	}
+	// The larger rate counts: while a broker is frozen, only the topics' earlier records show it.
+	if rate := bounded(t.PerSecond); rate >= l.PerSecond || t.RateBasis != evidence.AtLeast && len(f.missing) == 0 && rate >= explainedEnough*l.PerSecond {
+		l.PerSecond = rate
+	}
+	if l.RateBasis = t.RateBasis; l.RateBasis == "" {
+		l.RateBasis = evidence.Estimated
+	}
+	seen := l.PerSecond * t.Seconds
+	l.growing = l.growing || seen >= counterEnough || seen >= newbornFew && l.Count >= youngBirths && l.Basis != evidence.AtMost
+}

@@ -1,0 +1,47 @@
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// missingBrokers returns the brokers that gave no evidence, by id. Kafka drops a broker that is down from its list of
+// brokers, so only the replicas of the partitions show it.
+func missingBrokers(s *evidence.Scan) (out []MissingBroker) {
+	if s.Remains {
+		return nil
+	}
+	known := map[int32]bool{}
+	for i := range s.Brokers {
+		b := &s.Brokers[i]
+		if known[b.ID] = true; !b.Answered {
+			out = append(out, MissingBroker{ID: b.ID})
+		}
+	}
+	for i := range s.Partitions {
+		for _, id := range s.Partitions[i].Replicas {
+			if !known[id] && id >= 0 && len(s.Brokers) > 0 && len(out) < evidence.BrokersMax {
+				known[id], out = true, append(out, MissingBroker{ID: id, Down: true})
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b MissingBroker) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}
+
+func (f *findings) isMissing(broker int32) bool {
+	_, found := slices.BinarySearchFunc(f.missing, broker, func(m MissingBroker, id int32) int { return cmp.Compare(m.ID, id) })
+	return found
+}
+
+// missingIDs returns the ids of the brokers that are down, or of those that are listed and did not answer.
+func (f *findings) missingIDs(down bool) (ids []int32) {
+	for _, m := range f.missing {
+		if m.Down == down {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,195 @@
+package diagnose
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	// overGaps is how many mean gaps between new producers may pass without one before they count as over.
+	overGaps = 10
+	// changeSigmas is how far the count between two readings must be from what earlier records predict to replace that.
+	changeSigmas = 3
+	// A leak is also over if fewer than strayBirths new producers came where strayExpected were expected. Those few are
+	// of other applications that write to the topic.
+	strayBirths   = 5
+	strayExpected = 100
+	// longQuiet is the silence, in seconds, that neither a failed broker nor a client's clock explains.
+	longQuiet = 3600.0
+)
+
+// partitionRate is the new entries of one sampled partition.
+type partitionRate struct {
+	index     int32
+	perSecond float64 // the current rate
+
+	// The first reading had earlier new entries in the records since the time since, in ms. opened is set if the first
+	// of them may be the first record.
+	earlier float64
+	since   int64
+	opened  bool
+	// There were later new entries between the readings at from and to. Without a second reading, both are equal.
+	later    float64
+	from, to time.Time
+	// active is the rate of the first reading's records up to the topic's last new producer.
+	active float64
+}
+
+func (r *partitionRate) seconds() float64 { return r.to.Sub(r.from).Seconds() }
+
+// partitionRateOf takes the new producers that are listed in the first and in later tails of a partition.
+func partitionRateOf(tails []*evidence.Tail, earlier, later float64, reached bool) partitionRate {
+	first, last := tails[0], tails[len(tails)-1]
+	r := partitionRate{index: first.Partition, since: first.FirstTime, opened: !reached, from: first.At, to: first.At}
+	r.earlier = earlier + float64(max(first.NewbornLeftOut, 0))
+	// The second tail may hold only some of the records that were appended, so its count is scaled to all of them.
+	appended := float64(max(last.End, last.To)) - float64(max(first.End, first.To))
+	read := float64(last.To) - float64(max(last.From, first.To))
+	if last != first && (appended <= 0 || read > 0) {
+		r.to = last.At
+		if appended > 0 {
+			r.later = (later + float64(max(last.NewbornLeftOut, 0))) * appended / read
+		}
+	}
+	return r
+}
+
+// flow is the rate of a topic's new producers.
+type flow struct {
+	pace            Pace
+	births, entries float64 // current rates a second, of distinct ids and of entries in all partitions
+	whileActive     float64 // entries a second while new producers came, also if they have stopped
+	between         float64 // new entries between the two readings
+	over            bool    // none have come for longer than their gaps explain; a failed broker may be the reason
+	how             string
+}
+
+// measure sets the topic's flow. The two readings decide whether new producers still come. The earlier records only
+// refine the rate where they agree with those, or supply it where the readings cannot. intact reports whether all
+// brokers were up: otherwise a lower rate may be the work of the failure.
+func (f *topicFacts) measure(intact bool) {
+	expected, variance, seconds := f.history()
+	longest := f.longestGap()
+	waves := float64(longest)/1000 >= seconds/2
+	paused := f.between == 0 && f.quiet() > math.Max(overGaps*f.meanGap(), 2*float64(longest))/1000
+	f.over = f.newborn >= newbornFew && (paused || !waves && expected >= strayExpected && f.between < strayBirths)
+	change := (f.between - expected) / math.Sqrt(variance+1)
+
+	rate := func(r *partitionRate) float64 { return r.active }
+	f.pace.Activity, f.how = Running, "new producers in the sampled records, confirmed by the second reading"
+	switch {
+	case f.over && (f.quiet() > longQuiet || seconds > 0 && intact):
+		f.pace.Activity, f.pace.Last, f.how = Stopped, momentOf(float64(f.lastBirth)), "no new producers any longer"
+		rate = func(*partitionRate) float64 { return 0 }
+	case f.over || seconds <= 0 || change < -changeSigmas && !intact:
+		f.pace = Pace{Activity: Unmeasured, From: momentOf(float64(f.firstBirth)), To: momentOf(float64(f.lastBirth))}
+		f.how = "new producers in the sampled records; the current rate was not measured"
+	case change > changeSigmas || change < -changeSigmas && !waves:
+		f.how = "new producers between the two readings"
+		rate = func(r *partitionRate) float64 {
+			if r.seconds() <= 0 {
+				return r.active * f.between / math.Max(expected, 1)
+			}
+			return r.later / r.seconds()
+		}
+	}
+	for i := range f.entryRates {
+		r := &f.entryRates[i]
+		r.perSecond = finite(rate(r))
+		f.entries, f.whileActive = f.entries+r.perSecond, f.whileActive+r.active
+	}
+	scale := float64(f.written) / float64(max(f.sampled, 1))
+	f.entries = finite(f.entries * scale)
+	f.whileActive = math.Max(finite(f.whileActive*scale), f.entries)
+	f.births = finite(f.entries / f.fanOut())
+}
+
+// history sets each partition's active rate. It returns how many new entries the earlier records predict between the
+// readings, the variance of that prediction, and the seconds between the readings, which are 0 without a second one.
+func (f *topicFacts) history() (expected, variance, seconds float64) {
+	for i := range f.entryRates {
+		r := &f.entryRates[i]
+		n, since := r.earlier, max(r.since, f.firstBirth)
+		if n > 1 && r.opened && r.since >= f.firstBirth {
+			n-- // The first one opens the interval that the others fall in.
+		}
+		past := math.Max(float64(min(f.lastBirth, r.from.UnixMilli()))-float64(since), 0) / 1000
+		if f.span > 0 { // The producers were summed up, and so was their rate.
+			r.active = r.perSecond
+			continue
+		}
+		if r.since <= 0 {
+			past = 0
+		}
+		watched := math.Max(r.seconds(), 0)
+		if watched > 0 {
+			predicted := n / math.Max(past, 1) * watched
+			expected, variance = expected+predicted, variance+predicted*(1+watched/math.Max(past, 1))
+			f.between, seconds = f.between+r.later, math.Max(seconds, watched)
+			if f.pace.From.IsZero() || r.from.Before(f.pace.From) {
+				f.pace.From, f.pace.To = r.from, r.to
+			}
+		}
+		active := math.Min(watched, math.Max(float64(f.lastBirth-r.from.UnixMilli())/1000+f.meanGap()/1000, 0))
+		r.active = finite((n + r.later) / math.Max(past+active, 1))
+	}
+	return expected, variance, seconds
+}
+
+// quiet returns the seconds from the last new producer to the last reading.
+func (f *topicFacts) quiet() float64 { return math.Max(float64(f.at)-float64(f.lastBirth), 0) / 1000 }
+
+// meanGap returns the mean time between two new producers of the sample, in ms.
+func (f *topicFacts) meanGap() float64 {
+	return (float64(f.lastBirth) - float64(f.firstBirth)) / float64(max(f.newborn, 1))
+}
+
+// longestGap returns the longest pause after which new producers came again in numbers, in ms. It ignores the first and
+// the last tenth of them, which may be those of other applications.
+func (f *topicFacts) longestGap() (longest int64) {
+	var times []int64
+	for i := range f.producers {
+		if p := &f.producers[i]; p.born {
+			times = append(times, p.first)
+		}
+	}
+	slices.Sort(times)
+	for i := len(times)/10 + 1; i < len(times)-len(times)/10; i++ {
+		longest = max(longest, times[i]-times[i-1])
+	}
+	return longest
+}
+
+// sampleOf returns the rates of a partition, or nil if it was not sampled.
+func (f *topicFacts) sampleOf(p *evidence.Partition) *partitionRate {
+	if i, sampled := slices.BinarySearchFunc(f.entryRates, p.Index, func(r partitionRate, index int32) int { return cmp.Compare(r.index, index) }); sampled {
+		return &f.entryRates[i]
+	}
+	return nil
+}
+
+// rateIn returns a partition's current rate of new entries: its own if it was sampled, else the mean.
+func (f *topicFacts) rateIn(p *evidence.Partition) float64 {
+	if f.span > 0 && f.span < spanLeast {
+		return 0
+	}
+	if r := f.sampleOf(p); r != nil {
+		return r.perSecond
+	}
+	if p.Bound() == 0 {
+		return 0
+	}
+	return f.entries / float64(max(f.written, 1))
+}
+
+// partOf returns a partition's share of the topic's new entries.
+func (f *topicFacts) partOf(p *evidence.Partition) float64 {
+	if r := f.sampleOf(p); r != nil {
+		return share{math.Max(r.active, r.perSecond), f.whileActive}.of()
+	}
+	return 1 / float64(max(f.written, 1))
+}
