@@ -47,7 +47,7 @@ func BenchmarkText(b *testing.B) {
 			b.SetBytes(int64(log.Len()))
 			for b.Loop() {
 				f := &file{path: "x.log", mod: time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC)}
-				if _, _, err := readText(f, bytes.NewReader(log.Bytes()), logline.AnyOrder, func() error { return nil }); err != nil {
+				if _, _, err := readText(f, bytes.NewReader(log.Bytes()), logline.AnyOrder, &coordinated{}, func() error { return nil }); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -1,6 +1,7 @@
 package autopsy
 
 import (
+	"slices"
 	"strings"
 
 	"ottla/internal/investigate/diagnose"
@@ -21,12 +22,15 @@ var producerClasses = map[string]bool{
 	"ProducerIdEntry": true, "ProducerStateEntry": true, "BatchMetadata": true, "ProducerStateManager": true, "ProducerStateManagerConfig": true, "UnifiedLog": true, "Log": true,
 }
 
+// groupClasses have one object for each group that a coordinator keeps. GroupMetadata is that of Kafka before 4.0.
+var groupClasses = []string{"GroupMetadata", "GenericGroup", "ClassicGroup", "ConsumerGroup", "ShareGroup", "StreamsGroup"}
+
 // knownClass says whether the class is worth keeping: rules know it, or it tells the version or the size of an entry.
 func knownClass(name string) bool {
 	if bulkClasses[name] {
 		return true
 	}
-	return ofKafka(name) && (producerClasses[simpleName(name)] || diagnose.HeapClass(simpleName(name)))
+	return ofKafka(name) && (producerClasses[simpleName(name)] || slices.Contains(groupClasses, simpleName(name)) || diagnose.HeapClass(simpleName(name)))
 }
 
 func ofKafka(class string) bool {

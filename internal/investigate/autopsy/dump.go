@@ -135,7 +135,7 @@ type seekable struct {
 
 // resolve follows the managers to their maps, names, tables, nodes and entries, one step a pass.
 func (h *heap) resolve(f *file, progress func(string) func(int64) error) error {
-	s := &sampler{heap: h, nodes: map[uint64]int32{}, entries: map[uint64]int32{}, deques: map[uint64]int32{}, written: map[uint64]int64{}}
+	s := &sampler{heap: h, nodes: map[uint64]int32{}, entries: map[uint64]int32{}, deques: map[uint64]int32{}, owners: map[uint64]entry{}}
 	steps := []struct {
 		name string
 		make func() *wanted
@@ -223,7 +223,7 @@ func (h *heap) largestClasses() map[uint64]bool {
 type sampler struct {
 	*heap
 	nodes, entries, deques map[uint64]int32
-	written                map[uint64]int64 // when an entry's producer last wrote, ms since 1970, by its deque
+	owners                 map[uint64]entry // by deque
 }
 
 // found takes an object that managers refer to.
@@ -277,12 +277,16 @@ func (s *sampler) sampled(kind objectKind, n int32, id uint64, i instance) {
 		e := s.entry(i)
 		m.sample.add(e)
 		if ref := i.ref("batchMetadata"); ref != 0 {
-			s.deques[ref], s.written[ref] = n, e.timestamp
+			s.deques[ref], s.owners[ref] = n, e
 		}
 	case kindDeque:
-		if dequeSize(i) == 1 {
+		switch e, batches := s.owners[id], dequeSize(i); {
+		case batches == 1 && e.epoch <= 0:
 			m.sample.OneBatch++
-			m.sample.slots.born(s.written[id])
+			m.sample.slots.born(e.timestamp)
+		case batches == 0 && e.firstCommit():
+			m.sample.OneCommit++
+			m.sample.slots.born(e.timestamp)
 		}
 	}
 }

@@ -67,6 +67,17 @@ type Evidence struct {
 	Metadata    *Metadata `json:"metadata,omitempty"`
 	Node        string    `json:"node,omitempty"`  // the broker's number, by its meta.properties
 	Ottla       []string  `json:"ottla,omitempty"` // data directories of Ottla
+	// DataDirs are the data directories of Kafka, known by the files that a broker keeps next to its partitions.
+	DataDirs []DataDir `json:"data_dirs,omitempty"`
+	// Names counts the transactional ids and consumer groups in text logs and in the coordinators' topics.
+	Names []evidence.Tally `json:"names,omitempty"`
+}
+
+// DataDir is one of a broker's log.dirs.
+type DataDir struct {
+	Path string `json:"path"`
+	// Missing is how many of the partitions that its checkpoint lists were not among the inputs.
+	Missing int `json:"missing_partitions"`
 }
 
 // Given is what the administrator said on the command line.
@@ -134,6 +145,7 @@ type Histogram struct {
 	// Cut is set if something is missing: the counts are lower bounds.
 	Cut bool `json:"cut,omitempty"`
 
+	excerpt bool   // lines are missing, so a class without a line may still have objects
 	why     string // it is cut
 	unclear string // the line before it that is like a date, but cannot be read for certain
 }
@@ -169,6 +181,9 @@ type Producers struct {
 	EpochZero int64 `json:"epoch_zero"`
 	// OneBatch: the last batch is the first one too (it began at sequence 0, in epoch 0).
 	OneBatch int64 `json:"one_batch"`
+	// OneCommit have ended their first transaction under transaction version 2, and written nothing since. The marker
+	// raised their epoch to 1 and removed their batches, so OneBatch does not count them.
+	OneCommit int64 `json:"one_commit"`
 	// SequenceZero: the last sequence is 0, one record was all they ever wrote.
 	SequenceZero int64 `json:"sequence_zero"`
 	// Transactional were seen in a transaction or ended by a coordinator.
@@ -212,6 +227,17 @@ type Segments struct {
 	PIDMax        int64   `json:"pid_max"`
 	BatchesMedian float64 `json:"batches_median"` // of the newborn producers
 	LifeMedian    float64 `json:"life_median_seconds"`
+	// NewTransactional is like Newborn, for producers with a transactional id. A reused id has a higher epoch, so each
+	// of them has a new one. BornMin and the medians cover both kinds.
+	NewTransactional int64 `json:"new_transactional"`
+	// BornMax is the time of the first batch of the last new producer.
+	BornMax int64 `json:"born_max_ms,omitempty"`
+	// Unsaved counts the producers that the newest snapshot lacks, by the time from their last write to TimeMax, in the
+	// classes of evidence.AgeLimits.
+	Unsaved [9]int64 `json:"unsaved_ages"`
+	// From and To are the offsets between which the log was read without a gap. From is -1 if its end was not read.
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
 	// Past has since when new producers keep coming; nil if there is none.
 	Past *evidence.Past `json:"past,omitempty"`
 }
@@ -233,6 +259,8 @@ type Block struct {
 type LoggedPartition struct {
 	Name   string `json:"name"` // topic-partition
 	Points []Point
+	// Offset is that of the last point's snapshot.
+	Offset int64 `json:"offset,omitempty"`
 }
 
 // TextLog is what one text log said. Its times have no zone and are taken as UTC.

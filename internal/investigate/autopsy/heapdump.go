@@ -363,7 +363,7 @@ func (c *census) touch(id uint64) {
 
 // entry reads an entry's own fields; what is in its batches is not known here.
 func (h *heap) entry(i instance) entry {
-	e := entry{lastOffset: -1, coordinatorEpoch: -1, txnFirstOffset: -1, timestamp: -1}
+	e := entry{lastOffset: -1, coordinatorEpoch: -1, txnFirstOffset: -1, timestamp: -1, batchesApart: true}
 	e.pid, _ = i.long("producerId")
 	e.epoch = i.short("producerEpoch")
 	if n, ok := i.int("coordinatorEpoch"); ok {

@@ -282,10 +282,11 @@ func (p *histogramParser) end() {
 	if p.cur == nil {
 		return
 	}
+	p.cur.excerpt = p.sum.Objects < p.cur.Total.Objects/10*9 // people keep the first lines, and spreadsheets round
 	switch {
 	case !p.total:
 		p.cur.Total, p.cur.Cut, p.cur.why = p.sum, true, "it has no Total line"
-	case p.cur.Entries().Objects == 0 && p.sum.Objects < p.cur.Total.Objects/10*9: // people keep the first lines, and spreadsheets round
+	case p.cur.Entries().Objects == 0 && p.cur.excerpt:
 		p.cur.Cut, p.cur.why = true, "its lines do not add up to its Total, and none of them is of producers"
 	}
 	uptime := time.Duration(0)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"ottla/internal/investigate/diagnose"
 )
@@ -13,12 +14,16 @@ import (
 // than a log.
 type holding struct {
 	Suspect
-	sample   *Producers // of its entries
-	segments *Segments
-	offset   int64 // up to which its log goes at least; -1: not known
-	first    Point // the oldest that logs say of it; the newest is last
-	last     Point
-	logged   bool // nothing but logs counts its entries
+	sample       *Producers // of its entries
+	sampled      int64      // entries that sample stands for
+	once         float64    // share of them that were used once
+	segments     *Segments
+	offset       int64 // up to which its log goes at least; -1: not known
+	first        Point // the oldest that logs say of it; the newest is last
+	last         Point
+	logged       bool  // nothing but logs counts its entries
+	current      bool  // as Partition.current
+	loggedOffset int64 // of the snapshot that last was counted in
 }
 
 // holdings are the partitions with entries, the largest first, and how many entries of others a broker has forgotten by now.
@@ -43,23 +48,24 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 			get(name).fromDump(&e.Dumps[i], p)
 		}
 	}
-	oldest := oldestAlive(e, life)
+	stay := stayOf(life)
+	oldest := oldestAlive(e, stay)
 	for i := range e.Partitions {
 		p := &e.Partitions[i]
 		if p.lastWrite() < oldest {
-			expired += p.entries()
+			expired += p.entries(stay)
 			continue
 		}
 		name := p.Dir
 		if p.Topic != "" {
 			name = fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 		}
-		get(name).fromFiles(p)
+		get(name).fromFiles(p, stay)
 	}
 	for i := range e.Logs {
 		for _, p := range e.Logs[i].Partitions {
 			if len(p.Points) > 0 {
-				get(p.Name).fromLog(e.Logs[i].Path, p.Points)
+				get(p.Name).fromLog(e.Logs[i].Path, p)
 			}
 		}
 	}
@@ -106,28 +112,73 @@ func (p *Partition) snapshot() (last *Snapshot) {
 	return last
 }
 
-func (p *Partition) entries() int64 {
-	if s := p.snapshot(); s != nil {
+// saved returns the offset of the newest snapshot, or 0 without one. If the snapshot's name has no offset, any producer
+// may be in it.
+func (p *Partition) saved() int64 {
+	s := p.snapshot()
+	switch {
+	case s == nil:
+		return 0
+	case s.Offset < 0:
+		return math.MaxInt64
+	}
+	return s.Offset
+}
+
+// current reports whether the files show all of the partition's entries: the log was read from the newest snapshot to
+// its end. A snapshot alone can be days old.
+func (p *Partition) current() bool {
+	if s := p.snapshot(); s != nil && s.Damaged != "" {
+		return false
+	}
+	g := p.Segments
+	return g != nil && g.From >= 0 && g.From <= p.saved() && p.saved() <= g.To
+}
+
+// entries is the number of entries at the partition's last write: those of the snapshot and those that came after it,
+// without the ones that have been idle for longer than stay.
+func (p *Partition) entries(stay time.Duration) int64 {
+	s, g := p.snapshot(), p.Segments
+	switch {
+	case s == nil && g == nil:
+		return 0
+	case g == nil:
 		return s.Entries
 	}
-	return p.Segments.Producers
+	expired := func(ages [9]int64, limit, oldest int64) int64 {
+		return younger(ages, math.MaxInt64, oldest) - younger(ages, limit, oldest)
+	}
+	if s == nil {
+		return g.Producers - expired(g.Unsaved, stay.Milliseconds(), g.TimeMax-g.TimeMin)
+	}
+	n := s.Entries + younger(g.Unsaved, stay.Milliseconds(), g.TimeMax-g.TimeMin)
+	if c := s.Content; c != nil && g.TimeMax > c.TimeMax {
+		n -= expired(c.Ages, stay.Milliseconds()-(g.TimeMax-c.TimeMax), c.TimeMax-c.TimeMin)
+	}
+	// A producer that is still writing looks expired in an old snapshot.
+	return max(n, min(g.Producers-g.began(), s.Entries))
 }
 
 // oldestAlive is the time before which a partition's last write lies so long ago that its entries are gone, ms since 1970: a broker
 // drops them while it runs and when it loads a snapshot (ProducerStateManager.removeExpiredProducers, loadFromSnapshot). It is
 // measured from the newest write of all partitions, since the broker may be dead for long.
-func oldestAlive(e *Evidence, life diagnose.StateLife) int64 {
-	newest := int64(0)
+func oldestAlive(e *Evidence, stay time.Duration) int64 {
+	return max(0, newestWrite(e)-stay.Milliseconds())
+}
+
+// newestWrite returns the time of the last write to any partition, in ms since 1970, or 0 if that is unknown.
+func newestWrite(e *Evidence) (newest int64) {
 	for i := range e.Partitions {
 		if last := e.Partitions[i].lastWrite(); last < math.MaxInt64 {
 			newest = max(newest, last)
 		}
 	}
-	seconds := max(life.Stay().Seconds(), life.Longest)
-	if seconds > float64(newest)/1000 {
-		return 0
-	}
-	return newest - int64(seconds*1000)
+	return newest
+}
+
+// stayOf returns the longest time that an entry stays on the heap, of all the versions that the broker may have.
+func stayOf(life diagnose.StateLife) time.Duration {
+	return max(life.Stay(), time.Duration(life.Longest*float64(time.Second)))
 }
 
 func (h *holding) pids(p *Producers, how string) {
@@ -148,6 +199,7 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 		return
 	}
 	h.Entries, h.Source, h.LowerBound, h.sample = p.Entries, "heap dump "+d.Path, false, p.Sample
+	h.sampled = p.Entries
 	how := "all its entries in the heap dump"
 	if p.Sample != nil && p.Sample.Entries < p.Entries {
 		how = fmt.Sprintf("%d entries of the heap dump, picked evenly", p.Sample.Entries)
@@ -155,22 +207,40 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	h.pids(p.Sample, how)
 	if p.Sample != nil && p.Sample.OneBatch >= 0 && p.Sample.Entries > 0 {
 		// After a restart every entry has one batch; how many began at sequence 0 is known of all together.
-		h.SingleUse = min(float64(p.Sample.OneBatch)/float64(p.Sample.Entries), float64(d.FirstBatches)/float64(max(1, d.All.Entries)))
-		h.SingleOf, h.SingleHow = p.Sample.Entries, "entries with one batch, begun at sequence 0, in the heap dump"
+		n := float64(p.Sample.Entries)
+		h.once = min(float64(p.Sample.OneBatch)/n, float64(d.FirstBatches)/d.withBatches()) + float64(p.Sample.OneCommit)/n
+		h.SingleUse, h.SingleOf, h.SingleHow = h.once, p.Sample.Entries, "entries of the heap dump with one batch or one transaction"
 	}
 }
 
-func (h *holding) fromFiles(p *Partition) {
-	h.Topic, h.Partition, h.segments = p.Topic, p.Partition, p.Segments
+// withBatches estimates how many entries have a batch. It returns at least 1.
+func (d *Dump) withBatches() float64 {
+	n := float64(d.All.Entries)
+	for i := range d.Partitions {
+		if c := d.Partitions[i].Sample; c != nil && c.Entries > 0 {
+			n -= float64(d.Partitions[i].Entries) * float64(c.OneCommit) / float64(c.Entries)
+		}
+	}
+	return max(n, 1)
+}
+
+func (h *holding) fromFiles(p *Partition, stay time.Duration) {
+	h.Topic, h.Partition, h.segments, h.current = p.Topic, p.Partition, p.Segments, p.current()
 	if last := p.snapshot(); last != nil {
 		h.offset = last.Offset
 		if h.Entries < 0 {
-			h.Entries, h.Source, h.LowerBound = last.Entries, "snapshot "+last.Path, last.Damaged != ""
+			h.Entries, h.Source, h.LowerBound = p.entries(stay), "snapshot "+last.Path, !p.current()
+			if h.Entries != last.Entries {
+				h.Source += " and the segments after it"
+			}
 		}
 		h.fromSnapshot(last)
 	}
-	if p.Segments != nil {
-		h.fromSegments(p.Segments, p.Dir)
+	if p.Segments != nil && p.Segments.Idempotent > 0 {
+		if h.Entries < 0 {
+			h.Entries, h.Source, h.LowerBound = p.entries(stay), "producer ids in the segments of "+p.Dir, !p.current()
+		}
+		h.fromSegments(p.Segments)
 	}
 }
 
@@ -182,46 +252,44 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 	if c == nil || c.Entries == 0 {
 		return
 	}
+	once := float64(c.OneBatch+c.OneCommit) / float64(c.Entries)
 	if h.sample == nil {
-		h.sample = c
+		h.sample, h.sampled, h.once = c, c.Entries, once
 	}
 	h.pids(c, "snapshot "+last.Path)
-	h.SingleUse, h.SingleOf, h.SingleHow = float64(c.OneBatch)/float64(c.Entries), c.Entries, "entries of the snapshot whose only batch began at sequence 0"
+	h.SingleUse, h.SingleOf, h.SingleHow = once, c.Entries, "entries of the snapshot with one batch or one transaction"
 	if span := c.TimeMax - c.TimeMin; span >= 1000 && c.Entries >= singleLeast && h.SingleUse >= 0.5 {
 		h.PerSecond, h.PerSecondHow = float64(c.Entries-c.Future)/(float64(span)/1000), "single-use entries over the time of their writes"
 	}
 }
 
-func (h *holding) fromSegments(g *Segments, dir string) {
-	if g.Idempotent == 0 {
-		return
-	}
-	if h.Entries < 0 {
-		h.Entries, h.Source, h.LowerBound = g.Producers, "producer ids in the segments of "+dir, true
-	}
+func (h *holding) fromSegments(g *Segments) {
 	if h.PIDHow == "" {
 		h.PIDMin, h.PIDMax, h.PIDHow = g.PIDMin, g.PIDMax, "batch headers"
 		h.First, h.Last = msTime(g.TimeMin), msTime(g.TimeMax)
+	} else if g.Unsaved != [9]int64{} { // they are newer than the snapshot
+		h.PIDMax, h.Last = max(h.PIDMax, g.PIDMax), msTime(max(h.Last.UnixMilli(), g.TimeMax))
 	}
 	if h.SingleUse < 0 || g.Producers >= singleLeast {
-		h.SingleUse, h.SingleOf, h.SingleHow = float64(g.Newborn)/float64(max(1, g.Producers)), g.Producers, "producers whose first batch is in the segments"
+		h.SingleUse, h.SingleOf, h.SingleHow = float64(g.began())/float64(max(1, g.Producers)), g.Producers, "producers whose first batch is in the segments"
 	}
-	if span := g.TimeMax - g.TimeMin; span >= 1000 && g.Newborn > 0 {
-		h.PerSecond, h.PerSecondHow = float64(g.Newborn)/(float64(span)/1000), "newborn producers in the segments over their time"
+	if span := g.TimeMax - g.TimeMin; span >= 1000 && g.began() > 0 {
+		h.PerSecond, h.PerSecondHow = float64(g.began())/(float64(span)/1000), "new producers in the segments over their time"
 	}
 }
 
-func (h *holding) fromLog(path string, points []Point) {
+func (h *holding) fromLog(path string, p *LoggedPartition) {
 	if h.Topic == "" {
 		h.Topic, h.Partition = partitionFromDir(h.Name)
 	}
-	first, last := points[0], points[len(points)-1]
+	first, last := p.Points[0], p.Points[len(p.Points)-1]
 	if h.first.At.IsZero() || first.At.Before(h.first.At) {
 		h.first = first
 	}
 	if !last.At.Before(h.last.At) { // logs are in the order of their times
 		if h.last = last; h.Entries < 0 || h.Source == "" || h.logged {
 			h.Entries, h.Source, h.logged = last.Entries, "snapshot line of "+path, true
+			h.LowerBound, h.loggedOffset = true, p.Offset
 		}
 	}
 	if h.First.IsZero() || h.logged {

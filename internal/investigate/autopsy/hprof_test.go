@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,6 +21,7 @@ type dumpWriter struct {
 	next   uint64 // address
 	names  map[string]uint64
 	layout map[string][]dumpFieldOf
+	entry  map[string]int64 // overrides fields of each producer entry
 }
 
 type dumpFieldOf struct {
@@ -210,7 +212,9 @@ func (w *dumpWriter) partition(topic string, partition int, pid int64, n, batche
 			elements[b] = w.object(javaLog+"BatchMetadata", 40, map[string]int64{"lastSeq": int64(b), "lastOffset": int64(i), "timestamp": testNow.UnixMilli() - 1000})
 		}
 		deque := w.object("java/util/ArrayDeque", 24, map[string]int64{"elements": int64(w.array(elements)), "tail": int64(batches)})
-		entry := w.object(javaLog+"ProducerStateEntry", 48, map[string]int64{"producerId": pid + int64(i), "lastTimestamp": testNow.UnixMilli() - 1000, "coordinatorEpoch": -1, "batchMetadata": int64(deque)})
+		values := map[string]int64{"producerId": pid + int64(i), "lastTimestamp": testNow.UnixMilli() - 1000, "coordinatorEpoch": -1, "batchMetadata": int64(deque)}
+		maps.Copy(values, w.entry)
+		entry := w.object(javaLog+"ProducerStateEntry", 48, values)
 		key := w.object("java/lang/Long", 24, map[string]int64{"value": pid + int64(i)})
 		table[i*slots/n] = w.object("java/util/HashMap$Node", 32, map[string]int64{"key": int64(key), "value": int64(entry)})
 		if w.seg.Len() > 64<<10 {

@@ -22,6 +22,8 @@ type document struct {
 	Exit     int            `json:"exit"`
 	Sentence string         `json:"sentence"` // the verdict; everything else is its reasons
 	Details  []string       `json:"details,omitempty"`
+	// Holding is a sentence on how much of the heap the state of short-lived clients takes.
+	Holding string `json:"holding,omitempty"`
 
 	Version    Version             `json:"version"`
 	Heap       Heap                `json:"heap"`
@@ -35,6 +37,8 @@ type document struct {
 	// Others are the other things that fill a broker's heap, with what was seen of them, the largest first.
 	Others    []diagnose.HeapCause `json:"differential,omitempty"`
 	NewTopics []TopicMade          `json:"new_topics,omitempty"` // created since the onset, and may be the cause
+	Leftovers []diagnose.Leftover  `json:"leftovers,omitempty"`  // transactional ids and consumer groups
+	Certainty []diagnose.Certainty `json:"certainty,omitempty"`
 	Remedies  []diagnose.Remedy    `json:"remedies,omitempty"`
 	Blind     []diagnose.Blind     `json:"blind,omitempty"`
 	Ledger    []diagnose.Number    `json:"ledger"`
@@ -52,7 +56,7 @@ type Version struct {
 func (v Version) Text() string {
 	switch {
 	case v.Least == "" && v.Most == "":
-		return "of a version that its remains do not tell"
+		return "unknown"
 	case v.Least == v.Most:
 		return v.Least
 	case v.Most == "":
@@ -143,6 +147,7 @@ func (r *Report) document() *document {
 		Schema: SchemaVersion, Tool: e.Tool, At: e.At, Level: v.Level, Exit: v.Exit, Sentence: report.Sentence(v), Details: v.Details,
 		Version: r.files.version, Heap: r.heap, Leaks: v.Suspects, Suspects: r.partitions, SuspectsOf: r.partitionsOf, Who: r.who(), Horsemen: v.Horsemen, Life: v.Life,
 		Others: v.OnHeap, Remedies: v.Remedies, Blind: v.Blind, Ledger: v.Ledger, Evidence: e,
+		Holding: v.Holding, Leftovers: v.Leftovers, Certainty: v.Certainty,
 		Births: Births{Known: v.Births.Known, PerSecond: v.Births.PerSecond, How: v.Births.How, Ever: v.Births.Ever},
 	}
 	if v.Onset.Known {

@@ -112,9 +112,9 @@ Total     180000000     9800000000
 	if r.Heap.BatchesPerEntry < 0.99 || r.Heap.BatchesPerEntry > 1 || r.Horsemen[0].Status != diagnose.Found {
 		t.Errorf("%.3f batches per entry, H1 %s", r.Heap.BatchesPerEntry, r.Horsemen[0].Status)
 	}
-	for _, want := range []string{"33.5 million", "used once", "GiB"} {
-		if !strings.Contains(r.Sentence, want) {
-			t.Errorf("%q lacks %q", r.Sentence, want)
+	for _, want := range []string{"33.5 million", "only one batch", "GiB"} {
+		if !strings.Contains(r.text(), want) {
+			t.Errorf("%q lacks %q", r.text(), want)
 		}
 	}
 }
@@ -160,8 +160,8 @@ func TestGrowthWithinAMinute(t *testing.T) {
 		level             diagnose.Level
 		says              string
 	}{
-		"leak":              {300, 33_000, 34_000, "test", diagnose.Armed, "entries of producers grew from 300 to 33,000 in 25 seconds: 1,308 a second; 33,000 entries take 8.35 MiB, 0.1 % of the heap of 6 GiB. If that goes on, a heap of 6 GiB is full in"},
-		"times of files":    {2000, 6800, 10_000, fileTime, diagnose.Armed, "192 a second, if the files are as far apart as the looks at the heap"},
+		"leak":              {300, 33_000, 34_000, "test", diagnose.Armed, "33,000 producer entries take 8.35 MiB, 0.1 % of the 6 GiB heap. At least 1,308 new entries a second. If that continues, a heap of 6 GiB is full in"},
+		"times of files":    {2000, 6800, 10_000, fileTime, diagnose.Armed, "The times are those of the files"},
 		"many batches each": {2000, 6800, 34_000, "test", diagnose.Armed, "grew from 2,000 to 6,800"},
 		"some applications": {300, 900, 900, "test", diagnose.Healthy, ""},
 		"few of many":       {90_000, 91_500, 400_000, "test", diagnose.Healthy, ""},
@@ -171,7 +171,7 @@ func TestGrowthWithinAMinute(t *testing.T) {
 			histogramAt(testNow, c.to, c.batches, 1<<30), histogramAt(testNow.Add(-25*time.Second), c.from, c.from, 1<<30)}}
 		e.Histograms[0].AtHow, e.Histograms[1].AtHow = c.how, c.how
 		r := checkReport(t, e)
-		if got := r.Sentence + " " + strings.Join(r.Details, " "); r.Level != c.level || !strings.Contains(got, c.says) || c.says == "" && strings.Contains(got, "grew") {
+		if got := r.text(); r.Level != c.level || !strings.Contains(got, c.says) || c.says == "" && strings.Contains(got, "grew") {
 			t.Errorf("%s: %s: %s %q, want %s %q", name, r.Level, r.Sentence, got, c.level, c.says)
 		}
 		if r.Heap.UntilFull != -1 {
@@ -204,10 +204,10 @@ func TestRotatedLogs(t *testing.T) {
 func TestExpiredSnapshots(t *testing.T) {
 	partition := func(topic string, n int64, last time.Time) Partition {
 		c := &Producers{Entries: n, PIDMax: n, EpochZero: n, OneBatch: n, TimeMin: last.Add(-2 * time.Hour).UnixMilli(), TimeMax: last.UnixMilli()}
-		return Partition{Dir: topic, Topic: topic, Snapshots: []Snapshot{{Entries: n, Opened: true, Content: c}}}
+		return Partition{Dir: topic, Topic: topic, Snapshots: []Snapshot{{Entries: n, Opened: true, Content: c}}, Segments: &Segments{}}
 	}
 	judge := func(version string, age time.Duration) *document {
-		return checkReport(t, &Evidence{At: testNow, Given: Given{HeapBytes: 128 << 20, Version: version}, OneBatchIDs: 400_000,
+		return checkReport(t, &Evidence{At: testNow, Given: Given{HeapBytes: 128 << 20, Version: version}, OneBatchIDs: 400_000, DataDirs: []DataDir{{}},
 			Partitions: []Partition{partition("old", 400_000, testNow.Add(-age)), partition("shop", 10, testNow)}})
 	}
 	day := 24 * time.Hour
@@ -219,7 +219,7 @@ func TestExpiredSnapshots(t *testing.T) {
 		{"", 2 * day, diagnose.Storm}, {"", 8 * day, diagnose.Healthy}} {
 		r := judge(c.version, c.age)
 		gone := c.level == diagnose.Healthy
-		if r.Level != c.level || gone != (r.Heap.Entries == 10) || gone != strings.Contains(strings.Join(r.Details, " "), "Not counted: 400,000 entries") {
+		if r.Level != c.level || gone != (r.Heap.Entries == 10) || gone != strings.Contains(strings.Join(r.Details, " "), "400,000 entries are not counted") {
 			t.Errorf("Kafka %q, %s old: %s: %s %q", c.version, c.age, r.Level, r.Sentence, r.Details)
 		}
 	}
@@ -249,30 +249,30 @@ func TestLevels(t *testing.T) {
 	future := *burst
 	future.Future, future.FutureMax = 5, testNow.Add(1000*time.Hour).UnixMilli()
 	snap := func(c Producers) Evidence {
-		return Evidence{OneBatchIDs: c.OneBatch, Partitions: []Partition{{Dir: "a-0", Topic: "a", Snapshots: []Snapshot{{Entries: c.Entries, Opened: true, Content: &c}}}}}
+		return Evidence{OneBatchIDs: c.OneBatch, DataDirs: []DataDir{{}}, Partitions: []Partition{{Dir: "a-0", Topic: "a", Segments: &Segments{}, Snapshots: []Snapshot{{Entries: c.Entries, Opened: true, Content: &c}}}}}
 	}
 	for name, c := range map[string]struct {
 		e     Evidence
 		level diagnose.Level
 		says  string
 	}{
-		"nothing":           {Evidence{}, diagnose.Inconclusive, "no entry of a producer was seen"},
+		"nothing":           {Evidence{}, diagnose.Inconclusive, "no count of producer entries"},
 		"few entries":       {Evidence{Histograms: []Histogram{histogramAt(testNow, 300, 300, 1<<30)}}, diagnose.Healthy, "no producer leak"},
-		"one look":          {Evidence{Histograms: []Histogram{histogramAt(testNow, 30_000, 30_000, 1<<30)}}, diagnose.Inconclusive, "a second histogram an hour later would tell"},
+		"one look":          {Evidence{Histograms: []Histogram{histogramAt(testNow, 30_000, 30_000, 1<<30)}}, diagnose.Inconclusive, "a second histogram from an hour later"},
 		"no entries":        {Evidence{Histograms: []Histogram{histogramAt(testNow, 0, 0, 1<<30)}}, diagnose.Healthy, "no producer leak"},
 		"many long-lived":   {Evidence{Histograms: []Histogram{histogramAt(testNow, 5_000_000, 24_000_000, 3<<30)}}, diagnose.Armed, "5 million"},
-		"many single-use":   {Evidence{Histograms: []Histogram{histogramAt(testNow, 5_000_000, 5_000_000, 3<<30)}}, diagnose.Storm, "used once"},
-		"connections":       {Evidence{Histograms: []Histogram{fill("org.apache.kafka.common.network.KafkaChannel", 60_000)}}, diagnose.Healthy, "it is connections"},
+		"many single-use":   {Evidence{Histograms: []Histogram{histogramAt(testNow, 5_000_000, 5_000_000, 3<<30)}}, diagnose.Storm, "only one batch"},
+		"connections":       {Evidence{Histograms: []Histogram{fill("org.apache.kafka.common.network.KafkaChannel", 60_000)}}, diagnose.Healthy, "60,000 connections take"},
 		"sensors":           {Evidence{Histograms: []Histogram{fill("org.apache.kafka.common.metrics.Sensor", 900_000)}}, diagnose.Healthy, "metric sensors"},
-		"transactional ids": {Evidence{Histograms: []Histogram{fill("kafka.coordinator.transaction.TransactionMetadata", 4_000_000)}}, diagnose.Armed, "transactional ids"},
+		"transactional ids": {Evidence{Histograms: []Histogram{fill("kafka.coordinator.transaction.TransactionMetadata", 4_000_000)}}, diagnose.Storm, "a leak of transactional ids"},
 		"rolling restart":   {snap(*burst), diagnose.Healthy, "no producer leak"},
-		"future timestamps": {snap(future), diagnose.Armed, "dated up to"},
-		"ottla":             {Evidence{Ottla: []string{"d"}}, diagnose.Healthy, "no danger"},
+		"future timestamps": {snap(future), diagnose.Armed, "dated in the future"},
+		"ottla":             {Evidence{Ottla: []string{"d"}}, diagnose.Healthy, "not at risk"},
 	} {
 		c.e.At = testNow
 		r := checkReport(t, &c.e)
-		if r.Level != c.level || !strings.Contains(r.Sentence, c.says) {
-			t.Errorf("%s: %s: %s", name, r.Level, r.Sentence)
+		if r.Level != c.level || !strings.Contains(r.text(), c.says) {
+			t.Errorf("%s: %s: %s", name, r.Level, r.text())
 		}
 	}
 }
@@ -326,13 +326,13 @@ func TestSegmentsAlone(t *testing.T) {
 		Files: 1, Batches: 600_000, Idempotent: 600_000, Producers: 600_000, Newborn: 600_000, Sampled: 16, PIDMin: 1, PIDMax: 600_000, BatchesMedian: 1,
 		TimeMin: testNow.UnixMilli() - 7_200_000, TimeMax: testNow.UnixMilli()}}}}
 	r := checkReport(t, e)
-	if r.Level != diagnose.Storm || r.Horsemen[3].Status != diagnose.Found || !r.Heap.LowerBound || !strings.Contains(r.Sentence, "at least 600,000") {
+	if r.Level != diagnose.Storm || r.Horsemen[3].Status != diagnose.Found || !r.Heap.LowerBound || !strings.Contains(r.Holding, "At least 600,000") {
 		t.Errorf("%s: %s; %+v", r.Level, r.Sentence, r.Horsemen[3])
 	}
 	if r.Births.PerSecond < 83 || r.Births.PerSecond > 84 {
 		t.Errorf("%.1f births a second, want 83.3", r.Births.PerSecond)
 	}
-	e.Partitions[0].Segments.Transactional, e.Partitions[0].Segments.Newborn, e.OneBatchIDs = 600_000, 0, 0
+	e.Partitions[0].Segments.Transactional, e.Partitions[0].Segments.Newborn, e.OneBatchIDs, e.DataDirs = 600_000, 0, 0, []DataDir{{}}
 	if r = checkReport(t, e); r.Horsemen[3].Status != diagnose.Absent || r.Horsemen[0].Status != diagnose.Absent {
 		t.Errorf("transactional producers: %+v", r.Horsemen)
 	}
@@ -351,7 +351,7 @@ func TestScala213(t *testing.T) {
 func TestHeapThatCannotBe(t *testing.T) {
 	e := &Evidence{At: testNow, Given: Given{HeapBytes: 64 << 20}, Histograms: []Histogram{histogramAt(testNow, 200_000, 200_000, 140<<20)}}
 	r := checkReport(t, e)
-	if r.Heap.Max != 140<<20 || r.Heap.Share > 1 || !strings.Contains(strings.Join(r.Details, " "), "The heap cannot be of 64 MiB (given): the objects on it take 140 MiB") {
+	if r.Heap.Max != 140<<20 || r.Heap.Share > 1 || !strings.Contains(strings.Join(r.Details, " "), "The heap size of 64 MiB (given) is too small for its objects, which take 140 MiB") {
 		t.Errorf("%+v: %q", r.Heap, r.Details)
 	}
 	if e.Given.HeapBytes = 1 << 30; len(checkReport(t, e).Details) >= len(r.Details) {
@@ -376,7 +376,7 @@ func TestStartedAfterOutOfMemory(t *testing.T) {
 			e.Logs = append(e.Logs, *log)
 		}
 		r := checkReport(t, e)
-		told := strings.Contains(strings.Join(r.Details, " "), "It had run out of memory at 2026-11-30 08:00 UTC")
+		told := strings.Contains(strings.Join(r.Details, " "), "The broker had run out of memory at 2026-11-30 08:00 UTC")
 		if r.Heap.Died != (c.at > 0) || r.Heap.Died && r.Heap.DiedAt.Hour() != c.at || told != (c.at == 0) {
 			t.Errorf("%q: died %v at %s; %q", c.logs, r.Heap.Died, r.Heap.DiedAt, r.Details)
 		}
@@ -387,7 +387,7 @@ func TestStartedAfterOutOfMemory(t *testing.T) {
 func TestMoreThanTheHeap(t *testing.T) {
 	c := &Producers{Entries: 10_000_000, PIDMax: 10_000_000, EpochZero: 10_000_000, OneBatch: 10_000_000, TimeMin: testNow.Add(-20 * time.Hour).UnixMilli(), TimeMax: testNow.UnixMilli()}
 	e := &Evidence{At: testNow, Given: Given{HeapBytes: 1 << 30}, OneBatchIDs: c.OneBatch, Partitions: []Partition{{Dir: "a-0", Topic: "a", Snapshots: []Snapshot{{Entries: c.Entries, Opened: true, Content: c}}}}}
-	if r := checkReport(t, e); r.Heap.Share < 2 || !strings.Contains(r.Sentence, ", more than the heap of 1 GiB") {
+	if r := checkReport(t, e); r.Heap.Share < 2 || !strings.Contains(r.Holding, ", more than the 1 GiB heap") {
 		t.Errorf("%.2f: %s", r.Heap.Share, r.Sentence)
 	}
 }

@@ -21,11 +21,12 @@ func (r *reader) partitions() error {
 		p.Topic, p.Partition = partitionFromDir(dir)
 		p.Snapshots = r.readSnapshots(files.snapshots)
 		if len(files.segments) > 0 {
-			p.Segments = r.readSegments(files.segments)
+			p.Segments = r.readSegments(files.segments, &p)
 		}
 		delete(r.dirs, dir)
 		r.out.Partitions = append(r.out.Partitions, p)
 	}
+	r.checkDataDirs()
 	return nil
 }
 
@@ -92,19 +93,24 @@ func (r *reader) openSnapshot(f *file, s *Snapshot, newest bool) {
 }
 
 // readSegments reads the headers of a partition's segments, the newest first, up to the partition's budget.
-func (r *reader) readSegments(files []*file) *Segments {
+func (r *reader) readSegments(files []*file, p *Partition) *Segments {
 	sort.SliceStable(files, func(i, j int) bool { return filepath.Base(files[i].path) > filepath.Base(files[j].path) })
 	s := newSegmentTally()
-	s.FilesOf = len(files)
+	s.FilesOf, s.saved, s.names = len(files), p.saved(), r.stored.ofTopic(p.Topic)
 	for _, f := range files {
 		s.BytesOf += f.size
 	}
 	left := min(int64(segmentBudget), segmentsBudget-r.segments)
+	whole := true // so far, each segment was read from its start to its end
 	for _, f := range files {
 		if left <= 0 {
 			break
 		}
-		covered, err := r.readSegment(f, s, left)
+		covered, since, err := r.readSegment(f, s, left)
+		if whole && since >= 0 {
+			s.From = since
+		}
+		whole = whole && since >= 0 && since == offsetFromName(filepath.Base(f.path))
 		left -= covered
 		r.segments += covered
 		if err != nil {
@@ -114,6 +120,9 @@ func (r *reader) readSegments(files []*file) *Segments {
 		if f.mod.After(s.ModTime) {
 			s.ModTime = f.mod
 		}
+	}
+	if s.names != nil && (!whole || s.Files < s.FilesOf) {
+		s.names.partial = true
 	}
 	for pid, p := range s.pids {
 		if p.born {

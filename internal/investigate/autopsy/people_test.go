@@ -66,7 +66,7 @@ func TestCutHistogramHidesNothing(t *testing.T) {
 			t.Errorf("%s: %d entries: %s", name, r.Heap.Entries, r.Sentence)
 		}
 	}
-	if r := checkReport(t, &Evidence{At: testNow, Histograms: []Histogram{cut}}); r.Level != diagnose.Inconclusive || !strings.Contains(r.Sentence, "no entry of a producer was seen") {
+	if r := checkReport(t, &Evidence{At: testNow, Histograms: []Histogram{cut}}); r.Level != diagnose.Inconclusive || !strings.Contains(r.Holding, "no count of producer entries") {
 		t.Errorf("nothing else: %s: %s", r.Level, r.Sentence)
 	}
 }

@@ -135,6 +135,11 @@ type reader struct {
 	points    int64    // kept of all text logs
 	clients   int      // the same
 	once      distinct // producers that wrote one batch, of all partitions
+	// logged and stored are the names in text logs, and those in the coordinators' topics.
+	logged, stored coordinated
+	// listed has the partitions in the checkpoint of each data directory.
+	listed      map[string][]string
+	listedBytes int64
 }
 
 // partitionFiles are the files of one directory that belong to a partition, gathered before they are read.
@@ -304,9 +309,10 @@ func (r *reader) file(f *file, walked bool) error {
 		return err
 	}
 	name := filepath.Base(f.path)
-	if walked && accessory.MatchString(name) && !strings.HasSuffix(name, ".checkpoint") && (f.rest == nil || name != "catalog.log") {
+	if (walked || ofDataDir(name)) && accessory.MatchString(name) && !strings.HasSuffix(name, ".checkpoint") && (f.rest == nil || name != "catalog.log") {
 		f.kind = KindAccessory
 		r.out.read++
+		r.dataDirFile(f, name)
 		if name == "meta.properties" && r.out.Node == "" {
 			text, _ := readHead(f, headBytes) // without it the number is not known
 			if m := nodeID.FindSubmatch(text); m != nil {
@@ -401,7 +407,7 @@ func recognise(head []byte, f *file) Kind {
 		return KindSnapshot
 	}
 	if h, err := batch.DecodeHeader(head); err == nil && h.Size() < 1<<31 {
-		if strings.HasPrefix(filepath.Base(filepath.Dir(f.path)), "__cluster_metadata-") || isMetadataLog(head) {
+		if strings.HasPrefix(filepath.Base(filepath.Dir(f.path)), metadataTopic+"-") || isMetadataLog(head) {
 			return KindMetadata
 		}
 		return KindSegment

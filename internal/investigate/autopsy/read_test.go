@@ -183,7 +183,7 @@ func TestSuccessiveSnapshots(t *testing.T) {
 	if s := r.Suspects[0]; s.Entries != 4000 || s.SingleUse != 1 || s.PerSecond < 0.99 || s.PerSecond > 1.01 || s.PIDMin != 0 || s.PIDMax != 3999 {
 		t.Errorf("%+v", s)
 	}
-	if r.Level != diagnose.Armed || r.Horsemen[0].Status != diagnose.Found || !strings.Contains(r.Sentence, "a new producer for each write to payments.audit") {
+	if r.Level != diagnose.Armed || r.Horsemen[0].Status != diagnose.Found || !strings.Contains(r.text(), "a new producer for each write") {
 		t.Errorf("%s: %s", r.Level, r.Sentence)
 	}
 }
@@ -196,8 +196,11 @@ func TestFanOutIsNoLeak(t *testing.T) {
 		for pid := range int64(30) {
 			entries = append(entries, entry{pid: pid, lastOffset: pid, timestamp: testNow.UnixMilli() - int64(partition)*3_600_000, coordinatorEpoch: -1, txnFirstOffset: -1})
 		}
-		writeFile(t, buildSnapshot(entries...), dir, "metrics-"+string(rune('0'+partition/10))+string(rune('0'+partition%10)), "00000000000000000030.snapshot")
+		name := "metrics-" + string(rune('0'+partition/10)) + string(rune('0'+partition%10))
+		writeFile(t, buildSnapshot(entries...), dir, name, "00000000000000000030.snapshot")
+		writeFile(t, nil, dir, name, "00000000000000000030.log")
 	}
+	writeFile(t, []byte("node.id=1\n"), dir, "meta.properties")
 	if r := checkReport(t, readAll(t, dir)); r.Level != diagnose.Healthy || r.Horsemen[0].Status != diagnose.Absent || r.Heap.Entries != 3000 {
 		t.Errorf("%s: %s; %+v", r.Level, r.Sentence, r.Horsemen[0])
 	}
@@ -218,8 +221,8 @@ func TestOttlaIsNoDanger(t *testing.T) {
 		t.Fatalf("%v %+v", e.Ottla, e.Inputs)
 	}
 	r := checkReport(t, e)
-	if r.Exit != 0 || !strings.Contains(r.Sentence, "no danger") || !strings.Contains(r.Sentence, "a new producer for each write to payments.audit") || len(r.Remedies) != 0 {
-		t.Errorf("%s: %s", r.Level, r.Sentence)
+	if r.Exit != 0 || !strings.Contains(r.Sentence, "not at risk") || !strings.Contains(r.text(), "a new producer for each write") || len(r.Remedies) != 0 {
+		t.Errorf("%s: %s", r.Level, r.text())
 	}
 }
 

@@ -23,6 +23,7 @@ func msTime(ms int64) time.Time {
 // finish puts the evidence in order at the end of reading.
 func (r *reader) finish() {
 	r.out.OneBatchIDs = r.once.count()
+	r.out.Names = r.nameTallies()
 	// Whatever the order of the arguments, the last log is the newest one.
 	slices.SortStableFunc(r.out.Logs, func(a, b TextLog) int { return a.Last.Compare(b.Last) })
 	if r.out.Metadata != nil && len(r.out.Metadata.Configs) == 0 {
@@ -47,9 +48,9 @@ func (r *Report) page() report.Files {
 
 func (r *Report) facts() (out [][2]string) {
 	add := func(name, text string) { out = append(out, [2]string{name, text}) }
-	kafka := "Kafka " + r.files.version.Text()
-	if r.files.version.How != "" {
-		kafka += " (" + r.files.version.How + ")"
+	kafka := "Kafka version unknown"
+	if v := r.files.version; v.How != "" {
+		kafka = fmt.Sprintf("Kafka %s (%s)", v.Text(), v.How)
 	}
 	if len(r.files.e.Ottla) > 0 && len(r.files.e.Histograms) == 0 {
 		add("version", "Ottla, in "+strings.Join(r.files.e.Ottla, ", "))
@@ -70,7 +71,11 @@ func (r *Report) facts() (out [][2]string) {
 		if h.EntryBound {
 			most = "at most "
 		}
-		add("entries", fmt.Sprintf("%s x %s%.0f bytes = %s (%s)", phrase.Count(float64(h.Entries)), most, h.EntryBytes, phrase.Bytes(h.Bytes), h.Source))
+		entries := phrase.Count(float64(h.Entries))
+		if h.LowerBound {
+			entries = "at least " + entries
+		}
+		add("entries", fmt.Sprintf("%s x %s%.0f bytes = %s (%s)", entries, most, h.EntryBytes, phrase.Bytes(h.Bytes), h.Source))
 	}
 	heap := "-Xmx not known"
 	if h.Max > 0 {
@@ -81,7 +86,7 @@ func (r *Report) facts() (out [][2]string) {
 	}
 	add("heap", heap)
 	if r.Births.Ever > 0 {
-		add("ids", fmt.Sprintf("about %s producers were ever made in this cluster", phrase.Count(float64(r.Births.Ever))))
+		add("ids", fmt.Sprintf("this cluster has created about %s producers", phrase.Count(float64(r.Births.Ever))))
 	}
 	if len(h.Sizes) > 0 && h.Entries > 0 && r.Level != diagnose.Healthy {
 		var parts []string
@@ -121,17 +126,20 @@ func (r *Report) partitionTable() report.Table {
 	if more := r.partitionsOf - len(rows); more > 0 && len(rows) > 0 {
 		rows = append(rows, []string{fmt.Sprintf("(and %d more)", more)})
 	}
-	return report.Table{Title: "Where the entries are", Head: []string{"partition", "entries", "share", "bytes", "producer ids", "used once", "births"}, Rows: rows}
+	return report.Table{Title: "Where the entries are", Head: []string{"partition", "entries", "share", "bytes", "producer ids", "used once", "new producers"}, Rows: rows, Details: true}
 }
 
 func (r *Report) otherTable() report.Table {
 	const shown = 6
 	var rows [][]string
-	for i := range r.OnHeap[:min(len(r.OnHeap), shown)] {
+	for i := range r.OnHeap {
 		o := &r.OnHeap[i]
+		if o.Told(r.Verdict) || len(rows) == shown {
+			continue
+		}
 		rows = append(rows, []string{o.Name, phrase.Count(float64(o.Objects)), phrase.Bytes(o.Bytes), phrase.Percent(o.Share), string(o.Status), o.Means})
 	}
-	return report.Table{Title: "What else is on the heap (estimates)", Head: []string{"what", "objects", "bytes", "share", "status", "means"}, Rows: rows}
+	return report.Table{Title: "What else is on the heap (estimates)", Head: []string{"what", "objects", "bytes", "share", "status", "means"}, Rows: rows, Details: true}
 }
 
 // inputTable is what was read, and what could not be.

@@ -3,6 +3,7 @@ package autopsy
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"ottla/internal/investigate/diagnose"
@@ -70,7 +71,7 @@ func (r *remains) heapBeside(v *diagnose.Verdict) Heap {
 	if g := v.Growth; g != nil && !g.Guessed {
 		h.Known, h.PerSecond, h.GrowthHow = true, g.PerSecond, fmt.Sprintf("%s, over %s", g.Source, phrase.SpanInWords(g.Seconds))
 	} else if w.PerSecond > 0 {
-		h.Known, h.PerSecond, h.GrowthHow = true, w.PerSecond, "births in the partitions; what expires meanwhile is not subtracted"
+		h.Known, h.PerSecond, h.GrowthHow = true, w.PerSecond, "new producers in the partitions; expired entries are not subtracted"
 	}
 	if h.Max > 0 {
 		h.UntilFull = w.UntilFull
@@ -102,14 +103,53 @@ func (r *Report) details() (out []string) {
 	for _, d := range v.Details {
 		add(d)
 	}
+	add(f.gap)
+	if len(v.Suspects) == 0 {
+		add(f.loggedHint())
+	}
 	if r.Level != diagnose.Healthy && (len(v.Suspects) > 0 || v.Growth != nil && v.Growth.PerSecond > 0 || r.heap.Share >= heapMatters) {
 		add(f.where())
 	}
+	if r.Level == diagnose.Inconclusive {
+		add(f.wanted())
+	}
 	if f.expired > 0 && f.hist == nil {
-		add(fmt.Sprintf("Not counted: %s entries of partitions without a write for longer than an entry lives here (%s); a broker drops those.",
-			phrase.Count(float64(f.expired)), phrase.Span(max(f.life.Seconds, f.life.Longest))))
+		add(fmt.Sprintf("%s entries are not counted, because their partitions had no write for %s.",
+			phrase.Count(float64(f.expired)), phrase.SpanInWords(max(f.life.Seconds, f.life.Longest))))
 	}
 	return out
+}
+
+// hintEntries is the least number of entries in a partition that loggedHint names.
+const hintEntries = 1_000
+
+// loggedHint returns a sentence on the largest partition whose logged count is close to its number of records, or "".
+// A transaction takes two offsets, one of them for its marker.
+func (r *remains) loggedHint() string {
+	for _, h := range r.partitions {
+		if h.logged && h.Entries >= hintEntries && h.loggedOffset >= h.Entries && h.loggedOffset <= 3*h.Entries {
+			return fmt.Sprintf("%s had %s producers for %s records, which suggests a leak.", h.Name, phrase.Count(float64(h.Entries)), phrase.Count(float64(h.loggedOffset)))
+		}
+	}
+	return ""
+}
+
+// wanted returns a sentence on the input that would decide an inconclusive verdict, or "" if there is none.
+func (r *remains) wanted() string {
+	died := r.crashed()
+	switch {
+	case r.fromHeap && r.gap == "":
+		return ""
+	case r.gap == "" && r.sawPartitions() && died:
+		return "To see what else filled the heap, add the heap dump."
+	case len(r.e.DataDirs) > 0 && died:
+		return "To find out, add the heap dump of the crash."
+	case len(r.e.DataDirs) > 0:
+		return "To find out, add the output of jcmd PID GC.class_histogram."
+	case died:
+		return "To find out, add the heap dump of the crash or the whole data directory."
+	}
+	return "To find out, add the whole data directory or the output of jcmd PID GC.class_histogram."
 }
 
 // where names the topic and the partitions that hold most of the entries.
@@ -160,7 +200,7 @@ func (r *remains) unread() string {
 	case 1:
 		return fmt.Sprintf("Not read: %s: %s.", first.Path, first.Text)
 	}
-	return fmt.Sprintf("%d inputs were not read; the first is %s: %s (-v names all).", n, first.Path, first.Text)
+	return fmt.Sprintf("%d inputs were not read (-v lists them). The first is %s: %s.", n, first.Path, first.Text)
 }
 
 // blind says what could not be seen and what would show it.
@@ -171,21 +211,24 @@ func (r *Report) blind() (out []diagnose.Blind) {
 	}
 	broker, entries := !f.e.ottla(), r.heap.Entries > 0
 	if r.heap.Max == 0 && broker {
-		add("-Xmx", evidence.Skipped, "no input says how large the heap may be: --heap 6g", "the share of the heap, and the date when it is full")
+		add("-Xmx", evidence.Skipped, "no input has the size of the heap; give it with --heap", "the share of the heap, and the time left")
 	}
 	if f.hist == nil && broker {
 		add("heap", evidence.Skipped, "no histogram (jcmd PID GC.class_histogram) and no heap dump was given", "what else is on the heap")
 	}
+	if f.gap != "" {
+		add("count", evidence.Partly, strings.TrimSuffix(f.gap, "."), "the number of entries is a lower bound, which cannot rule out a leak")
+	}
 	if len(r.partitions) == 0 && entries {
-		add("partitions", evidence.Skipped, "a histogram has no names: the log directory, a heap dump or server.log has", "which topic it is")
+		add("partitions", evidence.Skipped, "a histogram has no topic names; add the data directory, a heap dump or server.log", "which topic it is")
 	}
 	if len(f.scan.Tails) == 0 && entries {
-		add("entries", evidence.Skipped, "no entry was looked into: snapshots, segments or a heap dump show them", "how often a producer was used, producer ids, dates")
+		add("entries", evidence.Skipped, "the entries were only counted; add snapshots, segments or a heap dump", "how often each producer was used, its id and its dates")
 	}
 	if !r.heap.Known && entries && broker {
-		why := "one look at one moment: a second histogram an hour later gives the rate"
+		why := "the files are of one moment; add a second histogram from an hour later"
 		if len(f.e.Histograms) > 1 {
-			why = "the histograms have no times of their own, and their files the same: a line with the date before each (date -Is) gives the rate"
+			why = "the histograms have no dates; put the output of date -Is before each"
 		}
 		add("growth", evidence.Skipped, why, "how fast it grows")
 	}

@@ -28,13 +28,20 @@ type remains struct {
 
 	tooSmall  string // says that the heap cannot be of the size that was given or logged; empty: it can
 	recovered string // says that the broker ran out of memory, and was started since; empty: it did not
+
+	started  time.Time // the last start in the logs; zero if they have none
+	fromHeap bool      // the count of entries is that of hist, not the sum of the partitions
+	gap      string    // a sentence on why the count of entries is only a lower bound; empty if it is complete
 }
 
 // remainsOf turns files into the evidence that a scan of a live cluster has. There is one look at each partition; what is in the future of
 // the files counts as in a scan.
 func remainsOf(e *Evidence) *remains {
 	r := &remains{e: e, version: versionOf(e)}
-	r.scan = &evidence.Scan{Schema: evidence.SchemaVersion, Tool: e.Tool, Remains: true, UsedOnce: e.OneBatchIDs}
+	r.scan = &evidence.Scan{Schema: evidence.SchemaVersion, Tool: e.Tool, Remains: true}
+	if len(e.Dumps) == 0 { // the producers of a dump are not among these, so they would be no upper bound
+		r.scan.UsedOnce = e.OneBatchIDs
+	}
 	r.cluster()
 	r.life = diagnose.LifeOf(&r.scan.Cluster, r.scan.Brokers, r.scan.Given)
 	r.partitions, r.expired = holdings(e, r.life)
@@ -42,12 +49,13 @@ func remainsOf(e *Evidence) *remains {
 	r.heapSize()
 	r.addTopics()
 	r.addPartitions()
-	r.addLooks()
-	r.addHeap()
 	r.addClock()
-	r.addClients()
 	r.scan.Ended = r.end()
 	r.scan.Started = r.scan.Ended
+	r.addLooks()
+	r.addHeap()
+	r.addTallies()
+	r.addClients()
 	return r
 }
 
@@ -62,10 +70,10 @@ func (r *remains) cluster() {
 		r.scan.Cluster.Vendor = evidence.VendorOttla
 	}
 	r.scan.Given = evidence.Given{HeapBytes: r.e.Given.HeapBytes, Version: ownVersion(r.e.Given.Version)}
-	configs, started := map[string]evidence.Value{}, time.Time{}
+	configs := map[string]evidence.Value{}
 	for i := range r.e.Logs {
-		if s := r.e.Logs[i].started; s.After(started) {
-			started = s
+		if s := r.e.Logs[i].started; s.After(r.started) {
+			r.started = s
 		}
 	}
 	b := evidence.Broker{Answered: true, Configs: configs}
@@ -83,10 +91,10 @@ func (r *remains) cluster() {
 			at = l.OutFirst
 		}
 		switch {
-		case l.recovered, !at.IsZero() && at.Before(started):
-			r.recovered = fmt.Sprintf("It had run out of memory before (%s), and was started since.", how)
+		case l.recovered, !at.IsZero() && at.Before(r.started):
+			r.recovered = fmt.Sprintf("The broker had run out of memory (%s), and was restarted.", how)
 			if !l.OutFirst.IsZero() {
-				r.recovered = fmt.Sprintf("It had run out of memory at %s (%s), and was started since.", phrase.Clock(l.OutFirst), how)
+				r.recovered = fmt.Sprintf("The broker had run out of memory at %s (%s), and was restarted.", phrase.Clock(l.OutFirst), how)
 			}
 		default:
 			b.Death = &evidence.Death{At: at, How: how}
@@ -112,10 +120,14 @@ func brokerID(configs map[string]evidence.Value) int32 {
 }
 
 // lastHistogram takes the latest look at the heap, if possible one that tells of producers; of equal times the one with most objects.
+// If the broker ran out of memory, a far fuller heap counts more than a later one, which may be from after a restart.
 func (r *remains) lastHistogram() {
 	for i := range r.e.Histograms {
 		h := &r.e.Histograms[i]
 		later := r.hist == nil || h.At.After(r.hist.At) || h.At.Equal(r.hist.At) && h.Total.Objects > r.hist.Total.Objects
+		if r.hist != nil && r.crashed() && max(h.Total.Bytes, r.hist.Total.Bytes)/2 > min(h.Total.Bytes, r.hist.Total.Bytes) {
+			later = h.Total.Bytes > r.hist.Total.Bytes
+		}
 		if r.hist != nil && h.silent() != r.hist.silent() {
 			later = r.hist.silent()
 		}
@@ -145,7 +157,8 @@ func (r *remains) heapSize() {
 		h.Max, h.MaxSource = r.e.Given.HeapBytes, "given"
 	}
 	if h.Max > 0 && h.Used > h.Max {
-		r.tooSmall = fmt.Sprintf("The heap cannot be of %s (%s): the objects on it take %s (%s). It was judged as that large; it may be larger.", phrase.Bytes(float64(h.Max)), h.MaxSource, phrase.Bytes(float64(h.Used)), h.UsedSource)
+		r.tooSmall = fmt.Sprintf("The heap size of %s (%s) is too small for its objects, which take %s (%s). The report uses the larger value.",
+			phrase.Bytes(float64(h.Max)), h.MaxSource, phrase.Bytes(float64(h.Used)), h.UsedSource)
 		h.Max, h.MaxSource = h.Used, "at least: what is on the heap"
 		if r.scan.Given.HeapBytes > 0 {
 			r.scan.Given.HeapBytes = h.Max
@@ -190,9 +203,13 @@ func (m *Metadata) topics() []TopicMade {
 // topic is the name that the partition's entries are counted under: its directory where that is none of a partition.
 func (h *holding) topic() string { return cmp.Or(h.Topic, h.Name) }
 
+// stoppedAfter is how long before the broker's last write a leak must have ended to count as stopped. A dying broker
+// takes no new producers for a while.
+const stoppedAfter = time.Hour
+
 // addPartitions makes of each partition a set, as DescribeProducers answers, and a tail.
 func (r *remains) addPartitions() {
-	id := r.scan.Brokers[0].ID
+	id, newest := r.scan.Brokers[0].ID, msTime(newestWrite(r.e))
 	for _, h := range r.partitions[:min(len(r.partitions), evidence.PartitionsMax)] {
 		p := evidence.Partition{Topic: h.topic(), Index: h.Partition, Leader: id, Replicas: []int32{id}, Start: -1, End: -1, Since: -1}
 		if h.offset > 0 && h.Topic != "" {
@@ -203,6 +220,9 @@ func (r *remains) addPartitions() {
 			r.scan.Sets = append(r.scan.Sets, h.set(id))
 		}
 		if t, seen := h.tail(); seen {
+			if h.current && newest.Sub(t.At) > stoppedAfter { // the broker was still writing to other partitions
+				t.At = newest
+			}
 			r.scan.Tails = append(r.scan.Tails, t)
 		}
 		if past := h.past(r.life); past != nil && len(r.scan.Past) < evidence.PastMax {
@@ -224,22 +244,25 @@ func (h *holding) tail() (evidence.Tail, bool) {
 	t := evidence.Tail{Topic: h.topic(), Partition: h.Partition}
 	n := evidence.Newborn{LeastPID: h.PIDMin, MostPID: h.PIDMax}
 	switch g, c := h.segments, h.sample; {
-	case g != nil && g.Batches > 0 && (c == nil || g.Producers >= max(singleLeast, h.Entries/2)):
+	case h.Topic == offsetsTopic: // transactions commit offsets here, but their producers leak in the topics that they write to
+		return t, false
+	case h.bySegments():
 		t.FirstTime, t.LastTime, t.Batches, t.Idempotent, t.Transactional = g.TimeMin, g.TimeMax, g.Batches, g.Idempotent, g.Transactional
 		t.Control, t.OldFormat, t.Records, t.Bytes, t.Future, t.FutureTime = g.Control, g.OldFormat, g.Records, g.Bytes, g.Future, g.FutureMax
-		t.ProducersLeftOut, t.NewbornLeftOut = g.Producers, g.Newborn
-		n.BatchesMedian, n.LifeMedian = g.BatchesMedian, g.LifeMedian
-		if n.FirstTime = g.BornMin; n.FirstTime == 0 {
-			n.FirstTime = g.TimeMin
+		t.ProducersLeftOut, t.NewbornLeftOut = g.Producers, g.began()
+		n.BatchesMedian, n.LifeMedian, n.Transactional = g.BatchesMedian, g.LifeMedian, g.NewTransactional
+		n.FirstTime, n.LastTime = cmp.Or(g.BornMin, g.TimeMin), g.TimeMax
+		if g.BornMax > 0 && g.TimeMax-g.BornMax > stoppedAfter.Milliseconds() {
+			n.LastTime = g.BornMax
 		}
-		n.LastTime = g.TimeMax
 	case c != nil && c.Entries > 0:
 		of := func(part int64) int64 { // c may be a sample
-			return int64(math.Round(float64(part) / float64(c.Entries) * float64(max(h.Entries, c.Entries))))
+			return int64(math.Round(float64(part) / float64(c.Entries) * float64(h.sampled)))
 		}
-		t.FirstTime, t.LastTime, t.Batches, t.Idempotent, t.Transactional = c.TimeMin, c.TimeMax, of(c.Entries), of(c.Entries), of(c.Transactional)
-		t.Future, t.FutureTime, t.ProducersLeftOut = c.Future, c.FutureMax, of(c.Entries)
-		t.NewbornLeftOut = min(int64(math.Round(max(h.SingleUse, 0)*float64(t.Batches))), t.Batches-t.Transactional)
+		t.FirstTime, t.LastTime, t.Batches, t.Idempotent, t.Transactional = c.TimeMin, c.TimeMax, h.sampled, h.sampled, of(c.Transactional)
+		t.Future, t.FutureTime, t.ProducersLeftOut = c.Future, c.FutureMax, h.sampled
+		t.NewbornLeftOut = int64(math.Round(h.once * float64(h.sampled)))
+		n.Transactional = min(max(of(c.OneCommit), t.NewbornLeftOut-(t.Batches-t.Transactional)), t.NewbornLeftOut)
 		n.BatchesMedian, n.FirstTime, n.LastTime = 1, c.TimeMin, c.TimeMax
 	default:
 		return t, false
@@ -250,12 +273,21 @@ func (h *holding) tail() (evidence.Tail, bool) {
 	return t, true
 }
 
+// bySegments reports whether the segments show more of the partition's producers, or more new ones, than its entries.
+func (h *holding) bySegments() bool {
+	g := h.segments
+	if g == nil || g.Batches == 0 {
+		return false
+	}
+	return h.sample == nil || g.Producers >= max(singleLeast, h.sampled/2) || float64(g.began()) > max(singleLeast, h.once*float64(h.sampled))
+}
+
 // addLooks makes readings of metrics out of histograms, and of the counts of partitions: the first and the last of each, the best source last.
 func (r *remains) addLooks() {
 	var first, last Point
-	sum, least := int64(0), false
+	sum := int64(0)
 	for _, h := range r.partitions {
-		if sum, least = sum+max(h.Entries, 0), least || h.LowerBound; h.first.At.IsZero() {
+		if sum += max(h.Entries, 0); h.first.At.IsZero() {
 			continue
 		}
 		first.Entries, last.Entries = first.Entries+h.first.Entries, last.Entries+h.last.Entries
@@ -268,21 +300,25 @@ func (r *remains) addLooks() {
 	}
 	if last.At.After(first.At) {
 		for _, p := range []Point{first, last} {
-			r.look(evidence.BrokerMetrics{URL: "snapshot lines of logs", At: p.At}, p.Entries)
+			r.look(evidence.BrokerMetrics{URL: "snapshot lines of logs", At: p.At, AtLeast: true}, p.Entries)
 		}
 	}
-	if r.hist == nil || r.hist.silent() {
-		if r.sawPartitions() {
-			r.look(evidence.BrokerMetrics{URL: "all partitions together", At: last.At, AtLeast: least}, sum)
+	if r.hist != nil && !r.hist.silent() {
+		if h := r.firstHistogram(); h != nil && h != r.hist {
+			r.look(evidence.BrokerMetrics{URL: "histograms", At: h.At, AtOfFile: h.AtHow == fileTime}, h.Entries().Objects)
 		}
-		return
+		entries, source := r.held()
+		r.gap = r.heapGap()
+		r.look(evidence.BrokerMetrics{URL: "histograms", At: r.hist.At, AtLeast: r.gap != "", AtOfFile: r.hist.AtHow == fileTime}, entries)
+		r.heap.Source = source
+		if r.fromHeap = r.gap == "" || entries >= sum; r.fromHeap { // of two lower bounds, the larger one is better
+			return
+		}
 	}
-	if h := r.firstHistogram(); h != nil && h != r.hist {
-		r.look(evidence.BrokerMetrics{URL: "histograms", At: h.At, AtOfFile: h.AtHow == fileTime}, h.Entries().Objects)
+	if r.sawPartitions() || sum > 0 {
+		r.gap = r.partitionGap()
+		r.look(evidence.BrokerMetrics{URL: "all partitions together", At: last.At, AtLeast: r.gap != ""}, sum)
 	}
-	entries, source := r.held()
-	r.look(evidence.BrokerMetrics{URL: "histograms", At: r.hist.At, AtLeast: r.hist.Cut, AtOfFile: r.hist.AtHow == fileTime}, entries)
-	r.heap.Source = source
 }
 
 // look adds a reading of how many entries the broker held.
@@ -292,7 +328,7 @@ func (r *remains) look(m evidence.BrokerMetrics, entries int64) {
 	r.heap.Source, r.heap.LowerBound = m.URL, m.AtLeast
 }
 
-// sawPartitions: a directory or a log with partitions was looked at, so that no entry means that there is none.
+// sawPartitions reports whether any input has a count of a partition's entries, even if that is 0.
 func (r *remains) sawPartitions() bool {
 	return len(r.e.Partitions) > 0 || slices.ContainsFunc(r.e.Logs, func(l TextLog) bool { return len(l.Partitions) > 0 })
 }
@@ -343,7 +379,7 @@ func (r *remains) addHeap() {
 	if r.hist == nil {
 		return
 	}
-	if !r.hist.silent() {
+	if r.fromHeap {
 		batches := float64(r.hist.Batches().Objects)
 		add(evidence.MetricBatches, batches)
 		add(evidence.MetricEntryBytes, r.entryBytes(batches/float64(max(1, r.hist.Entries().Objects))))
@@ -356,15 +392,12 @@ func (r *remains) addHeap() {
 	slices.SortFunc(r.scan.HeapObjects, func(a, b evidence.HeapObjects) int {
 		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.Objects, b.Objects), cmp.Compare(a.Bytes, b.Bytes))
 	})
-	if n := r.hist.simple("TransactionMetadata").Objects; n > 0 || !r.hist.silent() {
-		r.scan.Transactions = &evidence.TransactionsSeen{Listed: n}
-	}
 }
 
-// simple adds up the classes of a simple name, whatever their package.
-func (h *Histogram) simple(name string) (c Count) {
+// simple adds up the classes of some simple names, whatever their package.
+func (h *Histogram) simple(names ...string) (c Count) {
 	for class, n := range h.Classes {
-		if simpleName(class) == name && ofKafka(class) {
+		if slices.Contains(names, simpleName(class)) && ofKafka(class) {
 			c.Objects += n.Objects
 			c.Bytes += n.Bytes
 		}
@@ -410,8 +443,14 @@ func (r *remains) end() time.Time {
 			end = t
 		}
 	}
-	for i := range r.scan.Metrics {
-		add(r.scan.Metrics[i].At)
+	if r.hist != nil {
+		add(r.hist.At)
+	}
+	for _, h := range r.partitions {
+		add(h.last.At)
+	}
+	for i := range r.e.Names {
+		add(r.e.Names[i].At)
 	}
 	for i := range r.scan.Tails {
 		add(r.scan.Tails[i].At)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"sort"
 	"strings"
@@ -25,7 +26,9 @@ const (
 
 // followed is one producer id in the segments of one partition.
 type followed struct {
-	born        bool // a batch with sequence 0 in epoch 0, not transactional
+	born        bool // a batch with sequence 0 in epoch 0
+	txn         bool
+	unsaved     bool // the newest snapshot lacks it
 	batches     int32
 	first, last int64 // ms since 1970
 }
@@ -39,10 +42,14 @@ type segmentTally struct {
 	from  int64
 	mask  uint64 // a producer is followed if the hash of its id has none of these bits
 	now   int64
+	// saved is the offset of the newest snapshot, or 0 without one.
+	saved int64
+	// names counts the keys of a coordinator's topic. It is nil for other topics.
+	names *names
 }
 
 func newSegmentTally() *segmentTally {
-	return &segmentTally{pids: map[int64]*followed{}, slots: slots{}, from: -1}
+	return &segmentTally{pids: map[int64]*followed{}, slots: slots{}, from: -1, Segments: Segments{From: -1}}
 }
 
 // hash spreads producer ids, which come in runs.
@@ -52,6 +59,10 @@ func hash(pid int64) uint64 {
 }
 
 func (s *segmentTally) add(h batch.Header) {
+	if s.from < 0 || h.BaseOffset < s.from {
+		s.from = h.BaseOffset
+	}
+	s.To = max(s.To, h.BaseOffset+int64(h.LastOffsetDelta)+1)
 	if h.Control() {
 		s.Control++
 		return
@@ -69,9 +80,6 @@ func (s *segmentTally) add(h batch.Header) {
 			s.TimeMax = max(s.TimeMax, t)
 			s.slots.add(t, h.HasProducer() && h.BaseSequence == 0 && h.ProducerEpoch == 0)
 		}
-	}
-	if s.from < 0 || h.BaseOffset < s.from {
-		s.from = h.BaseOffset
 	}
 	if !h.HasProducer() {
 		return
@@ -108,7 +116,10 @@ func (s *segmentTally) follow(h batch.Header) {
 	}
 	p.batches++
 	p.first, p.last = min(p.first, h.MaxTimestamp), max(p.last, h.MaxTimestamp)
-	p.born = p.born || h.BaseSequence == 0 && h.ProducerEpoch == 0 && !h.Transactional()
+	// Under transaction version 2 each transaction starts at sequence 0, but only a producer's first one in epoch 0.
+	first := h.BaseSequence == 0 && h.ProducerEpoch == 0
+	p.born, p.txn = p.born || first, p.txn || h.Transactional()
+	p.unsaved = p.unsaved || s.saved == 0 || first && h.BaseOffset >= s.saved
 }
 
 func (s *segmentTally) done() *Segments {
@@ -116,11 +127,21 @@ func (s *segmentTally) done() *Segments {
 	s.Producers = int64(len(s.pids)) * s.Sampled
 	var batches, lives []float64
 	for _, p := range s.pids {
+		if p.unsaved && p.last > 0 {
+			s.Unsaved[ageClass(s.TimeMax-p.last)] += s.Sampled
+		} else if p.unsaved {
+			s.Unsaved[0] += s.Sampled
+		}
 		if p.born {
-			s.Newborn += s.Sampled
+			if p.txn {
+				s.NewTransactional += s.Sampled
+			} else {
+				s.Newborn += s.Sampled
+			}
 			if s.BornMin == 0 || p.first < s.BornMin {
 				s.BornMin = p.first
 			}
+			s.BornMax = max(s.BornMax, p.first)
 			batches = append(batches, float64(p.batches))
 			lives = append(lives, float64(p.last-p.first)/1000)
 		}
@@ -133,6 +154,9 @@ func (s *segmentTally) done() *Segments {
 	return &out
 }
 
+// began is the number of producers whose first batch is in the segments.
+func (s *Segments) began() int64 { return s.Newborn + s.NewTransactional }
+
 func median(v []float64) float64 {
 	if len(v) == 0 {
 		return 0
@@ -142,11 +166,12 @@ func median(v []float64) float64 {
 }
 
 // readSegment reads the headers of one segment, at most budget bytes of it: of a larger one the end, from a batch that
-// its index points to. It returns how many bytes were read.
-func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read int64, err error) {
+// its index points to. It returns how many bytes were read, and the offset from which it was read to its end; that is
+// -1 if the end was not reached.
+func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read, since int64, err error) {
 	h, err := f.open()
 	if err != nil {
-		return 0, err
+		return 0, -1, err
 	}
 	defer func() { err = errors.Join(err, h.Close()) }()
 	s.now = max(s.now, r.o.Now.UnixMilli())
@@ -160,6 +185,7 @@ func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read int64
 			if at := indexed(f.path, f.size-budget); at > 0 {
 				if _, err := seeker.Seek(at, io.SeekStart); err == nil {
 					w.at = at
+					w.budget += 2 * headerWindow // the indexed batch starts a little before the last budget bytes
 				}
 			}
 		}
@@ -167,7 +193,15 @@ func (r *reader) readSegment(f *file, s *segmentTally, budget int64) (read int64
 	from := w.at
 	err = s.headers(w)
 	s.Bytes += w.at - from
-	return w.read, err
+	base := offsetFromName(filepath.Base(f.path))
+	s.To = max(s.To, base)
+	switch {
+	case err != nil || w.read >= w.budget:
+		return w.read, -1, err
+	case from == 0 && base >= 0:
+		return w.read, base, nil
+	}
+	return w.read, s.from, nil
 }
 
 func (s *segmentTally) headers(w *window) error {
@@ -195,6 +229,11 @@ func (s *segmentTally) headers(w *window) error {
 		}
 		if size > batchBytesMax {
 			return fmt.Errorf("at byte %d: a batch of %d bytes is not believed", w.at, size)
+		}
+		if s.names != nil && !h.Control() {
+			if err := s.names.addKeys(w, h, size); err != nil {
+				return err
+			}
 		}
 		if more, err := w.skip(size); err != nil || !more {
 			return err

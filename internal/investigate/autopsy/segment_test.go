@@ -156,7 +156,7 @@ func TestTailOfALargeSegment(t *testing.T) {
 	}
 	r := &reader{ctx: context.Background(), o: Options{Now: testNow}, out: &Evidence{}}
 	s := newSegmentTally()
-	if _, err := r.readSegment(&file{path: name, size: int64(len(log)), mod: testNow}, s, 1<<20); err != nil {
+	if _, _, err := r.readSegment(&file{path: name, size: int64(len(log)), mod: testNow}, s, 1<<20); err != nil {
 		t.Fatal(err)
 	}
 	last := s.PIDMax

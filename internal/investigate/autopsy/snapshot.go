@@ -88,7 +88,12 @@ type entry struct {
 	timestamp        int64
 	coordinatorEpoch int32
 	txnFirstOffset   int64
+	// batchesApart is set for an entry of a heap dump, whose batches are other objects.
+	batchesApart bool
 }
+
+// firstCommit reports whether the entry, if it has no batch, is one that Producers.OneCommit counts.
+func (e *entry) firstCommit() bool { return e.epoch == 1 && e.coordinatorEpoch >= 0 }
 
 func decodeSnapshotEntry(b []byte) entry {
 	_ = b[snapshotEntry-1]
@@ -128,6 +133,11 @@ func (t *tally) add(e entry) {
 	}
 	if once {
 		t.OneBatch++
+	} else if e.firstCommit() && e.lastOffset < 0 && !e.batchesApart {
+		t.OneCommit++
+		once = true
+	}
+	if once {
 		t.once.add(e.pid)
 	}
 	if e.lastOffset >= 0 && e.lastSequence == 0 {
@@ -160,19 +170,39 @@ func (t *tally) addTime(ms int64, once bool) {
 
 func (t *tally) done() *Producers {
 	for slot, run := range t.slots {
-		age := max(0, time.Duration(t.TimeMax/agesSlot-slot)*time.Duration(agesSlot)*time.Millisecond)
-		class := len(evidence.AgeLimits)
-		for i, limit := range evidence.AgeLimits {
-			if age < limit {
-				class = i
-				break
-			}
-		}
-		t.Ages[class] += run.Batches
+		t.Ages[ageClass((t.TimeMax/agesSlot-slot)*agesSlot)] += run.Batches
 	}
 	out := t.Producers
 	out.Past = t.slots.past()
 	return &out
+}
+
+// ageClass returns the class of evidence.AgeLimits for an age in ms.
+func ageClass(ms int64) int {
+	for i, limit := range evidence.AgeLimits {
+		if ms < limit.Milliseconds() {
+			return i
+		}
+	}
+	return len(evidence.AgeLimits)
+}
+
+// younger estimates how many of the counted ages are below a limit, given that none is above oldest. Both are in ms.
+func younger(ages [9]int64, limit, oldest int64) int64 {
+	sum, from := 0.0, int64(0)
+	for i, n := range ages {
+		to := oldest
+		if i < len(evidence.AgeLimits) {
+			to = min(to, evidence.AgeLimits[i].Milliseconds())
+		}
+		if limit > to {
+			sum += float64(n)
+		} else if limit > from {
+			sum += float64(n) * float64(limit-from) / float64(to-from)
+		}
+		from = to
+	}
+	return int64(sum)
 }
 
 // distinct counts different producer ids: exactly up to producersTracked, beyond by following one in two (four, eight...) of

@@ -20,7 +20,7 @@ var (
 
 func parseText(t testing.TB, text string) (*TextLog, []Histogram) {
 	t.Helper()
-	log, hists, err := readText(&file{path: "text", mod: testNow}, strings.NewReader(text), logline.AnyOrder, func() error { return nil })
+	log, hists, err := readText(&file{path: "text", mod: testNow}, strings.NewReader(text), logline.AnyOrder, &coordinated{}, func() error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func FuzzText(f *testing.F) {
 	f.Add([]byte("\xff\xfe1\x00:\x00"))
 	f.Add([]byte("Replaying ProducerIdsRecord nextProducerId=99999999999999999999"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		log, hists, err := readText(&file{path: "fuzz", mod: testNow}, bytes.NewReader(b), logline.AnyOrder, func() error { return nil })
+		log, hists, err := readText(&file{path: "fuzz", mod: testNow}, bytes.NewReader(b), logline.AnyOrder, &coordinated{}, func() error { return nil })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,7 +68,7 @@ func (r *reader) readLines(f *file, order logline.Order) (*TextLog, []Histogram,
 		return nil, nil, err
 	}
 	defer h.Close() // read only
-	return readText(f, r.unpacking(h, f.gzip), order, func() error { return r.ctx.Err() })
+	return readText(f, r.unpacking(h, f.gzip), order, &r.logged, func() error { return r.ctx.Err() })
 }
 
 // dates says what of a log's times could not be read.
@@ -124,10 +124,12 @@ type textParser struct {
 	who   *clients.Tally
 	now   time.Time // of the last line that had a time
 	total int
+	// logged is shared by all logs, because several of them can have the same line.
+	logged *coordinated
 }
 
-func readText(f *file, in io.Reader, order logline.Order, alive func() error) (*TextLog, []Histogram, error) {
-	p := &textParser{log: &TextLog{Path: f.path}, hist: &histogramParser{path: f.path, fallback: f.mod}, byTP: map[string]*LoggedPartition{}, who: clients.NewTally()}
+func readText(f *file, in io.Reader, order logline.Order, logged *coordinated, alive func() error) (*TextLog, []Histogram, error) {
+	p := &textParser{log: &TextLog{Path: f.path}, hist: &histogramParser{path: f.path, fallback: f.mod}, byTP: map[string]*LoggedPartition{}, who: clients.NewTally(), logged: logged}
 	lines := logline.NewReader(in, lineBytesMax, f.mod, alive)
 	lines.Order = order
 	packed := f.gzip || f.depth > 0
@@ -185,7 +187,7 @@ func (p *textParser) line(l logline.Line) {
 }
 
 var (
-	wroteSnapshot = regexp.MustCompile(`ProducerStateManager partition=(.+?)\].*Wrote producer snapshot at offset \d+ with (\d+) producer ids`)
+	wroteSnapshot = regexp.MustCompile(`ProducerStateManager partition=(.+?)\].*Wrote producer snapshot at offset (\d+) with (\d+) producer ids`)
 	number        = `(?:=|:\s*)(\d+)`
 	blockNext     = regexp.MustCompile(`nextProducerId` + number)
 	blockFirst    = regexp.MustCompile(`(?:firstProducerId|producerIdStart|blockStartProducerId)` + number)
@@ -213,6 +215,7 @@ var keptConfigs = map[string]bool{
 func (p *textParser) broker(b []byte) {
 	switch {
 	case bytes.Contains(b, []byte("roducer")) && p.producers(b):
+	case p.logged.addLine(b, p.now):
 	case bytes.Contains(b, []byte("Kafka version")):
 		if m := kafkaVersion.FindSubmatch(b); m != nil {
 			p.log.Version = string(m[1])
@@ -239,7 +242,7 @@ func (p *textParser) producers(b []byte) bool {
 	case bytes.Contains(b, []byte("Wrote producer snapshot at offset")):
 		if m := wroteSnapshot.FindSubmatch(b); m != nil {
 			p.dated(b)
-			p.point(string(m[1]), atoi(m[2]))
+			p.point(string(m[1]), atoi(m[2]), atoi(m[3]))
 		}
 	case bytes.Contains(b, []byte("Replaying ProducerIdsRecord")):
 		if next, ok := find(blockNext, b); ok {
@@ -287,14 +290,14 @@ func (p *textParser) block(b []byte, next int64) {
 	p.log.Blocks = append(p.log.Blocks, Block{At: p.now, Broker: int32(min(broker, 1<<31-1)), Next: next})
 }
 
-func (p *textParser) point(name string, entries int64) {
+func (p *textParser) point(name string, offset, entries int64) {
 	tp := p.byTP[name]
 	if tp == nil && len(name) > topicNameMax+len("-2147483647") {
 		return
 	}
 	if p.total >= PointsMax {
 		if p.log.LeftOut++; tp != nil { // the newest is the number of entries
-			tp.Points[len(tp.Points)-1] = Point{p.now, entries}
+			tp.Points[len(tp.Points)-1], tp.Offset = Point{p.now, entries}, offset
 		}
 		return
 	}
@@ -303,7 +306,7 @@ func (p *textParser) point(name string, entries int64) {
 		p.byTP[name] = tp
 		p.log.Partitions = append(p.log.Partitions, tp)
 	}
-	tp.Points = append(tp.Points, Point{p.now, entries})
+	tp.Points, tp.Offset = append(tp.Points, Point{p.now, entries}), offset
 	p.total++
 }
 

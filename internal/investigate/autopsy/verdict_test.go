@@ -73,14 +73,14 @@ func TestADeadBrokerIsNotHealthy(t *testing.T) {
 		e    Evidence
 		says string
 	}{
-		"alone":                     {Evidence{Logs: []TextLog{died}}, "no entry of a producer was seen"},
-		"33 new producers a second": {Evidence{Logs: []TextLog{growing}}, "33 a second"},
-		"few entries":               {Evidence{Logs: []TextLog{died}, Partitions: []Partition{{Dir: "a-0", Topic: "a", Snapshots: []Snapshot{{Entries: 20, Opened: true, Content: few}}}}}, "producers do not explain it"},
-		"connections":               {Evidence{Logs: []TextLog{died}, Histograms: []Histogram{channels}}, "it is connections"},
+		"alone":                     {Evidence{Logs: []TextLog{died}}, "the files do not show why"},
+		"33 new producers a second": {Evidence{Logs: []TextLog{growing}}, "33 new entries a second"},
+		"few entries":               {Evidence{Logs: []TextLog{died}, DataDirs: []DataDir{{}}, Partitions: []Partition{{Dir: "a-0", Topic: "a", Segments: &Segments{}, Snapshots: []Snapshot{{Entries: 20, Opened: true, Content: few}}}}}, "producers do not explain it"},
+		"connections":               {Evidence{Logs: []TextLog{died}, Histograms: []Histogram{channels}}, "60,000 connections take"},
 	} {
 		c.e.At = testNow
 		r := checkReport(t, &c.e)
-		if r.Level != diagnose.Armed && r.Level != diagnose.Inconclusive || r.Exit == 0 || !strings.Contains(r.Sentence, c.says) || !strings.Contains(strings.Join(r.Details, " "), "It ran out of memory at") {
+		if r.Level != diagnose.Armed && r.Level != diagnose.Inconclusive || r.Exit == 0 || !strings.Contains(r.text(), c.says) || !strings.Contains(strings.Join(r.Details, " "), "logged an OutOfMemoryError in server.log at 2026-12-01 12:00 UTC (Java heap space)") {
 			t.Errorf("%s: %s: %s %q, want %q", name, r.Level, r.Sentence, r.Details, c.says)
 		}
 	}

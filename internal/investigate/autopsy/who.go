@@ -44,7 +44,7 @@ func (r *Report) nobody() string {
 	case r.Level != diagnose.Armed && r.Level != diagnose.Storm, len(r.who()) > 0:
 		return ""
 	case len(r.files.e.Dumps) > 0:
-		return "no request of a new producer was on the heap: a dump that keeps garbage has those of the last moments (jcmd PID GC.heap_dump -all FILE)"
+		return "the dump has no request of a new producer; take one with jcmd PID GC.heap_dump -all FILE"
 	}
-	return "no file that was given has the names of clients: a heap dump or a request log has"
+	return "no file has the names of clients; add a heap dump or a request log"
 }

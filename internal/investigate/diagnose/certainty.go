@@ -10,7 +10,10 @@ import (
 )
 
 // holding summarizes what the leaks have left on the fullest broker, and how fast that grows.
-func (f *findings) holding() string {
+func (f *findings) holding(v *Verdict) string {
+	if f.scan.Remains {
+		return f.takenWords(v)
+	}
 	if len(f.heap) == 0 || len(f.ranked) == 0 && !f.leaks() {
 		return ""
 	}

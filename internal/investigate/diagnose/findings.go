@@ -228,7 +228,7 @@ func (f *findings) verdict() *Verdict {
 	if len(v.Heap) > 0 {
 		v.Worst = &v.Heap[0]
 	}
-	v.Horsemen = f.horsemen()
+	v.Horsemen = f.unproven(f.horsemen())
 	v.OnHeap = f.onHeap()
 	v.Growth = f.remembered.growth
 	v.Level = f.level(v)
@@ -237,7 +237,7 @@ func (f *findings) verdict() *Verdict {
 	v.Blind = f.blind()
 	v.Ledger = f.ledger(v)
 	v.Sentence, v.Details = f.sentence(v)
-	v.Certainty, v.Holding = f.certainty(), f.holding()
+	v.Certainty, v.Holding = f.certainty(), f.holding(v)
 	v.Remedies = withEndTransactions(remedies(s, v), s)
 	return v
 }

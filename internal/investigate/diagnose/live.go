@@ -58,7 +58,11 @@ func (f *findings) age(t *topicFacts, young bool) float64 {
 
 // activeSeconds returns for how long a topic has got new producers within the last life seconds.
 func (f *findings) activeSeconds(t *topicFacts, life float64) float64 {
-	return math.Max(math.Min(f.age(t, t.over), life)-t.quiet(), 0)
+	unseen := 0.0
+	if f.scan.Remains { // A topic's files may end long before the others.
+		unseen = math.Max(float64(f.scan.Ended.UnixMilli()-t.at)/1000, 0)
+	}
+	return math.Max(math.Min(f.age(t, t.over), life)-t.quiet()-unseen, 0)
 }
 
 func (f *findings) cutByRetention(t *evidence.Topic, since float64) bool {

@@ -112,9 +112,8 @@ func factsOf(t *topicSample, counterMost int64, intact bool) *topicFacts {
 	if len(ratios) > 0 {
 		f.livedRatio = median(ratios)
 	}
-	entries := f.newborn
 	f.summed()
-	f.transactional = 2*f.newTransactional > entries
+	f.transactional = 2*f.newTransactional > f.newborn
 	f.measure(intact)
 	return f
 }

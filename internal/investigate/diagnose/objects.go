@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
@@ -23,10 +24,10 @@ type cause struct {
 
 // causes are told apart by a histogram. The producers' own entries are not among them.
 var causes = []cause{
-	{"transactional-ids", "transactional ids", []string{"TransactionMetadata"}, 600, 100_000,
-		"applications make up a new transactional.id each time (churn of ids, horseman 4b)",
+	{"transactional-ids", "transactional ids", []string{"TransactionMetadata"}, transactionalIDBytes, 100_000,
+		"applications use a new transactional.id each time",
 		"ottla kafka-transactions.sh list, grouped by the beginning of the id; entries live for transactional.id.expiration.ms"},
-	{"committed-offsets", "committed offsets", []string{"OffsetAndMetadata", "CommitRecordMetadataAndOffset"}, 200, 2_000_000,
+	{"committed-offsets", "committed offsets", []string{"OffsetAndMetadata", "CommitRecordMetadataAndOffset"}, offsetBytes, 2_000_000,
 		"consumer groups that nobody uses any more, or new group ids each time",
 		"ottla kafka-consumer-groups.sh --list | wc -l; offsets live for offsets.retention.minutes after a group is empty"},
 	{"group-members", "members of consumer groups", []string{"MemberMetadata", "ConsumerGroupMember", "ShareGroupMember", "StreamsGroupMember"}, 2_000, 100_000,
@@ -123,11 +124,17 @@ func (f *findings) onHeap() []HeapCause {
 	return out
 }
 
-// otherWords names the largest other cause that is found; empty if there is none.
-func otherWords(causes []HeapCause) string {
-	for i := range causes {
-		if o := &causes[i]; o.Status == Found {
-			return fmt.Sprintf("it is %s: %s of them, about %s, %s of what is on the heap", o.Name, phrase.Count(float64(o.Objects)), phrase.Bytes(o.Bytes), phrase.Percent(o.Share))
+// Told reports whether a leftover of the verdict already accounts for a cause, as a leak of its own.
+func (o *HeapCause) Told(v *Verdict) bool {
+	kind := map[string]evidence.Kind{"transactional-ids": evidence.TransactionalIDs, "committed-offsets": evidence.ConsumerGroups}[o.ID]
+	return slices.ContainsFunc(v.Leftovers, func(l Leftover) bool { return l.Kind == kind && l.Leaks })
+}
+
+// otherWords is a sentence on the largest other cause that was found, or "" if there is none.
+func otherWords(v *Verdict) string {
+	for i := range v.OnHeap {
+		if o := &v.OnHeap[i]; o.Status == Found && !o.Told(v) {
+			return fmt.Sprintf("%s %s take about %s, %s of the heap in use.", phrase.Count(float64(o.Objects)), o.Name, phrase.Bytes(o.Bytes), phrase.Percent(o.Share))
 		}
 	}
 	return ""

@@ -80,6 +80,34 @@ func rememberedOf(s *evidence.Scan) (r remembered) {
 // copiedApart: files whose times are closer may have been copied one after the other, in seconds.
 const copiedApart = 60.0
 
+func (r *remembered) basis() evidence.Basis {
+	switch {
+	case !r.known:
+		return evidence.Unchecked
+	case r.atLeast:
+		return evidence.AtLeast
+	}
+	return evidence.Counted
+}
+
+// unproven withdraws each ABSENT that rests on a part of a broker's files, or on old ones. They can show a cause, but
+// cannot rule it out.
+func (f *findings) unproven(hs []Horseman) []Horseman {
+	if !f.scan.Remains || f.life.Bounded != "" || f.remembered.basis() == evidence.Counted {
+		return hs
+	}
+	for i := range hs {
+		h := &hs[i]
+		ofLeaks := h.ID == "H4" && len(f.ranked) > 0 // it describes the leaks that were found
+		if h.Status == Absent && !ofLeaks {
+			h.Status, h.Why = NotChecked, whyPartial
+		}
+	}
+	return hs
+}
+
+const whyPartial = "the files are old or cover only a part of the broker"
+
 // usedOnce is the least share of entries that have one batch; -1 if that is not known.
 func (r *remembered) usedOnce() float64 {
 	if r.batches <= 0 {
@@ -162,15 +190,15 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	if once >= 0 {
 		h.Evidence = append(h.Evidence, Number{Name: "remembered batches of an entry", Value: r.batches, Source: source})
 	}
-	h.Sentence = entries + " entries of producers are remembered"
+	h.Sentence = "the broker holds " + entries + " producer entries"
 	switch {
 	case f.manyUsedOnce():
 		h.Status, h.Confidence = Found, Possible
-		h.Sentence = fmt.Sprintf("%s entries are of producers that were used once and thrown away", phrase.Count(r.entries*once))
+		h.Sentence = fmt.Sprintf("%s entries are of producers that were used once", phrase.Count(r.entries*once))
 		h.Why = fmt.Sprintf("%.2f remembered batches for each entry", r.batches)
 	case f.growing():
 		h.Status, h.Confidence, h.Sentence = Half, Possible, r.growth.words()
-		h.Why = "a start of many applications grows too, and ends"
+		h.Why = "many applications that start together look the same"
 		if r.growth.Seconds >= restartSpan && !r.growth.Guessed {
 			h.Confidence, h.Why = Likely, "a restart does not take so long"
 		}
@@ -178,17 +206,17 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		h.Status, h.Confidence = Half, Possible
 		h.Sentence = fmt.Sprintf("at least %s of %s entries are of producers that were used once", phrase.Percent(once), entries)
 	case r.atLeast:
-		h.Why = "the count is a lower bound: something is missing"
+		h.Sentence, h.Why = "the broker holds at least "+entries+" producer entries", whyPartial
 	case r.entries < fewEntries:
-		h.Status, h.Sentence = Absent, h.Sentence+": too few to be a leak"
+		h.Status, h.Sentence = Absent, h.Sentence+", too few for a leak"
 		if r.entries == 0 {
-			h.Sentence = "no producer is remembered"
+			h.Sentence = "the broker holds no producer entries"
 		}
 	case once >= newbornShareFound:
 		h.Sentence = fmt.Sprintf("at least %s of %s entries have one batch", phrase.Percent(once), entries)
-		h.Why = "they were used once, or the broker has started again, after which every entry has one: a second histogram an hour later would tell, or snapshots"
+		h.Why = "a restart of the broker also causes that; add snapshots, or a second histogram from an hour later"
 	case once < 0:
-		h.Why = "nothing shows how often each was used: snapshots, segments or a heap dump would"
+		h.Why = "add snapshots, segments or a heap dump to see how often each was used"
 	default:
 		h.Status = Absent
 		h.Why = fmt.Sprintf("%.2f remembered batches for each entry", r.batches)
@@ -198,9 +226,9 @@ func (f *findings) byNumbers(h *Horseman) bool {
 
 // words is the growth in a sentence.
 func (g *Growth) words() string {
-	s := fmt.Sprintf("entries of producers grew from %s to %s in %s: %s", phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.SpanInWords(g.Seconds), phrase.RateInWords(g.PerSecond, ""))
+	s := fmt.Sprintf("producer entries grew from %s to %s in %s, or %s", phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.SpanInWords(g.Seconds), phrase.RateInWords(g.PerSecond, ""))
 	if g.Guessed {
-		s += ", if the files are as far apart as the looks at the heap"
+		s += ", by the times of the files"
 	}
 	return s
 }
@@ -236,9 +264,10 @@ func (f *findings) death() *evidence.Death {
 // summed takes over what tails say whose producers are not listed one by one, and that were looked at once.
 func (f *topicFacts) summed() {
 	var first, last, most int64
-	entries := int64(0)
+	var entries, transactional int64
 	for _, t := range f.summaries {
 		n := t.Newborn
+		transactional += n.Transactional
 		if first == 0 || n.FirstTime < first {
 			first = n.FirstTime
 		}
@@ -271,6 +300,7 @@ func (f *topicFacts) summed() {
 	}
 	f.spread = float64(entries) / ids
 	f.newborn, f.total = int64(ids), max(int64(ids), int64(float64(f.total)/f.spread))
+	f.newTransactional += int64(math.Round(float64(transactional) / f.spread))
 	if f.lifeMedian >= shortLife {
 		f.livedRatio = math.Min(f.lifeMedian/(f.span/2), 1) // they began at any time of the span: in its middle, by the median
 	}

@@ -3,112 +3,244 @@ package diagnose
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
-// takenWords says how much of a dead broker's heap its entries take, and when that is full at the rate that was seen.
-func (f *findings) takenWords(v *Verdict) string {
-	w := v.Worst
-	if w == nil || !f.remembered.known {
-		return "how much of the heap their entries take is not known"
+// remainsHeadline is the first sentence on a broker's files, without the level.
+func (f *findings) remainsHeadline(v *Verdict) string {
+	died, leak := f.death() != nil, leakName(v)
+	_, share := f.taken(v)
+	switch {
+	case f.life.Bounded != "":
+		return "This is a data directory of Ottla, whose memory is not at risk."
+	case v.Level == Healthy:
+		return "The files show no producer leak."
+	case v.Level == Inconclusive && !died:
+		return "The files do not show whether there is a leak."
+	case v.Level == Inconclusive && statusOf(v.Horsemen, "H1") == Absent:
+		return "The broker ran out of memory, and producers do not explain it."
+	case v.Level == Inconclusive:
+		return "The broker ran out of memory, but the files do not show why."
+	case leak == "" && died:
+		return "The broker ran out of memory. " + f.warningWords(v)
+	case leak == "":
+		return f.warningWords(v)
+	case died && share > shareFound:
+		return fmt.Sprintf("The broker ran out of memory because of %s.", leak)
+	case died:
+		return fmt.Sprintf("The broker ran out of memory during %s.", leak)
+	case v.Level == Armed && len(f.leakTopics()) > 0 && !f.running():
+		return fmt.Sprintf("The files show %s that has stopped.", leak)
+	case v.Level == Storm && f.fullWords(v) != "":
+		return fmt.Sprintf("The heap %s because of %s.", f.fullWords(v), leak)
+	case share > shareFound:
+		return fmt.Sprintf("The heap is filling up because of %s.", leak)
 	}
-	heapMax, guessed := f.judgedHeap(w)
-	of := "the heap of " + phrase.Bytes(heapMax)
+	return fmt.Sprintf("The files show %s.", leak)
+}
+
+// leakName names what leaks for certain, as in "a leak of producers and consumer groups". It is empty if nothing does.
+func leakName(v *Verdict) string {
+	var kinds []string
+	add := func(kind string) {
+		if !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	for i := range v.Suspects {
+		switch t := &v.Suspects[i]; {
+		case t.Maybe || t.Minor:
+		case t.Transactional:
+			add(string(evidence.TransactionalIDs))
+		default:
+			add("producers")
+		}
+	}
+	if len(kinds) == 0 && statusOf(v.Horsemen, "H1") == Found {
+		add("producers")
+	}
+	for i := range v.Leftovers {
+		if l := &v.Leftovers[i]; l.Leaks {
+			add(string(l.Kind))
+		}
+	}
+	if len(kinds) == 0 && v.Level == Storm {
+		add("producers")
+	}
+	if len(kinds) == 0 {
+		return ""
+	}
+	return "a leak of " + and(kinds)
+}
+
+// warningWords is the first sentence for a warning sign that is not a certain leak.
+func (f *findings) warningWords(v *Verdict) string {
+	h1 := statusOf(v.Horsemen, "H1")
+	switch g := f.remembered.growth; {
+	case h1 == Half && f.growing():
+		return fmt.Sprintf("Producer entries grew from %s to %s in %s.", phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.SpanInWords(g.Seconds))
+	case h1 == Half && len(v.Suspects) > 0:
+		return fmt.Sprintf("An application that writes to %s may leak producers.", v.Suspects[0].Name)
+	case h1 == Half:
+		return "An application may leak producers."
+	case statusOf(v.Horsemen, "H4b") == Half:
+		return "An application may leak transactional ids."
+	case statusOf(v.Horsemen, "H5") == Found:
+		return "Records are dated in the future, so their producers do not expire."
+	}
+	return "The heap is at risk, but the files show no leak."
+}
+
+// fullWords returns when a heap of a known size will be full, as "is full in 2 hours", or "" if it will not be.
+func (f *findings) fullWords(v *Verdict) string {
+	if w := v.Worst; w != nil && w.HeapMax > 0 && w.UntilFull >= 0 && f.death() == nil {
+		return FullWords(w.UntilFull, w.UntilFullMost)
+	}
+	return ""
+}
+
+// taken returns the kinds of state that matter on the heap, and their share of it together.
+func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
+	w := v.Worst
+	if w == nil {
+		return nil, 0
+	}
+	heapMax, _ := f.judgedHeap(w)
+	if r := &f.remembered; r.known {
+		parts = append(parts, HeapPart{Kind: evidence.ProducerEntries, Basis: r.basis(), Count: r.entries, Bytes: w.Bytes})
+	}
+	for _, p := range w.Parts {
+		leaks := slices.ContainsFunc(v.Leftovers, func(l Leftover) bool { return l.Kind == p.Kind && l.Leaks })
+		if p.Kind != evidence.ProducerEntries && p.Count >= 1 && (leaks || p.Count >= youngBirths) {
+			parts = append(parts, p)
+		}
+	}
+	for _, p := range parts {
+		share += shareOf(p.Bytes, heapMax)
+	}
+	return parts, share
+}
+
+// takenWords is a sentence on how much of the heap the state of short-lived clients takes.
+func (f *findings) takenWords(v *Verdict) string {
+	parts, share := f.taken(v)
+	switch {
+	case f.life.Bounded != "":
+		return "Ottla keeps producer entries on disk."
+	case len(parts) == 0:
+		return "The files have no count of producer entries."
+	}
+	var counts []string
+	bytes, least := 0.0, ""
+	for _, p := range parts {
+		if bytes += p.Bytes; p.Basis == evidence.AtLeast {
+			least = "At least "
+		}
+		counts = append(counts, phrase.Count(p.Count)+" "+string(p.Kind))
+	}
+	switch {
+	case bytes == 0 && least != "":
+		return "The files have no producer entries, but their count is incomplete."
+	case bytes == 0:
+		return "The broker holds no producer entries."
+	}
+	heapMax, guessed := f.judgedHeap(v.Worst)
+	of := fmt.Sprintf("the %s heap", phrase.Bytes(heapMax))
 	switch {
 	case guessed && f.remembered.used > 0:
-		of = "what is on the heap"
+		of = "the heap in use"
 	case guessed:
-		of = fmt.Sprintf("a heap of %s (a guess)", phrase.Bytes(heapMax))
+		of = fmt.Sprintf("an assumed heap of %s", phrase.Bytes(heapMax))
 	}
-	least := ""
-	if f.remembered.atLeast {
-		least = "at least "
-	}
-	part := phrase.Percent(shareOf(w.Bytes, heapMax)) + " of"
-	if w.Bytes > heapMax {
+	part := phrase.Percent(share) + " of"
+	if share > 1 {
 		part = "more than"
 	}
-	s := fmt.Sprintf("%s%s entries take %s, %s %s", least, phrase.Count(f.remembered.entries), phrase.Bytes(w.Bytes), part, of)
-	if w.UntilFull >= 0 && !guessed && f.death() == nil {
-		s += ", which " + FullWords(w.UntilFull, w.UntilFullMost)
+	if len(parts) == 1 && parts[0].Count == 1 && parts[0].Kind == evidence.ProducerEntries {
+		return fmt.Sprintf("%s1 producer entry takes %s.", least, phrase.Bytes(bytes))
 	}
-	return s
+	return fmt.Sprintf("%s%s take %s, %s %s.", least, and(counts), phrase.Bytes(bytes), part, of)
 }
 
-// harmlessWords are for a broker whose producers do no harm: what else fills its heap is named.
-func (f *findings) harmlessWords(v *Verdict) string {
-	if f.scan.Cluster.Vendor == evidence.VendorOttla {
-		words := "no danger: this is a data directory of Ottla; " + f.life.Bounded
-		if f.leaks() {
-			words += "; an application does leak producers, though"
-		}
-		return words
-	}
-	words := "no producer leak: " + f.takenWords(v)
-	if other := otherWords(v.OnHeap); other != "" {
-		words += "; " + other
-	}
-	return words
-}
-
-// openWords say why remains do not decide.
-func (f *findings) openWords(v *Verdict) string {
-	h1 := &v.Horsemen[0]
-	if f.death() != nil && h1.Status == Absent {
-		words := "the broker ran out of memory, and producers do not explain it: " + f.takenWords(v)
-		if other := otherWords(v.OnHeap); other != "" {
-			words += "; " + other
-		}
-		return words
-	}
-	if h1.Why == "" {
-		return h1.Sentence
-	}
-	return h1.Sentence + " (" + h1.Why + ")"
-}
-
-// remainsDetails are further sentences on a dead broker: its end, the history of producer ids, the growth of its heap.
+// remainsDetails are the sentences after the headline: the crash, the evidence for the verdict, and the rate.
 func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	if !f.scan.Remains {
 		return nil
+	}
+	add := func(s string) {
+		if s != "" {
+			out = append(out, s)
+		}
 	}
 	if d := f.death(); d != nil {
 		at := ""
 		if !d.At.IsZero() {
 			at = " at " + phrase.Clock(d.At)
 		}
-		out = append(out, fmt.Sprintf("It ran out of memory%s (%s).", at, d.How))
-	}
-	if g := f.remembered.growth; g != nil && v.Horsemen[0].Sentence == g.words() && f.remembered.projected() == 0 {
-		heapMax, _ := f.judgedHeap(v.Worst)
-		again, s := 10*time.Minute.Seconds(), ""
-		if room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used); room > 0 {
-			seconds := room / (g.PerSecond * v.Worst.EntryBytes)
-			again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds())) // while there is time to do something
-			s = fmt.Sprintf("If that goes on, a heap of %s is full in %s. ", phrase.Bytes(heapMax), phrase.SpanInWords(seconds))
+		where, reason, _ := strings.Cut(d.How, ": ")
+		if reason != "" {
+			reason = " (" + reason + ")"
 		}
-		s += fmt.Sprintf("Look again in %s: a start of many applications grows too, and ends.", phrase.SpanInWords(again))
-		out = append(out, s)
+		add(fmt.Sprintf("The broker logged an %s%s%s.", where, at, reason))
 	}
-	switch b := &v.Births; {
+	add(otherWords(v))
+	add(f.numbersWords(v))
+	if full := f.fullWords(v); full != "" && v.Level == Armed {
+		add("The heap " + full + ".")
+	}
+	switch b, g := &v.Births, f.remembered.growth; {
+	case len(v.Suspects) > 0: // each leak has its own rate and start
 	case v.Onset.Known:
-		out = append(out, fmt.Sprintf("New producers: %s before %s, %s since.", phrase.RateInWords(v.Onset.Before, ""), phrase.Clock(v.Onset.At), phrase.RateInWords(v.Onset.After, "")))
-	case b.Known && b.PerSecond >= birthsPerSecondMin && len(v.Suspects) == 0:
-		out = append(out, fmt.Sprintf("New producers: %s (%s).", phrase.RateInWords(b.PerSecond, ""), b.How))
+		add(fmt.Sprintf("New producers went from %s to %s at %s.", phrase.RateInWords(v.Onset.Before, ""), phrase.RateInWords(v.Onset.After, ""), phrase.Clock(v.Onset.At)))
+	case !b.Known || b.PerSecond < birthsPerSecondMin || v.Level == Healthy:
+	case g != nil && b.Source == g.Source:
+		add(fmt.Sprintf("At least %s.", phrase.RateInWords(b.PerSecond, "new entries")))
+	case b.Source == evidence.SourceClock:
+		add(fmt.Sprintf("The cluster created %s.", phrase.RateInWords(b.PerSecond, "new producers")))
 	}
-	return out
+	return append(out, f.shortGrowthWords(v)...)
 }
 
-// remainsHeadline returns the first sentence of the verdict on a dead broker.
-func (f *findings) remainsHeadline(v *Verdict) string {
-	switch v.Level {
-	case Healthy:
-		return f.harmlessWords(v) + "."
-	case Inconclusive:
-		return f.openWords(v) + "."
+// numbersWords is a sentence on what the evidence shows where no topic is named, or "" if the headline covers it.
+func (f *findings) numbersWords(v *Verdict) string {
+	h1, r := &v.Horsemen[0], &f.remembered
+	switch {
+	case len(v.Suspects) > 0 || h1.Status == Absent || f.historySaysLeak() && !f.manyUsedOnce():
+		return ""
+	case f.manyUsedOnce() && r.usedOnce() >= allNewborn:
+		return "Nearly all of the producers wrote only one batch."
+	case f.manyUsedOnce():
+		return fmt.Sprintf("At least %s of the producers wrote only one batch.", phrase.Percent(r.usedOnce()))
+	case f.growing():
+		return ""
+	case h1.Status != NotChecked:
+		return strings.ToUpper(h1.Sentence[:1]) + h1.Sentence[1:] + "."
+	case r.known && !r.atLeast && r.usedOnce() >= newbornShareFound:
+		return "Most entries have one batch, which a restart of the broker also causes. Add a second histogram from an hour later."
 	}
-	return sentenceOf(v.Horsemen, "H1") + "; " + f.takenWords(v) + "."
+	return ""
+}
+
+// shortGrowthWords are sentences on growth that was seen for too short a time for a forecast.
+func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
+	g := f.remembered.growth
+	if len(v.Suspects) > 0 || !f.growing() || f.manyUsedOnce() || f.remembered.projected() > 0 || f.death() != nil {
+		return nil
+	}
+	if g.Guessed {
+		out = append(out, "The times are those of the files, which may be when they were copied.")
+	}
+	heapMax, _ := f.judgedHeap(v.Worst)
+	again := 10 * time.Minute.Seconds()
+	if room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used); room > 0 {
+		seconds := room / (g.PerSecond * v.Worst.EntryBytes)
+		again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds())) // while there is time to do something
+		out = append(out, fmt.Sprintf("If that continues, a heap of %s is full in %s.", phrase.Bytes(heapMax), phrase.SpanInWords(seconds)))
+	}
+	return append(out, fmt.Sprintf("Many applications that start together look the same. Check again in %s.", phrase.SpanInWords(again)))
 }

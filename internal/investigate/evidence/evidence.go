@@ -277,6 +277,8 @@ type Newborn struct {
 	LastTime      int64   `json:"last_time_ms"`
 	BatchesMedian float64 `json:"batches_median"`
 	LifeMedian    float64 `json:"life_median_seconds"`
+	// Transactional is how many of them have a transactional id.
+	Transactional int64 `json:"transactional,omitempty"`
 }
 
 // Producer is one producer id in one tail.

@@ -1,0 +1,176 @@
+package autopsy
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/investigate/phrase"
+)
+
+// This file decides whether a count of entries covers the whole broker at its end. Any other count is a lower bound,
+// which can show a leak but cannot rule one out.
+
+const (
+	// staleAfter is how much older than the other evidence a histogram may be, and how long a broker may take to load
+	// its partitions.
+	staleAfter = 10 * time.Minute
+	// fullShare is the least share of -Xmx that is in use on a heap that ran out of memory.
+	fullShare = 0.5
+	// checkpointBytesMax limits the checkpoints of all data directories together. A partition takes about 40 bytes.
+	checkpointBytesMax = 8 << 20
+	// checkpointName is the file in which a broker lists the partitions of one data directory.
+	checkpointName = "recovery-point-offset-checkpoint"
+)
+
+// ofDataDir reports whether a file's name is one that a broker keeps at the top of a data directory.
+func ofDataDir(name string) bool { return name == "meta.properties" || name == checkpointName }
+
+// dataDirFile records the data directory that a file is at the top of, if any.
+func (r *reader) dataDirFile(f *file, name string) {
+	if !ofDataDir(name) {
+		return
+	}
+	if r.listed == nil {
+		r.listed = map[string][]string{}
+	}
+	dir := filepath.Dir(f.path)
+	listed := r.listed[dir]
+	if name == checkpointName {
+		text, err := readHead(f, int(min(f.size, checkpointBytesMax-r.listedBytes)))
+		if r.listedBytes += int64(len(text)); err != nil || int64(len(text)) < f.size {
+			r.unread(f.path, fmt.Errorf("only %d of its %d bytes were read", len(text), f.size))
+		}
+		for line := range bytes.Lines(text) { // a version, a count, and then "topic partition offset"
+			if words := strings.Fields(string(line)); len(words) == 3 {
+				listed = append(listed, words[0]+"-"+words[1])
+			}
+		}
+	}
+	r.listed[dir] = listed
+}
+
+// checkDataDirs compares the partitions that were read with those that the checkpoints list.
+func (r *reader) checkDataDirs() {
+	read := map[string]bool{}
+	for i := range r.out.Partitions {
+		p := &r.out.Partitions[i]
+		read[fmt.Sprintf("%s-%d", p.Topic, p.Partition)] = true
+	}
+	for _, path := range slices.Sorted(maps.Keys(r.listed)) {
+		dir := DataDir{Path: path}
+		for _, name := range r.listed[path] {
+			if !read[name] {
+				dir.Missing++
+			}
+		}
+		r.out.DataDirs = append(r.out.DataDirs, dir)
+	}
+}
+
+// crashed reports whether a log has an OutOfMemoryError, even if the broker was restarted after it.
+func (r *remains) crashed() bool { return r.scan.Brokers[0].Death != nil || r.recovered != "" }
+
+// heapGap returns a sentence on why the histogram may lack what filled the heap, or "" if it is complete.
+func (r *remains) heapGap() string {
+	h, heap := r.hist, &r.heap
+	what := "The histogram"
+	if slices.ContainsFunc(r.e.Dumps, func(d Dump) bool { return d.Path == h.Source }) {
+		what = "The heap dump"
+	}
+	known := heap.Max > 0 && r.tooSmall == ""
+	switch age := r.scan.Ended.Sub(h.At); {
+	case h.Cut:
+		return what + " is incomplete."
+	case r.crashed() && known && float64(heap.Used) >= fullShare*float64(heap.Max):
+		return ""
+	case heap.Died && known:
+		return fmt.Sprintf("%s shows a heap that is only %s full, so it is not from the time of the crash.", what, phrase.Percent(float64(heap.Used)/float64(heap.Max)))
+	case heap.Died && (heap.DiedAt.IsZero() || h.At.Sub(heap.DiedAt).Abs() > staleAfter):
+		return what + " may not be from the time of the crash. Add --heap to check that."
+	case !h.At.IsZero() && age > staleAfter && !heap.Died:
+		return fmt.Sprintf("%s is %s older than the other files.", what, phrase.SpanInWords(age.Seconds()))
+	}
+	return r.restartGap(what+" was taken", h.At)
+}
+
+// restartGap returns a sentence if evidence is from so soon after a start that a leak may not show yet, or "". After a
+// crash that takes as long as an entry lives.
+func (r *remains) restartGap(subject string, at time.Time) string {
+	wait := staleAfter
+	if r.recovered != "" {
+		wait = stayOf(r.life)
+	}
+	switch up := at.Sub(r.started); {
+	case r.recovered != "" && (r.started.IsZero() || at.IsZero()):
+		return subject + " after a restart, or at an unknown time."
+	case r.started.IsZero() || up < 0 || up >= wait:
+		return ""
+	default:
+		return fmt.Sprintf("%s only %s after a restart.", subject, phrase.SpanInWords(max(up.Seconds(), 1)))
+	}
+}
+
+// partitionGap returns a sentence on why the sum of the partitions may lack entries, or "" if it is complete.
+func (r *remains) partitionGap() string {
+	e := r.e
+	if e.ottla() {
+		return ""
+	}
+	count := func(n int) string { return phrase.Plural(float64(n), "partition", "partitions") }
+	read, missing, behind := 0, 0, 0
+	for _, dir := range e.DataDirs {
+		missing += dir.Missing
+	}
+	for i := range e.Partitions {
+		if p := &e.Partitions[i]; p.Topic != metadataTopic {
+			if read++; !p.current() {
+				behind++
+			}
+		}
+	}
+	switch logged := r.loggedGap(); {
+	case read == 0 && logged != "":
+		return logged
+	case read == 0:
+		return "The files have no complete count of the entries."
+	case len(e.DataDirs) == 0:
+		return fmt.Sprintf("The files cover only %s, not the whole data directory.", count(read))
+	case missing > 0:
+		return fmt.Sprintf("The files lack %s that the data directory's checkpoint lists.", count(missing))
+	case e.InputsLeftOut > 0 || r.unread() != "":
+		return "Some files were not read."
+	case behind > 0:
+		return fmt.Sprintf("For %s, the records since the last snapshot are missing or were not all read.", count(behind))
+	case logged != "": // of partitions that have no directory here, as on another disk
+		return logged
+	case r.recovered != "":
+		return r.restartGap("The files end", r.scan.Ended)
+	}
+	return ""
+}
+
+// loggedGap returns a sentence on the partitions that only text logs count, or "" if there are none. A broker logs a
+// count when it writes a snapshot, which for most partitions is rare.
+func (r *remains) loggedGap() string {
+	n, oldest := 0, time.Time{}
+	for _, h := range r.partitions {
+		if h.logged {
+			if n++; oldest.IsZero() || h.last.At.Before(oldest) {
+				oldest = h.last.At
+			}
+		}
+	}
+	if n == 0 {
+		return ""
+	}
+	s := "The logs count the entries of only " + phrase.Plural(float64(n), "partition", "partitions")
+	if age := r.scan.Ended.Sub(oldest); !oldest.IsZero() && age >= time.Minute {
+		s += fmt.Sprintf(", up to %s before they end", phrase.SpanInWords(age.Seconds()))
+	}
+	return s + "."
+}

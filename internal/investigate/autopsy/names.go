@@ -1,0 +1,208 @@
+package autopsy
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"hash/fnv"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/batch"
+	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/evidence"
+)
+
+// The topics in which controllers and coordinators store their state.
+const (
+	metadataTopic     = "__cluster_metadata"
+	transactionsTopic = "__transaction_state"
+	offsetsTopic      = "__consumer_offsets"
+)
+
+const (
+	// namesTracked limits the names of one kind that are followed. Beyond it, an even sample is.
+	namesTracked = 1 << 16
+	// prefixesMax limits the different prefixes that are counted, and prefixBytesMax the length of one.
+	prefixesMax    = 1_000
+	prefixBytesMax = 32
+	// nameLife is how long a coordinator keeps an idle name, by the defaults of transactional.id.expiration.ms and
+	// offsets.retention.minutes.
+	nameLife = 7 * 24 * time.Hour
+	// A rate is measured over the second half of the evidence, but over no more than rateWindowMax. Less than
+	// rateWindowMin may be the start of many applications.
+	rateWindowMin = 5 * time.Minute
+	rateWindowMax = time.Hour
+)
+
+// names counts different transactional ids or groups in bounded memory. The zero value is ready to use.
+type names struct {
+	seen        map[uint64]use // by hash
+	mask        uint64         // a name is followed if its hash has none of these bits
+	prefixes    map[string]int64
+	first, last int64 // ms since 1970
+	partial     bool  // some records were not read
+}
+
+// use is the first and the last mention of a name, in ms since 1970.
+type use struct {
+	first, last int64
+	deleted     bool // by the last mention
+}
+
+func (n *names) add(name []byte, ms int64, deleted bool) {
+	if n.seen == nil {
+		n.seen, n.prefixes = map[uint64]use{}, map[string]int64{}
+	}
+	if ms > 0 {
+		n.first, n.last = min(cmp.Or(n.first, ms), ms), max(n.last, ms)
+	}
+	h := fnv.New64a()
+	_, _ = h.Write(name) // never fails
+	key := hash(int64(h.Sum64()))
+	if key&n.mask != 0 {
+		return
+	}
+	u, known := n.seen[key]
+	if !known {
+		u.first = ms
+		if p := prefixOf(string(name)); n.prefixes[p] > 0 || len(n.prefixes) < prefixesMax {
+			n.prefixes[p] += int64(n.mask + 1)
+		}
+	}
+	if u.first = min(u.first, ms); ms >= u.last {
+		u.last, u.deleted = ms, deleted
+	}
+	n.seen[key] = u
+	for len(n.seen) > namesTracked {
+		n.mask = n.mask<<1 | 1
+		maps.DeleteFunc(n.seen, func(key uint64, _ use) bool { return key&n.mask != 0 })
+	}
+}
+
+// prefixOf returns the start of a name, up to its first digit or random part. It returns "" for a name without such
+// a part, so that no whole name is shown.
+func prefixOf(name string) string {
+	name = clients.WithoutRandom(name[:min(len(name), 4*prefixBytesMax)])
+	end := max(strings.IndexAny(name, "0123456789*"), 0)
+	return strings.ToValidUTF8(name[:min(end, prefixBytesMax)], "")
+}
+
+// addKeys counts the names in the batch at the start of w. In both of the coordinators' topics, a key starts with a
+// 16-bit type and the name.
+func (n *names) addKeys(w *window, h batch.Header, size int64) error {
+	if size > headerWindow || h.Codec() != batch.CodecNone {
+		n.partial = true
+		return nil
+	}
+	raw, err := w.peek(int(size))
+	if err != nil {
+		return err
+	}
+	b, err := batch.Parse(raw)
+	if err == nil {
+		err = b.Records(func(rec batch.Record) error {
+			if len(rec.Key) >= 4 {
+				if name, length := rec.Key[4:], int(binary.BigEndian.Uint16(rec.Key[2:])); length <= len(name) {
+					n.add(name[:length], h.MaxTimestamp, rec.Value == nil)
+				}
+			}
+			return nil
+		})
+	}
+	n.partial = n.partial || err != nil
+	return nil
+}
+
+// tally returns the number of names that a coordinator still keeps, and the rate of those that are used only briefly.
+func (n *names) tally(kind evidence.Kind) evidence.Tally {
+	t := evidence.Tally{Kind: kind, At: msTime(n.last), RateBasis: evidence.Unchecked}
+	window := min((n.last-n.first)/2, rateWindowMax.Milliseconds())
+	each, brief := float64(n.mask+1), 0.0
+	for _, u := range n.seen {
+		if !u.deleted && (u.last <= 0 || n.last-u.last <= nameLife.Milliseconds()) {
+			t.Count += each
+			// Compaction removes the early records of a name that is still in use, which then looks new.
+			if n.last-u.first < window && u.last-u.first <= (n.last-u.first)/2 {
+				brief += each
+			}
+		}
+	}
+	if window >= rateWindowMin.Milliseconds() {
+		t.Seconds, t.RateBasis = float64(window)/1000, evidence.Estimated
+		t.PerSecond = brief / t.Seconds
+	}
+	for _, p := range slices.Sorted(maps.Keys(n.prefixes)) {
+		if n.prefixes[p] > n.prefixes[t.Prefix] {
+			t.Prefix = p
+		}
+	}
+	return t
+}
+
+// coordinated holds the two kinds of names that coordinators keep.
+type coordinated struct{ transactional, groups names }
+
+// ofTopic returns the names that a topic stores, or nil if it is not a coordinator's.
+func (c *coordinated) ofTopic(topic string) *names {
+	switch topic {
+	case transactionsTopic:
+		return &c.transactional
+	case offsetsTopic:
+		return &c.groups
+	}
+	return nil
+}
+
+// The lines that coordinators log for a name that they did not know. An id that was used before gets a higher epoch.
+// The lines of groups that members join are of no use: such a group is removed within minutes if it commits nothing.
+var (
+	newTransactionalID = regexp.MustCompile(`Initialized transactionalId (.+) with producerId \d+ and producer epoch 0 on`)
+	newSimpleGroup     = regexp.MustCompile(`\[GroupId (.+)\] Creating a simple consumer group`)
+)
+
+// addLine counts the name in a line of a broker's log, and reports whether the line has a new one.
+func (c *coordinated) addLine(line []byte, at time.Time) bool {
+	match := func(n *names, words string, re *regexp.Regexp) bool {
+		if !bytes.Contains(line, []byte(words)) {
+			return false
+		}
+		m := re.FindSubmatch(line)
+		if m != nil {
+			n.add(m[1], max(at.UnixMilli(), 0), false)
+		}
+		return m != nil
+	}
+	return match(&c.transactional, "Initialized transactionalId", newTransactionalID) ||
+		match(&c.groups, "Creating a simple", newSimpleGroup)
+}
+
+// nameTallies returns a tally for each kind of name that was seen, in the logs and in the coordinators' topics.
+func (r *reader) nameTallies() (out []evidence.Tally) {
+	for _, k := range []struct {
+		kind  evidence.Kind
+		topic string
+	}{{evidence.TransactionalIDs, transactionsTopic}, {evidence.ConsumerGroups, offsetsTopic}} {
+		if n := r.logged.ofTopic(k.topic); len(n.seen) > 0 {
+			t := n.tally(k.kind)
+			t.Basis, t.Source, t.How = evidence.AtLeast, evidence.SourceLogs, "those that were created during the logs"
+			if t.Seconds > 0 {
+				t.RateBasis = evidence.AtLeast
+			}
+			out = append(out, t)
+		}
+		if n := r.stored.ofTopic(k.topic); len(n.seen) > 0 {
+			t := n.tally(k.kind)
+			t.Basis, t.Source = evidence.Estimated, evidence.SourceTails
+			t.How = "the keys of " + k.topic + ", including partitions that the broker only followed"
+			if n.partial {
+				t.Basis = evidence.AtLeast
+			}
+			out = append(out, t)
+		}
+	}
+	return out
+}

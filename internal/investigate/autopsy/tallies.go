@@ -1,0 +1,81 @@
+package autopsy
+
+import (
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// addTallies adds the transactional ids and consumer groups that the broker kept as a coordinator.
+func (r *remains) addTallies() {
+	if r.e.ottla() {
+		return
+	}
+	if t := r.tally(evidence.TransactionalIDs, "TransactionMetadata"); t.Basis != "" {
+		r.scan.Tallies = append(r.scan.Tallies, t)
+	}
+	if t := r.tally(evidence.ConsumerGroups, groupClasses...); t.Basis != "" {
+		if t.Source == evidence.SourceHeapDump && t.Count > 0 {
+			t.OffsetsEach = float64(r.hist.simple("OffsetAndMetadata").Objects) / t.Count
+		}
+		r.scan.Tallies = append(r.scan.Tallies, t)
+	}
+}
+
+// tally returns the best figures for one kind: a complete count from the heap, or else the largest count. Its Basis is
+// empty if no input has one.
+func (r *remains) tally(kind evidence.Kind, classes ...string) evidence.Tally {
+	best := r.heapTally(kind, classes)
+	var named evidence.Tally // the largest of those from names, which also have a prefix and a rate
+	for _, t := range r.e.Names {
+		if t.Kind == kind && (named.Basis == "" || t.Count > named.Count) {
+			named = t
+		}
+	}
+	if named.Basis == evidence.Estimated && r.partitionGap() != "" {
+		named.Basis = evidence.AtLeast
+	}
+	if best.Basis == "" || best.Basis != evidence.Counted && named.Count > best.Count {
+		return named
+	}
+	best.Prefix = named.Prefix
+	if best.Seconds == 0 && named.Seconds > 0 && named.Count > 0 {
+		// The names may include those of partitions that the broker only followed.
+		best.PerSecond = named.PerSecond * min(best.Count/named.Count, 1)
+		best.Seconds, best.RateBasis = named.Seconds, named.RateBasis
+	}
+	return best
+}
+
+// heapTally counts the objects of some classes, and takes their rate from an earlier histogram.
+func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally {
+	count := func(h *Histogram) (n float64, known bool) {
+		if h == nil {
+			return 0, false
+		}
+		n = float64(h.simple(classes...).Objects)
+		return n, n > 0 || !h.Cut && !h.excerpt
+	}
+	h := r.hist
+	n, known := count(h)
+	if !known {
+		return evidence.Tally{}
+	}
+	t := evidence.Tally{
+		Kind: kind, At: h.At, Count: n, Basis: evidence.Counted, RateBasis: evidence.Unchecked,
+		Source: evidence.SourceHeapDump, How: "their objects in " + h.Source,
+	}
+	if r.heapGap() != "" {
+		t.Basis = evidence.AtLeast
+	}
+	first := r.firstHistogram()
+	if before, known := count(first); known && !first.Cut && h.At.Sub(first.At) >= rateWindowMin && !r.restartedBetween(first.At, h.At) {
+		t.Seconds, t.RateBasis = h.At.Sub(first.At).Seconds(), evidence.AtLeast // those that expired are missing from the growth
+		t.PerSecond = max(n-before, 0) / t.Seconds
+	}
+	return t
+}
+
+func (r *remains) restartedBetween(from, to time.Time) bool {
+	return r.started.After(from) && r.started.Before(to)
+}
