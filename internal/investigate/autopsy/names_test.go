@@ -167,14 +167,14 @@ func TestDeathByCoordinatorState(t *testing.T) {
 		for i, at := range []time.Time{testNow.Add(-time.Hour), testNow} {
 			text += at.Format(time.DateTime) + "\n"
 			for rank, class := range classes {
-				text += fmt.Sprintf("%d: %d 9000000 %s\n", rank+1, 64_000+36_000*i, class)
+				text += fmt.Sprintf("%d: %d 9000000 %s\n", rank+1, 164_000+36_000*i, class)
 			}
-			text += fmt.Sprintf("Total %d 200000000\n", len(classes)*(64_000+36_000*i))
+			text += fmt.Sprintf("Total %d 200000000\n", len(classes)*(164_000+36_000*i))
 		}
 		r := judgeFiles(t, map[string][]byte{"histograms.txt": []byte(text), "server.log": []byte(logLine(0, crashLine))})
 		l := r.leftover(kind)
 		if r.Level != diagnose.Storm || r.Sentence != "The broker ran out of memory because of a leak of "+string(kind)+"." ||
-			l.Count != 100_000 || l.Basis != evidence.Counted || l.PerSecond != 10 || strings.Count(r.text(), "100,000") != 1 {
+			l.Count != 200_000 || l.Basis != evidence.Counted || l.PerSecond != 10 || strings.Count(r.text(), "200,000") != 1 {
 			t.Errorf("%s: %s: %s; %+v", kind, r.Level, r.text(), l)
 		}
 	}

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -118,7 +119,7 @@ func TestARequestLogAloneNamesTheApplication(t *testing.T) {
 		s := &evidence.Scan{Remains: true, Attributions: []evidence.Attribution{
 			{From: "log a", ClientID: "invoice-mailer", Inits: inits, Produces: inits}, {From: "log a", ClientID: "orders", Inits: 1, Produces: 90_000},
 		}}
-		if v := Diagnose(s); v.Level != want || (want == Armed) != strings.Contains(v.Sentence, "client id invoice-mailer asked for 20,000 producer ids") {
+		if v := Diagnose(s); v.Level != want || (want == Armed) != slices.Contains(v.Details, "Client id invoice-mailer asked for 20,000 producer ids.") {
 			t.Errorf("%d producer ids: %s: %s", inits, v.Level, v.Sentence)
 		}
 	}

@@ -12,10 +12,11 @@ var sourceFacts = []struct{ name, matters, permission string }{
 	{evidence.SourceTails, "which topic gets new producers, and how many, cannot be seen", "READ on the topics"},
 	{evidence.SourceClock, "when it began cannot be dated", "READ on the topics"},
 	{evidence.SourceSets, "live entries are computed from rates, not counted", "READ on the topics"},
-	{evidence.SourceTransactions, "the transactional ids are not counted", "DESCRIBE on the transactional ids"},
+	{evidence.SourceTransactions, "whether producers have a transactional id was not looked up", "DESCRIBE on the transactional ids"},
+	{evidence.SourceCoordinators, "the transactional ids and consumer groups are not counted", "DESCRIBE and READ on __transaction_state and __consumer_offsets"},
 	{evidence.SourceACLs, "who may write to the suspect topics is not known", "DESCRIBE on Cluster"},
 	{evidence.SourceFingerprint, "what the suspect application writes was not looked at", "READ on the topics"},
-	{evidence.SourceGroups, "the consumer groups are not counted, and their members do not help to find an application", "DESCRIBE on the groups"},
+	{evidence.SourceGroups, "the members of consumer groups do not help to find an application", "DESCRIBE on the groups"},
 	{evidence.SourceMetrics, "the heap's size and its live bytes are not known", "a metrics URL (--metrics) or --heap"},
 	{evidence.SourceLogs, "", // see clientsLacked
 		"request logs of the brokers (--logs)"},

@@ -9,9 +9,9 @@ import (
 
 // The bytes that a coordinator keeps for each item. docs/internals/measurements.md has the method.
 const (
-	transactionalIDBytes = 600
-	groupBytes           = 1500
-	offsetBytes          = 200
+	transactionalIDBytes = 340
+	groupBytes           = 1250 // of the classic protocol; one of the consumer protocol takes up to twice as much
+	offsetBytes          = 120
 )
 
 const keyOffsetsRetention = "offsets.retention.minutes"
@@ -160,6 +160,9 @@ func (f *findings) addTally(l *Leftover) {
 	if t.OffsetsEach > 0 {
 		l.BytesEach = groupBytes + bounded(t.OffsetsEach)*offsetBytes
 	}
+	// An empty group without offsets is dropped at the next check.
+	uncommitted := math.Min(bounded(t.Uncommitted), 1)
+	l.LifeSeconds = math.Min(l.LifeSeconds, (1-uncommitted)*l.LifeSeconds+uncommitted*checkInterval.Seconds())
 	if t.Basis == evidence.Counted || t.Basis == evidence.Estimated || t.Basis == evidence.AtLeast && t.Count >= l.Count ||
 		t.Basis == evidence.AtMost && l.Basis == evidence.Unchecked {
 		l.Count, l.Basis, l.At, l.How = bounded(t.Count), t.Basis, t.At, t.How

@@ -49,8 +49,11 @@ func (f *findings) level(v *Verdict) Level {
 // groupsFailed reports whether the scan tried to measure the rate of new consumer groups, and could not. The counter
 // of producer ids covers the other two kinds of leak, but not this one.
 func (f *findings) groupsFailed() bool {
-	s, rate := f.scan.Source(evidence.SourceGroups), f.leftover(evidence.ConsumerGroups).RateBasis
-	return s != nil && (s.State == evidence.Denied || s.State == evidence.Failed) && rate == evidence.Unchecked
+	s, groups := f.scan.Source(evidence.SourceCoordinators), f.scan.Source(evidence.SourceGroups)
+	if s == nil || s.State == evidence.Skipped || s.State == evidence.Unsupported || groups != nil && groups.State == evidence.Skipped {
+		return false
+	}
+	return f.leftover(evidence.ConsumerGroups).RateBasis == evidence.Unchecked
 }
 
 // endangered reports whether short-lived clients take more than a quarter of any broker's heap, now or later, or

@@ -241,7 +241,7 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 		out = append(out, "Most of the cluster's new producers write to no topic that was read. The forecast omits them.")
 	}
 	if f.groupsFailed() {
-		out = append(out, "The consumer groups could not be checked.")
+		out = append(out, "The consumer groups could not be checked. -v shows why, and --skip groups does without them.")
 	}
 	if w := v.Worst; w != nil && w.HeapMax == 0 && f.leaks() && w.peak() > 0 {
 		out = append(out, fmt.Sprintf("This assumes heaps of %s. Give the brokers' -Xmx with --heap.", phrase.Bytes(w.JudgedMax)))
