@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/maphash"
+	"math/bits"
 	"time"
 	"unicode/utf16"
 
@@ -13,7 +14,7 @@ import (
 const (
 	// familyMin is the number of names from which a common prefix means that a program generates them.
 	familyMin = 10
-	// oneShotShare is the share of a family's names that must be in only one window for it to count as used once.
+	// oneShotShare is the share of a family's names that must not recur for it to count as used once.
 	oneShotShare = 0.9
 )
 
@@ -50,20 +51,27 @@ type name struct {
 	family *family
 	// written is the window of its first record, and deleted that of its tombstone if no record follows that.
 	written, deleted *window
-	recurs           bool // it has records in several windows of one round
+	windows          uint8 // a bit for each window that has one of its records, in the round of the first
 	offsets          int32
 	listed           [2]bool
 }
 
 func (n *name) live() bool { return n.written != nil && n.deleted == nil }
 
+// recurs reports whether the name is long-lived: its records are in three windows, or half the log apart. Even a short
+// life can span two windows.
+func (n *name) recurs() bool {
+	return bits.OnesCount8(n.windows) >= 3 || bits.Len8(n.windows)-bits.TrailingZeros8(n.windows) > stateLogWindows/2
+}
+
 // family is the names that share a prefix.
 type family struct {
-	prefix         string
-	logged, recur  int // names with records, and those of them in several windows
-	committed      int // names with committed offsets
-	offsets        int
-	current, fresh int // set by tally: names that exist, and those of them that are new
+	prefix        string
+	logged, recur int // names with records, and those of them that recur
+	committed     int // names with committed offsets
+	offsets       int
+	// Set by tally: the names that exist, those of them that are new, and those that may be new.
+	current, fresh, doubtful int
 }
 
 // oneShot reports whether the family's names are used once. Only then do the skipped parts of a log hold more of them;
@@ -115,13 +123,14 @@ func (c *census) note(sh *shard, w *window, key []byte, tombstone bool) {
 		return
 	}
 	n.deleted = nil
-	switch {
-	case n.written == nil:
+	if n.written == nil {
 		n.written = w
 		n.family.logged++
-	case n.written != w && n.written.round == w.round && !n.recurs:
-		n.recurs = true
-		n.family.recur++
+	}
+	if w.round == n.written.round && !n.recurs() {
+		if n.windows |= 1 << w.index; n.recurs() {
+			n.family.recur++
+		}
 	}
 	if kind >= c.offsetKeyTypes {
 		return
@@ -137,7 +146,7 @@ func (c *census) note(sh *shard, w *window, key []byte, tombstone bool) {
 }
 
 // most returns a cautious limit for the length of the shard's list; ok is false if nothing limits it. Unlike estimate,
-// it assumes that every name in only one window stands for more.
+// it assumes that every name that does not recur stands for more.
 func (sh *shard) most(round int) (n float64, ok bool) {
 	now, before := &sh.rounds[round], &sh.rounds[0]
 	if now.end.at.IsZero() {
@@ -150,7 +159,7 @@ func (sh *shard) most(round int) (n float64, ok bool) {
 		return float64(now.end.offset - max(sh.part.Start, 0)), true
 	}
 	for _, name := range sh.names {
-		if name.live() && !name.recurs {
+		if name.live() && !name.recurs() {
 			n += name.written.weight()
 		} else if name.live() || name.listed[0] {
 			n++
@@ -175,7 +184,7 @@ func (sh *shard) estimate() float64 {
 		if n.live() {
 			seen++
 		}
-		if n.recurs || !n.family.oneShot() {
+		if n.recurs() || !n.family.oneShot() {
 			continue
 		}
 		if n.written != nil {
@@ -242,15 +251,17 @@ func (c *census) growth(sh *shard) (fresh, seconds float64, basis evidence.Basis
 		return 0, 0, evidence.AtLeast
 	}
 	for _, n := range sh.names {
+		unseen := !byLists && n.live() && n.written.round == 1
 		switch {
 		case byLists && n.listed[1] && !n.listed[0]:
 			fresh++
-		case !byLists && n.live() && n.written.round == 1 && (!sh.sampled || n.family.oneShot()):
+			n.family.fresh++
+		case unseen && (!sh.sampled || n.family.oneShot()):
 			fresh += n.written.weight()
-		default:
-			continue
+			n.family.fresh++
+		case unseen: // it is new, or the sample missed it
+			n.family.doubtful++
 		}
-		n.family.fresh++
 	}
 	return fresh, seconds, basis
 }
@@ -267,7 +278,7 @@ func weaker(a, b evidence.Basis) evidence.Basis {
 func (c *census) tally() (evidence.Tally, bool) {
 	t := evidence.Tally{Kind: c.kind, Basis: evidence.Counted, RateBasis: evidence.Counted, Source: evidence.SourceCoordinators}
 	for _, f := range c.families {
-		f.current, f.fresh = 0, 0
+		f.current, f.fresh, f.doubtful = 0, 0, 0
 	}
 	shards := map[evidence.Basis]int{}
 	for _, sh := range c.shards {
@@ -285,6 +296,11 @@ func (c *census) tally() (evidence.Tally, bool) {
 			if n.live() || n.listed[0] || n.listed[1] {
 				n.family.current++
 			}
+		}
+	}
+	for _, f := range c.families {
+		if f.doubtful >= familyMin {
+			t.RateBasis = evidence.AtLeast
 		}
 	}
 	if t.Seconds == 0 {

@@ -181,6 +181,21 @@ func TestManyNamesAreNeverListed(t *testing.T) {
 	}
 }
 
+// The last record of a short-lived name may be written much later than its first.
+func TestNamesWithLateRecordsAreExtrapolated(t *testing.T) {
+	c := newCoordinators(t)
+	const n, lag = 16_000, 3_600
+	for i := 0; i < n; i += 400 {
+		c.add(append(numbered("job-", i, i+400), numbered("job-", max(i-lag, 0), max(i-lag+400, 0))...), false)
+	}
+	c.loading = true
+	for _, got := range c.scan(func() { c.add(numbered("job-", n, n+100), false) }) {
+		if got.Count < 0.9*n || got.Count > 2*n || got.PerSecond*got.Seconds < 99 {
+			t.Errorf("got %+v, want about %d names, of which 100 are new", got, n)
+		}
+	}
+}
+
 // A long log of a few names is not a leak, even if the sample misses most of it and no list is available.
 func TestBusyNamesAreNotExtrapolated(t *testing.T) {
 	c := newCoordinators(t)

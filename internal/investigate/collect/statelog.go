@@ -14,6 +14,7 @@ const (
 	// window may use as much again.
 	stateLogShare = 5
 	// stateLogWindows is the number of fetches of one partition. If they cannot cover it, they are spread over it.
+	// Each has a bit in name.windows.
 	stateLogWindows     = 8
 	stateWindowBytesMin = 8 << 10
 	stateWindowBytesMax = 1 << 20
@@ -23,7 +24,7 @@ const (
 
 // window is a run of offsets that was read without a gap.
 type window struct {
-	round         int
+	round, index  int   // index counts the windows of a partition in that round
 	read, skipped int64 // offsets in the window, and between it and the next one
 }
 
@@ -93,8 +94,10 @@ func (c *census) readWindows(ctx context.Context, s *step, cursors []*cursor, by
 			defer mu.Unlock()
 			cur := byPart[f.part]
 			w := cur.window
-			if w == nil || w.skipped > 0 {
+			if w == nil {
 				w = &window{round: s.round}
+			} else if w.skipped > 0 {
+				w = &window{round: s.round, index: w.index + 1}
 			}
 			to := c.decode(cur, w, f.records)
 			if to == cur.next {
@@ -116,7 +119,12 @@ func (cur *cursor) advance(w *window, to int64) bool {
 	if cur.left == 0 || to >= cur.end {
 		return false
 	}
-	if w.skipped = max((cur.end-to)/int64(cur.left)-span, 0); w.skipped > 0 {
+	w.skipped = max((cur.end-to)/int64(cur.left)-span, 0)
+	if cur.left > 1 {
+		// The gaps vary between 1/8 and 15/8 of their mean, so that the partitions are not all read at the same ages.
+		w.skipped = w.skipped / 8 * int64(1+2*((int(cur.shard.part.Index)+3*cur.left)%8))
+	}
+	if w.skipped > 0 {
 		cur.next += w.skipped
 		cur.shard.sampled = true
 	}
@@ -138,7 +146,9 @@ func (c *census) decode(cur *cursor, w *window, records []byte) int64 {
 			if err == nil {
 				err = unfolded.Records(func(r batch.Record) error {
 					c.records++
-					c.note(cur.shard, w, r.Key, r.Value == nil)
+					if r.Offset >= cur.next && r.Offset < cur.end { // a batch may reach beyond the window
+						c.note(cur.shard, w, r.Key, r.Value == nil)
+					}
 					return nil
 				})
 			}
