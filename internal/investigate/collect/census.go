@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/maphash"
+	"math"
 	"math/bits"
 	"time"
 	"unicode/utf16"
@@ -177,7 +178,8 @@ func (sh *shard) listed(round int) (n float64) {
 	return n
 }
 
-// estimate returns the number of names according to the log.
+// estimate returns the number of names according to the log. It is negative if the sample happens to have too many
+// tombstones, which the other shards make up for.
 func (sh *shard) estimate() float64 {
 	var seen, unseen float64
 	for _, n := range sh.names {
@@ -194,7 +196,7 @@ func (sh *shard) estimate() float64 {
 			unseen -= n.deleted.weight() - 1
 		}
 	}
-	return seen + max(unseen, 0)
+	return seen + unseen
 }
 
 // hasList reports whether the round has a list of the shard that nothing shows to be incomplete. Brokers silently omit
@@ -280,7 +282,7 @@ func (c *census) tally() (evidence.Tally, bool) {
 	for _, f := range c.families {
 		f.current, f.fresh, f.doubtful = 0, 0, 0
 	}
-	shards := map[evidence.Basis]int{}
+	shards, seen := map[evidence.Basis]int{}, 0.0
 	for _, sh := range c.shards {
 		n, at, basis := c.count(sh)
 		t.Count, t.Basis = t.Count+n, weaker(t.Basis, basis)
@@ -288,16 +290,20 @@ func (c *census) tally() (evidence.Tally, bool) {
 		if at.After(t.At) {
 			t.At = at.UTC()
 		}
-		fresh, seconds, basis := c.growth(sh)
-		if t.RateBasis = weaker(t.RateBasis, basis); seconds > 0 {
+		fresh, seconds, rateBasis := c.growth(sh)
+		if t.RateBasis = weaker(t.RateBasis, rateBasis); seconds > 0 {
 			t.PerSecond, t.Seconds = t.PerSecond+fresh/seconds, max(t.Seconds, seconds)
 		}
 		for _, n := range sh.names {
 			if n.live() || n.listed[0] || n.listed[1] {
 				n.family.current++
 			}
+			if basis == evidence.Estimated && n.live() {
+				seen++
+			}
 		}
 	}
+	t.Count = math.Round(max(t.Count, seen))
 	for _, f := range c.families {
 		if f.doubtful >= familyMin {
 			t.RateBasis = evidence.AtLeast

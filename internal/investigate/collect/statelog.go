@@ -24,12 +24,14 @@ const (
 
 // window is a run of offsets that was read without a gap.
 type window struct {
-	round, index  int   // index counts the windows of a partition in that round
-	read, skipped int64 // offsets in the window, and between it and the next one
+	round, index int   // index counts the windows of a partition in that round
+	read         int64 // offsets
+	// before and skipped are the unread offsets that it stands for, on each side. Neighbours share a gap equally.
+	before, skipped int64
 }
 
 // weight returns how many records of the log one record of the window stands for.
-func (w *window) weight() float64 { return 1 + float64(w.skipped)/float64(max(w.read, 1)) }
+func (w *window) weight() float64 { return 1 + float64(w.before+w.skipped)/float64(max(w.read, 1)) }
 
 // cursor is the position in one partition of a state log.
 type cursor struct {
@@ -113,6 +115,10 @@ func (c *census) readWindows(ctx context.Context, s *step, cursors []*cursor, by
 // advance adds the offsets before to to the window, and reports whether to fetch again. It skips as many offsets as the
 // remaining fetches cannot cover.
 func (cur *cursor) advance(w *window, to int64) bool {
+	if last := cur.window; last != nil && last != w {
+		w.before = last.skipped / 2
+		last.skipped -= w.before
+	}
 	span := to - cur.next
 	cur.window, cur.next, cur.left = w, to, cur.left-1
 	w.read += span
