@@ -40,4 +40,8 @@ if [ "${MINIMAL:-}" != 1 ]; then
   acl 'a few producer ids: how fast are they handed out (leaves no state); who may write (access rules)' --operation IdempotentWrite --operation Describe --cluster
   acl 'whether producers have transactional ids' --operation Describe --transactional-id '*'
   acl 'where applications that leak also read: the members of consumer groups' --operation Describe --group '*'
+  if [ "$topics" != '*' ]; then
+    acl 'how many transactional ids and groups there are: the keys of their logs' \
+      --operation Describe --operation Read --topic __transaction_state --topic __consumer_offsets
+  fi
 fi

@@ -351,7 +351,7 @@ func (s *session) version(broker int32, key kmsg.Key) int16 {
 	return -1
 }
 
-// answering lists the brokers that may still be asked, in the order of the scan. Those whose last request timed out
+// answering lists the brokers that may still be asked, in the order of the scan. Those whose last request failed
 // come last.
 func (s *session) answering() []int32 {
 	s.mu.Lock()
@@ -362,7 +362,8 @@ func (s *session) answering() []int32 {
 			out = append(out, id)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b int32) int { return s.brokers[a].timeouts - s.brokers[b].timeouts })
+	failed := func(id int32) int { return s.brokers[id].timeouts + s.brokers[id].failures }
+	slices.SortStableFunc(out, func(a, b int32) int { return failed(a) - failed(b) })
 	return out
 }
 

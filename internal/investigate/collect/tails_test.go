@@ -36,6 +36,30 @@ func TestSecondRoundFollowsTheLeader(t *testing.T) {
 	}
 }
 
+func TestBrokerFreezesBetweenTheRounds(t *testing.T) {
+	c := fake(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "leak"))
+	now := time.Now().UnixMilli()
+	for p := range int32(2) {
+		if err := c.MoveTopicPartition("leak", p, p); err != nil {
+			t.Fatal(err)
+		}
+		write(t, c, "leak", p, leak(100, 50, now-60_000, 1000)...)
+	}
+	o := quick(c)
+	o.Only, o.Timeout = []string{evidence.SourceOffsets, evidence.SourceTails}, time.Second
+	scan := rounds(t, o, func() {
+		write(t, c, "leak", 1, leak(300, 30, now, 1)...)
+		c.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
+			c.KeepControl()
+			return nil, nil, c.CurrentNode() == 0 // handled, but without a response
+		})
+	})
+	wantState(t, scan, evidence.SourceTails, evidence.Partly)
+	if got := tailsOf(scan, "leak", 1); len(got) != 1 || got[0].Partition != 1 || got[0].Births() != 30 {
+		t.Errorf("second readings: %+v", got)
+	}
+}
+
 // If the partition that grew cannot be read, the idle one must not stand for the topic.
 func TestFailedSecondReadingIsAbsent(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "leak"))
