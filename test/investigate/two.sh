@@ -139,7 +139,7 @@ applied() {
 half_repaired() {
   local code=0
   verify half || code=$?
-  judge "$work/half.json" '{v["sentence"]}' '"receipts still gets" in v["sentence"] and "mails still gets" not in v["sentence"]' 'not v["births_stopped"]' && [ $code != 0 ]
+  judge "$work/half.json" '{v["sentence"]}' '"receipts still leaks" in v["sentence"] and "mails" not in v["sentence"]' 'not v["births_stopped"]' && [ $code != 0 ]
 }
 # repaired: their topics are deleted for good, so that nobody waits for what is left.
 repaired() {

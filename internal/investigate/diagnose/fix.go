@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -47,94 +46,52 @@ type FixPoint struct {
 	Source    string    `json:"source"`
 }
 
+const (
+	// fixTolerance is how far the entries may lie above the prediction.
+	fixTolerance = 0.15
+	// fixNoise is the share of a rate that may remain of a leak that has stopped, and the share by which entries may
+	// differ without having fallen.
+	fixNoise = 0.05
+)
+
 // VerifyFix compares scans of the same cluster in the order of their times: the first before the remedy, the rest after
 // it. It needs at least two.
 func VerifyFix(scans []*evidence.Scan) *Fix {
-	fix := verifyFix(scans)
-	fix.Word = [...]string{"FIXED", "PARTLY FIXED", "NOT FIXED", "CANNOT TELL"}[fix.Exit]
-	return fix
-}
-
-const (
-	// fixTolerance is how far live entries may lie above what was predicted.
-	fixTolerance = 0.15
-	fixStopped   = 0.05 // of the rate before: births have stopped
-	fixFell      = 0.05 // of the entries before: the least that counts as falling
-	// othersExplain is the share of the counter's births that may be left over where other topics' leaks explain the rest.
-	othersExplain = 0.25
-)
-
-// reading is what one scan says of the leak that the first one found.
-type reading struct {
-	f         *findings
-	at        time.Time
-	births    float64      // per second, in the suspect topics
-	still     []topicBirth // the suspect topics that still leak, most first
-	byCounter bool         // births are the cluster's: the topics themselves were not read
-	entries   float64      // live, in the suspect topics
-	measured  bool         // counted or bounded, not computed from rates
-	direct    bool         // brokers said how many there are; else entries is a bound
-	source    string
-	lastBirth int64
-	life      float64
-	stay      float64   // seconds that entries may stay at this time
-	changed   time.Time // when the life was first seen to be what it is; zero: it always was
-	unseen    bool      // a suspect topic that is written to was not sampled, and the counter does not stand in for it
-	quiet     bool      // no suspect topic has a record that is young enough for an entry
-}
-
-type topicBirth struct {
-	name      string
-	perSecond float64
-}
-
-// verifyFix predicts the live entries from the first scan and compares. After births stop, those entries are alive whose last write
-// is younger than the state's life (plus one check): with even births since the onset, a straight line down. A shortened life cuts
-// the old end off at once.
-func verifyFix(scans []*evidence.Scan) *Fix {
-	fix := &Fix{Schema: VerdictSchema, Exit: 3}
-	usable := scans[:0:0]
-	for _, s := range scans {
-		if s != nil {
-			usable = append(usable, s)
+	fix := &Fix{Schema: VerdictSchema}
+	scans = slices.DeleteFunc(slices.Clone(scans), func(s *evidence.Scan) bool { return s == nil })
+	if why := mismatch(scans); why != "" {
+		return fix.say(3, why)
+	}
+	first := &reading{findings: examine(scans[0])}
+	if first.read(first, first); len(first.changes) == 0 {
+		return fix.say(3, "the first scan shows no leak to compare with")
+	}
+	last, highest, stopped := first, first.entries, math.Inf(1)
+	fix.Points = []FixPoint{first.point(first.entries)}
+	for _, s := range scans[1:] {
+		r := &reading{findings: examine(s)}
+		r.read(first, last)
+		fix.Stopped = !slices.ContainsFunc(r.changes, func(c change) bool { return !c.added && c.activity != Stopped })
+		if !fix.Stopped {
+			stopped = math.Inf(1)
+		} else {
+			stopped = min(stopped, max(r.lastNew, first.at()))
 		}
+		predicted := r.predicted(first, stopped)
+		fix.Falling = r.basis != evidence.Unchecked && r.entries < highest*(1-fixNoise) && r.entries <= predicted*(1+fixTolerance)+newbornEnough
+		fix.Points = append(fix.Points, r.point(predicted))
+		last, highest = r, max(highest, r.entries)
 	}
-	if len(usable) < 2 {
-		fix.Sentence = "Cannot tell: it takes a scan from before the remedy and one from after it."
-		return fix
+	if fix.Stopped && !last.forever && len(first.suspectsToFix()) > 0 {
+		fix.Done = last.gone(stopped)
 	}
-	first := examine(usable[0])
-	if why := mismatch(usable); why != "" {
-		fix.Sentence = "Cannot tell: " + why + "."
-		return fix
-	}
-	if len(first.ranked) == 0 {
-		fix.Sentence = "Cannot tell: the first scan shows no leak to compare with."
-		return fix
-	}
-	var rs []reading
-	for i, s := range usable {
-		f := first
-		if i > 0 {
-			f = examine(s)
-		}
-		prev := first
-		if i > 0 {
-			prev = rs[i-1].f
-		}
-		rs = append(rs, read(f, prev, first.ranked))
-	}
-	settle(rs, first.ranked)
-	comparable(rs)
-	p := predictor(first, rs)
-	for _, r := range rs {
-		fix.Points = append(fix.Points, FixPoint{At: r.at, Entries: int64(math.Min(r.entries, 1e18)), Predicted: int64(math.Min(p.at(r), 1e18)), Births: finite(r.births), Source: r.source})
-	}
-	fix.judge(first, rs, p)
-	return fix
+	return fix.judge(first, last)
 }
 
 func mismatch(scans []*evidence.Scan) string {
+	if len(scans) < 2 {
+		return "it takes a scan from before the remedy and one from after it"
+	}
 	for i, s := range scans[1:] {
 		if a, b := scans[0].Cluster.ID, s.Cluster.ID; a != "" && b != "" && a != b {
 			return fmt.Sprintf("scan %d is of another cluster (%s, not %s)", i+2, b, a)
@@ -146,240 +103,256 @@ func mismatch(scans []*evidence.Scan) string {
 	return ""
 }
 
-// read sums up the suspect topics as one scan saw them, leaking or not. prev is the scan before it.
-func read(f, prev *findings, suspects []*topicFacts) reading {
-	r := reading{f: f, at: f.scan.Ended, life: f.life.Seconds, measured: true, direct: len(f.partitions) > 0, quiet: true}
-	seen := 0
-	for _, t := range suspects {
-		now := f.byName[t.name]
-		if now == nil {
-			if len(f.partitions[t.name]) == 0 {
-				continue // the topic was deleted, and its entries with it
-			}
-			r.unseen = r.unseen || !f.silentSince(prev, t.name)
-			now = &topicFacts{topicSample: &topicSample{name: t.name, at: r.at.UnixMilli(), partitions: t.partitions, replicas: t.replicas}, stay: f.stay(t)}
-		} else {
-			seen++
-		}
-		goesOn := now.leak != noLeak && now.lastBirth >= f.scan.Started.UnixMilli() // what leaked before needs no more proof
-		if now.leak == realLeak && now.pace.Activity != Stopped || goesOn {
-			r.births += now.entries
-			r.still = append(r.still, topicBirth{t.name, now.entries})
-		}
-		r.lastBirth = max(r.lastBirth, now.lastBirth)
-		r.count(t, now)
-	}
-	slices.SortStableFunc(r.still, func(a, b topicBirth) int { return cmp.Compare(b.perSecond, a.perSecond) })
-	if seen == 0 && r.unseen {
-		r.standIn(suspects)
-	}
-	if total, all := f.metered(); all {
-		// No topic has more entries than all brokers together.
-		if r.entries = math.Min(r.entries, total); total < 1 {
-			r.measured, r.direct, r.source = true, true, evidence.SourceMetrics
-		}
-	}
-	return r
+// reading is what one scan shows of the leaks of the first. Its times are seconds since 1970.
+type reading struct {
+	*findings
+	changes []change
+	// The other fields cover the topics that leaked in the first scan.
+	entries   float64
+	basis     evidence.Basis // of entries
+	source    string
+	perSecond float64 // new entries
+	lastNew   float64 // no new producer came after this
+
+	expiration float64 // seconds
+	changed    float64 // when a scan first showed this expiration, or 0 if the first scan did
+	// stay is how long an entry may have stayed. For one check interval after a change, that is still the former time.
+	stay    float64
+	forever bool // no setting removes entries; one scan may have recognized the vendor while another did not
 }
 
-// count adds a topic's live entries; first is what the first scan knew of it.
-func (r *reading) count(first, now *topicFacts) {
-	live := r.f.live(now)
-	r.quiet = r.quiet && live.bound == 0
-	if !live.exact {
-		r.measured, r.direct = false, false
-		if live.bound >= 0 && float64(first.newborn) >= allNewborn*float64(first.total) && first.batchesMedian <= 1 {
-			// Where every record is another producer's, offsets bound them.
-			live = liveEntries{count: live.bound, source: evidence.SourceOffsets + ": records within the state's life and 10 minutes, at most"}
-			r.measured = true
+// change is what became of one leak.
+type change struct {
+	name          string
+	before, after float64 // new clients a second
+	activity      Activity
+	added         bool // the first scan did not show it
+	ids           bool // it leaves transactional ids
+}
+
+func (f *findings) at() float64 { return float64(f.scan.Ended.UnixMilli()) / 1000 }
+
+// suspectsToFix returns the topics that leak. If nothing certainly does, it returns those that may.
+func (f *findings) suspectsToFix() []*topicFacts {
+	if f.leaks() {
+		return f.leakTopics()
+	}
+	return f.ranked
+}
+
+// read fills the reading in. prev is the reading before it; for the first one, all three are the same.
+func (r *reading) read(first, prev *reading) {
+	r.expiration, r.changed, r.forever = r.life.Seconds, prev.changed, prev.forever || r.life.keptWithRecords
+	if r != first && !r.life.read {
+		r.expiration = prev.expiration
+	}
+	if r.expiration != prev.expiration {
+		r.changed = r.at()
+	}
+	if r.stay = r.expiration + checkInterval.Seconds(); r.at() < r.changed+checkInterval.Seconds() {
+		r.stay = max(r.stay, prev.stay)
+	}
+	r.count(first.suspectsToFix(), prev)
+
+	for _, was := range first.suspectsToFix() {
+		c := change{name: was.name, before: was.births, activity: r.activity(was, prev), ids: was.transactional}
+		last := r.at()
+		if t := r.byName[was.name]; t != nil && c.activity == Running {
+			c.after, r.perSecond = t.births, r.perSecond+t.entries
+		} else if t != nil && t.pace.Activity == Stopped {
+			last = float64(t.lastBirth) / 1000
+		} else if r.basis != evidence.Unchecked && r.entries < 1 {
+			last -= r.stay
+		}
+		r.changes, r.lastNew = append(r.changes, c), max(r.lastNew, last)
+	}
+	for _, t := range r.leakTopics() {
+		if t.pace.Activity != Stopped && !slices.ContainsFunc(r.changes, func(c change) bool { return c.name == t.name }) {
+			r.changes = append(r.changes, change{name: t.name, after: t.births, activity: t.pace.Activity, added: true, ids: t.transactional})
 		}
 	}
-	r.entries += math.Max(live.count, 0)
-	if live.source != "" {
-		r.source = live.source
-	}
-}
-
-// standIn lets the counter speak for topics that were not sampled, as far as other topics do not explain what it counted.
-func (r *reading) standIn(suspects []*topicFacts) {
-	c := &r.f.counter
-	if !c.known {
-		return
-	}
-	others := 0.0
-	for _, t := range newLeaks(r.f, suspects) {
-		others += t.localBirths()
-	}
-	r.unseen, r.byCounter = false, true
-	if r.births = c.perSecond - others; others > 0 && r.births <= othersExplain*c.perSecond+c.error {
-		r.births, r.byCounter = 0, false
-	}
-}
-
-// newLeaks are the topics that leak and are not among the suspects.
-func newLeaks(f *findings, suspects []*topicFacts) (out []*topicFacts) {
-	for _, t := range f.ranked {
-		if t.leak == realLeak && t.pace.Activity != Stopped && !slices.ContainsFunc(suspects, func(s *topicFacts) bool { return s.name == t.name }) {
-			out = append(out, t)
+	for _, l := range r.leftovers {
+		// Transactional ids that no topic accounts for any longer are the same leak, with its topic blocked or deleted.
+		if was := first.leftover(l.Kind); was.Unattributed && was.growing || l.Unattributed && l.growing {
+			r.changes = append(r.changes, r.leftoverChange(&was, &l, first))
 		}
 	}
-	return out
 }
 
-// metered is the number of entries by the metrics of all brokers; all is false if one did not say.
-func (f *findings) metered() (total float64, all bool) {
-	metrics := metricsOf(f.scan)
-	for i := range f.scan.Brokers {
-		m, has := metrics[f.scan.Brokers[i].ID]
-		if !has || m.entries < 0 {
+// rare reports whether seen new clients in so many seconds rule out that a leak continues at its former rate.
+func rare(seen, seconds, perSecond float64) bool {
+	expected := perSecond * seconds
+	return expected >= overGaps && seen <= max(fixNoise*expected, 1)
+}
+
+// complete reports whether a figure with this basis could have shown a leak.
+func complete(b evidence.Basis) bool { return b != evidence.Unchecked && b != evidence.AtLeast }
+
+// activity returns whether a topic of the first scan still leaks.
+func (r *reading) activity(was *topicFacts, prev *reading) Activity {
+	t, rate := r.byName[was.name], was.whileActive/was.fanOut()
+	if t != nil && t.pace.Activity == Running && t.births >= min(fixNoise*rate, harmlessRate) {
+		// What leaked before needs no more proof than new producers that are not reused.
+		if t.leak != noLeak || t.between >= newbornFew && !t.livesOn() {
+			return Running
+		}
+	}
+	ids := r.leftover(evidence.TransactionalIDs)
+	switch {
+	case was.transactional && !complete(ids.RateBasis) && (!r.counter.known || r.unexplained()):
+		return Unmeasured // New transactional ids need no record in the topic.
+	case t != nil && t.pace.Activity == Stopped, len(r.missing) == 0 && r.rulesOut(was, rate, prev):
+		return Stopped
+	}
+	return Unmeasured
+}
+
+// rulesOut reports whether the topic's records, its offsets or the counter show that it does not get new producers at
+// the rate. A topic that is no longer a suspect has no pace of its own.
+func (r *reading) rulesOut(was *topicFacts, rate float64, prev *reading) bool {
+	others := r.birthsSeen()
+	if t := r.byName[was.name]; t != nil {
+		others -= t.localBirths()
+		seen := float64(t.newborn) * float64(t.written) / float64(t.sampled)
+		if t.leak == noLeak && t.livesOn() || t.common > 0 && rare(seen, float64(t.at-t.common)/1000, rate) {
+			return true
+		}
+	}
+	if len(r.partitions[was.name]) == 0 {
+		return r.listsAllTopics()
+	}
+	if grown, known := r.grown(prev, was.name); known && grown == 0 && rare(0, r.at()-prev.at(), rate) || r.bound(was.name) == 0 {
+		return true
+	}
+	c := &r.counter
+	return c.known && rare((math.Abs(c.perSecond-others)+c.error)*c.seconds, c.seconds, rate)
+}
+
+// listsAllTopics reports whether a topic that the scan lacks has been deleted.
+func (f *findings) listsAllTopics() bool {
+	s := f.scan.Source(evidence.SourceMetadata)
+	return len(f.partitions) > 0 && (s == nil || s.State == evidence.Seen) || f.counterClears()
+}
+
+func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
+	c := change{name: string(l.Kind), activity: Unmeasured, added: !was.Leaks, ids: l.Kind == evidence.TransactionalIDs}
+	if was.growing {
+		c.before = was.PerSecond
+	}
+	counted := was.Basis == evidence.Counted && l.Basis == evidence.Counted
+	switch {
+	case l.growing && l.PerSecond >= min(fixNoise*c.before, harmlessRate):
+		c.activity, c.after = Running, l.PerSecond
+	case len(r.missing) > 0:
+	case complete(l.RateBasis) && c.before*r.scanSeconds() >= overGaps, counted && rare(math.Abs(l.Count-was.Count), r.at()-first.at(), c.before):
+		c.activity = Stopped
+	}
+	return c
+}
+
+// bound returns the number of a topic's records that are young enough to have an entry, or -1 if that is unknown.
+func (f *findings) bound(topic string) (n float64) {
+	for _, p := range f.partitions[topic] {
+		if p.Bound() < 0 {
+			return -1
+		}
+		n += float64(p.Bound())
+	}
+	return n
+}
+
+// grown returns how many records a topic got since an earlier reading.
+func (r *reading) grown(earlier *reading, topic string) (n float64, known bool) {
+	ends := map[int32]int64{}
+	for _, p := range earlier.partitions[topic] {
+		ends[p.Index] = max(p.End, 0)
+	}
+	for _, p := range r.partitions[topic] {
+		if p.End < ends[p.Index] { // The end is unknown, or the topic was created again.
 			return 0, false
+		}
+		n += float64(p.End - ends[p.Index])
+	}
+	return n, true
+}
+
+// count sets the entries of the topics.
+func (r *reading) count(topics []*topicFacts, prev *reading) {
+	counted, known, grown, grownKnown := true, true, 0.0, prev.basis != evidence.Unchecked
+	r.source = evidence.SourceSets
+	for _, was := range topics {
+		parts, t := r.partitions[was.name], r.byName[was.name]
+		if t == nil {
+			t = &topicFacts{topicSample: &topicSample{name: was.name}}
+		}
+		live := r.live(t)
+		switch {
+		case len(parts) == 0:
+			known = known && r.listsAllTopics()
+		case !slices.ContainsFunc(parts, func(p *evidence.Partition) bool { return p.End != 0 && r.sets[partitionKey{p.Topic, p.Index}] == nil }):
+		case t.leak != noLeak || live.exact && live.count > 0:
+			counted, known, r.source = false, known && live.bound >= 0, live.source
+		default:
+			counted, known, live.count = false, known && live.bound >= 0, live.bound
+			r.source = evidence.SourceOffsets + ": the records that are young enough to have an entry"
+		}
+		n, ok := r.grown(prev, was.name)
+		r.entries, grown, grownKnown = r.entries+max(live.count, 0), grown+n, grownKnown && ok
+	}
+	if !counted && r.stay > r.expiration+checkInterval.Seconds() {
+		// The offsets were read for the new expiration, which the brokers may not have applied yet.
+		r.entries, known = max(r.entries, prev.entries+grown), grownKnown
+		r.source = evidence.SourceOffsets + ": the entries of the scan before, and the records since"
+	}
+	switch total := r.metered(); {
+	case total == 0:
+		r.entries, r.basis, r.source = 0, evidence.Counted, evidence.SourceMetrics
+	case !known:
+		r.basis = evidence.Unchecked
+	case counted:
+		r.basis = evidence.Counted
+	default:
+		r.entries, r.basis = min(r.entries, total), evidence.Estimated
+	}
+}
+
+// metered returns the entries of all brokers according to their metrics, or +Inf if a broker has none.
+func (f *findings) metered() (total float64) {
+	metrics := metricsOf(f.scan)
+	for _, id := range f.brokerIDs() {
+		m, has := metrics[id]
+		if !has || m.entries < 0 {
+			return math.Inf(1)
 		}
 		total += m.entries
 	}
-	return total, len(f.scan.Brokers) > 0
+	if len(metrics) == 0 {
+		return math.Inf(1)
+	}
+	return total
 }
 
-// settle says how long entries may stay at each reading. A shorter life works from the brokers' next check on: for ten minutes after it was
-// first seen, entries of the longer one may still be there, and offsets within the shorter one do not bound them.
-func settle(rs []reading, suspects []*topicFacts) {
-	run := 0 // the first reading with the present life
-	for i := range rs {
-		r := &rs[i]
-		if i > 0 && !r.f.life.read {
-			r.life = rs[i-1].life // not known to have changed
-		}
-		if i > 0 && r.life != rs[i-1].life {
-			run = i
-		}
-		r.stay = r.life + checkInterval.Seconds()
-		if run == 0 {
-			continue
-		}
-		r.changed = rs[run].at
-		if r.life >= rs[run-1].life || r.at.Sub(r.changed) >= checkInterval {
-			continue
-		}
-		r.stay, r.quiet = math.Max(r.stay, rs[run-1].stay), false
-		if !r.direct {
-			grown, known := r.f.grown(rs[i-1].f, suspects)
-			r.entries = math.Max(r.entries, rs[i-1].entries+grown)
-			r.measured = known && rs[i-1].measured
-			r.source = evidence.SourceOffsets + ": those of the scan before and the records since, as brokers may not have looked for idle ones yet"
-		}
+// predicted returns the most entries that should be left, if they came at the first scan's rate until stopped.
+func (r *reading) predicted(first *reading, stopped float64) float64 {
+	oldest := r.at() - r.stay
+	if first.perSecond <= 0 {
+		return first.entries * float64(order(oldest < first.lastNew))
 	}
+	oldest = max(oldest, first.at()-first.entries/first.perSecond)
+	return finite(max(min(stopped, r.at())-oldest, 0) * first.perSecond)
 }
 
-// grown is how many records the topics got since an earlier scan.
-func (f *findings) grown(earlier *findings, topics []*topicFacts) (n float64, known bool) {
-	for _, t := range topics {
-		before := earlier.ends(t.name)
-		for _, p := range f.partitions[t.name] {
-			if p.End < 0 {
-				return n, false
-			}
-			n += math.Max(float64(p.End-before[p.Index]), 0)
-		}
+// gone returns when the last entry is removed at the latest.
+func (r *reading) gone(stopped float64) time.Time {
+	due := max(stopped+r.expiration, r.changed) + checkInterval.Seconds()
+	if r.basis == evidence.Counted && r.entries < 1 {
+		due = min(due, r.at())
 	}
-	return finite(n), true
+	return momentOf(due * 1000)
 }
 
-// ends are the known ends of a topic's partitions.
-func (f *findings) ends(topic string) map[int32]int64 {
-	out := map[int32]int64{}
-	for _, p := range f.partitions[topic] {
-		if p.End >= 0 {
-			out[p.Index] = p.End
-		}
+func (r *reading) point(predicted float64) FixPoint {
+	return FixPoint{
+		At: r.scan.Ended, Entries: int64(min(r.entries, 1e18)), Predicted: int64(min(predicted, 1e18)), Births: finite(r.perSecond), Source: r.source,
 	}
-	return out
-}
-
-// silentSince: nothing was written to a topic since an earlier scan, or within the state's life.
-func (f *findings) silentSince(earlier *findings, topic string) bool {
-	ends := earlier.ends(topic)
-	for _, p := range f.partitions[topic] {
-		if end, known := ends[p.Index]; p.Bound() != 0 && (!known || p.End < 0 || p.End != end) {
-			return false
-		}
-	}
-	return true
-}
-
-// comparable makes all readings count in one way: exact sets in one scan and offsets in another differ by what is no producer.
-func comparable(rs []reading) {
-	for i := range rs[1:] {
-		if rs[0].entries > 0 && rs[i+1].source == "" && rs[i+1].entries == 0 {
-			rs[i+1].source = rs[0].source
-		}
-	}
-}
-
-// prediction is a straight line: births at a rate from the onset until they stopped.
-type prediction struct {
-	rate            float64 // entries a second
-	onset, stopped  float64 // seconds since 1970
-	first           float64 // entries in the first scan
-	firstAt, lifeAt float64
-}
-
-func predictor(first *findings, rs []reading) prediction {
-	p := prediction{rate: rs[0].births, first: math.Max(rs[0].entries, 0), firstAt: seconds(rs[0].at), lifeAt: rs[0].life}
-	p.stopped = math.Inf(1)
-	for _, r := range rs[1:] {
-		if r.births > fixStopped*p.rate {
-			continue
-		}
-		// The last producer born is the end of it; without one, the latest that it can have been.
-		p.stopped = seconds(r.at)
-		if last := float64(r.lastBirth) / 1000; last >= p.firstAt-3600 && last <= seconds(r.at) {
-			p.stopped = math.Max(last, p.firstAt)
-		} else if r.quiet {
-			p.stopped = math.Max(seconds(r.at)-r.stay, p.firstAt)
-		}
-		break
-	}
-	age := math.Inf(1)
-	for _, t := range first.ranked {
-		age = math.Min(age, first.age(t, false))
-	}
-	if p.rate > 0 {
-		// What is there was born at this rate, however long ago it began.
-		age = math.Min(age, p.first/p.rate)
-	}
-	p.onset = p.firstAt - math.Min(age, p.lifeAt+checkInterval.Seconds())
-	if p.rate <= 0 && p.firstAt > p.onset {
-		p.rate = p.first / (p.firstAt - p.onset)
-	}
-	return p
-}
-
-func seconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
-
-// at is the most that should be alive at a reading, with brokers looking for idle producers every ten minutes, if births stopped when they did and the life is what that scan says.
-func (p *prediction) at(r reading) float64 {
-	now := seconds(r.at)
-	if now <= p.firstAt {
-		return p.first
-	}
-	from := math.Max(p.onset, now-r.stay)
-	return finite(math.Max(math.Min(p.stopped, now)-from, 0) * p.rate)
-}
-
-// gone is when the last entry has gone at the latest, with the life of the last reading: at the check after it ran out, or after the life
-// was shortened.
-func (p *prediction) gone(r reading) time.Time {
-	due := p.stopped + r.life
-	if !r.changed.IsZero() {
-		due = math.Max(due, seconds(r.changed))
-	}
-	gone := momentOf((due + checkInterval.Seconds()) * 1000)
-	if r.direct && r.entries < 1 && gone.After(r.at) {
-		return r.at.UTC()
-	}
-	return gone
-}
-
-// starts is when the first entry goes.
-func (p *prediction) starts(r reading) time.Time {
-	return momentOf((p.onset + r.life) * 1000)
 }

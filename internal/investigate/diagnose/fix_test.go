@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -41,7 +42,7 @@ func TestVerifyFixOnOttla(t *testing.T) {
 		before, after := cured.scan(simulatedNow), cured.scan(simulatedNow.Add(3*time.Hour))
 		before.Cluster.Vendor, after.Cluster.Vendor = c.before, c.after
 		fix := VerifyFix([]*evidence.Scan{before, after})
-		if fix.Exit != 0 || !fix.Stopped || fix.Done.IsZero() == c.dated || strings.Contains(fix.Sentence, "gone by") != c.dated {
+		if fix.Exit != 0 || !fix.Stopped || fix.Done.IsZero() == c.dated || strings.Contains(fix.Sentence, "expire") != c.dated {
 			t.Errorf("%+v: exit %d, done %s: %s", c, fix.Exit, fix.Done, fix.Sentence)
 		}
 	}
@@ -84,8 +85,7 @@ func (p patient) scan(at time.Time) *evidence.Scan {
 	}
 	s := h.scan()
 	s.Cluster.ID = p.cluster
-	s.Given.HeapBytes = 1 << 20
-	s.Brokers[0].Configs[keyProducerExpiration] = evidence.Value{Value: "86400000"}
+	s.Given.HeapBytes = 1 << 30
 	s.Brokers[0].Configs[keyProducerExpiration] = evidence.Value{Value: itoa(p.life.Milliseconds())}
 	s.Partitions[0].Since = int64(cut(h.logs["t"][0], at.Add(-p.life-checkInterval)))
 	if p.sets {
@@ -93,6 +93,8 @@ func (p patient) scan(at time.Time) *evidence.Scan {
 	}
 	return s
 }
+
+func wordsOf(fix *Fix) string { return fmt.Sprintln(fix.Word, fix.Sentence, fix.Details, fix.Rows) }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 
@@ -136,17 +138,17 @@ func TestVerifyFix(t *testing.T) {
 		{"works, three scans", []*evidence.Scan{sick.scan(t0), cured.scan(t0.Add(2 * time.Hour)), cured.scan(t0.Add(5 * time.Hour))}, 0, true, true, "The fix works"},
 		{"all gone", []*evidence.Scan{sick.scan(t0), cured.scan(t0.Add(8 * time.Hour))}, 0, true, true, "The fix works"},
 		{"goes on", []*evidence.Scan{sick.scan(t0), sick.scan(t0.Add(3 * time.Hour))}, 2, false, false, "does not work"},
-		{"shorter life, births go on", []*evidence.Scan{sick.scan(t0), shorter.scan(t0.Add(time.Hour))}, 1, false, true, "entries now live 1 hour instead of 6 hours"},
-		{"too early", []*evidence.Scan{young(sick, t0).scan(t0), young(cured, t0).scan(t0.Add(time.Hour))}, 1, true, false, "look again"},
+		{"shorter life, births go on", []*evidence.Scan{sick.scan(t0), shorter.scan(t0.Add(time.Hour))}, 1, false, true, "entries now expire after 1 hour, but t still leaks"},
+		{"too early", []*evidence.Scan{young(sick, t0).scan(t0), young(cured, t0).scan(t0.Add(time.Hour))}, 1, true, false, "have not expired yet"},
 		{"one scan", []*evidence.Scan{sick.scan(t0)}, 3, false, false, "it takes a scan from before"},
 		{"nothing", nil, 3, false, false, "it takes a scan from before"},
 		{"another cluster", []*evidence.Scan{sick.scan(t0), other.scan(t0.Add(time.Hour))}, 3, false, false, "another cluster"},
 		{"wrong order", []*evidence.Scan{sick.scan(t0), cured.scan(t0)}, 3, false, false, "not later"},
 		{"never sick", []*evidence.Scan{traps["plain"](1), traps["plain"](1)}, 3, false, false, "Cannot tell"},
-		{"blind afterwards but for sets", []*evidence.Scan{sick.scan(t0), blind(cured.scan(t0.Add(3 * time.Hour)))}, 1, false, true, "as they would"},
-		{"not sampled afterwards, goes on", []*evidence.Scan{sick.scan(t0), elsewhere(sick.scan(t0.Add(3 * time.Hour)))}, 3, false, false, "neither t nor the counter"},
-		{"not sampled nor counted afterwards, goes on", []*evidence.Scan{sick.scan(t0), unread}, 3, false, false, "neither t nor the counter"},
-		{"blind afterwards", []*evidence.Scan{sick.scan(t0), uncounted}, 3, false, false, "could read neither"},
+		{"blind afterwards but for sets", []*evidence.Scan{sick.scan(t0), blind(cured.scan(t0.Add(3 * time.Hour)))}, 1, false, true, "there are fewer entries, but"},
+		{"not sampled afterwards, goes on", []*evidence.Scan{sick.scan(t0), elsewhere(sick.scan(t0.Add(3 * time.Hour)))}, 3, false, false, "does not show whether t still leaks"},
+		{"not sampled nor counted afterwards, goes on", []*evidence.Scan{sick.scan(t0), unread}, 3, false, false, "does not show whether t still leaks"},
+		{"blind afterwards", []*evidence.Scan{sick.scan(t0), uncounted}, 3, false, false, "does not show whether t still leaks"},
 	} {
 		fix := VerifyFix(c.scans)
 		if fix.Exit != c.exit || fix.Stopped != c.stopped || fix.Falling != c.falling || !strings.Contains(fix.Sentence, c.says) {
@@ -204,24 +206,24 @@ func TestVerifyFixShortenedLife(t *testing.T) {
 		exit       int
 		says, done string
 	}{
-		{"just now", []*evidence.Scan{before, just}, 1, "at most 27,6", "12:40"},
-		{"counted just now", []*evidence.Scan{before, full}, 1, "but 27,000 entries", "12:40"},
-		{"no count", []*evidence.Scan{before, just, later}, 0, "describe-producers or metrics would confirm", "12:40"},
-		{"counted", []*evidence.Scan{before, just, counted}, 0, "none is left", "12:40"},
-		{"by metrics", []*evidence.Scan{before, metered}, 0, "none is left", "12:30"},
+		{"just now", []*evidence.Scan{before, just}, 1, "about 27,6", "12:40"},
+		{"counted just now", []*evidence.Scan{before, full}, 1, " 27,000 now expire", "12:40"},
+		{"no count", []*evidence.Scan{before, just, later}, 0, "about 0", "12:40"},
+		{"counted", []*evidence.Scan{before, just, counted}, 0, "no entry is left", "12:40"},
+		{"by metrics", []*evidence.Scan{before, metered}, 0, "no entry is left", "12:30"},
 	} {
 		fix := VerifyFix(c.scans)
-		if fix.Exit != c.exit || !fix.Stopped || !strings.Contains(fix.Sentence, c.says) || fix.Done.Format("15:04") != c.done {
+		if fix.Exit != c.exit || !fix.Stopped || !strings.Contains(wordsOf(fix), c.says) || fix.Done.Format("15:04") != c.done {
 			t.Errorf("%s: exit %d, done %s: %s\n%+v", c.name, fix.Exit, fix.Done, fix.Sentence, fix.Points)
 		}
-		if c.says != "none is left" && strings.Contains(fix.Sentence, "none is left") {
+		if c.says != "no entry is left" && strings.Contains(fix.Sentence, "no entry is left") {
 			t.Errorf("%s: nobody counted: %s", c.name, fix.Sentence)
 		}
 	}
 	fix := VerifyFix([]*evidence.Scan{before, just})
-	for _, want := range []string{"Not yet: ", "entries now live 10 minutes instead of 1 day (producer.id.expiration.ms)", "look again then", "of a heap of 1 MiB"} {
-		if !strings.Contains(fix.Sentence, want) {
-			t.Errorf("want %q in %s", want, fix.Sentence)
+	for _, want := range []string{"PARTLY FIXED Not yet: the leak has stopped", "now expire after 10 minutes", "{t 100/s none stopped}"} {
+		if !strings.Contains(wordsOf(fix), want) {
+			t.Errorf("want %q in %s", want, wordsOf(fix))
 		}
 	}
 }
@@ -240,7 +242,7 @@ func TestVerifyFixOtherTopic(t *testing.T) {
 		s.Partitions[0].Topic, s.Topics[0].Name = "x", "x"
 		s.Partitions = append(s.Partitions, evidence.Partition{Topic: "t", End: 27_000, Since: since, Replicas: []int32{0}})
 		fix := VerifyFix([]*evidence.Scan{sick.scan(t0), s})
-		if fix.Exit != 2 || !fix.Stopped || !strings.HasPrefix(fix.Sentence, "It does not work: t gets no new producers any more, but another topic leaks: x gets 100 new entries a second") {
+		if fix.Exit != 2 || !fix.Stopped || fix.Sentence != "It does not work: the leak has stopped, but now x leaks." {
 			t.Errorf("since %d: exit %d %s %+v", since, fix.Exit, fix.Sentence, fix.Points)
 		}
 	}
@@ -269,7 +271,7 @@ func TestVerifyFixNamesWhoLeaks(t *testing.T) {
 	unread.Tails = unread.Tails[2:]
 	for i, s := range []*evidence.Scan{later, unread} {
 		fix := VerifyFix([]*evidence.Scan{two(t0, big, small), s})
-		if fix.Exit != 2 || fix.Stopped || !strings.HasPrefix(fix.Sentence, "It does not work: small still gets 20 new entries a second") {
+		if fix.Exit != 2 || fix.Stopped || fix.Sentence != "It does not work: small still leaks." {
 			t.Errorf("%d: exit %d: %s", i, fix.Exit, fix.Sentence)
 		}
 	}
@@ -283,14 +285,14 @@ func TestVerifyFixNamesWhatOverrules(t *testing.T) {
 		now  evidence.Value
 		want string
 	}{
-		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "600000"}, "the 10 minutes that were set for the whole cluster do not count, as broker 0 goes by a value of its own: `ottla kafka-configs.sh"},
-		{evidence.Value{Value: "21600000", Source: "dynamic-default-broker", File: "600000"}, "set in server.properties do not count, as broker 0 goes by that of the whole cluster"},
+		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "600000"}, "set for the whole cluster has no effect, because broker 0 uses its own value. Remove that with: ottla kafka-configs.sh"},
+		{evidence.Value{Value: "21600000", Source: "dynamic-default-broker", File: "600000"}, "set in server.properties has no effect, because broker 0 uses the value of the cluster"},
 		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "86400000"}, ""},
 	} {
 		after.Brokers[0].Configs[keyProducerExpiration] = c.now
 		got := VerifyFix([]*evidence.Scan{before, after})
-		if got.Exit != 2 || !strings.Contains(got.Sentence, c.want) || (c.want == "") == strings.Contains(got.Sentence, "do not count") {
-			t.Errorf("%+v: %d %s", c.now, got.Exit, got.Sentence)
+		if got.Exit != 2 || !strings.Contains(wordsOf(got), c.want) || (c.want == "") == strings.Contains(wordsOf(got), "has no effect") {
+			t.Errorf("%+v: %d %s", c.now, got.Exit, wordsOf(got))
 		}
 	}
 }

@@ -2,218 +2,190 @@ package diagnose
 
 import (
 	"fmt"
-	"math"
 	"slices"
-	"strings"
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
-// judgement is what the readings amount to. Sentences name the largest suspect; the numbers are those of all.
-type judgement struct {
-	fix                *Fix
-	first              *findings
-	before, last       reading
-	p                  prediction
-	name               string
-	highest, predicted float64
-	fits               bool
-	keptWithRecords    bool          // by any scan: all are of one cluster, but not each recognises its vendor
-	others             []*topicFacts // leak now, and did not in the first scan
+// say sets the exit code and the words for it.
+func (fix *Fix) say(exit int, clause string) *Fix {
+	fix.Exit, fix.Word = exit, [...]string{"FIXED", "PARTLY FIXED", "NOT FIXED", "CANNOT TELL"}[exit]
+	fix.Sentence = [...]string{"The fix works", "Not yet", "It does not work", "Cannot tell"}[exit] + ": " + clause + "."
+	return fix
 }
 
-func (fix *Fix) judge(first *findings, rs []reading, p prediction) {
-	last, before := rs[len(rs)-1], rs[0]
-	j := judgement{fix: fix, first: first, before: before, last: last, p: p, name: first.ranked[0].name, highest: before.entries, predicted: p.at(last)}
-	for _, r := range rs[:len(rs)-1] {
-		j.highest = math.Max(j.highest, r.entries)
+// judge compares the last reading with the first.
+func (fix *Fix) judge(first, last *reading) *Fix {
+	fix.Rows = fixRows(first, last)
+	fix.Details = slices.DeleteFunc(append(last.doubts(&Verdict{}), last.overruled(first), last.safety()), func(s string) bool { return s == "" })
+	running := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Running && !c.added })
+	added := last.named("leaks", "leak", func(c change) bool { return c.activity == Running && c.added })
+	unknown := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Unmeasured })
+	stopped := "the leak has stopped"
+	if len(first.changes) > 1 {
+		stopped = "the leaks have stopped"
 	}
-	for _, t := range newLeaks(last.f, first.ranked) {
-		if t.entries > fixStopped*before.births {
-			j.others = append(j.others, t)
+	expired := !fix.Done.IsZero() && !fix.Done.After(last.scan.Ended)
+	switch {
+	case added != "" && fix.Stopped:
+		return fix.say(2, stopped+", but now "+added)
+	case added != "":
+		return fix.say(2, "now "+added+" too")
+	case running != "" && last.expiration < first.expiration && len(first.suspectsToFix()) > 0 && !last.forever:
+		return fix.say(1, "entries now expire after "+phrase.SpanInWords(last.expiration)+", but "+running)
+	case running != "" && fix.Falling:
+		return fix.say(1, "there are fewer entries, but "+running)
+	case running != "":
+		return fix.say(2, running)
+	case unknown != "" && fix.Falling:
+		return fix.say(1, "there are fewer entries, but the last scan does not show whether "+unknown)
+	case unknown != "":
+		return fix.say(3, "the last scan does not show whether "+unknown)
+	case last.unexplained() && last.covered < 1:
+		return fix.say(3, stopped+", but topics that were not read may leak")
+	case last.forever || first.life.Bounded != "":
+		return fix.say(0, stopped)
+	case expired && last.basis == evidence.Counted && last.entries > newbornEnough+fixNoise*first.entries && !fix.Falling:
+		return fix.say(2, stopped+", but the entries do not expire as they should")
+	case last.full():
+		return fix.say(1, stopped+", but a heap is still nearly full")
+	case fix.Falling && last.entries < 1 && last.basis == evidence.Counted:
+		return fix.say(0, stopped+", and no entry is left")
+	case fix.Falling:
+		return fix.say(0, stopped+", and the entries expire as predicted")
+	case expired || fix.Done.IsZero():
+		return fix.say(0, stopped)
+	}
+	return fix.say(1, stopped+", but the entries have not expired yet")
+}
+
+// full reports whether the forecast still has a broker run out of memory.
+func (r *reading) full() bool { return len(r.heap) > 0 && r.deadline(&r.heap[0]) < dangerSoon }
+
+// named returns the chosen leaks as the subject of a verb, or "" if there is none.
+func (r *reading) named(one, many string, chosen func(change) bool) string {
+	var names []string
+	for _, c := range r.changes {
+		if !chosen(c) {
+			continue
 		}
+		if slices.Contains(kinds, evidence.Kind(c.name)) {
+			one = many
+		}
+		names = append(names, c.name)
 	}
-	known := !last.unseen && (len(last.f.topics) > 0 || last.f.counter.known)
-	fix.Stopped = known && last.births <= math.Max(fixStopped*before.births, 0) && !math.IsInf(p.stopped, 1)
-	j.fits = last.entries <= j.predicted*(1+fixTolerance)+newbornEnough
-	fix.Falling = last.measured && j.fits && last.entries < j.highest*(1-fixFell)
-	j.keptWithRecords = slices.ContainsFunc(rs, func(r reading) bool { return r.f.life.keptWithRecords })
-	if fix.Stopped && !j.keptWithRecords {
-		fix.Done = p.gone(last)
+	switch n := len(names); {
+	case n == 0:
+		return ""
+	case n == 1:
+		return names[0] + " " + one
+	case n > leaksNamed+1:
+		names = append(names[:leaksNamed], fmt.Sprintf("%d more", n-leaksNamed))
 	}
-	switch {
-	case !known && (len(last.still) == 0 || last.births <= fixStopped*before.births): // one that still leaks is enough to know
-		j.unknown()
-	case fix.Stopped:
-		j.stopped()
-	default:
-		j.goesOn()
-	}
+	return and(names) + " " + many
 }
 
-func (j *judgement) say(exit int, format string, args ...any) {
-	j.fix.Exit = exit
-	j.fix.Sentence = [...]string{"The fix works", "Not yet", "It does not work", "Cannot tell"}[exit] + ": " + fmt.Sprintf(format, args...) + "."
-}
-
-func (j *judgement) unknown() {
-	switch {
-	case j.fix.Falling:
-		j.say(1, "the live entries of %s fell from %s to %s, as they would if it got no new producers; neither its batches nor the counter could be read to confirm it; %s; %s; look again with a scan that can read it",
-			j.name, phrase.Count(j.highest), j.left(), j.setting(), j.safety())
-	case len(j.others) > 0:
-		j.say(3, "the last scan could not read %s; another topic leaks: %s", j.name, j.othersWords())
-	default:
-		j.say(3, "the last scan could read neither %s nor the counter", j.name)
-	}
-}
-
-// stopped: no suspect topic gets new producers.
-func (j *judgement) stopped() {
-	none := j.name + " gets no new producers any more"
-	past := !j.fix.Done.After(j.last.at)
-	done := moment(j.fix.Done, j.last.at)
-	switch {
-	case len(j.others) > 0:
-		j.say(2, "%s, but another topic leaks: %s", none, j.othersWords())
-	case j.first.life.Bounded != "" || j.keptWithRecords:
-		j.say(0, "%s", none)
-	case !j.last.measured && past:
-		j.say(0, "%s; its live entries could not be counted, by the rule the last was gone by %s", none, done)
-	case !j.last.measured:
-		j.say(1, "%s; its live entries could not be counted, by the rule the last is gone by %s: look again then; %s; %s", none, done, j.setting(), j.safety())
-	case j.fix.Falling:
-		end := fmt.Sprintf("%s live, the last gone by %s", j.left(), done)
+func fixRows(first, last *reading) (rows []FixRow) {
+	if len(first.suspectsToFix()) > 0 {
+		row := FixRow{Name: "entries", Before: first.entriesWords(), After: last.entriesWords()}
 		switch {
-		case j.last.direct && j.last.entries < 1:
-			end = "none is left"
-		case past && j.last.entries < 1:
-			end = fmt.Sprintf("by the age of its records the last was gone by %s, which describe-producers or metrics would confirm", done)
+		case last.forever:
+			row.Note = "stay on disk as long as their records"
+		case !last.life.read:
+			row.Note = last.life.Key + " was not read"
+		case last.expiration != first.expiration:
+			row.Note = "now expire after " + phrase.SpanInWords(last.expiration)
+		default:
+			row.Note = "expire after " + phrase.SpanInWords(last.expiration) + ", as before"
 		}
-		j.say(0, "%s, and its live entries fell from %s to %s as predicted (at most %s); %s", none, phrase.Count(j.highest), j.left(), phrase.Count(j.predicted), end)
-	case past && !j.last.direct:
-		j.say(1, "%s; by the rule its last entry was gone by %s, but offsets alone say no more than %s: describe-producers or metrics would count them; %s; %s",
-			none, done, j.left(), j.setting(), j.safety())
-	case j.fits || !j.last.direct:
-		begin := ""
-		if starts := j.p.starts(j.last); starts.After(j.last.at) {
-			begin = fmt.Sprintf("begin to go on %s and ", moment(starts, j.last.at))
+		rows = append(rows, row)
+	}
+	for _, c := range last.changes[:min(len(last.changes), SuspectsMax)] {
+		row := FixRow{Name: c.name, Before: rateOrNone(c.before), After: rateOrNone(c.after), Note: "stopped"}
+		switch {
+		case c.activity == Unmeasured:
+			row.After, row.Note = "unknown", "not measured"
+		case c.added:
+			row.Before, row.Note = "not seen", "a new leak"
+		case c.activity == Running:
+			row.Note = "not repaired"
 		}
-		j.say(1, "%s, but %s entries %sare there until %s at the latest: look again then; %s; %s", none, j.left(), begin, done, j.setting(), j.safety())
-	default:
-		j.say(2, "%s, but %s entries live where %s were predicted: they do not expire as they should", none, phrase.Count(j.last.entries), phrase.Count(j.predicted))
+		if c.ids && !last.forever {
+			row.Note += "; its transactional ids stay for " + phrase.SpanInWords(last.lifeOfKind(evidence.TransactionalIDs))
+		}
+		rows = append(rows, row)
 	}
+	return rows
 }
 
-// goesOn: some suspect topic still gets new producers.
-func (j *judgement) goesOn() {
-	if !j.fix.Falling && j.last.life >= j.before.life {
-		j.say(2, "%s, and %s entries live%s", j.stillWords(), j.left(), j.overruled())
-		return
+func rateOrNone(perSecond float64) string {
+	if perSecond <= 0 {
+		return "none"
 	}
-	effect := fmt.Sprintf("its live entries fell from %s to %s", phrase.Count(j.highest), j.left())
-	if j.last.life < j.before.life {
-		check := checkInterval.Seconds()
-		effect = fmt.Sprintf("which come to %s instead of %s", phrase.Count(j.last.births*(j.last.life+check)), phrase.Count(j.before.births*(j.before.life+check)))
-	}
-	j.say(1, "%s, %s; %s; %s; look again on %s", j.setting(), effect, j.stillWords(), j.safety(), moment(j.last.at.Add(checkInterval), j.last.at))
+	return phrase.Rate(perSecond)
 }
 
-// left is how many entries there are, or the bound of it.
-func (j *judgement) left() string {
-	if !j.last.direct {
-		return "at most " + phrase.Count(j.last.entries)
+func (r *reading) entriesWords() string {
+	if r.basis == evidence.Unchecked {
+		return "unknown"
 	}
-	return phrase.Count(j.last.entries)
+	return amount(r.entries, r.basis)
 }
 
-// setting is what is configured now.
-func (j *judgement) setting() string {
-	key := j.last.f.life.Key
-	switch {
-	case !j.last.f.life.read:
-		return fmt.Sprintf("entries live %s by default (%s was not read)", phrase.SpanInWords(j.last.life), key)
-	case j.last.life != j.before.life:
-		return fmt.Sprintf("entries now live %s instead of %s (%s)", phrase.SpanInWords(j.last.life), phrase.SpanInWords(j.before.life), key)
+// safety says what becomes of the heaps. It calls them safe only if the forecast covers every kind of state.
+func (r *reading) safety() string {
+	if r.life.Bounded != "" || len(r.heap) == 0 || r.scan.Cluster.Vendor == evidence.VendorWarpStream || r.endangered() {
+		return r.forecast()
 	}
-	return fmt.Sprintf("entries live %s as before (%s)%s", phrase.SpanInWords(j.last.life), key, j.overruled())
+	var lacks []string
+	if len(r.missing) > 0 {
+		lacks = append(lacks, "the figures of a broker")
+	}
+	if r.heap[0].HeapMax == 0 {
+		lacks = append(lacks, "the size of the heaps (--heap)")
+	}
+	if !r.life.read {
+		lacks = append(lacks, "the brokers' settings")
+	}
+	unmeasured := slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured })
+	if unmeasured || r.basis == evidence.Unchecked || r.covered < 1 && !r.counterClears() {
+		lacks = append(lacks, "some producers")
+	}
+	for _, l := range r.leftovers {
+		if !complete(l.Basis) || !complete(l.RateBasis) {
+			lacks = append(lacks, "a count of the "+string(l.Kind))
+		}
+	}
+	if len(lacks) > 0 {
+		return "The last scan cannot rule out a full heap. It lacks " + and(lacks) + "."
+	}
+	worst := &r.heap[0]
+	return fmt.Sprintf("The brokers are safe. Short-lived clients will take at most %s of a heap of %s.", phrase.Bytes(worst.peak()), phrase.Bytes(worst.HeapMax))
 }
 
-// overruled names a shorter life that was set since the first scan at a place that does not count, as brokers have another value before it.
-func (j *judgement) overruled() string {
-	key := j.last.f.life.Key
-	earlier := map[int32]evidence.Value{}
-	for i := range j.first.scan.Brokers {
-		earlier[j.first.scan.Brokers[i].ID] = j.first.scan.Brokers[i].Configs[key]
+// overruled explains a shorter expiration that was set since the first scan, but that another value overrides.
+func (r *reading) overruled(first *reading) string {
+	key, earlier := r.life.Key, map[int32]evidence.Value{}
+	for i := range first.scan.Brokers {
+		earlier[first.scan.Brokers[i].ID] = first.scan.Brokers[i].Configs[key]
 	}
-	scan := j.last.f.scan
-	for i := range scan.Brokers {
-		b := &scan.Brokers[i]
+	for i := range r.scan.Brokers {
+		b := &r.scan.Brokers[i]
 		now, was := b.Configs[key], earlier[b.ID]
 		for _, set := range []struct{ value, before, place string }{
 			{now.Cluster, was.Cluster, "for the whole cluster"}, {now.File, was.File, "in server.properties"},
 		} {
-			if n := numberOf(set.value); n > 0 && n < numberOf(now.Value) && set.value != set.before {
-				return overruledWords(newShell(scan), key, set.place, n/1000, setting{broker: b.ID, was: now.Value}, now.Source)
+			if n := numberOf(set.value); n <= 0 || n >= numberOf(now.Value) || set.value == set.before {
+				continue
 			}
+			sh, in, whose := newShell(r.scan), setting{broker: b.ID}, "its own value"
+			if now.Source == sourceCluster {
+				in.broker, whose = everyBroker, "the value of the cluster"
+			}
+			return fmt.Sprintf("The expiration that was set %s has no effect, because %s uses %s. Remove that with: %s",
+				set.place, brokerName(b.ID), whose, sh.configs("--alter "+in.entity()+" --delete-config "+key))
 		}
 	}
 	return ""
-}
-
-func overruledWords(sh shell, key, place string, seconds float64, in setting, source string) string {
-	broker, whose := brokerName(in.broker), "a value of its own"
-	if source == sourceCluster {
-		in.broker, whose = everyBroker, "that of the whole cluster"
-	}
-	return fmt.Sprintf("; the %s that were set %s do not count, as %s goes by %s: `%s` removes it",
-		phrase.SpanInWords(seconds), place, broker, whose, sh.configs("--alter "+in.entity()+" --delete-config "+key))
-}
-
-// stillWords name the topics that leak on.
-func (j *judgement) stillWords() string {
-	if j.last.byCounter || len(j.last.still) == 0 {
-		return fmt.Sprintf("the cluster still makes %s, and %s was not read", phrase.RateInWords(j.last.births, "new producers"), j.name)
-	}
-	var parts []string
-	for i, t := range j.last.still {
-		if i == namedMax {
-			parts = append(parts, fmt.Sprintf("%d topics more", len(j.last.still)-i))
-			break
-		}
-		parts = append(parts, fmt.Sprintf("%s still gets %s", t.name, phrase.RateInWords(t.perSecond, "new entries")))
-	}
-	return strings.Join(parts, ", ")
-}
-
-const namedMax = 3 // topics in a sentence
-
-func (j *judgement) othersWords() string {
-	var parts []string
-	for _, t := range j.others[:min(len(j.others), namedMax)] {
-		parts = append(parts, fmt.Sprintf("%s gets %s", t.name, phrase.RateInWords(t.entries, "new entries")))
-	}
-	return strings.Join(parts, ", ")
-}
-
-// safety is whether the fullest broker's heap can take what is there and what comes.
-func (j *judgement) safety() string {
-	f := j.last.f
-	if len(f.heap) == 0 {
-		return "the brokers' heap is not known"
-	}
-	h := &f.heap[0]
-	heapMax, guessed := f.judgedHeap(h)
-	// At most all of the entries are on one broker.
-	bytes := math.Max(math.Max(h.Plateau, h.Bytes), finite(j.last.entries*h.EntryBytes))
-	part, of := shareOf(bytes, heapMax), "a heap of "+phrase.Bytes(heapMax)
-	if guessed {
-		of += " (a guess)"
-	}
-	verdict := "is safe now"
-	if part > shareFound {
-		verdict = "is not safe yet"
-	}
-	return fmt.Sprintf("broker %d %s: entries come to %s at most, %s of %s", h.Broker, verdict, phrase.Bytes(bytes), phrase.Percent(part), of)
 }
