@@ -187,7 +187,11 @@ func (f *findings) judge(t *topicFacts) {
 	if !short && !many || t.share < newbornShareNone {
 		return
 	}
-	fills, held, sustained := f.fillsHeap(t), f.live(t).count, t.goneOn(&f.kink, float64(pidError(f.counter.model, brokersOf(f.scan))))
+	fills, live, sustained := f.fillsHeap(t), f.live(t), t.goneOn(&f.kink, float64(pidError(f.counter.model, brokersOf(f.scan))))
+	few := max(live.count/t.fanOut(), float64(t.newborn)) < youngBirths
+	// A restart also leaves a handful of new producers in a short sample. The topic's age and the cluster's ids may have
+	// other causes, so it takes many entries to prove a leak then, and a count of them if others write to the topic.
+	unproven := t.newborn < newbornEnough && (few || t.share < newbornShareFound && live.source != evidence.SourceSets)
 	switch {
 	case t.mayBeRestart(fills):
 		t.why = "its new producers are few and came within an hour, as in a rolling restart"
@@ -197,14 +201,14 @@ func (f *findings) judge(t *topicFacts) {
 		t.why = "its new producers are reused"
 	case float64(t.rose) >= survivalHealthy*float64(t.newborn):
 		t.why = "its producers come back with a higher epoch"
-	case t.over && held/t.fanOut() < youngBirths && !fills:
+	case t.over && live.count/t.fanOut() < youngBirths && !fills:
 		t.why = "it no longer gets new producers, and few of them are left"
-	case t.batchesMedian > batchesRemembered && f.harmless(t.births, f.topicLoads(t)):
+	case t.batchesMedian > batchesRemembered && f.harmless(t.whileActive/t.fanOut(), f.topicLoads(t)):
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
-	case f.age(t, true) < youngAge && max(held/t.fanOut(), float64(t.newborn)) < youngBirths && !sustained && !fills:
+	case unproven, f.age(t, true) < youngAge && few && !sustained && !fills:
 		t.why = "it is too early to tell a leak from a rolling restart"
 		// The producers of a restart would write again, so a few that do not are reason enough for another scan.
-		if t.newborn >= newbornEnough || t.survival >= 0 && t.between >= newbornFew {
+		if !few || t.newborn >= newbornEnough || t.survival >= 0 && t.between >= newbornFew {
 			t.leak = maybeLeak
 		}
 	default:

@@ -125,17 +125,19 @@ func (f *topicFacts) history() (expected, variance, seconds float64) {
 		if r.since <= 0 {
 			past = 0
 		}
+		// A partition whose first record is the last new producer spans no time. That does not make its rate high.
+		least := math.Max(f.meanGap()/1000, 1)
 		watched := math.Max(r.seconds(), 0)
 		if watched > 0 {
-			predicted := n / math.Max(past, 1) * watched
-			expected, variance = expected+predicted, variance+predicted*(1+watched/math.Max(past, 1))
+			predicted := n / math.Max(past, least) * watched
+			expected, variance = expected+predicted, variance+predicted*(1+watched/math.Max(past, least))
 			f.between, seconds = f.between+r.later, math.Max(seconds, watched)
 			if f.pace.From.IsZero() || r.from.Before(f.pace.From) {
 				f.pace.From, f.pace.To = r.from, r.to
 			}
 		}
 		active := math.Min(watched, math.Max(float64(f.lastBirth-r.from.UnixMilli())/1000+f.meanGap()/1000, 0))
-		r.active = finite((n + r.later) / math.Max(past+active, 1))
+		r.active = finite((n + r.later) / math.Max(past+active, least))
 	}
 	return expected, variance, seconds
 }
