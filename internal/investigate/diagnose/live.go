@@ -123,8 +123,7 @@ func (f *findings) entriesPerRecord(t *topicFacts) float64 {
 	if t.topic != nil {
 		begun = float64(t.topic.FirstTime)
 	}
-	life := float64(f.scan.Ended.UnixMilli()) - t.stay*1000
-	if f.kink.known && f.kink.at > life && begun < f.kink.at-1000*onsetSlackSeconds {
+	if age := f.age(t, false); age < t.stay && begun < float64(f.scan.Ended.UnixMilli())-1000*(age+onsetSlackSeconds) {
 		return 0
 	}
 	entries := int64(0)
