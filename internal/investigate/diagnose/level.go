@@ -46,14 +46,15 @@ func (f *findings) level(v *Verdict) Level {
 	return Healthy
 }
 
-// groupsFailed reports whether the scan tried to measure the rate of new consumer groups, and could not. The counter
-// of producer ids covers the other two kinds of leak, but not this one.
+// groupsFailed reports whether the scan cannot rule out a leak of consumer groups. The counter of producer ids covers
+// the other two kinds of leak, but not this one. Sweeps, older scans and clusters without a log of the groups never
+// count them, and are judged by their producers alone.
 func (f *findings) groupsFailed() bool {
-	s, groups := f.scan.Source(evidence.SourceCoordinators), f.scan.Source(evidence.SourceGroups)
-	if s == nil || s.State == evidence.Skipped || s.State == evidence.Unsupported || groups != nil && groups.State == evidence.Skipped {
+	s, l := f.scan.Source(evidence.SourceCoordinators), f.leftover(evidence.ConsumerGroups)
+	if s == nil || s.State == evidence.Unsupported || s.Why == evidence.NotInSweep {
 		return false
 	}
-	return f.leftover(evidence.ConsumerGroups).RateBasis == evidence.Unchecked
+	return !complete(l.RateBasis) && !(complete(l.Basis) && l.Count < youngBirths)
 }
 
 // endangered reports whether short-lived clients take more than a quarter of any broker's heap, now or later, or
