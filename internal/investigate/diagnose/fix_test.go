@@ -296,3 +296,34 @@ func TestVerifyFixNamesWhatOverrules(t *testing.T) {
 		}
 	}
 }
+
+// TestVerifyFixNeedsEvidence changes one thing at a time in the scan after a repair that works.
+func TestVerifyFixNeedsEvidence(t *testing.T) {
+	t0 := simulatedNow
+	cured := patient{perSecond: 2, onset: t0.Add(-time.Hour), fixed: t0.Add(time.Minute), life: 10 * time.Minute, sets: true}
+	for _, c := range []struct {
+		name   string
+		change func(s *evidence.Scan)
+		exit   int
+		says   string
+	}{
+		{"nothing", func(*evidence.Scan) {}, 0, "The brokers are safe"},
+		{"no tallies", func(s *evidence.Scan) { s.Tallies = nil }, 0, "cannot rule out a full heap"},
+		{"a lower bound", func(s *evidence.Scan) { s.Tallies[0].RateBasis = evidence.AtLeast }, 0, "lacks a count of the transactional ids."},
+		{"groups leak", func(s *evidence.Scan) { s.Tallies[1].Count, s.Tallies[1].PerSecond = 5000, 20 }, 2, "but now consumer groups leak"},
+		{"a frozen broker", func(s *evidence.Scan) { s.Brokers = append(s.Brokers, evidence.Broker{ID: 1}) }, 1, "Broker 1 did not answer"},
+	} {
+		after := cured.scan(t0.Add(30 * time.Minute))
+		for _, kind := range kinds[1:] {
+			after.Tallies = append(after.Tallies, evidence.Tally{Kind: kind, Basis: evidence.Counted, Seconds: 20, RateBasis: evidence.Counted})
+		}
+		c.change(after)
+		fix := VerifyFix([]*evidence.Scan{cured.scan(t0), after})
+		if said := wordsOf(fix); fix.Exit != c.exit || !strings.Contains(said, c.says) || strings.Contains(said, "are safe") != (c.name == "nothing") {
+			t.Errorf("%s: exit %d: %s", c.name, fix.Exit, said)
+		}
+		if fix.Stopped != (len(after.Brokers) == 1) {
+			t.Errorf("%s: stopped is %t", c.name, fix.Stopped)
+		}
+	}
+}
