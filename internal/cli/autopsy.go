@@ -14,6 +14,7 @@ import (
 )
 
 type autopsyFlags struct {
+	remedyFlags
 	heap, version, output, failOn string
 	markdown, verbose             bool
 	colour                        string
@@ -54,14 +55,15 @@ func newAutopsy(env *Env) *cobra.Command {
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usage64Error{wrongFlag(cmd, err)} })
 	flags := cmd.Flags()
-	flags.StringVar(&f.heap, "heap", "", "the broker's -Xmx, as in 6g")
-	flags.Var((*versionValue)(&f.version), "kafka-version", "Kafka's version, as in 3.6, where the files do not tell it")
+	flags.StringVar(&f.heap, "heap", "", "the broker's -Xmx, such as 6g")
+	flags.Var((*versionValue)(&f.version), "kafka-version", "the broker's version, such as 3.6; overrides the detected one")
 	flags.StringVarP(&f.output, "output", "o", outputText, "text or json")
 	flags.BoolVar(&f.markdown, "markdown", false, "print Markdown for a ticket")
-	flags.BoolVarP(&f.verbose, "verbose", "v", false, "also every number with its source, and what was read")
+	f.addRemedies(cmd)
+	flags.BoolVarP(&f.verbose, "verbose", "v", false, verboseHelp)
 	flags.StringVar(&f.colour, "color", "auto", "auto, always or never")
 	flags.IntVar(&f.width, "width", 0, "columns of the terminal (default 100)")
-	flags.StringVar(&f.failOn, "fail-on", "any", "which verdicts make an exit code: storm, armed, inconclusive or any (all of them), never")
+	flags.StringVar(&f.failOn, "fail-on", "any", failOnHelp)
 	completeAnswer(cmd)
 	return cmd
 }
@@ -71,7 +73,7 @@ func (f *autopsyFlags) run(ctx context.Context, env *Env, args []string, w io.Wr
 	if err != nil {
 		return usage64Error{err}
 	}
-	style := report.Style{Colour: f.colour == "always" || f.colour == "auto" && coloured(env), Width: f.width, Verbose: f.verbose}
+	style := report.Style{Colour: f.colour == "always" || f.colour == "auto" && coloured(env), Width: f.width, Remedies: f.remedies, Verbose: f.verbose}
 	e, err := autopsy.Read(ctx, args, autopsy.Options{Tool: "ottla " + version(), Now: time.Now(), Given: given, Stdin: env.Stdin, Progress: progress(env.Stderr)})
 	if err != nil && ctx.Err() == nil { // 1 would be the verdict ARMED
 		return usage64Error{err}
@@ -85,6 +87,9 @@ func (f *autopsyFlags) run(ctx context.Context, env *Env, args []string, w io.Wr
 		return exitError(exitUsage64)
 	}
 	r := autopsy.Judge(e)
+	if f.remediesFor != "" {
+		r.AddRemediesFor(string(f.remediesFor))
+	}
 	switch {
 	case f.output == outputJSON:
 		err = autopsy.JSON(w, r)

@@ -109,7 +109,7 @@ func TestAutopsyForms(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &r); err != nil || r.Schema != 1 || r.Exit != 2 || r.Heap.Entries != 5_000_000 || r.Evidence.Schema != 1 {
 		t.Errorf("%v: %+v", err, r)
 	}
-	if _, out, _ = runAutopsy(t, stormHistogram, "--markdown", "-"); !strings.HasPrefix(out, "## STORM: ") || !strings.Contains(out, "| H1 recreated producer |") {
+	if _, out, _ = runAutopsy(t, stormHistogram, "--markdown", "-"); !strings.HasPrefix(out, "## STORM: ") || !strings.Contains(out, "| H1 producers are recreated |") {
 		t.Errorf("%q", out[:200])
 	}
 	if _, out, _ = runAutopsy(t, stormHistogram, "--color", "always", "-"); !strings.Contains(out, "\x1b[") {
@@ -122,7 +122,7 @@ func TestAutopsyForms(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "h.txt"), []byte(stormHistogram), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, _ := runAutopsy(t, "", "--heap", "2g", dir); code != 2 || !strings.Contains(out, "h.txt") {
+	if code, out, _ := runAutopsy(t, "", "-v", "--heap", "2g", dir); code != 2 || !strings.Contains(out, "h.txt") {
 		t.Errorf("exit %d, %q", code, out)
 	}
 }

@@ -30,13 +30,19 @@ prints the requests and the permissions that they need. If a permission is missi
 How to connect is read from these sources; later ones override earlier ones: environment variables (KAFKA_BOOTSTRAP_SERVERS,
 KAFKA_SASL_JAAS_CONFIG, RPK_BROKERS, RPK_USER and the like), --config (a Java client.properties or an rpk.yaml), -X KEY=VALUE, --bootstrap.
 
-Exit codes: 0 healthy; 1 armed: a small leak, or only some of what makes one; 2 storm: a leak that takes or will take more than a quarter of
-the heap, or will fill it within 7 days; 3 inconclusive; 4 cannot connect; 64 wrong usage.
-With --verify-fix: 0 the fix works, 1 its effect cannot be seen yet, 2 it does not work, 3 cannot tell.
+Exit codes:
+  0   healthy
+  1   armed: a leak that is not dangerous yet, or a warning sign
+  2   storm: a leak that takes or will take more than a quarter of the heap, or fills it within 7 days
+  3   inconclusive
+  4   cannot connect
+  64  wrong usage
+With --verify-fix: 0 fixed, 1 partly fixed, 2 not fixed, 3 cannot tell.
 With --fail-on storm the codes 1 and 3 become 0, with --fail-on armed 3 becomes 0.`
 
 type investigateFlags struct {
 	connectionFlags
+	remedyFlags
 	o    collect.Options
 	heap string
 
@@ -78,13 +84,13 @@ func (f *investigateFlags) addScan(cmd *cobra.Command) {
 	p, o := cmd.Flags(), &f.o
 	p.SortFlags = false
 	f.addLimits(cmd)
-	p.StringSliceVar(&o.Only, "only", nil, "ask only these sources, as --skip names them")
+	p.StringSliceVar(&o.Only, "only", nil, "collect only this evidence; takes the same names as --skip")
 	p.BoolVar(&o.ShowIDs, "show-ids", false, "do not mask transactional ids and header values")
-	p.StringArrayVar(&o.LogFiles, "logs", nil, "a request log or an authorizer log of a broker: who asks for producer ids; repeatable")
-	p.BoolVar(&f.dryRun, "dry-run", false, "print what would be asked, and ask nothing but API versions and metadata")
-	p.StringVar(&f.record, "record", "", "save what was seen to a file, for --replay and --verify-fix (.gz: compressed)")
-	p.StringVar(&f.replay, "replay", "", "judge a recorded scan instead of a cluster")
-	p.StringArrayVar(&f.verifyFix, "verify-fix", nil, "an earlier recorded scan: say whether what was done since then works; repeatable")
+	p.StringArrayVar(&o.LogFiles, "logs", nil, "a broker's request log or authorizer log, which names the application; repeatable")
+	p.BoolVar(&f.dryRun, "dry-run", false, "print the planned requests; requests only API versions and metadata")
+	p.StringVar(&f.record, "record", "", "save the scan to a file for --replay and --verify-fix; a name with .gz compresses it")
+	p.StringVar(&f.replay, "replay", "", "evaluate a recorded scan instead of a cluster")
+	p.StringArrayVar(&f.verifyFix, "verify-fix", nil, "compare with this earlier scan, and report whether the fix works; repeatable")
 	_ = cmd.RegisterFlagCompletionFunc("only", sourceNames)
 }
 
@@ -94,11 +100,12 @@ func (f *investigateFlags) addOutput(cmd *cobra.Command) {
 	p.StringVar(&f.html, "html", "", "also write the report as one self-contained page")
 	p.StringVar(&f.markdown, "markdown", "", "also write the report as Markdown to a file; without =FILE, print it instead of text")
 	p.Lookup("markdown").NoOptDefVal = "-"
-	p.BoolVarP(&f.verbose, "verbose", "v", false, "also every number with its source, and what became of each source")
+	f.addRemedies(cmd)
+	p.BoolVarP(&f.verbose, "verbose", "v", false, verboseHelp)
 	p.BoolVar(&f.noColor, "no-color", false, "no colours (also with NO_COLOR in the environment, and where output is no terminal)")
 	p.BoolVarP(&f.quiet, "quiet", "q", false, "no progress")
 	p.IntVar(&f.width, "width", 0, "columns of the terminal (default 100)")
-	p.StringVar(&f.failOn, "fail-on", "any", "which verdicts make an exit code: storm, armed, inconclusive or any (all of them), never")
+	p.StringVar(&f.failOn, "fail-on", "any", failOnHelp)
 	completeAnswer(cmd)
 }
 
@@ -140,6 +147,8 @@ func (f *investigateFlags) checkTogether() error {
 		return errors.New("--replay judges what was seen then, and --metrics asks brokers now: give --metrics when the scan is recorded, or --heap here")
 	case f.replay != "" && len(o.Topics) > 0:
 		return errors.New("--replay judges all that was recorded: give --topic when the scan is recorded")
+	case (len(f.verifyFix) > 0 || f.dryRun) && (f.remedies || f.remediesFor != ""):
+		return errors.New("--verify-fix and --dry-run print no remedies. Run a scan without them")
 	case len(f.verifyFix) > 0 && f.markdown == "-":
 		return errors.New("--verify-fix prints no Markdown: --markdown=FILE writes the report on the last scan")
 	}
@@ -179,7 +188,10 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *Env) error {
 	v := diagnose.Diagnose(scan)
 	if len(earlier) > 0 {
 		lost = errors.Join(lost, f.writeReports(v))
-		return exitWith(cmd.ErrOrStderr(), lost, f.printFix(cmd.OutOrStdout(), diagnose.VerifyFix(append(earlier, scan))))
+		return exitWith(cmd.ErrOrStderr(), lost, f.printFix(cmd.OutOrStdout(), env, diagnose.VerifyFix(append(earlier, scan))))
+	}
+	if f.remediesFor != "" {
+		diagnose.AddRemediesFor(scan, v, string(f.remediesFor))
 	}
 	if words := interruptedWords(scan); words != "" {
 		v.Details = slices.Insert(v.Details, 0, words)
@@ -340,29 +352,21 @@ func (f *investigateFlags) print(w io.Writer, env *Env, v *diagnose.Verdict) err
 	case f.markdown == "-":
 		return report.Markdown(w, v)
 	}
-	return report.Terminal(w, v, report.Style{Colour: !f.noColor && coloured(env), Width: f.width, Verbose: f.verbose})
+	return report.Terminal(w, v, f.style(env))
 }
 
-// predictedMeans explains a column of printFix.
-const predictedMeans = "ENTRIES: producers that brokers hold. PREDICTED: the most that should be left by then, from the births of the first scan and how long an entry lives."
+func (f *investigateFlags) style(env *Env) report.Style {
+	return report.Style{Colour: !f.noColor && coloured(env), Width: f.width, Remedies: f.remedies, Verbose: f.verbose}
+}
 
-func (f *investigateFlags) printFix(w io.Writer, fix *diagnose.Fix) error {
+func (f *investigateFlags) printFix(w io.Writer, env *Env, fix *diagnose.Fix) (err error) {
 	if f.output == outputJSON {
-		if err := report.FixJSON(w, fix); err != nil {
-			return err
-		}
-		return exitOf(f.fixExit(fix))
+		err = report.FixJSON(w, fix)
+	} else {
+		err = report.FixTerminal(w, fix, f.style(env))
 	}
-	fmt.Fprintf(w, "%s\n\n%s\n", report.Clean(fix.Sentence), predictedMeans)
-	var rows [][]string
-	for _, p := range fix.Points {
-		rows = append(rows, []string{p.At.Format(time.RFC3339), fmt.Sprint(p.Entries), fmt.Sprint(p.Predicted), fmt.Sprintf("%.2f/s", p.Births), p.Source})
-	}
-	if err := table(w, []string{"AT", "ENTRIES", "PREDICTED", "BIRTHS", "SOURCE"}, rows); err != nil {
+	if err != nil {
 		return err
-	}
-	if words := doneWords(fix); words != "" {
-		fmt.Fprintf(w, "\n%s\n", words)
 	}
 	return exitOf(f.fixExit(fix))
 }
@@ -374,18 +378,6 @@ func (f *investigateFlags) fixExit(fix *diagnose.Fix) int {
 		return exitOK
 	}
 	return fix.Exit
-}
-
-// doneWords says when the last leaked entry is gone, or was by the time of the last scan; nothing if that is not known.
-func doneWords(fix *diagnose.Fix) string {
-	done := fix.Done.Format(time.RFC3339)
-	switch n := len(fix.Points); {
-	case fix.Done.IsZero():
-		return ""
-	case n > 0 && !fix.Done.After(fix.Points[n-1].At):
-		return "By the prediction, the last leaked entry expired at " + done + "."
-	}
-	return "If nothing changes, the last leaked entry expires at " + done + "."
 }
 
 // exitWith says which files, or that standard output, could not be written and ends with the verdict's exit code; where that is 0, with that of a wrong command line.

@@ -18,12 +18,12 @@ const explainWidth = 96
 func newInvestigateExplain() *cobra.Command {
 	markdown := false
 	cmd := &cobra.Command{
-		Use: "explain [HORSEMAN]", Short: "What each horseman is, how to confirm it by hand, and the repair for each client library",
+		Use: "explain [FINDING]", Short: "Explain a finding, and show the repair for each client library",
 		Example:           "  ottla investigate explain\n  ottla investigate explain H1\n  ottla investigate explain --markdown H1 > H1.md",
 		ValidArgsFunction: cobra.FixedCompletions(explain.IDs(), cobra.ShellCompDirectiveNoFileComp),
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return usage64Error{fmt.Errorf("ottla investigate explain takes one horseman, got %q", args)}
+				return usage64Error{fmt.Errorf("ottla investigate explain takes one finding, got %q", args)}
 			}
 			return nil
 		},

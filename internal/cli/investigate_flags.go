@@ -20,21 +20,55 @@ import (
 // addLimits adds the flags of every scan: what is known of the brokers, what a scan may cost, what it leaves out.
 func (f *investigateFlags) addLimits(cmd *cobra.Command) {
 	p, o := cmd.Flags(), &f.o
-	p.StringVar(&f.heap, "heap", "", "-Xmx of each broker, as in 6g: no protocol tells it")
-	p.Var((*versionValue)(&o.Given.Version), "kafka-version", "Kafka's version, as in 3.6.2, where you know better than the APIs tell")
+	p.StringVar(&f.heap, "heap", "", "the brokers' -Xmx, such as 6g; needed for the time left")
+	p.Var((*versionValue)(&o.Given.Version), "kafka-version", "the brokers' version, such as 3.6.2; overrides the detected one")
 	p.BoolVar(&o.Given.CompactHeaders, "compact-headers", false, "brokers run with -XX:+UseCompactObjectHeaders")
 	o.BytesMax = collect.DefaultBytesMax
-	p.Var((*sizeValue)(&o.BytesMax), "max-bytes", "read at most so many bytes in one scan, as in 64m")
-	p.Int64Var(&o.RequestsMax, "max-requests", collect.DefaultRequestsMax, "send at most so many requests in one scan")
-	p.DurationVar(&o.TimeMax, "max-time", collect.DefaultTimeMax, "end a scan after so long with what was seen")
-	p.DurationVar(&o.Timeout, "timeout", collect.DefaultTimeout, "how long to wait for one answer")
-	p.DurationVar(&o.Interval, "interval", collect.DefaultInterval, "time between the two readings of one scan that make a rate")
-	p.Int64Var(&o.SetMax, "set-max", collect.DefaultSetMax, "list the producers of a partition only if it cannot have more, by its offsets")
-	p.StringSliceVar(&o.Skip, "skip", nil, "do not ask these sources: "+strings.Join(collect.SourceNames(), ", "))
-	p.StringArrayVar(&o.Topics, "topic", nil, "look at this topic only; repeatable")
-	p.StringArrayVar(&o.MetricsURLs, "metrics", nil, "a broker's Prometheus endpoint: heap and live producers; repeatable")
+	p.Var((*sizeValue)(&o.BytesMax), "max-bytes", "the most bytes to read in one scan, such as 64m")
+	p.Int64Var(&o.RequestsMax, "max-requests", collect.DefaultRequestsMax, "the most requests to send in one scan")
+	p.DurationVar(&o.TimeMax, "max-time", collect.DefaultTimeMax, "end a scan after this time, and report on the evidence so far")
+	p.DurationVar(&o.Timeout, "timeout", collect.DefaultTimeout, "how long to wait for one response")
+	p.DurationVar(&o.Interval, "interval", collect.DefaultInterval, "time between the two readings that give a rate")
+	p.Int64Var(&o.SetMax, "set-max", collect.DefaultSetMax, "do not list the producers of a partition that may have more than this many")
+	p.StringSliceVar(&o.Skip, "skip", nil, "do not collect this evidence: "+strings.Join(collect.SourceNames(), ", "))
+	p.StringArrayVar(&o.Topics, "topic", nil, "scan only this topic; repeatable")
+	p.StringArrayVar(&o.MetricsURLs, "metrics", nil, "a broker's Prometheus endpoint, to measure its heap and entries; repeatable")
 	_ = cmd.RegisterFlagCompletionFunc("skip", sourceNames)
 }
+
+const (
+	verboseHelp = "also print all remedies, how to undo them, and the evidence"
+	failOnHelp  = "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive (or any), never"
+)
+
+// remedyFlags select remedies that the short report omits.
+type remedyFlags struct {
+	remedies    bool
+	remediesFor oneTopic
+}
+
+func (f *remedyFlags) addRemedies(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.remedies, "remedies", false, "also print the further remedies; none of them loses records")
+	cmd.Flags().Var(&f.remediesFor, "remedies-for", "also print how to block or delete this topic, which LOSES RECORDS; needs a confirmed leak")
+}
+
+// oneTopic is a flag that takes a topic, once.
+type oneTopic string
+
+// Set implements pflag.Value.
+func (v *oneTopic) Set(text string) error {
+	if *v != "" || text == "" || strings.HasPrefix(text, "--") || strings.Contains(text, ",") {
+		return errors.New("it takes the name of one topic")
+	}
+	*v = oneTopic(text)
+	return nil
+}
+
+// String implements pflag.Value.
+func (v *oneTopic) String() string { return string(*v) }
+
+// Type implements pflag.Value.
+func (v *oneTopic) Type() string { return "topic" }
 
 var sourceNames = cobra.FixedCompletions(collect.SourceNames(), cobra.ShellCompDirectiveNoFileComp)
 
@@ -43,9 +77,12 @@ func heapGiven(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
+	if _, err := phrase.ParseSize(text); err != nil {
+		return 0, fmt.Errorf("--heap %s: %w", text, err)
+	}
 	n, err := phrase.ParseHeap(text)
 	if err != nil {
-		return 0, fmt.Errorf("--heap %s: %w", text, err)
+		return 0, fmt.Errorf("--heap %w", err)
 	}
 	return n, nil
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -67,7 +66,10 @@ func TestInvestigateSlips(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ args, want string }{
-		{"--heap 6", "6g?"},
+		{"--heap 6", "--heap 6 has no unit. Did you mean 6g?"},
+		{"--remedies-for a --remedies-for b", "one topic"},
+		{"--remedies-for a,b", "one topic"},
+		{"--remedies --dry-run", "print no remedies"},
 		{"--heap 6m", "6g?"},
 		{"watch --heap 6", "6g?"},
 		{"-b ''", "--bootstrap is empty"},
@@ -262,7 +264,7 @@ func TestInvestigateOutputs(t *testing.T) {
 		t.Errorf("a page that cannot be written: exit %d, %s", code, errs)
 	}
 	code, out, errs = command(t, nil, "investigate", "--replay", scan, "--verify-fix", scan)
-	if code < 0 || code > 3 || !strings.Contains(out, predictedMeans) {
+	if code < 0 || code > 3 || !strings.HasPrefix(out, "CANNOT TELL  ") {
 		t.Errorf("--verify-fix: exit %d, %q %s", code, out, errs)
 	}
 	_, out, _ = command(t, nil, "investigate", "--replay", scan, "--verify-fix", scan, "-o", "json")
@@ -348,15 +350,22 @@ func FuzzDecodeScan(f *testing.F) {
 	})
 }
 
-func TestDoneWords(t *testing.T) {
-	at := func(hour int) time.Time { return time.Date(2026, 11, 3, hour, 0, 0, 0, time.UTC) }
-	for want, fix := range map[string]diagnose.Fix{
-		"": {Points: []diagnose.FixPoint{{At: at(1)}}},
-		"If nothing changes, the last leaked entry expires at 2026-11-03T14:00:00Z.": {Done: at(14), Points: []diagnose.FixPoint{{At: at(1)}, {At: at(13)}}},
-		"By the prediction, the last leaked entry expired at 2026-11-03T12:00:00Z.":  {Done: at(12), Points: []diagnose.FixPoint{{At: at(1)}, {At: at(13)}}},
+// TestRemediesOnRequest: no output has a command that loses records, unless its topic is named and a confirmed leak.
+func TestRemediesOnRequest(t *testing.T) {
+	const recorded = "../../test/investigate/testdata/storm.scan.json.gz"
+	scan, err := readScan(recorded)
+	if err != nil {
+		t.Fatal(err)
+	}
+	topic := diagnose.Diagnose(scan).Suspects[0].Name
+	for args, want := range map[string][3]bool{ // further remedies, lost records, a refusal
+		"": {}, "--remedies": {true}, "-v": {true}, "-o json": {true}, "--markdown": {true},
+		"--remedies-for " + topic: {false, true}, "-o json --remedies-for " + topic: {true, true}, "--remedies-for other": {false, false, true},
 	} {
-		if got := doneWords(&fix); got != want {
-			t.Errorf("got %q, want %q", got, want)
+		_, out, errs := command(t, nil, append([]string{"investigate", "--replay", recorded, "--width", "1000"}, strings.Fields(args)...)...)
+		got := [3]bool{strings.Contains(out, "investigate watch"), strings.Contains(out, "--delete --topic"), strings.Contains(out, "Do not block or delete other.")}
+		if got != want || strings.Contains(out, "LOSES RECORDS") != want[1] || strings.Contains(out, "max.message.bytes=") != want[1] {
+			t.Errorf("%q: %v, want %v:\n%s%s", args, got, want, out, errs)
 		}
 	}
 }
@@ -380,8 +389,8 @@ func TestReplayWithALog(t *testing.T) {
 		}
 	}
 	file := write(t, "kafka-request.log", log.String())
-	want := "Suspect: client id invoice-mailer (CONFIRMED): asked for 50 producer ids "
-	_, out, errs := command(t, nil, "investigate", "--replay", recorded, "--logs", file, "--width", "1000")
+	want := "CONFIRMED  client id invoice-mailer: asked for 50 producer ids "
+	_, out, errs := command(t, nil, "investigate", "--replay", recorded, "--logs", file, "--width", "1000", "-v")
 	if !strings.Contains(out, want) || strings.Contains(out, "client ids and addresses of the producers are not known") {
 		t.Errorf("%d ids, no %q in %s%s", n, want, out, errs)
 	}

@@ -38,7 +38,7 @@ func TestRemediesByOttla(t *testing.T) {
 		}
 		lines = append(lines, found...)
 	}
-	for _, id := range []string{"H1", "H2", "H3", "H4", "H4b", "H5"} {
+	for _, id := range []string{"H1", "H2", "H3", "H4", "H4b", "H5", "groups"} {
 		_, page, _ := client(nil, "", "investigate", "explain", id)
 		for _, found := range adminLine.FindAllStringSubmatch(page, -1) {
 			lines = append(lines, strings.NewReplacer("OFFSET", "0", "TOPIC", "orders").Replace(strings.TrimPrefix(found[1], "ottla ")))
@@ -96,11 +96,12 @@ func reportLines(t *testing.T, version string) (out []string) {
 	scan["acls"] = map[string]any{"acls": []any{map[string]any{"resource": "topic:*", "pattern": "literal", "principal": "User:shop", "operation": "Write", "permission": "Allow"}}}
 	scan["attributions"] = []any{map[string]any{"from": "request log", "client_id": "payments-audit", "principal": "User:-o'neil", "address": "10.0.0.7",
 		"inits": 9000, "produces": 9000, "seconds": 60}}
+	topic := scan["tails"].([]any)[0].(map[string]any)["topic"].(string)
 	changed, err := json.Marshal(scan)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, report, errs := client(nil, "", "investigate", "--quiet", "-o", "json", "--replay", write(t, "scan.json", string(changed)))
+	_, report, errs := client(nil, "", "investigate", "--quiet", "-o", "json", "--remedies-for", topic, "--replay", write(t, "scan.json", string(changed)))
 	var verdict struct {
 		Remedies []struct{ Command, Undo, Check string }
 	}

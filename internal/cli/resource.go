@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -245,13 +247,35 @@ func (f *clientFlags) alterResource(ctx context.Context, cmd *cobra.Command, c g
 		name = r.name
 	}
 	if f.output == outputText {
-		printLine(cmd.OutOrStdout(), "%s", typed(name))
+		printChanges(cmd.OutOrStdout(), r, changes, validateOnly)
 	}
 	if r.kind == kmsg.ConfigResourceTypeBroker {
 		f.warnOfUnknown(ctx, c, r, changes)
 	}
 	return f.finish(cmd, outcome{Name: name}, nil)
 }
+
+// printChanges confirms each change. It omits values that may be secret.
+func printChanges(w io.Writer, r resource, changes []kadm.AlterConfig, validateOnly bool) {
+	for _, change := range changes {
+		done, would, what := "Set", "Would set", change.Name
+		if change.Op == kadm.DeleteConfig {
+			done, would = "Unset", "Would unset"
+		} else if change.Value != nil && plainValue.MatchString(*change.Value) && !secretKey.MatchString(change.Name) {
+			what += "=" + *change.Value
+		}
+		if validateOnly {
+			done = would
+		}
+		printLine(w, "%s %s for %s.", done, typed(what), r)
+	}
+}
+
+var (
+	// plainValue matches numbers, booleans and levels of loggers.
+	plainValue = regexp.MustCompile(`^(-?[0-9.]+|true|false|FATAL|ERROR|WARN|INFO|DEBUG|TRACE|OFF)$`)
+	secretKey  = regexp.MustCompile(`(?i)password|secret|jaas|key$`)
+)
 
 // warnOfUnknown names keys that brokers do not have. Kafka takes them for those of a plug-in, keeps them, and goes on as before. The change is
 // made by then: a broker that takes its time is not waited for.

@@ -32,8 +32,8 @@ type investigation struct {
 	expiry   *time.Timer
 }
 
-// Sentence is the verdict without its level.
-func (i *investigation) Sentence() string { return report.Sentence(i.Verdict) }
+// View returns the report, which has the same words as that of `ottla investigate`.
+func (i *investigation) View() *report.View { return report.NewView(i.Verdict) }
 
 // investigations has the last one of each user: a verdict tells what that user may see.
 type investigations struct {

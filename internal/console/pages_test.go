@@ -105,7 +105,7 @@ func TestProducers(t *testing.T) {
 	for i := 110; strings.Contains(other.body(http.StatusOK, "/", nil), "Progress of the investigation"); i++ {
 		push(i) // the leak goes on while it is investigated
 	}
-	other.get("/", "HEALTHY", "client id mailer-* (")
+	other.get("/", "HEALTHY", "client id mailer-*: ", "Have the owner repair the application.")
 }
 
 // TestOtherKafka: on a cluster that is no Ottla a masked value stays masked, a transaction that hangs is shown, and its end is told in words.

@@ -70,7 +70,7 @@ func script(t *testing.T, d *datadriven.TestData) string {
 	r := Judge(e)
 	r.Life.Rule = r.Life.Key // the wording is diagnose's
 	for i := range r.Remedies {
-		r.Remedies[i] = diagnose.Remedy{Kind: r.Remedies[i].Kind, Title: r.Remedies[i].ID}
+		r.Remedies[i] = diagnose.Remedy{Kind: r.Remedies[i].Kind, Title: r.Remedies[i].ID, Priority: min(r.Remedies[i].Priority, diagnose.Next)}
 	}
 	var out bytes.Buffer
 	if d.HasArg("markdown") {

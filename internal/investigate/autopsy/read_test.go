@@ -221,7 +221,7 @@ func TestOttlaIsNoDanger(t *testing.T) {
 		t.Fatalf("%v %+v", e.Ottla, e.Inputs)
 	}
 	r := checkReport(t, e)
-	if r.Exit != 0 || !strings.Contains(r.Sentence, "not at risk") || !strings.Contains(r.text(), "a new producer for each write") || len(r.Remedies) != 0 {
+	if r.Exit != 0 || !strings.Contains(r.Sentence, "not at risk") || !strings.Contains(r.text(), "a new producer for each write") || len(r.Remedies) == 0 || r.Remedies[0].Kind == "free memory" {
 		t.Errorf("%s: %s", r.Level, r.text())
 	}
 }

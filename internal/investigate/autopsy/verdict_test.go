@@ -102,7 +102,7 @@ func TestRemediesOfAllVersions(t *testing.T) {
 		version      string
 		older, newer bool
 	}{{"", true, true}, {"2.8", true, false}, {"3.4", false, true}} {
-		if got := commands(c.version); strings.Contains(got, older) != c.older || strings.Contains(got, newer) != c.newer || (c.version == "") != strings.Contains(got, "(Kafka below 3.4) ") {
+		if got := commands(c.version); strings.Contains(got, older) != c.older || strings.Contains(got, newer) != c.newer || (c.version == "") != strings.Contains(got, "This is for Kafka before 3.4.") {
 			t.Errorf("Kafka %q:\n%s", c.version, got)
 		}
 	}

@@ -98,6 +98,8 @@ func TestHowToFindTheApplication(t *testing.T) {
 		if s.Brokers[0].Host = "kafka1.example.com"; c.host != "" {
 			s.Brokers[0].Host = c.host
 		}
+		s.Brokers = append(s.Brokers, evidence.Broker{ID: 3, Answered: true})
+		v.Level, v.Worst = Armed, nil
 		got := remedies(s, v)
 		if got[0].ID != "R0-who" {
 			t.Fatalf("%s %s: the first remedy is %s", c.vendor, c.version, got[0].ID)

@@ -240,9 +240,17 @@ type Other struct {
 
 // Remedy is one thing to do, right for the version that was seen.
 type Remedy struct {
-	ID    string `json:"id"`   // "R1-expiration"
-	Kind  string `json:"kind"` // "free memory", "throttle", "repair the client", "prevent", "does not help"
-	Title string `json:"title"`
+	ID string `json:"id"` // "R1-expiration"
+	// Kind is "free memory", "find the application", "throttle", "repair the client", "verify", "prevent" or
+	// "does not help".
+	Kind   string `json:"kind"`
+	Title  string `json:"title"`
+	Effect string `json:"effect,omitempty"` // what it achieves; for a repair, what to change
+	// Priority is empty for a further remedy, which the text report prints only with --remedies or -v.
+	Priority Priority `json:"priority,omitempty"`
+	// Leak is set if the remedy concerns one leak. It is the topic, or else the application or the kind of state.
+	Leak         string `json:"leak,omitempty"`
+	LosesRecords bool   `json:"loses_records,omitempty"`
 	// Command, Undo and Check are lines for bash, each of which runs by itself, or comments. What only an administrator knows stands
 	// as a variable, without which the shell runs nothing: "${BROKER:?HOST:9092 of a broker that answers}".
 	Command string  `json:"command,omitempty"`

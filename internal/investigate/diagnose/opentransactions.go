@@ -44,13 +44,15 @@ func isOverdue(t *evidence.OpenTransaction) bool {
 	return t.TimeoutMillis > 0 && t.Seconds > float64(t.TimeoutMillis)/1000+overdue
 }
 
+const blocksConsumers = "Consumers with isolation.level=read_committed cannot read past an open transaction."
+
 // otherOpen is a line only where there is such a transaction: it fills no heap.
 func (f *findings) otherOpen() []Other {
 	open := openTooLong(f.scan)
 	if len(open) == 0 {
 		return nil
 	}
-	o := Other{Name: "transactions that stay open", Status: Half, Why: openWords(open) + ": consumers with isolation.level=read_committed read nothing behind their first record"}
+	o := Other{Name: "transactions that stay open", Status: Half, Why: openWords(open) + " " + blocksConsumers}
 	if open[0].Seconds >= openFound || slices.ContainsFunc(open, func(t evidence.OpenTransaction) bool { return isOverdue(&t) }) {
 		o.Status = Found
 	}
@@ -69,9 +71,9 @@ func openWords(open []evidence.OpenTransaction) string {
 	}
 	span := phrase.SpanInWords(longest.Seconds)
 	if len(open) == 1 {
-		return fmt.Sprintf("that of %s has been open for %s%s", longest.ID, span, on)
+		return fmt.Sprintf("The transaction of %s has been open for %s%s.", longest.ID, span, on)
 	}
-	return fmt.Sprintf("%d, that of %s for %s%s", len(open), longest.ID, span, on)
+	return fmt.Sprintf("%d transactions stay open. The oldest is that of %s, open for %s%s.", len(open), longest.ID, span, on)
 }
 
 // endTransactions says what to do about them, also on a cluster that is healthy otherwise.
@@ -81,12 +83,19 @@ func endTransactions(s *evidence.Scan) []Remedy {
 		return nil
 	}
 	sh := newShell(s)
-	return []Remedy{sh.endedTransactions(openWords(open))}
+	list := "ottla txn list --longer-than 5m" + sh.connection()
+	return []Remedy{{
+		ID: "R3-open-transactions", Kind: KindRepair, Priority: Next,
+		Title: "Find the transactions that stay open, and have their owners end them.", Effect: openWords(open),
+		Command: lines(list, "ottla txn hanging"+sh.connection()), Check: list,
+		Why:  blocksConsumers + " With a shorter transaction.timeout.ms, the coordinator aborts it sooner.",
+		Risk: "`ottla txn abort ID --execute` aborts one immediately. Its application must then create a new producer.",
+	}}
 }
 
 // withEndTransactions puts that behind what the leak needs now, and before what keeps it from coming back.
 func withEndTransactions(rs []Remedy, s *evidence.Scan) []Remedy {
-	at := slices.IndexFunc(rs, func(r Remedy) bool { return r.Kind == kindPrevent || r.Kind == kindUseless })
+	at := slices.IndexFunc(rs, func(r Remedy) bool { return r.Kind == kindPrevent || r.Kind == KindUseless })
 	if at < 0 {
 		at = len(rs)
 	}

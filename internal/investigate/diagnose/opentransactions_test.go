@@ -16,8 +16,8 @@ func TestTransactionsThatStayOpen(t *testing.T) {
 	}{
 		"none":      {nil, "", ""},
 		"short":     {[]evidence.OpenTransaction{{ID: "a", Seconds: 100, TimeoutMillis: 900_000}}, "", ""},
-		"armed":     {[]evidence.OpenTransaction{{ID: "a", Seconds: 360, TimeoutMillis: 900_000, Topics: []string{"tx"}}}, Half, "that of a has been open for 6 minutes on tx"},
-		"found":     {[]evidence.OpenTransaction{{ID: "b", Seconds: 400, TimeoutMillis: 900_000}, {ID: "a", Seconds: 1200, TimeoutMillis: 3_600_000}}, Found, "2, that of a for 20 minutes"},
+		"armed":     {[]evidence.OpenTransaction{{ID: "a", Seconds: 360, TimeoutMillis: 900_000, Topics: []string{"tx"}}}, Half, "The transaction of a has been open for 6 minutes on tx"},
+		"found":     {[]evidence.OpenTransaction{{ID: "b", Seconds: 400, TimeoutMillis: 900_000}, {ID: "a", Seconds: 1200, TimeoutMillis: 3_600_000}}, Found, "The oldest is that of a, open for 20 minutes"},
 		"overdue":   {[]evidence.OpenTransaction{{ID: "a", Seconds: 130, TimeoutMillis: 60_000}}, Found, "open for 2.2 minutes"},
 		"many used": {[]evidence.OpenTransaction{{ID: "a", Seconds: 360, Topics: []string{"a", "b", "c", "d"}}}, Half, "a, b, c and 1 more"},
 	} {

@@ -2,13 +2,13 @@ package diagnose
 
 import (
 	"fmt"
-	"math"
 	"time"
 
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
-// Relief is what a remedy gives back on the fullest broker, of the heap that leaked entries take now.
+// Relief is what a remedy gives back on the fullest broker, of the heap that leaks take now.
 type Relief struct {
 	Broker  int32   `json:"broker"`
 	Bytes   float64 `json:"bytes"`
@@ -16,56 +16,49 @@ type Relief struct {
 	Seconds float64 `json:"seconds"`    // from the command until it is free, at the most
 }
 
-// relief is a share of what is there now; nil if nothing tells how much that is.
-func (t *treatment) relief(share float64, within time.Duration) *Relief {
+// relief returns nil if the bytes are unknown.
+func (t *treatment) relief(bytes float64, within time.Duration) *Relief {
 	h := t.v.Worst
-	if h == nil || h.Bytes <= 0 {
+	if h == nil || bytes <= 0 {
 		return nil
 	}
-	bytes := finite(h.Bytes * math.Max(math.Min(share, 1), 0))
-	return &Relief{Broker: h.Broker, Bytes: bytes, Share: shareOf(bytes, h.HeapMax), Seconds: within.Seconds()}
+	return &Relief{Broker: h.Broker, Bytes: finite(bytes), Share: shareOf(bytes, h.HeapMax), Seconds: within.Seconds()}
 }
 
-// reliefBy is what another time for idle producers frees: at the brokers' next look what was born before that time; where that is little, or
-// the rate of births is not known, all that is there now when the time has passed.
-func (t *treatment) reliefBy(target time.Duration) *Relief {
-	h := t.v.Worst
-	if h == nil || h.Bytes <= 0 {
-		return nil
-	}
-	if old := 1 - target.Seconds()*h.PerSecond*h.EntryBytes/h.Bytes; h.PerSecond > 0 && old > 0.1 {
-		return t.relief(old, checkInterval)
-	}
-	return t.relief(1, target+checkInterval)
-}
-
-// together is what two remedies give back.
-func together(a, b *Relief) *Relief {
-	if a == nil || b == nil {
-		return nil
-	}
-	return &Relief{Broker: a.Broker, Bytes: a.Bytes + b.Bytes, Share: a.Share + b.Share, Seconds: math.Max(a.Seconds, b.Seconds)}
-}
-
-// words are the end of a remedy's title.
+// words returns a sentence, or nothing for nil.
 func (r *Relief) words() string {
 	if r == nil {
-		return "how much heap that frees is not known"
+		return ""
 	}
-	s := "frees " + phrase.Bytes(r.Bytes)
-	if r.Share > 0 && r.Share <= 1 { // an estimate may be more than there is
-		s += fmt.Sprintf(", %s of %s's heap,", phrase.Percent(r.Share), brokerName(r.Broker))
-	} else {
-		s += " of " + brokerName(r.Broker) + "'s heap"
-	}
-	return s + " within " + phrase.SpanInWords(r.Seconds)
+	return fmt.Sprintf("This frees %s on %s within %s.", phrase.Bytes(r.Bytes), brokerName(r.Broker), phrase.SpanInWords(r.Seconds))
 }
 
-// spares is how much less the heap grows when so many new producers a second are left of the leak.
-func (t *treatment) spares(left float64) string {
-	h := t.v.Worst
-	if h == nil || h.PerSecond <= 0 || h.EntryBytes <= 0 {
-		return "how much heap that saves is not known"
+// spares returns a sentence on the growth that a remedy prevents, or nothing if that is unknown.
+func (t *treatment) spares(bytesPerSecond float64) string {
+	if t.v.Worst == nil || bytesPerSecond <= 0 {
+		return ""
 	}
-	return fmt.Sprintf("frees nothing at once, but spares %s's heap %s an hour", brokerName(h.Broker), phrase.Bytes(math.Max(h.PerSecond-left, 0)*h.EntryBytes*3600))
+	return fmt.Sprintf("This saves %s up to %s of heap an hour.", brokerName(t.v.Worst.Broker), phrase.Bytes(bytesPerSecond*3600))
+}
+
+// sumParts adds up the parts of one kind, or of all kinds if kind is empty.
+func sumParts(parts []HeapPart, kind evidence.Kind) (sum HeapPart) {
+	for _, p := range parts {
+		if kind == "" || p.Kind == kind {
+			sum.Bytes, sum.BytesPerSecond, sum.Plateau = sum.Bytes+p.Bytes, sum.BytesPerSecond+p.BytesPerSecond, sum.Plateau+p.Plateau
+		}
+	}
+	return sum
+}
+
+// onHeap returns what one kind of state takes on the fullest broker.
+func (t *treatment) onHeap(kind evidence.Kind) HeapPart {
+	switch h := t.v.Worst; {
+	case h == nil:
+		return HeapPart{}
+	case kind == evidence.ProducerEntries:
+		return HeapPart{Bytes: h.Bytes, BytesPerSecond: h.PerSecond * h.EntryBytes, Plateau: h.Plateau}
+	default:
+		return sumParts(h.Parts, kind)
+	}
 }

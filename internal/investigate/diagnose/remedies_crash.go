@@ -1,94 +1,129 @@
 package diagnose
 
 import (
-	"strconv"
+	"slices"
 	"strings"
-	"time"
+
+	"ottla/internal/investigate/evidence"
 )
 
-// dead tells whether all brokers that are known are dead, and whether one is or will be within a day. One whose files are looked at may be.
-func (t *treatment) dead() (all, some bool) {
-	all, some = len(t.s.Brokers) > 0, t.s.Remains
-	for i := range t.s.Brokers {
-		dead := !t.s.Brokers[i].Answered || t.s.Brokers[i].Death != nil
-		all, some = all && dead, some || dead
-	}
-	return all, some || t.untilFull() < day.Seconds()
+// shortages are what a JVM can run out of other than its heap, by the words of its OutOfMemoryError in lower case.
+var shortages = []struct{ words, title, command, undo string }{
+	{"map failed", "Double the kernel's limit of memory maps. Each log segment takes two.",
+		"sysctl -w vm.max_map_count=$((2 * $(sysctl -n vm.max_map_count)))", "sysctl -w vm.max_map_count=$(($(sysctl -n vm.max_map_count) / 2))"},
+	{"native thread", "Raise the broker's limit of threads: ulimit -u, TasksMax of its service, or the process limit of its container.", "", ""},
+	{"metaspace", "Start the broker without -XX:MaxMetaspaceSize, or with twice as much.", "", ""},
+	{"compressed class space", "Start the broker with twice the -XX:CompressedClassSpaceSize (1g by default).", "", ""},
+	{"direct buffer memory", "Start the broker with a larger -XX:MaxDirectMemorySize (the size of the heap by default).", "", ""},
 }
 
-// crashLoop starts a broker once with more heap and a short expiration. A start drops what is idle for longer as it reads the snapshots; what
-// it replays from the log's end comes back whatever its age, and goes at the first look for idle producers, ten minutes later: for
-// those ten minutes the heap has to be larger.
+// crashLoop starts a broker once with more heap and a short expiration. Startup drops the idle entries of snapshots.
+// Entries that it replays from the log return whatever their age, and stay until the first check, ten minutes later.
+// The heap must be larger for that long.
 func (t *treatment) crashLoop() []Remedy {
-	switch {
-	case !t.isKafka():
+	dead := slices.DeleteFunc(slices.Clone(t.s.Brokers), func(b evidence.Broker) bool { return !t.s.Remains && !t.missing(b.ID) })
+	if !t.isKafka() || len(dead)+len(t.v.Missing) == 0 && !t.s.Remains && t.untilFull() >= day.Seconds() {
 		return nil
-	case t.place.managed():
-		return []Remedy{crashManaged(t.place.name)}
 	}
-	for i := range t.s.Brokers {
+	all := len(t.s.Brokers) > 0 && !slices.ContainsFunc(t.s.Brokers, func(b evidence.Broker) bool { return !t.missing(b.ID) })
+	r := Remedy{
+		ID: "R1-crash-loop", Kind: kindFree, Priority: nextIf(all),
+		Why: "Such a broker accepts no commands. Do not delete its .snapshot files, or it replays every producer in its logs.",
+	}
+	if t.place.managed() {
+		r.Title = "Ask " + t.place.name + " for a larger type of broker, if one dies at every start."
+		return []Remedy{r}
+	}
+	for i := range dead {
 		for _, s := range shortages {
-			if d := t.s.Brokers[i].Death; d != nil && strings.Contains(strings.ToLower(d.How), s.words) {
-				return []Remedy{crashShortage(s.title, s.command, s.undo, d.How)}
+			if d := dead[i].Death; d != nil && strings.Contains(strings.ToLower(d.How), s.words) {
+				r.Title, r.Command, r.Undo, r.Why = s.title, s.command, s.undo, "A larger heap would not help ("+d.How+")."
+				return []Remedy{r}
 			}
 		}
 	}
-	x := revival{wait: checkInterval, heap: unknown("HEAP", "twice the heap that the broker died with, such as 12g"), trims: t.life.TrimmingHelps}
-	usual := ""
-	if size := t.heapSize(); size > 0 {
-		x.heap, usual = jvmSize(2*size), jvmSize(size)
-	}
-	for _, rule := range t.rulesOfLife() {
-		if _, now, least := t.expiration(&rule); least < now {
-			t.shortenAtStart(&x, &rule, least)
-			x.wait = max(x.wait, least+checkInterval)
-		}
-	}
-	x.frees = t.relief(1, x.wait)
-	if t.place.name == placeStrimzi {
-		return []Remedy{t.reviveStrimzi(&x, &t.place, usual, t.wasSet)}
-	}
-	return []Remedy{t.reviveOwn(&x)}
+	t.revive(&r, dead)
+	return []Remedy{r}
 }
 
-// shortenAtStart lets a broker that is dead go by another time. It reads server.properties as it starts, but a value in the cluster's metadata
-// counts more, which nothing can change for a broker that does not answer. Of one that did not answer a scan it is not known.
-func (t *treatment) shortenAtStart(x *revival, rule *life, to time.Duration) {
-	m := inMetadata{key: rule.Key, number: strconv.FormatInt(to.Milliseconds(), 10)}
-	static := false
-	for i := range t.s.Brokers {
-		b := &t.s.Brokers[i]
-		if !t.s.Remains && b.Answered && b.Death == nil {
+func (t *treatment) revive(r *Remedy, dead []evidence.Broker) {
+	heap, usual := unknown("HEAP", "twice the heap that the broker died with, such as 12g"), ""
+	if h := t.v.Worst; h != nil && h.HeapMax > 0 && h.HeapMax <= 1<<50 {
+		heap, usual = jvmSize(2*h.HeapMax), jvmSize(h.HeapMax)
+	}
+	var file []string // assignments for server.properties
+	var later, laterUndo string
+	wait := checkInterval
+	r.Title = "Start a broker that keeps dying with twice the heap."
+	for _, x := range t.expiries() {
+		if x.least >= x.now || x.kind == evidence.ConsumerGroups { // losing offsets is a decision of its own
 			continue
 		}
-		switch v := b.Configs[rule.Key]; v.Source {
-		case sourceOwn:
-			m.where = append(m.where, setting{broker: b.ID, was: v.Value})
-		case sourceCluster:
-			m.where = append(m.where, setting{broker: everyBroker, was: v.Value})
-		case "static", "default":
-			static = true
-		default:
-			static, m.unseen = true, true
-			m.where = append(m.where, setting{broker: b.ID})
+		r.Title = "Start a broker that keeps dying with twice the heap and a short expiration."
+		r.Risk, wait = prose(r.Risk, strings.Replace(x.risk, "%s", inWords(x.least), 1)), max(wait, x.least+x.check)
+		static, do, undo := t.shortenAtStart(&x, dead)
+		if later, laterUndo = lines(later, do), lines(laterUndo, undo); static {
+			file = append(file, x.key+"="+x.number(x.least))
+		}
+		if x.kind == evidence.ProducerEntries {
+			r.Frees = t.relief(x.part.Bytes, wait)
 		}
 	}
-	if static || len(m.where) == 0 {
-		x.file = append(x.file, m.key+"="+m.number)
+	r.Effect = r.Frees.words()
+	r.Check = comments("Before you start the next broker, wait until this prints nothing:") + t.underReplicated()
+	if t.place.name == placeStrimzi {
+		t.reviveStrimzi(r, heap, usual, file)
+		return
 	}
-	if len(m.where) > 0 && rule.Dynamic {
-		x.metadata = append(x.metadata, m)
+	r.Command = comments("Begin with the broker that died last. On its machine, stop its service, and run as Kafka's user:")
+	r.Undo = comments("After " + inWords(wait) + ", return to the usual heap and settings:")
+	for _, assignment := range file {
+		r.Command, r.Undo = lines(r.Command, addProperty(assignment)), lines(r.Undo, dropProperty(assignment))
 	}
+	r.Command = lines(r.Command, "KAFKA_HEAP_OPTS=-Xmx"+heap+" kafka-server-start.sh -daemon "+propertiesFile, later)
+	r.Undo = lines(r.Undo, laterUndo, "sh -c "+unknown("RESTART", "the command that ends this broker, waits for that, and starts its service again"))
 }
 
-// heapSize is the heap that was not enough, in bytes; 0: not known.
-func (t *treatment) heapSize() float64 {
-	size := float64(t.s.Given.HeapBytes)
-	if h := t.v.Worst; h != nil && h.HeapMax > 0 {
-		size = h.HeapMax
+// shortenAtStart reports whether server.properties decides a key for a dead broker. A dynamic value overrides that
+// file and can be changed only once the broker answers, so it also returns the commands for that.
+func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bool, do, undo string) {
+	var where []setting
+	var show string
+	for i := range dead {
+		switch v := dead[i].Configs[x.key]; v.Source {
+		case sourceOwn:
+			where = append(where, setting{broker: dead[i].ID, was: v.Value})
+		case sourceCluster:
+			where = append(where, setting{broker: everyBroker, was: v.Value})
+		case "static", "default":
+			static = true
+		default: // whether it has a dynamic value is unknown
+			s := setting{broker: dead[i].ID}
+			static, where, show = true, append(where, s), lines(show, t.configs("--describe "+s.entity()))
+		}
 	}
-	if size > 1<<50 {
-		return 0
+	if !x.dynamic || where == nil {
+		return true, "", ""
 	}
-	return max(size, 0)
+	do, undo = t.alterBrokers(x.key, x.number(x.least), slices.Compact(where))
+	if show != "" {
+		undo = comments(printedBefore) + undo
+	}
+	return static, lines(comments("As soon as it answers, set the dynamic value, which overrides server.properties:"), show, do), undo
+}
+
+// reviveStrimzi goes through the operator, which starts the brokers itself. usual is empty if the heap is unknown.
+func (t *treatment) reviveStrimzi(r *Remedy, heap, usual string, file []string) {
+	r.Undo = t.place.patchKafka("jvmOptions", "-Xmx", usual)
+	if usual == "" {
+		heap = "'" + heap + "'" // leaves the single quotes, within which a variable is not expanded
+		r.Undo = comments("If the resource had an -Xmx before, use that instead of null:") + r.Undo
+	}
+	r.Command = comments("The pods' memory limit must allow it. With node pools, set jvmOptions there.") +
+		strings.Replace(t.place.patchKafka("jvmOptions", "-Xmx", "HEAP"), "HEAP", heap, 1)
+	for _, assignment := range file {
+		key, number, _ := strings.Cut(assignment, "=")
+		r.Command = lines(r.Command, t.place.patchKafka("config", key, number))
+		r.Undo = lines(r.Undo, t.place.patchKafka("config", key, t.wasSet(key)))
+	}
 }

@@ -1,337 +1,238 @@
 package diagnose
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/phrase"
 )
 
 const (
-	// deliveryTimeout is the Java client's default of delivery.timeout.ms: how long a producer sends a batch again. An entry that
-	// is forgotten earlier lets the second sending be stored twice.
+	idExpiration = "R1-expiration"
+	// deliveryTimeout is the Java client's default of delivery.timeout.ms, for which a producer retries a batch.
 	deliveryTimeout = 2 * time.Minute
-	// expirationLeast leaves room for producers with a longer timeout. Shorter brings little: entries are looked for every 10 minutes.
+	// expirationLeast leaves room for producers with a longer timeout. Less gains little: see checkInterval.
 	expirationLeast = 5 * deliveryTimeout
-	// transactionalLeast keeps transactional producers that pause, whose id would be forgotten with the same key below 3.4.
-	transactionalLeast = time.Hour
-	transactionalUsed  = day
-	// heapWanted is the share of the heap that leaked entries may take after the treatment.
+	// idCleanupInterval is the default of transaction.remove.expired.transaction.cleanup.interval.ms.
+	idCleanupInterval = time.Hour
+	// heapWanted is the share of the heap that one kind of leaked state may take after a remedy.
 	heapWanted = 0.10
 )
 
-// expirationSteps are the times that are proposed: people recognise them.
+// expirationSteps are the times that a remedy proposes.
 var expirationSteps = []time.Duration{
-	10 * time.Minute, 15 * time.Minute, 30 * time.Minute, time.Hour, 2 * time.Hour, 4 * time.Hour, 6 * time.Hour, 12 * time.Hour, day, 2 * day,
+	10 * time.Minute, 15 * time.Minute, 30 * time.Minute, time.Hour, 2 * time.Hour, 4 * time.Hour, 6 * time.Hour,
+	12 * time.Hour, day, 2 * day,
 }
 
-// free is what gives memory back without losing records for good, except below 2.4, where producers go with their records.
-func (t *treatment) free() []Remedy {
-	switch t.s.Cluster.Vendor {
-	case evidence.VendorOttla, evidence.VendorKfake, evidence.VendorWarpStream:
-		return nil // memory does not grow with producers, or nothing is known of it
-	case evidence.VendorRedpanda:
-		return t.redpanda()
+// expiry is a broker setting that limits how long one kind of state stays on the heap.
+type expiry struct {
+	id, key    string
+	kind       evidence.Kind
+	what       string // what the brokers forget
+	risk       string // a format for the new time
+	versions   string // a sentence, if the cluster may have a version without this setting
+	dynamic    bool
+	unit       time.Duration // of the key's value
+	now, least time.Duration // least is the shortest time that is safe
+	check      time.Duration // how often brokers look for expired state
+	part       HeapPart
+}
+
+func (x *expiry) number(d time.Duration) string { return strconv.FormatInt(int64(d/x.unit), 10) }
+
+// expiries returns the settings of all kinds of state that leak.
+func (t *treatment) expiries() (out []expiry) {
+	if t.leaking(evidence.ProducerEntries) != nil {
+		out = append(out, t.entryExpiry(&t.life))
+		if t.life.Longest > 0 { // no configuration was read, and the version may lie on either side of 3.4
+			out = append(out, t.entryExpiry(&life{StateLife: StateLife{Key: keyTransactionalExpiration, Seconds: t.life.Longest}}))
+			out[0].versions, out[1].versions = "This is for Kafka 3.4 and later.", "This is for Kafka before 3.4."
+		}
 	}
-	if !t.leaking && !t.churning {
-		return nil
+	if t.leaking(evidence.TransactionalIDs) != nil {
+		x := expiry{
+			id: "R1-transactional", key: keyTransactionalExpiration, kind: evidence.TransactionalIDs, what: "idle transactional ids",
+			risk: "A transactional producer that pauses for more than %s fails, and must be recreated.",
+			unit: time.Millisecond, least: time.Hour, check: idCleanupInterval,
+		}
+		x.now, x.part = t.leftoverLife(x.kind), t.onHeap(x.kind)
+		if n := len(out) - 1; n >= 0 && out[n].key == x.key { // before 3.4, one key covers both kinds
+			x.what, x.now, x.part = "idle producers and transactional ids", out[n].now, sumParts([]HeapPart{x.part, out[n].part}, "")
+			out = out[:n]
+		}
+		out = append(out, x)
 	}
-	var out []Remedy
-	if t.life.TrimmingHelps && !t.unsure() {
-		out = append(out, t.trim()...)
-	}
-	for _, rule := range t.rulesOfLife() {
-		out = append(out, t.shorten(rule)...)
+	if t.leaking(evidence.ConsumerGroups) != nil {
+		out = append(out, expiry{
+			id: "R1-offsets-retention", key: "offsets.retention.minutes", kind: evidence.ConsumerGroups, what: "empty consumer groups",
+			risk: "Any group that is empty for more than %s loses its offsets. Its consumers then skip or repeat records.",
+			unit: time.Minute, now: t.leftoverLife(evidence.ConsumerGroups), least: day, check: checkInterval,
+			part: t.onHeap(evidence.ConsumerGroups),
+		})
 	}
 	return out
 }
 
-// rulesOfLife are those that may hold here: one, unless no configuration was read and the version may lie on either side of 3.4.
-func (t *treatment) rulesOfLife() []life {
-	out := []life{t.life}
-	if t.life.Longest > 0 {
-		older := t.versions
-		older.most = release{3, 3}
-		out = append(out, kafkaLife(older, t.s.Brokers, keyTransactionalExpiration, week))
+func (t *treatment) entryExpiry(rule *life) expiry {
+	x := expiry{
+		id: idExpiration, key: rule.Key, kind: evidence.ProducerEntries, what: "idle producers", dynamic: rule.Dynamic,
+		risk: "A write that is retried after more than %s may be stored twice.",
+		unit: time.Millisecond, now: duration(rule.Seconds), least: expirationLeast, check: checkInterval,
+		part: t.onHeap(evidence.ProducerEntries),
 	}
-	return out
-}
-
-// shorten lets idle entries go earlier, with the key that a rule has for it.
-func (t *treatment) shorten(rule life) []Remedy {
-	target, now, _ := t.expiration(&rule)
-	if target >= now {
-		return nil
-	}
-	x := expiration{key: rule.Key, target: target, now: now, frees: t.reliefBy(target), plateau: t.plateau(target), brokers: t.listed()}
-	if len(t.rulesOfLife()) > 1 {
-		if x.which = "(Kafka below 3.4) "; rule.Dynamic {
-			x.which = "(Kafka 3.4 and later) "
+	if x.key == keyTransactionalExpiration {
+		x.id, x.least = "R1-transactional", time.Hour
+		x.risk = "After a pause of more than %s, a transactional producer fails, and a retried write may be stored twice."
+		if t.s.Transactions != nil && t.s.Transactions.Listed > 0 ||
+			slices.ContainsFunc(t.s.Tails, func(tail evidence.Tail) bool { return tail.Transactional > 0 }) {
+			x.least = day
 		}
 	}
-	if all, _ := t.dead(); !all && x.frees != nil && t.v.Worst.HeapMax > 0 {
-		x.tooLate = t.v.Worst.UntilFull >= 0 && t.v.Worst.UntilFull < x.frees.Seconds
-	}
-	r := t.shorterLife(&x)
-	switch number := x.number(); {
-	case t.place.provided():
-		r.Title += lifeOfProvider(t.place.name)
-		return []Remedy{r}
-	case t.place.name == placeStrimzi:
-		r.Command, r.Undo = t.place.patchKafka("config", x.key, number), t.place.patchKafka("config", x.key, t.wasSet(x.key))
-		r.Why += whyStrimzi
-	case rule.Dynamic:
-		where := t.inForceAt(x.key)
-		r.Command, r.Undo = t.alterBrokers(x.key, number, where)
-		r.Why += whyOwn(where)
-		if !t.life.read {
-			r.Undo = lines(r.Undo, undoUnread)
-		}
-	case t.place.name == placeMSK:
-		r.Command, r.Undo = updateMSK("the revision with "+x.assignment()), updateMSK("the revision of before")
-		r.Why += whyMSK
-	default:
-		r.Command, r.Undo = t.eachBroker(x.assignment())
-	}
-	r.Why = strings.TrimSpace(r.Why)
-	r.Check = lines(t.inForce(x.assignment(), x.brokers), t.follow())
-	return []Remedy{r}
+	return x
 }
 
-// listed are the brokers that are looked at one by one. Remains of a broker do not name the others.
-func (t *treatment) listed() (ids []int32) {
-	for i := range t.s.Brokers[:min(len(t.s.Brokers), remedyBrokersMax)] {
-		if len(t.s.Bootstrap) > 0 {
-			ids = append(ids, t.s.Brokers[i].ID)
+// leftoverLife returns how long coordinators keep a kind of state. Kafka's default for both kinds is a week.
+func (t *treatment) leftoverLife(kind evidence.Kind) time.Duration {
+	for _, o := range t.v.Leftovers {
+		if o.Kind == kind && o.LifeSeconds > 0 {
+			return duration(o.LifeSeconds)
 		}
 	}
-	return ids
+	return week
 }
 
-// inForceAt are the places where a new value of a key counts: each broker that has a value of its own, and the whole cluster unless all have.
-func (t *treatment) inForceAt(key string) []setting {
-	cluster, own := setting{broker: everyBroker}, []setting(nil)
-	for i := range t.s.Brokers {
-		b := &t.s.Brokers[i]
-		switch v := b.Configs[key]; v.Source {
-		case sourceOwn:
-			own = append(own, setting{broker: b.ID, was: v.Value, dead: !b.Answered || b.Death != nil})
-			cluster.was = cmp.Or(v.Cluster, cluster.was)
-		case sourceCluster:
-			cluster.was = v.Value
-		}
-	}
-	if len(own) > 0 && len(own) >= max(len(t.s.Brokers), t.s.Cluster.BrokersLeast) {
-		return own
-	}
-	return append([]setting{cluster}, own...)
-}
-
-// The sources of dynamic values, as evidence has them.
-const (
-	sourceOwn     = "dynamic-broker"
-	sourceCluster = "dynamic-default-broker"
-)
-
-// wasSet is a key's value where somebody set it; empty if nobody did.
-func (t *treatment) wasSet(key string) string {
-	for i := range t.s.Brokers {
-		if was := t.s.Brokers[i].Configs[key]; was.Value != "" && was.Source != "default" {
-			return was.Value
-		}
-	}
-	return ""
-}
-
-// expiration is the time to set: the longest of the steps with which leaked entries take a tenth of the heap at most, but never below
-// least, which retries need. now is the one that is set.
-func (t *treatment) expiration(rule *life) (target, now, least time.Duration) {
-	now = time.Duration(math.Min(rule.Seconds, lifeMax.Seconds()) * float64(time.Second))
-	least = expirationLeast
-	if rule.Key == keyTransactionalExpiration {
-		least = transactionalLeast
-		if t.transactions() {
-			least = transactionalUsed
-		}
-	}
-	target = least
-	h := t.v.Worst
-	if h == nil || h.HeapMax <= 0 || h.PerSecond <= 0 || h.EntryBytes <= 0 {
-		return target, now, least
-	}
-	seconds := heapWanted*h.HeapMax/(h.EntryBytes*h.PerSecond) - checkInterval.Seconds()
-	for _, step := range expirationSteps {
-		if step > least && step.Seconds() <= seconds && step.Seconds() < rule.Seconds {
-			target = step
-		}
-	}
-	return target, now, least
-}
-
-// transactions says whether anybody uses them.
-func (t *treatment) transactions() bool {
-	if t.s.Transactions != nil && t.s.Transactions.Listed > 0 {
-		return true
-	}
-	for i := range t.s.Tails {
-		if t.s.Tails[i].Transactional > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// plateau is what is left of the leak with another time.
-func (t *treatment) plateau(target time.Duration) string {
-	h := t.v.Worst
-	if h == nil || h.PerSecond <= 0 || h.EntryBytes <= 0 {
-		return ""
-	}
-	return whyPlateau(h, h.PerSecond*(target+checkInterval).Seconds()*h.EntryBytes)
-}
-
-// trim deletes records below 2.4, where their producers go with them.
-func (t *treatment) trim() []Remedy {
-	list, left, compacted := t.offsets()
-	if len(list) == 0 {
-		return nil
-	}
-	return []Remedy{t.trimmed(t.names(), list, left, compacted, t.relief(1-trimKeeps, time.Minute))}
-}
-
-type trimOffset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-}
-
-// trimKeeps is the share of the records with live producers that trimming leaves.
-const trimKeeps = 0.1
-
-// offsets are up to where to delete. Records that are older than an entry's life have no producers any more: they do not count.
-func (t *treatment) offsets() (list []trimOffset, left, unable int) {
-	treat := map[string]bool{}
-	for _, c := range t.topics {
-		treat[c.Name] = true
-	}
-	policies := map[string]bool{}
-	for i := range t.s.Topics {
-		if c := &t.s.Topics[i]; treat[c.Name] {
-			policies[c.Name] = strings.TrimSpace(c.Configs["cleanup.policy"].Value) == "compact"
-		}
-	}
-	for i := range t.s.Partitions {
-		p := &t.s.Partitions[i]
-		if !treat[p.Topic] || p.Start < 0 || p.End <= p.Start {
-			continue
-		}
-		switch {
-		case policies[p.Topic]:
-			unable++
-		case len(list) >= remedyPartitionsMax:
-			left++
-		default:
-			list = append(list, trimOffset{p.Topic, p.Index, p.End - int64(float64(p.End-max(p.Start, p.Since))*trimKeeps)})
-		}
-	}
-	return list, left, unable
-}
-
-// redpanda lowers how many producers are remembered, and for how long.
-func (t *treatment) redpanda() []Remedy {
-	const few, target = 10_000, 2 * time.Hour
-	out := []Remedy{fewerProducers(few, t.wasSet(keyRedpandaProducers))}
-	if now := time.Duration(t.life.Seconds * float64(time.Second)); now > target {
-		out = append(out, shorterRedpandaLife(target, now, t.wasSet(keyRedpandaExpiration)))
-	}
-	return out
-}
-
-// unsure: a mere rolling restart may look like this. That is no reason to delete anything.
-func (t *treatment) unsure() bool {
-	if t.churning || t.immortal || t.v.Level == Storm {
-		return false
-	}
-	return slices.ContainsFunc(t.v.Horsemen, func(h Horseman) bool { return h.ID == "H1" && h.Status == Half && h.Confidence == Possible })
-}
-
-// deleteTopics is right on every version, and the only thing that frees entries which are dated in the future.
-func (t *treatment) deleteTopics() []Remedy {
-	switch t.s.Cluster.Vendor {
-	case evidence.VendorOttla, evidence.VendorKfake:
-		return nil
-	}
-	topics := t.deletable()
-	if t.unsure() || len(topics) == 0 {
-		return nil
-	}
-	redpanda := t.s.Cluster.Vendor == evidence.VendorRedpanda
-	var anew []string
-	for _, name := range topics {
-		anew = append(anew, t.createTopic(name, redpanda))
-	}
-	r := t.deleted(topics, anew, redpanda, t.relief(t.shareOfTopics(topics), time.Minute))
-	if t.immortal {
-		r.Why = fmt.Sprintf(whyDeleteFuture, t.life.Key)
-	}
-	return []Remedy{r}
-}
-
-// deletable are the topics that are treated and those with records from the future, never what Kafka itself needs.
-func (t *treatment) deletable() (topics []string) {
-	seen := map[string]bool{}
-	for i := range t.s.Topics {
-		if t.s.Topics[i].Internal {
-			seen[t.s.Topics[i].Name] = true
-		}
-	}
-	add := func(name string) {
-		if !seen[name] {
-			topics, seen[name] = append(topics, name), true
-		}
-	}
-	for _, c := range t.topics {
-		add(c.Name)
-	}
-	for _, name := range t.future {
-		add(name)
-	}
-	return topics
-}
-
-// shareOfTopics is their part of the heap that leaked entries take.
-func (t *treatment) shareOfTopics(names []string) (share float64) {
-	for i := range t.v.Suspects {
-		if c := &t.v.Suspects[i]; slices.Contains(names, c.Name) {
-			share += c.HeapShare
-		}
-	}
-	return share
-}
-
-// createTopic makes a topic as this one is: partitions, replicas and what was set on it, as far as it was read.
-func (t *treatment) createTopic(name string, redpanda bool) string {
-	partitions, replicas := 0, 1
-	for i := range t.s.Partitions {
-		if p := &t.s.Partitions[i]; p.Topic == name {
-			partitions, replicas = partitions+1, max(replicas, len(p.Replicas))
-		}
-	}
-	var configs []string
-	for i := range t.s.Topics {
-		if t.s.Topics[i].Name != name {
-			continue
-		}
-		for _, key := range slices.Sorted(maps.Keys(t.s.Topics[i].Configs)) {
-			if c := t.s.Topics[i].Configs[key]; c.Source == "dynamic-topic" {
-				configs = append(configs, key+"="+c.Value)
+// target returns the longest step with which the state takes at most heapWanted, but never less than is safe.
+func (t *treatment) target(x *expiry) time.Duration {
+	target := x.least
+	if h := t.v.Worst; h != nil && x.part.BytesPerSecond > 0 {
+		for _, step := range expirationSteps {
+			if step > x.least && step < x.now && x.part.BytesPerSecond*(step+x.check).Seconds() <= heapWanted*h.HeapMax {
+				target = step
 			}
 		}
 	}
-	return t.created(name, max(partitions, 1), replicas, configs, redpanda)
+	return target
+}
+
+// free returns the remedies that give memory back. If the heap is in danger, the short report has the first one, and
+// any other whose kind of state grows faster.
+func (t *treatment) free() (out []Remedy) {
+	if t.s.Cluster.Vendor == evidence.VendorRedpanda && t.leaking(evidence.ProducerEntries) != nil {
+		return t.freeRedpanda()
+	}
+	if !t.isKafka() {
+		return nil // memory does not grow with producers, or nothing is known of it
+	}
+	fastest := -1.0
+	for _, x := range t.expiries() {
+		if target := t.target(&x); target < x.now {
+			r := t.shorten(&x, target)
+			r.Priority = nextIf(t.pressing() && (x.part.BytesPerSecond > fastest || x.versions != ""))
+			out, fastest = append(out, r), max(fastest, x.part.BytesPerSecond)
+		}
+	}
+	return append(out, t.deleteGroups()...)
+}
+
+func (t *treatment) shorten(x *expiry, target time.Duration) Remedy {
+	r := Remedy{
+		ID: x.id, Kind: kindFree, Risk: fmt.Sprintf(x.risk, inWords(target)), Frees: t.relief(x.part.Bytes, target+x.check),
+		Why: fmt.Sprintf("The brokers now keep them for %s (%s).", inWords(x.now), x.key),
+	}
+	// What is already older than the new time goes at the brokers' next check.
+	if young := x.part.BytesPerSecond * target.Seconds(); young > 0 && young < 0.9*x.part.Bytes {
+		r.Frees = t.relief(x.part.Bytes-young, x.check)
+	}
+	restart := "This needs a rolling restart."
+	if x.dynamic {
+		restart = "This needs no restart."
+		r.Why += " Keep the time above the delivery.timeout.ms of every application (2 minutes by default)."
+	} else if len(t.v.Missing) > 0 {
+		r.Risk += " Do not restart a broker while " + brokerName(t.v.Missing[0].ID) + " is missing."
+	}
+	r.Title = prose(fmt.Sprintf("Make the brokers forget %s after %s.", x.what, inWords(target)), restart, x.versions)
+	r.Effect = prose(t.levelsOff(x, target, r.Frees), t.notRemoved(x))
+	if !t.died() && r.Frees != nil && t.untilFull() < r.Frees.Seconds {
+		r.Effect += " The heap may be full before then."
+	}
+	t.setBrokers(&r, x, x.number(target))
+	return r
+}
+
+// levelsOff says what a shorter time achieves.
+func (t *treatment) levelsOff(x *expiry, target time.Duration, frees *Relief) string {
+	bytes := x.part.BytesPerSecond * (target + x.check).Seconds()
+	if frees == nil || bytes <= 0 || bytes >= x.part.Plateau {
+		return frees.words()
+	}
+	s := fmt.Sprintf("They then level off at %s instead of %s. It takes up to %s.",
+		phrase.Bytes(bytes), phrase.Bytes(x.part.Plateau), phrase.SpanInWords(frees.Seconds))
+	if heap := t.v.Worst.HeapMax; heap > 0 && bytes > shareFound*heap {
+		s += " That is still too much, so slow or repair the application too."
+	}
+	return s
+}
+
+// notRemoved names the leaked state that a setting does not cover.
+func (t *treatment) notRemoved(x *expiry) string {
+	var kinds []string
+	if names := t.leaking(evidence.TransactionalIDs); names != nil && x.key == keyProducerExpiration {
+		kinds = append(kinds, "the transactional ids")
+		if len(names) == 1 && names[0] != string(evidence.TransactionalIDs) {
+			kinds[0] += " of " + names[0]
+		}
+	}
+	if t.leaking(evidence.ConsumerGroups) != nil && x.kind != evidence.ConsumerGroups {
+		kinds = append(kinds, "the consumer groups")
+	}
+	if kinds == nil {
+		return ""
+	}
+	return "This does not remove " + phrase.List(kinds) + ". They need the repair."
+}
+
+// deleteGroups deletes only groups that the administrator has reviewed, because a prefix may match healthy groups too.
+func (t *treatment) deleteGroups() []Remedy {
+	i := slices.IndexFunc(t.leaks, func(l leaker) bool { return l.kind == evidence.ConsumerGroups })
+	if i < 0 {
+		return nil
+	}
+	list := "ottla group list" + t.connection() + ` | awk '$NF == "Empty" && NF == 4 {print $1}'`
+	if prefix := t.leaks[i].prefix; prefix != "" {
+		list += " | grep -F -e " + quote(prefix)
+	}
+	return []Remedy{{
+		ID: "R1-delete-groups", Kind: kindFree, Leak: t.leaks[i].name,
+		Title:  "Delete the consumer groups that the leak has left. This needs no restart.",
+		Effect: "Kafka deletes only groups that have no members. New ones keep coming until the repair.",
+		Risk:   "A deleted group loses its offsets. The list itself takes heap, so do not request it from a broker that is nearly full.",
+		Command: lines(list+" > groups.txt", comments("Remove the groups that are still needed from groups.txt. Then:"),
+			"xargs -r -d '\\n' -n 500 ottla group delete"+t.connection()+" -- < "+unknown("REVIEWED", "path of the reviewed groups.txt")),
+		Undo: comments("The offsets cannot be restored."), Check: t.follow(),
+	}}
+}
+
+// freeRedpanda lowers how many producers are remembered, and for how long.
+func (t *treatment) freeRedpanda() []Remedy {
+	const most, target = 10_000, 2 * time.Hour
+	active := comments("On a broker (23.3 and later), this number falls:") + "curl -s http://127.0.0.1:9644/metrics | grep total_active_producers"
+	out := []Remedy{t.setRedpanda(keyRedpandaProducers, most, active, Remedy{
+		ID: "R1-redpanda", Kind: kindFree, Priority: nextIf(t.pressing()),
+		Title:  "Limit each core to " + phrase.Count(most) + " producers. This needs no restart.",
+		Effect: "The longest idle producers are forgotten immediately. How much memory that frees is unknown.",
+		Risk:   "A forgotten producer's retry may be stored twice. Keep the limit well above the number of healthy producers.",
+		Why:    "There is no limit by default before 26.1.3. Before 23.3, the limit applies to each partition.",
+	})}
+	if duration(t.life.Seconds) > target {
+		out = append(out, t.setRedpanda(keyRedpandaExpiration, target.Milliseconds(), active, Remedy{
+			ID: "R1-redpanda-time", Kind: kindFree,
+			Title: "Make the brokers forget idle producers after " + inWords(target) + ". Before 24.3, this may need a restart.",
+			Risk:  "Transactional ids that are idle for longer are forgotten too.",
+		}))
+	}
+	return out
 }

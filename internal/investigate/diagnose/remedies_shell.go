@@ -139,5 +139,10 @@ func (sh *shell) follow() string {
 	return sh.look() + " --verify-fix" + value(sh.given.Recorded)
 }
 
+// underReplicated lists the partitions that a restart of a broker would put at risk.
+func (sh *shell) underReplicated() string {
+	return sh.topics("--describe --under-replicated-partitions")
+}
+
 // jvmSize writes a size as -Xmx and --heap take it, in MiB, rounded up.
 func jvmSize(bytes float64) string { return fmt.Sprintf("%.0fm", math.Ceil(bytes/(1<<20))) }

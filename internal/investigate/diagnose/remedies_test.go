@@ -30,19 +30,27 @@ func ill(version string) (*evidence.Scan, *Verdict) {
 	v := &Verdict{
 		Level: Storm, Horsemen: []Horseman{{ID: "H1", Status: Found}, {ID: "H2", Status: Found}, {ID: "H5", Status: Absent}},
 		Suspects: []Topic{{
-			Name: "payments.audit", Explains: 0.96, HeapShare: 0.96, BatchesMedian: 1, LifeMedian: 0.012,
-			Who: []Suspect{{What: "principal", Name: "User:payments-audit", Confidence: Likely}, {What: "client library", Name: "apache-kafka-java 3.7.0"}},
-		}, {Name: "orders", Explains: 0.01}},
+			Name: "payments.audit", HeapShare: 0.96, BirthsPerSecond: 38, Confidence: Confirmed, Pace: Pace{Activity: Running},
+			Parts: []HeapPart{{Kind: evidence.ProducerEntries, Bytes: 1000 << 20, BytesPerSecond: 38 * 264}},
+			Who:   []Suspect{{What: "principal", Name: "User:payments-audit", Confidence: Likely}, {What: "client library", Name: "apache-kafka-java 3.7.0"}},
+		}, {Name: "orders", Minor: true}},
 		Heap: []Heap{h}, Worst: &h,
 	}
 	return s, v
+}
+
+// remediesFor returns all remedies, with those that lose records of a topic.
+func remediesFor(s *evidence.Scan, v *Verdict, topic string) []Remedy {
+	v.Remedies = remedies(s, v)
+	AddRemediesFor(s, v, topic)
+	return v.Remedies
 }
 
 func list(rs []Remedy) string {
 	var out strings.Builder
 	for _, r := range rs {
 		fmt.Fprintf(&out, "[%s] %s: %s\n", r.ID, r.Kind, r.Title)
-		for _, part := range [][2]string{{"why", r.Why}, {"risk", r.Risk}, {"undo", r.Undo}, {"check", r.Check}} {
+		for _, part := range [][2]string{{"effect", r.Effect}, {"why", r.Why}, {"risk", r.Risk}, {"undo", r.Undo}, {"check", r.Check}} {
 			if part[1] != "" {
 				fmt.Fprintf(&out, "  %s: %s\n", part[0], part[1])
 			}
@@ -73,11 +81,11 @@ func find(rs []Remedy, id string) *Remedy {
 
 func TestRemediesByVersion(t *testing.T) {
 	for _, c := range []struct{ version, want, command string }{
-		{"4.3", "R1-expiration R2-connections R2-deny R2-requests R3-client R3-idempotence R1-delete-topic R4-alerts R4-gate R0-trim R0-restart R0-heap R0-move R0-client", "producer.id.expiration.ms=14400000"},
+		{"4.3", "R1-expiration R3-client R3-idempotence R2-connections R2-requests R5-verify R4-alerts R4-gate R0-restart R0-trim R0-move R0-heap R0-client", "producer.id.expiration.ms=14400000"},
 		{"3.4", "R1-expiration", "--entity-default --add-config producer.id.expiration.ms="},
 		{"3.3", "R1-transactional", "transactional.id.expiration.ms="},
-		{"2.4", "R1-transactional R2-deny R2-requests R3-client R3-idempotence R1-delete-topic", "transactional.id.expiration.ms="},
-		{"2.3", "R1-trim R1-transactional R2-deny R2-requests R3-client R3-idempotence R1-delete-topic R4-alerts R4-gate R0-restart R0-heap R0-move R0-client", "kafka-delete-records.sh"},
+		{"2.4", "R1-transactional R3-client R3-idempotence R2-requests", "transactional.id.expiration.ms="},
+		{"2.3", "R1-transactional R3-client R3-idempotence R2-requests R5-verify R4-alerts R4-gate R0-restart R0-move R0-heap R0-client", "transactional.id.expiration.ms="},
 	} {
 		s, v := ill(c.version)
 		got := remedies(s, v)
@@ -89,9 +97,9 @@ func TestRemediesByVersion(t *testing.T) {
 
 func TestRemediesByVendor(t *testing.T) {
 	for vendor, want := range map[evidence.Vendor]string{
-		evidence.VendorRedpanda:   "R1-redpanda R1-redpanda-time R2-connections R3-client R3-idempotence R1-delete-topic R4-alerts R4-gate R0-trim",
-		evidence.VendorOttla:      "R3-client R3-idempotence R4-alerts R4-gate",
-		evidence.VendorWarpStream: "R3-client R3-idempotence R1-delete-topic R4-alerts R4-gate",
+		evidence.VendorRedpanda:   "R1-redpanda R1-redpanda-time R3-client R3-idempotence R2-connections R5-verify R4-alerts R4-gate R0-trim",
+		evidence.VendorOttla:      "R3-client R3-idempotence R2-quota-trial R2-quota R5-verify R4-alerts R4-gate",
+		evidence.VendorWarpStream: "R3-client R3-idempotence R5-verify R4-alerts R4-gate",
 	} {
 		s, v := ill("3.5")
 		s.Cluster.Vendor = vendor
@@ -136,7 +144,7 @@ func TestExpirationIsComputed(t *testing.T) {
 		v.Worst.PerSecond, v.Worst.HeapMax = c.rate, c.heap
 		s.Brokers[0].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "604800000", Source: "static"}}
 		x := newTreatment(s, v)
-		target, _, _ := x.expiration(&x.life)
+		target := x.target(&x.expiries()[0])
 		if target != c.want {
 			t.Errorf("%v a second, heap %v: want %v, got %v", c.rate, c.heap, c.want, target)
 		}
@@ -147,11 +155,8 @@ func TestExpirationIsComputed(t *testing.T) {
 	s, v := ill("4.3")
 	s.Brokers[0].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "600000", Source: "dynamic-default-broker"}}
 	got := remedies(s, v)
-	if r := find(got, "R0-expiration"); find(got, "R1-expiration") != nil || r == nil || !strings.HasPrefix(r.Why, "it is already 10 minutes") || got[0].Kind != kindThrottle {
+	if r := find(got, "R0-expiration"); find(got, "R1-expiration") != nil || r == nil || !strings.Contains(r.Why, "is already 10 minutes") || got[0].Kind != KindRepair {
 		t.Errorf("it is as short as can be: %s", list(got))
-	}
-	if r := find(got, "R0-client"); r == nil || !strings.HasSuffix(r.Why, "wait for that") {
-		t.Errorf("there is nothing else to do: %+v", r)
 	}
 	s, v = ill("2.8")
 	s.Tails = []evidence.Tail{{Transactional: 3}}
@@ -171,14 +176,15 @@ func TestUndoIsWhatWas(t *testing.T) {
 	}
 }
 
-// TestRemediesSayWhatTheyDo: the effect is in the title, what was there before is in the way back, and nothing is promised at once.
+// TestRemediesSayWhatTheyDo: each has its effect, and its undo restores the earlier value.
 func TestRemediesSayWhatTheyDo(t *testing.T) {
 	s, v := ill("4.3")
-	got := remedies(s, v)
-	if r := find(got, "R1-expiration"); r == nil || !strings.HasSuffix(r.Title, "without a restart: frees 886 MiB, 43 % of broker 1's heap, within 10 minutes") || r.Frees.Seconds != 600 || !strings.Contains(r.Undo, "# or --add-config with the value it had") {
+	got := remediesFor(s, v, "payments.audit")
+	if r := find(got, "R1-expiration"); r == nil || r.Effect != "They then level off at 144 MiB instead of 5.66 GiB. It takes up to 10 minutes." ||
+		int(r.Frees.Bytes)>>20 != 886 || !strings.Contains(r.Undo, "# The configuration was not read") {
 		t.Errorf("%+v", r)
 	}
-	if r := find(got, "R1-delete-topic"); r == nil || !strings.Contains(r.Title, "within 1 minute") || r.Frees.Bytes <= 0 {
+	if r := find(got, "R1-delete-topic"); r == nil || r.Effect != "This frees 1,000 MiB on broker 1 within 1 minute." {
 		t.Errorf("%+v", r)
 	}
 	v.Worst.PerSecond = 0
@@ -226,13 +232,13 @@ func TestTrimKeepsTheNewest(t *testing.T) {
 	for i := range remedyPartitionsMax + 7 {
 		s.Partitions = append(s.Partitions, evidence.Partition{Topic: "payments.audit", Index: int32(i + 2), Start: 0, End: 10, Since: -1})
 	}
-	r := find(remedies(s, v), "R1-trim")
+	r := find(remediesFor(s, v, "payments.audit"), "R1-trim")
 	if r == nil || !strings.Contains(r.Command, `{"topic":"payments.audit","partition":0,"offset":10000}`) || strings.Contains(r.Command, `"partition":1,`) ||
-		strings.Contains(r.Command, "other") || !strings.Contains(r.Why, "8 partitions more") {
+		strings.Contains(r.Command, "other") || !strings.Contains(r.Effect, "omits 8 partitions") {
 		t.Errorf("got %+v", r)
 	}
 	s.Topics[0].Configs = map[string]evidence.Value{"cleanup.policy": {Value: "compact"}}
-	if r := find(remedies(s, v), "R1-trim"); r != nil {
+	if r := find(remediesFor(s, v, "payments.audit"), "R1-trim"); r != nil {
 		t.Errorf("Kafka refuses to delete records of a compacted topic: %+v", r)
 	}
 }
@@ -240,14 +246,14 @@ func TestTrimKeepsTheNewest(t *testing.T) {
 func TestFutureRecords(t *testing.T) {
 	for version, want := range map[string]string{"4.3": "message.timestamp.after.max.ms=3600000", "3.5": "message.timestamp.type=LogAppendTime", "": "message.timestamp.type=LogAppendTime"} {
 		s, v := ill(version)
-		v.Horsemen = []Horseman{{ID: "H5", Status: Found}}
+		v.Horsemen, v.Suspects = []Horseman{{ID: "H5", Status: Found}}, nil
 		s.Tails = []evidence.Tail{{Topic: "reminders", Future: 3}, {Topic: "stamped", Future: 3, LogAppendTime: 3}}
 		got := remedies(s, v)
 		if r := find(got, "R4-future"); r == nil || !strings.Contains(r.Command, "reminders --add-config "+want) {
 			t.Errorf("%s: got %+v", version, r)
 		}
-		if r := find(got, "R1-delete-topic"); r == nil || !strings.Contains(r.Command, "reminders") || strings.Contains(r.Command, "stamped") {
-			t.Errorf("%s: got %+v", version, r)
+		if text := list(got); strings.Contains(text, "stamped") || strings.Contains(text, "--delete --topic") {
+			t.Errorf("%s: got %s", version, text)
 		}
 		if find(got, "R1-expiration") != nil {
 			t.Error("a shorter expiration does not free what is dated in the future")
@@ -309,7 +315,8 @@ func TestCommandsParse(t *testing.T) {
 				v.Horsemen = []Horseman{{ID: "H1", Status: Found}, {ID: "H4b", Status: Found}, {ID: "H5", Status: Found}}
 				s.Brokers[0].Answered = version != "2.8"
 				var commands []string
-				for _, r := range remedies(s, v) {
+				v.Leftovers = []Leftover{{Kind: evidence.ConsumerGroups, Prefix: name, Unattributed: true}, {Kind: evidence.TransactionalIDs, Prefix: name, Unattributed: true}}
+				for _, r := range remediesFor(s, v, name) {
 					commands = append(commands, r.Command, r.Undo, r.Check)
 				}
 				bash(t, lines(commands...))
@@ -327,7 +334,7 @@ func bash(t *testing.T, commands string) {
 		t.Fatal(err)
 	}
 	var script strings.Builder
-	for _, tool := range []string{"kafka-configs.sh", "kafka-topics.sh", "kafka-acls.sh", "kafka-delete-records.sh", "kafka-server-start.sh", "rpk", "kubectl", "aws", "ottla", "bash", "curl", "grep"} {
+	for _, tool := range []string{"kafka-configs.sh", "kafka-topics.sh", "kafka-acls.sh", "kafka-delete-records.sh", "kafka-server-start.sh", "rpk", "kubectl", "aws", "ottla", "bash", "curl", "grep", "awk", "xargs", "sleep", "sed"} {
 		script.WriteString(tool + "() { :; }\n")
 	}
 	for line := range strings.Lines(commands) {
@@ -335,7 +342,7 @@ func bash(t *testing.T, commands string) {
 	}
 	run := exec.Command("bash", "-euc", script.String())
 	run.Dir = dir
-	run.Env = []string{"PATH=" + os.Getenv("PATH"), "SERVER_PROPERTIES=" + file, "RESTART=true"}
+	run.Env = []string{"PATH=" + os.Getenv("PATH"), "SERVER_PROPERTIES=" + file, "RESTART=true", "REVIEWED=" + file}
 	for _, name := range []string{"BROKER", "ZOOKEEPER", "ADDRESS", "HEAP", "TEST_BROKER", "TEST", "CLUSTER_ARN", "CLUSTER_VERSION", "CONFIGURATION_ARN", "REVISION", "CLIENT_PROPERTIES"} {
 		run.Env = append(run.Env, name+"=x")
 	}
@@ -347,7 +354,7 @@ func bash(t *testing.T, commands string) {
 		t.Fatal(err)
 	}
 	for _, f := range files {
-		if f.Name() != "trim.json" && f.Name() != "server.properties" {
+		if f.Name() != "trim.json" && f.Name() != "groups.txt" && f.Name() != "server.properties" {
 			t.Errorf("%s was made:\n%s", f.Name(), commands)
 		}
 	}
@@ -394,22 +401,10 @@ func TestQuotasMeetSomebody(t *testing.T) {
 
 // TestEverybodyIsNobody: where clients do not log in, the one principal that may write is no application.
 func TestEverybodyIsNobody(t *testing.T) {
-	for _, c := range []struct {
-		who  Suspect
-		asks bool
-	}{
-		{Suspect{What: "principal", Name: "User:ANONYMOUS", Confidence: Likely, Source: evidence.SourceACLs}, true},
-		{Suspect{What: "application", Name: "checkout", Confidence: Likely, Source: evidence.SourceFingerprint}, false},
-	} {
-		s, v := ill("4.3")
-		v.Suspects[0].Who = []Suspect{c.who}
-		got := remedies(s, v)
-		if r := find(got, "R0-who"); (r != nil) != c.asks {
-			t.Errorf("%+v: %+v", c.who, r)
-		}
-		if r := find(got, "R3-client"); strings.Contains(r.Title, c.who.Name) == c.asks {
-			t.Errorf("%+v: %s", c.who, r.Title)
-		}
+	s, v := ill("4.3")
+	v.Suspects[0].Who = []Suspect{{What: "principal", Name: "User:ANONYMOUS", Confidence: Likely, Source: evidence.SourceACLs}}
+	if got := remediesFor(s, v, "payments.audit"); find(got, "R0-who") == nil || strings.Contains(list(got), "ANONYMOUS") {
+		t.Error(list(got))
 	}
 }
 
@@ -417,12 +412,12 @@ func TestEverybodyIsNobody(t *testing.T) {
 func TestDenyShutsOutNobodyElse(t *testing.T) {
 	s, v := ill("4.3")
 	s.ACLs.ACLs = nil
-	if r := find(remedies(s, v), "R2-deny"); r != nil {
+	if r := find(remediesFor(s, v, "payments.audit"), "R2-deny"); r != nil {
 		t.Errorf("%+v", r)
 	}
 	for _, rule := range []evidence.ACL{{Resource: "topic:payments.audit"}, {Resource: "topic:*"}, {Resource: "topic:payments", Pattern: "prefixed"}} {
 		s.ACLs.ACLs = []evidence.ACL{rule}
-		if r := find(remedies(s, v), "R2-deny"); r == nil || strings.Contains(r.Command, "--allow") {
+		if r := find(remediesFor(s, v, "payments.audit"), "R2-deny"); r == nil || strings.Contains(r.Command, "--allow") {
 			t.Errorf("with %+v: %+v", rule, r)
 		}
 	}
@@ -436,12 +431,12 @@ func TestRefusalEndsTransactions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, want := find(remedies(s, v), "R2-refuse"), fmt.Sprintf("max.message.bytes=%d", len(marker)); r == nil || !strings.HasSuffix(r.Command, want) || !strings.Contains(r.Check, want+" ") {
+	if r, want := find(remediesFor(s, v, "payments.audit"), "R2-refuse"), fmt.Sprintf("max.message.bytes=%d", len(marker)); r == nil || !strings.HasSuffix(r.Command, want) || !strings.Contains(r.Check, want+" ") {
 		t.Errorf("want %s: %+v", want, r)
 	}
 	s, v = ill("2.5")
 	s.ACLs = nil
-	if r := find(remedies(s, v), "R2-refuse"); r != nil {
+	if r := find(remediesFor(s, v, "payments.audit"), "R2-refuse"); r != nil {
 		t.Errorf("below 2.6: %+v", r)
 	}
 }
@@ -452,7 +447,7 @@ func TestRangesOfVersions(t *testing.T) {
 	s.Cluster.VersionLeast, s.Cluster.VersionMost = "3.3", "3.4"
 	got := remedies(s, v)
 	dynamic, static := find(got, "R1-expiration"), find(got, "R1-transactional")
-	if dynamic == nil || static == nil || !strings.HasPrefix(dynamic.Title, "(Kafka 3.4 and later)") || !strings.HasPrefix(static.Title, "(Kafka below 3.4)") {
+	if dynamic == nil || static == nil || !strings.HasSuffix(dynamic.Title, "for Kafka 3.4 and later.") || !strings.HasSuffix(static.Title, "for Kafka before 3.4.") {
 		t.Errorf("%s", list(got))
 	}
 	s.Remains = true
@@ -460,7 +455,7 @@ func TestRangesOfVersions(t *testing.T) {
 		t.Errorf("a broker reads the key that it knows: %+v", r)
 	}
 	s.Brokers[0].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "86400000", Source: "default"}}
-	if got := remedies(s, v); find(got, "R1-transactional") != nil || strings.Contains(find(got, "R1-expiration").Title, "(Kafka") {
+	if got := remedies(s, v); find(got, "R1-transactional") != nil || strings.Contains(find(got, "R1-expiration").Title, "for Kafka") {
 		t.Errorf("the brokers know the key: %s", list(got))
 	}
 	s.Cluster.VersionLeast, s.Cluster.VersionMost = "2.5", "2.7"
@@ -470,18 +465,17 @@ func TestRangesOfVersions(t *testing.T) {
 	}
 }
 
-// TestCrashLoop: a broker that dies after each start reads its file and its environment, nothing else.
-// TestTooLateIsSaid: where the heap may be full before a shorter expiration frees memory, the step names the one for a dead broker.
+// TestTooLateIsSaid: the step says so if the heap may be full before a shorter expiration frees memory.
 func TestTooLateIsSaid(t *testing.T) {
 	for untilFull, late := range map[float64]bool{-1: false, 0: true, 84: true, 40 * 3600: false} {
 		s, v := ill("4.3")
 		v.Worst.UntilFull = untilFull
 		rs := remedies(s, v)
 		r, other := find(rs, "R1-expiration"), find(rs, "R1-crash-loop")
-		if r == nil || strings.HasSuffix(r.Title, "; if the broker dies before that, see \"when a broker dies\"") != late {
+		if r == nil || strings.HasSuffix(r.Effect, "The heap may be full before then.") != late {
 			t.Errorf("full in %v s: %+v", untilFull, r)
 		}
-		if late && (other == nil || !strings.HasPrefix(other.Title, "when a broker dies")) {
+		if late && other == nil {
 			t.Errorf("full in %v s: the step is missing: %s", untilFull, list(rs))
 		}
 	}
@@ -522,42 +516,8 @@ func TestChangedWhereInForce(t *testing.T) {
 	}
 	s, v := ill("4.3")
 	s.Brokers[0].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "86400000", Source: "dynamic-broker"}}
-	if r := find(remedies(s, v), "R1-expiration"); r == nil || !strings.Contains(r.Command, "--entity-name 1 ") || strings.Contains(r.Command, "--entity-default") || !strings.Contains(r.Why, "a value of its own") {
+	if r := find(remedies(s, v), "R1-expiration"); r == nil || !strings.Contains(r.Command, "--entity-name 1 ") || strings.Contains(r.Command, "--entity-default") || !strings.Contains(r.Why, "own dynamic value") {
 		t.Errorf("a value for the cluster would not count: %+v", r)
-	}
-}
-
-// TestLeaksOfSeveralApplications: each is throttled and repaired by its own names, on its own topics.
-func TestLeaksOfSeveralApplications(t *testing.T) {
-	s, v := ill("4.3")
-	s.ACLs.ACLs = []evidence.ACL{{Resource: "topic:*"}}
-	s.Attributions = []evidence.Attribution{
-		{ClientID: "audit", Principal: "User:payments", Address: "10.0.0.7", Topic: "payments.audit", Inits: 300}, {ClientID: "cart", Principal: "User:shop", Address: "10.0.0.8", Topic: "orders", Inits: 100},
-	}
-	for i := range v.Suspects {
-		c := &v.Suspects[i]
-		c.Explains, c.Who, c.Frees = 0.5, Applications(s.Attributions, c.Name), &Relief{Broker: 1, Bytes: float64(1+i) * (1 << 20), Seconds: 600}
-	}
-	got := remedies(s, v)
-	var repairs []string
-	for _, r := range got {
-		if r.ID == "R3-client" {
-			repairs = append(repairs, r.Title)
-		}
-	}
-	if len(repairs) != 2 || !strings.Contains(repairs[0], "client id audit") || !strings.Contains(repairs[0], "writes to payments.audit") || !strings.Contains(repairs[0], "frees 1 MiB") ||
-		!strings.Contains(repairs[1], "client id cart") || !strings.Contains(repairs[1], "writes to orders") || !strings.Contains(repairs[1], "frees 2 MiB") {
-		t.Errorf("%q", repairs)
-	}
-	for id, want := range map[string][]string{
-		"R2-connections": {"--entity-name 10.0.0.7 ", "--entity-name 10.0.0.8 "},
-		"R2-requests":    {"users --entity-name payments --entity-type clients --entity-name audit ", "users --entity-name shop --entity-type clients --entity-name cart "},
-		"R2-deny":        {"User:payments --operation Write --topic payments.audit", "User:shop --operation Write --topic orders"},
-	} {
-		r := find(got, id)
-		if r == nil || !strings.Contains(r.Command, want[0]) || !strings.Contains(r.Command, want[1]) || strings.Contains(r.Command, "User:shop --operation Write --topic payments.audit") {
-			t.Errorf("%s: %+v", id, r)
-		}
 	}
 }
 
@@ -572,13 +532,10 @@ func TestCrashLoop(t *testing.T) {
 		if r.ID != "R1-crash-loop" || !strings.Contains(r.Command, key) || !strings.Contains(r.Command, "KAFKA_HEAP_OPTS=-Xmx4096m kafka-server-start.sh") || r.Frees == nil {
 			t.Errorf("%s: %+v", version, r)
 		}
-		if trims := strings.Contains(r.Command, "delete records"); trims != (version == "2.3") {
-			t.Errorf("%s: %s", version, r.Command)
-		}
 	}
 	s, v := ill("4.3")
 	s.Remains = true
-	if r := remedies(s, v); r[0].ID != "R1-expiration" || r[1].ID != "R1-crash-loop" {
+	if r := remedies(s, v); r[0].ID != "R1-expiration" || find(r, "R1-crash-loop") == nil {
 		t.Errorf("the remains of a broker: %s", list(r))
 	}
 	s.Brokers[0].Death = &evidence.Death{}
@@ -586,13 +543,13 @@ func TestCrashLoop(t *testing.T) {
 		t.Errorf("a broker that died: %s", list(r))
 	}
 	for how, want := range map[string]string{
-		"Java heap space": "with more heap", "GC overhead limit exceeded": "with more heap", "Map failed": "memory maps", "Metaspace": "MaxMetaspaceSize",
+		"Java heap space": "twice the heap", "GC overhead limit exceeded": "twice the heap", "Map failed": "memory maps", "Metaspace": "MaxMetaspaceSize",
 		"unable to create native thread: possibly out of memory or process/resource limits reached": "limit of threads",
 		"Cannot reserve 1048576 bytes of direct buffer memory":                                      "MaxDirectMemorySize",
 	} {
 		s.Brokers[0].Death.How = "OutOfMemoryError in server.log: " + how
 		r := remedies(s, v)[0]
-		if heap := want == "with more heap"; r.ID != "R1-crash-loop" || !strings.Contains(r.Title, want) || strings.Contains(r.Command, "-Xmx") != heap {
+		if heap := want == "twice the heap"; r.ID != "R1-crash-loop" || !strings.Contains(r.Title, want) || strings.Contains(r.Command, "-Xmx") != heap {
 			t.Errorf("%s: %s: %s", how, r.Title, r.Command)
 		}
 	}
@@ -627,8 +584,9 @@ func TestUnsureDeletesNothing(t *testing.T) {
 	if v.Level != Armed || !v.Life.TrimmingHelps || len(v.Remedies) == 0 {
 		t.Fatalf("%s, %+v", v.Level, v.Life)
 	}
+	AddRemediesFor(s, v, v.Suspects[0].Name)
 	for _, r := range v.Remedies {
-		if strings.Contains(r.Command, "--delete ") || strings.Contains(r.Command, "kafka-delete-records") {
+		if r.Kind == kindThrottle && r.Command != "" || strings.Contains(r.Command, "--delete ") || strings.Contains(r.Command, "kafka-delete-records") {
 			t.Errorf("%s: %s", r.ID, r.Command)
 		}
 	}
@@ -678,13 +636,13 @@ func TestQuotaOfOneApplication(t *testing.T) {
 func TestUndoRestores(t *testing.T) {
 	s, v := ill("4.3")
 	for _, id := range []string{"R2-connections", "R2-requests"} {
-		if r := find(remedies(s, v), id); r == nil || strings.Index(r.Command, "--describe") > strings.Index(r.Command, "--alter") || !strings.Contains(r.Command, "--describe") || !strings.HasPrefix(r.Undo, "# if the command printed") {
+		if r := find(remedies(s, v), id); r == nil || strings.Index(r.Command, "--describe") > strings.Index(r.Command, "--alter") || !strings.Contains(r.Command, "--describe") || !strings.HasPrefix(r.Undo, "# If the command printed") {
 			t.Errorf("%s: a quota of before is lost: %+v", id, r)
 		}
 	}
 	s.Cluster.Vendor = evidence.VendorRedpanda
 	for _, id := range []string{"R1-redpanda", "R2-connections"} {
-		if r := find(remedies(s, v), id); r == nil || !strings.HasPrefix(r.Command, "rpk cluster config get ") || !strings.HasPrefix(r.Undo, "# if the command printed") {
+		if r := find(remedies(s, v), id); r == nil || !strings.HasPrefix(r.Command, "rpk cluster config get ") || !strings.HasPrefix(r.Undo, "# If the command printed") {
 			t.Errorf("%s: a limit of before is lost: %+v", id, r)
 		}
 	}
@@ -694,7 +652,7 @@ func TestUndoRestores(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	v.Worst.HeapMax = 0
-	if r := find(remedies(s, v), "R1-crash-loop"); r == nil || !strings.Contains(r.Undo, "# if the resource had an -Xmx before") {
+	if r := find(remedies(s, v), "R1-crash-loop"); r == nil || !strings.Contains(r.Undo, "# If the resource had an -Xmx before") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -719,7 +677,7 @@ func TestLoudestIsAnApplication(t *testing.T) {
 		{ClientID: "audit", Address: "10.0.0.7", Inits: 300}, {ClientID: "audit", Address: "10.0.0.8", Inits: 300}, {ClientID: "other", Address: "10.0.0.9", Inits: 400},
 	}
 	v.Suspects[0].Who = Applications(s.Attributions, "payments.audit")
-	if l := newTreatment(s, v).leaks()[0]; l.client != "audit" || l.address != "" {
+	if l := newTreatment(s, v).leaks[0]; l.client != "audit" || l.address != "" {
 		t.Errorf("%+v", l)
 	}
 }
@@ -734,18 +692,5 @@ func TestDeniedPrincipalsAreNoSuspects(t *testing.T) {
 	who := Diagnose(s).Suspects[0].Who
 	if len(who) == 0 || who[0].Name != "User:a" || who[0].Confidence != Likely {
 		t.Errorf("%+v, want User:a alone", who)
-	}
-}
-
-// TestWhoOfEachLeak: one application that is named does not answer for another leak.
-func TestWhoOfEachLeak(t *testing.T) {
-	mails := &Topic{Name: "mails", Who: []Suspect{{What: clientID, Name: "mail-gateway", Confidence: Confirmed}}}
-	receipts := &Topic{Name: "receipts"}
-	some := &treatment{topics: []*Topic{mails, receipts}}
-	if some.known() || some.unnamed() != receipts {
-		t.Errorf("all are known: %v, without a name is %v", some.known(), some.unnamed())
-	}
-	if all := (&treatment{topics: []*Topic{mails}}); !all.known() {
-		t.Error("the only leak has a name, and is not known")
 	}
 }

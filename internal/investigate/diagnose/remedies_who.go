@@ -1,73 +1,95 @@
 package diagnose
 
 import (
+	"fmt"
 	"slices"
 
 	"ottla/internal/investigate/evidence"
 )
 
-// kindWho is the first question of everybody whose cluster runs full; it is a remedy only where nothing answered it.
-const kindWho = "find the application"
-
-// known says whether the verdict names the application of each leak.
-func (t *treatment) known() bool { return len(t.topics) > 0 && t.unnamed() == nil }
-
-// unnamed is the largest leak whose application the verdict does not name; nil: there is none.
-func (t *treatment) unnamed() *Topic {
-	for _, c := range t.topics {
-		named := slices.ContainsFunc(c.Who, func(w Suspect) bool {
-			// A log that was read has named those whom it can, be they many addresses of which none stands out.
-			sure := w.Confidence == Likely || w.Confidence == Confirmed || w.Source == evidence.SourceLogs
-			return sure && w.names() && !everybody(w.Name)
-		})
-		if !named {
-			return c
+// unnamed returns the largest running leak of producers whose application is unknown, or nil.
+func (t *treatment) unnamed() *leaker {
+	// A log that was read has named all that it can, even if that is many addresses of which none stands out.
+	logged := func(w Suspect) bool { return w.Source == evidence.SourceLogs && w.names() }
+	for _, l := range t.running() {
+		named := l.application != "" || l.prefix != "" || l.client != "" || l.principal != "" || l.address != ""
+		if !named && l.kind != evidence.ConsumerGroups && (l.topic == nil || !slices.ContainsFunc(l.topic.Who, logged)) {
+			return &l
 		}
 	}
 	return nil
 }
 
-// who is the one thing to do that names the application, and the next step.
+// who returns the step that finds the application, if one is unknown.
 func (t *treatment) who() []Remedy {
-	if t.known() || t.knownByRequests() || !t.leaking && !t.churning {
+	l := t.unnamed()
+	if l == nil {
 		return nil
 	}
-	broker := t.busiest()
-	switch {
+	r := Remedy{
+		ID: "R0-who", Kind: KindWho, Priority: Next, Leak: l.name, Title: "Find out who creates the producers.",
+		Why: "Kafka's protocol does not reveal who created a producer. A request has the client id, principal and address.",
+	}
+	if l.topic != nil {
+		r.Title = "Find out who writes to " + l.name + "."
+	}
+	switch vendor := t.s.Cluster.Vendor; {
+	case vendor == evidence.VendorOttla:
+		r.Command, r.Why = "ottla producers top"+t.connection(), ""
 	case t.s.Remains:
-		return []Remedy{whoByHeap()}
-	case t.s.Cluster.Vendor == evidence.VendorRedpanda:
-		return []Remedy{whoOfRedpanda()}
+		r.Title += " Run this on the machine of a broker that still runs."
+		r.Command = lines(`jcmd "$(pgrep -o -f kafka.Kafka)" GC.heap_dump -all /tmp/kafka.hprof`, "ottla autopsy /tmp/kafka.hprof")
+		r.Risk, r.Undo = "The broker pauses for some seconds per GiB, and the dump is as large as its heap.", "rm /tmp/kafka.hprof"
+	case vendor == evidence.VendorRedpanda:
+		r.Command, r.Why = "rpk cluster connections list", "Recent versions of rpk also list connections that were just closed."
 	case !t.isKafka():
 		return nil
 	case t.place.name == placeMSK:
-		return []Remedy{t.whoOfMSK()}
-	case slices.Contains([]string{placeConfluent, placeAiven, placeEventHubs}, t.place.name):
-		return []Remedy{t.whoOfProvider(t.place.name)}
-	case t.versions.allBelow(2, 4):
-		return []Remedy{t.whoByFile(broker)}
+		r.Title += " Have Amazon MSK deliver the authorizer log."
+		r.Command, r.Why = t.look()+" --logs authorizer.log", "MSK delivers no request log. Whether its authorizer log has allowed requests was not checked."
+	case t.place.provided():
+		r.Title += " Ask " + t.place.name + " for a minute of the request log."
+		r.Command = t.look() + " --logs kafka-request.log"
+	default:
+		t.logRequests(&r, t.leaderOf(l.topic))
 	}
-	return []Remedy{t.whoByLogger(broker)}
+	return []Remedy{r}
 }
 
-// busiest is the broker that leads most of the partitions of the leak that has no name, where the application's requests are; without a suspect the
-// fullest.
-func (t *treatment) busiest() int32 {
-	leads := map[int32]int{}
-	best, found := int32(0), false
-	if t.v.Worst != nil {
-		best = t.v.Worst.Broker
-	} else if len(t.s.Brokers) > 0 {
-		best = t.s.Brokers[0].ID
-	}
-	topic := t.unnamed()
-	for i := range t.s.Partitions {
-		p := &t.s.Partitions[i]
-		if topic == nil || p.Topic != topic.Name || p.Leader < 0 || len(p.Replicas) == 0 {
-			continue
+// logRequests gives a remedy the commands that turn a broker's request log on, and read it.
+func (t *treatment) logRequests(r *Remedy, broker int32) {
+	// LOG_DIR is a variable of Kafka's own scripts.
+	read := t.look() + ` --logs "${LOG_DIR:-/opt/kafka/logs}/kafka-request.log"`
+	r.Title += fmt.Sprintf(" Run this on the machine of broker %d.", broker)
+	r.Risk = "A busy broker writes several hundred megabytes of log."
+	r.Why += " In a container, the log goes to the container's output."
+	if t.versions.allBelow(2, 4) {
+		level := func(from, to string) string {
+			const key = "log4j.logger.kafka.request.logger="
+			return "sed -i 's/^" + key + from + "/" + key + to + `/' "${KAFKA_HOME:-/opt/kafka}/config/log4j.properties"`
 		}
-		if leads[p.Leader]++; !found || leads[p.Leader] > leads[best] {
-			best, found = p.Leader, true
+		r.Effect = "Restart the broker after the first line, or set the level with JMX (kafka:type=kafka.Log4jController)."
+		r.Command, r.Undo = lines(level("WARN", "DEBUG"), read), level("DEBUG", "WARN")
+		return
+	}
+	entity := fmt.Sprintf("--entity-type broker-loggers --entity-name %d", broker)
+	on, off := t.alter(entity, "kafka.request.logger", "DEBUG", "WARN")
+	r.Title += " It takes two minutes."
+	r.Command, r.Undo = lines(on, "sleep 60", off, read), off
+}
+
+// leaderOf returns the broker that answers and leads most partitions of a topic, or else any broker that answers.
+func (t *treatment) leaderOf(topic *Topic) (best int32) {
+	leads := map[int32]int{}
+	for i := range t.s.Partitions {
+		if p := &t.s.Partitions[i]; topic != nil && p.Topic == topic.Name && p.Leader >= 0 && len(p.Replicas) > 0 {
+			leads[p.Leader]++
+		}
+	}
+	most := -1
+	for i := range t.s.Brokers {
+		if id := t.s.Brokers[i].ID; leads[id] > most && !t.missing(id) {
+			best, most = id, leads[id]
 		}
 	}
 	return best

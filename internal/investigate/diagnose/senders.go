@@ -190,11 +190,6 @@ func (s *Suspect) names() bool {
 // anybody are the principals that are no single user.
 var anybody = []string{"User:*", "User:ANONYMOUS"}
 
-// knownByRequests says whether the requests of clients name who leaks where no topic is known.
-func (t *treatment) knownByRequests() bool {
-	return len(t.topics) == 0 && slices.ContainsFunc(Applications(t.s.Attributions, ""), func(w Suspect) bool { return w.names() && w.Confidence != Possible })
-}
-
 // traceHeaders have a trace id and no name, in lower case.
 var traceHeaders = []string{"traceparent", "b3", "x-b3-traceid", "uber-trace-id", "x-datadog-trace-id", "sentry-trace", "elasticapmtraceparent", "newrelic", "x-amzn-trace-id", "x_instana_t"}
 

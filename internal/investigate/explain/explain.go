@@ -12,8 +12,8 @@ import (
 //go:embed pages/*.md
 var pages embed.FS
 
-// ids in the order of a verdict's horsemen.
-var ids = []string{"H1", "H2", "H3", "H4", "H4b", "H5"}
+// ids are in the order of a verdict's findings. The last page is on consumer groups, which have no numbered finding.
+var ids = []string{"H1", "H2", "H3", "H4", "H4b", "H5", "groups"}
 
 // IDs are the horsemen that have a page, in the order in which a verdict lists them.
 func IDs() []string { return append([]string(nil), ids...) }

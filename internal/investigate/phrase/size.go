@@ -14,7 +14,7 @@ const (
 	heapLeast = 16 << 20
 )
 
-var errSize = errors.New("a size is a number with k, m, g or t behind it, as in 6g")
+var errSize = errors.New("a size is a number with k, m, g or t after it, such as 6g")
 
 // ParseSize reads a number of bytes as -Xmx has it, or as people write it: 6g, 512m, 64MiB, 1048576. All units are powers of 1024. It
 // refuses what is not above 0, or above 1 PiB.
@@ -23,11 +23,16 @@ func ParseSize(s string) (int64, error) {
 	return n, err
 }
 
-// ParseHeap reads a broker's -Xmx that a person gave. It refuses what is smaller than any broker's, as 6 is.
+// ParseHeap reads a broker's -Xmx that a person gave. It rejects a size that no broker starts with, such as 6.
+// The error for a valid size is a sentence about it.
 func ParseHeap(s string) (int64, error) {
 	n, digits, err := parseSize(s)
-	if err == nil && n < heapLeast {
-		err = fmt.Errorf("a heap of %d bytes? %sg?", n, digits)
+	switch {
+	case err != nil:
+	case n < heapLeast && strings.TrimSpace(s) == digits:
+		err = fmt.Errorf("%s has no unit. Did you mean %sg?", s, digits)
+	case n < heapLeast:
+		err = fmt.Errorf("%s is too small for a broker. Did you mean %sg?", s, digits)
 	}
 	return n, err
 }

@@ -12,9 +12,8 @@ import (
 // TestFiles: a dead broker's files have facts and tables of their own; all that could not be seen is said, as it can be given next time.
 func TestFiles(t *testing.T) {
 	v := &diagnose.Verdict{
-		Level: diagnose.Armed, Sentence: "it grows", Explained: -1,
-		Remedies: []diagnose.Remedy{{Kind: noHelp, Title: "waiting"}, {Kind: "prevent", Title: "a quota"}, {Kind: noHelp, Title: "restarting"}, {Kind: "throttle", Title: "a limit"}},
-		Blind:    []diagnose.Blind{{Source: "growth", State: evidence.Skipped, Why: "one look", Matters: "the rate"}},
+		Level: diagnose.Inconclusive, Sentence: "it grows", Explained: -1,
+		Blind: []diagnose.Blind{{Source: "growth", State: evidence.Skipped, Why: "one look", Matters: "the rate"}},
 	}
 	files := Files{
 		Facts: [][2]string{{"version", "Kafka 3.6"}},
@@ -28,7 +27,7 @@ func TestFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, want := range []string{"ARMED  it grows", "Kafka 3.6", "a|b-0", "one look", "1. prevent: a quota", "2. throttle: a limit", "waiting; restarting"} {
+	for _, want := range []string{"INCONCLUSIVE  it grows", "Version: Kafka 3.6.", "a|b-0", "one look"} {
 		if !strings.Contains(short.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, &short)
 		}

@@ -1,50 +1,84 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/phrase"
 )
 
-var leakHead = []string{"topic", "of leaked heap", "since", "its repair frees", "application"}
-
-// leakRows are the topics that get new producers, the largest first: how much each matters, since when, and who it is.
-func leakRows(v *diagnose.Verdict) [][]string {
-	var rows [][]string
-	for i := range v.Suspects {
-		t := &v.Suspects[i]
-		who := "not known"
-		if len(t.Who) > 0 {
-			who = fmt.Sprintf("%s %s (%s)", t.Who[0].What, t.Who[0].Name, t.Who[0].Confidence)
+// leakTable has one row for each leak, the largest first. finds has the number of the step that finds a leak's
+// application, by the leak's name.
+func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
+	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
+	add := func(name, topic, application, since, rate string, share float64) {
+		if application == "" && finds[name] > 0 {
+			application = fmt.Sprintf("%s (see step %d)", unknown, finds[name])
 		}
-		rows = append(rows, []string{t.Name, phrase.Percent(t.HeapShare), sinceCell(t.Onset), freesCell(t.Frees), who})
+		row := []string{topic, cmp.Or(application, unknown), since, rate, unknown}
+		if share > 0 {
+			row[4] = phrase.Percent(share)
+		}
+		t.Rows = append(t.Rows, row)
 	}
-	return rows
+	for i := range v.Suspects {
+		if s := &v.Suspects[i]; !s.Minor {
+			add(s.Name, s.Name, s.Application, sinceCell(s.Onset, v.At), rateCell(s, v.At), s.HeapShare)
+		}
+	}
+	for _, l := range v.Leftovers {
+		if !l.Unattributed {
+			continue
+		}
+		application, rate := "", string(l.Kind)+", rate unknown"
+		if l.Prefix != "" {
+			application = string(l.Kind) + " " + l.Prefix
+		}
+		if l.RateBasis != evidence.Unchecked && l.PerSecond > 0 {
+			rate = phrase.RateInWords(l.PerSecond, map[evidence.Kind]string{evidence.TransactionalIDs: "ids", evidence.ConsumerGroups: "groups"}[l.Kind])
+		} else if l.RateBasis == evidence.Counted {
+			rate = "no new " + string(l.Kind)
+		}
+		add(string(l.Kind), "(none)", application, unknown, rate, l.HeapShare)
+	}
+	if len(t.Rows) == 1 || v.Cluster.Vendor == evidence.VendorOttla { // a share would mean nothing
+		t.Head = t.Head[:4]
+		for i := range t.Rows {
+			t.Rows[i] = t.Rows[i][:4]
+		}
+	}
+	return t
 }
 
-func sinceCell(o *diagnose.Onset) string {
-	clock := func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04") }
+func sinceCell(o *diagnose.Onset, now time.Time) string {
 	switch {
 	case o == nil:
-		return "?"
 	case o.Known:
-		return clock(o.At)
+		return phrase.Moment(o.At, now)
 	case !o.Earliest.IsZero():
-		return "≥ " + clock(o.Earliest)
+		return "after " + phrase.Moment(o.Earliest, now)
 	case !o.Latest.IsZero():
-		return "before " + clock(o.Latest)
+		return "before " + phrase.Moment(o.Latest, now)
 	}
-	return "?"
+	return unknown
 }
 
-func freesCell(r *diagnose.Relief) string {
+func rateCell(t *diagnose.Topic, now time.Time) string {
+	rate := phrase.RateInWords(t.BirthsPerSecond, "")
 	switch {
-	case r == nil:
-		return "?"
-	case r.Share > 0 && r.Share <= 1:
-		return fmt.Sprintf("%s, %s", phrase.Bytes(r.Bytes), phrase.Percent(r.Share))
+	case t.Pace.Activity == diagnose.Stopped && t.Pace.Last.IsZero():
+		return "stopped"
+	case t.Pace.Activity == diagnose.Stopped:
+		return "stopped " + phrase.Moment(t.Pace.Last, now)
+	case t.BirthsPerSecond <= 0:
+		return unknown
+	case t.Maybe:
+		return rate + " (may be healthy)"
+	case t.Pace.Activity == diagnose.Unmeasured:
+		return rate + " (earlier)"
 	}
-	return phrase.Bytes(r.Bytes)
+	return rate
 }

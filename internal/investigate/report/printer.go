@@ -2,38 +2,17 @@ package report
 
 import (
 	"bufio"
-	"cmp"
-	"io"
 	"strings"
 	"unicode/utf8"
-
-	"ottla/internal/investigate/diagnose"
 )
 
+// The sizes of a terminal's layout, in columns.
 const (
 	widthDefault = 100
 	widthLeast   = 40
-	cellMax      = 60 // columns of one table cell; longer ones are cut with an ellipsis
+	cellMax      = 60 // of any cell but the last of a row; a longer one is cut with an ellipsis
+	flowLeast    = 36 // the narrowest last column in which text is wrapped
 )
-
-// Printer lays out text for a terminal: paragraphs, facts, findings, tables, commands. It removes control characters from everything it is given, since
-// names of topics, clients and principals come from strangers. Not for use by several goroutines.
-type Printer struct {
-	w     *bufio.Writer
-	style Style
-}
-
-// NewPrinter returns a printer that writes to w. Err must be called at the end.
-func NewPrinter(w io.Writer, s Style) *Printer {
-	if s.Width == 0 {
-		s.Width = widthDefault
-	}
-	s.Width = max(s.Width, widthLeast)
-	return &Printer{w: bufio.NewWriter(w), style: s}
-}
-
-// Err writes out what is buffered and returns the first error of writing.
-func (p *Printer) Err() error { return p.w.Flush() }
 
 // The colours, as SGR parameters.
 const (
@@ -45,141 +24,123 @@ const (
 	cyan   = "36"
 )
 
-func (p *Printer) paint(colour, s string) string {
+// printer lays out text for a terminal. It removes control characters from all text, because the names of topics,
+// clients and principals are chosen by others.
+type printer struct {
+	w     *bufio.Writer // keeps the first error
+	style Style
+}
+
+func (p *printer) paint(colour, s string) string {
 	if !p.style.Colour || s == "" || colour == "" {
 		return s
 	}
 	return "\x1b[" + colour + "m" + s + "\x1b[0m"
 }
 
-// Line writes one line as it is.
-func (p *Printer) Line(s string) { _, _ = p.w.WriteString(s + "\n") }
+func (p *printer) line(s string) { _, _ = p.w.WriteString(strings.TrimRight(s, " ") + "\n") }
 
-var levelColours = map[diagnose.Level]string{diagnose.Healthy: green, diagnose.Armed: yellow, diagnose.Storm: red, diagnose.Inconclusive: yellow}
+func spaces(n int) string { return strings.Repeat(" ", max(n, 0)) }
 
-// Headline writes the level and the sentence that is the verdict.
-func (p *Printer) Headline(l diagnose.Level, sentence string) {
-	head := strings.ToUpper(string(l))
-	p.wrap(p.paint(levelColours[l], head), Columns(head), 2, sentence, bold)
-}
+// text writes an indented paragraph.
+func (p *printer) text(indent int, text, colour string) { p.hang(spaces(indent), indent, text, colour) }
 
-// Paragraph writes wrapped text.
-func (p *Printer) Paragraph(s string) { p.wrap("", 0, 0, s, "") }
-
-// Section writes a heading.
-func (p *Printer) Section(s string) { p.Line(p.paint(bold, Clean(s))) }
-
-// Fact writes a named line, its text hanging behind the name.
-func (p *Printer) Fact(name, text string) {
-	const column = 11
-	p.wrap("  "+p.paint(cyan, name)+strings.Repeat(" ", max(0, column-2-Columns(name))), column, 1, text, "")
-}
-
-var statusColours = map[diagnose.Status]string{diagnose.Found: red, diagnose.Half: yellow, diagnose.Absent: green, diagnose.NotChecked: dim}
-
-// plainly says what the rules look for, for readers who have not met their names.
-var plainly = map[string]string{
-	"H1": "new producers all the time", "H2": "idempotence is on", "H3": "entries live long", "H4": "producers have no id", "H4b": "new transactional ids", "H5": "dates in the future",
-}
-
-func plainName(id, name string) string { return cmp.Or(plainly[id], name) }
-
-// Finding writes one rule's outcome. A long status moves the text only on its own line.
-func (p *Printer) Finding(id, name string, status diagnose.Status, statusText, text string) {
-	left := strings.TrimSpace(plainName(id, name) + " " + id)
-	const names, column = 32, 50
-	head := "  " + Clean(left) + strings.Repeat(" ", max(1, names-2-Columns(left)))
-	width := Columns(head) + Columns(statusText)
-	head += p.paint(statusColours[status], statusText)
-	head += strings.Repeat(" ", max(0, column-1-width))
-	if p.style.Width < 2*column {
-		p.Line(strings.TrimRight(head, " "))
-		p.wrap("     ", 5, 0, text, "")
-		return
-	}
-	p.wrap(head, max(width, column-1), 1, text, "")
-}
-
-// Item writes a list item behind its mark, which may be empty.
-func (p *Printer) Item(mark, text string) {
-	head := "  " + mark
-	p.wrap(head, Columns(head), 1, text, "")
-}
-
-// Note writes a named remark below an item.
-func (p *Printer) Note(name, text string) {
-	head := "     " + name + ":"
-	p.wrap(p.paint(dim, head), Columns(head), 1, text, "")
-}
-
-// Command writes lines to paste, never wrapped.
-func (p *Printer) Command(s string) {
-	if s == "" {
-		return
-	}
-	for line := range strings.Lines(s) {
-		p.Line("       " + p.paint(cyan, Clean(strings.TrimRight(line, "\n"))))
+// hang writes head, which takes indent columns, and then a paragraph whose further lines are indented as far.
+func (p *printer) hang(head string, indent int, text, colour string) {
+	for _, line := range wrap(strings.Fields(Clean(text)), p.style.Width-indent) {
+		p.line(head + p.paint(colour, line))
+		head = spaces(indent)
 	}
 }
 
-// wrap writes head, a gap, and text in the columns behind them; further lines hang below the text. width is how many columns head
-// takes.
-func (p *Printer) wrap(head string, width, gap int, text, colour string) {
-	hang := min(width+gap, p.style.Width/2)
-	before, used, first := head+strings.Repeat(" ", gap), width+gap, true
-	var words strings.Builder
-	flush := func() {
-		p.Line(strings.TrimRight(before+p.paint(colour, words.String()), " "))
-		words.Reset()
-	}
-	for _, word := range strings.Fields(Clean(text)) {
-		n := Columns(word)
-		if !first && used+1+n > p.style.Width {
-			flush()
-			before, used, first = strings.Repeat(" ", hang), hang, true
+// wrap joins words into lines of at most width columns. A longer word gets its own line.
+func wrap(words []string, width int) (lines []string) {
+	for start := 0; start < len(words); {
+		end, used := start+1, Columns(words[start])
+		for ; end < len(words) && used+1+Columns(words[end]) <= width; end++ {
+			used += 1 + Columns(words[end])
 		}
-		if !first {
-			words.WriteByte(' ')
-			used++
-		}
-		words.WriteString(word)
-		used, first = used+n, false
+		lines, start = append(lines, strings.Join(words[start:end], " ")), end
 	}
-	flush()
+	return lines
 }
 
-// Table writes rows under a head, columns as wide as their widest cell up to cellMax.
-func (p *Printer) Table(head []string, rows [][]string) {
-	widths := make([]int, len(head))
-	for i, h := range head {
-		widths[i] = Columns(h)
+// block writes lines to paste. Those for a shell are folded so that they still run.
+func (p *printer) block(indent int, text string, shell bool) {
+	for line := range strings.Lines(text) {
+		lines := []string{Clean(strings.ReplaceAll(strings.TrimRight(line, "\n"), "\t", "    "))}
+		if shell {
+			lines = fold(lines[0], p.style.Width-indent)
+		}
+		for _, l := range lines {
+			p.line(spaces(indent) + p.paint(cyan, l))
+		}
 	}
-	clean := make([][]string, len(rows))
-	for r, row := range rows {
-		clean[r] = make([]string, len(head))
-		for i := range head {
-			if i < len(row) {
-				clean[r][i] = cut(Clean(row[i]), cellMax)
+}
+
+// fold breaks a shell's line into continuation lines, only before an unquoted option, pipe or redirection.
+func fold(line string, width int) []string {
+	if Columns(line) <= width {
+		return []string{line}
+	}
+	if comment, is := strings.CutPrefix(line, "# "); is {
+		return strings.Split("# "+strings.Join(wrap(strings.Fields(comment), width-2), "\n# "), "\n")
+	}
+	var parts []string
+	start, quote, escapes := 0, byte(0), true
+	for i := 0; i < len(line); i++ {
+		switch c := line[i]; {
+		case c == '\\' && escapes:
+			i++
+		case quote == 0 && (c == '"' || c == '\''):
+			quote, escapes = c, c == '"' || strings.HasSuffix(line[:i], "$")
+		case quote != 0 && c == quote:
+			quote, escapes = 0, true
+		case quote == 0 && (strings.HasPrefix(line[i:], " --") || strings.HasPrefix(line[i:], " | ") || strings.HasPrefix(line[i:], " >")):
+			parts, start = append(parts, line[start:i]), i+1
+		}
+	}
+	return strings.Split(strings.Join(wrap(append(parts, line[start:]), width-4), " \\\n  "), "\n")
+}
+
+// table writes rows under their head, if they have one.
+func (p *printer) table(indent int, t *Table) {
+	rows := t.Rows
+	if t.Head != nil {
+		rows = append([][]string{strings.Split(strings.ToUpper(strings.Join(t.Head, "\n")), "\n")}, rows...)
+	}
+	var widths []int
+	for _, row := range rows {
+		for i, cell := range row {
+			if i == len(widths) {
+				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], Columns(clean[r][i]))
+			widths[i] = max(widths[i], min(Columns(Clean(cell)), cellMax))
 		}
 	}
-	p.row(head, widths, dim)
-	for _, row := range clean {
-		p.row(row, widths, "")
+	for n, row := range rows {
+		colour, head, last := "", spaces(indent), ""
+		if n == 0 && t.Head != nil {
+			colour = dim
+		}
+		for i, cell := range row {
+			if cell = Clean(cell); i == len(widths)-1 {
+				last = cell
+			} else {
+				cell = cut(cell, cellMax)
+				head += cell + spaces(widths[i]+2-Columns(cell))
+			}
+		}
+		switch room := p.style.Width - Columns(head); {
+		case Columns(last) <= room || last == "" || widths[len(widths)-1] < flowLeast/2:
+			p.line(p.paint(colour, strings.TrimRight(head+last, " ")))
+		case room >= flowLeast:
+			p.hang(head, Columns(head), last, colour)
+		default:
+			p.line(p.paint(colour, strings.TrimRight(head, " ")))
+			p.text(indent+4, last, colour)
+		}
 	}
-}
-
-func (p *Printer) row(cells []string, widths []int, colour string) {
-	var line strings.Builder
-	for i, c := range cells {
-		line.WriteString("  " + c + strings.Repeat(" ", widths[i]-Columns(c)))
-	}
-	text := strings.TrimRight(line.String(), " ")
-	if colour != "" {
-		text = p.paint(colour, text)
-	}
-	p.Line(text)
 }
 
 func cut(s string, columns int) string {

@@ -13,7 +13,6 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
@@ -28,22 +27,21 @@ func storm() *diagnose.Verdict {
 	}
 	v := &diagnose.Verdict{
 		Schema: diagnose.VerdictSchema, Tool: "ottla v1.0.0", At: at, Level: diagnose.Storm, Exit: 2,
-		Sentence: "STORM: an application makes a new producer for each write to payments.audit, 37 a second since 20 Nov 10:10; broker 2's heap of 2 GiB is full in 10 to 25 hours.",
-		Details:  []string{"That is 97 % of the new producers of the whole cluster.", "Suspect: principal User:payments-audit (LIKELY): nobody else may write to payments.audit, superusers aside."},
-		Cluster:  evidence.Cluster{ID: "canary-7", Vendor: evidence.VendorKafka, VersionLeast: "2.8", VersionMost: "2.8"}, Bootstrap: []string{"kafka.example:9092"},
+		Sentence:  "STORM: Broker 2 will run out of memory in 10 to 25 hours.",
+		Details:   []string{"An application creates a new producer for each write. Kafka keeps each one for 7 days."},
+		Holding:   "Broker 2 holds 3.19 million producer entries: 803 MiB of a 2 GiB heap, and 34 MiB more each hour.",
+		Certainty: []diagnose.Certainty{{Basis: evidence.Counted, What: "the producer entries"}, {Basis: evidence.Estimated, What: "the rest of the heap"}},
+		Cluster:   evidence.Cluster{ID: "canary-7", Vendor: evidence.VendorKafka, VersionLeast: "2.8", VersionMost: "2.8"}, Bootstrap: []string{"kafka.example:9092"},
 		Version: "2.8", Brokers: 3, Topics: 41, Partitions: 512,
 		Births: diagnose.Births{Known: true, PerSecond: 38.2, Error: 0.05, Source: evidence.SourceCounter, How: "two probes of broker 1 in one block", Ever: 3_190_000},
 		Onset: diagnose.Onset{Known: true, At: onset, Earliest: onset.Add(-6 * time.Minute), Latest: onset.Add(6 * time.Minute), Before: 0.003, After: 38.1, PIDError: 6000,
 			NewTopics: []string{"payments.audit"}},
 		Life:     diagnose.StateLife{Seconds: 604800, Key: "transactional.id.expiration.ms", Rule: "idle for transactional.id.expiration.ms; trimming frees nothing", Source: evidence.SourceConfigs},
 		Horsemen: stormHorsemen(), Suspects: stormSuspects(), Explained: 0.97, Heap: []diagnose.Heap{heap}, Worst: &heap,
-		Others: []diagnose.Other{{Name: "transactional-id churn", Status: diagnose.Absent, Why: "12 transactional ids, each used again"}},
-		Remedies: []diagnose.Remedy{{ID: "R1", Kind: "free memory", Title: "let idle producers go after an hour: in every broker's server.properties, then a rolling restart",
-			Command: "transactional.id.expiration.ms=3600000",
-			Risk:    "a retry later than that is written twice", Undo: "remove the line, restart again", Check: "ottla investigate --verify-fix before.json"},
-			{ID: "N1", Kind: noHelp, Title: "deleting records", Why: "since Kafka 2.4 an entry has a life of its own (KAFKA-7190)"}},
-		Blind:  []diagnose.Blind{{Source: evidence.SourceMetrics, State: evidence.Skipped, Why: "no --metrics URL was given", Matters: "heap in use is computed, not read"}},
-		Ledger: []diagnose.Number{{Name: "births", Value: 38.2, Unit: "/s", Error: 0.05, Source: evidence.SourceCounter, How: "(p2 - p1 - 1) / (t2 - t1)"}, {Name: "heap of broker 2", Value: 3_190_000 * 264, Unit: "bytes", Source: "computed", How: "entries x 264"}},
+		Others:   []diagnose.Other{{Name: "transactional-id churn", Status: diagnose.Absent, Why: "12 transactional ids, each used again"}},
+		Remedies: stormRemedies(),
+		Blind:    []diagnose.Blind{{Source: evidence.SourceMetrics, State: evidence.Skipped, Why: "no --metrics URL was given", Matters: "heap in use is computed, not read"}},
+		Ledger:   []diagnose.Number{{Name: "new producers", Value: 38.2, Unit: "/s", Error: 0.05, Source: evidence.SourceCounter, How: "(p2 - p1 - 1) / (t2 - t1)"}, {Name: "heap of broker 2", Value: 3_190_000 * 264, Unit: "bytes", Source: "computed", How: "entries x 264"}},
 	}
 	for i := range 50 {
 		when := at.Add(-time.Duration(49-i) * 2 * time.Hour)
@@ -56,12 +54,24 @@ func storm() *diagnose.Verdict {
 	return v
 }
 
+func stormRemedies() []diagnose.Remedy {
+	return []diagnose.Remedy{
+		{ID: "R1", Kind: "free memory", Priority: diagnose.Now, Title: "Make the brokers forget idle producers after 1 hour.", Effect: "They then level off at 40 MiB.",
+			Command: "ottla kafka-configs.sh --bootstrap-server kafka.example:9092 --alter --entity-type brokers --entity-default --add-config producer.id.expiration.ms=3600000",
+			Risk:    "A late retry may be stored twice.", Undo: "# Remove the setting.", Check: "ottla investigate --verify-fix before.json"},
+		{ID: "R3", Kind: diagnose.KindRepair, Priority: diagnose.Next, Leak: "payments.audit", Title: "Repair the application.", Effect: "Keep one producer.",
+			Command: "ottla investigate explain H1", Code: "static Producer producer;"},
+		{ID: "R4", Kind: "prevent", Title: "Watch the cluster.", Command: "ottla investigate watch"},
+		{ID: "R0", Kind: diagnose.KindUseless, Priority: diagnose.Next, Title: "lowering retention", Why: "An entry outlives its records."},
+	}
+}
+
 func stormHorsemen() []diagnose.Horseman {
 	return []diagnose.Horseman{
-		{ID: "H1", Name: "recreated producer", Status: diagnose.Found, Confidence: diagnose.Confirmed, Sentence: "2292 newborn producers a minute; half of them live less than 12 ms and write 1 batch"},
+		{ID: "H1", Name: "recreated producer", Status: diagnose.Found, Confidence: diagnose.Confirmed, Sentence: "2292 new producers a minute; half of them live less than 12 ms and write 1 batch"},
 		{ID: "H2", Name: "idempotence on", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "100 % of their batches carry a producer id"},
 		{ID: "H3", Name: "long life", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "an entry lives 7 days: 5.7 GiB when it stops growing, 283 % of the heap"},
-		{ID: "H4", Name: "no stable id", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "100 % of the newborn have no transactional.id"},
+		{ID: "H4", Name: "no stable id", Status: diagnose.Found, Confidence: diagnose.Likely, Sentence: "100 % of the new producers have no transactional.id"},
 		{ID: "H5", Name: "immortal producers", Status: diagnose.Absent, Sentence: "no record is dated in the future"},
 	}
 }
@@ -70,12 +80,12 @@ func stormSuspects() []diagnose.Topic {
 	return []diagnose.Topic{
 		{Name: "payments.audit", Partitions: 6, Replicas: 3, Sampled: 6, Batches: 5200, Producers: 5188, Newborn: 5188, NewbornShare: 1, IdempotentShare: 1, BatchesMedian: 1,
 			LifeMedian: 0.012, BirthsPerSecond: 36.9, EntriesPerSecond: 36.9, Explains: 0.966, Live: 3_100_000, LiveBound: 3_200_000, HeapShare: 0.97, PIDLeast: 3000, PIDMost: 3_190_000,
-			Lives: [9]int64{5100, 88},
+			Lives: [9]int64{5100, 88}, Application: "User:payments-audit", Confidence: diagnose.Confirmed, Pace: diagnose.Pace{Activity: diagnose.Running},
 			Onset: &diagnose.Onset{Known: true, At: time.Date(2026, 11, 20, 10, 10, 0, 0, time.UTC), NewTopics: []string{"payments.audit"}},
 			Frees: &diagnose.Relief{Broker: 2, Bytes: 818e6, Share: 0.38, Seconds: 605_400},
 			Who:   []diagnose.Suspect{{What: "principal", Name: "User:payments-audit", Confidence: diagnose.Likely, Source: evidence.SourceACLs, Why: "the only one with WRITE on the topic"}}},
 		{Name: "orders", Partitions: 12, Replicas: 3, Sampled: 12, Batches: 900, Producers: 14, Newborn: 1, NewbornShare: 0.07, IdempotentShare: 1, BatchesMedian: 60,
-			LifeMedian: 3600, BirthsPerSecond: 0.01, Explains: 0.0003, Live: -1, LiveBound: 900, HeapShare: 0.0001, Lives: [9]int64{0, 1, 13}},
+			LifeMedian: 3600, BirthsPerSecond: 0.01, Explains: 0.0003, Live: -1, LiveBound: 900, HeapShare: 0.0001, Lives: [9]int64{0, 1, 13}, Minor: true},
 	}
 }
 
@@ -119,7 +129,7 @@ func TestHostileNames(t *testing.T) {
 	evil := "a\x1b[2J\r\n|<script>alert(1)</script>[x](http://example.com)\u202e\xff"
 	v.Suspects[0].Name, v.Sentence, v.Remedies[0].Command, v.Cluster.ID, v.Horsemen[0].Sentence = evil, evil, evil, evil, evil
 	var text, md bytes.Buffer
-	if err := Terminal(&text, v, Style{}); err != nil {
+	if err := Terminal(&text, v, Style{Verbose: true}); err != nil {
 		t.Fatal(err)
 	}
 	if err := Markdown(&md, v); err != nil {
@@ -140,8 +150,9 @@ func TestHostileNames(t *testing.T) {
 			t.Errorf("%q is passed on", bad)
 		}
 	}
+	fenced := false
 	for line := range strings.Lines(md.String()) {
-		if strings.Contains(line, "<script>") && !strings.HasPrefix(line, "   ") { // in a fenced block it is text
+		if fenced = fenced != strings.HasPrefix(line, "```"); strings.Contains(line, "<script>") && !fenced {
 			t.Errorf("markup is passed on: %s", line)
 		}
 	}
@@ -151,30 +162,13 @@ func TestWidthIsKept(t *testing.T) {
 	for _, width := range []int{60, 80, 120} {
 		var text bytes.Buffer
 		v := storm()
-		v.Suspects, v.Remedies = nil, nil // tables and commands are never wrapped
+		v.Suspects = nil // the table of leaks is never wrapped
 		if err := Terminal(&text, v, Style{Width: width}); err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(text.String()) {
 			if n := Columns(strings.TrimRight(line, "\n")); n > width {
 				t.Errorf("width %d: %d columns: %s", width, n, line)
-			}
-		}
-	}
-}
-
-// Where the verdict goes by the rate from before the broker began to choke, the table says that its own is the one of now; and bytes that are the
-// most there can be say so.
-func TestWhichRateAndBytes(t *testing.T) {
-	for _, slowed := range []bool{false, true} {
-		v := &diagnose.Verdict{Suspects: []diagnose.Topic{{Name: "audit", BirthsPerSecond: 3}}, Worst: &diagnose.Heap{EntryBytes: 424, Slowed: slowed, EntryBytesBound: slowed}}
-		var b strings.Builder
-		if err := Terminal(&b, v, Style{}); err != nil {
-			t.Fatal(err)
-		}
-		for _, marked := range []string{phrase.Rate(3) + " now", "entries of at most 424 bytes"} {
-			if strings.Contains(b.String(), marked) != slowed {
-				t.Errorf("slowed down %v, %q:\n%s", slowed, marked, b.String())
 			}
 		}
 	}

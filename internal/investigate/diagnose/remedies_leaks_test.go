@@ -1,0 +1,179 @@
+package diagnose
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// illTwice adds a leak of transactional ids into invoices. payments.audit costs 3,600 KiB an hour, and invoices 900 KiB
+// of entries and 900 KiB of ids.
+func illTwice() (*evidence.Scan, *Verdict) {
+	s, v := ill("4.3")
+	s.ACLs.ACLs = []evidence.ACL{{Resource: "topic:*"}}
+	s.Attributions = []evidence.Attribution{
+		{ClientID: "audit", Principal: "User:payments", Address: "10.0.0.7", Topic: "payments.audit", Inits: 300},
+		{ClientID: "biller", Principal: "User:shop", Address: "10.0.0.8", Topic: "invoices", Inits: 100},
+	}
+	ids := HeapPart{Kind: evidence.TransactionalIDs, Bytes: 5 << 20, BytesPerSecond: 256, Plateau: 256 * 7 * 86400}
+	v.Worst.Parts = []HeapPart{ids}
+	v.Suspects[0].Application, v.Suspects[0].Parts[0].BytesPerSecond = "audit", 1024
+	v.Suspects = slices.Insert(v.Suspects, 1, Topic{
+		Name: "invoices", Application: "biller", Transactional: true, Confidence: Confirmed, BirthsPerSecond: 16,
+		Parts: []HeapPart{{Kind: evidence.ProducerEntries, Bytes: 2 << 20, BytesPerSecond: 256}, ids},
+	})
+	for i := range 2 {
+		v.Suspects[i].Who = Applications(s.Attributions, v.Suspects[i].Name)
+	}
+	return s, v
+}
+
+// wantRemedy checks that a remedy has all of the texts, but none of those that begin with "!".
+func wantRemedy(t *testing.T, rs []Remedy, id string, texts ...string) {
+	t.Helper()
+	r := find(rs, id)
+	if r == nil {
+		t.Fatalf("%s is missing in %s", id, ids(rs))
+	}
+	for _, text := range texts {
+		if text, not := strings.CutPrefix(text, "!"); strings.Contains(list([]Remedy{*r}), text) == not {
+			t.Errorf("%q is wanted: %v\n%s", text, !not, list([]Remedy{*r}))
+		}
+	}
+}
+
+func TestEachRemedyKeepsToItsLeak(t *testing.T) {
+	s, v := illTwice()
+	got := remedies(s, v)
+	wantRemedy(t, got, "R3-client", "payments.audit (audit)", "explain H1", "3.52 MiB of heap an hour", "!invoices", "!biller")
+	wantRemedy(t, got, "R3-pool", "invoices (biller)", "explain H4b", "1.76 MiB of heap an hour", "!payments")
+	wantRemedy(t, got, "R2-connections", "--entity-name 10.0.0.7 ", "--entity-name 10.0.0.8 ", "5.27 MiB")
+	wantRemedy(t, got, "R2-requests", "payments --entity-type clients --entity-name audit ", "shop --entity-type clients --entity-name biller ")
+	wantRemedy(t, got, "R1-expiration", "does not remove the transactional ids of invoices")
+	wantRemedy(t, got, "R1-transactional", "rolling restart", "transactional.id.expiration.ms=172800000")
+
+	s.Attributions, v.Suspects[0].Who, v.Suspects[0].Application = s.Attributions[1:], nil, ""
+	got = remedies(s, v)
+	wantRemedy(t, got, "R0-who", "writes to payments.audit")
+	wantRemedy(t, got, "R2-connections", "invoices", "1.76 MiB", "!payments.audit")
+}
+
+func TestLosingRecordsNeedsAConfirmedTopic(t *testing.T) {
+	s, v := illTwice()
+	if text := list(remedies(s, v)); strings.Contains(text, "--deny") || strings.Contains(text, "--delete --topic") || strings.Contains(text, "max.message") {
+		t.Errorf("without a request:\n%s", text)
+	}
+	got := remediesFor(s, v, "payments.audit")
+	wantRemedy(t, got, "R2-deny", "LOSES RECORDS", "User:payments --operation Write --topic payments.audit", "3.52 MiB", "!invoices")
+	wantRemedy(t, got, "R1-delete-topic", "LOSES RECORDS", "frees 1,000 MiB", "!invoices")
+
+	got = remediesFor(s, v, "invoices")
+	wantRemedy(t, got, "R2-deny", "900 KiB", "does not stop the leak", "!payments")
+	wantRemedy(t, got, "R1-delete-topic", "frees 2 MiB", "does not stop the leak", "!payments")
+	if s.ACLs = nil; find(remediesFor(s, v, "invoices"), "R2-refuse") != nil {
+		t.Error("a topic is blocked, although that does nothing against a transactional leak")
+	}
+
+	for why, change := range map[string]func(*evidence.Scan, *Topic){
+		"No leak":       func(_ *evidence.Scan, c *Topic) { c.Name = "renamed" },
+		"not confirmed": func(_ *evidence.Scan, c *Topic) { c.Confidence = Likely },
+		"too few":       func(_ *evidence.Scan, c *Topic) { c.Minor = true },
+		"restart":       func(_ *evidence.Scan, c *Topic) { c.Maybe = true },
+		"has stopped":   func(_ *evidence.Scan, c *Topic) { c.Confidence, c.Pace.Activity = Likely, Stopped },
+		"itself needs":  func(s *evidence.Scan, _ *Topic) { s.Topics[0].Internal = true },
+		"Ottla":         func(s *evidence.Scan, _ *Topic) { s.Cluster.Vendor = evidence.VendorOttla },
+	} {
+		s, v := illTwice()
+		change(s, &v.Suspects[0])
+		got := remediesFor(s, v, "payments.audit")
+		if wantRemedy(t, got, "R0-withheld", why); slices.ContainsFunc(got, func(r Remedy) bool { return r.LosesRecords }) {
+			t.Errorf("%s: %s", why, ids(got))
+		}
+	}
+}
+
+func TestOnlyRunningLeaksAreThrottled(t *testing.T) {
+	for name, change := range map[string]func(*Topic){
+		"minor": func(c *Topic) { c.Minor = true }, "maybe": func(c *Topic) { c.Maybe = true }, "stopped": func(c *Topic) { c.Pace.Activity = Stopped },
+	} {
+		s, v := ill("4.3")
+		change(&v.Suspects[0])
+		if name == "minor" {
+			v.Suspects[1] = Topic{Name: "orders", Pace: Pace{Activity: Stopped}}
+		}
+		if got := remedies(s, v); slices.ContainsFunc(got, func(r Remedy) bool { return r.Kind == kindThrottle }) {
+			t.Errorf("%s: %s", name, ids(got))
+		}
+		if v.Suspects[0].Who = nil; (find(remedies(s, v), "R0-who") != nil) != (name == "maybe") {
+			t.Errorf("%s: %s", name, ids(remedies(s, v)))
+		}
+	}
+}
+
+func TestRemediesForGroups(t *testing.T) {
+	s, v := ill("4.3")
+	v.Suspects, v.Horsemen = nil, nil
+	v.Leftovers = []Leftover{{Kind: evidence.ConsumerGroups, Prefix: "report-", PerSecond: 9, Leaks: true, Unattributed: true, LifeSeconds: 7 * 86400}}
+	v.Worst.Bytes, v.Worst.Parts = 0, []HeapPart{{Kind: evidence.ConsumerGroups, Bytes: 1 << 20, BytesPerSecond: 8192, Plateau: 8192 * 7 * 86400}}
+	got := remedies(s, v)
+	if want := "R1-offsets-retention R1-delete-groups R3-group R5-verify R4-alerts R4-gate R0-restart R0-heap R0-client"; ids(got) != want {
+		t.Errorf("got %s, want %s", ids(got), want)
+	}
+	wantRemedy(t, got, "R1-offsets-retention", "offsets.retention.minutes=1440", "rolling restart", "loses its offsets", "still too much")
+	wantRemedy(t, got, "R1-delete-groups", "grep -F -e report-", "${REVIEWED:?")
+	wantRemedy(t, got, "R3-group", `"report-"`, "explain groups", "28.1 MiB")
+}
+
+func TestCommandsAvoidMissingBrokers(t *testing.T) {
+	s, v := illTwice()
+	s.Brokers = append(s.Brokers, evidence.Broker{ID: 2, Answered: true})
+	s.Partitions[0].Leader, s.Partitions[0].Replicas = 1, []int32{1, 2}
+	v.Missing, v.Suspects[0].Who, v.Suspects[0].Application = []MissingBroker{{ID: 1}}, nil, ""
+	got := remedies(s, v)
+	wantRemedy(t, got, "R0-who", "machine of broker 2", "!--entity-name 1")
+	wantRemedy(t, got, "R1-expiration", "--entity-name 2", "!--entity-name 1")
+	wantRemedy(t, got, "R1-transactional", "while broker 1 is missing")
+	wantRemedy(t, got, "R1-crash-loop", "twice the heap")
+}
+
+func TestAdviceOnOttla(t *testing.T) {
+	s, v := ill("4.3")
+	s.Cluster.Vendor, v.Level, v.Worst = evidence.VendorOttla, Healthy, nil
+	v.Suspects[0].Who, v.Suspects[0].DiskBytesPerDay = []Suspect{{What: clientID, Name: "mailer-*", Confidence: Confirmed}}, 220<<20
+	got := remedies(s, v)
+	wantRemedy(t, got, "R3-client", "220 MiB of disk a day")
+	wantRemedy(t, got, "R2-quota-trial", "--client-id 'mailer-*' producer_birth_rate_trial=1", "producers top")
+	wantRemedy(t, got, "R2-quota", "--client-id 'mailer-*' producer_birth_rate=1")
+	if find(got, "R2-quota-trial").Priority != Next || find(got, "R2-quota").Priority != "" {
+		t.Error("the trial does not come first")
+	}
+	v.Suspects[0].Who[0].Name = "producer-*" // healthy Java clients have it too
+	if got := remedies(s, v); find(got, "R2-quota") != nil {
+		t.Error(list(got))
+	}
+	v.Suspects[0].Pace.Activity = Stopped
+	if got := remedies(s, v); got != nil {
+		t.Error(list(got))
+	}
+}
+
+// ScanOfTwoLeaks is for the test of the report's layout. Its three brokers are full within hours. The application that
+// writes to mail-outbox is unknown, and the one that writes to invoices leaks transactional ids.
+func ScanOfTwoLeaks() *evidence.Scan {
+	h := newHistory(5, 3)
+	h.topic("mail-outbox", 6)
+	h.topic("invoices", 3)
+	from := h.now.Add(-5 * time.Minute)
+	h.run(append(h.leak("mail-outbox", 70, from, 1, 1), h.leak("invoices", 16, from, 1, 1)...))
+	for _, log := range h.logs["invoices"] {
+		for i := range log {
+			log[i].txn = true
+		}
+	}
+	s := h.scan()
+	s.Bootstrap, s.Given = []string{"kafka1:9092"}, evidence.Given{HeapBytes: 256 << 20, Recorded: "before.json.gz"}
+	return s
+}

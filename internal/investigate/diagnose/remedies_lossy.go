@@ -1,0 +1,162 @@
+package diagnose
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"ottla/internal/investigate/evidence"
+)
+
+const (
+	// remedyPartitionsMax is the number of partitions in one list of offsets.
+	remedyPartitionsMax = 200
+	// trimKeeps is the share of the records with live producers that trimming leaves.
+	trimKeeps = 0.1
+	// markerBytes is the size of the batch that ends a transaction. With a lower max.message.bytes, a transaction stays
+	// open until its coordinator restarts, even after the limit is raised again.
+	markerBytes = "78"
+
+	keepsIDs = "The coordinators keep the transactional ids, and the application keeps creating new ones."
+)
+
+// AddRemediesFor adds to the verdict on a scan the remedies that lose records of one topic. Unless that topic is a
+// confirmed leak, it adds one remedy without a command, which gives the reason.
+func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
+	t := newTreatment(s, v)
+	var out []Remedy
+	why := t.whyWithheld(topic)
+	if why == "" {
+		l := &t.leaks[slices.IndexFunc(t.leaks, func(l leaker) bool { return l.topic != nil && l.name == topic })]
+		out = slices.Concat(t.block(l), t.trim(l), t.deleteTopic(l))
+		for i := range out {
+			if out[i].LosesRecords = true; l.kind == evidence.TransactionalIDs {
+				out[i].Effect = prose(out[i].Effect, "It does not stop the leak.", keepsIDs)
+			}
+		}
+	} else {
+		out = []Remedy{{ID: "R0-withheld", Kind: kindThrottle, Title: "Do not block or delete " + topic + ".", Effect: why}}
+	}
+	for i := range out {
+		out[i].Priority, out[i].Leak = Requested, topic
+	}
+	v.Remedies = append(v.Remedies, out...)
+}
+
+// whyWithheld returns why a topic gets no remedy that loses records, or nothing if it gets them.
+func (t *treatment) whyWithheld(topic string) string {
+	i := slices.IndexFunc(t.v.Suspects, func(c Topic) bool { return c.Name == topic })
+	switch {
+	case i < 0:
+		return "No leak was found in a topic of that name."
+	case t.topicNamed(topic).Internal:
+		return "The cluster itself needs this topic."
+	case t.s.Cluster.Vendor == evidence.VendorOttla:
+		return "A leak does not put Ottla's memory at risk. A quota slows it without losing records."
+	case t.v.Suspects[i].Minor:
+		return "Its producers are too few to matter to the heap."
+	case t.v.Suspects[i].Maybe:
+		return "Its new producers may come from a restart of a healthy application. Scan again later."
+	case t.v.Suspects[i].Confidence == Confirmed:
+		return ""
+	case t.v.Suspects[i].Pace.Activity == Stopped:
+		return "Its leak has stopped. A shorter expiration frees its entries without losing records."
+	}
+	return "Its leak is not confirmed. That takes two readings in which it runs, and a broker's count of its entries."
+}
+
+// block denies the application's principal if that affects no other client, and otherwise closes the topic.
+func (t *treatment) block(l *leaker) []Remedy {
+	if !t.isKafka() || t.place.provided() || l.stopped {
+		return nil
+	}
+	r := Remedy{Kind: kindThrottle, Effect: t.spares(sumParts(l.parts, evidence.ProducerEntries).BytesPerSecond)}
+	// With allow.everyone.if.no.acl.found, the first ACL on a topic shuts out every client that no ACL allows.
+	ruled := t.s.ACLs != nil && !t.s.ACLs.NoAuthorizer &&
+		slices.ContainsFunc(t.s.ACLs.ACLs, func(a evidence.ACL) bool { return covers(&a, l.name) })
+	switch {
+	case ruled && strings.HasPrefix(l.principal, "User:"):
+		rule := " --deny-principal" + value(l.principal) + " --operation Write --topic" + value(l.name)
+		r.ID, r.Title = "R2-deny", fmt.Sprintf("Forbid %s to write to %s. LOSES RECORDS.", l.principal, l.name)
+		r.Risk = "The application gets TOPIC_AUTHORIZATION_FAILED. Its records are lost unless it keeps them."
+		r.Command, r.Undo = t.kafka("kafka-acls.sh", "--add"+rule), t.kafka("kafka-acls.sh", "--remove --force"+rule)
+		r.Check = t.kafka("kafka-acls.sh", "--list --topic"+value(l.name)) + " | grep DENY"
+	case l.kind == evidence.TransactionalIDs:
+		return nil // the marker of each aborted transaction would still create an entry
+	case t.versions.someBelow(2, 6):
+		return nil // a lagging replica would stop for good (KAFKA-9617)
+	default:
+		r.ID, r.Title = "R2-refuse", "Block all writes to "+l.name+". LOSES RECORDS, also those of healthy applications."
+		r.Risk = "Every application that writes there gets MESSAGE_TOO_LARGE. Its records are lost unless it keeps them."
+		r.Why = "Records with at most 10 bytes of key, value and headers are still accepted."
+		r = t.setTopic(l.name, "max.message.bytes", markerBytes, r)
+	}
+	r.Check = lines(r.Check, t.look())
+	return []Remedy{r}
+}
+
+// trim deletes records before Kafka 2.4, where their entries go with them. Kafka cannot trim a compacted topic.
+func (t *treatment) trim(l *leaker) []Remedy {
+	type offset struct {
+		Topic     string `json:"topic"`
+		Partition int32  `json:"partition"`
+		Offset    int64  `json:"offset"`
+	}
+	var list []offset
+	for i := range t.s.Partitions {
+		// Records before Since are older than an entry lives, so they do not count.
+		if p := &t.s.Partitions[i]; p.Topic == l.name && p.Start >= 0 && p.End > p.Start {
+			list = append(list, offset{p.Topic, p.Index, p.End - int64(float64(p.End-max(p.Start, p.Since))*trimKeeps)})
+		}
+	}
+	if !t.life.TrimmingHelps || list == nil || strings.TrimSpace(t.topicNamed(l.name).Configs["cleanup.policy"].Value) == "compact" {
+		return nil
+	}
+	listed := list[:min(len(list), remedyPartitionsMax)]
+	bytes := sumParts(l.parts, evidence.ProducerEntries).Bytes * (1 - trimKeeps) * float64(len(listed)) / float64(len(list))
+	r := Remedy{
+		ID: "R1-trim", Kind: kindFree, Frees: t.relief(bytes, time.Minute),
+		Title: "Delete all but the newest records of " + l.name + ". LOSES RECORDS.",
+		Command: lines("printf '%s\\n' "+quoteJSON(map[string]any{"version": 1, "partitions": listed})+" > trim.json",
+			t.kafka("kafka-delete-records.sh", "--offset-json-file trim.json")),
+		Risk: "Consumers lose the records that they have not read. Compare the offsets with `ottla group describe GROUP` first.",
+		Undo: comments("The records cannot be restored."), Check: t.follow(),
+		Why: "Before Kafka 2.4, an entry is removed when its producer's last record is deleted.",
+	}
+	if r.Effect = r.Frees.words(); len(listed) < len(list) {
+		r.Effect = prose(r.Effect, fmt.Sprintf("The list omits %d partitions.", len(list)-len(listed)))
+	}
+	return []Remedy{r}
+}
+
+// deleteTopic works on every version, and is the only way to free entries that are dated in the future.
+func (t *treatment) deleteTopic(l *leaker) []Remedy {
+	partitions, replicas := 0, 1
+	for i := range t.s.Partitions {
+		if p := &t.s.Partitions[i]; p.Topic == l.name {
+			partitions, replicas = partitions+1, max(replicas, len(p.Replicas))
+		}
+	}
+	r := Remedy{
+		ID: "R1-delete-topic", Kind: kindFree, Title: "Delete the topic " + l.name + ", as a last resort. LOSES RECORDS, all of them.",
+		Frees:   t.relief(sumParts(l.parts, evidence.ProducerEntries).Bytes, time.Minute),
+		Risk:    "If topics are created on demand, the application creates it again with default settings.",
+		Command: t.topics("--delete --topic" + value(topicPattern(l.name))), Check: t.topics("--list"),
+	}
+	create, option := t.topics(fmt.Sprintf("--create --topic%s --partitions %d --replication-factor %d", value(l.name), max(partitions, 1), replicas)), " --config "
+	if t.s.Cluster.Vendor == evidence.VendorRedpanda {
+		r.Command, r.Check = "rpk topic delete"+value(l.name), "rpk topic list"
+		create, option = fmt.Sprintf("rpk topic create%s -p %d -r %d", value(l.name), max(partitions, 1), replicas), " -c "
+	}
+	configs := t.topicNamed(l.name).Configs
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		if configs[key].Source == "dynamic-topic" {
+			create += option + quote(key+"="+configs[key].Value)
+		}
+	}
+	r.Effect, r.Undo = r.Frees.words(), comments("The records cannot be restored. This creates the topic again, empty:")+create
+	r.Check = comments("The topic is no longer in this list:") + r.Check
+	return []Remedy{r}
+}

@@ -1,0 +1,94 @@
+package diagnose
+
+import (
+	"fmt"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// futureTopicsMax is the number of topics with records from the future that get a remedy.
+const futureTopicsMax = 5
+
+// prevent returns the remedies that keep a leak from returning unnoticed.
+func (t *treatment) prevent() []Remedy {
+	rules := "kafka"
+	if vendor := t.s.Cluster.Vendor; vendor == evidence.VendorRedpanda || vendor == evidence.VendorOttla {
+		rules = string(vendor)
+	}
+	return append(t.rejectFuture(), Remedy{
+		ID: "R4-alerts", Kind: kindPrevent, Title: "Watch the cluster, to get an alert next time.",
+		Command: "ottla investigate watch" + t.connection(), Undo: comments("Ctrl-C ends it."),
+		Check: "curl -s http://127.0.0.1:9465/metrics | grep ottla_investigate",
+		Why:   "It exports Prometheus metrics. Rules for the brokers' own metrics are in deploy/prometheus/" + rules + ".rules.yml.",
+	}, Remedy{
+		ID: "R4-gate", Kind: kindPrevent, Title: "Fail an application's build if its tests leak producers.",
+		Command: "bash deploy/ci-gate/gate.sh " + unknown("TEST_BROKER", "HOST:9092 of a test cluster") +
+			" sh -c " + unknown("TEST", "the command that runs the integration test"),
+		Why: "The script is in Ottla's repository, with steps for GitHub Actions and GitLab.",
+	})
+}
+
+// rejectFuture keeps records with a future timestamp, whose entries do not age, out of their topics.
+func (t *treatment) rejectFuture() (out []Remedy) {
+	if !t.present("H5") || !t.isKafka() {
+		return nil
+	}
+	var topics []string
+	for i := range t.s.Sets {
+		if t.s.Sets[i].Future > 0 && len(topics) < futureTopicsMax {
+			topics = with(topics, t.s.Sets[i].Topic)
+		}
+	}
+	for i := range t.s.Tails {
+		if tail := &t.s.Tails[i]; tail.Future > tail.LogAppendTime && len(topics) < futureTopicsMax {
+			topics = with(topics, tail.Topic)
+		}
+	}
+	key, number, risk := "message.timestamp.after.max.ms", "3600000", "A record dated more than an hour ahead is rejected with INVALID_TIMESTAMP."
+	if !t.versions.known() || t.versions.someBelow(3, 6) || t.place.name == placeMSKServerless {
+		key, number, risk = "message.timestamp.type", "LogAppendTime", "Consumers see the broker's time instead of the application's."
+	}
+	for _, topic := range topics {
+		out = append(out, t.setTopic(topic, key, number, Remedy{
+			ID: "R4-future", Kind: kindPrevent, Priority: nextIf(len(t.leaks) == 0), Leak: topic, Risk: risk,
+			Title: "Keep future timestamps out of " + topic + ".", Effect: "Existing entries stay until their date has passed.",
+			Why: "An entry's age is the broker's clock minus the timestamp of its last record.",
+		}))
+	}
+	return out
+}
+
+// useless returns what people try first, with the reason why it does not work. The titles are subjects of a sentence.
+func (t *treatment) useless() (out []Remedy) {
+	add := func(id string, short bool, title, why string) {
+		out = append(out, Remedy{ID: id, Kind: KindUseless, Priority: nextIf(short && t.pressing()), Title: title, Why: why})
+	}
+	entries := t.leaking(evidence.ProducerEntries) != nil
+	if t.isKafka() {
+		add("R0-restart", true, "restarting brokers", "A broker loads the same state from disk again.")
+	}
+	if entries && (t.isKafka() && !t.life.TrimmingHelps || t.s.Cluster.Vendor == evidence.VendorRedpanda) {
+		add("R0-trim", true, "lowering retention", "An entry stays until it has been idle for "+t.life.Key+", even if its records are deleted.")
+	}
+	if !t.isKafka() {
+		return out
+	}
+	if entries && t.s.Cluster.Vendor == evidence.VendorAutoMQ {
+		add("R0-move", true, "moving partitions", "A partition takes its entries along in its snapshot.")
+	} else if entries {
+		add("R0-move", true, "moving partitions", "A new replica replays the whole log, and loads even expired producers for up to 10 minutes.")
+	}
+	add("R0-heap", false, "only adding heap", "It buys time, but the leak fills that heap too.")
+	for i := range t.leaks {
+		if l := &t.leaks[i]; l.topic != nil && l.kind == evidence.TransactionalIDs {
+			add("R0-block", false, "blocking or deleting "+l.name, keepsIDs)
+		}
+	}
+	for _, x := range t.expiries() {
+		if x.least >= x.now {
+			add("R0-expiration", false, "a shorter expiration", fmt.Sprintf("%s is already %s. Less is not safe.", x.key, inWords(x.now)))
+		}
+	}
+	add("R0-client", false, "the repair alone", "It ends the growth, but the existing state stays until it expires.")
+	return out
+}

@@ -1,0 +1,201 @@
+package diagnose
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// The sources of dynamic values, as evidence has them.
+const (
+	sourceOwn     = "dynamic-broker"
+	sourceCluster = "dynamic-default-broker"
+)
+
+const (
+	unknownBroker = -1
+	everyBroker   = -2
+	// remedyBrokersMax is the number of brokers that a check queries one by one.
+	remedyBrokersMax = 5
+	// printedBefore is for settings that a scan does not read. Their commands print them before they set them.
+	printedBefore = "If the command printed an earlier value, set that value again instead."
+)
+
+var propertiesFile = unknown("SERVER_PROPERTIES", "path of the server.properties of this broker")
+
+// setting is a place where a broker's value is in effect. Kafka takes the broker's own dynamic value first, then that
+// of the cluster, then the one in server.properties.
+type setting struct {
+	broker int32  // everyBroker for the value of the cluster
+	was    string // before the remedy; empty if it was unset
+	dead   bool   // the broker does not answer, and no other broker accepts its own value
+}
+
+func (s *setting) entity() string {
+	switch s.broker {
+	case everyBroker:
+		return "--entity-type brokers --entity-default"
+	case unknownBroker:
+		return "--entity-type brokers --entity-name " + unknown("BROKER_ID", "node.id of this broker")
+	}
+	return fmt.Sprintf("--entity-type brokers --entity-name %d", s.broker)
+}
+
+// setBrokers gives a remedy the commands that change a broker setting, which depend on where the cluster runs.
+func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
+	assignment := x.key + "=" + number
+	switch {
+	case t.place.provided():
+		r.Effect = prose(r.Effect, fmt.Sprintf("Ask %s to set %s, and send them this report.", t.place.name, assignment))
+		return
+	case t.place.name == placeStrimzi:
+		r.Command, r.Undo = t.place.patchKafka("config", x.key, number), t.place.patchKafka("config", x.key, t.wasSet(x.key))
+		r.Why += " Strimzi's operator may revert a value that is set elsewhere."
+	case x.dynamic:
+		where := t.inForceAt(x.key)
+		r.Command, r.Undo = t.alterBrokers(x.key, number, where)
+		if where[len(where)-1].broker != everyBroker {
+			r.Why += " A broker's own dynamic value overrides that of the cluster."
+		}
+		if !t.life.read {
+			r.Undo = lines(r.Undo, comments("The configuration was not read. If the key had a value, set that again instead."))
+		}
+	case t.place.name == placeMSK:
+		r.Command, r.Undo = updateMSK("the revision with "+assignment), updateMSK("the previous revision")
+		r.Why += " On Amazon MSK, the key goes into a new revision of the configuration, and MSK restarts the brokers."
+	default:
+		head := comments("On the machine of each broker, one after the other:")
+		tail := lines("sh -c "+unknown("RESTART", "the command that restarts this broker"),
+			comments("Before the next broker, wait until this prints nothing:")+t.underReplicated())
+		r.Command, r.Undo = lines(head+addProperty(assignment), tail), lines(head+dropProperty(assignment), tail)
+	}
+	checked := 0
+	for i := range t.s.Brokers {
+		if id := t.s.Brokers[i].ID; len(t.s.Bootstrap) > 0 && !t.missing(id) && checked < remedyBrokersMax {
+			show := t.configs(fmt.Sprintf("--describe --all --entity-type brokers --entity-name %d", id))
+			r.Check, checked = lines(r.Check, show+" | grep '"+assignment+" '"), checked+1
+		}
+	}
+	r.Check = lines(r.Check, t.follow())
+}
+
+// inForceAt returns the places where a new value takes effect: each broker that has its own value, and the cluster
+// unless all brokers have one.
+func (t *treatment) inForceAt(key string) []setting {
+	cluster, own := setting{broker: everyBroker}, []setting(nil)
+	for i := range t.s.Brokers {
+		b := &t.s.Brokers[i]
+		switch v := b.Configs[key]; v.Source {
+		case sourceOwn:
+			own = append(own, setting{broker: b.ID, was: v.Value, dead: t.missing(b.ID)})
+			cluster.was = cmp.Or(v.Cluster, cluster.was)
+		case sourceCluster:
+			cluster.was = v.Value
+		}
+	}
+	if len(own) > 0 && len(own) >= max(len(t.s.Brokers), t.s.Cluster.BrokersLeast) && len(t.v.Missing) == 0 {
+		return own
+	}
+	return append([]setting{cluster}, own...)
+}
+
+// alter returns the commands that set a key of an entity and restore its earlier value.
+func (sh *shell) alter(entity, key, number, was string) (do, undo string) {
+	back := " --delete-config " + key
+	if was != "" {
+		back = " --add-config " + quote(key+"="+was)
+	}
+	return sh.configs("--alter " + entity + " --add-config " + key + "=" + number), sh.configs("--alter " + entity + back)
+}
+
+func (sh *shell) alterBrokers(key, number string, where []setting) (do, undo string) {
+	for _, s := range where {
+		set, back := sh.alter(s.entity(), key, number, s.was)
+		if s.dead {
+			set = comments(fmt.Sprintf("When broker %d answers again:", s.broker)) + set
+		}
+		do, undo = lines(do, set), lines(undo, back)
+	}
+	return do, undo
+}
+
+// setTopic gives a remedy the commands that change a topic's setting.
+func (t *treatment) setTopic(topic, key, number string, r Remedy) Remedy {
+	entity, was := "--entity-type topics --entity-name"+value(topic), ""
+	if v := t.topicNamed(topic).Configs[key]; v.Source == "dynamic-topic" {
+		was = v.Value
+	}
+	r.Command, r.Undo = t.alter(entity, key, number, was)
+	r.Check = t.configs("--describe "+entity) + " | grep '" + key + "=" + number + " '"
+	return r
+}
+
+// topicNamed returns the zero value for a topic that the scan lacks.
+func (t *treatment) topicNamed(name string) evidence.Topic {
+	for i := range t.s.Topics {
+		if t.s.Topics[i].Name == name {
+			return t.s.Topics[i]
+		}
+	}
+	return evidence.Topic{}
+}
+
+// setRedpanda gives a remedy the commands that change a key of the cluster. An empty value restores the default.
+func (t *treatment) setRedpanda(key string, n int64, check string, r Remedy) Remedy {
+	get, was := "rpk cluster config get "+key, t.wasSet(key)
+	r.Command, r.Check = lines(get, fmt.Sprintf("rpk cluster config set %s %d", key, n)), lines(get, check)
+	if r.Undo = "rpk cluster config set " + key + " " + quote(was); was == "" {
+		r.Undo = comments(printedBefore) + r.Undo
+	}
+	return r
+}
+
+// wasSet returns a key's value, or nothing if all brokers use the default.
+func (t *treatment) wasSet(key string) string {
+	for i := range t.s.Brokers {
+		if was := t.s.Brokers[i].Configs[key]; was.Value != "" && was.Source != "default" {
+			return was.Value
+		}
+	}
+	return ""
+}
+
+// addProperty appends a line to a broker's file, whose last line may lack its end. Kafka takes a key's last line.
+func addProperty(assignment string) string {
+	return `printf '\n%s\n' ` + assignment + " >> " + propertiesFile
+}
+
+// dropProperty removes what addProperty added, and nothing else.
+func dropProperty(assignment string) string {
+	return "sed -i '/^" + regexp.QuoteMeta(assignment) + "$/d' " + propertiesFile
+}
+
+func updateMSK(revision string) string {
+	return "aws kafka update-cluster-configuration --cluster-arn " + unknown("CLUSTER_ARN", "the cluster") +
+		" --current-version " + unknown("CLUSTER_VERSION", "CurrentVersion of aws kafka describe-cluster") +
+		" --configuration-info Arn=" + unknown("CONFIGURATION_ARN", "the configuration") + ",Revision=" + unknown("REVISION", revision)
+}
+
+// patchKafka sets a key in a part of Strimzi's resource. An empty text removes the key.
+func (p *place) patchKafka(part, key, text string) string {
+	var value any
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		value = n
+	} else if text != "" {
+		value = text
+	}
+	body := quoteJSON(map[string]any{"spec": map[string]any{"kafka": map[string]any{part: map[string]any{key: value}}}})
+	return fmt.Sprintf("kubectl -n %s patch kafka %s --type merge -p %s", quote(p.namespace), quote(p.cluster), body)
+}
+
+func quoteJSON(v any) string {
+	body, err := json.Marshal(v)
+	if err != nil {
+		panic("BUG: an argument has no JSON form: " + err.Error())
+	}
+	return quote(string(body))
+}

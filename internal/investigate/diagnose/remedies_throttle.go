@@ -1,0 +1,159 @@
+package diagnose
+
+import (
+	"slices"
+	"strings"
+
+	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/phrase"
+)
+
+// The new producers a second that each throttle lets through, as measured (docs/remedies.md) and rounded up.
+const (
+	leftByConnections = 1
+	leftByRequests    = 5
+)
+
+// throttle returns the remedies that slow a leak until it is repaired, the most effective first.
+func (t *treatment) throttle() (out []Remedy) {
+	leaks := slices.DeleteFunc(t.running(), func(l leaker) bool { return l.unsure() || l.kind == evidence.ConsumerGroups })
+	switch {
+	case len(leaks) == 0:
+		return nil
+	case t.s.Cluster.Vendor == evidence.VendorOttla:
+		return t.birthQuotas(leaks)
+	case t.s.Cluster.Vendor == evidence.VendorRedpanda:
+		return []Remedy{t.setRedpanda("kafka_connection_rate_limit", 20, t.look(), Remedy{
+			ID: "R2-connections", Kind: kindThrottle, Title: "Slow down new connections to each broker.",
+			Effect: "How much that slows a leak on Redpanda was not measured.",
+			Risk:   "It affects every client. List the addresses that must not wait in kafka_connection_rate_limit_overrides.",
+		})}
+	case !t.isKafka(), t.place.provided():
+		return nil // only the provider sets quotas
+	}
+	return slices.Concat(t.limitConnections(fasterThan(leaks, leftByConnections)), t.limitRequests(fasterThan(leaks, leftByRequests)))
+}
+
+// fasterThan omits the leaks that are known to be too slow for a throttle to affect them.
+func fasterThan(leaks []leaker, perSecond float64) []leaker {
+	return slices.DeleteFunc(slices.Clone(leaks), func(l leaker) bool {
+		return l.topic != nil && l.topic.BirthsPerSecond > 0 && l.topic.BirthsPerSecond <= perSecond
+	})
+}
+
+// selected returns the distinct entities that select leaks, the names of those leaks, and their joint growth in bytes
+// a second. entity returns nothing for a leak that it cannot select.
+func selected(leaks []leaker, entity func(*leaker) string) (entities []string, names string, growth float64) {
+	var all []string
+	for i := range leaks {
+		if e := entity(&leaks[i]); e != "" {
+			entities, all = with(entities, e), append(all, leaks[i].name)
+			growth += sumParts(leaks[i].parts, "").BytesPerSecond
+		}
+	}
+	return entities, phrase.List(all), growth
+}
+
+// quotas gives a remedy the commands that set a quota of 1. configs makes a line of kafka-configs.sh.
+func (t *treatment) quotas(configs func(string) string, entities []string, key string, r Remedy) []Remedy {
+	if len(entities) == 0 {
+		return nil
+	}
+	r.Undo = comments(printedBefore)
+	for _, entity := range entities {
+		show := configs("--describe" + entity)
+		r.Command = lines(r.Command, show, configs("--alter"+entity+" --add-config "+key+"=1"))
+		r.Undo, r.Check = lines(r.Undo, configs("--alter"+entity+" --delete-config "+key)), lines(r.Check, show+" | grep "+key)
+	}
+	r.Check = lines(r.Check, comments("The rate of new producers falls within a minute:")+t.look())
+	return []Remedy{r}
+}
+
+func (t *treatment) limitConnections(leaks []leaker) []Remedy {
+	if t.versions.allBelow(2, 8) || len(leaks) == 0 { // KIP-612 added quotas for addresses in 2.8
+		return nil
+	}
+	const ip = " --entity-type ips --entity-name"
+	entities, names, growth := selected(leaks, func(l *leaker) string {
+		if l.address == "" {
+			return ""
+		}
+		return ip + value(l.address)
+	})
+	if entities == nil {
+		entities, names, growth = selected(leaks[:1], func(*leaker) string { return ip + " " + unknown("ADDRESS", "IP address of the application") })
+	}
+	r := Remedy{
+		ID: "R2-connections", Kind: kindThrottle, Effect: t.spares(growth),
+		Title: "Slow the leak of " + names + " to one new connection a second for each address.",
+		Risk:  "Every client at that address waits when it connects, also ottla. Behind a NAT, those are many.",
+		Why:   "On Kafka 4.3.1, this left 0.4 of 18 new producers a second. It does not slow a client that keeps its connections.",
+	}
+	if !t.versions.known() || t.versions.someBelow(2, 8) {
+		r.Title += " This needs Kafka 2.8."
+	}
+	return t.quotas(t.configs, entities, "connection_creation_rate", r)
+}
+
+func (t *treatment) limitRequests(leaks []leaker) []Remedy {
+	entities, names, growth := selected(leaks, func(l *leaker) (s string) {
+		if user, found := strings.CutPrefix(l.principal, "User:"); found {
+			s = " --entity-type users --entity-name" + value(user)
+		}
+		if l.client != "" && clients.Exact(l.client) { // Kafka has no quota for a family of ids
+			s += " --entity-type clients --entity-name" + value(l.client)
+		}
+		return s
+	})
+	configs := t.configs
+	if t.versions.someBelow(2, 6) { // quotas are set in ZooKeeper, which only Kafka's own script can do
+		configs = func(arguments string) string {
+			return "kafka-configs.sh --zookeeper " + unknown("ZOOKEEPER", "HOST:2181 of a ZooKeeper") + " " + arguments
+		}
+	}
+	return t.quotas(configs, entities, "request_percentage", Remedy{
+		ID: "R2-requests", Kind: kindThrottle, Effect: t.spares(0.85 * growth),
+		Title: "Slow the leak of " + names + " with a request quota of 1 % of a broker thread.",
+		Risk:  "It slows everything that this user or client id sends.",
+		Why:   "On Kafka 4.3.1, this left 4 of 27 new producers a second, and 12 of 40 with a client that creates many at a time.",
+	})
+}
+
+// birthQuotas returns Ottla's quota on new producers: first as a trial, which shows whom it would delay.
+func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
+	entities, names, _ := selected(leaks, func(l *leaker) string {
+		if user, found := strings.CutPrefix(l.principal, "User:"); found {
+			return " --user" + value(user)
+		}
+		if l.client != "" {
+			return " --client-id" + value(clients.Family(l.client))
+		}
+		return ""
+	})
+	top := "ottla producers top" + t.connection()
+	quota := func(entities []string, key string, r Remedy) Remedy {
+		r.Kind, r.Check = kindThrottle, top
+		for _, e := range entities {
+			r.Command = lines(r.Command, "ottla quota set"+t.connection()+e+" "+key+"=1")
+			r.Undo = lines(r.Undo, "ottla quota delete"+t.connection()+e+" "+key)
+		}
+		return r
+	}
+	tried := entities
+	if tried == nil {
+		tried = []string{" --default client-id"}
+	}
+	trial := quota(tried, "producer_birth_rate_trial", Remedy{
+		ID: "R2-quota-trial", Priority: Next, Title: "Try a quota of one new producer a second. A trial delays no client.",
+		Effect: "The column TRIAL shows whom it would delay. To enforce it, set producer_birth_rate instead.",
+	})
+	trial.Command = lines(trial.Command, top)
+	if entities == nil {
+		return []Remedy{trial}
+	}
+	return []Remedy{trial, quota(entities, "producer_birth_rate", Remedy{
+		ID: "R2-quota", Title: "Slow the leak of " + names + " to one new producer a second.",
+		Risk: "Each first write to a partition by this user or client id may wait for up to 10 seconds.",
+	})}
+}

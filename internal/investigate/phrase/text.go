@@ -1,0 +1,25 @@
+package phrase
+
+import (
+	"strings"
+	"time"
+)
+
+// Moment formats a time for a reader at now: "13:38 UTC", with the day and the year only if they differ.
+func Moment(t, now time.Time) string {
+	switch t, now = t.UTC(), now.UTC(); {
+	case t.Year() != now.Year():
+		return clock(t, "2 Jan 2006 15:04")
+	case t.YearDay() != now.YearDay():
+		return clock(t, "2 Jan 15:04")
+	}
+	return clock(t, "15:04")
+}
+
+// List joins names as a sentence does: "a, b and c".
+func List(names []string) string {
+	if n := len(names) - 1; n > 0 {
+		return strings.Join(names[:n], ", ") + " and " + names[n]
+	}
+	return strings.Join(names, "")
+}

@@ -1,0 +1,276 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/phrase"
+)
+
+// evidenceTables returns the tables behind a verdict. Those without rows are dropped later.
+func evidenceTables(v *diagnose.Verdict, files Files) []Table {
+	facts := Table{Title: "Facts"}
+	if files.Facts != nil {
+		for _, fact := range files.Facts {
+			facts.Rows = append(facts.Rows, []string{capital(fact[0]), fact[1]})
+		}
+		return []Table{facts, findingTable(v), sampleTable(v), whoTable(v), leftoverTable(v)}
+	}
+	facts.Rows = slices.DeleteFunc([][]string{
+		{"Cluster", fmt.Sprintf("%s, with %s.", clusterName(v), plural(v.Partitions, "partition"))},
+		{"New producers", birthsText(&v.Births)}, {"Start", startText(v)}, {"Expiry", lifeText(&v.Life)},
+		{"Rest of the heap", restText(v)}, {"Moving", moveText(v.Worst)},
+	}, func(row []string) bool { return row[1] == "" })
+	other := Table{Title: "What else it could be"}
+	for _, o := range v.Others {
+		state := map[diagnose.Status]string{diagnose.Absent: "Ruled out", diagnose.Half: "Possible", diagnose.Found: "Found"}[o.Status]
+		other.Rows = append(other.Rows, []string{cmp.Or(state, "Not checked"), o.Name, o.Why})
+	}
+	return []Table{facts, findingTable(v), sampleTable(v), whoTable(v), leftoverTable(v), heapTable(v), sizeTable(v), other}
+}
+
+func clusterName(v *diagnose.Verdict) string {
+	return cmp.Or(v.Cluster.ID, strings.Join(v.Bootstrap, ","))
+}
+
+func birthsText(b *diagnose.Births) string {
+	if !b.Known {
+		return strings.TrimSpace("Unknown. " + b.How)
+	}
+	s := fmt.Sprintf("%s in the whole cluster (%s).", phrase.RateWithin(b.PerSecond, b.Error), b.Source)
+	if b.Ever >= 0 {
+		s += fmt.Sprintf(" About %s were ever created.", count(b.Ever))
+	}
+	return s
+}
+
+// startText is empty if the start is unknown, because the table of leaks has what is known of each leak.
+func startText(v *diagnose.Verdict) string {
+	o := &v.Onset
+	if !o.Known {
+		return ""
+	}
+	s := fmt.Sprintf("New producers rose from %s to %s between %s and %s.",
+		phrase.RateInWords(o.Before, ""), phrase.RateInWords(o.After, ""), phrase.ClockSeconds(o.Earliest), phrase.ClockSeconds(o.Latest))
+	if len(o.NewTopics) > 0 {
+		s += " New since then: " + phrase.List(o.NewTopics) + "."
+	}
+	return s
+}
+
+func lifeText(l *diagnose.StateLife) string {
+	switch {
+	case l.Bounded != "":
+		return l.Bounded
+	case l.Key == "":
+		return ""
+	}
+	s := fmt.Sprintf("The brokers keep an idle producer for %s (%s).", phrase.SpansInWords(l.Seconds, max(l.Seconds, l.Longest)), l.Key)
+	if l.Dynamic {
+		s += " You can change that without a restart."
+	}
+	if l.TrimmingHelps {
+		s += " Deleting its records also removes it."
+	}
+	if !strings.HasPrefix(l.Source, evidence.SourceConfigs) {
+		s += " That is the default, as the setting was not read."
+	}
+	return s
+}
+
+func restText(v *diagnose.Verdict) string {
+	h := v.Worst
+	switch {
+	case h == nil || h.RestMost <= 0 || v.Life.Bounded != "":
+		return ""
+	case h.RestLeast == h.RestMost:
+		return fmt.Sprintf("%s (%s).", phrase.Bytes(h.RestMost), h.RestSource)
+	}
+	return fmt.Sprintf("%s to %s (%s).", phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost), h.RestSource)
+}
+
+// moveText warns of a partition whose replay would take a tenth of the heap or more.
+func moveText(h *diagnose.Heap) string {
+	if h == nil || h.BombBytes <= cmp.Or(h.JudgedMax, h.HeapMax)/10 {
+		return ""
+	}
+	return fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", h.BombTopic, phrase.Bytes(h.BombBytes))
+}
+
+// findingNames say what the rules look for.
+var findingNames = map[string]string{
+	"H1": "producers are recreated", "H2": "idempotence is on", "H3": "entries live long", "H4": "no stable id",
+	"H4b": "new transactional ids", "H5": "dates in the future",
+}
+
+func findingTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "Findings"}
+	for i := range v.Horsemen {
+		h := &v.Horsemen[i]
+		text := h.Sentence
+		if h.Why != "" {
+			text = strings.TrimSpace(text + " (" + h.Why + ")")
+		}
+		status := strings.TrimSpace(string(h.Status) + " " + string(h.Confidence))
+		t.Rows = append(t.Rows, []string{h.ID + " " + cmp.Or(findingNames[h.ID], h.Name), status, text})
+	}
+	return t
+}
+
+// sampleTable has all suspects, also those that are too small to be called a leak.
+func sampleTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "What the records show", Head: []string{"Topic", "New producers", "Producers seen", "Batches each", "Entries", "Leak"}}
+	for i := range v.Suspects {
+		s := &v.Suspects[i]
+		entries, leak := count(s.Live), strings.ToLower(string(s.Confidence))
+		if s.Live < 0 && s.LiveBound >= 0 {
+			entries = "at most " + count(s.LiveBound)
+		}
+		if s.Minor {
+			leak = "too small"
+		}
+		seen := fmt.Sprintf("%s, %s new", count(s.Producers), count(s.Newborn))
+		t.Rows = append(t.Rows, []string{s.Name, rateCell(s, v.At), seen, phrase.Significant(s.BatchesMedian), entries, leak})
+	}
+	return t
+}
+
+func whoTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "Who may write there"}
+	for i := range v.Suspects {
+		for _, w := range v.Suspects[i].Who {
+			t.Rows = append(t.Rows, []string{v.Suspects[i].Name, string(w.Confidence), fmt.Sprintf("%s %s: %s (%s)", w.What, w.Name, w.Why, w.Source)})
+		}
+	}
+	return t
+}
+
+func leftoverTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "What the coordinators keep"}
+	for _, l := range v.Leftovers {
+		text := "The number is unknown."
+		if l.Basis != evidence.Unchecked {
+			text = fmt.Sprintf("%s (%s).", phrase.Count(l.Count), l.Basis)
+		}
+		if l.RateBasis != evidence.Unchecked {
+			text += fmt.Sprintf(" %s are new (%s).", phrase.RateInWords(l.PerSecond, ""), l.RateBasis)
+		}
+		text += fmt.Sprintf(" Each takes %s for %s (%s).", phrase.Bytes(l.BytesEach), phrase.SpanInWords(l.LifeSeconds), l.Key)
+		if l.How != "" {
+			text += " Method: " + l.How + "."
+		}
+		t.Rows = append(t.Rows, []string{capital(string(l.Kind)), text})
+	}
+	return t
+}
+
+// heapTable has a row for each broker, the fullest first. The bytes cover all that short-lived clients leave.
+func heapTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "Heap", Head: []string{"Broker", "Entries", "Leaked", "An hour", "Levels off at", "Heap", "Full in"}}
+	if v.Life.Bounded != "" {
+		return t
+	}
+	for i := range v.Heap {
+		h := &v.Heap[i]
+		rate, bytes, plateau := leaked(h)
+		entries, now, size, full := count(h.Entries), phrase.Bytes(bytes), unknown, unknown
+		if h.EntriesBound {
+			entries = "at most " + entries
+		}
+		if h.EntriesBound || h.EntryBytesBound {
+			now = "at most " + now
+		}
+		if h.HeapMax > 0 {
+			size, full = phrase.Bytes(h.HeapMax), fullCell(h.UntilFull, h.UntilFullMost)
+		}
+		t.Rows = append(t.Rows, []string{fmt.Sprint(h.Broker), entries, now, "+" + phrase.Bytes(rate*3600), phrase.Bytes(plateau), size, full})
+	}
+	return t
+}
+
+// leaked adds up the producer entries and the other parts of a heap. The rate is in bytes a second.
+func leaked(h *diagnose.Heap) (rate, bytes, plateau float64) {
+	rate, bytes, plateau = h.PerSecond*h.EntryBytes, h.Bytes, h.Plateau
+	for _, p := range h.Parts {
+		if p.Kind != evidence.ProducerEntries {
+			rate, bytes, plateau = rate+p.BytesPerSecond, bytes+p.Bytes, plateau+p.Plateau
+		}
+	}
+	return rate, bytes, plateau
+}
+
+// fullCell rounds to minutes, because a forecast is not known any better.
+func fullCell(soonest, latest float64) string {
+	minutes := func(seconds float64) float64 { return math.Max(math.Round(seconds/60), 1) * 60 }
+	switch {
+	case soonest < 0:
+		return "never"
+	case soonest == 0:
+		return "may be full now"
+	case latest < 0:
+		return phrase.SpanInWords(minutes(soonest)) + " or never"
+	}
+	return phrase.SpansInWords(minutes(soonest), minutes(max(soonest, latest)))
+}
+
+func sizeTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "For other heap sizes", Head: []string{"Heap", "Full in"}}
+	if v.Worst != nil && v.Life.Bounded == "" && slices.ContainsFunc(v.Worst.Sizes, func(z diagnose.HeapSize) bool { return z.UntilFull >= 0 }) {
+		for _, z := range v.Worst.Sizes {
+			t.Rows = append(t.Rows, []string{phrase.Bytes(z.HeapMax), fullCell(z.UntilFull, z.UntilFullMost)})
+		}
+	}
+	return t
+}
+
+func blindTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "Could not be seen"}
+	for _, b := range v.Blind {
+		text := strings.TrimSuffix(b.Why, ".") + "."
+		if b.Permission != "" {
+			text += " It needs " + b.Permission + "."
+		}
+		if b.Matters != "" {
+			text += " Without it: " + strings.TrimSuffix(b.Matters, ".") + "."
+		}
+		t.Rows = append(t.Rows, []string{b.Source, string(b.State), text})
+	}
+	return t
+}
+
+func ledgerTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "Ledger", Head: []string{"Figure", "Value", "From"}}
+	for _, n := range v.Ledger {
+		t.Rows = append(t.Rows, []string{n.Name, numberText(n), strings.TrimSuffix(n.Source+": "+n.How, ": ")})
+	}
+	return t
+}
+
+// numberText prints a number of the ledger in its own unit.
+func numberText(n diagnose.Number) string {
+	print := func(v float64) string {
+		switch n.Unit {
+		case "bytes":
+			return phrase.Bytes(v)
+		case "s":
+			return phrase.Span(v)
+		case "share":
+			return phrase.Percent(v)
+		case "":
+			return phrase.Count(v)
+		}
+		return phrase.Count(v) + " " + n.Unit
+	}
+	if n.Unit == "/s" {
+		return phrase.RateWithin(n.Value, n.Error)
+	}
+	if n.Error > 0 {
+		return print(n.Value) + " ± " + print(n.Error)
+	}
+	return print(n.Value)
+}

@@ -1,0 +1,111 @@
+package report
+
+import (
+	"slices"
+	"strings"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/phrase"
+)
+
+// Step is one numbered thing to do.
+type Step struct {
+	id      string // of the remedy
+	Number  int
+	Title   string
+	Text    []string // what it achieves, and its risk
+	Repairs Table    // the leak, the change, and the command that explains it
+	Command string
+	More    []Note // printed on request, or folded away
+}
+
+// Note is a labelled part of a step. It has one of its three texts.
+type Note struct {
+	Label               string
+	Text, Command, Code string
+}
+
+// addSteps sorts the remedies into the view. It returns the numbers of the steps that find applications, by leak.
+func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
+	finds, repairs := map[string]int{}, -1
+	var useless []string
+	out.NoHelp.Title = "What does not help"
+	for i := range v.Remedies {
+		switch r := &v.Remedies[i]; {
+		case r.Kind == diagnose.KindUseless:
+			out.NoHelp.Rows = append(out.NoHelp.Rows, []string{capital(r.Title), r.Why})
+			if r.Priority != "" {
+				useless = append(useless, r.Title)
+			}
+		case r.Priority == "":
+			out.Further = append(out.Further, stepOf(r))
+		case r.Kind == diagnose.KindRepair && r.Leak != "":
+			if repairs < 0 {
+				repairs, out.Steps = len(out.Steps), append(out.Steps, Step{})
+			}
+			out.Steps[repairs].addRepair(r)
+		default:
+			if out.Steps = append(out.Steps, stepOf(r)); r.Kind == diagnose.KindWho {
+				finds[r.Leak] = len(out.Steps)
+			}
+		}
+	}
+	for i := range out.Steps {
+		out.Steps[i].Number = i + 1
+	}
+	for i := range out.Further {
+		out.Further[i].Number = len(out.Steps) + i + 1
+	}
+	if len(useless) == 1 {
+		out.Useless = capital(useless[0]) + " does not help."
+	} else if len(useless) > 1 {
+		out.Useless = capital(phrase.List(useless)) + " do not help."
+	}
+	out.FurtherNotes = furtherNotes(v)
+	return finds
+}
+
+func stepOf(r *diagnose.Remedy) Step {
+	s, check := Step{id: r.ID, Title: r.Title, Command: r.Command}, r.Check
+	if r.Priority == diagnose.Now {
+		s.Title = "NOW: " + uncapital(r.Title)
+	}
+	if r.Effect != "" {
+		s.Text = append(s.Text, r.Effect)
+	}
+	if r.Risk != "" {
+		s.Text = append(s.Text, "Risk: "+uncapital(r.Risk))
+	}
+	if s.Command == "" {
+		s.Command, check = check, ""
+	}
+	s.note(Note{Label: "Why", Text: r.Why}, Note{Label: "In the application", Code: r.Code}, Note{Label: "Undo", Command: r.Undo}, Note{Label: "Check", Command: check})
+	return s
+}
+
+// addRepair adds a row to the one step that has all repairs.
+func (s *Step) addRepair(r *diagnose.Remedy) {
+	s.Title = "Have the owners repair the applications."
+	if s.Repairs.Rows == nil {
+		s.Title = "Have the owner repair the application."
+	}
+	s.Repairs.Rows = append(s.Repairs.Rows, []string{r.Leak, r.Effect, r.Command})
+	s.note(Note{Label: r.Leak, Text: strings.TrimSpace(r.Title + " " + r.Why)}, Note{Label: "Risk", Text: r.Risk}, Note{Label: "In the application", Code: r.Code})
+}
+
+// note adds the notes that are not empty.
+func (s *Step) note(notes ...Note) {
+	s.More = append(s.More, slices.DeleteFunc(notes, func(n Note) bool { return n.Text+n.Command+n.Code == "" })...)
+}
+
+func furtherNotes(v *diagnose.Verdict) (notes []string) {
+	has := func(is func(diagnose.Remedy) bool) bool { return slices.ContainsFunc(v.Remedies, is) }
+	if has(func(r diagnose.Remedy) bool { return strings.Contains(r.Command, "ottla kafka-") }) {
+		notes = append(notes, "To use Kafka's own scripts (2.6 and later), remove the word ottla before their names.")
+	}
+	confirmed := slices.ContainsFunc(v.Suspects, func(t diagnose.Topic) bool { return t.Confidence == diagnose.Confirmed && !t.Minor })
+	if confirmed && v.Level != diagnose.Healthy && !has(func(r diagnose.Remedy) bool { return r.Priority == diagnose.Requested }) {
+		notes = append(notes, "Blocking or deleting a topic loses records. --remedies-for TOPIC prints those commands.")
+	}
+	return notes
+}

@@ -1,0 +1,190 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/investigate/phrase"
+)
+
+// View is a report in words, in the order of its parts. The terminal, Markdown, HTML and the console all print a View,
+// and choose no words of their own but headings and hints. Its texts hold names that others chose, and are not escaped.
+type View struct {
+	Word     string         // "STORM"
+	Level    diagnose.Level // for the colour of Word
+	Sentence string
+	Details  []string
+	Leaks    Table
+	Holding  string
+	Steps    []Step
+	Useless  string  // a sentence on what does not help
+	Tables   []Table // other findings, and how certain the verdict is
+	Footer   string
+
+	// The other parts are printed on request, or folded away.
+	Further      []Step
+	NoHelp       Table
+	FurtherNotes []string
+	Evidence     []Table
+}
+
+// Table is a table with its title. It may have no head.
+type Table struct {
+	Title string
+	Head  []string
+	Rows  [][]string
+	// Details marks a table of Files that always belongs to the evidence. The others stand in for a table of leaks.
+	Details bool
+}
+
+// NewView returns the report on a live cluster.
+func NewView(v *diagnose.Verdict) *View { return newView(v, Files{}) }
+
+func newView(v *diagnose.Verdict, files Files) *View {
+	out := &View{
+		Word: strings.ToUpper(string(v.Level)), Level: v.Level, Sentence: Sentence(v), Details: v.Details, Holding: v.Holding,
+		Footer: footer(v, files),
+	}
+	out.Leaks = leakTable(v, out.addSteps(v))
+	blind := blindTable(v)
+	out.Evidence = evidenceTables(v, files)
+	out.Tables = []Table{alsoFound(v, files)}
+	for _, t := range files.Tables {
+		if t.Details || len(out.Leaks.Rows) > 0 {
+			out.Evidence = append(out.Evidence, t)
+		} else {
+			out.Tables = append(out.Tables, t)
+		}
+	}
+	out.Tables = append(out.Tables, certaintyTable(v))
+	if v.Level == diagnose.Inconclusive { // what would make it conclusive is then the advice
+		out.Tables = append(out.Tables, blind)
+	} else {
+		out.Evidence = append(out.Evidence, blind)
+	}
+	empty := func(t Table) bool { return len(t.Rows) == 0 }
+	out.Tables, out.Evidence = slices.DeleteFunc(out.Tables, empty), slices.DeleteFunc(append(out.Evidence, ledgerTable(v)), empty)
+	return out
+}
+
+// Sentence returns the verdict's sentence without the level that begins it.
+func Sentence(v *diagnose.Verdict) string {
+	head, rest, found := strings.Cut(v.Sentence, ": ")
+	if found && strings.EqualFold(head, string(v.Level)) {
+		return rest
+	}
+	return v.Sentence
+}
+
+// alsoFound lists the causes that were found and are not in the table of leaks. The tables of files have their own.
+func alsoFound(v *diagnose.Verdict, files Files) Table {
+	t := Table{Title: "Also found"}
+	for _, o := range v.Others {
+		shown := slices.ContainsFunc(v.Leftovers, func(l diagnose.Leftover) bool { return l.Leaks && strings.HasPrefix(o.Name, string(l.Kind)) })
+		if (o.Status == diagnose.Found || o.Status == diagnose.Half) && !shown && files.Facts == nil {
+			t.Rows = append(t.Rows, []string{capital(o.Name), o.Why})
+		}
+	}
+	return t
+}
+
+func certaintyTable(v *diagnose.Verdict) Table {
+	t := Table{Title: "How certain this is"}
+	for i, c := range v.Certainty {
+		basis := capital(string(c.Basis))
+		if i > 0 && v.Certainty[i-1].Basis == c.Basis {
+			basis = ""
+		}
+		t.Rows = append(t.Rows, []string{basis, c.What})
+	}
+	var denied []string
+	for _, b := range v.Blind {
+		if b.State == evidence.Denied {
+			denied = append(denied, b.Source)
+		}
+	}
+	if denied != nil {
+		t.Rows = append(t.Rows, []string{"Denied", "the requests for " + phrase.List(denied) + ". --dry-run lists the permissions."})
+	}
+	return t
+}
+
+func footer(v *diagnose.Verdict, files Files) string {
+	if len(files.Facts) > 0 {
+		return capital(files.Facts[0][0]) + ": " + files.Facts[0][1] + "."
+	}
+	product := string(v.Cluster.Vendor)
+	switch v.Cluster.Vendor {
+	case evidence.VendorKafka:
+		product = "Kafka " + v.Version
+	case evidence.VendorOttla:
+		product = "Ottla"
+	default:
+		product = capital(cmp.Or(product, "an unknown product")) + " with the APIs of Kafka " + v.Version
+	}
+	all, answered := v.Brokers, v.Brokers
+	for _, m := range v.Missing {
+		if m.Down { // it is not among the listed brokers
+			all++
+		} else {
+			answered--
+		}
+	}
+	return fmt.Sprintf("%s, %d of %s answered, %s. Scanned %s.", product, answered, plural(all, "broker"), plural(v.Topics, "topic"), phrase.Clock(v.At))
+}
+
+// fixLevels has the colour for each exit code of a verified fix.
+var fixLevels = map[int]diagnose.Level{0: diagnose.Healthy, 1: diagnose.Armed, 2: diagnose.Storm, 3: diagnose.Inconclusive}
+
+// fixView returns the report of --verify-fix.
+func fixView(f *diagnose.Fix) *View {
+	_, sentence, _ := strings.Cut(f.Sentence, ": ")
+	out := &View{Word: f.Word, Level: fixLevels[f.Exit], Sentence: cmp.Or(sentence, f.Sentence), Details: f.Details}
+	out.Leaks.Head = []string{"", "before", "after", ""}
+	for _, r := range f.Rows {
+		out.Leaks.Rows = append(out.Leaks.Rows, []string{r.Name, r.Before, r.After, r.Note})
+	}
+	if len(f.Points) == 0 {
+		return out
+	}
+	last := f.Points[len(f.Points)-1].At
+	out.Leaks.Head[1], out.Leaks.Head[2] = phrase.Moment(f.Points[0].At, last), phrase.Moment(last, last)
+	readings := Table{Title: "Readings", Head: []string{"scanned", "entries", "predicted at most", "new producers", "from"}}
+	for _, p := range f.Points {
+		readings.Rows = append(readings.Rows, []string{phrase.ClockSeconds(p.At), count(p.Entries), count(p.Predicted), phrase.Rate(p.Births), p.Source})
+	}
+	out.Evidence = []Table{readings}
+	if f.Done.After(last) {
+		out.Holding = "If nothing changes, the last leaked entry expires at " + phrase.Moment(f.Done, last) + "."
+	}
+	return out
+}
+
+func count(n int64) string {
+	if n < 0 {
+		return unknown
+	}
+	return phrase.Count(float64(n))
+}
+
+const unknown = "unknown"
+
+func plural(n int, noun string) string { return phrase.Plural(float64(n), noun, noun+"s") }
+
+// capital is for words of this program, never for a name.
+func capital(s string) string {
+	if s == "" {
+		return ""
+	}
+	return strings.ToUpper(s[:1]) + s[1:]
+}
+
+// uncapital lets a sentence follow a colon.
+func uncapital(s string) string {
+	n := min(len(s), 1)
+	return strings.ToLower(s[:n]) + s[n:]
+}
