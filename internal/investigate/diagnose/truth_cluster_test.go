@@ -1,0 +1,307 @@
+package diagnose_test
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// This file models a Kafka cluster down to single batches. It shares no code and no constant with the rules. Batches are
+// computed when they are read, so a log can hold millions of them. Times are seconds after the start of the first scan.
+
+const (
+	minute  = 60.0
+	hour    = 60 * minute
+	day     = 24 * hour
+	forever = 1e9
+
+	mib = 1 << 20
+
+	// What Kafka 4.3 keeps on its heap, in bytes.
+	entryBytes, furtherBatchBytes = 264, 40
+	transactionalIDBytes          = 340
+	groupBytes                    = 1370
+
+	expiryCheck = 10 * minute // the interval at which brokers remove expired entries
+	idsLife     = 7 * day     // of an idle transactional id, and of an empty group
+)
+
+func instant(t float64) time.Time {
+	return time.Date(2026, 11, 7, 12, 0, 0, 0, time.UTC).Add(time.Duration(t * 1e9))
+}
+
+func millis(t float64) int64 { return instant(0).UnixMilli() + int64(math.Floor(t*1000)) }
+
+// noise maps its arguments to a number in [0, 1), with the finalizer of SplitMix64.
+func noise(seed uint64, k int64) float64 {
+	z := seed + uint64(k)*0x9e3779b97f4a7c15
+	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
+	z = (z ^ z>>27) * 0x94d049bb133111eb
+	return float64((z^z>>31)>>11) / (1 << 53)
+}
+
+// series is a sequence of similar clients. One starts at a random time in each gap between from and until.
+type series struct {
+	seed             uint64
+	from, until, gap float64
+	// Each client writes batches batches, every seconds apart, to each of spread of the first width partitions.
+	batches       int64
+	every         float64
+	width, spread int64
+	transactional bool    // each client has its own transactional id, and commits each batch
+	halt          float64 // nothing is written from this time on
+	leak          bool
+}
+
+func (s *series) start(k int64) float64 { return s.from + (float64(k)+noise(s.seed, k))*s.gap }
+func (s *series) life() float64         { return float64(s.batches-1) * s.every }
+
+// started returns the number of clients that started before t.
+func (s *series) started(t float64) int64 {
+	t = min(t, s.until, s.halt)
+	if t <= s.from {
+		return 0
+	}
+	k := int64((t - s.from) / s.gap)
+	if s.start(k) < t {
+		k++
+	}
+	return k
+}
+
+func (s *series) writesTo(k, partition int64) bool {
+	first := k + int64(noise(^s.seed, k/s.width)*float64(s.width))
+	return partition < s.width && (first+partition)%s.width < s.spread
+}
+
+// writers returns how many of the first n clients write to the partition.
+func (s *series) writers(n, partition int64) int64 {
+	if partition >= s.width {
+		return 0
+	}
+	count := n / s.width * s.spread
+	for k := n - n%s.width; k < n; k++ {
+		if s.writesTo(k, partition) {
+			count++
+		}
+	}
+	return count
+}
+
+// written returns how many batches client k wrote to each of its partitions before t.
+func (s *series) written(k int64, t float64) int64 {
+	return max(min(int64(math.Ceil((min(t, s.halt)-s.start(k))/s.every)), s.batches), 0)
+}
+
+// offsetsEach is the number of offsets that a batch takes, with its commit marker.
+func (s *series) offsetsEach() int64 {
+	if s.transactional {
+		return 2
+	}
+	return 1
+}
+
+// holding returns the number of entries in the partition at t, if those that were last used before cut have expired.
+func (s *series) holding(partition int64, cut, t float64) int64 {
+	return s.writers(s.started(t), partition) - s.writers(s.started(min(cut-s.life(), t)), partition)
+}
+
+// batch is the nth batch of a client in one partition.
+type batch struct {
+	*series
+	at        float64
+	client, n int64
+}
+
+type topic struct {
+	name       string
+	replicas   [][]int32 // by partition
+	series     []*series
+	batchBytes int64
+	restarting bool // many of its long-lived producers were replaced within the last hour
+}
+
+// leak returns the latest series that leaks, or nil if the topic is healthy.
+func (t *topic) leak() *series {
+	for _, s := range slices.Backward(t.series) {
+		if s.leak {
+			return s
+		}
+	}
+	return nil
+}
+
+// end returns the partition's end offset at a time.
+func (t *topic) end(partition int64, at float64) (offset int64) {
+	for _, s := range t.series {
+		done := s.started(min(at, s.halt) - s.life())
+		n := s.writers(done, partition) * s.batches
+		for k, all := done, s.started(at); k < all; k++ {
+			if s.writesTo(k, partition) {
+				n += s.written(k, at)
+			}
+		}
+		offset += n * s.offsetsEach()
+	}
+	return offset
+}
+
+// timeOf returns a time just before the offset was written, or now if it was not written yet.
+func (t *topic) timeOf(partition, offset int64, now float64) float64 {
+	low, high := -100*day, now
+	for high-low > 1e-4 {
+		if mid := (low + high) / 2; t.end(partition, mid) <= offset {
+			low = mid
+		} else {
+			high = mid
+		}
+	}
+	return low
+}
+
+// read returns the batches from about offset from to about offset to, and the offset of the first one.
+func (t *topic) read(partition, from, to int64, now float64) (first int64, out []batch) {
+	since, until := t.timeOf(partition, from, now), now
+	if to < t.end(partition, now) {
+		until = t.timeOf(partition, to, now)
+	}
+	for _, s := range t.series {
+		for k, all := s.started(min(since, s.halt)-s.life()), s.started(until); k < all; k++ {
+			if !s.writesTo(k, partition) {
+				continue
+			}
+			for n, last := s.written(k, since), s.written(k, until); n < last; n++ {
+				out = append(out, batch{s, s.start(k) + float64(n)*s.every, k, n})
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b batch) int { return cmp.Compare(a.at, b.at) })
+	return t.end(partition, since), out
+}
+
+type cluster struct {
+	seed    uint64
+	brokers int32
+	topics  []*topic
+	groups  []*series // each client is a consumer group
+
+	heap, cleanerBuffer float64
+	rest                float64 // the bytes on each heap that no client left there
+	widened             bool    // partitions were added lately
+	metrics             bool    // the scan is given the brokers' metrics
+
+	expiration  float64 // producer.id.expiration.ms, in seconds
+	shortenedAt float64 // when it was set to ten minutes
+}
+
+func (c *cluster) expirationAt(t float64) float64 {
+	if t >= c.shortenedAt {
+		return 10 * minute
+	}
+	return c.expiration
+}
+
+// cut returns the time before which idle producers have been removed at t.
+func (c *cluster) cut(t float64) float64 {
+	phase := noise(c.seed, 0) * expiryCheck
+	check := math.Floor((t-phase)/expiryCheck)*expiryCheck + phase
+	return check - c.expirationAt(check)
+}
+
+// entries returns the number and size of a topic's producer entries on a broker.
+func (c *cluster) entries(t *topic, broker int32, at float64) (n, bytes float64) {
+	for p, replicas := range t.replicas {
+		if !slices.Contains(replicas, broker) {
+			continue
+		}
+		for _, s := range t.series {
+			held := float64(s.holding(int64(p), c.cut(at), at))
+			n += held
+			bytes += held * float64(entryBytes+furtherBatchBytes*(min(s.batches, 5)-1))
+		}
+	}
+	return n, bytes
+}
+
+// kept returns the number of transactional ids or groups that the series have left at t.
+func kept(all []*series, t float64) (n float64) {
+	for _, s := range all {
+		n += float64(s.started(t) - s.started(t-idsLife-s.life()))
+	}
+	return n
+}
+
+func transactional(topics ...*topic) (out []*series) {
+	for _, t := range topics {
+		for _, s := range t.series {
+			if s.transactional {
+				out = append(out, s)
+			}
+		}
+	}
+	return out
+}
+
+// topicBytes returns what the clients of a topic take on a broker's heap. Coordinators are spread evenly.
+func (c *cluster) topicBytes(t *topic, broker int32, at float64) float64 {
+	_, bytes := c.entries(t, broker, at)
+	return bytes + kept(transactional(t), at)*transactionalIDBytes/float64(c.brokers)
+}
+
+// used returns the live bytes on a broker's heap.
+func (c *cluster) used(broker int32, at float64) float64 {
+	bytes := c.rest + kept(c.groups, at)*groupBytes/float64(c.brokers)
+	for _, t := range c.topics {
+		bytes += c.topicBytes(t, broker, at)
+	}
+	return bytes
+}
+
+func (c *cluster) fullest(at float64) (bytes float64) {
+	for b := range c.brokers {
+		bytes = max(bytes, c.used(b, at))
+	}
+	return bytes
+}
+
+// timeLeft returns the seconds from now until the first broker runs out of memory, within 5 %. It returns forever if all
+// survive the next week.
+func (c *cluster) timeLeft(now float64) float64 {
+	for left := minute; left < 7*day; left *= 1.05 {
+		if c.fullest(now+left) >= c.heap {
+			return left
+		}
+	}
+	return forever
+}
+
+// leaks returns the latest series of each leak. The leak of consumer groups has no topic, and is listed under "".
+func (c *cluster) leaks() map[string]*series {
+	out := map[string]*series{}
+	for _, t := range append(slices.Clone(c.topics), &topic{series: c.groups}) {
+		if s := t.leak(); s != nil {
+			out[t.name] = s
+		}
+	}
+	return out
+}
+
+// clone returns a copy whose series and topics can be changed.
+func (c *cluster) clone() *cluster {
+	copies := func(all []*series) (out []*series) {
+		for _, s := range all {
+			copied := *s
+			out = append(out, &copied)
+		}
+		return out
+	}
+	out := *c
+	out.groups, out.topics = copies(c.groups), nil
+	for _, t := range c.topics {
+		copied := *t
+		copied.series, copied.replicas = copies(t.series), slices.Clone(t.replicas)
+		out.topics = append(out.topics, &copied)
+	}
+	return &out
+}

@@ -1,0 +1,189 @@
+package diagnose_test
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"ottla/internal/investigate/evidence"
+)
+
+// This file draws random clusters, and the things that can happen to them and to their scans.
+
+type generator struct {
+	*rand.Rand
+	*cluster
+}
+
+func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
+
+// between returns a number whose logarithm is evenly distributed.
+func between(r *rand.Rand, low, high float64) float64 { return low * math.Pow(high/low, r.Float64()) }
+
+// place appends the replicas of n partitions, which go round the brokers from first.
+func place(replicas [][]int32, n int, factor, brokers, first int32) [][]int32 {
+	for range n {
+		var these []int32
+		for r := range factor {
+			these = append(these, (first+int32(len(replicas))+r)%brokers)
+		}
+		replicas = append(replicas, these)
+	}
+	return replicas
+}
+
+// generate returns a cluster with healthy applications. The bits of the seed choose its leaks, so eight seeds in a row
+// have every combination of the three kinds. No broker has run out of memory yet.
+func generate(seed uint64) *cluster {
+	for r := rand.New(rand.NewPCG(seed, 1)); ; {
+		g := generator{r, &cluster{
+			seed: r.Uint64(), brokers: 1 + r.Int32N(6), heap: pick(r, 200.0, 512, 1024, 6144) * mib, cleanerBuffer: 128 * mib,
+			expiration: pick(r, hour, day, day, day, 7*day), shortenedAt: forever, metrics: r.IntN(4) == 0,
+		}}
+		if g.heap < 512*mib {
+			g.cleanerBuffer = 16 * mib
+		}
+		g.rest = g.cleanerBuffer + 38*mib + r.Float64()*0.2*g.heap
+		g.addHealthy()
+		if seed&1 != 0 {
+			g.addLeak("mail-outbox", between(r, 2, 300), false)
+			if r.IntN(3) == 0 {
+				g.addLeak("audit-trail", between(r, 2, 30), false)
+			}
+		}
+		if seed&2 != 0 {
+			g.addLeak("invoices", between(r, 2, 50), true)
+		}
+		if seed&4 != 0 {
+			g.groups = []*series{g.clients(-between(r, 20*minute, 3*day), 1/between(r, 1, 20))}
+			g.groups[0].leak = true
+		}
+		if g.fullest(hour) < 0.85*g.heap {
+			return g.cluster
+		}
+	}
+}
+
+func (g generator) addTopic(name string) *topic {
+	t := &topic{name: name, batchBytes: pick[int64](g.Rand, 128, 256, 1024)}
+	t.replicas = place(nil, 1+g.IntN(6), min(pick[int32](g.Rand, 1, 2, 3, 3, 3), g.brokers), g.brokers, g.Int32N(g.brokers))
+	g.topics = append(g.topics, t)
+	return t
+}
+
+func (g generator) clients(from, gap float64) *series {
+	return &series{seed: g.Uint64(), from: from, until: forever, gap: gap, batches: 1, every: 0.01, width: 1, spread: 1, halt: forever}
+}
+
+// addInstances adds n long-lived producers that start gap seconds apart, and write to all partitions.
+func (g generator) addInstances(t *topic, n int, from, gap float64) *series {
+	s := g.clients(from, gap)
+	s.until, s.batches, s.every = from+float64(n)*gap, forever, between(g.Rand, 0.5, 10)
+	s.width, s.spread = int64(len(t.replicas)), int64(len(t.replicas))
+	t.series = append(t.series, s)
+	return s
+}
+
+func (g generator) addHealthy() {
+	g.addInstances(g.addTopic("payments"), 1+g.IntN(8), -between(g.Rand, hour, 20*day), 1)
+	if g.IntN(2) == 0 {
+		g.addInstances(g.addTopic("bookings"), 1+g.IntN(8), -between(g.Rand, hour, 20*day), 1).transactional = true
+	}
+	if g.IntN(2) == 0 { // a rolling restart, which may still be in progress
+		t, n, gap, at := g.addTopic("telemetry"), 3+g.IntN(60), between(g.Rand, 1, 10), -between(g.Rand, 30, hour)
+		old := g.addInstances(t, n, at-between(g.Rand, hour, 5*day), gap)
+		old.batches = int64((at - old.from) / old.every)
+		g.addInstances(t, n, at, gap)
+		t.restarting = true
+	}
+	if g.IntN(3) > 0 { // short jobs; one that writes only a few batches cannot be told from a slow leak
+		t, jobs := g.addTopic("exports"), g.clients(-between(g.Rand, 2*minute, 5*day), between(g.Rand, 10, 300))
+		jobs.batches, jobs.every, jobs.width = pick[int64](g.Rand, 8, 30, 100), between(g.Rand, 0.01, 0.3), int64(len(t.replicas))
+		t.series = append(t.series, jobs)
+	}
+}
+
+func (g generator) addLeak(name string, perSecond float64, transactional bool) {
+	t, s := g.addTopic(name), g.clients(-between(g.Rand, 20*minute, 3*day), 1/perSecond)
+	s.leak, s.transactional, s.width = true, transactional, int64(len(t.replicas))
+	if !transactional {
+		s.batches, s.spread = pick[int64](g.Rand, 1, 1, 3), min(pick[int64](g.Rand, 1, 1, 2), s.width)
+	}
+	if g.IntN(3) == 0 { // the topic also has healthy writers
+		g.addInstances(t, 1+g.IntN(3), s.from-between(g.Rand, hour, 5*day), 1)
+	}
+	t.series = append(t.series, s)
+}
+
+// stop ends the leaks that chosen accepts. Some applications are repaired, and continue with one producer.
+func stop(r *rand.Rand, c *cluster, at float64, chosen func(name string) bool) *cluster {
+	g := generator{r, c.clone()}
+	for _, t := range append(slices.Clone(g.topics), &topic{series: g.groups}) {
+		if s := t.leak(); s != nil && chosen(t.name) {
+			s.until = max(at, s.from+10*minute)
+			if t.name != "" && r.IntN(2) == 0 {
+				g.addInstances(t, 1, s.until, 1).transactional = s.transactional
+			}
+		}
+	}
+	return g.cluster
+}
+
+// addPartitions gives each leaking topic more partitions, which its leak then uses.
+func addPartitions(r *rand.Rand, c *cluster, at float64) *cluster {
+	c = c.clone()
+	c.widened = true
+	for _, t := range c.topics {
+		if old := t.leak(); old != nil {
+			t.replicas = place(t.replicas, 1+r.IntN(6), int32(len(t.replicas[0])), c.brokers, t.replicas[0][0])
+			wider := *old
+			old.until, wider.from, wider.width = at, at, int64(len(t.replicas))
+			t.series = append(t.series, &wider)
+		}
+	}
+	return c
+}
+
+// stall stops all writes that wait for a frozen broker. The applications are not repaired, and continue when it is back.
+func stall(c *cluster, l loss) *cluster {
+	c = c.clone()
+	for _, t := range append(slices.Clone(c.topics), &topic{series: c.groups, replicas: [][]int32{l.missing}}) {
+		if slices.ContainsFunc(t.replicas, func(replicas []int32) bool { return slices.Contains(replicas, l.missing[0]) }) {
+			for _, s := range t.series {
+				s.halt = l.failedAt
+			}
+		}
+	}
+	return c
+}
+
+// stalled names the loss whose cluster must go through stall.
+const stalled = "a frozen broker stalls writes"
+
+// losses returns one loss of each kind for a scan at now.
+func losses(r *rand.Rand, c *cluster, now float64) []loss {
+	state := func() evidence.State { return pick(r, evidence.Denied, evidence.Failed, evidence.Skipped) }
+	sources := []string{
+		evidence.SourceConfigs, evidence.SourceOffsets, evidence.SourceCounter, evidence.SourceTails, evidence.SourceClock,
+		evidence.SourceSets, evidence.SourceTransactions, evidence.SourceGroups, evidence.SourceCoordinators,
+	}
+	several := []string{pick(r, sources...), pick(r, sources...), pick(r, sources...)}
+	out := []loss{
+		{name: "no second round", oneRound: true},
+		{name: "no heap size", noHeap: true},
+		{name: "some tails fail", tails: pick(r, 0.3, 0.7)},
+		{name: "some sets fail", sets: 0.5},
+		{name: "a topic cannot be read", topic: c.topics[len(c.topics)-1].name},
+		{name: fmt.Sprint("no ", several), sources: several, state: state()},
+	}
+	for _, source := range sources {
+		out = append(out, loss{name: "no " + source, sources: []string{source}, state: state()})
+	}
+	for _, name := range []string{"a broker is down", "a broker is frozen", stalled} {
+		if c.brokers > 1 {
+			out = append(out, loss{name: name, missing: []int32{r.Int32N(c.brokers)}, down: name == "a broker is down", failedAt: now - between(r, 5, 5*minute)})
+		}
+	}
+	return out
+}

@@ -1,0 +1,473 @@
+package diagnose_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+)
+
+// This file scans a modelled cluster as package collect scans a real one, with the same limits.
+
+const (
+	interval  = 20.0 // seconds between the two rounds
+	tailBytes = 64 << 10
+	pastBytes = 32 << 10
+	setMax    = 250_000
+	idsBlock  = 1000
+)
+
+// loss is the evidence that a scan does not get. The zero value is a complete scan.
+type loss struct {
+	name string
+	// missing are the brokers that failed at failedAt. If they are down, they are fenced and others lead their partitions.
+	// Otherwise they are frozen, and still listed.
+	missing  []int32
+	down     bool
+	failedAt float64
+
+	sources  []string // that give nothing, and end in state
+	state    evidence.State
+	oneRound bool // the scan is interrupted between the rounds
+	noHeap   bool // the heap's size is not given
+	// tails and sets are the shares of the partitions for which these reads fail. No read of topic succeeds.
+	tails, sets float64
+	topic       string
+}
+
+type scanner struct {
+	*cluster
+	loss
+	scan            *evidence.Scan
+	now, firstRound float64
+	// partly has the sources that lack a part, with the reason.
+	partly map[string]string
+}
+
+func (c *cluster) scan(at float64, l loss) *evidence.Scan {
+	s := &scanner{cluster: c, loss: l, now: at, partly: map[string]string{}, scan: &evidence.Scan{
+		Schema: evidence.SchemaVersion, Started: instant(at), Bootstrap: []string{"kafka:9092"}, Interrupted: l.oneRound,
+		Cluster: evidence.Cluster{ID: "model", Vendor: evidence.VendorKafka, VersionLeast: "4.3", TransactionVersion: 2},
+	}}
+	if !l.noHeap {
+		s.scan.Given.HeapBytes = int64(c.heap)
+	}
+	s.run(evidence.SourceAPIVersions, func() {})
+	s.run(evidence.SourceMetadata, s.metadata)
+	s.run(evidence.SourceConfigs, s.configs)
+	s.run(evidence.SourceOffsets, s.offsets)
+	s.run(evidence.SourceCounter, s.counter)
+	s.run(evidence.SourceTails, s.firstTails)
+	s.run(evidence.SourceClock, s.clock)
+	s.run(evidence.SourceSets, s.producerSets)
+	s.run(evidence.SourceTransactions, s.transactions)
+	s.run(evidence.SourceGroups, func() { s.scan.Groups = &evidence.GroupsSeen{} })
+	if c.metrics {
+		s.run(evidence.SourceMetrics, s.brokerMetrics)
+	}
+	if l.oneRound {
+		s.partly[evidence.SourceCounter] = "there was no second reading"
+		s.partly[evidence.SourceTails] = "there was no second reading"
+	} else {
+		s.now += interval
+		s.run(evidence.SourceCounter, s.counter)
+		s.run(evidence.SourceTails, s.secondTails)
+	}
+	s.run(evidence.SourceCoordinators, func() { s.tallies(at) })
+	for i := range s.scan.Sources {
+		if line := &s.scan.Sources[i]; line.State == evidence.Seen && s.partly[line.Name] != "" {
+			line.State, line.Why = evidence.Partly, s.partly[line.Name]
+		}
+	}
+	s.scan.Ended = instant(s.now)
+	return s.scan
+}
+
+func (s *scanner) has(source string) bool { return !slices.Contains(s.sources, source) }
+
+func (s *scanner) run(source string, read func()) {
+	line := evidence.Source{Name: source, State: s.state, Why: "taken away"}
+	if s.has(source) {
+		line = evidence.Source{Name: source, State: evidence.Seen}
+		read()
+		s.now += 0.1
+	}
+	if s.scan.Source(source) == nil {
+		s.scan.Sources = append(s.scan.Sources, line)
+	}
+}
+
+func (s *scanner) answers(broker int32) bool {
+	return broker >= 0 && !slices.Contains(s.missing, broker)
+}
+
+func (s *scanner) metadata() {
+	for b := range s.brokers {
+		switch {
+		case s.answers(b):
+			s.scan.Brokers = append(s.scan.Brokers, evidence.Broker{ID: b, Answered: true})
+		case !s.down:
+			s.scan.Brokers = append(s.scan.Brokers, evidence.Broker{ID: b, Error: "no answer within 15s"})
+			s.partly[evidence.SourceAPIVersions] = "1 not answered"
+		}
+	}
+	add := func(name string, internal bool, all [][]int32) {
+		s.scan.Topics = append(s.scan.Topics, evidence.Topic{Name: name, Internal: internal})
+		for i, replicas := range all {
+			p := evidence.Partition{Topic: name, Index: int32(i), Leader: -1, Replicas: replicas, Start: -1, End: -1, Since: -1}
+			if j := slices.IndexFunc(replicas, func(b int32) bool { return !s.down || s.answers(b) }); j >= 0 {
+				p.Leader = replicas[j]
+			} else {
+				p.Error, s.partly[evidence.SourceMetadata] = "LEADER_NOT_AVAILABLE", "partitions have no leader"
+			}
+			s.scan.Partitions = append(s.scan.Partitions, p)
+		}
+	}
+	for _, t := range s.topics {
+		add(t.name, false, t.replicas)
+	}
+	coordinators := place(nil, 60, min(s.brokers, 3), s.brokers, 0)
+	add("__consumer_offsets", true, coordinators)
+	if len(transactional(s.topics...)) > 0 {
+		add("__transaction_state", true, coordinators)
+	}
+}
+
+func (s *scanner) configs() {
+	value := func(n float64) evidence.Value { return evidence.Value{Value: fmt.Sprint(int64(n)), Source: "static"} }
+	for i := range s.scan.Brokers {
+		if b := &s.scan.Brokers[i]; b.Answered {
+			b.Configs = map[string]evidence.Value{
+				"producer.id.expiration.ms": value(s.expirationAt(s.now) * 1000), "transactional.id.expiration.ms": value(idsLife * 1000),
+				"offsets.retention.minutes": value(idsLife / minute), "log.cleaner.dedupe.buffer.size": value(s.cleanerBuffer),
+			}
+		}
+	}
+	for i := range s.scan.Topics {
+		s.scan.Topics[i].Configs = map[string]evidence.Value{"cleanup.policy": {Value: "delete"}, "retention.ms": value(-1)}
+	}
+}
+
+// each calls read for the partitions of applications whose leader answers, except for a share of them.
+func (s *scanner) each(source string, except float64, read func(t *topic, p *evidence.Partition, index int64)) {
+	for i := range s.scan.Partitions {
+		p := &s.scan.Partitions[i]
+		j := slices.IndexFunc(s.topics, func(t *topic) bool { return t.name == p.Topic })
+		switch {
+		case j < 0 || p.Leader < 0:
+		case !s.answers(p.Leader), source != evidence.SourceOffsets && p.Topic == s.topic, noise(s.seed+uint64(s.now), int64(i)) < except:
+			s.partly[source] = "not answered"
+		default:
+			read(s.topics[j], p, int64(p.Index))
+		}
+	}
+}
+
+func (s *scanner) offsets() {
+	since := s.now - diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.scan.Given).Stay().Seconds()
+	s.each(evidence.SourceOffsets, 0, func(t *topic, p *evidence.Partition, index int64) {
+		p.Start, p.End, p.Since = 0, t.end(index, s.now), t.end(index, since)
+		if seen := &s.scan.Topics[slices.Index(s.topics, t)]; seen.FirstTime == 0 && p.End > 0 {
+			seen.FirstTime = millis(t.timeOf(index, 0, s.now))
+		}
+	})
+	for i := range s.scan.Partitions {
+		if p := &s.scan.Partitions[i]; p.Leader >= 0 && !s.answers(p.Leader) {
+			p.Error = "the broker did not answer"
+		}
+	}
+}
+
+// clients returns the number of producers that started before t.
+func (s *scanner) clients(t float64) (n int64) {
+	for _, topic := range s.topics {
+		for _, series := range topic.series {
+			n += series.started(t)
+		}
+	}
+	return n
+}
+
+// id returns the producer id that a broker hands out at t, when n producers have started. Producers ask the brokers that
+// are up in turn; a negative broker means the one whose turn it is. Each broker takes its ids from its own blocks.
+func (s *scanner) id(broker int32, n int64, t float64) int64 {
+	var up []int32
+	for b := range s.brokers {
+		if t < s.failedAt || s.answers(b) {
+			up = append(up, b)
+		}
+	}
+	all, live, earlier := int64(s.brokers), int64(len(up)), int64(0)
+	if live < all {
+		earlier = s.clients(s.failedAt)
+	}
+	if broker < 0 {
+		broker = up[(n-earlier)%live]
+	}
+	rank := int64(slices.Index(up, broker))
+	before := int64(noise(s.seed, int64(broker)+1)*idsBlock) + (earlier+all-1-int64(broker))/all
+	used := before + (n-earlier+live-1-rank)/live
+	for _, p := range s.scan.Counter {
+		if p.Broker == broker && !p.At.After(instant(t)) {
+			used++
+		}
+	}
+	block := used/idsBlock*all + int64(broker)
+	if last := earlier/all/idsBlock + 1; live < all && used/idsBlock > last {
+		block = (last+1)*all + (used/idsBlock-last-1)*live + rank
+	}
+	return block*idsBlock + used%idsBlock
+}
+
+func (s *scanner) pid(b batch) int64 {
+	start := b.start(b.client)
+	return s.id(-1, s.clients(start-1e-7), start)
+}
+
+func (s *scanner) counter() {
+	s.scan.Cluster.IDs = evidence.IDsInBlocks
+	for b := range s.brokers {
+		if s.answers(b) {
+			s.scan.Counter = append(s.scan.Counter, evidence.CounterProbe{At: instant(s.now), Broker: b, PID: s.id(b, s.clients(s.now), s.now)})
+		}
+	}
+}
+
+func (s *scanner) tail(t *topic, p *evidence.Partition, round int, from int64) {
+	end := t.end(int64(p.Index), s.now)
+	tail := evidence.Tail{Topic: t.name, Partition: p.Index, Round: round, At: instant(s.now), From: end, To: end, End: end}
+	var batches []batch
+	if from < end {
+		tail.From, batches = t.read(int64(p.Index), max(from, end-tailBytes/t.batchBytes), end, s.now)
+	}
+	index := map[batch]int{}
+	for _, b := range batches {
+		at, client := millis(b.at), batch{series: b.series, client: b.client}
+		tail.FirstTime, tail.LastTime = cmp.Or(tail.FirstTime, at), at
+		tail.Batches, tail.Idempotent, tail.Records, tail.Bytes = tail.Batches+1, tail.Idempotent+1, tail.Records+1, tail.Bytes+t.batchBytes
+		if _, seen := index[client]; !seen {
+			index[client] = len(tail.Producers)
+			tail.Producers = append(tail.Producers, evidence.Producer{PID: s.pid(b), FirstSequence: int32(b.n), Born: b.n == 0, FirstTime: at})
+		}
+		producer := &tail.Producers[index[client]]
+		producer.Batches, producer.Records, producer.LastTime = producer.Batches+1, producer.Records+1, at
+		if b.transactional { // each transaction has a new epoch, and starts at sequence 0
+			producer.Transactional, producer.Born, producer.FirstSequence = true, false, 0
+			producer.Epoch = max(producer.Epoch, int16(b.n%32767))
+			tail.Transactional, tail.Control = tail.Transactional+1, tail.Control+1
+		}
+	}
+	s.scan.Tails = append(s.scan.Tails, tail)
+}
+
+func (s *scanner) firstTails() {
+	s.firstRound = s.now
+	s.each(evidence.SourceTails, s.tails, func(t *topic, p *evidence.Partition, index int64) {
+		if p.Bound() != 0 && t.end(index, s.now) > 0 {
+			s.tail(t, p, 0, 0)
+		}
+	})
+}
+
+func (s *scanner) secondTails() {
+	suspects := diagnose.SuspectTopics(s.scan, 20)
+	s.each(evidence.SourceTails, s.tails, func(t *topic, p *evidence.Partition, index int64) {
+		grew := false
+		for other := range int64(len(t.replicas)) {
+			grew = grew || t.end(other, s.now) > t.end(other, s.firstRound)
+		}
+		if p.End = t.end(index, s.now); p.Bound() == 0 || !grew && !slices.Contains(suspects, t.name) {
+			return
+		}
+		from := t.end(index, s.firstRound)
+		if !slices.ContainsFunc(s.scan.Tails, func(first evidence.Tail) bool { return first.Topic == t.name && first.Partition == p.Index }) {
+			s.scan.Tails = append(s.scan.Tails, evidence.Tail{Topic: t.name, Partition: p.Index, At: instant(s.firstRound), From: from, To: from, End: from})
+		}
+		s.tail(t, p, 1, from)
+	})
+}
+
+// clock reads the producer ids of the past in one partition of each topic, and dates the suspects.
+func (s *scanner) clock() {
+	suspects := diagnose.SuspectTopics(s.scan, 5)
+	if len(suspects) == 0 {
+		return
+	}
+	chosen, oldest := map[*topic]int64{}, s.now
+	s.each(evidence.SourceClock, 0, func(t *topic, p *evidence.Partition, index int64) {
+		if _, has := chosen[t]; !has && p.End > 0 {
+			chosen[t], oldest = index, min(oldest, t.timeOf(index, 0, s.now))
+			if slices.Contains(suspects, t.name) {
+				s.datePast(t, p)
+			}
+		}
+	})
+	spacing := max((s.now-oldest)/40, 1)
+	for at := oldest; at < s.now; at += spacing {
+		s.readClock(chosen, at, spacing)
+	}
+	for i := range 8 {
+		s.readClock(chosen, s.now-spacing/float64(int(2)<<i), spacing)
+	}
+	s.readClock(chosen, s.now-2, spacing)
+	for _, at := range diagnose.RefineClock(s.scan.Clock, len(s.scan.Brokers), 8) {
+		s.readClock(chosen, time.UnixMilli(at).Sub(instant(0)).Seconds(), spacing)
+	}
+}
+
+func (s *scanner) readClock(chosen map[*topic]int64, at, spacing float64) {
+	var best *evidence.ClockPoint
+	for _, t := range s.topics {
+		index, has := chosen[t]
+		if !has {
+			continue
+		}
+		from := t.end(index, at)
+		_, batches := t.read(index, from, from+pastBytes/t.batchBytes, min(s.now, at+spacing))
+		if len(batches) == 0 {
+			continue
+		}
+		born := func(b batch) bool { return b.n == 0 && !b.transactional }
+		b := batches[len(batches)-1]
+		for _, other := range batches {
+			if born(other) {
+				b = other
+			}
+		}
+		point := evidence.ClockPoint{Time: millis(b.at), PID: s.pid(b), Topic: t.name, Partition: int32(index), Offset: from, AtLeast: !born(b)}
+		if best == nil || best.AtLeast && !point.AtLeast || best.AtLeast == point.AtLeast && point.PID > best.PID {
+			best = &point
+		}
+	}
+	if best != nil {
+		s.scan.Clock = append(s.scan.Clock, *best)
+		slices.SortStableFunc(s.scan.Clock, func(a, b evidence.ClockPoint) int { return cmp.Compare(a.Time, b.Time) })
+	}
+}
+
+func (s *scanner) datePast(t *topic, p *evidence.Partition) {
+	i := slices.IndexFunc(s.scan.Tails, func(tail evidence.Tail) bool { return tail.Topic == t.name && tail.Partition == p.Index })
+	if i < 0 || s.scan.Tails[i].Births() == 0 {
+		return
+	}
+	tail := &s.scan.Tails[i]
+	var all []evidence.Past
+	for from, more := tail.From, true; more && len(all) < 40; from, more = diagnose.NextPast(all, 0) {
+		first, batches := t.read(int64(p.Index), from, from+pastBytes/t.batchBytes, s.now)
+		if len(batches) == 0 {
+			break
+		}
+		past := evidence.Past{Topic: t.name, Partition: p.Index, From: first, To: first, FirstTime: millis(batches[0].at)}
+		var runs []diagnose.Run
+		for _, b := range batches {
+			past.To, past.LastTime = past.To+b.offsetsEach(), millis(b.at)
+			runs = append(runs, diagnose.Run{Batches: 1, Births: max(1-b.n, 0), Time: millis(b.at)})
+		}
+		diagnose.DatePast(&past, runs, float64(tail.Births())/float64(tail.Batches))
+		all = append(all, past)
+	}
+	s.scan.Past = append(s.scan.Past, all...)
+}
+
+func (s *scanner) producerSets() {
+	s.each(evidence.SourceSets, s.sets, func(t *topic, p *evidence.Partition, index int64) {
+		if p.Bound() < 0 || p.Bound() > setMax {
+			s.partly[evidence.SourceSets] = "partitions may have too many producers and were not asked"
+		}
+		if p.Bound() <= 0 || p.Bound() > setMax {
+			return
+		}
+		p.End = t.end(index, s.now)
+		set := evidence.ProducerSet{Topic: t.name, Partition: p.Index, Broker: p.Leader, At: instant(s.now), MostPID: s.clients(s.now)}
+		for _, series := range t.series {
+			n, younger := series.holding(index, s.cut(s.now), s.now), int64(0)
+			set.Producers, set.EpochZero = set.Producers+n, set.EpochZero+n
+			if series.batches == 1 {
+				set.SequenceZero += n
+			}
+			for class, limit := range evidence.AgeLimits {
+				within := min(series.holding(index, s.now-limit.Seconds(), s.now), n)
+				set.Ages[class], younger = set.Ages[class]+within-younger, within
+			}
+		}
+		s.scan.Sets = append(s.scan.Sets, set)
+	})
+}
+
+// transactions looks up the ids of the transactional producers in the tails.
+func (s *scanner) transactions() {
+	seen := &evidence.TransactionsSeen{Prefixes: map[string]int64{}, States: map[string]int64{}}
+	known := map[int64]bool{}
+	for i := range s.scan.Tails {
+		for _, p := range s.scan.Tails[i].Producers {
+			if p.Born {
+				seen.Seen = min(seen.Seen+1, 1000)
+			}
+			if prefix := fmt.Sprintf("writer%c-", s.scan.Tails[i].Topic[0]); p.Transactional && !known[p.PID] && seen.Listed < 1000 {
+				known[p.PID] = true
+				seen.Listed++
+				seen.Prefixes[prefix]++
+				seen.States["CompleteCommit"]++
+				seen.Known = append(seen.Known, evidence.Transaction{ID: fmt.Sprint(prefix, "#", p.PID), PID: p.PID, State: "CompleteCommit"})
+			}
+		}
+	}
+	if seen.Seen+seen.Listed > 0 {
+		s.scan.Transactions = seen
+	}
+}
+
+// tallies counts the transactional ids and groups at the coordinators that answer.
+func (s *scanner) tallies(started float64) {
+	for _, kind := range []struct {
+		evidence.Kind
+		source string
+		series []*series
+	}{
+		{evidence.TransactionalIDs, evidence.SourceTransactions, transactional(s.topics...)},
+		{evidence.ConsumerGroups, evidence.SourceGroups, s.groups},
+	} {
+		if !s.has(kind.source) {
+			s.partly[evidence.SourceCoordinators] = "some were not counted"
+			continue
+		}
+		tally := evidence.Tally{Kind: kind.Kind, At: instant(s.now), Count: kept(kind.series, s.now), Basis: evidence.Counted, Source: evidence.SourceCoordinators}
+		if kind.Kind == evidence.ConsumerGroups {
+			tally.OffsetsEach = 1
+		}
+		if tally.Count > 20_000*float64(s.brokers) {
+			tally.Basis = evidence.Estimated
+		}
+		if !s.oneRound {
+			tally.Seconds, tally.RateBasis = s.now-started, tally.Basis
+			for _, series := range kind.series {
+				tally.PerSecond += float64(series.started(s.now)-series.started(started)) / tally.Seconds
+			}
+		}
+		if len(s.missing) > 0 && !s.down {
+			seen := 1 - float64(len(s.missing))/float64(s.brokers)
+			tally.Count, tally.PerSecond, tally.Basis = tally.Count*seen, tally.PerSecond*seen, evidence.AtLeast
+			if tally.Seconds > 0 {
+				tally.RateBasis = evidence.AtLeast
+			}
+		}
+		s.scan.Tallies = append(s.scan.Tallies, tally)
+	}
+}
+
+func (s *scanner) brokerMetrics() {
+	for b := range s.brokers {
+		if !s.answers(b) {
+			continue
+		}
+		values := map[string]float64{evidence.MetricHeapMax: s.heap, evidence.MetricHeapAfterGC: s.used(b, s.now)}
+		for _, t := range s.topics {
+			n, _ := s.entries(t, b, s.now)
+			values[evidence.MetricProducerIDs] += n
+		}
+		s.scan.Metrics = append(s.scan.Metrics, evidence.BrokerMetrics{Broker: b, At: instant(s.now), Values: values})
+	}
+}

@@ -1,0 +1,309 @@
+package diagnose_test
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"ottla/internal/investigate/diagnose"
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/longtest"
+)
+
+// These tests compare verdicts with the known truth of generated clusters. With less evidence a verdict may become less
+// certain, but never wrong. With complete evidence it must be right, within these tolerances.
+const (
+	rateTolerance = 0.25 // of a leak's rate, or four standard errors of a count between the two rounds if that is more
+	timeTolerance = 0.4  // beyond the range that is given for the time left, unless the heap is 90 % full by its end
+	rankFactor    = 2    // a leak that takes and will take this many times more heap than another is ranked first
+	// A leak that will take this share of the heap must be reported. A smaller one may count as short jobs.
+	matters = 0.05
+)
+
+var (
+	losesRecords = regexp.MustCompile(`--delete --topic|max\.message\.bytes=|delete-records|retention\.(ms|bytes)=|--deny-principal`)
+	saysSafe     = regexp.MustCompile(`(?i)\b(is|are) safe|not at risk|no longer threaten|not dangerous|no danger`)
+)
+
+// trial is one scan of a cluster.
+type trial struct {
+	*testing.T
+	*cluster // the truth: what the applications do while all brokers work
+	loss
+	now  float64
+	left float64 // seconds until a broker runs out of memory
+	said string
+}
+
+func newTrial(t *testing.T, c *cluster, now float64, l loss) (*trial, *evidence.Scan) {
+	scanned := c
+	if l.name == stalled {
+		scanned = stall(c, l)
+	}
+	return &trial{T: t, cluster: c, loss: l, now: now, left: c.timeLeft(now)}, scanned.scan(now, l)
+}
+
+func (tr *trial) wrong(format string, args ...any) {
+	tr.Helper()
+	tr.Errorf("%s\n\tloss: %+v\n\tsaid: %s", fmt.Sprintf(format, args...), tr.loss, tr.said)
+}
+
+func (tr *trial) running(s *series) bool { return s.until > tr.now }
+
+// size returns the most that a leak takes on a heap, now and in a week.
+func (tr *trial) size(name string) (now, later float64) {
+	at := func(t float64) (bytes float64) {
+		i := slices.IndexFunc(tr.topics, func(t *topic) bool { return t.name == name })
+		if i < 0 {
+			return kept(tr.groups, t) * groupBytes / float64(tr.brokers)
+		}
+		for b := range tr.brokers {
+			bytes = max(bytes, tr.topicBytes(tr.topics[i], b, t))
+		}
+		return bytes
+	}
+	return at(tr.now), max(at(tr.now), at(tr.now+7*day))
+}
+
+// threats returns the leaks that run and matter.
+func (tr *trial) threats() (names []string) {
+	leaks := tr.leaks()
+	for _, name := range slices.Sorted(maps.Keys(leaks)) {
+		if _, later := tr.size(name); tr.running(leaks[name]) && later > matters*tr.heap {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func TestVerdictAgainstTruth(t *testing.T) {
+	for seed := range longtest.Or[uint64](16, 160) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			r, c := rand.New(rand.NewPCG(seed, 2)), generate(seed)
+			type variant struct {
+				name string
+				*cluster
+			}
+			variants := []variant{{"as generated", c}}
+			if len(c.leaks()) > 0 {
+				variants = append(variants,
+					variant{"all stopped", stop(r, c, -between(r, 30, hour), func(string) bool { return true })},
+					variant{"some stopped", stop(r, c, -between(r, 30, hour), func(string) bool { return r.IntN(2) == 0 })},
+					variant{"partitions added", addPartitions(r, c, -between(r, 5, 10*minute))})
+			}
+			for _, v := range variants {
+				all := losses(r, c, 0)
+				r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+				t.Run(v.name, func(t *testing.T) {
+					for _, l := range append([]loss{{}}, all[:longtest.Or(3, 8)]...) {
+						tr, scan := newTrial(t, v.cluster, 0, l)
+						tr.judge(diagnose.Diagnose(scan))
+					}
+				})
+			}
+		})
+	}
+}
+
+func (tr *trial) judge(v *diagnose.Verdict) {
+	tr.said = fmt.Sprintf("%s: %s %s", v.Level, v.Sentence, strings.Join(v.Details, " "))
+	if tr.left < forever && (v.Level == diagnose.Healthy || v.Exit == 0 || saysSafe.MatchString(tr.said)) {
+		tr.wrong("a broker that dies in %.1f hours is called safe", tr.left/hour)
+	}
+	tr.blamesNoHealthyTopic(v)
+	tr.knowsWhatRuns(v)
+	for _, b := range tr.missing {
+		if !slices.Contains(v.Missing, diagnose.MissingBroker{ID: b, Down: tr.down}) {
+			tr.wrong("the missing brokers are %v", v.Missing)
+		}
+	}
+	tr.namesMissing()
+	for _, r := range v.Remedies {
+		if r.LosesRecords || losesRecords.MatchString(r.Command) {
+			tr.wrong("remedy %s loses records", r.ID)
+		}
+	}
+	if tr.loss.name == "" {
+		tr.hasLevelAndTime(v)
+		tr.hasLeaks(v)
+	}
+}
+
+func (tr *trial) namesMissing() {
+	for _, b := range tr.missing {
+		if !regexp.MustCompile(fmt.Sprintf(`(?i)broker %d (is down|do(es)? not answer|did not answer)`, b)).MatchString(tr.said) {
+			tr.wrong("broker %d is missing, but that is not said", b)
+		}
+	}
+}
+
+func (tr *trial) blamesNoHealthyTopic(v *diagnose.Verdict) {
+	for _, t := range tr.topics {
+		if t.leak() != nil {
+			continue
+		}
+		// A restart that is in progress looks like a young leak. The verdict may say that it cannot tell them apart.
+		i := slices.IndexFunc(v.Suspects, func(s diagnose.Topic) bool { return s.Name == t.name })
+		if i >= 0 && v.Suspects[i].Maybe && t.restarting {
+			continue
+		}
+		if i >= 0 && !v.Suspects[i].Minor {
+			tr.wrong("%s is healthy, but is listed as a leak: %+v", t.name, v.Suspects[i])
+		}
+		if v.Level != diagnose.Healthy && strings.Contains(v.Sentence, t.name) {
+			tr.wrong("%s is healthy, but the sentence names it", t.name)
+		}
+		for _, r := range v.Remedies {
+			if strings.Contains(r.Title+r.Command, t.name) {
+				tr.wrong("%s is healthy, but remedy %s names it", t.name, r.ID)
+			}
+		}
+	}
+}
+
+func (tr *trial) knowsWhatRuns(v *diagnose.Verdict) {
+	leaks := tr.leaks()
+	for _, s := range v.Suspects {
+		switch leak := leaks[s.Name]; {
+		case leak == nil:
+		case tr.running(leak) && s.Pace.Activity == diagnose.Stopped:
+			tr.wrong("the leak of %s runs, but is called stopped", s.Name)
+		case !tr.running(leak) && s.Pace.Activity == diagnose.Running:
+			tr.wrong("the leak of %s stopped %.0f s ago, but is called running", s.Name, tr.now-leak.until)
+		case !tr.running(leak) && tr.loss.name == "" && (s.Pace.Activity != diagnose.Stopped || s.BirthsPerSecond > 0):
+			tr.wrong("the leak of %s stopped %.0f s ago, but is %s at %.2f/s", s.Name, tr.now-leak.until, s.Pace.Activity, s.BirthsPerSecond)
+		}
+	}
+	if len(tr.threats()) > 0 && strings.Contains(v.Sentence, " stopped") && !strings.Contains(tr.said, "could not be checked") {
+		tr.wrong("%q still leak", tr.threats())
+	}
+}
+
+func (tr *trial) hasLevelAndTime(v *diagnose.Verdict) {
+	restarting := slices.ContainsFunc(v.Suspects, func(s diagnose.Topic) bool { return s.Maybe })
+	running := slices.ContainsFunc(slices.Collect(maps.Values(tr.leaks())), tr.running)
+	roomy := tr.fullest(tr.now) < 0.6*tr.heap // The rules can only estimate the rest of the heap.
+	switch {
+	case v.Level == diagnose.Inconclusive,
+		tr.left < 5*day && v.Level != diagnose.Storm,
+		len(tr.threats()) > 0 && v.Level == diagnose.Healthy,
+		len(tr.leaks()) == 0 && !restarting && v.Level != diagnose.Healthy,
+		(!running || max(tr.fullest(tr.now), tr.fullest(tr.now+7*day))-tr.rest < 0.1*tr.heap) && roomy && v.Level == diagnose.Storm:
+		tr.wrong("wrong level for %.1f hours left and the leaks %q", tr.left/hour, tr.threats())
+	}
+	if tr.left > 5*day {
+		return
+	}
+	// The late end is "never" if the heap could just hold what the leaks level off at. After partitions were added, the
+	// forecast may be too early: it does not count on the old partitions losing entries.
+	w := v.Worst
+	early := w.UntilFullMost >= 0 && tr.left > w.UntilFullMost*(1+timeTolerance) && !tr.widened
+	early = early && tr.fullest(tr.now+w.UntilFullMost) < 0.9*tr.heap
+	if early || w.UntilFull < 0 || tr.left < w.UntilFull*(1-timeTolerance) {
+		tr.wrong("%.0f s are left, but the forecast is %+v", tr.left, w)
+	}
+}
+
+func (tr *trial) hasLeaks(v *diagnose.Verdict) {
+	for _, name := range tr.threats() {
+		leak, rate := tr.leaks()[name], 0.0
+		for _, s := range v.Suspects {
+			if s.Name == name && !s.Minor && !s.Maybe && s.Pace.Activity == diagnose.Running && s.Transactional == leak.transactional {
+				rate = s.BirthsPerSecond
+			}
+		}
+		for _, l := range v.Leftovers {
+			if name == "" && l.Kind == evidence.ConsumerGroups && l.Leaks {
+				rate = l.PerSecond
+			}
+		}
+		if tr.widened && rate*leak.gap > 1 && rate*leak.gap < 2 {
+			continue // The samples of the old partitions are partly from the time when they had all the writes.
+		}
+		if math.Abs(rate*leak.gap-1) > max(rateTolerance, 4*math.Sqrt(leak.gap/interval)) {
+			tr.wrong("%q leaks %.2f/s, but the verdict has %.2f/s", name, 1/leak.gap, rate)
+		}
+	}
+	for i, first := range v.Suspects {
+		now, later := tr.size(first.Name)
+		for _, second := range v.Suspects[i+1:] {
+			if more, moreLater := tr.size(second.Name); more > rankFactor*now && moreLater > rankFactor*later && moreLater > matters*tr.heap {
+				tr.wrong("%s (%.0f bytes) is ranked before %s (%.0f bytes)", first.Name, later, second.Name, moreLater)
+			}
+		}
+	}
+}
+
+func TestVerifyFixAgainstTruth(t *testing.T) {
+	for seed := range longtest.Or[uint64](8, 64) {
+		c := generate(seed)
+		if len(c.leaks()) == 0 {
+			continue
+		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			r := rand.New(rand.NewPCG(seed, 3))
+			first, before := newTrial(t, c, 0, loss{})
+			shortened := c.clone()
+			shortened.shortenedAt = minute
+			for _, v := range []struct {
+				name string
+				*cluster
+			}{
+				{"nothing done", c},
+				{"expiration shortened", shortened},
+				{"some repaired", stop(r, pick(r, c, shortened), minute, func(string) bool { return r.IntN(2) == 0 })},
+				{"all repaired", stop(r, pick(r, c, shortened), minute, func(string) bool { return true })},
+			} {
+				now := between(r, 2*minute, 50*minute)
+				all := losses(r, c, now)
+				r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+				t.Run(v.name, func(t *testing.T) {
+					for _, l := range append([]loss{{}}, all[:longtest.Or(2, 6)]...) {
+						tr, after := newTrial(t, v.cluster, now, l)
+						tr.judgeFix(diagnose.VerifyFix([]*evidence.Scan{before, after}), first.threats())
+					}
+				})
+			}
+		})
+	}
+}
+
+// judgeFix checks the comparison with a complete scan, at whose time the leaks in were ran and mattered.
+func (tr *trial) judgeFix(fix *diagnose.Fix, were []string) {
+	tr.said = fmt.Sprintf("%s %s %v", fix.Sentence, strings.Join(fix.Details, " "), fix.Rows)
+	leaks := tr.leaks()
+	remain := slices.DeleteFunc(slices.Clone(were), func(name string) bool { return !tr.running(leaks[name]) })
+	untouched := tr.shortenedAt == forever && !slices.ContainsFunc(slices.Collect(maps.Values(leaks)), func(s *series) bool { return !tr.running(s) })
+	repaired := !slices.ContainsFunc(slices.Collect(maps.Values(leaks)), tr.running)
+	switch {
+	case tr.left < forever && (fix.Exit == 0 || saysSafe.MatchString(tr.said)):
+		tr.wrong("a broker that dies in %.1f hours is called safe", tr.left/hour)
+	case len(remain) > 0 && (fix.Exit == 0 || fix.Stopped):
+		tr.wrong("%q still leak", remain)
+	case repaired && fix.Exit == 2:
+		tr.wrong("a working repair is denied")
+	case tr.loss.name != "" || len(were) == 0:
+	case repaired && (!fix.Stopped || fix.Exit > 1):
+		tr.wrong("the repair is not recognized")
+	case len(remain) > 0 && fix.Exit == 3, untouched && fix.Exit != 2:
+		tr.wrong("it is not seen that %q still leak", remain)
+	}
+	for _, row := range fix.Rows {
+		name := strings.TrimPrefix(row.Name, string(evidence.ConsumerGroups))
+		switch leak := leaks[name]; {
+		case slices.ContainsFunc(tr.topics, func(t *topic) bool { return t.name == name && t.leak() == nil }):
+			tr.wrong("%s is healthy, but has a row", name)
+		case leak == nil:
+		case tr.running(leak) && strings.HasPrefix(row.Note, "stopped"), !tr.running(leak) && strings.HasPrefix(row.Note, "not repaired"):
+			tr.wrong("the row of %s is wrong", row.Name)
+		}
+	}
+	tr.namesMissing()
+}
