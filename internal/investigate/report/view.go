@@ -143,10 +143,13 @@ var fixLevels = map[int]diagnose.Level{0: diagnose.Healthy, 1: diagnose.Armed, 2
 // fixView returns the report of --verify-fix.
 func fixView(f *diagnose.Fix) *View {
 	_, sentence, _ := strings.Cut(f.Sentence, ": ")
-	out := &View{Word: f.Word, Level: fixLevels[f.Exit], Sentence: cmp.Or(sentence, f.Sentence), Details: f.Details}
+	out := &View{Word: f.Word, Level: fixLevels[f.Exit], Sentence: capital(cmp.Or(sentence, f.Sentence)), Details: f.Details}
 	out.Leaks.Head = []string{"", "before", "after", ""}
 	for _, r := range f.Rows {
 		out.Leaks.Rows = append(out.Leaks.Rows, []string{r.Name, r.Before, r.After, r.Note})
+		if r.Name != "entries" && strings.HasPrefix(sentence, r.Name) { // a topic's name keeps its case
+			out.Sentence = sentence
+		}
 	}
 	if len(f.Points) == 0 {
 		return out

@@ -98,7 +98,7 @@ func TestFixLayout(t *testing.T) {
 	at := time.Date(2026, 12, 26, 13, 20, 0, 0, time.UTC)
 	var b strings.Builder
 	err := FixTerminal(&b, &diagnose.Fix{
-		Word: "PARTLY FIXED", Exit: 1, Sentence: "Not yet: The application still leaks.", Details: []string{"Broker 3 is down."},
+		Word: "PARTLY FIXED", Exit: 1, Sentence: "Not yet: the application still leaks.", Details: []string{"Broker 3 is down."},
 		Points: []diagnose.FixPoint{{At: at}, {At: at.Add(13 * time.Minute)}}, Done: at.Add(time.Hour),
 		Rows: []diagnose.FixRow{{Name: "entries", Before: "36,457", After: "37,546"}, {Name: "mails", Before: "59/s", After: "57/s", Note: "not repaired"}},
 	}, Style{})
