@@ -36,10 +36,14 @@ var KafkaSmall = []string{
 // briefJVM are the options of a JVM that does little work.
 var briefJVM = []string{"-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
 
-// KafkaOptions describe a single broker of Apache Kafka. Only Dir is required.
+// KafkaOptions describe a broker of Apache Kafka. Only Dir is required.
+//
+// Broker 1 is also the controller. To add a broker to its cluster, specify another ID and the Controller of broker 1.
+// That needs Kafka 3.3 or later. Settings can override those of KafkaSingle.
 type KafkaOptions struct {
+	ID         int      // 1 by default
 	Version    string   // 2.3.1 or later; below 3.3, it gets a ZooKeeper in a separate JVM
-	Dir        string   // for server.properties, stdout.log, logs/server.log and logs/controller.log
+	Dir        string   // for server.properties, stdout.log and the directory logs
 	Data       string   // its log directory; Dir/data by default
 	Address    string   // of its plaintext listener; a free one by default
 	Controller string   // the address of its controller or ZooKeeper; a free one by default
@@ -74,6 +78,9 @@ func NewKafka(ctx context.Context, o KafkaOptions) (k *Kafka, err error) {
 		return nil, err
 	}
 	o.Version, o.Data = cmp.Or(o.Version, KafkaVersion), cmp.Or(o.Data, filepath.Join(o.Dir, "data"))
+	if o.ID = cmp.Or(o.ID, 1); o.ID != 1 && (o.Controller == "" || below(o.Version, 3, 3)) {
+		return nil, fmt.Errorf("broker %d needs the Controller of broker 1, and Kafka 3.3 or later", o.ID)
+	}
 	if o.JVM == nil {
 		o.JVM = []string{"-Xmx512m"}
 	}
@@ -115,8 +122,12 @@ func (k *Kafka) writeProperties() error {
 	listeners := "listeners=" + strings.Join(append([]string{"PLAINTEXT://" + k.Address}, k.Listeners...), ",")
 	lines := []string{"broker.id=1", "zookeeper.connect=" + k.Controller, listeners}
 	if !k.hasZooKeeper() {
-		lines = []string{"process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@" + k.Controller,
-			"controller.listener.names=CONTROLLER", listeners + ",CONTROLLER://" + k.Controller,
+		roles := "process.roles=broker"
+		if k.ID == 1 {
+			roles, listeners = roles+",controller", listeners+",CONTROLLER://"+k.Controller
+		}
+		lines = []string{roles, fmt.Sprint("node.id=", k.ID), "controller.quorum.voters=1@" + k.Controller,
+			"controller.listener.names=CONTROLLER", listeners,
 			"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL," +
 				"SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"}
 	}

@@ -8,7 +8,7 @@ who() {
   local d=$work/broker address client="Apache Kafka 4.3.1, finding the application" version=4.3.1
   log "the question which application it is begins"
   kafka_start 4.3.1 "$d" 256m log.index.size.max.bytes=65536
-  begin healthy "$all/healthy" -bootstrap "$address" -duration 170s -pods 5 -transactions=false
+  begin healthy "$all/bin/healthy" -bootstrap "$address" -duration 170s -pods 5 -transactions=false
   storm -m fast -n 3000 --topic ottla-storm-who || log "the storm before the leak fails" # so many are no restart of applications
   begin leak "$ottla" storm -b "$address" -m faithful --connections 8 --rate 40 --topic ottla-storm-who --reuse-topic --keep -n 100000 --max-seconds 160 -o json
   await 60 leaked 100 || log "the leak is slow: $(tail -n 1 "$work/leak.log")"
@@ -21,7 +21,7 @@ who() {
   request_log DEBUG >"$work/request-log.out" 2>&1 || log "$(tail -n 1 "$work/request-log.out")"
   check "a heap dump with garbage is written" dump_garbage "$(cat "$d/pid")"
   request_log WARN >"$work/request-log.out" 2>&1 || log "$(tail -n 1 "$work/request-log.out")"
-  check "investigate names the client id by the request log" named_by_log "$d/logs/server.log"
+  check "investigate names the client id by the request log" named_by_log "$d/logs/kafka-request.log"
   check "autopsy names the client id by the heap dump" named_by_dump
   rm -f "$work/leak.hprof"
 }
