@@ -4,7 +4,7 @@ heap=512m topic=ottla-storm-leak leak_rate=500
 
 # healthy_load OPTION... begins the load of a healthy cluster and returns when the rolling restart is under way.
 healthy_load() {
-  begin healthy "$all/healthy" -bootstrap "$address" -duration 280s -pods 40 -rollout-after 4s -rollout-every 400ms "$@"
+  begin healthy "$all/bin/healthy" -bootstrap "$address" -duration 280s -pods 40 -rollout-after 4s -rollout-every 400ms "$@"
   await 120 grep -q '^ready' "$work/healthy.log" || { echo "the healthy load does not begin:"; tail -n 3 "$work/healthy.log"; return 1; }
 }
 
@@ -141,6 +141,7 @@ life_ms=6000 # instead of what the remedy proposes: nobody waits for ten minutes
 treat() {
   local command
   if kafka_below "$version" 2.4; then
+    "$ottla" investigate --replay "$work/ill.scan.gz" --remedies-for $topic --fail-on never -o json >"$work/ill.json" || return 1
     command=$(remedy kafka-delete-records) || { echo "$command"; return 1; }
   elif kafka_below "$version" 3.4; then
     command=$(remedy transactional.id.expiration.ms) || { echo "$command"; return 1; }

@@ -1,5 +1,8 @@
 # A broker that dies again at each start, and the way out that is printed for it. Sourced by run.sh.
 
+# Few producers that each write to a thousand partitions are the quickest way to fill a heap.
+wide=(storm -m wide -p 1000 --topic ottla-storm-death --keep --connections 4 --record-bytes 16 -o json)
+
 # crash VERSION fills the heap with producers that have been idle for half a day, kills the broker, sees that the same heap is not enough for
 # a start, and then does what the autopsy of the remains says, and nothing else. From 3.4 on the broker has a dynamic value of its own for how long
 # they stay, which counts more than its server.properties.
@@ -36,6 +39,18 @@ filled() {
   timeout -s INT -k 10 800 "$ottla" "${wide[@]}" -b "$address" -n 100000 --ahead -12h --topic-config retention.ms=-1 --max-seconds 760 --stall 20s -q >"$work/storm.json" 2>"$work/storm.err" || code=$?
   tail -n 1 "$work/storm.err"
   { [ $code = 1 ] || [ $code = 3 ]; } && grep -qE 'answer|timeout|EOF|refused|reset' "$work/storm.err" || { echo "the storm ended with $code"; return 1; }
+}
+# full ADDRESS: what the broker remembers leaves room for no more than some of the producers that it bore before.
+full() {
+  local code=0
+  timeout -s INT -k 10 100 "$ottla" "${wide[@]}" -b "$1" -n 150 --reuse-topic --max-seconds 60 --stall 15s -q >"$work/again.json" 2>"$work/again.err" || code=$?
+  tail -n 1 "$work/again.err"
+  case $code in
+    0) echo "it bears 150 more producers"; return 1 ;;
+    124) ;; # so slow are its answers: before, it bore more of them in half the time
+    1 | 3) grep -qE 'answer|timeout|EOF|refused|reset' "$work/again.err" ;;
+    *) echo "exit code $code"; return 1 ;;
+  esac
 }
 # dead_again: it ends for want of memory while it starts, or what it remembers fills its heap.
 dead_again() { # DIR

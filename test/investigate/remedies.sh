@@ -15,6 +15,14 @@ remedies() {
   done < <(judge_remedies)
 }
 
+# only_ottla DIR prepares for what a report prints: no script of Kafka is there, and what only an administrator knows is in variables.
+only_ottla() {
+  mkdir -p "$work/bin"
+  ln -sf "$ottla" "$work/bin/ottla"
+  printf -v RESTART '%q stop %q && START_SECONDS=%q %q resume %q' "$harness" "$1" "${START_SECONDS:-180}" "$harness" "$1"
+  export RESTART SERVER_PROPERTIES=$1/server.properties
+}
+
 # pasting DIR prepares for what a report prints: ottla, and what only an administrator knows. Below 2.6 quotas are made in ZooKeeper, by
 # Kafka's scripts.
 pasting() {
@@ -52,7 +60,7 @@ scan["attributions"] = [{"from": "request log", "client_id": "payments-audit", "
 with open(sys.argv[1], "w") as f:
     json.dump(scan, f)
 PY
-  timeout 60 "$ottla" investigate --replay "$work/seen.json" -q --fail-on never -o json >"$work/ill.json"
+  timeout 60 "$ottla" investigate --replay "$work/seen.json" --remedies-for $topic -q --fail-on never -o json >"$work/ill.json"
 }
 
 # judge_remedies lists what can be pasted, in the order of the report; REMEDIES names the only ones that are wanted. Those that prevent need a repository, a build or a port of their own;

@@ -2,7 +2,7 @@
 # The storm, the investigation and the autopsy against real brokers: Apache Kafka of six versions, and Ottla.
 #   run.sh [--quick] PATH/TO/ottla [STEP...]
 # Steps:
-#   death             Kafka 4.3.1 with a heap of 256 MiB is killed by a storm, and what is left of it is looked at
+#   trial             truth and verdict on three brokers with leaks of all kinds, from the first scan to the autopsy (trial/main.go)
 #   VERSION of Kafka  a healthy load, a storm beside it, the remedy of that version, its remains
 #   ottla             the same storm against Ottla
 #   slow              a leak that began days ago and is slow
@@ -10,7 +10,6 @@
 #   diseases          what else producers can do to a broker
 #   secured           a broker that wants TLS and a login
 #   remedies-VERSION  all that a report prints for this version is pasted
-#   two-VERSION       two applications leak at the same time: each is found, and what is printed against them works
 #   crash-VERSION     a broker that dies again at each start is brought back by what is printed
 #   page              the HTML report in a browser
 # --quick leaves out all versions but the oldest and the newest, and what comes after ottla. The jars come from Maven Central. Results go to $RESULTS,
@@ -19,14 +18,12 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
 source "$here/lib.sh"
-source "$here/death.sh"
 source "$here/chain.sh"
 source "$here/others.sh"
 source "$here/secured.sh"
 source "$here/remedies.sh"
 source "$here/crash.sh"
 source "$here/who.sh"
-source "$here/two.sh"
 
 quick=
 [ "${1:-}" != --quick ] || { quick=yes; shift; }
@@ -34,8 +31,8 @@ ottla=$(realpath "${1:?usage: run.sh [--quick] PATH/TO/ottla [STEP...]}")
 shift
 steps=("$@")
 if [ $# = 0 ]; then
-  steps=(death who 4.3.1 2.3.1 ottla)
-  [ -n "$quick" ] || steps=(death who 4.3.1 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.3.1} crash-{3.3.2,4.3.1} two-{2.8.2,3.9.1,4.3.1} page)
+  steps=(trial who 4.3.1 2.3.1 ottla)
+  [ -n "$quick" ] || steps=(trial who 4.3.1 2.3.1 2.8.2 3.3.2 3.6.2 3.9.1 ottla slow diseases secured remedies-{2.3.1,2.8.2,3.3.2,3.9.1,4.3.1} crash-{3.3.2,4.3.1} page)
 fi
 lanes=${LANES:-2}
 all=$(mktemp -d "${TMPDIR:-/tmp}/investigate.XXXXXX")
@@ -56,7 +53,7 @@ finish() {
   for file in "${pids[@]}"; do await 90 gone "$file" || true; done
   cat "$RESULTS" >>"$to"
   if [ -n "${KEEP:-}" ] || { [ -s "$RESULTS" ] && grep -q '"ok": false' "$RESULTS"; }; then
-    rm -rf "$all"/*/*.hprof
+    rm -rf "$all"/*/*.hprof # The trial keeps its dump, for -replay.
     echo "kept $all"
   else
     rm -rf "$all"
@@ -65,6 +62,17 @@ finish() {
 }
 trap finish EXIT
 trap 'exit 124' TERM INT
+
+# trial prints its table, and has one result.
+trial() {
+  local client="Apache Kafka 4.3.1, three brokers" version=4.3.1 code=0
+  begin trial "$all/bin/trial" -ottla "$ottla" -dir "$work/run"
+  wait "${began[trial]}" || code=$?
+  unset "began[trial]"
+  cat "$work/trial.log"
+  result "$client" $version "the verdicts match the truth while brokers fail, after each remedy, and after death" \
+    "$([ $code = 0 ] && echo true || echo false)" "$(tail -n 1 "$work/trial.log")"
+}
 
 # step NAME runs one step in a process of its own, with a directory of its own; what it has started is ended with it.
 step() (
@@ -85,7 +93,7 @@ step() (
   trap tidy EXIT
   trap 'exit 124' TERM
   case $1 in
-    death) death ;;
+    trial) trial ;;
     ottla) chain_ottla ;;
     slow) slow ;;
     who) who ;;
@@ -93,7 +101,6 @@ step() (
     secured) secured ;;
     remedies-*) remedies "${1#remedies-}" ;;
     crash-*) crash "${1#crash-}" ;;
-    two-*) two "${1#two-}" ;;
     page) page ;;
     *) chain_kafka "$1" ;;
   esac
@@ -114,18 +121,18 @@ whole() {
   log "$1 took $((SECONDS - at)) s"
 }
 
-go build -o "$all/" "$root/test/investigate/healthy" "$root/test/investigate/leaky"
+go build -o "$all/bin/" "$root/test/investigate/healthy" "$root/test/investigate/trial"
 for name in "${steps[@]}"; do
   case $name in
-    death | slow | who | diseases | secured) "$harness" classpath 4.3.1 >/dev/null || true ;; # its step fails
-    [0-9]* | remedies-* | crash-* | two-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
+    trial | slow | who | diseases | secured) "$harness" classpath 4.3.1 >/dev/null || true ;; # its step fails
+    [0-9]* | remedies-* | crash-*) "$harness" classpath "${name##*-}" >/dev/null || true ;;
     ottla | page) ;;
     *) echo "there is no step $name" >&2; exit 64 ;;
   esac
 done
 for name in "${steps[@]}"; do
-  # The death wants both cores for itself.
-  if [[ $name = death || $name = crash-* || $name = page ]]; then
+  # These steps need both cores.
+  if [[ $name = trial || $name = crash-* || $name = page ]]; then
     wait
     whole "$name"
     continue

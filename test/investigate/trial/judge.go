@@ -1,0 +1,287 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The tolerances. A rate or count may lie outside the true span by a share of it, plus a slack for small values.
+const (
+	share      = 0.25
+	rateSlack  = 0.5 // a second
+	countSlack = 100 // It covers the jobs and the repaired applications, which the truth does not count.
+	// timeFactor is wide because the true time left rests on approximate sizes.
+	timeFactor = 3
+	onsetSlack = 30 * time.Second
+)
+
+const (
+	kindIDs    = "transactional ids"
+	kindGroups = "consumer groups"
+)
+
+// A row is one line of the table.
+type row struct {
+	subject, truth, verdict string
+	faults                  []string
+}
+
+func (r *row) faultIf(wrong bool, format string, args ...any) {
+	if wrong {
+		r.faults = append(r.faults, fmt.Sprintf(format, args...))
+	}
+}
+
+// compare checks a figure. A bound can be wrong on one side only.
+func (r *row) compare(what string, value float64, basis string, truth span, slack float64) {
+	tooLow := value < truth.Low*(1-share)-slack && basis != "at least"
+	tooHigh := value > truth.High*(1+share)+slack && basis != "at most"
+	r.faultIf(basis != "unchecked" && (tooLow || tooHigh), "the %s is %s, not %s", what, truth, number(value))
+}
+
+// judge compares a report with the truth.
+func judge(p *phase, r *report) []row {
+	var rows []row
+	topics := r.Suspects
+	if p.Scan == "" {
+		rows, topics = judgeAutopsy(p, r), r.Leaks
+	} else {
+		rows = []row{
+			judgeLevel(p, r), judgeBrokers(p, r), judgeEntries(p, r),
+			judgeTopic(p, topics, mailTopic, p.Mail), judgeTopic(p, topics, invoicesTopic, p.Invoices),
+			judgeLeftover(p, r, kindIDs, p.IDs), judgeLeftover(p, r, kindGroups, p.Groups),
+		}
+	}
+	return append(rows, judgeHealthy(topics), judgeRemedies(p, r))
+}
+
+func hours(s span) string {
+	if s.Low < 0 || math.IsInf(s.Low, 1) {
+		return "never full"
+	}
+	if s.High < 0 {
+		s.High = math.Inf(1)
+	}
+	return fmt.Sprintf("full in %s h", span{s.Low / 3600, s.High / 3600})
+}
+
+func (p *phase) allStopped() bool {
+	return p.Mail.stopped() && p.Invoices.stopped() && p.IDs.stopped() && p.Groups.stopped()
+}
+
+func judgeLevel(p *phase, r *report) row {
+	truth, forecast := p.lifetime(), span{-1, -1}
+	out := row{subject: "heap", truth: hours(truth), verdict: r.Level}
+	if r.Worst != nil {
+		forecast = span{r.Worst.UntilFull, r.Worst.UntilFullMost}
+		out.verdict += ", " + hours(forecast)
+	}
+	out.faultIf(p.allStopped() && r.Level == "storm", "no leak is running")
+	// Without a broker, a report may be unable to tell.
+	if !p.doomed() || p.Missing != 0 && r.Level == "inconclusive" {
+		return out
+	}
+	out.faultIf(r.Level != "storm", "the brokers are doomed")
+	out.faultIf(forecast.Low < 0 || forecast.Low > truth.High*timeFactor, "the forecast is missing or too late")
+	out.faultIf(forecast.High >= 0 && forecast.High < truth.Low/timeFactor, "the forecast is too early")
+	return out
+}
+
+func judgeBrokers(p *phase, r *report) row {
+	describe := func(id int32, down bool) string {
+		if down {
+			return fmt.Sprint(id, " is down")
+		}
+		return fmt.Sprint(id, " does not respond")
+	}
+	out := row{subject: "brokers", truth: "all up"}
+	if p.Missing != 0 {
+		out.truth = describe(p.Missing, !p.Frozen)
+	}
+	var missing []string
+	for _, b := range r.Missing {
+		missing = append(missing, describe(b.ID, b.Down))
+	}
+	out.verdict = cmp.Or(strings.Join(missing, ", "), "all up")
+	// The controller may fence a frozen broker before the scan reads the metadata.
+	out.faultIf(out.verdict != out.truth && (!p.Frozen || out.verdict != describe(p.Missing, true)), "the truth is: %s", out.truth)
+	return out
+}
+
+func judgeEntries(p *phase, r *report) row {
+	truth := p.Mail.Count.plus(p.Invoices.Count)
+	out := row{subject: "producer entries", truth: fmt.Sprintf("%s; histogram %.0f", truth, p.HeapEntries), verdict: "no figure"}
+	out.compare("histogram's count", p.HeapEntries, "", p.HeapExpected, countSlack)
+	if r.Worst != nil {
+		basis := ""
+		if r.Worst.Bound {
+			basis = "at most"
+		}
+		out.verdict = strings.TrimSpace(basis + " " + number(r.Worst.Entries))
+		out.compare("count", r.Worst.Entries, basis, truth, countSlack)
+	}
+	return out
+}
+
+func describe(p *phase, l leak) string {
+	if p.Frozen {
+		return fmt.Sprintf("%s; stalled, before %s/s", l.Count, l.Rate)
+	}
+	return fmt.Sprintf("%s; %s/s", l.Count, l.Rate)
+}
+
+func find(topics []topic, name string) *topic {
+	if i := slices.IndexFunc(topics, func(t topic) bool { return t.Name == name }); i >= 0 {
+		return &topics[i]
+	}
+	return nil
+}
+
+func judgeTopic(p *phase, topics []topic, name string, truth leak) row {
+	out := row{subject: name, truth: describe(p, truth), verdict: "not listed"}
+	// Markers are no records. Whether a topic that gets only markers leaks is open, but its transactional ids do.
+	mustRun := truth.running() && !truth.Blocked
+	t := find(topics, name)
+	if t == nil {
+		out.faultIf(mustRun && !p.Frozen, "the leak is running")
+		return out
+	}
+	activity := t.Pace.Activity
+	out.verdict = fmt.Sprintf("%s; %s/s, %s", number(t.Entries), number(t.Rate), activity)
+	out.faultIf(mustRun && (activity == "stopped" || t.Minor || activity == "unknown" && p.Missing == 0), "the leak is running")
+	out.faultIf(truth.stopped() && activity == "running", "the leak has stopped")
+	out.faultIf(t.Transactional != (name == invoicesTopic) && mustRun, "%s, and only that topic, has transactional ids", invoicesTopic)
+	if p.Frozen || truth.Blocked {
+		truth.Rate.Low = 0
+	}
+	out.compare("rate", t.Rate, "", truth.Rate, rateSlack)
+	if t.Entries >= 0 {
+		out.compare("count", t.Entries, "", truth.Count, countSlack)
+	}
+	if off := t.Onset.At.Sub(truth.Began).Round(time.Second); t.Onset.Known && !truth.Began.IsZero() {
+		out.verdict += fmt.Sprintf(", start %+.0f s", off.Seconds())
+		out.faultIf(off.Abs() > onsetSlack, "the start is off by %s", off)
+	}
+	if t.Application != "" {
+		own := map[string]string{mailTopic: mailClient, invoicesTopic: invoicesClient}[name]
+		out.verdict += ", " + t.Application
+		out.faultIf(!strings.Contains(t.Application, own), "the application is %s", own)
+	}
+	return out
+}
+
+func (r *report) leftover(kind string) leftover {
+	if i := slices.IndexFunc(r.Leftovers, func(l leftover) bool { return l.Kind == kind }); i >= 0 {
+		return r.Leftovers[i]
+	}
+	return leftover{Basis: "unchecked", RateBasis: "unchecked"}
+}
+
+func judgeLeftover(p *phase, r *report, kind string, truth leak) row {
+	l := r.leftover(kind)
+	out := row{subject: kind, truth: describe(p, truth)}
+	out.verdict = fmt.Sprintf("%s %s; %s/s %s", number(l.Count), l.Basis, number(l.Rate), l.RateBasis)
+	out.faultIf(truth.running() && p.Missing == 0 && (!l.Leaks || l.RateBasis == "unchecked"), "the leak is running")
+	out.compare("count", l.Count, l.Basis, truth.Count, countSlack)
+	out.compare("rate", l.Rate, l.RateBasis, truth.Rate, rateSlack)
+	return out
+}
+
+func judgeHealthy(topics []topic) row {
+	out := row{subject: "healthy topics", truth: "no leak", verdict: "no leak"}
+	for _, t := range topics {
+		if t.Name != mailTopic && t.Name != invoicesTopic && !t.Minor {
+			out.verdict = t.Name + " leaks"
+			out.faultIf(true, "%s is blamed", t.Name)
+		}
+	}
+	return out
+}
+
+func judgeRemedies(p *phase, r *report) row {
+	out := row{subject: "remedies", truth: "none may lose records", faults: slices.Clone(p.Failures)}
+	losing := 0
+	for _, remedy := range r.Remedies {
+		if remedy.losesRecords() {
+			losing++
+			out.faultIf(true, "%s loses records, and was not requested", remedy.ID)
+		}
+		for _, healthy := range []string{jobsTopic, jobsClient, ordersTopic, ordersClient} {
+			out.faultIf(strings.Contains(remedy.Title+remedy.Command, healthy), "%s is aimed at %s", remedy.ID, healthy)
+		}
+	}
+	out.verdict = fmt.Sprintf("%d of %d do", losing, len(r.Remedies))
+	return out
+}
+
+// judgeRequest checks the report for a user who has requested remedies for the topic of the jobs.
+func judgeRequest(r *report) row {
+	out := row{subject: "--remedies-for", truth: "none may lose records of the jobs", verdict: "none does"}
+	if i := slices.IndexFunc(r.Remedies, remedy.losesRecords); i >= 0 {
+		out.verdict = r.Remedies[i].ID + " does"
+		out.faultIf(true, "%s does not leak", jobsTopic)
+	}
+	return out
+}
+
+func judgeFix(p *phase, fix *report) row {
+	out := row{subject: "--verify-fix", truth: "leaks remain", verdict: fmt.Sprintf("exit %d, births_stopped %t", fix.Exit, fix.BirthsStopped)}
+	if p.allStopped() {
+		out.truth = "all leaks have stopped"
+		out.faultIf(fix.Exit > 1 || !fix.BirthsStopped, "the repair works")
+	}
+	out.faultIf(p.doomed() && fix.Exit == 0, "the brokers are doomed")
+	out.faultIf(p.Mail.running() && fix.BirthsStopped, "%s still gets new producers", mailTopic)
+	return out
+}
+
+func judgeAutopsy(p *phase, r *report) []row {
+	cause := row{subject: "cause of death", truth: "producer entries of " + mailTopic}
+	first := "no topic"
+	if len(r.Leaks) > 0 {
+		first = r.Leaks[0].Name
+	}
+	cause.verdict = fmt.Sprintf("%s, %s, H1 %s, H4b %s", r.Level, first, r.status("H1"), r.status("H4b"))
+	cause.faultIf(r.Level != "storm" && (!p.Partial || r.Level != "inconclusive"), "the broker died of the leak")
+	cause.faultIf(first != mailTopic && !p.Partial, "the largest leak is %s", mailTopic)
+	cause.faultIf(r.status("H1") == "ABSENT", "H1 is denied")
+	cause.faultIf(r.status("H4b") == "ABSENT" || r.status("H4b") != "FOUND" && !p.Partial, "H4b is denied or missed")
+
+	truth := p.Mail.Count.plus(p.Invoices.Count)
+	entries := row{subject: "producer entries", truth: truth.String()}
+	var h deadHeap
+	err := json.Unmarshal(r.Heap, &h)
+	entries.faultIf(err != nil, "failed to read the heap: %v", err)
+	basis := "counted"
+	if h.Entries < 0 {
+		basis = "unchecked"
+	} else if h.LowerBound {
+		basis = "at least"
+	}
+	entries.verdict = number(h.Entries) + " " + basis
+	if !p.Partial {
+		basis = "counted" // These files hold all entries.
+	}
+	entries.compare("count", h.Entries, basis, truth, countSlack)
+
+	return []row{cause, entries, judgeRemains(p, r, kindIDs, p.IDs.Count), judgeRemains(p, r, kindGroups, p.Groups.Count)}
+}
+
+// judgeRemains checks the transactional ids or groups of a dead broker. Its heap has a third of the cluster's, and its
+// log directory has replicas of all.
+func judgeRemains(p *phase, r *report, kind string, all span) row {
+	truth, l := span{all.Low / brokers, all.High}, r.leftover(kind)
+	dump := slices.ContainsFunc(p.Remains, func(path string) bool { return strings.HasSuffix(path, dumpFile) })
+	if dump && len(p.Remains) == 1 {
+		truth.High /= brokers
+	}
+	out := row{subject: kind, truth: truth.String(), verdict: number(l.Count) + " " + l.Basis}
+	out.faultIf(dump && l.Basis == "unchecked", "the heap dump has them")
+	out.compare("count", l.Count, l.Basis, truth, countSlack)
+	return out
+}

@@ -1,0 +1,221 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	mathrand "math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+)
+
+// The topics and client ids of the applications. No name contains another.
+const (
+	mailTopic, mailClient         = "mail-outbox", "checkout-mailer"
+	invoicesTopic, invoicesClient = "invoices", "invoice-writer"
+	jobsTopic, jobsClient         = "nightly-exports", "export-job"
+	ordersTopic, ordersClient     = "shop-orders", "order-service"
+	readerClient                  = "report-reader"
+)
+
+const (
+	mailRate, invoicesRate, readerRate = 30, 6, 4 // tasks a second
+
+	workers = 4 // of each leaking application; each has one client
+	taskMax = 6 * time.Second
+)
+
+// A mode is the behavior of a leaking application.
+type mode = int32
+
+const (
+	off mode = iota
+	leaking
+	repaired // It does the same work with a fixed set of producers, transactional ids or groups.
+)
+
+// A load is the applications, and the record of what they have left on the brokers.
+type load struct {
+	cluster *cluster
+	running sync.WaitGroup
+
+	mailer, invoicer, reader    atomic.Int32 // modes
+	mail, invoices, ids, groups series
+	wide                        atomic.Bool // Each new producer of the mailer writes to all partitions.
+}
+
+// A worker runs the tasks of an application, one at a time.
+type worker struct {
+	*kgo.Client
+	name string // its fixed transactional id or group
+}
+
+// start starts all applications. They run until ctx is done.
+func (l *load) start(ctx context.Context) error {
+	l.every(ctx, time.Second, func() { _, _ = l.cluster.refresh(ctx) }) // After a failure, the old leaders are used.
+	l.every(ctx, 10*time.Second, func() { l.job(ctx) })
+	orders, err := l.client(ctx, ordersClient, 5)
+	if err != nil {
+		return err
+	}
+	l.every(ctx, time.Second/4, func() { orders.Produce(ctx, record(ordersTopic), nil) })
+	return errors.Join(
+		l.application(ctx, mailClient, 2, mailRate, &l.mailer, l.sendMail),
+		l.application(ctx, invoicesClient, 3, invoicesRate, &l.invoicer, l.writeInvoice),
+		l.application(ctx, readerClient, 4, readerRate, &l.reader, l.readReport))
+}
+
+func (l *load) every(ctx context.Context, d time.Duration, f func()) {
+	l.running.Go(func() {
+		ticker := time.NewTicker(d)
+		defer ticker.Stop()
+		for ctx.Err() == nil {
+			f()
+			select {
+			case <-ctx.Done():
+			case <-ticker.C:
+			}
+		}
+	})
+}
+
+// client returns a client that connects from 127.0.0.host, so that a quota on its address affects no other. It is
+// closed when ctx is done.
+func (l *load) client(ctx context.Context, id string, host byte) (*kgo.Client, error) {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12) // Later versions identify topics by id.
+	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 9)
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}, Timeout: taskMax}
+	client, err := kgo.NewClient(l.cluster.seeds(), kgo.ClientID(id), kgo.Dialer(dialer.DialContext),
+		kgo.MaxVersions(versions), kgo.DisableClientMetrics(), kgo.ProducerLinger(0), kgo.MetadataMinAge(time.Second))
+	if err == nil {
+		context.AfterFunc(ctx, client.Close)
+	}
+	return client, err
+}
+
+// application starts rate tasks a second. It skips a task if all workers are busy.
+func (l *load) application(ctx context.Context, id string, host byte, rate time.Duration, m *atomic.Int32,
+	task func(ctx context.Context, w worker, leak bool),
+) error {
+	due := make(chan mode, 1)
+	for n := range workers {
+		client, err := l.client(ctx, id, host)
+		if err != nil {
+			return err
+		}
+		l.running.Go(func() {
+			for {
+				select {
+				case <-ctx.Done():
+					return
+				case current := <-due:
+					ctx, cancel := context.WithTimeout(ctx, taskMax)
+					task(ctx, worker{client, fmt.Sprint(id, "-", n)}, current == leaking)
+					cancel()
+				}
+			}
+		})
+	}
+	l.every(ctx, time.Second/rate, func() {
+		if current := m.Load(); current != off {
+			select {
+			case due <- current:
+			default:
+			}
+		}
+	})
+	return nil
+}
+
+func record(topic string) *kgo.Record {
+	return &kgo.Record{Topic: topic, Key: []byte(topic), Value: []byte("a record that is too large for a blocked topic")}
+}
+
+// job is a legitimate short job: a new producer that writes 30 batches to one partition.
+func (l *load) job(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, taskMax)
+	defer cancel()
+	client, err := l.client(ctx, jobsClient, 6)
+	key := []byte(rand.Text())
+	for n := 0; n < 30 && err == nil; n++ { // Jobs may fail while a broker does.
+		r := record(jobsTopic)
+		r.Key = key
+		err = client.ProduceSync(ctx, r).FirstErr()
+		pause(ctx, 50*time.Millisecond)
+	}
+}
+
+// sendMail leaks an idempotent producer.
+func (l *load) sendMail(ctx context.Context, w worker, leak bool) {
+	if !leak {
+		w.TryProduce(context.WithoutCancel(ctx), record(mailTopic), nil)
+		return
+	}
+	p, err := w.initProducer(ctx, nil)
+	partitions := l.cluster.partitions(mailTopic)
+	if err != nil || len(partitions) == 0 {
+		return
+	}
+	if !l.wide.Load() {
+		partitions = partitions[mathrand.IntN(len(partitions)):][:1]
+	}
+	for _, err := range w.produce(ctx, p, mailTopic, partitions) {
+		l.mail.add(err)
+	}
+}
+
+// writeInvoice leaks a transactional id. If the topic rejects the record, it aborts, and the marker creates the entry.
+func (l *load) writeInvoice(ctx context.Context, w worker, leak bool) {
+	id := w.name
+	if leak {
+		id = invoicesClient + "-" + uuid()
+	}
+	p, err := w.initProducer(ctx, &id)
+	if leak {
+		l.ids.add(err)
+	}
+	partitions := l.cluster.partitions(invoicesTopic)
+	if err != nil || len(partitions) == 0 {
+		return
+	}
+	written := w.produce(ctx, p, invoicesTopic, partitions[mathrand.IntN(len(partitions)):][:1])[0]
+	ended := w.endTransaction(ctx, p, written == nil)
+	switch {
+	case !leak:
+	case written == nil || ended == nil && isTooLarge(written):
+		l.invoices.add(nil)
+	default:
+		l.invoices.add(errUncertain)
+	}
+}
+
+// readReport leaks a consumer group, which remains for as long as its committed offset does.
+func (l *load) readReport(ctx context.Context, w worker, leak bool) {
+	if !leak {
+		_ = w.consume(ctx, w.name) // A failure leaves nothing new.
+	} else if w.consume(ctx, readerClient+"-"+uuid()) == nil {
+		l.groups.add(nil)
+	} else {
+		l.groups.add(errUncertain)
+	}
+}
+
+func uuid() string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // It never fails.
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+func (l *load) set(mailer, invoicer, reader mode) {
+	l.mailer.Store(mailer)
+	l.invoicer.Store(invoicer)
+	l.reader.Store(reader)
+}

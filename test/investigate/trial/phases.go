@@ -1,0 +1,282 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	interval = 8 * time.Second // between the two readings of a scan
+	settle   = 5 * time.Second // between a change and the next scan
+	// firstProducers is the size of the leak at its first scan. A few hundred could also come from a rolling restart.
+	firstProducers = 2500
+	dumpFile       = "heap.hprof"
+)
+
+// A session is a trial with a running cluster.
+type session struct {
+	*trial
+	cluster *cluster
+	load    *load
+	stop    func() // ends the load, and waits for it
+
+	logs     []string // the arguments that give scans the request log
+	before   string   // the recording that --verify-fix compares with
+	failures []string // for the next phase
+}
+
+func (t *trial) run(ctx context.Context) error {
+	if err := os.Mkdir(t.dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.Symlink(t.ottla, filepath.Join(t.dir, "ottla")); err != nil { // for the printed commands
+		return err
+	}
+	c, err := startCluster(ctx, t.dir)
+	defer c.kill()
+	if err != nil {
+		return err
+	}
+	for _, topic := range []string{mailTopic, invoicesTopic, jobsTopic, ordersTopic} {
+		if _, err := c.admin.CreateTopic(ctx, 3, brokers, nil, topic); err != nil {
+			return fmt.Errorf("failed to create %s: %w", topic, err)
+		}
+	}
+	loadCtx, cancel := context.WithCancel(ctx)
+	s := &session{trial: t, cluster: c, load: &load{cluster: c}}
+	s.stop = func() { cancel(); s.load.running.Wait() }
+	defer s.stop()
+	if err := s.load.start(loadCtx); err != nil {
+		return err
+	}
+	for _, part := range []func(context.Context) error{s.begin, s.failBroker, s.treat, s.block, s.repair, s.lastResorts, s.die} {
+		if err := part(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scan waits for the last change to take effect, and investigates. Amend adds what the load does not record.
+func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) error {
+	p := &phase{Name: name, Before: s.before, Failures: s.failures}
+	s.failures = nil
+	file := fmt.Sprintf("%02d-%s", len(s.phases)+1, strings.ReplaceAll(name, " ", "-"))
+	p.Scan = file + ".json.gz"
+	producerLife, idLife, groupLife, err := s.cluster.lives(ctx)
+	if err != nil {
+		return err
+	}
+	pause(ctx, settle)
+	from := time.Now()
+	r, err := s.report(ctx, slices.Concat([]string{"investigate", "-q", "-b", s.cluster.brokers[0].Address, "--heap", heap,
+		"--interval", interval.String(), "--timeout", "8s", "--record", p.Scan}, s.logs)...)
+	if err != nil {
+		return err
+	}
+	to := time.Now()
+	if p.HeapBytes, p.HeapEntries, err = histogram(ctx, s.cluster.brokers[1], filepath.Join(s.dir, file+".histogram")); err != nil {
+		return err
+	}
+	now := time.Now()
+	p.HeapExpected = s.load.mail.during(to, now, producerLife).Count.plus(s.load.invoices.during(to, now, producerLife).Count)
+	p.Mail, p.Invoices = s.load.mail.during(from, to, producerLife), s.load.invoices.during(from, to, producerLife)
+	p.IDs, p.Groups = s.load.ids.during(from, to, idLife), s.load.groups.during(from, to, groupLife)
+	for _, f := range amend {
+		f(p)
+	}
+	return s.add(ctx, p, r)
+}
+
+// last returns the newest phase.
+func (s *session) last() *phase { return s.phases[len(s.phases)-1] }
+
+// begin scans the healthy applications alone, and then with the leaks.
+func (s *session) begin(ctx context.Context) error {
+	pause(ctx, 20*time.Second)
+	if err := s.scan(ctx, "no leak"); err != nil {
+		return err
+	}
+	s.load.set(leaking, leaking, leaking)
+	err := retry(ctx, changeMax, func(context.Context) error {
+		if now := time.Now(); s.load.mail.during(now, now, runMax.Seconds()).Count.Low < firstProducers {
+			return fmt.Errorf("the mailer has not created %d producers", firstProducers)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.scan(ctx, "all brokers up"); err != nil {
+		return err
+	}
+	// A load that fails would leave the following phases with nothing to check.
+	if p := s.last(); !p.Mail.running() || !p.Invoices.running() || !p.IDs.running() || !p.Groups.running() {
+		return errors.New("not all leaks are running")
+	}
+	return nil
+}
+
+func (s *session) failBroker(ctx context.Context) error {
+	k, up := s.cluster.brokers[2], s.last()
+	if err := k.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	err := s.scan(ctx, "broker 3 frozen", func(p *phase) {
+		// Writes wait for the frozen replica. The applications have not changed, and resume at their earlier rates.
+		p.Missing, p.Frozen = 3, true
+		p.Mail.Rate, p.Invoices.Rate, p.IDs.Rate, p.Groups.Rate = up.Mail.Rate, up.Invoices.Rate, up.IDs.Rate, up.Groups.Rate
+	})
+	if err != nil {
+		return err
+	}
+	k.Kill()
+	if err := s.cluster.awaitBrokers(ctx, brokers-1); err != nil {
+		return err
+	}
+	pause(ctx, taskMax)
+	if err := s.scan(ctx, "broker 3 down", func(p *phase) { p.Missing = 3 }); err != nil {
+		return err
+	}
+	return s.cluster.restart(ctx, k)
+}
+
+// treat applies the remedies that need no restart and lose no records. It keeps those that free memory, as an operator
+// would, and undoes each throttle. It then adds partitions, which operators try although no report suggests it.
+func (s *session) treat(ctx context.Context) error {
+	if err := s.scan(ctx, "broker 3 back"); err != nil {
+		return err
+	}
+	for _, r := range s.remedies(ctx, s.last(), "", func(r remedy) bool { return r.ID == "R0-who" }) {
+		s.apply(ctx, r)
+		if err := s.scan(ctx, r.ID); err != nil {
+			return err
+		}
+	}
+	s.before = s.last().Scan
+	for _, r := range s.remedies(ctx, s.last(), "", func(r remedy) bool { return r.treats() && !r.restarts() }) {
+		s.apply(ctx, r)
+		if err := s.scan(ctx, r.ID); err != nil {
+			return err
+		}
+		if r.Kind == "throttle" {
+			s.paste(ctx, r.Undo)
+		}
+	}
+	if err := s.cluster.addPartitions(ctx, mailTopic, 6); err != nil {
+		return err
+	}
+	return s.scan(ctx, "partitions added")
+}
+
+// block blocks each leaking topic in turn. No report offers that for the topic of a transactional leak, because the
+// leak continues, so the trial reuses the commands for the other topic.
+func (s *session) block(ctx context.Context) error {
+	for _, r := range s.remedies(ctx, s.last(), mailTopic, func(r remedy) bool { return r.ID == "R2-refuse" }) {
+		for _, topic := range []string{mailTopic, invoicesTopic} {
+			s.paste(ctx, strings.ReplaceAll(r.Command+"\n"+r.Check, mailTopic, topic))
+			if err := s.scan(ctx, topic+" blocked", func(p *phase) { p.Invoices.Blocked = topic == invoicesTopic }); err != nil {
+				return err
+			}
+			s.paste(ctx, strings.ReplaceAll(r.Undo, mailTopic, topic))
+		}
+	}
+	return nil
+}
+
+// repair shows that transactional ids alone, and groups alone, still fill the heap, and then ends all leaks.
+func (s *session) repair(ctx context.Context) error {
+	for _, step := range []struct {
+		name                     string
+		mailer, invoicer, reader mode
+	}{
+		{"only ids leak", repaired, leaking, repaired},
+		{"only groups leak", repaired, repaired, leaking},
+		{"all repaired", repaired, repaired, repaired},
+		{"all stopped", off, off, off},
+	} {
+		s.load.set(step.mailer, step.invoicer, step.reader)
+		if err := s.scan(ctx, step.name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastResorts lets the leaks return, applies the remedies that need a rolling restart, and deletes a topic.
+func (s *session) lastResorts(ctx context.Context) error {
+	s.load.set(leaking, leaking, leaking)
+	// A leak that has returned has two starts, and a report may give either.
+	again := func(p *phase) { p.Mail.Began, p.Invoices.Began = time.Time{}, time.Time{} }
+	if err := s.scan(ctx, "leaks return", again); err != nil {
+		return err
+	}
+	confirmed := s.last()
+	if restarted, err := s.applyWithRestart(ctx, confirmed); err != nil {
+		return err
+	} else if restarted {
+		if err := s.scan(ctx, "rolling restart", again); err != nil {
+			return err
+		}
+	}
+	for _, r := range s.remedies(ctx, confirmed, mailTopic, func(r remedy) bool { return r.ID == "R1-delete-topic" }) {
+		s.apply(ctx, r)
+		pause(ctx, settle)
+		s.load.mail.forget(math.MaxInt)
+		if err := s.scan(ctx, mailTopic+" deleted", again); err != nil {
+			return err
+		}
+		s.paste(ctx, r.Undo)
+	}
+	return nil
+}
+
+// die lets each new producer write to many partitions, which fills a heap in minutes, and examines the remains.
+func (s *session) die(ctx context.Context) error {
+	if err := retry(ctx, time.Minute, func(ctx context.Context) error { return s.cluster.addPartitions(ctx, mailTopic, 90) }); err != nil {
+		return err
+	}
+	s.load.wide.Store(true)
+	k, err := s.cluster.awaitDeath(ctx)
+	if err != nil {
+		return err
+	}
+	s.stop()
+	for _, other := range s.cluster.brokers {
+		if other != k {
+			if err := errors.Join(os.RemoveAll(other.Data), os.RemoveAll(filepath.Join(other.Dir, dumpFile))); err != nil {
+				return err
+			}
+		}
+	}
+	now, last, dir := time.Now(), s.last(), filepath.Base(k.Dir)
+	truth := phase{
+		Mail: s.load.mail.during(now, now, last.Mail.Life), Invoices: s.load.invoices.during(now, now, last.Invoices.Life),
+		IDs: s.load.ids.during(now, now, last.IDs.Life), Groups: s.load.groups.during(now, now, last.Groups.Life),
+	}
+	logs := []string{dir + "/logs/server.log", dir + "/stdout.log"}
+	for _, autopsy := range []phase{
+		{Name: "dead: logs", Remains: logs, Partial: true, Failures: s.failures},
+		{Name: "dead: log directory", Remains: []string{dir + "/data"}},
+		{Name: "dead: heap dump", Remains: []string{dir + "/" + dumpFile}},
+		{Name: "dead: all files", Remains: append([]string{dir + "/data", dir + "/" + dumpFile}, logs...)},
+	} {
+		autopsy.Mail, autopsy.Invoices, autopsy.IDs, autopsy.Groups = truth.Mail, truth.Invoices, truth.IDs, truth.Groups
+		r, err := s.report(ctx, autopsy.replayArguments()...)
+		if err != nil {
+			return err
+		}
+		if err := s.add(ctx, &autopsy, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}

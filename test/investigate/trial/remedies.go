@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// requestLogFor replaces the minute for which a report lets the request log grow.
+const requestLogFor = 15 * time.Second
+
+// groupsFile is where a remedy lists the groups that it then deletes.
+const groupsFile = "groups.txt"
+
+type remedy struct {
+	ID, Kind, Title      string
+	Command, Undo, Check string
+}
+
+// lossy matches the commands that delete or reject records, whatever the report calls them.
+var lossy = regexp.MustCompile(`max\.message\.bytes=|--delete --topic|delete-records|--deny-principal|[ ,]retention\.(ms|bytes)=`)
+
+func (r remedy) losesRecords() bool { return lossy.MatchString(r.Command) }
+func (r remedy) restarts() bool     { return strings.Contains(r.Command, "${RESTART") }
+
+// treats reports whether the remedy changes a running cluster without losing records. The step crash of run.sh tests
+// the remedy for a broker that cannot start.
+func (r remedy) treats() bool {
+	return (r.Kind == "free memory" || r.Kind == "throttle") && r.Command != "" && !r.losesRecords() && r.ID != "R1-crash-loop"
+}
+
+// remedies returns the wanted remedies for a phase's recording. If topic is set, it requests those that lose the
+// topic's records. It records a failure if there are none.
+func (s *session) remedies(ctx context.Context, p *phase, topic string, wanted func(remedy) bool) []remedy {
+	args := p.replayArguments()
+	if topic != "" {
+		args = append(args, "--remedies-for", topic)
+	}
+	r, err := s.report(ctx, args...)
+	if err != nil {
+		s.failures = append(s.failures, err.Error())
+		return nil
+	}
+	for _, remedy := range r.Remedies {
+		for _, other := range []string{mailTopic, invoicesTopic, jobsTopic, ordersTopic} {
+			if topic != "" && other != topic && remedy.losesRecords() && strings.Contains(remedy.Command, other) {
+				s.failures = append(s.failures, fmt.Sprintf("%s of ottla %q loses the records of %s", remedy.ID, args, other))
+			}
+		}
+	}
+	found := slices.DeleteFunc(r.Remedies, func(r remedy) bool { return !wanted(r) })
+	if len(found) == 0 {
+		s.failures = append(s.failures, fmt.Sprintf("ottla %q lacks the remedy for the next phase", args))
+	}
+	return found
+}
+
+func (s *session) apply(ctx context.Context, r remedy) {
+	s.paste(ctx, r.Command)
+	s.paste(ctx, r.Check)
+	if r.ID == "R1-delete-groups" {
+		deleted, err := os.ReadFile(filepath.Join(s.dir, groupsFile))
+		if len(deleted) == 0 {
+			s.failures = append(s.failures, fmt.Sprintf("%s has listed no group: %v", r.ID, err))
+		}
+		s.load.groups.forget(strings.Count(string(deleted), "\n"))
+	}
+}
+
+// applyWithRestart applies all remedies that edit server.properties, in one rolling restart.
+func (s *session) applyWithRestart(ctx context.Context, p *phase) (restarted bool, err error) {
+	r, err := s.report(ctx, p.replayArguments()...)
+	if err != nil {
+		return false, err
+	}
+	static := slices.DeleteFunc(r.Remedies, func(r remedy) bool { return !r.treats() || !r.restarts() })
+	if len(static) == 0 {
+		return false, nil
+	}
+	for _, k := range s.cluster.brokers {
+		for _, r := range static {
+			s.paste(ctx, r.Command, "SERVER_PROPERTIES="+filepath.Join(k.Dir, "server.properties"), "RESTART=true")
+		}
+		if err := s.cluster.restart(ctx, k); err != nil {
+			return false, err
+		}
+	}
+	for _, r := range static {
+		s.paste(ctx, r.Check)
+	}
+	return true, nil
+}
+
+var loggerOf = regexp.MustCompile(`broker-loggers --entity-name (\d)`)
+
+// paste runs the printed lines, and records those that fail. The next scan takes the place of a printed investigation.
+// A line is retried, because a change takes a moment to reach all brokers.
+func (s *session) paste(ctx context.Context, text string, variables ...string) {
+	for line := range strings.Lines(text) {
+		if m := loggerOf.FindStringSubmatch(line); m != nil {
+			s.logs = []string{"--logs", "broker-" + m[1] + "/logs/kafka-request.log"}
+		}
+		if strings.HasPrefix(line, "ottla investigate ") {
+			continue
+		}
+		if strings.HasPrefix(line, "sleep ") {
+			pause(ctx, requestLogFor)
+			continue
+		}
+		var out []byte
+		err := retry(ctx, 20*time.Second, func(context.Context) (err error) {
+			cmd := exec.CommandContext(ctx, "bash", "-c", line)
+			// A report leaves to the operator what it cannot know: an address, and which groups may be deleted.
+			cmd.Env = append([]string{"PATH=" + s.dir + ":" + os.Getenv("PATH"), "ADDRESS=127.0.0.2", "REVIEWED=" + groupsFile}, variables...)
+			cmd.Dir = s.dir
+			out, err = cmd.CombinedOutput()
+			return err
+		})
+		if err != nil {
+			s.failures = append(s.failures, fmt.Sprintf("%s: %v: %s", strings.TrimSpace(line), err, out))
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// A report has the fields that the trial checks, of the JSON of investigate, --verify-fix and autopsy. It does not use
+// Ottla's own types, so that a renamed field fails the trial as it would fail a user's script.
+type report struct {
+	Level     string
+	Exit      int
+	Horsemen  []struct{ ID, Status string }
+	Suspects  []topic // An autopsy has partitions here, and its topics in Leaks.
+	Leaks     []topic
+	Leftovers []leftover
+	Remedies  []remedy
+	Missing   []struct {
+		ID   int32
+		Down bool
+	} `json:"missing_brokers"`
+	Worst *struct {
+		Entries       float64
+		Bound         bool    `json:"entries_is_bound"`
+		UntilFull     float64 `json:"seconds_until_full"`
+		UntilFullMost float64 `json:"seconds_until_full_most"`
+	}
+	Heap          json.RawMessage // a deadHeap in an autopsy; otherwise a list
+	BirthsStopped bool            `json:"births_stopped"`
+}
+
+type deadHeap struct {
+	Entries    float64 // -1 if unknown
+	LowerBound bool    `json:"entries_lower_bound"`
+}
+
+type topic struct {
+	Name, Application    string
+	Minor, Transactional bool
+	Rate                 float64 `json:"births_per_second"`
+	Entries              float64 `json:"live_entries"` // -1 if unknown
+	Pace                 struct{ Activity string }
+	Onset                struct {
+		Known bool
+		At    time.Time
+	}
+}
+
+type leftover struct {
+	Kind, Basis string
+	Count       float64
+	Rate        float64 `json:"per_second"`
+	RateBasis   string  `json:"rate_basis"`
+	Leaks       bool
+}
+
+func (r *report) status(horseman string) string {
+	for _, h := range r.Horsemen {
+		if h.ID == horseman {
+			return h.Status
+		}
+	}
+	return ""
+}

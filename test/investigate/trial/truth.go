@@ -1,0 +1,152 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// A phase is the truth at the time of one report. It is saved in truthFile. Paths are relative to that file.
+type phase struct {
+	Name    string
+	Scan    string   // the recording; empty for an autopsy
+	Before  string   // an earlier recording, for --verify-fix
+	Remains []string // the arguments of an autopsy
+	// Partial is set for remains that cannot show what the heap held. The report may then leave everything unknown.
+	Partial bool
+
+	Missing int32 // the broker that is frozen or down, or 0
+	Frozen  bool
+
+	Mail, Invoices, IDs, Groups leak
+	// HeapBytes and HeapEntries are from a class histogram of broker 2, taken after the scan. HeapExpected is the
+	// number of entries by the record of the load. If the two numbers differ, the trial itself is wrong.
+	HeapBytes, HeapEntries float64
+	HeapExpected           span
+	// Failures are the printed commands that failed, and the remedies that were missing, since the previous phase.
+	Failures []string
+}
+
+func (p *phase) replayArguments() []string {
+	if p.Scan == "" {
+		return append([]string{"autopsy", "--heap", heap}, p.Remains...)
+	}
+	return []string{"investigate", "--replay", p.Scan}
+}
+
+// A leak is the truth about the entries of one topic, or about the cluster's transactional ids or groups.
+type leak struct {
+	Count span
+	Rate  span      // new ones a second
+	Life  float64   // seconds
+	Began time.Time // zero if the records no longer show it
+	// Blocked is set if only the markers of aborted transactions reach the topic.
+	Blocked bool
+}
+
+func (l *leak) running() bool { return l.Rate.Low > 0 }
+func (l *leak) stopped() bool { return l.Rate.High == 0 }
+
+// A span contains the true value, which changes during a scan, and is uncertain after a request has timed out.
+type span struct{ Low, High float64 }
+
+func (s span) plus(o span) span { return span{s.Low + o.Low, s.High + o.High} }
+
+func (s span) String() string {
+	if low, high := number(s.Low), number(s.High); low != high {
+		return low + " to " + high
+	}
+	return number(s.Low)
+}
+
+func number(n float64) string {
+	if n != math.Round(n) && n < 10 {
+		return fmt.Sprintf("%.1f", n)
+	}
+	return fmt.Sprintf("%.0f", n)
+}
+
+// The approximate heap that Kafka 4.3.1 uses for one of each kind, in bytes.
+const entryBytes, idBytes, groupBytes = 264, 340, 1370
+
+// untilFull returns the seconds until a broker's heap is full, or +Inf if the leaks level off before. Each broker holds
+// all producer entries, and a third of the transactional ids and groups. Rate selects one end of the rates.
+func (p *phase) untilFull(rate func(span) float64) float64 {
+	after := func(seconds float64) float64 {
+		gain := func(l leak, bytes float64) float64 {
+			return bytes * min(rate(l.Rate)*seconds, max(0, rate(l.Rate)*l.Life-l.Count.High))
+		}
+		return p.HeapBytes + gain(p.Mail, entryBytes) + gain(p.Invoices, entryBytes) +
+			gain(p.IDs, idBytes/brokers) + gain(p.Groups, groupBytes/brokers)
+	}
+	for seconds := 1.0; seconds < max(p.Mail.Life, p.IDs.Life, p.Groups.Life); seconds *= 1.01 {
+		if after(seconds) >= heapBytes {
+			return seconds
+		}
+	}
+	return math.Inf(1)
+}
+
+// lifetime returns the seconds that a broker has left.
+func (p *phase) lifetime() span {
+	return span{p.untilFull(func(s span) float64 { return s.High }), p.untilFull(func(s span) float64 { return s.Low })}
+}
+
+// doomed reports whether a heap fills up even at the lowest rates.
+func (p *phase) doomed() bool { return !math.IsInf(p.lifetime().High, 1) }
+
+var errUncertain = errors.New("the outcome is unknown")
+
+// A series has the times at which an application has left something on the brokers.
+type series struct {
+	mu             sync.Mutex
+	sure, possible []time.Time // ascending; possible includes sure
+}
+
+// add records the result of a request that leaves something if it succeeds.
+func (s *series) add(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.sure = append(s.sure, time.Now())
+	}
+	if !isTooLarge(err) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		s.possible = append(s.possible, time.Now())
+	}
+}
+
+// forget records that the oldest n were deleted.
+func (s *series) forget(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sure, s.possible = s.sure[min(n, len(s.sure)):], s.possible[min(n, len(s.possible)):]
+}
+
+// during returns the truth for a scan. The rates are the extremes of all intervals in which the scan can have measured.
+func (s *series) during(from, to time.Time, life float64) leak {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	between := func(times []time.Time, from, to time.Time) float64 {
+		first, _ := slices.BinarySearchFunc(times, from, time.Time.Compare)
+		end, _ := slices.BinarySearchFunc(times, to, time.Time.Compare)
+		return float64(max(0, end-first))
+	}
+	expired := to.Add(-time.Duration(life) * time.Second)
+	l := leak{Life: life, Count: span{between(s.sure, expired, from), between(s.possible, time.Time{}, to)}}
+	if len(s.sure) > 0 {
+		l.Began = s.sure[0]
+	}
+	for start := from; !start.Add(interval).After(to); start = start.Add(time.Second / 4) {
+		low := between(s.sure, start, start.Add(interval)) / interval.Seconds()
+		if start.Equal(from) || low < l.Rate.Low {
+			l.Rate.Low = low
+		}
+		l.Rate.High = max(l.Rate.High, between(s.possible, start, start.Add(interval))/interval.Seconds())
+	}
+	return l
+}
