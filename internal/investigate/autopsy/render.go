@@ -48,7 +48,7 @@ func (r *Report) page() report.Files {
 
 func (r *Report) facts() (out [][2]string) {
 	add := func(name, text string) { out = append(out, [2]string{name, text}) }
-	kafka := "Kafka version unknown"
+	kafka := "unknown"
 	if v := r.files.version; v.How != "" {
 		kafka = fmt.Sprintf("Kafka %s (%s)", v.Text(), v.How)
 	}

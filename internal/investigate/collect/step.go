@@ -159,9 +159,9 @@ func (s *step) deselected() string {
 	case s.src.always:
 		return ""
 	case len(o.Only) > 0 && !slices.Contains(o.Only, s.src.name):
-		return "switched off: not in --only"
+		return evidence.SwitchedOff + ": not in --only"
 	case slices.Contains(o.Skip, s.src.name):
-		return "switched off by --skip"
+		return evidence.SwitchedOff + " by --skip"
 	}
 	return ""
 }

@@ -93,7 +93,11 @@ func (f *findings) certainty() (out []Certainty) {
 	}
 	if onHeap && f.leaks() && f.heap[0].RestLeast < f.heap[0].RestMost {
 		h := &f.heap[0]
-		add(evidence.Estimated, fmt.Sprintf("the rest of the heap, at %s to %s (--metrics measures it)", phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost)))
+		means := "--metrics"
+		if f.scan.Remains {
+			means = "a histogram"
+		}
+		add(evidence.Estimated, fmt.Sprintf("the rest of the heap, at %s to %s (%s measures it)", phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost), means))
 	}
 	for _, basis := range []evidence.Basis{evidence.Counted, evidence.Estimated, evidence.Unchecked} {
 		if len(things[basis]) > 0 {

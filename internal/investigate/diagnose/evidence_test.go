@@ -168,3 +168,17 @@ func TestAddedPartitionsDoNotDateALeak(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 }
+
+// Groups that could not be counted leave the verdict open, unless the user has excluded them.
+func TestUncheckedGroups(t *testing.T) {
+	for want, source := range map[Level]evidence.Source{
+		Inconclusive: {Name: evidence.SourceCoordinators, State: evidence.Denied},
+		Healthy:      {Name: evidence.SourceCoordinators, State: evidence.Skipped, Why: evidence.SwitchedOff + " by --skip"},
+	} {
+		s := traps["plain"](1)
+		s.Sources = append(s.Sources, source)
+		if v := Diagnose(s); v.Level != want || len(v.Details) == 0 || !strings.HasPrefix(v.Details[0], "The consumer groups") {
+			t.Errorf("%+v: %s %q", source, v.Sentence, v.Details)
+		}
+	}
+}

@@ -233,7 +233,7 @@ func (f *findings) longLife() Horseman {
 	worst := &f.heap[0]
 	heapMax, guessed := f.judgedHeap(worst)
 	part := shareOf(math.Max(worst.Plateau, worst.Bytes), heapMax)
-	h.Sentence = fmt.Sprintf("%s; entries come to %s on %s, %s of a heap of %s", lives, phrase.Bytes(math.Max(worst.Plateau, worst.Bytes)), brokerName(worst.Broker), phrase.Percent(part), phrase.Bytes(heapMax))
+	h.Sentence = fmt.Sprintf("%s; entries come to %s on %s, %s a heap of %s", lives, phrase.Bytes(math.Max(worst.Plateau, worst.Bytes)), brokerName(worst.Broker), partWords(part), phrase.Bytes(heapMax))
 	if guessed {
 		h.Sentence += " (its size is a guess: --heap tells)"
 	}

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"fmt"
+	"strings"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -51,7 +52,7 @@ func (f *findings) ledger(v *Verdict) []Number {
 		out = append(out, entry,
 			Number{Name: brokerName(w.Broker) + ": entries now", Value: float64(w.Entries), Unit: "ids", Source: w.Source},
 			Number{Name: brokerName(w.Broker) + ": bytes now", Value: w.Bytes, Unit: "bytes", Source: "computed", How: "entries x bytes an entry"},
-			Number{Name: brokerName(w.Broker) + ": bytes when it levels off", Value: w.Plateau, Unit: "bytes", Source: "computed", How: w.Source})
+			Number{Name: brokerName(w.Broker) + ": bytes when it levels off", Value: w.Plateau, Unit: "bytes", Source: "computed", How: strings.TrimPrefix(w.Source, "computed: ")})
 	}
 	return out
 }

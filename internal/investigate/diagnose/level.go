@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"slices"
+	"strings"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -40,21 +41,28 @@ func (f *findings) level(v *Verdict) Level {
 		return Storm
 	case f.leaks(), len(f.ranked) > 0, young, danger, h1 == Found, h1 == Half, h4b == Half, statusOf(v.Horsemen, "H5") == Found:
 		return Armed
-	case h1 == NotChecked, f.death() != nil, len(f.missingIDs(false)) > 0, f.groupsFailed():
+	case h1 == NotChecked, f.death() != nil, len(f.missingIDs(false)) > 0, f.groupsUnchecked() && !f.groupsSwitchedOff():
 		return Inconclusive
 	}
 	return Healthy
 }
 
-// groupsFailed reports whether the scan cannot rule out a leak of consumer groups. The counter of producer ids covers
+// groupsUnchecked reports whether the scan cannot rule out a leak of consumer groups. The counter of producer ids covers
 // the other two kinds of leak, but not this one. Sweeps, older scans and clusters without a log of the groups never
 // count them, and are judged by their producers alone.
-func (f *findings) groupsFailed() bool {
+func (f *findings) groupsUnchecked() bool {
 	s, l := f.scan.Source(evidence.SourceCoordinators), f.leftover(evidence.ConsumerGroups)
 	if s == nil || s.State == evidence.Unsupported || s.Why == evidence.NotInSweep {
 		return false
 	}
 	return !complete(l.RateBasis) && !(complete(l.Basis) && l.Count < youngBirths)
+}
+
+// groupsSwitchedOff reports whether the user has excluded the groups from the scan. The verdict then covers the rest.
+func (f *findings) groupsSwitchedOff() bool {
+	return slices.ContainsFunc(f.scan.Sources, func(s evidence.Source) bool {
+		return (s.Name == evidence.SourceCoordinators || s.Name == evidence.SourceGroups) && strings.HasPrefix(s.Why, evidence.SwitchedOff)
+	})
 }
 
 // endangered reports whether short-lived clients take more than a quarter of any broker's heap, now or later, or

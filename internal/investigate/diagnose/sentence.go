@@ -218,6 +218,9 @@ func (f *findings) stoppedWords() (first string, then []string) {
 		}
 		then = append(then, fmt.Sprintf("%s have had no new producer since %s.", and(names), moment(last, f.scan.Ended)))
 	}
+	if len(topics) > 0 && !f.life.keptWithRecords {
+		then = append(then, "The producer entries expire within "+phrase.SpanInWords(topics[0].stay)+".")
+	}
 	return first, then
 }
 
@@ -240,7 +243,9 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	if len(f.ranked) > 0 && f.unexplained() {
 		out = append(out, "Most of the cluster's new producers write to no topic that was read. The forecast omits them.")
 	}
-	if f.groupsFailed() {
+	if f.groupsUnchecked() && f.groupsSwitchedOff() {
+		out = append(out, "The consumer groups were excluded from the scan. They can also fill a heap.")
+	} else if f.groupsUnchecked() {
 		out = append(out, "The consumer groups could not be checked. -v shows why, and --skip groups does without them.")
 	}
 	if w := v.Worst; w != nil && w.HeapMax == 0 && f.leaks() && w.peak() > 0 {
@@ -280,7 +285,7 @@ func and(words []string) string {
 // command at the end gets no full stop.
 func sentenceFrom(clause string) string {
 	word, _, _ := strings.Cut(clause, " ")
-	if slices.Contains([]string{"a", "broker", "brokers", "coordinators", "it", "its", "neither", "no", "some", "the"}, word) {
+	if slices.Contains([]string{"a", "broker", "brokers", "it", "its", "neither", "no", "some", "the"}, word) {
 		clause = string(unicode.ToUpper(rune(clause[0]))) + clause[1:]
 	}
 	if clause == "" || strings.HasSuffix(clause, " -") {

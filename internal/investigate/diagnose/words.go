@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"ottla/internal/investigate/phrase"
 )
 
 // moment is a time in a sentence; it has the day and the year only if they are not those of now.
@@ -37,4 +39,12 @@ func finite(n float64) float64 {
 		return -1e300
 	}
 	return n
+}
+
+// partWords compares a size with the whole that follows it: "40 % of", "8.1 times".
+func partWords(share float64) string {
+	if share > 1 {
+		return phrase.Number(share) + " times"
+	}
+	return phrase.Percent(share) + " of"
 }

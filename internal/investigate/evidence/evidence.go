@@ -530,6 +530,9 @@ const (
 // NotInSweep is the Why of a source that a sweep has skipped. Recorded sweeps are recognised by it, so the text must not change.
 const NotInSweep = "not part of a level 0 sweep"
 
+// SwitchedOff starts the Why of a source that the user has excluded. Recorded scans have it, so the text must not change.
+const SwitchedOff = "switched off"
+
 // Source is the ledger's line of one source.
 type Source struct {
 	Name       string   `json:"name"` // one of the Source* constants
