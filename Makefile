@@ -19,7 +19,7 @@ test-long:
 	LONG_TESTS=1 $(GO) test -timeout 30m ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|investigate/clients
+SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|clientlog|internal/clients
 RACE = CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
 # These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only
 # race-long has them.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ottla/internal/investigate/connection"
+	"ottla/internal/connection"
 )
 
 const defaultBootstrap = "127.0.0.1:9092"

@@ -15,8 +15,8 @@ import (
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
+	"ottla/internal/phrase"
 )
 
 // exitNoConnection is for a cluster of which no broker answered.

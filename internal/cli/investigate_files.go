@@ -17,8 +17,8 @@ import (
 
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
+	"ottla/internal/phrase"
 	"ottla/internal/userfile"
 )
 

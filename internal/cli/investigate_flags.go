@@ -12,7 +12,7 @@ import (
 
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // What investigate, watch, fleet and autopsy have in common on the command line.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
+	"ottla/internal/phrase"
 )
 
 // The values of --output.

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 	"ottla/internal/userfile"
 )
 

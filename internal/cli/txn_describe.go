@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 type txnDescription struct {

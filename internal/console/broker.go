@@ -3,7 +3,7 @@ package console
 import (
 	"fmt"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 	"ottla/internal/query"
 	"ottla/internal/sources"
 )

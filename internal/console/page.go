@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 	"ottla/internal/query"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 	"ottla/internal/query"
 	"ottla/internal/sources"
 )

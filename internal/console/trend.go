@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 const (

@@ -59,11 +59,12 @@ var imports = map[string][]string{
 	"connection":  {"userfile", "certs"},
 	"explain":     {},
 	"diagnose":    {"evidence", "explain", "phrase", "clients"},
-	"clients":     {"evidence"},
-	"collect":     {"sources", "userfile", "certs", "logline", "batch", "evidence", "diagnose", "clients"},
+	"clients":     {},
+	"clientlog":   {"evidence", "clients"},
+	"collect":     {"sources", "userfile", "certs", "logline", "batch", "evidence", "diagnose", "clients", "clientlog"},
 	"report":      {"evidence", "diagnose", "explain", "phrase"},
 	"logline":     {"userfile"},
-	"autopsy":     {"userfile", "logline", "batch", "evidence", "diagnose", "report", "phrase", "clients"},
+	"autopsy":     {"userfile", "logline", "batch", "evidence", "diagnose", "report", "phrase", "clients", "clientlog"},
 	"fleet":       {"userfile", "evidence", "diagnose", "collect", "connection", "report", "phrase"},
 	"watch":       {"evidence", "diagnose", "collect"},
 	"objects":     {"userfile", "disk", "metrics"},
@@ -102,7 +103,7 @@ func bans() []ban {
 		if test {
 			return false
 		}
-		for _, allowed := range []string{"internal/disk/", "internal/cli/", "internal/config/", "internal/investigate/", "internal/userfile/", "internal/storm/", "internal/measure/", "bench/", "scripts/", "test/"} {
+		for _, allowed := range []string{"internal/disk/", "internal/cli/", "internal/config/", "internal/connection/", "internal/investigate/", "internal/userfile/", "internal/storm/", "internal/measure/", "bench/", "scripts/", "test/"} {
 			if strings.Contains(path, allowed) {
 				return false
 			}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 )
 
 // nameBytesMax is how much of a name is kept. A client id can have 32 KiB.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // This file decides whether a count of entries covers the whole broker at its end. Any other count is a lower bound,

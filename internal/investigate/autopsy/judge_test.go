@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
+	"ottla/internal/phrase"
 )
 
 func terminal(w io.Writer, r *Report, verbose bool) error {

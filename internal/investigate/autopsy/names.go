@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ottla/internal/batch"
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
+	"ottla/internal/phrase"
 )
 
 // msTime is the zero time for 0.

@@ -5,7 +5,8 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -196,7 +197,7 @@ func (p *people) software(o *object) string { return clients.Software(p.text(o, 
 
 // attributions count what was found by client.
 func (p *people) attributions(from string) []evidence.Attribution {
-	tally := clients.NewTally()
+	tally := clientlog.NewTally()
 	for _, o := range p.requests.at {
 		header := p.follow(o, 0)
 		data, api := header, p.follow(header, 1).api
@@ -208,7 +209,7 @@ func (p *people) attributions(from string) []evidence.Attribution {
 		if !data.found {
 			continue // the dump is cut, or this was garbage whose parts are overwritten
 		}
-		c := clients.Client{From: from, ClientID: p.text(data, name), Address: clients.ConnectionAddress(p.text(o, 1)), Software: p.software(p.follow(o, 3))}
+		c := clientlog.Client{From: from, ClientID: p.text(data, name), Address: clients.ConnectionAddress(p.text(o, 1)), Software: p.software(p.follow(o, 3))}
 		if principal := p.follow(o, 2); principal.found {
 			c.Principal = p.text(principal, 0) + ":" + p.text(principal, 1)
 		}
@@ -225,14 +226,14 @@ func (p *people) attributions(from string) []evidence.Attribution {
 	}
 	for _, o := range p.channels.at {
 		if address := clients.ConnectionAddress(p.text(o, 0)); address != "" { // else one that the broker itself opened
-			c := clients.Client{From: from, Address: address, Software: p.software(p.follow(p.follow(o, 1), 0))}
+			c := clientlog.Client{From: from, Address: address, Software: p.software(p.follow(p.follow(o, 1), 0))}
 			tally.Of(c).Connections += int64(p.channels.mask + 1)
 		}
 	}
 	for _, o := range p.sensors.at {
 		if who, writes := strings.CutPrefix(p.text(o, 0), produceSensor); writes {
 			if user, id, ok := strings.Cut(who, ":"); ok && id != "" {
-				tally.Of(clients.Client{From: from, ClientID: id, Principal: clients.User(user)})
+				tally.Of(clientlog.Client{From: from, ClientID: id, Principal: clients.User(user)})
 			}
 		}
 	}

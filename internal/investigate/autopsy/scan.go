@@ -12,7 +12,7 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // remains is what all inputs say of one broker: the scan that rules judge, and what the report shows beside their verdict.

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/logline"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // lineBytesMax is how much of a line is looked at, in bytes.
@@ -121,7 +121,7 @@ type textParser struct {
 	log   *TextLog
 	hist  *histogramParser
 	byTP  map[string]*LoggedPartition
-	who   *clients.Tally
+	who   *clientlog.Tally
 	now   time.Time // of the last line that had a time
 	total int
 	// logged is shared by all logs, because several of them can have the same line.
@@ -129,7 +129,7 @@ type textParser struct {
 }
 
 func readText(f *file, in io.Reader, order logline.Order, logged *coordinated, alive func() error) (*TextLog, []Histogram, error) {
-	p := &textParser{log: &TextLog{Path: f.path}, hist: &histogramParser{path: f.path, fallback: f.mod}, byTP: map[string]*LoggedPartition{}, who: clients.NewTally(), logged: logged}
+	p := &textParser{log: &TextLog{Path: f.path}, hist: &histogramParser{path: f.path, fallback: f.mod}, byTP: map[string]*LoggedPartition{}, who: clientlog.NewTally(), logged: logged}
 	lines := logline.NewReader(in, lineBytesMax, f.mod, alive)
 	lines.Order = order
 	packed := f.gzip || f.depth > 0
@@ -177,7 +177,7 @@ func (p *textParser) line(l logline.Line) {
 	if bytes.Contains(l.Text, []byte("[Class Histogram")) {
 		p.hist.collected(l, p.now)
 	}
-	if r, ok := clients.ParseLine(l.Text); ok {
+	if r, ok := clientlog.ParseLine(l.Text); ok {
 		r.From = "log " + filepath.Base(p.log.Path)
 		p.who.Add(r)
 		return

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -62,7 +62,7 @@ const (
 const secondRoundShare = 20
 
 // ClientID is the client id of all requests, so that an administrator can tell them apart and throttle them.
-const ClientID = clients.Investigator
+const ClientID = clientlog.Investigator
 
 // Progress is how far a scan is.
 type Progress struct {

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"ottla/internal/batch"
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
 )

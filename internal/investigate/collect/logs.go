@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/logline"
 	"ottla/internal/userfile"
@@ -114,7 +114,7 @@ func newbornTopics(scan *evidence.Scan) map[int64]string {
 type logCounter struct {
 	topics  map[int64]string  // of newborn producers
 	names   map[string]string // of topics, by id
-	tally   *clients.Tally
+	tally   *clientlog.Tally
 	spans   map[string]*span // by file
 	long    int64
 	unclear int64 // lines whose date has several meanings
@@ -123,7 +123,7 @@ type logCounter struct {
 type span struct{ first, last time.Time }
 
 func newLogCounter(topics map[int64]string) *logCounter {
-	return &logCounter{topics: topics, names: map[string]string{}, tally: clients.NewTally(), spans: map[string]*span{}}
+	return &logCounter{topics: topics, names: map[string]string{}, tally: clientlog.NewTally(), spans: map[string]*span{}}
 }
 
 // readFile reads a file, plain or packed, and says how many of its lines were understood.
@@ -204,7 +204,7 @@ func (c *logCounter) read(ctx context.Context, name string, in io.Reader) (under
 			c.long++
 			continue
 		}
-		if r, ok := clients.ParseLine(line.Text); ok {
+		if r, ok := clientlog.ParseLine(line.Text); ok {
 			understood++
 			c.count(name, r, line.At)
 			if line.Unclear {
@@ -215,7 +215,7 @@ func (c *logCounter) read(ctx context.Context, name string, in io.Reader) (under
 	}
 }
 
-func (c *logCounter) count(name string, r clients.Request, at time.Time) {
+func (c *logCounter) count(name string, r clientlog.Request, at time.Time) {
 	r.From = logName(name)
 	r.Topic = cmp.Or(r.Topic, c.names[r.TopicID])
 	n := c.tally.Add(r)

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -146,7 +146,7 @@ func TestLogsStayBounded(t *testing.T) {
 	line := func(client string) {
 		fmt.Fprintf(z, "Completed request:RequestHeader(apiKey=INIT_PRODUCER_ID, apiVersion=3, clientId=%s, correlationId=2) -- {},response:{error_code=0,producer_id=1,x} from connection a:1-b:2-3;\n", client)
 	}
-	const many = 2 * clients.ClientsMax
+	const many = 2 * clientlog.ClientsMax
 	for i := range many {
 		line(fmt.Sprintf("x%dx", i))
 		if i%10 == 0 {

@@ -4,7 +4,8 @@ import (
 	"regexp"
 	"strings"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
+	"ottla/internal/investigate/clientlog"
 )
 
 // metricClients counts the clients that a broker's metrics name. Kafka has two kinds of such beans:
@@ -13,7 +14,7 @@ import (
 // put the type into the name of the series or into a label, and spell labels in many ways.
 type metricClients struct {
 	from  string
-	tally *clients.Tally
+	tally *clientlog.Tally
 	seen  int
 }
 
@@ -36,9 +37,9 @@ func (m *metricClients) line(line, series string, value float64) {
 	software := clients.Software(labels["clientsoftwarename"], labels["clientsoftwareversion"])
 	switch {
 	case software != "" && value > 0 && strings.Contains(series, "connections"):
-		m.tally.Of(clients.Client{From: m.from, Software: software}).Connections += int64(min(value, 1<<40))
+		m.tally.Of(clientlog.Client{From: m.from, Software: software}).Connections += int64(min(value, 1<<40))
 	case writes && labels["clientid"]+labels["user"] != "":
-		m.tally.Of(clients.Client{From: m.from, ClientID: labels["clientid"], Principal: clients.User(labels["user"])})
+		m.tally.Of(clientlog.Client{From: m.from, ClientID: labels["clientid"], Principal: clients.User(labels["user"])})
 	default:
 		return
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"ottla/internal/certs"
-	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -55,7 +55,7 @@ func runMetrics(ctx context.Context, s *step) error {
 	}
 	defer client.CloseIdleConnections()
 	series := 0
-	named := clients.NewTally()
+	named := clientlog.NewTally()
 	for _, u := range urls {
 		m, err := s.scrape(ctx, client, u, named)
 		s.did()
@@ -80,7 +80,7 @@ func runMetrics(ctx context.Context, s *step) error {
 }
 
 // scrape reads one endpoint. Credentials in the URL are used and not kept.
-func (s *step) scrape(ctx context.Context, client *http.Client, address string, named *clients.Tally) (evidence.BrokerMetrics, error) {
+func (s *step) scrape(ctx context.Context, client *http.Client, address string, named *clientlog.Tally) (evidence.BrokerMetrics, error) {
 	shown := shownURL(address)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/investigate/clientlog"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -114,7 +114,7 @@ kafka_server_quota_byte_rate{resource="Produce", user="", clientId="producer-3"}
 kafka_server_socketservermetrics_connections_software{client_software_name="apache-kafka-java",client_software_version="3.7.0"} 7
 `,
 	} {
-		who := &metricClients{from: "metrics", tally: clients.NewTally()}
+		who := &metricClients{from: "metrics", tally: clientlog.NewTally()}
 		if _, err := readMetrics(strings.NewReader(text), who); err != nil {
 			t.Fatal(err)
 		}
@@ -124,7 +124,7 @@ kafka_server_socketservermetrics_connections_software{client_software_name="apac
 			t.Errorf("%s:\ngot  %+v\nwant %+v", name, got, want)
 		}
 	}
-	who := &metricClients{tally: clients.NewTally()}
+	who := &metricClients{tally: clientlog.NewTally()}
 	if _, err := readMetrics(strings.NewReader(`kafka_server_produce_byte_rate{client_id="a \"b\" {c}",user="CN%3Dmailer%2CO%3Dx"} 1`), who); err != nil {
 		t.Fatal(err)
 	}

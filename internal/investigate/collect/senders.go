@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"ottla/internal/batch"
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // holding summarizes what the leaks have left on the fullest broker, and how fast that grows.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // Thresholds of the other causes that look alike from outside.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // say sets the exit code and the words for it.

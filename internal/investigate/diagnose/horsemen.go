@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // Thresholds of horsemen 2 to 5.

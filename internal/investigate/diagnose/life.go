@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // The configuration keys that decide how long an entry lives, and how many there may be.

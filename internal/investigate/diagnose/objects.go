@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // cause is something that fills a broker's heap, told by the number of objects of its classes.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // From when on a transaction is open for too long, in seconds. Most are over within one; transaction.timeout.ms is 1 minute by default, and

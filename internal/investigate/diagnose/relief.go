@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // Relief is what a remedy gives back on the fullest broker, of the heap that leaks take now.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // Thresholds for numbers of entries without names: a class histogram, or lines of a log.

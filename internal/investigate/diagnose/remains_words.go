@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // remainsHeadline is the first sentence on a broker's files, without the level.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // The kinds of remedies. A report treats the exported ones specially.

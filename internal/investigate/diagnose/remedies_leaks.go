@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/investigate/explain"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // repairs has the repair for each kind of leak, and the page that explains it.

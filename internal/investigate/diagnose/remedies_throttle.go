@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // The new producers a second that each throttle lets through, as measured (docs/remedies.md) and rounded up.

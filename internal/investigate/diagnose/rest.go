@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // What a broker's heap holds beside producers' entries, where no metric tells it.

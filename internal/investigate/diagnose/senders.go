@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // senderPart is from which part of the new producers on a name in their records is taken for a leak's, and not for that of an application which

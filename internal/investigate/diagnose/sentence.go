@@ -10,7 +10,7 @@ import (
 	"unicode"
 
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // leaksNamed is how many topics a sentence names after the first.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"ottla/internal/investigate/clients"
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
 )
 

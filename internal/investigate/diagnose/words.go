@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // moment is a time in a sentence; it has the day and the year only if they are not those of now.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/connection"
 	"ottla/internal/investigate/collect"
-	"ottla/internal/investigate/connection"
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/userfile"
 )

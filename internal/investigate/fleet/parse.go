@@ -16,7 +16,7 @@ import (
 
 	"ottla/internal/investigate/collect"
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 	"ottla/internal/userfile"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
 	"ottla/internal/investigate/report"
+	"ottla/internal/phrase"
 )
 
 // JSON prints the report in the form that docs/fleet.md describes.

@@ -10,7 +10,7 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // A chart is an SVG element of a fixed coordinate space that scales with the page. Colours are CSS classes, so that dark and light

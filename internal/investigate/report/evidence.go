@@ -9,7 +9,7 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // evidenceTables returns the tables behind a verdict. Those without rows are dropped later.

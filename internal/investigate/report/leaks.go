@@ -7,7 +7,7 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // leakTable has one row for each leak, the largest first. finds has the number of the step that finds a leak's

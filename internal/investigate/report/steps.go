@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"ottla/internal/investigate/diagnose"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // Step is one numbered thing to do.

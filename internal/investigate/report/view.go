@@ -8,7 +8,7 @@ import (
 
 	"ottla/internal/investigate/diagnose"
 	"ottla/internal/investigate/evidence"
-	"ottla/internal/investigate/phrase"
+	"ottla/internal/phrase"
 )
 
 // View is a report in words, in the order of its parts. The terminal, Markdown, HTML and the console all print a View,

@@ -1,10 +1,11 @@
-package clients
+package clientlog
 
 import (
 	"cmp"
 	"hash/maphash"
 	"slices"
 
+	"ottla/internal/clients"
 	"ottla/internal/investigate/evidence"
 )
 
@@ -70,7 +71,7 @@ func NewTally() *Tally {
 // Of is the count of a client, to be changed by the caller at once.
 func (t *Tally) Of(c Client) *Count {
 	id := short(c.ClientID)
-	c = Client{c.From, short(Family(c.ClientID)), short(c.Principal), short(c.Address), short(c.Software)}
+	c = Client{c.From, short(clients.Family(c.ClientID)), short(c.Principal), short(c.Address), short(c.Software)}
 	n := t.counts[c]
 	if n == nil {
 		if len(t.counts) >= ClientsMax {
@@ -157,4 +158,4 @@ func (t *Tally) Attributions(most int) (out []evidence.Attribution, left int64) 
 }
 
 // short bounds what is kept of a name and makes a copy: a line is far longer.
-func short(s string) string { return Text([]byte(s), nameMax) }
+func short(s string) string { return clients.Text([]byte(s), nameMax) }

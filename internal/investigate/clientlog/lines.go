@@ -1,4 +1,7 @@
-package clients
+// Package clientlog parses the lines of request and authorizer logs, and counts requests by client in bounded memory.
+//
+// It must not know where the lines come from, or what follows from the counts (diagnose).
+package clientlog
 
 import (
 	"bytes"
@@ -6,6 +9,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+
+	"ottla/internal/clients"
 )
 
 // Investigator is the client id of this program's own investigations, which are left out.
@@ -76,7 +81,7 @@ func parseRequestJSON(b []byte) (Request, bool) {
 		case "response":
 			response = value
 		case "connection":
-			r.Address = ConnectionAddress(text(value))
+			r.Address = clients.ConnectionAddress(text(value))
 		case "principal":
 			r.Principal = text(value)
 		case "clientInformation":
@@ -92,7 +97,7 @@ func parseRequestJSON(b []byte) (Request, bool) {
 	}) {
 		return Request{}, false
 	}
-	r.Software = Software(name, version)
+	r.Software = clients.Software(name, version)
 	switch api {
 	case apiInitProducerID:
 		r.Init = true
@@ -177,9 +182,9 @@ func parseRequestText(b []byte) (Request, bool) {
 	if i := strings.LastIndex(body, " from connection "); i >= 0 {
 		end = body[i:]
 	}
-	r.Address = ConnectionAddress(between(end, " from connection ", ";"))
+	r.Address = clients.ConnectionAddress(between(end, " from connection ", ";"))
 	r.Principal = between(end, ",principal:", ",listener:")
-	r.Software = Software(between(end, "softwareName=", ","), between(end, "softwareVersion=", ")"))
+	r.Software = clients.Software(between(end, "softwareName=", ","), between(end, "softwareVersion=", ")"))
 	if r.Init {
 		answer := after(body, "response:")
 		if pid, err := strconv.ParseInt(between(answer, "producer_id=", ","), 10, 64); err == nil && strings.Contains(answer, "error_code=0") {

@@ -1,7 +1,7 @@
-// Package clients counts what clients did by who they are, in bounded memory, and knows what a client id is worth: which differ only
-// in a number that is counted up, and which are the default of a library and name no application.
+// Package clients interprets the names of clients: which client ids differ only in a counter or a random part, which
+// are the default of a library, and which names belong to one application.
 //
-// It must not know where requests were seen (a log, a heap dump, metrics) or what follows from their numbers (diagnose).
+// It must not know where a name was seen.
 package clients
 
 import (
