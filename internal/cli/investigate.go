@@ -204,6 +204,9 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *Env) error {
 func (f *investigateFlags) scan(cmd *cobra.Command, env *Env) (*evidence.Scan, error) {
 	if f.replay != "" {
 		scan, err := readScan(f.replay)
+		if err == nil {
+			scan.Given.Recorded = f.replay // The file may have been renamed or copied since.
+		}
 		if err != nil {
 			return nil, usage64Error{err}
 		}

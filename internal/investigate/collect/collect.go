@@ -214,6 +214,7 @@ func begin(ctx context.Context, o Options) (limited context.Context, s *session,
 
 // complete puts defaults where nothing is said, and refuses what makes no sense.
 func (o *Options) complete() error {
+	o.Given.SomeTopics = len(o.Topics) > 0
 	o.BytesMax = orDefault(o.BytesMax, DefaultBytesMax)
 	o.RequestsMax = orDefault(o.RequestsMax, DefaultRequestsMax)
 	o.Timeout = orDefault(o.Timeout, DefaultTimeout)

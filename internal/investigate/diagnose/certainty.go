@@ -30,7 +30,7 @@ func (f *findings) holding(v *Verdict) string {
 	if len(what) == 0 {
 		return ""
 	}
-	s := sentenceFrom(fmt.Sprintf("%s holds %s", brokerName(h.Broker), and(what))) + " They take " + phrase.Bytes(h.taken())
+	s := sentenceFrom(fmt.Sprintf("%s holds %s", brokerName(h.Broker), phrase.List(what))) + " They take " + phrase.Bytes(h.taken())
 	if h.HeapMax > 0 {
 		s += " of its " + phrase.Bytes(h.HeapMax) + " heap"
 	}
@@ -101,7 +101,7 @@ func (f *findings) certainty() (out []Certainty) {
 	}
 	for _, basis := range []evidence.Basis{evidence.Counted, evidence.Estimated, evidence.Unchecked} {
 		if len(things[basis]) > 0 {
-			out = append(out, Certainty{Basis: basis, What: and(things[basis])})
+			out = append(out, Certainty{Basis: basis, What: phrase.List(things[basis])})
 		}
 	}
 	return out

@@ -47,7 +47,9 @@ type Leftover struct {
 	Unattributed bool    `json:"unattributed,omitempty"`
 	HeapShare    float64 `json:"heap_share,omitempty"`
 
-	growing bool // PerSecond is no accident of a few clients that started, and is part of the forecast
+	seconds float64 // over which the scan measured the rate of its own; 0 if it did not
+	growing bool    // several new ones were seen, so PerSecond is part of the forecast
+	suspect bool    // it grows so fast that it would matter, whether or not that proves a leak
 }
 
 // HeapPart is what one kind of state takes on one broker's heap.

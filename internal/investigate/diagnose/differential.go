@@ -32,7 +32,7 @@ func (f *findings) leftoverStatus(l *Leftover) Status {
 	switch {
 	case l.Leaks && (l.growing || f.scan.Remains):
 		return Found
-	case l.Leaks, l.growing && l.PerSecond >= harmlessRate:
+	case l.Leaks, l.suspect:
 		return Half
 	case complete(l.Basis) && (complete(l.RateBasis) || f.scan.Remains):
 		return Absent

@@ -141,7 +141,9 @@ func TestLeftoversWithoutATopic(t *testing.T) {
 		}{
 			{12_000, 10, evidence.Counted, Storm},
 			{5e8, 10, evidence.AtMost, Storm},
-			{300, 10, evidence.Counted, Armed}, // Many applications may just be starting.
+			{300, 10, evidence.Counted, Storm},
+			{150, 5, evidence.Counted, Armed}, // Many applications may just be starting.
+			{900, 0.9, evidence.Counted, Armed},
 			{300, 0.1, evidence.Counted, Healthy},
 			{5_000, 0, evidence.Counted, Healthy},
 			{5e8, 0, evidence.AtMost, Healthy},
@@ -179,6 +181,47 @@ func TestUncheckedGroups(t *testing.T) {
 		s.Sources = append(s.Sources, source)
 		if v := Diagnose(s); v.Level != want || len(v.Details) == 0 || !strings.HasPrefix(v.Details[0], "The consumer groups") {
 			t.Errorf("%+v: %s %q", source, v.Sentence, v.Details)
+		}
+	}
+}
+
+// A young leak that a frozen broker has stalled stays in the verdict.
+func TestAFrozenBrokerHidesNoYoungLeak(t *testing.T) {
+	h := newHistory(1, 3)
+	h.topic("mail", 6)
+	h.run(until(h.leak("mail", 6, ago(2*time.Minute), 1, 1), ago(5*time.Second)))
+	s := h.smallHeaps()
+	s.Brokers[2].Answered = false
+	if v := Diagnose(s); v.Level != Armed || len(v.Suspects) != 1 || v.Worst.UntilFull <= 0 {
+		t.Errorf("%s %+v", v.Sentence, v.Suspects)
+	}
+}
+
+// Entries that do not leak stay on the heap, so those of a leak come on top of them.
+func TestPilesAddUp(t *testing.T) {
+	var l load
+	l.entries.add(pileOf(50, 0, 0, 1), 1)
+	l.entries.add(pileOf(0, 1, 50, 1), 1)
+	if got := l.until(90); math.Abs(got-40) > 0.1 || l.until(101) != -1 {
+		t.Errorf("90 bytes are reached after %v s", got)
+	}
+}
+
+func TestVerifyFixOfGroupsNeedsTheirRateToFall(t *testing.T) {
+	scan := func(later time.Duration, count, perSecond float64) *evidence.Scan {
+		h, events := healthyBase(1)
+		h.run(events)
+		s := h.smallHeaps()
+		s.Ended = s.Ended.Add(later)
+		for _, kind := range kinds[1:] {
+			s.Tallies = append(s.Tallies, evidence.Tally{Kind: kind, Basis: evidence.Counted, Seconds: 8, RateBasis: evidence.Counted})
+		}
+		s.Tallies[1].Count, s.Tallies[1].PerSecond = count, perSecond
+		return s
+	}
+	for perSecond, want := range map[float64]int{2: 2, 0.9: 2, 0.25: 3, 0: 0} {
+		if fix := VerifyFix([]*evidence.Scan{scan(0, 5000, 2), scan(time.Hour, 100, perSecond)}); fix.Exit != want {
+			t.Errorf("%v a second: %s %q", perSecond, fix.Sentence, fix.Details)
 		}
 	}
 }

@@ -173,7 +173,7 @@ func (r *reading) read(first, prev *reading) {
 	}
 	for _, l := range r.leftovers {
 		// Transactional ids that no topic accounts for any longer are the same leak, with its topic blocked or deleted.
-		if was := first.leftover(l.Kind); was.Unattributed && was.growing || l.Unattributed && l.growing {
+		if was := first.leftover(l.Kind); was.Unattributed && was.growing || l.Unattributed && l.growing || l.suspect && !l.Leaks && !was.Leaks {
 			r.changes = append(r.changes, r.leftoverChange(&was, &l, first))
 		}
 	}
@@ -231,7 +231,7 @@ func (r *reading) rulesOut(was *topicFacts, rate float64, prev *reading) bool {
 // listsAllTopics reports whether a topic that the scan lacks has been deleted.
 func (f *findings) listsAllTopics() bool {
 	s := f.scan.Source(evidence.SourceMetadata)
-	return len(f.partitions) > 0 && (s == nil || s.State == evidence.Seen) || f.counterClears()
+	return len(f.partitions) > 0 && !f.scan.Given.SomeTopics && (s == nil || s.State == evidence.Seen) || f.counterClears()
 }
 
 func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
@@ -244,7 +244,8 @@ func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
 	case l.growing && l.PerSecond >= min(fixNoise*c.before, harmlessRate):
 		c.activity, c.after = Running, l.PerSecond
 	case len(r.missing) > 0:
-	case complete(l.RateBasis) && c.before*r.scanSeconds() >= overGaps, counted && rare(math.Abs(l.Count-was.Count), r.at()-first.at(), c.before):
+	case complete(l.RateBasis) && rare(l.PerSecond*l.seconds, l.seconds, c.before),
+		counted && rare(math.Abs(l.Count-was.Count), r.at()-first.at(), c.before):
 		c.activity = Stopped
 	}
 	return c

@@ -44,6 +44,8 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 		return fix.say(3, "the last scan does not show whether "+unknown)
 	case last.unexplained() && last.covered < 1:
 		return fix.say(3, stopped+", but topics that were not read may leak")
+	case last.unexplained():
+		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.counter.perSecond, "new producer ids"))
 	case last.forever || first.life.Bounded != "":
 		return fix.say(0, stopped)
 	case expired && last.basis == evidence.Counted && last.entries > newbornEnough+fixNoise*first.entries && !fix.Falling:
@@ -83,7 +85,7 @@ func (r *reading) named(one, many string, chosen func(change) bool) string {
 	case n > leaksNamed+1:
 		names = append(names[:leaksNamed], fmt.Sprintf("%d more", n-leaksNamed))
 	}
-	return and(names) + " " + many
+	return phrase.List(names) + " " + many
 }
 
 func fixRows(first, last *reading) (rows []FixRow) {
@@ -149,7 +151,7 @@ func (r *reading) safety() string {
 		lacks = append(lacks, "the brokers' settings")
 	}
 	unmeasured := slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured })
-	if unmeasured || r.basis == evidence.Unchecked || r.covered < 1 && !r.counterClears() {
+	if unmeasured || r.basis == evidence.Unchecked || r.unexplained() || r.covered < 1 && !r.counterClears() {
 		lacks = append(lacks, "some producers")
 	}
 	for _, l := range r.leftovers {
@@ -158,7 +160,7 @@ func (r *reading) safety() string {
 		}
 	}
 	if len(lacks) > 0 {
-		return "The last scan cannot rule out a full heap. It lacks " + and(lacks) + "."
+		return "The last scan cannot rule out a full heap. It lacks " + phrase.List(lacks) + "."
 	}
 	worst := &r.heap[0]
 	return fmt.Sprintf("The brokers are safe. Short-lived clients will take at most %s of a heap of %s.", phrase.Bytes(worst.peak()), phrase.Bytes(worst.HeapMax))

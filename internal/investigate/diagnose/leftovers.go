@@ -14,7 +14,13 @@ const (
 	offsetBytes          = 120
 )
 
-const keyOffsetsRetention = "offsets.retention.minutes"
+const (
+	keyOffsetsRetention = "offsets.retention.minutes"
+	// coordinatorPartitions is the default number of partitions of both coordinator topics.
+	coordinatorPartitions = 50
+	// namesMany is more new names than a first deployment brings. Unlike producer ids, a restart brings none.
+	namesMany = 200
+)
 
 // coordinatorTopics maps each kind to the topic whose leaders keep it.
 var coordinatorTopics = map[evidence.Kind]string{
@@ -22,7 +28,7 @@ var coordinatorTopics = map[evidence.Kind]string{
 }
 
 // coordinatorShares returns each broker's share of the transactional ids and of the groups. Their names are hashed over
-// the partitions of one topic. If that topic is not visible, the brokers are taken to have equal shares.
+// the partitions of one topic. If that topic is not visible, the first brokers are taken to have equal shares.
 func (f *findings) coordinatorShares() map[evidence.Kind]map[int32]float64 {
 	out := map[evidence.Kind]map[int32]float64{}
 	for kind, topic := range coordinatorTopics {
@@ -33,7 +39,7 @@ func (f *findings) coordinatorShares() map[evidence.Kind]map[int32]float64 {
 			}
 		}
 		if len(leaders) == 0 {
-			for i := range f.scan.Brokers {
+			for i := range f.scan.Brokers[:min(len(f.scan.Brokers), coordinatorPartitions)] {
 				leaders = append(leaders, f.scan.Brokers[i].ID)
 			}
 		}
@@ -108,22 +114,22 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 			ofTopics = f.idsOfTopics(&l)
 		}
 		f.addTally(&l)
-		all := pileOf(l.Count, 0, 0, l.BytesEach)
+		count, rate := l.Count, 0.0
 		if l.Basis == evidence.AtMost { // An upper bound is no evidence that they exist.
-			all = pileOf(math.Min(ofTopics.count, l.Count), 0, 0, l.BytesEach)
+			count = math.Min(ofTopics.count, l.Count)
 		}
 		if l.growing {
-			all.add(pileOf(0, l.PerSecond, l.LifeSeconds, l.BytesEach), 1)
+			rate = l.PerSecond
 		}
+		all, own := pileOf(count, rate, l.LifeSeconds, l.BytesEach), map[int32]*load{}
 		f.spread(loads, kind, all)
-
-		own := map[int32]*load{}
 		f.spread(own, kind, all)
-		// As with producers, fewer than youngBirths may be a start of many applications. Without a count, the rate decides.
-		uncounted := l.Basis == evidence.Unchecked || l.Basis == evidence.AtLeast || l.Basis == evidence.AtMost && l.Count >= youngBirths
-		many := all.count >= youngBirths || uncounted && ofTopics.rate == 0 && all.rate >= harmlessRate
+		matters := !f.harmless(rate, own)
+		l.suspect = l.growing && matters
+		// A leak takes a large pile, or many new names and no count that shows them to be the only ones.
+		many := count >= youngBirths || rate*l.seconds >= counterEnough && (l.Count >= namesMany || !complete(l.Basis))
 		attributed := l.Leaks && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
-		l.Leaks = l.Leaks || many && !f.harmless(all.rate, own)
+		l.Leaks = l.Leaks || many && matters
 		if l.Unattributed = l.Leaks && !attributed; l.Unattributed {
 			all.add(ofTopics, -1)
 			f.unattributed[kind] = map[int32]*load{}
@@ -177,6 +183,5 @@ func (f *findings) addTally(l *Leftover) {
 	if l.RateBasis = t.RateBasis; l.RateBasis == "" {
 		l.RateBasis = evidence.Estimated
 	}
-	seen := l.PerSecond * t.Seconds
-	l.growing = l.growing || seen >= counterEnough || seen >= newbornFew && l.Count >= youngBirths && l.Basis != evidence.AtMost
+	l.seconds, l.growing = t.Seconds, l.growing || l.PerSecond*t.Seconds >= newbornFew
 }

@@ -35,7 +35,7 @@ func (f *findings) level(v *Verdict) Level {
 	danger := f.endangered() && f.life.Bounded == ""
 	full := f.death() != nil || len(f.heap) > 0 && f.deadline(&f.heap[0]) == 0
 	storm := h1 == Found || f.running() || full && (f.leaks() || h1 == Half && f.growing() && f.death() != nil)
-	young := slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.growing && l.PerSecond >= harmlessRate })
+	young := slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.suspect })
 	switch {
 	case storm && danger && f.scan.Cluster.Vendor != evidence.VendorWarpStream:
 		return Storm

@@ -11,19 +11,20 @@ type pile struct {
 	count, bytes   float64 // now
 	rate, byteRate float64 // a second
 	plateau        float64 // the bytes at which it levels off
+	peak           float64 // the most bytes, now or later, with each pile that was added at its own most
 	meanRate       float64 // since the leak began
 }
 
 // pileOf returns a pile of count items of per bytes each, of which rate are added a second and stay for life seconds.
 func pileOf(count, rate, life, per float64) pile {
-	return pile{count: count, bytes: count * per, rate: rate, byteRate: rate * per, plateau: rate * life * per}
+	return pile{count: count, bytes: count * per, rate: rate, byteRate: rate * per, plateau: rate * life * per, peak: max(count, rate*life) * per}
 }
 
 // add adds a part of another pile.
 func (p *pile) add(other pile, part float64) {
 	p.count, p.bytes = p.count+part*other.count, p.bytes+part*other.bytes
 	p.rate, p.byteRate = p.rate+part*other.rate, p.byteRate+part*other.byteRate
-	p.plateau, p.meanRate = p.plateau+part*other.plateau, p.meanRate+part*other.meanRate
+	p.plateau, p.peak, p.meanRate = p.plateau+part*other.plateau, p.peak+part*other.peak, p.meanRate+part*other.meanRate
 }
 
 // at returns its bytes after some seconds. A pile above its plateau is taken to stay, which errs on the safe side.
@@ -31,7 +32,7 @@ func (p *pile) at(seconds float64) float64 {
 	if p.byteRate <= 0 {
 		return p.bytes
 	}
-	return math.Max(p.bytes, math.Min(p.bytes+p.byteRate*seconds, p.plateau))
+	return math.Max(p.bytes, math.Min(p.bytes+p.byteRate*seconds, max(p.peak, p.plateau)))
 }
 
 // load is what short-lived clients leave on one broker.

@@ -203,6 +203,9 @@ func (f *findings) judge(t *topicFacts) {
 		t.why = "its producers come back with a higher epoch"
 	case t.over && live.count/t.fanOut() < youngBirths && !fills:
 		t.why = "it no longer gets new producers, and few of them are left"
+		if t.pace.Activity != Stopped && t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !f.scan.Remains {
+			t.leak, t.why = maybeLeak, "the scan could not tell whether they still come"
+		}
 	case t.batchesMedian > batchesRemembered && f.harmless(t.whileActive/t.fanOut(), f.topicLoads(t)):
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
 	case unproven, f.age(t, true) < youngAge && few && !sustained && !fills:

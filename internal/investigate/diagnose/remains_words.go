@@ -75,7 +75,7 @@ func leakName(v *Verdict) string {
 	if len(kinds) == 0 {
 		return ""
 	}
-	return "a leak of " + and(kinds)
+	return "a leak of " + phrase.List(kinds)
 }
 
 // warningWords is the first sentence for a warning sign that is not a certain leak.
@@ -164,7 +164,7 @@ func (f *findings) takenWords(v *Verdict) string {
 	if len(parts) == 1 && parts[0].Count == 1 && parts[0].Kind == evidence.ProducerEntries {
 		return fmt.Sprintf("%s1 producer entry takes %s.", least, phrase.Bytes(bytes))
 	}
-	return fmt.Sprintf("%s%s take %s, %s %s.", least, and(counts), phrase.Bytes(bytes), part, of)
+	return fmt.Sprintf("%s%s take %s, %s %s.", least, phrase.List(counts), phrase.Bytes(bytes), part, of)
 }
 
 // remainsDetails are the sentences after the headline: the crash, the evidence for the verdict, and the rate.

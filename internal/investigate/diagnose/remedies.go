@@ -38,6 +38,9 @@ func remedies(s *evidence.Scan, v *Verdict) []Remedy {
 		return nil
 	}
 	if len(t.leaks) == 0 {
+		if v.Level == Inconclusive && t.died() {
+			return t.crashLoop()
+		}
 		if v.Level == Inconclusive {
 			return nil
 		}

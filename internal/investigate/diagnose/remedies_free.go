@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -74,6 +75,11 @@ func (t *treatment) expiries() (out []expiry) {
 			part: t.onHeap(evidence.ConsumerGroups),
 		})
 	}
+	if len(t.running()) == 0 { // What still grows belongs to healthy clients.
+		for i := range out {
+			out[i].part.BytesPerSecond = 0
+		}
+	}
 	return out
 }
 
@@ -118,8 +124,8 @@ func (t *treatment) target(x *expiry) time.Duration {
 	return target
 }
 
-// free returns the remedies that give memory back. If the heap is in danger, the short report has the first one, and
-// any other whose kind of state grows faster.
+// free returns the remedies that give memory back. If the heap is in danger, the short report has those for the kind of
+// state that will fill it. A shorter retention of offsets affects every consumer group, so it is never among them.
 func (t *treatment) free() (out []Remedy) {
 	if t.s.Cluster.Vendor == evidence.VendorRedpanda && t.leaking(evidence.ProducerEntries) != nil {
 		return t.freeRedpanda()
@@ -127,15 +133,23 @@ func (t *treatment) free() (out []Remedy) {
 	if !t.isKafka() {
 		return nil // memory does not grow with producers, or nothing is known of it
 	}
-	fastest := -1.0
-	for _, x := range t.expiries() {
+	expiries, horizon := t.expiries(), min(t.untilFull(), lifeMax.Seconds())
+	size := func(x expiry) float64 {
+		return max(x.part.Bytes, min(x.part.Bytes+x.part.BytesPerSecond*horizon, x.part.Plateau))
+	}
+	largest := slices.SortedStableFunc(slices.Values(expiries), func(a, b expiry) int { return cmp.Compare(size(b), size(a)) })
+	for _, x := range expiries {
+		first := t.pressing() && (x.kind == largest[0].kind || x.versions != "")
 		if target := t.target(&x); target < x.now {
 			r := t.shorten(&x, target)
-			r.Priority = nextIf(t.pressing() && (x.part.BytesPerSecond > fastest || x.versions != ""))
-			out, fastest = append(out, r), max(fastest, x.part.BytesPerSecond)
+			r.Priority = nextIf(first && x.kind != evidence.ConsumerGroups)
+			out = append(out, r)
+		}
+		if x.kind == evidence.ConsumerGroups {
+			out = append(out, t.deleteGroups(nextIf(first))...)
 		}
 	}
-	return append(out, t.deleteGroups()...)
+	return out
 }
 
 func (t *treatment) shorten(x *expiry, target time.Duration) Remedy {
@@ -155,10 +169,11 @@ func (t *treatment) shorten(x *expiry, target time.Duration) Remedy {
 		r.Risk += " Do not restart a broker while " + brokerName(t.v.Missing[0].ID) + " is missing."
 	}
 	r.Title = prose(fmt.Sprintf("Make the brokers forget %s after %s.", x.what, inWords(target)), restart, x.versions)
-	r.Effect = prose(t.levelsOff(x, target, r.Frees), t.notRemoved(x))
+	r.Effect = t.levelsOff(x, target, r.Frees)
 	if !t.died() && r.Frees != nil && t.untilFull() < r.Frees.Seconds {
 		r.Effect += " The heap may be full before then."
 	}
+	r.Effect = prose(r.Effect, t.notRemoved(x))
 	t.setBrokers(&r, x, x.number(target))
 	return r
 }
@@ -180,23 +195,27 @@ func (t *treatment) levelsOff(x *expiry, target time.Duration, frees *Relief) st
 // notRemoved names the leaked state that a setting does not cover.
 func (t *treatment) notRemoved(x *expiry) string {
 	var kinds []string
+	bytes := 0.0
 	if names := t.leaking(evidence.TransactionalIDs); names != nil && x.key == keyProducerExpiration {
-		kinds = append(kinds, "the transactional ids")
+		kinds, bytes = append(kinds, "the transactional ids"), t.onHeap(evidence.TransactionalIDs).Plateau
 		if len(names) == 1 && names[0] != string(evidence.TransactionalIDs) {
 			kinds[0] += " of " + names[0]
 		}
 	}
 	if t.leaking(evidence.ConsumerGroups) != nil && x.kind != evidence.ConsumerGroups {
-		kinds = append(kinds, "the consumer groups")
+		kinds, bytes = append(kinds, "the consumer groups"), bytes+t.onHeap(evidence.ConsumerGroups).Plateau
 	}
-	if kinds == nil {
+	switch {
+	case kinds == nil:
 		return ""
+	case bytes > 0:
+		return sentenceFrom(phrase.List(kinds) + " still grow to " + phrase.Bytes(bytes))
 	}
-	return "This does not remove " + phrase.List(kinds) + ". They need the repair."
+	return "This does not remove " + phrase.List(kinds) + "."
 }
 
 // deleteGroups deletes only groups that the administrator has reviewed, because a prefix may match healthy groups too.
-func (t *treatment) deleteGroups() []Remedy {
+func (t *treatment) deleteGroups(priority Priority) []Remedy {
 	i := slices.IndexFunc(t.leaks, func(l leaker) bool { return l.kind == evidence.ConsumerGroups })
 	if i < 0 {
 		return nil
@@ -206,7 +225,7 @@ func (t *treatment) deleteGroups() []Remedy {
 		list += " | grep -F -e " + quote(prefix)
 	}
 	return []Remedy{{
-		ID: "R1-delete-groups", Kind: kindFree, Leak: t.leaks[i].name,
+		ID: "R1-delete-groups", Kind: kindFree, Priority: priority, Leak: t.leaks[i].name,
 		Title:  "Delete the consumer groups that the leak has left. This needs no restart.",
 		Effect: "Kafka deletes only groups that have no members. New ones keep coming until the repair.",
 		Risk:   "A deleted group loses its offsets. The list itself takes heap, so do not request it from a broker that is nearly full.",

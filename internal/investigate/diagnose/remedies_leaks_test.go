@@ -52,7 +52,7 @@ func TestEachRemedyKeepsToItsLeak(t *testing.T) {
 	wantRemedy(t, got, "R3-pool", "invoices (biller)", "explain H4b", "1.76 MiB of heap an hour", "!payments")
 	wantRemedy(t, got, "R2-connections", "--entity-name 10.0.0.7 ", "--entity-name 10.0.0.8 ", "5.27 MiB")
 	wantRemedy(t, got, "R2-requests", "payments --entity-type clients --entity-name audit ", "shop --entity-type clients --entity-name biller ")
-	wantRemedy(t, got, "R1-expiration", "does not remove the transactional ids of invoices")
+	wantRemedy(t, got, "R1-expiration", "The transactional ids of invoices still grow to 148 MiB.")
 	wantRemedy(t, got, "R1-transactional", "rolling restart", "transactional.id.expiration.ms=172800000")
 
 	s.Attributions, v.Suspects[0].Who, v.Suspects[0].Application = s.Attributions[1:], nil, ""
@@ -78,7 +78,7 @@ func TestLosingRecordsNeedsAConfirmedTopic(t *testing.T) {
 	}
 
 	for why, change := range map[string]func(*evidence.Scan, *Topic){
-		"No leak":       func(_ *evidence.Scan, c *Topic) { c.Name = "renamed" },
+		"does not confirm a leak":       func(_ *evidence.Scan, c *Topic) { c.Name = "renamed" },
 		"not confirmed": func(_ *evidence.Scan, c *Topic) { c.Confidence = Likely },
 		"too few":       func(_ *evidence.Scan, c *Topic) { c.Minor = true },
 		"restart":       func(_ *evidence.Scan, c *Topic) { c.Maybe = true },

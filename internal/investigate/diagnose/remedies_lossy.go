@@ -49,8 +49,10 @@ func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 func (t *treatment) whyWithheld(topic string) string {
 	i := slices.IndexFunc(t.v.Suspects, func(c Topic) bool { return c.Name == topic })
 	switch {
+	case i < 0 && !slices.ContainsFunc(t.s.Partitions, func(p evidence.Partition) bool { return p.Topic == topic }):
+		return "The evidence has no topic of that name. Check its spelling."
 	case i < 0:
-		return "No leak was found in a topic of that name."
+		return "The evidence does not confirm a leak in this topic."
 	case t.topicNamed(topic).Internal:
 		return "The cluster itself needs this topic."
 	case t.s.Cluster.Vendor == evidence.VendorOttla:

@@ -31,9 +31,15 @@ func (f *findings) headline(v *Verdict) (first string, then []string) {
 	h1 := &v.Horsemen[0]
 	switch {
 	case v.Level == Storm:
+		if !f.running() && f.leaks() {
+			first, then = f.stoppedWords()
+			return f.forecast(), append([]string{first}, then...)
+		}
 		return f.forecast(), f.causeWords(v)
 	case f.leaks() && !f.running():
 		return f.stoppedWords()
+	case f.leaks() && v.Level == Healthy:
+		return f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + ". " + f.forecast(), nil
 	case f.leaks():
 		return f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + ".", []string{f.forecast()}
 	case v.Level == Armed && len(f.ranked) > 0:
@@ -192,7 +198,7 @@ func (f *findings) leakedWords() string {
 			what = append(what, string(l.Kind))
 		}
 	}
-	return and(what)
+	return phrase.List(what)
 }
 
 func (f *findings) stoppedWords() (first string, then []string) {
@@ -209,14 +215,14 @@ func (f *findings) stoppedWords() (first string, then []string) {
 	}
 	switch n := len(names); {
 	case n == 0:
-		first = "Coordinators keep many unused " + f.leakedWords() + "."
+		first = "The coordinators keep many " + f.leakedWords() + "."
 	case n == 1:
 		then = append(then, fmt.Sprintf("%s has had no new producer since %s.", names[0], moment(last, f.scan.Ended)))
 	default:
 		if n > leaksNamed+1 {
 			names = append(names[:leaksNamed], fmt.Sprintf("%d more topics", n-leaksNamed))
 		}
-		then = append(then, fmt.Sprintf("%s have had no new producer since %s.", and(names), moment(last, f.scan.Ended)))
+		then = append(then, fmt.Sprintf("%s have had no new producer since %s.", phrase.List(names), moment(last, f.scan.Ended)))
 	}
 	if len(topics) > 0 && !f.life.keptWithRecords {
 		then = append(then, "The producer entries expire within "+phrase.SpanInWords(topics[0].stay)+".")
@@ -241,7 +247,7 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 		out = append(out, fmt.Sprintf("The current rate of %s is unknown. Its last new producer was seen at %s.", t.name, moment(t.pace.To, f.scan.Ended)))
 	}
 	if len(f.ranked) > 0 && f.unexplained() {
-		out = append(out, "Most of the cluster's new producers write to no topic that was read. The forecast omits them.")
+		out = append(out, "The cluster handed out more producer ids than the topics show. The forecast omits those.")
 	}
 	if f.groupsUnchecked() && f.groupsSwitchedOff() {
 		out = append(out, "The consumer groups were excluded from the scan. They can also fill a heap.")
@@ -270,15 +276,7 @@ func brokersWords(ids []int32, one, many string) string {
 	for _, id := range ids {
 		names = append(names, strconv.Itoa(int(id)))
 	}
-	return "brokers " + and(names) + " " + many
-}
-
-// and joins words as a list: "a, b and c".
-func and(words []string) string {
-	if n := len(words); n > 1 {
-		return strings.Join(words[:n-1], ", ") + " and " + words[n-1]
-	}
-	return strings.Join(words, "")
+	return "brokers " + phrase.List(names) + " " + many
 }
 
 // sentenceFrom makes a sentence of a clause. A first word that may be the name of a topic keeps its case, and a

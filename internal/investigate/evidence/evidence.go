@@ -83,6 +83,7 @@ type Given struct {
 	HeapBytes      int64  `json:"heap_bytes,omitempty"`      // -Xmx of each broker; 0 if not said
 	Version        string `json:"version,omitempty"`         // "3.6.2"; overrides what the API versions tell
 	CompactHeaders bool   `json:"compact_headers,omitempty"` // brokers run with compact object headers (JDK 25)
+	SomeTopics     bool   `json:"some_topics,omitempty"`     // the scan was limited with --topic
 	ClientConfig   string `json:"client_config,omitempty"`   // path of the client.properties, for commands to paste; never its content
 	Recorded       string `json:"recorded,omitempty"`        // path of the file that this scan was written to, for commands to paste
 }

@@ -134,7 +134,7 @@ func sampleTable(v *diagnose.Verdict) Table {
 		if s.Minor {
 			leak = "too small"
 		}
-		seen := fmt.Sprintf("%s, %s new", count(s.Producers), count(s.Newborn))
+		seen := fmt.Sprintf("%s (%s new)", count(s.Producers), count(s.Newborn))
 		t.Rows = append(t.Rows, []string{s.Name, rateCell(s, v.At), seen, phrase.Significant(s.BatchesMedian), entries, leak})
 	}
 	return t
@@ -179,10 +179,7 @@ func heapTable(v *diagnose.Verdict) Table {
 		h := &v.Heap[i]
 		rate, bytes, plateau := leaked(h)
 		entries, now, size, full := count(h.Entries), phrase.Bytes(bytes), unknown, unknown
-		if h.EntriesBound {
-			entries = "at most " + entries
-		}
-		if h.EntriesBound || h.EntryBytesBound {
+		if h.EntryBytesBound {
 			now = "at most " + now
 		}
 		if h.HeapMax > 0 {

@@ -147,7 +147,7 @@ func fixView(f *diagnose.Fix) *View {
 	out.Leaks.Head = []string{"", "before", "after", ""}
 	for _, r := range f.Rows {
 		out.Leaks.Rows = append(out.Leaks.Rows, []string{r.Name, r.Before, r.After, r.Note})
-		if r.Name != "entries" && strings.HasPrefix(sentence, r.Name) { // a topic's name keeps its case
+		if r.Name != "entries" && !strings.Contains(r.Name, " ") && strings.HasPrefix(sentence, r.Name) { // a topic's name keeps its case
 			out.Sentence = sentence
 		}
 	}
