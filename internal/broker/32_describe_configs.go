@@ -26,8 +26,8 @@ import (
 //
 // Rights: DESCRIBE_CONFIGS on the topic or the group, for all else on the cluster.
 
-// describedEntriesMax is room for all keys of more than ten thousand topics: some 100 MiB.
-const describedEntriesMax = 1 << 18
+// describedEntriesMax is room for all keys of more than ten thousand topics: some 130 MiB.
+const describedEntriesMax = 340_000
 
 func (b *Broker) handleDescribeConfigs(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.DescribeConfigsRequest)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"ottla/internal/disk"
 )
 
 // ResourceType is what a configuration belongs to; the numbers are those of the protocol.
@@ -109,6 +107,11 @@ func (c *Catalog) precheck(r *ResourceChange) error {
 		if x.Value == nil && x.Op != OpDelete {
 			null = append(null, x.Name)
 		}
+		if x.Op != OpDelete && x.Value != nil && r.Type != ResourceGroup {
+			if err := checkValueLength(x.Name, *x.Value); err != nil {
+				return err
+			}
+		}
 	}
 	if null != nil {
 		return Refuse(ErrInvalidRequest, "Null value not supported for : %s", strings.Join(null, ", "))
@@ -182,7 +185,7 @@ func (c *Catalog) alteration(s *state, r *ResourceChange, replace bool) (change,
 		err = c.checkAltered(current, next)
 	}
 	if err == nil {
-		err = c.checkPinned(r.Name, touched(current, next))
+		err = checkLongValues(s, current, next)
 	}
 	if err == nil {
 		err = c.checkTopicTogether(touched(current, next), next)
@@ -320,9 +323,6 @@ func (c *Catalog) nextBrokerConfig(current map[string]string, r *ResourceChange,
 		if err != nil {
 			return nil, err
 		}
-		if x.Name == "log.flush.interval.messages" && value != "1" && disk.IsOrdered(c.o.FS) {
-			return nil, Refuse(ErrInvalidConfig, "%s must be 1 where brokers share a store", x.Name)
-		}
 		next[x.Name] = value
 	}
 	if fixed != nil {
@@ -338,7 +338,7 @@ func (c *Catalog) parseBroker(k StaticConfig, text string) (string, error) {
 		if err != nil {
 			return "", Refuse(ErrInvalidRequest, "%s", err)
 		}
-		return value, nil
+		return value, t.checkKept(k.Name, value, c.isShared())
 	}
 	value, refused := parseValue(k.Type, strings.TrimSpace(text))
 	if refused == "" && k.Check != nil {
@@ -380,7 +380,7 @@ func (c *Catalog) publishBrokerConfigLocked(x *change) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		now := c.BrokerValue(name)
-		if topicKeyByBroker[name] == nil && now != before[name] && c.o.OnBrokerConfig != nil {
+		if c.static[name].Dynamic && topicKeyByBroker[name] == nil && now != before[name] && c.o.OnBrokerConfig != nil {
 			c.o.OnBrokerConfig(name, now)
 		}
 	}

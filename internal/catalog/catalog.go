@@ -207,7 +207,7 @@ func (c *Catalog) newTopicLocked(name string, id [16]byte, ranges partitionRange
 	return &Topic{
 		Name: name, ID: id, Internal: IsInternal(name),
 		ranges:    slices.Clip(ranges), // the change log's state adds to its own
-		overrides: overrides, settings: c.settingsLocked(c.pinned(name, overrides)),
+		overrides: overrides, settings: c.settingsLocked(c.effective(name, overrides)),
 	}
 }
 

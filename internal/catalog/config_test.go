@@ -62,8 +62,6 @@ func TestTopicConfigValues(t *testing.T) {
 		{"preallocate", "FALSE", ok},
 		{"unclean.leader.election.enable", "1", "Invalid value 1 for configuration unclean.leader.election.enable: Expected value to be either true or false"},
 		{"foo.bar", "1", "Unknown topic config name: foo.bar"},
-		{"message.format.version", "2.0", "Unknown topic config name: message.format.version"},
-		// Kafka takes these; here they would not be true.
 		{"cleanup.policy", "compact,delete", ok},
 		{"delete.retention.ms", "-1", "Invalid value -1 for configuration delete.retention.ms: Value must be at least 0"},
 		{"min.compaction.lag.ms", "-1", "Invalid value -1 for configuration min.compaction.lag.ms: Value must be at least 0"},
@@ -73,17 +71,32 @@ func TestTopicConfigValues(t *testing.T) {
 		{"min.cleanable.dirty.ratio", "NaN", "Invalid value NaN for configuration min.cleanable.dirty.ratio: Value must be at least 0"},
 		{"min.cleanable.dirty.ratio", "x", "Invalid value x for configuration min.cleanable.dirty.ratio: Not a number of type DOUBLE"},
 		{"min.cleanable.dirty.ratio", "1", ok},
-		{"min.insync.replicas", "2", "Invalid value 2 for configuration min.insync.replicas: this broker can do nothing but 1"},
-		{"preallocate", "true", "Invalid value true for configuration preallocate: this broker can do nothing but false"},
-		{"remote.storage.enable", "true", "Topic config remote.storage.enable is not supported: this broker has no tiered storage"},
+		{"local.retention.ms", "-3", "Invalid value -3 for configuration local.retention.ms: Value must be at least -2"},
+		{"local.retention.bytes", "-3", "Invalid value -3 for configuration local.retention.bytes: Value must be at least -2"},
+		{"remote.log.copy.disable", "no", "Invalid value no for configuration remote.log.copy.disable: Expected value to be either true or false"},
+		{"leader.replication.throttled.replicas", "0:1,, 1:2", ok},
+		{"leader.replication.throttled.replicas", "", ok},
+		// Kafka rejects these with other words.
+		{"leader.replication.throttled.replicas", "*,0:1", "Invalid value *,0:1 for configuration leader.replication.throttled.replicas: Value must be the literal '*'"},
+		{"follower.replication.throttled.replicas", "-1:2", "Invalid value -1:2 for configuration follower.replication.throttled.replicas: Value must be the literal '*'"},
+		{"message.format.version", "two", "Invalid value two for configuration message.format.version: Value must be a version"},
+		// Kafka accepts these; without a store they would not be true.
+		{"min.insync.replicas", "2", "Invalid value 2 for configuration min.insync.replicas: a broker without a store keeps only one copy"},
+		{"remote.storage.enable", "true", "Invalid value true for configuration remote.storage.enable: a broker without a store has no tiered storage"},
 	} {
-		err := checkTopicConfig(map[string]string{c.key: c.value}, false)
-		switch {
-		case c.message == ok && err != nil:
-			t.Errorf("%s=%q: %v", c.key, c.value, err)
-		case c.message != ok && (!errors.Is(err, ErrInvalidConfig) || !strings.HasPrefix(err.Error(), c.message)):
-			t.Errorf("%s=%q: got %v\nwant %s", c.key, c.value, err, c.message)
-		}
+		checkValue(t, c.key, c.value, c.message)
+	}
+}
+
+// checkValue expects an error that starts with message, or none if message is empty.
+func checkValue(t *testing.T, key, value, message string) {
+	t.Helper()
+	err := checkTopicConfig(map[string]string{key: value}, false)
+	switch {
+	case message == "" && err != nil:
+		t.Errorf("%s=%q: %v", key, value, err)
+	case message != "" && (!errors.Is(err, ErrInvalidConfig) || !strings.HasPrefix(err.Error(), message)):
+		t.Errorf("%s=%q: got %v\nwant %s", key, value, err, message)
 	}
 }
 
@@ -95,18 +108,15 @@ func TestTopicTable(t *testing.T) {
 		if value, err := k.parse(k.name, k.def); err != nil || value != k.def {
 			t.Errorf("%s: its own default is refused: %v", k.name, err)
 		}
-		if k.doc == "" || len(k.synonyms) == 0 || k.synonyms[0].factor != 1 {
+		if k.doc == "" || k.synonyms != nil && k.synonyms[0].factor != 1 {
 			t.Errorf("%s: incomplete row", k.name)
-		}
-		if _, found := unsupportedTopicKeys[k.name]; found {
-			t.Errorf("%s is supported and not", k.name)
 		}
 	}
 	if !slices.IsSorted(names) {
 		t.Errorf("not sorted: %v", names)
 	}
-	// The 33 keys that Kafka 4.3.1 describes are known, one way or the other.
-	if n := len(topicKeys) + len(unsupportedTopicKeys); n != 33 {
+	// Kafka 4.3.1 describes 33 keys of a topic.
+	if n := len(mustOpen(t).entries(nil)); n != 33 {
 		t.Errorf("got %d keys, Kafka has 33", n)
 	}
 }

@@ -37,7 +37,7 @@ func TestEnsureInternalTopic(t *testing.T) {
 	}
 }
 
-// TestInternalTopicIsFsynced: flush.messages is 1 in a topic of the broker, whatever others have, and is shown so.
+// TestInternalTopicIsFsynced: flush.messages is 1 in a topic of the broker, whatever is set and described.
 func TestInternalTopicIsFsynced(t *testing.T) {
 	c := mustOpen(t)
 	const name = "__consumer_offsets"
@@ -46,21 +46,14 @@ func TestInternalTopicIsFsynced(t *testing.T) {
 			{Name: key, Value: &value}}}}, false)[0]
 	}
 	spec := TopicSpec{Name: name, Partitions: 1, ReplicationFactor: 1, Configs: map[string]*string{"flush.messages": text("2")}}
-	if err := c.EnsureInternalTopic(spec); !errors.Is(err, ErrInvalidConfig) {
-		t.Errorf("create: %v", err)
-	}
-	spec.Configs = nil
 	if err := c.EnsureInternalTopic(spec); err != nil {
 		t.Fatal(err)
 	}
-	spec.Name = "other"
+	spec.Name, spec.Configs = "other", nil
 	if _, err := c.CreateTopic(spec, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := alter(ResourceTopic, name, "flush.messages", "7"); !errors.Is(err, ErrInvalidConfig) {
-		t.Errorf("alter: %v", err)
-	}
-	check := func(topic string, want int64, source ConfigSource) {
+	check := func(topic string, want, described int64, source ConfigSource) {
 		t.Helper()
 		info, _ := c.Topic(topic)
 		if got := info.settings.Log.FlushMessages; got != want {
@@ -71,20 +64,20 @@ func TestInternalTopicIsFsynced(t *testing.T) {
 			t.Fatal(err)
 		}
 		i := slices.IndexFunc(entries, func(e ConfigEntry) bool { return e.Name == "flush.messages" })
-		if e := entries[i]; e.Value != strconv.FormatInt(want, 10) || e.Source != source {
+		if e := entries[i]; e.Value != strconv.FormatInt(described, 10) || e.Source != source {
 			t.Errorf("%s: described as %+v", topic, e)
 		}
 	}
-	check(name, 1, SourceDefault)
+	check(name, 1, 2, SourceTopic)
+	if err := alterOne(t, c, ResourceTopic, name, "flush.messages", OpDelete, ""); err != nil {
+		t.Fatal(err)
+	}
+	check(name, 1, 1, SourceDefault)
 	if err := alter(ResourceBroker, "", "log.flush.interval.messages", "10000"); err != nil {
 		t.Fatal(err)
 	}
-	check(name, 1, SourceTopic)
-	check("other", 10000, SourceDefaultBroker)
-	if err := alter(ResourceTopic, name, "flush.messages", "1"); err != nil {
-		t.Error(err)
-	}
-	check(name, 1, SourceTopic)
+	check(name, 1, 10000, SourceDefaultBroker)
+	check("other", 10000, 10000, SourceDefaultBroker)
 }
 
 // TestCompactionLags: the two lags are judged together, with what the topic has already, and what the broker sets.
@@ -126,19 +119,18 @@ func (sharedFS) Ordered() bool { return true }
 func TestSharedStoreIsFsynced(t *testing.T) {
 	c := mustOpenTest(t, sharedFS{disk.NewMem()})
 	spec := TopicSpec{Name: "a", Partitions: 1, ReplicationFactor: 1, Configs: map[string]*string{"flush.messages": text("2")}}
-	if _, err := c.CreateTopic(spec, false); !errors.Is(err, ErrInvalidConfig) {
-		t.Errorf("create: %v", err)
-	}
-	spec.Configs = map[string]*string{"flush.messages": text("1")}
-	if _, err := c.CreateTopic(spec, false); err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range []ResourceChange{
-		{Type: ResourceTopic, Name: "a", Changes: []ConfigChange{{Name: "flush.messages", Value: text("7")}}},
-		{Type: ResourceBroker, Changes: []ConfigChange{{Name: "log.flush.interval.messages", Value: text("7")}}},
-	} {
-		if err := c.IncrementalAlterConfigs([]ResourceChange{r}, false)[0]; !errors.Is(err, ErrInvalidConfig) {
-			t.Errorf("alter %q: %v", r.Name, err)
+	check := func(step string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", step, err)
+		}
+		if topic, _ := c.Topic("a"); topic.settings.Log.FlushMessages != 1 {
+			t.Errorf("%s: the log is fsynced every %d records", step, topic.settings.Log.FlushMessages)
 		}
 	}
+	_, err := c.CreateTopic(spec, false)
+	check("create", err)
+	check("alter", alterOne(t, c, ResourceTopic, "a", "flush.messages", OpSet, "7"))
+	check("unset", alterOne(t, c, ResourceTopic, "a", "flush.messages", OpDelete, ""))
+	check("default", alterOne(t, c, ResourceBroker, "", "log.flush.interval.messages", OpSet, "7"))
 }

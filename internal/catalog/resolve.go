@@ -80,6 +80,9 @@ func (c *Catalog) brokerConfigsOf(all map[string]map[string]string) *brokerConfi
 func (c *Catalog) checkStatic() error {
 	for i := range topicKeys {
 		k := &topicKeys[i]
+		if k.synonyms == nil {
+			continue
+		}
 		if s, found := c.static[k.synonyms[0].name]; found && !s.Null {
 			if _, err := k.parse(s.Name, s.Value); err != nil {
 				return err
@@ -93,6 +96,9 @@ func (c *Catalog) checkStatic() error {
 // name. Like there, what precedes the first name is left out, so that a plain default of log.retention.hours is not
 // shown as a synonym; but what an operator has given is shown.
 func (c *Catalog) brokerSynonyms(names []synonym) []Synonym {
+	if names == nil {
+		return nil
+	}
 	var out []Synonym
 	b := c.brokers.Load()
 	for _, layer := range []struct {
@@ -129,6 +135,9 @@ func (c *Catalog) brokerDefault(name string) (string, bool) {
 
 // inherited is the value of a topic key that the topic does not set, and its source.
 func (c *Catalog) inherited(k *topicKey) (string, ConfigSource) {
+	if k.synonyms == nil {
+		return k.def, SourceDefault
+	}
 	first := k.synonyms[0].name
 	b := c.brokers.Load()
 	if v, found := b.own[first]; found {
@@ -173,14 +182,17 @@ type values map[string]string
 func (c *Catalog) valuesOf(overrides map[string]string) values {
 	out := make(values, len(topicKeys))
 	for i := range topicKeys {
-		k := &topicKeys[i]
-		v, found := overrides[k.name]
-		if !found {
-			v, _ = c.inherited(k)
-		}
-		out[k.name] = v
+		out[topicKeys[i].name] = c.valueOf(&topicKeys[i], overrides)
 	}
 	return out
+}
+
+func (c *Catalog) valueOf(k *topicKey, overrides map[string]string) string {
+	v, found := overrides[k.name]
+	if !found {
+		v, _ = c.inherited(k)
+	}
+	return v
 }
 
 func (v values) int(name string) int64 {
@@ -260,34 +272,25 @@ const flushMessages = "flush.messages"
 // to other records.
 func (c *Catalog) syncsEach(topic string) bool { return IsInternal(topic) || disk.IsOrdered(c.o.FS) }
 
-// pinned is the configuration that counts for a topic. The broker's default, or what an older version has stored, may be another.
-func (c *Catalog) pinned(topic string, overrides map[string]string) map[string]string {
-	if !c.syncsEach(topic) {
-		return overrides
-	}
-	v, found := overrides[flushMessages]
-	if !found {
-		v, _ = c.inherited(topicKeyByName[flushMessages])
-	}
-	if v == "1" {
-		return overrides
-	}
+// effective returns the overrides that the log of a topic works with. Clients see the overrides that they have set.
+func (c *Catalog) effective(topic string, overrides map[string]string) map[string]string {
 	out := map[string]string{}
 	maps.Copy(out, overrides)
-	out[flushMessages] = "1"
-	return out
-}
-
-// checkPinned refuses what pinned would not put in force.
-func (c *Catalog) checkPinned(topic string, overrides map[string]string) error {
-	v, found := overrides[flushMessages]
-	switch {
-	case !found || strings.TrimSpace(v) == "1" || !c.syncsEach(topic):
-		return nil
-	case IsInternal(topic):
-		return Refuse(ErrInvalidConfig, "Topic config %s must be 1 for the internal topic %s", flushMessages, topic)
+	if c.syncsEach(topic) && c.valueOf(topicKeyByName[flushMessages], overrides) != "1" {
+		out[flushMessages] = "1"
 	}
-	return Refuse(ErrInvalidConfig, "Topic config %s must be 1 where brokers share a store: another one that takes over could not know the rest", flushMessages)
+	if size, found := overrides["internal.segment.bytes"]; found {
+		out["segment.bytes"] = size
+	}
+	if limit, found := overrides["message.timestamp.difference.max.ms"]; found {
+		// As in Kafka 3.6 to 3.9, a newer key without a limit counts as not set.
+		for _, newer := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
+			if own, set := overrides[newer]; !set || own == maxLong {
+				out[newer] = limit
+			}
+		}
+	}
+	return out
 }
 
 // settingsLocked shares one Settings between all topics of the same overrides.
@@ -327,8 +330,12 @@ func (c *Catalog) entries(overrides map[string]string) []ConfigEntry {
 	all := c.valuesOf(overrides)
 	for i := range topicKeys {
 		k := &topicKeys[i]
-		e := ConfigEntry{Name: k.name, Value: all[k.name], Type: k.typ, ReadOnly: k.only != "", Doc: k.doc}
-		if _, found := overrides[k.name]; found {
+		e := ConfigEntry{Name: k.name, Value: all[k.name], Type: k.typ, Doc: k.doc}
+		_, own := overrides[k.name]
+		if k.unlisted && !own {
+			continue
+		}
+		if own {
 			e.Source = SourceTopic
 			e.Synonyms = []Synonym{{k.name, e.Value, SourceTopic}}
 		} else {
@@ -350,7 +357,7 @@ func (c *Catalog) TopicConfig(name string) ([]ConfigEntry, error) {
 	if !found {
 		return nil, ErrUnknownTopic
 	}
-	return c.entries(c.pinned(name, t.overrides)), nil
+	return c.entries(t.overrides), nil
 }
 
 // BrokerConfig describes the configuration of this broker, by name.
@@ -359,8 +366,13 @@ func (c *Catalog) BrokerConfig() []ConfigEntry {
 	for _, s := range c.static {
 		keys = append(keys, s)
 	}
-	for i := range topicKeys {
-		if s, known := c.brokerKey(topicKeys[i].synonyms[0].name); known && c.static[s.Name].Name == "" {
+	for name := range topicKeyByBroker {
+		if s, known := c.brokerKey(name); known && c.static[name].Name == "" {
+			keys = append(keys, s)
+		}
+	}
+	for name, s := range inertBrokerKeys {
+		if c.BrokerValue(name) != "" {
 			keys = append(keys, s)
 		}
 	}
@@ -419,7 +431,8 @@ func (c *Catalog) brokerKey(name string) (StaticConfig, bool) {
 	}
 	k := topicKeyByBroker[name]
 	if k == nil {
-		return StaticConfig{}, false
+		s, found := inertBrokerKeys[name]
+		return s, found
 	}
 	def, found := c.brokerDefault(name)
 	return StaticConfig{Name: name, Value: def, Default: def, Null: !found, NoValue: !found, Type: k.typ, Doc: k.doc}, true
@@ -427,10 +440,7 @@ func (c *Catalog) brokerKey(name string) (StaticConfig, bool) {
 
 // dynamic says whether a broker key can be changed while the broker runs.
 func (c *Catalog) dynamic(name string) bool {
-	if k := topicKeyByBroker[name]; k != nil {
-		return k.only == ""
-	}
-	return c.static[name].Dynamic
+	return topicKeyByBroker[name] != nil || c.static[name].Dynamic || inertBrokerKeys[name].Dynamic
 }
 
 // BrokerValue returns the value in force of a broker key, empty if there is none.

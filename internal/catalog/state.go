@@ -65,6 +65,8 @@ type state struct {
 
 	groupBytes    int // see groupConfigBytes
 	deletingNames map[string]int
+
+	longValueBytes int // of all topics that are not purged; see longValuesBytesMax
 }
 
 func newState() *state {
@@ -103,6 +105,7 @@ func (s *state) apply(c *change) error {
 			return fmt.Errorf("%w: topic %s purged but not deleted", ErrCorrupt, formatID(c.id))
 		}
 		delete(s.deleting, c.id)
+		s.longValueBytes -= longValueBytes(t.configs)
 		s.dying -= int(t.ranges.count())
 		if s.deletingNames[t.name]--; s.deletingNames[t.name] == 0 {
 			delete(s.deletingNames, t.name)
@@ -114,7 +117,9 @@ func (s *state) apply(c *change) error {
 		if t == nil {
 			return fmt.Errorf("%w: configuration of unknown topic %s", ErrCorrupt, formatID(c.id))
 		}
+		s.longValueBytes -= longValueBytes(t.configs)
 		t.configs = applySettings(t.configs, c.settings)
+		s.longValueBytes += longValueBytes(t.configs)
 	case kindBrokerConfig:
 		m := applySettings(s.brokers[c.name], c.settings)
 		if m == nil {
@@ -158,6 +163,7 @@ func (s *state) createTopic(c *change) error {
 		configs: applySettings(nil, c.settings),
 	}
 	s.topics[t.id], s.byName[t.name] = t, t
+	s.longValueBytes += longValueBytes(t.configs)
 	s.collision[collisionKey(t.name)] = t.name
 	s.count += int(c.count)
 	return nil

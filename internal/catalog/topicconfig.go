@@ -3,6 +3,7 @@ package catalog
 import (
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,17 +30,23 @@ type synonym struct {
 	factor int64 // of its unit in the unit of the topic key
 }
 
-// topicKey is one row of the topic configuration: everything that a topic can be told and that is in force here.
+// topicKey is one row of the topic configuration.
+//
+// Every value that Kafka accepts is stored and reported back, also one without an effect here, unless it promises
+// something that this broker does not do. Tools send all settings of a topic in one request, so rejecting a harmless
+// one would cost the topic its retention and its cleanup policy too.
 type topicKey struct {
 	name     string
 	typ      ConfigType
 	def      string
-	synonyms []synonym // strongest first; the first one can be changed while the broker runs
+	synonyms []synonym // strongest first; the first one can be changed while the broker runs; nil: no broker default
 	min, max int64     // of numbers; max 0: what the type holds
 	choices  []string  // of strings and lists
-	only     string    // the one value that is true here
-	check    func(value string) (refused string)
-	doc      string
+	unlisted bool      // Kafka 4.3 does not describe the key, so it is described only for a topic that sets it
+	// needsStore is why a broker without a store rejects every value but the default. Empty: it accepts all.
+	needsStore string
+	check      func(value string) (refused string)
+	doc        string
 }
 
 const (
@@ -56,7 +63,7 @@ func same(names ...string) []synonym {
 	return out
 }
 
-// topicKeys is sorted by name. Keys of Kafka's that would do nothing here are in unsupportedTopicKeys.
+// topicKeys has every topic key of Kafka 2.8 to 4.3, sorted by name.
 var topicKeys = []topicKey{
 	{name: "cleanup.policy", typ: TypeList, def: "delete", synonyms: same("log.cleanup.policy"),
 		choices: []string{"compact", "delete"},
@@ -76,19 +83,30 @@ var topicKeys = []topicKey{
 	{name: "file.delete.delay.ms", typ: TypeLong, def: "60000", synonyms: same("log.segment.delete.delay.ms"),
 		doc: "Time from removing a segment from the log to removing its files."},
 	{name: "flush.messages", typ: TypeLong, def: "1", synonyms: same("log.flush.interval.messages"), min: 1,
-		doc: "Records after which the log is fsynced. 1: at once, before a batch is acknowledged with acks=all or seen by a consumer."},
+		doc: "Records after which the log is fsynced. 1: at once, before a batch is acknowledged with acks=all or seen by a consumer." +
+			" With a store, and for internal topics, every batch is fsynced regardless of this value."},
 	{name: "flush.ms", typ: TypeLong, def: maxLong, synonyms: same("log.flush.interval.ms"),
 		doc: "Time after which what was written is fsynced, where flush.messages is above 1. Where it is 1 every batch is fsynced at once."},
+	{name: "follower.replication.throttled.replicas", typ: TypeList, check: checkThrottledReplicas, doc: noReplication},
 	{name: "index.interval.bytes", typ: TypeInt, def: "4096", synonyms: same("log.index.interval.bytes"),
 		doc: "Bytes of log from one entry of the offset index to the next."},
+	{name: "internal.segment.bytes", typ: TypeInt, def: "1073741824", min: 1, unlisted: true,
+		doc: "Takes precedence over segment.bytes, and may be smaller than 1 MiB. It is meant for tests."},
+	{name: "leader.replication.throttled.replicas", typ: TypeList, check: checkThrottledReplicas, doc: noReplication},
+	{name: "local.retention.bytes", typ: TypeLong, def: "-2", synonyms: same("log.local.retention.bytes"), min: -2, doc: noTiers},
+	{name: "local.retention.ms", typ: TypeLong, def: "-2", synonyms: same("log.local.retention.ms"), min: -2, doc: noTiers},
 	{name: "max.compaction.lag.ms", typ: TypeLong, def: maxLong, synonyms: same("log.cleaner.max.compaction.lag.ms"), min: 1,
 		doc: "Time after which a record of a compacted topic is compacted, however little else there is to do."},
 	{name: "max.message.bytes", typ: TypeInt, def: "1048588", synonyms: same("message.max.bytes"),
 		doc: "The largest record batch that is accepted, compressed if it is."},
+	{name: "message.downconversion.enable", typ: TypeBoolean, def: "true", unlisted: true, doc: oneFormat},
+	{name: "message.format.version", typ: TypeString, def: "3.0-IV1", unlisted: true, check: checkFormatVersion, doc: oneFormat},
 	{name: "message.timestamp.after.max.ms", typ: TypeLong, def: "3600000", synonyms: same("log.message.timestamp.after.max.ms"),
 		doc: "How far the timestamp of a record may be ahead of the broker's clock, if message.timestamp.type is CreateTime."},
 	{name: "message.timestamp.before.max.ms", typ: TypeLong, def: maxLong, synonyms: same("log.message.timestamp.before.max.ms"),
 		doc: "How far the timestamp of a record may be behind the broker's clock, if message.timestamp.type is CreateTime."},
+	{name: "message.timestamp.difference.max.ms", typ: TypeLong, def: maxLong, unlisted: true,
+		doc: "Applies as message.timestamp.before.max.ms and message.timestamp.after.max.ms, unless the topic sets a limit there."},
 	{name: "message.timestamp.type", typ: TypeString, def: "CreateTime", synonyms: same("log.message.timestamp.type"),
 		choices: []string{"CreateTime", "LogAppendTime"},
 		doc:     "Whose time a record carries: the producer's or the broker's."},
@@ -96,10 +114,16 @@ var topicKeys = []topicKey{
 		doc: "Share of a compacted log that was not compacted yet, in bytes, above which it is."},
 	{name: "min.compaction.lag.ms", typ: TypeLong, def: "0", synonyms: same("log.cleaner.min.compaction.lag.ms"),
 		doc: "Time for which a record of a compacted topic is not compacted."},
-	{name: "min.insync.replicas", typ: TypeInt, def: "1", synonyms: same("min.insync.replicas"), min: 1, only: "1",
-		doc: "Replicas that must have a batch before it is acknowledged with acks=all. There is one."},
-	{name: "preallocate", typ: TypeBoolean, def: "false", synonyms: same("log.preallocate"), only: "false",
-		doc: "Whether the files of a segment are made at full size. They are not."},
+	{name: "min.insync.replicas", typ: TypeInt, def: "1", synonyms: same("min.insync.replicas"), min: 1,
+		needsStore: "a broker without a store keeps only one copy of each record",
+		doc:        "Must be 1 without a store. With a store it has no effect, because the store keeps the copies."},
+	{name: "preallocate", typ: TypeBoolean, def: "false", synonyms: same("log.preallocate"),
+		doc: "Has no effect: the files of a segment grow as they are written."},
+	{name: "remote.log.copy.disable", typ: TypeBoolean, def: "false", doc: noTiers},
+	{name: "remote.log.delete.on.disable", typ: TypeBoolean, def: "false", doc: noTiers},
+	{name: "remote.storage.enable", typ: TypeBoolean, def: "false",
+		needsStore: "a broker without a store has no tiered storage, so all records would stay on its disk",
+		doc:        "Must be false without a store. With a store it has no effect, because all records are in the store."},
 	{name: "retention.bytes", typ: TypeLong, def: "-1", synonyms: same("log.retention.bytes"), min: math.MinInt64,
 		doc: "Size of a partition above which its oldest segments are removed. Negative: no limit."},
 	{name: "retention.ms", typ: TypeLong, def: "604800000", min: -1,
@@ -116,23 +140,19 @@ var topicKeys = []topicKey{
 		synonyms: []synonym{{"log.roll.ms", 1}, {"log.roll.hours", hourMillis}},
 		doc:      "Age of its first record at which a segment is followed by a new one, even if it is not full."},
 	{name: "unclean.leader.election.enable", typ: TypeBoolean, def: "false", synonyms: same("unclean.leader.election.enable"),
-		only: "false", doc: "Whether a replica that lacks records may lead. There is one replica, so no election."},
+		doc: "Has no effect: a broker that takes over has every committed record."},
 }
 
-// unsupportedTopicKeys are Kafka's other topic keys, with the reason why they are refused: what is shown is in force.
-var unsupportedTopicKeys = map[string]string{
-	"remote.storage.enable":                   "this broker has no tiered storage",
-	"remote.log.copy.disable":                 "this broker has no tiered storage",
-	"remote.log.delete.on.disable":            "this broker has no tiered storage",
-	"local.retention.ms":                      "this broker has no tiered storage",
-	"local.retention.bytes":                   "this broker has no tiered storage",
-	"leader.replication.throttled.replicas":   "there is one replica, nothing is replicated",
-	"follower.replication.throttled.replicas": "there is one replica, nothing is replicated",
-}
+// The documentation of keys without an effect.
+const (
+	noReplication = "Has no effect: brokers do not replicate to each other."
+	noTiers       = "Has no effect: retention.ms and retention.bytes decide what is kept. With a store, store.cache.bytes limits the local copy."
+	oneFormat     = "Has no effect: records are stored and served in the format of Kafka 0.11 and later."
+)
 
-// TopicKeys are the names of all keys of topics, also of Kafka's that would do nothing here.
+// TopicKeys returns the names of all keys of topics.
 func TopicKeys() []string {
-	names := slices.Collect(maps.Keys(unsupportedTopicKeys))
+	var names []string
 	for i := range topicKeys {
 		names = append(names, topicKeys[i].name)
 	}
@@ -151,7 +171,9 @@ var topicKeyByName = func() map[string]*topicKey {
 var topicKeyByBroker = func() map[string]*topicKey {
 	m := make(map[string]*topicKey, len(topicKeys))
 	for i := range topicKeys {
-		m[topicKeys[i].synonyms[0].name] = &topicKeys[i]
+		if k := &topicKeys[i]; k.synonyms != nil {
+			m[k.synonyms[0].name] = k
+		}
 	}
 	return m
 }()
@@ -163,8 +185,38 @@ func checkGzipLevel(value string) string {
 	return ""
 }
 
+var (
+	throttledReplicas = regexp.MustCompile(`^(\*|\d+:\d+(,\d+:\d+)*)?$`)
+	kafkaVersion      = regexp.MustCompile(`^(0\.(8|9|10|11)|1\.[01]|2\.[0-8]|3\.\d)(\.\d+){0,2}(-IV\d)?$`)
+)
+
+func checkThrottledReplicas(value string) string {
+	if !throttledReplicas.MatchString(value) {
+		return "Value must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
+	}
+	return ""
+}
+
+func checkFormatVersion(value string) string {
+	if !kafkaVersion.MatchString(value) {
+		return "Value must be a version of Kafka before 4.0, such as 2.8 or 3.0-IV1"
+	}
+	return ""
+}
+
+// checkKept rejects a canonical value whose promise this broker would not keep. name is the key that the client used.
+func (k *topicKey) checkKept(name, value string, shared bool) error {
+	if k.needsStore == "" || shared || value == k.def {
+		return nil
+	}
+	return Refuse(ErrInvalidConfig, "Invalid value %s for configuration %s: %s. Use %s, or omit the key.", value, name, k.needsStore, k.def)
+}
+
 // parse returns the canonical text of a value. name is the key that the client used, in messages.
 func (k *topicKey) parse(name, text string) (string, error) {
+	if err := checkValueLength(name, text); err != nil {
+		return "", err
+	}
 	text = strings.TrimSpace(text)
 	value, refused := parseValue(k.typ, text)
 	if refused == "" {
@@ -253,14 +305,12 @@ func parseValue(typ ConfigType, text string) (value, refused string) {
 		}
 		return text, "Not a number of type DOUBLE"
 	case TypeList:
-		items := splitList(text)
-		var unique []string
-		for _, item := range items {
-			if !slices.Contains(unique, item) {
-				unique = append(unique, item)
-			}
-		}
-		return strings.Join(unique, ","), ""
+		seen := map[string]bool{}
+		return strings.Join(slices.DeleteFunc(splitList(text), func(item string) bool {
+			repeated := seen[item]
+			seen[item] = true
+			return repeated
+		}), ","), ""
 	}
 	return text, ""
 }
@@ -281,19 +331,15 @@ func splitList(text string) []string {
 func checkTopicConfig(overrides map[string]string, shared bool) error {
 	names := slices.Sorted(maps.Keys(overrides))
 	for _, name := range names {
-		if topicKeyByName[name] != nil {
-			continue
+		if topicKeyByName[name] == nil {
+			return Refuse(ErrInvalidConfig, "Unknown topic config name: %s", name)
 		}
-		if reason, found := unsupportedTopicKeys[name]; found {
-			return Refuse(ErrInvalidConfig, "Topic config %s is not supported: %s", name, reason)
-		}
-		return Refuse(ErrInvalidConfig, "Unknown topic config name: %s", name)
 	}
 	for _, name := range names {
 		k := topicKeyByName[name]
 		value, err := k.parse(name, overrides[name])
-		if err == nil && k.only != "" && value != k.only && !(shared && name == "min.insync.replicas") {
-			err = Refuse(ErrInvalidConfig, "Invalid value %s for configuration %s: this broker can do nothing but %s. What the key says: %s", value, name, k.only, k.doc)
+		if err == nil {
+			err = k.checkKept(name, value, shared)
 		}
 		if err != nil {
 			return err
@@ -302,25 +348,28 @@ func checkTopicConfig(overrides map[string]string, shared bool) error {
 	return nil
 }
 
-// checkTopicTogether is the part of LogConfig.validateValues that concerns more than one key. Where a request touches
-// neither of them it is not to blame.
+// checkTopicTogether is the part of LogConfig.validate that concerns more than one key. A request is rejected only
+// for a conflict between keys of which it touches at least one.
 func (c *Catalog) checkTopicTogether(touched, overrides map[string]string) error {
-	const least, most = "min.compaction.lag.ms", "max.compaction.lag.ms"
-	_, one := touched[least]
-	_, other := touched[most]
-	if !one && !other {
-		return nil
+	touches := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { _, found := touched[name]; return found })
 	}
 	number := func(name string) int64 {
-		v, found := overrides[name]
-		if !found {
-			v, _ = c.inherited(topicKeyByName[name])
-		}
-		n, _ := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
+		n, _ := strconv.ParseInt(strings.TrimSpace(c.valueOf(topicKeyByName[name], overrides)), 10, 64)
 		return n
 	}
-	if from, to := number(least), number(most); from > to {
+	const least, most, remote = "min.compaction.lag.ms", "max.compaction.lag.ms", "remote.storage.enable"
+	if from, to := number(least), number(most); from > to && touches(least, most) {
 		return Refuse(ErrInvalidConfig, "conflict topic config setting %s (%d) > %s (%d)", least, from, most, to)
+	}
+	if !strings.EqualFold(strings.TrimSpace(overrides[remote]), "true") {
+		return nil
+	}
+	for _, total := range []string{"retention.bytes", "retention.ms"} {
+		local := "local." + total
+		if n, limit := number(local), number(total); limit >= 0 && (n == -1 || n > limit) && touches(remote, local, total) {
+			return Refuse(ErrInvalidConfig, "Invalid value %d for configuration %s: Value must not be more than %s property value: %d", n, local, total, limit)
+		}
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (c *Catalog) CreateTopics(specs []TopicSpec, validateOnly bool) []Created {
 		}
 		out[i].Topic, _ = c.TopicByID(out[i].ID)
 		out[i].Config = plain
-		if overrides := c.pinned(specs[i].Name, canonicalConfig(overridesOf(&specs[i]))); len(overrides) > 0 {
+		if overrides := canonicalConfig(overridesOf(&specs[i])); len(overrides) > 0 {
 			out[i].Config = c.entries(overrides)
 		}
 	}
@@ -136,7 +136,7 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if err := checkTopicConfig(overrides, c.isShared()); err != nil {
 		return change{}, err
 	}
-	if err := c.checkPinned(spec.Name, overrides); err != nil {
+	if err := checkLongValues(s, nil, overrides); err != nil {
 		return change{}, err
 	}
 	if err := c.checkTopicTogether(overrides, overrides); err != nil {
@@ -344,7 +344,7 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 
 // applyLocked puts a topic's configuration in force.
 func (c *Catalog) applyLocked(t *Topic) {
-	t.settings = c.settingsLocked(c.pinned(t.Name, t.overrides))
+	t.settings = c.settingsLocked(c.effective(t.Name, t.overrides))
 	for _, p := range t.Partitions {
 		p.SetSettings(t.settings)
 	}

@@ -453,8 +453,7 @@ func (c *Config) checkOrder() {
 	}
 }
 
-// checkStore puts in force what only several brokers can honour, if they share a store, and refuses what they cannot promise: records that readers have seen
-// before they were committed would be gone after a take-over.
+// checkStore puts in force what only several brokers can honour, if they share a store.
 func (c *Config) checkStore() {
 	if c.Text("store") == "" {
 		return
@@ -467,7 +466,7 @@ func (c *Config) checkStore() {
 		}
 	}
 	if n := c.Int("log.flush.interval.messages"); n > 1 {
-		c.problem(c.at("log.flush.interval.messages", fmt.Errorf("%w: log.flush.interval.messages=%d does not go together with store: allowed: 1", ErrInvalid, n)))
+		c.adjusted = append(c.adjusted, fmt.Sprintf("log.flush.interval.messages=%d has no effect with a store: every batch is durable before consumers see it", n))
 	}
 }
 

@@ -353,3 +353,14 @@ func TestReplicasWithStore(t *testing.T) {
 		}
 	}
 }
+
+// TestFlushIntervalWithStore: a file from Kafka starts a broker with a store too, which says that it syncs more often.
+func TestFlushIntervalWithStore(t *testing.T) {
+	c, err := Load(Input{File: []byte("store=shared\nlog.flush.interval.messages=10000\n")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if notes := c.Adjusted(); len(notes) != 1 || !strings.Contains(notes[0], "log.flush.interval.messages=10000 has no effect") {
+		t.Errorf("got %q", notes)
+	}
+}

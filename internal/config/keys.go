@@ -97,7 +97,7 @@ var mainKeys = []Key{
 		Doc: "The maximum size of a segment's index. When the index is full, the broker starts a new segment."},
 	{Name: "log.flush.interval.messages", Type: Long, Default: "1", Min: 1, Kafka: true, Topic: "flush.messages",
 		KafkaDefault: "9223372036854775807", Why: "In Ottla, a record acknowledged with acks=all survives a power failure", Section: SectionLog,
-		Doc: "The number of records after which the log is synced to disk (fsync). With 1, every acks=all response waits for the sync. With a larger value, responses do not wait for the disk, as in Kafka. It must be 1 if store is set."},
+		Doc: "The number of records after which the log is synced to disk (fsync). With 1, every acks=all response waits for the sync. With a larger value, responses do not wait for the disk, as in Kafka. It has no effect if store is set."},
 	{Name: "log.flush.interval.ms", Type: Long, Nullable: true, Kafka: true, Topic: "flush.ms", Section: SectionLog,
 		Doc: "The time after which written records are synced to disk. It applies only if log.flush.interval.messages is above 1."},
 	{Name: "message.max.bytes", Type: Int, Default: "1048588", Kafka: true, Topic: "max.message.bytes", Section: SectionLog,

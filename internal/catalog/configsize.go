@@ -1,0 +1,38 @@
+package catalog
+
+import "math"
+
+// A list of throttled replicas can have any length, and every setting is kept in memory and in the change log.
+const (
+	// valueBytesMax is the length of a value of a topic or broker key. It is Kafka's limit, and below stringBytesMax.
+	valueBytesMax = math.MaxInt16
+	// shortValueBytes is the length up to which a value needs no accounting, because the number of topics is limited.
+	shortValueBytes = 64
+	// longValuesBytesMax is the total length of the longer values of all topics.
+	longValuesBytesMax = 8 << 20
+)
+
+func checkValueLength(name, value string) error {
+	if len(value) > valueBytesMax {
+		return Refuse(ErrInvalidConfig, "The value of configuration %.100s has %d bytes, more than the maximum of %d.", name, len(value), valueBytesMax)
+	}
+	return nil
+}
+
+// longValueBytes returns how much the settings of a topic count towards longValuesBytesMax.
+func longValueBytes(configs map[string]string) (total int) {
+	for _, value := range configs {
+		if len(value) > shortValueBytes {
+			total += len(value)
+		}
+	}
+	return total
+}
+
+// checkLongValues rejects new settings of a topic that would exceed longValuesBytesMax. Shrinking is always allowed.
+func checkLongValues(s *state, current, next map[string]string) error {
+	if more := longValueBytes(next) - longValueBytes(current); more > 0 && s.longValueBytes+more > longValuesBytesMax {
+		return Refuse(ErrPolicyViolation, "Topic configuration values of more than %d bytes can take %d bytes in total.", shortValueBytes, longValuesBytesMax)
+	}
+	return nil
+}
