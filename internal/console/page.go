@@ -28,7 +28,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"plain": func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
 	}).ParseFS(files, "pages/layout.html"))
 	out := map[string]*template.Template{}
-	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "problem"} {
+	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "confirm", "problem"} {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))
 	}
 	return out

@@ -115,17 +115,6 @@ func (r *request) createTopic() error {
 	return r.done("created", "/topics", "filter", name) // not the topic's own page: the brokers of Kafka learn of it a moment later
 }
 
-func (r *request) configureTopic() error {
-	key, value := strings.TrimSpace(r.PostFormValue("key")), new(strings.TrimSpace(r.PostFormValue("value")))
-	if r.PostFormValue("unset") != "" {
-		value = nil
-	}
-	if err := r.cluster.Configure(r.ctx, r.get("name"), map[string]*string{key: value}); err != nil {
-		return err
-	}
-	return r.done("configured", "/topic", "name", r.get("name"))
-}
-
 func (r *request) growTopic() error {
 	count, err := r.integer("partitions", 0, 1, math.MaxInt32)
 	if err == nil {

@@ -116,6 +116,12 @@ async function changes(page) {
 
   await follow(page, "Topics");
   await follow(page, "notes");
+  await fill(page, "Key", "cleanup.policy");
+  await fill(page, "Value", "compact");
+  await press(page, "Set");
+  await says(page, "Compaction will delete records");
+  await press(page, "Change and allow the deletion");
+  await says(page, "The configuration was changed.");
   await unfold(page, "Delete this topic");
   await fill(page, "Type the name", "notes");
   await press(page, "Delete");

@@ -1,0 +1,46 @@
+package console
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"ottla/internal/query"
+)
+
+// confirmPage asks before a change of a setting that can delete records.
+type confirmPage struct {
+	*query.Loss
+	Topic, Key, Value string
+	Unset             bool
+	Token             string // confirms this change, as long as the settings are the ones that were shown
+	Outdated          bool   // the request confirmed other settings
+}
+
+// configureTopic sets or unsets a key of a topic. If that can delete records, it first asks for a confirmation.
+func (r *request) configureTopic() error {
+	p := confirmPage{
+		Topic: r.get("name"), Key: strings.TrimSpace(r.PostFormValue("key")), Value: strings.TrimSpace(r.PostFormValue("value")),
+		Unset: r.PostFormValue("unset") != "",
+	}
+	value := &p.Value
+	if p.Unset {
+		value = nil
+	}
+	loss, err := r.cluster.PreviewLoss(r.ctx, p.Topic, p.Key, value, time.Now())
+	if err != nil {
+		return err
+	}
+	if loss != nil {
+		p.Loss, p.Token = loss, fmt.Sprintf("%x", sha256.Sum256([]byte(p.Topic+" "+loss.Terms)))
+		if given := r.PostFormValue("confirm"); given != p.Token {
+			p.Outdated = given != ""
+			return r.show("confirm", "topics", p.Topic, p)
+		}
+	}
+	if err := r.cluster.Configure(r.ctx, p.Topic, map[string]*string{p.Key: value}); err != nil {
+		return err
+	}
+	return r.done("configured", "/topic", "name", p.Topic)
+}

@@ -1,0 +1,286 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Loss describes the records that a change of a topic's setting lets the broker delete. Its numbers are upper bounds
+// at the time of the call, because brokers delete whole segments. Each of them may be Unknown.
+type Loss struct {
+	// From and To are the values in effect before and after the change. To is valid only if ToKnown is set.
+	From, To string
+	ToKnown  bool
+	// Records and Bytes are the contents of the whole topic.
+	Records, Bytes int64
+
+	ByAge      bool      // retention.ms is shorter, or starts to apply
+	Before     time.Time // records older than this are deleted; zero if it is unknown
+	OldRecords int64
+
+	BySize      bool  // retention.bytes is smaller, or starts to apply
+	Limit       int64 // bytes of each partition
+	ExcessBytes int64
+
+	Compaction bool // starts, or reaches younger records
+	Tombstones bool // are kept for a shorter time
+	Sooner     bool // records that the policy gives up already are removed earlier
+	Remote     bool // the segments in tiered storage are deleted
+
+	// Terms identifies the topic and the settings that were judged. A confirmation holds only for the same terms.
+	Terms string
+}
+
+// The keys that decide which records a topic keeps.
+const (
+	keyPolicy         = "cleanup.policy"
+	keyRetentionMs    = "retention.ms"
+	keyRetentionBytes = "retention.bytes"
+	keyMinLag         = "min.compaction.lag.ms"
+	keyTombstones     = "delete.retention.ms"
+	keyRemote         = "remote.storage.enable"
+	keyJitter         = "segment.jitter.ms"
+)
+
+var (
+	// A smaller value of one of these keys starts a compaction earlier.
+	cleanerKeys = []string{"max.compaction.lag.ms", "min.cleanable.dirty.ratio"}
+	// A smaller value of one of these keys closes a segment earlier, after which it can be deleted or compacted.
+	segmentKeys = []string{"segment.ms", "segment.bytes", "segment.index.bytes", "internal.segment.bytes"}
+	lossKeys    = slices.Concat(cleanerKeys, segmentKeys,
+		[]string{keyPolicy, keyRetentionMs, keyRetentionBytes, keyMinLag, keyTombstones, keyRemote, keyJitter})
+
+	// brokerDefaults are the broker keys, strongest first, of topic keys whose default can be given in several units.
+	// Kafka omits all of them from a topic's synonyms unless the first one is set.
+	brokerDefaults = map[string][]string{
+		keyRetentionMs: {"log.retention.ms", "log.retention.minutes", "log.retention.hours"},
+		"segment.ms":   {"log.roll.ms", "log.roll.hours"},
+		keyJitter:      {"log.roll.jitter.ms", "log.roll.jitter.hours"},
+	}
+)
+
+// PreviewLoss returns what setting a key of a topic would delete, or nil if nothing. A nil value unsets the key, which
+// is judged by the value that then takes effect. It changes nothing, and fails if the broker would reject the change.
+func (c *Client) PreviewLoss(ctx context.Context, topic, key string, value *string, now time.Time) (*Loss, error) {
+	if !slices.Contains(lossKeys, key) {
+		return nil, nil
+	}
+	configs, err := c.validateAndDescribe(ctx, topic, key, value)
+	if err != nil {
+		return nil, err
+	}
+	before := cleanup{}
+	var changed kadm.Config
+	for _, k := range configs {
+		if k.Key == key {
+			changed = k
+		}
+		if k.Value != nil && slices.Contains(lossKeys, k.Key) {
+			before[k.Key] = *k.Value
+		}
+	}
+	if value == nil && changed.Source != kmsg.ConfigSourceDynamicTopicConfig && changed.Source != kmsg.ConfigSourceUnknown {
+		return nil, nil // the topic does not set the key
+	}
+	t, _ := c.Topic(ctx, topic) // nil for a user who may configure the topic, but not describe it
+	if value == nil {
+		value = c.inheritedValue(ctx, t, changed)
+	}
+	after := maps.Clone(before)
+	if delete(after, key); value != nil {
+		after[key] = *value
+	}
+	loss := judgeLoss(before, after, key, now)
+	if loss == nil || t == nil {
+		return loss, nil
+	}
+	loss.Terms += fmt.Sprint(t.ID)
+	if c.Measure(ctx, t) != nil {
+		return loss, nil
+	}
+	if t.Records() == 0 {
+		return nil, nil
+	}
+	loss.count(t, c.firstOffsetsAt(ctx, t, loss.Before), before.is(keyRemote, "true"))
+	return loss, nil
+}
+
+// validateAndDescribe checks that the broker would accept a change, and returns the topic's current configuration.
+func (c *Client) validateAndDescribe(ctx context.Context, topic, key string, value *string) ([]kadm.Config, error) {
+	change := kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: value}
+	if value == nil {
+		change.Op = kadm.DeleteConfig
+	}
+	validated, err := c.admin.ValidateAlterTopicConfigs(ctx, []kadm.AlterConfig{change}, topic)
+	for _, v := range validated {
+		err = cmp.Or(err, refusal(v.Err, v.ErrMessage))
+	}
+	if err != nil {
+		return nil, first(err)
+	}
+	all, err := c.admin.DescribeTopicConfigs(ctx, topic)
+	if err != nil {
+		return nil, first(err)
+	}
+	described, err := all.On(topic, nil)
+	return described.Configs, cmp.Or(err, refusal(described.Err, described.ErrMessage))
+}
+
+// inheritedValue returns the value that a key would have if the topic did not set it, or nil if that is unknown.
+func (c *Client) inheritedValue(ctx context.Context, t *Topic, k kadm.Config) *string {
+	for _, s := range k.Synonyms {
+		if s.Source != kmsg.ConfigSourceDynamicTopicConfig && s.Value != nil {
+			return new(inTopicUnit(s.Key, *s.Value))
+		}
+	}
+	if k.Key == keyRemote {
+		return new("false") // it has no broker key
+	}
+	if t == nil || brokerDefaults[k.Key] == nil {
+		return nil
+	}
+	leaders := map[int32]bool{}
+	for _, p := range t.Partitions {
+		leaders[p.Leader] = true
+	}
+	if len(leaders) == 0 || leaders[-1] {
+		return nil
+	}
+	brokers, err := c.admin.DescribeBrokerConfigs(ctx, slices.Collect(maps.Keys(leaders))...)
+	if err != nil {
+		return nil
+	}
+	return commonDefault(brokers, brokerDefaults[k.Key])
+}
+
+// commonDefault returns the value of the strongest of some keys, or nil unless all brokers report the same one.
+func commonDefault(brokers kadm.ResourceConfigs, keys []string) (common *string) {
+	for _, b := range brokers {
+		var value *string
+		for _, key := range keys {
+			if i := slices.IndexFunc(b.Configs, func(k kadm.Config) bool { return k.Key == key && k.Value != nil }); i >= 0 {
+				value = new(inTopicUnit(key, *b.Configs[i].Value))
+				break
+			}
+		}
+		if value == nil || common != nil && *common != *value {
+			return nil
+		}
+		common = value
+	}
+	return common
+}
+
+// inTopicUnit converts the value of a broker key in hours or minutes to milliseconds.
+func inTopicUnit(key, value string) string {
+	unit := map[string]time.Duration{"hours": time.Hour, "minutes": time.Minute}[key[strings.LastIndexByte(key, '.')+1:]]
+	n, err := strconv.ParseInt(value, 10, 32)
+	if unit == 0 || err != nil {
+		return value
+	}
+	return strconv.FormatInt(max(n*unit.Milliseconds(), -1), 10)
+}
+
+// cleanup holds a topic's values of lossKeys. A value that is missing is unknown, and is assumed to be the worst.
+type cleanup map[string]string
+
+// is reports whether a value, or an item of a list, is known to be word.
+func (s cleanup) is(key, word string) bool {
+	return slices.ContainsFunc(strings.Split(s[key], ","), func(item string) bool { return strings.EqualFold(strings.TrimSpace(item), word) })
+}
+
+// may reports whether a value is word, or is unknown.
+func (s cleanup) may(key, word string) bool {
+	_, known := s[key]
+	return !known || s.is(key, word)
+}
+
+// number returns NaN for an unknown value, and infinity for a negative one, which means no limit.
+func (s cleanup) number(key string) float64 {
+	n, err := strconv.ParseFloat(strings.TrimSpace(s[key]), 64)
+	switch {
+	case err != nil:
+		return math.NaN()
+	case n < 0:
+		return math.Inf(1)
+	}
+	return n
+}
+
+// judgeLoss compares the settings before and after a change of one key. It returns nil if no record is at risk.
+func judgeLoss(before, after cleanup, key string, now time.Time) *Loss {
+	l := &Loss{From: before[key], Records: Unknown, Bytes: Unknown, OldRecords: Unknown, Limit: Unknown, ExcessBytes: Unknown}
+	l.To, l.ToKnown = after[key]
+	// The negated comparisons are true for NaN.
+	lowers := func(keys ...string) bool {
+		return slices.Contains(keys, key) && !(after.number(key) >= before.number(key))
+	}
+	starts := func(policy string) bool { return key == keyPolicy && !before.is(keyPolicy, policy) }
+	deletes := func(limit string) bool { return after.may(keyPolicy, "delete") && !math.IsInf(after.number(limit), 1) }
+	compacts := after.may(keyPolicy, "compact")
+
+	l.ByAge = deletes(keyRetentionMs) && (starts("delete") || lowers(keyRetentionMs))
+	l.BySize = deletes(keyRetentionBytes) && (starts("delete") || lowers(keyRetentionBytes))
+	l.Compaction = compacts && (starts("compact") || lowers(keyMinLag))
+	l.Tombstones = compacts && lowers(keyTombstones)
+	rollsEarlier := lowers(segmentKeys...) || key == keyJitter && !(after.number(key) <= before.number(key))
+	l.Sooner = compacts && lowers(cleanerKeys...) || rollsEarlier && (compacts || deletes(keyRetentionMs) || deletes(keyRetentionBytes))
+	l.Remote = key == keyRemote && before.is(key, "true") && after.may(key, "false")
+	if !l.ByAge && !l.BySize && !l.Compaction && !l.Tombstones && !l.Sooner && !l.Remote {
+		return nil
+	}
+	if age := after.number(keyRetentionMs); l.ByAge && !math.IsNaN(age) {
+		l.Before = time.UnixMilli(int64(max(float64(now.UnixMilli())-age, 0))) // ListOffsets takes no time before 1970
+	}
+	if limit := after.number(keyRetentionBytes); l.BySize && !math.IsNaN(limit) {
+		l.Limit = int64(min(limit, 1<<62))
+	}
+	l.Terms = fmt.Sprint(key, before, after)
+	return l
+}
+
+// firstOffsetsAt returns the first offset of each partition at or after a time, -1 if all its records are older.
+// Partitions that fail are missing.
+func (c *Client) firstOffsetsAt(ctx context.Context, t *Topic, at time.Time) map[TopicPartition]int64 {
+	if at.IsZero() {
+		return nil
+	}
+	offsets, _, _ := c.offsets(ctx, partitionsOf(t), at.UnixMilli(), readUncommitted)
+	return offsets
+}
+
+// count fills in the numbers from a measured topic. kept has the first offset of each partition that is not too old.
+// The sizes of a tiered topic remain unknown, because brokers report only its local part.
+func (l *Loss) count(t *Topic, kept map[TopicPartition]int64, tiered bool) {
+	l.Records = t.Records()
+	l.OldRecords = t.sum(func(p *Partition) int64 {
+		offset, found := kept[TopicPartition{t.Name, p.Index}]
+		switch {
+		case !found || p.Records() == Unknown:
+			return Unknown
+		case offset < 0:
+			return p.Records()
+		}
+		return max(offset-p.Start, 0)
+	})
+	if tiered {
+		return
+	}
+	l.Bytes = t.Bytes()
+	l.ExcessBytes = t.sum(func(p *Partition) int64 {
+		if p.Bytes == Unknown || l.Limit == Unknown {
+			return Unknown
+		}
+		return max(p.Bytes-l.Limit, 0)
+	})
+}
