@@ -271,7 +271,6 @@ type produceReply struct {
 
 func newProduceReply(b *Broker, r *wire.Request, req *kmsg.ProduceRequest) *produceReply {
 	p := &produceReply{b: b, version: r.Version, session: r.Session, received: r.Received, timeout: time.Duration(req.TimeoutMillis) * time.Millisecond}
-	r.Used = float64(r.Bytes)
 	n := 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
@@ -344,13 +343,8 @@ func (p *produceReply) Wait(ctx context.Context) (wire.Response, error) {
 		p.settle(part)
 	}
 	if p.hold > 0 {
-		timer := time.NewTimer(time.Until(p.received.Add(p.hold)))
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-p.session.Draining:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := holdUntil(ctx, p.session, p.received.Add(p.hold)); err != nil {
+			return nil, err
 		}
 	}
 	return p, nil

@@ -108,9 +108,11 @@ type fetch struct {
 	use           sessionUse
 	sessionID     int32
 	parts         []fetchPart
-	failed        bool  // a partition that exists cannot be read
-	acquired      int64 // of the budget of answers
-	throttle      int32 // milliseconds
+	failed        bool        // a partition that exists cannot be read
+	acquired      int64       // of the budget of answers
+	throttle      int32       // milliseconds
+	quota         *fetchQuota // nil if the client has none
+	withheld      bool        // the client is over its quota, and gets no records
 }
 
 func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
@@ -126,6 +128,7 @@ func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
 		bytesMin:      int64(min(req.MinBytes, bytesMax)),
 		deadline:      now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond),
 	}
+	f.limit(r)
 	f.use, f.parts = b.sessions.open(req, make([]fetchPart, 0, requestedParts(req)), now)
 	replica := req.ReplicaID
 	if r.Version >= fetchStateMin {
@@ -218,6 +221,7 @@ func (f *fetch) Wait(ctx context.Context) (wire.Response, error) {
 	}
 	load := loadBound{parent: ctx}
 	defer load.end()
+	f.charge()
 	if f.bytesMin <= 0 || !f.deadline.After(time.Now()) {
 		f.catchUp(&load)
 	}
@@ -234,6 +238,7 @@ func (f *fetch) Wait(ctx context.Context) (wire.Response, error) {
 			return nil, err
 		}
 	}
+	f.charge()
 	f.sessionID, f.use.code = f.b.sessions.close(f.use, f.parts, f.version >= fetchTopicIDMin, time.Now())
 	if f.use.code != codeNone {
 		f.Release()
@@ -291,7 +296,7 @@ func (f *fetch) read(load *loadBound, part *fetchPart, left int64, first bool) e
 		return nil
 	}
 	part.highWater, part.stable, part.logStart = s.HighWatermark, s.Stable, s.LogStart
-	if part.want.offset >= f.end(s) {
+	if f.withheld || part.want.offset >= f.end(s) {
 		return nil
 	}
 	return f.readRecords(load.of(part.p), part, f.end(s), left, first) // it is loaded now: the wait for memory has no bound

@@ -14,7 +14,7 @@ import (
 
 // enough says whether the answer can go out (ReplicaManager.fetchMessages).
 func (f *fetch) enough() bool {
-	if f.failed || !time.Now().Before(f.deadline) {
+	if f.failed || f.withheld || !time.Now().Before(f.deadline) {
 		return true
 	}
 	readable, live := int64(0), false

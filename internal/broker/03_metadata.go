@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/catalog"
@@ -185,8 +186,12 @@ func (b *Broker) metadataByName(r *wire.Request, req *kmsg.MetadataRequest, sets
 		return out
 	}
 	*created++
-	t, err := b.o.Catalog.CreateTopic(catalog.TopicSpec{Name: name, Partitions: catalog.UseDefault, ReplicationFactor: catalog.UseDefault}, false)
+	spec := catalog.TopicSpec{Name: name, Partitions: catalog.UseDefault, ReplicationFactor: catalog.UseDefault}
+	made := b.createWithinQuota(r, []catalog.TopicSpec{spec}, false)[0]
+	t, err := made.Topic, made.Err
 	switch {
+	case errors.Is(err, kerr.ThrottlingQuotaExceeded):
+		return out // The topic is still unknown, so the client asks again.
 	case err == nil:
 		b.log.Info("created topic on first use", "topic", name, "partitions", len(t.Partitions),
 			"client", r.ClientID, "address", r.Session.RemoteAddr.String())

@@ -37,24 +37,18 @@ func (b *Broker) createTopics(r *wire.Request, req *kmsg.CreateTopicsRequest) *k
 	}
 	single, twice := splitDuplicates(names)
 	var specs []catalog.TopicSpec
-	tooMany := b.mutationRefusal(r, createTopicsRefusedMin, req.ValidateOnly)
 	for i := range req.Topics {
 		switch name := req.Topics[i].Topic; {
 		case !single[name]:
 		case name != metadataTopic && !b.mayCreateTopic(r, name): // that one nobody may create
 			resp.Topics = append(resp.Topics, b.createdTopic(name, catalog.Created{Err: errCreateRight}))
-		case tooMany != nil:
-			resp.Topics = append(resp.Topics, b.createdTopic(name, catalog.Created{Err: tooMany}))
 		default:
 			specs = append(specs, topicSpec(&req.Topics[i]))
 		}
 	}
 	shared := map[*catalog.ConfigEntry][]kmsg.CreateTopicsResponseTopicConfig{}
-	for i, c := range b.o.Catalog.CreateTopics(specs, req.ValidateOnly) {
+	for i, c := range b.createWithinQuota(r, specs, req.ValidateOnly) {
 		out := b.createdTopic(specs[i].Name, c)
-		if c.Err == nil && !req.ValidateOnly {
-			r.Used += float64(c.Partitions)
-		}
 		switch {
 		case c.Err != nil:
 		case b.sees(r, opDescribeConfigs, ofTopic, out.Topic):

@@ -84,23 +84,22 @@ func (b *Broker) deleteTopics(ctx context.Context, r *wire.Request, req *kmsg.De
 
 // remove deletes topics in one step.
 func (d *topicDeletion) remove(ids [][16]byte) {
-	tooMany := d.b.mutationRefusal(d.r, deleteTopicsRefusedMin, false)
+	var admitted [][16]byte
 	for _, id := range ids {
-		if name := d.name[id]; tooMany != nil {
-			d.answer(&name, id, tooMany)
-		} else if t, found := d.b.o.Catalog.TopicByID(id); found {
-			d.r.Used += float64(len(t.Partitions))
+		if t, found := d.b.o.Catalog.TopicByID(id); found {
+			if err := d.b.admitMutation(d.r, len(t.Partitions)); err != nil {
+				d.answer(new(d.name[id]), id, err)
+				continue
+			}
 		}
+		admitted = append(admitted, id)
 	}
-	if tooMany != nil {
-		return
-	}
-	for i, err := range d.b.o.Catalog.DeleteTopics(ids) {
-		name := d.name[ids[i]]
+	for i, err := range d.b.o.Catalog.DeleteTopics(admitted) {
+		name := d.name[admitted[i]]
 		if err == nil && d.b.o.Groups != nil {
-			d.b.o.Groups.TopicDeleted(name, ids[i])
+			d.b.o.Groups.TopicDeleted(name, admitted[i])
 		}
-		d.answer(&name, ids[i], err)
+		d.answer(&name, admitted[i], err)
 	}
 }
 

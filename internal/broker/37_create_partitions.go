@@ -35,7 +35,6 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 	for _, name := range twice {
 		b.addedPartitions(resp, name, catalog.Refuse(catalog.ErrInvalidRequest, "Duplicate topic name."))
 	}
-	tooMany := b.mutationRefusal(r, createPartitionsRefusedMin, req.ValidateOnly)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if !single[t.Topic] {
@@ -43,10 +42,6 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 		}
 		if !b.may(r, opAlter, ofTopic, t.Topic) {
 			b.addedPartitions(resp, t.Topic, errTopicRight)
-			continue
-		}
-		if tooMany != nil {
-			b.addedPartitions(resp, t.Topic, tooMany)
 			continue
 		}
 		if t.Topic == coordinator.Topic || t.Topic == transactor.Topic {
@@ -64,15 +59,7 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 				assignments[j].Brokers = t.Assignment[j].Replicas
 			}
 		}
-		before := 0
-		if known := b.topicByName(t.Topic); known != nil {
-			before = len(known.Partitions)
-		}
-		err := b.o.Catalog.CreatePartitions(t.Topic, t.Count, assignments, req.ValidateOnly)
-		if err == nil && !req.ValidateOnly {
-			r.Used += float64(int(t.Count) - before)
-		}
-		b.addedPartitions(resp, t.Topic, err)
+		b.addedPartitions(resp, t.Topic, b.growWithinQuota(r, t.Topic, t.Count, assignments, req.ValidateOnly))
 	}
 	return resp
 }

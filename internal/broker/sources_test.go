@@ -135,7 +135,7 @@ func TestBirthQuota(t *testing.T) {
 		s := newStackWithSources(t)
 		a := s.topic("a", 30)
 		s.alterQuotas(quotaEntry(quota.ClientID, "producer-*", quota.Births, 2), quotaEntry(quota.ClientID, "tried", quota.BirthsTrial, 2),
-			quotaEntry(quota.ClientID, "rare", quota.Births, 0.01))
+			quotaEntry(quota.ClientID, "rare", quota.Births, 0.1))
 		began := time.Now()
 		for i := range 22 {
 			id, _ := s.push(fmt.Sprint("producer-", i), a, 0, -1, 0)
@@ -150,7 +150,7 @@ func TestBirthQuota(t *testing.T) {
 		}
 		for i, want := range []time.Duration{0, quota.HoldMax, quota.HoldMax} {
 			if _, took := s.push("rare", a, 0, -1, 0); took != want {
-				t.Errorf("producer %d at one in 100 s waits for %s, want %s", i, took, want)
+				t.Errorf("producer %d at one in 10 s waits for %s, want %s", i, took, want)
 			}
 		}
 		for i, id := int32(0), int64(-1); i < 12; i++ { // one producer, many partitions
@@ -216,37 +216,4 @@ func TestBadQuotas(t *testing.T) {
 	if stored := len(s.catalog.Entries(catalog.TableQuotas)); before != 9 || stored != before+10_000 || len(u0) != 2 {
 		t.Errorf("%d entities are stored, then %d; the first user has %v", before, stored, u0)
 	}
-}
-
-// TestMutationQuota: a client that has made too many partitions is refused, also on a new connection, until the time has passed.
-func TestMutationQuota(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStack(t)
-		setQuota(t, s, nil, quota.Mutations, 10)
-		create := func(name string, version int16) (code int16, waitMillis int32) {
-			req := kmsg.NewPtrCreateTopicsRequest()
-			req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: 50, ReplicationFactor: 1}}
-			resp := s.do(req, version).(*kmsg.CreateTopicsResponse)
-			return resp.Topics[0].ErrorCode, resp.ThrottleMillis
-		}
-		remove := kmsg.NewPtrDeleteTopicsRequest()
-		remove.TopicNames = []string{"a"}
-		grow := kmsg.NewPtrCreatePartitionsRequest()
-		grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 60}}
-		if code, _ := create("a", 7); code != 0 {
-			t.Fatal(code)
-		}
-		code, wait := create("b", 7)
-		removed, grown := s.do(remove, 5).(*kmsg.DeleteTopicsResponse).Topics[0], s.do(grow, 3).(*kmsg.CreatePartitionsResponse).Topics[0]
-		if code != codeThrottlingQuotaExceeded || wait != 4000 || removed.ErrorCode != code || grown.ErrorCode != code {
-			t.Errorf("above the quota: codes %d, %d and %d, %d ms", code, removed.ErrorCode, grown.ErrorCode, wait)
-		}
-		if code, wait := create("old", 5); code != 0 || wait != 9000 {
-			t.Errorf("a client that does not know the refusal: code %d, %d ms", code, wait)
-		}
-		<-time.After(9 * time.Second)
-		if got := s.do(remove, 5).(*kmsg.DeleteTopicsResponse); got.Topics[0].ErrorCode != 0 || got.ThrottleMillis != 5000 {
-			t.Errorf("50 partitions are deleted: %+v", got)
-		}
-	})
 }

@@ -1,13 +1,11 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/quota"
@@ -32,21 +30,16 @@ func quotaOf(key int16) string {
 	return ""
 }
 
-// mutationRefusal returns THROTTLING_QUOTA_EXCEEDED if a client is above its controller_mutation_rate, and nil if not or if its version of the request does
-// not know that answer (KIP-599). A new connection is not muted, so without this it could go on at any rate.
-func (b *Broker) mutationRefusal(r *wire.Request, knownFrom int16, validateOnly bool) error {
-	if r.Version < knownFrom || validateOnly || b.o.Quotas.Count(quotaClient(r), quota.Mutations, 0, time.Now()) < time.Millisecond {
-		return nil
+// isTimeExempt reports whether Kafka exempts a request from request_percentage.
+func isTimeExempt(r *wire.Request) bool {
+	switch req := r.Body.(type) {
+	case *kmsg.ProduceRequest:
+		return req.Acks == acksNone
+	case *kmsg.WriteTxnMarkersRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
+		return true
 	}
-	return kerr.ThrottlingQuotaExceeded
+	return r.Session.Principal == "" // All clients that have yet to authenticate would share one meter.
 }
-
-// The versions from which requests are refused for controller_mutation_rate.
-const (
-	createTopicsRefusedMin     = 6
-	deleteTopicsRefusedMin     = 5
-	createPartitionsRefusedMin = 3
-)
 
 // throttled returns the reply, or one that counts against a limit. took is how long the request was handled until now.
 //
@@ -55,28 +48,28 @@ func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration
 	if b.o.Quotas.Empty() {
 		return reply
 	}
-	t := &throttledReply{Reply: reply, b: b, r: r, client: quotaClient(r), took: took}
-	if key := quotaOf(r.Key); key != "" && b.o.Quotas.Limited(t.client, key) {
-		t.key = key
-	}
-	if t.key == "" && !b.o.Quotas.Limited(t.client, quota.RequestTime) {
+	client, key := quotaClient(r), quotaOf(r.Key)
+	timed := !isTimeExempt(r) && b.o.Quotas.Limited(client, quota.RequestTime)
+	if !timed && !b.o.Quotas.Limited(client, key) {
 		return reply
 	}
-	if r.Key == 0 { // a produce counts at once: its answer may be held back, and its client may not wait for it
-		t.count(r.Used)
+	// These two are charged before the reply is waited for: a response may be delayed, and its client may leave.
+	t, now := &throttledReply{Reply: reply, b: b, r: r}, time.Now()
+	if key == quota.ProducerBytes {
+		t.throttle(key, b.o.Quotas.Count(client, key, float64(r.Bytes), now))
+	}
+	if timed { // request_percentage is in hundredths of a second that one thread has in a second.
+		t.throttle(quota.RequestTime, b.o.Quotas.Count(client, quota.RequestTime, 100*took.Seconds(), now))
 	}
 	return t
 }
 
 type throttledReply struct {
 	wire.Reply
-	b       *Broker
-	r       *wire.Request
-	client  quota.Client
-	key     string
-	took    time.Duration
-	counted bool
-	wait    time.Duration // that the client is told
+	b    *Broker
+	r    *wire.Request
+	key  string        // the quota with the longest wait
+	wait time.Duration // that the client is told
 }
 
 // Done implements wire.Poller.
@@ -88,36 +81,37 @@ func (t *throttledReply) Done() bool {
 // Wait implements wire.Reply.
 func (t *throttledReply) Wait(ctx context.Context) (wire.Response, error) {
 	answer, err := t.Reply.Wait(ctx)
-	if err != nil {
+	if t.throttle(quotaOf(t.r.Key), t.r.Throttle); t.wait == 0 {
 		return answer, err
 	}
-	if f, is := answer.(*fetch); is {
-		t.count(f.recordBytes())
-	} else if !t.counted {
-		t.count(t.r.Used)
-	}
-	if x, can := answer.(kmsg.SetThrottleResponse); can && t.wait > 0 {
+	t.b.o.Metrics.Quota.Throttled(t.key, t.wait)
+	if x, can := answer.(kmsg.SetThrottleResponse); can {
 		x.SetThrottle(int32(min(t.wait.Milliseconds(), math.MaxInt32)))
 	}
-	return answer, nil
+	return answer, err
 }
 
-// count charges the request, and mutes its connection if that is too much.
-func (t *throttledReply) count(used float64) {
-	now := time.Now()
-	t.counted = true
-	// request_percentage is in hundredths of a second that one thread has in a second.
-	wait := t.b.o.Quotas.Count(t.client, quota.RequestTime, 100*t.took.Seconds(), now)
-	if t.key != "" {
-		wait = max(wait, t.b.o.Quotas.Count(t.client, t.key, used, now))
-	}
-	if wait < time.Millisecond {
+// throttle mutes the connection, unless another quota has already muted it for longer.
+func (t *throttledReply) throttle(key string, wait time.Duration) {
+	if wait <= t.wait {
 		return
 	}
-	if t.wait = wait; t.r.Session.Muter != nil {
+	if t.key, t.wait = key, wait; t.r.Session.Muter != nil {
 		t.r.Session.Muter.Mute(wait)
 	}
-	t.b.o.Metrics.Quota.Throttled(cmp.Or(t.key, quota.RequestTime), wait)
+}
+
+// holdUntil delays a response. It returns early when the server stops, and with an error when ctx is cancelled.
+func holdUntil(ctx context.Context, s *wire.Session, until time.Time) error {
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-s.Draining:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // SetThrottle implements kmsg.SetThrottleResponse.
@@ -125,10 +119,3 @@ func (p *produceReply) SetThrottle(millis int32) { p.throttle = millis }
 
 // SetThrottle implements kmsg.SetThrottleResponse.
 func (f *fetch) SetThrottle(millis int32) { f.throttle = millis }
-
-func (f *fetch) recordBytes() (total float64) {
-	for i := range f.parts {
-		total += float64(f.parts[i].size())
-	}
-	return total
-}

@@ -27,5 +27,8 @@ func (n *Node) openQuotas() error {
 
 // connectionWait is server.Options.ConnectionWait.
 func (n *Node) connectionWait(from netip.Addr) time.Duration {
-	return n.quotas.Count(quota.Client{IP: from.String()}, quota.Connections, 1, time.Now())
+	if wait, admitted := n.quotas.Admit(quota.Client{IP: from.String()}, quota.Connections, 1, time.Now()); !admitted {
+		return wait
+	}
+	return 0
 }

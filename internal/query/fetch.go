@@ -132,6 +132,7 @@ func (r *reader) fetch(ctx context.Context, leader int32, cursors []*cursor) (mo
 	if err != nil {
 		return false, err
 	}
+	moved = resp.ThrottleMillis > 0 // A client over its quota gets no records, which does not mean that there are none.
 	err = kerr.ErrorForCode(resp.ErrorCode)
 	for _, t := range resp.Topics {
 		for i := 0; i < len(t.Partitions) && !r.stopped; i++ {

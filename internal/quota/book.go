@@ -8,16 +8,11 @@ import (
 	"time"
 )
 
-const (
-	// burst is how much of a second may be used at once.
-	burst = time.Second
-	// aheadMax is how far ahead a meter can get: who sent a gigabyte at a byte a second does not wait for years.
-	aheadMax = time.Hour
-	// HoldMax is aheadMax for births, whose answers are held back: clients wait 30 s for one.
-	HoldMax = 10 * time.Second
-	// metersMax bounds the meters: of more clients the rest shares one for each limit.
-	metersMax = 100_000
-)
+// metersMax bounds the meters: of more clients the rest shares one for each limit.
+const metersMax = 100_000
+
+// producerIDs is the key of the meters of AdmitProducer. Their limit is that of Births.
+const producerIDs = Births + " (ids)"
 
 // Client is who does something.
 type Client struct{ User, ClientID, IP string }
@@ -29,8 +24,8 @@ type Book struct {
 	keys   atomic.Pointer[map[string]bool] // of which there is any
 	mu     struct {
 		sync.Mutex
-		meters map[meter]time.Time // when each will have done what it did too early
-		swept  time.Time           // when those that say nothing were dropped last
+		meters map[meter]usage
+		swept  time.Time // when those that say nothing were dropped last
 	}
 }
 
@@ -43,7 +38,7 @@ type meter struct {
 // NewBook returns a book with some limits.
 func NewBook(all map[Entity]Limits) *Book {
 	b := &Book{seed: maphash.MakeSeed()}
-	b.mu.meters = map[meter]time.Time{}
+	b.mu.meters = map[meter]usage{}
 	b.Replace(all)
 	return b
 }
@@ -68,11 +63,12 @@ func (b *Book) Replace(all map[Entity]Limits) {
 			changed[key] = changed[key] || all[entity][key] != limit
 		}
 	}
+	changed[producerIDs] = changed[Births]
 	b.limits.Store(&all)
 	b.keys.Store(&keys)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.mu.meters, func(m meter, _ time.Time) bool { return changed[m.key] })
+	maps.DeleteFunc(b.mu.meters, func(m meter, _ usage) bool { return changed[m.key] })
 }
 
 // Entities returns the limits in force.
@@ -118,45 +114,64 @@ func (b *Book) Empty() bool { return len(*b.limits.Load()) == 0 }
 
 // Limited says whether a client has a limit of this key.
 func (b *Book) Limited(c Client, key string) bool {
-	if !b.Has(key) {
-		return false
-	}
-	_, _, found := b.find(c, key)
+	_, found := b.Limit(c, key)
 	return found
+}
+
+// Limit returns the limit that applies to a client, if there is one.
+func (b *Book) Limit(c Client, key string) (limit float64, found bool) {
+	if b.Has(key) {
+		limit, _, found = b.find(c, key)
+	}
+	return limit, found
 }
 
 // Count notes that a client has done so much, and returns for how long it has to wait now.
 func (b *Book) Count(c Client, key string, amount float64, now time.Time) time.Duration {
+	wait, _ := b.charge(c, key, key, amount, false, now)
+	return wait
+}
+
+// Admit is like Count, but charges nothing and reports false if the client still has to wait for its earlier usage. The
+// amount plays no part in the decision, so that one above the limit is admitted too.
+func (b *Book) Admit(c Client, key string, amount float64, now time.Time) (wait time.Duration, admitted bool) {
+	return b.charge(c, key, key, amount, true, now)
+}
+
+// AdmitProducer is like Admit, for a new producer id under the limit of Births. It rejects a producer if so many came
+// before it that a delay of HoldMax cannot keep their births within the limit.
+func (b *Book) AdmitProducer(c Client, now time.Time) (wait time.Duration, admitted bool) {
+	return b.charge(c, Births, producerIDs, 1, true, now)
+}
+
+// charge adds an amount to the client's meter of meterKey, whose limit is that of key.
+func (b *Book) charge(c Client, key, meterKey string, amount float64, mayReject bool, now time.Time) (time.Duration, bool) {
 	if !b.Has(key) {
-		return 0
+		return 0, true
 	}
 	limit, who, found := b.find(c, key)
 	if !found {
-		return 0
+		return 0, true
 	}
-	m, ahead, allowed := meter{key, maphash.Comparable(b.seed, who)}, aheadMax, burst
-	if key == Births || key == BirthsTrial { // at a rate below 1 the first producer is not slowed down either
-		ahead, allowed = HoldMax, max(burst, time.Duration(min(float64(time.Second)/limit, float64(aheadMax))))
-	}
+	m, r := meter{meterKey, maphash.Comparable(b.seed, who)}, ruleOf(meterKey, limit)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	at, known := b.mu.meters[m]
+	u, known := b.mu.meters[m]
 	if !known && len(b.mu.meters) >= metersMax {
 		b.forgetLocked(now)
 		if len(b.mu.meters) >= metersMax {
 			m.who = 0
-			at = b.mu.meters[m]
+			u = b.mu.meters[m]
 		}
 	}
-	if earliest := now.Add(-allowed); at.Before(earliest) {
-		at = earliest
+	if debt := u.debt(r, now); mayReject && debt >= waitMin {
+		return min(debt, r.waitMax), false
 	}
-	at = at.Add(time.Duration(min(amount/limit*float64(time.Second), float64(aheadMax))))
-	if latest := now.Add(ahead); at.After(latest) {
-		at = latest
+	debt := u.charge(r, cost(amount, limit), now)
+	if b.mu.meters[m] = u; debt < waitMin {
+		return 0, true
 	}
-	b.mu.meters[m] = at
-	return max(at.Sub(now), 0)
+	return min(debt, r.waitMax), true
 }
 
 // forgetLocked drops the meters that say nothing any more, once a second.
@@ -165,5 +180,5 @@ func (b *Book) forgetLocked(now time.Time) {
 		return
 	}
 	b.mu.swept = now
-	maps.DeleteFunc(b.mu.meters, func(_ meter, at time.Time) bool { return at.Before(now.Add(-burst)) })
+	maps.DeleteFunc(b.mu.meters, func(m meter, u usage) bool { return now.Sub(u.paid) > ruleOf(m.key, 1).burst })
 }

@@ -1,7 +1,8 @@
 // Package quota limits what clients do, with the entities and the order of precedence of Apache Kafka (KIP-13, KIP-546).
 //
-// Each limit that counts has a meter, which is ahead of time by what was done too early. A client that is too fast gets its answer at once, and has to wait
-// for as long as its meter is ahead before its next request is read. What it does meanwhile is nobody's memory.
+// Each limit has a meter for each client that it applies to. The meter is a token bucket that can be in debt, and the
+// debt is the time that the client has to wait. Work that has been done is charged with [Book.Count]. Work that can be
+// rejected is charged with [Book.Admit], which charges nothing while there is a debt, so that retries do not prolong it.
 //
 // The package does no I/O, and knows neither requests nor connections.
 package quota

@@ -62,10 +62,46 @@ func TestMeters(t *testing.T) {
 	if n := len(b.mu.meters); n > metersMax+1 {
 		t.Errorf("there are %d meters", n)
 	}
-	now = now.Add(aheadMax + 2*burst)
+	now = now.Add(aheadMax + 2*Window)
 	b.Count(Client{IP: "new"}, Connections, 1, now)
 	if n := len(b.mu.meters); n > 2 {
 		t.Errorf("%d meters that say nothing are kept", n)
+	}
+}
+
+// TestRetriesAreFree checks that clients which retry all the time get the rate of their quota, and leave no debt.
+func TestRetriesAreFree(t *testing.T) {
+	b, c := NewBook(map[Entity]Limits{{IP: every}: {Connections: 2}}), Client{IP: "10.0.0.1"}
+	start, admitted := time.Unix(1_000_000, 0), 0
+	for now := start; now.Sub(start) < time.Minute; now = now.Add(10 * time.Millisecond) {
+		if _, ok := b.Admit(c, Connections, 1, now); ok {
+			admitted++
+		}
+	}
+	if want := 2 * (60 + 10); admitted != want {
+		t.Errorf("%d connections were admitted, want %d", admitted, want)
+	}
+	if wait, ok := b.Admit(c, Connections, 1, start.Add(time.Minute)); !ok {
+		t.Errorf("after the rush, the address has to wait for %s", wait)
+	}
+}
+
+// TestDebtIsForgotten checks that a client which ignores its throttle time blocks the others only for a Window.
+func TestDebtIsForgotten(t *testing.T) {
+	for key, want := range map[string]time.Duration{ProducerBytes: 999 * time.Second, RequestTime: requestWaitMax} {
+		b, now := NewBook(map[Entity]Limits{{User: every}: {key: 1}}), time.Unix(1_000_000, 0)
+		for range 100 {
+			b.Count(Client{User: "u"}, key, 10, now)
+		}
+		if wait := b.Count(Client{User: "u"}, key, 0, now); wait != want {
+			t.Errorf("%s: the wait is %s, want %s", key, wait, want)
+		}
+		if wait := b.Count(Client{User: "u"}, key, 0, now.Add(Window)); wait == 0 {
+			t.Errorf("%s: the debt is forgotten within the window", key)
+		}
+		if wait := b.Count(Client{User: "u"}, key, 1, now.Add(Window+time.Second)); wait != 0 {
+			t.Errorf("%s: after the window, the wait is %s", key, wait)
+		}
 	}
 }
 

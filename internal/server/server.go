@@ -57,7 +57,8 @@ type Options struct {
 	ConnectionsMax      int
 	ConnectionsPerIPMax int           // default: no limit of its own
 	IdleMax             time.Duration // connections.max.idle.ms
-	// ConnectionWait counts a new connection, and says for how long its address has to wait before it may connect again. Nil: none has to.
+	// ConnectionWait returns 0 to admit a new connection. Otherwise it returns how long the address has to wait before
+	// it may connect again. Nil admits all connections.
 	ConnectionWait      func(netip.Addr) time.Duration
 	InFlightBytesMax    int64 // frames being read or handled, on all connections together
 	InFlightRequestsMax int   // requests of one connection that wait for their answer

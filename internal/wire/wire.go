@@ -90,8 +90,8 @@ type Request struct {
 	Session  *Session
 	Received time.Time // when its last byte was there
 	Bytes    int       // with its header
-	// Used is how much the request has taken of what a quota counts, as its handler says.
-	Used float64
+	// Throttle is set by a reply that has charged a quota, and is the time that the client has to wait.
+	Throttle time.Duration
 }
 
 // ForLogin says whether the request is one of those that a login is made of. They are served also when the login before has ended.

@@ -1,0 +1,87 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/catalog"
+	"ottla/internal/quota"
+	"ottla/internal/wire"
+)
+
+// controller_mutation_rate decides for each topic (KIP-599). A valid change is accepted and charged if the earlier ones
+// are paid for. Otherwise it is rejected without charge, and the response has a throttle time.
+
+// limitsMutations reports whether the client has a controller_mutation_rate.
+func (b *Broker) limitsMutations(r *wire.Request) bool {
+	return b.o.Quotas.Limited(quotaClient(r), quota.Mutations)
+}
+
+// knowsMutationError reports whether the version of a request allows THROTTLING_QUOTA_EXCEEDED.
+func knowsMutationError(r *wire.Request) bool {
+	switch kmsg.Key(r.Key) {
+	case kmsg.CreateTopics:
+		return r.Version >= 6
+	case kmsg.DeleteTopics:
+		return r.Version >= 5
+	case kmsg.CreatePartitions:
+		return r.Version >= 3
+	}
+	return true
+}
+
+// admitMutation charges the creation or deletion of partitions of one topic, or returns THROTTLING_QUOTA_EXCEEDED. A
+// client that is too old for this error is only throttled.
+func (b *Broker) admitMutation(r *wire.Request, partitions int) error {
+	if !knowsMutationError(r) {
+		r.Throttle = b.o.Quotas.Count(quotaClient(r), quota.Mutations, float64(partitions), time.Now())
+		return nil
+	}
+	wait, admitted := b.o.Quotas.Admit(quotaClient(r), quota.Mutations, float64(partitions), time.Now())
+	if admitted {
+		return nil
+	}
+	if r.Key != int16(kmsg.Metadata) { // Its client needs the other topics, and asks for the missing one again.
+		r.Throttle = wait
+	}
+	return kerr.ThrottlingQuotaExceeded
+}
+
+// createWithinQuota is like Catalog.CreateTopics, but rejects the topics that exceed the client's quota.
+func (b *Broker) createWithinQuota(r *wire.Request, specs []catalog.TopicSpec, validateOnly bool) []catalog.Created {
+	if validateOnly || !b.limitsMutations(r) {
+		return b.o.Catalog.CreateTopics(specs, validateOnly)
+	}
+	out := b.o.Catalog.CreateTopics(specs, true)
+	var admitted []catalog.TopicSpec
+	var indexes []int
+	for i := range out {
+		if out[i].Err != nil {
+			continue
+		}
+		if err := b.admitMutation(r, int(out[i].Partitions)); err != nil {
+			out[i] = catalog.Created{Err: err}
+			continue
+		}
+		admitted, indexes = append(admitted, specs[i]), append(indexes, i)
+	}
+	for i, created := range b.o.Catalog.CreateTopics(admitted, false) {
+		out[indexes[i]] = created
+	}
+	return out
+}
+
+// growWithinQuota is like Catalog.CreatePartitions, but rejects a change that exceeds the client's quota.
+func (b *Broker) growWithinQuota(r *wire.Request, name string, count int32, assignments []catalog.Assignment, validateOnly bool) error {
+	if t := b.topicByName(name); t != nil && !validateOnly && b.limitsMutations(r) {
+		if err := b.o.Catalog.CreatePartitions(name, count, assignments, true); err != nil {
+			return err
+		}
+		if err := b.admitMutation(r, max(int(count)-len(t.Partitions), 0)); err != nil {
+			return err
+		}
+	}
+	return b.o.Catalog.CreatePartitions(name, count, assignments, validateOnly)
+}

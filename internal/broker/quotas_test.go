@@ -1,0 +1,218 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/quota"
+)
+
+// In these tests each request comes on a new connection, so only the quota itself can slow the client down.
+
+func recordBytes(resp *kmsg.FetchResponse) (n int) {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			n += len(p.RecordBatches)
+		}
+	}
+	return n
+}
+
+// TestFetchQuota checks the size of a response, and that a session survives the responses without records.
+func TestFetchQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStack(t)
+		topic := s.topic("a", 2)
+		s.fill(topic, 0, 20, strings.Repeat("x", 1000))
+		s.fill(topic, 1, 1, strings.Repeat("x", 50_000))
+		setQuota(t, s, nil, quota.ConsumerBytes, 1000)
+		req := fetchRequest(topic, 0, 0, 1)
+		req.SessionEpoch, req.MinBytes, req.MaxWaitMillis = 0, 1<<20, hourMillis
+		began := time.Now()
+		first := s.do(req, 13).(*kmsg.FetchResponse)
+		if n := recordBytes(first); n < 9000 || n > 10_000 || int(first.ThrottleMillis) < n-1001 || int(first.ThrottleMillis) > n-1000 {
+			t.Fatalf("the first response has %d bytes and a throttle time of %d ms", n, first.ThrottleMillis)
+		}
+		if other := s.do(req, 13).(*kmsg.FetchResponse); recordBytes(other) != 0 || other.Topics[0].Partitions[0].HighWatermark != 20 {
+			t.Errorf("another connection gets %+v", other)
+		}
+		req.SessionID, req.Topics = first.SessionID, nil
+		for range 3 {
+			req.SessionEpoch++
+			got := s.do(req, 13).(*kmsg.FetchResponse)
+			if got.ErrorCode != 0 || got.SessionID != first.SessionID || len(got.Topics) != 0 || got.ThrottleMillis != first.ThrottleMillis {
+				t.Fatalf("over the quota, the session gets %+v", got)
+			}
+		}
+		if took := time.Since(began); took != 0 {
+			t.Errorf("the responses took %s", took)
+		}
+		req.SessionEpoch++
+		<-time.After(time.Duration(first.ThrottleMillis) * time.Millisecond)
+		if n := recordBytes(s.do(req, 13).(*kmsg.FetchResponse)); n == 0 || n > 10_000 {
+			t.Errorf("after the throttle time, the session gets %d bytes", n)
+		}
+		<-time.After(quota.Window)
+		if got := s.do(fetchRequest(topic, 0, 1), 13).(*kmsg.FetchResponse); recordBytes(got) < 50_000 || got.ThrottleMillis < 49_000 {
+			t.Errorf("a batch above the limit: %d bytes, %d ms", recordBytes(got), got.ThrottleMillis)
+		}
+	})
+}
+
+// TestFetchQuotaOfWaiters checks that of the fetches which one batch wakes, only as many get it as the quota allows.
+func TestFetchQuotaOfWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStack(t)
+		topic := s.topic("a", 1)
+		setQuota(t, s, nil, quota.ConsumerBytes, 1000)
+		req := fetchRequest(topic, 0, 0)
+		req.MaxWaitMillis = hourMillis
+		responses := make(chan *kmsg.FetchResponse, 4)
+		for range cap(responses) {
+			go func() { responses <- s.do(req, 13).(*kmsg.FetchResponse) }()
+			synctest.Wait()
+		}
+		s.fill(topic, 0, 1, strings.Repeat("x", 5000))
+		served := 0
+		for range cap(responses) {
+			if recordBytes(<-responses) > 0 {
+				served++
+			}
+		}
+		if served != 1 {
+			t.Errorf("%d fetches got the batch", served)
+		}
+	})
+}
+
+// TestMutationQuota checks that the quota decides for each topic, and charges only those that it accepts.
+func TestMutationQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStack(t)
+		s.b.o.AutoCreate = func() bool { return true }
+		setQuota(t, s, nil, quota.Mutations, 1)
+		create := func(version int16, names ...string) string {
+			req := kmsg.NewPtrCreateTopicsRequest()
+			for _, name := range names {
+				req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 8, ReplicationFactor: 1})
+			}
+			resp := s.do(req, version).(*kmsg.CreateTopicsResponse)
+			var codes []int16
+			for _, t := range resp.Topics {
+				codes = append(codes, t.ErrorCode)
+			}
+			return fmt.Sprint(codes, resp.ThrottleMillis)
+		}
+		check := func(what, got, want string) {
+			t.Helper()
+			if got != want {
+				t.Errorf("%s: the codes and the throttle time are %s, want %s", what, got, want)
+			}
+		}
+		check("create", create(7, "a", "bad name", "b", "c"), "[0 17 0 89] 5000")
+		check("retry", create(7, "a", "c"), "[36 89] 5000")
+		grow := kmsg.NewPtrCreatePartitionsRequest()
+		grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 10}, {Topic: "b", Count: 10}}
+		<-time.After(5 * time.Second)
+		grown := s.do(grow, 3).(*kmsg.CreatePartitionsResponse)
+		check("grow", fmt.Sprint(grown.Topics[0].ErrorCode, grown.Topics[1].ErrorCode, grown.ThrottleMillis), "0 89 2000")
+		auto := kmsg.NewPtrMetadataRequest()
+		auto.AllowAutoTopicCreation, auto.Topics = true, []kmsg.MetadataRequestTopic{{Topic: new("auto")}}
+		found := s.do(auto, 12).(*kmsg.MetadataResponse)
+		check("first use", fmt.Sprint(found.Topics[0].ErrorCode, found.ThrottleMillis), "3 0")
+		check("old client", create(5, "old"), "[0] 10000")
+		<-time.After(10 * time.Second)
+		remove := kmsg.NewPtrDeleteTopicsRequest()
+		remove.TopicNames = []string{"a", "b"}
+		removed := s.do(remove, 5).(*kmsg.DeleteTopicsResponse)
+		check("delete", fmt.Sprintln(*removed.Topics[0].Topic, removed.Topics[0].ErrorCode, removed.Topics[1].ErrorCode, removed.ThrottleMillis), "b 89 0 10000\n")
+		<-time.After(10 * time.Second)
+		check("within the quota", create(7, "c"), "[0] 0")
+	})
+}
+
+// TestBirthQuotaHolds starts far more producers than the delay of their first batches can slow down.
+func TestBirthQuotaHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStackWithSources(t)
+		a := s.topic("a", 1)
+		known, _ := s.push("leak", a, 0, -1, 0)
+		s.alterQuotas(quotaEntry(quota.ClientID, "leak", quota.Births, 1))
+		began, finished := time.Now(), make(chan time.Duration, 60)
+		for range cap(finished) {
+			go func() {
+				for {
+					resp := s.from("leak", kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse)
+					if resp.ErrorCode == codeCoordinatorLoadInProgress {
+						continue
+					}
+					if _, took := s.push("leak", a, 0, resp.ProducerID, 0); took > quota.HoldMax {
+						t.Errorf("a first batch took %s", took)
+					}
+					finished <- time.Since(began)
+					return
+				}
+			}()
+		}
+		<-time.After(20*time.Second + time.Millisecond)
+		if births := s.b.o.Sources.Top(0, time.Now()).Births - 1; births != 12+20 {
+			t.Errorf("there were %d births in 20 s", births)
+		}
+		if _, took := s.push("leak", a, 0, known, 1); took > 0 {
+			t.Errorf("a known producer waits for %s", took)
+		}
+		var all []time.Duration
+		for range cap(finished) {
+			all = append(all, <-finished)
+		}
+		if last := slices.Max(all); last != 58*time.Second {
+			t.Errorf("the last of 60 producers finished after %s", last)
+		}
+	})
+}
+
+// TestBirthQuotaOfTransactions checks that only a new transactional id has to wait for the quota.
+func TestBirthQuotaOfTransactions(t *testing.T) {
+	s := newStackWithSources(t)
+	s.withTransactions()
+	setQuota(t, s, nil, quota.Births, 0.001)
+	draining := make(chan struct{})
+	close(draining) // so that the rejection is not delayed
+	s.session.Draining = draining
+	var codes []int16
+	for _, id := range []string{"a", "b", "a"} {
+		req := kmsg.NewPtrInitProducerIDRequest()
+		req.TransactionalID, req.TransactionTimeoutMillis = &id, 10_000
+		codes = append(codes, s.do(req, 4).(*kmsg.InitProducerIDResponse).ErrorCode)
+	}
+	if want := []int16{codeNone, codeCoordinatorLoadInProgress, codeNone}; !slices.Equal(codes, want) {
+		t.Errorf("the codes are %v, want %v", codes, want)
+	}
+}
+
+// TestTimeExempt checks that request_percentage does not count a Produce request without acknowledgement.
+func TestTimeExempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, m := newStack(t), &muted{}
+		a := s.topic("a", 1)
+		setQuota(t, s, nil, quota.RequestTime, 1)
+		s.session.Muter = m
+		for _, c := range []struct {
+			acks int16
+			want time.Duration
+		}{{acksNone, 0}, {acksLeader, time.Second}} {
+			r := s.request(produceRequest(c.acks, "", a.ID, 0, build(t, plain(1), batch.CodecNone, "x")), 13)
+			r.Received = r.Received.Add(-time.Second)
+			if _, err := s.b.Handle(t.Context(), r).Wait(t.Context()); err != nil || m.Duration != c.want {
+				t.Errorf("acks=%d: muted for %s, want %s; %v", c.acks, m, c.want, err)
+			}
+		}
+	})
+}
