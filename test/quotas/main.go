@@ -4,6 +4,7 @@
 //	quotas consume BROKER NAME         reads that topic from its start
 //	quotas steady BROKER NAME [USER]   writes a record about every 10 ms for 10 s, with the password in $PASSWORD; prints the median time of an answer in ms
 //	quotas sources BROKER TOPIC        makes ten million producers with 100,000 client ids
+//	quotas compare OTTLA KAFKA         runs the scenarios of scenarios.go against both brokers, and prints a table
 //
 // produce and consume print the MB/s of values in 30 s, after 15 s in which a broker may let more through. Rate.java and rate.py do the same.
 package main
@@ -36,9 +37,12 @@ func main() {
 
 func run(args []string) error {
 	if len(args) < 3 {
-		return errors.New("usage: quotas produce|consume|steady|sources BROKER NAME [USER]")
+		return errors.New("usage: quotas produce|consume|steady|sources BROKER NAME [USER], or quotas compare OTTLA KAFKA")
 	}
 	mode, name := args[0], args[2]
+	if mode == "compare" {
+		return compare(args[1], args[2])
+	}
 	if mode == "sources" {
 		return manySources(args[1], name)
 	}

@@ -3,16 +3,17 @@
 #   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s, on Ottla and on Apache Kafka at the same time
 #   run.sh PATH/TO/ottla leak    a leak of the Java producer beside three healthy applications, with logins and without
 #   run.sh PATH/TO/ottla memory  ten million producers of 100,000 sources
+#   run.sh PATH/TO/ottla compare every quota against clients that reconnect, retry and ignore the throttle time, on Ottla and on Apache Kafka
 # Ends with code 1 if a figure is out of its range.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 compat=$here/../compat harness=$here/../harness/run.sh
-part=${2:?usage: run.sh PATH/TO/ottla rates|leak|memory}
+part=${2:?usage: run.sh PATH/TO/ottla rates|leak|memory|compare}
 [ -n "${SECRETS:-}" ] || exec "$harness" with "$1" -- bash "$here/run.sh" "$@"
 dir=$(mktemp -d)
 leak='' failed=0
 trap '[ -z "$leak" ] || kill $leak; "$harness" kill "$dir/kafka"; rm -rf "$dir"' EXIT
-bash "$compat/jars.sh"
+[ "$part" = compare ] || bash "$compat/jars.sh"
 (cd "$here" && go build -o "$dir/quotas" .)
 java=(java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$compat/.cache/libs/*")
 export PASSWORD=a-password-of-the-test
@@ -122,8 +123,13 @@ memory() {
   echo "the process has had $(awk '/VmHWM/ {printf "%.0f", $2 / 1024}' "/proc/$BROKER_PID/status") MiB at most"
 }
 
+compare() {
+  JVM_OPTS=-XX:TieredStopAtLevel=1 "$harness" kafka 4.3.1 "$dir/kafka" 256m auto.create.topics.enable=true
+  "$dir/quotas" compare "$BOOTSTRAP" "$(<"$dir/kafka/address")" || failed=1
+}
+
 case $part in
-rates | leak | memory) "$part" ;;
-*) echo "rates, leak or memory, not $part" >&2 && exit 2 ;;
+rates | leak | memory | compare) "$part" ;;
+*) echo "rates, leak, memory or compare, not $part" >&2 && exit 2 ;;
 esac
 exit $failed

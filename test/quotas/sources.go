@@ -68,7 +68,7 @@ func oneSource(c net.Conn, in io.Reader, clientID, topic string) error {
 	return err
 }
 
-// exchange sends requests of versions without tagged fields at once, and reads their answers.
+// exchange sends requests at once, and reads their responses, whose headers must have no tagged fields.
 func exchange(c net.Conn, in io.Reader, clientID string, requests []kmsg.Request) (answers []kmsg.Response, err error) {
 	var out []byte
 	format := kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID))
@@ -85,6 +85,9 @@ func exchange(c net.Conn, in io.Reader, clientID string, requests []kmsg.Request
 		}
 		body, answer := make([]byte, binary.BigEndian.Uint32(head[:])-4), req.ResponseKind()
 		if _, err = io.ReadFull(in, body); err == nil {
+			if answer.IsFlexible() {
+				body = body[1:]
+			}
 			err = answer.ReadFrom(body)
 		}
 		if err != nil {

@@ -1,0 +1,200 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+)
+
+// scenario is one kind of client under one quota. Its name is the client id and the topic.
+type scenario struct {
+	name, client string
+	key          string
+	limit        float64
+	run          func(c *client) []float64 // returns a value for each figure
+	figures      []figure
+}
+
+// figure is a row of the table, with the range in which Ottla's value must be.
+type figure struct {
+	what     string
+	min, max float64
+}
+
+// compare runs all scenarios against both brokers at the same time, and prints a table in Markdown.
+func compare(ottla, kafka string) error {
+	results := make([][2][]float64, len(scenarios))
+	failures := make([]error, 2*len(scenarios))
+	var all sync.WaitGroup
+	for i, s := range scenarios {
+		for j, broker := range []string{ottla, kafka} {
+			if broker == kafka && s.key == birthRate {
+				continue
+			}
+			all.Go(func() {
+				c := &client{scenario: s, broker: broker}
+				if values := s.run(c); c.err == nil {
+					results[i][j] = values
+				} else {
+					failures[2*i+j] = fmt.Errorf("%s on %s: %w", s.name, broker, c.err)
+				}
+			})
+		}
+	}
+	all.Wait()
+	fmt.Println("| Quota | Client | Figure | Ottla | Kafka |\n|---|---|---|---:|---:|")
+	for i, s := range scenarios {
+		head := fmt.Sprintf("`%s=%g` | %s", s.key, s.limit, s.client)
+		for k, f := range s.figures {
+			cells := []string{head, f.what, "-", "-"}
+			for j, values := range results[i] {
+				if values != nil {
+					cells[2+j] = fmt.Sprintf("%.4g", values[k])
+				}
+			}
+			fmt.Println("|", strings.Join(cells, " | "), "|")
+			if values := results[i][0]; values != nil && (values[k] < f.min || values[k] > f.max) {
+				failures = append(failures, fmt.Errorf("%s, %s: %g, want %g to %g", s.name, f.what, values[k], f.min, f.max))
+			}
+			head = "|"
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// client speaks the protocol itself, and ignores throttle times. It records the first error, which voids its figures.
+type client struct {
+	scenario
+	broker string
+	conn   net.Conn // nil: each request gets a new connection
+
+	mu  sync.Mutex
+	err error
+}
+
+func (c *client) check(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err = cmp.Or(c.err, err)
+}
+
+// try sends one request from a source address, which may be nil.
+func (c *client) try(source net.Addr, clientID string, req kmsg.Request) (kmsg.Response, error) {
+	conn := c.conn
+	if conn == nil {
+		var err error
+		if conn, err = (&net.Dialer{LocalAddr: source, Timeout: time.Minute}).Dial("tcp", c.broker); err != nil {
+			return req.ResponseKind(), err
+		}
+		defer conn.Close()
+	}
+	_ = conn.SetDeadline(time.Now().Add(time.Minute)) // It fails only if the exchange fails too.
+	responses, err := exchange(conn, conn, clientID, []kmsg.Request{req})
+	if err != nil {
+		return req.ResponseKind(), err
+	}
+	return responses[0], nil
+}
+
+// ask sends a request. After an error, the response is empty.
+func (c *client) ask(req kmsg.Request) kmsg.Response {
+	resp, err := c.try(nil, c.name, req)
+	c.check(err)
+	return resp
+}
+
+// stay makes the client use one connection, until the returned function is called.
+func (c *client) stay() (leave func()) {
+	conn, err := net.Dial("tcp", c.broker)
+	if c.check(err); err != nil {
+		return func() {}
+	}
+	c.conn = conn
+	return func() { _ = conn.Close() }
+}
+
+// setQuota sets the quota of the scenario, and gives Kafka time to apply it.
+func (c *client) setQuota(kind, name string) {
+	resp := c.ask(&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: kind, Name: &name}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: c.key, Value: c.limit}},
+	}}})
+	for _, e := range resp.(*kmsg.AlterClientQuotasResponse).Entries {
+		c.check(kerr.ErrorForCode(e.ErrorCode))
+	}
+	<-time.After(3 * time.Second)
+}
+
+// prepare creates the topic with batches of a size, and sets the quota for the client id.
+func (c *client) prepare(batches, bytes int) {
+	c.create(false, 1, c.name)
+	<-time.After(5 * time.Second) // Kafka elects the leader after its response.
+	for range batches {
+		c.produce(-1, bytes)
+	}
+	c.setQuota("client-id", c.name)
+}
+
+// create sends one request for topics, and returns how many were accepted and the throttle time in seconds.
+func (c *client) create(validateOnly bool, partitions int32, names ...string) (accepted, throttle float64) {
+	req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 30_000, ValidateOnly: validateOnly}
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: 1})
+	}
+	resp := c.ask(req).(*kmsg.CreateTopicsResponse)
+	for _, t := range resp.Topics {
+		if err := kerr.ErrorForCode(t.ErrorCode); err == nil {
+			accepted++
+		} else if !errors.Is(err, kerr.ThrottlingQuotaExceeded) {
+			c.check(err)
+		}
+	}
+	return accepted, float64(resp.ThrottleMillis) / 1000
+}
+
+// produce sends one record, as the first of a producer unless the id is -1. It returns the throttle time in seconds.
+func (c *client) produce(id int64, bytes int) (throttle float64) {
+	now := time.Now().UnixMilli()
+	h := batch.Header{ProducerID: id, RecordCount: 1, BaseTimestamp: now, MaxTimestamp: now}
+	if id < 0 {
+		h.ProducerEpoch, h.BaseSequence = -1, -1
+	}
+	records, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: now, Value: make([]byte, bytes)}})
+	c.check(err)
+	resp := c.ask(&kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: c.name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}},
+	}}}).(*kmsg.ProduceResponse)
+	for _, t := range resp.Topics {
+		c.check(kerr.ErrorForCode(t.Partitions[0].ErrorCode))
+	}
+	return float64(resp.ThrottleMillis) / 1000
+}
+
+// fetch reads the topic from its start, and returns the megabytes of records and the throttle time in seconds.
+func (c *client) fetch() (megabytes, throttle float64) {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.PartitionMaxBytes = 50 << 20
+	resp := c.ask(&kmsg.FetchRequest{Version: 11, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20, SessionEpoch: -1,
+		Topics: []kmsg.FetchRequestTopic{{Topic: c.name, Partitions: []kmsg.FetchRequestTopicPartition{p}}}}).(*kmsg.FetchResponse)
+	for _, t := range resp.Topics {
+		c.check(kerr.ErrorForCode(t.Partitions[0].ErrorCode))
+		megabytes += float64(len(t.Partitions[0].RecordBatches)) / 1e6
+	}
+	return megabytes, float64(resp.ThrottleMillis) / 1000
+}
+
+// metadata asks for a topic, which the broker may create, and returns whether it exists and the throttle time in seconds.
+func (c *client) metadata(topic string, create bool) (exists bool, throttle float64) {
+	req := &kmsg.MetadataRequest{Version: 8, AllowAutoTopicCreation: create, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+	resp := c.ask(req).(*kmsg.MetadataResponse)
+	return len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == 0, float64(resp.ThrottleMillis) / 1000
+}
