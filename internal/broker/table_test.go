@@ -133,3 +133,11 @@ func TestSoftwareNameValid(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryAPIHasItsOwnSeries(t *testing.T) {
+	for _, a := range apiTable {
+		if got := metrics.APIName(a.key); got != a.name {
+			t.Errorf("%s counts as %q", a.name, got)
+		}
+	}
+}

@@ -47,7 +47,11 @@ func series(families map[string]*dto.MetricFamily) (n int) {
 
 func TestLabelsAreBounded(t *testing.T) {
 	m := New()
-	before := series(gather(t, m))
+	before := gather(t, m)
+	if n := len(before["ottla_request_seconds"].GetMetric()); n != 23 {
+		t.Errorf("%d APIs have a histogram before their first request, want 23", n)
+	}
+	unused := len(before["ottla_requests_total"].GetMetric()) - 23
 	for key := range 1 << 16 {
 		a := m.Server.API(int16(key + math.MinInt16))
 		a.Observe(time.Duration(key) * time.Microsecond)
@@ -57,8 +61,8 @@ func TestLabelsAreBounded(t *testing.T) {
 		m.Server.Closed(r)
 	}
 	families := gather(t, m)
-	if after := series(families); after != before || after > seriesMax {
-		t.Errorf("%d series at the start, %d after requests with every key, at most %d", before, after, seriesMax)
+	if after := series(families); after != series(before)+unused || after > seriesMax {
+		t.Errorf("%d series at the start, %d after requests with every key, at most %d", series(before), after, seriesMax)
 	}
 	for name, f := range families {
 		for _, s := range f.GetMetric() {
@@ -107,6 +111,7 @@ func TestEveryFieldIsSet(t *testing.T) {
 func TestPage(t *testing.T) {
 	m := New()
 	m.Server.API(0).Observe(3 * time.Millisecond)
+	m.Server.API(11).Observe(3 * time.Millisecond)
 	w := httptest.NewRecorder()
 	m.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	body, err := io.ReadAll(w.Result().Body)
@@ -117,6 +122,9 @@ func TestPage(t *testing.T) {
 		`ottla_requests_total{api="Produce"} 1`,
 		`ottla_request_seconds_bucket{api="Produce",le="0.0025"} 0`,
 		`ottla_request_seconds_bucket{api="Produce",le="0.005"} 1`,
+		`ottla_request_seconds_count{api="JoinGroup"} 1`,
+		`ottla_requests_total{api="EndTxn"} 0`,
+		`ottla_requests_total{api="other"} 0`,
 		"process_resident_memory_bytes",
 		"go_goroutines",
 	} {
@@ -140,6 +148,7 @@ func TestTwoSetsDoNotCollide(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	for key, name := range apiNames {
+		name = strings.Replace(name, "AlterPartitionReassignments", "AlterPartitionAssignments", 1) // kmsg differs from Kafka
 		if name != "" && !strings.EqualFold(name, kmsg.NameForKey(int16(key))) {
 			t.Errorf("key %d is %s, not %s", key, kmsg.NameForKey(int16(key)), name)
 		}

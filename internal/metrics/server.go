@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,8 +29,8 @@ type Server struct {
 // API counts the requests of one Kafka API.
 type API struct {
 	Requests prometheus.Counter
-	Seconds  prometheus.Observer
-	Errors   prometheus.Counter // requests that ended without their answer
+	Errors   prometheus.Counter         // requests that ended without their answer
+	seconds  func() prometheus.Observer // creates the series at its first call
 }
 
 // CloseReason says why a connection ended; the names are the label values.
@@ -61,7 +63,7 @@ func (r CloseReason) String() string { return closeReasonNames[r] }
 // Observe counts one answered request.
 func (a *API) Observe(d time.Duration) {
 	a.Requests.Inc()
-	a.Seconds.Observe(d.Seconds())
+	a.seconds().Observe(d.Seconds())
 }
 
 // Closed counts the end of a connection.
@@ -109,8 +111,11 @@ func newServer(f promauto.Factory) *Server {
 		}
 		m.api[slot] = API{
 			Requests: requests.WithLabelValues(name),
-			Seconds:  seconds.WithLabelValues(name),
 			Errors:   failed.WithLabelValues(name),
+			seconds:  sync.OnceValue(func() prometheus.Observer { return seconds.WithLabelValues(name) }),
+		}
+		if slot == apiOther || slices.Contains(histogramFromStart, slot) {
+			m.api[slot].seconds()
 		}
 	}
 	return m
@@ -129,8 +134,11 @@ func apiName(slot int) string {
 	return apiNames[slot]
 }
 
-// apiNames are the client-facing APIs that get series of their own, at the index of their key: the ones a
-// broker of ours serves or may come to serve, not Kafka's inter-broker ones.
+// histogramFromStart are the APIs whose histogram is exported before their first request, as is that of "other".
+// Queries rely on these. A histogram has 15 series, and most brokers never see most of the remaining APIs.
+var histogramFromStart = []int{0, 1, 2, 3, 8, 9, 10, 18, 19, 20, 21, 22, 23, 32, 33, 35, 37, 44, 60, 61, 74, 75}
+
+// apiNames are the APIs that the broker serves, at the index of their key.
 var apiNames = [...]string{
 	0:  "Produce",
 	1:  "Fetch",
@@ -139,19 +147,57 @@ var apiNames = [...]string{
 	8:  "OffsetCommit",
 	9:  "OffsetFetch",
 	10: "FindCoordinator",
+	11: "JoinGroup",
+	12: "Heartbeat",
+	13: "LeaveGroup",
+	14: "SyncGroup",
+	15: "DescribeGroups",
+	16: "ListGroups",
+	17: "SaslHandshake",
 	18: "ApiVersions",
 	19: "CreateTopics",
 	20: "DeleteTopics",
 	21: "DeleteRecords",
 	22: "InitProducerId",
 	23: "OffsetForLeaderEpoch",
+	24: "AddPartitionsToTxn",
+	25: "AddOffsetsToTxn",
+	26: "EndTxn",
+	27: "WriteTxnMarkers",
+	28: "TxnOffsetCommit",
+	29: "DescribeAcls",
+	30: "CreateAcls",
+	31: "DeleteAcls",
 	32: "DescribeConfigs",
 	33: "AlterConfigs",
+	34: "AlterReplicaLogDirs",
 	35: "DescribeLogDirs",
+	36: "SaslAuthenticate",
 	37: "CreatePartitions",
+	38: "CreateDelegationToken",
+	39: "RenewDelegationToken",
+	40: "ExpireDelegationToken",
+	41: "DescribeDelegationToken",
+	42: "DeleteGroups",
+	43: "ElectLeaders",
 	44: "IncrementalAlterConfigs",
+	45: "AlterPartitionReassignments",
+	46: "ListPartitionReassignments",
+	47: "OffsetDelete",
+	48: "DescribeClientQuotas",
+	49: "AlterClientQuotas",
+	50: "DescribeUserScramCredentials",
+	51: "AlterUserScramCredentials",
+	55: "DescribeQuorum",
+	57: "UpdateFeatures",
 	60: "DescribeCluster",
 	61: "DescribeProducers",
+	65: "DescribeTransactions",
+	66: "ListTransactions",
+	68: "ConsumerGroupHeartbeat",
+	69: "ConsumerGroupDescribe",
+	71: "GetTelemetrySubscriptions",
+	72: "PushTelemetry",
 	74: "ListConfigResources",
 	75: "DescribeTopicPartitions",
 }
