@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,6 +27,7 @@ func (b *Broker) deleteRecords(ctx context.Context, r *wire.Request, req *kmsg.D
 	bound := loadBound{parent: ctx}
 	defer bound.end()
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
+	var deleted changed
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		t := kmsg.NewDeleteRecordsResponseTopic()
@@ -34,30 +36,34 @@ func (b *Broker) deleteRecords(ctx context.Context, r *wire.Request, req *kmsg.D
 		for _, rp := range rt.Partitions {
 			p := kmsg.NewDeleteRecordsResponseTopicPartition()
 			p.Partition, p.LowWatermark = rp.Partition, -1
-			low, err := int64(-1), errTopicRight
+			low, moved, err := int64(-1), false, errTopicRight
 			if may {
-				low, err = b.deletePartitionRecords(&bound, topic, rp.Partition, rp.Offset)
+				low, moved, err = b.deletePartitionRecords(&bound, topic, rp.Partition, rp.Offset)
 			}
 			if err == nil {
 				p.LowWatermark = low
 			}
 			p.ErrorCode = b.code("delete records of "+rt.Topic, err)
+			if moved {
+				deleted.add(p.ErrorCode, func() string { return fmt.Sprintf("%s-%d before %d", t.Topic, p.Partition, low) })
+			}
 			t.Partitions = append(t.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
+	b.logDone("records deleted", &deleted, r)
 	return resp
 }
 
-func (b *Broker) deletePartitionRecords(bound *loadBound, topic *catalog.Topic, index int32, offset int64) (low int64, err error) {
+func (b *Broker) deletePartitionRecords(bound *loadBound, topic *catalog.Topic, index int32, offset int64) (low int64, moved bool, err error) {
 	p := partitionOf(topic, index)
 	switch {
 	case p == nil:
-		return -1, catalog.ErrUnknownTopic
+		return -1, false, catalog.ErrUnknownTopic
 	case topic.Internal:
-		return -1, catalog.Refuse(catalog.ErrInvalidTopicName, "Cannot delete records of internal topic %s", topic.Name)
+		return -1, false, catalog.Refuse(catalog.ErrInvalidTopicName, "Cannot delete records of internal topic %s", topic.Name)
 	case !p.Settings().Log.Delete:
-		return -1, catalog.Refuse(catalog.ErrPolicyViolation, "Records of partition %s can not be deleted due to the configured cleanup.policy", p.Dir())
+		return -1, false, catalog.Refuse(catalog.ErrPolicyViolation, "Records of partition %s can not be deleted due to the configured cleanup.policy", p.Dir())
 	}
-	return p.DeleteRecords(bound.of(p), offset)
+	return p.MoveLogStart(bound.of(p), offset)
 }

@@ -44,5 +44,6 @@ func (b *Broker) alterConfigs(r *wire.Request, req *kmsg.AlterConfigsRequest) *k
 		out.ErrorMessage = clientMessage(out.ErrorCode, err)
 		resp.Resources = append(resp.Resources, out)
 	}
+	b.logConfigChanges(r, changes, "only ")
 	return resp
 }

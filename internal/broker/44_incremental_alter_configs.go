@@ -46,5 +46,6 @@ func (b *Broker) incrementalAlterConfigs(r *wire.Request, req *kmsg.IncrementalA
 		out.ErrorMessage = clientMessage(out.ErrorCode, err)
 		resp.Resources = append(resp.Resources, out)
 	}
+	b.logConfigChanges(r, changes, "")
 	return resp
 }

@@ -40,8 +40,7 @@ func (c changeReply) Wait(ctx context.Context) (wire.Response, error) {
 // loggingChanges returns the reply, or one that also logs if the request is of a kind that changes something for good.
 func (b *Broker) loggingChanges(r *wire.Request, reply wire.Reply) wire.Reply {
 	switch r.Body.(type) {
-	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest, *kmsg.DeleteRecordsRequest,
-		*kmsg.AlterConfigsRequest, *kmsg.IncrementalAlterConfigsRequest, *kmsg.DeleteGroupsRequest, *kmsg.OffsetDeleteRequest:
+	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest, *kmsg.DeleteGroupsRequest, *kmsg.OffsetDeleteRequest:
 		if b.log.Enabled(context.Background(), slog.LevelInfo) {
 			return changeReply{Reply: reply, b: b, r: r}
 		}
@@ -91,17 +90,6 @@ func (b *Broker) logChange(r *wire.Request, resp wire.Response) {
 		}
 	case *kmsg.CreatePartitionsResponse:
 		what = c.partitions(r.Body.(*kmsg.CreatePartitionsRequest), resp)
-	case *kmsg.DeleteRecordsResponse:
-		what = "records deleted"
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				c.add(p.ErrorCode, func() string { return fmt.Sprintf("%s-%d before %d", t.Topic, p.Partition, p.LowWatermark) })
-			}
-		}
-	case *kmsg.AlterConfigsResponse:
-		what = c.configs(r.Body.(*kmsg.AlterConfigsRequest), resp)
-	case *kmsg.IncrementalAlterConfigsResponse:
-		what = c.incremental(r.Body.(*kmsg.IncrementalAlterConfigsRequest), resp)
 	case *kmsg.DeleteGroupsResponse:
 		what = "groups deleted"
 		for i := range resp.Groups {
@@ -148,43 +136,29 @@ func (c *changed) partitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.Creat
 	return "partitions added"
 }
 
-func (c *changed) configs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) string {
-	if req.ValidateOnly {
-		return ""
-	}
-	for i := range resp.Resources {
-		c.add(resp.Resources[i].ErrorCode, func() string {
-			var keys changed
-			for _, k := range req.Resources[i].Configs {
-				keys.add(codeNone, func() string { return k.Name + "=" + configText(k.Value) })
-			}
-			return fmt.Sprintf("%s: only %s", resourceText(req.Resources[i].ResourceType, req.Resources[i].ResourceName), keys.String())
-		})
-	}
-	return "configuration changed"
-}
-
-func (c *changed) incremental(req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse) string {
-	if req.ValidateOnly {
-		return ""
-	}
+// logConfigChanges logs the resources whose configuration differs after a request. Tools that reconcile topics send the
+// same values again and again, and the response does not tell that from a change. prefix precedes the keys.
+func (b *Broker) logConfigChanges(r *wire.Request, changes []catalog.ResourceChange, prefix string) {
 	verb := map[catalog.AlterOp]string{catalog.OpSet: "=", catalog.OpDelete: " unset", catalog.OpAppend: " with ", catalog.OpSubtract: " without "}
-	for i := range resp.Resources {
-		c.add(resp.Resources[i].ErrorCode, func() string {
+	var c changed
+	for _, resource := range changes {
+		if !resource.Changed {
+			continue
+		}
+		c.add(codeNone, func() string {
 			var keys changed
-			for _, k := range req.Resources[i].Configs {
+			for _, k := range resource.Changes {
 				keys.add(codeNone, func() string {
-					op := catalog.AlterOp(k.Op)
-					if op == catalog.OpDelete {
-						return k.Name + verb[op]
+					if k.Op == catalog.OpDelete {
+						return k.Name + verb[k.Op]
 					}
-					return k.Name + verb[op] + configText(k.Value)
+					return k.Name + verb[k.Op] + configText(k.Value)
 				})
 			}
-			return fmt.Sprintf("%s: %s", resourceText(req.Resources[i].ResourceType, req.Resources[i].ResourceName), keys.String())
+			return fmt.Sprintf("%s: %s%s", resourceText(kmsg.ConfigResourceType(resource.Type), resource.Name), prefix, keys.String())
 		})
 	}
-	return "configuration changed"
+	b.logDone("configuration changed", &c, r)
 }
 
 func configText(value *string) string {

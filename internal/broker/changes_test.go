@@ -45,7 +45,7 @@ func retentionOnly(name, retention string, validateOnly bool) *kmsg.IncrementalA
 
 func TestChangesAreLogged(t *testing.T) {
 	s := newStack(t)
-	s.topic("old", 2)
+	s.fill(s.topic("old", 2), 1, 1, "v")
 	s.topic("doomed", 1)
 	value := strings.Repeat("9", 2*changeValueBytesMax)
 	hour := "3600000"
@@ -69,7 +69,7 @@ func TestChangesAreLogged(t *testing.T) {
 	partitions.Topics = append(partitions.Topics, more)
 	records := kmsg.NewPtrDeleteRecordsRequest()
 	cut := kmsg.NewDeleteRecordsRequestTopic()
-	cut.Topic, cut.Partitions = "old", []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 1, Offset: 0}, {Partition: 9}}
+	cut.Topic, cut.Partitions = "old", []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 0, Offset: 0}, {Partition: 1, Offset: 1}, {Partition: 9}}
 	records.Topics = append(records.Topics, cut)
 
 	const who = `client=test address=127.0.0.1:5000`
@@ -84,9 +84,13 @@ func TestChangesAreLogged(t *testing.T) {
 		{"refused", createRequest(false, creatable("new", 1)), 7, ""},
 		{"configs", retentionOnly("old", hour, false), 1, `level=INFO msg="configuration changed" which="topic old: retention.ms=3600000, segment.bytes unset" ` + who},
 		{"configs, validated", retentionOnly("old", hour, true), 1, ""},
+		{"configs, the same again", retentionOnly("old", hour, false), 1, ""},
+		{"configs, all the same", alter, 2, ""},
+		{"configs, another value", retentionOnly("old", "1000", false), 1, `level=INFO msg="configuration changed" which="topic old: retention.ms=1000, segment.bytes unset" ` + who},
 		{"configs, all", alter, 2, `level=INFO msg="configuration changed" which="topic old: only retention.ms=3600000" ` + who},
 		{"partitions", partitions, 3, `level=INFO msg="partitions added" which="old now 5" ` + who},
-		{"records", records, 2, `level=INFO msg="records deleted" which="old-1 before 0" ` + who},
+		{"records", records, 2, `level=INFO msg="records deleted" which="old-1 before 1" ` + who},
+		{"records, the same again", records, 2, ""},
 		{"delete", deletion, 6, `level=INFO msg="topics deleted" which=doomed ` + who},
 		{"many", createRequest(false, many...), 7, ""},
 	} {

@@ -101,6 +101,7 @@ func (b *Broker) alterAllowed(r *wire.Request, changes []catalog.ResourceChange,
 	for i := range out {
 		if out[i] == nil {
 			out[i], made = made[0], made[1:]
+			changes[i].Changed, allowed = out[i] == nil && allowed[0].Changed, allowed[1:]
 		}
 	}
 	return out

@@ -43,6 +43,8 @@ type ResourceChange struct {
 	Type    ResourceType
 	Name    string
 	Changes []ConfigChange
+	// Changed is a result: whether the configuration differs afterwards. It is meaningful only without an error.
+	Changed bool
 }
 
 // IncrementalAlterConfigs changes the keys that are named and leaves the others. All resources that are not refused
@@ -81,7 +83,7 @@ func (c *Catalog) alter(resources []ResourceChange, validateOnly, replace bool) 
 			}
 			x, err := c.alteration(t.state, &resources[i], replace)
 			refused[i] = err
-			if err == nil && !validateOnly && len(x.settings) > 0 {
+			if resources[i].Changed = err == nil && !validateOnly && len(x.settings) > 0; resources[i].Changed {
 				t.add(x)
 			}
 		}

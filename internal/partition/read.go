@@ -235,25 +235,32 @@ const HighWatermarkOffset = -1
 // and returns it. The producers of the deleted records stay known until they have
 // been idle for the expiration.
 func (p *Partition) DeleteRecords(ctx context.Context, before int64) (low int64, err error) {
+	low, _, err = p.MoveLogStart(ctx, before)
+	return low, err
+}
+
+// MoveLogStart is like DeleteRecords, and also reports whether the log start has moved.
+func (p *Partition) MoveLogStart(ctx context.Context, before int64) (low int64, moved bool, err error) {
 	l, err := p.open(ctx)
 	if err != nil {
-		return -1, err
+		return -1, false, err
 	}
 	if !l.CatchUp(ctx) {
-		return -1, fmt.Errorf("delete records of %s: %w", p.Dir(), ErrUncommitted)
+		return -1, false, fmt.Errorf("delete records of %s: %w", p.Dir(), ErrUncommitted)
 	}
 	hw := l.Committed()
 	if before == HighWatermarkOffset {
 		before = hw
 	}
 	if before < 0 || before > hw {
-		return -1, fmt.Errorf("delete records before %d of [%d, %d]: %w", before, l.Start(), hw, seglog.ErrOffsetOutOfRange)
+		return -1, false, fmt.Errorf("delete records before %d of [%d, %d]: %w", before, l.Start(), hw, seglog.ErrOffsetOutOfRange)
 	}
+	start := l.Start()
 	low, err = l.DeleteRecords(before)
 	if err == nil {
 		p.prod.LogStartMoved(low)
 	}
-	return low, err
+	return low, err == nil && low > start, err
 }
 
 // SizeBytes returns the size of the segments.
