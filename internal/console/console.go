@@ -25,8 +25,6 @@ import (
 const (
 	// pageMax is how long a page may wait for the cluster; searches and downloads have streamMax.
 	pageMax, streamMax = 20 * time.Second, time.Hour
-	// pagesMax pages, and streamsMax searches, live views and downloads are served at a time.
-	pagesMax, streamsMax = 4, 8
 	// writeMax is how long a browser may take to read a part of an answer.
 	writeMax = 30 * time.Second
 	// formBytesMax bounds a form, and so a record that is typed in.
@@ -42,6 +40,9 @@ type User struct {
 	Name    string    // empty: nobody has logged in
 	Connect []kgo.Opt // how to reach the cluster as this user
 }
+
+// ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
+var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Load the page again to log in."}
 
 // Options say which cluster a console shows. User and Bootstrap are required.
 type Options struct {
@@ -70,9 +71,10 @@ type Console struct {
 	o              Options
 	mux            *http.ServeMux
 	origins        *http.CrossOriginProtection
-	pages, streams chan struct{}
 	trends         trends
 	investigations investigations
+
+	pages, searches, liveViews *slots
 }
 
 // request is one request of a user.
@@ -117,7 +119,10 @@ func routes() []route {
 
 // New returns a console. It starts nothing, and parses its templates when the first page is asked for.
 func New(o Options) *Console {
-	c := &Console{o: o, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection(), pages: make(chan struct{}, pagesMax), streams: make(chan struct{}, streamsMax)}
+	c := &Console{o: o, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection()}
+	c.pages = newSlots("page loads", true, pagesMax, userPagesMax)
+	c.searches = newSlots("searches and downloads", false, searchesMax, userSearchesMax)
+	c.liveViews = newSlots("live views", false, liveViewsMax, userLiveViewsMax)
 	for _, r := range routes() {
 		method, path, _ := strings.Cut(r.pattern, " ")
 		c.mux.HandleFunc(method+" "+o.Root+path, func(w http.ResponseWriter, req *http.Request) { c.serve(w, req, r) })
@@ -169,16 +174,16 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	if !known {
 		return
 	}
-	slots, limit := c.pages, pageMax
+	limit := pageMax
 	if to.streams {
-		slots, limit = c.streams, streamMax
+		limit = streamMax
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), limit)
 	defer cancel()
 	r := &request{Request: req, w: w, c: c, ctx: ctx, user: user}
 	err := r.admit()
 	if err == nil {
-		err = r.inTurn(slots, !to.streams, to.handle)
+		err = r.slotsFor(to).run(ctx, r.limitedAs(), func() error { return r.connected(to.handle) })
 	}
 	if err != nil && req.Context().Err() == nil {
 		r.fail(err)
@@ -202,18 +207,8 @@ func (r *request) admit() error {
 	return nil
 }
 
-// inTurn handles the request with a connection of its own, when one of some slots is free.
-func (r *request) inTurn(slots chan struct{}, waits bool, handle func(*request) error) (err error) {
-	busy := &problem{http.StatusServiceUnavailable, "The console is busy with other pages. Stop a search or a live view, and try again."}
-	if !waits && len(slots) == cap(slots) {
-		return busy
-	}
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-	case <-r.ctx.Done():
-		return busy
-	}
+// connected handles the request with its own connection to the cluster.
+func (r *request) connected(handle func(*request) error) (err error) {
 	if r.cluster, err = query.Connect(r.ctx, r.user.Connect); err != nil {
 		return err
 	}

@@ -1,0 +1,110 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"sync"
+
+	"ottla/internal/query"
+)
+
+// The numbers of requests that are served at a time, in total and for one user. Live views have their own slots
+// because they hold them for up to streamMax.
+const (
+	pagesMax, userPagesMax         = 8, 4
+	searchesMax, userSearchesMax   = 8, 4 // includes downloads
+	liveViewsMax, userLiveViewsMax = 24, 8
+)
+
+// slots limits the concurrent requests of one kind.
+type slots struct {
+	kind    string // plural, for messages
+	waits   bool   // a request waits for a slot instead of failing
+	userMax int
+	all     chan struct{}
+	mu      struct {
+		sync.Mutex
+		users map[string]*userSlots // only users with a request
+	}
+}
+
+type userSlots struct {
+	taken    chan struct{}
+	requests int // that hold a slot or wait for one; guarded by slots.mu
+}
+
+func newSlots(kind string, waits bool, total, userMax int) *slots {
+	s := &slots{kind: kind, waits: waits, userMax: userMax, all: make(chan struct{}, total)}
+	s.mu.users = map[string]*userSlots{}
+	return s
+}
+
+// run calls do while it holds a slot. The user's limit comes first, so that a user's backlog does not queue up ahead
+// of other users.
+func (s *slots) run(ctx context.Context, user string, do func() error) error {
+	own := s.count(user, 1)
+	defer s.count(user, -1)
+	if !s.take(ctx, own) {
+		return &problem{http.StatusServiceUnavailable, fmt.Sprintf("You have reached the limit of %d concurrent %s for one user. Stop one, and try again.", s.userMax, s.kind)}
+	}
+	defer func() { <-own }()
+	if !s.take(ctx, s.all) {
+		return &problem{http.StatusServiceUnavailable, fmt.Sprintf("The console has reached its limit of %d concurrent %s for all users. Try again later.", cap(s.all), s.kind)}
+	}
+	defer func() { <-s.all }()
+	return do()
+}
+
+// count changes the number of a user's requests, and returns the user's semaphore.
+func (s *slots) count(user string, delta int) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	u := s.mu.users[user]
+	if u == nil {
+		u = &userSlots{taken: make(chan struct{}, s.userMax)}
+		s.mu.users[user] = u
+	}
+	if u.requests += delta; u.requests == 0 {
+		delete(s.mu.users, user)
+	}
+	return u.taken
+}
+
+func (s *slots) take(ctx context.Context, semaphore chan struct{}) bool {
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	default:
+		if !s.waits {
+			return false
+		}
+	}
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// slotsFor returns the slots that limit the request.
+func (r *request) slotsFor(to route) *slots {
+	switch {
+	case !to.streams:
+		return r.c.pages
+	case r.get("from") == string(query.FromLive):
+		return r.c.liveViews
+	}
+	return r.c.searches
+}
+
+// limitedAs returns the key of the per-user limits. Without a login, only the address tells users apart.
+func (r *request) limitedAs() string {
+	if r.user.Name != "" {
+		return "user " + r.user.Name
+	}
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
+	return "address " + from.Addr().String()
+}
