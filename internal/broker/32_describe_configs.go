@@ -77,7 +77,8 @@ func (b *Broker) configOf(typ catalog.ResourceType, name string) ([]catalog.Conf
 		if err := b.checkOwnID(name, " or empty string,"); err != nil {
 			return nil, err
 		}
-		return b.withSuperUsers(b.o.Catalog.BrokerConfig()), nil
+		entries, err := b.brokerConfig(name)
+		return b.withSuperUsers(entries), err
 	case catalog.ResourceBrokerLogger:
 		if name == "" {
 			return nil, catalog.Refuse(catalog.ErrInvalidRequest, "Broker id must not be empty")
@@ -98,6 +99,19 @@ func (b *Broker) configOf(typ catalog.ResourceType, name string) ([]catalog.Conf
 		return b.o.Catalog.GroupConfig(name), nil
 	}
 	return nil, catalog.Refuse(catalog.ErrInvalidRequest, "Unsupported resource type: %d", typ)
+}
+
+// brokerConfig describes the broker with an id that checkOwnID has accepted: this one, or one that stands by.
+func (b *Broker) brokerConfig(name string) ([]catalog.ConfigEntry, error) {
+	id, _ := strconv.ParseInt(name, 10, 32)
+	if int32(id) == b.o.NodeID || b.o.OtherSettings == nil {
+		return b.o.Catalog.BrokerConfig(), nil
+	}
+	static, found := b.o.OtherSettings(int32(id))
+	if !found {
+		return nil, catalog.Refuse(catalog.ErrInvalidRequest, "Broker %d has left the cluster", id)
+	}
+	return b.o.Catalog.OtherBrokerConfig(int32(id), static)
 }
 
 // withSuperUsers adds to super.users whoever is one without it: the first user (bootstrap.user).

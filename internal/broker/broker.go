@@ -76,6 +76,8 @@ type Options struct {
 	Describe func(*sources.Report)
 	// Others are the other brokers that share the data, by their ids, with the addresses for the clients of a listener. Nil: there is none.
 	Others func(listener string) []Node
+	// OtherSettings returns the configuration that another broker was started with, or false if id is not one. It may be nil.
+	OtherSettings func(id int32) ([]catalog.StaticConfig, bool)
 	// Prove returns nil if this broker still owned its data at a moment after the call. Nil: nobody else can.
 	Prove   func(context.Context) error
 	DataDir string

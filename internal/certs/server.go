@@ -75,6 +75,21 @@ func (s *Server) TLS() *tls.Config {
 	}}
 }
 
+// Trusts reports whether a handshake would accept a client's certificate chain now. The caller must have proof that the
+// client has the private key.
+func (s *Server) Trusts(chain []*x509.Certificate) bool {
+	if len(chain) == 0 || s.auth == tls.NoClientCert {
+		return false
+	}
+	s.follow(time.Now())
+	o := x509.VerifyOptions{Roots: s.current.Load().ClientCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	_, err := chain[0].Verify(o)
+	return err == nil
+}
+
 // Validity is from when until when the certificate is valid that clients are shown; of several, the one that ends first. Changed files are taken
 // over before: there may be no client.
 func (s *Server) Validity(now time.Time) (from, until time.Time) {

@@ -492,6 +492,9 @@ func (c *Config) With(values map[string]string) *Config {
 	for name, text := range values {
 		v := c.mustValue(name)
 		v.Text = text
+		if v.Origin == FromDefault {
+			v.Origin = FromFile // otherwise clients would be shown the default
+		}
 		out.values[name] = v
 	}
 	return &out

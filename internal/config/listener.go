@@ -46,7 +46,7 @@ func (l Listener) collides(other Listener) bool {
 	if strings.EqualFold(l.Host, other.Host) {
 		return true
 	}
-	// 0.0.0.0 is every address of IPv4 alone.
+	// 0.0.0.0 is bound for IPv4 alone if an IPv6 address has the same port.
 	covers := func(wild, one Listener) bool {
 		a, b := net.ParseIP(wild.Host), net.ParseIP(one.Host)
 		return wild.Wildcard() && (a.To4() == nil || b == nil || b.To4() != nil)

@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -39,16 +40,21 @@ func openly(user, why string) *Refusal { return &Refusal{User: user, Reason: why
 // CheckPassword judges a name and a password as PLAIN does on a listener, of whoever connects from an address: the password is that of the
 // listener's settings, or the user's of SCRAM. Nil: it is right. A check may have to wait for its turn, which it does as long as ctx lasts.
 func (s *Service) CheckPassword(ctx context.Context, listener string, from netip.Addr, name, password string) *Refusal {
+	return s.check(ctx, []map[string]string{s.o.Listeners[listener].Passwords}, scramMechanisms, from, name, password)
+}
+
+// check compares a password with those of the settings, and with the user's credentials for the given SCRAM mechanisms.
+func (s *Service) check(ctx context.Context, settings []map[string]string, mechanisms []string, from netip.Addr, name, password string) *Refusal {
 	switch {
 	case name == "":
 		return openly("", "Authentication failed: username not specified")
 	case password == "":
 		return openly(name, "Authentication failed: password not specified")
-	case configured(s.o.Listeners[listener].Passwords, name, password):
+	case slices.ContainsFunc(settings, func(passwords map[string]string) bool { return configured(passwords, name, password) }):
 		return nil
 	}
 	// Also for the users of the settings: else the time of the answer would tell who they are.
-	right, err := s.stored(ctx, from, name, password)
+	right, err := s.stored(ctx, mechanisms, from, name, password)
 	switch {
 	case err != nil:
 		return &Refusal{User: name, Reason: err.Error(), Later: true}
@@ -66,8 +72,8 @@ func configured(passwords map[string]string, name, password string) bool {
 
 // stored checks a password against what the store has of it. That takes milliseconds, but for the one that was right last: so applications
 // get in while somebody else tries passwords. A wrong one costs the same for every name: as much as the costliest of all users.
-func (s *Service) stored(ctx context.Context, from netip.Addr, name, password string) (right bool, err error) {
-	if s.users.get(name).proved.is(password) {
+func (s *Service) stored(ctx context.Context, mechanisms []string, from netip.Addr, name, password string) (right bool, err error) {
+	if s.users.get(name).proved.is(mechanisms, password) {
 		return true, nil
 	}
 	if err := s.checks.take(ctx, from); err != nil {
@@ -76,10 +82,10 @@ func (s *Service) stored(ctx context.Context, from netip.Addr, name, password st
 	defer s.checks.giveBack()
 	// It is remembered for the user as he was before his credentials are read: a change that comes between leaves nothing of the old password.
 	proved := s.users.get(name).proved
-	if proved.is(password) { // another connection has proved it meanwhile
+	if proved.is(mechanisms, password) { // another connection has proved it meanwhile
 		return true, nil
 	}
-	for _, mechanism := range []string{ScramSHA256, ScramSHA512} {
+	for _, mechanism := range mechanisms {
 		c, known := s.users.find(name, mechanism)
 		key, err := s.derive(mechanism, password, c.Salt, c.Iterations)
 		if err != nil {
@@ -87,7 +93,7 @@ func (s *Service) stored(ctx context.Context, from netip.Addr, name, password st
 		}
 		got := NewCredential(mechanism, key, nil, 0).StoredKey
 		if subtle.ConstantTimeCompare(got, c.StoredKey) == 1 && known {
-			proved.remember(password)
+			proved.remember(mechanism, password)
 			return true, nil
 		}
 		if _, most := s.users.usual(mechanism); most > c.Iterations {

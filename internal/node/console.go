@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
-	"maps"
+	"crypto/x509"
+	"errors"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -38,7 +40,7 @@ func (n *Node) openConsole() error {
 // knowsClients says whether any listener for clients wants to know them, by a password, a token or a certificate.
 func (n *Node) knowsClients() bool {
 	return slices.ContainsFunc(n.config.Listeners(), func(l config.Listener) bool {
-		return l.Login || l.TLS && n.config.ListenerText(l.Name, "ssl.client.auth") == "required"
+		return l.Login || n.requiresCertificate(l)
 	})
 }
 
@@ -48,35 +50,85 @@ func (n *Node) consoleAsksLogin() bool {
 	return own.Login || n.knowsClients()
 }
 
-// consolePasswords are the users of the settings who may log in to the console: those of the listeners for clients, of which the first one decides about a
-// name. A password for metrics must not open the cluster, so it counts only where clients need none.
-func (n *Node) consolePasswords(listeners map[string]login.Listener) map[string]string {
-	if !n.knowsClients() {
-		return listeners[httpLogins].Passwords
-	}
-	all := map[string]string{}
-	for _, l := range slices.Backward(n.config.Listeners()) {
-		maps.Copy(all, listeners[l.Name].Passwords)
-	}
-	return all
-}
+const consoleLogin = "Log in with credentials that a Kafka listener of this broker accepts: the name and password of a user, and a client certificate if it requires one.\n" +
+	"If your browser cannot send them, as with a token, run the console on your own machine: ottla console --config client.properties"
 
-const consoleLogin = "Log in with the name and password of a user.\n" +
-	"Without a password, as with a certificate or a token, run the console on your own machine: ottla console --config client.properties"
-
-// consoleUser is console.Options.User. The user's requests reach the broker within this process, with the address of the browser, so rules and quotas hold.
+// consoleUser is console.Options.User. The user's requests reach the broker within this process, with the address of
+// the browser, so ACLs and quotas apply. Like any client, the console logs in for each connection and each session.
 func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.User, known bool) {
-	principal := wire.Anonymous
-	if n.consoleAsksLogin() {
-		if u.Name, known = n.loggedIn(w, r, consoleLogins, consoleLogin); !known {
-			return u, false
-		}
-		principal = "User:" + u.Name
+	c := credentialsOf(r)
+	who, refused := n.consoleIdentity(r.Context(), &c)
+	if refused != nil {
+		n.loginFailed(&c, consoleLogins, refused)
+		n.askForLogin(w, r, &c, consoleLogin)
+		return u, false
 	}
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
-	dial := func(context.Context, string, string) (net.Conn, error) {
-		return n.server.Connect(n.config.Listeners()[0].Name, principal, from)
+	if who.Principal != wire.Anonymous {
+		u.Name = strings.TrimPrefix(who.Principal, "User:")
+	} else if n.consoleAsksLogin() {
+		u.Name = c.name
+	}
+	logIn := func(ctx context.Context) (string, time.Time, error) {
+		now, refused := n.consoleIdentity(ctx, &c)
+		switch {
+		case refused == nil && now.Principal == who.Principal:
+			return now.Principal, now.Expires, nil
+		case refused != nil && refused.Later:
+			return "", time.Time{}, errors.New(refused.Reason)
+		case refused != nil:
+			n.loginFailed(&c, consoleLogins, refused)
+		}
+		return "", time.Time{}, console.ErrLoginEnded
+	}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return n.server.Connect(ctx, n.config.Listeners()[0].Name, c.from, logIn)
 	}
 	u.Connect = []kgo.Opt{kgo.SeedBrokers(n.Addr()), kgo.Dialer(dial)}
 	return u, true
+}
+
+// consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. A
+// password for http.listener is only an additional condition, and never grants permissions.
+func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Identity, *login.Refusal) {
+	var withPassword []string
+	for _, l := range n.config.Listeners() {
+		if n.logins.TakesPasswords(l.Name) && (!n.requiresCertificate(l) || n.certificates[l.Name].Trusts(c.chain)) {
+			withPassword = append(withPassword, l.Name)
+		}
+	}
+	if len(withPassword) > 0 {
+		return n.logins.LogIn(ctx, withPassword, c.from.Addr(), c.name, c.password)
+	}
+	who := &login.Identity{Principal: wire.Anonymous}
+	if n.knowsClients() {
+		if who.Principal = n.certifiedPrincipal(c.chain); who.Principal == "" {
+			return nil, &login.Refusal{User: c.name, Reason: "each Kafka listener with authentication needs a token, or a client certificate that it trusts"}
+		}
+	}
+	if own, _ := n.config.HTTP(); own.Login {
+		if refused := n.logins.CheckPassword(ctx, httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
+			return nil, refused
+		}
+	}
+	return who, nil
+}
+
+func (n *Node) requiresCertificate(l config.Listener) bool {
+	return l.TLS && strings.EqualFold(n.config.ListenerText(l.Name, "ssl.client.auth"), "required")
+}
+
+// certifiedPrincipal returns the principal from the first Kafka listener that accepts a certificate without a login,
+// or "" if there is none. http.listener may trust other authorities, so its own check proves nothing here.
+func (n *Node) certifiedPrincipal(chain []*x509.Certificate) string {
+	for _, l := range n.config.Listeners() {
+		if !l.TLS || l.Login || !n.certificates[l.Name].Trusts(chain) {
+			continue
+		}
+		if name, _, _ := principals(n.config, l); name != nil { // startup has checked the rules
+			if principal, err := name(chain[0]); err == nil {
+				return principal
+			}
+		}
+	}
+	return ""
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -78,23 +79,46 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 // forUsers wants the name and the password of a user before next.
 func (n *Node) forUsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, known := n.loggedIn(w, r, httpLogins, "log in with the name and password of a user"); known {
-			next.ServeHTTP(w, r)
+		c := credentialsOf(r)
+		if refused := n.logins.CheckPassword(r.Context(), httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
+			n.loginFailed(&c, httpLogins, refused)
+			n.askForLogin(w, r, &c, "log in with the name and password of a user")
+			return
 		}
+		next.ServeHTTP(w, r)
 	})
 }
 
-// loggedIn returns the user whose name and password a request has, by the rules of PLAIN. Without them it answers the request with a text.
-func (n *Node) loggedIn(w http.ResponseWriter, r *http.Request, listener, text string) (name string, known bool) {
-	name, password, given := r.BasicAuth()
-	if given {
-		from, _ := netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
-		refused := n.logins.CheckPassword(r.Context(), listener, from.Addr(), name, password)
-		if refused == nil {
-			return name, true
-		}
+// credentials identify the sender of an HTTP request.
+type credentials struct {
+	name, password string
+	hasPassword    bool
+	chain          []*x509.Certificate // from the TLS handshake; nil without a client certificate
+	from           netip.AddrPort
+	agent          string
+}
+
+func credentialsOf(r *http.Request) credentials {
+	c := credentials{agent: r.UserAgent()}
+	c.name, c.password, c.hasPassword = r.BasicAuth()
+	c.from, _ = netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
+	if r.TLS != nil {
+		c.chain = r.TLS.PeerCertificates
+	}
+	return c
+}
+
+// loginFailed counts and logs a rejected password. A browser's first request has none, which is not a failure.
+func (n *Node) loginFailed(c *credentials, listener string, why *login.Refusal) {
+	if c.hasPassword {
 		n.metrics.Logins.Count(login.Plain, false)
-		n.logins.Failed(login.Failure{Why: refused, Mechanism: login.Plain, Listener: listener, Address: from, Client: r.UserAgent()})
+		n.logins.Failed(login.Failure{Why: why, Mechanism: login.Plain, Listener: listener, Address: c.from, Client: c.agent})
+	}
+}
+
+// askForLogin responds with 401 and a text. After a rejected password it waits first, to slow down guessing.
+func (n *Node) askForLogin(w http.ResponseWriter, r *http.Request, c *credentials, text string) {
+	if c.hasPassword {
 		delay := time.NewTimer(n.logins.FailedDelay())
 		defer delay.Stop()
 		select {
@@ -104,7 +128,6 @@ func (n *Node) loggedIn(w http.ResponseWriter, r *http.Request, listener, text s
 	}
 	w.Header().Set("WWW-Authenticate", `Basic realm="ottla", charset="UTF-8"`)
 	http.Error(w, text, http.StatusUnauthorized)
-	return "", false
 }
 
 // index is the first page where there is no console.

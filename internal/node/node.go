@@ -16,7 +16,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"path/filepath"
 	"sync"
 	"time"
@@ -183,7 +182,7 @@ func (n *Node) lockDirectory() (err error) {
 // bind takes the addresses before anything in the data directory is touched, so that a port in use leaves a clean directory clean.
 func (n *Node) bind() error {
 	for _, l := range n.config.Listeners() {
-		bound, err := n.listen(network(l.Host), l.Addr())
+		bound, err := n.listenOn(l)
 		if err != nil {
 			return fmt.Errorf("cannot listen on %s: %w (another one: --listen HOST:PORT)", l.Addr(), err)
 		}
@@ -197,18 +196,10 @@ func (n *Node) bindHTTP() (err error) {
 	if !on {
 		return nil
 	}
-	if n.httpBound, err = n.listen("tcp", l.Addr()); err != nil {
+	if n.httpBound, err = n.listenOn(l); err != nil {
 		return fmt.Errorf("cannot serve metrics on %s: %w (another address: --http HOST:PORT; none: --http off)", l.Addr(), err)
 	}
 	return nil
-}
-
-// network keeps a listener on an IPv4 address to IPv4: Go would open 0.0.0.0 for IPv6 too.
-func network(host string) string {
-	if ip, err := netip.ParseAddr(host); err == nil && ip.Is4() {
-		return "tcp4"
-	}
-	return "tcp"
 }
 
 func (n *Node) openState() error {
@@ -321,7 +312,7 @@ func (n *Node) serve() error {
 		Metrics: n.metrics, Logger: n.logger,
 	}
 	if n.shared != nil {
-		o.Prove, o.Others = n.shared.Volume.Prove, n.shared.others
+		o.Prove, o.Others, o.OtherSettings = n.shared.Volume.Prove, n.shared.others, n.otherSettings
 	}
 	return n.startServer(broker.New(o))
 }

@@ -120,6 +120,7 @@ func (s *ClusterStatus) lookAtBrokers(ctx context.Context, store objects.Store) 
 			if _, known := before[e.ID]; !known {
 				before[e.ID] = e.Beat
 			}
+			e.Settings = nil // they are for DescribeConfigs
 			b := BrokerStatus{Entry: e, Lives: e.Beat != before[e.ID]}
 			if b.Lives {
 				live++

@@ -125,17 +125,13 @@ func (n *Node) openLogins() (err error) {
 		}
 		o.Listeners[httpLogins] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: passwords}
 	}
-	asking := maps.Clone(o.Listeners) // without the console: one that nobody can use does no harm
-	if n.config.Console() != config.ConsoleOff && n.consoleAsksLogin() {
-		o.Listeners[consoleLogins] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: n.consolePasswords(asking)}
-	}
 	if n.logins, err = login.New(o); err != nil {
 		return err
 	}
 	if err := n.makeFirstUser(); err != nil {
 		return err
 	}
-	n.warnOfNoUsers(asking)
+	n.warnOfNoUsers(o.Listeners)
 	return nil
 }
 

@@ -76,6 +76,9 @@ type sharing struct {
 	store    objects.Store
 	clients  map[string]config.Listener // what clients are told, by the names of listeners
 	started  time.Time
+	dir      string            // the local directory
+	settings map[string]string // as published
+	logger   *slog.Logger      // limits repetitions, for messages that clients can cause
 }
 
 // ServeShared runs one of the brokers that share the store of the configuration, until ctx ends.
@@ -90,6 +93,9 @@ func ServeShared(ctx context.Context, o Options) error {
 		return err
 	}
 	s := &sharing{o: o, requests: metrics.NewStore(), started: time.Now()}
+	limited := newLogHandler(o.Logger.Handler())
+	defer limited.limit.tellAll()
+	s.logger = slog.New(limited)
 	store := observed(opened, s.requests, o.Logger)
 	if err := objects.Check(ctx, store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
@@ -99,7 +105,7 @@ func ServeShared(ctx context.Context, o Options) error {
 	}
 	reached := peerListener(o.Config, advertised)
 	s.host, s.store, s.clients = advertised[reached.Name].Host, store, advertised
-	if s.port, err = peers.Listen(net.JoinHostPort(reached.Host, o.Config.Text("store.peer.port")), s.secret, o.Logger); err != nil {
+	if s.port, err = peers.Listen(net.JoinHostPort(reached.Host, o.Config.Text("store.peer.port")), s.secret, s.logger); err != nil {
 		return fmt.Errorf("cannot listen for other brokers: %w (another port: store.peer.port)", err)
 	}
 	defer s.port.Close()
@@ -116,13 +122,13 @@ func ServeShared(ctx context.Context, o Options) error {
 	if v, _ := o.Config.Lookup("node.id"); v.Origin != config.FromDefault {
 		m.ID, m.HasID = int32(o.Config.Int("node.id")), true
 	}
-	return runMember(ctx, m, o.Config)
+	return s.runMember(ctx, m, o.Config)
 }
 
 // tell is what other brokers and clients have to know of this one.
 func (s *sharing) tell() member.Entry {
 	e := member.Entry{
-		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Listeners: map[string]string{},
+		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Listeners: map[string]string{}, Settings: s.settings,
 		Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
 	}
 	for name, l := range s.clients {
@@ -140,13 +146,14 @@ func observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objec
 }
 
 // runMember finds the directory: where none is given, brokers of one machine have one each.
-func runMember(ctx context.Context, m member.Options, c *config.Config) error {
+func (s *sharing) runMember(ctx context.Context, m member.Options, c *config.Config) error {
 	dir, _ := c.Lookup("log.dirs")
 	for i := 1; ; i++ {
 		m.Path = dir.Text
 		if i > 1 {
 			m.Path += "-" + strconv.Itoa(i)
 		}
+		s.dir, s.settings = absolute(m.Path), publishedSettings(c.With(map[string]string{"log.dirs": m.Path}))
 		err := member.Run(ctx, m)
 		switch {
 		case errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax:

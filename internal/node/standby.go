@@ -17,7 +17,7 @@ import (
 // standBy serves clients while another broker has the data: it passes their connections on. Metrics and health are its own; if their address is taken, as by
 // another broker of this machine, there are none.
 func (s *sharing) standBy(view *member.View) (end func(), err error) {
-	n := &Node{config: s.o.Config, logger: s.o.Logger, listen: s.o.Listen, metrics: metrics.New()}
+	n := &Node{config: s.o.Config, logger: s.logger, listen: s.o.Listen, metrics: metrics.New()}
 	if n.listen == nil {
 		n.listen = net.Listen
 	}
@@ -65,7 +65,11 @@ func (s *sharing) sharesAddress() bool {
 func (s *sharing) relay(n *Node, view *member.View) (*peers.Relay, error) {
 	o := peers.RelayOptions{
 		Secret: s.secret, ConnectionsMax: int(n.config.Int("max.connections")), Logger: n.logger,
-		Owner: func() string { return view.Owner().Address },
+		Owner: func() string { return view.Owner().Address }, Dir: s.dir,
+		OwnerLacks: func(listener string) bool {
+			owner := view.Owner()
+			return owner.Address != "" && owner.Listeners[listener] == ""
+		},
 	}
 	var err error
 	for _, l := range n.config.Listeners() {
@@ -74,7 +78,7 @@ func (s *sharing) relay(n *Node, view *member.View) (*peers.Relay, error) {
 			e.TLS = n.certificates[l.Name].TLS()
 		}
 		if e.Principal, _, err = principals(n.config, l); err == nil {
-			e.Listener, err = n.listen(network(l.Host), l.Addr())
+			e.Listener, err = n.listenOn(l)
 		}
 		if err != nil {
 			for _, bound := range o.Entrances {

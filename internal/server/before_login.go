@@ -61,7 +61,7 @@ func (c *conn) checkLoginFrame(size int) error {
 // checkLogin says whether a request may be handled as far as its connection's login is concerned.
 func (c *conn) checkLogin(r *wire.Request, decoded int64) error {
 	if c.login == nil {
-		if until := c.session.Expires; !until.IsZero() && r.Received.After(until) && !r.ForLogin() {
+		if until := c.session.Expires; !until.IsZero() && r.Received.After(until) && !r.ForLogin() && !c.logInAgain() {
 			return errLoginExpired
 		}
 		return nil

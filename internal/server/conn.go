@@ -111,7 +111,9 @@ func newConn(s *Server, nc net.Conn, l *Listener) *conn {
 	c.session.Muter = c
 	_, plain := nc.(*net.TCPConn)
 	c.session.SendsFiles = plain && c.input.raw != nil
-	_, c.session.PassedOn = nc.(PassedOn)
+	if p, is := nc.(PassedOn); is {
+		c.session.PassedOn, c.session.StandbyDir = true, p.StandbyDir()
+	}
 	return c
 }
 

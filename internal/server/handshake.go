@@ -72,7 +72,7 @@ var faultsByText = []struct {
 // identify learns who the client is, as far as it need not log in for that. With an error the connection is to end.
 func (c *conn) identify(l *Listener) (reason metrics.CloseReason, err error) {
 	if known, is := c.nc.(inner); is {
-		c.session.Principal = known.principal
+		c.session.Principal, c.session.Expires = known.principal, known.expires
 		return 0, nil
 	}
 	s, ok := c.nc.(*secure)

@@ -47,6 +47,8 @@ type Listener struct {
 type PassedOn interface {
 	// CertifiedPrincipal is who the client is by its certificate; empty: it has shown none.
 	CertifiedPrincipal() string
+	// StandbyDir returns the data directory of the broker that has accepted the connection, or "" if it is unknown.
+	StandbyDir() string
 }
 
 // Options configure a Server. A limit that is zero takes its default.

@@ -32,6 +32,7 @@ type Session struct {
 	RemoteAddr netip.AddrPort
 	Listener   string // the name of the listener that accepted it
 	PassedOn   bool   // the client has connected to another broker, which does not serve
+	StandbyDir string // the data directory of that broker; empty if it is unknown
 
 	// Principal is who sends the requests, TYPE:NAME as Kafka writes it. It is empty on a connection whose client has yet to log in:
 	// the server takes only small frames there, and few, and only for a minute. A handler sets it, and does not take it back.

@@ -43,6 +43,8 @@ type Entry struct {
 	Address   string            `json:"address,omitempty"`
 	Listeners map[string]string `json:"listeners,omitempty"` // where clients connect, by the names of the listeners
 	Rack      string            `json:"rack,omitempty"`
+	// Settings are the keys that the broker was started with. Secrets have empty values. Nil in earlier versions.
+	Settings map[string]string `json:"settings,omitempty"`
 	// Requests are those to the store, by kind, in the Seconds since the process began.
 	Requests map[string]int64 `json:"requests,omitempty"`
 	Seconds  int64            `json:"seconds,omitempty"`

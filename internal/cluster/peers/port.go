@@ -28,6 +28,7 @@ type Client struct {
 	Listener  string `json:"listener"`            // where it connected, by name
 	Address   string `json:"address"`             // its own
 	Principal string `json:"principal,omitempty"` // by its certificate
+	Dir       string `json:"dir,omitempty"`       // the data directory of the broker that it connected to
 }
 
 // writeHello says whom a connection brings.
@@ -140,8 +141,12 @@ func (p *Port) receive(nc net.Conn) {
 		return
 	}
 	p.mu.Lock()
-	l := p.mu.lines[client.Listener]
+	l, hasServed := p.mu.lines[client.Listener], len(p.mu.lines) > 0
 	p.mu.Unlock()
+	if l == nil && hasServed {
+		p.logger.Warn("connection closed: a standby broker forwards a client of a listener that this broker does not have",
+			"listener", client.Listener, "from", client.Address, "standby", nc.RemoteAddr())
+	}
 	if l == nil || !l.take(&Conn{secure, client, net.TCPAddrFromAddrPort(from)}) {
 		_ = nc.Close()
 	}
@@ -211,3 +216,6 @@ func (c *Conn) RemoteAddr() net.Addr { return c.from }
 
 // CertifiedPrincipal is who the client is by its certificate; empty: it has shown none.
 func (c *Conn) CertifiedPrincipal() string { return c.client.Principal }
+
+// StandbyDir returns the data directory of the broker that passes the connection on. Earlier versions send none.
+func (c *Conn) StandbyDir() string { return c.client.Dir }

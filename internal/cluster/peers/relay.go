@@ -27,14 +27,17 @@ type Entrance struct {
 	Principal func(*x509.Certificate) (string, error)
 }
 
-// RelayOptions say where clients come from and go to. All are required.
+// RelayOptions say where clients come from and go to. All are required, except for OwnerLacks and Dir.
 type RelayOptions struct {
 	Entrances      []Entrance
 	Secret         []byte
 	ConnectionsMax int
 	// Owner is the port for other brokers of the one that serves; empty: it is not known.
-	Owner  func() string
-	Logger *slog.Logger
+	Owner func() string
+	// OwnerLacks reports whether the serving broker is known not to have a listener.
+	OwnerLacks func(listener string) bool
+	Dir        string // the data directory of this broker
+	Logger     *slog.Logger
 }
 
 // Relay passes connections on.
@@ -115,6 +118,7 @@ func (r *Relay) accept(e *Entrance) {
 					<-r.slots
 				})
 			default:
+				r.o.Logger.Warn("connection closed: this standby broker has reached max.connections", "listener", e.Name, "from", nc.RemoteAddr())
 				_ = nc.Close()
 			}
 		case r.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
@@ -134,6 +138,10 @@ func (r *Relay) pass(e *Entrance, nc net.Conn) {
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = nc.Close() })
 	client, inner, err := r.identify(ctx, e, nc)
+	if err != nil && !isDisconnect(err) {
+		r.o.Logger.Warn("connection closed: the TLS handshake with this standby broker failed", "listener", e.Name, "from", nc.RemoteAddr(), "error", err)
+		return
+	}
 	if err != nil {
 		r.o.Logger.Debug("a client was not passed on", "from", nc.RemoteAddr(), "listener", e.Name, "error", err)
 		return
@@ -144,6 +152,9 @@ func (r *Relay) pass(e *Entrance, nc net.Conn) {
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = owner.NetConn().Close() })
+	if r.o.OwnerLacks != nil && r.o.OwnerLacks(e.Name) { // the serving broker decides, and logs it too
+		r.o.Logger.Warn("connection closed: the serving broker does not have this listener", "listener", e.Name, "from", nc.RemoteAddr())
+	}
 	defer context.AfterFunc(serves, cancel)()
 	var back sync.WaitGroup
 	back.Go(func() {
@@ -155,6 +166,14 @@ func (r *Relay) pass(e *Entrance, nc net.Conn) {
 	back.Wait()
 }
 
+// isDisconnect reports whether a handshake failed only because one side went away, as a port probe does.
+func isDisconnect(err error) bool {
+	if network, is := errors.AsType[*net.OpError](err); is {
+		return network.Op != "remote error" // which is how crypto/tls reports the client's alert
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
 // forward copies what arrives. The types are hidden, since io.Copy would take larger buffers for them.
 func forward(to io.Writer, from io.Reader) {
 	_, _ = io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, relayBytes)) // either end may leave at any time
@@ -162,7 +181,7 @@ func forward(to io.Writer, from io.Reader) {
 
 // identify learns from a client what the broker that serves cannot.
 func (r *Relay) identify(ctx context.Context, e *Entrance, nc net.Conn) (Client, net.Conn, error) {
-	c := Client{Listener: e.Name, Address: nc.RemoteAddr().String()}
+	c := Client{Listener: e.Name, Address: nc.RemoteAddr().String(), Dir: r.o.Dir}
 	if e.TLS == nil {
 		return c, nc, nil
 	}

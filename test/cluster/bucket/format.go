@@ -126,7 +126,7 @@ type broker struct {
 	State                  string
 	Epoch                  uint64
 	Address, Version, Rack string
-	Listeners              map[string]string
+	Listeners, Settings    map[string]string
 	Requests               map[string]uint64
 	Seconds                uint64
 }

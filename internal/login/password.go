@@ -1,0 +1,46 @@
+package login
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// scramMechanisms are the mechanisms for which a user can have a credential.
+var scramMechanisms = []string{ScramSHA256, ScramSHA512}
+
+// TakesPasswords reports whether a listener has a mechanism with a name and a password.
+func (s *Service) TakesPasswords(listener string) bool {
+	return slices.ContainsFunc(s.Mechanisms(listener), func(m string) bool { return m != OAuthBearer })
+}
+
+// LogIn accepts a name and a password if a client could log in with them on one of the listeners, with a mechanism that
+// is enabled there. The session is the shortest that the password mechanisms of these listeners allow. A check may have
+// to wait for its turn, which it does as long as ctx lasts.
+func (s *Service) LogIn(ctx context.Context, listeners []string, from netip.Addr, name, password string) (*Identity, *Refusal) {
+	var configured []map[string]string
+	var mechanisms []string
+	var x Exchange
+	for _, listener := range listeners {
+		l := s.o.Listeners[listener]
+		for _, m := range l.Mechanisms {
+			switch m {
+			case OAuthBearer:
+				continue
+			case Plain:
+				configured, mechanisms = append(configured, l.Passwords), append(mechanisms, scramMechanisms...)
+			default:
+				mechanisms = append(mechanisms, m)
+			}
+			if limit := l.LoginMax[m]; limit > 0 && (x.loginMax == 0 || limit < x.loginMax) {
+				x.loginMax = limit
+			}
+		}
+	}
+	slices.Sort(mechanisms)
+	if refused := s.check(ctx, configured, slices.Compact(mechanisms), from, name, password); refused != nil {
+		return nil, refused
+	}
+	return x.identity(&subject{name: name}, time.Now()), nil
+}

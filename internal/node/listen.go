@@ -1,0 +1,29 @@
+package node
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"syscall"
+
+	"ottla/internal/config"
+)
+
+// listenOn binds the address of a listener. As in Kafka, 0.0.0.0 also accepts IPv6 if the host has it. It is limited to
+// IPv4 only if another listener or another process has the same port on an IPv6 address.
+func (n *Node) listenOn(l config.Listener) (net.Listener, error) {
+	if !net.IPv4zero.Equal(net.ParseIP(l.Host)) {
+		return n.listen("tcp", l.Addr())
+	}
+	// The configuration has been checked, so another listener on this port has an IPv6 address.
+	if l.Port != 0 && slices.ContainsFunc(listeners(n.config), func(other config.Listener) bool { return other != l && other.Port == l.Port }) {
+		return n.listen("tcp4", l.Addr())
+	}
+	bound, err := n.listen("tcp", l.Addr())
+	if errors.Is(err, syscall.EADDRINUSE) {
+		if bound, err = n.listen("tcp4", l.Addr()); err == nil {
+			n.logger.Warn("another process uses the port for IPv6; the listener accepts only IPv4", "listener", l.Name, "address", l.Addr())
+		}
+	}
+	return bound, err
+}

@@ -1,0 +1,87 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/member"
+	"ottla/internal/config"
+)
+
+// The serving broker responds to DescribeConfigs for the standby brokers too. So each broker publishes its settings in
+// its entry in the store.
+
+// publishedBytesMax bounds the keys and values that a broker publishes. JSON may need six bytes for one, and the entry
+// must stay below the 64 KiB that other brokers read.
+const publishedBytesMax = 8 << 10
+
+// publishedSettings returns the settings that were given explicitly. A secret has an empty value, and so has a value
+// that does not fit. Short values are taken first.
+func publishedSettings(c *config.Config) map[string]string {
+	given := slices.DeleteFunc(staticConfigs(c), func(s catalog.StaticConfig) bool { return !s.Explicit })
+	slices.SortStableFunc(given, func(a, b catalog.StaticConfig) int { return len(a.Value) - len(b.Value) })
+	out, left := map[string]string{}, publishedBytesMax
+	for _, s := range given {
+		if left -= len(s.Name); left < 0 {
+			break
+		}
+		if len(s.Value) > left {
+			s.Value = ""
+		}
+		out[s.Name], left = s.Value, left-len(s.Value)
+	}
+	return out
+}
+
+// otherSettings is broker.Options.OtherSettings.
+func (n *Node) otherSettings(id int32) ([]catalog.StaticConfig, bool) {
+	for _, o := range n.shared.View.Others() {
+		if o.ID == id {
+			return settingsOf(&o.Entry, staticConfigs(n.config)), true
+		}
+	}
+	return nil, false
+}
+
+// settingsOf replaces the values in own, the configuration of this broker, with those of another broker.
+func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticConfig {
+	given := maps.Clone(e.Settings)
+	if given == nil { // an earlier version: assume this broker's settings, except for those that usually differ
+		var addresses []string
+		for _, name := range slices.Sorted(maps.Keys(e.Listeners)) {
+			addresses = append(addresses, name+"://"+e.Listeners[name])
+		}
+		given = map[string]string{}
+		for _, s := range own {
+			if s.Explicit {
+				given[s.Name] = s.Value
+			}
+		}
+		maps.Copy(given, map[string]string{
+			"broker.rack": e.Rack, "advertised.listeners": strings.Join(addresses, ","), "listeners": "", "http.listener": "", "log.dirs": "",
+		})
+	}
+	given["node.id"] = strconv.Itoa(int(e.ID))
+	var out []catalog.StaticConfig
+	for _, s := range own {
+		value, explicit := given[s.Name]
+		delete(given, s.Name)
+		switch {
+		case explicit:
+			s.Value, s.Null, s.NoValue = value, value == "", s.NoValue || value == ""
+		case strings.HasPrefix(s.Name, "listener.name."): // such a key exists only where it is set
+			continue
+		case s.Explicit:
+			s.Value, s.Null = s.Default, s.NoValue
+		}
+		s.Explicit = explicit
+		out = append(out, s)
+	}
+	for name, value := range given {
+		out = append(out, catalog.StaticConfig{Name: name, Value: value, Explicit: true, Null: value == "", NoValue: true, Type: catalog.TypeString})
+	}
+	return out
+}
