@@ -1,16 +1,16 @@
 # Which application is it? A leak beside a healthy load, on a small heap, and what names it. Sourced by run.sh.
 
 request_log() { # LEVEL
-  kafka_tool 4.3.1 kafka.admin.ConfigCommand --bootstrap-server "$address" --alter --entity-type broker-loggers --entity-name 1 --add-config "kafka.request.logger=$1"
+  "$ottla" kafka-configs.sh --bootstrap-server "$address" --alter --entity-type broker-loggers --entity-name 1 --add-config "kafka.request.logger=$1"
 }
 
 who() {
   local d=$work/broker address client="Apache Kafka 4.3.1, finding the application" version=4.3.1
   log "the question which application it is begins"
   kafka_start 4.3.1 "$d" 256m log.index.size.max.bytes=65536
-  begin healthy "$all/bin/healthy" -bootstrap "$address" -duration 170s -pods 5 -transactions=false
+  begin healthy "$all/bin/healthy" -bootstrap "$address" -duration 15m -pods 5 -transactions=false
   storm -m fast -n 3000 --topic ottla-storm-who || log "the storm before the leak fails" # so many are no restart of applications
-  begin leak "$ottla" storm -b "$address" -m faithful --connections 8 --rate 40 --topic ottla-storm-who --reuse-topic --keep -n 100000 --max-seconds 160 -o json
+  begin leak "$ottla" storm -b "$address" -m faithful --connections 8 --rate 40 --topic ottla-storm-who --reuse-topic --keep -n 100000 --max-seconds 900 -o json
   await 60 leaked 100 || log "the leak is slow: $(tail -n 1 "$work/leak.log")"
   check "where nothing tells, the report has the command that would" asks_who
   "$ottla" topic create mails -b "$address" >"$work/mails.out" 2>&1 || log "$(tail -n 1 "$work/mails.out")"
@@ -19,12 +19,14 @@ who() {
   check "without a log, the records and a consumer group name an application" named_by_records
   ended mailer
   request_log DEBUG >"$work/request-log.out" 2>&1 || log "$(tail -n 1 "$work/request-log.out")"
+  await 60 logged_inits "$d/logs/kafka-request.log" || log "the request log has few producers"
   check "a heap dump with garbage is written" dump_garbage "$(cat "$d/pid")"
   request_log WARN >"$work/request-log.out" 2>&1 || log "$(tail -n 1 "$work/request-log.out")"
   check "investigate names the client id by the request log" named_by_log "$d/logs/kafka-request.log"
   check "autopsy names the client id by the heap dump" named_by_dump
   rm -f "$work/leak.hprof"
 }
+logged_inits() { [ "$(grep -c INIT_PRODUCER_ID "$1")" -ge 100 ]; }
 whose() { timeout 60 "$ottla" investigate -b "$address" --heap 256m --interval 4s --fail-on never -q -o json "${@:2}" >"$work/$1.json" 2>"$work/$1.err" || { tail -n 1 "$work/$1.err"; return 1; }; }
 asks_who() {
   whose nobody || return 1

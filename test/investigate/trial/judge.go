@@ -18,6 +18,8 @@ const (
 	// timeFactor is wide because the true time left rests on approximate sizes.
 	timeFactor = 3
 	onsetSlack = 30 * time.Second
+	// A report need not call fewer than restartMax a leak, because a start of many applications creates as many.
+	restartMax = 1000
 )
 
 const (
@@ -186,7 +188,10 @@ func judgeLeftover(p *phase, r *report, kind string, truth leak) row {
 	l := r.leftover(kind)
 	out := row{subject: kind, truth: describe(p, truth)}
 	out.verdict = fmt.Sprintf("%s %s; %s/s %s", number(l.Count), l.Basis, number(l.Rate), l.RateBasis)
-	out.faultIf(truth.running() && p.Missing == 0 && (!l.Leaks || l.RateBasis == "unchecked"), "the leak is running")
+	if truth.running() && p.Missing == 0 {
+		out.faultIf(l.RateBasis == "unchecked", "the rate was not measured")
+		out.faultIf(!l.Leaks && truth.Count.Low >= restartMax, "the leak is running")
+	}
 	out.compare("count", l.Count, l.Basis, truth.Count, countSlack)
 	out.compare("rate", l.Rate, l.RateBasis, truth.Rate, rateSlack)
 	return out

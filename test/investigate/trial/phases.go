@@ -16,7 +16,7 @@ import (
 const (
 	interval = 8 * time.Second // between the two readings of a scan
 	settle   = 5 * time.Second // between a change and the next scan
-	// firstProducers is the size of the leak at its first scan. A few hundred could also come from a rolling restart.
+	// firstProducers is the size of the mailer's leak at its first scan. It must be well above restartMax.
 	firstProducers = 2500
 	dumpFile       = "heap.hprof"
 )
