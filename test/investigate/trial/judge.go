@@ -256,6 +256,10 @@ func judgeAutopsy(p *phase, r *report) []row {
 	cause.faultIf(first != mailTopic && !p.Partial, "the largest leak is %s", mailTopic)
 	cause.faultIf(r.status("H1") == "ABSENT", "H1 is denied")
 	cause.faultIf(r.status("H4b") == "ABSENT" || r.status("H4b") != "FOUND" && !p.Partial, "H4b is denied or missed")
+	for _, remedy := range r.Remedies {
+		cause.faultIf(remedy.ID == "R1-crash-loop" && strings.Contains(remedy.Command, "transactional.id.expiration.ms") &&
+			!strings.Contains(remedy.Command, "producer.id.expiration.ms"), "%s treats only the transactional ids", remedy.ID)
+	}
 
 	truth := p.Mail.Count.plus(p.Invoices.Count)
 	entries := row{subject: "producer entries", truth: truth.String()}
