@@ -12,7 +12,7 @@ import (
 // listenOn binds the address of a listener. As in Kafka, 0.0.0.0 also accepts IPv6 if the host has it. It is limited to
 // IPv4 only if another listener or another process has the same port on an IPv6 address.
 func (n *Node) listenOn(l config.Listener) (net.Listener, error) {
-	if !net.IPv4zero.Equal(net.ParseIP(l.Host)) {
+	if !isAnyIPv4(l) {
 		return n.listen("tcp", l.Addr())
 	}
 	// The configuration has been checked, so another listener on this port has an IPv6 address.
@@ -27,3 +27,5 @@ func (n *Node) listenOn(l config.Listener) (net.Listener, error) {
 	}
 	return bound, err
 }
+
+func isAnyIPv4(l config.Listener) bool { return net.IPv4zero.Equal(net.ParseIP(l.Host)) }

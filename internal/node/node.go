@@ -417,13 +417,18 @@ func (n *Node) tellOffline(tell func(error)) {
 func (n *Node) Offline() <-chan struct{} { return n.offline.since }
 
 // Addr is the address of the first listener.
-func (n *Node) Addr() string { return n.bound[0].Addr().String() }
+func (n *Node) Addr() string { return n.Addrs()[0] }
 
 // Addrs are the addresses of all listeners, in the order of the configuration.
 func (n *Node) Addrs() []string {
 	out := make([]string, len(n.bound))
 	for i, l := range n.bound {
 		out[i] = l.Addr().String()
+		// A socket for both families reports [::], which a client on a host without IPv6 cannot connect to.
+		if given := n.config.Listeners()[i]; isAnyIPv4(given) {
+			_, port, _ := net.SplitHostPort(out[i])
+			out[i] = net.JoinHostPort(given.Host, port)
+		}
 	}
 	return out
 }

@@ -470,7 +470,10 @@ func TestBannerAndWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop(t, n)
-	_, port, _ := net.SplitHostPort(n.Addrs()[1])
+	host, port, _ := net.SplitHostPort(n.Addrs()[1])
+	if host != "0.0.0.0" {
+		t.Errorf("the listener on 0.0.0.0 is reported as %s", host)
+	}
 	for _, want := range []string{"ottla v0, cluster " + n.ClusterID(), n.Addrs()[0] + "  A: no encryption, no login\n", "clients are told broker.example.org:" + port,
 		"32 MiB for their state: 8 MiB in use, 8 MiB not yet on disk, 16 MiB", "24h0m0s", "10000 connections"} {
 		if !strings.Contains(banner.String(), want) {
