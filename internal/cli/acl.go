@@ -236,7 +236,10 @@ removed with --execute. A name means the rules of this name alone: those of its 
 				case len(found) == 0:
 					return errors.New("no access rule is like that (`ottla acl list` shows what there is)")
 				}
-				return f.removeRules(ctx, cmd, c, found, execute || exact)
+				if err := f.removeRules(ctx, cmd, c, found, execute || exact); err != nil || execute || exact || f.env.script.name != scriptACLs {
+					return err
+				}
+				return errors.New("nothing was removed: this command cannot ask for confirmation, so it needs --force")
 			})
 		},
 	}

@@ -70,6 +70,15 @@ const wishIdempotent = len(wishes) - 1
 
 func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 	p := cmd.Flags()
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if client.env.script.name != scriptACLs {
+			return nil
+		}
+		if err := f.followScript(); err != nil {
+			return usageError{err}
+		}
+		return nil
+	}
 	hidden := func(name string) { _ = p.MarkHidden(name) } // the flag exists
 	p.StringArrayVar(&f.users, "user", nil, "a user; repeatable")
 	p.StringArrayVar(&f.principals, "principal", nil, "in place of --user: a principal, TYPE:NAME; repeatable")
@@ -108,11 +117,46 @@ func (f *ruleFlags) complete() bool {
 	return f.command != "list" && somebody && something && (len(f.operations) > 0 || slices.Contains(f.wishes[:], true))
 }
 
+// defaultToAll applies the default operation of kafka-acls.sh to the script's flags for principals.
+func (f *ruleFlags) defaultToAll() {
+	if len(f.allowPrincipals)+len(f.denyPrincipals) > 0 && len(f.operations) == 0 && !slices.Contains(f.wishes[:], true) {
+		f.operations = []string{acl.OperationName(kmsg.ACLOperationAll)}
+	}
+}
+
+// followScript gives the flags the meaning that they have for kafka-acls.sh. Where the script silently ignores a flag,
+// it returns an error, because following either reading could grant or remove more than was meant.
+func (f *ruleFlags) followScript() error {
+	for _, names := range append(f.names[:], f.principals, f.allowPrincipals, f.allowHost, f.denyPrincipals, f.denyHosts) {
+		for i := range names {
+			names[i] = strings.TrimSpace(names[i])
+		}
+	}
+	named := slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
+	nobody := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) == 0
+	literal := f.patternType == "" || strings.EqualFold(f.patternType, "literal")
+	switch {
+	case f.command == "list" && len(f.operations) > 0:
+		return errors.New("kafka-acls.sh --list ignores --operation; `ottla acl list` filters by it")
+	case f.cluster && !literal:
+		return errors.New("kafka-acls.sh ignores --cluster unless --resource-pattern-type is literal; use a separate command for the cluster")
+	case f.command == "remove" && !named && !f.cluster:
+		return errors.New("specify a resource: --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
+	case f.command == "remove" && nobody && (len(f.operations) > 0 || slices.Contains(f.wishes[:], true)):
+		return errors.New("without --allow-principal or --deny-principal, kafka-acls.sh ignores the operations and removes every ACL of the resource; " +
+			"specify a principal, or omit the operations")
+	case f.command == "list" && !named && !f.cluster:
+		f.patternType = "" // the script lists all
+	case f.patternType == "" && !f.prefix:
+		f.patternType = "literal"
+	}
+	f.defaultToAll()
+	return nil
+}
+
 // rules are those that the flags name in full.
 func (f *ruleFlags) rules() ([]acl.Rule, error) {
-	if len(f.allowPrincipals)+len(f.denyPrincipals) > 0 && len(f.operations) == 0 && !slices.Contains(f.wishes[:], true) {
-		f.operations = []string{acl.OperationName(kmsg.ACLOperationAll)} // as kafka-acls.sh
-	}
+	f.defaultToAll()
 	if !f.complete() {
 		return nil, errors.New("say who: --user; what: --produce, --consume, or --operation; and on what: --topic, --group, --transactional-id, --cluster")
 	}

@@ -64,8 +64,8 @@ it comes from. With --all it shows every value that the broker goes by.`,
 				}
 				d := brokerDescription{Broker: r.name, Configs: []configDescription{}}
 				for i := range found {
-					if s := &found[i]; s.own || all || loggers {
-						d.Configs = append(d.Configs, configDescription{s.Name, s.value(), s.Source.String(), !s.own})
+					if s := &found[i]; s.Own || all || loggers {
+						d.Configs = append(d.Configs, configDescription{s.Name, configValue(s), s.Source.String(), !s.Own})
 					}
 				}
 				if f.output == outputText && len(d.Configs) == 0 {

@@ -40,6 +40,8 @@ type Env struct {
 	FS             disk.FS // where data directories are
 	// Signals delivers SIGTERM and SIGINT to serve.
 	Signals <-chan os.Signal
+
+	script adminScript // set by Run
 }
 
 // usageError marks errors for which the way out is another command line.
@@ -97,12 +99,16 @@ func takesSignals(args []string) bool {
 // Run runs one command line and returns its exit code.
 func Run(ctx context.Context, env Env) int {
 	root := newRoot(&env)
+	env.script = adminScriptOf(env.Args)
 	env.Args = translate(root, env.Args)
 	root.SetArgs(env.Args)
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
 	cmd, err := mistyped(root, env.Args)
+	if err == nil {
+		err = env.script.apply(root, env.Args)
+	}
 	if err == nil {
 		cmd, err = root.ExecuteContextC(ctx)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/acl"
+	"ottla/internal/query"
 )
 
 // clientFlags are those of the commands that ask a broker for one thing.
@@ -81,6 +82,15 @@ func (f *clientFlags) dial(opts ...kgo.Opt) (*kgo.Client, error) {
 // admin runs fn with an admin client and a deadline.
 func (f *clientFlags) admin(ctx context.Context, fn func(context.Context, *kadm.Client) error) error {
 	return f.groups(ctx, func(ctx context.Context, c groupClient) error { return fn(ctx, c.Client) })
+}
+
+// query runs fn with the admin client and a deadline.
+func (f *clientFlags) query(ctx context.Context, fn func(context.Context, *query.Client) error) error {
+	return f.groups(ctx, func(ctx context.Context, c groupClient) error {
+		q := c.query()
+		q.SetChangeTimeout(tryTimeout(f.timeout))
+		return fn(ctx, q)
+	})
 }
 
 // describeBatch is how many topics or groups are described at a time: by a few requests for all of them, and within a deadline of
@@ -197,6 +207,9 @@ func brokerError(what string, err error, message string) error {
 	if err == nil {
 		return nil
 	}
+	if refusal, is := errors.AsType[*query.Refusal](err); is {
+		err, message = refusal.Err, refusal.Message
+	}
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID):
 		return fmt.Errorf("%s: no such topic (`ottla topic list` shows what there is)", what)
@@ -208,15 +221,32 @@ func brokerError(what string, err error, message string) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
+// topicError is brokerError for a topic.
+func topicError(name string, err error) error { return brokerError("topic "+typed(name), err, "") }
+
+// namedError rewords an error of package query that names a topic.
+func namedError(err error) error {
+	if failed, is := errors.AsType[*query.TopicError](err); is {
+		return topicError(failed.Topic, failed.Err)
+	}
+	return err
+}
+
+// isNoResponse reports whether err is the failure of a connection, which explain has advice for.
+func isNoResponse(err error) bool {
+	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*kgo.ErrFirstReadEOF)) || hopeless(err) || err != nil && advice(err) != "" ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, os.ErrDeadlineExceeded)
+}
+
 // completeTopics offers the names of topics to the shell.
 func (f *clientFlags) completeTopics(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
 	var names []string
-	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		topics, err := admin.ListTopics(ctx)
-		for _, name := range topics.Names() {
-			if strings.HasPrefix(name, prefix) && !slices.Contains(args, name) {
-				names = append(names, name)
+	err := f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+		topics, err := c.Topics(ctx)
+		for _, t := range topics {
+			if !t.Internal && strings.HasPrefix(t.Name, prefix) && !slices.Contains(args, t.Name) {
+				names = append(names, t.Name)
 			}
 		}
 		return err

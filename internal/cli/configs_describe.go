@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) error {
@@ -138,9 +140,9 @@ func (c groupClient) resources(ctx context.Context, kind kmsg.ConfigResourceType
 	case e.named, e.all:
 		return []resource{{kind, e.name}}, nil
 	case kind == kmsg.ConfigResourceTypeTopic:
-		topics, err := c.ListTopicsWithInternal(ctx)
-		for _, name := range topics.Names() {
-			out = append(out, resource{kind, name})
+		topics, err := c.query().Topics(ctx)
+		for _, t := range topics {
+			out = append(out, resource{kind, t.Name})
 		}
 		return out, err
 	case kind == kmsg.ConfigResourceTypeBroker:
@@ -174,12 +176,12 @@ func (f *scriptFlags) describeResources(ctx context.Context, cmd *cobra.Command,
 		}
 		for i := range found {
 			s := &found[i]
-			if !s.own && !f.all && r.kind != kmsg.ConfigResourceTypeBrokerLogger {
+			if !s.Own && !f.all && r.kind != kmsg.ConfigResourceTypeBrokerLogger {
 				continue
 			}
-			d.Configs = append(d.Configs, configDescription{s.Name, s.value(), s.Source.String(), !s.own})
+			d.Configs = append(d.Configs, configDescription{s.Name, configValue(s), s.Source.String(), !s.Own})
 			if f.output == outputText {
-				printLine(cmd.OutOrStdout(), "  %s=%s sensitive=%t synonyms={%s}", s.Name, s.value(), s.IsSensitive, synonyms(s))
+				printLine(cmd.OutOrStdout(), "  %s=%s sensitive=%t synonyms={%s}", s.Name, configValue(s), s.IsSensitive, synonyms(s))
 			}
 		}
 		out = append(out, d)
@@ -187,7 +189,7 @@ func (f *scriptFlags) describeResources(ctx context.Context, cmd *cobra.Command,
 	return f.finish(cmd, out, nil)
 }
 
-func synonyms(s *setting) string {
+func synonyms(s *query.Config) string {
 	var out []string
 	for _, x := range s.ConfigSynonyms {
 		value := "null"

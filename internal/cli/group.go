@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -12,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 func newGroup(env *Env) *cobra.Command {
@@ -23,7 +23,7 @@ func newGroup(env *Env) *cobra.Command {
 	return group
 }
 
-// groupClient is what group commands ask the broker with: what kadm does not tell they ask in the protocol's own words.
+// groupClient is the client of the commands whose requests package query does not have: ACLs, users, quotas, transactions.
 type groupClient struct {
 	*kadm.Client
 	raw *kgo.Client
@@ -51,7 +51,7 @@ func (f *clientFlags) groups(ctx context.Context, fn func(context.Context, group
 }
 
 // groupError puts a refusal that has to do with a group into words.
-func groupError(name string, err error, message string) error {
+func groupError(name string, err error) error {
 	name = typed(name)
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
@@ -59,14 +59,29 @@ func groupError(name string, err error, message string) error {
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return fmt.Errorf("group %s: it has members; stop them first", name)
 	}
-	return brokerError("group "+name, err, message)
+	return brokerError("group "+name, err, "")
 }
 
-type groupSummary struct {
-	Name         string `json:"name"`
-	Type         string `json:"type"`          // classic, consumer, share, streams; empty: the broker is too old to say
-	ProtocolType string `json:"protocol_type"` // consumer, connect, sr; empty: only committed offsets
-	State        string `json:"state"`
+// describeError returns why a group could not be described, or nil.
+func describeError(d *query.GroupDetail) error {
+	if errors.Is(d.Err, query.ErrGroupType) {
+		return fmt.Errorf("group %s: it is a %s group (%s); %w", typed(d.Name), d.Type, d.State, d.Err)
+	}
+	return groupError(d.Name, d.Err)
+}
+
+// groupNames returns the names of the groups that wanted accepts.
+func (f *clientFlags) groupNames(ctx context.Context, wanted func(query.Group) bool) (names []string, err error) {
+	err = f.query(ctx, func(ctx context.Context, c *query.Client) error {
+		groups, err := c.Groups(ctx)
+		for _, g := range groups {
+			if wanted(g) {
+				names = append(names, g.Name)
+			}
+		}
+		return err
+	})
+	return names, err
 }
 
 func newGroupList(f *clientFlags) *cobra.Command {
@@ -82,10 +97,13 @@ func newGroupList(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-				groups, err := c.list(ctx, states, types)
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+				groups, err := c.FindGroups(ctx, states, types)
 				if err != nil {
 					return err
+				}
+				if f.env.script.name == scriptGroups {
+					groups = slices.DeleteFunc(groups, func(g query.Group) bool { return !g.OfConsumers() })
 				}
 				if f.output == outputJSON {
 					return printJSON(cmd.OutOrStdout(), groups)
@@ -128,107 +146,23 @@ func choices(flag string, given, allowed []string) (out []string, err error) {
 	return out, nil
 }
 
-// list finds groups by their states and types; nil is all. Old brokers know no filters, and answer without what is asked for.
-func (c groupClient) list(ctx context.Context, states, types []string) ([]groupSummary, error) {
-	groups, err := c.ask(ctx, states, types)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.complete(ctx, groups, len(states) > 0, len(types) > 0); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(groups, func(g groupSummary) bool {
-		return len(states) > 0 && !slices.Contains(states, g.State) || len(types) > 0 && !slices.Contains(types, g.Type)
-	}), nil
-}
-
-// ask asks every broker for the groups it coordinates.
-func (c groupClient) ask(ctx context.Context, states, types []string) ([]groupSummary, error) {
-	req := kmsg.NewPtrListGroupsRequest()
-	req.StatesFilter, req.TypesFilter = states, types
-	out := []groupSummary{}
-	for _, shard := range c.raw.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, shard.Err
-		}
-		resp := shard.Resp.(*kmsg.ListGroupsResponse)
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, fmt.Errorf("listing the groups of broker %d: %w", shard.Meta.NodeID, err)
-		}
-		for _, g := range resp.Groups {
-			out = append(out, groupSummary{g.Group, strings.ToLower(g.GroupType), g.ProtocolType, g.GroupState})
-		}
-	}
-	slices.SortFunc(out, func(a, b groupSummary) int { return strings.Compare(a.Name, b.Name) })
-	return out, nil
-}
-
-// complete asks for the state or the type of those groups that were listed without.
-func (c groupClient) complete(ctx context.Context, groups []groupSummary, state, typ bool) error {
-	lacking := map[string]*groupSummary{}
-	for i := range groups {
-		if g := &groups[i]; state && g.State == "" || typ && g.Type == "" {
-			lacking[g.Name] = g
-		}
-	}
-	for batch := range slices.Chunk(slices.Sorted(maps.Keys(lacking)), describeBatch) {
-		found, _, err := c.describeMembers(ctx, batch) // what is wrong with single ones: they have gone meanwhile
-		if err != nil {
-			return err
-		}
-		for i := range found {
-			*lacking[found[i].Name] = found[i].groupSummary
-		}
-	}
-	return nil
-}
-
-// notConsumers are the groups that have nothing to do with consumers and their offsets, by name.
-func (c groupClient) notConsumers(ctx context.Context) map[string]groupSummary {
-	out := map[string]groupSummary{}
-	groups, _ := c.ask(ctx, nil, []string{"share", "streams"}) // without an answer there are none
-	for _, g := range groups {
-		if g.Type == "share" || g.Type == "streams" {
-			out[g.Name] = g
-		}
-	}
-	return out
-}
-
-// absent says that consumers have no such group. Of others it may be one.
-func absent(name string, others map[string]groupSummary) error {
-	if g, found := others[name]; found {
-		return fmt.Errorf("group %s: it is a %s group (%s); only groups of consumers can be described and reset here", typed(name), g.Type, g.State)
-	}
-	return groupError(name, kerr.GroupIDNotFound, "")
-}
-
 func newGroupDelete(f *clientFlags) *cobra.Command {
 	ifExists := false
 	cmd := &cobra.Command{
 		Use: "delete GROUP...", Aliases: []string{"rm"}, Short: "Delete groups that have no members, with their committed offsets",
 		Args: wantArgs(1, -1, "at least one group"), ValidArgsFunction: f.completeGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-				responses, err := c.DeleteGroups(ctx, names...)
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+				results, err := c.DeleteGroups(ctx, names...)
 				if err != nil {
 					return err
 				}
-				var errs []error
-				out := []outcome{}
-				for _, name := range slices.Sorted(maps.Keys(responses)) {
-					r := responses[name]
-					if r.Err != nil && !(ifExists && errors.Is(r.Err, kerr.GroupIDNotFound)) {
-						errs = append(errs, groupError(name, r.Err, r.ErrMessage))
-						out = append(out, outcome{name, errs[len(errs)-1].Error()})
-						continue
+				return f.printOutcomes(cmd, results, func(name string, err error) error {
+					if ifExists && errors.Is(err, kerr.GroupIDNotFound) {
+						return nil
 					}
-					out = append(out, outcome{Name: name})
-					if f.output == outputText {
-						printLine(cmd.OutOrStdout(), "%s", typed(name))
-					}
-				}
-				return f.finish(cmd, out, errs)
+					return groupError(name, err)
+				})
 			})
 		},
 	}
@@ -239,26 +173,11 @@ func newGroupDelete(f *clientFlags) *cobra.Command {
 // completeGroups offers the names of groups to the shell.
 func (f *clientFlags) completeGroups(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
-	var names []string
-	err := f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-		groups, err := c.list(ctx, nil, nil)
-		for _, g := range groups {
-			if strings.HasPrefix(g.Name, prefix) && !slices.Contains(args, g.Name) {
-				names = append(names, g.Name)
-			}
-		}
-		return err
+	names, err := f.groupNames(cmd.Context(), func(g query.Group) bool {
+		return strings.HasPrefix(g.Name, prefix) && !slices.Contains(args, g.Name)
 	})
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return names, cobra.ShellCompDirectiveNoFileComp
-}
-
-// completeOneGroup is completeGroups for commands that take a single group.
-func (f *clientFlags) completeOneGroup(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return f.completeGroups(cmd, args, prefix)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,86 +11,107 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/query"
 )
 
 // resetFlags say what to reset and to where: exactly one target.
 type resetFlags struct {
-	topics            []string
-	allTopics         bool
-	execute, dryRun   bool
-	earliest, latest  bool
-	offset, shift     int64
-	datetime          string
-	duration          string
-	target            string // the flag that was given
-	at                time.Time
-	partitionsByTopic map[string][]int32 // nil list: all partitions
+	topics                   []string
+	allTopics, allGroups     bool
+	execute, dryRun, export  bool
+	datetime, duration, file string
+	reset                    query.Reset
+	fromFile                 offsetsByGroup
+	partitionsByTopic        map[string][]int32 // nil list: all partitions
 }
 
-var resetTargets = []string{"to-earliest", "to-latest", "to-offset", "shift-by", "to-datetime", "by-duration"}
+var resetTargets = []struct {
+	flag string
+	to   query.Target
+}{
+	{"to-earliest", query.ToEarliest}, {"to-latest", query.ToLatest}, {"to-offset", query.ToOffset}, {"shift-by", query.ShiftBy},
+	{"to-datetime", query.ToTime}, {"by-duration", query.ToTime}, {"to-current", query.ToCurrent}, {"from-file", query.ToOffsets},
+}
 
 func newGroupReset(f *clientFlags) *cobra.Command {
 	r := &resetFlags{}
 	cmd := &cobra.Command{
-		Use: "reset-offsets GROUP", Short: "Move the committed offsets of a group that has no members", Args: wantArgs(1, 1, "one group"),
+		Use: "reset-offsets GROUP...", Short: "Move the committed offsets of a group that has no members",
 		Long: `Move the committed offsets of a group that has no members.
 
-Without --execute it only shows the new offsets. If a partition has no record at an offset, the nearest offset that it has is used.`,
+Without --execute it only shows the new offsets. If a partition has no record at an offset, the nearest offset that it has is used.
+
+--export and --from-file use the CSV lines of kafka-consumer-groups.sh: TOPIC,PARTITION,OFFSET for one group, and
+GROUP,TOPIC,PARTITION,OFFSET for several.`,
 		Example: `  ottla group reset-offsets billing --topic orders --to-earliest
   ottla group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute
   ottla group reset-offsets billing --all-topics --to-datetime 2026-01-31T12:00:00Z --execute
-  ottla group reset-offsets billing --all-topics --by-duration 24h --execute`,
-		ValidArgsFunction: f.completeOneGroup,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := r.check(cmd.Flags()); err != nil {
+  ottla group reset-offsets billing --all-topics --by-duration 24h --execute
+  ottla group reset-offsets billing --all-topics --to-current --export > offsets.csv
+  ottla group reset-offsets billing --from-file offsets.csv --execute`,
+		ValidArgsFunction: f.completeGroups,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if !r.allGroups && len(names) == 0 {
+				return wantArgs(1, -1, "at least one group")(cmd, names)
+			}
+			if err := r.check(cmd.Flags(), names, f.output); err != nil {
 				return usageError{err}
 			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error { return f.resetOffsets(ctx, cmd, c, args[0], r) })
+			return f.resetGroups(cmd, names, r)
 		},
 	}
 	p := cmd.Flags()
 	p.StringArrayVar(&r.topics, "topic", nil, "topic to reset, NAME or NAME:PARTITION,...; repeatable")
 	p.BoolVar(&r.allTopics, "all-topics", false, "reset all partitions that have a committed offset")
+	p.BoolVar(&r.allGroups, "all-groups", false, "reset all groups of consumers")
 	p.BoolVar(&r.execute, "execute", false, "commit the new offsets")
 	p.BoolVar(&r.dryRun, "dry-run", false, "only show the new offsets (the default)")
-	p.BoolVar(&r.earliest, "to-earliest", false, "to the first offset there is")
-	p.BoolVar(&r.latest, "to-latest", false, "to the end: only what is written from now on")
-	p.Int64Var(&r.offset, "to-offset", 0, "to this offset")
-	p.Int64Var(&r.shift, "shift-by", 0, "by this many records, back if negative")
+	p.BoolVar(&r.export, "export", false, "print the new offsets as CSV, for --from-file")
+	p.Bool("to-earliest", false, "to the first offset there is")
+	p.Bool("to-latest", false, "to the end: only what is written from now on")
+	p.Bool("to-current", false, "to the committed offset, or to the end if there is none")
+	p.Int64Var(&r.reset.Number, "to-offset", 0, "to this offset")
+	p.Int64Var(&r.reset.Number, "shift-by", 0, "by this many records, back if negative")
 	p.StringVar(&r.datetime, "to-datetime", "", "to the first record at or after a date or time: 2026-01-31, 2026-01-31T12:00:00Z; UTC without a zone")
 	p.StringVar(&r.duration, "by-duration", "", "to the first record of the last 90m, 36h, 7d, or as Kafka writes it: P1DT12H")
+	p.StringVar(&r.file, "from-file", "", "to the offsets in a CSV file, which also selects the partitions; - is standard input")
 	return cmd
 }
 
-func (r *resetFlags) check(p *pflag.FlagSet) error {
-	var targets []string
-	for _, name := range resetTargets {
-		if p.Changed(name) {
-			targets = append(targets, name)
+func (r *resetFlags) check(p *pflag.FlagSet, groups []string, output string) (err error) {
+	var all, given []string
+	for _, t := range resetTargets {
+		all = append(all, t.flag)
+		if flag := p.Lookup(t.flag); flag.Changed && (flag.Value.Type() != "bool" || flag.Value.String() == "true") {
+			given, r.reset.To = append(given, t.flag), t.to
 		}
 	}
 	switch {
-	case len(targets) != 1:
-		return errors.New("say where to, with one of --" + strings.Join(resetTargets, ", --"))
-	case r.allTopics == (len(r.topics) > 0):
+	case len(given) != 1:
+		return errors.New("say where to, with one of --" + strings.Join(all, ", --"))
+	case r.allTopics == (len(r.topics) > 0) && r.reset.To != query.ToOffsets:
 		return errors.New("say what to reset: --topic NAME[:PARTITION,...] or --all-topics")
 	case r.execute && r.dryRun:
 		return errors.New("--execute and --dry-run exclude each other")
+	case r.allGroups && len(groups) > 0:
+		return errors.New("--all-groups and names of groups exclude each other")
+	case r.export && output == outputJSON:
+		return errors.New("--export and --output json exclude each other")
 	}
-	r.target = targets[0]
-	var err error
-	switch r.target {
+	switch given[0] {
 	case "to-datetime":
-		r.at, err = parseDatetime(r.datetime)
+		r.reset.Time, err = parseDatetime(r.datetime)
 	case "by-duration":
 		var ago time.Duration
 		ago, err = parseDuration(r.duration)
-		r.at = time.Now().Add(-ago)
+		r.reset.Time = time.Now().Add(-ago)
+	case "from-file":
+		r.fromFile, err = readOffsets(r.file, groups)
 	}
 	if err != nil {
-		return fmt.Errorf("--%s: %w", r.target, err)
+		return fmt.Errorf("--%s: %w", given[0], err)
 	}
 	return r.parseTopics()
 }
@@ -123,6 +143,8 @@ type resetDocument struct {
 	Group    string        `json:"group"`
 	Executed bool          `json:"executed"`
 	Offsets  []resetOffset `json:"offsets"`
+	Again    int64         `json:"read_again"`
+	Skipped  int64         `json:"skipped"`
 }
 
 type resetOffset struct {
@@ -133,189 +155,122 @@ type resetOffset struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// resetOffsets checks, plans, shows, and commits if told to.
-func (f *clientFlags) resetOffsets(ctx context.Context, cmd *cobra.Command, c groupClient, name string, r *resetFlags) error {
-	isNew, err := c.checkInactive(ctx, name)
-	if err != nil {
-		return err
-	}
-	committed, err := c.FetchOffsets(ctx, name)
-	if err != nil {
-		return groupError(name, err, "")
-	}
-	plan, err := c.planReset(ctx, r, committed)
-	if err != nil {
-		return err
-	}
-	doc := resetDocument{Group: name, Executed: r.execute, Offsets: plan}
-	var errs []error
-	if r.execute {
-		errs, err = c.commitReset(ctx, name, plan)
-		if err != nil {
-			return groupError(name, err, "")
+// resetGroups resets each group within a deadline of its own. As in Kafka's script, a group that cannot be reset does
+// not stop the others.
+func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFlags) (err error) {
+	several := len(names) != 1
+	if r.allGroups {
+		if names, err = f.groupNames(cmd.Context(), query.Group.OfConsumers); err != nil {
+			return err
 		}
 	}
-	if f.output == outputText {
+	if r.fromFile != nil && len(r.topics) > 0 {
+		f.warn("--topic is ignored: --from-file resets every partition in the file")
+	}
+	docs, errs := []*resetDocument{}, []error(nil)
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) { // a group that is named twice is shifted once
+		err := f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+			doc, err := f.resetGroup(ctx, c, name, r)
+			if doc != nil {
+				docs = append(docs, doc)
+			}
+			return err
+		})
+		if err != nil && several && !strings.HasPrefix(err.Error(), "group ") {
+			err = fmt.Errorf("group %s: %w", typed(name), err)
+		}
+		if errs = append(errs, err); isNoResponse(err) {
+			break
+		}
+	}
+	errs = append(errs, f.printResets(cmd, docs, r, several))
+	switch {
+	case several:
+		return f.finish(cmd, docs, errs)
+	case len(docs) == 1:
+		return f.finish(cmd, docs[0], errs)
+	}
+	return errors.Join(errs...)
+}
+
+// resetGroup plans the reset of one group, and commits it with --execute. If the broker rejects single partitions, it
+// returns both a document and an error.
+func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name string, r *resetFlags) (*resetDocument, error) {
+	details, err := c.DescribeGroups(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	g, reset := details[0], r.reset
+	reset.Topics, reset.Offsets = r.partitionsByTopic, r.fromFile[name]
+	isNew := errors.Is(g.Err, kerr.GroupIDNotFound) // the commit creates it
+	switch {
+	case g.Err != nil && !isNew:
+		return nil, describeError(g)
+	case !isNew && g.State != "Empty":
+		return nil, fmt.Errorf("group %s: it is %s; offsets can only be reset while a group has no members", typed(name), g.State)
+	case reset.To == query.ToOffsets && reset.Offsets == nil:
+		return nil, fmt.Errorf("group %s: %s has no offsets for it", typed(name), r.file)
+	}
+	moves, err := c.PlanReset(ctx, g.Positions, reset)
+	if errors.Is(err, query.ErrNoOffsets) {
+		return nil, fmt.Errorf("%w: name topics with --topic", err)
+	} else if err != nil {
+		return nil, namedError(err)
+	}
+	if r.execute {
+		if err := c.Commit(ctx, name, moves); err != nil {
+			return nil, groupError(name, err)
+		}
+	}
+	doc, errs := &resetDocument{Group: name, Executed: r.execute}, []error(nil)
+	for _, m := range moves {
+		o := resetOffset{Topic: m.Topic, Partition: m.Partition, From: ifKnown(m.Committed), To: m.To}
+		if m.Err != nil {
+			o.Error = m.Err.Error()
+			errs = append(errs, fmt.Errorf("group %s: topic %s partition %d: %w", typed(name), m.Topic, m.Partition, m.Err))
+		}
+		doc.Offsets = append(doc.Offsets, o)
+	}
+	doc.Again, doc.Skipped = query.Totals(moves)
+	switch unread := query.Unread(g.Positions); {
+	case isNew && !r.execute:
+		printLine(f.env.Stderr, "group %s does not exist: --execute makes it (`ottla group list` shows what there is)", typed(name))
+	case isNew && len(errs) < len(moves):
+		printLine(f.env.Stderr, "group %s did not exist: it is new, with these offsets", typed(name))
+	case unread > 0 && r.allTopics && r.fromFile == nil:
+		f.warn(fmt.Sprintf("group %s: --all-topics omits %s with records but no committed offset; --topic includes them", typed(name), quantity(unread, "partition")))
+	}
+	return doc, errors.Join(errs...)
+}
+
+func (f *clientFlags) printResets(cmd *cobra.Command, docs []*resetDocument, r *resetFlags, several bool) error {
+	if f.output != outputText || len(docs) == 0 {
+		return nil
+	}
+	w := cmd.OutOrStdout()
+	for _, d := range docs {
+		if r.export {
+			if err := d.export(w, several); err != nil {
+				return err
+			}
+			continue
+		}
+		if several {
+			printLine(w, "group %s", typed(d.Group))
+		}
 		var rows [][]string
-		for _, o := range plan {
+		for _, o := range d.Offsets {
 			rows = append(rows, []string{o.Topic, strconv.Itoa(int(o.Partition)), known(o.From), strconv.FormatInt(o.To, 10), o.Error})
 		}
-		if err := table(cmd.OutOrStdout(), []string{"TOPIC", "PARTITION", "FROM", "TO", ""}, rows); err != nil {
+		if err := table(w, []string{"TOPIC", "PARTITION", "FROM", "TO", ""}, rows); err != nil {
 			return err
 		}
 		if !r.execute {
-			fmt.Fprintln(cmd.OutOrStdout(), "nothing was changed; --execute commits these offsets")
+			printLine(cmd.ErrOrStderr(), "group %s would read %s again and skip %d", typed(d.Group), quantity(d.Again, "record"), d.Skipped)
 		}
 	}
-	switch {
-	case isNew && r.execute:
-		printLine(cmd.ErrOrStderr(), "group %s did not exist: it is new, with these offsets", typed(name))
-	case isNew:
-		printLine(cmd.ErrOrStderr(), "group %s does not exist: --execute makes it (`ottla group list` shows what there is)", typed(name))
+	if !r.execute && !r.export {
+		fmt.Fprintln(w, "nothing was changed; --execute commits these offsets")
 	}
-	return f.finish(cmd, doc, errs)
-}
-
-// checkInactive refuses a group that consumes: its members would commit over it. A group that does not exist is made by the commit.
-func (c groupClient) checkInactive(ctx context.Context, name string) (isNew bool, err error) {
-	described, err := c.describeState(ctx, name)
-	if err != nil {
-		return false, err
-	}
-	if described != "Empty" && described != "Dead" {
-		return false, fmt.Errorf("group %s: it is %s; offsets can only be reset while a group has no members", typed(name), described)
-	}
-	if described != "Dead" {
-		return false, nil
-	}
-	if others := c.notConsumers(ctx); others[name].Name != "" {
-		return false, absent(name, others)
-	}
-	return true, nil
-}
-
-func (c groupClient) describeState(ctx context.Context, name string) (string, error) {
-	consumers, _ := c.DescribeConsumerGroups(ctx, name) // see describe
-	if g := consumers[name]; g.Group == name && g.Err == nil {
-		return g.State, nil
-	}
-	described, err := c.DescribeGroups(ctx, name)
-	if err != nil {
-		return "", groupError(name, err, "")
-	}
-	g := described[name]
-	if g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) {
-		return "", groupError(name, g.Err, g.ErrMessage)
-	}
-	return g.State, nil
-}
-
-// planReset finds the new offset of every partition that is to be reset, in order.
-func (c groupClient) planReset(ctx context.Context, r *resetFlags, committed kadm.OffsetResponses) ([]resetOffset, error) {
-	if r.allTopics {
-		committed.Each(func(o kadm.OffsetResponse) {
-			if o.At >= 0 {
-				r.partitionsByTopic[o.Topic] = append(r.partitionsByTopic[o.Topic], o.Partition)
-			}
-		})
-		if len(r.partitionsByTopic) == 0 {
-			return nil, errors.New("the group has no committed offsets: name topics with --topic")
-		}
-	}
-	topics := slices.Sorted(maps.Keys(r.partitionsByTopic))
-	details, err := c.ListTopicsWithInternal(ctx, topics...)
-	if err != nil {
-		return nil, err
-	}
-	starts, ends, times, err := c.bounds(ctx, r, topics)
-	if err != nil {
-		return nil, err
-	}
-	var plan []resetOffset
-	for _, topic := range topics {
-		if d := details[topic]; d.Err != nil {
-			return nil, brokerError("topic "+typed(topic), d.Err, "")
-		}
-		partitions := r.partitionsByTopic[topic]
-		if partitions == nil {
-			partitions = slices.Sorted(maps.Keys(details[topic].Partitions))
-		}
-		slices.Sort(partitions)
-		for _, n := range partitions {
-			one := resetOffset{Topic: topic, Partition: n}
-			if o, ok := committed.Lookup(topic, n); ok && o.At >= 0 {
-				one.From = &o.At
-			}
-			if one.To, err = r.newOffset(&one, starts, ends, times); err != nil {
-				return nil, err
-			}
-			plan = append(plan, one)
-		}
-	}
-	return plan, nil
-}
-
-func (c groupClient) bounds(ctx context.Context, r *resetFlags, topics []string) (starts, ends, times kadm.ListedOffsets, err error) {
-	if starts, err = c.ListStartOffsets(ctx, topics...); err != nil {
-		return
-	}
-	if ends, err = c.ListEndOffsets(ctx, topics...); err != nil {
-		return
-	}
-	if !r.at.IsZero() {
-		times, err = c.ListOffsetsAfterMilli(ctx, r.at.UnixMilli(), topics...)
-	}
-	return
-}
-
-func (r *resetFlags) newOffset(o *resetOffset, starts, ends, times kadm.ListedOffsets) (int64, error) {
-	start, ok := starts.Lookup(o.Topic, o.Partition)
-	end, ok2 := ends.Lookup(o.Topic, o.Partition)
-	what := fmt.Sprintf("topic %s partition %d", o.Topic, o.Partition)
-	if !ok || !ok2 {
-		return 0, fmt.Errorf("%s: no such partition", what)
-	}
-	if err := errors.Join(start.Err, end.Err); err != nil {
-		return 0, fmt.Errorf("%s: %w", what, err)
-	}
-	to := end.Offset
-	switch r.target {
-	case "to-earliest":
-		to = start.Offset
-	case "to-offset":
-		to = r.offset
-	case "shift-by":
-		if o.From == nil {
-			return 0, fmt.Errorf("%s: nothing is committed, so there is nothing to shift", what)
-		}
-		to = *o.From + r.shift
-	case "to-datetime", "by-duration":
-		at, ok := times.Lookup(o.Topic, o.Partition)
-		if !ok || at.Err != nil {
-			return 0, fmt.Errorf("%s: finding the offset at %s: %w", what, r.at.Format(time.RFC3339), at.Err)
-		}
-		if at.Offset >= 0 {
-			to = at.Offset
-		}
-	}
-	return min(max(to, start.Offset), end.Offset), nil
-}
-
-func (c groupClient) commitReset(ctx context.Context, name string, plan []resetOffset) (errs []error, err error) {
-	offsets := kadm.Offsets{}
-	for _, o := range plan {
-		offsets.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.To, LeaderEpoch: -1})
-	}
-	responses, err := c.CommitOffsets(ctx, name, offsets)
-	if err != nil {
-		return nil, err
-	}
-	for i := range plan {
-		o := &plan[i]
-		if r, ok := responses.Lookup(o.Topic, o.Partition); ok && r.Err != nil {
-			o.Error = r.Err.Error()
-			errs = append(errs, fmt.Errorf("group %s: topic %s partition %d: %w", typed(name), o.Topic, o.Partition, r.Err))
-		}
-	}
-	return errs, nil
+	return nil
 }

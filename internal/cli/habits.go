@@ -33,7 +33,7 @@ var habits = []habit{
 	{"--files", anyValue, "FILE"},
 	{"--entity-name --user", anyValue, "USER"},
 	// topic and serve
-	{"--config --topic-config --override -c", `[a-z]+(?:\.[a-z]+)+ *=.*`, "--set VALUE"},
+	{"--config --topic-config --override -c", `(?:[a-z]+(?:\.[a-z0-9]+)+|preallocate) *=.*`, "--set VALUE"},
 	{"--add-config", `[a-z]+(?:\.[a-z]+)+ *=[^,]*`, "--set VALUE"},
 	{"--delete-config", anyValue, "--unset VALUE"},
 	{"-r", anyValue, "--replication-factor VALUE"},
@@ -56,6 +56,7 @@ var habits = []habit{
 	// txn
 	{"--transactional-id --transactionalId", anyValue, "ID"},
 	{"--transactional-id-pattern", anyValue, "--pattern VALUE"},
+	{"--duration-filter", `0+`, "--longer-than 1ms"}, // 0 would turn the filter off
 	{"--duration-filter", `\d+`, "--longer-than VALUEms"},
 	{"--duration-filter", `-\d+`, "--longer-than 0"},
 	{"--max-transaction-timeout", `\d+`, "--longer-than VALUEm"},

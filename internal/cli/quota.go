@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 func newQuota(env *Env) *cobra.Command {
@@ -139,7 +141,7 @@ func (c groupClient) quotas(ctx context.Context, exactly bool, entity kadm.Clien
 		}
 		more = append(more, match)
 	}
-	err = again(ctx, func() error {
+	err = query.Retry(ctx, func() error {
 		out, err = c.DescribeClientQuotas(ctx, exactly, more)
 		return err
 	})
@@ -165,7 +167,7 @@ func (c groupClient) alterQuotas(ctx context.Context, entity kadm.ClientQuotaEnt
 		ask = c.ValidateAlterClientQuotas
 	}
 	message := ""
-	err := again(ctx, func() error {
+	err := query.Retry(ctx, func() error {
 		altered, err := ask(ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: ops}})
 		for _, a := range altered {
 			err, message = a.Err, a.ErrMessage

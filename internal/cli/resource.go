@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 // resource is what has a configuration: a topic, a broker, the loggers of a broker, a group.
@@ -33,53 +35,28 @@ func (r resource) String() string {
 	return strings.ToLower(strings.TrimSuffix(strings.ReplaceAll(r.kind.String(), "_", " "), " CONFIG")) + " " + typed(r.name)
 }
 
-// source is where a value comes from that was set for this resource, not for a larger whole.
-func (r resource) source() kmsg.ConfigSource {
-	switch {
-	case r.kind == kmsg.ConfigResourceTypeBroker && r.name == "":
-		return kmsg.ConfigSourceDynamicDefaultBrokerConfig
-	case r.kind == kmsg.ConfigResourceTypeBroker:
-		return kmsg.ConfigSourceDynamicBrokerConfig
-	case r.kind == kmsg.ConfigResourceTypeBrokerLogger:
-		return kmsg.ConfigSourceDynamicBrokerLoggerConfig
-	case r.kind == kmsg.ConfigResourceTypeClientMetrics:
-		return kmsg.ConfigSourceClientMetricsConfig
-	case r.kind == kmsg.ConfigResourceTypeGroupConfig:
-		return kmsg.ConfigSourceGroupConfig
+// configValue returns a value as Kafka's scripts print it: null if it is unset or secret.
+func configValue(c *query.Config) string {
+	if c.Value == nil {
+		return "null"
 	}
-	return kmsg.ConfigSourceDynamicTopicConfig
-}
-
-// setting is a value that a resource has.
-type setting struct {
-	kmsg.DescribeConfigsResponseResourceConfig
-	own     bool // it was set for this resource
-	untyped bool // the broker, before 2.6, does not say which type it has; others do for all keys that they know
-}
-
-func (s *setting) value() string {
-	if s.Value == nil {
-		return "null" // as Kafka's scripts: not set, or secret
-	}
-	return *s.Value
+	return *c.Value
 }
 
 // failed puts a refusal into words.
-func (r resource) failed(err error, message *string) error {
-	text := ""
-	if message != nil {
-		text = *message
-	}
+func (r resource) failed(err error) error {
 	loggers := r.kind == kmsg.ConfigResourceTypeBrokerLogger
 	switch {
-	case loggers && (isTooOld(err) || errors.Is(err, kerr.InvalidRequest) && strings.Contains(strings.ToLower(text), "resource type")):
+	case err == nil:
+		return nil
+	case loggers && (isTooOld(err) || errors.Is(err, kerr.InvalidRequest) && strings.Contains(strings.ToLower(err.Error()), "resource type")):
 		return fmt.Errorf("%s: this cluster cannot change them while it runs: Apache Kafka can from 2.4 on", r)
 	case strings.HasSuffix(err.Error(), "unknown broker"): // kgo has no type for it
 		return fmt.Errorf("%s: the cluster has no such broker, or it is down", r)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%s: this user may not: it needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change something", r)
 	}
-	return brokerError(r.String(), err, text)
+	return brokerError(r.String(), err, "")
 }
 
 // checkBroker refuses what cannot be the id of a broker.
@@ -94,35 +71,12 @@ func (r resource) checkBroker() error {
 }
 
 // settings asks for the whole configuration of a resource, in the order of the keys.
-func (c groupClient) settings(ctx context.Context, r resource) (out []setting, err error) {
+func (c groupClient) settings(ctx context.Context, r resource) ([]query.Config, error) {
 	if err := r.checkBroker(); err != nil {
 		return nil, err
 	}
-	req, one := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewDescribeConfigsRequestResource()
-	one.ResourceType, one.ResourceName = r.kind, r.name
-	req.IncludeSynonyms, req.Resources = true, append(req.Resources, one)
-	err = again(ctx, func() error {
-		resp, err := req.RequestWith(ctx, c.raw)
-		if err != nil {
-			return r.failed(err, nil)
-		}
-		out = nil
-		for _, answer := range resp.Resources {
-			if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
-				return r.failed(err, answer.ErrorMessage)
-			}
-			for _, config := range answer.Configs {
-				own := config.Source == r.source()
-				if resp.Version == 0 { // before 1.1 the source is not told, and only topics have values of their own
-					own = r.kind == kmsg.ConfigResourceTypeTopic && !config.IsDefault
-				}
-				out = append(out, setting{config, own, resp.Version < 3})
-			}
-		}
-		return nil
-	})
-	slices.SortFunc(out, func(a, b setting) int { return strings.Compare(a.Name, b.Name) })
-	return out, err
+	configs, err := c.query().Configs(ctx, query.Resource{Kind: r.kind, Name: r.name})
+	return configs, r.failed(err)
 }
 
 // alter changes some values of a resource; with validateOnly it only asks whether the cluster would. It may be done twice.
@@ -130,81 +84,14 @@ func (c groupClient) alter(ctx context.Context, r resource, changes []kadm.Alter
 	if err := r.checkBroker(); err != nil {
 		return err
 	}
-	req, one := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewIncrementalAlterConfigsRequestResource()
-	one.ResourceType, one.ResourceName = r.kind, r.name
-	for _, change := range changes {
-		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		config.Name, config.Op, config.Value = change.Name, kmsg.IncrementalAlterConfigOp(change.Op), change.Value
-		one.Configs = append(one.Configs, config)
-	}
-	req.ValidateOnly, req.Resources = validateOnly, append(req.Resources, one)
-	tooOld := false
-	err := again(ctx, func() error {
-		resp, err := req.RequestWith(ctx, c.raw)
-		if tooOld = isTooOld(err) && r.kind != kmsg.ConfigResourceTypeBrokerLogger; err != nil {
-			return r.failed(err, nil)
-		}
-		for _, answer := range resp.Resources {
-			if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
-				return r.failed(err, answer.ErrorMessage)
-			}
-		}
-		return nil
-	})
-	if tooOld {
-		return c.replace(ctx, r, changes, validateOnly)
-	}
-	return err
-}
-
-// replace is alter for Apache Kafka before 2.3, which only knows a request that replaces all values: those that stay have to be in it.
-func (c groupClient) replace(ctx context.Context, r resource, changes []kadm.AlterConfig, validateOnly bool) error {
-	there, err := c.settings(ctx, r)
-	if err != nil {
-		return err
-	}
-	req, one := kmsg.NewPtrAlterConfigsRequest(), kmsg.NewAlterConfigsRequestResource()
-	one.ResourceType, one.ResourceName = r.kind, r.name
-	add := func(name string, value *string) {
-		config := kmsg.NewAlterConfigsRequestResourceConfig()
-		config.Name, config.Value = name, value
-		one.Configs = append(one.Configs, config)
-	}
-	for i := range there {
-		s := &there[i]
-		switch {
-		case !s.own || slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return change.Name == s.Name }):
-		case s.Value == nil:
-			return fmt.Errorf("%s: %s is set and secret. Apache Kafka before 2.3 replaces all values at once, so it has to be set again in the same command", r, s.Name)
-		default:
-			add(s.Name, s.Value)
-		}
-	}
-	for _, change := range changes {
-		if change.Op == kadm.SetConfig {
-			add(change.Name, change.Value)
-		}
-	}
-	req.ValidateOnly, req.Resources = validateOnly, append(req.Resources, one)
-	return again(ctx, func() error {
-		resp, err := req.RequestWith(ctx, c.raw)
-		if err != nil {
-			return r.failed(err, nil)
-		}
-		for _, answer := range resp.Resources {
-			if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
-				return r.failed(err, answer.ErrorMessage)
-			}
-		}
-		return nil
-	})
+	return r.failed(c.query().Alter(ctx, query.Resource{Kind: r.kind, Name: r.name}, changes, validateOnly))
 }
 
 // refuseUnset finds keys to unset that have no value of the resource's own: the command would change nothing.
-func refuseUnset(r resource, there []setting, changes []kadm.AlterConfig) error {
+func refuseUnset(r resource, there []query.Config, changes []kadm.AlterConfig) error {
 	for _, change := range changes {
-		has := func(s setting) bool {
-			return s.Name == change.Name && (s.own || r.kind == kmsg.ConfigResourceTypeBrokerLogger)
+		has := func(s query.Config) bool {
+			return s.Name == change.Name && (s.Own || r.kind == kmsg.ConfigResourceTypeBrokerLogger)
 		}
 		if change.Op != kadm.DeleteConfig || slices.ContainsFunc(there, has) {
 			continue
@@ -295,7 +182,7 @@ func (f *clientFlags) warnOfUnknown(ctx context.Context, c groupClient, r resour
 	}
 	var known []string
 	for i := range there {
-		if there[i].ConfigType != kmsg.ConfigTypeUnknown || there[i].untyped {
+		if there[i].ConfigType != kmsg.ConfigTypeUnknown || there[i].Untyped {
 			known = append(known, there[i].Name)
 		}
 	}

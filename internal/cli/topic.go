@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 func newTopic(env *Env) *cobra.Command {
@@ -48,22 +51,29 @@ type topicSummary struct {
 	Internal   bool   `json:"internal"`
 }
 
+func summaryOf(t *query.Topic) topicSummary {
+	s := topicSummary{Name: t.Name, ID: topicID(t.ID), Partitions: len(t.Partitions), Internal: t.Internal}
+	if len(t.Partitions) > 0 {
+		s.Replicas = len(t.Partitions[0].Replicas)
+	}
+	return s
+}
+
 func newTopicList(f *clientFlags) *cobra.Command {
 	internal := false
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List topics", Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-				details, err := admin.ListTopicsWithInternal(ctx)
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+				all, err := c.Topics(ctx)
 				if err != nil {
 					return err
 				}
 				topics := []topicSummary{}
-				for _, d := range details.Sorted() {
-					if d.IsInternal && !internal {
-						continue
+				for _, t := range all {
+					if internal || !t.Internal {
+						topics = append(topics, summaryOf(t))
 					}
-					topics = append(topics, topicSummary{d.Topic, topicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal})
 				}
 				if f.output == outputJSON {
 					return printJSON(cmd.OutOrStdout(), topics)
@@ -99,8 +109,8 @@ func newTopicCreate(f *clientFlags) *cobra.Command {
 				}
 				values[key] = &value
 			}
-			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-				responses, err := admin.CreateTopics(ctx, partitions, replication, values, names...)
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+				responses, err := c.CreateTopics(ctx, query.NewTopics{Names: names, Partitions: partitions, Replicas: replication, Settings: values})
 				if err != nil {
 					return err
 				}
@@ -133,7 +143,7 @@ func (f *clientFlags) printCreated(cmd *cobra.Command, responses kadm.CreateTopi
 			created.ID, created.Partitions = topicID(r.ID), r.NumPartitions
 		case ifNotExists && errors.Is(r.Err, kerr.TopicAlreadyExists):
 		default:
-			err := meantKey(brokerError("topic "+typed(r.Topic), r.Err, r.ErrMessage), keys)
+			err := meantKey(topicError(name, r.Err), keys)
 			errs, created.Error = append(errs, err), err.Error()
 		}
 		if created.Error == "" && f.output == outputText {
@@ -160,31 +170,26 @@ func newTopicDelete(f *clientFlags) *cobra.Command {
 		Use: "delete TOPIC...", Aliases: []string{"rm"}, Short: "Delete topics and their data", Args: wantArgs(1, -1, "at least one topic name"),
 		ValidArgsFunction: f.completeTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
+			names, err := f.selectTopics(cmd, names, true)
+			if err != nil {
+				return err
+			}
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 				if !internal {
-					if err := refuseInternal(ctx, admin, names); err != nil {
+					if err := refuseInternal(ctx, c, names); err != nil {
 						return err
 					}
 				}
-				responses, err := admin.DeleteTopics(ctx, names...)
+				results, err := c.DeleteTopics(ctx, names...)
 				if err != nil {
 					return err
 				}
-				var errs []error
-				out := []outcome{}
-				for _, name := range slices.Sorted(maps.Keys(responses)) {
-					r := responses[name]
-					if r.Err != nil && !(ifExists && errors.Is(r.Err, kerr.UnknownTopicOrPartition)) {
-						errs = append(errs, brokerError("topic "+typed(r.Topic), r.Err, r.ErrMessage))
-						out = append(out, outcome{r.Topic, errs[len(errs)-1].Error()})
-						continue
+				return f.printOutcomes(cmd, results, func(name string, err error) error {
+					if ifExists && errors.Is(err, kerr.UnknownTopicOrPartition) {
+						return nil
 					}
-					out = append(out, outcome{Name: r.Topic})
-					if f.output == outputText {
-						printLine(cmd.OutOrStdout(), "%s", typed(r.Topic))
-					}
-				}
-				return f.finish(cmd, out, errs)
+					return topicError(name, err)
+				})
 			})
 		},
 	}
@@ -194,14 +199,14 @@ func newTopicDelete(f *clientFlags) *cobra.Command {
 }
 
 // refuseInternal says no to topics that the broker keeps for itself: one wrong name would make all groups begin anew.
-func refuseInternal(ctx context.Context, admin *kadm.Client, names []string) error {
-	topics, err := admin.ListTopicsWithInternal(ctx, names...)
+func refuseInternal(ctx context.Context, c *query.Client, names []string) error {
+	topics, err := c.Topics(ctx, names...)
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		if topics[name].IsInternal {
-			return usageError{fmt.Errorf("topic %s is the broker's own: to delete it nevertheless, and what it keeps, give --internal", name)}
+	for _, t := range topics {
+		if t.Internal {
+			return usageError{fmt.Errorf("topic %s is the broker's own: to delete it nevertheless, and what it keeps, give --internal", t.Name)}
 		}
 	}
 	return nil
@@ -210,6 +215,22 @@ func refuseInternal(ctx context.Context, admin *kadm.Client, names []string) err
 type outcome struct {
 	Name  string `json:"name"`
 	Error string `json:"error,omitempty"`
+}
+
+// printOutcomes prints the names whose change succeeded. explain rewords a result, and returns nil for a success.
+func (f *clientFlags) printOutcomes(cmd *cobra.Command, results map[string]error, explain func(name string, err error) error) error {
+	var errs []error
+	out := []outcome{}
+	for _, name := range slices.Sorted(maps.Keys(results)) {
+		one := outcome{Name: name}
+		if err := explain(name, results[name]); err != nil {
+			errs, one.Error = append(errs, err), err.Error()
+		} else if f.output == outputText {
+			printLine(cmd.OutOrStdout(), "%s", typed(name))
+		}
+		out = append(out, one)
+	}
+	return f.finish(cmd, out, errs)
 }
 
 func newTopicAlter(f *clientFlags) *cobra.Command {
@@ -229,7 +250,13 @@ func newTopicAlter(f *clientFlags) *cobra.Command {
 			if len(changes) == 0 && partitions == 0 {
 				return usageError{errors.New("nothing to change: give --partitions, --set or --unset")}
 			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+			if partitions < 0 || partitions > math.MaxInt32 {
+				return usageError{fmt.Errorf("--partitions %d: want 1 to %d", partitions, math.MaxInt32)}
+			}
+			if _, err := f.selectTopics(cmd, args, true); err != nil {
+				return err
+			}
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 				return f.alterTopic(ctx, cmd, c, args[0], partitions, changes)
 			})
 		},
@@ -265,25 +292,18 @@ func configChanges(set, unset []string) ([]kadm.AlterConfig, error) {
 }
 
 // refuseUnknownKeys finds keys to unset that a topic does not have. Brokers take such a request for done.
-func refuseUnknownKeys(ctx context.Context, admin *kadm.Client, name string, changes []kadm.AlterConfig) error {
+func refuseUnknownKeys(ctx context.Context, c *query.Client, name string, changes []kadm.AlterConfig) error {
 	unset := slices.DeleteFunc(slices.Clone(changes), func(c kadm.AlterConfig) bool { return c.Op != kadm.DeleteConfig })
 	if len(unset) == 0 {
 		return nil
 	}
-	described, err := admin.DescribeTopicConfigs(ctx, name)
+	settings, err := c.Settings(ctx, name)
 	if err != nil {
-		return err
-	}
-	configs, err := described.On(name, nil)
-	if err == nil {
-		err = configs.Err
-	}
-	if err != nil {
-		return brokerError("topic "+typed(name), err, configs.ErrMessage)
+		return topicError(name, err)
 	}
 	var known []string
-	for _, c := range configs.Configs {
-		known = append(known, c.Key)
+	for _, s := range settings {
+		known = append(known, s.Key)
 	}
 	for _, c := range unset {
 		if !slices.Contains(known, c.Name) {
@@ -301,24 +321,18 @@ func keysOf(changes []kadm.AlterConfig) (keys []string) {
 }
 
 // alterTopic changes the configuration first: it is the part that can be taken back.
-func (f *clientFlags) alterTopic(ctx context.Context, cmd *cobra.Command, c groupClient, name string, partitions int, changes []kadm.AlterConfig) error {
+func (f *clientFlags) alterTopic(ctx context.Context, cmd *cobra.Command, c *query.Client, name string, partitions int, changes []kadm.AlterConfig) error {
 	if len(changes) > 0 {
-		if err := refuseUnknownKeys(ctx, c.Client, name, changes); err != nil {
+		if err := refuseUnknownKeys(ctx, c, name, changes); err != nil {
 			return err
 		}
-		if err := c.alter(ctx, resource{kmsg.ConfigResourceTypeTopic, name}, changes, false); err != nil {
-			return meantKey(err, keysOf(changes))
+		if err := c.Alter(ctx, query.Resource{Kind: kmsg.ConfigResourceTypeTopic, Name: name}, changes, false); err != nil {
+			return meantKey(topicError(name, err), keysOf(changes))
 		}
 	}
 	if partitions > 0 {
-		responses, err := c.UpdatePartitions(ctx, partitions, name)
-		if err != nil {
-			return err
-		}
-		for _, r := range responses {
-			if r.Err != nil {
-				return brokerError("topic "+typed(name), r.Err, r.ErrMessage)
-			}
+		if err := c.GrowTopic(ctx, name, partitions); err != nil {
+			return topicError(name, err)
 		}
 	}
 	if f.output == outputText {
@@ -356,12 +370,15 @@ func newTopicDescribe(f *clientFlags) *cobra.Command {
 		Use: "describe TOPIC...", Short: "Show partitions, offsets and configuration of topics",
 		ValidArgsFunction: f.completeTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
+			names, err := f.selectTopics(cmd, names, false)
 			switch {
+			case err != nil:
+				return err
 			case underReplicated:
 				return f.describeUnderReplicated(cmd, names)
-			case len(names) == 0:
+			case len(names) == 0 && f.env.script.name != scriptTopics:
 				return wantArgs(1, -1, "at least one topic name")(cmd, names)
-			case at != "":
+			case at != "" && len(names) > 0:
 				return f.describeOffsets(cmd, names, at)
 			}
 			return f.describeTopics(cmd, names, all)
@@ -374,8 +391,8 @@ func newTopicDescribe(f *clientFlags) *cobra.Command {
 }
 
 func (f *clientFlags) describeTopics(cmd *cobra.Command, names []string, all bool) error {
-	return describeAll(f, cmd, names, f.admin, func(ctx context.Context, admin *kadm.Client, batch []string) ([]topicDescription, []error, error) {
-		return describeTopics(ctx, admin, batch, all || f.output == outputJSON)
+	return describeAll(f, cmd, names, f.query, func(ctx context.Context, c *query.Client, batch []string) ([]topicDescription, []error, error) {
+		return describeTopics(ctx, c, batch, all || f.output == outputJSON)
 	})
 }
 
@@ -421,86 +438,59 @@ func (f *clientFlags) printDescription(cmd *cobra.Command, follows bool, d inter
 	return errors.Join(d.print(w), w.Flush())
 }
 
-// topicFacts is what brokers say of some topics.
-type topicFacts struct {
-	starts, ends kadm.ListedOffsets
-	configs      map[string]kadm.ResourceConfig
-	err          error // a part of it may be missing
+// existingTopics returns the topics that exist, and an error for each of the others.
+func existingTopics(ctx context.Context, c *query.Client, names []string) (out []*query.Topic, errs []error, err error) {
+	topics, err := c.Topics(ctx, names...)
+	for _, t := range topics {
+		if t.Err != nil {
+			errs = append(errs, topicError(t.Name, t.Err))
+		} else {
+			out = append(out, t)
+		}
+	}
+	return out, errs, err
 }
 
 // describeTopics asks for all topics at once. errs says what is wrong with single ones, err that there is no answer.
-func describeTopics(ctx context.Context, admin *kadm.Client, names []string, all bool) (out []topicDescription, errs []error, err error) {
-	details, err := admin.ListTopicsWithInternal(ctx, names...)
+func describeTopics(ctx context.Context, c *query.Client, names []string, all bool) (out []topicDescription, errs []error, err error) {
+	topics, errs, err := existingTopics(ctx, c, names)
+	if err != nil || len(topics) == 0 {
+		return nil, errs, err
+	}
+	if err := c.FindOffsets(ctx, topics...); err != nil {
+		return nil, errs, err
+	}
+	configs, configErrs, err := c.TopicConfigs(ctx, names...)
 	if err != nil {
-		return nil, nil, err
+		return nil, errs, err
 	}
-	var known []string
-	for _, name := range names {
-		d, ok := details[name]
-		if ok && d.Err == nil {
-			known = append(known, name)
+	for _, t := range topics {
+		if err := configErrs[t.Name]; err != nil {
+			errs = append(errs, topicError(t.Name, err))
 			continue
 		}
-		if !ok {
-			d.Err = kerr.UnknownTopicOrPartition
+		d, missing := topicDescription{topicSummary: summaryOf(t)}, error(nil)
+		for _, p := range t.Partitions {
+			line := partitionDescription{p.Index, p.Leader, p.LeaderEpoch, p.Replicas, p.Start, p.End, ""}
+			if p.Err != nil {
+				line.Error = p.Err.Error()
+			}
+			if p.Records() == query.Unknown {
+				missing = cmp.Or(missing, p.Err)
+			}
+			d.PartitionList = append(d.PartitionList, line)
 		}
-		errs = append(errs, brokerError("topic "+typed(name), d.Err, ""))
-	}
-	if len(known) == 0 {
-		return nil, errs, nil // no names would be all topics
-	}
-	facts := askTopicFacts(ctx, admin, known)
-	if facts.err != nil && len(facts.starts)+len(facts.ends)+len(facts.configs) == 0 {
-		return nil, errs, facts.err
-	}
-	for _, name := range known {
-		description, err := facts.describe(details[name], all)
-		if err != nil {
-			errs = append(errs, err)
-			continue
+		if missing != nil {
+			errs = append(errs, fmt.Errorf("topic %s: failed to read some of its offsets: %w", typed(t.Name), missing))
 		}
-		out = append(out, description)
+		for _, config := range configs[t.Name] {
+			if config.Own || all {
+				d.Configs = append(d.Configs, configDescription{config.Name, deref(config.Value), config.Source.String(), !config.Own})
+			}
+		}
+		out = append(out, d)
 	}
 	return out, errs, nil
-}
-
-func askTopicFacts(ctx context.Context, admin *kadm.Client, names []string) topicFacts {
-	starts, startsErr := admin.ListStartOffsets(ctx, names...)
-	ends, endsErr := admin.ListEndOffsets(ctx, names...)
-	configs, configsErr := admin.DescribeTopicConfigs(ctx, names...)
-	f := topicFacts{starts: starts, ends: ends, configs: map[string]kadm.ResourceConfig{}, err: cmp.Or(startsErr, endsErr, configsErr)}
-	for _, c := range configs {
-		f.configs[c.Name] = c
-	}
-	return f
-}
-
-func (f *topicFacts) describe(d kadm.TopicDetail, all bool) (topicDescription, error) {
-	out := topicDescription{topicSummary: topicSummary{d.Topic, topicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal}}
-	for _, p := range d.Partitions.Sorted() {
-		start, startKnown := f.starts.Lookup(d.Topic, p.Partition)
-		end, endKnown := f.ends.Lookup(d.Topic, p.Partition)
-		line := partitionDescription{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, start.Offset, end.Offset, ""}
-		err := errors.Join(p.Err, start.Err, end.Err)
-		if f.err != nil && !(startKnown && endKnown) {
-			return out, brokerError("topic "+typed(d.Topic), f.err, "")
-		}
-		if err != nil {
-			line.Error = err.Error()
-		}
-		out.PartitionList = append(out.PartitionList, line)
-	}
-	resource, ok := f.configs[d.Topic]
-	if err := resource.Err; err != nil || !ok && f.err != nil {
-		return out, brokerError("topic "+typed(d.Topic), cmp.Or(err, f.err), resource.ErrMessage)
-	}
-	for _, c := range resource.Configs {
-		own := c.Source == kmsg.ConfigSourceDynamicTopicConfig
-		if own || all {
-			out.Configs = append(out.Configs, configDescription{c.Key, c.MaybeValue(), c.Source.String(), !own})
-		}
-	}
-	return out, nil
 }
 
 func (d *topicDescription) print(w io.Writer) error {

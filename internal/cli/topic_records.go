@@ -1,20 +1,18 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ottla/internal/query"
 	"ottla/internal/userfile"
 )
 
@@ -51,7 +49,7 @@ func newTopicDeleteRecords(f *clientFlags) *cobra.Command {
 			if len(offsets) == 0 {
 				return usageError{errors.New("want TOPIC:PARTITION:OFFSET, or --offset-json-file FILE")}
 			}
-			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error { return f.deleteRecords(ctx, cmd, admin, offsets) })
+			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error { return f.deleteRecords(ctx, cmd, c, offsets) })
 		},
 	}
 	cmd.Flags().StringVar(&file, "offset-json-file", "", `file as kafka-delete-records.sh takes it: {"partitions": [{"topic": "orders", "partition": 0, "offset": 1000}], "version": 1}`)
@@ -121,49 +119,21 @@ func addOffsetsOf(to kadm.Offsets, path string) error {
 	return nil
 }
 
-// checkPartitions finds a partition that does not exist before records of any other are deleted.
-func checkPartitions(ctx context.Context, admin *kadm.Client, offsets kadm.Offsets) error {
-	names := slices.Sorted(maps.Keys(offsets))
-	topics, err := admin.ListTopicsWithInternal(ctx, names...)
+func (f *clientFlags) deleteRecords(ctx context.Context, cmd *cobra.Command, c *query.Client, offsets kadm.Offsets) error {
+	starts, err := c.DeleteRecords(ctx, offsets)
 	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		topic, found := topics[name]
-		if !found || topic.Err != nil {
-			return brokerError("topic "+typed(name), cmp.Or(topic.Err, error(kerr.UnknownTopicOrPartition)), "")
-		}
-		for partition := range offsets[name] {
-			if _, found := topic.Partitions[partition]; !found {
-				return fmt.Errorf("topic %s has no partition %d", typed(name), partition)
-			}
-		}
-	}
-	return nil
-}
-
-func (f *clientFlags) deleteRecords(ctx context.Context, cmd *cobra.Command, admin *kadm.Client, offsets kadm.Offsets) error {
-	if err := checkPartitions(ctx, admin, offsets); err != nil {
-		return err
-	}
-	var responses kadm.DeleteRecordsResponses
-	err := again(ctx, func() (err error) {
-		responses, err = admin.DeleteRecords(ctx, offsets)
-		return err
-	})
-	if err != nil {
-		return err
+		return namedError(err)
 	}
 	var errs []error
 	out := []deletedRecords{}
 	var rows [][]string
-	for _, r := range responses.Sorted() {
-		one := deletedRecords{Topic: r.Topic, Partition: r.Partition, Start: r.LowWatermark}
+	for _, r := range starts {
+		one := deletedRecords{Topic: r.Topic, Partition: r.Partition, Start: r.At}
 		if r.Err != nil {
 			err := brokerError(fmt.Sprintf("topic %s partition %d", typed(r.Topic), r.Partition), r.Err, "")
 			errs, one.Error = append(errs, err), err.Error()
 		} else {
-			rows = append(rows, []string{r.Topic, strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.LowWatermark, 10)})
+			rows = append(rows, []string{r.Topic, strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.At, 10)})
 		}
 		out = append(out, one)
 	}
@@ -187,41 +157,48 @@ type offsetAt struct {
 // offsetTimes are the times that ListOffsets has words for, by those of kafka-get-offsets.sh.
 var offsetTimes = map[string]int64{"latest": -1, "-1": -1, "earliest": -2, "-2": -2, "max-timestamp": -3, "-3": -3}
 
-// describeOffsets prints TOPIC:PARTITION:OFFSET, as kafka-get-offsets.sh does.
-func (f *clientFlags) describeOffsets(cmd *cobra.Command, names []string, at string) error {
-	millis, found := offsetTimes[at]
-	if !found {
-		time, err := parseDatetime(at)
-		if err != nil {
-			return usageError{fmt.Errorf("--time: %w; also allowed: earliest, latest, max-timestamp", err)}
-		}
-		millis = time.UnixMilli()
+// parseOffsetTime reads --time. For kafka-get-offsets.sh, every number is in milliseconds.
+func parseOffsetTime(at string, script bool) (int64, error) {
+	if millis, found := offsetTimes[at]; found {
+		return millis, nil
 	}
-	return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-		listed, err := c.ListOffsetsAfterMilli(ctx, millis, names...)
+	if millis, err := strconv.ParseInt(at, 10, 64); script && err == nil && millis >= 0 {
+		return millis, nil
+	}
+	time, err := parseDatetime(at)
+	if err != nil {
+		return 0, usageError{fmt.Errorf("--time: %w; also allowed: earliest, latest, max-timestamp", err)}
+	}
+	return max(time.UnixMilli(), 0), nil // negative times have other meanings
+}
+
+// describeOffsets prints TOPIC:PARTITION:OFFSET, as kafka-get-offsets.sh does. For a partition without so late a record
+// it prints the end, except under the name of the script, which prints nothing.
+func (f *clientFlags) describeOffsets(cmd *cobra.Command, names []string, at string) error {
+	script := f.env.script.name == scriptOffsets
+	millis, err := parseOffsetTime(at, script)
+	if err != nil {
+		return err
+	}
+	return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+		topics, errs, err := existingTopics(ctx, c, slices.Compact(slices.Sorted(slices.Values(names))))
 		if err != nil {
 			return err
 		}
-		var errs []error
+		offsets, err := c.OffsetsAt(ctx, millis, !script, topics...)
+		if err != nil {
+			return err
+		}
 		out := []offsetAt{}
-		listed.Each(func(o kadm.ListedOffset) {
-			if o.Partition < 0 { // there is no such topic
-				errs = append(errs, brokerError("topic "+typed(o.Topic), o.Err, ""))
-				return
-			}
-			out = append(out, offsetAt{o.Topic, o.Partition, o.Offset, o.Timestamp, ""})
+		for _, o := range offsets {
+			one := offsetAt{o.Topic, o.Partition, o.At, o.Timestamp, ""}
 			if o.Err != nil {
 				err := brokerError(fmt.Sprintf("topic %s partition %d", typed(o.Topic), o.Partition), o.Err, "")
-				errs, out[len(out)-1].Error = append(errs, err), err.Error()
+				errs, one.Error = append(errs, err), err.Error()
+			} else if f.output == outputText && (o.At >= 0 || !script) {
+				printLine(cmd.OutOrStdout(), "%s:%d:%d", o.Topic, o.Partition, o.At)
 			}
-		})
-		slices.SortFunc(out, func(a, b offsetAt) int {
-			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
-		for _, o := range out {
-			if f.output == outputText && o.Error == "" {
-				printLine(cmd.OutOrStdout(), "%s:%d:%d", o.Topic, o.Partition, o.Offset)
-			}
+			out = append(out, one)
 		}
 		return f.finish(cmd, out, errs)
 	})

@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ottla/internal/query"
 )
 
 // laggingPartition has replicas that lack records, or whose broker is down.
@@ -21,24 +23,20 @@ type laggingPartition struct {
 
 // describeUnderReplicated lists the partitions of some topics, or of all, that have fewer replicas in sync than they should. It prints nothing if there are none.
 func (f *clientFlags) describeUnderReplicated(cmd *cobra.Command, names []string) error {
-	return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		topics, err := admin.ListTopicsWithInternal(ctx, names...)
+	return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+		topics, errs, err := existingTopics(ctx, c, slices.Compact(slices.Sorted(slices.Values(names))))
 		if err != nil {
 			return err
 		}
-		var errs []error
 		out := []laggingPartition{}
 		var rows [][]string
-		for _, topic := range topics.Sorted() {
-			if topic.Err != nil {
-				errs = append(errs, brokerError("topic "+typed(topic.Topic), topic.Err, ""))
-			}
-			for _, p := range topic.Partitions.Sorted() {
-				if len(p.ISR) >= len(p.Replicas) {
+		for _, t := range topics {
+			for _, p := range t.Partitions {
+				if len(p.InSync) >= len(p.Replicas) {
 					continue
 				}
-				out = append(out, laggingPartition{p.Topic, p.Partition, p.Leader, p.Replicas, p.ISR})
-				rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), brokerIDs(p.Replicas), brokerIDs(p.ISR)})
+				out = append(out, laggingPartition{t.Name, p.Index, p.Leader, p.Replicas, p.InSync})
+				rows = append(rows, []string{t.Name, strconv.Itoa(int(p.Index)), strconv.Itoa(int(p.Leader)), brokerIDs(p.Replicas), brokerIDs(p.InSync)})
 			}
 		}
 		if f.output == outputText && len(rows) > 0 {

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
 )
 
 func newTxn(env *Env) *cobra.Command {
@@ -28,9 +30,6 @@ func (f *clientFlags) transactions(ctx context.Context, fn func(context.Context,
 	return f.groups(ctx, func(ctx context.Context, c groupClient) error { return fn(ctx, txnClient{c}) })
 }
 
-// tooOld ends the client's error for a request that a broker does not know; it has no name there.
-const tooOld = "the broker has already indicated it will not know how to handle the request"
-
 // unknownRequest is the error for a request that the broker does not know.
 type unknownRequest struct{ what, request, since string }
 
@@ -40,7 +39,7 @@ func (e unknownRequest) Error() string {
 }
 
 func isTooOld(err error) bool {
-	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || errors.As(err, new(unknownRequest)) || strings.HasSuffix(err.Error(), tooOld))
+	return query.IsUnsupported(err) || errors.As(err, new(unknownRequest))
 }
 
 // txnError puts a refusal that has to do with transactions into words. since is the version of Apache Kafka that brought the request.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/query"
 )
@@ -135,20 +133,18 @@ func (f *clientFlags) command(format string, args ...any) string {
 
 // partitionsOf lists what is to be looked at. The topics of the broker itself belong to it: offsets are committed in transactions, too.
 func (c txnClient) partitionsOf(ctx context.Context, h *hangingFlags) ([]txnPartition, error) {
-	details, err := c.ListTopicsWithInternal(ctx, h.topics...)
+	topics, err := c.query().Topics(ctx, slices.Compact(slices.Sorted(slices.Values(h.topics)))...)
 	if err != nil {
 		return nil, err
 	}
 	var out []txnPartition
-	for _, name := range h.topics {
-		if d, ok := details[name]; !ok || d.Err != nil {
-			return nil, brokerError("topic "+typed(name), cmp.Or(d.Err, error(kerr.UnknownTopicOrPartition)), "")
+	for _, t := range topics {
+		if t.Err != nil {
+			return nil, topicError(t.Name, t.Err)
 		}
-	}
-	for _, d := range details.Sorted() {
-		for _, p := range d.Partitions.Sorted() {
-			if h.partition < 0 || p.Partition == h.partition {
-				out = append(out, txnPartition{Topic: d.Topic, Partition: p.Partition})
+		for _, p := range t.Partitions {
+			if h.partition < 0 || p.Index == h.partition {
+				out = append(out, txnPartition{Topic: t.Name, Partition: p.Index})
 			}
 		}
 	}

@@ -38,6 +38,9 @@ func newTxnList(f *clientFlags) *cobra.Command {
   ottla txn list --pattern 'payments-.*'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			wanted := filter
+			if f.env.script.name == scriptTransactions && len(wanted.states) == 0 && wanted.longerThan > 0 {
+				wanted.states = txnStates // the script also lists transactions that are over
+			}
 			if err := wanted.check(); err != nil {
 				return usageError{err}
 			}

@@ -194,13 +194,16 @@ func TestTxnHabits(t *testing.T) {
 		"list": "pay-1", "list --duration-filter 3600000": "COORDINATOR\n", "list --transactional-id-pattern .*-1": "pay-1",
 		"describe --transactional-id pay-1": "state Ongoing", "find-hanging --topic orders --partition 0 --max-transaction-timeout 1": "no transaction hangs",
 		"find-hanging --broker-id 0": "all brokers are looked at", "describe-producers --topic orders --partition 0": "LAST WRITE",
-		"forceTerminateTransaction --transactionalId pay-1": "--execute aborts this transaction",
 	} {
 		line := append([]string{"kafka-transactions.sh", "--bootstrap-server", c.ListenAddrs()[0]}, strings.Fields(args)...)
 		if _, text := ottla(t, c, line...); !strings.Contains(text, want) {
 			t.Errorf("%s: want %q in\n%s", args, want, text)
 		}
 	}
+	runSteps(t, c, []step{
+		{"txn forceTerminateTransaction --transactionalId pay-1", exitOK, "--execute aborts this transaction"},
+		{"kafka-transactions.sh forceTerminateTransaction --transactionalId pay-1", exitOK, "is aborted"},
+	})
 }
 
 func TestTxnUsage(t *testing.T) {

@@ -28,6 +28,9 @@ func scriptSettings(texts []string) (out []scriptSetting, err error) {
 			if found == nil {
 				return nil, errors.New("--add-config: want KEY=VALUE, several with commas between them; a VALUE with commas stands in brackets: KEY=[A,B]")
 			}
+			if strings.ContainsAny(found[2]+found[3], "[]") {
+				return nil, errors.New("--add-config: Kafka's script would drop the brackets inside a value; to keep them, use `ottla topic`, `ottla broker` or `ottla user`")
+			}
 			text = text[len(found[0]):]
 			out = append(out, scriptSetting{found[1], strings.TrimSpace(found[2] + found[3])})
 		}

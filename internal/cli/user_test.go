@@ -85,6 +85,7 @@ func TestUserUsage(t *testing.T) {
 		{"user add alice --mechanism PLAIN", "hunter2", "allowed: SCRAM-SHA-256"},
 		{"user add alice --iterations 100", "hunter2", "want 4096 to 16384"},
 		{alter + "--add-config SCRAM-SHA-256=[iterations=1,password=hunter2]", "", "want 4096 to 16384"},
+		{alter + "--add-config SCRAM-SHA-256=[password=hunter2[1]]", "", "drop the brackets"},
 		{alter + "--add-config SCRAM-SHA-256=hunter2", "", "want [iterations=N,password=PASSWORD]"},
 		{alter + "--add-config SCRAM-SHA256=[password=hunter2]", "", "only SCRAM-SHA-256 and SCRAM-SHA-512 are allowed"},
 		{alter + "--add-config hunter2", "", "want KEY=VALUE"},

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -35,22 +33,6 @@ func tryTimeout(limit time.Duration) time.Duration {
 
 // onceOnly are the requests that are not sent again if the connection ends before the answer: done twice they fail, or meet what was made meanwhile.
 var onceOnly = []string{kmsg.CreateTopics.Name(), kmsg.DeleteTopics.Name(), kmsg.CreatePartitions.Name(), kmsg.DeleteGroups.Name()}
-
-// again asks until there is an answer that stays the same. It is for requests that may be done twice. kgo itself only sees errors of connections.
-func again(ctx context.Context, ask func() error) error {
-	for try, pause := 1, 500*time.Millisecond; ; try, pause = try+1, 2*pause {
-		err := ask()
-		passes := kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownServerError) // of a handler without memory
-		if !passes || try >= 2*tries {
-			return err
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return err
-		}
-	}
-}
 
 // unanswered is what brokers were asked and have not answered yet.
 type unanswered struct {

@@ -70,7 +70,7 @@ func (p *brokerPage) countPartitions() {
 		for _, partition := range t.Partitions {
 			if p.Leads[partition.Leader]++; partition.Leader < 0 {
 				p.Leaderless++
-			} else if partition.InSync < partition.Replicas {
+			} else if len(partition.InSync) < len(partition.Replicas) {
 				p.OutOfSync++
 			}
 		}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"net/url"
@@ -17,23 +18,26 @@ type groupRow struct {
 	More    int
 	Lag     int64
 	Outlook string
-}
-
-func topicsOf(positions []query.Position) (topics []string) {
-	for _, p := range positions {
-		topics = append(topics, p.Topic)
-	}
-	return slices.Compact(topics)
+	Unread  int // partitions that have records, but no committed offset
 }
 
 func (r *request) groupRow(g query.Group, positions []query.Position) groupRow {
-	topics := topicsOf(positions)
+	topics := query.TopicsOf(positions)
 	row := groupRow{Group: g, Topics: topics[:min(len(topics), readersShown)], More: max(len(topics)-readersShown, 0), Lag: query.Lag(positions)}
 	if len(positions) == 0 {
 		row.Lag = query.Unknown
 	}
+	row.Unread = query.Unread(positions)
 	row.Outlook = outlook(row.Lag, r.trend("group", g.Name, row.Lag))
 	return row
+}
+
+// groupProblem returns why a group cannot be shown, or nil.
+func groupProblem(d *query.GroupDetail) error {
+	if errors.Is(d.Err, query.ErrGroupType) {
+		return invalid("This is a %s group: %v.", d.Type, d.Err)
+	}
+	return d.Err
 }
 
 func (r *request) groups() error {
@@ -47,21 +51,23 @@ func (r *request) groups() error {
 	for i, g := range shown {
 		names[i] = g.Name
 	}
-	positions, errs, err := r.cluster.Positions(r.ctx, names...)
+	details, err := r.cluster.DescribeGroups(r.ctx, names...)
 	if err != nil {
 		return err
 	}
 	rows := make([]groupRow, len(shown))
 	for i, g := range shown {
-		rows[i] = r.groupRow(g, positions[g.Name])
-		rows[i].Outlook = cmp.Or(r.why(errs[g.Name]), rows[i].Outlook)
+		rows[i] = r.groupRow(g, details[i].Positions)
+		if len(details[i].Positions) == 0 {
+			rows[i].Outlook = cmp.Or(r.why(groupProblem(details[i])), rows[i].Outlook)
+		}
 	}
 	return r.show("groups", "groups", "Groups", map[string]any{"Rows": rows, "Pager": pager})
 }
 
 type positionRow struct {
 	query.Position
-	Outlook, Member string
+	Outlook string
 }
 
 // preview is a reset that is not made yet.
@@ -72,27 +78,27 @@ type preview struct {
 	Again, Skipped int64
 }
 
-func (r *request) positions(group string) ([]query.Position, error) {
-	all, errs, err := r.cluster.Positions(r.ctx, group)
-	return all[group], cmp.Or(err, errs[group])
+// describeGroup describes the group that the query names.
+func (r *request) describeGroup() (*query.GroupDetail, error) {
+	details, err := r.cluster.DescribeGroups(r.ctx, r.groupName())
+	if err != nil {
+		return nil, err
+	}
+	return details[0], groupProblem(details[0])
 }
 
 func (r *request) group() error {
-	name := r.groupName()
-	members, err := r.cluster.Members(r.ctx, name)
+	d, err := r.describeGroup()
 	if err != nil {
 		return err
 	}
-	positions, err := r.positions(name)
-	if err != nil {
-		return err
-	}
-	data := map[string]any{"Group": r.groupRow(query.Group{Name: name, State: members.State}, positions), "Members": members.Count, "Topics": topicsOf(positions)}
+	name, positions := d.Name, d.Positions
+	data := map[string]any{"Group": r.groupRow(d.Group, positions), "Members": len(d.Members), "Topics": query.TopicsOf(positions)}
 	if r.get("to") != "" && !r.refreshes() {
 		moves, err := r.plan(positions)
 		data["Preview"], data["PreviewMissing"] = previewOf(moves), r.why(err)
 	}
-	slices.SortStableFunc(positions, func(a, b query.Position) int { return cmp.Compare(b.Lag(), a.Lag()) })
+	slices.SortStableFunc(positions, func(a, b query.Position) int { return query.CompareLags(a.Lag(), b.Lag()) })
 	shown, pager := paged(r, positions)
 	if pager.Total <= rowsMax { // then rows keep their places while lags change
 		slices.SortFunc(shown, func(a, b query.Position) int {
@@ -101,7 +107,12 @@ func (r *request) group() error {
 	}
 	rows := make([]positionRow, len(shown))
 	for i, p := range shown {
-		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, p.Lag())), members.Owners[p.TopicPartition]}
+		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, p.Lag()))}
+		if p.Err != nil {
+			rows[i].Outlook = "unknown: " + p.Err.Error()
+		} else if p.Uncommitted() && p.Lag() == 0 {
+			rows[i].Outlook = "no records"
+		}
 	}
 	data["Rows"], data["Pager"] = rows, pager
 	return r.show("group", "groups", name, data)
@@ -112,9 +123,9 @@ func previewOf(moves []query.Move) *preview {
 		return nil
 	}
 	p := &preview{More: max(len(moves)-rowsMax, 0)}
+	p.Again, p.Skipped = query.Totals(moves)
 	for _, m := range moves {
-		p.Again, p.Skipped = p.Again+m.Again(), p.Skipped+m.Skipped()
-		if m.Committed == query.Unknown {
+		if m.Uncommitted() {
 			p.New++
 		}
 	}
@@ -125,21 +136,21 @@ func previewOf(moves []query.Move) *preview {
 
 // plan returns the moves of the reset that the query describes.
 func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
-	reset := query.Reset{Topic: r.get("topic")}
+	var reset query.Reset
 	switch to := r.get("to"); to {
 	case "start":
+		reset.To = query.ToEarliest
 	case "end":
-		reset.End = true
+		reset.To = query.ToLatest
 	case "time":
+		reset.To = query.ToTime
 		reset.Time, err = r.moment("time")
 	case "offset", "shift":
-		least, n := int64(0), new(int64)
-		if to == "shift" {
-			least, reset.Shift = -math.MaxInt64, n
-		} else {
-			reset.Offset = n
+		least := int64(0)
+		if reset.To = query.ToOffset; to == "shift" {
+			least, reset.To = math.MinInt64, query.ShiftBy
 		}
-		if *n, err = r.integer("number", 0, least, math.MaxInt64); r.get("number") == "" {
+		if reset.Number, err = r.integer("number", 0, least, math.MaxInt64); r.get("number") == "" {
 			err = invalid("A reset to an offset, or by a number of offsets, needs that number.")
 		}
 	default:
@@ -148,27 +159,35 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 	if err != nil {
 		return nil, err
 	}
-	moves, err := r.cluster.PlanReset(r.ctx, positions, reset)
-	if err == nil && len(moves) == 0 {
-		err = invalid("The group has no offsets there that could be reset.")
+	reset.Topics = map[string][]int32{}
+	topic := r.get("topic")
+	for _, p := range positions {
+		if (topic == "" || topic == p.Topic) && (reset.To != query.ShiftBy || !p.Uncommitted()) { // only an offset can be shifted
+			reset.Topics[p.Topic] = append(reset.Topics[p.Topic], p.Partition)
+		}
 	}
-	return moves, err
+	if len(reset.Topics) == 0 {
+		return nil, invalid("The group has no offsets there that could be reset.")
+	}
+	return r.cluster.PlanReset(r.ctx, positions, reset)
 }
 
 func (r *request) resetGroup() error {
-	name := r.groupName()
-	positions, err := r.positions(name)
+	d, err := r.describeGroup()
 	if err != nil {
 		return err
 	}
-	moves, err := r.plan(positions)
+	moves, err := r.plan(d.Positions)
 	if err == nil {
-		err = r.cluster.Commit(r.ctx, name, moves)
+		err = r.cluster.Commit(r.ctx, d.Name, moves)
+	}
+	for _, m := range moves {
+		err = cmp.Or(err, m.Err)
 	}
 	if err != nil {
 		return err
 	}
-	return r.done("reset", "/group", "name", name)
+	return r.done("reset", "/group", "name", d.Name)
 }
 
 // groupName is the group that the query names. A form has it escaped once more, because browsers change line breaks and invalid UTF-8 in its fields.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -109,7 +110,8 @@ func (r *request) createTopic() error {
 	for _, line := range lines {
 		settings[line[0]] = new(strings.TrimSpace(line[1]))
 	}
-	if err := r.cluster.CreateTopic(r.ctx, name, int32(partitions), int16(replicas), settings); err != nil {
+	created, err := r.cluster.CreateTopics(r.ctx, query.NewTopics{Names: []string{name}, Partitions: int32(partitions), Replicas: int16(replicas), Settings: settings})
+	if err = cmp.Or(err, created[name].Err); err != nil {
 		return err
 	}
 	return r.done("created", "/topics", "filter", name) // not the topic's own page: the brokers of Kafka learn of it a moment later
@@ -131,7 +133,8 @@ func (r *request) deleteTopic() error {
 	if r.PostFormValue("confirm") != name {
 		return invalid("Nothing was deleted: the name that you typed is not that of the topic.")
 	}
-	if err := r.cluster.DeleteTopic(r.ctx, name); err != nil {
+	deleted, err := r.cluster.DeleteTopics(r.ctx, name)
+	if err = cmp.Or(err, deleted[name]); err != nil {
 		return err
 	}
 	return r.done("deleted", "/topics")

@@ -71,7 +71,7 @@ func (c *Client) Written(ctx context.Context, cluster *Cluster) (total int64, er
 		return Unknown, err
 	}
 	for _, end := range ends {
-		total += end
+		total = add(total, max(end, 0))
 	}
 	return total, nil
 }

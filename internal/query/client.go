@@ -1,15 +1,16 @@
-// Package query asks a Kafka cluster what the console shows, and makes the changes that it offers. It speaks only Kafka's protocol, through kadm and kgo, so
-// it serves Ottla and any other broker alike, and the broker decides what a user may see and do.
+// Package query is the admin client of the commands and of the console: groups, lag, resets, topics and records. It
+// speaks only Kafka's protocol, so it serves Ottla and any other broker alike, and the broker decides what a user may do.
 //
-// It keeps nothing between calls, and knows neither HTTP nor how its results are shown.
+// It keeps nothing between calls, and does not know how its results are shown.
 package query
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -48,12 +49,17 @@ func Connect(ctx context.Context, opts []kgo.Opt) (*Client, error) {
 	}
 	c := On(raw)
 	c.opts = opts
-	c.admin.SetTimeoutMillis(int32(changeMax.Milliseconds()))
+	c.SetChangeTimeout(changeMax)
 	return c, nil
 }
 
 // On returns a client that uses the connections of another one. It cannot send records.
 func On(raw *kgo.Client) *Client { return &Client{raw: raw, admin: kadm.NewClient(raw)} }
+
+// SetChangeTimeout sets how long a broker may take to create or delete something.
+func (c *Client) SetChangeTimeout(d time.Duration) {
+	c.admin.SetTimeoutMillis(int32(min(d.Milliseconds(), math.MaxInt32)))
+}
 
 // Close ends the connections.
 func (c *Client) Close() { c.raw.Close() }
@@ -92,6 +98,30 @@ func IsDenied(err error) bool {
 	}, func(denied error) bool { return errors.Is(first(err), denied) })
 }
 
+// isCode reports whether err is one of Kafka's error codes, and not the failure of a connection.
+func isCode(err error) bool { return errors.As(err, new(*kerr.Error)) }
+
+// IsUnsupported reports whether the broker is too old for a request. kgo has no exported error for that.
+func IsUnsupported(err error) bool {
+	const tooOld = "the broker has already indicated it will not know how to handle the request"
+	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || strings.HasSuffix(err.Error(), tooOld))
+}
+
+// Retry calls request up to retryTries times, first after retryPause and then with twice the pause each time.
+const retryTries, retryPause = 6, 500 * time.Millisecond
+
+// Retry repeats an idempotent request while it returns a temporary error code. kgo retries only failed connections.
+func Retry(ctx context.Context, request func() error) error {
+	for try, wait := 1, retryPause; ; try, wait = try+1, 2*wait {
+		err := request()
+		// A broker that is out of memory responds with UNKNOWN_SERVER_ERROR.
+		temporary := kerr.IsRetriable(err) && !errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownServerError)
+		if !temporary || try >= retryTries || !pause(ctx, wait) {
+			return err
+		}
+	}
+}
+
 // TopicPartition names a partition.
 type TopicPartition struct {
 	Topic     string `json:"topic"`
@@ -108,51 +138,6 @@ func setOf(partitions []TopicPartition) kadm.TopicsSet {
 		set.Add(p.Topic, p.Partition)
 	}
 	return set
-}
-
-// What ListOffsets takes in the place of a time, and its isolation levels.
-const (
-	atEnd, atStart                 int64 = -1, -2
-	readUncommitted, readCommitted int8  = 0, 1
-)
-
-// offsetsBatch is how many partitions one request for offsets names.
-const offsetsBatch = 20_000
-
-// offsets returns the first offset of partitions at or after a time in milliseconds, -1 if there is none. errs says what is wrong with single partitions.
-func (c *Client) offsets(ctx context.Context, partitions []TopicPartition, at int64, isolation int8) (out map[TopicPartition]int64, errs []error, err error) {
-	out = make(map[TopicPartition]int64, len(partitions))
-	for batch := range slices.Chunk(partitions, offsetsBatch) {
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID, req.IsolationLevel = -1, isolation
-		for _, topic := range setOf(batch).Sorted() {
-			t := kmsg.ListOffsetsRequestTopic{Topic: topic.Topic}
-			for _, number := range topic.Partitions {
-				p := kmsg.NewListOffsetsRequestTopicPartition()
-				p.Partition, p.Timestamp = number, at
-				t.Partitions = append(t.Partitions, p)
-			}
-			req.Topics = append(req.Topics, t)
-		}
-		for _, shard := range c.raw.RequestSharded(ctx, req) {
-			if _, answered := errors.AsType[*kerr.Error](shard.Err); answered { // such as partitions without a leader
-				errs = append(errs, shard.Err)
-				continue
-			} else if shard.Err != nil {
-				return nil, nil, shard.Err
-			}
-			for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-				for _, p := range t.Partitions {
-					if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-						errs = append(errs, fmt.Errorf("topic %s partition %d: %w", t.Topic, p.Partition, err))
-						continue
-					}
-					out[TopicPartition{t.Topic, p.Partition}] = p.Offset
-				}
-			}
-		}
-	}
-	return out, errs, nil
 }
 
 // Sources returns who makes producers, or sources.ErrUnsupported.

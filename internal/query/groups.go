@@ -3,268 +3,228 @@ package query
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupsBatch is of how many groups the offsets are in memory at a time.
+// groupsBatch is how many groups one request names.
 const groupsBatch = 250
 
 // Group is a group as it is listed.
-type Group struct{ Name, State string }
+type Group struct {
+	Name         string `json:"name"`
+	Type         string `json:"type"`          // classic, consumer, share, streams; empty: the broker is too old to say
+	ProtocolType string `json:"protocol_type"` // consumer, connect, sr; empty: only committed offsets
+	State        string `json:"state"`
+}
+
+// Describable reports whether DescribeGroups supports the type of the group.
+func (g Group) Describable() bool { return g.Type != "share" && g.Type != "streams" }
+
+// OfConsumers reports whether the group is one of consumers, and not of Kafka Connect, for example.
+func (g Group) OfConsumers() bool {
+	return g.Describable() && (g.ProtocolType == "" || g.ProtocolType == "consumer")
+}
 
 // Groups returns all groups that the user may see, by name.
-func (c *Client) Groups(ctx context.Context) ([]Group, error) {
-	listed, err := c.admin.ListGroups(ctx)
-	out := make([]Group, 0, len(listed))
-	for _, g := range listed.Sorted() {
-		out = append(out, Group{g.Group, g.State})
-	}
-	return out, first(err)
-}
+func (c *Client) Groups(ctx context.Context) ([]Group, error) { return c.listGroups(ctx, nil, nil) }
 
-// Position is how far a group is on a partition.
-type Position struct {
-	TopicPartition
-	Committed, End int64 // End is Unknown if the partition does not answer
-}
-
-// Lag is how many offsets the group has yet to read.
-func (p Position) Lag() int64 {
-	if p.End < 0 {
-		return Unknown
-	}
-	return max(p.End-p.Committed, 0)
-}
-
-// Lag adds up lags. If one is Unknown, so is the sum: a part of it would look like progress.
-func Lag(positions []Position) (total int64) {
-	for _, p := range positions {
-		if p.Lag() == Unknown {
-			return Unknown
-		}
-		total += p.Lag()
-	}
-	return total
-}
-
-// eachCommitted calls do with the committed offsets of each group, in the order of their partitions, or with the reason why they are not told.
-func (c *Client) eachCommitted(ctx context.Context, groups []string, do func(group string, committed []Position, err error)) error {
-	for batch := range slices.Chunk(groups, groupsBatch) {
-		fetched := c.admin.FetchManyOffsets(ctx, batch...)
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		for _, group := range batch {
-			var committed []Position
-			fetched[group].Fetched.Each(func(o kadm.OffsetResponse) {
-				if o.Err == nil && o.At >= 0 {
-					committed = append(committed, Position{TopicPartition{o.Topic, o.Partition}, o.At, Unknown})
-				}
-			})
-			slices.SortFunc(committed, func(a, b Position) int { return comparePartitions(a.TopicPartition, b.TopicPartition) })
-			do(group, committed, fetched[group].Err)
-		}
-	}
-	return nil
-}
-
-// Positions returns how far groups are. A group whose offsets are not told has an error in their place.
-func (c *Client) Positions(ctx context.Context, groups ...string) (positions map[string][]Position, errs map[string]error, err error) {
-	positions, errs = map[string][]Position{}, map[string]error{}
-	partitions := map[TopicPartition]bool{}
-	err = c.eachCommitted(ctx, groups, func(group string, committed []Position, err error) {
-		positions[group], errs[group] = committed, err
-		for _, p := range committed {
-			partitions[p.TopicPartition] = true
-		}
-	})
+// FindGroups is like Groups, for the groups in one of states and of one of types. An empty list matches all.
+func (c *Client) FindGroups(ctx context.Context, states, types []string) ([]Group, error) {
+	groups, err := c.listGroups(ctx, states, types)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	ends, _, err := c.offsets(ctx, slices.Collect(maps.Keys(partitions)), atEnd, readUncommitted)
-	for _, committed := range positions {
-		for i := range committed {
-			committed[i].End = known(ends, committed[i].TopicPartition)
+	// Old brokers ignore the filters, and list groups without their state or type.
+	lacking := map[string]*Group{}
+	for i := range groups {
+		if g := &groups[i]; len(states) > 0 && g.State == "" || len(types) > 0 && g.Type == "" {
+			lacking[g.Name] = g
 		}
 	}
-	return positions, errs, err
-}
-
-// Reader is a group that has committed offsets of a topic.
-type Reader struct {
-	Group string
-	Lag   int64
-}
-
-// Readers returns which of some groups read each of some measured topics, those furthest behind first. Kafka cannot be asked by topic, so each group is asked.
-func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) (map[string][]Reader, error) {
-	ends := map[TopicPartition]int64{}
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			ends[TopicPartition{t.Name, p.Index}] = p.End
-		}
-	}
-	names := make([]string, len(groups))
-	for i, g := range groups {
-		names[i] = g.Name
-	}
-	out := map[string][]Reader{}
-	err := c.eachCommitted(ctx, names, func(group string, committed []Position, _ error) {
-		byTopic := map[string][]Position{}
-		for _, p := range committed {
-			if end, wanted := ends[p.TopicPartition]; wanted {
-				byTopic[p.Topic] = append(byTopic[p.Topic], Position{p.TopicPartition, p.Committed, end})
-			}
-		}
-		for topic, positions := range byTopic {
-			out[topic] = append(out[topic], Reader{group, Lag(positions)})
-		}
-	})
-	for _, readers := range out {
-		slices.SortStableFunc(readers, func(a, b Reader) int { return cmp.Compare(b.Lag, a.Lag) })
-	}
-	return out, err
-}
-
-// Members is who is in a group.
-type Members struct {
-	State  string
-	Count  int
-	Owners map[TopicPartition]string // the client id and host of the member that has a partition
-}
-
-// Members describes a group of the classic protocol, or of the consumer protocol (KIP-848).
-func (c *Client) Members(ctx context.Context, group string) (Members, error) {
-	out := Members{Owners: map[TopicPartition]string{}}
-	if all, err := c.admin.DescribeConsumerGroups(ctx, group); err == nil && all[group].Err == nil && all[group].State != "" {
-		out.State, out.Count = all[group].State, len(all[group].Members)
-		for _, m := range all[group].Members {
-			m.Assignment.Each(func(topic string, p int32) { out.Owners[TopicPartition{topic, p}] = m.ClientID + " at " + m.ClientHost })
-		}
-		return out, nil
-	}
-	all, err := c.admin.DescribeGroups(ctx, group)
-	g := all[group]
-	if err = cmp.Or(first(err), g.Err); err != nil {
-		return out, err
-	}
-	if g.State == "Dead" { // how brokers before 4.0 say it
-		return out, kerr.GroupIDNotFound
-	}
-	out.State, out.Count = g.State, len(g.Members)
-	for _, m := range g.Members {
-		var topics []kmsg.ConsumerMemberAssignmentTopic
-		if assigned, is := m.Assigned.AsConsumer(); is {
-			topics = assigned.Topics
-		}
-		for _, t := range topics {
-			for _, p := range t.Partitions {
-				out.Owners[TopicPartition{t.Topic, p}] = m.ClientID + " at " + m.ClientHost
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(lacking)), groupsBatch) {
+		for _, d := range c.describeMembers(ctx, batch) {
+			if d.Err == nil {
+				*lacking[d.Name] = d.Group
+			} else if !isHidden(d.Err) {
+				return nil, d.Err
 			}
 		}
 	}
+	return slices.DeleteFunc(groups, func(g Group) bool {
+		return len(states) > 0 && !slices.Contains(states, g.State) || len(types) > 0 && !slices.Contains(types, g.Type)
+	}), nil
+}
+
+// isHidden reports whether a listed group has been deleted since, or is not for this user to describe.
+func isHidden(err error) bool { return errors.Is(err, kerr.GroupIDNotFound) || IsDenied(err) }
+
+func (c *Client) listGroups(ctx context.Context, states, types []string) ([]Group, error) {
+	req := kmsg.NewPtrListGroupsRequest()
+	req.StatesFilter, req.TypesFilter = states, types
+	out := []Group{}
+	for _, shard := range c.raw.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			return nil, shard.Err
+		}
+		resp := shard.Resp.(*kmsg.ListGroupsResponse)
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return nil, fmt.Errorf("listing the groups of broker %d: %w", shard.Meta.NodeID, err)
+		}
+		for _, g := range resp.Groups {
+			out = append(out, Group{g.Group, strings.ToLower(g.GroupType), g.ProtocolType, g.GroupState})
+		}
+	}
+	slices.SortFunc(out, func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }
 
-// Reset says where a group is to go on. Without any field it is the start.
-type Reset struct {
-	Topic  string // empty: all of which it has offsets
-	End    bool
-	Time   time.Time
-	Offset *int64
-	Shift  *int64
+// GroupDetail is a group with its members and offsets.
+type GroupDetail struct {
+	Group
+	Assignor    string   `json:"assignor"`
+	Coordinator int32    `json:"coordinator"`
+	Epoch       *int32   `json:"epoch,omitempty"` // of a group of type consumer
+	Members     []Member `json:"members"`
+	// Positions has, in order, every partition of the topics in which the group has an offset or an assignment.
+	Positions []Position `json:"-"`
+	// Err is why the group cannot be described: kerr.GroupIDNotFound, ErrGroupType, or the failure of a request.
+	Err error `json:"-"`
 }
 
-// Move is what a reset does on one partition. Where the group has no offset yet, Committed is Unknown, and nothing counts as read again or skipped.
-type Move struct {
-	Position
-	To int64
+// ErrGroupType is the Err of a group that is not Describable. Its Group and its committed offsets are still reported.
+var ErrGroupType = errors.New("only groups of consumers can be described and reset here")
+
+// Member is a member of a group.
+type Member struct {
+	ID         string             `json:"id"`
+	Instance   *string            `json:"instance,omitempty"`
+	Client     string             `json:"client"`
+	Host       string             `json:"host"`
+	Epoch      *int32             `json:"epoch,omitempty"`
+	Assignment map[string][]int32 `json:"assignment"` // partitions by topic
 }
 
-// Again is how many offsets are read again.
-func (m Move) Again() int64 { return max(m.Committed-m.To, 0) }
-
-// Skipped is how many offsets are not read.
-func (m Move) Skipped() int64 {
-	if m.Committed == Unknown {
-		return 0
+// DescribeGroups returns one GroupDetail for each name, in the same order. It fails as a whole only if the topics of
+// the groups cannot be looked up.
+func (c *Client) DescribeGroups(ctx context.Context, names ...string) (out []*GroupDetail, err error) {
+	for batch := range slices.Chunk(names, groupsBatch) {
+		groups := c.describeMembers(ctx, batch)
+		c.findOtherTypes(ctx, groups)
+		c.fetchCommitted(ctx, groups)
+		out = append(out, groups...)
 	}
-	return max(m.To-m.Committed, 0)
+	return out, c.findLags(ctx, out)
 }
 
-// untouched returns the other partitions of the topics of some positions.
-func (c *Client) untouched(ctx context.Context, positions []Position) (out []Position, err error) {
-	has := kadm.TopicsSet{}
-	for _, p := range positions {
-		has.Add(p.Topic, p.Partition)
-	}
-	if len(has) == 0 {
-		return nil, nil // kadm would list all topics
-	}
-	ends, err := c.admin.ListEndOffsets(ctx, has.Topics()...)
-	ends.Each(func(end kadm.ListedOffset) {
-		if err = cmp.Or(err, end.Err); !has.Lookup(end.Topic, end.Partition) {
-			out = append(out, Position{TopicPartition{end.Topic, end.Partition}, Unknown, end.Offset})
-		}
-	})
-	slices.SortFunc(out, func(a, b Position) int { return comparePartitions(a.TopicPartition, b.TopicPartition) })
-	return out, first(err)
-}
-
-// PlanReset returns the moves of a reset from some positions. As with Kafka's tool, it covers all partitions of their topics, unless it is a shift.
-// No move leaves the offsets that its partition has.
-func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) ([]Move, error) {
-	positions = slices.DeleteFunc(slices.Clone(positions), func(p Position) bool { return r.Topic != "" && r.Topic != p.Topic })
-	if r.Shift == nil {
-		others, err := c.untouched(ctx, positions)
-		if err != nil {
-			return nil, err
-		}
-		positions = append(positions, others...)
-	}
-	var moves []Move
-	var partitions []TopicPartition
-	for _, p := range positions {
-		moves, partitions = append(moves, Move{Position: p}), append(partitions, p.TopicPartition)
-	}
-	starts, errs, err := c.offsets(ctx, partitions, atStart, readUncommitted)
-	var timed map[TopicPartition]int64
-	if err == nil && len(errs) == 0 && !r.Time.IsZero() {
-		timed, errs, err = c.offsets(ctx, partitions, max(r.Time.UnixMilli(), 0), readUncommitted)
-	}
-	if err = cmp.Or(append(errs, err)...); err != nil {
-		return nil, err
-	}
-	for i := range moves {
-		m := &moves[i]
+// describeMembers describes groups of the classic protocol and of the consumer protocol (KIP-848), without offsets.
+func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDetail {
+	consumers, consumerErrs := describeEach(ctx, names, c.admin.DescribeConsumerGroups) // an old broker fails for all
+	isConsumer := func(name string) bool { g, found := consumers[name]; return found && g.Err == nil }
+	classic, errs := describeEach(ctx, slices.DeleteFunc(slices.Clone(names), isConsumer), c.admin.DescribeGroups)
+	out := make([]*GroupDetail, len(names))
+	for i, name := range names {
+		g, found := classic[name]
+		d := &GroupDetail{Group: Group{Name: name}, Members: []Member{}}
 		switch {
-		case m.End < 0:
-			return nil, kerr.LeaderNotAvailable
-		case r.End, !r.Time.IsZero() && timed[m.TopicPartition] < 0:
-			m.To = m.End
-		case !r.Time.IsZero():
-			m.To = timed[m.TopicPartition]
-		case r.Offset != nil:
-			m.To = *r.Offset
-		case r.Shift != nil:
-			m.To = m.Committed + min(*r.Shift, m.End)
+		case isConsumer(name):
+			d.setConsumer(consumers[name])
+		case !found:
+			d.Err = cmp.Or(errs[name], errNotInResponse)
+		case g.Err == nil && g.State == "Dead", errors.Is(g.Err, kerr.GroupIDNotFound): // Dead before Kafka 4.0
+			// A group of the consumer protocol is unknown to the classic request, so the first failure may be the cause.
+			if d.Err = cmp.Or(consumerErrs[name], consumers[name].Err); d.Err == nil || IsUnsupported(d.Err) {
+				d.Err = kerr.GroupIDNotFound
+			}
+		case g.Err != nil:
+			d.Err = refusal(g.Err, g.ErrMessage)
+		default:
+			d.setClassic(g)
 		}
-		m.To = max(min(m.To, m.End), starts[m.TopicPartition])
+		out[i] = d
 	}
-	return moves, nil
+	return out
 }
 
-// Commit makes moves. The broker refuses them while the group has members.
-func (c *Client) Commit(ctx context.Context, group string, moves []Move) error {
-	offsets := kadm.Offsets{}
-	for _, m := range moves {
-		offsets.AddOffset(m.Topic, m.Partition, m.To, -1)
+// describeEach calls one of kadm's functions that describe groups, and returns the error of each group that is missing.
+func describeEach[M ~map[string]G, G any](ctx context.Context, names []string, describe func(context.Context, ...string) (M, error)) (M, map[string]error) {
+	found, errs := M{}, map[string]error{}
+	if len(names) == 0 {
+		return found, errs // kadm would describe all groups
 	}
-	return c.admin.CommitAllOffsets(ctx, group, offsets)
+	some, err := describe(ctx, names...)
+	maps.Copy(found, some)
+	for _, name := range names {
+		if _, has := found[name]; has {
+			continue
+		}
+		errs[name] = first(err)
+		if len(names) > 1 && IsDenied(err) { // kadm reports one denied group in place of all results
+			one, err := describe(ctx, name)
+			maps.Copy(found, one)
+			errs[name] = first(err)
+		}
+	}
+	return found, errs
+}
+
+func (d *GroupDetail) setConsumer(g kadm.DescribedConsumerGroup) {
+	d.Group = Group{g.Group, "consumer", "consumer", g.State}
+	d.Assignor, d.Coordinator, d.Epoch = g.AssignorName, g.Coordinator.NodeID, &g.Epoch
+	for _, m := range g.Members {
+		d.Members = append(d.Members, Member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, &m.MemberEpoch, assigned(m.Assignment)})
+	}
+}
+
+func (d *GroupDetail) setClassic(g kadm.DescribedGroup) {
+	d.Group = Group{g.Group, "classic", g.ProtocolType, g.State}
+	d.Assignor, d.Coordinator = g.Protocol, g.Coordinator.NodeID
+	for _, m := range g.Members {
+		partitions := kadm.TopicsSet{}
+		if a, ok := m.Assigned.AsConsumer(); ok {
+			for _, t := range a.Topics {
+				partitions.Add(t.Topic, t.Partitions...)
+			}
+		}
+		d.Members = append(d.Members, Member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, nil, assigned(partitions)})
+	}
+}
+
+func assigned(set kadm.TopicsSet) map[string][]int32 {
+	out := map[string][]int32{}
+	for topic, partitions := range set {
+		out[topic] = slices.Sorted(maps.Keys(partitions))
+	}
+	return out
+}
+
+// findOtherTypes recognises share and streams groups among the groups that were not found.
+func (c *Client) findOtherTypes(ctx context.Context, groups []*GroupDetail) {
+	notFound := func(d *GroupDetail) bool { return errors.Is(d.Err, kerr.GroupIDNotFound) }
+	if !slices.ContainsFunc(groups, notFound) {
+		return
+	}
+	others, _ := c.listGroups(ctx, nil, []string{"share", "streams"}) // this only improves an error message
+	for _, d := range groups {
+		if i := slices.IndexFunc(others, func(g Group) bool { return g.Name == d.Name }); i >= 0 && notFound(d) && !others[i].Describable() {
+			d.Group, d.Err = others[i], ErrGroupType
+		}
+	}
+}
+
+// DeleteGroups deletes groups that have no members, with their offsets. It returns the result for each name.
+func (c *Client) DeleteGroups(ctx context.Context, names ...string) (map[string]error, error) {
+	responses, err := c.admin.DeleteGroups(ctx, names...)
+	out := map[string]error{}
+	for name, r := range responses {
+		out[name] = refusal(r.Err, r.ErrMessage)
+	}
+	return out, err
 }

@@ -3,8 +3,11 @@ package query
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,14 +23,37 @@ type Topic struct {
 	ID         [16]byte
 	Internal   bool
 	Partitions []Partition
+	Err        error // why a topic that was requested by name has no partitions
+}
+
+// TopicError is a failure that concerns one topic.
+type TopicError struct {
+	Topic string
+	Err   error
+}
+
+// Error implements error.
+func (e *TopicError) Error() string { return "topic " + e.Topic + ": " + e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *TopicError) Unwrap() error { return e.Err }
+
+// partition returns a partition by its index, or nil.
+func (t *Topic) partition(index int32) *Partition {
+	if i, found := slices.BinarySearchFunc(t.Partitions, index, func(p Partition, index int32) int { return cmp.Compare(p.Index, index) }); found {
+		return &t.Partitions[i]
+	}
+	return nil
 }
 
 // Partition is a partition. Start, End and Bytes are Unknown until Measure has found them.
 type Partition struct {
 	Index, Leader    int32
-	Replicas, InSync int32
+	LeaderEpoch      int32
+	Replicas, InSync []int32
 	Start, End       int64
 	Bytes            int64 // of its largest replica
+	Err              error // from the metadata, or why an offset is Unknown
 }
 
 // sum adds a number of all partitions up; Unknown if one of them is.
@@ -37,7 +63,7 @@ func (t *Topic) sum(of func(*Partition) int64) (total int64) {
 		if n < 0 {
 			return Unknown
 		}
-		total += n
+		total = add(total, n)
 	}
 	return total
 }
@@ -81,14 +107,34 @@ func (c *Client) Cluster(ctx context.Context) (*Cluster, error) { return c.metad
 
 // Topic returns one topic.
 func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
-	cluster, err := c.metadata(ctx, []kmsg.MetadataRequestTopic{{Topic: &name}})
+	topics, err := c.Topics(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if len(cluster.Topics) != 1 {
-		return nil, kerr.UnknownTopicOrPartition
+	if err := topics[0].Err; err != nil {
+		return nil, err
 	}
-	return cluster.Topics[0], nil
+	return topics[0], nil
+}
+
+// Topics returns one topic for each name, in the same order; one that does not exist has an Err. Without names it
+// returns all topics that the user may see, by name.
+func (c *Client) Topics(ctx context.Context, names ...string) ([]*Topic, error) {
+	var requested []kmsg.MetadataRequestTopic
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		requested = append(requested, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	cluster, err := c.metadata(ctx, requested)
+	if err != nil {
+		return nil, err
+	} else if len(names) == 0 {
+		return cluster.Topics, nil
+	}
+	found, out := byName(cluster.Topics), make([]*Topic, len(names))
+	for i, name := range names {
+		out[i] = cmp.Or(found[name], &Topic{Name: name, Err: kerr.UnknownTopicOrPartition})
+	}
+	return out, nil
 }
 
 // metadata does not use kadm, whose maps take several times the memory for 100,000 partitions.
@@ -105,15 +151,19 @@ func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopi
 	}
 	for i := range resp.Topics {
 		rt := &resp.Topics[i]
-		if err := kerr.ErrorForCode(rt.ErrorCode); err != nil && topics != nil {
-			return nil, err
-		} else if err != nil || rt.Topic == nil {
+		if rt.Topic == nil {
+			continue
+		}
+		if err := kerr.ErrorForCode(rt.ErrorCode); err != nil {
+			if topics != nil {
+				out.Topics = append(out.Topics, &Topic{Name: *rt.Topic, Internal: rt.IsInternal, Err: err})
+			}
 			continue
 		}
 		t := &Topic{Name: *rt.Topic, ID: rt.TopicID, Internal: rt.IsInternal, Partitions: make([]Partition, len(rt.Partitions))}
 		for k := range rt.Partitions {
 			p := &rt.Partitions[k]
-			t.Partitions[k] = Partition{p.Partition, p.Leader, int32(len(p.Replicas)), int32(len(p.ISR)), Unknown, Unknown, Unknown}
+			t.Partitions[k] = Partition{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, Unknown, Unknown, Unknown, kerr.ErrorForCode(p.ErrorCode)}
 		}
 		slices.SortFunc(t.Partitions, func(a, b Partition) int { return cmp.Compare(a.Index, b.Index) })
 		out.Topics = append(out.Topics, t)
@@ -129,12 +179,7 @@ func (c *Client) Measure(ctx context.Context, topics ...*Topic) error {
 	if len(partitions) == 0 {
 		return nil
 	}
-	starts, _, err := c.offsets(ctx, partitions, atStart, readUncommitted)
-	if err != nil {
-		return err
-	}
-	ends, _, err := c.offsets(ctx, partitions, atEnd, readUncommitted)
-	if err != nil {
+	if err := c.FindOffsets(ctx, topics...); err != nil {
 		return err
 	}
 	sizes := map[TopicPartition]int64{}
@@ -148,8 +193,7 @@ func (c *Client) Measure(ctx context.Context, topics ...*Topic) error {
 	for _, t := range topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			at := TopicPartition{t.Name, p.Index}
-			p.Start, p.End, p.Bytes = known(starts, at), known(ends, at), known(sizes, at)
+			p.Bytes = known(sizes, TopicPartition{t.Name, p.Index})
 		}
 	}
 	return nil
@@ -173,23 +217,19 @@ type Setting struct {
 
 // Settings returns the configuration of a topic: what the topic sets first, then what the brokers set, then the defaults.
 func (c *Client) Settings(ctx context.Context, topic string) ([]Setting, error) {
-	all, err := c.admin.DescribeTopicConfigs(ctx, topic)
+	configs, err := c.Configs(ctx, Resource{kmsg.ConfigResourceTypeTopic, topic})
 	if err != nil {
-		return nil, first(err)
-	}
-	described, err := all.On(topic, nil)
-	if err = cmp.Or(err, refusal(described.Err, described.ErrMessage)); err != nil {
 		return nil, err
 	}
 	var out []Setting
-	for _, k := range described.Configs {
-		s := Setting{Key: k.Key, Masked: k.Sensitive, Own: k.Source == kmsg.ConfigSourceDynamicTopicConfig}
+	for _, k := range configs {
+		s := Setting{Key: k.Name, Masked: k.IsSensitive, Own: k.Own}
 		s.OfBroker = !s.Own && k.Source != kmsg.ConfigSourceDefaultConfig && k.Source != kmsg.ConfigSourceUnknown
-		if !s.Masked {
-			s.Value = k.MaybeValue()
+		if !s.Masked && k.Value != nil {
+			s.Value = *k.Value
 		}
-		if s.Own && !s.Masked && len(k.Synonyms) > 1 && k.Synonyms[1].Value != nil {
-			s.Otherwise = k.Synonyms[1].Key + "=" + *k.Synonyms[1].Value // the broker's key may have another unit
+		if s.Own && !s.Masked && len(k.ConfigSynonyms) > 1 && k.ConfigSynonyms[1].Value != nil {
+			s.Otherwise = k.ConfigSynonyms[1].Name + "=" + *k.ConfigSynonyms[1].Value // the broker's key may have another unit
 		}
 		out = append(out, s)
 	}
@@ -198,16 +238,118 @@ func (c *Client) Settings(ctx context.Context, topic string) ([]Setting, error) 
 	return out, nil
 }
 
-// CreateTopic makes a topic; -1 partitions or replicas are the broker's default.
-func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32, replicas int16, settings map[string]*string) error {
-	made, err := c.admin.CreateTopic(ctx, partitions, replicas, settings, name)
-	return cmp.Or(refusal(made.Err, made.ErrMessage), err)
+// NewTopics specifies topics to create. -1 partitions or replicas mean the broker's default.
+type NewTopics struct {
+	Names      []string
+	Partitions int32
+	Replicas   int16
+	Settings   map[string]*string
 }
 
-// DeleteTopic deletes a topic with all its records.
-func (c *Client) DeleteTopic(ctx context.Context, name string) error {
-	deleted, err := c.admin.DeleteTopic(ctx, name)
-	return cmp.Or(refusal(deleted.Err, deleted.ErrMessage), err)
+// CreateTopics creates topics, and returns the result for each name. Its Err is a *Refusal.
+func (c *Client) CreateTopics(ctx context.Context, n NewTopics) (kadm.CreateTopicResponses, error) {
+	created, err := c.createTopics(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	// Kafka before 2.4 takes -1 for a count, and rejects it.
+	n.Names = nil
+	for name, r := range created {
+		if n.Partitions == -1 && errors.Is(r.Err, kerr.InvalidPartitions) || n.Replicas == -1 && errors.Is(r.Err, kerr.InvalidReplicationFactor) {
+			n.Names = append(n.Names, name)
+		}
+	}
+	if len(n.Names) == 0 {
+		return created, nil
+	}
+	if err := c.applyDefaults(ctx, &n); err != nil {
+		for _, name := range n.Names {
+			r := created[name]
+			r.Err = refusal(r.Err, fmt.Sprintf("%v (failed to read the broker's defaults: %v). Specify the partitions and the replication factor", r.Err, err))
+			created[name] = r
+		}
+		return created, nil
+	}
+	retried, err := c.createTopics(ctx, n)
+	maps.Copy(created, retried)
+	return created, err
+}
+
+func (c *Client) createTopics(ctx context.Context, n NewTopics) (kadm.CreateTopicResponses, error) {
+	created, err := c.admin.CreateTopics(ctx, n.Partitions, n.Replicas, n.Settings, n.Names...)
+	for name, r := range created {
+		r.Err = refusal(r.Err, r.ErrMessage)
+		if r.NumPartitions < 0 { // not reported before Kafka 2.4
+			r.NumPartitions = n.Partitions
+		}
+		created[name] = r
+	}
+	return created, err
+}
+
+// applyDefaults replaces -1 with the values in the controller's configuration.
+func (c *Client) applyDefaults(ctx context.Context, n *NewTopics) error {
+	cluster, err := c.admin.BrokerMetadata(ctx)
+	if err != nil {
+		return err
+	}
+	configs, err := c.Configs(ctx, Resource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(cluster.Controller))})
+	if err != nil {
+		return err
+	}
+	number := func(key string, given int64, bits int) int64 {
+		if given != -1 {
+			return given
+		}
+		if i := slices.IndexFunc(configs, func(c Config) bool { return c.Name == key && c.Value != nil }); i >= 0 {
+			if value, err := strconv.ParseInt(*configs[i].Value, 10, bits); err == nil {
+				return value
+			}
+		}
+		err = fmt.Errorf("%s is not reported", key)
+		return given
+	}
+	n.Partitions = int32(number("num.partitions", int64(n.Partitions), 32))
+	n.Replicas = int16(number("default.replication.factor", int64(n.Replicas), 16))
+	return err
+}
+
+// DeleteTopics deletes topics with all their records. It returns the result for each name.
+func (c *Client) DeleteTopics(ctx context.Context, names ...string) (map[string]error, error) {
+	responses, err := c.admin.DeleteTopics(ctx, names...)
+	out := map[string]error{}
+	for name, r := range responses {
+		out[name] = refusal(r.Err, r.ErrMessage)
+	}
+	return out, err
+}
+
+// DeleteRecords deletes the records before an offset of each partition, where -1 means its end. It returns the new
+// start offsets, in order. If one of the partitions does not exist, it deletes nothing.
+func (c *Client) DeleteRecords(ctx context.Context, before kadm.Offsets) (out []Offset, err error) {
+	topics, err := c.Topics(ctx, slices.Sorted(maps.Keys(before))...)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range topics {
+		if t.Err != nil {
+			return nil, &TopicError{t.Name, t.Err}
+		}
+		for index := range before[t.Name] {
+			if t.partition(index) == nil {
+				return nil, fmt.Errorf("topic %s has no partition %d", t.Name, index)
+			}
+		}
+	}
+	var responses kadm.DeleteRecordsResponses
+	err = Retry(ctx, func() (err error) {
+		responses, err = c.admin.DeleteRecords(ctx, before)
+		return err
+	})
+	for _, r := range responses.Sorted() {
+		out = append(out, Offset{TopicPartition{r.Topic, r.Partition}, r.LowWatermark, Unknown, r.Err})
+	}
+	return out, err
 }
 
 // Configure sets keys of a topic, and takes those back whose value is nil.
@@ -220,11 +362,7 @@ func (c *Client) Configure(ctx context.Context, topic string, settings map[strin
 		}
 		changes = append(changes, change)
 	}
-	all, err := c.admin.AlterTopicConfigs(ctx, changes, topic)
-	for _, altered := range all {
-		err = cmp.Or(err, refusal(altered.Err, altered.ErrMessage))
-	}
-	return first(err)
+	return c.Alter(ctx, Resource{kmsg.ConfigResourceTypeTopic, topic}, changes, false)
 }
 
 // GrowTopic gives a topic more partitions, so that it has count.

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"ottla/internal/query"
+	"ottla/internal/userfile"
+)
+
+// The CSV files of kafka-consumer-groups.sh have no heading. Their lines are TOPIC,PARTITION,OFFSET if the command names
+// exactly one group, and GROUP,TOPIC,PARTITION,OFFSET otherwise. The second form can be read for one group too.
+
+// offsetsByGroup is the content of such a file.
+type offsetsByGroup map[string]map[query.TopicPartition]int64
+
+// readOffsets reads the file of --from-file for the groups that the command names.
+func readOffsets(path string, groups []string) (offsetsByGroup, error) {
+	text, err := userfile.Read(path, offsetsFileMax)
+	if err != nil {
+		return nil, err
+	}
+	out, lines := offsetsByGroup{}, csv.NewReader(bytes.NewReader(text))
+	for {
+		fields, err := lines.Read()
+		switch {
+		case errors.Is(err, io.EOF) && len(out) == 0:
+			return nil, fmt.Errorf("%s has no offsets", path)
+		case errors.Is(err, io.EOF):
+			return out, nil
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", path, err)
+		case len(fields) == 3 && len(groups) == 1:
+			fields = append([]string{groups[0]}, fields...)
+		}
+		if err := out.add(fields); err != nil {
+			line, _ := lines.FieldPos(0)
+			return nil, fmt.Errorf("%s, line %d: %w", path, line, err)
+		}
+	}
+}
+
+// add adds one line. As in Kafka's script, the last line for a partition wins.
+func (o offsetsByGroup) add(fields []string) error {
+	if len(fields) != 4 || fields[1] == "" {
+		return errors.New("want GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for a single group")
+	}
+	partition, err := strconv.ParseInt(strings.TrimSpace(fields[2]), 10, 32)
+	if err != nil || partition < 0 {
+		return fmt.Errorf("partition %.50q: want a number from 0 to 2147483647", fields[2])
+	}
+	offset, err := strconv.ParseInt(strings.TrimSpace(fields[3]), 10, 64)
+	if err != nil || offset < 0 {
+		return fmt.Errorf("offset %.50q: want a number from 0 to 9223372036854775807", fields[3])
+	}
+	if o[fields[0]] == nil {
+		o[fields[0]] = map[query.TopicPartition]int64{}
+	}
+	o[fields[0]][query.TopicPartition{Topic: fields[1], Partition: int32(partition)}] = offset
+	return nil
+}
+
+// export writes the new offsets, except those that the broker rejected.
+func (d *resetDocument) export(w io.Writer, withGroup bool) error {
+	var lines [][]string
+	for _, o := range d.Offsets {
+		line := []string{d.Group, o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.To, 10)}
+		if !withGroup {
+			line = line[1:]
+		}
+		if o.Error == "" {
+			lines = append(lines, line)
+		}
+	}
+	return csv.NewWriter(w).WriteAll(lines)
+}

@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"ottla/internal/query"
+)
+
+// Kafka's administrative scripts whose defaults differ from those of the command that runs in their place.
+const (
+	scriptTopics       = "topics"
+	scriptOffsets      = "get-offsets"
+	scriptGroups       = "consumer-groups"
+	scriptACLs         = "acls"
+	scriptTransactions = "transactions"
+)
+
+// adminScript is the administrative script of Kafka that a command line starts with. The zero value means none, so
+// that Ottla's own commands keep their defaults whichever flags they are given.
+type adminScript struct {
+	name  string   // without kafka- and .sh
+	args  []string // as they were typed
+	topic *string  // the value of --topic, which translate strips of its escapes
+}
+
+func adminScriptOf(args []string) (s adminScript) {
+	if len(args) == 0 {
+		return s
+	}
+	name, prefixed := strings.CutPrefix(strings.TrimSuffix(args[0], ".sh"), "kafka-")
+	if !prefixed && name != scriptOffsets || !slices.Contains([]string{scriptTopics, scriptOffsets, scriptGroups, scriptACLs, scriptTransactions}, name) {
+		return s
+	}
+	s.name, s.args = name, args[1:]
+	for i, arg := range s.args {
+		if flag, value, attached := strings.Cut(arg, "="); (flag == "--topic" || flag == "-topic") && attached {
+			s.topic = &value
+		} else if (flag == "--topic" || flag == "-topic") && i+1 < len(s.args) {
+			s.topic = &s.args[i+1]
+		}
+	}
+	return s
+}
+
+// scriptDefaults are the flags that a script implies.
+var scriptDefaults = []struct{ script, command, flag, value string }{
+	{scriptTopics, "ottla topic list", "internal", "true"},
+	{scriptOffsets, "ottla topic describe", "time", "latest"},
+	{scriptTransactions, "ottla txn hanging", "longer-than", "15m"},
+	{scriptTransactions, "ottla txn abort", "execute", "true"},
+}
+
+// rewritten is a flag whose text is changed before it is parsed.
+type rewritten struct {
+	pflag.Value
+	pattern     *regexp.Regexp
+	replacement string
+}
+
+func (r rewritten) Set(text string) error {
+	return r.Value.Set(r.pattern.ReplaceAllString(text, r.replacement))
+}
+
+var leadingZeros, bareNumber = regexp.MustCompile(`^([+-]?)0+(\d)`), regexp.MustCompile(`^\d+$`)
+
+// apply gives the command of the translated args the script's defaults and its way to read numbers.
+func (s adminScript) apply(root *cobra.Command, args []string) error {
+	if s.name == "" {
+		return nil
+	}
+	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
+	for _, d := range scriptDefaults {
+		if d.script == s.name && d.command == cmd.CommandPath() {
+			if err := cmd.Flags().Lookup(d.flag).Value.Set(d.value); err != nil {
+				return err
+			}
+		}
+	}
+	cmd.InheritedFlags() // makes Flags complete
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if strings.HasPrefix(f.Value.Type(), "int") { // pflag reads 010 as octal
+			f.Value = rewritten{f.Value, leadingZeros, "$1$2"}
+		} else if f.Name == "timeout" && s.name == scriptGroups {
+			f.Value = rewritten{f.Value, bareNumber, "${0}ms"}
+		}
+	})
+	// translate drops --state, whose value would then be taken for one more group to change.
+	if s.name == scriptGroups && (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && slices.Contains(s.args, "--state") {
+		return usageError{errors.New("--state goes with --list or --describe")}
+	}
+	return nil
+}
+
+// selectTopics returns the topics that a command is about. For kafka-topics.sh and kafka-get-offsets.sh, --topic is a
+// list of regular expressions. A command that changes topics accepts it only if it matches no other topic than the one
+// that it spells.
+func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes bool) ([]string, error) {
+	s := f.env.script
+	if s.name != scriptTopics && s.name != scriptOffsets || len(names) > 1 || len(names) == 1 && s.topic == nil {
+		return names, nil
+	}
+	text := ".*"
+	if s.topic != nil {
+		text = strings.Trim(strings.NewReplacer(",", "|", " ", "").Replace(*s.topic), `"'`)
+	}
+	pattern, err := regexp.Compile(`^(?:` + text + `)$`)
+	if err != nil {
+		return nil, usageError{fmt.Errorf("--topic: %w", err)}
+	}
+	if _, literal := pattern.LiteralPrefix(); literal && len(names) == 1 && pattern.MatchString(names[0]) {
+		return names, nil
+	}
+	var matches []string
+	err = f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
+		topics, err := c.Topics(ctx)
+		for _, t := range topics {
+			if pattern.MatchString(t.Name) {
+				matches = append(matches, t.Name)
+			}
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(matches) == 0:
+		return names, nil // the command reports that it does not exist
+	case changes && !slices.Equal(matches, names):
+		return nil, usageError{fmt.Errorf("--topic %s is a regular expression that matches %s, among them %s. Nothing was changed: "+
+			"specify one topic with its dots escaped, or use `%s`", typed(text), quantity(len(matches), "topic"),
+			strings.Join(matches[:min(len(matches), 10)], ", "), cmd.CommandPath())}
+	}
+	return matches, nil
+}
+
+func quantity[N int | int64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}

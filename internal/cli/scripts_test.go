@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// withRecords returns a cluster whose topic t has 10 records in each of two partitions.
+func withRecords(t *testing.T) *kfake.Cluster {
+	t.Helper()
+	c := cluster(t, kfake.SeedTopics(2, "t"))
+	for _, partition := range []string{"0", "1"} {
+		if code, _, errs := client(nil, strings.Repeat("x\n", 10), "produce", "t", "-p", partition, "-b", c.ListenAddrs()[0]); code != exitOK {
+			t.Fatal(errs)
+		}
+	}
+	return c
+}
+
+// exactSteps is like runSteps, but compares the whole standard output.
+func exactSteps(t *testing.T, c *kfake.Cluster, steps []step) {
+	t.Helper()
+	for _, s := range steps {
+		if code, out, errs := client(nil, "", append(splitArgs(s.line), "-b", c.ListenAddrs()[0])...); code != s.code || out != s.want {
+			t.Errorf("%s: exit code %d, want %d and %q, got %q\n%s", s.line, code, s.code, s.want, out, errs)
+		}
+	}
+}
+
+func TestResetWithFiles(t *testing.T) {
+	const script = "kafka-consumer-groups.sh --reset-offsets --export "
+	file := func(text string) string { return " --from-file " + write(t, "offsets.csv", text) }
+	c := withRecords(t)
+	exactSteps(t, c, []step{
+		{script + "--group a --execute" + file("\"t\",0,1\r\nt,0,3\n\n"), exitOK, "t,0,3\n"},
+		{script + "--group a --topic t --to-current --timeout 60000", exitOK, "t,0,3\nt,1,10\n"},
+		{script + "--group a --all-topics --to-offset 010", exitOK, "t,0,10\n"},
+		{script + "--group a --all-topics --shift-by 9223372036854775807", exitOK, "t,0,10\n"},
+		{script + "--group b,c --topic t:0 --execute" + file("a,t,0,9\n\"b,c\",t,1,99\n"), exitOK, "t,1,10\n"},
+		{script + "--all-groups --all-topics --to-current", exitOK, "a,t,0,3\n\"b,c\",t,1,10\n"},
+		{script + "--group a --group none" + file("a,t,0,4\n"), exitFailed, "a,t,0,4\n"},
+		{script + "--group a --execute" + file("t,0,5\nt,2,5\n"), exitFailed, ""},
+		{script + "--group a --group a --all-topics --shift-by 1 --execute", exitOK, "a,t,0,4\n"},
+	})
+	runSteps(t, c, []step{
+		{script + "--group a" + file("t,0,1\nt,1,-1\n"), exitUsage, "line 2: offset"},
+		{script + "--group a" + file("t,0,1\nt,1\n"), exitUsage, "line 2"},
+		{script + "--group a" + file("\n"), exitUsage, "has no offsets"},
+		{script + "--all-groups" + file("t,0,1\n"), exitUsage, "want GROUP,TOPIC,PARTITION,OFFSET"},
+		{script + "--group a --all-topics --to-current -o json", exitUsage, "exclude each other"},
+		{"kafka-consumer-groups.sh --delete --group a --state Empty", exitUsage, "--state goes with"},
+		{"group reset-offsets a --topic t --to-latest", exitOK, "read 0 records again and skip 16"},
+		{"group reset-offsets a --all-topics --to-latest", exitOK, "omits 1 partition with records"},
+		{"group describe a", exitOK, "total lag 16\nno committed offset on 1 partition"},
+	})
+	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: kerr.UnknownServerError.Code}}}}
+		return resp, nil, true
+	})
+	runSteps(t, c, []step{{"group describe a", exitOK, "total lag unknown"}, {"group describe a -o json", exitOK, `"total_lag": null`}})
+}
+
+func TestTopicScripts(t *testing.T) {
+	const offsets = "kafka-get-offsets.sh --topic "
+	c := withRecords(t)
+	exactSteps(t, c, []step{
+		{"topic create a.b a-b -p 1", exitOK, "a-b\na.b\n"},
+		{offsets + "t", exitOK, "t:0:10\nt:1:10\n"},
+		{offsets + "t --time 0", exitOK, "t:0:0\nt:1:0\n"},
+		{offsets + "t --time 9999999999", exitOK, "t:0:0\nt:1:0\n"},
+		{offsets + "t --time 9999999999999", exitOK, ""},
+		{"topic describe t --time 9999999999", exitOK, "t:0:10\nt:1:10\n"},
+		{"topic describe t --time 1969-12-31T23:59:59.999Z", exitOK, "t:0:0\nt:1:0\n"},
+		{offsets + "a.b,orders", exitOK, "a-b:0:0\na.b:0:0\norders:0:0\n"},
+		{"kafka-topics.sh --delete --if-exists --topic a.*", exitUsage, ""},
+		{"kafka-topics.sh --alter --partitions 2 --topic a.b", exitUsage, ""},
+		{"topic alter t --partitions -1", exitUsage, ""},
+		{"topic --delete --topic a.b", exitOK, "a.b\n"},
+		{"kafka-topics.sh --delete --topic a-b", exitOK, "a-b\n"},
+	})
+	runSteps(t, c, []step{{"kafka-topics.sh --describe", exitOK, "\ntopic t  id"}})
+}
+
+func TestScriptDefaults(t *testing.T) {
+	for _, d := range scriptDefaults {
+		for script, want := range map[string]bool{"kafka-" + d.script + ".sh": true, "topic": false} {
+			root, args := newRoot(&Env{}), strings.Fields(d.command)[1:]
+			err := adminScriptOf([]string{script}).apply(root, args)
+			cmd, _, _ := root.Find(args)
+			if flag := cmd.Flags().Lookup(d.flag); err != nil || (flag.Value.String() != flag.DefValue) != want {
+				t.Errorf("%s: --%s is %s, %v", script, d.flag, flag.Value, err)
+			}
+		}
+	}
+}
+
+func TestACLScriptRemovesNoMoreThanKafka(t *testing.T) {
+	c := guarded(t)
+	for _, s := range []step{
+		{"--add --allow-principal User:a --operation Read --operation All --topic y", exitOK, "READ"},
+		{"--remove --force", exitUsage, "specify a resource"},
+		{"--remove --force --topic y --operation Read", exitUsage, "specify a principal"},
+		{"--remove --topic y", exitFailed, "needs --force"},
+		{"--add --allow-principal User:a --topic y --cluster --resource-pattern-type prefixed", exitUsage, "ignores --cluster"},
+		{"--list --operation Write", exitUsage, "ignores --operation"},
+		{"--remove --force --allow-principal User:a --topic y", exitOK, "ALL"},
+		{"--list --topic y", exitOK, "READ"},
+	} {
+		if code, text := as(t, c, "admin", "kafka-acls.sh --bootstrap-server "+c.ListenAddrs()[0]+" "+s.line); code != s.code || !strings.Contains(text, s.want) {
+			t.Errorf("%s: exit code %d, want %d and %q in\n%s", s.line, code, s.code, s.want, text)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Resource has a configuration: a topic, a broker, the loggers of a broker, or a group.
+type Resource struct {
+	Kind kmsg.ConfigResourceType
+	Name string // for brokers, empty means the default of all brokers
+}
+
+// source returns the source of the values that were set for this very resource.
+func (r Resource) source() kmsg.ConfigSource {
+	switch {
+	case r.Kind == kmsg.ConfigResourceTypeBroker && r.Name == "":
+		return kmsg.ConfigSourceDynamicDefaultBrokerConfig
+	case r.Kind == kmsg.ConfigResourceTypeBroker:
+		return kmsg.ConfigSourceDynamicBrokerConfig
+	case r.Kind == kmsg.ConfigResourceTypeBrokerLogger:
+		return kmsg.ConfigSourceDynamicBrokerLoggerConfig
+	case r.Kind == kmsg.ConfigResourceTypeClientMetrics:
+		return kmsg.ConfigSourceClientMetricsConfig
+	case r.Kind == kmsg.ConfigResourceTypeGroupConfig:
+		return kmsg.ConfigSourceGroupConfig
+	}
+	return kmsg.ConfigSourceDynamicTopicConfig
+}
+
+// Config is one key of a resource, as the broker reports it.
+type Config struct {
+	kmsg.DescribeConfigsResponseResourceConfig
+	Own     bool // it was set for this resource
+	Untyped bool // the broker is older than Kafka 2.6, and reports no types
+}
+
+// Configs returns the whole configuration of a resource, by key.
+func (c *Client) Configs(ctx context.Context, r Resource) (out []Config, err error) {
+	err = Retry(ctx, func() error {
+		found, errs, err := c.describeConfigs(ctx, r.Kind, r.Name)
+		if out = found[r.Name]; err != nil {
+			return err
+		}
+		return errs[r.Name]
+	})
+	return out, err
+}
+
+// TopicConfigs is like Configs for many topics in one request. errs holds the failures of single topics.
+func (c *Client) TopicConfigs(ctx context.Context, topics ...string) (out map[string][]Config, errs map[string]error, err error) {
+	if len(topics) == 0 {
+		return nil, nil, nil
+	}
+	return c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, slices.Compact(slices.Sorted(slices.Values(topics)))...)
+}
+
+func (c *Client) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names ...string) (map[string][]Config, map[string]error, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms = true
+	out, errs := map[string][]Config{}, map[string]error{}
+	for _, name := range names {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+		errs[name] = errNotInResponse
+	}
+	resp, err := req.RequestWith(ctx, c.raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, r := range resp.Resources {
+		var configs []Config
+		for _, config := range r.Configs {
+			own := config.Source == Resource{kind, r.ResourceName}.source()
+			if resp.Version == 0 { // before Kafka 1.1 there are no sources, and only topics have values of their own
+				own = kind == kmsg.ConfigResourceTypeTopic && !config.IsDefault
+			}
+			configs = append(configs, Config{config, own, resp.Version < 3})
+		}
+		slices.SortFunc(configs, func(a, b Config) int { return strings.Compare(a.Name, b.Name) })
+		out[r.ResourceName], errs[r.ResourceName] = configs, codeError(r.ErrorCode, r.ErrorMessage)
+	}
+	return out, errs, nil
+}
+
+func codeError(code int16, message *string) error {
+	if message == nil {
+		return refusal(kerr.ErrorForCode(code), "")
+	}
+	return refusal(kerr.ErrorForCode(code), *message)
+}
+
+// Alter changes some values of a resource. With validateOnly, the cluster only checks the changes.
+func (c *Client) Alter(ctx context.Context, r Resource, changes []kadm.AlterConfig, validateOnly bool) error {
+	one := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.Kind, ResourceName: r.Name}
+	for _, change := range changes {
+		one.Configs = append(one.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			Name: change.Name, Op: kmsg.IncrementalAlterConfigOp(change.Op), Value: change.Value,
+		})
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly, req.Resources = validateOnly, append(req.Resources, one)
+	tooOld := false
+	err := Retry(ctx, func() error {
+		resp, err := req.RequestWith(ctx, c.raw)
+		if tooOld = IsUnsupported(err); err != nil {
+			return err
+		}
+		if len(resp.Resources) == 0 {
+			return errNotInResponse
+		}
+		return codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	})
+	if tooOld && r.Kind != kmsg.ConfigResourceTypeBrokerLogger {
+		return c.replace(ctx, r, changes, validateOnly)
+	}
+	return err
+}
+
+// replace is Alter for Kafka before 2.3, whose request replaces all values, and so must repeat the unchanged ones.
+func (c *Client) replace(ctx context.Context, r Resource, changes []kadm.AlterConfig, validateOnly bool) error {
+	current, err := c.Configs(ctx, r)
+	if err != nil {
+		return err
+	}
+	one := kmsg.AlterConfigsRequestResource{ResourceType: r.Kind, ResourceName: r.Name}
+	for _, s := range current {
+		switch {
+		case !s.Own || slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return change.Name == s.Name }):
+		case s.Value == nil:
+			return fmt.Errorf("%s is set and secret. Apache Kafka before 2.3 replaces all values at once, so it has to be set again in the same command", s.Name)
+		default:
+			one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: s.Name, Value: s.Value})
+		}
+	}
+	for _, change := range changes {
+		if change.Op == kadm.SetConfig {
+			one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: change.Name, Value: change.Value})
+		}
+	}
+	req := kmsg.NewPtrAlterConfigsRequest()
+	req.ValidateOnly, req.Resources = validateOnly, append(req.Resources, one)
+	return Retry(ctx, func() error {
+		resp, err := req.RequestWith(ctx, c.raw)
+		if err != nil {
+			return err
+		}
+		if len(resp.Resources) == 0 {
+			return errNotInResponse
+		}
+		return codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	})
+}

@@ -1,0 +1,286 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Reasons why the lag of a partition is unknown.
+var (
+	ErrNoPartition = errors.New("no such partition")
+	ErrPastEnd     = errors.New("the committed offset is past the end")
+)
+
+// Position is how far a group has read a partition.
+type Position struct {
+	TopicPartition
+	Committed  int64 // Unknown if the group has no offset here
+	Metadata   string
+	Start, End int64   // Unknown if they could not be read
+	Member     *Member // nil if the partition is not assigned
+	Err        error   // why the lag is Unknown
+
+	unfetched bool // the request for the committed offset failed, so there may be one
+}
+
+// Uncommitted reports whether the group is known to have no offset on the partition.
+func (p Position) Uncommitted() bool { return p.Committed == Unknown && !p.unfetched }
+
+// Lag returns how many offsets the group has yet to read, or Unknown. Without a committed offset, that is everything
+// in the partition: the broker has no evidence that the group has read any of it.
+func (p Position) Lag() int64 {
+	switch {
+	case p.Err != nil:
+		return Unknown
+	case p.Committed == Unknown:
+		return max(p.End-p.Start, 0)
+	}
+	return p.End - p.Committed
+}
+
+// KnownLag returns the sum of the known lags, and the number of the others.
+func KnownLag(positions []Position) (total int64, unknown int) {
+	for _, p := range positions {
+		if lag := p.Lag(); lag == Unknown {
+			unknown++
+		} else {
+			total = add(total, lag)
+		}
+	}
+	return total, unknown
+}
+
+// Lag adds up lags. If one is Unknown, so is the sum: a part of it would look like progress.
+func Lag(positions []Position) int64 {
+	total, unknown := KnownLag(positions)
+	if unknown > 0 {
+		return Unknown
+	}
+	return total
+}
+
+// Unread returns the number of partitions that have records, but no committed offset.
+func Unread(positions []Position) (n int) {
+	for _, p := range positions {
+		if p.Uncommitted() && p.Lag() > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func newPosition(at TopicPartition) Position {
+	return Position{TopicPartition: at, Committed: Unknown, Start: Unknown, End: Unknown}
+}
+
+// fetchCommitted sets the Positions of groups to the partitions that are assigned or have a committed offset.
+func (c *Client) fetchCommitted(ctx context.Context, groups []*GroupDetail) {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(d *GroupDetail) bool { return d.Err != nil && !errors.Is(d.Err, ErrGroupType) })
+	names := map[string]bool{}
+	for _, d := range groups {
+		names[d.Name] = true
+	}
+	fetched := c.admin.FetchManyOffsets(ctx, slices.Sorted(maps.Keys(names))...)
+	for _, d := range groups {
+		if offsets, found := fetched[d.Name]; !found || offsets.Err != nil {
+			d.Err = cmp.Or(d.Err, offsets.Err, errNotInResponse)
+		} else {
+			d.setPositions(offsets.Fetched)
+		}
+	}
+}
+
+func (d *GroupDetail) setPositions(committed kadm.OffsetResponses) {
+	found := map[TopicPartition]Position{}
+	committed.Each(func(o kadm.OffsetResponse) {
+		p := newPosition(TopicPartition{o.Topic, o.Partition})
+		switch {
+		case o.Err != nil:
+			p.Err, p.unfetched = o.Err, true
+		case o.At >= 0:
+			p.Committed, p.Metadata = o.At, o.Metadata
+		default:
+			return
+		}
+		found[p.TopicPartition] = p
+	})
+	for i := range d.Members {
+		for topic, numbers := range d.Members[i].Assignment {
+			for _, n := range numbers {
+				at := TopicPartition{topic, n}
+				p := cmp.Or(found[at], newPosition(at))
+				p.Member = &d.Members[i]
+				found[at] = p
+			}
+		}
+	}
+	d.Positions = slices.SortedFunc(maps.Values(found), comparePositions)
+}
+
+func comparePositions(a, b Position) int {
+	return comparePartitions(a.TopicPartition, b.TopicPartition)
+}
+
+// TopicsOf returns the topics of positions that are in order, each once.
+func TopicsOf(positions []Position) (topics []string) {
+	for _, p := range positions {
+		if len(topics) == 0 || topics[len(topics)-1] != p.Topic {
+			topics = append(topics, p.Topic)
+		}
+	}
+	return topics
+}
+
+// findLags completes the Positions of groups. The ends are read after the committed offsets, so that a consumer that
+// keeps up is never past the end.
+func (c *Client) findLags(ctx context.Context, groups []*GroupDetail) error {
+	var names []string
+	for _, d := range groups {
+		names = append(names, TopicsOf(d.Positions)...)
+	}
+	topics, err := c.withOffsets(ctx, names)
+	if err != nil {
+		return err
+	}
+	for _, d := range groups {
+		d.Positions = complete(d.Positions, topics)
+	}
+	return nil
+}
+
+// withOffsets returns topics by name, with the offsets of their partitions.
+func (c *Client) withOffsets(ctx context.Context, names []string) (map[string]*Topic, error) {
+	if len(names) == 0 {
+		return nil, ctx.Err()
+	}
+	topics, err := c.Topics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
+	if err != nil {
+		return nil, err
+	}
+	return byName(topics), c.FindOffsets(ctx, topics...)
+}
+
+func byName(topics []*Topic) map[string]*Topic {
+	out := make(map[string]*Topic, len(topics))
+	for _, t := range topics {
+		out[t.Name] = t
+	}
+	return out
+}
+
+// complete adds the other partitions of the topics of positions, and sets the start and end of all.
+func complete(positions []Position, topics map[string]*Topic) []Position {
+	all := slices.Clone(positions)
+	for _, name := range TopicsOf(positions) {
+		for _, at := range partitionsOf(topics[name]) {
+			if _, found := slices.BinarySearchFunc(positions, newPosition(at), comparePositions); !found {
+				all = append(all, newPosition(at))
+			}
+		}
+	}
+	slices.SortFunc(all, comparePositions)
+	for i := range all {
+		p := &all[i]
+		p.setBounds(topics[p.Topic])
+		if p.Err == nil && p.Committed > p.End { // the log was truncated; the consumer will not continue from there
+			p.Err = ErrPastEnd
+		}
+	}
+	return all
+}
+
+// setBounds copies the offsets of the partition from its topic, or sets Err.
+func (p *Position) setBounds(t *Topic) {
+	switch partition := t.partition(p.Partition); {
+	case t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
+		p.Err = t.Err
+	case partition == nil:
+		p.Err = ErrNoPartition
+	default:
+		if p.Start, p.End = partition.Start, partition.End; p.Start < 0 || p.End < 0 {
+			p.Err = cmp.Or(partition.Err, errNotInResponse)
+		}
+	}
+}
+
+// Reader is a group that has a committed offset or an assignment in a topic.
+type Reader struct {
+	Group string
+	Lag   int64
+}
+
+// Readers returns which of some groups read each of some measured topics: first those whose lag is unknown, then those
+// furthest behind. Kafka cannot be queried by topic, so each group is. An error may come with the other groups' results.
+func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) (out map[string][]Reader, err error) {
+	wanted := byName(topics)
+	out = map[string][]Reader{}
+	for batch := range slices.Chunk(groups, groupsBatch) {
+		details := c.withAssignments(ctx, batch)
+		c.fetchCommitted(ctx, details)
+		for _, d := range details {
+			d.Positions = complete(slices.DeleteFunc(d.Positions, func(p Position) bool { return wanted[p.Topic] == nil }), wanted)
+		}
+		if c.refreshEnds(ctx, details); ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		for _, d := range details {
+			if d.Err != nil && !isHidden(d.Err) {
+				err = d.Err
+			}
+			byTopic := map[string][]Position{}
+			for _, p := range d.Positions {
+				byTopic[p.Topic] = append(byTopic[p.Topic], p)
+			}
+			for topic, positions := range byTopic {
+				out[topic] = append(out[topic], Reader{d.Name, Lag(positions)})
+			}
+		}
+	}
+	for _, readers := range out {
+		slices.SortStableFunc(readers, func(a, b Reader) int { return CompareLags(a.Lag, b.Lag) })
+	}
+	return out, err
+}
+
+// refreshEnds reads the ends again where a group is past them: it may have committed since they were measured.
+func (c *Client) refreshEnds(ctx context.Context, groups []*GroupDetail) {
+	past := map[TopicPartition][]*Position{}
+	for _, d := range groups {
+		for i := range d.Positions {
+			if p := &d.Positions[i]; errors.Is(p.Err, ErrPastEnd) {
+				past[p.TopicPartition] = append(past[p.TopicPartition], p)
+			}
+		}
+	}
+	c.eachOffset(ctx, slices.Collect(maps.Keys(past)), atEnd, readUncommitted, func(end Offset) {
+		for _, p := range past[end.TopicPartition] {
+			if end.At >= p.Committed {
+				p.End, p.Err = end.At, nil
+			}
+		}
+	})
+}
+
+// CompareLags orders lags by urgency: Unknown first, then the largest.
+func CompareLags(a, b int64) int { return cmp.Compare(uint64(b), uint64(a)) }
+
+// withAssignments describes only the groups that may have assigned partitions.
+func (c *Client) withAssignments(ctx context.Context, groups []Group) (out []*GroupDetail) {
+	var active []string
+	for _, g := range groups {
+		if g.OfConsumers() && g.State != "Empty" {
+			active = append(active, g.Name)
+		} else if g.Type != "share" { // which has no committed offsets
+			out = append(out, &GroupDetail{Group: g})
+		}
+	}
+	out = append(out, c.describeMembers(ctx, active)...)
+	slices.SortFunc(out, func(a, b *GroupDetail) int { return cmp.Compare(a.Name, b.Name) })
+	return out
+}

@@ -1,0 +1,152 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// What ListOffsets takes in the place of a time, and its isolation levels.
+const (
+	atEnd, atStart                 int64 = -1, -2
+	readUncommitted, readCommitted int8  = 0, 1
+)
+
+// offsetsBatch is how many partitions one request for offsets names.
+const offsetsBatch = 20_000
+
+// errNotInResponse stands for a partition or a group that a broker omitted from its response.
+var errNotInResponse = errors.New("missing from the broker's response")
+
+// PartitionError is a failure that concerns one partition.
+type PartitionError struct {
+	TopicPartition
+	Err error
+}
+
+// Error implements error.
+func (e *PartitionError) Error() string {
+	return fmt.Sprintf("topic %s partition %d: %v", e.Topic, e.Partition, e.Err)
+}
+
+// Unwrap returns the cause.
+func (e *PartitionError) Unwrap() error { return e.Err }
+
+// Offset is an offset of a partition. At and Timestamp are Unknown if there is no such offset, or if Err is set.
+type Offset struct {
+	TopicPartition
+	At        int64
+	Timestamp int64 // in milliseconds
+	Err       error
+}
+
+// eachOffset calls do once for each distinct partition, with its first offset at or after a time in milliseconds.
+func (c *Client) eachOffset(ctx context.Context, partitions []TopicPartition, at int64, isolation int8, do func(Offset)) {
+	for batch := range slices.Chunk(partitions, offsetsBatch) {
+		pending := setOf(batch)
+		report := func(topic string, partition int32, offset, timestamp int64, err error) {
+			if !pending.Lookup(topic, partition) {
+				return
+			}
+			delete(pending[topic], partition)
+			if err != nil {
+				offset, timestamp = Unknown, Unknown
+			}
+			do(Offset{TopicPartition{topic, partition}, offset, timestamp, err})
+		}
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.ReplicaID, req.IsolationLevel = -1, isolation
+		for _, topic := range pending.Sorted() {
+			t := kmsg.ListOffsetsRequestTopic{Topic: topic.Topic}
+			for _, number := range topic.Partitions {
+				p := kmsg.NewListOffsetsRequestTopicPartition()
+				p.Partition, p.Timestamp = number, at
+				t.Partitions = append(t.Partitions, p)
+			}
+			req.Topics = append(req.Topics, t)
+		}
+		for _, shard := range c.raw.RequestSharded(ctx, req) {
+			if shard.Err != nil {
+				for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
+					for _, p := range t.Partitions {
+						report(t.Topic, p.Partition, Unknown, Unknown, shard.Err)
+					}
+				}
+				continue
+			}
+			for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+				for _, p := range t.Partitions {
+					report(t.Topic, p.Partition, p.Offset, p.Timestamp, kerr.ErrorForCode(p.ErrorCode))
+				}
+			}
+		}
+		for _, p := range batch {
+			report(p.Topic, p.Partition, Unknown, Unknown, errNotInResponse)
+		}
+	}
+}
+
+// offsets returns the first offset of partitions at or after a time in milliseconds, -1 if there is none. errs holds
+// the error codes of single partitions. err is set if a broker did not respond.
+func (c *Client) offsets(ctx context.Context, partitions []TopicPartition, at int64, isolation int8) (out map[TopicPartition]int64, errs []error, err error) {
+	out = make(map[TopicPartition]int64, len(partitions))
+	c.eachOffset(ctx, partitions, at, isolation, func(o Offset) {
+		switch {
+		case o.Err == nil:
+			out[o.TopicPartition] = o.At
+		case isCode(o.Err), errors.Is(o.Err, errNotInResponse):
+			errs = append(errs, &PartitionError{o.TopicPartition, o.Err})
+		default:
+			err = o.Err
+		}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return out, errs, nil
+}
+
+// OffsetsAt returns, in order, the first offset of each partition at or after a time. millis may also be one of the
+// negative values of ListOffsets. With orEnd, a partition without so late a record reports its end.
+func (c *Client) OffsetsAt(ctx context.Context, millis int64, orEnd bool, topics ...*Topic) ([]Offset, error) {
+	var out []Offset
+	var older []TopicPartition
+	c.eachOffset(ctx, partitionsOf(topics...), millis, readUncommitted, func(o Offset) {
+		if orEnd && millis >= 0 && o.Err == nil && o.At < 0 {
+			older = append(older, o.TopicPartition)
+		} else {
+			out = append(out, o)
+		}
+	})
+	c.eachOffset(ctx, older, atEnd, readUncommitted, func(o Offset) { out = append(out, o) })
+	slices.SortFunc(out, func(a, b Offset) int { return comparePartitions(a.TopicPartition, b.TopicPartition) })
+	return out, ctx.Err()
+}
+
+// FindOffsets sets Start and End of all partitions of topics, or their Err. One broker that is down does not hide the
+// partitions of the others, so it fails only if ctx is done.
+func (c *Client) FindOffsets(ctx context.Context, topics ...*Topic) error {
+	named := byName(topics)
+	partitions := partitionsOf(topics...)
+	for _, at := range []int64{atStart, atEnd} { // in this order, so that Start <= End
+		c.eachOffset(ctx, partitions, at, readUncommitted, func(o Offset) {
+			switch p := named[o.Topic].partition(o.Partition); {
+			case o.Err != nil:
+				p.Err = o.Err
+			case at == atStart:
+				p.Start = o.At
+			default:
+				p.End = o.At
+			}
+		})
+	}
+	return ctx.Err()
+}
+
+// add returns offset+n, or the largest offset if that overflows. offset must not be negative.
+func add(offset, n int64) int64 { return offset + min(n, math.MaxInt64-offset) }

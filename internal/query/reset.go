@@ -1,0 +1,174 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// Target is the kind of a reset. The meanings are those of kafka-consumer-groups.sh.
+type Target int
+
+// The targets of a reset.
+const (
+	ToEarliest Target = iota
+	ToLatest
+	ToOffset  // Reset.Number
+	ShiftBy   // the committed offset plus Reset.Number
+	ToTime    // the first record at or after Reset.Time, or the end
+	ToCurrent // the committed offset, or the end if there is none
+	ToOffsets // Reset.Offsets
+)
+
+// Reset specifies the new offsets of a group.
+type Reset struct {
+	To      Target
+	Number  int64
+	Time    time.Time
+	Offsets map[TopicPartition]int64
+	// Topics lists the partitions to reset; a nil list means the whole topic. If Topics is empty, the partitions with a
+	// committed offset are reset. ToOffsets ignores it.
+	Topics map[string][]int32
+}
+
+// Errors of PlanReset.
+var (
+	ErrNoOffsets      = errors.New("the group has no committed offsets")
+	ErrNothingToShift = errors.New("nothing is committed, so there is nothing to shift")
+)
+
+// Move is what a reset does on one partition.
+type Move struct {
+	Position
+	To int64
+}
+
+// within returns the nearest offset that the partition has.
+func (m Move) within(offset int64) int64 { return max(min(offset, m.End), m.Start) }
+
+// Again returns how many offsets the group reads a second time.
+func (m Move) Again() int64 { return max(m.within(m.Committed)-m.within(m.To), 0) }
+
+// Skipped returns how many offsets the group never reads. Without a committed offset it counts from the start, as Lag does.
+func (m Move) Skipped() int64 { return max(m.within(m.To)-m.within(m.Committed), 0) }
+
+// Totals adds up Again and Skipped.
+func Totals(moves []Move) (again, skipped int64) {
+	for _, m := range moves {
+		again, skipped = add(again, m.Again()), add(skipped, m.Skipped())
+	}
+	return again, skipped
+}
+
+// scope returns the partitions to reset, in the form of Reset.Topics.
+func (r *Reset) scope(positions []Position) map[string][]int32 {
+	out := map[string][]int32{}
+	switch {
+	case r.To == ToOffsets:
+		for p := range r.Offsets {
+			out[p.Topic] = append(out[p.Topic], p.Partition)
+		}
+	case len(r.Topics) > 0:
+		return r.Topics
+	default:
+		for _, p := range positions {
+			if !p.Uncommitted() {
+				out[p.Topic] = append(out[p.Topic], p.Partition)
+			}
+		}
+	}
+	return out
+}
+
+// PlanReset returns the moves of a reset, in order. positions are those of the group's GroupDetail. Only ToCurrent can
+// yield an offset that its partition does not have. If one partition fails, there is no plan.
+func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) ([]Move, error) {
+	scope := r.scope(positions)
+	if len(scope) == 0 {
+		return nil, ErrNoOffsets
+	}
+	names := slices.Sorted(maps.Keys(scope))
+	topics, err := c.withOffsets(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	var partitions []TopicPartition
+	for _, name := range names {
+		if t := topics[name]; t.Err != nil {
+			return nil, &TopicError{name, t.Err}
+		} else if scope[name] == nil {
+			partitions = append(partitions, partitionsOf(t)...)
+		}
+		for _, n := range slices.Compact(slices.Sorted(slices.Values(scope[name]))) {
+			partitions = append(partitions, TopicPartition{name, n})
+		}
+	}
+	moves := make([]Move, len(partitions))
+	for i, at := range partitions {
+		m := &moves[i]
+		m.Position = newPosition(at)
+		if k, found := slices.BinarySearchFunc(positions, m.Position, comparePositions); found {
+			if m.Committed = positions[k].Committed; positions[k].unfetched {
+				m.Err = positions[k].Err
+			}
+		}
+		if m.setBounds(topics[at.Topic]); m.Err == nil && r.To == ShiftBy && m.Uncommitted() {
+			m.Err = ErrNothingToShift
+		}
+		if m.Err != nil {
+			return nil, &PartitionError{at, m.Err}
+		}
+	}
+	if r.To == ToTime {
+		var errs []error
+		if r.Offsets, errs, err = c.offsets(ctx, partitions, max(r.Time.UnixMilli(), 0), readUncommitted); err != nil {
+			return nil, err
+		} else if len(errs) > 0 {
+			return nil, errs[0]
+		}
+	}
+	for i := range moves {
+		moves[i].To = r.newOffset(moves[i])
+	}
+	return moves, nil
+}
+
+func (r *Reset) newOffset(m Move) int64 {
+	switch r.To {
+	case ToEarliest:
+		return m.Start
+	case ToOffset:
+		return m.within(r.Number)
+	case ShiftBy:
+		return m.within(add(m.Committed, r.Number))
+	case ToCurrent:
+		if !m.Uncommitted() {
+			return m.Committed
+		}
+	case ToTime, ToOffsets:
+		if offset := r.Offsets[m.TopicPartition]; offset >= 0 {
+			return m.within(offset)
+		}
+	}
+	return m.End
+}
+
+// Commit applies moves, and sets the Err of those that the broker rejects. It rejects all while the group has members.
+func (c *Client) Commit(ctx context.Context, group string, moves []Move) error {
+	offsets := kadm.Offsets{}
+	for _, m := range moves {
+		offsets.AddOffset(m.Topic, m.Partition, m.To, -1)
+	}
+	responses, err := c.admin.CommitOffsets(ctx, group, offsets)
+	if err != nil {
+		return err
+	}
+	for i := range moves {
+		moves[i].Err = responses[moves[i].Topic][moves[i].Partition].Err
+	}
+	return nil
+}
