@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"ottla/internal/quota"
@@ -14,6 +15,11 @@ import (
 //     Ottla sends a response if the earlier ones are paid for.
 //   - Kafka lists no partitions in a throttled response. Ottla lists them without records, so sessions, errors and
 //     watermarks need no special case, neither here nor in clients.
+
+// fetchJitterMax is the longest random addition to a throttle time. Without it, all consumers that share a quota would
+// return at the same moment, and the quickest would always get the records. It is less than the allowance that an idle
+// client saves up, so it does not lower the rate.
+const fetchJitterMax = 500 * time.Millisecond
 
 // fetchQuota is the quota of one fetch.
 type fetchQuota struct {
@@ -45,7 +51,7 @@ func (f *fetch) charge() {
 		bytes += f.parts[i].size()
 	}
 	wait, admitted := f.b.o.Quotas.Admit(f.quota.client, quota.ConsumerBytes, float64(bytes), time.Now())
-	if f.quota.r.Throttle = wait; admitted {
+	if f.quota.r.Throttle = wait + rand.N(min(wait/2, fetchJitterMax)+1); admitted {
 		return
 	}
 	f.withheld = true

@@ -37,7 +37,7 @@ func TestFetchQuota(t *testing.T) {
 		req.SessionEpoch, req.MinBytes, req.MaxWaitMillis = 0, 1<<20, hourMillis
 		began := time.Now()
 		first := s.do(req, 13).(*kmsg.FetchResponse)
-		if n := recordBytes(first); n < 9000 || n > 10_000 || int(first.ThrottleMillis) < n-1001 || int(first.ThrottleMillis) > n-1000 {
+		if n := recordBytes(first); n < 9000 || n > 10_000 || int(first.ThrottleMillis) < n-1001 || int(first.ThrottleMillis) > n-500 {
 			t.Fatalf("the first response has %d bytes and a throttle time of %d ms", n, first.ThrottleMillis)
 		}
 		if other := s.do(req, 13).(*kmsg.FetchResponse); recordBytes(other) != 0 || other.Topics[0].Partitions[0].HighWatermark != 20 {
@@ -47,7 +47,7 @@ func TestFetchQuota(t *testing.T) {
 		for range 3 {
 			req.SessionEpoch++
 			got := s.do(req, 13).(*kmsg.FetchResponse)
-			if got.ErrorCode != 0 || got.SessionID != first.SessionID || len(got.Topics) != 0 || got.ThrottleMillis != first.ThrottleMillis {
+			if got.ErrorCode != 0 || got.SessionID != first.SessionID || len(got.Topics) != 0 || got.ThrottleMillis < 8000 {
 				t.Fatalf("over the quota, the session gets %+v", got)
 			}
 		}
@@ -59,7 +59,7 @@ func TestFetchQuota(t *testing.T) {
 		if n := recordBytes(s.do(req, 13).(*kmsg.FetchResponse)); n == 0 || n > 10_000 {
 			t.Errorf("after the throttle time, the session gets %d bytes", n)
 		}
-		<-time.After(quota.Window)
+		<-time.After(quota.Window + time.Second)
 		if got := s.do(fetchRequest(topic, 0, 1), 13).(*kmsg.FetchResponse); recordBytes(got) < 50_000 || got.ThrottleMillis < 49_000 {
 			t.Errorf("a batch above the limit: %d bytes, %d ms", recordBytes(got), got.ThrottleMillis)
 		}
@@ -88,6 +88,31 @@ func TestFetchQuotaOfWaiters(t *testing.T) {
 		}
 		if served != 1 {
 			t.Errorf("%d fetches got the batch", served)
+		}
+	})
+}
+
+// TestFetchQuotaIsShared checks that a client whose requests always come a little later than another's gets its share.
+func TestFetchQuotaIsShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStack(t)
+		topic := s.topic("a", 1)
+		s.fill(topic, 0, 1, strings.Repeat("x", 2000))
+		setQuota(t, s, nil, quota.ConsumerBytes, 1000)
+		end, totals := time.Now().Add(10*time.Minute), make(chan int, 2)
+		for _, lag := range []time.Duration{time.Millisecond, 10 * time.Millisecond} {
+			go func() {
+				total := 0
+				for time.Now().Before(end) {
+					resp := s.do(fetchRequest(topic, 0, 0), 13).(*kmsg.FetchResponse)
+					total += recordBytes(resp)
+					<-time.After(time.Duration(resp.ThrottleMillis)*time.Millisecond + lag)
+				}
+				totals <- total
+			}()
+		}
+		if a, b := <-totals, <-totals; min(a, b) < 150_000 || a+b < 595_000 || a+b > 605_000 {
+			t.Errorf("in 600 s at 1000 bytes a second, the clients got %d and %d bytes", a, b)
 		}
 	})
 }

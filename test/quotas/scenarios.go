@@ -16,7 +16,7 @@ const (
 	span, pause = 30 * time.Second, 200 * time.Millisecond
 )
 
-var consumerFigures = []figure{{"MB in 30 s", 2.5, 4.2}, {"largest response, MB", 0.5, 1}, {"longest throttle time, s", 1, 10}}
+var consumerFigures = []figure{{"MB in 30 s", 2.5, 4.2}, {"largest response, MB", 0.5, 1}, {"longest throttle time, s", 1, 10.5}}
 
 var scenarios = []scenario{
 	{"connect", "20 clients retry", "connection_creation_rate", 5, connect,
