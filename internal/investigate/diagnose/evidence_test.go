@@ -70,7 +70,7 @@ func TestALeakInWaves(t *testing.T) {
 	h.topic("mail", 6)
 	h.run(slices.DeleteFunc(h.leak("mail", 100, ago(time.Hour), 1, 1), func(e event) bool { return e.at.Second() < 40 || e.at.Second() >= 46 }))
 	v := Diagnose(h.smallHeaps())
-	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Running || math.Abs(mail.BirthsPerSecond/10-1) > 0.2 {
+	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity == Stopped || math.Abs(mail.BirthsPerSecond/10-1) > 0.2 {
 		t.Errorf("%s %+v", v.Sentence, mail)
 	}
 }
@@ -222,6 +222,21 @@ func TestVerifyFixOfGroupsNeedsTheirRateToFall(t *testing.T) {
 	for perSecond, want := range map[float64]int{2: 2, 0.9: 2, 0.25: 3, 0: 0} {
 		if fix := VerifyFix([]*evidence.Scan{scan(0, 5000, 2), scan(time.Hour, 100, perSecond)}); fix.Exit != want {
 			t.Errorf("%v a second: %s %q", perSecond, fix.Sentence, fix.Details)
+		}
+	}
+}
+
+// One earlier outage neither lowers the rate of a leak, nor makes its end look like another pause.
+func TestALeakAfterAnOutage(t *testing.T) {
+	for end, want := range map[time.Time]float64{simulatedNow.Add(time.Hour): 10, ago(time.Minute): 0} {
+		h := newHistory(1, 3)
+		h.topic("mail", 6)
+		h.run(slices.DeleteFunc(until(h.leak("mail", 10, ago(time.Hour), 1, 1), end), func(e event) bool {
+			return e.at.After(ago(6*time.Minute)) && e.at.Before(ago(4*time.Minute))
+		}))
+		mail := Diagnose(h.smallHeaps()).Suspects[0]
+		if math.Abs(mail.BirthsPerSecond-want) > 0.5 || (mail.Pace.Activity == Stopped) != (want == 0) {
+			t.Errorf("%v a second, %s; want %v", mail.BirthsPerSecond, mail.Pace.Activity, want)
 		}
 	}
 }

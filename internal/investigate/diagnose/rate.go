@@ -72,10 +72,13 @@ type flow struct {
 // refine the rate where they agree with those, or supply it where the readings cannot. intact reports whether all
 // brokers were up: otherwise a lower rate may be the work of the failure.
 func (f *topicFacts) measure(intact bool) {
-	expected, variance, seconds := f.history()
-	longest := f.longestGap()
-	waves := float64(longest)/1000 >= seconds/2
-	paused := f.between == 0 && f.quiet() > math.Max(overGaps*f.meanGap(), 2*float64(longest))/1000
+	outage, usual := f.longestPauses()
+	if outage.length() < math.Max(overGaps*f.meanGap(), 2*usual.length()) {
+		outage, usual = pause{}, outage
+	}
+	expected, variance, seconds := f.history(outage)
+	waves := usual.length()/1000 >= seconds/2
+	paused := f.between == 0 && f.quiet() > math.Max(overGaps*f.meanGap(), 2*usual.length())/1000
 	f.over = f.newborn >= newbornFew && (paused || !waves && expected >= strayExpected && f.between < strayBirths)
 	change := (f.between - expected) / math.Sqrt(variance+1)
 
@@ -85,7 +88,7 @@ func (f *topicFacts) measure(intact bool) {
 	case f.over && (f.quiet() > longQuiet || seconds > 0 && intact):
 		f.pace.Activity, f.pace.Last, f.how = Stopped, momentOf(float64(f.lastBirth)), "no new producers any longer"
 		rate = func(*partitionRate) float64 { return 0 }
-	case f.over || seconds <= 0 || change < -changeSigmas && !intact:
+	case f.over || seconds <= 0 || change < -changeSigmas && (!intact || f.between == 0):
 		f.pace = Pace{Activity: Unmeasured, From: momentOf(float64(f.firstBirth)), To: momentOf(float64(f.lastBirth))}
 		f.how = "new producers in the sampled records; the current rate was not measured"
 	case change > changeSigmas || change < -changeSigmas && !waves:
@@ -108,9 +111,10 @@ func (f *topicFacts) measure(intact bool) {
 	f.births = finite(f.entries / f.fanOut())
 }
 
-// history sets each partition's active rate. It returns how many new entries the earlier records predict between the
-// readings, the variance of that prediction, and the seconds between the readings, which are 0 without a second one.
-func (f *topicFacts) history() (expected, variance, seconds float64) {
+// history sets each partition's active rate, without the time of an outage. It returns how many new entries the
+// earlier records predict between the readings, the variance of that prediction, and the seconds between the readings,
+// which are 0 without a second one.
+func (f *topicFacts) history(outage pause) (expected, variance, seconds float64) {
 	for i := range f.entryRates {
 		r := &f.entryRates[i]
 		n, since := r.earlier, max(r.since, f.firstBirth)
@@ -118,6 +122,7 @@ func (f *topicFacts) history() (expected, variance, seconds float64) {
 			n-- // The first one opens the interval that the others fall in.
 		}
 		past := math.Max(float64(min(f.lastBirth, r.from.UnixMilli()))-float64(since), 0) / 1000
+		past -= math.Max(pause{max(outage.from, since), min(outage.to, r.from.UnixMilli())}.length(), 0) / 1000
 		if f.span > 0 { // The producers were summed up, and so was their rate.
 			r.active = r.perSecond
 			continue
@@ -150,9 +155,15 @@ func (f *topicFacts) meanGap() float64 {
 	return (float64(f.lastBirth) - float64(f.firstBirth)) / float64(max(f.newborn, 1))
 }
 
-// longestGap returns the longest pause after which new producers came again in numbers, in ms. It ignores the first and
-// the last tenth of them, which may be those of other applications.
-func (f *topicFacts) longestGap() (longest int64) {
+// pause is a time without new producers, in ms since 1970.
+type pause struct{ from, to int64 }
+
+func (p pause) length() float64 { return float64(p.to) - float64(p.from) }
+
+// longestPauses returns the two longest pauses after which new producers came again in numbers. One long pause is an
+// outage, and two are a pattern. It ignores the first and the last tenth of the producers, which may be those of other
+// applications.
+func (f *topicFacts) longestPauses() (first, second pause) {
 	var times []int64
 	for i := range f.producers {
 		if p := &f.producers[i]; p.born {
@@ -161,9 +172,13 @@ func (f *topicFacts) longestGap() (longest int64) {
 	}
 	slices.Sort(times)
 	for i := len(times)/10 + 1; i < len(times)-len(times)/10; i++ {
-		longest = max(longest, times[i]-times[i-1])
+		if p := (pause{times[i-1], times[i]}); p.length() > first.length() {
+			first, second = p, first
+		} else if p.length() > second.length() {
+			second = p
+		}
 	}
-	return longest
+	return first, second
 }
 
 // sampleOf returns the rates of a partition, or nil if it was not sampled.

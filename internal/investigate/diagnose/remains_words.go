@@ -32,6 +32,8 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 		return f.warningWords(v)
 	case died && share > shareFound:
 		return fmt.Sprintf("The broker ran out of memory because of %s.", leak)
+	case died && statusOf(v.Horsemen, "H1") == NotChecked:
+		return fmt.Sprintf("The broker ran out of memory. The files show %s, but not that it was the cause.", leak)
 	case died:
 		return fmt.Sprintf("The broker ran out of memory during %s.", leak)
 	case v.Level == Armed && len(f.leakTopics()) > 0 && !f.running():

@@ -139,7 +139,7 @@ func (t *treatment) free() (out []Remedy) {
 	}
 	largest := slices.SortedStableFunc(slices.Values(expiries), func(a, b expiry) int { return cmp.Compare(size(b), size(a)) })
 	for _, x := range expiries {
-		first := t.pressing() && (x.kind == largest[0].kind || x.versions != "")
+		first := t.pressing() && (x.kind == largest[0].kind || x.versions != "" || x.dynamic && t.died())
 		if target := t.target(&x); target < x.now {
 			r := t.shorten(&x, target)
 			r.Priority = nextIf(first && x.kind != evidence.ConsumerGroups)

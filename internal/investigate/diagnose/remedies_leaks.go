@@ -46,7 +46,9 @@ func (t *treatment) findLeaks() (out []leaker) {
 		}
 		out = append(out, l)
 	}
-	if len(out) == 0 && (t.present("H1") && (len(t.v.Suspects) == 0 || t.v.Level != Healthy) || t.filled()) {
+	// Unless they are ruled out, producer entries may have killed a broker that also had a leak of another kind.
+	possible := t.died() && t.v.Level == Storm && statusOf(t.v.Horsemen, "H1") == NotChecked
+	if len(out) == 0 && (possible || t.present("H1") && (len(t.v.Suspects) == 0 || t.v.Level != Healthy) || t.filled()) {
 		out = t.leaksWithoutTopic()
 	}
 	for _, o := range t.v.Leftovers {
