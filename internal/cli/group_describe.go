@@ -63,7 +63,7 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 
 // describeGroups returns the failures of single groups in errs, and in err a failure that concerns all.
 func describeGroups(ctx context.Context, c *query.Client, names []string) (out []groupDescription, errs []error, err error) {
-	details, err := c.DescribeGroups(ctx, names...)
+	details, err := c.AwaitGroups(ctx, names...)
 	if err != nil {
 		return nil, nil, err
 	}

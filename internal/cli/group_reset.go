@@ -196,7 +196,7 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 // resetGroup plans the reset of one group, and commits it with --execute. If the broker rejects single partitions, it
 // returns both a document and an error.
 func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name string, r *resetFlags) (*resetDocument, error) {
-	details, err := c.DescribeGroups(ctx, name)
+	details, err := c.AwaitGroups(ctx, name)
 	if err != nil {
 		return nil, err
 	}

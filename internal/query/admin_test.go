@@ -208,6 +208,21 @@ func TestMissingGroup(t *testing.T) {
 	}
 }
 
+func TestAwaitGroups(t *testing.T) {
+	f := newAdminFixture(t)
+	f.group("g", 10, 9)
+	f.fake.ControlKey(int16(kmsg.DescribeGroups), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
+		resp.Groups = []kmsg.DescribeGroupsResponseGroup{{Group: "g", ErrorCode: kerr.CoordinatorNotAvailable.Code}}
+		return resp, nil, true
+	})
+	details, err := f.AwaitGroups(t.Context(), "g")
+	f.must(err)
+	if d := details[0]; d.Err != nil || Lag(d.Positions) != 1 {
+		t.Errorf("%+v", d)
+	}
+}
+
 func TestDeleteRecordsChecksAllPartitionsFirst(t *testing.T) {
 	f := newAdminFixture(t)
 	if _, err := f.DeleteRecords(t.Context(), offsetsOfT(5, 5, 5)); err == nil || !strings.Contains(err.Error(), "no partition 2") {

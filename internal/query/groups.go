@@ -124,6 +124,21 @@ func (c *Client) DescribeGroups(ctx context.Context, names ...string) (out []*Gr
 	return out, c.findLags(ctx, out)
 }
 
+// AwaitGroups is like DescribeGroups, but retries while a coordinator is unavailable. A new Kafka cluster creates its
+// coordinators only when the first group is requested.
+func (c *Client) AwaitGroups(ctx context.Context, names ...string) (out []*GroupDetail, err error) {
+	_ = Retry(ctx, func() error { // the last failure remains in the Err of its group
+		out, err = c.DescribeGroups(ctx, names...)
+		for _, d := range out {
+			if errors.Is(d.Err, kerr.CoordinatorNotAvailable) || errors.Is(d.Err, kerr.CoordinatorLoadInProgress) || errors.Is(d.Err, kerr.NotCoordinator) {
+				return d.Err
+			}
+		}
+		return nil
+	})
+	return out, err
+}
+
 // describeMembers describes groups of the classic protocol and of the consumer protocol (KIP-848), without offsets.
 func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDetail {
 	consumers, consumerErrs := describeEach(ctx, names, c.admin.DescribeConsumerGroups) // an old broker fails for all
