@@ -6,6 +6,7 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"io"
+	"math"
 	"mime"
 	"net/http"
 	"strconv"
@@ -16,7 +17,7 @@ import (
 	"ottla/internal/query"
 )
 
-// downloadMax is how many records a download of a search has. Others are sorted in memory, and have limitMax.
+// downloadMax is the highest limit that the download of a search takes. Others are sorted in memory, and have limitMax.
 const downloadMax = 1_000_000
 
 func (r *request) attachment(name, contentType string) {
@@ -24,17 +25,21 @@ func (r *request) attachment(name, contentType string) {
 	r.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }
 
-// download sends the records that the page of the same query shows, each whole. A failure after the first bytes breaks the connection, so that no file
-// that lacks records looks complete.
+// download sends the records that the page of the same query shows, each whole, or all matches of a search that sets no
+// limit. A failure after the first bytes breaks the connection, so that no file that lacks records looks complete.
 func (r *request) download() error {
 	q, err := r.read(downloadMax)
+	q.InLogOrder, q.AllMatches = r.get("as") == "jsonl", len(q.Search) > 0 && r.get("limit") == ""
+	if q.AllMatches && q.From != query.FromNewest && r.get("scan") == "" {
+		q.ScanMax = math.MaxInt64 // The page stops at its last row, so it cannot warn that the default would cut the file.
+	}
 	switch {
 	case err != nil:
 		return err
 	case q.From == query.FromLive:
 		return invalid("A live view has no end. Download the newest records instead.")
 	case q.Sorts() && q.Limit > limitMax:
-		return invalid("A download has %d records at most, unless it is a search that begins at the start, an offset or a time. ottla consume -o json has no limit.", limitMax)
+		return invalid("A download has %d records at most, unless it is a search without a limit. ottla consume -o json has no limit.", limitMax)
 	}
 	f, err := r.formatter(wholeBytes)
 	if err != nil {
@@ -42,7 +47,7 @@ func (r *request) download() error {
 	}
 	started := &startedWriter{Writer: r}
 	out := bufio.NewWriterSize(started, 64<<10)
-	write, err := r.encoder(out, f, q.Topic)
+	write, err := r.encoder(out, f, &q)
 	if err != nil {
 		return err
 	}
@@ -88,27 +93,28 @@ func (w *startedWriter) Write(b []byte) (int, error) {
 }
 
 // encoder returns what writes a record in the form that the query names.
-func (r *request) encoder(out io.Writer, f *formatter, topic string) (func(*query.Record) error, error) {
+func (r *request) encoder(out io.Writer, f *formatter, q *query.Read) (func(*query.Record) error, error) {
 	switch as := r.get("as"); as {
 	case "jsonl":
-		r.attachment(topic+".jsonl", "application/x-ndjson")
-		lines := json.NewEncoder(out)
-		lines.SetEscapeHTML(false)
+		r.attachment(q.Topic+".jsonl", "application/x-ndjson")
 		return func(record *query.Record) error {
-			return lines.Encode(struct {
-				query.RecordJSON
-				KeyAvro   json.RawMessage `json:"key_avro,omitempty"`
-				ValueAvro json.RawMessage `json:"value_avro,omitempty"`
-			}{query.AsJSON(&record.Record), f.avroOrNothing(record.Key), f.avroOrNothing(record.Value)})
+			line := query.AsJSON(&record.Record)
+			line.Transaction, line.KeyAvro, line.ValueAvro = record.Outcome, f.avroOrNothing(record.Key), f.avroOrNothing(record.Value)
+			return line.WriteLine(out)
 		}, nil
 	case "csv":
-		r.attachment(topic+".csv", "text/csv; charset=utf-8")
+		r.attachment(q.Topic+".csv", "text/csv; charset=utf-8")
 		rows := csv.NewWriter(struct{ io.Writer }{out}) // given a bufio.Writer, it would flush that one
-		write := func(row ...string) error { return rows.WriteAll([][]string{row}) }
+		write := func(row ...string) error {
+			if !q.Uncommitted { // All records are committed, so the last column would be empty.
+				row = row[:len(row)-1]
+			}
+			return rows.WriteAll([][]string{row})
+		}
 		return func(record *query.Record) error {
 			return write(strconv.Itoa(int(record.Partition)), strconv.FormatInt(record.Offset, 10), record.Timestamp.UTC().Format(time.RFC3339Nano),
-				f.cell(record.Key), f.cell(record.Value), headersCell(record))
-		}, write("partition", "offset", "timestamp", "key", "value", "headers")
+				f.cell(record.Key), f.cell(record.Value), headersCell(record), string(record.Outcome))
+		}, write("partition", "offset", "timestamp", "key", "value", "headers", "transaction")
 	default:
 		return nil, invalid("Records are downloaded as jsonl or csv, not as %.50q.", as)
 	}

@@ -67,10 +67,18 @@ type recordRow struct {
 	Key, Value  shown
 	Headers     [][2]string
 	MoreHeaders bool
+	Outcome     string // empty if the record is committed
+}
+
+var outcomeLabels = map[query.Outcome]string{
+	query.Aborted:        "aborted transaction",
+	query.Uncommitted:    "open transaction, not committed yet",
+	query.OutcomeUnknown: "transaction with unknown outcome",
 }
 
 func (f *formatter) row(r *query.Record) recordRow {
 	row := recordRow{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: clock(r.Timestamp), ProducerID: r.ProducerID, Bytes: r.ValueBytes}
+	row.Outcome = outcomeLabels[r.Outcome]
 	keyFormat := formatAuto // keys are seldom what values are
 	if f.format == formatHex || f.format == formatText {
 		keyFormat = f.format

@@ -121,14 +121,27 @@ func summary(q *query.Read, at query.Progress, shown int) string {
 	case q.From == query.FromLive:
 		return fmt.Sprintf("New records: %s read, %s found.", number(at.Scanned), number(at.Found))
 	case len(q.Search) > 0:
-		text = fmt.Sprintf("Searched %s %s and found %s.", number(at.Scanned), map[bool]string{true: "record", false: "records"}[at.Scanned == 1], number(at.Found))
+		text = fmt.Sprintf("Searched %s and found %s.", recordCount(at.Scanned), number(at.Found))
+		if at.Found > int64(q.Limit) {
+			text += fmt.Sprintf(" The page shows the newest %d; a download has all.", q.Limit)
+		}
 		if at.Partial {
 			text += " A limit has left records out: raise it, or choose where to begin."
 		}
 	case at.Partial:
 		text += " Only some records of each partition were read: choose a partition to see all."
 	}
+	if at.Pending > 0 {
+		text += fmt.Sprintf(" Hidden until their transactions are known to be committed: %s. Include them under Limits.", recordCount(at.Pending))
+	}
 	return text
+}
+
+func recordCount(n int64) string {
+	if n == 1 {
+		return "1 record"
+	}
+	return number(n) + " records"
 }
 
 // event is one line of a stream.

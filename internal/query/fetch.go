@@ -27,6 +27,8 @@ const (
 	recordBytes, headerBytes = 160, 40
 	// leaderTries is how often in a row leaders are looked up again, with leaderPause in between.
 	leaderTries, leaderPause = 20, 250 * time.Millisecond
+	// holdMax is how long a live read waits for the outcome of a transaction before it reports the records as open.
+	holdMax = time.Second
 )
 
 // cursor is what is left to read of a partition.
@@ -34,10 +36,23 @@ type cursor struct {
 	partition, leader int32
 	next, end         int64
 	known             int64 // where the partition ended at its last fetch
-	// Of a read without a search:
-	start, from int64 // the partition's first offset, and the first that is read
-	seen        int   // records
-	cut         bool  // it has more records than are read
+	// unstable is set if next has reached the last stable offset, from which read_committed returns nothing.
+	unstable bool
+	unmarked map[int64]unmarked // by producer id
+	// A live read has been waiting at the offset heldAt since heldSince.
+	heldAt    int64
+	heldSince time.Time
+	// The rest is used by a read that wants a number of records of each partition.
+	start, top       int64 // the partition's first offset, and its end when the read started
+	from             int64 // the first offset that is read
+	seen, seenBefore int64 // records in all windows, and in those before the current one
+	cut              bool  // it has more records than are read
+}
+
+// route identifies the cursors that can share a request.
+type route struct {
+	leader    int32
+	isolation int8
 }
 
 // reader reads a topic with plain Fetch requests. A kgo consumer would stop at a batch that cannot be unpacked, and does not tell how far it is where
@@ -45,28 +60,34 @@ type cursor struct {
 type reader struct {
 	c         *Client
 	topic     *Topic
-	isolation int8
+	blind     bool // Outcomes are not determined: every record is reported as Committed.
+	live      bool
 	bytesEach int32 // of one partition in one request
 	cursors   []*cursor
 	// record is called for each record, which it must not keep. False: nothing more is wanted.
-	record func(*kgo.Record) bool
+	record func(*kgo.Record, Outcome) bool
 	// problem is told what cannot be read and is skipped.
 	problem func(error)
-	misses  int // rounds in a row in which a leader was not found
+	misses  int   // rounds in a row in which a leader was not found
+	passed  int64 // markers, and records that their outcome hides
 	stopped bool
 }
 
 // round sends one request for every cursor that has not reached its end, and says whether any has moved.
 func (r *reader) round(ctx context.Context) (moved bool, err error) {
 	r.cursors = slices.DeleteFunc(r.cursors, func(c *cursor) bool { return c.next >= c.end })
-	byLeader := map[int32][]*cursor{}
+	byRoute := map[route][]*cursor{}
 	for _, c := range r.cursors {
-		byLeader[c.leader] = append(byLeader[c.leader], c)
+		to := route{c.leader, readCommitted}
+		if r.blind || c.unstable {
+			to.isolation = readUncommitted
+		}
+		byRoute[to] = append(byRoute[to], c)
 	}
 	var lost error
-	for leader, cursors := range byLeader {
+	for to, cursors := range byRoute {
 		for some := range slices.Chunk(cursors, fetchPartitions) {
-			did, err := r.fetch(ctx, leader, some)
+			did, err := r.fetch(ctx, to, some)
 			moved = moved || did
 			if known, answered := errors.AsType[*kerr.Error](err); r.stopped || ctx.Err() != nil || answered && !known.Retriable {
 				return moved, errors.Join(ctx.Err(), err)
@@ -115,52 +136,83 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (r *reader) fetch(ctx context.Context, leader int32, cursors []*cursor) (moved bool, err error) {
-	if leader < 0 {
-		return false, kerr.LeaderNotAvailable
+func (r *reader) request(ctx context.Context, to route, bytesEach int32, cursors ...*cursor) (*kmsg.FetchResponse, error) {
+	if to.leader < 0 {
+		return nil, kerr.LeaderNotAvailable
 	}
 	req := kmsg.NewPtrFetchRequest()
-	req.ReplicaID, req.MaxBytes, req.IsolationLevel, req.SessionEpoch = -1, fetchBytes, r.isolation, -1
+	req.ReplicaID, req.MaxBytes, req.IsolationLevel, req.SessionEpoch = -1, fetchBytes, to.isolation, -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic.Name, TopicID: r.topic.ID}}
-	asked := make(map[int32]*cursor, len(cursors))
 	for _, c := range cursors {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, r.bytesEach
-		req.Topics[0].Partitions, asked[c.partition] = append(req.Topics[0].Partitions, p), c
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, bytesEach
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
-	resp, err := req.RequestWith(ctx, r.c.raw.Broker(int(leader)))
+	return req.RequestWith(ctx, r.c.raw.Broker(int(to.leader)))
+}
+
+func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved bool, err error) {
+	resp, err := r.request(ctx, to, r.bytesEach, cursors...)
 	if err != nil {
 		return false, err
 	}
 	moved = resp.ThrottleMillis > 0 // A client over its quota gets no records, which does not mean that there are none.
+	asked := make(map[int32]*cursor, len(cursors))
+	for _, c := range cursors {
+		asked[c.partition] = c
+	}
 	err = kerr.ErrorForCode(resp.ErrorCode)
 	for _, t := range resp.Topics {
 		for i := 0; i < len(t.Partitions) && !r.stopped; i++ {
 			if c := asked[t.Partitions[i].Partition]; c != nil {
 				before := c.next
-				err = errors.Join(err, r.take(ctx, c, &t.Partitions[i]))
-				moved = moved || c.next != before
+				err = errors.Join(err, r.take(ctx, c, &t.Partitions[i], to.isolation))
+				moved = moved || c.next != before || c.unstable && to.isolation == readCommitted
 			}
 		}
 	}
 	return moved, err
 }
 
+// holds reports whether a live read still waits for the transaction that is open at an offset.
+func (c *cursor) holds(offset int64) bool {
+	if c.heldAt != offset || c.heldSince.IsZero() {
+		c.heldAt, c.heldSince = offset, time.Now()
+	}
+	return time.Since(c.heldSince) < holdMax
+}
+
 // take hands over the records of one partition's answer.
-func (r *reader) take(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+func (r *reader) take(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopicPartition, isolation int8) (err error) {
 	if err := kerr.ErrorForCode(p.ErrorCode); errors.Is(err, kerr.OffsetOutOfRange) {
 		return r.skipDeleted(ctx, c)
 	} else if err != nil {
 		return err
 	}
 	c.known = p.HighWatermark
-	o := kgo.ProcessFetchPartitionOpts{Offset: c.next, Topic: r.topic.Name, Partition: c.partition, IsolationLevel: kgo.ReadUncommitted()}
-	if r.isolation == readCommitted {
-		o.IsolationLevel = kgo.ReadCommitted()
+	defer func() { c.unstable = c.next >= p.LastStableOffset }()
+	o := kgo.ProcessFetchPartitionOpts{
+		Offset: c.next, Topic: r.topic.Name, Partition: c.partition, IsolationLevel: kgo.ReadUncommitted(), KeepControlRecords: true,
 	}
 	read, next := kgo.ProcessFetchPartition(o, p, &unpacker{left: unpackedBytesMax}, nil)
-	for _, record := range read.Records {
-		if record.Offset < c.end && !r.record(record) {
+	var outcomes []Outcome
+	if r.blind {
+		outcomes = make([]Outcome, len(read.Records))
+	} else if isolation == readCommitted {
+		outcomes = stableOutcomes(read.Records, p)
+	} else if outcomes, err = r.unstableOutcomes(ctx, c, read.Records, next); err != nil {
+		return err
+	}
+	// Most transactions complete within moments, so a live read waits at the first open one.
+	if i := slices.Index(outcomes, Uncommitted); r.live && i >= 0 && c.holds(read.Records[i].Offset) {
+		read.Records, read.Err, next = read.Records[:i], nil, c.heldAt
+	}
+	for i, record := range read.Records {
+		switch {
+		case record.Offset >= c.end:
+		case record.Attrs.IsControl():
+			r.passed++
+		case !r.record(record, outcomes[i]):
 			c.next, r.stopped = record.Offset+1, true
 			return nil
 		}

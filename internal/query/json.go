@@ -1,27 +1,39 @@
 package query
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"regexp"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// RecordJSON is a record as `ottla consume -o json` prints it, and as the console exports it.
+// RecordJSON is one line of `ottla consume -o json` or of the console's download, and of `ottla produce --input json`.
 type RecordJSON struct {
-	Topic     string       `json:"topic"`
-	Partition int32        `json:"partition"`
-	Offset    int64        `json:"offset"`
-	Timestamp int64        `json:"timestamp_ms"`
-	Key       *string      `json:"key"`
-	KeyBytes  []byte       `json:"key_base64,omitempty"`
-	Value     *string      `json:"value"`
-	ValBytes  []byte       `json:"value_base64,omitempty"`
-	Headers   []HeaderJSON `json:"headers,omitempty"`
+	Topic       string          `json:"topic"`
+	Partition   int32           `json:"partition"`
+	Offset      int64           `json:"offset"`
+	Timestamp   int64           `json:"timestamp_ms"`
+	Key         *string         `json:"key"`
+	KeyBytes    []byte          `json:"key_base64,omitempty"`
+	Value       *string         `json:"value"`
+	ValBytes    []byte          `json:"value_base64,omitempty"`
+	Headers     []HeaderJSON    `json:"headers,omitempty"`
+	Transaction Outcome         `json:"transaction,omitempty"`
+	KeyAvro     json.RawMessage `json:"key_avro,omitempty"`
+	ValueAvro   json.RawMessage `json:"value_avro,omitempty"`
 }
 
 // HeaderJSON is a header of such a record.
 type HeaderJSON struct {
 	Key      string  `json:"key"`
+	KeyBytes []byte  `json:"key_base64,omitempty"` // Set if the name is not UTF-8. Key then has replacement characters.
 	Value    *string `json:"value"`
 	ValBytes []byte  `json:"value_base64,omitempty"`
 }
@@ -32,8 +44,10 @@ func AsJSON(r *kgo.Record) RecordJSON {
 	out.Key, out.KeyBytes = textOrBytes(r.Key)
 	out.Value, out.ValBytes = textOrBytes(r.Value)
 	for _, h := range r.Headers {
-		value, raw := textOrBytes(h.Value)
-		out.Headers = append(out.Headers, HeaderJSON{h.Key, value, raw})
+		header := HeaderJSON{Key: h.Key}
+		_, header.KeyBytes = textOrBytes([]byte(h.Key))
+		header.Value, header.ValBytes = textOrBytes(h.Value)
+		out.Headers = append(out.Headers, header)
 	}
 	return out
 }
@@ -48,4 +62,150 @@ func textOrBytes(b []byte) (*string, []byte) {
 	}
 	s := string(b)
 	return &s, nil
+}
+
+// WriteLine writes the record as one line.
+func (r RecordJSON) WriteLine(w io.Writer) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(r)
+}
+
+// timestampMax is the latest timestamp, in milliseconds, that the client can send: it counts nanoseconds.
+const timestampMax = math.MaxInt64 / int64(time.Millisecond)
+
+// ParseLine is the inverse of AsJSON and WriteLine. Only the value is required: without the others, the partition and
+// the offset are -1, and the timestamp is zero. It is stricter than encoding/json, because a misspelt or missing value
+// would become a tombstone, and invalid text would be changed silently.
+func ParseLine(line []byte) (*Record, error) {
+	if err := checkText(line); err != nil {
+		return nil, err
+	}
+	r := &Record{Record: kgo.Record{Partition: -1, Offset: -1}}
+	var (
+		key, value payload
+		timestamp  *int64
+		headers    []json.RawMessage
+		ignored    json.RawMessage
+	)
+	has, err := parseObject(line, map[string]any{
+		"topic": &r.Topic, "partition": &r.Partition, "offset": &r.Offset, "timestamp_ms": &timestamp,
+		"key": &key.text, "key_base64": &key.raw, "value": &value.text, "value_base64": &value.raw,
+		"headers": &headers, "transaction": (*string)(&r.Outcome), "key_avro": &ignored, "value_avro": &ignored,
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case !has["value"] && value.raw == nil:
+		return nil, errors.New(`the field "value" is missing; a tombstone has "value":null`)
+	case timestamp != nil && (*timestamp > timestampMax || *timestamp < -timestampMax):
+		return nil, fmt.Errorf(`the field "timestamp_ms" is %d: want milliseconds since 1970, at most %d`, *timestamp, timestampMax)
+	case timestamp != nil:
+		r.Timestamp = time.UnixMilli(*timestamp)
+	}
+	if r.Key, err = key.bytes("key"); err != nil {
+		return nil, err
+	}
+	if r.Value, err = value.bytes("value"); err != nil {
+		return nil, err
+	}
+	for i, text := range headers {
+		h, err := parseHeader(text)
+		if err != nil {
+			return nil, fmt.Errorf("header %d: %w", i+1, err)
+		}
+		r.Headers = append(r.Headers, h)
+	}
+	r.KeyBytes, r.ValueBytes = len(r.Key), len(r.Value)
+	return r, nil
+}
+
+func parseHeader(text []byte) (h kgo.RecordHeader, err error) {
+	var key, value payload
+	_, err = parseObject(text, map[string]any{"key": &key.text, "key_base64": &key.raw, "value": &value.text, "value_base64": &value.raw})
+	switch {
+	case err != nil:
+		return h, err
+	case key.raw != nil:
+		h.Key = string(key.raw)
+	case key.text != nil:
+		h.Key = *key.text
+	default:
+		return h, errors.New(`the field "key" is missing`)
+	}
+	h.Value, err = value.bytes("value")
+	return h, err
+}
+
+// payload is a field and its twin in base64.
+type payload struct {
+	text *string
+	raw  []byte
+}
+
+func (p payload) bytes(name string) ([]byte, error) {
+	switch {
+	case p.text == nil:
+		return p.raw, nil
+	case p.raw != nil:
+		return nil, fmt.Errorf(`both "%s" and "%[1]s_base64" are set: keep one`, name)
+	}
+	return []byte(*p.text), nil
+}
+
+// escapes matches the escapes of JSON strings. Its group is half of a surrogate pair that lacks the other half.
+var escapes = regexp.MustCompile(`(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)`)
+
+// checkText rejects text that encoding/json would turn into replacement characters.
+func checkText(line []byte) error {
+	if !utf8.Valid(line) {
+		return errors.New("the text is not UTF-8; binary data belongs in key_base64 or value_base64")
+	}
+	if !bytes.Contains(line, []byte(`\ud`)) && !bytes.Contains(line, []byte(`\uD`)) {
+		return nil
+	}
+	for m := escapes.FindSubmatchIndex(line); m != nil; m = escapes.FindSubmatchIndex(line) {
+		if m[2] >= 0 {
+			return fmt.Errorf("%s is half of a surrogate pair, which UTF-8 cannot hold", line[m[0]:m[1]])
+		}
+		line = line[m[1]:]
+	}
+	return nil
+}
+
+// parseObject stores the fields of a JSON object in their targets, and returns the names that it has.
+func parseObject(text []byte, targets map[string]any) (has map[string]bool, err error) {
+	if !json.Valid(text) {
+		return nil, fmt.Errorf("not a complete JSON object on one line: %w", json.Unmarshal(text, new(json.RawMessage)))
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	if first, _ := d.Token(); first != json.Delim('{') {
+		return nil, errors.New(`want a JSON object such as {"key":"k","value":"v"}`)
+	}
+	for has = map[string]bool{}; d.More(); {
+		token, _ := d.Token() // The text is valid, so this is a name.
+		name, _ := token.(string)
+		switch target := targets[name]; {
+		case target == nil:
+			return nil, fmt.Errorf("unknown field %.50q; the fields are those of `ottla consume -o json`", name)
+		case has[name]:
+			return nil, fmt.Errorf("the field %q occurs twice", name)
+		case d.Decode(target) != nil:
+			return nil, fmt.Errorf("the field %q must be %s", name, kindOf(target))
+		}
+		has[name] = true
+	}
+	return has, nil
+}
+
+func kindOf(target any) string {
+	switch target.(type) {
+	case *[]byte:
+		return "a string in base64"
+	case *[]json.RawMessage:
+		return `a list such as [{"key":"k","value":"v"}]`
+	case *string, **string:
+		return "a string or null"
+	}
+	return "a whole number in its range"
 }

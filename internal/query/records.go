@@ -50,6 +50,10 @@ type Read struct {
 	InKey, InValue, InHeaders bool
 	Limit                     int   // of the records that are found; live it is what one partition may lag behind
 	ScanMax                   int64 // of the records that a search looks at; none if it is live
+	// AllMatches makes a search ignore Limit, and report each match as it is found, in offset order for each partition.
+	AllMatches bool
+	// InLogOrder reports the records of each partition by ascending offset, so that they can be produced again.
+	InLogOrder bool
 }
 
 // Record is a record, or the beginning of a large one.
@@ -58,6 +62,7 @@ type Record struct {
 	KeyBytes, ValueBytes int
 	Clipped              bool // something is missing: Client.Record returns all
 	HeadersClipped       bool
+	Outcome              Outcome
 }
 
 // Progress is how far a read is.
@@ -65,6 +70,7 @@ type Progress struct {
 	Done, Total    int64 // offsets; Total is 0 if the read is live
 	Scanned, Found int64 // records
 	Skipped        int64 // offsets that came too fast for a live read
+	Pending        int64 // matches that are omitted because their transaction is open, or its outcome unknown
 	Partial        bool  // a limit has left records out that might have been found
 }
 
@@ -83,7 +89,15 @@ func (q *Read) matches(r *kgo.Record) bool {
 }
 
 // Sorts says that records come at the end and in the order of their times, not as they are found.
-func (q *Read) Sorts() bool { return q.From == FromNewest || q.From != FromLive && len(q.Search) == 0 }
+func (q *Read) Sorts() bool {
+	return !q.AllMatches && (q.From == FromNewest || q.From != FromLive && len(q.Search) == 0)
+}
+
+// shows reports whether records with an outcome are wanted. A live read passes each offset only once, so it must not
+// omit records that may yet be committed.
+func (q *Read) shows(outcome Outcome) bool {
+	return outcome == Committed || q.Uncommitted || q.From == FromLive && outcome != Aborted
+}
 
 // reading is one Read under way.
 type reading struct {
@@ -93,29 +107,29 @@ type reading struct {
 	at   Progress
 	kept []*Record // if it sorts: the best so far, in their order
 	err  error     // of the sink
-	// each is how many records of a partition are enough, if there is no search. all has the cursors by partition, also those that have ended.
-	each int
+	// each is how many records of a partition are enough. all has the cursors by partition, also those that have ended.
+	// Neither is set for a live read, or for a search that does not start at the newest records.
+	each int64
 	all  map[int32]*cursor
+	// counting is set while records are only counted.
+	counting bool
 }
 
-// Read finds records. A live read goes on until ctx ends.
+// Read finds records. An open transaction does not hide the records after it. A live read goes on until ctx ends.
 func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) {
 	r := &reading{Read: q, sink: sink}
-	r.reader = reader{c: c, isolation: readCommitted, bytesEach: 1 << 20, record: r.see, problem: sink.Problem}
-	if q.Uncommitted {
-		r.isolation = readUncommitted
-	}
+	r.reader = reader{c: c, live: q.From == FromLive, bytesEach: 1 << 20, record: r.see, problem: sink.Problem}
 	if sink.Problem == nil {
 		r.problem = func(error) {}
 	}
-	err := r.plan(ctx)
+	err := r.open(ctx, func(partition int32) bool { return q.Partition == AllPartitions || partition == q.Partition })
 	if err == nil {
-		err = r.run(ctx)
+		err = r.readAll(ctx)
 	}
-	for err == nil && r.widen() {
-		err = r.run(ctx)
+	r.at.Partial = r.stopped && r.at.Done < r.at.Total || r.lacks()
+	if q.InLogOrder {
+		slices.SortFunc(r.kept, func(a, b *Record) int { return comparePlaces(&a.Record, &b.Record) })
 	}
-	r.at.Partial = r.at.Partial || r.stopped && r.at.Done < r.at.Total || r.lacks()
 	for _, record := range r.kept { // also what was found before a failure
 		if r.err == nil {
 			r.err = sink.Record(record)
@@ -124,12 +138,22 @@ func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) 
 	return r.at, cmp.Or(r.err, err)
 }
 
-// plan makes a cursor for each partition.
-func (r *reading) plan(ctx context.Context) (err error) {
+func (r *reading) readAll(ctx context.Context) error {
+	if r.narrow(); !r.AllMatches || r.From != FromNewest {
+		return r.sweep(ctx)
+	}
+	if err := r.rewind(ctx); err != nil {
+		return err
+	}
+	return r.run(ctx)
+}
+
+// open creates a cursor for each wanted partition that has something to read.
+func (r *reading) open(ctx context.Context, wanted func(partition int32) bool) (err error) {
 	if r.topic, err = r.c.Topic(ctx, r.Topic); err != nil {
 		return err
 	}
-	partitions := slices.DeleteFunc(partitionsOf(r.topic), func(p TopicPartition) bool { return r.Partition != AllPartitions && p.Partition != r.Partition })
+	partitions := slices.DeleteFunc(partitionsOf(r.topic), func(p TopicPartition) bool { return !wanted(p.Partition) })
 	if len(partitions) == 0 {
 		return fmt.Errorf("the topic has no partition %d: %w", r.Partition, kerr.UnknownTopicOrPartition)
 	}
@@ -141,7 +165,7 @@ func (r *reading) plan(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	ends, more, err := r.c.offsets(ctx, partitions, atEnd, r.isolation)
+	ends, more, err := r.c.offsets(ctx, partitions, atEnd, readUncommitted)
 	for _, err := range slices.Concat(errs, more) {
 		r.problem(err)
 	}
@@ -159,7 +183,6 @@ func (r *reading) plan(ctx context.Context) (err error) {
 			r.cursors = append(r.cursors, c)
 		}
 	}
-	r.narrow()
 	return err
 }
 
@@ -168,45 +191,27 @@ func (r *reading) narrow() {
 	if r.From == FromLive || len(r.cursors) == 0 {
 		return
 	}
-	window := r.share(r.ScanMax)
 	if len(r.Search) == 0 {
-		r.each, r.all, r.bytesEach = min(r.Limit, max(sortedMax/len(r.cursors), 1)), map[int32]*cursor{}, 256<<10
-		window = 2 * int64(r.each) // the marker of a transaction has an offset too
+		each := int64(min(r.Limit, max(sortedMax/len(r.cursors), 1)))
+		r.track(each, 2*each) // the marker of a transaction has an offset too
+		r.bytesEach = 256 << 10
+	} else if r.From == FromNewest {
+		each := r.share(r.ScanMax)
+		r.track(each, each)
 	}
 	for _, c := range r.cursors {
-		if c.start = c.next; r.From == FromNewest && window < c.end-c.next {
-			c.next, c.cut = c.end-window, true
-		}
-		if c.from = c.next; r.all != nil {
-			r.all[c.partition] = c
-		} else if c.cut {
-			r.at.Partial = true
-		}
 		r.at.Total += c.end - c.next
 	}
 }
 
-// widen goes further back in partitions whose last offsets had too few records, as after compaction or aborted transactions. It says whether there are any.
-func (r *reading) widen() bool {
-	r.cursors = nil
-	for _, c := range r.all {
-		if r.From == FromNewest && c.cut && c.seen < r.each && r.at.Scanned < r.ScanMax {
-			c.from, c.end = c.from-min(c.from-c.start, 4*(c.end-c.from)), c.from
-			c.next, c.cut = c.from, c.from > c.start
-			r.cursors = append(r.cursors, c)
-		}
-	}
-	return len(r.cursors) > 0
-}
-
 // lacks says whether the records that were not read of a partition might have been among those that are kept.
 func (r *reading) lacks() bool {
-	kept := map[int32]int{}
+	kept := map[int32]int64{}
 	for _, record := range r.kept {
 		kept[record.Partition]++
 	}
 	for _, c := range r.all {
-		if c.cut && c.seen < r.Limit && kept[c.partition] == c.seen {
+		if c.cut && (len(r.Search) > 0 || c.seen < int64(r.Limit) && kept[c.partition] == c.seen) {
 			return true
 		}
 	}
@@ -259,29 +264,50 @@ func (r *reading) report() error {
 }
 
 // see looks at one record, and says whether more are wanted.
-func (r *reading) see(record *kgo.Record) bool {
-	r.at.Scanned++
-	if r.matches(record) {
-		if r.at.Found++; r.Sorts() {
-			r.keep(record)
-		} else {
-			r.err = r.sink.Record(&Record{Record: *record, KeyBytes: len(record.Key), ValueBytes: len(record.Value)})
+func (r *reading) see(record *kgo.Record, outcome Outcome) bool {
+	if !r.shows(outcome) {
+		if r.passed++; outcome != Aborted && !r.counting && r.matches(record) {
+			r.at.Pending++
 		}
+		return true
+	}
+	if !r.counting {
+		r.examine(record, outcome)
 	}
 	if c := r.all[record.Partition]; c != nil {
 		if c.seen++; c.seen == r.each && r.From != FromNewest {
 			c.end, c.cut = record.Offset+1, record.Offset+1 < c.end
 		}
-	} else if r.From != FromLive && r.From != FromNewest && (r.at.Found >= int64(r.Limit) || r.at.Scanned >= r.ScanMax) {
+	} else if r.From != FromLive && (!r.AllMatches && r.at.Found >= int64(r.Limit) || r.at.Scanned >= r.ScanMax) {
 		return false
 	}
 	return r.err == nil
 }
 
+// examine reports or keeps a record if it matches.
+func (r *reading) examine(record *kgo.Record, outcome Outcome) {
+	if r.at.Scanned++; !r.matches(record) {
+		return
+	}
+	if r.at.Found++; r.Sorts() {
+		r.keep(record, outcome)
+	} else {
+		r.err = r.sink.Record(whole(record, outcome))
+	}
+}
+
+func whole(r *kgo.Record, outcome Outcome) *Record {
+	return &Record{Record: *r, KeyBytes: len(r.Key), ValueBytes: len(r.Value), Outcome: outcome}
+}
+
+func comparePlaces(a, b *kgo.Record) int {
+	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+}
+
 // keep puts a record among the best Limit.
-func (r *reading) keep(record *kgo.Record) {
+func (r *reading) keep(record *kgo.Record, outcome Outcome) {
 	at, _ := slices.BinarySearchFunc(r.kept, record, func(a *Record, b *kgo.Record) int {
-		order := cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+		order := comparePlaces(&a.Record, b)
 		if r.Partition == AllPartitions && len(r.topic.Partitions) > 1 { // within one partition the offsets are the order, whatever times producers gave
 			order = cmp.Or(a.Timestamp.Compare(b.Timestamp), order)
 		}
@@ -292,6 +318,7 @@ func (r *reading) keep(record *kgo.Record) {
 	})
 	if at < r.Limit {
 		r.kept = slices.Insert(r.kept[:min(len(r.kept), r.Limit-1)], at, clip(record))
+		r.kept[at].Outcome = outcome
 	}
 }
 
@@ -329,8 +356,8 @@ func (c *Client) Record(ctx context.Context, at TopicPartition, offset int64) (f
 	r := reader{
 		c: c, topic: t, bytesEach: 1, cursors: []*cursor{{partition: at.Partition, leader: t.Partitions[at.Partition].Leader, next: offset, end: offset + 1}},
 		problem: func(err error) { problem = err },
-		record: func(record *kgo.Record) bool {
-			found = &Record{Record: *record, KeyBytes: len(record.Key), ValueBytes: len(record.Value)}
+		record: func(record *kgo.Record, outcome Outcome) bool {
+			found = whole(record, outcome)
 			return false
 		},
 	}

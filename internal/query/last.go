@@ -1,0 +1,133 @@
+package query
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Offsets do not count records: markers, aborted records and compaction all leave offsets without one. So the last
+// records of a partition are found by reading windows of offsets, from the end backwards, until enough were seen.
+
+const (
+	// windowMax is the width in offsets up to which a window may grow. It bounds the records that are read in vain
+	// when a window reaches across a gap into a dense part of the log.
+	windowMax = 1 << 20
+	// passedMax is how many markers and aborted records Last passes before it gives up.
+	passedMax = 10_000_000
+)
+
+// Last returns, for each partition in ends, the offset from which n records remain before that partition's end.
+// That is the partition's start if it has fewer, and the end if it was read and has none. With uncommitted, the records
+// of open and aborted transactions count too.
+func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n int64, uncommitted bool) (map[int32]int64, error) {
+	var problem error
+	r := &reading{Read: Read{Topic: topic, From: FromNewest, Uncommitted: uncommitted, ScanMax: passedMax}, counting: true}
+	r.reader = reader{c: c, blind: uncommitted, bytesEach: 1 << 20, record: r.see, problem: func(err error) { problem = err }}
+	if err := r.open(ctx, func(partition int32) bool { _, wanted := ends[partition]; return wanted }); err != nil {
+		return nil, err
+	}
+	out := make(map[int32]int64, len(ends))
+	for partition, end := range ends {
+		out[partition] = end
+	}
+	all := r.cursors
+	r.cursors = nil
+	for _, c := range all {
+		if c.end = ends[c.partition]; n > c.end-c.next {
+			out[c.partition] = min(c.next, c.end)
+		} else if n > 0 {
+			r.cursors = append(r.cursors, c)
+		}
+	}
+	r.track(n, n)
+	if err := r.sweep(ctx); err != nil {
+		return nil, err
+	}
+	r.cursors = nil
+	for _, c := range r.all {
+		switch {
+		case c.seen > n: // The last window has too many: read it again, up to the first record that is wanted.
+			c.next, c.seen = c.from, c.seen-n
+			r.cursors = append(r.cursors, c)
+		case c.seen < n && c.cut:
+			return nil, fmt.Errorf("partition %d has only %d records from offset %d on; stopped after %d markers and aborted records",
+				c.partition, c.seen, c.from, r.passed)
+		case c.seen > 0:
+			out[c.partition] = c.from
+		}
+	}
+	r.record = r.skipSurplus(out)
+	if err := r.run(ctx); err != nil {
+		return nil, err
+	}
+	return out, problem
+}
+
+// track prepares to find each records of every partition. If the read is FromNewest, it starts with the last window offsets.
+func (r *reading) track(each, window int64) {
+	r.each, r.all = each, make(map[int32]*cursor, len(r.cursors))
+	for _, c := range r.cursors {
+		if c.start, c.top = c.next, c.end; r.From == FromNewest && window < c.end-c.next {
+			c.next, c.cut = c.end-window, true
+		}
+		c.from, r.all[c.partition] = c.next, c
+	}
+}
+
+// sweep reads the cursors, and then earlier windows for as long as records are missing.
+func (r *reading) sweep(ctx context.Context) error {
+	err := r.run(ctx)
+	for err == nil && r.widen() {
+		err = r.run(ctx)
+	}
+	return err
+}
+
+// widen moves the partitions that have had too few records to the window before their last. It reports whether there are any.
+func (r *reading) widen() bool {
+	r.cursors = nil
+	for _, c := range r.all {
+		if r.From != FromNewest || !c.cut || c.seen >= r.each || r.passed >= r.ScanMax {
+			continue
+		}
+		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)
+		if found := c.seen - c.seenBefore; found > 0 { // Assume that the earlier offsets are about as dense.
+			width = int64(min(float64(width), 2*float64(missing)*float64(c.end-c.from)/float64(found)))
+		}
+		c.from, c.end = c.from-min(c.from-c.start, max(width, missing)), c.from
+		c.next, c.cut, c.seenBefore = c.from, c.from > c.start, c.seen
+		r.cursors, r.at.Total = append(r.cursors, c), r.at.Total+c.end-c.from
+	}
+	return len(r.cursors) > 0
+}
+
+// rewind finds the windows without reporting records, and then sets the cursors to read them all in offset order.
+func (r *reading) rewind(ctx context.Context) error {
+	r.cursors, r.counting = nil, true
+	for _, c := range r.all {
+		if c.cut {
+			r.cursors = append(r.cursors, c)
+		}
+	}
+	err := r.sweep(ctx)
+	r.cursors, r.counting = nil, false
+	for _, c := range r.all {
+		c.next, c.end, c.seen = c.from, c.top, 0
+		r.cursors = append(r.cursors, c)
+	}
+	return err
+}
+
+// skipSurplus returns a record function that passes as many records as each cursor's seen, and stores the next offset.
+func (r *reading) skipSurplus(out map[int32]int64) func(*kgo.Record, Outcome) bool {
+	return func(record *kgo.Record, outcome Outcome) bool {
+		if c := r.all[record.Partition]; r.shows(outcome) {
+			if c.seen--; c.seen < 0 {
+				out[c.partition], c.end = record.Offset, record.Offset
+			}
+		}
+		return true
+	}
+}

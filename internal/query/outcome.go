@@ -1,0 +1,160 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Outcome is the state of the transaction that wrote a record.
+type Outcome string
+
+// The outcomes. A record outside a transaction is Committed.
+const (
+	Committed      Outcome = ""
+	Aborted        Outcome = "aborted"
+	Uncommitted    Outcome = "open"
+	OutcomeUnknown Outcome = "unknown" // The transaction has no marker within lookAheadBytesMax.
+)
+
+// lookAheadBytesMax is how much of a partition is read in search of the markers for one response.
+const lookAheadBytesMax = 64 << 20
+
+// unmarked is a range of offsets in which a producer has no marker.
+type unmarked struct {
+	from, to int64
+	outcome  Outcome
+}
+
+// markerOutcome returns the outcome that the key of a control record states.
+func markerOutcome(key []byte) (outcome Outcome, isMarker bool) {
+	if len(key) < 4 {
+		return "", false
+	}
+	switch kmsg.ControlRecordKeyType(binary.BigEndian.Uint16(key[2:])) {
+	case kmsg.ControlRecordKeyTypeAbort:
+		return Aborted, true
+	case kmsg.ControlRecordKeyTypeCommit:
+		return Committed, true
+	}
+	return "", false
+}
+
+// stableOutcomes returns the outcome of each record of a read_committed response, which lists the aborted transactions.
+func stableOutcomes(records []*kgo.Record, p *kmsg.FetchResponseTopicPartition) []Outcome {
+	aborted := map[int64][]int64{} // first offsets, by producer id
+	for _, t := range p.AbortedTransactions {
+		aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)
+	}
+	for _, firsts := range aborted {
+		slices.Sort(firsts)
+	}
+	out := make([]Outcome, len(records))
+	for i, record := range records {
+		firsts := aborted[record.ProducerID]
+		if !record.Attrs.IsTransactional() || len(firsts) == 0 || record.Offset < firsts[0] {
+			continue
+		}
+		if !record.Attrs.IsControl() {
+			out[i] = Aborted
+		} else if outcome, _ := markerOutcome(record.Key); outcome == Aborted {
+			aborted[record.ProducerID] = firsts[1:]
+		}
+	}
+	return out
+}
+
+// unstableOutcomes returns the outcome of each record of a read_uncommitted response that ends before the offset next.
+// Brokers list no aborted transactions past the last stable offset, so only the markers show the outcomes there.
+func (r *reader) unstableOutcomes(ctx context.Context, c *cursor, records []*kgo.Record, next int64) ([]Outcome, error) {
+	out := make([]Outcome, len(records))
+	waiting := map[int64][]int{} // indexes of records, by producer id
+	decide := func(producerID int64, outcome Outcome) {
+		for _, i := range waiting[producerID] {
+			out[i] = outcome
+		}
+		delete(waiting, producerID)
+	}
+	for i, record := range records {
+		if record.Attrs.IsControl() {
+			if outcome, isMarker := markerOutcome(record.Key); isMarker {
+				decide(record.ProducerID, outcome)
+			}
+		} else if record.Attrs.IsTransactional() && record.Offset < c.end {
+			waiting[record.ProducerID] = append(waiting[record.ProducerID], i)
+		}
+	}
+	for producerID := range waiting {
+		if u := c.unmarked[producerID]; u.from <= next && next < u.to {
+			decide(producerID, u.outcome)
+		}
+	}
+	at := next
+	for read := 0; len(waiting) > 0 && at < c.known && read < lookAheadBytesMax; {
+		batches, err := r.lookAhead(ctx, c, at)
+		if err != nil {
+			return nil, err
+		}
+		after := eachMarker(batches, decide)
+		if after <= at {
+			break
+		}
+		at, read = after, read+len(batches)
+	}
+	outcome := Uncommitted
+	if at < c.known {
+		outcome = OutcomeUnknown
+	}
+	for producerID := range waiting {
+		decide(producerID, outcome)
+		if !r.live { // A live read must notice when the transaction completes.
+			if c.unmarked == nil {
+				c.unmarked = map[int64]unmarked{}
+			}
+			c.unmarked[producerID] = unmarked{next, at, outcome}
+		}
+	}
+	return out, nil
+}
+
+// lookAhead returns the batches of the cursor's partition from an offset on.
+func (r *reader) lookAhead(ctx context.Context, c *cursor, offset int64) ([]byte, error) {
+	for {
+		resp, err := r.request(ctx, route{c.leader, readUncommitted}, fetchBytes, &cursor{partition: c.partition, next: offset})
+		if err != nil {
+			return nil, err
+		}
+		var p kmsg.FetchResponseTopicPartition
+		if len(resp.Topics) > 0 && len(resp.Topics[0].Partitions) > 0 {
+			p = resp.Topics[0].Partitions[0]
+		}
+		// A client over its quota gets no records. kgo waits for the throttle time before the next request.
+		if err = kerr.ErrorForCode(cmp.Or(resp.ErrorCode, p.ErrorCode)); err != nil || len(p.RecordBatches) > 0 || resp.ThrottleMillis <= 0 {
+			return p.RecordBatches, err
+		}
+	}
+}
+
+// eachMarker calls found for each transaction marker, and returns the offset after the last complete batch.
+// It decompresses nothing.
+func eachMarker(batches []byte, found func(producerID int64, outcome Outcome)) (next int64) {
+	const prefixBytes, controlFlag = 12, 0x20 // The length of a batch excludes its base offset and the length itself.
+	for {
+		var b kmsg.RecordBatch
+		if b.ReadFrom(batches) != nil || b.Magic != 2 || b.Length <= 0 || int(b.Length) > len(batches)-prefixBytes {
+			return next
+		}
+		var marker kmsg.Record
+		if b.Attributes&controlFlag != 0 && marker.ReadFrom(b.Records) == nil {
+			if outcome, isMarker := markerOutcome(marker.Key); isMarker {
+				found(b.ProducerID, outcome)
+			}
+		}
+		next, batches = b.FirstOffset+int64(b.LastOffsetDelta)+1, batches[prefixBytes+int(b.Length):]
+	}
+}
