@@ -93,7 +93,7 @@ func takesSignals(args []string) bool {
 	for cmd.HasParent() && cmd.Parent().HasParent() {
 		cmd = cmd.Parent()
 	}
-	return !cmd.HasParent() || slices.Contains([]string{"serve", "storm", "investigate", "produce", "consume", "console"}, cmd.Name())
+	return !cmd.HasParent() || slices.Contains([]string{"serve", "storm", "investigate", "produce", "consume", "console-producer", "console-consumer", "console"}, cmd.Name())
 }
 
 // Run runs one command line and returns its exit code.
@@ -154,6 +154,7 @@ Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:90
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError{wrongFlag(cmd, err)} })
 	root.SetVersionTemplate(versionLine())
 	root.AddCommand(newServe(env), newVersion(), newTopic(env), newGroup(env), newTxn(env), newProducers(env), newACL(env), newUser(env), newQuota(env), newBroker(env), newConfigs(env), newProduce(env), newConsume(env), newCheck(env), newDump(env), newCluster(env), newConsole(env))
+	root.AddCommand(newConsoleConsumer(env), newConsoleProducer(env))
 	root.AddCommand(newAutopsy(env))
 	root.AddCommand(newInvestigate(env))
 	root.AddCommand(newStorm(env))

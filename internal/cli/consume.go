@@ -1,10 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,10 +30,25 @@ type consumeFlags struct {
 	follow       bool
 	keySeparator string
 	timestamps   bool
+	nullText     string
+	isolation    string
+	idle         time.Duration
+	format       *lineFormat
+
+	script, kcat                 bool     // The command line is that of kafka-console-consumer.sh, or of kcat -C.
+	fromBeginning                bool     // The script has --from-beginning.
+	properties, clientProperties []string // of Kafka's formatter, and of its consumer
 }
 
-func newConsume(env *Env) *cobra.Command {
-	f := &consumeFlags{}
+// The values of --isolation-level.
+const readUncommitted, readCommitted = "read_uncommitted", "read_committed"
+
+// pollMax is how long one poll waits for records, and so how precisely the timeouts are kept.
+const pollMax = 500 * time.Millisecond
+
+func newConsume(env *Env) *cobra.Command { return new(consumeFlags).command(env) }
+
+func (f *consumeFlags) command(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "consume TOPIC", Short: "Print records", Args: wantArgs(1, 1, "one topic name"),
 		Long: `Print the records of a topic.
@@ -36,22 +56,65 @@ func newConsume(env *Env) *cobra.Command {
 Without --group it prints what is there when it starts, and ends; with --follow it waits for more. It commits no offsets.
 With --group it joins the consumer group, prints the records that the group has not read yet, commits their offsets, and waits for more.
 
-Records of transactions that are open or were aborted are printed, too, as by consumers with isolation.level=read_uncommitted.`,
+Records of transactions that are open or were aborted are printed, too, unless --isolation-level is read_committed.
+"ottla produce --input json" restores the records that -o json prints.`,
 		Example:           "  ottla consume greetings --from start -n 10 -o json\n  ottla consume greetings --group readers",
 		ValidArgsFunction: f.completeOneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.prepare(); err != nil {
+				return usageError{err}
+			}
 			return mayNot(f.run(cmd, args[0]), kmsg.ACLOperationRead, args[0], f.group)
 		},
 	}
 	f.add(cmd, env)
-	cmd.Flags().StringVar(&f.from, "from", "start", "start, end, an offset, -N for the last N of each partition, or a date or time: 2026-01-31, 2026-01-31T12:00:00Z (UTC without a zone), @ and seconds or milliseconds since 1970")
+	cmd.Flags().StringVar(&f.from, "from", "start", "start, end, an offset, -N for the last N records of each partition, or a date or time: 2026-01-31, 2026-01-31T12:00:00Z (UTC without a zone), @ and seconds or milliseconds since 1970")
 	cmd.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group; --from then applies only to partitions without a committed offset")
 	cmd.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "partitions to read; default: all")
 	cmd.Flags().Int64VarP(&f.count, "count", "n", 0, "stop after this number of records; 0: no limit")
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "wait for more records at the end")
 	cmd.Flags().BoolVar(&f.timestamps, "timestamps", false, "print the time of each record before it, in milliseconds since 1970: CreateTime:1767225600000 and a tab")
 	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "print the key and this before each value; \\t is a tab")
+	cmd.Flags().StringVar(&f.nullText, "null-text", "", "print this for a null key or value")
+	cmd.Flags().StringVar(&f.isolation, "isolation-level", readUncommitted, "read_committed omits aborted records, and stops at the first open transaction")
+	cmd.Flags().DurationVar(&f.idle, "idle-timeout", 0, "with --follow or --group: stop when no record has arrived for this long")
+	cmd.Flags().StringArrayVar(&f.properties, "property", nil, "a property of Kafka's formatter, KEY=VALUE; repeatable")
+	cmd.Flags().StringArrayVar(&f.clientProperties, "client-property", nil, "")
+	cmd.Flags().BoolVar(&f.kcat, "kcat", false, "")
+	cmd.Flags().Lookup("client-property").Hidden, cmd.Flags().Lookup("kcat").Hidden = true, true
 	return cmd
+}
+
+// prepare completes and checks the flags.
+func (f *consumeFlags) prepare() (err error) {
+	if f.kcat && !f.given("follow") {
+		f.follow = true
+	}
+	if f.kcat && !f.given("isolation-level") {
+		f.isolation = readCommitted
+	}
+	if err := f.applyClientProperties(); err != nil {
+		return err
+	}
+	switch {
+	case f.count < 0:
+		return fmt.Errorf("--count %d: allowed: 0 and above", f.count)
+	case f.idle < 0:
+		return fmt.Errorf("--idle-timeout %s: allowed: 0 and above", f.idle)
+	case f.isolation != readUncommitted && f.isolation != readCommitted:
+		return fmt.Errorf("--isolation-level %q: allowed: %s, %s", f.isolation, readUncommitted, readCommitted)
+	case f.idle > 0 && !f.follow && f.group == "" && !f.given("timeout"):
+		f.timeout = f.idle // Nothing but the broker is waited for.
+	}
+	f.format, err = f.lineFormat()
+	return err
+}
+
+func (f *consumeFlags) isolationLevel() kgo.Opt {
+	if f.isolation == readCommitted {
+		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
+	}
+	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
 }
 
 // origin is --from, read.
@@ -68,10 +131,15 @@ func (f *consumeFlags) origin() (origin, error) {
 		return origin{kind: 'e'}, nil
 	}
 	if n, err := strconv.ParseInt(f.from, 10, 64); err == nil {
-		if n < 0 {
-			return origin{'l', -n}, nil
+		if f.from[0] == '-' {
+			return origin{'l', -max(n, -math.MaxInt64)}, nil
 		}
 		return origin{'o', n}, nil
+	}
+	if text, ok := strings.CutPrefix(f.from, "s@"); ok { // kcat's form, which is always in milliseconds
+		if ms, err := strconv.ParseUint(text, 10, 63); err == nil {
+			return origin{'t', int64(ms)}, nil
+		}
 	}
 	at, err := parseDatetime(f.from)
 	if err != nil {
@@ -85,21 +153,29 @@ func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
-	f.keySeparator = unescape(f.keySeparator)
-	if f.count < 0 {
-		return usageError{fmt.Errorf("--count %d: allowed: 0 and above", f.count)}
-	}
 	if f.group != "" {
 		return f.runGroup(cmd, topic, from)
 	}
-	c := consumption{flags: f, cmd: cmd, topic: topic, from: from, assigned: map[int32]kgo.Offset{}, open: map[int32]int64{}}
+	c := consumption{flags: f, cmd: cmd, topic: topic, from: from, next: map[int32]int64{}, open: map[int32]int64{}}
 	if err := f.admin(cmd.Context(), c.plan); err != nil {
 		return err
 	}
-	if !f.follow && len(c.open) == 0 {
+	ctx, cancel := f.interruptible(cmd.Context())
+	defer cancel()
+	if from.kind == 'l' {
+		if err := c.seekLast(ctx); err != nil {
+			return err
+		}
+	}
+	maps.DeleteFunc(c.open, func(p int32, end int64) bool { return c.next[p] >= end })
+	if ctx.Err() != nil || !f.follow && len(c.open) == 0 {
 		return nil
 	}
-	opts := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: c.assigned}),
+	assigned := map[int32]kgo.Offset{}
+	for p, offset := range c.next {
+		assigned[p] = kgo.NewOffset().At(offset)
+	}
+	opts := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: assigned}), f.isolationLevel(),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500 * time.Millisecond)}
 	if f.follow { // else it ends with an error
 		opts = append(opts, tellOutages(cmd.ErrOrStderr()))
@@ -109,20 +185,20 @@ func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := f.interruptible(cmd.Context())
-	defer cancel()
 	return f.explain(c.poll(ctx, client))
 }
 
 // consumption is one run of the command.
 type consumption struct {
-	flags    *consumeFlags
-	cmd      *cobra.Command
-	topic    string
-	from     origin
-	assigned map[int32]kgo.Offset // where each partition begins
-	open     map[int32]int64      // partitions that still have to reach an offset
-	printed  int64
+	flags   *consumeFlags
+	cmd     *cobra.Command
+	topic   string
+	from    origin
+	next    map[int32]int64 // the next offset to read, by partition
+	open    map[int32]int64 // partitions that still have to reach an offset
+	printed int64
+	active  time.Time // when the last record was handled
+	starts  startOffsets
 }
 
 // plan finds the partitions, and where reading each of them begins and, unless it follows, ends.
@@ -138,6 +214,12 @@ func (c *consumption) plan(ctx context.Context, admin *kadm.Client) error {
 	if len(ends[c.topic]) == 0 {
 		return brokerError("topic "+typed(c.topic), kerr.UnknownTopicOrPartition, "")
 	}
+	stable := ends
+	if c.flags.isolation == readCommitted {
+		if stable, err = admin.ListCommittedOffsets(ctx, c.topic); err != nil {
+			return err
+		}
+	}
 	var times kadm.ListedOffsets
 	if c.from.kind == 't' {
 		if times, err = admin.ListOffsetsAfterMilli(ctx, c.from.number, c.topic); err != nil {
@@ -151,9 +233,9 @@ func (c *consumption) plan(ctx context.Context, admin *kadm.Client) error {
 		}
 		wanted[p] = true
 	}
-	for p, end := range ends[c.topic] {
-		start, _ := starts.Lookup(c.topic, p)
-		if err := errors.Join(end.Err, start.Err); err != nil {
+	for _, p := range slices.Sorted(maps.Keys(ends[c.topic])) {
+		start, end, last := starts[c.topic][p], ends[c.topic][p], stable[c.topic][p]
+		if err := cmp.Or(end.Err, start.Err, last.Err); err != nil {
 			return brokerError("topic "+typed(c.topic), err, "")
 		}
 		if len(wanted) > 0 && !wanted[p] {
@@ -163,21 +245,63 @@ func (c *consumption) plan(ctx context.Context, admin *kadm.Client) error {
 		if err != nil {
 			return err
 		}
-		c.assigned[p] = kgo.NewOffset().At(from)
-		if from < end.Offset {
-			c.open[p] = end.Offset
+		if c.from.kind == 'e' || c.from.kind == 'l' {
+			from = last.Offset
+		}
+		if c.next[p], c.open[p] = from, last.Offset; last.Offset < end.Offset && !c.flags.follow {
+			fmt.Fprintf(c.cmd.ErrOrStderr(), "partition %d: an open transaction holds back the records from offset %d on (--isolation-level %s prints them)\n",
+				p, last.Offset, readUncommitted)
 		}
 	}
 	return nil
 }
 
+// seekLast moves each partition from its end back to the first of its last records. That takes as long as reading
+// them, so it has no deadline as a whole.
+func (c *consumption) seekLast(ctx context.Context) error {
+	client, err := c.flags.dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	c.next, err = query.On(client).Last(ctx, c.topic, c.open, c.from.number, c.flags.isolation == readUncommitted)
+	if ctx.Err() != nil {
+		return nil
+	}
+	return c.flags.explain(brokerError("topic "+typed(c.topic), err, ""))
+}
+
+// closeExhausted ends the partitions whose remaining offsets have no records, as after compaction. The client does not
+// report that it has passed such offsets. It reports whether the check succeeded.
+func (c *consumption) closeExhausted(ctx context.Context, client *kgo.Client) bool {
+	ctx, cancel := context.WithDeadline(ctx, c.active.Add(c.flags.timeout))
+	defer cancel()
+	last, err := query.On(client).Last(ctx, c.topic, c.open, 1, c.flags.isolation == readUncommitted)
+	if err == nil {
+		maps.DeleteFunc(c.open, func(p int32, end int64) bool { return last[p] < c.next[p] || last[p] == end })
+	}
+	return err == nil
+}
+
+// fetch returns the records that arrive within pollMax.
+func (c *consumption) fetch(ctx context.Context, client *kgo.Client) kgo.Fetches {
+	wait, cancel := context.WithTimeout(ctx, pollMax)
+	defer cancel()
+	fetches := client.PollFetches(wait)
+	if wait.Err() != nil && errors.Is(fetches.Err0(), wait.Err()) {
+		return nil
+	}
+	return fetches
+}
+
+// isIdle reports whether --idle-timeout has passed without a record.
+func (c *consumption) isIdle() bool {
+	return c.flags.given("idle-timeout") && time.Since(c.active) >= c.flags.idle
+}
+
 // firstOffset is where reading a partition begins.
 func (c *consumption) firstOffset(partition int32, start, end int64, times kadm.ListedOffsets) (int64, error) {
 	switch c.from.kind {
-	case 'e':
-		return end, nil
-	case 'l':
-		return max(start, end-c.from.number), nil
 	case 't':
 		at, found := times.Lookup(c.topic, partition)
 		if !found || at.Err != nil {
@@ -198,13 +322,9 @@ func (c *consumption) firstOffset(partition int32, start, end int64, times kadm.
 }
 
 func (c *consumption) poll(ctx context.Context, client *kgo.Client) error {
-	for c.flags.follow || len(c.open) > 0 {
-		wait, cancel := ctx, context.CancelFunc(func() {})
-		if !c.flags.follow {
-			wait, cancel = context.WithTimeout(ctx, c.flags.timeout)
-		}
-		fetches := client.PollFetches(wait)
-		cancel()
+	c.active = time.Now()
+	for checked := false; c.flags.follow || len(c.open) > 0; {
+		fetches := c.fetch(ctx, client)
 		if ctx.Err() != nil {
 			return nil // interrupted: what was printed is all there is
 		}
@@ -214,9 +334,18 @@ func (c *consumption) poll(ctx context.Context, client *kgo.Client) error {
 			}
 			return brokerError("topic "+typed(c.topic), e.Err, "")
 		}
-		done, err := c.print(fetches)
-		if done || err != nil {
+		switch done, err := c.print(fetches); {
+		case done || err != nil:
 			return err
+		case !fetches.Empty():
+			c.active = time.Now()
+		case c.flags.follow && c.isIdle():
+			return nil
+		case c.flags.follow:
+		case time.Since(c.active) >= c.flags.timeout:
+			return brokerError("topic "+typed(c.topic), context.DeadlineExceeded, "")
+		case !checked:
+			checked = c.closeExhausted(ctx, client)
 		}
 	}
 	return nil
@@ -238,7 +367,7 @@ func (c *consumption) print(fetches kgo.Fetches) (done bool, err error) {
 				return true, nil
 			}
 		}
-		if r.Offset+1 >= end {
+		if c.next[r.Partition] = r.Offset + 1; r.Offset+1 >= end {
 			delete(c.open, r.Partition)
 		}
 	}
@@ -248,22 +377,8 @@ func (c *consumption) print(fetches kgo.Fetches) (done bool, err error) {
 func (c *consumption) printRecord(r *kgo.Record) error {
 	w := c.cmd.OutOrStdout()
 	if c.flags.output == outputText {
-		if c.flags.timestamps {
-			kind := "CreateTime" // as Kafka's scripts
-			if r.Attrs.TimestampType() == 1 {
-				kind = "LogAppendTime"
-			}
-			if _, err := fmt.Fprintf(w, "%s:%d\t", kind, r.Timestamp.UnixMilli()); err != nil {
-				return err
-			}
-		}
-		if c.flags.keySeparator != "" {
-			if _, err := fmt.Fprintf(w, "%s%s", r.Key, c.flags.keySeparator); err != nil {
-				return err
-			}
-		}
-		_, err := fmt.Fprintf(w, "%s\n", r.Value)
+		_, err := w.Write(c.flags.format.line(r))
 		return err
 	}
-	return printJSONLine(w, query.AsJSON(r))
+	return query.AsJSON(r).WriteLine(w)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,15 +41,19 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	if err != nil {
 		return err
 	}
-	client, err := f.dial(kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(reset),
-		kgo.DisableAutoCommit(), kgo.FetchMaxWait(500*time.Millisecond), tellOutages(cmd.ErrOrStderr()))
+	c := consumption{flags: f, cmd: cmd, topic: topic, from: from}
+	opts := []kgo.Opt{kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(reset), f.isolationLevel(),
+		kgo.DisableAutoCommit(), kgo.FetchMaxWait(500 * time.Millisecond), tellOutages(cmd.ErrOrStderr())}
+	if f.script {
+		opts = append(opts, kgo.AdjustFetchOffsetsFn(c.resolveStarts))
+	}
+	client, err := f.dial(opts...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	ctx, cancel := f.interruptible(cmd.Context())
 	defer cancel()
-	c := consumption{flags: f, cmd: cmd, topic: topic}
 	err = c.pollGroup(ctx, client)
 	// Interrupted or not, the group goes on at once where this member stopped.
 	farewell, cancelFarewell := context.WithTimeout(context.WithoutCancel(ctx), groupCommitMax)
@@ -56,11 +61,56 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	return f.explain(errors.Join(err, client.LeaveGroupContext(farewell)))
 }
 
+// startOffsets are where the group has started to read partitions that had no committed offset. Kafka's script commits
+// them even if it prints nothing. Otherwise its next run would start at the end again, and skip the records in between.
+type startOffsets struct {
+	sync.Mutex
+	pending []*kgo.Record // Each stands for the record before a start.
+}
+
+func (s *startOffsets) take() []*kgo.Record {
+	s.Lock()
+	defer s.Unlock()
+	pending := s.pending
+	s.pending = nil
+	return pending
+}
+
+// resolveStarts replaces "the start" and "the end" in an assignment by offsets, and queues them for the next commit.
+func (c *consumption) resolveStarts(ctx context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	client, err := c.flags.dial() // The group's own client may call this before its constructor has returned.
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	list := admin.ListEndOffsets
+	if c.from.kind == 's' {
+		list = admin.ListStartOffsets
+	} else if c.flags.isolation == readCommitted {
+		list = admin.ListCommittedOffsets
+	}
+	listed, err := list(ctx, c.topic)
+	if err != nil {
+		return nil, err
+	}
+	c.starts.Lock()
+	defer c.starts.Unlock()
+	for p, offset := range assigned[c.topic] {
+		if at, found := listed.Lookup(c.topic, p); found && at.Err == nil && offset.EpochOffset().Offset < 0 {
+			assigned[c.topic][p] = kgo.NewOffset().At(at.Offset)
+			c.starts.pending = append(c.starts.pending, &kgo.Record{Topic: c.topic, Partition: p, Offset: at.Offset - 1, LeaderEpoch: -1})
+		}
+	}
+	return assigned, nil
+}
+
 func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
-	for {
-		fetches := client.PollFetches(ctx)
-		if ctx.Err() != nil {
-			return nil
+	for c.active = time.Now(); ; {
+		fetches := c.fetch(ctx, client)
+		done := ctx.Err() != nil || fetches.Empty() && c.isIdle()
+		if done {
+			fetches = nil
 		}
 		for _, e := range fetches.Errors() {
 			if joinsAgain(e.Err) {
@@ -68,8 +118,7 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 			}
 			return brokerError("topic "+typed(c.topic), e.Err, "")
 		}
-		var printed []*kgo.Record
-		done := false
+		printed := c.starts.take()
 		for it := fetches.RecordIter(); !it.Done() && !done; {
 			r := it.Next()
 			if err := c.printRecord(r); err != nil {
@@ -78,6 +127,12 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 			printed = append(printed, r)
 			c.printed++
 			done = c.printed == c.flags.count
+			c.active = time.Now()
+		}
+		if len(printed) == 0 && done {
+			return nil
+		} else if len(printed) == 0 {
+			continue
 		}
 		commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupCommitMax)
 		err := client.CommitRecords(commit, printed...)

@@ -42,16 +42,18 @@ var habits = []habit{
 	{"--members --offsets --state --verbose", "", noMeaning}, // describe shows all of it
 	// consume and produce
 	{"--from-beginning", "", "--from start"},
-	{"--offset -o", `beginning|earliest|oldest|start|end|latest|newest|-?\d+|@.+`, "--from VALUE"},
+	{"--offset -o", `beginning|earliest|oldest|start|end|latest|newest|-?\d+|@.+|s@\d+`, "--from VALUE"},
 	{"--tail", `\d+`, "--from -VALUE"},
 	{"--exit -e", "", "--follow=false"},
 	{"--max-messages --num -c", anyValue, "--count VALUE"},
+	{"--timeout-ms", `\d+`, "--idle-timeout VALUEms"},
 	{"--timeout-ms", `\d+`, "--timeout VALUEms"},
-	{"--consumer-property", `group\.id=(.*)`, "--group VALUE"},
-	{"--property --reader-property --formatter-property", `(?:parse|print)\.key=true`, `--key-separator \t`},
-	{"--property --formatter-property", `print\.timestamp=true`, "--timestamps"},
-	{"--property --reader-property --formatter-property", `key\.separator=(.*)`, "--key-separator VALUE"},
-	{"--property --reader-property", `null\.marker=(.*)`, "--null-value VALUE"},
+	{"--consumer-property --command-property", anyValue, "--client-property VALUE"},
+	{"--producer-property --command-property", `acks=(.*)`, "--acks VALUE"},
+	{"--request-required-acks", anyValue, "--acks VALUE"},
+	{"--compression-codec -z", `none|gzip|snappy|lz4|zstd`, "--compression VALUE"},
+	{"--reader-property --formatter-property", anyValue, "--property VALUE"},
+	{"-Z", "", "--null-text NULL"},
 	{"-K", anyValue, "--key-separator VALUE"},
 	// txn
 	{"--transactional-id --transactionalId", anyValue, "ID"},
@@ -67,15 +69,14 @@ var commandHabits = map[string]string{
 	"topics": "topic", "get-offsets": "topic describe",
 	"groups": "group", "consumer-groups": "group", "consumer-group": "group",
 	"delete-records": "topic delete-records", "dump-log": "dump", "transactions": "txn", "transaction": "txn", "acls": "acl",
-	"console-consumer": "consume", "topic consume": "consume", "-C": "consume",
-	"console-producer": "produce", "topic produce": "produce", "-P": "produce",
+	"topic consume": "consume", "-C": "consume --kcat",
+	"topic produce": "produce", "-P": "produce --kcat",
 	"-L": "topic list", "get": "list", "server-start": "serve",
 }
 
 // notHere says what to do in place of a flag that nothing here stands for.
 var notHere = map[string]string{
 	"--zookeeper": "brokers are asked, not ZooKeeper: --bootstrap HOST:PORT",
-	"--property":  "keys are told with --key-separator, times and headers with --output json",
 	"--key":       "keys are told with --key-separator: each line has its own",
 	"--formatter": "--output json prints all that a record has",
 	"--broker-id": "the partitions of all brokers are looked at; --topic limits that to one topic",
@@ -202,8 +203,15 @@ func translateFlags(cmd *cobra.Command, args []string) []string {
 			value = args[i+1]
 		}
 		own := ownFlag(cmd, name)
-		if row, words, takesValue := habitOf(cmd, name, value, attached || i+1 < len(args)); row >= 0 && (own == nil || takesValue && habits[row].value != anyValue && habits[row].here != noMeaning) {
+		if row, words, takesValue := habitOf(cmd, name, value, attached || i+1 < len(args)); row >= 0 && (own == nil || takesValue && !cmd.Hidden && habits[row].value != anyValue && habits[row].here != noMeaning) {
+			if attached && !takesValue && name[1] == '-' { // --from-beginning=false must not mean --from-beginning
+				rest = append(rest, arg)
+				continue
+			}
 			meant[row] = append(meant[row], words...)
+			if attached && !takesValue && strings.Trim(value, "qu") != "" { // -eZ is -e -Z; kcat's -q and -u change no record
+				args = slices.Concat(args[:i+1], []string{"-" + strings.Trim(value, "qu")}, args[i+1:])
+			}
 			if takesValue && !attached {
 				i++
 			}

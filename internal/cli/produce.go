@@ -3,13 +3,12 @@ package cli
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,7 +29,7 @@ type produceFlags struct {
 	clientFlags
 	keySeparator string
 	nullValue    string
-	hasNullValue bool
+	emptyAsNull  bool
 	headers      []string
 	partition    int32
 	acks         string
@@ -38,24 +37,48 @@ type produceFlags struct {
 
 	binary        bool
 	batchBytesMax int32
+
+	input                          string
+	fromFile                       bool
+	keepPartitions, keepTimestamps bool
+
+	script, kcat bool     // The command line is that of kafka-console-producer.sh, or of kcat -P.
+	properties   []string // of Kafka's line reader
 }
 
 // batchBytesMaxDefault fits below the default of max.message.bytes, as the Java client's max.request.size does.
 const batchBytesMaxDefault = 1_000_000
 
-func newProduce(env *Env) *cobra.Command {
-	f := &produceFlags{}
+func newProduce(env *Env) *cobra.Command { return new(produceFlags).command(env) }
+
+func (f *produceFlags) command(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "produce TOPIC", Short: "Write lines of stdin as records", Args: wantArgs(1, 1, "one topic name, and the records on its stdin: ottla produce TOPIC < FILE"),
+		Use: "produce TOPIC", Short: "Write lines of stdin as records",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if f.fromFile {
+				return wantArgs(1, 2, "one topic name and one file")(cmd, args)
+			}
+			return wantArgs(1, 1, "one topic name, and the records on its stdin: ottla produce TOPIC < FILE")(cmd, args)
+		},
 		Long: `Write lines of stdin as records.
 
 A line ends with LF or CR LF, which is not part of the record. A byte-order mark at the beginning is left out, and UTF-16 is converted to
 UTF-8, with a note on stderr. All other bytes are written unchanged. With --binary only LF ends a record, and nothing is left out or converted.
-With --key-separator, blank lines at the end of the input are ignored.`,
-		Example:           "  echo 'alice:hello' | ottla produce greetings --key-separator :",
+With --key-separator, blank lines at the end of the input are ignored.
+
+With --input json, each line is a record as "ottla consume -o json" and the console write it. Its key, value, headers and timestamp are
+restored exactly. Only the field "value" is required.`,
+		Example:           "  echo 'alice:hello' | ottla produce greetings --key-separator :\n  ottla produce greetings --input json --keep-partitions < saved.jsonl",
 		ValidArgsFunction: f.completeOneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.hasNullValue = cmd.Flags().Changed("null-value")
+			if len(args) > 1 {
+				file, err := os.Open(args[1])
+				if err != nil {
+					return err
+				}
+				defer file.Close()
+				cmd.SetIn(file)
+			}
 			return f.run(cmd, args[0])
 		},
 	}
@@ -68,6 +91,14 @@ With --key-separator, blank lines at the end of the input are ignored.`,
 	cmd.Flags().StringVar(&f.acks, "acks", "all", "all: wait until stored safely; 1: until written; 0: do not wait")
 	cmd.Flags().Int32Var(&f.batchBytesMax, "batch-bytes-max", batchBytesMaxDefault, "largest batch, and so the largest record, in bytes; the topic's max.message.bytes must allow it")
 	cmd.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
+	cmd.Flags().StringVar(&f.input, "input", outputText, "text, or json for the lines of consume -o json")
+	cmd.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false, "with --input json: write each record to the partition that its line names")
+	cmd.Flags().BoolVar(&f.keepTimestamps, "keep-timestamps", true, "with --input json: keep the timestamps; false gives each record the current time")
+	cmd.Flags().BoolVarP(&f.emptyAsNull, "empty-as-null", "Z", false, "write null for an empty key or value")
+	cmd.Flags().BoolVarP(&f.fromFile, "lines", "l", false, "read the lines of the file that is named after the topic, not of stdin")
+	cmd.Flags().StringArrayVar(&f.properties, "property", nil, "a property of Kafka's line reader, KEY=VALUE; repeatable")
+	cmd.Flags().BoolVar(&f.kcat, "kcat", false, "")
+	cmd.Flags().Lookup("kcat").Hidden = true
 	return cmd
 }
 
@@ -94,32 +125,28 @@ func (f *produceFlags) options(topic string, limits *recordLimits) ([]kgo.Opt, e
 		return nil, usageError{fmt.Errorf("--compression %q: allowed: none, gzip, snappy, lz4, zstd", f.compression)}
 	}
 	opts = append(opts, kgo.ProducerBatchCompression(codec))
-	if f.partition >= 0 {
+	if f.partition >= 0 || f.keepPartitions {
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
 	return opts, nil
 }
 
 func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
-	f.keySeparator = unescape(f.keySeparator)
 	ctx, cancel := f.interruptible(cmd.Context())
 	defer cancel()
 	limits := &recordLimits{client: f.batchBytesMax, compressed: f.compression != "none"}
 	if _, err := f.options(topic, limits); err != nil { // before anybody is asked
 		return err
 	}
-	var headers []kgo.RecordHeader
-	for _, h := range f.headers {
-		key, value, ok := strings.Cut(h, "=")
-		if !ok {
-			return usageError{fmt.Errorf("--header %q: want key=value", h)}
-		}
-		headers = append(headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
+	parser, err := f.parser(cmd.ErrOrStderr())
+	if err != nil {
+		return usageError{err}
 	}
 	missing, err := f.look(ctx, topic, limits)
 	if err != nil {
 		return err
 	}
+	parser.partitions = limits.partitions
 	opts, err := f.options(topic, limits)
 	if err != nil {
 		return err
@@ -131,7 +158,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 	defer client.Close()
 	p := &production{flags: f, cmd: cmd, cancel: cancel, limits: limits}
 	go p.watch(ctx, client)
-	readErr := p.lines(ctx, client, headers)
+	readErr := p.lines(ctx, client, parser)
 	if err := client.Flush(ctx); err != nil && readErr == nil {
 		readErr = fmt.Errorf("interrupted before everything was acknowledged: %w", err)
 	}
@@ -155,7 +182,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 			_, _ = f.look(context.WithoutCancel(ctx), topic, limits) // the error that is told is the first
 		}
 		return fmt.Errorf("topic %s: %w", topic, limits.refused(p.mu.large))
-	case errors.Is(p.mu.err, kerr.InvalidRecord) && limits.needsKey && f.keySeparator == "": // kgo drops the broker's own message
+	case errors.Is(p.mu.err, kerr.InvalidRecord) && limits.needsKey && !parser.keyed && f.input == outputText: // kgo drops the broker's own message
 		return fmt.Errorf("topic %s is compacted, so each record needs a key: give --key-separator (%s)", topic, kerr.InvalidRecord.Message)
 	case p.mu.err != nil:
 		return mayNot(f.explain(brokerError("topic "+typed(topic), p.mu.err, "")), kmsg.ACLOperationWrite, topic, "")
@@ -177,6 +204,7 @@ func (f *produceFlags) look(ctx context.Context, topic string, limits *recordLim
 			wrong = fmt.Errorf("topic %s has no partition %d", typed(topic), f.partition)
 			return nil
 		}
+		limits.partitions = int32(len(topics[topic].Partitions))
 		configs, err := admin.DescribeTopicConfigs(ctx, topic)
 		for _, c := range configs {
 			limits.take(c.Configs)
@@ -203,37 +231,32 @@ type production struct {
 	}
 }
 
-func (p *production) lines(ctx context.Context, client *kgo.Client, headers []kgo.RecordHeader) error {
+func (p *production) lines(ctx context.Context, client *kgo.Client, parser *lineParser) error {
 	input, split := p.cmd.InOrStdin(), upToLineFeed
-	if !p.flags.binary {
+	switch text := p.flags.input == outputText; {
+	case p.flags.binary, text && p.flags.kcat:
+	case text && p.flags.script:
+		split = upToAnyLineEnd
+	default:
 		var decodes bool
 		if input, decodes = userfile.ExactReader(input); decodes {
 			fmt.Fprintln(p.cmd.ErrOrStderr(), "the input is in UTF-16 or UTF-32: it is written as UTF-8 (--binary writes its bytes)")
 		}
-		split = bufio.ScanLines
+		if split = bufio.ScanLines; !text {
+			split = upToAnyLineEnd
+		}
 	}
 	scanner := bufio.NewScanner(input)
 	scanner.Split(split)
 	scanner.Buffer(make([]byte, 0, 64<<10), lineBytesMax)
-	number, blank, returns := 1, 0, false
+	number, returns := 1, false
 	for ; scanner.Scan() && scanner.Err() == nil; number++ { // with an error comes what there is of a line
 		returns = number == 1 && bytes.IndexByte(scanner.Bytes(), '\r') >= 0
-		record := &kgo.Record{Value: []byte(scanner.Text()), Headers: headers, Partition: p.flags.partition}
-		if sep := p.flags.keySeparator; sep != "" {
-			key, value, ok := strings.Cut(scanner.Text(), sep)
-			switch {
-			case !ok && strings.TrimSpace(key) == "":
-				blank = cmp.Or(blank, number) // no mistake at the end
-				continue
-			case blank > 0:
-				return fmt.Errorf("line %d is blank: it has no %q between key and value", blank, sep)
-			case !ok:
-				return fmt.Errorf("line %d has no %q between key and value", number, sep)
-			}
-			record.Key, record.Value = []byte(key), []byte(value)
-		}
-		if p.flags.hasNullValue && string(record.Value) == p.flags.nullValue {
-			record.Value = nil
+		record, err := parser.parse(number, scanner.Bytes())
+		if err != nil {
+			return err
+		} else if record == nil {
+			continue
 		}
 		if ctx.Err() != nil {
 			return nil // the failure that ended it is kept
@@ -241,7 +264,7 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, headers []kg
 		line := number
 		client.Produce(ctx, record, func(r *kgo.Record, err error) { p.acknowledged(line, r, err) })
 	}
-	if returns && !p.flags.binary {
+	if returns && !p.flags.binary && !p.flags.kcat {
 		fmt.Fprintln(p.cmd.ErrOrStderr(), "the input has carriage returns and no line feed: it is one line (`tr '\\r' '\\n'` makes lines of it)")
 	}
 	switch err := scanner.Err(); {
@@ -250,25 +273,17 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, headers []kg
 	case errors.Is(err, userfile.ErrNotWhole):
 		return fmt.Errorf("the input from line %d on was not written: %w (--binary writes its bytes)", number, err)
 	case err != nil && !errors.Is(err, io.EOF):
-		return fmt.Errorf("reading stdin: %w", err)
+		return fmt.Errorf("reading the input: %w", err)
 	}
 	return nil
-}
-
-// upToLineFeed is bufio.ScanLines without its care for CR.
-func upToLineFeed(data []byte, atEOF bool) (advance int, token []byte, err error) {
-	switch i := bytes.IndexByte(data, '\n'); {
-	case i >= 0:
-		return i + 1, data[:i], nil
-	case atEOF && len(data) > 0:
-		return len(data), data, nil
-	}
-	return 0, nil, nil
 }
 
 func (p *production) acknowledged(line int, r *kgo.Record, err error) {
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.tooLarge(line, r)
+	}
+	if err != nil && p.flags.input == outputJSON {
+		err = fmt.Errorf("line %d: %w", line, err)
 	}
 	if err != nil {
 		p.fail(err)

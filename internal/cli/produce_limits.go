@@ -15,6 +15,7 @@ import (
 type recordLimits struct {
 	client     int32 // --batch-bytes-max, before compression
 	topic      int32 // max.message.bytes, after compression; 0: not known
+	partitions int32 // of the topic; 0: not known
 	compressed bool
 	needsKey   bool // the topic is compacted
 }

@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Kafka's console scripts have other defaults than consume and produce. So each is a hidden command of its own, which
+// has the script's defaults and rules and then runs the same code.
+
+// consumerScript holds the options of kafka-console-consumer.sh that mean more than a flag of consume.
+type consumerScript struct {
+	fromBeginning bool
+	offset        string
+	maxMessages   int64
+}
+
+func newConsoleConsumer(env *Env) *cobra.Command {
+	f, s := &consumeFlags{script: true}, &consumerScript{}
+	cmd := f.command(env)
+	cmd.Use, cmd.Hidden = "console-consumer TOPIC", true
+	cmd.Long = `Print records as kafka-console-consumer.sh does: start at the end of the topic unless --from-beginning or --offset is
+given, and wait for more until --max-messages or --timeout-ms is reached.`
+	cmd.Example = "  ottla kafka-console-consumer.sh --topic greetings --from-beginning --timeout-ms 5000"
+	p := cmd.Flags()
+	p.BoolVar(&s.fromBeginning, "from-beginning", false, "start at the first record")
+	p.StringVar(&s.offset, "offset", "latest", "where to start in --partition: earliest, latest or an offset")
+	p.Int64Var(&s.maxMessages, "max-messages", -1, "stop after this number of records; -1: no limit")
+	for name, value := range map[string]string{"from": "end", "follow": "true"} {
+		p.Lookup(name).DefValue = value
+	}
+	f.from, f.follow = "end", true
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := s.apply(f); err != nil {
+			return usageError{err}
+		}
+		if s.maxMessages == 0 || s.maxMessages < -1 { // The script prints nothing then.
+			return nil
+		}
+		return run(cmd, args)
+	}
+	return cmd
+}
+
+var scriptOffset = regexp.MustCompile(`^(?i:earliest|latest|\d+)$`)
+
+func (s *consumerScript) apply(f *consumeFlags) error {
+	switch hasOffset := f.given("offset"); {
+	case hasOffset && len(f.partitions) == 0:
+		return errors.New("--offset needs --partition")
+	case hasOffset && s.fromBeginning:
+		return errors.New("--offset and --from-beginning: give only one")
+	case !scriptOffset.MatchString(s.offset):
+		return fmt.Errorf("--offset %q: allowed: earliest, latest, 0 and above", s.offset)
+	case f.given("from"):
+	case hasOffset:
+		f.from = strings.ToLower(s.offset)
+	case s.fromBeginning:
+		f.from = "start"
+	}
+	if f.fromBeginning = s.fromBeginning; !f.given("count") {
+		f.count = max(s.maxMessages, 0)
+	}
+	return f.rejectInFile("give it with --consumer-property if it is supported there",
+		"group.id", "auto.offset.reset", "isolation.level", "enable.auto.commit", "interceptor.classes")
+}
+
+// applyClientProperties applies the settings of a Java consumer that decide which records it reads.
+func (f *consumeFlags) applyClientProperties() error {
+	group, reset, isolation := f.group, "", f.isolation
+	err := setProperties(f.clientProperties, map[string]any{"group.id": &group, "auto.offset.reset": &reset, "isolation.level": &isolation})
+	switch {
+	case err != nil:
+		return err
+	case f.script && f.group != "" && f.group != group:
+		return fmt.Errorf("--group %s and group.id=%s: give only one", typed(f.group), typed(group))
+	case reset != "" && reset != "earliest" && reset != "latest":
+		return fmt.Errorf("auto.offset.reset=%s: allowed: earliest, latest", typed(reset))
+	case reset == "latest" && f.fromBeginning:
+		return errors.New("--from-beginning and auto.offset.reset=latest: give only one")
+	case reset != "" && !f.given("from") && (!f.script || len(f.partitions) == 0): // With a partition, the script seeks.
+		f.from = reset
+	}
+	if f.group == "" {
+		f.group = group
+	}
+	if !f.given("isolation-level") {
+		f.isolation = isolation
+	}
+	return nil
+}
+
+func newConsoleProducer(env *Env) *cobra.Command {
+	f := &produceFlags{script: true}
+	cmd := f.command(env)
+	cmd.Use, cmd.Hidden = "console-producer TOPIC", true
+	cmd.Long = `Write lines of stdin as records, as kafka-console-producer.sh does. A line ends with LF, CR or CR LF, and must be UTF-8.`
+	cmd.Example = "  ottla kafka-console-producer.sh --topic greetings --property parse.key=true --property key.separator=:"
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		err := f.rejectInFile("remove it", "transactional.id", "partitioner.class", "partitioner.ignore.keys", "interceptor.classes")
+		if err != nil {
+			return usageError{err}
+		}
+		return nil
+	}
+	return cmd
+}
+
+// rejectInFile fails if the connection file has one of the keys: the script would obey it, and ottla would not.
+func (f *clientFlags) rejectInFile(advice string, keys ...string) error {
+	if f.config == "" {
+		return nil
+	}
+	settings, err := f.settings(f.env.Environ)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if slices.Contains(settings.Ignored, key) {
+			return fmt.Errorf("%s sets %s, but only settings of the connection are read from it: %s", f.config, key, advice)
+		}
+	}
+	return nil
+}
+
+// setProperties stores each KEY=VALUE in its target, a *bool or a *string. Kafka's scripts ignore a property that they
+// do not know, and take any word but "true" for false. Here both are errors.
+func setProperties(properties []string, targets map[string]any) error {
+	for _, property := range properties {
+		key, value, _ := strings.Cut(property, "=")
+		switch target := targets[key].(type) {
+		case *string:
+			*target = value
+		case *bool:
+			word := strings.ToLower(strings.TrimSpace(value))
+			if *target = word == "true"; !*target && word != "false" {
+				return fmt.Errorf("property %q: want true or false", property)
+			}
+		default:
+			return fmt.Errorf("property %q is not supported; these are: %s", key, strings.Join(slices.Sorted(maps.Keys(targets)), ", "))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// lineFormat is how consume prints a record as text. Its columns are those of Kafka's default formatter.
+type lineFormat struct {
+	timestamp, partition, offset, headers, key, value bool
+	// afterTimestamp follows the timestamp, and separator every other column but the last.
+	afterTimestamp, separator string
+	betweenHeaders, end, null string
+}
+
+// lineFormat combines the properties of Kafka's formatter with the command's own flags, which take precedence.
+func (f *consumeFlags) lineFormat() (*lineFormat, error) {
+	l := &lineFormat{value: true, separator: "\t", betweenHeaders: ",", end: "\n"}
+	if f.script {
+		l.null = "null"
+	}
+	err := setProperties(f.properties, map[string]any{
+		"print.timestamp": &l.timestamp, "print.partition": &l.partition, "print.offset": &l.offset,
+		"print.headers": &l.headers, "print.key": &l.key, "print.value": &l.value,
+		"key.separator": &l.separator, "headers.separator": &l.betweenHeaders, "line.separator": &l.end, "null.literal": &l.null,
+	})
+	if !f.script {
+		l.separator = unescape(l.separator)
+	}
+	if l.afterTimestamp = "\t"; l.timestamp {
+		l.afterTimestamp = l.separator
+	}
+	if l.timestamp = l.timestamp || f.timestamps; f.keySeparator != "" {
+		l.key, l.separator = true, unescape(f.keySeparator)
+	}
+	if f.given("null-text") {
+		l.null = f.nullText
+	}
+	return l, err
+}
+
+func (l *lineFormat) line(r *kgo.Record) (out []byte) {
+	next := "" // what precedes the next column
+	column := func(wanted bool, text func() string) {
+		if wanted {
+			out, next = append(append(out, next...), text()...), l.separator
+		}
+	}
+	if column(l.timestamp, func() string { return timestampText(r) }); l.timestamp {
+		next = l.afterTimestamp
+	}
+	column(l.partition, func() string { return fmt.Sprint("Partition:", r.Partition) })
+	column(l.offset, func() string { return fmt.Sprint("Offset:", r.Offset) })
+	column(l.headers, func() string { return l.headersText(r.Headers) })
+	column(l.key, func() string { return l.text(r.Key) })
+	column(l.value, func() string { return l.text(r.Value) })
+	if !l.timestamp && !l.partition && !l.offset && !l.headers && !l.key && !l.value {
+		return nil
+	}
+	return append(out, l.end...)
+}
+
+func timestampText(r *kgo.Record) string {
+	switch r.Attrs.TimestampType() {
+	case 0:
+		return fmt.Sprint("CreateTime:", r.Timestamp.UnixMilli())
+	case 1:
+		return fmt.Sprint("LogAppendTime:", r.Timestamp.UnixMilli())
+	}
+	return "NO_TIMESTAMP"
+}
+
+func (l *lineFormat) headersText(headers []kgo.RecordHeader) string {
+	if len(headers) == 0 {
+		return "NO_HEADERS"
+	}
+	pairs := make([]string, len(headers))
+	for i, h := range headers {
+		pairs[i] = h.Key + ":" + l.text(h.Value)
+	}
+	return strings.Join(pairs, l.betweenHeaders)
+}
+
+func (l *lineFormat) text(b []byte) string {
+	if b == nil {
+		return l.null
+	}
+	return string(b)
+}

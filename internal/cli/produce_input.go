@@ -1,0 +1,204 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/query"
+)
+
+// lineParser turns the lines of produce's input into records.
+type lineParser struct {
+	flags   *produceFlags
+	notes   io.Writer
+	headers []kgo.RecordHeader // of every record
+	// A keyed line has a key before separator. With optionalKey, a line without a separator is a value.
+	keyed, optionalKey   bool
+	separator            string
+	nullKeys, nullValues []string // texts that stand for null
+	partitions           int32    // of the topic; 0 if that is not known
+
+	blank    int           // the number of the first blank line that no record has followed yet
+	previous *query.Record // the place of the last JSON line; it has no key or value
+	noted    []string
+}
+
+// parser combines the properties of Kafka's line reader with the command's own flags, which take precedence.
+func (f *produceFlags) parser(notes io.Writer) (*lineParser, error) {
+	l := &lineParser{flags: f, notes: notes, separator: "\t", optionalKey: f.kcat}
+	for _, h := range f.headers {
+		key, value, ok := strings.Cut(h, "=")
+		if !ok {
+			return nil, fmt.Errorf("--header %q: want key=value", h)
+		}
+		l.headers = append(l.headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
+	}
+	if err := f.checkInput(); err != nil {
+		return nil, err
+	}
+	var marker string
+	err := setProperties(f.properties, map[string]any{
+		"parse.key": &l.keyed, "key.separator": &l.separator, "null.marker": &marker, "ignore.error": &l.optionalKey,
+	})
+	has := func(key string) bool {
+		return slices.ContainsFunc(f.properties, func(p string) bool { return strings.HasPrefix(p+"=", key+"=") })
+	}
+	if !f.script {
+		l.separator = unescape(l.separator)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case f.keySeparator != "":
+		l.keyed, l.separator = true, unescape(f.keySeparator)
+	case has("key.separator") && !l.keyed:
+		l.note("key.separator has no effect without parse.key=true: each line is a value without a key")
+	}
+	if has("null.marker") {
+		if marker == l.separator {
+			return nil, errors.New("null.marker and key.separator must differ")
+		}
+		l.nullKeys, l.nullValues = []string{marker}, []string{marker}
+	}
+	if f.given("null-value") {
+		l.nullValues = []string{f.nullValue}
+	}
+	if f.emptyAsNull {
+		l.nullKeys, l.nullValues = append(l.nullKeys, ""), append(l.nullValues, "")
+	}
+	return l, nil
+}
+
+// checkInput rejects flags that have no effect on the chosen kind of input.
+func (f *produceFlags) checkInput() error {
+	others, known := map[string][]string{
+		outputText: {"keep-partitions", "keep-timestamps"},
+		outputJSON: {"key-separator", "null-value", "empty-as-null", "binary", "property"},
+	}[f.input]
+	switch i := slices.IndexFunc(others, f.given); {
+	case !known:
+		return fmt.Errorf("--input %q: allowed: text, json", f.input)
+	case i >= 0:
+		return fmt.Errorf("--%s does not apply to --input %s", others[i], f.input)
+	case f.keepPartitions && f.partition >= 0:
+		return errors.New("--keep-partitions and --partition: give only one")
+	}
+	return nil
+}
+
+// note prints a text once.
+func (l *lineParser) note(text string) {
+	if !slices.Contains(l.noted, text) {
+		l.noted = append(l.noted, text)
+		fmt.Fprintln(l.notes, text)
+	}
+}
+
+// parse returns the record of a line, or nil if the line has none.
+func (l *lineParser) parse(number int, line []byte) (*kgo.Record, error) {
+	if l.flags.input == outputText {
+		return l.parseText(number, line)
+	}
+	if len(bytes.TrimSpace(line)) == 0 {
+		return nil, nil
+	}
+	record, err := l.parseJSON(bytes.TrimPrefix(line, []byte("\ufeff"))) // Files that were joined have a mark each.
+	if err != nil {
+		return nil, fmt.Errorf("line %d: %w", number, err)
+	}
+	return record, nil
+}
+
+func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
+	f, value := l.flags, string(line)
+	switch {
+	case f.kcat && len(line) == 0:
+		return nil, nil
+	case f.script && !f.binary && !utf8.Valid(line): // The script would write replacement characters.
+		return nil, fmt.Errorf("line %d is not UTF-8 (--binary writes its bytes)", number)
+	case number == 1 && bytes.HasPrefix(line, []byte(`{"topic":`)) && bytes.Contains(line, []byte(`"timestamp_ms":`)):
+		l.note("the input looks like saved records, but each line is written as a value: --input json restores them")
+	}
+	record := &kgo.Record{Headers: l.headers, Partition: f.partition}
+	if l.keyed {
+		switch key, rest, ok := strings.Cut(value, l.separator); {
+		case !ok && l.optionalKey:
+		case !ok && !f.script && strings.TrimSpace(key) == "":
+			l.blank = cmp.Or(l.blank, number) // no mistake at the end
+			return nil, nil
+		case l.blank > 0:
+			return nil, fmt.Errorf("line %d is blank: it has no %q between key and value", l.blank, l.separator)
+		case !ok:
+			return nil, fmt.Errorf("line %d has no %q between key and value", number, l.separator)
+		default:
+			record.Key, value = bytesOrNull(key, l.nullKeys), rest
+		}
+	}
+	record.Value = bytesOrNull(value, l.nullValues)
+	return record, nil
+}
+
+func bytesOrNull(text string, nulls []string) []byte {
+	if slices.Contains(nulls, text) {
+		return nil
+	}
+	return []byte(text)
+}
+
+func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
+	saved, err := query.ParseLine(line)
+	if err != nil {
+		return nil, err
+	}
+	record := &kgo.Record{
+		Key: saved.Key, Value: saved.Value, Headers: append(saved.Headers, l.headers...), Timestamp: saved.Timestamp, Partition: saved.Partition,
+	}
+	switch {
+	case !l.flags.keepPartitions:
+		record.Partition = l.flags.partition
+	case saved.Partition < 0:
+		return nil, errors.New(`--keep-partitions needs the field "partition", 0 or above`)
+	case l.partitions > 0 && saved.Partition >= l.partitions:
+		return nil, fmt.Errorf("the topic has no partition %d: add partitions, or omit --keep-partitions", saved.Partition)
+	}
+	if !l.flags.keepTimestamps {
+		record.Timestamp = time.Time{}
+	}
+	if saved.Outcome != query.Committed {
+		l.note("the input has records of transactions that were not committed: they are written as ordinary records")
+	}
+	if p := l.previous; p != nil && p.Topic == saved.Topic && p.Partition == saved.Partition && p.Offset > saved.Offset && saved.Offset >= 0 {
+		l.note("the input is not in the order of its offsets: the records are written in the order of the lines")
+	}
+	l.previous = &query.Record{Record: kgo.Record{Topic: saved.Topic, Partition: saved.Partition, Offset: saved.Offset}}
+	return record, nil
+}
+
+// upToLineFeed is bufio.ScanLines without its care for CR.
+func upToLineFeed(data []byte, atEOF bool) (advance int, token []byte, err error) {
+	switch i := bytes.IndexByte(data, '\n'); {
+	case i >= 0:
+		return i + 1, data[:i], nil
+	case atEOF && len(data) > 0:
+		return len(data), data, nil
+	}
+	return 0, nil, nil
+}
+
+// upToAnyLineEnd is like bufio.ScanLines, but a lone CR ends a line too, as in Java.
+func upToAnyLineEnd(data []byte, atEOF bool) (advance int, token []byte, err error) {
+	if i := bytes.IndexAny(data, "\r\n"); i >= 0 && i+1 < len(data) && data[i] == '\r' && data[i+1] != '\n' {
+		return i + 1, data[:i], nil
+	}
+	return bufio.ScanLines(data, atEOF)
+}
