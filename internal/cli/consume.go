@@ -68,6 +68,7 @@ Records of transactions that are open or were aborted are printed, too, unless -
 		},
 	}
 	f.add(cmd, env)
+	f.given = cmd.Flags().Changed // also for the flags below, which are not persistent
 	cmd.Flags().StringVar(&f.from, "from", "start", "start, end, an offset, -N for the last N records of each partition, or a date or time: 2026-01-31, 2026-01-31T12:00:00Z (UTC without a zone), @ and seconds or milliseconds since 1970")
 	cmd.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group; --from then applies only to partitions without a committed offset")
 	cmd.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "partitions to read; default: all")

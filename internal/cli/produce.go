@@ -83,6 +83,7 @@ restored exactly. Only the field "value" is required.`,
 		},
 	}
 	f.add(cmd, env)
+	f.given = cmd.Flags().Changed // also for the flags below, which are not persistent
 	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "what stands between key and value of a line, \\t for a tab; default: a line is a value without key")
 	cmd.Flags().StringVar(&f.nullValue, "null-value", "", "write null for a value that is exactly this text; in a compacted topic null deletes the key")
 	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header of every record, key=value; repeatable")

@@ -36,8 +36,9 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 	s.await("/messages?topic=t", "Records shown: 3. Hidden until their transactions are known to be committed: 1 record")
 	for query, want := range map[string]string{
 		"?": "5 4 0", "?limit=1": "5", "?from=start": "0 4 5", "?uncommitted=1": "5 4 3 2 1 0", "/stream?search=v-": "5 4 0",
-		"/stream?search=v-&scan=2": "5 4", "/download?as=jsonl": "0 4 5", "/download?as=csv&search=v-": "0 4 5",
-		"/download?as=jsonl&search=v-&scan=2": "4 5",
+		// The last two offsets are markers, so these have to read an earlier window.
+		"/stream?search=v-&scan=2": "5 4 0", "/download?as=jsonl": "0 4 5", "/download?as=csv&search=v-": "0 4 5",
+		"/download?as=jsonl&search=v-&scan=2": "0 4 5",
 	} {
 		if got := s.values("/messages" + query + "&topic=t"); got != want {
 			t.Errorf("%s: %s, want %s", query, got, want)

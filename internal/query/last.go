@@ -14,8 +14,9 @@ const (
 	// windowMax is the width in offsets up to which a window may grow. It bounds the records that are read in vain
 	// when a window reaches across a gap into a dense part of the log.
 	windowMax = 1 << 20
-	// passedMax is how many markers and aborted records Last passes before it gives up.
-	passedMax = 10_000_000
+	// passedMax is by how many the markers and hidden records may outnumber the wanted records before no further
+	// window is read.
+	passedMax = 2_000_000
 )
 
 // Last returns, for each partition in ends, the offset from which n records remain before that partition's end.
@@ -23,7 +24,7 @@ const (
 // of open and aborted transactions count too.
 func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n int64, uncommitted bool) (map[int32]int64, error) {
 	var problem error
-	r := &reading{Read: Read{Topic: topic, From: FromNewest, Uncommitted: uncommitted, ScanMax: passedMax}, counting: true}
+	r := &reading{Read: Read{Topic: topic, From: FromNewest, Uncommitted: uncommitted}, counting: true}
 	r.reader = reader{c: c, blind: uncommitted, bytesEach: 1 << 20, record: r.see, problem: func(err error) { problem = err }}
 	if err := r.open(ctx, func(partition int32) bool { _, wanted := ends[partition]; return wanted }); err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (r *reading) sweep(ctx context.Context) error {
 func (r *reading) widen() bool {
 	r.cursors = nil
 	for _, c := range r.all {
-		if r.From != FromNewest || !c.cut || c.seen >= r.each || r.passed >= r.ScanMax {
+		if r.From != FromNewest || !c.cut || c.seen >= r.each || (r.passed-passedMax)/int64(len(r.all)) >= r.each {
 			continue
 		}
 		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)

@@ -1,5 +1,6 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.OutputStream;
 import java.io.PrintStream;
@@ -68,6 +69,12 @@ final class Tools {
         OUT.take();
         ERR.take();
         exitCode = null;
+        // The console producer sends its last records in a shutdown hook. Driver has its own reference to the real input.
+        List<Runnable> hooks = new ArrayList<>();
+        if (command.has("stdin")) {
+            System.setIn(new ByteArrayInputStream(command.get("stdin").asText().getBytes(StandardCharsets.UTF_8)));
+            Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
+        }
         try {
             Class<?> tool = Class.forName(command.get("class").asText());
             tool.getMethod("main", String[].class).invoke(null, (Object) args.toArray(new String[0]));
@@ -78,6 +85,8 @@ final class Tools {
                 cause.printStackTrace();
             }
         }
+        Exit.resetShutdownHookAdder();
+        hooks.forEach(Runnable::run);
         System.out.flush();
         System.err.flush();
         answer.put("exit", exitCode == null ? 0 : exitCode);
