@@ -108,7 +108,10 @@ func (f *produceFlags) options(topic string, limits *recordLimits) ([]kgo.Opt, e
 		return nil, usageError{fmt.Errorf("--batch-bytes-max %d: allowed: 1 to %d", f.batchBytesMax, lineBytesMax)}
 	}
 	opts := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(limits.batch()), kgo.BrokerMaxWriteBytes(2 * lineBytesMax),
-		kgo.RecordDeliveryTimeout(f.timeout), kgo.ProduceRequestTimeout(f.timeout), kgo.AllowAutoTopicCreation()}
+		kgo.ProduceRequestTimeout(f.timeout), kgo.AllowAutoTopicCreation()}
+	if f.input != outputJSON { // kgo counts this timeout from a record's timestamp, which may be old then. watch remains.
+		opts = append(opts, kgo.RecordDeliveryTimeout(f.timeout))
+	}
 	switch f.acks {
 	case "all", "-1":
 		opts = append(opts, kgo.RequiredAcks(kgo.AllISRAcks()))
