@@ -175,6 +175,9 @@ func checkText(line []byte) error {
 
 // parseObject stores the fields of a JSON object in their targets, and returns the names that it has.
 func parseObject(text []byte, targets map[string]any) (has map[string]bool, err error) {
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) {
+		return nil, errors.New("want a JSON object, not a list; jq -c '.[]' puts each element on its own line")
+	}
 	if !json.Valid(text) {
 		return nil, fmt.Errorf("not a complete JSON object on one line: %w", json.Unmarshal(text, new(json.RawMessage)))
 	}
