@@ -21,8 +21,6 @@ import (
 // fenced, and its transaction aborted (transactor.Init). Kafka asks the client to try again while it aborts, here the answer waits.
 // Before version 4 PRODUCER_FENCED is INVALID_PRODUCER_EPOCH.
 //
-// producer_birth_rate can postpone a new producer id: see births.go.
-//
 // Rights: WRITE on the transactional id; without one WRITE on some topic is enough (KIP-679), or the older IDEMPOTENT_WRITE on the cluster.
 
 const (
@@ -37,7 +35,6 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = noProducerID, noProducerEpoch
 	source := sourceOf(r)
-	client := birthClient(r, source)
 	switch {
 	case req.TransactionalID != nil && !b.may(r, opWrite, ofTxn, *req.TransactionalID):
 		resp.ErrorCode = codeTransactionalIDAuth
@@ -46,9 +43,6 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 	case (req.ProducerID == noProducerID) != (req.ProducerEpoch == noProducerEpoch):
 		resp.ErrorCode = codeInvalidRequest
 	case req.TransactionalID == nil:
-		if !b.admitProducer(client) {
-			return replyFunc(func(ctx context.Context) (wire.Response, error) { return rejectProducer(ctx, r, resp) })
-		}
 		if id, ok := b.o.IDs.TryNext(); ok {
 			resp.ProducerID, resp.ProducerEpoch = id, 0
 			b.issued(source, resp, r.Received)
@@ -63,10 +57,6 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 		resp.ErrorCode = codeInvalidRequest // which clients do not try again
 	default:
 		return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
-			if !b.admitTransactional(ctx, client, *req.TransactionalID) {
-				rejection, err := rejectProducer(ctx, r, resp)
-				return rejection, false, err
-			}
 			who, err := b.o.Transactions.Init(ctx, *req.TransactionalID, txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, req.TransactionTimeoutMillis)
 			if resp.ErrorCode = fencedBefore(req.Version, initProducerFencedMin, codeOf(err)); err == nil {
 				resp.ProducerID, resp.ProducerEpoch = who.ID, who.Epoch

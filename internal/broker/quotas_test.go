@@ -2,7 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -161,65 +160,6 @@ func TestMutationQuota(t *testing.T) {
 		<-time.After(10 * time.Second)
 		check("within the quota", create(7, "c"), "[0] 0")
 	})
-}
-
-// TestBirthQuotaHolds starts far more producers than the delay of their first batches can slow down.
-func TestBirthQuotaHolds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStackWithSources(t)
-		a := s.topic("a", 1)
-		known, _ := s.push("leak", a, 0, -1, 0)
-		s.alterQuotas(quotaEntry(quota.ClientID, "leak", quota.Births, 1))
-		began, finished := time.Now(), make(chan time.Duration, 60)
-		for range cap(finished) {
-			go func() {
-				for {
-					resp := s.from("leak", kmsg.NewPtrInitProducerIDRequest(), 4).(*kmsg.InitProducerIDResponse)
-					if resp.ErrorCode == codeCoordinatorLoadInProgress {
-						continue
-					}
-					if _, took := s.push("leak", a, 0, resp.ProducerID, 0); took > quota.HoldMax {
-						t.Errorf("a first batch took %s", took)
-					}
-					finished <- time.Since(began)
-					return
-				}
-			}()
-		}
-		<-time.After(20*time.Second + time.Millisecond)
-		if births := s.b.o.Sources.Top(0, time.Now()).Births - 1; births != 12+20 {
-			t.Errorf("there were %d births in 20 s", births)
-		}
-		if _, took := s.push("leak", a, 0, known, 1); took > 0 {
-			t.Errorf("a known producer waits for %s", took)
-		}
-		var all []time.Duration
-		for range cap(finished) {
-			all = append(all, <-finished)
-		}
-		if last := slices.Max(all); last != 58*time.Second {
-			t.Errorf("the last of 60 producers finished after %s", last)
-		}
-	})
-}
-
-// TestBirthQuotaOfTransactions checks that only a new transactional id has to wait for the quota.
-func TestBirthQuotaOfTransactions(t *testing.T) {
-	s := newStackWithSources(t)
-	s.withTransactions()
-	setQuota(t, s, nil, quota.Births, 0.001)
-	draining := make(chan struct{})
-	close(draining) // so that the rejection is not delayed
-	s.session.Draining = draining
-	var codes []int16
-	for _, id := range []string{"a", "b", "a"} {
-		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID, req.TransactionTimeoutMillis = &id, 10_000
-		codes = append(codes, s.do(req, 4).(*kmsg.InitProducerIDResponse).ErrorCode)
-	}
-	if want := []int16{codeNone, codeCoordinatorLoadInProgress, codeNone}; !slices.Equal(codes, want) {
-		t.Errorf("the codes are %v, want %v", codes, want)
-	}
 }
 
 // TestTimeExempt checks that request_percentage does not count a Produce request without acknowledgement.

@@ -55,7 +55,7 @@ func (b *Broker) countBatch(r *wire.Request, topic string, seen pidstore.Seen, n
 	}
 	birth := sources.Birth{Topic: topic, Age: seen.Age}
 	if !b.o.Quotas.Empty() {
-		client := birthClient(r, source)
+		client := quota.Client{User: quotaClient(r).User, ClientID: source.ClientID}
 		hold = b.countBirth(client, quota.Births, now)
 		birth.Slowed, birth.WouldSlow = hold > 0, b.countBirth(client, quota.BirthsTrial, now) > 0
 	}

@@ -135,7 +135,7 @@ func TestBirthQuota(t *testing.T) {
 		s := newStackWithSources(t)
 		a := s.topic("a", 30)
 		s.alterQuotas(quotaEntry(quota.ClientID, "producer-*", quota.Births, 2), quotaEntry(quota.ClientID, "tried", quota.BirthsTrial, 2),
-			quotaEntry(quota.ClientID, "rare", quota.Births, 0.1))
+			quotaEntry(quota.ClientID, "rare", quota.Births, 0.01))
 		began := time.Now()
 		for i := range 22 {
 			id, _ := s.push(fmt.Sprint("producer-", i), a, 0, -1, 0)
@@ -150,7 +150,7 @@ func TestBirthQuota(t *testing.T) {
 		}
 		for i, want := range []time.Duration{0, quota.HoldMax, quota.HoldMax} {
 			if _, took := s.push("rare", a, 0, -1, 0); took != want {
-				t.Errorf("producer %d at one in 10 s waits for %s, want %s", i, took, want)
+				t.Errorf("producer %d at one in 100 s waits for %s, want %s", i, took, want)
 			}
 		}
 		for i, id := int32(0), int64(-1); i < 12; i++ { // one producer, many partitions

@@ -11,9 +11,6 @@ import (
 // metersMax bounds the meters: of more clients the rest shares one for each limit.
 const metersMax = 100_000
 
-// producerIDs is the key of the meters of AdmitProducer. Their limit is that of Births.
-const producerIDs = Births + " (ids)"
-
 // Client is who does something.
 type Client struct{ User, ClientID, IP string }
 
@@ -63,7 +60,6 @@ func (b *Book) Replace(all map[Entity]Limits) {
 			changed[key] = changed[key] || all[entity][key] != limit
 		}
 	}
-	changed[producerIDs] = changed[Births]
 	b.limits.Store(&all)
 	b.keys.Store(&keys)
 	b.mu.Lock()
@@ -128,24 +124,18 @@ func (b *Book) Limit(c Client, key string) (limit float64, found bool) {
 
 // Count notes that a client has done so much, and returns for how long it has to wait now.
 func (b *Book) Count(c Client, key string, amount float64, now time.Time) time.Duration {
-	wait, _ := b.charge(c, key, key, amount, false, now)
+	wait, _ := b.charge(c, key, amount, false, now)
 	return wait
 }
 
 // Admit is like Count, but charges nothing and reports false if the client still has to wait for its earlier usage. The
 // amount plays no part in the decision, so that one above the limit is admitted too.
 func (b *Book) Admit(c Client, key string, amount float64, now time.Time) (wait time.Duration, admitted bool) {
-	return b.charge(c, key, key, amount, true, now)
+	return b.charge(c, key, amount, true, now)
 }
 
-// AdmitProducer is like Admit, for a new producer id under the limit of Births. It rejects a producer if so many came
-// before it that a delay of HoldMax cannot keep their births within the limit.
-func (b *Book) AdmitProducer(c Client, now time.Time) (wait time.Duration, admitted bool) {
-	return b.charge(c, Births, producerIDs, 1, true, now)
-}
-
-// charge adds an amount to the client's meter of meterKey, whose limit is that of key.
-func (b *Book) charge(c Client, key, meterKey string, amount float64, mayReject bool, now time.Time) (time.Duration, bool) {
+// charge adds an amount to the client's meter of a key.
+func (b *Book) charge(c Client, key string, amount float64, mayReject bool, now time.Time) (time.Duration, bool) {
 	if !b.Has(key) {
 		return 0, true
 	}
@@ -153,7 +143,7 @@ func (b *Book) charge(c Client, key, meterKey string, amount float64, mayReject 
 	if !found {
 		return 0, true
 	}
-	m, r := meter{meterKey, maphash.Comparable(b.seed, who)}, ruleOf(meterKey, limit)
+	m, r := meter{key, maphash.Comparable(b.seed, who)}, ruleOf(key, limit)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	u, known := b.mu.meters[m]

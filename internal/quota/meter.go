@@ -44,8 +44,6 @@ func ruleOf(key string, limit float64) rule {
 		r.burst = Window + time.Second // the size of Kafka's token bucket
 	case Births, BirthsTrial:
 		r.burst, r.debtMax = max(burst, cost(1, limit)), HoldMax // At a rate below 1, the first birth is free too.
-	case producerIDs:
-		r.burst = burst + HoldMax // as many producers as the delay of their births can keep within the limit
 	}
 	return r
 }

@@ -37,9 +37,6 @@ func compare(ottla, kafka string) error {
 	var all sync.WaitGroup
 	for i, s := range scenarios {
 		for j, broker := range []string{ottla, kafka} {
-			if broker == kafka && s.key == birthRate {
-				continue
-			}
 			all.Go(func() {
 				c := &client{scenario: s, broker: broker}
 				if values := s.run(c); c.err == nil {
@@ -139,7 +136,7 @@ func (c *client) prepare(batches, bytes int) {
 	c.create(false, 1, c.name)
 	<-time.After(5 * time.Second) // Kafka elects the leader after its response.
 	for range batches {
-		c.produce(-1, bytes)
+		c.produce(bytes)
 	}
 	c.setQuota("client-id", c.name)
 }
@@ -161,13 +158,10 @@ func (c *client) create(validateOnly bool, partitions int32, names ...string) (a
 	return accepted, float64(resp.ThrottleMillis) / 1000
 }
 
-// produce sends one record, as the first of a producer unless the id is -1. It returns the throttle time in seconds.
-func (c *client) produce(id int64, bytes int) (throttle float64) {
+// produce sends one record. It returns the throttle time in seconds.
+func (c *client) produce(bytes int) (throttle float64) {
 	now := time.Now().UnixMilli()
-	h := batch.Header{ProducerID: id, RecordCount: 1, BaseTimestamp: now, MaxTimestamp: now}
-	if id < 0 {
-		h.ProducerEpoch, h.BaseSequence = -1, -1
-	}
+	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, RecordCount: 1, BaseTimestamp: now, MaxTimestamp: now}
 	records, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: now, Value: make([]byte, bytes)}})
 	c.check(err)
 	resp := c.ask(&kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{

@@ -6,12 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
-	birthRate = "producer_birth_rate"
 	// span is how long the clients of a scenario run, and pause is the time between two of their attempts.
 	span, pause = 30 * time.Second, 200 * time.Millisecond
 )
@@ -33,8 +31,6 @@ var scenarios = []scenario{
 		{"topics accepted of 5 in one request", 3, 3}, {"its throttle time, s", 0.5, 1}, {"further topics in 30 s", 7, 8}}},
 	{"validate", "only validates 20 partitions", "controller_mutation_rate", 1, validateTopics, []figure{{"topics accepted of 2", 2, 2}}},
 	{"auto", "creates topics by first use", "controller_mutation_rate", 0.1, autoCreate, []figure{{"topics created of 6", 2, 2}}},
-	{"leak", "100 clients create producers", birthRate, 1, leak,
-		[]figure{{"producers in 30 s", 35, 43}, {"longest wait for a response, s", 5, 12}}},
 }
 
 // repeat calls attempt for the time of span on each of several goroutines. The attempts pass their results to record,
@@ -108,7 +104,7 @@ func produceConnected(c *client) []float64 {
 	defer c.stay()()
 	total := 0.0
 	repeat(1, func(func(func())) {
-		c.produce(-1, 50_000)
+		c.produce(50_000)
 		total += 0.05
 	})
 	return []float64{total}
@@ -128,9 +124,9 @@ func produceReconnecting(c *client) []float64 {
 	c.prepare(0, 0)
 	return flood(20, func(last bool) float64 {
 		if last {
-			return c.produce(-1, 100)
+			return c.produce(100)
 		}
-		return c.produce(-1, 500_000)
+		return c.produce(500_000)
 	})
 }
 
@@ -172,23 +168,4 @@ func autoCreate(c *client) []float64 {
 		}
 	}
 	return []float64{created}
-}
-
-func leak(c *client) []float64 {
-	c.prepare(0, 0)
-	var producers, longest float64
-	repeat(100, func(record func(func())) {
-		began := time.Now()
-		resp := c.ask(kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse)
-		took := time.Since(began)
-		if resp.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
-			c.check(kerr.ErrorForCode(resp.ErrorCode))
-			began = time.Now()
-			c.produce(resp.ProducerID, 1)
-			took = max(took, time.Since(began))
-			record(func() { producers++ })
-		}
-		record(func() { longest = max(longest, took.Seconds()) })
-	})
-	return []float64{producers, longest}
 }

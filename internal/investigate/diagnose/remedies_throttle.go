@@ -154,7 +154,6 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	}
 	return []Remedy{trial, quota(entities, "producer_birth_rate", Remedy{
 		ID: "R2-quota", Title: "Slow the leak of " + names + " to one new producer a second.",
-		Risk: "Each first write to a partition by this user or client id may wait for up to 10 seconds. " +
-			"If the leak creates many producers at once, new ones wait longer for their id, and their records can time out.",
+		Risk: "Each first write to a partition by this user or client id may wait for up to 10 seconds.",
 	})}
 }
