@@ -29,7 +29,7 @@ type recordsBroker struct {
 func newRecordsBroker(t *testing.T) recordsBroker {
 	w := &world{t: t, fs: disk.NewMem()}
 	t.Cleanup(w.kill)
-	w.serve(&datadriven.TestData{})
+	w.serve(&datadriven.TestData{CmdArgs: []datadriven.CmdArg{{Key: "group.initial.rebalance.delay.ms", Vals: []string{"0"}}}})
 	return recordsBroker{t, w.addr}
 }
 
