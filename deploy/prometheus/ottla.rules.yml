@@ -11,12 +11,13 @@ groups:
           summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests on {{ $labels.instance }}"
           description: "Memory is bounded. Find the application before it writes to another cluster: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
+      # The broker decides what a leak is, as for `ottla producers top` and the console. The range bridges pauses of a leak.
       - alert: OttlaProducerSourceLeaks
-        expr: avg_over_time(ottla_producer_source_births_per_second[5m]) > 1
+        expr: max_over_time(ottla_producer_source_leaked[5m]) > 0
         for: 30m
         labels: {severity: warning, horseman: H1}
         annotations:
-          summary: "user {{ $labels.user }} with client id {{ $labels.client_id }} makes {{ $value | humanize }} producers a second on {{ $labels.instance }}"
+          summary: "user {{ $labels.user }} with client id {{ $labels.client_id }} creates {{ $value | humanize }} producers in 5 minutes on {{ $labels.instance }}"
           description: "Run: ottla producers top --bootstrap BROKER:9092"
           runbook: docs/runbooks/source-leaks.md
       # The cold store can exceed its share a little while it flushes.

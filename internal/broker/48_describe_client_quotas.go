@@ -35,7 +35,7 @@ func (b *Broker) handleDescribeClientQuotas(_ context.Context, r *wire.Request) 
 func (b *Broker) describedQuotas(req *kmsg.DescribeClientQuotasRequest) []kmsg.DescribeClientQuotasResponseEntry {
 	out := []kmsg.DescribeClientQuotasResponseEntry{}
 	all := b.o.Quotas.Entities()
-	matching := slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(e quota.Entity) bool { return !quotaMatches(req, &e) })
+	matching := slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(e quota.Entity) bool { return !quotaMatches(req, &e) || len(all[e].Keys()) == 0 })
 	slices.SortFunc(matching, func(x, y quota.Entity) int { return cmp.Compare(x.Key(), y.Key()) })
 	for _, e := range matching {
 		entry := kmsg.NewDescribeClientQuotasResponseEntry()
@@ -51,7 +51,7 @@ func (b *Broker) describedQuotas(req *kmsg.DescribeClientQuotasRequest) []kmsg.D
 			entry.Entity = append(entry.Entity, part)
 		}
 		limits := all[e]
-		for _, key := range slices.Sorted(maps.Keys(limits)) {
+		for _, key := range limits.Keys() {
 			v := kmsg.NewDescribeClientQuotasResponseEntryValue()
 			v.Key, v.Value = key, limits[key]
 			entry.Values = append(entry.Values, v)

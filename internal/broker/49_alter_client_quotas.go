@@ -81,9 +81,9 @@ func (b *Broker) stageQuota(changed map[quota.Entity]quota.Limits, e *kmsg.Alter
 	}
 	for _, op := range e.Ops {
 		if op.Remove {
-			delete(limits, op.Key)
+			limits.Remove(op.Key)
 		} else {
-			limits[op.Key] = op.Value
+			limits.Set(entity, op.Key, op.Value)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func quotaRefusal(e *kmsg.AlterClientQuotasRequestEntry) (code int16, why string
 			return codeInvalidRequest, "Configuration " + op.Key + " must be a whole number"
 		case op.Key == quota.Births || op.Key == quota.BirthsTrial:
 			for _, part := range e.Entity {
-				if part.Type == quota.ClientID && part.Name != nil && sources.Fold(*part.Name) != *part.Name {
+				if part.Type == quota.ClientID && part.Name != nil && sources.FoldNumbers(*part.Name) != *part.Name {
 					return codeInvalidRequest, "Quota " + op.Key + " counts by folded client ids, so this one would match nobody: set it for " + sources.Fold(*part.Name)
 				}
 			}

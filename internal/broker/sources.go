@@ -3,7 +3,6 @@ package broker
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -55,7 +54,7 @@ func (b *Broker) countBatch(r *wire.Request, topic string, seen pidstore.Seen, n
 	}
 	birth := sources.Birth{Topic: topic, Age: seen.Age}
 	if !b.o.Quotas.Empty() {
-		client := quota.Client{User: quotaClient(r).User, ClientID: source.ClientID}
+		client := quota.Client{User: quotaClient(r).User, ClientID: source.ClientID, NarrowID: source.NarrowID}
 		hold = b.countBirth(client, quota.Births, now)
 		birth.Slowed, birth.WouldSlow = hold > 0, b.countBirth(client, quota.BirthsTrial, now) > 0
 	}
@@ -101,12 +100,7 @@ func (b *Broker) sourcesReport(r *wire.Request, q *sources.Question) (report sou
 	if b.o.Describe != nil {
 		b.o.Describe(&report)
 	}
-	for i := range report.Top {
-		u := &report.Top[i]
-		all := len(u.Topics)
-		u.Topics = slices.DeleteFunc(u.Topics, func(t sources.Topic) bool { return !b.sees(r, opDescribe, ofTopic, t.Name) })
-		u.MoreTopics = u.MoreTopics || len(u.Topics) < all
-	}
+	report.HideTopics(func(topic string) bool { return !b.sees(r, opDescribe, ofTopic, topic) })
 	if len(q.IDs) > 0 {
 		report.OfIDs, err = b.o.Sources.Find(q.IDs)
 	}

@@ -97,6 +97,9 @@ func TestSources(t *testing.T) {
 	if u := r.Top[0]; u.Source != leak || u.Births != 6 || u.IDs != 6 || fmt.Sprint(u.Topics, u.MoreTopics) != "[{a 5}] true" {
 		t.Errorf("the leak is %+v", u)
 	}
+	if a := r.Applications[0]; a.ClientID != "producer-*" || fmt.Sprint(a.Topics, a.MoreTopics) != "[{a 5}] true" {
+		t.Errorf("the leaking application is %+v", a)
+	}
 	if u := r.Top[1]; u.ClientID != "billing" || u.Births != 2 || u.IDs != 1 {
 		t.Errorf("the steady producer is %+v", u)
 	}
@@ -165,6 +168,47 @@ func TestBirthQuota(t *testing.T) {
 		}
 		if got := fmt.Sprint(counts); got != "map[other:[0 0] producer-*:[20 0] rare:[2 0] tried:[0 10]]" {
 			t.Errorf("slowed, and on trial: %s", got)
+		}
+	})
+}
+
+// TestBirthQuotaFolding checks that a quota which an older version stored matches the clients that it matched then, until
+// it is set again.
+func TestBirthQuotaFolding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStackWithSources(t)
+		a := s.topic("a", 1)
+		named := func(id string) quota.Entity { return quota.Entity{ClientID: quota.Name{Text: id}} }
+		stored := quota.Limits{quota.Births: 0.01}
+		s.b.o.Quotas.Replace(map[quota.Entity]quota.Limits{named("job-*"): stored, named("web-*-x2k4q"): stored, named("w-a3f9c1"): stored})
+		want := func(delayed bool, ids ...string) {
+			t.Helper()
+			for _, id := range ids {
+				s.push(id, a, 0, -1, 0)
+				if _, took := s.push(id, a, 0, -1, 0); took > 0 != delayed {
+					t.Errorf("%s waits for %s", id, took)
+				}
+				<-time.After(time.Hour)
+			}
+		}
+		want(true, "job-17", "job-5f3a9c1b77", "web-7d9f8c6b5d-x2k4q", "w-a3f9c1")
+		want(false, "job-x2k4q", "job-a3f9c1", "web-7d9f8c6b5d-b9xkc", "w-b3f9c1")
+		s.alterQuotas(quotaEntry(quota.ClientID, "job-*", quota.BirthsTrial, 0.01))
+		want(false, "job-x2k4q")
+		s.alterQuotas(quotaEntry(quota.ClientID, "job-*", quota.Births, 0.01), quotaEntry(quota.ClientID, "web-*-*", quota.Births, 0.01))
+		want(true, "job-17", "job-x2k4q", "job-01ARZ3NDEKTSV4RRFFQ69G5FAV", "web-7d9f8c6b5d-b9xkc")
+
+		for _, e := range s.do(kmsg.NewPtrDescribeClientQuotasRequest(), 1).(*kmsg.DescribeClientQuotasResponse).Entries {
+			for _, v := range e.Values {
+				if !quotaKeysUser[v.Key] {
+					t.Errorf("%s has the quota %s", *e.Entity[0].Name, v.Key)
+				}
+			}
+		}
+		remove := quotaEntry(quota.ClientID, "web-*-*", quota.Births, 0)
+		remove.Ops[0].Remove = true
+		if s.alterQuotas(remove); s.b.o.Quotas.Entities()[named("web-*-*")] != nil {
+			t.Error("a part of a deleted quota remains")
 		}
 	})
 }

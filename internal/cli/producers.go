@@ -26,12 +26,14 @@ func newProducers(env *Env) *cobra.Command {
 }
 
 func newProducersTop(f *clientFlags) *cobra.Command {
-	count := 0
+	count, bySource := 0, false
 	cmd := &cobra.Command{
-		Use: "top", Short: "List the sources that make the most producers", Args: noArgs,
-		Long: fmt.Sprintf(`Lists sources of producers, those with the most births a second first. It needs DESCRIBE on the cluster.
+		Use: "top", Short: "List the applications that make the most producers", Args: noArgs,
+		Long: fmt.Sprintf(`Lists the applications that create producers: those that leak first, then those with the most births a second.
+It needs DESCRIBE on the cluster. Advice on a leak goes to standard error.
 
-A source is a user with a client id, an address and a client library. Numbers in client ids are folded: producer-17 is producer-*.
+An application is a user with a client id, added up over all addresses. A source is one address and client library of it.
+Numbers and random parts of client ids are folded: producer-17 is producer-*, and the pod mailer-7d9f8c6b5d-x2k4q is mailer-*-*.
 A birth is the first batch of a producer on a partition; BIRTHS/S is the mean of the last %d seconds.
 LIVING counts the pairs of producer and partition that have written within producer.id.expiration.ms: Apache Kafka keeps each on its heap.
 SLOWED counts births that producer_birth_rate has held back, TRIAL those that producer_birth_rate_trial would have.`, sources.RateSeconds),
@@ -42,7 +44,8 @@ SLOWED counts births that producer_birth_rate has held back, TRIAL those that pr
 			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
 				report, err := sources.Ask(ctx, c.raw, sources.Question{Top: count})
 				if err == nil && f.output == outputText {
-					err = printSources(cmd.OutOrStdout(), &report)
+					err = printSources(cmd.OutOrStdout(), &report, bySource)
+					printAdvice(cmd.ErrOrStderr(), &report)
 				}
 				if err != nil {
 					return sourcesError(err)
@@ -51,7 +54,8 @@ SLOWED counts births that producer_birth_rate has held back, TRIAL those that pr
 			})
 		},
 	}
-	cmd.Flags().IntVarP(&count, "count", "n", 20, "how many sources to show")
+	cmd.Flags().IntVarP(&count, "count", "n", 20, "how many rows to show")
+	cmd.Flags().BoolVar(&bySource, "sources", false, "show a row for each address and client library")
 	return cmd
 }
 
@@ -65,21 +69,22 @@ func sourcesError(err error) error {
 	return err
 }
 
-func printSources(w io.Writer, r *sources.Report) error {
+func printSources(w io.Writer, r *sources.Report, bySource bool) error {
 	printLine(w, "%.1f births a second, %d living, %d sources", r.BirthsPerSecond, r.Living, r.Sources)
 	if len(r.Top) == 0 {
 		return nil
 	}
 	heading := []string{"BIRTHS/S", "LIVING", "BIRTHS", "USER", "CLIENT ID", "ADDRESS", "LIBRARY", "TOPICS"}
-	limited := slices.ContainsFunc(r.Top, func(u sources.Usage) bool { return u.Slowed+u.WouldSlow > 0 })
+	applications := r.Rows(bySource)
+	limited := slices.ContainsFunc(applications, func(u sources.Application) bool { return u.Slowed+u.WouldSlow > 0 })
 	if limited {
 		heading = slices.Insert(heading, 3, "SLOWED", "TRIAL")
 	}
 	var rows [][]string
-	for _, u := range r.Top {
+	for _, u := range applications {
 		row := []string{
 			strconv.FormatFloat(u.BirthsPerSecond, 'f', 1, 64), strconv.FormatInt(u.Living, 10), strconv.FormatInt(u.Births, 10),
-			dash(u.User), dash(u.ClientID), dash(u.Address), dash(u.Software()), dash(topicNames(&u)),
+			dash(u.User), dash(u.ClientID), dash(u.Where()), dash(strings.Join(u.Libraries, ",")), dash(topicNames(&u.Usage)),
 		}
 		if u.Source == (sources.Source{}) {
 			row[3] = sources.Others
@@ -90,6 +95,21 @@ func printSources(w io.Writer, r *sources.Report) error {
 		rows = append(rows, row)
 	}
 	return table(w, heading, rows)
+}
+
+func printAdvice(w io.Writer, r *sources.Report) {
+	if caution := r.Caution(); caution != "" {
+		printLine(w, "\n%s", caution)
+	}
+	for _, a := range r.Advice() {
+		printLine(w, "\nThis looks like a leak. %s", a.Finding)
+		printLine(w, "A quota can slow it down. Start with a trial, which delays no client and fills the column TRIAL. Add your connection flags:")
+		printLine(w, "  ottla %s", a.Trial)
+		printLine(w, "%s", a.Affected)
+		if a.Enforce != "" {
+			printLine(w, "If that is acceptable, set producer_birth_rate in the same way.")
+		}
+	}
 }
 
 func topicNames(u *sources.Usage) string {

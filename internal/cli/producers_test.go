@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/disk"
+	"ottla/internal/sources"
 )
 
 // TestSourcesAreNamed: each command that shows a producer says whose it is, and a client id cannot steer the terminal.
@@ -42,6 +43,29 @@ func TestSourcesAreNamed(t *testing.T) {
 	}
 	if got := run("producers top -o json"); !strings.Contains(got, `"client_id": "shop?[H-*"`) {
 		t.Errorf("producers top as JSON: %s", got)
+	}
+}
+
+func TestPrintApplications(t *testing.T) {
+	source := sources.Usage{Source: sources.Source{User: "ANONYMOUS", ClientID: "rdkafka", Address: "10.0.0.7"}, Births: 6}
+	sum := sources.Usage{Source: sources.Source{User: "ANONYMOUS", ClientID: "rdkafka"}, Births: 240}
+	current := sources.Report{Top: []sources.Usage{source}, Verdict: sources.VerdictLeak, Applications: []sources.Application{
+		{Usage: sum, Addresses: []string{"10.0.0.7"}, AddressCount: 40, Leaks: true},
+	}}
+	for _, c := range []struct {
+		report   sources.Report
+		bySource bool
+		want     string
+	}{
+		{current, false, `(?s) 240 +ANONYMOUS +rdkafka +10.0.0.7 and 39 more .*--client-id rdkafka producer_birth_rate_trial=1.*every other application`},
+		{current, true, ` 6 +ANONYMOUS +rdkafka +10.0.0.7 +- `},
+		{sources.Report{Top: current.Top}, false, ` 6 +ANONYMOUS +rdkafka +10.0.0.7 +- `}, // from an older broker
+	} {
+		var out strings.Builder
+		err := printSources(&out, &c.report, c.bySource)
+		if printAdvice(&out, &c.report); err != nil || !regexp.MustCompile(c.want).MatchString(out.String()) {
+			t.Errorf("want %s, got %v:\n%s", c.want, err, &out)
+		}
 	}
 }
 

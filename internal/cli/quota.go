@@ -45,6 +45,7 @@ const quotaHelp = `Quotas of users, of client ids, and of both together:
 Only on Ottla, with folded client ids as "ottla producers top" shows them:
   producer_birth_rate        new producers a second, counted for each partition that they write to
   producer_birth_rate_trial  the same, but nobody is slowed down: "ottla producers top" says who would be
+Start with the trial. A quota on a default client id, such as rdkafka or producer-*, applies to every application that sets none.
 Quotas of addresses:
   connection_creation_rate   new connections a second to each broker`
 
@@ -341,7 +342,7 @@ func newQuotaSet(f *clientFlags) *cobra.Command {
 		Example: `  ottla quota set --client-id mailer producer_byte_rate=5000000
   ottla quota set --user payments --client-id audit request_percentage=1
   ottla quota set --default user consumer_byte_rate=50000000
-  ottla quota set --client-id 'producer-*' producer_birth_rate=5
+  ottla quota set --client-id 'mailer-*' producer_birth_rate_trial=5
   ottla quota set --ip 10.0.0.7 connection_creation_rate=1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			entity, err := q.one()

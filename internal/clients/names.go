@@ -13,10 +13,7 @@ import (
 	"unicode"
 )
 
-var (
-	randomPart   = regexp.MustCompile(`[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}|[0-9a-fA-F]*[0-9][0-9a-fA-F]{7,}`)
-	trailingPart = regexp.MustCompile(`([-_.:@#/])[0-9]+$`)
-)
+var trailingPart = regexp.MustCompile(`([-_.:@#/])[0-9]+$`)
 
 // Family makes one name of those that differ only in what a library or a platform counts up or rolls: "producer-17" is
 // "producer-*", a UUID is "*". A leak makes a new client id each time.
@@ -26,22 +23,6 @@ func Family(clientID string) string {
 		return s
 	}
 	return trailingPart.ReplaceAllString(s, "$1*")
-}
-
-// WithoutRandom puts a star in the place of what was rolled.
-func WithoutRandom(s string) string {
-	run := 0 // of digits in base 16: what was rolled has eight in a row
-	for i := range len(s) {
-		if c := s[i]; c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F' {
-			run++
-		} else {
-			run = 0
-		}
-		if run == 8 {
-			return randomPart.ReplaceAllString(s, "*")
-		}
-	}
-	return s
 }
 
 // defaults are the client ids that libraries send where the application chose none, as their sources have them. Kafka's Java client

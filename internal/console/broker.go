@@ -56,11 +56,11 @@ func (r *request) broker() (err error) {
 		p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
 		p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.why(err)
 	}
-	var leak *leak
-	if report, err := r.cluster.Sources(r.ctx, sourcesShown); err == nil {
-		p.Counters, leak = r.counters(&report.Broker), r.leakOf(&report)
+	var leaks []sources.Advice
+	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
+		p.Counters, leaks = r.counters(&report.Broker), report.Advice()
 	}
-	p.Steps = r.steps(p, leak)
+	p.Steps = r.steps(p, leaks)
 	return r.show("broker", "broker", "Broker", p)
 }
 
@@ -85,7 +85,7 @@ func (r *request) counters(b *sources.Broker) *counters {
 }
 
 // steps are what needs attention, the most urgent first.
-func (r *request) steps(p *brokerPage, leak *leak) (out []step) {
+func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 	if p.Leaderless > 0 {
 		out = append(out, step{Text: fmt.Sprintf("%s without a leader. Start the brokers that are missing.", phrase.Plural(float64(p.Leaderless), "partition is", "partitions are"))})
 	}
@@ -105,8 +105,8 @@ func (r *request) steps(p *brokerPage, leak *leak) (out []step) {
 	if p.OutOfSync > 0 {
 		out = append(out, step{Text: fmt.Sprintf("%s replicas that are out of sync. Look for a broker that is down or slow.", phrase.Plural(float64(p.OutOfSync), "partition has", "partitions have"))})
 	}
-	if leak != nil {
-		out = append(out, step{Text: leak.String(), Link: "/"})
+	for _, leak := range leaks {
+		out = append(out, step{Text: leak.Finding, Link: "/"})
 	}
 	if p.Counters != nil && p.Counters.Refusals.Known && p.Counters.Refusals.PerSecond > 0 {
 		out = append(out, step{Text: "Logins are being refused. The log of the broker names the users and their addresses."})

@@ -97,15 +97,18 @@ func TestProducers(t *testing.T) {
 		defer c.Close()
 		s.must(c.ProduceSync(t.Context(), &kgo.Record{Topic: "mails"}).FirstErr())
 	}
-	for i := range 110 {
+	for i := range 120 {
 		push(i)
 	}
-	if text := s.await("/", "This looks like a leak"); !strings.Contains(text, "quota set --client-id 'mailer-*' producer_birth_rate=1") || !strings.Contains(text, "Living producers 110 ") {
+	text := s.await("/", "This looks like a leak")
+	trial, enforce := strings.Index(text, "quota set --client-id 'mailer-*' producer_birth_rate_trial=1"), strings.Index(text, "'mailer-*' producer_birth_rate=1")
+	if trial < 0 || enforce < trial || !strings.Contains(text, "shared by all clients with this client id") || !strings.Contains(text, "Living producers 120 ") {
 		t.Error(text)
 	}
+	s.get("/broker", "came from client id mailer-* ")
 	other := siteFor(t, s.node.Addr())
 	other.body(http.StatusOK, "/investigate", form())
-	for i := 110; strings.Contains(other.body(http.StatusOK, "/", nil), "Progress of the investigation"); i++ {
+	for i := 120; strings.Contains(other.body(http.StatusOK, "/", nil), "Progress of the investigation"); i++ {
 		push(i) // the leak goes on while it is investigated
 	}
 	other.get("/", "HEALTHY", "client id mailer-*: ", "Have the owner repair the application.")

@@ -2,37 +2,25 @@ package console
 
 import (
 	"errors"
-	"fmt"
 
-	"ottla/internal/phrase"
 	"ottla/internal/query"
 	"ottla/internal/sources"
 )
 
-const (
-	sourcesShown = 20
-	// A source seems to leak if it gets leakIDsMin producer ids and goes on at leakRateMin births a second.
-	leakIDsMin, leakRateMin = 100, 1.0
-)
+const applicationsShown = 20
 
 type producersPage struct {
 	Report        *sources.Report // nil: the cluster is no Ottla, or Missing says why
 	Missing       string
-	Leak          *leak
+	Leaks         []sources.Advice // with whole commands
 	Investigation *investigation
-}
-
-// leak is a source that makes producers all the time.
-type leak struct {
-	sources.Usage
-	Command string // that slows it down
 }
 
 func (r *request) producers() error {
 	p := producersPage{Investigation: r.c.investigations.look(r.user.Name)}
-	switch report, err := r.cluster.Sources(r.ctx, sourcesShown); {
+	switch report, err := r.cluster.Sources(r.ctx, applicationsShown); {
 	case err == nil:
-		p.Report, p.Leak = &report, r.leakOf(&report)
+		p.Report, p.Leaks = &report, r.leaksOf(&report)
 	case query.IsDenied(err):
 		p.Missing = "Who makes producers is shown to users with DESCRIBE on the cluster."
 	case !errors.Is(err, sources.ErrUnsupported):
@@ -41,20 +29,13 @@ func (r *request) producers() error {
 	return r.show("producers", "producers", "Producers", p)
 }
 
-func (r *request) leakOf(report *sources.Report) *leak {
-	for _, u := range report.Top {
-		if u.BirthsPerSecond < leakRateMin || u.IDs < leakIDsMin || u.Source == (sources.Source{}) {
-			continue
+func (r *request) leaksOf(report *sources.Report) []sources.Advice {
+	leaks := report.Advice()
+	for i := range leaks {
+		l := &leaks[i]
+		if l.Trial = r.command("%s", l.Trial); l.Enforce != "" {
+			l.Enforce = r.command("%s", l.Enforce)
 		}
-		entity := "--user " + phrase.ShellWord(u.User)
-		if u.User == "ANONYMOUS" && u.ClientID != "" {
-			entity = "--client-id " + phrase.ShellWord(u.ClientID)
-		}
-		return &leak{u, r.command("quota set %s producer_birth_rate=1", entity)}
 	}
-	return nil
-}
-
-func (l *leak) String() string {
-	return fmt.Sprintf("%s new producers a second come from %s.", rate(l.BirthsPerSecond), l.Source)
+	return leaks
 }

@@ -74,7 +74,7 @@ var imports = map[string][]string{
 	"quota":       {},
 	"query":       {"batch", "sources"},
 	"console":     {"query", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
-	"sources":     {"disk", "clients"},
+	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
 		"node", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
 		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process",

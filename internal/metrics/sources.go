@@ -13,12 +13,13 @@ const SourceSeriesMax = 10
 type SourceUse struct {
 	User, ClientID          string
 	BirthsPerSecond, Living float64
+	Leaked                  float64 // producers created in the last 5 minutes if it leaks, else 0
 }
 
 // Sources shows who makes producers, as of the last call of Set.
 type Sources struct {
-	births, living, sourceBirths, sourceLiving *prometheus.Desc
-	mu                                         struct {
+	births, living, sourceBirths, sourceLiving, sourceLeaked *prometheus.Desc
+	mu                                                       struct {
 		sync.Mutex
 		births, living float64
 		largest        []SourceUse
@@ -34,6 +35,7 @@ func newSources(r prometheus.Registerer) *Sources {
 		living:       describe("living", "Pairs of partition and producer id that have written within producer.id.expiration.ms."),
 		sourceBirths: describe("source_births_per_second", "Recent births per second, for the 10 most active sources.", "user", "client_id"),
 		sourceLiving: describe("source_living", "The part of ottla_producer_living that belongs to each of the 10 most active sources.", "user", "client_id"),
+		sourceLeaked: describe("source_leaked", "Producers that an application created in the last 5 minutes if it leaks, and 0 if it does not.", "user", "client_id"),
 	}
 	r.MustRegister(s)
 	return s
@@ -48,7 +50,7 @@ func (s *Sources) Set(births, living float64, largest []SourceUse) {
 
 // Describe implements prometheus.Collector.
 func (s *Sources) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{s.births, s.living, s.sourceBirths, s.sourceLiving} {
+	for _, d := range []*prometheus.Desc{s.births, s.living, s.sourceBirths, s.sourceLiving, s.sourceLeaked} {
 		to <- d
 	}
 }
@@ -62,5 +64,6 @@ func (s *Sources) Collect(to chan<- prometheus.Metric) {
 	for _, u := range s.mu.largest {
 		to <- prometheus.MustNewConstMetric(s.sourceBirths, prometheus.GaugeValue, u.BirthsPerSecond, u.User, u.ClientID)
 		to <- prometheus.MustNewConstMetric(s.sourceLiving, prometheus.GaugeValue, u.Living, u.User, u.ClientID)
+		to <- prometheus.MustNewConstMetric(s.sourceLeaked, prometheus.GaugeValue, u.Leaked, u.User, u.ClientID)
 	}
 }

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"ottla/internal/metrics"
@@ -25,29 +23,22 @@ func (n *Node) describeBroker(r *sources.Report) {
 	r.Broker = sources.Broker(n.metrics.Totals())
 }
 
-// refreshSources adds up the instances of each application: a quota holds them together, and their addresses change.
+// refreshSources exports the applications. Their addresses are no labels, because they change with every rollout.
 func (n *Node) refreshSources(now time.Time) {
-	report := n.sources.Top(sources.TableMax+1, now)
+	report := n.sources.Top(metrics.SourceSeriesMax, now)
 	var all []metrics.SourceUse
-	indexes := map[[2]string]int{}
-	for _, u := range report.Top {
-		if u.Living == 0 && u.BirthsPerSecond == 0 {
+	for _, a := range report.Applications {
+		if a.Living == 0 && a.BirthsPerSecond == 0 && !a.Leaks {
 			continue
 		}
-		names := [2]string{u.User, u.ClientID}
-		if u.Source == (sources.Source{}) {
-			names = [2]string{sources.Others, sources.Others}
+		use := metrics.SourceUse{User: a.User, ClientID: a.ClientID, BirthsPerSecond: a.BirthsPerSecond, Living: float64(a.Living)}
+		if a.Source == (sources.Source{}) {
+			use.User, use.ClientID = sources.Others, sources.Others
 		}
-		i, known := indexes[names]
-		if !known {
-			i = len(all)
-			all, indexes[names] = append(all, metrics.SourceUse{User: names[0], ClientID: names[1]}), i
+		if a.Leaks {
+			use.Leaked = float64(a.RecentIDs)
 		}
-		all[i].BirthsPerSecond += u.BirthsPerSecond
-		all[i].Living += float64(u.Living)
+		all = append(all, use)
 	}
-	slices.SortStableFunc(all, func(a, b metrics.SourceUse) int {
-		return cmp.Or(cmp.Compare(b.BirthsPerSecond, a.BirthsPerSecond), cmp.Compare(b.Living, a.Living))
-	})
 	n.metrics.Sources.Set(float64(report.Births-n.birthsBefore), float64(report.Living), all)
 }

@@ -14,6 +14,17 @@ import (
 	"ottla/internal/sources"
 )
 
+func TestLeakIsExported(t *testing.T) {
+	n := start(t, disk.NewMem())
+	for i := range 200 {
+		k := sources.NewKey(sources.Source{User: "u", ClientID: "mailer", Address: fmt.Sprint("10.0.0.", i%4)})
+		n.sources.Issued(&k, int64(i), 0, time.Now())
+	}
+	if _, page := get(t, n, "/metrics"); !strings.Contains(page, `ottla_producer_source_leaked{client_id="mailer",user="u"} 200`) {
+		t.Errorf("metrics: %s", page[strings.Index(page, "ottla_producer_births"):])
+	}
+}
+
 // TestSourcesSurvive: sources and the quota on them are there after a restart, and client ids stay text in a bounded number of series.
 func TestSourcesSurvive(t *testing.T) {
 	fsys := disk.NewMem()

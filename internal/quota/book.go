@@ -12,7 +12,11 @@ import (
 const metersMax = 100_000
 
 // Client is who does something.
-type Client struct{ User, ClientID, IP string }
+type Client struct {
+	User, ClientID, IP string
+	// NarrowID is set for the limits on births, for which ClientID is folded. It has only its numbers folded.
+	NarrowID string
+}
 
 // Book has the limits in force, and the meters. It is safe for concurrent use.
 type Book struct {
@@ -91,14 +95,17 @@ func (b *Book) find(c Client, key string) (limit float64, who Client, found bool
 		{User: every, ClientID: client}, {User: every, ClientID: every}, {User: every},
 		{ClientID: client}, {ClientID: every},
 	} {
-		if limit, found = all[e][key]; !found {
+		who = Client{}
+		if c.NarrowID != "" && e.ClientID == client {
+			limit, who, found = findFolded(all, e, c, key)
+		} else if limit, found = all[e][key]; e.ClientID.Given() {
+			who.ClientID = c.ClientID
+		}
+		if !found {
 			continue
 		}
 		if e.User.Given() {
 			who.User = c.User
-		}
-		if e.ClientID.Given() {
-			who.ClientID = c.ClientID
 		}
 		return limit, who, true
 	}

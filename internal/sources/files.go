@@ -81,6 +81,7 @@ func (r *Registry) load() error {
 		if e.Source == (Source{}) {
 			r.mu.others = e
 		} else {
+			e.app = Source{User: e.User, ClientID: Fold(e.ClientID)} // an older version has folded less
 			r.mu.table[keyOf(e.Source).number] = &e
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,7 +27,7 @@ var ErrUnsupported = errors.New("this broker does not know who made its producer
 
 // Question is what a client wants to know.
 type Question struct {
-	Top int     `json:"top,omitempty"` // how many sources
+	Top int     `json:"top,omitempty"` // how many sources, and how many applications
 	IDs []int64 `json:"ids,omitempty"` // producer ids whose sources are wanted
 }
 
@@ -42,6 +43,42 @@ type Report struct {
 	Broker           Broker    `json:"broker"`
 	Top              []Usage   `json:"top"`
 	OfIDs            []*Source `json:"of_ids,omitempty"` // see Registry.Find
+
+	// Older brokers send none of the following.
+	Applications []Application `json:"applications"` // those that leak first, then in the order of Top
+	RecentIDs    int64         `json:"recent_ids"`   // producer ids issued within PaceMinutes
+	Verdict      string        `json:"verdict,omitempty"`
+}
+
+// Rows returns the applications, or each source of Top as one if bySource is set or the broker is too old to add them up.
+func (r *Report) Rows(bySource bool) []Application {
+	if !bySource && r.Verdict != "" {
+		return r.Applications
+	}
+	rows := make([]Application, len(r.Top))
+	for i, u := range r.Top {
+		rows[i] = Application{Usage: u, Addresses: []string{u.Address}, AddressCount: 1, Libraries: []string{u.Software()}}
+	}
+	return rows
+}
+
+// HideTopics removes the topics that the reader may not see from all parts of the report.
+func (r *Report) HideTopics(hidden func(topic string) bool) {
+	hide := func(u *Usage) {
+		all := len(u.Topics)
+		u.Topics = slices.DeleteFunc(u.Topics, func(t Topic) bool { return hidden(t.Name) })
+		u.MoreTopics = u.MoreTopics || len(u.Topics) < all
+	}
+	for i := range r.Top {
+		hide(&r.Top[i])
+	}
+	for i := range r.Applications {
+		a := &r.Applications[i]
+		hide(&a.Usage)
+		for j := range a.Bystanders {
+			hide(&a.Bystanders[j])
+		}
+	}
 }
 
 // Broker has counters of the broker's process, since its start.

@@ -68,6 +68,8 @@ type entry struct {
 	MoreTopics bool      `json:"more_topics,omitempty"`
 	Living     window    `json:"living"` // pairs, by the step of their last batch
 	recent     window    // births, by seconds since the start of the process
+	pace       pace
+	app        Source // the application to which it belongs
 }
 
 // Open reads what was kept. What cannot be read is reported to the logger and replaced.
@@ -87,23 +89,39 @@ func Open(o Options) *Registry {
 	return r
 }
 
-// entryLocked returns the entry of a source and its number: that of the others if there is no room, or if another source has the number.
+// entryLocked returns the entry of a source and its number. If there is no room, or another source has the number, it
+// returns the remainder of the source's application, or else the others.
 func (r *Registry) entryLocked(k *Key, now time.Time) (*entry, uint32) {
 	r.mu.changed = true
+	if e := r.findOrAddLocked(k, now); e != nil {
+		return e, k.number
+	}
+	r.mu.missed = true
+	remainder := keyOf(k.application())
+	if e := r.findOrAddLocked(&remainder, now); e != nil {
+		return e, remainder.number
+	}
+	if r.mu.others.Since.IsZero() {
+		r.mu.others.Since = now.UTC()
+	}
+	return &r.mu.others, othersNumber
+}
+
+// findOrAddLocked returns nil if the table has no place for a source.
+func (r *Registry) findOrAddLocked(k *Key, now time.Time) *entry {
 	e := r.mu.table[k.number]
 	switch {
 	case e == nil && len(r.mu.table) < TableMax:
-		e = &entry{Source: k.Source, Since: now.UTC()}
+		e = &entry{Source: k.Source, Since: now.UTC(), app: k.application()}
 		r.mu.table[k.number] = e
-	case e == nil || e.Source != k.Source:
-		r.mu.missed = true
-		if r.mu.others.Since.IsZero() {
-			r.mu.others.Since = now.UTC()
-		}
-		return &r.mu.others, othersNumber
+	case e != nil && e.Source != k.Source:
+		return nil
 	}
-	return e, k.number
+	return e
 }
+
+// isRemainder reports whether the entry sums the sources of an application that have no entry, or is the others.
+func (e *entry) isRemainder() bool { return e.Source == e.app }
 
 // Issued notes that a source was given a producer id. A transactional id gets the same one again, with a later epoch.
 func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
@@ -112,6 +130,7 @@ func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
 	e, number := r.entryLocked(k, now)
 	if epoch == 0 {
 		e.IDs++
+		e.pace.add(max(now.Sub(r.started), 0), !e.isRemainder())
 	}
 	if r.mu.ring.note(id, number) {
 		r.files.signal()
@@ -141,7 +160,7 @@ func (r *Registry) Born(k *Key, b Birth, now time.Time) {
 	}
 	e.recent.add(second, 1)
 	e.Living.add(r.step(b.Age), 1)
-	e.countTopic(b.Topic)
+	e.countTopic(b.Topic, 1)
 }
 
 // Wrote keeps a known producer living. It was seen last at the age before, maybe by the marker of a transaction: then it is counted in an earlier step.
@@ -161,12 +180,12 @@ func (r *Registry) step(age uint32) int64 { return int64(age / r.stepSeconds) }
 
 func (r *Registry) second(now time.Time) int64 { return max(int64(now.Sub(r.started)/time.Second), 0) }
 
-// countTopic counts a birth in a topic. A topic that finds no room replaces the one with the fewest, so that a new leak is seen.
-func (e *entry) countTopic(name string) {
+// countTopic counts births in a topic. A topic that finds no room replaces the one with the fewest, so that a new leak is seen.
+func (e *entry) countTopic(name string, births int64) {
 	fewest := 0
 	for i := range e.Topics {
 		if e.Topics[i].Name == name {
-			e.Topics[i].Births++
+			e.Topics[i].Births += births
 			return
 		}
 		if e.Topics[i].Births < e.Topics[fewest].Births {
@@ -174,14 +193,15 @@ func (e *entry) countTopic(name string) {
 		}
 	}
 	if len(e.Topics) < TopicsMax {
-		e.Topics = append(e.Topics, Topic{name, 1})
+		e.Topics = append(e.Topics, Topic{name, births})
 		return
 	}
-	e.Topics[fewest], e.MoreTopics = Topic{name, 1}, true
+	e.Topics[fewest], e.MoreTopics = Topic{name, births}, true
 }
 
-// makeRoomLocked drops the smallest sources if others have found no room. Their counts go to the others. So a new leak gets a place
-// soon, and keeps it.
+// makeRoomLocked drops the smallest sources if others have found no room, so that a new leak gets a place soon and keeps
+// it. The counts of a dropped source go to the remainder of its application. They go to the others only with the
+// application's last entry, so a leak cannot lose its counts by spreading over more addresses than the table holds.
 func (r *Registry) makeRoomLocked(now time.Time) {
 	if missed := r.mu.missed; !missed || len(r.mu.table) < TableMax {
 		r.mu.missed = false
@@ -193,49 +213,88 @@ func (r *Registry) makeRoomLocked(now time.Time) {
 		weight int64
 	}
 	second, step := r.second(now), r.step(r.o.Age())
-	sizes := make([]size, 0, len(r.mu.table))
+	sizes, entries := make([]size, 0, len(r.mu.table)), map[Source]int{}
 	for number, e := range r.mu.table {
 		sizes = append(sizes, size{number, recentWeight*e.recent.sum(second-RateSeconds, second) + e.Living.sum(step-windowSteps, step)})
+		entries[e.app]++
 	}
 	slices.SortFunc(sizes, func(a, b size) int { return cmp.Compare(a.weight, b.weight) })
-	for _, s := range sizes[:dropCount] {
-		e, others := r.mu.table[s.number], &r.mu.others
-		others.IDs, others.Births = others.IDs+e.IDs, others.Births+e.Births
-		others.Slowed, others.WouldSlow = others.Slowed+e.Slowed, others.WouldSlow+e.WouldSlow
-		others.Living.merge(&e.Living)
-		others.recent.merge(&e.recent)
+	for _, s := range sizes {
+		if len(r.mu.table) <= TableMax-dropCount {
+			return
+		}
+		e, into := r.mu.table[s.number], &r.mu.others
+		// entries is not updated: a remainder that has just grown must not be dropped by its earlier weight.
+		if entries[e.app] > 1 && e.isRemainder() {
+			continue
+		}
 		delete(r.mu.table, s.number)
+		if entries[e.app] > 1 {
+			into = cmp.Or(r.findOrAddLocked(new(keyOf(e.app)), now), into)
+		}
+		into.absorb(e)
 	}
 }
 
-// Top returns the totals and at most count sources: those with the most births a second first, then those with the most living producers.
+// absorb adds the counts of a dropped entry.
+func (e *entry) absorb(dropped *entry) {
+	e.IDs, e.Births = e.IDs+dropped.IDs, e.Births+dropped.Births
+	e.Slowed, e.WouldSlow = e.Slowed+dropped.Slowed, e.WouldSlow+dropped.WouldSlow
+	e.Living.merge(&dropped.Living)
+	e.recent.merge(&dropped.recent)
+	e.pace.merge(&dropped.pace)
+	if e.Since.IsZero() || dropped.Since.Before(e.Since) {
+		e.Since = dropped.Since
+	}
+	if e.app == dropped.app {
+		e.MoreTopics = e.MoreTopics || dropped.MoreTopics
+		for _, t := range dropped.Topics {
+			e.countTopic(t.Name, t.Births)
+		}
+	}
+}
+
+// Top returns the totals, and at most count sources and count applications: those with the most births a second first,
+// then those with the most living producers. Applications that leak come before all others.
 func (r *Registry) Top(count int, now time.Time) Report {
+	count = max(count, 0)
+	out, rows := r.snapshot(now)
+	slices.SortFunc(rows, func(a, b row) int { return compareUsage(&a.Usage, &b.Usage) })
+	out.Top = make([]Usage, 0, min(count, len(rows)))
+	for i := range rows {
+		slices.SortStableFunc(rows[i].Topics, func(a, b Topic) int { return cmp.Compare(b.Births, a.Births) })
+		if i < count {
+			out.Top = append(out.Top, rows[i].Usage)
+		}
+	}
+	out.summarize(rows, count)
+	return out
+}
+
+func compareUsage(a, b *Usage) int {
+	return cmp.Or(cmp.Compare(b.BirthsPerSecond, a.BirthsPerSecond), cmp.Compare(b.Living, a.Living), cmp.Compare(b.Births, a.Births), a.Since.Compare(b.Since))
+}
+
+// snapshot returns the totals and a copy of each entry, so that producers do not wait while they are sorted and summed.
+func (r *Registry) snapshot(now time.Time) (Report, []row) {
 	second, step := r.second(now), r.step(r.o.Age())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := Report{Sources: len(r.mu.table), ExpirationMillis: r.o.Expiration.Milliseconds()}
-	all, recent := make([]Usage, 0, len(r.mu.table)+1), int64(0)
+	rows, recent := make([]row, 0, len(r.mu.table)+1), int64(0)
 	for _, e := range append(slices.Collect(maps.Values(r.mu.table)), &r.mu.others) {
 		if e.Since.IsZero() {
 			continue
 		}
 		born := e.recent.sum(second-RateSeconds, second-1)
 		u := Usage{
-			Source: e.Source, IDs: e.IDs, Births: e.Births, Slowed: e.Slowed, WouldSlow: e.WouldSlow, Since: e.Since, Topics: e.Topics, MoreTopics: e.MoreTopics,
+			Source: e.Source, IDs: e.IDs, Births: e.Births, Slowed: e.Slowed, WouldSlow: e.WouldSlow, Since: e.Since,
+			Topics: slices.Clone(e.Topics), MoreTopics: e.MoreTopics,
 			BirthsPerSecond: float64(born) / RateSeconds, Living: e.Living.sum(step-windowSteps, step),
 		}
 		out.Births, out.Living, recent = out.Births+u.Births, out.Living+u.Living, recent+born
-		all = append(all, u)
+		rows = append(rows, row{u, e.pace.at(second), e.app})
 	}
 	out.BirthsPerSecond = float64(recent) / RateSeconds
-	slices.SortFunc(all, func(a, b Usage) int {
-		return cmp.Or(cmp.Compare(b.BirthsPerSecond, a.BirthsPerSecond), cmp.Compare(b.Living, a.Living), cmp.Compare(b.Births, a.Births), a.Since.Compare(b.Since))
-	})
-	out.Top = all[:min(max(count, 0), len(all))]
-	for i := range out.Top {
-		u := &out.Top[i]
-		u.Topics = slices.Clone(u.Topics)
-		slices.SortStableFunc(u.Topics, func(a, b Topic) int { return cmp.Compare(b.Births, a.Births) })
-	}
-	return out
+	return out, rows
 }

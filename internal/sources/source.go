@@ -17,7 +17,8 @@ import (
 // nameBytesMax is how much of a name is kept. A client id can have 32 KiB.
 const nameBytesMax = 200
 
-// Source is a client that makes producers. The zero Source stands for all that have no room in the table.
+// Source is a client that makes producers. A Source with only a user and a client id stands for the sources of that
+// application that have no room in the table, and the zero Source for all others that have none.
 type Source struct {
 	User     string `json:"user,omitempty"`      // without "User:"
 	ClientID string `json:"client_id,omitempty"` // folded
@@ -46,20 +47,26 @@ func (s Source) String() string {
 // Software is the client library with its version.
 func (s Source) Software() string { return strings.TrimSpace(s.Library + " " + s.Version) }
 
+// application returns the names that all instances of the source's application share.
+func (s Source) application() Source { return Source{User: s.User, ClientID: s.ClientID} }
+
 // Key is a source with its number, which a connection computes once.
 type Key struct {
 	Source
-	number uint32 // a checksum of the names, so that it means the same after a crash and after the source was dropped
+	NarrowID string // the client id by FoldNumbers, for quotas
+	number   uint32 // a checksum of the names, so that it means the same after a crash and after the source was dropped
 }
 
 // NewKey folds the client id of a source, and makes all its names short and printable.
 func NewKey(s Source) Key {
-	return keyOf(Source{printable(s.User), Fold(s.ClientID), s.Address, printable(s.Library), printable(s.Version)})
+	k := keyOf(Source{printable(s.User), Fold(s.ClientID), s.Address, printable(s.Library), printable(s.Version)})
+	k.NarrowID = FoldNumbers(s.ClientID)
+	return k
 }
 
 func keyOf(s Source) Key {
 	number := crc32.ChecksumIEEE([]byte(strings.Join([]string{s.User, s.ClientID, s.Address, s.Library, s.Version}, "\x00")))
-	return Key{s, max(number, othersNumber+1)}
+	return Key{Source: s, number: max(number, othersNumber+1)}
 }
 
 // The number 0 is an empty place in the ring.
@@ -76,26 +83,8 @@ func printable(name string) string {
 	}, name))
 }
 
-// Fold replaces numbers and random parts of a client id with a star: "producer-17" becomes "producer-*". Digits that touch a letter, as in "s3-sink", are
-// part of a name and stay. Folding a folded id changes nothing.
-func Fold(clientID string) string {
-	id := clients.WithoutRandom(printable(clientID))
-	out := make([]byte, 0, len(id))
-	for i := 0; i < len(id); {
-		end := i
-		for end < len(id) && isDigit(id[end]) {
-			end++
-		}
-		if end > i && (i == 0 || isSeparator(id[i-1])) && (end == len(id) || isSeparator(id[end])) {
-			out, i = append(out, '*'), end
-			continue
-		}
-		end = max(end, i+1)
-		out, i = append(out, id[i:end]...), end
-	}
-	return string(out)
-}
+// Fold returns a client id as a Source has it: short, printable, and folded by clients.Fold.
+func Fold(clientID string) string { return clients.Fold(printable(clientID)) }
 
-func isDigit(c byte) bool { return '0' <= c && c <= '9' }
-
-func isSeparator(c byte) bool { return c <= unicode.MaxASCII && !unicode.IsLetter(rune(c)) }
+// FoldNumbers is like Fold, with clients.FoldNumbers.
+func FoldNumbers(clientID string) string { return clients.FoldNumbers(printable(clientID)) }

@@ -1,12 +1,16 @@
 rule_files: [../ottla.rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: a source that leaks beside one that was restarted
+  - name: an application that leaks, beside one with many partitions and one that leaked briefly
     interval: 1m
     input_series:
-      - series: ottla_producer_source_births_per_second{instance="o1", user="mailer", client_id="producer-*"}
-        values: 40x60
-      - series: ottla_producer_source_births_per_second{instance="o1", user="billing", client_id="billing"}
+      - series: ottla_producer_source_leaked{instance="o1", user="mailer", client_id="producer-*"}
+        values: 600x20 0 0 600x38
+      - series: ottla_producer_source_births_per_second{instance="o1", user="search", client_id="search"}
+        values: 2.4x60
+      - series: ottla_producer_source_leaked{instance="o1", user="search", client_id="search"}
+        values: 0x60
+      - series: ottla_producer_source_leaked{instance="o1", user="billing", client_id="billing"}
         values: 0x40 200 0x19
     alert_rule_test:
       - eval_time: 20m
@@ -17,7 +21,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H1, instance: o1, user: mailer, client_id: "producer-*"}
             exp_annotations:
-              summary: "user mailer with client id producer-* makes 40 producers a second on o1"
+              summary: "user mailer with client id producer-* creates 600 producers in 5 minutes on o1"
               description: "Run: ottla producers top --bootstrap BROKER:9092"
               runbook: docs/runbooks/source-leaks.md
   - name: a leak, a budget that is not kept, an old checkpoint
