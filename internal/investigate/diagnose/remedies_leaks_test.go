@@ -78,13 +78,13 @@ func TestLosingRecordsNeedsAConfirmedTopic(t *testing.T) {
 	}
 
 	for why, change := range map[string]func(*evidence.Scan, *Topic){
-		"does not confirm a leak":       func(_ *evidence.Scan, c *Topic) { c.Name = "renamed" },
-		"not confirmed": func(_ *evidence.Scan, c *Topic) { c.Confidence = Likely },
-		"too few":       func(_ *evidence.Scan, c *Topic) { c.Minor = true },
-		"restart":       func(_ *evidence.Scan, c *Topic) { c.Maybe = true },
-		"has stopped":   func(_ *evidence.Scan, c *Topic) { c.Confidence, c.Pace.Activity = Likely, Stopped },
-		"itself needs":  func(s *evidence.Scan, _ *Topic) { s.Topics[0].Internal = true },
-		"Ottla":         func(s *evidence.Scan, _ *Topic) { s.Cluster.Vendor = evidence.VendorOttla },
+		"does not confirm a leak": func(_ *evidence.Scan, c *Topic) { c.Name = "renamed" },
+		"not confirmed":           func(_ *evidence.Scan, c *Topic) { c.Confidence = Likely },
+		"too few":                 func(_ *evidence.Scan, c *Topic) { c.Minor = true },
+		"restart":                 func(_ *evidence.Scan, c *Topic) { c.Maybe = true },
+		"has stopped":             func(_ *evidence.Scan, c *Topic) { c.Confidence, c.Pace.Activity = Likely, Stopped },
+		"itself needs":            func(s *evidence.Scan, _ *Topic) { s.Topics[0].Internal = true },
+		"Ottla":                   func(s *evidence.Scan, _ *Topic) { s.Cluster.Vendor = evidence.VendorOttla },
 	} {
 		s, v := illTwice()
 		change(s, &v.Suspects[0])
@@ -137,6 +137,35 @@ func TestCommandsAvoidMissingBrokers(t *testing.T) {
 	wantRemedy(t, got, "R1-expiration", "--entity-name 2", "!--entity-name 1")
 	wantRemedy(t, got, "R1-transactional", "while broker 1 is missing")
 	wantRemedy(t, got, "R1-crash-loop", "twice the heap")
+}
+
+func TestQuotasNameBystanders(t *testing.T) {
+	s, v := ill("4.3")
+	s.Attributions = []evidence.Attribution{
+		{ClientID: "audit", Principal: "User:payments", Address: "10.0.0.7", Inits: 500},
+		{ClientID: "ledger", Principal: "User:payments", Address: "10.0.0.8", Produces: 900},
+		{ClientID: "search", Principal: "User:shop", Address: "10.0.0.7", Produces: 900},
+		{ClientID: "audit", Principal: "User:payments", Address: "10.0.0.9", Produces: 900, Topic: "other"},
+	}
+	v.Suspects[0].Who = Applications(s.Attributions, "payments.audit")
+	want := func(id, names string) {
+		t.Helper()
+		if r := find(remedies(s, v), id); r == nil || !strings.Contains(r.Risk, " Also affected: "+names+".") {
+			t.Errorf("%s does not name %s: %+v", id, names, r)
+		}
+	}
+	want("R2-connections", "client id search at 10.0.0.7")
+	want("R2-requests", "client id audit at 10.0.0.9")
+	s.Cluster.Vendor, v.Level, v.Worst = evidence.VendorOttla, Healthy, nil
+	want("R2-quota", "client id ledger at 10.0.0.8, client id audit at 10.0.0.9")
+
+	s.Attributions = nil
+	v.Suspects[0].Who = []Suspect{{What: clientID, Name: "mailer-3-producer", Confidence: Confirmed}}
+	wantRemedy(t, remedies(s, v), "R2-quota", "--client-id 'mailer-*-producer' ") // the broker rejects an id with a number
+	v.Suspects[0].Who[0].Name = "rdkafka"
+	if r := find(remedies(s, v), "R2-quota-trial"); !strings.Contains(r.Effect, "every other application") {
+		t.Errorf("the trial has no warning: %+v", r)
+	}
 }
 
 func TestAdviceOnOttla(t *testing.T) {

@@ -87,8 +87,9 @@ func (t *treatment) limitConnections(leaks []leaker) []Remedy {
 	r := Remedy{
 		ID: "R2-connections", Kind: kindThrottle, Effect: t.spares(growth),
 		Title: "Slow the leak of " + names + " to one new connection a second for each address.",
-		Risk:  "Every client at that address waits when it connects, also ottla. Behind a NAT, those are many.",
-		Why:   "On Kafka 4.3.1, this left 0.4 of 18 new producers a second. It does not slow a client that keeps its connections.",
+		Risk: "Every client at that address waits when it connects, also ottla. Behind a NAT, those are many." +
+			t.bystanders(leaks, func(l *leaker, c *culprit) bool { return l.address != "" && c.address == l.address }),
+		Why: "On Kafka 4.3.1, this left 0.4 of 18 new producers a second. It does not slow a client that keeps its connections.",
 	}
 	if !t.versions.known() || t.versions.someBelow(2, 8) {
 		r.Title += " This needs Kafka 2.8."
@@ -115,8 +116,11 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 	return t.quotas(configs, entities, "request_percentage", Remedy{
 		ID: "R2-requests", Kind: kindThrottle, Effect: t.spares(0.85 * growth),
 		Title: "Slow the leak of " + names + " with a request quota of 1 % of a broker thread.",
-		Risk:  "It slows everything that this user or client id sends.",
-		Why:   "On Kafka 4.3.1, this left 4 of 27 new producers a second, and 12 of 40 with a client that creates many at a time.",
+		Risk: "It slows everything that this user or client id sends." + t.bystanders(leaks, func(l *leaker, c *culprit) bool {
+			exact := clients.Exact(l.client)
+			return (exact || l.principal != "") && (!exact || c.client == l.client) && (l.principal == "" || c.principal == l.principal)
+		}),
+		Why: "On Kafka 4.3.1, this left 4 of 27 new producers a second, and 12 of 40 with a client that creates many at a time.",
 	})
 }
 
@@ -127,7 +131,7 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 			return " --user" + value(user)
 		}
 		if l.client != "" {
-			return " --client-id" + value(clients.Family(l.client))
+			return " --client-id" + value(clients.Fold(l.client))
 		}
 		return ""
 	})
@@ -140,13 +144,22 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		}
 		return r
 	}
-	tried := entities
+	tried, affected := entities, "Each first write to a partition by any client of this user or client id may wait for up to 10 seconds."+
+		t.bystanders(leaks, func(l *leaker, c *culprit) bool {
+			if l.principal != "" {
+				return c.principal == l.principal
+			}
+			return l.client != "" && clients.Fold(c.client) == clients.Fold(l.client)
+		})
+	enforce := "To enforce it, set producer_birth_rate instead."
 	if tried == nil {
 		tried = []string{" --default client-id"}
+		enforce = "Enforce it only for a user or client id that the leak alone has: " +
+			"a quota on a default id, such as rdkafka or producer-*, also delays every other application that sets none."
 	}
 	trial := quota(tried, "producer_birth_rate_trial", Remedy{
 		ID: "R2-quota-trial", Priority: Next, Title: "Try a quota of one new producer a second. A trial delays no client.",
-		Effect: "The column TRIAL shows whom it would delay. To enforce it, set producer_birth_rate instead.",
+		Effect: "The column TRIAL shows whom it would delay. " + enforce,
 	})
 	trial.Command = lines(trial.Command, top)
 	if entities == nil {
@@ -154,6 +167,42 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	}
 	return []Remedy{trial, quota(entities, "producer_birth_rate", Remedy{
 		ID: "R2-quota", Title: "Slow the leak of " + names + " to one new producer a second.",
-		Risk: "Each first write to a partition by this user or client id may wait for up to 10 seconds.",
+		Risk: affected + " Run the trial first.",
 	})}
+}
+
+// bystanders returns a sentence, with a leading space, that names the other clients which a quota was seen to select. It
+// is empty if the evidence shows none, which does not mean that there are none. selects reports whether the quota for a
+// leak applies to a client.
+func (t *treatment) bystanders(leaks []leaker, selects func(l *leaker, c *culprit) bool) string {
+	var names []string
+	for i := range t.s.Attributions {
+		a := &t.s.Attributions[i]
+		c := culprit{principal: a.Principal, client: a.ClientID, address: a.Address}
+		if a.ClientID == "" || !slices.ContainsFunc(leaks, func(l leaker) bool { return selects(&l, &c) }) ||
+			slices.ContainsFunc(t.leaks, func(l leaker) bool { return l.mayBe(a) }) {
+			continue
+		}
+		name := "client id " + clients.Family(a.ClientID)
+		if a.Address != "" {
+			name += " at " + a.Address
+		}
+		names = with(names, name)
+	}
+	if names == nil {
+		return ""
+	}
+	return " Also affected: " + some(names) + "."
+}
+
+// mayBe reports whether a client that was seen may be the leak itself.
+func (l *leaker) mayBe(a *evidence.Attribution) bool {
+	if l.topic != nil && !mayWriteTo(a, l.topic.Name) {
+		return false
+	}
+	differ := func(known, seen string) bool { return known != "" && seen != "" && known != seen }
+	if l.client != "" {
+		return clients.Family(a.ClientID) == clients.Family(l.client) && !differ(l.principal, a.Principal)
+	}
+	return clients.DefaultOf(a.ClientID) != "" && !differ(l.principal, a.Principal) && !differ(l.address, a.Address)
 }
