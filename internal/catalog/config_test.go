@@ -138,7 +138,7 @@ func alterOne(t *testing.T, c *Catalog, typ ResourceType, resource, key string, 
 	if op == OpDelete {
 		x.Value = nil
 	}
-	return c.IncrementalAlterConfigs([]ResourceChange{{typ, resource, []ConfigChange{x}}}, false)[0]
+	return c.IncrementalAlterConfigs([]ResourceChange{{Type: typ, Name: resource, Changes: []ConfigChange{x}}}, false)[0]
 }
 
 // TestResolution walks retention.ms through all its layers; values and synonyms are those that Kafka 4.3.1 shows.
@@ -261,33 +261,33 @@ func TestAlterRefusals(t *testing.T) {
 		kind    error
 		message string
 	}{
-		{"set", ResourceChange{2, "t1", set("retention.ms", "2000")}, nil, ""},
-		{"unknown topic", ResourceChange{2, "nope", set("retention.ms", "2000")}, ErrUnknownTopic, "The topic 'nope' does not exist."},
-		{"empty name", ResourceChange{2, "", set("retention.ms", "1")}, ErrInvalidRequest, "Default topic resources are not allowed."},
-		{"bad name", ResourceChange{2, "a b", set("retention.ms", "1")}, ErrInvalidTopicName, "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
-		{"unknown key", ResourceChange{2, "t1", set("foo", "1")}, ErrInvalidConfig, "Unknown topic config name: foo"},
-		{"delete unknown key", ResourceChange{2, "t1", []ConfigChange{{"foo", OpDelete, nil}}}, nil, ""},
-		{"append to number", ResourceChange{2, "t1", op(OpAppend, "retention.ms", "1")}, ErrInvalidConfig, "Can't APPEND to key retention.ms because its type is not LIST."},
-		{"subtract from unknown", ResourceChange{2, "t1", op(OpSubtract, "foo", "1")}, ErrInvalidConfig, "Can't SUBTRACT to key foo because its type is not LIST."},
-		{"append", ResourceChange{2, "t1", op(OpAppend, "cleanup.policy", "delete")}, nil, ""},
-		{"subtract", ResourceChange{2, "t1", op(OpSubtract, "cleanup.policy", "delete")}, nil, ""},
-		{"bad operation", ResourceChange{2, "t1", op(9, "retention.ms", "1")}, ErrInvalidRequest, "Unknown operations type 9"},
-		{"null", ResourceChange{2, "t1", []ConfigChange{{"retention.ms", OpSet, nil}}}, ErrInvalidRequest, "Null value not supported for : retention.ms"},
-		{"null append", ResourceChange{2, "t1", []ConfigChange{{"cleanup.policy", OpAppend, nil}}}, ErrInvalidRequest, "Null value not supported for : cleanup.policy"},
-		{"twice", ResourceChange{2, "t1", set("retention.ms", "1", "retention.ms", "2")}, ErrInvalidRequest, "Error due to duplicate config keys"},
-		{"type 0", ResourceChange{0, "t1", nil}, ErrInvalidRequest, "Unknown resource type 0"},
-		{"type 77", ResourceChange{77, "t1", nil}, ErrInvalidRequest, "Unknown resource type 77"},
-		{"read-only", ResourceChange{4, "1", set("num.partitions", "1")}, ErrInvalidRequest, "Cannot update these configs dynamically: [num.partitions]"},
-		{"read-only default", ResourceChange{4, "", set("num.partitions", "1")}, ErrInvalidRequest, "Cannot update these configs dynamically: [num.partitions]"},
-		{"delete read-only", ResourceChange{4, "1", []ConfigChange{{"num.partitions", OpDelete, nil}}}, nil, ""},
-		{"unknown broker key", ResourceChange{4, "1", set("foo.bar", "1")}, ErrInvalidConfig, "Unknown config name: foo.bar"},
-		{"other broker", ResourceChange{4, "7", set("log.retention.ms", "1")}, ErrInvalidRequest, "Unexpected broker id, expected 1, but received 7"},
-		{"no number", ResourceChange{4, "x", set("log.retention.ms", "1")}, ErrInvalidRequest, "Node id must be an integer, but it is: x"},
-		{"bad value", ResourceChange{4, "1", set("log.retention.ms", "abc")}, ErrInvalidRequest, "Invalid value abc for configuration log.retention.ms: Not a number of type LONG"},
-		{"bad range", ResourceChange{4, "1", set("log.segment.bytes", "5")}, ErrInvalidRequest, "Invalid value 5 for configuration log.segment.bytes: Value must be at least 1048576"},
-		{"broker append", ResourceChange{4, "1", op(OpAppend, "log.retention.ms", "5")}, ErrInvalidConfig, "Config value append is not allowed for config key: log.retention.ms"},
-		{"broker", ResourceChange{4, "1", set("log.retention.ms", "55555")}, nil, ""},
-		{"dynamic other", ResourceChange{4, "1", set("max.connections", "x")}, ErrInvalidRequest, "Invalid value x for configuration max.connections: Not a number of type INT"},
+		{"set", ResourceChange{Type: 2, Name: "t1", Changes: set("retention.ms", "2000")}, nil, ""},
+		{"unknown topic", ResourceChange{Type: 2, Name: "nope", Changes: set("retention.ms", "2000")}, ErrUnknownTopic, "The topic 'nope' does not exist."},
+		{"empty name", ResourceChange{Type: 2, Name: "", Changes: set("retention.ms", "1")}, ErrInvalidRequest, "Default topic resources are not allowed."},
+		{"bad name", ResourceChange{Type: 2, Name: "a b", Changes: set("retention.ms", "1")}, ErrInvalidTopicName, "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
+		{"unknown key", ResourceChange{Type: 2, Name: "t1", Changes: set("foo", "1")}, ErrInvalidConfig, "Unknown topic config name: foo"},
+		{"delete unknown key", ResourceChange{Type: 2, Name: "t1", Changes: []ConfigChange{{"foo", OpDelete, nil}}}, nil, ""},
+		{"append to number", ResourceChange{Type: 2, Name: "t1", Changes: op(OpAppend, "retention.ms", "1")}, ErrInvalidConfig, "Can't APPEND to key retention.ms because its type is not LIST."},
+		{"subtract from unknown", ResourceChange{Type: 2, Name: "t1", Changes: op(OpSubtract, "foo", "1")}, ErrInvalidConfig, "Can't SUBTRACT to key foo because its type is not LIST."},
+		{"append", ResourceChange{Type: 2, Name: "t1", Changes: op(OpAppend, "cleanup.policy", "delete")}, nil, ""},
+		{"subtract", ResourceChange{Type: 2, Name: "t1", Changes: op(OpSubtract, "cleanup.policy", "delete")}, nil, ""},
+		{"bad operation", ResourceChange{Type: 2, Name: "t1", Changes: op(9, "retention.ms", "1")}, ErrInvalidRequest, "Unknown operations type 9"},
+		{"null", ResourceChange{Type: 2, Name: "t1", Changes: []ConfigChange{{"retention.ms", OpSet, nil}}}, ErrInvalidRequest, "Null value not supported for : retention.ms"},
+		{"null append", ResourceChange{Type: 2, Name: "t1", Changes: []ConfigChange{{"cleanup.policy", OpAppend, nil}}}, ErrInvalidRequest, "Null value not supported for : cleanup.policy"},
+		{"twice", ResourceChange{Type: 2, Name: "t1", Changes: set("retention.ms", "1", "retention.ms", "2")}, ErrInvalidRequest, "Error due to duplicate config keys"},
+		{"type 0", ResourceChange{Type: 0, Name: "t1", Changes: nil}, ErrInvalidRequest, "Unknown resource type 0"},
+		{"type 77", ResourceChange{Type: 77, Name: "t1", Changes: nil}, ErrInvalidRequest, "Unknown resource type 77"},
+		{"read-only", ResourceChange{Type: 4, Name: "1", Changes: set("num.partitions", "1")}, ErrInvalidRequest, "Cannot update these configs dynamically: [num.partitions]"},
+		{"read-only default", ResourceChange{Type: 4, Name: "", Changes: set("num.partitions", "1")}, ErrInvalidRequest, "Cannot update these configs dynamically: [num.partitions]"},
+		{"delete read-only", ResourceChange{Type: 4, Name: "1", Changes: []ConfigChange{{"num.partitions", OpDelete, nil}}}, nil, ""},
+		{"unknown broker key", ResourceChange{Type: 4, Name: "1", Changes: set("foo.bar", "1")}, ErrInvalidConfig, "Unknown config name: foo.bar"},
+		{"other broker", ResourceChange{Type: 4, Name: "7", Changes: set("log.retention.ms", "1")}, ErrInvalidRequest, "Unexpected broker id, expected 1, but received 7"},
+		{"no number", ResourceChange{Type: 4, Name: "x", Changes: set("log.retention.ms", "1")}, ErrInvalidRequest, "Node id must be an integer, but it is: x"},
+		{"bad value", ResourceChange{Type: 4, Name: "1", Changes: set("log.retention.ms", "abc")}, ErrInvalidRequest, "Invalid value abc for configuration log.retention.ms: Not a number of type LONG"},
+		{"bad range", ResourceChange{Type: 4, Name: "1", Changes: set("log.segment.bytes", "5")}, ErrInvalidRequest, "Invalid value 5 for configuration log.segment.bytes: Value must be at least 1048576"},
+		{"broker append", ResourceChange{Type: 4, Name: "1", Changes: op(OpAppend, "log.retention.ms", "5")}, ErrInvalidConfig, "Config value append is not allowed for config key: log.retention.ms"},
+		{"broker", ResourceChange{Type: 4, Name: "1", Changes: set("log.retention.ms", "55555")}, nil, ""},
+		{"dynamic other", ResourceChange{Type: 4, Name: "1", Changes: set("max.connections", "x")}, ErrInvalidRequest, "Invalid value x for configuration max.connections: Not a number of type INT"},
 	} {
 		for _, validateOnly := range []bool{true, false} {
 			err := c.IncrementalAlterConfigs([]ResourceChange{x.r}, validateOnly)[0]
@@ -296,7 +296,7 @@ func TestAlterRefusals(t *testing.T) {
 			}
 		}
 	}
-	twice := ResourceChange{2, "t1", set("retention.ms", "1")}
+	twice := ResourceChange{Type: 2, Name: "t1", Changes: set("retention.ms", "1")}
 	for _, err := range c.IncrementalAlterConfigs([]ResourceChange{twice, twice}, true) {
 		if !errors.Is(err, ErrInvalidRequest) || err.Error() != "Each resource must appear at most once." {
 			t.Errorf("got %v", err)
@@ -311,7 +311,7 @@ func TestAlterReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	overrides := func() map[string]string { topic, _ := c.Topic("t"); return topic.Overrides() }
-	change := []ResourceChange{{ResourceTopic, "t", []ConfigChange{{"retention.ms", OpSet, text("9")}}}}
+	change := []ResourceChange{{Type: ResourceTopic, Name: "t", Changes: []ConfigChange{{"retention.ms", OpSet, text("9")}}}}
 	if err := c.AlterConfigs(change, true)[0]; err != nil || len(overrides()) != 2 {
 		t.Fatalf("validating changed something: %v, %v", overrides(), err)
 	}

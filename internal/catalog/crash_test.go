@@ -100,14 +100,14 @@ func alterStep(typ ResourceType, resource, key, value string) step {
 		default:
 			m.broker = value
 		}
-		return c.IncrementalAlterConfigs([]ResourceChange{{typ, resource, []ConfigChange{{key, OpSet, &value}}}}, false)[0]
+		return c.IncrementalAlterConfigs([]ResourceChange{{Type: typ, Name: resource, Changes: []ConfigChange{{key, OpSet, &value}}}}, false)[0]
 	}}
 }
 
 func forgetGroupStep(name string) step {
 	return step{"forget " + name, func(c *Catalog, m *model) error {
 		delete(m.groups, name)
-		return c.AlterConfigs([]ResourceChange{{ResourceGroup, name, nil}}, false)[0]
+		return c.AlterConfigs([]ResourceChange{{Type: ResourceGroup, Name: name, Changes: nil}}, false)[0]
 	}}
 }
 

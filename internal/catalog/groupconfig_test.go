@@ -142,7 +142,7 @@ func TestGroupConfigRefusals(t *testing.T) {
 	c := mustOpen(t)
 	value := "50000"
 	one := func(name string, x ConfigChange) []error {
-		return c.IncrementalAlterConfigs([]ResourceChange{{ResourceGroup, name, []ConfigChange{x}}}, false)
+		return c.IncrementalAlterConfigs([]ResourceChange{{Type: ResourceGroup, Name: name, Changes: []ConfigChange{x}}}, false)
 	}
 	const session = "consumer.session.timeout.ms"
 	for _, x := range []struct {
@@ -174,7 +174,7 @@ func TestGroupConfigsAreBounded(t *testing.T) {
 	set := func(value string, names ...string) []error {
 		var all []ResourceChange
 		for _, name := range names {
-			all = append(all, ResourceChange{ResourceGroup, name, []ConfigChange{{"consumer.session.timeout.ms", OpSet, &value}}})
+			all = append(all, ResourceChange{Type: ResourceGroup, Name: name, Changes: []ConfigChange{{"consumer.session.timeout.ms", OpSet, &value}}})
 		}
 		return c.IncrementalAlterConfigs(all, false)
 	}
@@ -196,7 +196,7 @@ func TestGroupConfigsAreBounded(t *testing.T) {
 	if err := set("51000", names[0])[0]; err != nil {
 		t.Errorf("a group that is known: %v", err)
 	}
-	if err := c.AlterConfigs([]ResourceChange{{ResourceGroup, names[0], nil}}, false)[0]; err != nil {
+	if err := c.AlterConfigs([]ResourceChange{{Type: ResourceGroup, Name: names[0], Changes: nil}}, false)[0]; err != nil {
 		t.Error(err)
 	}
 	if err := set("50000", "new")[0]; err != nil {
@@ -222,7 +222,7 @@ func TestGroupConfigsAreBounded(t *testing.T) {
 		t.Errorf("a value of the same size at the limit: %v", err)
 	}
 	for _, r := range c.ConfigResources(ResourceGroup) {
-		if err := c.AlterConfigs([]ResourceChange{{ResourceGroup, r.Name, nil}}, false)[0]; err != nil {
+		if err := c.AlterConfigs([]ResourceChange{{Type: ResourceGroup, Name: r.Name, Changes: nil}}, false)[0]; err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -239,7 +239,7 @@ func TestGroupConfigSurvives(t *testing.T) {
 		t.Fatal(err)
 	}
 	value := "7000"
-	change := []ResourceChange{{ResourceGroup, "h", []ConfigChange{{"consumer.heartbeat.interval.ms", OpSet, &value}}}}
+	change := []ResourceChange{{Type: ResourceGroup, Name: "h", Changes: []ConfigChange{{"consumer.heartbeat.interval.ms", OpSet, &value}}}}
 	if err := c.AlterConfigs(change, true)[0]; err != nil || c.GroupOverrides("h") != nil {
 		t.Fatalf("validating: %v, %v", err, c.GroupOverrides("h"))
 	}

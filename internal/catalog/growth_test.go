@@ -113,7 +113,7 @@ func TestSettingsAreForgotten(t *testing.T) {
 	n.create("b", 1)
 	set := func(topic string, millis int) {
 		value := fmt.Sprint(millis)
-		change := ResourceChange{ResourceTopic, topic, []ConfigChange{{"retention.ms", OpSet, &value}}}
+		change := ResourceChange{Type: ResourceTopic, Name: topic, Changes: []ConfigChange{{"retention.ms", OpSet, &value}}}
 		if err := n.c.IncrementalAlterConfigs([]ResourceChange{change}, false)[0]; err != nil {
 			t.Fatal(err)
 		}

@@ -81,8 +81,8 @@ func TestEverySettingIsReportedBack(t *testing.T) {
 			changes = append(changes, ConfigChange{key, OpSet, &value})
 		}
 		if err := errors.Join(createWith(c, "replaced", nil).Err, createWith(c, "altered", nil).Err,
-			c.AlterConfigs([]ResourceChange{{ResourceTopic, "replaced", changes}}, false)[0],
-			c.IncrementalAlterConfigs([]ResourceChange{{ResourceTopic, "altered", changes}}, false)[0], c.committer.close()); err != nil {
+			c.AlterConfigs([]ResourceChange{{Type: ResourceTopic, Name: "replaced", Changes: changes}}, false)[0],
+			c.IncrementalAlterConfigs([]ResourceChange{{Type: ResourceTopic, Name: "altered", Changes: changes}}, false)[0], c.committer.close()); err != nil {
 			t.Fatal(err)
 		}
 		c = openOn(t, mem, store)
