@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -150,7 +151,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
-	parser.partitions = limits.partitions
+	parser.topic = limits
 	opts, err := f.options(topic, limits)
 	if err != nil {
 		return err
@@ -188,6 +189,8 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 		return fmt.Errorf("topic %s: %w", topic, limits.refused(p.mu.large))
 	case errors.Is(p.mu.err, kerr.InvalidRecord) && limits.needsKey && !parser.keyed && f.input == outputText: // kgo drops the broker's own message
 		return fmt.Errorf("topic %s is compacted, so each record needs a key: give --key-separator (%s)", topic, kerr.InvalidRecord.Message)
+	case p.mu.err != nil && missing && f.keepPartitions && strings.Contains(p.mu.err.Error(), "partitioning choice"):
+		return fmt.Errorf("topic %s was created on first use, with too few partitions for --keep-partitions: add partitions", typed(topic))
 	case p.mu.err != nil:
 		return mayNot(f.explain(brokerError("topic "+typed(topic), p.mu.err, "")), kmsg.ACLOperationWrite, topic, "")
 	}
@@ -287,7 +290,7 @@ func (p *production) acknowledged(line int, r *kgo.Record, err error) {
 		p.tooLarge(line, r)
 	}
 	if err != nil && p.flags.input == outputJSON {
-		err = fmt.Errorf("line %d: %w", line, err)
+		err = fmt.Errorf("the batch that starts with line %d was not written: %w", line, err)
 	}
 	if err != nil {
 		p.fail(err)

@@ -26,7 +26,7 @@ type lineParser struct {
 	keyed, optionalKey   bool
 	separator            string
 	nullKeys, nullValues []string // texts that stand for null
-	partitions           int32    // of the topic; 0 if that is not known
+	topic                *recordLimits
 
 	blank    int           // the number of the first blank line that no record has followed yet
 	previous *query.Record // the place of the last JSON line; it has no key or value
@@ -168,11 +168,16 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 		record.Partition = l.flags.partition
 	case saved.Partition < 0:
 		return nil, errors.New(`--keep-partitions needs the field "partition", 0 or above`)
-	case l.partitions > 0 && saved.Partition >= l.partitions:
+	case l.topic.partitions > 0 && saved.Partition >= l.topic.partitions:
 		return nil, fmt.Errorf("the topic has no partition %d: add partitions, or omit --keep-partitions", saved.Partition)
+	}
+	if l.topic.needsKey && record.Key == nil {
+		return nil, errors.New("the topic is compacted, so each record needs a key")
 	}
 	if !l.flags.keepTimestamps {
 		record.Timestamp = time.Time{}
+	} else if l.topic.appendTime && !record.Timestamp.IsZero() {
+		l.note("the topic has message.timestamp.type=LogAppendTime: the broker replaces the saved timestamps")
 	}
 	if saved.Outcome != query.Committed {
 		l.note("the input has records of transactions that were not committed: they are written as ordinary records")

@@ -18,6 +18,7 @@ type recordLimits struct {
 	partitions int32 // of the topic; 0: not known
 	compressed bool
 	needsKey   bool // the topic is compacted
+	appendTime bool // the broker sets the timestamps
 }
 
 // largeRecord is one that was refused.
@@ -31,6 +32,9 @@ func (l *recordLimits) take(configs []kadm.Config) {
 	for _, c := range configs {
 		if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
 			l.topic = int32(n)
+		}
+		if c.Key == "message.timestamp.type" {
+			l.appendTime = c.MaybeValue() == "LogAppendTime"
 		}
 		if c.Key == "cleanup.policy" {
 			l.needsKey = strings.Contains(c.MaybeValue(), "compact")

@@ -126,6 +126,22 @@ func TestSaveAndRestore(t *testing.T) {
 	}
 }
 
+func TestRestoreIntoAnUnsuitableTopic(t *testing.T) {
+	b := newRecordsBroker(t)
+	b.ok("", "topic create compacted -p 1 -c cleanup.policy=compact")
+	b.ok("", "topic create stamped -p 1 -c message.timestamp.type=LogAppendTime")
+	const lines = `{"key":"k","value":"a","partition":0,"timestamp_ms":5}` + "\n" + `{"value":"b","partition":99}` + "\n"
+	for args, want := range map[string]string{
+		"compacted":                 "line 2: the topic is compacted",
+		"stamped":                   "replaces the saved timestamps",
+		"missing --keep-partitions": "too few partitions",
+	} {
+		if _, _, errs := b.run(lines, "produce --input json "+args); !strings.Contains(errs, want) {
+			t.Errorf("%s: %s", args, errs)
+		}
+	}
+}
+
 func TestLastRecordsAfterTransactions(t *testing.T) {
 	b := newRecordsBroker(t)
 	b.ok("", "topic create t -p 1")
