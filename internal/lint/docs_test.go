@@ -179,17 +179,17 @@ func TestDependenciesAreListed(t *testing.T) {
 	}
 	var listed []string
 	row := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| \\S.* \\|$")
-	for _, m := range row.FindAllStringSubmatch(document(t, filepath.Join(root, "docs", "adr", "0001-dependencies.md")), -1) {
+	for _, m := range row.FindAllStringSubmatch(document(t, filepath.Join(root, "docs", "internals", "dependencies.md")), -1) {
 		listed = append(listed, m[1])
 	}
 	for module, path := range imported {
 		if !slices.Contains(listed, module) {
-			t.Errorf("%s imports %s, which docs/adr/0001-dependencies.md does not list", path, module)
+			t.Errorf("%s imports %s, which docs/internals/dependencies.md does not list", path, module)
 		}
 	}
 	for _, module := range listed {
 		if imported[module] == "" {
-			t.Errorf("docs/adr/0001-dependencies.md lists %s, which nothing imports", module)
+			t.Errorf("docs/internals/dependencies.md lists %s, which nothing imports", module)
 		}
 	}
 }

@@ -16,20 +16,20 @@ import (
 const varies = "…"
 
 var (
-	// warningRow is a row of docs/operate.md: | LEVEL | `message` | what to do |. A message that has a backtick is between two.
+	// warningRow is a row of docs/warnings.md: | LEVEL | `message` | what to do |. A message that has a backtick is between two.
 	warningRow = regexp.MustCompile("(?m)^\\| (WARN|ERROR) \\| (?:`` (.+?) ``|`([^`]+)`) \\| \\S.* \\|$")
 	formatVerb = regexp.MustCompile(`(%[a-z])+`)
 )
 
-// TestWarningsAreDocumented keeps the promise of docs/operate.md that an operator finds every warning and error there, by its text.
+// TestWarningsAreDocumented keeps the promise of docs/warnings.md that an operator finds every warning and error there, by its text.
 func TestWarningsAreDocumented(t *testing.T) {
 	fset, sources := load(t)
 	logged := newMessageTracer(sources).warnings()
 	listed := map[string]bool{}
-	for _, row := range warningRow.FindAllStringSubmatch(document(t, filepath.Join(root, "docs", "operate.md")), -1) {
+	for _, row := range warningRow.FindAllStringSubmatch(document(t, filepath.Join(root, "docs", "warnings.md")), -1) {
 		line := row[1] + " " + row[2] + row[3]
 		if _, found := logged[line]; !found {
-			t.Errorf("docs/operate.md lists a message that the code does not log: %s", line)
+			t.Errorf("docs/warnings.md lists a message that the code does not log: %s", line)
 		}
 		listed[line] = true
 	}
@@ -40,7 +40,7 @@ func TestWarningsAreDocumented(t *testing.T) {
 		if _, text, _ := strings.Cut(line, " "); text == varies {
 			t.Errorf("%s: the text of this message cannot be found: use a literal, and put what varies into attributes", fset.Position(logged[line]))
 		} else if !listed[line] {
-			t.Errorf("%s: docs/operate.md has no row for: %s", fset.Position(logged[line]), line)
+			t.Errorf("%s: docs/warnings.md has no row for: %s", fset.Position(logged[line]), line)
 		}
 	}
 }
