@@ -38,7 +38,7 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Compaction", "cleaner_", ""},
 	{"Producers", "producer_", "An *entry* is the state of one producer id on one partition, and a *birth* is the first batch of such a pair.\n" +
 		"Entries are in the *overlay* while they are in use, in the *hot* cache afterwards, and in the *cold* store on disk.\n" +
-		"A *source* is a user and a client id; client ids that differ only in a generated part count as one."},
+		"The series for sources add them up by [application](commands.md#who-makes-producers): a user and a client id without its generated parts."},
 	{"Cold store of producers", "cold_", "This key-value store on disk holds all producer entries."},
 	{"Consumer groups", "group_", ""},
 	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
