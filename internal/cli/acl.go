@@ -24,7 +24,7 @@ func newACL(env *Env) *cobra.Command {
 	return cmd
 }
 
-// aclClient is what commands about access rules ask the brokers with.
+// aclClient is the client of the acl commands.
 type aclClient struct{ groupClient }
 
 // acls runs fn with a client and a deadline.
@@ -32,7 +32,7 @@ func (f *clientFlags) acls(ctx context.Context, fn func(context.Context, aclClie
 	return f.groups(ctx, func(ctx context.Context, c groupClient) error { return fn(ctx, aclClient{c}) })
 }
 
-// aclError puts a refusal of a request about access rules into words.
+// aclError converts the error code of an ACL response to a readable error.
 func aclError(what string, code int16, message *string, needs kmsg.ACLOperation) error {
 	err := kerr.ErrorForCode(code)
 	switch {
@@ -44,7 +44,7 @@ func aclError(what string, code int16, message *string, needs kmsg.ACLOperation)
 	return brokerError(what, err, *cmp.Or(message, new(string)))
 }
 
-// find returns the rules that one of the filters chooses, each once.
+// find returns the ACLs that match at least one filter, sorted and without duplicates.
 func (c aclClient) find(ctx context.Context, filters []acl.Filter) ([]acl.Rule, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
@@ -70,7 +70,7 @@ func (c aclClient) find(ctx context.Context, filters []acl.Filter) ([]acl.Rule, 
 	return out, nil
 }
 
-// shownRule is a rule as it is printed.
+// shownRule is the printable form of an ACL.
 type shownRule struct {
 	Principal  string `json:"principal"`
 	Host       string `json:"host"`
@@ -154,7 +154,7 @@ func newACLAdd(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return usageError{err}
 			}
-			f.warnOfDoubts(rules)
+			f.warnOfSuspectRules(rules)
 			return f.acls(cmd.Context(), func(ctx context.Context, c aclClient) error { return f.addRules(ctx, cmd, c, rules) })
 		},
 	}
@@ -162,8 +162,8 @@ func newACLAdd(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// warnOfDoubts names rules that can count, but hardly as they are meant.
-func (f *clientFlags) warnOfDoubts(rules []acl.Rule) {
+// warnOfSuspectRules warns about ACLs that are valid but probably do not match as intended.
+func (f *clientFlags) warnOfSuspectRules(rules []acl.Rule) {
 	var before []string
 	for i := range rules {
 		if why, _ := rules[i].Doubt(); why != "" && !slices.Contains(before, why) {
@@ -173,7 +173,7 @@ func (f *clientFlags) warnOfDoubts(rules []acl.Rule) {
 	}
 }
 
-// warn says what is odd, and done all the same.
+// warn prints a warning to stderr.
 func (f *clientFlags) warn(why string) {
 	fmt.Fprintf(f.env.Stderr, "ottla: warning: %s\n", cleanLines(why))
 }
@@ -210,7 +210,7 @@ func (f *clientFlags) addRules(ctx context.Context, cmd *cobra.Command, c aclCli
 	return f.finish(cmd, out, errs)
 }
 
-// removeBatch is how many rules one request removes.
+// removeBatch is the maximum number of ACLs in one DeleteACLs request.
 const removeBatch = 1000
 
 func newACLRemove(f *clientFlags) *cobra.Command {
@@ -246,7 +246,7 @@ removed with --execute. A name means the rules of this name alone: those of its 
 	flags.add(cmd, f)
 	cmd.Flags().BoolVar(&execute, "execute", false, "remove all rules that fit")
 	cmd.Flags().BoolVar(&execute, "force", false, "")
-	_ = cmd.Flags().MarkHidden("force") // of kafka-acls.sh
+	_ = cmd.Flags().MarkHidden("force") // for compatibility with kafka-acls.sh
 	return cmd
 }
 
@@ -255,7 +255,7 @@ func (f *clientFlags) removeRules(ctx context.Context, cmd *cobra.Command, c acl
 	var errs []error
 	for i := 0; execute && i < len(rules); i += removeBatch {
 		some := rules[i:min(i+removeBatch, len(rules))]
-		results, err := c.removeSome(ctx, some)
+		results, err := c.removeExact(ctx, some)
 		if err != nil {
 			return err
 		}
@@ -282,8 +282,8 @@ func (f *clientFlags) removeRules(ctx context.Context, cmd *cobra.Command, c acl
 	}{execute, out}, errs)
 }
 
-// removeSome removes exactly these rules: what has been added since they were shown stays.
-func (c aclClient) removeSome(ctx context.Context, rules []acl.Rule) ([]kmsg.DeleteACLsResponseResult, error) {
+// removeExact deletes the given ACLs with exact filters, so that ACLs added since the listing are kept.
+func (c aclClient) removeExact(ctx context.Context, rules []acl.Rule) ([]kmsg.DeleteACLsResponseResult, error) {
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for i := range rules {
 		r, x := &rules[i], kmsg.NewDeleteACLsRequestFilter()
@@ -301,7 +301,7 @@ func (c aclClient) removeSome(ctx context.Context, rules []acl.Rule) ([]kmsg.Del
 	return resp.Results, nil
 }
 
-// completeOperations offers the operations of all resources to the shell.
+// completeOperations provides shell completion for ACL operations.
 var completeOperations = cobra.FixedCompletions(operationNames(), cobra.ShellCompDirectiveNoFileComp)
 
 func operationNames() (out []string) {

@@ -14,25 +14,25 @@ import (
 	"ottla/internal/acl"
 )
 
-// ruleFlags say which access rules are meant. Who, what and on which resources are combined with each other. Those that are hidden are the
-// words of kafka-acls.sh, which also allows and denies in one command.
+// ruleFlags holds the flags that select ACLs. They select every combination of principal, operation and resource. The
+// hidden flags are those of kafka-acls.sh, which can allow and deny in one command.
 type ruleFlags struct {
-	command string // of `ottla acl`
+	command string // the subcommand of `ottla acl`
 
 	users, principals, hosts   []string
-	names                      [len(ruleResources)][]string // as ruleResources
+	names                      [len(ruleResources)][]string // indexed like ruleResources
 	cluster                    bool
 	operations                 []string
-	wishes                     [len(wishes)]bool // as wishes
+	presets                    [len(rolePresets)]bool // indexed like rolePresets
 	prefix, deny, encoded      bool
 	patternType                string
 	allowPrincipals, allowHost []string
 	denyPrincipals, denyHosts  []string
 }
 
-// ruleResources are the resources that have names.
+// ruleResources lists the resource types that are selected by name.
 var ruleResources = [...]struct {
-	of   kmsg.ACLResourceType
+	kind kmsg.ACLResourceType
 	help string
 }{
 	{kmsg.ACLResourceTypeTopic, "a topic; * is all of them; repeatable, as all names"},
@@ -42,14 +42,14 @@ var ruleResources = [...]struct {
 	{kmsg.ACLResourceTypeUser, "a user, TYPE:NAME, for whom tokens are made"},
 }
 
-// wish is what people want, in operations.
-type wish struct {
-	flag, help string // without help it is one of kafka-acls.sh, which adds rights that others include
+// rolePreset is a flag, such as --produce, that expands to the operations that a role needs.
+type rolePreset struct {
+	flag, help string // help is empty for the hidden presets of kafka-acls.sh, which also grant implied permissions.
 	needs      []kmsg.ACLResourceType
 	operations map[kmsg.ACLResourceType][]kmsg.ACLOperation
 }
 
-var wishes = [...]wish{
+var rolePresets = [...]rolePreset{
 	{"produce", "write to the topics, with a transactional id if there is one", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 		kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationWrite}, kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite},
 	}},
@@ -66,7 +66,7 @@ var wishes = [...]wish{
 	{"idempotent", "", nil, map[kmsg.ACLResourceType][]kmsg.ACLOperation{kmsg.ACLResourceTypeCluster: {kmsg.ACLOperationIdempotentWrite}}},
 }
 
-const wishIdempotent = len(wishes) - 1
+const presetIdempotent = len(rolePresets) - 1
 
 func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 	p := cmd.Flags()
@@ -79,12 +79,12 @@ func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 		}
 		return nil
 	}
-	hidden := func(name string) { _ = p.MarkHidden(name) } // the flag exists
+	hidden := func(name string) { _ = p.MarkHidden(name) } // cannot fail, because the flag exists
 	p.StringArrayVar(&f.users, "user", nil, "a user; repeatable")
 	p.StringArrayVar(&f.principals, "principal", nil, "in place of --user: a principal, TYPE:NAME; repeatable")
 	p.StringArrayVar(&f.hosts, "host", nil, "an address that requests come from; * is any; repeatable")
 	for i, r := range ruleResources {
-		p.StringArrayVar(&f.names[i], acl.ResourceFlag(r.of), nil, r.help)
+		p.StringArrayVar(&f.names[i], acl.ResourceFlag(r.kind), nil, r.help)
 	}
 	p.BoolVar(&f.cluster, acl.ResourceFlag(kmsg.ACLResourceTypeCluster), false, "the cluster")
 	p.StringSliceVar(&f.operations, "operation", nil, "single operations: "+strings.Join(operationNames(), ", "))
@@ -99,8 +99,8 @@ func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 	if f.command == "list" {
 		return
 	}
-	for i, w := range wishes {
-		if p.BoolVar(&f.wishes[i], w.flag, false, w.help); w.help == "" {
+	for i, w := range rolePresets {
+		if p.BoolVar(&f.presets[i], w.flag, false, w.help); w.help == "" {
 			hidden(w.flag)
 		}
 	}
@@ -110,16 +110,18 @@ func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 	}
 }
 
-// complete says whether the flags name rules in full. Then what they leave out has the value that a new rule has.
+// complete reports whether the flags specify a principal, a resource and an operation. If so, omitted fields take the
+// defaults of a new ACL instead of matching any value.
 func (f *ruleFlags) complete() bool {
-	somebody := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) > 0
-	something := f.cluster || f.wishes[wishIdempotent] || slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
-	return f.command != "list" && somebody && something && (len(f.operations) > 0 || slices.Contains(f.wishes[:], true))
+	hasPrincipal := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) > 0
+	hasResource := f.cluster || f.presets[presetIdempotent] || slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
+	return f.command != "list" && hasPrincipal && hasResource && (len(f.operations) > 0 || slices.Contains(f.presets[:], true))
 }
 
-// defaultToAll applies the default operation of kafka-acls.sh to the script's flags for principals.
+// defaultToAll sets the operation to ALL, as kafka-acls.sh does, if --allow-principal or --deny-principal is given
+// without an operation.
 func (f *ruleFlags) defaultToAll() {
-	if len(f.allowPrincipals)+len(f.denyPrincipals) > 0 && len(f.operations) == 0 && !slices.Contains(f.wishes[:], true) {
+	if len(f.allowPrincipals)+len(f.denyPrincipals) > 0 && len(f.operations) == 0 && !slices.Contains(f.presets[:], true) {
 		f.operations = []string{acl.OperationName(kmsg.ACLOperationAll)}
 	}
 }
@@ -133,7 +135,7 @@ func (f *ruleFlags) followScript() error {
 		}
 	}
 	named := slices.ContainsFunc(f.names[:], func(names []string) bool { return len(names) > 0 })
-	nobody := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) == 0
+	noPrincipal := len(f.users)+len(f.principals)+len(f.allowPrincipals)+len(f.denyPrincipals) == 0
 	literal := f.patternType == "" || strings.EqualFold(f.patternType, "literal")
 	switch {
 	case f.command == "list" && len(f.operations) > 0:
@@ -142,11 +144,11 @@ func (f *ruleFlags) followScript() error {
 		return errors.New("kafka-acls.sh ignores --cluster unless --resource-pattern-type is literal; use a separate command for the cluster")
 	case f.command == "remove" && !named && !f.cluster:
 		return errors.New("specify a resource: --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
-	case f.command == "remove" && nobody && (len(f.operations) > 0 || slices.Contains(f.wishes[:], true)):
+	case f.command == "remove" && noPrincipal && (len(f.operations) > 0 || slices.Contains(f.presets[:], true)):
 		return errors.New("without --allow-principal or --deny-principal, kafka-acls.sh ignores the operations and removes every ACL of the resource; " +
 			"specify a principal, or omit the operations")
 	case f.command == "list" && !named && !f.cluster:
-		f.patternType = "" // the script lists all
+		f.patternType = "" // without a resource, the script lists all ACLs
 	case f.patternType == "" && !f.prefix:
 		f.patternType = "literal"
 	}
@@ -154,7 +156,7 @@ func (f *ruleFlags) followScript() error {
 	return nil
 }
 
-// rules are those that the flags name in full.
+// rules returns the ACLs to create. It fails if the flags do not specify them completely.
 func (f *ruleFlags) rules() ([]acl.Rule, error) {
 	f.defaultToAll()
 	if !f.complete() {
@@ -176,7 +178,7 @@ func (f *ruleFlags) rules() ([]acl.Rule, error) {
 	return slices.Compact(out), nil
 }
 
-// checkNewRule refuses rules that brokers take, and that would never count.
+// checkNewRule rejects an ACL that is invalid, or that a broker would accept although it can never match.
 func checkNewRule(r *acl.Rule) error {
 	if err := r.Check(); err != nil {
 		return err
@@ -187,58 +189,59 @@ func checkNewRule(r *acl.Rule) error {
 	return nil
 }
 
-// checkHosts refuses an address that would count for nobody, so that the rules would be about all addresses.
+// checkHosts rejects a host flag without its corresponding principal flag. The host would be ignored, and the ACLs
+// would apply to all addresses.
 func (f *ruleFlags) checkHosts() error {
-	kafkas := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
+	scriptStyle := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
 	switch {
 	case len(f.allowHost) > 0 && len(f.allowPrincipals) == 0:
 		return errors.New("--allow-host says where the users of --allow-principal come from: name them; with --user it is --host")
 	case len(f.denyHosts) > 0 && len(f.denyPrincipals) == 0:
 		return errors.New("--deny-host says where the users of --deny-principal come from: name them; everybody is --deny-principal 'User:*'")
-	case kafkas && len(f.users)+len(f.principals) == 0 && (len(f.hosts) > 0 || f.deny):
+	case scriptStyle && len(f.users)+len(f.principals) == 0 && (len(f.hosts) > 0 || f.deny):
 		return errors.New("--host and --deny go with --user; with --allow-principal it is --allow-host, and what forbids is --deny-principal with --deny-host")
 	}
 	return nil
 }
 
-// subject is who a rule is about, and whether he may.
+// subject is the principal, host and permission type of an ACL filter.
 type subject struct {
-	principal, host *string // nil: any
+	principal, host *string // nil matches any value
 	permission      kmsg.ACLPermissionType
 }
 
-// thing is what a rule is about.
-type thing struct {
-	of        kmsg.ACLResourceType
+// ruleTarget is the resource and operation of an ACL filter.
+type ruleTarget struct {
+	kind      kmsg.ACLResourceType
 	pattern   kmsg.ACLResourcePatternType
 	name      *string
 	operation kmsg.ACLOperation
 }
 
-// filters choose the rules that are meant.
+// filters returns a filter for each combination of subject and target that the flags select.
 func (f *ruleFlags) filters() ([]acl.Filter, error) {
 	if err := errors.Join(f.checkHosts(), f.decode()); err != nil {
 		return nil, err
 	}
-	things, err := f.things()
+	targets, err := f.targets()
 	if err != nil {
 		return nil, err
 	}
 	var out []acl.Filter
 	for _, s := range f.subjects() {
-		for _, t := range things {
-			out = append(out, acl.Filter{Resource: t.of, Pattern: t.pattern, Name: t.name, Principal: s.principal, Host: s.host, Operation: t.operation, Permission: s.permission})
+		for _, t := range targets {
+			out = append(out, acl.Filter{Resource: t.kind, Pattern: t.pattern, Name: t.name, Principal: s.principal, Host: s.host, Operation: t.operation, Permission: s.permission})
 		}
 	}
 	return out, nil
 }
 
-// decode takes back what --url-encoded says of all names.
+// decode unescapes all names if --url-encoded is set.
 func (f *ruleFlags) decode() error {
 	if !f.encoded {
 		return nil
 	}
-	f.encoded = false // only once
+	f.encoded = false // prevents decoding twice
 	for _, names := range append(f.names[:], f.users, f.principals, f.hosts, f.allowPrincipals, f.allowHost, f.denyPrincipals, f.denyHosts) {
 		for i, name := range names {
 			decoded, err := url.QueryUnescape(name)
@@ -271,8 +274,8 @@ func (f *ruleFlags) subjects() (out []subject) {
 	if f.deny {
 		permission = kmsg.ACLPermissionTypeDeny
 	}
-	kafkas := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
-	if len(principals) > 0 || !kafkas {
+	scriptStyle := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
+	if len(principals) > 0 || !scriptStyle {
 		add(principals, hosts, permission)
 	}
 	if len(f.allowPrincipals) > 0 {
@@ -291,7 +294,7 @@ func orAnyHost(hosts []string) []string {
 	return hosts
 }
 
-// pointers are what filters take: nil, for any, if there is no text.
+// pointers converts texts to filter values. If texts is empty, it returns a single nil, which matches any value.
 func pointers(texts []string) []*string {
 	if len(texts) == 0 {
 		return []*string{nil}
@@ -303,7 +306,7 @@ func pointers(texts []string) []*string {
 	return out
 }
 
-func (f *ruleFlags) things() (out []thing, err error) {
+func (f *ruleFlags) targets() (out []ruleTarget, err error) {
 	pattern, err := f.pattern()
 	if err != nil {
 		return nil, err
@@ -311,26 +314,26 @@ func (f *ruleFlags) things() (out []thing, err error) {
 	given := map[kmsg.ACLResourceType][]string{}
 	for i, r := range ruleResources {
 		if len(f.names[i]) > 0 {
-			given[r.of] = f.names[i]
+			given[r.kind] = f.names[i]
 		}
 	}
-	if f.cluster || f.wishes[wishIdempotent] {
+	if f.cluster || f.presets[presetIdempotent] {
 		given[kmsg.ACLResourceTypeCluster] = []string{acl.ClusterName}
 	}
 	if len(given) == 0 {
 		given[kmsg.ACLResourceTypeAny] = nil
 	}
-	for _, of := range slices.Sorted(maps.Keys(given)) {
-		operations, err := f.operationsOn(of, given)
+	for _, kind := range slices.Sorted(maps.Keys(given)) {
+		operations, err := f.operationsOn(kind, given)
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range pointers(given[of]) {
+		for _, name := range pointers(given[kind]) {
 			for _, op := range operations {
-				t := thing{of, pattern, name, op}
-				if of == kmsg.ACLResourceTypeCluster && pattern == kmsg.ACLResourcePatternTypePrefixed {
+				t := ruleTarget{kind, pattern, name, op}
+				if kind == kmsg.ACLResourceTypeCluster && pattern == kmsg.ACLResourcePatternTypePrefixed {
 					t.pattern = kmsg.ACLResourcePatternTypeLiteral
-				} else if of == kmsg.ACLResourceTypeAny && f.patternType == "" && !f.prefix {
+				} else if kind == kmsg.ACLResourceTypeAny && f.patternType == "" && !f.prefix {
 					t.pattern = kmsg.ACLResourcePatternTypeAny
 				}
 				out = append(out, t)
@@ -356,18 +359,18 @@ func (f *ruleFlags) pattern() (kmsg.ACLResourcePatternType, error) {
 	return kmsg.ACLResourcePatternTypeLiteral, nil
 }
 
-// operationsOn are those that are meant for a type of resource, given all that have names.
-func (f *ruleFlags) operationsOn(of kmsg.ACLResourceType, given map[kmsg.ACLResourceType][]string) (out []kmsg.ACLOperation, err error) {
+// operationsOn returns the selected operations for one resource type. given holds all resources on the command line.
+func (f *ruleFlags) operationsOn(kind kmsg.ACLResourceType, given map[kmsg.ACLResourceType][]string) (out []kmsg.ACLOperation, err error) {
 	for _, name := range f.operations {
 		op, err := acl.ParseOperation(name)
 		if err != nil || op == kmsg.ACLOperationAny {
-			return nil, fmt.Errorf("--operation %q%s: allowed: %s", name, meant(name, operationNames()), strings.Join(operationNames(), ", "))
+			return nil, fmt.Errorf("--operation %q%s: allowed: %s", name, didYouMean(name, operationNames()), strings.Join(operationNames(), ", "))
 		}
 		out = append(out, op)
 	}
 	var wanted []string
-	for i, w := range wishes {
-		if !f.wishes[i] {
+	for i, w := range rolePresets {
+		if !f.presets[i] {
 			continue
 		}
 		wanted = append(wanted, "--"+w.flag)
@@ -376,13 +379,13 @@ func (f *ruleFlags) operationsOn(of kmsg.ACLResourceType, given map[kmsg.ACLReso
 				return nil, fmt.Errorf("--%s wants --%s, too", w.flag, acl.ResourceFlag(need))
 			}
 		}
-		out = append(out, w.operations[of]...)
+		out = append(out, w.operations[kind]...)
 	}
 	switch {
 	case len(out) > 0:
 		return out, nil
 	case len(wanted) > 0:
-		return nil, fmt.Errorf("%s says nothing about --%s: give that to another command, with --operation", strings.Join(wanted, " and "), acl.ResourceFlag(of))
+		return nil, fmt.Errorf("%s says nothing about --%s: give that to another command, with --operation", strings.Join(wanted, " and "), acl.ResourceFlag(kind))
 	}
 	return []kmsg.ACLOperation{kmsg.ACLOperationAny}, nil
 }

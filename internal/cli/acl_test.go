@@ -11,8 +11,8 @@ import (
 	"ottla/internal/acl"
 )
 
-// guarded is a cluster with access rules, whose user admin may do everything.
-func guarded(t *testing.T) *kfake.Cluster {
+// aclCluster starts a fake cluster with ACLs enabled and the super user "admin".
+func aclCluster(t *testing.T) *kfake.Cluster {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.EnableACLs(),
 		kfake.Superuser("SCRAM-SHA-256", "admin", "secret"), kfake.User("SCRAM-SHA-256", "guest", "secret"))
@@ -23,18 +23,18 @@ func guarded(t *testing.T) *kfake.Cluster {
 	return c
 }
 
-// as runs a command line, whose words divide blanks, as a user.
-func as(t *testing.T, c *kfake.Cluster, user, line string) (int, string) {
+// runAs splits a command line at spaces and runs it as the given user.
+func runAs(t *testing.T, c *kfake.Cluster, user, line string) (int, string) {
 	t.Helper()
 	return ottla(t, c, append(strings.Fields(line), "-X", "sasl.mechanism=SCRAM-SHA-256", "-X", "user="+user, "-X", "pass=secret")...)
 }
 
-// ruleText is a rule as tests name it.
+// ruleText formats an ACL for comparison in tests.
 func ruleText(r shownRule) string {
 	return strings.ToLower(strings.Join([]string{r.Permission, r.Principal, r.Host, r.Operation, r.Resource, r.Pattern, r.Name}, " "))
 }
 
-// TestACLAdd: what people want becomes the least that it needs, and is what the cluster then has.
+// TestACLAdd checks that the flags expand to the minimal set of ACLs, and that the cluster stores exactly these.
 func TestACLAdd(t *testing.T) {
 	for args, want := range map[string][]string{
 		"--user pay --produce --topic a":                                  {"allow user:pay * write topic literal a"},
@@ -46,13 +46,13 @@ func TestACLAdd(t *testing.T) {
 		"--user User:pay --operation read --group a+b%27 --url-encoded":   {"allow user:pay * read group literal a b'"},
 		"--user a --user b --operation read --topic t":                    {"allow user:a * read topic literal t", "allow user:b * read topic literal t"},
 	} {
-		c := guarded(t)
-		code, text := as(t, c, "admin", "acl add -o json "+args)
+		c := aclCluster(t)
+		code, text := runAs(t, c, "admin", "acl add -o json "+args)
 		if code != exitOK {
 			t.Errorf("%s: exit code %d\n%s", args, code, text)
 			continue
 		}
-		_, listed := as(t, c, "admin", "acl list -o json")
+		_, listed := runAs(t, c, "admin", "acl list -o json")
 		if listed != text {
 			t.Errorf("%s: added\n%sthe cluster has\n%s", args, text, listed)
 		}
@@ -69,9 +69,9 @@ func TestACLAdd(t *testing.T) {
 	}
 }
 
-// TestACLRemove: what would go is shown, unless it is named in full.
+// TestACLRemove checks that remove is a dry run unless the ACLs are fully specified or --execute is set.
 func TestACLRemove(t *testing.T) {
-	c := guarded(t)
+	c := aclCluster(t)
 	for _, step := range []struct {
 		args string
 		code int
@@ -90,26 +90,26 @@ func TestACLRemove(t *testing.T) {
 		{"remove --group g --execute", exitOK, "GROUP", 1},
 		{"remove --execute", exitOK, "READ", 0},
 	} {
-		code, text := as(t, c, "admin", "acl "+step.args)
-		_, left := as(t, c, "admin", "acl list -o json")
+		code, text := runAs(t, c, "admin", "acl "+step.args)
+		_, left := runAs(t, c, "admin", "acl list -o json")
 		if code != step.code || !strings.Contains(text, step.want) || strings.Count(left, "principal") != step.left {
 			t.Errorf("%s: exit code %d, want %q in\n%s%d rules are left, want %d", step.args, code, step.want, text, strings.Count(left, "principal"), step.left)
 		}
 	}
 }
 
-// TestACLList: a name finds all rules that concern it.
+// TestACLList checks that listing by name finds all ACLs that apply, including prefixed and wildcard ones.
 func TestACLList(t *testing.T) {
-	c := guarded(t)
+	c := aclCluster(t)
 	for _, args := range []string{"--user a --produce --topic orders", "--user b --produce --topic ord --prefix", "--user c --produce --topic *", "--user d --produce --topic x", "--user a --consume --topic x --group g"} {
-		if code, text := as(t, c, "admin", "acl add "+args); code != exitOK {
+		if code, text := runAs(t, c, "admin", "acl add "+args); code != exitOK {
 			t.Fatal(text)
 		}
 	}
 	for args, want := range map[string]string{
 		"": "abcdaa", "--topic orders": "cba", "--topic ord --prefix": "b", "--user a": "aaa", "--user a --topic orders": "a", "--operation READ": "aa", "--deny": "", "--user b --user d": "bd",
 	} {
-		code, text := as(t, c, "admin", "acl list -o json "+args)
+		code, text := runAs(t, c, "admin", "acl list -o json "+args)
 		var rules []shownRule
 		if err := json.Unmarshal([]byte(text), &rules); err != nil || code != exitOK || len(rules) != len(want) {
 			t.Errorf("%s: exit code %d, %v\n%s", args, code, err, text)
@@ -120,13 +120,13 @@ func TestACLList(t *testing.T) {
 			}
 		}
 	}
-	if _, text := as(t, c, "admin", "acl list --deny"); text != "no access rules\n" {
+	if _, text := runAs(t, c, "admin", "acl list --deny"); text != "no access rules\n" {
 		t.Error(text)
 	}
 }
 
 func TestACLUsage(t *testing.T) {
-	c := guarded(t)
+	c := aclCluster(t)
 	for args, want := range map[string]string{
 		"add": "say who", "add --user a --topic t": "say who", "add --user a --produce": "say who", "add --user a --consume --topic t": "--consume wants --group, too",
 		"add --user a --operation reed --topic t": "did you mean read?", "add --user a --operation write --group g": "there is none on --group: allowed: ALL, READ",
@@ -135,15 +135,16 @@ func TestACLUsage(t *testing.T) {
 		"add --user a --produce --topic %zz --url-encoded": "--url-encoded", "list --topik x": "did you mean --topic?", "list --resource-pattern-type x": "allowed: literal",
 		"add --user a --produce --topic t --resource-pattern-type match": "Invalid patternType",
 	} {
-		if code, text := as(t, c, "admin", "acl "+args); code != exitUsage || !strings.Contains(text, want) {
+		if code, text := runAs(t, c, "admin", "acl "+args); code != exitUsage || !strings.Contains(text, want) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", args, code, want, text)
 		}
 	}
 }
 
-// TestACLDoubts: rules that brokers take, and that would not do what they seem to.
-func TestACLDoubts(t *testing.T) {
-	c := guarded(t)
+// TestACLSuspectRules checks the errors and warnings for ACLs that a broker accepts but that would not match as
+// intended.
+func TestACLSuspectRules(t *testing.T) {
+	c := aclCluster(t)
 	const write = " --operation write --topic t"
 	for args, want := range map[string]struct {
 		code int
@@ -172,20 +173,20 @@ func TestACLDoubts(t *testing.T) {
 		if !strings.HasPrefix(args, "kafka") {
 			args = "acl " + args
 		}
-		if code, text := as(t, c, "admin", args); code != want.code || !strings.Contains(text, want.text) {
+		if code, text := runAs(t, c, "admin", args); code != want.code || !strings.Contains(text, want.text) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", args, code, want.text, text)
 		}
 	}
 }
 
-// TestACLRefusals: who may not is told what it needs, and where no rules are in force what is missing.
-func TestACLRefusals(t *testing.T) {
-	c := guarded(t)
-	if code, text := as(t, c, "admin", "acl add --user b --produce --topic t"); code != exitOK {
+// TestACLErrors checks that errors state the missing permission, or the missing setting if ACLs are disabled.
+func TestACLErrors(t *testing.T) {
+	c := aclCluster(t)
+	if code, text := runAs(t, c, "admin", "acl add --user b --produce --topic t"); code != exitOK {
 		t.Fatal(text)
 	}
 	for args, want := range map[string]string{"list": "it needs DESCRIBE on the cluster", "add --user a --produce --topic t": "it needs ALTER on the cluster", "remove --user b --execute": "it needs DESCRIBE on the cluster"} {
-		if code, text := as(t, c, "guest", "acl "+args); code != exitFailed || !strings.Contains(text, want) {
+		if code, text := runAs(t, c, "guest", "acl "+args); code != exitFailed || !strings.Contains(text, want) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", args, code, want, text)
 		}
 	}
@@ -195,14 +196,14 @@ func TestACLRefusals(t *testing.T) {
 		resp.ErrorCode = 54
 		return resp, nil, true
 	})
-	if code, text := as(t, c, "admin", "acl list"); code != exitFailed || !strings.Contains(text, "authorizer.class.name") {
+	if code, text := runAs(t, c, "admin", "acl list"); code != exitFailed || !strings.Contains(text, "authorizer.class.name") {
 		t.Errorf("exit code %d\n%s", code, text)
 	}
 }
 
-// TestACLHabits: command lines of kafka-acls.sh, as Kafka's documentation has them.
-func TestACLHabits(t *testing.T) {
-	c := guarded(t)
+// TestACLAliases runs kafka-acls.sh command lines from Kafka's documentation.
+func TestACLAliases(t *testing.T) {
+	c := aclCluster(t)
 	for _, step := range []struct {
 		args  string
 		rules int
@@ -222,7 +223,7 @@ func TestACLHabits(t *testing.T) {
 		{"--list --principal User:Bob", 8, ""},
 		{"--remove --topic Test-topic --force", 6, ""},
 	} {
-		code, text := as(t, c, "admin", "kafka-acls.sh --bootstrap-server "+c.ListenAddrs()[0]+" "+step.args)
+		code, text := runAs(t, c, "admin", "kafka-acls.sh --bootstrap-server "+c.ListenAddrs()[0]+" "+step.args)
 		if code != exitOK || strings.Count(text, "\n") != step.rules+1 || !strings.Contains(text, step.want) {
 			t.Errorf("%s: exit code %d, want %d rules and %q in\n%s", step.args, code, step.rules, step.want, text)
 		}

@@ -12,8 +12,9 @@ import (
 	"ottla/internal/batch"
 )
 
-// batch TOPIC writes the lines of its input to partition 0, as one batch of a new idempotent producer. It is for scripts whose output
-// depends on the batches: `ottla produce` leaves it to kgo, and so to the order of goroutines, which lines share one.
+// batch implements the script command "batch TOPIC". It writes the input lines to partition 0 as one batch from a new
+// idempotent producer. Scripts use it if their output depends on batch boundaries, which with `ottla produce` depend on
+// goroutine scheduling in kgo.
 func (w *world) batch(d *datadriven.TestData) string {
 	must := func(err error) {
 		if err != nil {
@@ -26,7 +27,7 @@ func (w *world) batch(d *datadriven.TestData) string {
 	defer client.Close()
 	id, epoch, err := client.ProducerID(ctx)
 	must(err)
-	// From version 13 on, Produce names a topic by its id.
+	// Since version 13, Produce identifies a topic by its id.
 	lookup := kmsg.NewPtrMetadataRequest()
 	lookup.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 	metadata, err := lookup.RequestWith(ctx, client)

@@ -17,7 +17,7 @@ func newBroker(env *Env) *cobra.Command {
 	return cmd
 }
 
-// brokerResource is what an optional id and --loggers name.
+// brokerResource returns the config resource selected by the optional broker id and --loggers.
 func brokerResource(args []string, loggers bool) (resource, error) {
 	r := resource{kind: kmsg.ConfigResourceTypeBroker}
 	if len(args) > 0 {
@@ -32,7 +32,7 @@ func brokerResource(args []string, loggers bool) (resource, error) {
 	return r, nil
 }
 
-// brokerDescription is the configuration of one broker, of its loggers, or what counts for all brokers.
+// brokerDescription holds a broker's configuration, its log levels, or the cluster-wide defaults.
 type brokerDescription struct {
 	Broker  string              `json:"broker,omitempty"`
 	Configs []configDescription `json:"configs"`

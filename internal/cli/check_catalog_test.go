@@ -8,7 +8,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestCheckWithoutCatalog: a data directory that has lost it is told from a directory that is none.
+// TestCheckWithoutCatalog checks that a data directory without its catalog is distinguished from an unrelated
+// directory.
 func TestCheckWithoutCatalog(t *testing.T) {
 	for made, want := range map[string]string{"d/producers": "has lost its catalog.log", "d/photos": "is no data directory"} {
 		mem := disk.NewMem()

@@ -11,8 +11,8 @@ import (
 	"ottla/internal/longtest"
 )
 
-// TestCheckFindsDamage changes single bytes of every kind of file. What matters is found, and named; what the repair says to have done
-// it has, it changes nothing else, and a broker starts on what it leaves.
+// TestCheckFindsDamage corrupts single bytes in every kind of file. The check must report corruption in critical files.
+// A successful repair must fix the problem, change no other file, and leave a directory on which a broker starts.
 func TestCheckFindsDamage(t *testing.T) {
 	mem := disk.NewMem()
 	n, err := startBusyNode(mem)
@@ -28,12 +28,12 @@ func TestCheckFindsDamage(t *testing.T) {
 	if err := n.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	healthy(t, mem, "a clean stop")
+	assertHealthy(t, mem, "a clean stop")
 	t.Run("clean", func(t *testing.T) { damageAll(t, mem, true) })
 	t.Run("killed", func(t *testing.T) { damageAll(t, killed, false) })
 }
 
-// damageAll changes a byte in a file of each kind, at some places of it, each in a copy of its own.
+// damageAll corrupts one file of each kind, at one or more positions. Each case uses a fresh copy of the disk.
 func damageAll(t *testing.T, mem *disk.Mem, clean bool) {
 	for _, name := range damageable(t, mem, "data") {
 		info, err := mem.Stat(name)
@@ -48,7 +48,7 @@ func damageAll(t *testing.T, mem *disk.Mem, clean bool) {
 	}
 }
 
-// damageable names a file of each kind.
+// damageable returns the path of one non-empty file of each kind.
 func damageable(t *testing.T, fsys disk.FS, dir string) []string {
 	var names []string
 	kinds := map[string]int{}
@@ -78,11 +78,13 @@ func damageable(t *testing.T, fsys disk.FS, dir string) []string {
 	return names
 }
 
-// mattering are the files in which no byte may change unseen. A .txnindex is for Kafka, and never read.
-var mattering = regexp.MustCompile(`\.ottla-clean$|catalog\.log$|\d{20}\.log$|\.(time)?index$|\.sst$|leader-epoch-checkpoint$|log-start-offset$|partition\.metadata$|cold-format$`)
+// criticalFiles matches the files in which every corrupt byte must be detected. It omits .txnindex files, which Ottla
+// writes for Kafka but never reads.
+var criticalFiles = regexp.MustCompile(`\.ottla-clean$|catalog\.log$|\d{20}\.log$|\.(time)?index$|\.sst$|leader-epoch-checkpoint$|log-start-offset$|partition\.metadata$|cold-format$`)
 
-// damageAt changes a byte. After a clean stop it must be found if it matters; after a kill the next start may have another copy, or cut
-// it off as the end of a write.
+// damageAt corrupts one byte, then checks and repairs the directory. After a clean shutdown, corruption of a critical
+// file must be reported. After a kill it need not be, because recovery may have another copy or truncate it as a torn
+// write.
 func damageAt(t *testing.T, fsys *disk.Mem, name string, at int64, clean bool) {
 	t.Helper()
 	f, err := fsys.OpenReadWrite(name, false)
@@ -102,13 +104,13 @@ func damageAt(t *testing.T, fsys *disk.Mem, name string, at int64, clean bool) {
 	if changed := changes(before, content(t, fsys, "data")); len(changed) > 0 {
 		t.Errorf("%s at %d: the check has changed %q", name, at, changed)
 	}
-	// A store is put aside as a whole, and named by its directory.
+	// A Pebble store is reported by its directory, and the repair moves the whole directory aside.
 	part := strings.TrimPrefix(name, "data/")
 	if dir, _, _ := strings.Cut(part, "/"); dir == "producers" || dir == "groups" {
 		part = dir
 	}
-	if clean && (found == nil && mattering.MatchString(name) || found != nil && !strings.Contains(found.Error(), part)) {
-		t.Errorf("%s at %d: the check said: %v", name, at, found)
+	if clean && (found == nil && criticalFiles.MatchString(name) || found != nil && !strings.Contains(found.Error(), part)) {
+		t.Errorf("%s at %d: unexpected check result: %v", name, at, found)
 	}
 	_, repaired := runCheck(fsys, "--repair")
 	for _, changed := range changes(before, content(t, fsys, "data")) {
@@ -123,7 +125,7 @@ func damageAt(t *testing.T, fsys *disk.Mem, name string, at int64, clean bool) {
 	next, err := startBusyNode(fsys)
 	if err != nil {
 		if again == nil {
-			t.Errorf("%s at %d: nothing was wrong, but the start says: %v", name, at, err)
+			t.Errorf("%s at %d: the check passed, but startup failed: %v", name, at, err)
 		}
 		return
 	}
@@ -131,6 +133,6 @@ func damageAt(t *testing.T, fsys *disk.Mem, name string, at int64, clean bool) {
 		t.Errorf("%s at %d: stop: %v", name, at, err)
 	}
 	if _, last := runCheck(fsys); last != nil && again == nil {
-		t.Errorf("%s at %d: after a start on what the repair left: %v", name, at, last)
+		t.Errorf("%s at %d: after repair and restart: %v", name, at, last)
 	}
 }

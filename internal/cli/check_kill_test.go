@@ -20,7 +20,7 @@ import (
 	"ottla/internal/node"
 )
 
-// startBusyNode starts a broker that retains, compacts, rolls and deletes all the time.
+// startBusyNode starts a broker that runs retention, compaction and segment deletion at very short intervals.
 func startBusyNode(fsys disk.FS) (*node.Node, error) {
 	c, err := config.Load(config.Input{Set: []string{
 		"listeners=127.0.0.1:0", "http.listener=off", "log.dirs=data", "log.free.disk.min.bytes=0", "producer.state.memory.bytes=2097152",
@@ -33,12 +33,12 @@ func startBusyNode(fsys disk.FS) (*node.Node, error) {
 	return node.Start(context.Background(), node.Options{Config: c, FS: fsys, Killable: true})
 }
 
-// load is what clients do to a broker while it is killed.
+// load is a random client workload that runs while the broker is killed.
 type load struct {
 	t      *testing.T
 	client *kgo.Client
 	admin  *kadm.Client
-	steps  chan struct{} // one for each that has ended
+	steps  chan struct{} // receives a value after each completed step
 	stop   context.CancelFunc
 	done   sync.WaitGroup
 }
@@ -77,7 +77,8 @@ func startLoad(t *testing.T, addr string) *load {
 	return l
 }
 
-// step does one thing. That it fails, as one that a topic was deleted under may, says nothing of the directory.
+// step performs one random operation. It ignores errors, which are expected, for example if the topic is deleted
+// concurrently.
 func (l *load) step(ctx context.Context, r *rand.Rand) {
 	topics := []string{"kept", "retained", "compacted", "both", "unsynced"}
 	topic, partition := topics[r.IntN(len(topics))], int32(r.IntN(2))
@@ -111,7 +112,8 @@ func (l *load) step(ctx context.Context, r *rand.Rand) {
 		records := make([]*kgo.Record, 1+r.IntN(5))
 		for i := range records {
 			records[i] = &kgo.Record{Topic: topic, Partition: partition, Key: fmt.Appendf(nil, "%d", r.IntN(20)), Value: bytes.Repeat([]byte("v"), r.IntN(300)),
-				Timestamp: time.Now().Add(-time.Duration(r.IntN(1000)) * time.Millisecond)} // compaction may remove the youngest
+				// Timestamps are out of order, so compaction may remove the record with the highest one.
+				Timestamp: time.Now().Add(-time.Duration(r.IntN(1000)) * time.Millisecond)}
 		}
 		producer := l.client
 		if r.IntN(3) == 0 { // a new producer id each time
@@ -150,7 +152,7 @@ func (l *load) end() {
 	l.client.Close()
 }
 
-// runCheck runs the command on a directory and returns its output; err says that it gave no clean bill.
+// runCheck runs `ottla check` and returns its output. It returns an error if the exit code is not 0.
 func runCheck(fsys disk.FS, args ...string) (string, error) {
 	var out, errs bytes.Buffer
 	if code := Run(context.Background(), Env{Args: append([]string{"check", "data"}, args...), Stdout: &out, Stderr: &errs, FS: fsys}); code != 0 {
@@ -159,7 +161,7 @@ func runCheck(fsys disk.FS, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// content is everything that a tree holds, times too.
+// content returns the modification time and contents of every entry under dir, keyed by path.
 func content(t *testing.T, fsys disk.FS, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -189,7 +191,7 @@ func content(t *testing.T, fsys disk.FS, dir string) map[string]string {
 	return out
 }
 
-// changes names what differs between two trees.
+// changes returns the paths that differ between two directory snapshots.
 func changes(before, after map[string]string) []string {
 	var out []string
 	for name, what := range after {
@@ -205,8 +207,8 @@ func changes(before, after map[string]string) []string {
 	return out
 }
 
-// healthy has the check find nothing and change nothing.
-func healthy(t *testing.T, fsys *disk.Mem, what string) {
+// assertHealthy verifies that `ottla check`, with and without --repair, finds no problem and changes no file.
+func assertHealthy(t *testing.T, fsys *disk.Mem, what string) {
 	t.Helper()
 	before := content(t, fsys, "data")
 	for _, args := range [][]string{nil, {"--repair"}} {
@@ -220,8 +222,8 @@ func healthy(t *testing.T, fsys *disk.Mem, what string) {
 	}
 }
 
-// TestCheckAfterKill kills a busy broker at many moments, some of them during the start that follows, and has power losses. The
-// check finds nothing wrong then, nor after the next start and a clean stop.
+// TestCheckAfterKill simulates kills and power losses of a busy broker, including kills during recovery. The check must
+// find no problem after any of them, nor after a restart and clean shutdown.
 func TestCheckAfterKill(t *testing.T) {
 	mem := disk.NewMem()
 	n, err := startBusyNode(mem)
@@ -238,27 +240,28 @@ func TestCheckAfterKill(t *testing.T) {
 		if i%3 == 2 {
 			left = mem.CrashClone(float64(i)/kills, int64(i))
 		}
-		healthy(t, left, fmt.Sprintf("kill %d", i))
+		assertHealthy(t, left, fmt.Sprintf("kill %d", i))
 		interruptStart(t, left, int64(i*i*3))
-		healthy(t, left, fmt.Sprintf("kill %d and one during the start", i))
+		assertHealthy(t, left, fmt.Sprintf("kill %d and one during the start", i))
 		again, err := startBusyNode(left)
 		if err != nil {
 			t.Fatal(err)
 		}
-		healthy(t, left.KillClone(), fmt.Sprintf("kill %d and one after the start", i))
+		assertHealthy(t, left.KillClone(), fmt.Sprintf("kill %d and one after the start", i))
 		if err := again.Stop(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		healthy(t, left, fmt.Sprintf("kill %d, start and stop", i))
+		assertHealthy(t, left, fmt.Sprintf("kill %d, start and stop", i))
 	}
 	l.end()
 	if err := n.Stop(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	healthy(t, mem, "a clean stop")
+	assertHealthy(t, mem, "a clean stop")
 }
 
-// interruptStart kills a start after so many changes of the disk, or the broker soon after it.
+// interruptStart starts a broker and crashes it after the given number of disk changes. If startup finishes first, it
+// kills the broker immediately.
 func interruptStart(t *testing.T, fsys disk.FS, at int64) {
 	t.Helper()
 	faults := disk.NewFaults(disk.Fault{Kind: disk.FaultCrash, At: at})

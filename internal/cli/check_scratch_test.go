@@ -10,8 +10,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestCheckWithoutTemporaryDirectory: where no temporary files can be made, as in a container of nothing but the program, they go to the
-// data directory, and are gone afterwards.
+// TestCheckWithoutTemporaryDirectory covers an unusable TMPDIR, as in a scratch container. The check must put its
+// temporary files in the data directory, and remove them afterwards.
 func TestCheckWithoutTemporaryDirectory(t *testing.T) {
 	mem := disk.NewMem()
 	n, err := startBusyNode(mem)

@@ -105,7 +105,7 @@ func Run(ctx context.Context, env Env) int {
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
-	cmd, err := mistyped(root, env.Args)
+	cmd, err := checkCommand(root, env.Args)
 	if err == nil {
 		err = env.script.apply(root, env.Args)
 	}
@@ -172,7 +172,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	if strings.HasSuffix(args[0], ".properties") {
 		return usageError{fmt.Errorf("unknown command %q: a configuration file is given with `ottla serve --config FILE`", args[0])}
 	}
-	return usageError{fmt.Errorf("unknown command %q%s", args[0], meantCommand(cmd, args[0]))}
+	return usageError{fmt.Errorf("unknown command %q%s", args[0], suggestCommand(cmd, args[0]))}
 }
 
 // wantArgs checks the number of arguments; most < 0 means any number.

@@ -27,7 +27,7 @@ type clientFlags struct {
 	timeout time.Duration
 	output  string
 	env     *Env
-	reach   *reach // of all clients of a command
+	reach   *dialTracker // of all clients of a command
 }
 
 // completionTimeout bounds how long the Tab key may wait for a broker.
@@ -61,7 +61,7 @@ func (f *clientFlags) dial(opts ...kgo.Opt) (*kgo.Client, error) {
 	}
 	if f.reach == nil { // the first client of this command
 		f.note(f.env.Stderr, settings)
-		f.reach = &reach{seeds: settings.Brokers}
+		f.reach = &dialTracker{seeds: settings.Brokers}
 	}
 	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
@@ -74,7 +74,7 @@ func (f *clientFlags) dial(opts ...kgo.Opt) (*kgo.Client, error) {
 		kgo.RetryTimeout(f.timeout),
 		kgo.RequestTimeoutOverhead(tryTimeout(f.timeout)),
 		kgo.RequestRetries(tries - 1),
-		kgo.WithHooks(&f.reach.unanswered),
+		kgo.WithHooks(&f.reach.inflight),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 	}, opts...)...)
 }
@@ -123,7 +123,7 @@ func (f *clientFlags) explain(err error) error {
 	if advertised := f.reach.explain(err); advertised != nil {
 		return advertised
 	}
-	waited, _ := f.reach.unanswered.longest()
+	waited, _ := f.reach.inflight.longest()
 	switch {
 	case err == nil, errors.Is(err, errFailed):
 		return err

@@ -48,7 +48,7 @@ Stop all brokers first, and then import the copy into a new store. The damaged s
 	})
 }
 
-// exportVerified exports a store unless it is damaged. It prints the problems that the check finds.
+// exportVerified exports a store unless it is corrupt. It prints the problems that the check finds.
 func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) error {
 	o.Finish = func(copied disk.FS) error {
 		report, err := inspect.VerifyExport(ctx, copied, o.Dir)
@@ -75,7 +75,7 @@ func exportSalvaged(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 		if report, salvageErr = inspect.Salvage(ctx, o.FS, o.Dir); report == nil {
 			return salvageErr
 		}
-		return nil // The operator can mend what is left, so the copy stays.
+		return nil // Keep the copy, because the operator may be able to repair the remaining problems.
 	}
 	if err := node.Export(ctx, o); err != nil {
 		return err
@@ -102,7 +102,7 @@ func newTransfer(env *Env, cmd *cobra.Command, done string, do func(ctx context.
 	})
 }
 
-// onStore gives a command the flag that names the store.
+// onStore adds the required --store flag to cmd, and sets cmd to run do with its value.
 func onStore(cmd *cobra.Command, do func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error) *cobra.Command {
 	store := ""
 	cmd.Flags().StringVar(&store, "store", "", "what the brokers share: s3://BUCKET/PREFIX, or a `directory`")

@@ -16,11 +16,12 @@ import (
 
 type entityType struct {
 	name, flag string
-	kind       kmsg.ConfigResourceType // 0: it has quotas
+	kind       kmsg.ConfigResourceType // 0 for entities that have quotas instead of configs
 	quota      string
 }
 
-// entityTypes are what kafka-configs.sh is about. Each is named by --entity-type with --entity-name or --entity-default, or by a flag of its own.
+// entityTypes lists the entity types of kafka-configs.sh. An entity is selected by --entity-type with --entity-name or
+// --entity-default, or by a shorthand flag such as --topic.
 var entityTypes = []entityType{
 	{"topics", "topic", kmsg.ConfigResourceTypeTopic, ""},
 	{"brokers", "broker", kmsg.ConfigResourceTypeBroker, ""},
@@ -32,32 +33,33 @@ var entityTypes = []entityType{
 	{"ips", "ip", 0, quotaIP},
 }
 
-// scriptEntity is one --entity-type with what names it; name and all are both unset if nothing does.
+// scriptEntity is one --entity-type with its --entity-name or --entity-default. If neither is given, named and all are
+// false.
 type scriptEntity struct {
-	of    int // of entityTypes
-	name  string
-	named bool
-	all   bool // --entity-default
+	typeIndex int // index into entityTypes
+	name      string
+	named     bool
+	all       bool // set by --entity-default
 }
 
-// scriptFlags are those of kafka-configs.sh.
+// scriptFlags holds the flags of kafka-configs.sh.
 type scriptFlags struct {
 	clientFlags
 	alter, describe, all bool
 	set, unset           []string
 	types                []int
-	names                []scriptEntity // without their types: the first is that of the first --entity-type
+	names                []scriptEntity // names[i] belongs to types[i]; entities combines them
 }
 
-// eachUse is a flag that counts in the order of the command line.
-type eachUse struct {
+// funcValue is a pflag.Value that calls a function for each occurrence of the flag, in command-line order.
+type funcValue struct {
 	use  func(value string) error
 	kind string
 }
 
-func (e eachUse) Set(value string) error { return e.use(value) }
-func (e eachUse) String() string         { return "" }
-func (e eachUse) Type() string           { return e.kind }
+func (e funcValue) Set(value string) error { return e.use(value) }
+func (e funcValue) String() string         { return "" }
+func (e funcValue) Type() string           { return e.kind }
 
 func newConfigs(env *Env) *cobra.Command {
 	f := &scriptFlags{}
@@ -86,22 +88,22 @@ ottla quota and ottla user.`,
 	p.BoolVar(&f.all, "all", false, "with --describe: also defaults, and what comes from a broker's file")
 	p.StringArrayVar(&f.set, "add-config", nil, "KEY=VALUE,KEY=[VALUE,VALUE]")
 	p.StringSliceVar(&f.unset, "delete-config", nil, "KEY,KEY")
-	p.Var(eachUse{f.addType, "TYPE"}, "entity-type", "topics, brokers, broker-loggers, groups, client-metrics, users, clients or ips")
-	p.Var(eachUse{func(name string) error { f.names = append(f.names, scriptEntity{name: name, named: true}); return nil }, "NAME"}, "entity-name", "its name; repeatable with --entity-type users and clients")
+	p.Var(funcValue{f.addType, "TYPE"}, "entity-type", "topics, brokers, broker-loggers, groups, client-metrics, users, clients or ips")
+	p.Var(funcValue{func(name string) error { f.names = append(f.names, scriptEntity{name: name, named: true}); return nil }, "NAME"}, "entity-name", "its name; repeatable with --entity-type users and clients")
 	useDefault := func(string) error { f.names = append(f.names, scriptEntity{all: true}); return nil }
-	p.VarPF(eachUse{useDefault, ""}, "entity-default", "", "in place of a name: all that have no value of their own").NoOptDefVal = "true"
+	p.VarPF(funcValue{useDefault, ""}, "entity-default", "", "in place of a name: all that have no value of their own").NoOptDefVal = "true"
 	p.Bool("force", false, "")
-	_ = p.MarkHidden("force") // there is nothing to confirm
-	for i, of := range entityTypes {
-		p.Var(eachUse{func(name string) error {
+	_ = p.MarkHidden("force") // ignored, because the command never prompts for confirmation
+	for i, typ := range entityTypes {
+		p.Var(funcValue{func(name string) error {
 			f.types, f.names = append(f.types, i), append(f.names, scriptEntity{name: name, named: true})
 			return nil
-		}, "NAME"}, of.flag, "as --entity-type "+of.name+" --entity-name")
-		if of.kind == 0 || of.kind == kmsg.ConfigResourceTypeBroker {
-			p.VarPF(eachUse{func(string) error {
+		}, "NAME"}, typ.flag, "as --entity-type "+typ.name+" --entity-name")
+		if typ.kind == 0 || typ.kind == kmsg.ConfigResourceTypeBroker {
+			p.VarPF(funcValue{func(string) error {
 				f.types = append(f.types, i)
 				return useDefault("")
-			}, ""}, of.flag+"-defaults", "", "as --entity-type "+of.name+" --entity-default").NoOptDefVal = "true"
+			}, ""}, typ.flag+"-defaults", "", "as --entity-type "+typ.name+" --entity-default").NoOptDefVal = "true"
 		}
 	}
 	return cmd
@@ -109,17 +111,17 @@ ottla quota and ottla user.`,
 
 func (f *scriptFlags) addType(name string) error {
 	var known []string
-	for i, of := range entityTypes {
-		if strings.TrimSuffix(name, "s") == strings.TrimSuffix(of.name, "s") {
+	for i, typ := range entityTypes {
+		if strings.TrimSuffix(name, "s") == strings.TrimSuffix(typ.name, "s") {
 			f.types = append(f.types, i)
 			return nil
 		}
-		known = append(known, of.name)
+		known = append(known, typ.name)
 	}
-	return fmt.Errorf("allowed: %s%s", strings.Join(known, ", "), meant(name, known))
+	return fmt.Errorf("allowed: %s%s", strings.Join(known, ", "), didYouMean(name, known))
 }
 
-// entities are what the command line is about: one, or a user and a client id.
+// entities validates the flags and returns the selected entities: a single one, or a user and a client id.
 func (f *scriptFlags) entities() ([]scriptEntity, error) {
 	if f.alter == f.describe {
 		return nil, errors.New("want one of --describe and --alter")
@@ -131,20 +133,20 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 		return nil, errors.New("want --entity-type, and one --entity-name or --entity-default for each")
 	}
 	out := make([]scriptEntity, len(f.types))
-	for i, of := range f.types {
+	for i, typ := range f.types {
 		if i < len(f.names) {
 			out[i] = f.names[i]
 		}
-		if out[i].of = of; out[i].named && out[i].name == "" {
+		if out[i].typeIndex = typ; out[i].named && out[i].name == "" {
 			return nil, errors.New("a name is empty: is a variable not set?")
 		}
 	}
-	if len(out) == 2 && entityTypes[out[0].of].quota == quotaClientID { // a user comes first
+	if len(out) == 2 && entityTypes[out[0].typeIndex].quota == quotaClientID { // put the user first
 		slices.Reverse(out)
 	}
-	first := entityTypes[out[0].of]
+	first := entityTypes[out[0].typeIndex]
 	switch {
-	case len(out) > 2, len(out) == 2 && (first.quota != quotaUser || entityTypes[out[1].of].quota != quotaClientID):
+	case len(out) > 2, len(out) == 2 && (first.quota != quotaUser || entityTypes[out[1].typeIndex].quota != quotaClientID):
 		return nil, errors.New("of several types only users and clients go together")
 	case out[0].all && first.quota == "" && first.kind != kmsg.ConfigResourceTypeBroker:
 		return nil, fmt.Errorf("%s have no --entity-default", first.name)
@@ -159,17 +161,18 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 	return out, nil
 }
 
-// quotaEntity is what names an entity in requests about quotas; any are the types that are given without a name.
+// quotaEntity converts entities to the form used in quota requests. Types without a name are returned in any, as
+// filters that match every name.
 func quotaEntity(entities []scriptEntity) (entity kadm.ClientQuotaEntity, any []kadm.DescribeClientQuotaComponent) {
 	for i := range entities {
 		e := &entities[i]
-		switch of := entityTypes[e.of].quota; {
+		switch typ := entityTypes[e.typeIndex].quota; {
 		case e.named:
-			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: of, Name: &e.name})
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: typ, Name: &e.name})
 		case e.all:
-			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: of})
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: typ})
 		default:
-			any = append(any, kadm.DescribeClientQuotaComponent{Type: of, MatchType: kmsg.QuotasMatchTypeAny})
+			any = append(any, kadm.DescribeClientQuotaComponent{Type: typ, MatchType: kmsg.QuotasMatchTypeAny})
 		}
 	}
 	return entity, any
@@ -180,7 +183,7 @@ func (f *scriptFlags) runAlter(cmd *cobra.Command, entities []scriptEntity) erro
 	if err != nil {
 		return usageError{err}
 	}
-	if of := entityTypes[entities[0].of]; of.kind != 0 {
+	if typ := entityTypes[entities[0].typeIndex]; typ.kind != 0 {
 		var changes []kadm.AlterConfig
 		for i := range set {
 			changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: set[i].key, Value: &set[i].value})
@@ -189,11 +192,11 @@ func (f *scriptFlags) runAlter(cmd *cobra.Command, entities []scriptEntity) erro
 			changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: strings.TrimSpace(key)})
 		}
 		return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-			return f.alterResource(ctx, cmd, c, resource{of.kind, entities[0].name}, changes, false)
+			return f.alterResource(ctx, cmd, c, resource{typ.kind, entities[0].name}, changes, false)
 		})
 	}
 	entity, _ := quotaEntity(entities)
-	if f.aboutPasswords(set) {
+	if f.changesPasswords(set) {
 		if len(entity) != 1 || entity[0].Type != quotaUser || entity[0].Name == nil {
 			return usageError{errors.New("a password is that of one user: want --entity-type users --entity-name NAME alone")}
 		}
@@ -226,13 +229,14 @@ func (f *scriptFlags) runAlter(cmd *cobra.Command, entities []scriptEntity) erro
 	})
 }
 
-// aboutPasswords says whether a user's configuration is that of logins, not of quotas.
-func (f *scriptFlags) aboutPasswords(set []scriptSetting) bool {
+// changesPasswords reports whether the command changes SCRAM credentials rather than quotas.
+func (f *scriptFlags) changesPasswords(set []scriptSetting) bool {
 	return slices.ContainsFunc(set, func(s scriptSetting) bool { return isSCRAM(s.key) || strings.Contains(s.value, "password=") }) ||
 		slices.ContainsFunc(f.unset, isSCRAM)
 }
 
-// isSCRAM also takes a mistyped name for one, as aboutPasswords takes any with a password: no message may come to show that as the value of a quota.
+// isSCRAM reports whether key looks like a SCRAM mechanism. Like changesPasswords, it matches loosely, so that a typo
+// cannot cause a password to be printed as an invalid quota value.
 func isSCRAM(key string) bool {
 	return strings.HasPrefix(strings.ToUpper(strings.TrimSpace(key)), "SCRAM")
 }

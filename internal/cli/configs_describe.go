@@ -18,13 +18,13 @@ import (
 )
 
 func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) error {
-	e, of := entities[0], entityTypes[entities[0].of]
-	if f.output == outputJSON && of.kind == kmsg.ConfigResourceTypeTopic && e.named {
+	e, typ := entities[0], entityTypes[entities[0].typeIndex]
+	if f.output == outputJSON && typ.kind == kmsg.ConfigResourceTypeTopic && e.named {
 		return f.describeTopics(cmd, []string{e.name}, true)
 	}
-	if of.kind != 0 {
+	if typ.kind != 0 {
 		return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-			resources, err := c.resources(ctx, of.kind, &e)
+			resources, err := c.resources(ctx, typ.kind, &e)
 			if err != nil {
 				return err
 			}
@@ -37,7 +37,7 @@ func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) e
 		if err != nil {
 			return err
 		}
-		if of.quota != quotaUser || len(entities) > 1 {
+		if typ.quota != quotaUser || len(entities) > 1 {
 			if f.output == outputJSON {
 				return printJSON(cmd.OutOrStdout(), showQuotas(found))
 			}
@@ -51,7 +51,8 @@ func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) e
 				names = []string{e.name}
 			}
 			users, err = c.DescribeUserSCRAMs(ctx, names...)
-			if err != nil && !isTooOld(err) && !errors.Is(err, kerr.ResourceNotFound) { // a user who has quotas alone is none to this request
+			// A user with quotas but no password is reported as not found.
+			if err != nil && !isTooOld(err) && !errors.Is(err, kerr.ResourceNotFound) {
 				return userError(e.name, err, "")
 			}
 		}
@@ -64,10 +65,10 @@ func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) e
 	})
 }
 
-// scriptUser is what is set for a user.
+// scriptUser holds a user's SCRAM mechanisms and quotas, for JSON output.
 type scriptUser struct {
 	userSummary
-	Default bool               `json:"default,omitempty"` // it counts for users without quotas
+	Default bool               `json:"default,omitempty"` // the default for users without their own quotas
 	Quotas  map[string]float64 `json:"quotas,omitempty"`
 }
 
@@ -98,7 +99,7 @@ func scriptUsers(quotas kadm.DescribedClientQuotas, users kadm.DescribedUserSCRA
 	return out
 }
 
-// printScriptQuotas prints as kafka-configs.sh does.
+// printScriptQuotas prints quotas in the format of kafka-configs.sh.
 func printScriptQuotas(w io.Writer, quotas kadm.DescribedClientQuotas) {
 	words := map[string]string{quotaUser: "user-principal", quotaClientID: "client-id", quotaIP: "ip"}
 	for _, q := range quotas {
@@ -134,7 +135,7 @@ func printScriptUsers(w io.Writer, users kadm.DescribedUserSCRAMs) {
 	}
 }
 
-// resources are those of a kind that are meant: one, or all that there are.
+// resources returns the resource that e selects, or all resources of the kind if e selects none.
 func (c groupClient) resources(ctx context.Context, kind kmsg.ConfigResourceType, e *scriptEntity) (out []resource, err error) {
 	switch {
 	case e.named, e.all:
@@ -209,6 +210,6 @@ func scriptHeading(r resource, all bool) string {
 	if all {
 		which = "All"
 	}
-	i := slices.IndexFunc(entityTypes, func(of entityType) bool { return of.kind == r.kind })
+	i := slices.IndexFunc(entityTypes, func(typ entityType) bool { return typ.kind == r.kind })
 	return fmt.Sprintf("%s configs for %s %s are:", which, entityTypes[i].flag, r.name)
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// step is a command line, its exit code, and what it prints among other things; without a text: nothing at all.
+// step is a command line with its expected exit code and a substring of its output. An empty want requires empty
+// output.
 type step struct {
 	line string
 	code int
@@ -36,7 +37,7 @@ func cluster(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	return c
 }
 
-// TestQuotas: what is set for somebody is listed until it is deleted, also with the command lines of Kafka's script.
+// TestQuotas sets, lists and deletes quotas, with both `ottla quota` and the syntax of kafka-configs.sh.
 func TestQuotas(t *testing.T) {
 	const script = "kafka-configs.sh --alter --entity-type "
 	runSteps(t, cluster(t), []step{
@@ -63,7 +64,7 @@ func TestQuotas(t *testing.T) {
 	})
 }
 
-// TestQuotaUsage: what cannot be meant is refused before a broker is asked.
+// TestQuotaUsage checks that invalid command lines are usage errors.
 func TestQuotaUsage(t *testing.T) {
 	runSteps(t, cluster(t), []step{
 		{"quota set producer_byte_rate=1", exitUsage, "say for whom"},
@@ -89,13 +90,13 @@ func TestQuotaUsage(t *testing.T) {
 	})
 }
 
-// TestQuotasOfOtherClusters: a cluster without quotas is named as the cause.
+// TestQuotasOfOtherClusters checks the errors from clusters that do not support the quota API or a quota key.
 func TestQuotasOfOtherClusters(t *testing.T) {
 	runSteps(t, cluster(t, kfake.MaxVersions(kversion.V2_5_0())), []step{
 		{"quota list", exitFailed, "in ZooKeeper alone: Apache Kafka tells and changes them over its protocol from 2.6 on"},
 		{"quota set --user alice producer_byte_rate=1", exitFailed, "in ZooKeeper alone"},
 	})
-	w := secured(t)
+	w := startSecuredBroker(t)
 	for line, want := range map[string]string{
 		"quota set --user alice producer_byte_rat=1":   "did you mean producer_byte_rate?",
 		"quota set --ip 10.0.0.7 producer_byte_rate=1": "Invalid configuration key",
@@ -107,8 +108,8 @@ func TestQuotasOfOtherClusters(t *testing.T) {
 	}
 }
 
-// TestPasswordIsNoQuota: a password that is given to the wrong entity or with a mistyped key is not printed.
-func TestPasswordIsNoQuota(t *testing.T) {
+// TestPasswordIsNotPrinted checks that errors omit a password given for the wrong entity or with a mistyped key.
+func TestPasswordIsNotPrinted(t *testing.T) {
 	c := cluster(t)
 	for _, line := range []string{
 		"users --entity-default --add-config SCRAM-SHA-256=[password=hidden]", "users --entity-name a --add-config SHA-512=[password=hidden]",
@@ -120,7 +121,8 @@ func TestPasswordIsNoQuota(t *testing.T) {
 	}
 }
 
-// TestBrokerConfigs: a value is set for all brokers or one, and taken back; a cluster that only replaces all values keeps the others.
+// TestBrokerConfigs sets and unsets config values. Other values must be preserved, even on a cluster without
+// IncrementalAlterConfigs.
 func TestBrokerConfigs(t *testing.T) {
 	for name, versions := range map[string]*kversion.Versions{"newest": kversion.Stable(), "2.2": kversion.V2_2_0()} {
 		t.Run(name, func(t *testing.T) {
@@ -146,8 +148,8 @@ func TestBrokerConfigs(t *testing.T) {
 	}
 }
 
-// TestAgain: a broker without memory fails, and answers the third request.
-func TestAgain(t *testing.T) {
+// TestRetry simulates an overloaded broker that fails twice and accepts the third request.
+func TestRetry(t *testing.T) {
 	c := cluster(t)
 	asked := 0
 	c.ControlKey(int16(kmsg.AlterClientQuotas), func(request kmsg.Request) (kmsg.Response, error, bool) {
@@ -155,10 +157,10 @@ func TestAgain(t *testing.T) {
 			return nil, nil, false
 		}
 		c.KeepControl()
-		answer, entry := request.ResponseKind().(*kmsg.AlterClientQuotasResponse), kmsg.NewAlterClientQuotasResponseEntry()
+		resp, entry := request.ResponseKind().(*kmsg.AlterClientQuotasResponse), kmsg.NewAlterClientQuotasResponseEntry()
 		entry.ErrorCode = []int16{kerr.UnknownServerError.Code, kerr.RequestTimedOut.Code}[asked-1]
-		answer.Entries = append(answer.Entries, entry)
-		return answer, nil, true
+		resp.Entries = append(resp.Entries, entry)
+		return resp, nil, true
 	})
 	runSteps(t, c, []step{{"quota set --user alice producer_byte_rate=1", exitOK, "alice"}, {"quota list", exitOK, "alice"}})
 	if asked != 3 {

@@ -13,11 +13,11 @@ import (
 
 const defaultBootstrap = "127.0.0.1:9092"
 
-// connectionFlags say how to connect. Every command that talks to a cluster has them.
+// connectionFlags holds the connection flags shared by all commands that talk to a cluster.
 type connectionFlags struct {
 	bootstrap, config string
 	x                 []string
-	given             func(flag string) bool // on the command line, maybe empty
+	given             func(flag string) bool // reports whether a flag was set, even to ""
 }
 
 func (f *connectionFlags) add(p *pflag.FlagSet) {
@@ -27,10 +27,12 @@ func (f *connectionFlags) add(p *pflag.FlagSet) {
 	p.StringArrayVarP(&f.x, "x", "X", nil, "a setting of the connection, KEY=VALUE: brokers, user, pass, sasl.mechanism, tls.enabled, tls.ca and the like, or any key of a client.properties; repeatable")
 }
 
-// settings merges all sources, later ones winning. Its errors are about the command line.
+// settings merges the environment, --config, -X and --bootstrap, in increasing order of precedence. All its errors are
+// usage errors.
 func (f *connectionFlags) settings(environ []string) (*connection.Settings, error) {
 	for _, flag := range [][2]string{{"bootstrap", f.bootstrap}, {"config", f.config}} {
-		if f.given(flag[0]) && strings.Trim(flag[1], " ,") == "" { // the default would be another cluster than the one that is meant
+		// Falling back to the default could connect to the wrong cluster.
+		if f.given(flag[0]) && strings.Trim(flag[1], " ,") == "" {
 			return nil, fmt.Errorf("--%s is empty: is a variable not set?", flag[0])
 		}
 	}
@@ -63,10 +65,10 @@ func (f *connectionFlags) settings(environ []string) (*connection.Settings, erro
 	return s, nil
 }
 
-// ignoredMax is how many keys a note names.
+// ignoredMax is the maximum number of ignored keys listed in one message.
 const ignoredMax = 20
 
-// note says which variables and keys of the file were not needed, so that nobody believes that they are followed.
+// note prints the ignored environment variables and file keys, so that the user does not assume that they took effect.
 func (f *connectionFlags) note(w io.Writer, s *connection.Settings) {
 	for _, unused := range []struct {
 		from string

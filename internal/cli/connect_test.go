@@ -24,7 +24,7 @@ func client(environ []string, stdin string, args ...string) (code int, out, errs
 	return code, o.String(), e.String()
 }
 
-// clientCommands are all that talk to a cluster, with the topic orders.
+// clientCommands lists command lines that connect to a cluster. They expect the topic "orders".
 var clientCommands = [][]string{
 	{"topic", "list"}, {"topic", "describe", "orders"}, {"produce", "orders"}, {"consume", "orders"}, {"consume", "orders", "--group", "g", "-n", "1"},
 	{"group", "list"}, {"storm", "-n", "20", "--quiet"}, {"investigate", "--quiet", "--dry-run"}, {"investigate", "watch", "--once", "--quiet", "--interval", "1ms"},
@@ -39,7 +39,8 @@ func write(t *testing.T, name, text string) string {
 	return path
 }
 
-// TestSecuredCluster: one client.properties lets every command in, and none gets in without it.
+// TestSecuredCluster checks that one client.properties authenticates every command, and that wrong or missing
+// credentials fail.
 func TestSecuredCluster(t *testing.T) {
 	certified := httptest.NewTLSServer(nil) // its certificate is for 127.0.0.1
 	defer certified.Close()
@@ -79,15 +80,16 @@ key.serializer=x
 	}
 }
 
-// TestWaysToNameBrokers: all commands take the same, and the more explicit one wins.
-func TestWaysToNameBrokers(t *testing.T) {
+// TestBootstrapPrecedence checks that all commands accept the same ways to specify brokers, and that the most explicit
+// one wins.
+func TestBootstrapPrecedence(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	addr := c.ListenAddrs()[0]
-	const nobody = "127.0.0.1:1"
+	const unreachable = "127.0.0.1:1"
 	silent := write(t, "client.properties", "acks=all\n")
 	for _, command := range clientCommands {
 		for _, way := range []struct {
@@ -97,9 +99,9 @@ func TestWaysToNameBrokers(t *testing.T) {
 			{nil, []string{"-b", "PLAINTEXT://" + addr}},
 			{nil, []string{"--bootstrap-server", addr}},
 			{[]string{"KAFKA_BOOTSTRAP_SERVERS=" + addr}, nil},
-			{[]string{"KAFKA_BOOTSTRAP_SERVERS=" + nobody}, []string{"--config", write(t, "client.properties", "bootstrap.servers="+addr)}},
+			{[]string{"KAFKA_BOOTSTRAP_SERVERS=" + unreachable}, []string{"--config", write(t, "client.properties", "bootstrap.servers="+addr)}},
 			{[]string{"KAFKA_BOOTSTRAP_SERVERS=" + addr}, []string{"--config", silent}},
-			{nil, []string{"--config", write(t, "client.properties", "bootstrap.servers="+nobody), "--bootstrap", addr}},
+			{nil, []string{"--config", write(t, "client.properties", "bootstrap.servers="+unreachable), "--bootstrap", addr}},
 		} {
 			if code, out, errs := client(way.environ, "a line\n", append(command, way.args...)...); code != exitOK {
 				t.Errorf("%v %v %v: exit code %d\n%s%s", way.environ, command, way.args, code, out, errs)
@@ -117,8 +119,9 @@ func TestWaysToNameBrokers(t *testing.T) {
 	}
 }
 
-// TestStormNamesItsClusterOnTheCommandLine: no variable and no file can name a cluster that is not on the loopback interface.
-func TestStormNamesItsClusterOnTheCommandLine(t *testing.T) {
+// TestStormClusterIDOnlyFromFlag checks that the cluster id, which permits a storm on a remote cluster, cannot come
+// from the environment or a file.
+func TestStormClusterIDOnlyFromFlag(t *testing.T) {
 	f := &stormFlags{output: outputText}
 	f.given = func(string) bool { return false }
 	f.config = write(t, "client.properties", "cluster.id=somebodys\nacks=all")
@@ -128,7 +131,8 @@ func TestStormNamesItsClusterOnTheCommandLine(t *testing.T) {
 	}
 }
 
-// TestWrongAdvertisedAddress: the message names the address that answers, the one that does not, and the key.
+// TestWrongAdvertisedAddress checks that the error contains the bootstrap address, the unreachable advertised address,
+// and the setting to fix.
 func TestWrongAdvertisedAddress(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
@@ -137,10 +141,10 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 	defer c.Close()
 	c.ControlKey(int16(kmsg.Metadata), func(request kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		answer := request.ResponseKind().(*kmsg.MetadataResponse)
+		resp := request.ResponseKind().(*kmsg.MetadataResponse)
 		broker := kmsg.NewMetadataResponseBroker()
 		broker.NodeID, broker.Host, broker.Port = 0, "127.0.0.1", 1
-		answer.Brokers = append(answer.Brokers, broker)
+		resp.Brokers = append(resp.Brokers, broker)
 		for _, asked := range request.(*kmsg.MetadataRequest).Topics {
 			topic, partition := kmsg.NewMetadataResponseTopic(), kmsg.NewMetadataResponseTopicPartition()
 			partition.Replicas, partition.ISR = []int32{0}, []int32{0}
@@ -148,9 +152,9 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 			if *asked.Topic != "orders" {
 				topic.ErrorCode, topic.Partitions = kerr.UnknownTopicOrPartition.Code, nil
 			}
-			answer.Topics = append(answer.Topics, topic)
+			resp.Topics = append(resp.Topics, topic)
 		}
-		return answer, nil, true
+		return resp, nil, true
 	})
 	addr := c.ListenAddrs()[0]
 	for _, args := range [][]string{
@@ -164,7 +168,7 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 	}
 }
 
-// TestConsumeWaitsForTheCoordinator: a broker that has just started has to load what groups committed.
+// TestConsumeWaitsForTheCoordinator checks that consume retries while the coordinator loads committed offsets.
 func TestConsumeWaitsForTheCoordinator(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
@@ -173,13 +177,13 @@ func TestConsumeWaitsForTheCoordinator(t *testing.T) {
 	defer c.Close()
 	var refused atomic.Int32
 	c.ControlKey(int16(kmsg.JoinGroup), func(request kmsg.Request) (kmsg.Response, error, bool) {
-		if refused.Add(1) > 4 { // more than the client bears in one attempt to join
+		if refused.Add(1) > 4 { // more errors than kgo retries within one attempt to join
 			return nil, nil, false
 		}
 		c.KeepControl()
-		answer := request.ResponseKind().(*kmsg.JoinGroupResponse)
-		answer.ErrorCode = kerr.CoordinatorLoadInProgress.Code
-		return answer, nil, true
+		resp := request.ResponseKind().(*kmsg.JoinGroupResponse)
+		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
+		return resp, nil, true
 	})
 	addr := c.ListenAddrs()[0]
 	if code, _, errs := client(nil, "a line\n", "produce", "orders", "-b", addr); code != exitOK {

@@ -18,7 +18,7 @@ import (
 	"ottla/internal/console"
 )
 
-// consoleReadMax is how long a browser may take for a request, and consoleIdleMax how long its connection stays without one.
+// consoleReadMax and consoleIdleMax are the read and idle timeouts of the console's HTTP server.
 const consoleReadMax, consoleIdleMax = 30 * time.Second, time.Minute
 
 func newConsole(env *Env) *cobra.Command {
@@ -62,7 +62,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 	if err != nil {
 		return fmt.Errorf("%w (another one: --port)", err)
 	}
-	// The token is in the path: a cookie would be sent to every other port of this machine too.
+	// The token is in the path because browsers would also send a cookie to every other port on this host.
 	o.Root, o.Bootstrap, o.ClientConfig, o.Tool = "/"+rand.Text(), settings.Brokers, f.config, "ottla "+version()
 	o.User = func(http.ResponseWriter, *http.Request) (console.User, bool) {
 		return console.User{Connect: connect}, true
@@ -86,7 +86,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 	return nil
 }
 
-// withToken refuses requests whose path does not begin with root, in a time that tells nothing of it.
+// withToken rejects requests whose path does not start with root. It compares in constant time, because root is secret.
 func withToken(root string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.URL.Path[:min(len(r.URL.Path), len(root))]), []byte(root)) != 1 {

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Kafka's console scripts have other defaults than consume and produce. So each is a hidden command of its own, which
-// has the script's defaults and rules and then runs the same code.
+// The defaults of Kafka's console scripts differ from those of consume and produce. Each script is therefore a separate
+// hidden command, which applies the script's defaults and rules and then runs the shared code.
 
-// consumerScript holds the options of kafka-console-consumer.sh that mean more than a flag of consume.
+// consumerScript holds the options of kafka-console-consumer.sh that are not plain aliases for flags of consume.
 type consumerScript struct {
 	fromBeginning bool
 	offset        string
@@ -41,7 +41,7 @@ given, and wait for more until --max-messages or --timeout-ms is reached.`
 		if err := s.apply(f); err != nil {
 			return usageError{err}
 		}
-		if s.maxMessages == 0 || s.maxMessages < -1 { // The script prints nothing then.
+		if s.maxMessages == 0 || s.maxMessages < -1 { // Kafka's script prints nothing for these values.
 			return nil
 		}
 		return run(cmd, args)
@@ -85,7 +85,8 @@ func (f *consumeFlags) applyClientProperties() error {
 		return fmt.Errorf("auto.offset.reset=%s: allowed: earliest, latest", typed(reset))
 	case reset == "latest" && f.fromBeginning:
 		return errors.New("--from-beginning and auto.offset.reset=latest: give only one")
-	case reset != "" && !f.given("from") && (!f.script || len(f.partitions) == 0): // With a partition, the script seeks.
+	case reset != "" && !f.given("from") && (!f.script || len(f.partitions) == 0):
+		// Given a partition, Kafka's script seeks explicitly and ignores auto.offset.reset.
 		f.from = reset
 	}
 	if f.group == "" {
@@ -113,7 +114,7 @@ func newConsoleProducer(env *Env) *cobra.Command {
 	return cmd
 }
 
-// rejectInFile fails if the connection file has one of the keys: the script would obey it, and ottla would not.
+// rejectInFile fails if the --config file sets one of the keys, which Kafka's script would apply but ottla ignores.
 func (f *clientFlags) rejectInFile(advice string, keys ...string) error {
 	if f.config == "" {
 		return nil
@@ -130,8 +131,8 @@ func (f *clientFlags) rejectInFile(advice string, keys ...string) error {
 	return nil
 }
 
-// setProperties stores each KEY=VALUE in its target, a *bool or a *string. Kafka's scripts ignore a property that they
-// do not know, and take any word but "true" for false. Here both are errors.
+// setProperties stores each KEY=VALUE in its target, a *bool or a *string. Kafka's scripts ignore unknown properties,
+// and read an invalid boolean as false. Here both are errors.
 func setProperties(properties []string, targets map[string]any) error {
 	for _, property := range properties {
 		key, value, _ := strings.Cut(property, "=")

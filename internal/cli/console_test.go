@@ -12,9 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// TestConsole: the command serves only those who have its address, changes nothing unless it may, and ends at Ctrl-C.
+// TestConsole checks that the console requires its URL token, is read-only without --allow-changes, and exits on
+// Ctrl-C.
 func TestConsole(t *testing.T) {
-	cluster, _ := transactionsOf(t, kversion.Stable())
+	cluster, _ := txnCluster(t, kversion.Stable())
 	for flag, deleting := range map[string]int{"--allow-changes=false": http.StatusForbidden, "--allow-changes": http.StatusBadRequest} {
 		out, printed := io.Pipe()
 		signals, code := make(chan os.Signal, 1), make(chan int, 1)
@@ -40,9 +41,9 @@ func TestConsole(t *testing.T) {
 			}
 		}
 		host := address[:strings.LastIndexByte(address[:len(address)-1], '/')]
-		want(http.StatusOK, "orders")(http.Get(address + "topics"))                                       //nolint:bodyclose // want does
-		want(http.StatusForbidden, "whole address")(http.Get(host + "/topics"))                           //nolint:bodyclose // want does
-		want(deleting, "")(http.PostForm(address+"topic/delete?name=orders", url.Values{"confirm": nil})) //nolint:bodyclose // want does
+		want(http.StatusOK, "orders")(http.Get(address + "topics"))                                       //nolint:bodyclose // want closes it
+		want(http.StatusForbidden, "whole address")(http.Get(host + "/topics"))                           //nolint:bodyclose // want closes it
+		want(deleting, "")(http.PostForm(address+"topic/delete?name=orders", url.Values{"confirm": nil})) //nolint:bodyclose // want closes it
 		signals <- os.Interrupt
 		if got := <-code; got != exitOK {
 			t.Errorf("exit code %d", got)

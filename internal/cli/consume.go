@@ -179,7 +179,7 @@ func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 	opts := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: assigned}), f.isolationLevel(),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500 * time.Millisecond)}
 	if f.follow { // else it ends with an error
-		opts = append(opts, tellOutages(cmd.ErrOrStderr()))
+		opts = append(opts, reportOutages(cmd.ErrOrStderr()))
 	}
 	client, err := f.dial(opts...)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 // lineFormat is how consume prints a record as text. Its columns are those of Kafka's default formatter.
 type lineFormat struct {
 	timestamp, partition, offset, headers, key, value bool
-	// afterTimestamp follows the timestamp, and separator every other column but the last.
+	// afterTimestamp is printed after the timestamp. separator is printed between the other columns.
 	afterTimestamp, separator string
 	betweenHeaders, end, null string
 }
@@ -42,7 +42,7 @@ func (f *consumeFlags) lineFormat() (*lineFormat, error) {
 }
 
 func (l *lineFormat) line(r *kgo.Record) (out []byte) {
-	next := "" // what precedes the next column
+	next := "" // separator before the next column
 	column := func(wanted bool, text func() string) {
 		if wanted {
 			out, next = append(append(out, next...), text()...), l.separator

@@ -43,7 +43,7 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	}
 	c := consumption{flags: f, cmd: cmd, topic: topic, from: from}
 	opts := []kgo.Opt{kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(reset), f.isolationLevel(),
-		kgo.DisableAutoCommit(), kgo.FetchMaxWait(500 * time.Millisecond), tellOutages(cmd.ErrOrStderr())}
+		kgo.DisableAutoCommit(), kgo.FetchMaxWait(500 * time.Millisecond), reportOutages(cmd.ErrOrStderr())}
 	if f.script {
 		opts = append(opts, kgo.AdjustFetchOffsetsFn(c.resolveStarts))
 	}

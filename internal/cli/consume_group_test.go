@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestGroupMemberOutlivesBroker: a member whose connection ends while it joins, as when the broker is started again, joins again.
+// TestGroupMemberOutlivesBroker checks that a member rejoins if its connection closes during JoinGroup, as in a broker
+// restart.
 func TestGroupMemberOutlivesBroker(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestDescribeMany: more topics than are asked for at a time are described in the order of their names, with an unknown one among them.
+// TestDescribeMany describes more topics than fit into one request, including an unknown one. The output must follow
+// the order of the arguments.
 func TestDescribeMany(t *testing.T) {
 	w := &world{t: t, fs: disk.NewMem()}
 	t.Cleanup(w.kill)
@@ -34,6 +35,6 @@ func TestDescribeMany(t *testing.T) {
 		t.Errorf("%d topics are described, want %d in their order", len(got), len(names))
 	}
 	if !strings.Contains(out, "topic missing: no such topic") {
-		t.Errorf("nothing is said of the unknown one")
+		t.Errorf("the unknown topic is not reported")
 	}
 }

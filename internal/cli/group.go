@@ -40,7 +40,7 @@ func (f *clientFlags) groups(ctx context.Context, fn func(context.Context, group
 		return err
 	}
 	defer raw.Close()
-	defer f.reach.unanswered.begin(ctx, end, f.env.Stderr, f.timeout)()
+	defer f.reach.inflight.start(ctx, end, f.env.Stderr, f.timeout)()
 	admin := kadm.NewClient(raw)
 	admin.SetTimeoutMillis(int32(tryTimeout(f.timeout).Milliseconds()))
 	err = fn(ctx, groupClient{admin, raw})
@@ -139,7 +139,7 @@ func choices(flag string, given, allowed []string) (out []string, err error) {
 	for _, g := range given {
 		i := slices.IndexFunc(allowed, func(a string) bool { return strings.EqualFold(a, strings.TrimSpace(g)) })
 		if i < 0 {
-			return nil, usageError{fmt.Errorf("%s %q%s: allowed: %s", flag, g, meant(g, allowed), strings.Join(allowed, ", "))}
+			return nil, usageError{fmt.Errorf("%s %q%s: allowed: %s", flag, g, didYouMean(g, allowed), strings.Join(allowed, ", "))}
 		}
 		out = append(out, allowed[i])
 	}

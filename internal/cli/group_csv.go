@@ -13,13 +13,14 @@ import (
 	"ottla/internal/userfile"
 )
 
-// The CSV files of kafka-consumer-groups.sh have no heading. Their lines are TOPIC,PARTITION,OFFSET if the command names
-// exactly one group, and GROUP,TOPIC,PARTITION,OFFSET otherwise. The second form can be read for one group too.
+// The CSV files of kafka-consumer-groups.sh have no header. Their lines are TOPIC,PARTITION,OFFSET if the command
+// specifies exactly one group, and GROUP,TOPIC,PARTITION,OFFSET otherwise. The second form is also accepted as input
+// for one group.
 
-// offsetsByGroup is the content of such a file.
+// offsetsByGroup holds the offsets read from a CSV file, by group and partition.
 type offsetsByGroup map[string]map[query.TopicPartition]int64
 
-// readOffsets reads the file of --from-file for the groups that the command names.
+// readOffsets parses the --from-file CSV file. groups lists the groups on the command line.
 func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 	text, err := userfile.Read(path, offsetsFileMax)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// groupsOf makes a cluster with the group "idle", which has only offsets, and "busy", which has a member.
-func groupsOf(t *testing.T, versions *kversion.Versions) *kfake.Cluster {
+// groupCluster starts a fake cluster with two groups: "idle" has only offsets, and "busy" has a member.
+func groupCluster(t *testing.T, versions *kversion.Versions) *kfake.Cluster {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"), kfake.MaxVersions(versions))
 	if err != nil {
@@ -44,10 +44,10 @@ func ottla(t *testing.T, c *kfake.Cluster, args ...string) (code int, text strin
 	return code, out.String()
 }
 
-// TestGroupFiltersOfOldBrokers: what a broker does not know of --state and --type is done here.
+// TestGroupFiltersOfOldBrokers checks that the client applies --state and --type if the broker does not support them.
 func TestGroupFiltersOfOldBrokers(t *testing.T) {
 	for name, versions := range map[string]*kversion.Versions{"2.4": kversion.V2_4_0(), "3.6": kversion.V3_6_0(), "4.0": kversion.V4_0_0()} {
-		c := groupsOf(t, versions)
+		c := groupCluster(t, versions)
 		for _, test := range []struct {
 			filter     string
 			idle, busy bool
@@ -67,9 +67,9 @@ func TestGroupFiltersOfOldBrokers(t *testing.T) {
 	}
 }
 
-// TestGroupsThatAreNotConsumers: a group of another type is there, whatever cannot be done with it.
+// TestGroupsThatAreNotConsumers checks that share and streams groups are reported as unsupported, not as missing.
 func TestGroupsThatAreNotConsumers(t *testing.T) {
-	c := groupsOf(t, kversion.Stable())
+	c := groupCluster(t, kversion.Stable())
 	c.ControlKey(int16(kmsg.ListGroups), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := req.ResponseKind().(*kmsg.ListGroupsResponse)

@@ -62,7 +62,7 @@ func newInvestigate(env *Env) *cobra.Command {
 		Args: func(cmd *cobra.Command, args []string) error {
 			verify := slices.ContainsFunc(env.Args, func(a string) bool { return strings.HasPrefix(a, "--verify-fix") }) // flags are not read yet
 			if len(args) > 0 && !verify {
-				return usage64Error{fmt.Errorf("ottla investigate takes no arguments, got %q%s", args[0], meantCommand(cmd, args[0]))}
+				return usage64Error{fmt.Errorf("ottla investigate takes no arguments, got %q%s", args[0], suggestCommand(cmd, args[0]))}
 			}
 			return nil
 		},

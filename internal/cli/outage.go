@@ -12,22 +12,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// tellOutages tells whoever waits for records when a broker cannot be reached, and when it can again: kgo tries again and again, without a word.
-func tellOutages(out io.Writer) kgo.Opt {
+// reportOutages returns a client option that prints a line when a broker becomes unreachable and when it recovers.
+// Without it, kgo retries silently.
+func reportOutages(out io.Writer) kgo.Opt {
 	return kgo.WithHooks(&outages{out: out, down: map[string]bool{}})
 }
 
 type outages struct {
 	out  io.Writer
 	mu   sync.Mutex
-	down map[string]bool // by address
+	down map[string]bool // keyed by broker address
 }
 
 var _ kgo.HookBrokerConnect = (*outages)(nil)
 
 func (o *outages) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if errors.Is(err, context.Canceled) {
-		return // the command ends
+		return // the command is exiting
 	}
 	address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
 	o.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"ottla/ottlatest"
 )
 
-// TestOutageIsTold: a command that waits for records says that the broker is gone, once, and goes on when it is back.
-func TestOutageIsTold(t *testing.T) {
+// TestOutageIsReported checks that a waiting consumer reports a broker outage once, and resumes after the restart.
+func TestOutageIsReported(t *testing.T) {
 	for _, mode := range []string{"--follow", "--group=readers"} {
 		broker := ottlatest.Run(t, ottlatest.Topic("orders", 1))
 		produce := func(line string) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestTableOfOthersNames: names change neither colours, nor lines, nor columns.
-func TestTableOfOthersNames(t *testing.T) {
+// TestTableEscapesNames checks that untrusted names cannot inject colours, lines or columns into a table.
+func TestTableEscapesNames(t *testing.T) {
 	var out strings.Builder
 	rows := [][]string{
 		{"a\x1b[31mred\x1b[0m\u009b1m", "1"}, {"two\nlines\r\u2028\t\v\f", "2"}, {"\u202eright to left\u200b\ufeff", "3"}, {"\xff\xfe", "4"}, {"fake  5", "5"},
@@ -31,7 +31,7 @@ last
 	}
 }
 
-// TestTableOfLongNames: a long name moves its own line only.
+// TestTableOfLongNames checks that a very long name does not widen the column in other rows.
 func TestTableOfLongNames(t *testing.T) {
 	var out strings.Builder
 	long := strings.Repeat("x", 300)
@@ -43,7 +43,7 @@ func TestTableOfLongNames(t *testing.T) {
 	}
 }
 
-// TestTyped: each name is written in another way, which a shell reads as the name.
+// TestTyped checks that names are printed unambiguously, with shell quoting for special characters.
 func TestTyped(t *testing.T) {
 	for name, want := range map[string]string{
 		"orders": "orders", "two words": "two words", "it's": "it's", `a\tb`: `a\tb`, "": "", "日本語": "日本語",

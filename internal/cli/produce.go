@@ -108,7 +108,7 @@ func (f *produceFlags) options(topic string, limits *recordLimits) ([]kgo.Opt, e
 	if f.batchBytesMax < 1 || f.batchBytesMax > lineBytesMax {
 		return nil, usageError{fmt.Errorf("--batch-bytes-max %d: allowed: 1 to %d", f.batchBytesMax, lineBytesMax)}
 	}
-	opts := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(limits.batch()), kgo.BrokerMaxWriteBytes(2 * lineBytesMax),
+	opts := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(limits.maxBatchBytes()), kgo.BrokerMaxWriteBytes(2 * lineBytesMax),
 		kgo.ProduceRequestTimeout(f.timeout), kgo.AllowAutoTopicCreation()}
 	if f.input != outputJSON { // kgo counts this timeout from a record's timestamp, which may be old then. watch remains.
 		opts = append(opts, kgo.RecordDeliveryTimeout(f.timeout))
@@ -186,7 +186,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 		if limits.topic == 0 {
 			_, _ = f.look(context.WithoutCancel(ctx), topic, limits) // the error that is told is the first
 		}
-		return fmt.Errorf("topic %s: %w", topic, limits.refused(p.mu.large))
+		return fmt.Errorf("topic %s: %w", topic, limits.tooLargeError(p.mu.large))
 	case errors.Is(p.mu.err, kerr.InvalidRecord) && limits.needsKey && !parser.keyed && f.input == outputText: // kgo drops the broker's own message
 		return fmt.Errorf("topic %s is compacted, so each record needs a key: give --key-separator (%s)", topic, kerr.InvalidRecord.Message)
 	case p.mu.err != nil && missing && f.keepPartitions && strings.Contains(p.mu.err.Error(), "partitioning choice"):
@@ -214,7 +214,7 @@ func (f *produceFlags) look(ctx context.Context, topic string, limits *recordLim
 		limits.partitions = int32(len(topics[topic].Partitions))
 		configs, err := admin.DescribeTopicConfigs(ctx, topic)
 		for _, c := range configs {
-			limits.take(c.Configs)
+			limits.setFromConfigs(c.Configs)
 		}
 		return err
 	})
@@ -309,7 +309,7 @@ func (p *production) tooLarge(line int, r *kgo.Record) {
 	size := batchBytes(r)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.large == nil || size > p.mu.large.bytes && p.mu.large.bytes <= int64(p.limits.batch()) {
+	if p.mu.large == nil || size > p.mu.large.bytes && p.mu.large.bytes <= int64(p.limits.maxBatchBytes()) {
 		p.mu.large = &largeRecord{line, size}
 	}
 }

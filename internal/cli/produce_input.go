@@ -21,15 +21,15 @@ import (
 type lineParser struct {
 	flags   *produceFlags
 	notes   io.Writer
-	headers []kgo.RecordHeader // of every record
+	headers []kgo.RecordHeader // added to every record
 	// A keyed line has a key before separator. With optionalKey, a line without a separator is a value.
 	keyed, optionalKey   bool
 	separator            string
 	nullKeys, nullValues []string // texts that stand for null
 	topic                *recordLimits
 
-	blank    int           // the number of the first blank line that no record has followed yet
-	previous *query.Record // the place of the last JSON line; it has no key or value
+	blank    int           // line number of the first blank line since the last record, or 0
+	previous *query.Record // topic, partition and offset of the previous JSON line
 	noted    []string
 }
 
@@ -96,7 +96,7 @@ func (f *produceFlags) checkInput() error {
 	return nil
 }
 
-// note prints a text once.
+// note prints a message unless it has already been printed.
 func (l *lineParser) note(text string) {
 	if !slices.Contains(l.noted, text) {
 		l.noted = append(l.noted, text)
@@ -112,7 +112,8 @@ func (l *lineParser) parse(number int, line []byte) (*kgo.Record, error) {
 	if len(bytes.TrimSpace(line)) == 0 {
 		return nil, nil
 	}
-	record, err := l.parseJSON(bytes.TrimPrefix(line, []byte("\ufeff"))) // Files that were joined have a mark each.
+	// In concatenated files, any line may start with a byte-order mark.
+	record, err := l.parseJSON(bytes.TrimPrefix(line, []byte("\ufeff")))
 	if err != nil {
 		return nil, fmt.Errorf("line %d: %w", number, err)
 	}
@@ -134,7 +135,7 @@ func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
 		switch key, rest, ok := strings.Cut(value, l.separator); {
 		case !ok && l.optionalKey:
 		case !ok && !f.script && strings.TrimSpace(key) == "":
-			l.blank = cmp.Or(l.blank, number) // no mistake at the end
+			l.blank = cmp.Or(l.blank, number) // an error only if a record follows
 			return nil, nil
 		case l.blank > 0:
 			return nil, fmt.Errorf("line %d is blank: it has no %q between key and value", l.blank, l.separator)
@@ -189,7 +190,7 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 	return record, nil
 }
 
-// upToLineFeed is bufio.ScanLines without its care for CR.
+// upToLineFeed is like bufio.ScanLines, but keeps a trailing CR.
 func upToLineFeed(data []byte, atEOF bool) (advance int, token []byte, err error) {
 	switch i := bytes.IndexByte(data, '\n'); {
 	case i >= 0:

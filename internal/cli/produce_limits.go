@@ -11,24 +11,24 @@ import (
 	"ottla/internal/batch"
 )
 
-// recordLimits are what a record must meet. Sizes are those of the batch that holds it alone.
+// recordLimits holds the constraints on produced records. Size limits apply to a batch containing only that record.
 type recordLimits struct {
 	client     int32 // --batch-bytes-max, before compression
-	topic      int32 // max.message.bytes, after compression; 0: not known
-	partitions int32 // of the topic; 0: not known
+	topic      int32 // max.message.bytes, after compression; 0 if unknown
+	partitions int32 // the topic's partition count; 0 if unknown
 	compressed bool
 	needsKey   bool // the topic is compacted
 	appendTime bool // the broker sets the timestamps
 }
 
-// largeRecord is one that was refused.
+// largeRecord describes a record that was rejected as too large.
 type largeRecord struct {
 	line  int
-	bytes int64 // of a batch with nothing else, not compressed
+	bytes int64 // uncompressed size of a batch containing only this record
 }
 
-// take reads the topic's limits.
-func (l *recordLimits) take(configs []kadm.Config) {
+// setFromConfigs reads the limits from the topic's configuration.
+func (l *recordLimits) setFromConfigs(configs []kadm.Config) {
 	for _, c := range configs {
 		if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
 			l.topic = int32(n)
@@ -42,21 +42,23 @@ func (l *recordLimits) take(configs []kadm.Config) {
 	}
 }
 
-// batch is how large the client may make a batch. Small records must not be refused because they share one.
-func (l *recordLimits) batch() int32 {
+// maxBatchBytes returns the client's batch size limit. It respects the topic's limit where possible, so that small
+// records are not rejected merely because they share a batch.
+func (l *recordLimits) maxBatchBytes() int32 {
 	const (
-		lengthBytes = 4   // the client counts them, the broker does not
-		least       = 512 // that kgo takes
+		lengthBytes = 4   // kgo includes the length prefix in the batch size; the broker does not
+		minBytes    = 512 // the smallest limit that kgo accepts
 	)
 	if l.topic > 0 && l.topic < l.client-lengthBytes && !l.compressed {
-		return max(l.topic+lengthBytes, least)
+		return max(l.topic+lengthBytes, minBytes)
 	}
 	return l.client
 }
 
-// refused names the line and every limit that it exceeds.
-func (l *recordLimits) refused(r *largeRecord) error {
-	if l.topic > 0 && r.bytes <= int64(min(l.client, l.topic)) { // compressed: what is sent together was too large
+// tooLargeError returns an error with the record's line number and every limit that it exceeds.
+func (l *recordLimits) tooLargeError(r *largeRecord) error {
+	// The record fits on its own, so the compressed batch as a whole was too large.
+	if l.topic > 0 && r.bytes <= int64(min(l.client, l.topic)) {
 		return fmt.Errorf("line %d and others, sent as one batch, take more than the topic's max.message.bytes=%d: give --batch-bytes-max=%d", r.line, l.topic, l.topic)
 	}
 	var over []string
@@ -72,7 +74,7 @@ func (l *recordLimits) refused(r *largeRecord) error {
 	return fmt.Errorf("line %d is too large: as a batch it takes %d bytes, more than %s", r.line, r.bytes, strings.Join(over, " and "))
 }
 
-// batchBytes is what a record takes as a batch of its own.
+// batchBytes returns the size of an uncompressed batch containing only r.
 func batchBytes(r *kgo.Record) int64 {
 	one := batch.Record{Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {

@@ -124,10 +124,11 @@ func topicNames(u *sources.Usage) string {
 	return strings.Join(names, ",")
 }
 
-// describedProducer is a producer id with who has it.
+// describedProducer is a producer id and the client that it was issued to.
 type describedProducer struct {
-	ProducerID int64           `json:"producer_id"`
-	Source     *sources.Source `json:"source"` // null: unknown; empty: one of those that the broker does not tell apart
+	ProducerID int64 `json:"producer_id"`
+	// Source is nil if unknown, and empty if the broker does not track this client individually.
+	Source *sources.Source `json:"source"`
 }
 
 func newProducersDescribe(f *clientFlags) *cobra.Command {
@@ -182,7 +183,8 @@ func sourceText(s *sources.Source) string {
 	return s.String()
 }
 
-// sourcesOf returns the sources of ids, in their order. With a topic it looks among the producers of that.
+// sourcesOf returns the client of each producer id, in the order of ids. If topic is set, it searches only that topic's
+// producers.
 func (c groupClient) sourcesOf(ctx context.Context, ids []int64, topic string) ([]*sources.Source, error) {
 	if topic == "" {
 		report, err := sources.Ask(ctx, c.raw, sources.Question{IDs: ids})
@@ -193,7 +195,7 @@ func (c groupClient) sourcesOf(ctx context.Context, ids []int64, topic string) (
 	}
 	partitions, err := txnClient{c}.partitionsOf(ctx, &hangingFlags{topics: []string{topic}, partition: -1})
 	out := make([]*sources.Source, len(ids))
-	for _, p := range partitions { // one by one: each may have as many producers as an answer holds
+	for _, p := range partitions { // one request each, because a single partition can fill a response
 		known, err := c.query().SourcesOn(ctx, p)
 		if err != nil {
 			return nil, mayNot(err, kmsg.ACLOperationRead, topic, "")

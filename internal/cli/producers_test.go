@@ -13,8 +13,9 @@ import (
 	"ottla/internal/sources"
 )
 
-// TestSourcesAreNamed: each command that shows a producer says whose it is, and a client id cannot steer the terminal.
-func TestSourcesAreNamed(t *testing.T) {
+// TestSourcesAreShown checks that commands show the client of each producer, and that a client id cannot inject
+// terminal escape sequences.
+func TestSourcesAreShown(t *testing.T) {
 	w := &world{t: t, fs: disk.NewMem()}
 	t.Cleanup(w.kill)
 	w.serve(&datadriven.TestData{})
@@ -69,9 +70,10 @@ func TestPrintApplications(t *testing.T) {
 	}
 }
 
-// TestSourcesOfKafka: a broker that skips the tagged fields is not taken for one without producers.
+// TestSourcesOfKafka checks that a broker that ignores Ottla's tagged fields causes an error, not an empty producer
+// list.
 func TestSourcesOfKafka(t *testing.T) {
-	cluster, _ := transactionsOf(t, nil)
+	cluster, _ := txnCluster(t, nil)
 	w := &world{t: t, addr: cluster.ListenAddrs()[0]}
 	for _, line := range []string{"producers top", "producers describe 1", "producers describe 1 --topic a"} {
 		if got := w.run(&datadriven.TestData{Input: line + " -b $B"}); !strings.Contains(got, "only Ottla does") || !strings.Contains(got, "exit code 1") {

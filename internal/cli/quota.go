@@ -27,7 +27,7 @@ func newQuota(env *Env) *cobra.Command {
 	return cmd
 }
 
-// What quotas are for, in the words of the protocol.
+// Quota entity types, as named in the Kafka protocol.
 const (
 	quotaUser     = "user"
 	quotaClientID = "client-id"
@@ -36,7 +36,7 @@ const (
 
 var quotaTypes = []string{quotaUser, quotaClientID, quotaIP}
 
-// quotaHelp are the quotas of Apache Kafka 4.3 and of Ottla. Which ones there are, and which values they take, is the cluster's to say.
+// quotaHelp describes the quotas of Apache Kafka 4.3 and Ottla. The cluster decides which keys and values are valid.
 const quotaHelp = `Quotas of users, of client ids, and of both together:
   producer_byte_rate         bytes a second that each broker takes
   consumer_byte_rate         bytes a second that each broker sends
@@ -51,9 +51,9 @@ Quotas of addresses:
 
 var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate", "producer_birth_rate", "producer_birth_rate_trial"}
 
-// quotaFlags say for whom a quota is.
+// quotaFlags holds the flags that select a quota entity.
 type quotaFlags struct {
-	names    [3]string // as quotaTypes
+	names    [3]string // indexed like quotaTypes
 	defaults []string
 	given    func(flag string) bool
 }
@@ -68,29 +68,29 @@ func (q *quotaFlags) add(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("default", cobra.FixedCompletions(quotaTypes, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// entity is what the flags name.
+// entity returns the entity that the flags select, which may be empty.
 func (q *quotaFlags) entity() (out kadm.ClientQuotaEntity, err error) {
 	defaults, err := choices("--default", q.defaults, quotaTypes)
 	if err != nil {
 		return nil, err
 	}
-	for i, of := range quotaTypes {
-		switch named := q.given(of); {
-		case named && slices.Contains(defaults, of):
-			return nil, usageError{fmt.Errorf("--%s and --default %s exclude each other", of, of)}
+	for i, typ := range quotaTypes {
+		switch named := q.given(typ); {
+		case named && slices.Contains(defaults, typ):
+			return nil, usageError{fmt.Errorf("--%s and --default %s exclude each other", typ, typ)}
 		case named && q.names[i] == "":
-			return nil, usageError{fmt.Errorf("--%s is empty: is a variable not set?", of)}
+			return nil, usageError{fmt.Errorf("--%s is empty: is a variable not set?", typ)}
 		case named:
-			out = append(out, kadm.ClientQuotaEntityComponent{Type: of, Name: &q.names[i]})
-		case slices.Contains(defaults, of):
-			out = append(out, kadm.ClientQuotaEntityComponent{Type: of})
+			out = append(out, kadm.ClientQuotaEntityComponent{Type: typ, Name: &q.names[i]})
+		case slices.Contains(defaults, typ):
+			out = append(out, kadm.ClientQuotaEntityComponent{Type: typ})
 		}
 	}
 	return out, nil
 }
 
-// one is entity for commands that change it.
-func (q *quotaFlags) one() (kadm.ClientQuotaEntity, error) {
+// requiredEntity is like entity, but fails if the flags select none.
+func (q *quotaFlags) requiredEntity() (kadm.ClientQuotaEntity, error) {
 	out, err := q.entity()
 	if err == nil && len(out) == 0 {
 		err = usageError{errors.New("say for whom: --user, --client-id, both, or --ip; all others: --default user, client-id or ip")}
@@ -98,7 +98,7 @@ func (q *quotaFlags) one() (kadm.ClientQuotaEntity, error) {
 	return out, err
 }
 
-// entityName names an entity in messages.
+// entityName formats a quota entity for messages.
 func entityName(entity kadm.ClientQuotaEntity) string {
 	var parts []string
 	for _, e := range entity {
@@ -111,16 +111,16 @@ func entityName(entity kadm.ClientQuotaEntity) string {
 	return strings.Join(parts, ", ")
 }
 
-// quotaError puts a refusal into words.
+// quotaError converts the error of a quota request to a readable error.
 func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error {
 	what := "quotas"
 	if len(entity) > 0 {
 		what += " of " + entityName(entity)
 	}
 	ofIP := slices.ContainsFunc(entity, func(e kadm.ClientQuotaEntityComponent) bool { return e.Type == quotaIP })
-	var answer *kadm.ErrAndMessage
-	if errors.As(err, &answer) {
-		err, message = answer.Err, cmp.Or(message, answer.ErrMessage)
+	var brokerErr *kadm.ErrAndMessage
+	if errors.As(err, &brokerErr) {
+		err, message = brokerErr.Err, cmp.Or(message, brokerErr.ErrMessage)
 	}
 	switch {
 	case isTooOld(err) && message == "":
@@ -133,7 +133,7 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 	return brokerError(what, err, message)
 }
 
-// quotas lists what there is: exactly that of one entity, or all that concerns it.
+// quotas lists the quotas of entity. Unless exactly is set, it also lists entities that have additional components.
 func (c groupClient) quotas(ctx context.Context, exactly bool, entity kadm.ClientQuotaEntity, more ...kadm.DescribeClientQuotaComponent) (out kadm.DescribedClientQuotas, err error) {
 	for _, e := range entity {
 		match := kadm.DescribeClientQuotaComponent{Type: e.Type, MatchName: e.Name}
@@ -161,15 +161,16 @@ func (c groupClient) quotas(ctx context.Context, exactly bool, entity kadm.Clien
 	return out, nil
 }
 
-// alterQuotas sets and removes quotas of one entity; with validateOnly it only asks whether the cluster would. It may be done twice.
+// alterQuotas sets and removes quotas of one entity, or only validates the change. The request is idempotent, so it is
+// safe to retry.
 func (c groupClient) alterQuotas(ctx context.Context, entity kadm.ClientQuotaEntity, ops []kadm.AlterClientQuotaOp, validateOnly bool) error {
-	ask := c.AlterClientQuotas
+	alter := c.AlterClientQuotas
 	if validateOnly {
-		ask = c.ValidateAlterClientQuotas
+		alter = c.ValidateAlterClientQuotas
 	}
 	message := ""
 	err := query.Retry(ctx, func() error {
-		altered, err := ask(ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: ops}})
+		altered, err := alter(ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: ops}})
 		for _, a := range altered {
 			err, message = a.Err, a.ErrMessage
 		}
@@ -181,21 +182,21 @@ func (c groupClient) alterQuotas(ctx context.Context, entity kadm.ClientQuotaEnt
 	hint := ""
 	for _, op := range ops {
 		if !slices.Contains(quotaKeys, op.Key) && strings.Contains(message, op.Key) {
-			hint = meant(op.Key, quotaKeys)
+			hint = didYouMean(op.Key, quotaKeys)
 		}
 	}
 	return fmt.Errorf("%w%s", quotaError(entity, err, message), hint)
 }
 
-// unsetQuotas makes the operations that remove some quotas of an entity, or all of them if none is named. Those that are not there are an error: Kafka
-// takes such a request for done.
+// unsetQuotas returns the operations that remove the given quotas of an entity, or all its quotas if keys is empty. It
+// fails for a quota that is not set, because Kafka would silently report success.
 func (c groupClient) unsetQuotas(ctx context.Context, entity kadm.ClientQuotaEntity, keys []string) (ops []kadm.AlterClientQuotaOp, err error) {
-	there, err := c.quotas(ctx, true, entity)
+	current, err := c.quotas(ctx, true, entity)
 	if err != nil {
 		return nil, err
 	}
 	var has []string
-	for _, q := range there {
+	for _, q := range current {
 		for _, value := range q.Values {
 			has = append(has, value.Key)
 		}
@@ -208,14 +209,14 @@ func (c groupClient) unsetQuotas(ctx context.Context, entity kadm.ClientQuotaEnt
 	}
 	for _, key := range keys {
 		if !slices.Contains(has, key) {
-			return nil, fmt.Errorf("%s has no quota %s%s; it has: %s", entityName(entity), key, meant(key, has), cmp.Or(strings.Join(has, ", "), "none"))
+			return nil, fmt.Errorf("%s has no quota %s%s; it has: %s", entityName(entity), key, didYouMean(key, has), cmp.Or(strings.Join(has, ", "), "none"))
 		}
 		ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Remove: true})
 	}
 	return ops, nil
 }
 
-// parseQuotas reads KEY=NUMBER. Which numbers are right is the cluster's to say.
+// parseQuotas parses KEY=NUMBER arguments. Numbers must be positive; further validation is left to the cluster.
 func parseQuotas(args []string) (ops []kadm.AlterClientQuotaOp, err error) {
 	for _, arg := range args {
 		key, text, err := keyAndValue("quota", arg)
@@ -226,7 +227,7 @@ func parseQuotas(args []string) (ops []kadm.AlterClientQuotaOp, err error) {
 		if err != nil || math.IsInf(value, 0) || math.IsNaN(value) {
 			return nil, usageError{fmt.Errorf("quota %s: %q is not a number, such as 5000000 or 0.5", key, text)}
 		}
-		if value <= 0 { // Apache Kafka before 3.0 would take it, and stop the client for good
+		if value <= 0 { // Apache Kafka before 3.0 would accept this value and block the client indefinitely
 			return nil, usageError{fmt.Errorf("quota %s: %s: want more than 0; what has no limit has no quota: ottla quota delete", key, text)}
 		}
 		if slices.ContainsFunc(ops, func(op kadm.AlterClientQuotaOp) bool { return op.Key == key }) {
@@ -237,7 +238,7 @@ func parseQuotas(args []string) (ops []kadm.AlterClientQuotaOp, err error) {
 	return ops, nil
 }
 
-// shownQuota is what an entity has, with the words of the flags that name it.
+// shownQuota is the printable form of an entity and its quotas. Its fields are named after the flags.
 type shownQuota struct {
 	User     *string            `json:"user,omitempty"`
 	ClientID *string            `json:"client_id,omitempty"`
@@ -263,13 +264,13 @@ func showQuota(entity kadm.ClientQuotaEntity, quotas map[string]float64) shownQu
 	return out
 }
 
-// rows are those of the table, one for each quota.
+// rows returns one table row per quota.
 func (q *shownQuota) rows() (out [][]string) {
-	cell := func(name *string, of string) string {
+	cell := func(name *string, typ string) string {
 		switch {
 		case name != nil:
 			return *name
-		case slices.Contains(q.Default, of):
+		case slices.Contains(q.Default, typ):
 			return "<default>"
 		}
 		return "-"
@@ -345,7 +346,7 @@ func newQuotaSet(f *clientFlags) *cobra.Command {
   ottla quota set --client-id 'mailer-*' producer_birth_rate_trial=5
   ottla quota set --ip 10.0.0.7 connection_creation_rate=1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			entity, err := q.one()
+			entity, err := q.requiredEntity()
 			if err != nil {
 				return err
 			}
@@ -383,7 +384,7 @@ func newQuotaDelete(f *clientFlags) *cobra.Command {
 		Long:    "Deletes the quotas that are named, or all that the user, client id or address has, and prints their names.\n\n" + quotaHelp,
 		Example: "  ottla quota delete --client-id mailer producer_byte_rate\n  ottla quota delete --ip 10.0.0.7",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			entity, err := q.one()
+			entity, err := q.requiredEntity()
 			if err != nil {
 				return err
 			}

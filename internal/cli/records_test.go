@@ -165,7 +165,7 @@ func TestLastRecordsAfterTransactions(t *testing.T) {
 	}
 }
 
-// TestLastRecordsAfterCompaction has gaps between the records, and an empty batch at the end of the log.
+// TestLastRecordsAfterCompaction checks --from -N on a log with offset gaps and an empty last batch.
 func TestLastRecordsAfterCompaction(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {
@@ -202,7 +202,8 @@ func TestLastRecordsAfterCompaction(t *testing.T) {
 	b.prints(map[string]string{"consume t --from -1 -n 1": "600\n", "consume t --from -3": "4\n5\n600\n"})
 }
 
-// TestConsoleScripts has values that test/compat compares with Kafka's scripts and with kcat.
+// TestConsoleScripts checks the emulation of Kafka's console scripts and kcat. test/compat verifies the expected values
+// against the real tools.
 func TestConsoleScripts(t *testing.T) {
 	b := newRecordsBroker(t)
 	const producer, keyed = "kafka-console-producer.sh ", " --property parse.key=true --property key.separator=:"

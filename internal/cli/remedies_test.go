@@ -18,14 +18,14 @@ import (
 )
 
 var (
-	// adminLine is a call of one of Kafka's scripts, or of a command that does the same, up to a pipe.
+	// adminLine matches a call of a Kafka script or an equivalent ottla command, up to the first pipe.
 	adminLine = regexp.MustCompile(`(?m)^ *((?:ottla (?:topic|broker|quota|txn|group|acl|user|consume|dump)|(?:ottla )?kafka-[a-z-]+\.sh) [^|\n]*)`)
-	// unknownValue is what only the administrator knows.
+	// unknownValue matches a shell placeholder that the administrator must fill in.
 	unknownValue = regexp.MustCompile(`"\$\{\w+:\?[^}]*\}"`)
 )
 
-// TestRemediesByOttla: the command line takes each line for administrators that a report or a page of explain prints, whatever the version of the cluster. Whether it can be
-// done is another matter: exit code 2 is for a command line that makes no sense.
+// TestRemediesByOttla checks that ottla accepts every admin command printed by a report or an explain page, for several
+// Kafka versions. A command may fail, but not with a usage error.
 func TestRemediesByOttla(t *testing.T) {
 	w := &world{t: t, fs: disk.NewMem()}
 	t.Cleanup(w.kill)
@@ -50,7 +50,7 @@ func TestRemediesByOttla(t *testing.T) {
 	for _, line := range slices.Compact(lines) {
 		args := shellWords(t, line)
 		if slices.Contains(args, "--zookeeper") || args[0] == "kafka-server-start.sh" {
-			continue // quotas before 2.6, which brokers cannot be asked for, and the start of Kafka itself
+			continue // ottla can neither set quotas through ZooKeeper (Kafka before 2.6) nor start Kafka
 		}
 		scripts[args[0]] = true
 		for i := range args[1:] {
@@ -70,7 +70,8 @@ func TestRemediesByOttla(t *testing.T) {
 	}
 }
 
-// reportLines are those of a report about a leak on a cluster of some version, whose application a log has named.
+// reportLines returns the admin commands in a report for the given Kafka version. The report is about a leak whose
+// application was identified from a request log.
 func reportLines(t *testing.T, version string) (out []string) {
 	t.Helper()
 	file, err := os.Open("../../test/investigate/testdata/storm.scan.json.gz")
@@ -88,7 +89,7 @@ func reportLines(t *testing.T, version string) (out []string) {
 	}
 	cluster := scan["cluster"].(map[string]any)
 	cluster["version_least"], cluster["version_most"] = version, version
-	if version != "4.3" { // what was read is that version's
+	if version != "4.3" { // the recorded configs are specific to Kafka 4.3
 		for _, broker := range scan["brokers"].([]any) {
 			delete(broker.(map[string]any), "configs")
 		}
@@ -116,7 +117,7 @@ func reportLines(t *testing.T, version string) (out []string) {
 	return out
 }
 
-// shellWords takes a line apart as a shell does.
+// shellWords splits a line into words, using bash.
 func shellWords(t *testing.T, line string) []string {
 	t.Helper()
 	shell := exec.CommandContext(t.Context(), "bash", "-c", "printf '%s\\0' "+unknownValue.ReplaceAllString(line, "1"))

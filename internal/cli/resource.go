@@ -18,13 +18,13 @@ import (
 	"ottla/internal/query"
 )
 
-// resource is what has a configuration: a topic, a broker, the loggers of a broker, a group.
+// resource identifies a config resource, such as a topic, a broker, a broker's loggers or a group.
 type resource struct {
 	kind kmsg.ConfigResourceType
-	name string // empty with the kind of brokers: what counts for all that have no value of their own
+	name string // for brokers, empty selects the cluster-wide defaults
 }
 
-// String names it in messages.
+// String formats the resource for messages.
 func (r resource) String() string {
 	switch {
 	case r.kind == kmsg.ConfigResourceTypeBroker && r.name == "":
@@ -43,15 +43,15 @@ func configValue(c *query.Config) string {
 	return *c.Value
 }
 
-// failed puts a refusal into words.
-func (r resource) failed(err error) error {
+// wrapError converts the error of a config request for r to a readable error.
+func (r resource) wrapError(err error) error {
 	loggers := r.kind == kmsg.ConfigResourceTypeBrokerLogger
 	switch {
 	case err == nil:
 		return nil
 	case loggers && (isTooOld(err) || errors.Is(err, kerr.InvalidRequest) && strings.Contains(strings.ToLower(err.Error()), "resource type")):
 		return fmt.Errorf("%s: this cluster cannot change them while it runs: Apache Kafka can from 2.4 on", r)
-	case strings.HasSuffix(err.Error(), "unknown broker"): // kgo has no type for it
+	case strings.HasSuffix(err.Error(), "unknown broker"): // kgo exports no type for this error
 		return fmt.Errorf("%s: the cluster has no such broker, or it is down", r)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%s: this user may not: it needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change something", r)
@@ -59,7 +59,7 @@ func (r resource) failed(err error) error {
 	return brokerError(r.String(), err, "")
 }
 
-// checkBroker refuses what cannot be the id of a broker.
+// checkBroker returns a usage error if r refers to a broker by an invalid id.
 func (r resource) checkBroker() error {
 	if r.name == "" || r.kind != kmsg.ConfigResourceTypeBroker && r.kind != kmsg.ConfigResourceTypeBrokerLogger {
 		return nil
@@ -70,54 +70,54 @@ func (r resource) checkBroker() error {
 	return nil
 }
 
-// settings asks for the whole configuration of a resource, in the order of the keys.
+// settings returns the whole configuration of a resource, sorted by key.
 func (c groupClient) settings(ctx context.Context, r resource) ([]query.Config, error) {
 	if err := r.checkBroker(); err != nil {
 		return nil, err
 	}
 	configs, err := c.query().Configs(ctx, query.Resource{Kind: r.kind, Name: r.name})
-	return configs, r.failed(err)
+	return configs, r.wrapError(err)
 }
 
-// alter changes some values of a resource; with validateOnly it only asks whether the cluster would. It may be done twice.
+// alter changes config values of a resource, or only validates the change. It is idempotent.
 func (c groupClient) alter(ctx context.Context, r resource, changes []kadm.AlterConfig, validateOnly bool) error {
 	if err := r.checkBroker(); err != nil {
 		return err
 	}
-	return r.failed(c.query().Alter(ctx, query.Resource{Kind: r.kind, Name: r.name}, changes, validateOnly))
+	return r.wrapError(c.query().Alter(ctx, query.Resource{Kind: r.kind, Name: r.name}, changes, validateOnly))
 }
 
-// refuseUnset finds keys to unset that have no value of the resource's own: the command would change nothing.
-func refuseUnset(r resource, there []query.Config, changes []kadm.AlterConfig) error {
+// checkUnset returns an error if changes remove a key that is not set on the resource, which would have no effect.
+func checkUnset(r resource, current []query.Config, changes []kadm.AlterConfig) error {
 	for _, change := range changes {
 		has := func(s query.Config) bool {
 			return s.Name == change.Name && (s.Own || r.kind == kmsg.ConfigResourceTypeBrokerLogger)
 		}
-		if change.Op != kadm.DeleteConfig || slices.ContainsFunc(there, has) {
+		if change.Op != kadm.DeleteConfig || slices.ContainsFunc(current, has) {
 			continue
 		}
 		if key, _, both := strings.Cut(change.Name, "="); both {
 			return fmt.Errorf("%s: to remove a setting takes its key alone: %s", r, key)
 		}
 		var keys []string
-		for _, s := range there {
+		for _, s := range current {
 			keys = append(keys, s.Name)
 		}
 		hint := ""
 		if !slices.Contains(keys, change.Name) {
-			hint = meant(change.Name, keys)
+			hint = didYouMean(change.Name, keys)
 		}
 		return fmt.Errorf("%s: %s is not set there, so there is nothing to remove%s", r, change.Name, hint)
 	}
 	return nil
 }
 
-// alterResource changes values of a resource, and prints which one it was.
+// alterResource changes config values of a resource and prints the changes.
 func (f *clientFlags) alterResource(ctx context.Context, cmd *cobra.Command, c groupClient, r resource, changes []kadm.AlterConfig, validateOnly bool) error {
 	if slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return change.Op == kadm.DeleteConfig }) {
-		there, err := c.settings(ctx, r)
+		current, err := c.settings(ctx, r)
 		if err == nil {
-			err = refuseUnset(r, there, changes)
+			err = checkUnset(r, current, changes)
 		}
 		if err != nil {
 			return err
@@ -125,7 +125,7 @@ func (f *clientFlags) alterResource(ctx context.Context, cmd *cobra.Command, c g
 	}
 	if err := c.alter(ctx, r, changes, validateOnly); err != nil {
 		if r.kind == kmsg.ConfigResourceTypeTopic {
-			return meantKey(err, keysOf(changes))
+			return suggestKey(err, keysOf(changes))
 		}
 		return err
 	}
@@ -159,36 +159,36 @@ func printChanges(w io.Writer, r resource, changes []kadm.AlterConfig, validateO
 }
 
 var (
-	// plainValue matches numbers, booleans and levels of loggers.
+	// plainValue matches numbers, booleans and log levels.
 	plainValue = regexp.MustCompile(`^(-?[0-9.]+|true|false|FATAL|ERROR|WARN|INFO|DEBUG|TRACE|OFF)$`)
 	secretKey  = regexp.MustCompile(`(?i)password|secret|jaas|key$`)
 )
 
-// warnOfUnknown names keys that brokers do not have. Kafka takes them for those of a plug-in, keeps them, and goes on as before. The change is
-// made by then: a broker that takes its time is not waited for.
+// warnOfUnknown warns about keys that the broker does not recognise. Kafka silently stores such keys, in case a plugin
+// reads them. The change is already applied, so this check uses a short timeout and ignores errors.
 func (f *clientFlags) warnOfUnknown(ctx context.Context, c groupClient, r resource, changes []kadm.AlterConfig) {
-	ctx, cancel := context.WithTimeout(ctx, quiet)
+	ctx, cancel := context.WithTimeout(ctx, noticeDelay)
 	defer cancel()
-	if r.name == "" { // only a single broker tells all its keys
+	if r.name == "" { // the full list of keys is only available from a specific broker
 		brokers, err := c.ListBrokers(ctx)
 		if err != nil || len(brokers) == 0 {
 			return
 		}
 		r.name = strconv.Itoa(int(brokers[0].NodeID))
 	}
-	there, err := c.settings(ctx, r)
+	current, err := c.settings(ctx, r)
 	if err != nil {
 		return
 	}
 	var known []string
-	for i := range there {
-		if there[i].ConfigType != kmsg.ConfigTypeUnknown || there[i].Untyped {
-			known = append(known, there[i].Name)
+	for i := range current {
+		if current[i].ConfigType != kmsg.ConfigTypeUnknown || current[i].Untyped {
+			known = append(known, current[i].Name)
 		}
 	}
 	for _, change := range changes {
 		if change.Op == kadm.SetConfig && !slices.Contains(known, change.Name) && !strings.HasPrefix(change.Name, "listener.name.") {
-			f.warn(fmt.Sprintf("broker %s has no configuration key %s%s: what is set changes nothing, unless a plug-in reads it", r.name, typed(change.Name), meant(change.Name, known)))
+			f.warn(fmt.Sprintf("broker %s has no configuration key %s%s: what is set changes nothing, unless a plug-in reads it", r.name, typed(change.Name), didYouMean(change.Name, known)))
 		}
 	}
 }

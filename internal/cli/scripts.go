@@ -23,12 +23,12 @@ const (
 	scriptTransactions = "transactions"
 )
 
-// adminScript is the administrative script of Kafka that a command line starts with. The zero value means none, so
-// that Ottla's own commands keep their defaults whichever flags they are given.
+// adminScript identifies the Kafka admin script that a command line starts with. The zero value means none, so that
+// Ottla's own commands keep their defaults whichever flags they are given.
 type adminScript struct {
-	name  string   // without kafka- and .sh
-	args  []string // as they were typed
-	topic *string  // the value of --topic, which translate strips of its escapes
+	name  string   // script name without "kafka-" and ".sh"
+	args  []string // arguments before translation
+	topic *string  // the value of --topic, before translate removes its backslashes
 }
 
 func adminScriptOf(args []string) (s adminScript) {
@@ -58,20 +58,20 @@ var scriptDefaults = []struct{ script, command, flag, value string }{
 	{scriptTransactions, "ottla txn abort", "execute", "true"},
 }
 
-// rewritten is a flag whose text is changed before it is parsed.
-type rewritten struct {
+// rewrittenValue is a pflag.Value that rewrites its text before parsing it.
+type rewrittenValue struct {
 	pflag.Value
 	pattern     *regexp.Regexp
 	replacement string
 }
 
-func (r rewritten) Set(text string) error {
+func (r rewrittenValue) Set(text string) error {
 	return r.Value.Set(r.pattern.ReplaceAllString(text, r.replacement))
 }
 
 var leadingZeros, bareNumber = regexp.MustCompile(`^([+-]?)0+(\d)`), regexp.MustCompile(`^\d+$`)
 
-// apply gives the command of the translated args the script's defaults and its way to read numbers.
+// apply gives the command selected by args the script's defaults and number syntax. args must already be translated.
 func (s adminScript) apply(root *cobra.Command, args []string) error {
 	if s.name == "" {
 		return nil
@@ -84,24 +84,24 @@ func (s adminScript) apply(root *cobra.Command, args []string) error {
 			}
 		}
 	}
-	cmd.InheritedFlags() // makes Flags complete
+	cmd.InheritedFlags() // merges the inherited flags into cmd.Flags()
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if strings.HasPrefix(f.Value.Type(), "int") { // pflag reads 010 as octal
-			f.Value = rewritten{f.Value, leadingZeros, "$1$2"}
+			f.Value = rewrittenValue{f.Value, leadingZeros, "$1$2"}
 		} else if f.Name == "timeout" && s.name == scriptGroups {
-			f.Value = rewritten{f.Value, bareNumber, "${0}ms"}
+			f.Value = rewrittenValue{f.Value, bareNumber, "${0}ms"}
 		}
 	})
-	// translate drops --state, whose value would then be taken for one more group to change.
+	// translate drops --state, so its value would be mistaken for another group to change.
 	if s.name == scriptGroups && (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && slices.Contains(s.args, "--state") {
 		return usageError{errors.New("--state goes with --list or --describe")}
 	}
 	return nil
 }
 
-// selectTopics returns the topics that a command is about. For kafka-topics.sh and kafka-get-offsets.sh, --topic is a
-// list of regular expressions. A command that changes topics accepts it only if it matches no other topic than the one
-// that it spells.
+// selectTopics returns the topics that a command operates on. For kafka-topics.sh and kafka-get-offsets.sh, --topic is
+// a list of regular expressions. If the command changes topics, the expression may match only the topic with that
+// literal name.
 func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes bool) ([]string, error) {
 	s := f.env.script
 	if s.name != scriptTopics && s.name != scriptOffsets || len(names) > 1 || len(names) == 1 && s.topic == nil {
@@ -132,7 +132,7 @@ func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes b
 	case err != nil:
 		return nil, err
 	case len(matches) == 0:
-		return names, nil // the command reports that it does not exist
+		return names, nil // the caller reports the missing topic
 	case changes && !slices.Equal(matches, names):
 		return nil, usageError{fmt.Errorf("--topic %s is a regular expression that matches %s, among them %s. Nothing was changed: "+
 			"specify one topic with its dots escaped, or use `%s`", typed(text), quantity(len(matches), "topic"),

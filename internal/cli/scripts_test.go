@@ -101,7 +101,7 @@ func TestScriptDefaults(t *testing.T) {
 }
 
 func TestACLScriptRemovesNoMoreThanKafka(t *testing.T) {
-	c := guarded(t)
+	c := aclCluster(t)
 	for _, s := range []step{
 		{"--add --allow-principal User:a --operation Read --operation All --topic y", exitOK, "READ"},
 		{"--remove --force", exitUsage, "specify a resource"},
@@ -112,7 +112,7 @@ func TestACLScriptRemovesNoMoreThanKafka(t *testing.T) {
 		{"--remove --force --allow-principal User:a --topic y", exitOK, "ALL"},
 		{"--list --topic y", exitOK, "READ"},
 	} {
-		if code, text := as(t, c, "admin", "kafka-acls.sh --bootstrap-server "+c.ListenAddrs()[0]+" "+s.line); code != s.code || !strings.Contains(text, s.want) {
+		if code, text := runAs(t, c, "admin", "kafka-acls.sh --bootstrap-server "+c.ListenAddrs()[0]+" "+s.line); code != s.code || !strings.Contains(text, s.want) {
 			t.Errorf("%s: exit code %d, want %d and %q in\n%s", s.line, code, s.code, s.want, text)
 		}
 	}

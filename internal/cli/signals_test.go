@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSignalsEndCommands: a signal that a command does not read has to end the process.
+// TestSignalsEndCommands checks that signals are intercepted only for commands that handle them, so that the others can
+// be interrupted.
 func TestSignalsEndCommands(t *testing.T) {
 	for line, reads := range map[string]bool{
 		"": true, "--listen 127.0.0.1:1": true, "serve": true, "storm -b a:1": true, "investigate": true, "investigate watch -b a:1": true, "-C -b a:1 -t t": true, "kafka-topics --list": false, "produce t": true,

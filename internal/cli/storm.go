@@ -30,7 +30,7 @@ type stormFlags struct {
 	configs []string
 	output  string
 	quiet   bool
-	reach   reach
+	reach   dialTracker
 }
 
 func newStorm(env *Env) *cobra.Command {
@@ -215,7 +215,7 @@ func runStorm(cmd *cobra.Command, env *Env, f *stormFlags) error {
 		case out := <-ended:
 			progress.end()
 			if errors.Is(out.err, kerr.InvalidConfig) {
-				out.err = meantKey(out.err, slices.Collect(maps.Keys(o.TopicConfig)))
+				out.err = suggestKey(out.err, slices.Collect(maps.Keys(o.TopicConfig)))
 			}
 			return f.finish(cmd, out.summary, out.err)
 		}

@@ -14,12 +14,12 @@ import (
 	"ottla/internal/userfile"
 )
 
-// meant names in brackets which of the known names was probably meant by another one; it is empty if none is near.
-func meant(name string, known []string) string {
+// didYouMean returns " (did you mean X?)" for the known name closest to name, or "" if none is close.
+func didYouMean(name string, known []string) string {
 	best, bestDistance := "", 1+min(3, max(1, len(name)/2))
 	for _, k := range known {
 		d := userfile.Distance(strings.ToLower(name), strings.ToLower(k))
-		if strings.HasSuffix(name, "."+k) { // log.retention.ms, as brokers call it
+		if strings.HasSuffix(name, "."+k) { // for example, the broker key log.retention.ms for retention.ms
 			d = 1
 		}
 		if d < bestDistance || d == bestDistance && k < best {
@@ -27,7 +27,7 @@ func meant(name string, known []string) string {
 		}
 	}
 	if i := slices.IndexFunc(known, func(k string) bool { return len(name) >= 3 && strings.HasPrefix(k, name) }); best == "" && i >= 0 {
-		best = known[i] // reset, for reset-offsets
+		best = known[i] // a prefix, such as "reset" for "reset-offsets"
 	}
 	if best == "" {
 		return ""
@@ -35,31 +35,31 @@ func meant(name string, known []string) string {
 	return " (did you mean " + best + "?)"
 }
 
-// meantKey adds to a broker's refusal of a topic's configuration which key was probably meant.
-func meantKey(refused error, keys []string) error {
+// suggestKey adds a spelling suggestion to a broker's error about an unknown topic config key.
+func suggestKey(refused error, keys []string) error {
 	known := catalog.TopicKeys()
 	for _, key := range keys {
 		if !slices.Contains(known, key) && strings.Contains(refused.Error(), key) {
-			return fmt.Errorf("%w%s", refused, meant(key, known))
+			return fmt.Errorf("%w%s", refused, didYouMean(key, known))
 		}
 	}
 	return refused
 }
 
-// meantCommand is meant for the commands below one.
-func meantCommand(cmd *cobra.Command, name string) string {
+// suggestCommand returns a spelling suggestion from the subcommands of cmd.
+func suggestCommand(cmd *cobra.Command, name string) string {
 	var known []string
 	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() {
 			known = append(append(known, c.Name()), c.Aliases...)
 		}
 	}
-	return meant(name, known)
+	return didYouMean(name, known)
 }
 
-// mistyped finds a word that is no command where one is expected, before anything is made of the flags: they may be those of the
-// command that was meant.
-func mistyped(root *cobra.Command, args []string) (*cobra.Command, error) {
+// checkCommand reports an unknown command. It runs before flag parsing, which would otherwise complain about flags that
+// are valid for the intended command.
+func checkCommand(root *cobra.Command, args []string) (*cobra.Command, error) {
 	if len(args) == 0 || strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
 		return root, nil
 	}
@@ -67,18 +67,18 @@ func mistyped(root *cobra.Command, args []string) (*cobra.Command, error) {
 	root.InitDefaultCompletionCmd(args...)
 	cmd, rest, err := root.Find(args)
 	if err == nil && cmd.Name() == "help" {
-		return mistyped(root, rest)
+		return checkCommand(root, rest)
 	}
 	if err != nil || !cmd.HasSubCommands() {
 		return cmd, err
 	}
 	if cmd != root && cmd.Runnable() && slices.ContainsFunc(rest, func(a string) bool { return a == "--help" || a == "-h" }) {
-		return cmd, nil // it has help of its own, whatever stands beside that
+		return cmd, nil // show the command's help regardless of other arguments
 	}
 	return cmd, cmd.ValidateArgs(withoutFlags(cmd, rest))
 }
 
-// withoutFlags returns the arguments that are neither flags nor their values. Unknown flags are taken to have one, as cobra does.
+// withoutFlags returns the positional arguments. Like cobra, it assumes that an unknown flag takes a value.
 func withoutFlags(cmd *cobra.Command, args []string) (out []string) {
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		name, long := strings.CutPrefix(args[i], "--")
@@ -96,7 +96,7 @@ func withoutFlags(cmd *cobra.Command, args []string) (out []string) {
 
 func noValue(f *pflag.Flag) bool { return f != nil && f.NoOptDefVal != "" }
 
-// wrongFlag says what is wrong with a flag, and of an unknown one which was probably meant.
+// wrongFlag rewords a flag parsing error, and suggests an alternative for an unknown flag.
 func wrongFlag(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
@@ -108,20 +108,20 @@ func wrongFlag(cmd *cobra.Command, err error) error {
 			known = append(known, "--"+f.Name)
 		}
 	})
-	known = append(known, habitNames(cmd)...)
+	known = append(known, aliasNames(cmd)...)
 	name := "--" + unknown.GetSpecifiedName()
-	if short := unknown.GetSpecifiedShortnames(); len(short) > 1 { // -topic
+	if short := unknown.GetSpecifiedShortnames(); len(short) > 1 { // a long flag with one dash, such as -topic
 		name = "--" + short
 	}
-	switch instead := notHere[name]; {
+	switch instead := unsupportedFlags[name]; {
 	case instead != "":
 		return fmt.Errorf("%w: %s", err, instead)
-	case name == "--add-config" && slices.Contains(habitNames(cmd), name):
+	case name == "--add-config" && slices.Contains(aliasNames(cmd), name):
 		return fmt.Errorf("flag %s wants one KEY=VALUE; repeat the flag for more", name)
-	case slices.Contains(habitNames(cmd), name):
+	case slices.Contains(aliasNames(cmd), name):
 		return fmt.Errorf("flag %s: its value is missing, or has no meaning here", name)
-	case utf8.RuneCountInString(name) == len("--x"): // every letter is near to any other
+	case utf8.RuneCountInString(name) == len("--x"): // spelling suggestions are useless for a single letter
 		return fmt.Errorf("unknown flag: %s", name[1:])
 	}
-	return fmt.Errorf("%w%s", flagError(err), meant(name, known))
+	return fmt.Errorf("%w%s", flagError(err), didYouMean(name, known))
 }

@@ -12,35 +12,36 @@ var (
 	isoTime = regexp.MustCompile(`(\d)T(\d)`)
 	unix    = regexp.MustCompile(`^@?(?:(\d{10})|(\d{13}))$`)
 	weekday = regexp.MustCompile(`^(?:MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]* `)
-	// beforeSuffix is the blank before AM, PM, and a zone.
+	// beforeSuffix matches the space before AM, PM or a time zone.
 	beforeSuffix = regexp.MustCompile(` ([AP]M|Z|[+-]\d\d:?(?:\d\d)?)\b`)
-	// yearLast is a date such as 31/01/2026: of the first two numbers either may be the month.
+	// yearLast matches a date such as 31/01/2026, in which either of the first two numbers may be the month.
 	yearLast = regexp.MustCompile(`^(\d\d?)([/-])(\d\d?)[/-](\d{4})\b`)
-	// yearBehind is what date(1) prints: JAN 31 12:00:00 Z 2026.
-	yearBehind = regexp.MustCompile(`^([A-Z]{3} \d\d?) ([\d:]+)(?: Z)? (\d{4})$`)
+	// yearAfterTime matches the normalized output of date(1), such as JAN 31 12:00:00 Z 2026.
+	yearAfterTime = regexp.MustCompile(`^([A-Z]{3} \d\d?) ([\d:]+)(?: Z)? (\d{4})$`)
 )
 
 var (
 	dateForms = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006", "2 Jan 2006", "2 January 2006", "2-Jan-2006", "Jan 2 2006", "January 2 2006"}
-	timeForms = []string{"", " 15:04", " 15:04:05", " 150405", " 3:04PM", " 3:04:05PM"} // a fraction of the second is read too
+	// time.Parse also accepts fractional seconds with these layouts.
+	timeForms = []string{"", " 15:04", " 15:04:05", " 150405", " 3:04PM", " 3:04:05PM"}
 	zoneForms = []string{"", "Z07:00", "Z0700", "Z07"}
 )
 
-// parseDatetime reads a date, or a date and a time, as people, tools and spreadsheets write them; UTC where no zone is given, as
-// kafka-consumer-groups does. What could be two times is refused.
+// parseDatetime parses a date with an optional time, in the formats common to people, tools and spreadsheets. The
+// default time zone is UTC, as in kafka-consumer-groups.sh. Ambiguous dates are rejected.
 func parseDatetime(s string) (time.Time, error) {
 	if m := unix.FindStringSubmatch(strings.TrimSpace(s)); m != nil {
-		n, _ := strconv.ParseInt(m[1]+m[2], 10, 64) // at most 13 digits
+		n, _ := strconv.ParseInt(m[1]+m[2], 10, 64) // cannot overflow with at most 13 digits
 		if m[1] != "" {
 			n *= 1000
 		}
 		return time.UnixMilli(n).UTC(), nil
 	}
-	text := strings.Join(strings.Fields(strings.ToUpper(s)), " ") // fields end at every kind of blank
+	text := strings.Join(strings.Fields(strings.ToUpper(s)), " ") // normalizes all Unicode white space
 	text = isoTime.ReplaceAllString(text, "$1 $2")
 	text = strings.NewReplacer(", ", " ", "UTC", "Z", "GMT", "Z", "A.M.", "AM", "P.M.", "PM").Replace(text)
 	text = weekday.ReplaceAllString(text, "")
-	text = yearBehind.ReplaceAllString(text, "$1 $3 $2")
+	text = yearAfterTime.ReplaceAllString(text, "$1 $3 $2")
 	text = beforeSuffix.ReplaceAllString(text, "$1")
 	if m := yearLast.FindStringSubmatch(text); m != nil {
 		first, _ := strconv.Atoi(m[1])
@@ -73,7 +74,7 @@ var (
 
 const spanMax = 100 * 365 * 24 * time.Hour
 
-// parseDuration reads 36h as Go does, also with weeks and days as in 2w or 1d12h, and P1DT12H as Java does.
+// parseDuration parses a Go duration (36h), optionally with weeks and days (2w, 1d12h), or a Java duration (P1DT12H).
 func parseDuration(s string) (time.Duration, error) {
 	fail := fmt.Errorf("%q is not a duration such as 36h, 7d or P1DT12H", s)
 	if m := daysFirst.FindStringSubmatch(s); m != nil && m[1]+m[2] != "" {

@@ -33,7 +33,7 @@ func newTopic(env *Env) *cobra.Command {
 // wantSubcommand also takes help, as the program itself does.
 func wantSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && args[0] != "help" {
-		return usageError{fmt.Errorf("unknown command %q for %s%s", args[0], cmd.CommandPath(), meantCommand(cmd, args[0]))}
+		return usageError{fmt.Errorf("unknown command %q for %s%s", args[0], cmd.CommandPath(), suggestCommand(cmd, args[0]))}
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (f *clientFlags) printCreated(cmd *cobra.Command, responses kadm.CreateTopi
 			created.ID, created.Partitions = topicID(r.ID), r.NumPartitions
 		case ifNotExists && errors.Is(r.Err, kerr.TopicAlreadyExists):
 		default:
-			err := meantKey(topicError(name, r.Err), keys)
+			err := suggestKey(topicError(name, r.Err), keys)
 			errs, created.Error = append(errs, err), err.Error()
 		}
 		if created.Error == "" && f.output == outputText {
@@ -307,7 +307,7 @@ func refuseUnknownKeys(ctx context.Context, c *query.Client, name string, change
 	}
 	for _, c := range unset {
 		if !slices.Contains(known, c.Name) {
-			return fmt.Errorf("topic %s has no configuration key %q%s", name, c.Name, meant(c.Name, known))
+			return fmt.Errorf("topic %s has no configuration key %q%s", name, c.Name, didYouMean(c.Name, known))
 		}
 	}
 	return nil
@@ -327,7 +327,7 @@ func (f *clientFlags) alterTopic(ctx context.Context, cmd *cobra.Command, c *que
 			return err
 		}
 		if err := c.Alter(ctx, query.Resource{Kind: kmsg.ConfigResourceTypeTopic, Name: name}, changes, false); err != nil {
-			return meantKey(topicError(name, err), keysOf(changes))
+			return suggestKey(topicError(name, err), keysOf(changes))
 		}
 	}
 	if partitions > 0 {

@@ -16,10 +16,10 @@ import (
 	"ottla/internal/userfile"
 )
 
-// offsetsFileMax bounds the file of --offset-json-file.
+// offsetsFileMax is the maximum size in bytes of an offsets file (--offset-json-file or --from-file).
 const offsetsFileMax = 64 << 20
 
-// deletedRecords says from where on a partition has records.
+// deletedRecords holds a partition's log start offset after a deletion.
 type deletedRecords struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -56,7 +56,7 @@ func newTopicDeleteRecords(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// addOffset reads TOPIC:PARTITION:OFFSET.
+// addOffset parses TOPIC:PARTITION:OFFSET and adds it to the offsets.
 func addOffset(to kadm.Offsets, text string) error {
 	parts := strings.Split(text, ":")
 	if len(parts) != 3 {
@@ -145,16 +145,16 @@ func (f *clientFlags) deleteRecords(ctx context.Context, cmd *cobra.Command, c *
 	return f.finish(cmd, out, errs)
 }
 
-// offsetAt is which record a partition has at a time.
+// offsetAt is the result of looking up a partition's offset by timestamp.
 type offsetAt struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"` // -1: none
+	Offset    int64  `json:"offset"` // -1 if no record was found
 	Timestamp int64  `json:"timestamp_ms"`
 	Error     string `json:"error,omitempty"`
 }
 
-// offsetTimes are the times that ListOffsets has words for, by those of kafka-get-offsets.sh.
+// offsetTimes maps the special --time values of kafka-get-offsets.sh to ListOffsets timestamps.
 var offsetTimes = map[string]int64{"latest": -1, "-1": -1, "earliest": -2, "-2": -2, "max-timestamp": -3, "-3": -3}
 
 // parseOffsetTime reads --time. For kafka-get-offsets.sh, every number is in milliseconds.
@@ -169,11 +169,11 @@ func parseOffsetTime(at string, script bool) (int64, error) {
 	if err != nil {
 		return 0, usageError{fmt.Errorf("--time: %w; also allowed: earliest, latest, max-timestamp", err)}
 	}
-	return max(time.UnixMilli(), 0), nil // negative times have other meanings
+	return max(time.UnixMilli(), 0), nil // ListOffsets gives negative timestamps special meanings
 }
 
-// describeOffsets prints TOPIC:PARTITION:OFFSET, as kafka-get-offsets.sh does. For a partition without so late a record
-// it prints the end, except under the name of the script, which prints nothing.
+// describeOffsets prints TOPIC:PARTITION:OFFSET, as kafka-get-offsets.sh does. If a partition has no record at or after
+// the time, it prints the end offset. When invoked as that script, it omits such partitions, as Kafka does.
 func (f *clientFlags) describeOffsets(cmd *cobra.Command, names []string, at string) error {
 	script := f.env.script.name == scriptOffsets
 	millis, err := parseOffsetTime(at, script)

@@ -12,16 +12,17 @@ import (
 	"ottla/internal/query"
 )
 
-// laggingPartition has replicas that lack records, or whose broker is down.
+// laggingPartition describes an under-replicated partition.
 type laggingPartition struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
-	Leader    int32   `json:"leader"` // -1: none
+	Leader    int32   `json:"leader"` // -1 if there is no leader
 	Replicas  []int32 `json:"replicas"`
 	InSync    []int32 `json:"in_sync"`
 }
 
-// describeUnderReplicated lists the partitions of some topics, or of all, that have fewer replicas in sync than they should. It prints nothing if there are none.
+// describeUnderReplicated lists the under-replicated partitions of the given topics, or of all topics if names is
+// empty. The text output is empty if there are none.
 func (f *clientFlags) describeUnderReplicated(cmd *cobra.Command, names []string) error {
 	return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 		topics, errs, err := existingTopics(ctx, c, slices.Compact(slices.Sorted(slices.Values(names))))

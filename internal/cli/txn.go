@@ -22,7 +22,7 @@ func newTxn(env *Env) *cobra.Command {
 	return txn
 }
 
-// txnClient is what transaction commands ask the brokers with.
+// txnClient is the client of the txn commands.
 type txnClient struct{ groupClient }
 
 // transactions runs fn with a client and a deadline.
@@ -30,7 +30,7 @@ func (f *clientFlags) transactions(ctx context.Context, fn func(context.Context,
 	return f.groups(ctx, func(ctx context.Context, c groupClient) error { return fn(ctx, txnClient{c}) })
 }
 
-// unknownRequest is the error for a request that the broker does not know.
+// unknownRequest is the error for a request that the broker does not support.
 type unknownRequest struct{ what, request, since string }
 
 // Error implements error.
@@ -42,7 +42,8 @@ func isTooOld(err error) bool {
 	return query.IsUnsupported(err) || errors.As(err, new(unknownRequest))
 }
 
-// txnError puts a refusal that has to do with transactions into words. since is the version of Apache Kafka that brought the request.
+// txnError converts the error of a transaction request to a readable error. since is the Apache Kafka version that
+// introduced the request.
 func txnError(what string, err error, request, since string) error {
 	switch {
 	case err == nil:
@@ -67,10 +68,13 @@ const (
 
 var txnStates = []string{txnEmpty, txnOngoing, "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence"}
 
-// txnRuns says whether a transaction in this state is not over.
-func txnRuns(state string) bool { return state == txnOngoing || strings.HasPrefix(state, "Prepare") }
+// txnInProgress reports whether a transaction in this state has started and not yet completed.
+func txnInProgress(state string) bool {
+	return state == txnOngoing || strings.HasPrefix(state, "Prepare")
+}
 
-// describeTxns asks the coordinators for some transactional ids. problems are by id; err means that there is no answer at all.
+// describeTxns describes transactional ids. problems holds the errors of individual ids; err is set if the request as a
+// whole failed.
 func (c txnClient) describeTxns(ctx context.Context, ids []string) (found map[string]txnDescription, problems map[string]error, err error) {
 	found, problems = map[string]txnDescription{}, map[string]error{}
 	req := kmsg.NewPtrDescribeTransactionsRequest()
@@ -97,7 +101,7 @@ func (c txnClient) describeTxns(ctx context.Context, ids []string) (found map[st
 	return found, problems, nil
 }
 
-// completeTxns offers transactional ids to the shell.
+// completeTxns provides shell completion for transactional ids.
 func (f *clientFlags) completeTxns(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
 	var ids []string

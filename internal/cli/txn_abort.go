@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// abortFlags name an open transaction as the leader of a partition knows it.
+// abortFlags holds the flags of `txn abort`, which identify an open transaction on one partition.
 type abortFlags struct {
 	execute          bool
 	topic            string
@@ -67,12 +67,12 @@ No application is concerned.`,
 	return cmd
 }
 
-// onPartition are the flags of a transaction that hangs.
-var onPartition = []string{"topic", "partition", "start-offset", "producer-id", "producer-epoch", "coordinator-epoch"}
+// partitionFlags lists the flags that identify a hanging transaction on a partition.
+var partitionFlags = []string{"topic", "partition", "start-offset", "producer-id", "producer-epoch", "coordinator-epoch"}
 
 func (a *abortFlags) check(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
-	some := slices.ContainsFunc(onPartition, given)
+	some := slices.ContainsFunc(partitionFlags, given)
 	switch {
 	case len(args) > 1:
 		return fmt.Errorf("%s wants one transactional id, got %d", cmd.CommandPath(), len(args))
@@ -97,11 +97,11 @@ type abortedTxn struct {
 	Executed      bool           `json:"executed"`
 	ProducerID    int64          `json:"producer_id"`
 	ProducerEpoch int16          `json:"producer_epoch"`
-	StartOffset   *int64         `json:"start_offset,omitempty"` // of one that hung on a partition
+	StartOffset   *int64         `json:"start_offset,omitempty"` // set only for a hanging transaction
 	Partitions    []txnPartition `json:"partitions"`
 }
 
-// abortID ends the transaction of a transactional id by making a new epoch of its producer.
+// abortID aborts the transaction of a transactional id by bumping its producer epoch.
 func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClient, id string, execute bool) error {
 	what := "transactional id " + typed(id)
 	found, problems, err := c.describeTxns(ctx, []string{id})
@@ -112,7 +112,7 @@ func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClie
 	switch {
 	case !ok:
 		return txnError(what, cmp.Or(problems[id], error(kerr.TransactionalIDNotFound)), "DescribeTransactions", "3.0")
-	case d.State != txnOngoing && txnRuns(d.State):
+	case d.State != txnOngoing && txnInProgress(d.State):
 		return fmt.Errorf("%s: its transaction is ending already (%s)", what, typed(d.State))
 	case d.State != txnOngoing:
 		return fmt.Errorf("%s: it has no open transaction (%s)", what, typed(d.State))
@@ -136,10 +136,11 @@ func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClie
 	return f.finish(cmd, abortedTxn{ID: id, Executed: execute, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch, Partitions: d.Partitions}, nil)
 }
 
-// fencePause is how long is waited before a coordinator is asked again that is still aborting the transaction.
+// fencePause is the delay between retries while the coordinator is still aborting the transaction.
 const fencePause = 50 * time.Millisecond
 
-// fence returns when the transaction is aborted. The timeout of the application stays.
+// fence bumps the producer epoch and waits until the transaction is aborted. It keeps the application's transaction
+// timeout.
 func (c txnClient) fence(ctx context.Context, d *txnDescription) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &d.ID, d.TimeoutMillis
@@ -159,11 +160,11 @@ func (c txnClient) fence(ctx context.Context, d *txnDescription) error {
 	}
 }
 
-// abortHanging writes the marker that nobody else will write.
+// abortHanging writes the abort marker for a hanging transaction, which no coordinator will complete.
 func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c txnClient, a *abortFlags) error {
 	t, err := c.findHanging(ctx, a)
 	if isTooOld(err) {
-		t, err = a.unseen()
+		t, err = a.txnFromFlags()
 	}
 	if err != nil {
 		return err
@@ -182,8 +183,8 @@ func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c tx
 	return f.finish(cmd, out, nil)
 }
 
-// findHanging finds the transaction that is meant, and refuses one that is not open or that a coordinator will end: with the marker of
-// somebody else a part of it would be aborted, and the rest committed.
+// findHanging returns the transaction that the flags select. It fails if the transaction is not open, or if a
+// coordinator still tracks it: an abort marker would then abort it on this partition while the others might commit.
 func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, error) {
 	what := fmt.Sprintf("topic %s partition %d", typed(a.topic), a.partition)
 	at := txnPartition{Topic: a.topic, Partition: a.partition}
@@ -229,8 +230,8 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 	return nil, fmt.Errorf("%s: no open transaction %s; there are: %s", what, wanted, strings.Join(others[:min(len(others), 10)], ", "))
 }
 
-// unseen is a transaction on a broker that tells nothing of its producers: it has to be named in full.
-func (a *abortFlags) unseen() (*openTxn, error) {
+// txnFromFlags builds the transaction from the flags alone, for brokers that do not support DescribeProducers.
+func (a *abortFlags) txnFromFlags() (*openTxn, error) {
 	if a.producerID < 0 || a.producerEpoch < 0 {
 		return nil, usageError{errors.New("this broker does not tell which transactions are open (Apache Kafka does from 2.8 on): name this one with --producer-id, --producer-epoch and --coordinator-epoch")}
 	}
@@ -242,7 +243,8 @@ func (c txnClient) writeAbort(ctx context.Context, t *openTxn) error {
 	topic.Topic, topic.Partitions = t.Topic, []int32{t.Partition}
 	marker := kmsg.NewWriteTxnMarkersRequestMarker()
 	marker.ProducerID, marker.ProducerEpoch, marker.Topics = t.ProducerID, t.ProducerEpoch, append(marker.Topics, topic)
-	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0) // of a producer that has never ended one it is -1, and 0 passes everywhere
+	// The coordinator epoch is -1 if the producer has never completed a transaction. All brokers accept 0 in that case.
+	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0)
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Markers = append(req.Markers, marker)
 	resp, err := req.RequestWith(ctx, c.raw)

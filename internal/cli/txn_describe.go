@@ -19,10 +19,12 @@ import (
 
 type txnDescription struct {
 	txnSummary
-	ProducerEpoch int16          `json:"producer_epoch"`
-	TimeoutMillis int32          `json:"timeout_ms"`
-	Started       *time.Time     `json:"started"`    // null: no transaction is running
-	Partitions    []txnPartition `json:"partitions"` // of the running transaction; while it ends, those that do not know yet
+	ProducerEpoch int16      `json:"producer_epoch"`
+	TimeoutMillis int32      `json:"timeout_ms"`
+	Started       *time.Time `json:"started"` // nil if no transaction is in progress
+	// Partitions lists the current transaction's partitions. During commit or abort, it lists only those that still
+	// need a marker.
+	Partitions []txnPartition `json:"partitions"`
 }
 
 func newTxnDescribe(f *clientFlags) *cobra.Command {
@@ -53,7 +55,7 @@ func newTxnDescribe(f *clientFlags) *cobra.Command {
 func describedTxn(t *kmsg.DescribeTransactionsResponseTransactionState, coordinator int32) txnDescription {
 	d := txnDescription{txnSummary: txnSummary{t.TransactionalID, t.State, t.ProducerID, coordinator},
 		ProducerEpoch: t.ProducerEpoch, TimeoutMillis: t.TimeoutMillis, Partitions: []txnPartition{}}
-	if t.StartTimestamp > 0 && txnRuns(t.State) { // the time of the last one stays when it is over
+	if t.StartTimestamp > 0 && txnInProgress(t.State) { // brokers keep the start time after a transaction completes
 		started := time.UnixMilli(t.StartTimestamp).UTC()
 		d.Started = &started
 	}
@@ -84,5 +86,5 @@ func (d *txnDescription) print(w io.Writer) error {
 	return table(w, []string{"TOPIC", "PARTITION"}, rows)
 }
 
-// ago is how long ago a time was. Of a clock that is ahead of ours it is no time.
+// ago formats the time elapsed since at. A time in the future, caused by clock skew, gives zero.
 func ago(at time.Time) string { return phrase.Span(max(0, time.Since(at).Seconds())) }

@@ -18,10 +18,10 @@ type (
 	txnPartition = query.TopicPartition
 )
 
-// hangingFlags say where to look for open transactions.
+// hangingFlags holds the flags that limit the search for open transactions.
 type hangingFlags struct {
 	topics     []string
-	partition  int32 // -1: all
+	partition  int32 // -1 selects all partitions
 	all        bool
 	longerThan time.Duration
 }
@@ -119,7 +119,7 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 	return nil
 }
 
-// command is a command line of this program for the same cluster. Settings given with -X are left out: they may be passwords.
+// command formats an ottla command line for the same cluster. It omits -X settings, which may contain passwords.
 func (f *clientFlags) command(format string, args ...any) string {
 	line := "ottla " + fmt.Sprintf(format, args...)
 	if f.bootstrap != "" {
@@ -131,7 +131,7 @@ func (f *clientFlags) command(format string, args ...any) string {
 	return line
 }
 
-// partitionsOf lists what is to be looked at. The topics of the broker itself belong to it: offsets are committed in transactions, too.
+// partitionsOf returns the partitions to scan. It includes internal topics, because transactions also commit offsets.
 func (c txnClient) partitionsOf(ctx context.Context, h *hangingFlags) ([]txnPartition, error) {
 	topics, err := c.query().Topics(ctx, slices.Compact(slices.Sorted(slices.Values(h.topics)))...)
 	if err != nil {
@@ -154,7 +154,8 @@ func (c txnClient) partitionsOf(ctx context.Context, h *hangingFlags) ([]txnPart
 	return out, nil
 }
 
-// openTxns finds the open transactions of some partitions, and which of them hang. errs says what is wrong with single partitions.
+// openTxns returns the hanging transactions on the selected partitions, or all open ones with --all. errs holds the
+// errors of individual partitions.
 func (c txnClient) openTxns(ctx context.Context, h *hangingFlags) (out []openTxn, errs []error, err error) {
 	partitions, err := c.partitionsOf(ctx, h)
 	if err != nil {
@@ -164,10 +165,10 @@ func (c txnClient) openTxns(ctx context.Context, h *hangingFlags) (out []openTxn
 	return slices.DeleteFunc(out, func(t openTxn) bool { return !t.Hanging && !h.all }), errs, queryError(err)
 }
 
-// queryError is txnError for an error of package query.
+// queryError is like txnError, for errors from package query.
 func queryError(err error) error {
 	if failed, is := errors.AsType[*query.RequestError](err); is {
-		return txnError(failed.What, firstOf(failed.Err), failed.Request, failed.Since)
+		return txnError(failed.What, firstShardError(failed.Err), failed.Request, failed.Since)
 	}
 	return err
 }

@@ -21,11 +21,11 @@ type txnSummary struct {
 	Coordinator int32  `json:"coordinator"`
 }
 
-// txnFilter says which transactional ids are wanted. The zero value wants all.
+// txnFilter selects transactional ids. The zero value matches all.
 type txnFilter struct {
 	states      []string
 	producerIDs []int64
-	longerThan  time.Duration // 0: for any time, or not at all
+	longerThan  time.Duration // 0 disables the duration filter
 	pattern     string
 	matches     *regexp.Regexp
 }
@@ -39,7 +39,7 @@ func newTxnList(f *clientFlags) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			wanted := filter
 			if f.env.script.name == scriptTransactions && len(wanted.states) == 0 && wanted.longerThan > 0 {
-				wanted.states = txnStates // the script also lists transactions that are over
+				wanted.states = txnStates // Kafka's script also lists completed transactions
 			}
 			if err := wanted.check(); err != nil {
 				return usageError{err}
@@ -76,8 +76,8 @@ func (w *txnFilter) check() (err error) {
 	if w.longerThan < 0 {
 		return fmt.Errorf("--longer-than %v: want a duration of 0 or more", w.longerThan)
 	}
-	if w.longerThan > 0 && len(w.states) == 0 { // brokers also count from the start of a transaction that is over
-		w.states = slices.DeleteFunc(slices.Clone(txnStates), func(state string) bool { return !txnRuns(state) })
+	if w.longerThan > 0 && len(w.states) == 0 { // the broker's duration filter also matches completed transactions
+		w.states = slices.DeleteFunc(slices.Clone(txnStates), func(state string) bool { return !txnInProgress(state) })
 	}
 	return w.setPattern(w.pattern)
 }
@@ -94,7 +94,7 @@ func (w *txnFilter) setPattern(pattern string) error {
 	return nil
 }
 
-// setPrefix wants ids that begin with prefix.
+// setPrefix restricts the filter to ids that start with prefix.
 func (w *txnFilter) setPrefix(prefix string) error {
 	if prefix == "" {
 		return nil
@@ -102,13 +102,13 @@ func (w *txnFilter) setPrefix(prefix string) error {
 	return w.setPattern(regexp.QuoteMeta(prefix) + `(?s:.*)`)
 }
 
-// has judges what any version of the request tells. For how long a transaction has been running it does not.
-func (w *txnFilter) has(t *txnSummary) bool {
+// accepts reports whether t passes the filter. It ignores longerThan, because ListTransactions returns no start times.
+func (w *txnFilter) accepts(t *txnSummary) bool {
 	return (len(w.states) == 0 || slices.Contains(w.states, t.State)) && (len(w.producerIDs) == 0 || slices.Contains(w.producerIDs, t.ProducerID)) &&
 		(w.matches == nil || w.matches.MatchString(t.ID))
 }
 
-// listTxns asks all coordinators. Brokers leave out, without a word, what may not be described.
+// listTxns queries all coordinators. Brokers silently omit ids that the user is not authorized to describe.
 func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.StateFilters, req.ProducerIDFilters = w.states, w.producerIDs
@@ -119,7 +119,7 @@ func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, er
 		req.TransactionalIDPattern = &w.pattern
 	}
 	out := []txnSummary{}
-	var undated []string // from brokers that know no filter by duration
+	var undated []string // ids from brokers that cannot filter by duration
 	for _, shard := range c.raw.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			return nil, txnError("listing transactions", shard.Err, "ListTransactions", "3.0")
@@ -130,7 +130,7 @@ func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, er
 		}
 		for _, t := range resp.TransactionStates {
 			one := txnSummary{t.TransactionalID, t.TransactionState, t.ProducerID, shard.Meta.NodeID}
-			if !w.has(&one) {
+			if !w.accepts(&one) {
 				continue
 			}
 			out = append(out, one)
@@ -148,11 +148,11 @@ func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, er
 	return out, nil
 }
 
-// shorter finds those of ids whose transaction has not been running for longer than a time, or is over.
+// shorter reports for each id whether its transaction has completed or has run for at most the given duration.
 func (c txnClient) shorter(ctx context.Context, ids []string, than time.Duration) (map[string]bool, error) {
 	out := map[string]bool{}
 	for batch := range slices.Chunk(ids, describeBatch) {
-		found, _, err := c.describeTxns(ctx, batch) // one that cannot be described has gone meanwhile
+		found, _, err := c.describeTxns(ctx, batch) // an id with an error was removed after it was listed
 		if err != nil {
 			return nil, err
 		}

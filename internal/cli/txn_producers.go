@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// activeProducer is a producer that a partition remembers.
+// activeProducer is the state of one producer on one partition.
 type activeProducer struct {
 	Topic            string     `json:"topic"`
 	Partition        int32      `json:"partition"`
@@ -20,7 +20,7 @@ type activeProducer struct {
 	CoordinatorEpoch int32      `json:"coordinator_epoch"`
 	LastSequence     int32      `json:"last_sequence"`
 	LastWrite        *time.Time `json:"last_write"`
-	StartOffset      *int64     `json:"start_offset"` // of its open transaction; null: it has none
+	StartOffset      *int64     `json:"start_offset"` // first offset of the open transaction, or nil
 }
 
 func newTxnProducers(f *clientFlags) *cobra.Command {
@@ -35,7 +35,7 @@ func newTxnProducers(f *clientFlags) *cobra.Command {
 				topics.Add(args[0], partitions...)
 				found, err := c.DescribeProducers(ctx, topics)
 				if err != nil {
-					return txnError("listing producers", firstOf(err), "DescribeProducers", "2.8")
+					return txnError("listing producers", firstShardError(err), "DescribeProducers", "2.8")
 				}
 				return f.printProducers(cmd, found)
 			})
@@ -45,8 +45,8 @@ func newTxnProducers(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// firstOf is the error of the first broker that failed.
-func firstOf(err error) error {
+// firstShardError returns the first broker's error if err is a kadm.ShardErrors, and err otherwise.
+func firstShardError(err error) error {
 	var shards *kadm.ShardErrors
 	if errors.As(err, &shards) && len(shards.Errs) > 0 {
 		return shards.Errs[0].Err

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// transactionsOf makes a cluster with the transactional ids "pay-1", whose transaction is open on both partitions of orders, and "pay-2",
-// whose transaction is committed. The client is that of pay-1.
-func transactionsOf(t *testing.T, versions *kversion.Versions) (*kfake.Cluster, *kgo.Client) {
+// txnCluster starts a fake cluster with two transactional ids. "pay-1" has an open transaction on both partitions of
+// "orders", and "pay-2" has committed. It also returns the client of pay-1.
+func txnCluster(t *testing.T, versions *kversion.Versions) (*kfake.Cluster, *kgo.Client) {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "orders"), kfake.MaxVersions(versions))
 	if err != nil {
@@ -45,10 +45,10 @@ func transactionsOf(t *testing.T, versions *kversion.Versions) (*kfake.Cluster, 
 	return c, open
 }
 
-// TestTxnList: all versions of the request give the same, whichever filters a broker knows.
+// TestTxnList checks that filters give the same result with every ListTransactions version.
 func TestTxnList(t *testing.T) {
 	for name, versions := range map[string]*kversion.Versions{"3.0": kversion.V3_0_0(), "3.9": kversion.V3_9_0(), "newest": kversion.Stable()} {
-		c, _ := transactionsOf(t, versions)
+		c, _ := txnCluster(t, versions)
 		for _, test := range []struct {
 			filter     string
 			open, over bool
@@ -58,7 +58,7 @@ func TestTxnList(t *testing.T) {
 			{"--producer-id 123", false, false},
 		} {
 			if name == "newest" && test.filter == "--longer-than 1ns" {
-				continue // the broker counts in milliseconds
+				continue // the broker's duration filter has millisecond resolution
 			}
 			code, text := ottla(t, c, append([]string{"txn", "list"}, strings.Fields(test.filter)...)...)
 			if code != 0 || strings.Contains(text, "pay-1") != test.open || strings.Contains(text, "pay-2") != test.over {
@@ -69,7 +69,7 @@ func TestTxnList(t *testing.T) {
 }
 
 func TestTxnDescribe(t *testing.T) {
-	c, _ := transactionsOf(t, kversion.Stable())
+	c, _ := txnCluster(t, kversion.Stable())
 	code, text := ottla(t, c, "txn", "describe", "pay-2", "pay-1", "none")
 	for _, want := range []string{"pay-2  state Empty", "pay-1  state Ongoing", "running for", "orders  0\norders  1", "transactional id none: no such transactional id"} {
 		if code != exitFailed || !strings.Contains(text, want) {
@@ -81,8 +81,8 @@ func TestTxnDescribe(t *testing.T) {
 	}
 }
 
-// forgetful lets all coordinators answer as if they had never heard of any transactional id.
-func forgetful(c *kfake.Cluster, code int16) {
+// hideTransactions makes coordinators list no transactional ids, and fail DescribeTransactions with the given code.
+func hideTransactions(c *kfake.Cluster, code int16) {
 	c.ControlKey(int16(kmsg.ListTransactions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		return req.ResponseKind(), nil, true
@@ -99,9 +99,10 @@ func forgetful(c *kfake.Cluster, code int16) {
 	})
 }
 
-// TestTxnHanging: what is open is hanging only if no coordinator knows it; the command that is printed ends it.
+// TestTxnHanging checks that an open transaction is reported as hanging only if no coordinator tracks it, and that the
+// printed command aborts it.
 func TestTxnHanging(t *testing.T) {
-	c, _ := transactionsOf(t, kversion.Stable())
+	c, _ := txnCluster(t, kversion.Stable())
 	if code, text := ottla(t, c, "txn", "hanging"); code != 0 || text != "no transaction hangs\n" {
 		t.Errorf("exit code %d\n%s", code, text)
 	}
@@ -112,9 +113,9 @@ func TestTxnHanging(t *testing.T) {
 		t.Errorf("a transaction that does not hang: exit code %d\n%s", code, text)
 	}
 	if code, text := ottla(t, c, "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "0"); code != exitFailed || !strings.Contains(text, "there are: at 2 by producer") {
-		t.Errorf("an offset at which none begins: exit code %d\n%s", code, text)
+		t.Errorf("wrong start offset: exit code %d\n%s", code, text)
 	}
-	forgetful(c, kerr.TransactionalIDNotFound.Code)
+	hideTransactions(c, kerr.TransactionalIDNotFound.Code)
 	if code, text := ottla(t, c, "txn", "hanging", "--longer-than", "1h"); code != 0 || text != "no transaction hangs\n" {
 		t.Errorf("--longer-than: exit code %d\n%s", code, text)
 	}
@@ -122,7 +123,7 @@ func TestTxnHanging(t *testing.T) {
 		code, text := ottla(t, c, "txn", "hanging", "--topic", "orders")
 		at := strings.Index(text, "  ottla txn abort")
 		if code != 0 || strings.Count(text, "  ottla txn abort") != left {
-			t.Fatalf("%d are to hang: exit code %d\n%s", left, code, text)
+			t.Fatalf("want %d hanging: exit code %d\n%s", left, code, text)
 		}
 		command, _, _ := strings.Cut(text[at:], "\n")
 		if code, text := ottla(t, c, strings.Fields(command)[1:]...); code != 0 || !strings.Contains(text, "from offset 2 on, is aborted") {
@@ -134,10 +135,11 @@ func TestTxnHanging(t *testing.T) {
 	}
 }
 
-// TestTxnHangingNeedsPermission: who may not see a transactional id is not told that its transaction hangs.
+// TestTxnHangingNeedsPermission checks that a transaction is not reported as hanging merely because the user is not
+// authorized to describe its id.
 func TestTxnHangingNeedsPermission(t *testing.T) {
-	c, _ := transactionsOf(t, kversion.Stable())
-	forgetful(c, kerr.TransactionalIDAuthorizationFailed.Code)
+	c, _ := txnCluster(t, kversion.Stable())
+	hideTransactions(c, kerr.TransactionalIDAuthorizationFailed.Code)
 	for _, args := range []string{"hanging", "abort --topic orders --partition 0 --start-offset 2"} {
 		if code, text := ottla(t, c, append([]string{"txn"}, strings.Fields(args)...)...); code != exitFailed || !strings.Contains(text, "DESCRIBE on all of them") {
 			t.Errorf("%s: exit code %d\n%s", args, code, text)
@@ -145,9 +147,10 @@ func TestTxnHangingNeedsPermission(t *testing.T) {
 	}
 }
 
-// TestTxnAbortID: nothing happens without --execute; with it the transaction is over and its application shut out.
+// TestTxnAbortID checks that abort is a dry run by default, and that --execute aborts the transaction and fences its
+// producer.
 func TestTxnAbortID(t *testing.T) {
-	c, application := transactionsOf(t, kversion.Stable())
+	c, application := txnCluster(t, kversion.Stable())
 	if code, text := ottla(t, c, "txn", "abort", "pay-1"); code != 0 || !strings.Contains(text, "nothing was changed") {
 		t.Errorf("exit code %d\n%s", code, text)
 	}
@@ -167,9 +170,10 @@ func TestTxnAbortID(t *testing.T) {
 	}
 }
 
-// TestTxnOldBrokers: a broker that does not know what is asked is named as the cause; a transaction on it can still be aborted by its producer.
+// TestTxnOldBrokers checks that errors state which request an old broker lacks, and that a transaction can still be
+// aborted by producer id.
 func TestTxnOldBrokers(t *testing.T) {
-	c, application := transactionsOf(t, kversion.V2_7_0())
+	c, application := txnCluster(t, kversion.V2_7_0())
 	pid, epoch, err := application.ProducerID(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -188,8 +192,8 @@ func TestTxnOldBrokers(t *testing.T) {
 	}
 }
 
-func TestTxnHabits(t *testing.T) {
-	c, _ := transactionsOf(t, kversion.Stable())
+func TestTxnAliases(t *testing.T) {
+	c, _ := txnCluster(t, kversion.Stable())
 	for args, want := range map[string]string{
 		"list": "pay-1", "list --duration-filter 3600000": "COORDINATOR\n", "list --transactional-id-pattern .*-1": "pay-1",
 		"describe --transactional-id pay-1": "state Ongoing", "find-hanging --topic orders --partition 0 --max-transaction-timeout 1": "no transaction hangs",
@@ -207,7 +211,7 @@ func TestTxnHabits(t *testing.T) {
 }
 
 func TestTxnUsage(t *testing.T) {
-	c, _ := transactionsOf(t, kversion.Stable())
+	c, _ := txnCluster(t, kversion.Stable())
 	for args, want := range map[string]string{
 		"list --state Runing": "did you mean Ongoing?|allowed: Empty", "list --pattern (": "--pattern", "list --longer-than -1s": "0 or more",
 		"hanging --partition 1": "one --topic", "hanging --topic none": "no such topic", "hanging --topic orders --partition 9": "no partition 9",

@@ -22,7 +22,7 @@ func newUser(env *Env) *cobra.Command {
 	return cmd
 }
 
-// mechanisms are those of SCRAM. A user has a password for each.
+// mechanisms lists the SCRAM mechanisms. A user has a separate credential for each.
 var mechanisms = []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
 
 func mechanismNames() (out []string) {
@@ -32,8 +32,8 @@ func mechanismNames() (out []string) {
 	return out
 }
 
-// iterationsDefault is the most that Kafka takes: it costs a client some milliseconds for each connection, and whoever guesses passwords the
-// same for each guess.
+// iterationsDefault is the highest SCRAM iteration count that Kafka accepts. It costs a client a few milliseconds per
+// connection, and an attacker the same per guessed password.
 const iterationsDefault = 16384
 
 type userMechanism struct {
@@ -44,28 +44,28 @@ type userMechanism struct {
 type userSummary struct {
 	Name       string          `json:"name"`
 	Mechanisms []userMechanism `json:"mechanisms"`
-	SuperUser  *bool           `json:"super_user"` // nil: the cluster does not say it
+	SuperUser  *bool           `json:"super_user"` // nil if the cluster does not expose super.users
 }
 
-// userError puts a refusal that has to do with a user into words.
+// userError converts the error of a SCRAM credential request to a readable error.
 func userError(name string, err error, message string) error {
 	what := "user " + typed(name)
 	switch {
 	case errors.Is(err, kerr.ResourceNotFound):
 		return fmt.Errorf("%s: no such user (`ottla user list` shows who there is)", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return errNotUsers
+		return errUsersDenied
 	}
 	return brokerError(what, err, message)
 }
 
-var errNotUsers = errors.New("this user may not: listing users needs DESCRIBE on the cluster, changing them ALTER")
+var errUsersDenied = errors.New("this user may not: listing users needs DESCRIBE on the cluster, changing them ALTER")
 
-// describeUsers tells of users which passwords they have; without names, of all.
+// describeUsers returns the SCRAM mechanisms of the given users, or of all users if names is empty.
 func describeUsers(ctx context.Context, admin *kadm.Client, names ...string) (found kadm.DescribedUserSCRAMs, errs []error, err error) {
 	found, err = admin.DescribeUserSCRAMs(ctx, names...)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		err = errNotUsers
+		err = errUsersDenied
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("listing users: %w", err)
@@ -79,9 +79,9 @@ func describeUsers(ctx context.Context, admin *kadm.Client, names ...string) (fo
 	return found, errs, nil
 }
 
-// superUsers asks a broker for the principals that may do everything. Not every cluster tells them: to Apache Kafka they are a secret, and
-// everywhere they need DESCRIBE_CONFIGS on the cluster.
-func superUsers(ctx context.Context, admin *kadm.Client) (principals []string, told bool) {
+// superUsers reads super.users from a broker, and reports whether the value was available. Apache Kafka hides it as
+// sensitive, and every cluster requires the DESCRIBE_CONFIGS permission.
+func superUsers(ctx context.Context, admin *kadm.Client) (principals []string, available bool) {
 	brokers, err := admin.ListBrokers(ctx)
 	if err != nil || len(brokers) == 0 {
 		return nil, false
@@ -110,9 +110,9 @@ func newUserList(f *clientFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				supers, told := superUsers(ctx, admin)
+				supers, available := superUsers(ctx, admin)
 				heading := []string{"USER", "MECHANISMS"}
-				if told {
+				if available {
 					heading = append(heading, "SUPER USER")
 				}
 				out := []userSummary{}
@@ -125,7 +125,7 @@ func newUserList(f *clientFlags) *cobra.Command {
 						can = append(can, fmt.Sprintf("%s (%d iterations)", c.Mechanism, c.Iterations))
 					}
 					row := []string{user.User, strings.Join(can, ", ")}
-					if told {
+					if available {
 						super := slices.Contains(supers, "User:"+user.User)
 						one.SuperUser = &super
 						row = append(row, map[bool]string{true: "yes", false: "no"}[super])
@@ -146,7 +146,7 @@ func newUserList(f *clientFlags) *cobra.Command {
 	}
 }
 
-// credentialFlags say what a user logs in with.
+// credentialFlags holds the flags that define a SCRAM credential.
 type credentialFlags struct {
 	file       string
 	mechanisms []string
@@ -161,14 +161,14 @@ func (c *credentialFlags) add(cmd *cobra.Command, mechanisms string) {
 	_ = cmd.RegisterFlagCompletionFunc("mechanism", cobra.FixedCompletions(mechanismNames(), cobra.ShellCompDirectiveNoFileComp))
 }
 
-// chosen are the mechanisms that were given, else all of otherwise.
-func (c *credentialFlags) chosen(otherwise []kadm.ScramMechanism) (out []kadm.ScramMechanism, err error) {
+// chosen validates the flags and returns the mechanisms in --mechanism, or defaults if that flag is unset.
+func (c *credentialFlags) chosen(defaults []kadm.ScramMechanism) (out []kadm.ScramMechanism, err error) {
 	if c.iterations < 4096 || c.iterations > iterationsDefault {
 		return nil, usageError{fmt.Errorf("--iterations %d: want 4096 to %d", c.iterations, iterationsDefault)}
 	}
 	names, err := choices("--mechanism", c.mechanisms, mechanismNames())
 	if err != nil || len(names) == 0 {
-		return otherwise, err
+		return defaults, err
 	}
 	for _, m := range mechanisms {
 		if slices.Contains(names, m.String()) {
@@ -178,7 +178,7 @@ func (c *credentialFlags) chosen(otherwise []kadm.ScramMechanism) (out []kadm.Sc
 	return out, nil
 }
 
-// passwordHelp says where passwords come from.
+// passwordHelp is the help text on the ways to supply a password.
 const passwordHelp = `The password is asked for. It can also come from a file (--password-file), or from the variable ` + passwordVariable + `. It is salted here: brokers never see it.`
 
 func newUserAdd(f *clientFlags) *cobra.Command {
@@ -195,8 +195,8 @@ func newUserAdd(f *clientFlags) *cobra.Command {
 			if name, typed := strings.CutPrefix(args[0], acl.UserType); typed {
 				f.warn(fmt.Sprintf("%s counts as a part of the name, as which access rules have to name it too; if that is not meant: ottla user add %s", acl.UserType, shellWord(name)))
 			}
-			return f.setPassword(cmd, args[0], &c, func(there []kadm.ScramMechanism) ([]kadm.ScramMechanism, error) {
-				if len(there) > 0 {
+			return f.setPassword(cmd, args[0], &c, func(current []kadm.ScramMechanism) ([]kadm.ScramMechanism, error) {
+				if len(current) > 0 {
 					return nil, fmt.Errorf("user %s exists already; to change the password: ottla user password %s", typed(args[0]), shellWord(args[0]))
 				}
 				return chosen, nil
@@ -216,11 +216,11 @@ func newUserPassword(f *clientFlags) *cobra.Command {
 			if _, err := c.chosen(nil); err != nil {
 				return err
 			}
-			return f.setPassword(cmd, args[0], &c, func(there []kadm.ScramMechanism) ([]kadm.ScramMechanism, error) {
-				if len(there) == 0 {
+			return f.setPassword(cmd, args[0], &c, func(current []kadm.ScramMechanism) ([]kadm.ScramMechanism, error) {
+				if len(current) == 0 {
 					return nil, userError(args[0], kerr.ResourceNotFound, "")
 				}
-				return c.chosen(there)
+				return c.chosen(current)
 			})
 		},
 	}
@@ -228,23 +228,23 @@ func newUserPassword(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-// setPassword gives a user a password for the mechanisms that choose returns, given those that he has.
-func (f *clientFlags) setPassword(cmd *cobra.Command, name string, c *credentialFlags, choose func(there []kadm.ScramMechanism) ([]kadm.ScramMechanism, error)) error {
+// setPassword sets a user's password. choose receives the user's current mechanisms and returns those to set.
+func (f *clientFlags) setPassword(cmd *cobra.Command, name string, c *credentialFlags, choose func(current []kadm.ScramMechanism) ([]kadm.ScramMechanism, error)) error {
 	if name == "" {
 		return usageError{errors.New("the name of the user is empty: is a variable not set?")}
 	}
 	var to []kadm.ScramMechanism
 	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
-		there, err := mechanismsOf(ctx, admin, name)
+		current, err := mechanismsOf(ctx, admin, name)
 		if err == nil {
-			to, err = choose(there)
+			to, err = choose(current)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	password, err := f.env.newPassword(c.file, name) // with no deadline running
+	password, err := f.env.newPassword(c.file, name) // outside f.admin, so that the prompt has no deadline
 	if err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func (f *clientFlags) printUsers(cmd *cobra.Command, names []string, errs []erro
 	return f.finish(cmd, out, errs)
 }
 
-// mechanismsOf returns those that a user has a password for; none: there is no such user.
+// mechanismsOf returns the mechanisms for which a user has a credential, or nil if the user does not exist.
 func mechanismsOf(ctx context.Context, admin *kadm.Client, name string) (out []kadm.ScramMechanism, err error) {
 	found, err := admin.DescribeUserSCRAMs(ctx, name)
 	user := found[name]
@@ -289,7 +289,7 @@ func mechanismsOf(ctx context.Context, admin *kadm.Client, name string) (out []k
 	return out, nil
 }
 
-// alterUser makes one request of each change: brokers refuse two of the same user in one.
+// alterUser sends one request per change, because brokers reject a request that changes the same user twice.
 func alterUser(ctx context.Context, admin *kadm.Client, name string, deletions []kadm.DeleteSCRAM, upserts []kadm.UpsertSCRAM) error {
 	change := func(d []kadm.DeleteSCRAM, u []kadm.UpsertSCRAM) error {
 		done, err := admin.AlterUserSCRAMs(ctx, d, u)
@@ -321,12 +321,12 @@ of that name: ` + "`ottla acl remove --user USER`" + ` removes it.`,
 				var errs []error
 				var removed []string
 				for _, name := range names {
-					there, err := mechanismsOf(ctx, admin, name)
-					if err == nil && len(there) == 0 {
+					current, err := mechanismsOf(ctx, admin, name)
+					if err == nil && len(current) == 0 {
 						err = userError(name, kerr.ResourceNotFound, "")
 					}
 					var deletions []kadm.DeleteSCRAM
-					for _, m := range there {
+					for _, m := range current {
 						deletions = append(deletions, kadm.DeleteSCRAM{User: name, Mechanism: m})
 					}
 					if err == nil {
@@ -344,7 +344,7 @@ of that name: ` + "`ottla acl remove --user USER`" + ` removes it.`,
 	}
 }
 
-// completeUsers offers the names of users to the shell.
+// completeUsers provides shell completion for user names.
 func (f *clientFlags) completeUsers(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
 	var names []string

@@ -14,14 +14,15 @@ import (
 	"ottla/internal/userfile"
 )
 
-// passwordVariable is the variable of the environment that the password of a user can be in. Those that begin with OTTLA_ are settings of a broker.
+// passwordVariable is the environment variable that may hold the new password. It has no OTTLA_ prefix, because that
+// prefix is reserved for broker settings.
 const passwordVariable = "NEW_PASSWORD"
 
-// passwordBytesMax bounds a password, and the file that it is in.
+// passwordBytesMax is the maximum size of a password read from a file or a pipe.
 const passwordBytesMax = 4 << 10
 
-// newPassword returns the password for a user: from a file if there is one, else from the environment, else from whoever types. No error
-// holds any of it.
+// newPassword reads a user's new password from the file, the environment or a prompt, in that order of preference.
+// Errors never contain any part of the password.
 func (e *Env) newPassword(file, user string) (string, error) {
 	password, err := "", error(nil)
 	variable, given := e.variable(passwordVariable)
@@ -36,7 +37,7 @@ func (e *Env) newPassword(file, user string) (string, error) {
 	case given:
 		password = variable
 	default:
-		password, err = e.askPassword(user)
+		password, err = e.promptPassword(user)
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading the password: %w", err)
@@ -59,7 +60,7 @@ func (e *Env) variable(name string) (value string, found bool) {
 	return "", false
 }
 
-// readPassword takes all there is.
+// readPassword reads a password up to EOF.
 func readPassword(from io.Reader) (string, error) {
 	text, err := io.ReadAll(io.LimitReader(from, passwordBytesMax+1))
 	switch {
@@ -71,16 +72,17 @@ func readPassword(from io.Reader) (string, error) {
 	return userfile.Secret(text)
 }
 
-// askPassword asks twice for what nobody sees. What is no terminal is read like a file.
-func (e *Env) askPassword(user string) (string, error) {
+// promptPassword prompts for the password twice, with echo disabled. If stdin is not a terminal, it reads stdin like a
+// file.
+func (e *Env) promptPassword(user string) (string, error) {
 	in, ok := e.Stdin.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return readPassword(e.Stdin)
 	}
-	defer e.echoAfterSignals(int(in.Fd()))()
+	defer e.restoreOnSignal(int(in.Fd()))()
 	var typedIn [2]string
-	for i, question := range []string{"Password for " + typed(user) + ": ", "Again: "} {
-		fmt.Fprint(e.Stderr, question)
+	for i, prompt := range []string{"Password for " + typed(user) + ": ", "Again: "} {
+		fmt.Fprint(e.Stderr, prompt)
 		text, err := term.ReadPassword(int(in.Fd()))
 		fmt.Fprintln(e.Stderr)
 		if err != nil {
@@ -94,9 +96,9 @@ func (e *Env) askPassword(user string) (string, error) {
 	return typedIn[0], nil
 }
 
-// echoAfterSignals lets a signal such as that of Ctrl-C end the process only when the terminal shows again what is typed. Whoever calls it says
-// when the terminal is as it was.
-func (e *Env) echoAfterSignals(terminal int) (done func()) {
+// restoreOnSignal restores the terminal's echo before a signal, such as Ctrl-C, terminates the process. The caller must
+// call done after the prompt.
+func (e *Env) restoreOnSignal(terminal int) (done func()) {
 	before, err := term.GetState(terminal)
 	if err != nil {
 		return func() {}

@@ -11,16 +11,16 @@ import (
 )
 
 var (
-	// keyValue is one KEY=[...], or KEY=VALUE, of a list with commas.
+	// keyValue matches the first KEY=[...] or KEY=VALUE in a comma-separated list.
 	keyValue = regexp.MustCompile(`^\s*([^=,]+?)\s*=\s*(?:\[(.*?)\]|([^,\[]*))\s*(?:,|$)`)
-	// credential is what stands in brackets. A password can hold commas.
+	// credential matches the text in the brackets of SCRAM-SHA-256=[...]. The password may contain commas.
 	credential = regexp.MustCompile(`^(?:iterations=(-?\d+),)?password=(.+)$`)
 )
 
-// scriptSetting is one of those in --add-config.
+// scriptSetting is one KEY=VALUE pair from --add-config.
 type scriptSetting struct{ key, value string }
 
-// scriptSettings reads --add-config of kafka-configs.sh. Errors do not show values: they may be passwords.
+// scriptSettings parses the --add-config flag of kafka-configs.sh. Errors omit values, which may be passwords.
 func scriptSettings(texts []string) (out []scriptSetting, err error) {
 	for _, text := range texts {
 		for text != "" {
@@ -38,10 +38,10 @@ func scriptSettings(texts []string) (out []scriptSetting, err error) {
 	return out, nil
 }
 
-// kafkaIterations is what kafka-configs.sh takes where it is told no number.
+// kafkaIterations is the default SCRAM iteration count of kafka-configs.sh.
 const kafkaIterations = 4096
 
-// credentials makes passwords of what kafka-configs.sh takes. Errors do not show values.
+// credentials converts --add-config and --delete-config to SCRAM credential changes. Errors omit the values.
 func credentials(user string, set []scriptSetting, unset []string) (upserts []kadm.UpsertSCRAM, deletions []kadm.DeleteSCRAM, err error) {
 	for _, s := range set {
 		m, err := mechanismOf("--add-config", s.key)

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// typing runs a command line as admin, with a standard input and an environment.
-func typing(t *testing.T, c *kfake.Cluster, stdin string, environ []string, line string) (int, string) {
+// runWithInput runs a command line as admin, with the given stdin and environment.
+func runWithInput(t *testing.T, c *kfake.Cluster, stdin string, environ []string, line string) (int, string) {
 	t.Helper()
 	var out bytes.Buffer
 	args := append(strings.Fields(line), "-b", c.ListenAddrs()[0], "-X", "sasl.mechanism=SCRAM-SHA-256", "-X", "user=admin", "-X", "pass=secret")
@@ -17,16 +17,16 @@ func typing(t *testing.T, c *kfake.Cluster, stdin string, environ []string, line
 	return code, out.String()
 }
 
-// logsIn says whether a user gets through with a password.
-func logsIn(t *testing.T, c *kfake.Cluster, mechanism, user, password string) bool {
+// authenticates reports whether the user can authenticate with the password.
+func authenticates(t *testing.T, c *kfake.Cluster, mechanism, user, password string) bool {
 	t.Helper()
 	code, _ := ottla(t, c, "topic", "list", "-X", "sasl.mechanism="+mechanism, "-X", "user="+user, "-X", "pass="+password)
 	return code == exitOK
 }
 
-// TestUser: a user logs in with the password that he got last, by each mechanism, until he is removed.
+// TestUser checks that the latest password works with each of a user's mechanisms until the user is removed.
 func TestUser(t *testing.T) {
-	c := guarded(t)
+	c := aclCluster(t)
 	file := write(t, "password", "from, a file\r\n")
 	const sha256, sha512 = "SCRAM-SHA-256", "SCRAM-SHA-512"
 	for _, step := range []struct {
@@ -34,7 +34,7 @@ func TestUser(t *testing.T) {
 		environ     []string
 		code        int
 		want        string
-		password    string // that alice then has; empty: she cannot log in
+		password    string // alice's password after the step; empty if authentication must fail
 		mechanisms  string
 	}{
 		{"user add alice --iterations 4096", "p1\n", nil, exitOK, "alice\n", "p1", sha256 + " " + sha512},
@@ -54,27 +54,28 @@ func TestUser(t *testing.T) {
 		{"kafka-configs.sh --describe --entity-type=users", "", nil, exitOK, "admin", "a,b", sha256 + " " + sha512},
 		{"kafka-configs.sh --alter --delete-config SCRAM-SHA-256 --entity-type users --entity-name alice", "", nil, exitOK, "alice\n", "a,b", sha512},
 		{"user rm alice", "", nil, exitOK, "alice\n", "", ""},
-		{"user add alice", "p7", nil, exitOK, "alice\n", "", ""}, // the cluster of this test takes no login with the default of 16384 iterations
+		// kfake cannot authenticate users with the default of 16384 iterations.
+		{"user add alice", "p7", nil, exitOK, "alice\n", "", ""},
 		{"user list -o json alice", "", nil, exitOK, `"iterations": 16384`, "", ""},
 	} {
-		code, text := typing(t, c, step.stdin, step.environ, step.line)
+		code, text := runWithInput(t, c, step.stdin, step.environ, step.line)
 		if code != step.code || !strings.Contains(text, step.want) {
 			t.Fatalf("%s: exit code %d, want %q in\n%s", step.line, code, step.want, text)
 		}
 		for _, m := range []string{sha256, sha512} {
-			if can := strings.Contains(step.mechanisms, m); step.password != "" && logsIn(t, c, m, "alice", step.password) != can {
+			if can := strings.Contains(step.mechanisms, m); step.password != "" && authenticates(t, c, m, "alice", step.password) != can {
 				t.Fatalf("%s: %s: want %v", step.line, m, can)
 			}
 		}
-		if step.password == "" && logsIn(t, c, sha256, "alice", "from, a file") {
-			t.Fatalf("%s: alice still gets in", step.line)
+		if step.password == "" && authenticates(t, c, sha256, "alice", "from, a file") {
+			t.Fatalf("%s: alice can still authenticate", step.line)
 		}
 	}
 }
 
-// TestUserUsage: no message has a password in it.
+// TestUserUsage checks the errors for invalid input, none of which may contain the password.
 func TestUserUsage(t *testing.T) {
-	c := guarded(t)
+	c := aclCluster(t)
 	const alter = "kafka-configs.sh --alter --entity-type users --entity-name alice "
 	for _, step := range []struct{ line, stdin, want string }{
 		{"user add alice", "", "the password is empty"},
@@ -91,17 +92,17 @@ func TestUserUsage(t *testing.T) {
 		{alter + "--add-config hunter2", "", "want KEY=VALUE"},
 		{alter, "", "--add-config"},
 	} {
-		code, text := typing(t, c, step.stdin, nil, step.line)
+		code, text := runWithInput(t, c, step.stdin, nil, step.line)
 		if code == exitOK || !strings.Contains(text, step.want) || strings.Contains(text, "hunter2") {
 			t.Errorf("%s: exit code %d, want %q in\n%s", step.line, code, step.want, text)
 		}
 	}
-	if code, text := as(t, c, "guest", "user list"); code != exitFailed || !strings.Contains(text, "needs DESCRIBE on the cluster") {
+	if code, text := runAs(t, c, "guest", "user list"); code != exitFailed || !strings.Contains(text, "needs DESCRIBE on the cluster") {
 		t.Errorf("exit code %d\n%s", code, text)
 	}
 }
 
-// TestSuperUsers: who may do everything is shown, where the cluster says it.
+// TestSuperUsers checks that `user list` marks super users if the cluster exposes super.users.
 func TestSuperUsers(t *testing.T) {
 	for supers, want := range map[string][2]string{
 		"User:root; User:admin": {"SCRAM-SHA-256 (4096 iterations)  yes\n", `"super_user": true`},
@@ -118,7 +119,7 @@ func TestSuperUsers(t *testing.T) {
 		}
 		defer c.Close()
 		for i, line := range []string{"user list admin", "user list -o json"} {
-			if code, text := as(t, c, "admin", line); code != exitOK || !strings.Contains(text, want[i]) {
+			if code, text := runAs(t, c, "admin", line); code != exitOK || !strings.Contains(text, want[i]) {
 				t.Errorf("%s with %q: exit code %d, want %q in\n%s", line, supers, code, want[i], text)
 			}
 		}

@@ -13,12 +13,12 @@ import (
 	"ottla/internal/node"
 )
 
-// anyKey is a set with the public key of nobody here, the example of RFC 7517.
-const anyKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM","kid":"1"}]}`
+// exampleJWKS holds the example public key from RFC 7517. No token in these tests is signed with it.
+const exampleJWKS = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM","kid":"1"}]}`
 
-// secured is a broker with access rules whose listeners are, in this order: in the clear, with a login, and with TLS by a certificate for
-// 127.0.0.1 that signs itself. Its user admin, with the password secret, may do everything.
-func secured(t *testing.T) []string {
+// startSecuredBroker starts a broker with ACLs, and returns the addresses of its PLAINTEXT, SASL_PLAINTEXT and SSL
+// listeners. The certificate is self-signed for 127.0.0.1. The super user "admin" has the password "secret".
+func startSecuredBroker(t *testing.T) []string {
 	t.Helper()
 	certified := httptest.NewTLSServer(nil)
 	defer certified.Close()
@@ -31,7 +31,7 @@ func secured(t *testing.T) []string {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
 	c, err := config.Load(config.Input{Set: []string{
 		"listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "http.listener=off", "log.dirs=/data",
-		"sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file://" + write(t, "jwks.json", anyKey),
+		"sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file://" + write(t, "jwks.json", exampleJWKS),
 		"ssl.keystore.location=" + store, "bootstrap.user=admin:secret", "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
 	}})
 	if err != nil {
@@ -45,9 +45,9 @@ func secured(t *testing.T) []string {
 	return n.Addrs()
 }
 
-// TestRefusals: who may not do something, or gets no connection, reads why and what to do, in every command.
-func TestRefusals(t *testing.T) {
-	at := secured(t)
+// TestSecurityErrors checks that commands explain TLS, authentication and authorization failures, and suggest a fix.
+func TestSecurityErrors(t *testing.T) {
+	at := startSecuredBroker(t)
 	plain, login, encrypted := at[0], at[1], at[2]
 	as := " -X sasl.mechanism=SCRAM-SHA-256 -X user=admin -X pass="
 	if code, _, errs := client(nil, "", strings.Fields("topic create orders -b SASL_PLAINTEXT://"+login+as+"secret")...); code != exitOK {

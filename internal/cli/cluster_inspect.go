@@ -46,16 +46,16 @@ func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 		printLine(w, "no broker serves at this moment")
 	}
 	for _, b := range s.Brokers {
-		does := string(b.State)
-		if !b.Lives && does == "left" {
-			does = "stopped"
+		state := string(b.State)
+		if !b.Lives && state == "left" {
+			state = "stopped"
 		} else if !b.Lives {
-			does = "silent; it said last: " + does
+			state = "silent; it said last: " + state
 		}
 		if b.Drained {
-			does += ", drained"
+			state += ", drained"
 		}
-		printLine(w, "broker %d  %s  epoch %d  version %s", b.ID, does, b.Epoch, b.Version)
+		printLine(w, "broker %d  %s  epoch %d  version %s", b.ID, state, b.Epoch, b.Version)
 		for name, address := range b.Listeners {
 			printLine(w, "  %s %s", name, address)
 		}

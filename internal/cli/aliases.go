@@ -9,22 +9,23 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// habit is a flag of Kafka's own tools, kcat, rpk or kafkactl, and what says the same here.
-type habit struct {
-	flags string // its names, separated by blanks
-	value string // a regular expression for the values that are meant; "": it takes none
-	// here begins with a flag, or with an argument as the command's usage has it. Only commands that have that know the habit.
-	// VALUE, TOPIC, GROUP, ID, FILE and USER stand for the value, or for the group of the regular expression.
-	here string
+// flagAlias maps a flag of Kafka's scripts, kcat, rpk or kafkactl to its Ottla equivalent.
+type flagAlias struct {
+	flags string // the other tool's flag names, separated by spaces
+	value string // regular expression for the accepted values; empty if the flag takes no value
+	// replacement starts with an Ottla flag, or with an argument name from a usage line. The alias applies only to
+	// commands that have this flag or argument. VALUE, TOPIC, GROUP, ID, FILE and USER expand to the flag's value, or
+	// to the regular expression's capture group if it has one.
+	replacement string
 }
 
 const (
-	anyValue  = `(?s).*`
-	noMeaning = "--output text" // what a command does anyway
+	anyValue = `(?s).*`
+	noOp     = "--output text" // sets a flag to its default, so it has no effect
 )
 
-// habits are in the order in which they count: a later one overrides an earlier one, and flags of our own override all.
-var habits = []habit{
+// flagAliases is in increasing order of precedence. Ottla's own flags override all aliases.
+var flagAliases = []flagAlias{
 	{"--bootstrap-server --bootstrap-servers --broker-list --brokers", anyValue, "--bootstrap VALUE"},
 	{"--command-config --consumer.config --producer.config", anyValue, "--config VALUE"},
 	{"--command-property --consumer-property --producer-property", `(?:security|sasl|ssl)\..*`, "--x VALUE"},
@@ -32,15 +33,15 @@ var habits = []habit{
 	{"--group", anyValue, "GROUP"},
 	{"--files", anyValue, "FILE"},
 	{"--entity-name --user", anyValue, "USER"},
-	// topic and serve
+	// Aliases for the topic and serve commands.
 	{"--config --topic-config --override -c", `(?:[a-z]+(?:\.[a-z0-9]+)+|preallocate) *=.*`, "--set VALUE"},
 	{"--add-config", `[a-z]+(?:\.[a-z]+)+ *=[^,]*`, "--set VALUE"},
 	{"--delete-config", anyValue, "--unset VALUE"},
 	{"-r", anyValue, "--replication-factor VALUE"},
-	{"--entity-type", `topics?`, noMeaning}, // there is no other
+	{"--entity-type", `topics?`, noOp}, // topic commands have only this entity type
 	{"--exclude-internal", "", "--internal=false"},
-	{"--members --offsets --state --verbose", "", noMeaning}, // describe shows all of it
-	// consume and produce
+	{"--members --offsets --state --verbose", "", noOp}, // describe always shows these details
+	// Aliases for the consume and produce commands.
 	{"--from-beginning", "", "--from start"},
 	{"--offset -o", `beginning|earliest|oldest|start|end|latest|newest|-?\d+|@.+|s@\d+`, "--from VALUE"},
 	{"--tail", `\d+`, "--from -VALUE"},
@@ -55,7 +56,7 @@ var habits = []habit{
 	{"--reader-property --formatter-property", anyValue, "--property VALUE"},
 	{"-Z", "", "--null-text NULL"},
 	{"-K", anyValue, "--key-separator VALUE"},
-	// txn
+	// Aliases for the txn commands.
 	{"--transactional-id --transactionalId", anyValue, "ID"},
 	{"--transactional-id-pattern", anyValue, "--pattern VALUE"},
 	{"--duration-filter", `0+`, "--longer-than 1ms"}, // 0 would turn the filter off
@@ -64,8 +65,9 @@ var habits = []habit{
 	{"--max-transaction-timeout", `\d+`, "--longer-than VALUEm"},
 }
 
-// commandHabits are names of commands: Kafka's scripts without kafka- and .sh, kcat's modes, words of rpk and kafkactl.
-var commandHabits = map[string]string{
+// commandAliases maps the command names of other tools to Ottla's. It covers Kafka's scripts (without "kafka-" and
+// ".sh"), kcat's modes, and the commands of rpk and kafkactl.
+var commandAliases = map[string]string{
 	"topics": "topic", "get-offsets": "topic describe",
 	"groups": "group", "consumer-groups": "group", "consumer-group": "group",
 	"delete-records": "topic delete-records", "dump-log": "dump", "transactions": "txn", "transaction": "txn", "acls": "acl",
@@ -74,23 +76,24 @@ var commandHabits = map[string]string{
 	"-L": "topic list", "get": "list", "server-start": "serve",
 }
 
-// notHere says what to do in place of a flag that nothing here stands for.
-var notHere = map[string]string{
+// unsupportedFlags holds advice for flags of other tools that have no Ottla equivalent.
+var unsupportedFlags = map[string]string{
 	"--zookeeper": "brokers are asked, not ZooKeeper: --bootstrap HOST:PORT",
 	"--key":       "keys are told with --key-separator: each line has its own",
 	"--formatter": "--output json prints all that a record has",
 	"--broker-id": "the partitions of all brokers are looked at; --topic limits that to one topic",
 }
 
-// translate puts a command line that was typed as for another tool into the words of this one. Others stay as they are.
+// translate rewrites a command line from another tool's syntax to Ottla's. Native command lines keep their meaning.
 func translate(root *cobra.Command, args []string) []string {
-	if len(args) > 1 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) { // the last word is not complete
+	// In shell completion, the last word is still being typed.
+	if len(args) > 1 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
 		last := len(args) - 1
 		return slices.Concat(args[:1], translate(root, args[1:last]), args[last:])
 	}
 	args = translateCommand(root, args)
 	cmd, rest := root, args
-	var path []string // as typed: some aliases are arguments, too
+	var path []string // command names as typed, because some aliases double as arguments
 	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		if found, others, err := root.Find(args); err == nil {
 			cmd, rest = found, others
@@ -110,7 +113,7 @@ func translate(root *cobra.Command, args []string) []string {
 		}
 		cmd, path, rest = next, append(path, rest[0]), rest[1:]
 	}
-	if cmd.HasSubCommands() && cmd != root { // Kafka's topic --list is topic list
+	if cmd.HasSubCommands() && cmd != root { // rewrite "topic --list" to "topic list"
 		for i, arg := range rest {
 			name := strings.TrimLeft(arg, "-")
 			if next := subcommand(cmd, name); next != nil && name != arg && ownFlag(cmd, "--"+name) == nil {
@@ -119,10 +122,11 @@ func translate(root *cobra.Command, args []string) []string {
 			}
 		}
 	}
-	if cmd.HasSubCommands() && cmd != root && len(rest) > 0 && strings.HasPrefix(rest[0], "-") { // kafka-transactions.sh --bootstrap-server HOST list
+	// Flags may precede the subcommand, as in "kafka-transactions.sh --bootstrap-server HOST list".
+	if cmd.HasSubCommands() && cmd != root && len(rest) > 0 && strings.HasPrefix(rest[0], "-") {
 		rest = translateFlags(cmd, rest)
 		if next, others, err := cmd.Find(rest); err == nil && next != cmd {
-			name := 0 // its place: the first word that others lack
+			name := 0 // index of the subcommand in rest, which is the word that Find removed
 			for name < len(others) && rest[name] == others[name] {
 				name++
 			}
@@ -141,30 +145,31 @@ func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-// translateCommand finds the command that is meant by one of another tool, in either order: list topics is topic list.
+// translateCommand rewrites another tool's command name to Ottla's. It accepts noun and verb in either order, so "list
+// topics" becomes "topic list".
 func translateCommand(root *cobra.Command, args []string) []string {
 	name := func(i int) string {
 		word := strings.TrimSuffix(strings.TrimPrefix(args[i], "kafka-"), ".sh")
-		if here, ok := commandHabits[word]; ok && !strings.HasPrefix(word, "-") {
-			return here
+		if replacement, ok := commandAliases[word]; ok && !strings.HasPrefix(word, "-") {
+			return replacement
 		}
 		return word
 	}
 	switch {
 	case len(args) == 0:
 		return args
-	case strings.HasPrefix(args[0], "-"): // kcat's mode may stand anywhere
+	case strings.HasPrefix(args[0], "-"): // kcat's mode flag may appear anywhere
 		for i, arg := range args {
-			if here := commandHabits[arg]; here != "" && arg[0] == '-' {
+			if replacement := commandAliases[arg]; replacement != "" && arg[0] == '-' {
 				if cmd, _, err := root.Find(args); err != nil || cmd != root {
 					break
 				}
-				return slices.Concat(strings.Fields(here), args[:i], args[i+1:])
+				return slices.Concat(strings.Fields(replacement), args[:i], args[i+1:])
 			}
 		}
 		return args
-	case len(args) > 1 && commandHabits[args[0]+" "+args[1]] != "":
-		return append(strings.Fields(commandHabits[args[0]+" "+args[1]]), args[2:]...)
+	case len(args) > 1 && commandAliases[args[0]+" "+args[1]] != "":
+		return append(strings.Fields(commandAliases[args[0]+" "+args[1]]), args[2:]...)
 	case subcommand(root, args[0]) != nil:
 		return args
 	}
@@ -179,11 +184,11 @@ func translateCommand(root *cobra.Command, args []string) []string {
 	return args
 }
 
-// translateFlags replaces flags that are habits.
+// translateFlags replaces flag aliases with Ottla's flags and arguments.
 func translateFlags(cmd *cobra.Command, args []string) []string {
 	cmd.InitDefaultHelpFlag()
 	cmd.InitDefaultVersionFlag()
-	meant := make([][]string, len(habits))
+	expanded := make([][]string, len(flagAliases))
 	var rest []string
 	for i := 0; i < len(args); i++ {
 		if args[i] == "--" {
@@ -193,7 +198,8 @@ func translateFlags(cmd *cobra.Command, args []string) []string {
 		arg := doubleDash(cmd, args[i])
 		name, value, attached := splitFlag(arg)
 		if name == "" {
-			if cmd.Name() == "serve" && strings.HasSuffix(arg, ".properties") { // kafka-server-start server.properties
+			// as in "kafka-server-start server.properties"
+			if cmd.Name() == "serve" && strings.HasSuffix(arg, ".properties") {
 				rest = append(rest, "--config")
 			}
 			rest = append(rest, arg)
@@ -203,13 +209,14 @@ func translateFlags(cmd *cobra.Command, args []string) []string {
 			value = args[i+1]
 		}
 		own := ownFlag(cmd, name)
-		if row, words, takesValue := habitOf(cmd, name, value, attached || i+1 < len(args)); row >= 0 && (own == nil || takesValue && !cmd.Hidden && habits[row].value != anyValue && habits[row].here != noMeaning) {
+		if row, words, takesValue := findAlias(cmd, name, value, attached || i+1 < len(args)); row >= 0 && (own == nil || takesValue && !cmd.Hidden && flagAliases[row].value != anyValue && flagAliases[row].replacement != noOp) {
 			if attached && !takesValue && name[1] == '-' { // --from-beginning=false must not mean --from-beginning
 				rest = append(rest, arg)
 				continue
 			}
-			meant[row] = append(meant[row], words...)
-			if attached && !takesValue && strings.Trim(value, "qu") != "" { // -eZ is -e -Z; kcat's -q and -u change no record
+			expanded[row] = append(expanded[row], words...)
+			// Split combined flags such as -eZ. Drop kcat's -q and -u, which do not affect the records.
+			if attached && !takesValue && strings.Trim(value, "qu") != "" {
 				args = slices.Concat(args[:i+1], []string{"-" + strings.Trim(value, "qu")}, args[i+1:])
 			}
 			if takesValue && !attached {
@@ -223,22 +230,22 @@ func translateFlags(cmd *cobra.Command, args []string) []string {
 			rest = append(rest, args[i])
 		}
 	}
-	return append(slices.Concat(meant...), rest...)
+	return append(slices.Concat(expanded...), rest...)
 }
 
-// doubleDash makes --topic of -topic, as Java's tools take both.
+// doubleDash rewrites -topic to --topic, because Kafka's Java tools accept both forms.
 func doubleDash(cmd *cobra.Command, arg string) string {
 	name, _, _ := strings.Cut(arg, "=")
 	if len(name) < 3 || name[0] != '-' || name[1] == '-' {
 		return arg
 	}
-	if long := "-" + name; ownFlag(cmd, long) != nil || slices.Contains(habitNames(cmd), long) {
+	if long := "-" + name; ownFlag(cmd, long) != nil || slices.Contains(aliasNames(cmd), long) {
 		return "-" + arg
 	}
 	return arg
 }
 
-// splitFlag takes --name=value and -nvalue apart. name is empty if arg is no flag.
+// splitFlag splits --name=value and -nvalue into name and value. name is empty if arg is not a flag.
 func splitFlag(arg string) (name, value string, attached bool) {
 	switch {
 	case strings.HasPrefix(arg, "--"):
@@ -251,32 +258,34 @@ func splitFlag(arg string) (name, value string, attached bool) {
 	return "", "", false
 }
 
-// ownFlag finds a flag that the command has itself, by --name or -n.
+// ownFlag looks up a native flag of cmd by its --long or -short name.
 func ownFlag(cmd *cobra.Command, name string) *pflag.Flag {
-	cmd.InheritedFlags() // makes Flags complete
+	cmd.InheritedFlags() // merges the inherited flags into cmd.Flags()
 	if long, ok := strings.CutPrefix(name, "--"); ok {
 		return cmd.Flags().Lookup(long)
 	}
 	return cmd.Flags().ShorthandLookup(name[1:])
 }
 
-// habitOf finds the row of habits for a flag and its value, and what stands for them; -1: there is none.
-func habitOf(cmd *cobra.Command, name, value string, hasValue bool) (row int, words []string, takesValue bool) {
-	for i, h := range habits {
-		if !slices.Contains(strings.Fields(h.flags), name) || !h.fits(cmd) {
+// findAlias returns the index in flagAliases that matches a flag and its value, and the replacement words. The index is
+// -1 if no alias matches.
+func findAlias(cmd *cobra.Command, name, value string, hasValue bool) (row int, words []string, takesValue bool) {
+	for i, a := range flagAliases {
+		if !slices.Contains(strings.Fields(a.flags), name) || !a.appliesTo(cmd) {
 			continue
 		}
-		if h.value == "" {
-			return i, strings.Fields(h.here), false
+		if a.value == "" {
+			return i, strings.Fields(a.replacement), false
 		}
-		m := regexp.MustCompile(`^(?:` + h.value + `)$`).FindStringSubmatch(value)
+		m := regexp.MustCompile(`^(?:` + a.value + `)$`).FindStringSubmatch(value)
 		if !hasValue || m == nil {
 			continue
 		}
 		found := m[len(m)-1]
-		topic := strings.ReplaceAll(found, `\`, "") // kafka-topics.sh takes a regular expression, in which the dots of a name are escaped
+		// kafka-topics.sh takes a regular expression, so users escape the dots in topic names.
+		topic := strings.ReplaceAll(found, `\`, "")
 		r := strings.NewReplacer("VALUE", found, "TOPIC", topic, "GROUP", found, "ID", found, "FILE", found, "USER", found)
-		for _, word := range strings.Fields(h.here) {
+		for _, word := range strings.Fields(a.replacement) {
 			words = append(words, r.Replace(word))
 		}
 		return i, words, true
@@ -284,20 +293,20 @@ func habitOf(cmd *cobra.Command, name, value string, hasValue bool) (row int, wo
 	return -1, nil, false
 }
 
-// fits says whether a command has what a habit stands for.
-func (h *habit) fits(cmd *cobra.Command) bool {
-	word, _, _ := strings.Cut(h.here, " ")
+// appliesTo reports whether cmd has the flag or argument that the alias expands to.
+func (a *flagAlias) appliesTo(cmd *cobra.Command) bool {
+	word, _, _ := strings.Cut(a.replacement, " ")
 	if word, _, _ = strings.Cut(word, "="); strings.HasPrefix(word, "--") {
 		return ownFlag(cmd, word) != nil
 	}
 	return strings.Contains(cmd.Use, " "+word) || strings.Contains(cmd.Use, " ["+word)
 }
 
-// habitNames are the long flags that a command takes beside its own.
-func habitNames(cmd *cobra.Command) (out []string) {
-	for _, h := range habits {
-		for _, name := range strings.Fields(h.flags) {
-			if strings.HasPrefix(name, "--") && h.fits(cmd) {
+// aliasNames returns the long flag aliases that cmd accepts.
+func aliasNames(cmd *cobra.Command) (out []string) {
+	for _, a := range flagAliases {
+		for _, name := range strings.Fields(a.flags) {
+			if strings.HasPrefix(name, "--") && a.appliesTo(cmd) {
 				out = append(out, name)
 			}
 		}

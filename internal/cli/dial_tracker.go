@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// dialTracker records which addresses were reachable. An address that is not a seed must have come from a broker's
+// response. If dialing it fails, the cluster advertises an address that this client cannot reach.
+type dialTracker struct {
+	seeds    []string
+	inflight inflight
+
+	mu         sync.Mutex
+	lastSeed   string           // the last seed that accepted a connection
+	advertised map[string]error // last dial error per advertised address; nil if it was ever reached
+}
+
+var errNoResponse = errors.New("no answer")
+
+func (r *dialTracker) watch(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		r.record(address, errNoResponse) // replaced when the dial returns
+		connection := requestKey{node: -1, address: address}
+		r.inflight.add(connection)
+		conn, err := dial(ctx, network, address)
+		r.inflight.remove(connection)
+		if !errors.Is(err, context.Canceled) {
+			r.record(address, err)
+		}
+		return conn, err
+	}
+}
+
+func (r *dialTracker) record(address string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if slices.Contains(r.seeds, address) {
+		if err == nil {
+			r.lastSeed = address
+		}
+		return
+	}
+	if before, seen := r.advertised[address]; seen && before == nil {
+		return // the address worked before, so it is not misconfigured
+	}
+	if r.advertised == nil {
+		r.advertised = map[string]error{}
+	}
+	r.advertised[address] = err
+}
+
+// explain returns an error that lists the unreachable advertised addresses and the setting to fix. It returns nil if
+// there are none, or if err is nil or a Kafka error code.
+func (r *dialTracker) explain(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var brokerErr *kerr.Error
+	if err == nil || errors.As(err, &brokerErr) {
+		return nil
+	}
+	var failed []string
+	for address, why := range r.advertised {
+		if why != nil {
+			failed = append(failed, address)
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	slices.Sort(failed)
+	return fmt.Errorf("%s answers, but the cluster advertises %s, which cannot be reached from here: %w\n"+
+		"If the broker runs, set its advertised.listeners to an address that clients can reach",
+		r.lastSeed, strings.Join(failed[:min(len(failed), 5)], ", "), r.advertised[failed[0]])
+}

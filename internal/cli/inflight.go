@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// These limits allow for a broker with a full heap, which may take a minute to respond, or drop connections and respond
+// only to the third attempt.
+const (
+	timeoutDefault = 4 * time.Minute
+	// tries is the number of consecutive attempts that fit into --timeout if each of them times out.
+	tries = 3
+	// tryTimeoutMin is the minimum timeout of an attempt. A shorter --timeout is spent on a single attempt.
+	tryTimeoutMin = 20 * time.Second
+	// noticeDelay is the delay before the first "still waiting" notice, and noticeInterval the time between later ones.
+	noticeDelay, noticeInterval = 5 * time.Second, 20 * time.Second
+)
+
+// tryTimeout returns the timeout of one attempt, clamped to the range that kgo accepts.
+func tryTimeout(limit time.Duration) time.Duration {
+	return min(max(limit/tries, min(limit, tryTimeoutMin), 100*time.Millisecond), 15*time.Minute)
+}
+
+// nonIdempotent lists the requests that must not be retried after a lost response. A retry could fail although the
+// first attempt succeeded, or affect a resource that was created in the meantime.
+var nonIdempotent = []string{kmsg.CreateTopics.Name(), kmsg.DeleteTopics.Name(), kmsg.CreatePartitions.Name(), kmsg.DeleteGroups.Name()}
+
+// inflight tracks the requests and dials that are waiting for a broker.
+type inflight struct {
+	// lost is called when the response to a nonIdempotent request is lost. It must stop the client, which would
+	// otherwise retry.
+	lost func(error)
+
+	mu sync.Mutex
+	// until is the command's deadline. Requests that finish after it remain in waiting, so that the timeout error can
+	// report them.
+	until   time.Time
+	waiting map[requestKey]time.Time // start time of each request
+}
+
+type requestKey struct {
+	node    int32 // broker id; negative if not yet known
+	address string
+	request string
+}
+
+var (
+	_ kgo.HookBrokerWrite = (*inflight)(nil)
+	_ kgo.HookBrokerRead  = (*inflight)(nil)
+)
+
+func (f *inflight) add(k requestKey) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.waiting == nil {
+		f.waiting = map[requestKey]time.Time{}
+	}
+	f.waiting[k] = time.Now()
+}
+
+func (f *inflight) remove(k requestKey) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.until.IsZero() || time.Now().Before(f.until) {
+		delete(f.waiting, k)
+	}
+}
+
+func newRequestKey(broker kgo.BrokerMetadata, key int16) requestKey {
+	return requestKey{broker.NodeID, net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), kmsg.NameForKey(key)}
+}
+
+func (f *inflight) OnBrokerWrite(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	if err == nil {
+		f.add(newRequestKey(broker, key))
+	}
+}
+
+func (f *inflight) OnBrokerRead(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	k := newRequestKey(broker, key)
+	if err != nil && f.lost != nil && slices.Contains(nonIdempotent, k.request) {
+		f.lost(fmt.Errorf("the connection ended while waiting for %s: %w\nIt may be done or not: look before you repeat it", &k, err))
+	}
+	f.remove(k)
+}
+
+// longest returns a description and the age of the oldest pending request, or "" if there is none.
+func (f *inflight) longest() (what string, waited time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for k, since := range f.waiting {
+		if d := time.Since(since); what == "" || d > waited {
+			what, waited = k.String(), d
+		}
+	}
+	return what, waited
+}
+
+func (k requestKey) String() string {
+	broker := k.address
+	if k.node >= 0 {
+		broker = fmt.Sprintf("broker %d at %s", k.node, k.address)
+	}
+	if k.request == "" {
+		return "a connection to " + broker
+	}
+	return fmt.Sprintf("an answer of %s to %s", broker, k.request)
+}
+
+// start monitors a client until stop is called. It periodically prints the oldest pending request, and calls lost if
+// the response to a nonIdempotent request is lost.
+func (f *inflight) start(ctx context.Context, lost func(error), out io.Writer, limit time.Duration) (stop func()) {
+	f.mu.Lock()
+	f.until, _ = ctx.Deadline()
+	f.lost, f.waiting = lost, nil
+	f.mu.Unlock()
+	end, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		for pause := noticeDelay; ; pause = noticeInterval {
+			select {
+			case <-end:
+				return
+			case <-time.After(pause):
+			}
+			if what, _ := f.longest(); what != "" {
+				printLine(out, "ottla: still waiting for %s; up to %s in all (--timeout)", what, shortSpan(limit))
+			}
+		}
+	}()
+	return func() { close(end); <-ended }
+}
+
+// shortSpan formats a duration in flag syntax without trailing zero units: 4m, not 4m0s.
+func shortSpan(d time.Duration) string {
+	s := d.String()
+	if strings.HasSuffix(s, "m0s") {
+		s = strings.TrimSuffix(s, "0s")
+	}
+	if strings.HasSuffix(s, "h0m") {
+		s = strings.TrimSuffix(s, "0m")
+	}
+	return s
+}
