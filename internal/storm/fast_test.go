@@ -2,7 +2,8 @@ package storm
 
 import "testing"
 
-// TestClaimedTurn: another lane may reach the limit of bytes between the claim of a turn and its use. Other limits end the turn.
+// TestClaimedTurn checks that a push that is already claimed still starts if another connection reaches the byte limit
+// first. Other limits cancel the push.
 func TestClaimedTurn(t *testing.T) {
 	for reason, want := range map[string]int64{EndedBytes: 1, EndedSeconds: 0} {
 		l := &load{o: &Options{Batches: 1}, stopping: make(chan struct{})}

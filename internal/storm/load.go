@@ -27,7 +27,7 @@ type load struct {
 	// init and produce are the versions that all its brokers know.
 	init, produce int16
 	txn           txnVersions // of TxnChurn
-	ends          txnEnds
+	ends          txnOutcomes
 
 	start time.Time
 	next  atomic.Int64 // number of the next producer

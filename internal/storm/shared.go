@@ -8,33 +8,33 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sharedLane is one connection for many goroutines, each of which waits for its own answers. What they ask while a write is under way goes
-// out with the next.
+// sharedLane is a connection shared by many goroutines, each of which waits for its own responses. Requests that are
+// queued during a write are sent together in the next write.
 type sharedLane struct {
-	lane  *lane         // read by one goroutine
-	wake  chan struct{} // holds one while there is something to send
+	lane  *lane         // Only the read goroutine reads from this connection.
+	wake  chan struct{} // signals the write goroutine that mu.out is not empty
 	ended chan struct{}
 	all   sync.WaitGroup
 	mu    struct {
 		sync.Mutex
 		out         []byte
-		frame       []byte // of the last request
+		frame       []byte // scratch buffer for encoding a request
 		correlation int32
-		waiting     []*pending // in the order of the requests
-		err         error      // why the connection is over
+		waiting     []*pending // in request order
+		err         error      // the first connection error
 	}
 }
 
-// pending is a request whose answer has not come.
+// pending is a request that is waiting for its response.
 type pending struct {
 	request  kmsg.Request
-	bytes    int // of the request
+	bytes    int // encoded size of the request
 	response kmsg.Response
 	err      error
 	done     chan struct{}
 }
 
-// share takes over a lane with nothing outstanding.
+// share takes ownership of l, which must have no requests in flight.
 func share(l *lane) *sharedLane {
 	s := &sharedLane{lane: l, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.mu.correlation = l.correlation
@@ -48,7 +48,7 @@ func (s *sharedLane) close() {
 	s.all.Wait()
 }
 
-// send asks without waiting.
+// send queues a request without waiting for the response.
 func (s *sharedLane) send(request kmsg.Request) *pending {
 	p := &pending{request: request, done: make(chan struct{})}
 	s.mu.Lock()
@@ -59,7 +59,8 @@ func (s *sharedLane) send(request kmsg.Request) *pending {
 		return p
 	}
 	s.mu.correlation++
-	s.mu.frame = formatter.AppendRequest(s.mu.frame[:0], request, s.mu.correlation) // its length goes to the very beginning
+	// AppendRequest writes the length at the start of the buffer, so it cannot append to mu.out directly.
+	s.mu.frame = formatter.AppendRequest(s.mu.frame[:0], request, s.mu.correlation)
 	p.bytes = len(s.mu.frame)
 	s.mu.out = append(s.mu.out, s.mu.frame...)
 	s.mu.waiting = append(s.mu.waiting, p)
@@ -70,7 +71,7 @@ func (s *sharedLane) send(request kmsg.Request) *pending {
 	return p
 }
 
-// wait returns the answer.
+// wait blocks until the response arrives or the connection fails.
 func (p *pending) wait() (kmsg.Response, error) {
 	<-p.done
 	return p.response, p.err
@@ -89,7 +90,7 @@ func (s *sharedLane) write() {
 		s.mu.Unlock()
 		if _, err := s.lane.conn.Write(out); err != nil {
 			s.fail(err)
-			_ = s.lane.conn.Close() // ends read
+			_ = s.lane.conn.Close() // stops the read goroutine
 			return
 		}
 	}
@@ -118,7 +119,7 @@ func (s *sharedLane) read() {
 	}
 }
 
-// fail ends all waiting, and what is asked from now on, with the first error.
+// fail fails all pending and future requests with the connection's first error.
 func (s *sharedLane) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

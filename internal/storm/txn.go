@@ -86,7 +86,7 @@ func asksAgain(code int16) bool {
 func (x *txn) close() {}
 
 func (x *txn) push(ctx context.Context, begun time.Time, t *tally) error {
-	id := fmt.Sprintf("%s%016x-%d", TopicPrefix, x.run, x.made.Add(1)-1)
+	id := fmt.Sprintf("%s%016x-%d", TopicPrefix, x.run, x.count.Add(1)-1)
 	err := x.transaction(ctx, id, begun)
 	var code errCode
 	switch {
@@ -111,7 +111,7 @@ func (x *txn) transaction(ctx context.Context, id string, begun time.Time) error
 	}
 	producer.timeMillis = begun.Add(x.load.o.Ahead).UnixMilli()
 	partitions := x.somePartitions()
-	if x.load.txn.feature < joinsByWriting {
+	if x.load.txn.feature < txnVersion2 {
 		if err := x.addPartitions(coordinator, id, producer, partitions); err != nil {
 			return err
 		}
@@ -244,7 +244,7 @@ func (x *txn) write(ctx context.Context, id string, producer batchID, partitions
 // commitOffsets commits an offset of a group of this storm, which goes with its topic.
 func (x *txn) commitOffsets(ctx context.Context, coordinator *sharedLane, id string, producer batchID, partition int32) error {
 	group := x.load.topic.name
-	if x.load.txn.feature < joinsByWriting {
+	if x.load.txn.feature < txnVersion2 {
 		request := kmsg.NewPtrAddOffsetsToTxnRequest()
 		request.Version = x.load.txn.addOffsets
 		request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Group = id, producer.pid, producer.epoch, group

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// BenchmarkTransactions measures what the storm itself costs: the broker answers at once, without looking.
+// BenchmarkTransactions measures the load generator's own cost, against a stub broker that responds immediately.
 func BenchmarkTransactions(b *testing.B) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -23,7 +23,7 @@ func BenchmarkTransactions(b *testing.B) {
 			if err != nil {
 				return
 			}
-			go answerAll(conn)
+			go serveStub(conn)
 		}
 	}()
 	o := Defaults()
@@ -35,7 +35,7 @@ func BenchmarkTransactions(b *testing.B) {
 	broker := &brokerInfo{id: 1, addr: o.Bootstrap[0]}
 	c := &cluster{o: &o, brokers: map[int32]*brokerInfo{1: broker}, negotiated: []*brokerInfo{broker}, dial: new(net.Dialer).DialContext}
 	l := newLoad(TxnChurn, &o, c, &topic{name: TopicPrefix + "bench", leaders: []int32{1, 1, 1}})
-	l.txn = txnVersions{feature: joinsByWriting, findCoordinator: 3, init: 4, produce: 12, endTxn: 5}
+	l.txn = txnVersions{feature: txnVersion2, findCoordinator: 3, init: 4, produce: 12, endTxn: 5}
 	l.produce = l.txn.produce
 	b.ResetTimer()
 	if err := l.run(b.Context()); err != nil {
@@ -46,17 +46,17 @@ func BenchmarkTransactions(b *testing.B) {
 	}
 }
 
-// answerAll says yes to everything.
-func answerAll(conn net.Conn) {
+// serveStub sends a canned success response to every request.
+func serveStub(conn net.Conn) {
 	defer conn.Close()
 	find := &kmsg.FindCoordinatorResponse{Version: 3, NodeID: 1}
 	produce := &kmsg.ProduceResponse{Version: 12, Topics: []kmsg.ProduceResponseTopic{{Partitions: make([]kmsg.ProduceResponseTopicPartition, 3)}}}
-	answers := map[kmsg.Key][]byte{}
+	responses := map[kmsg.Key][]byte{}
 	for _, r := range []kmsg.Response{find, produce, &kmsg.InitProducerIDResponse{Version: 4, ProducerID: 1}, &kmsg.EndTxnResponse{Version: 5}} {
-		answers[kmsg.Key(r.Key())] = r.AppendTo(nil)
+		responses[kmsg.Key(r.Key())] = r.AppendTo(nil)
 	}
 	in, out := bufio.NewReaderSize(conn, 64<<10), bufio.NewWriterSize(conn, 64<<10)
-	var head [12]byte // length, key, version, correlation
+	var head [12]byte // length, API key, version, correlation id
 	for {
 		if in.Buffered() == 0 && out.Flush() != nil {
 			return
@@ -67,9 +67,9 @@ func answerAll(conn net.Conn) {
 		if _, err := in.Discard(int(binary.BigEndian.Uint32(head[:])) - 8); err != nil {
 			return
 		}
-		body := answers[kmsg.Key(binary.BigEndian.Uint16(head[4:]))]
+		body := responses[kmsg.Key(binary.BigEndian.Uint16(head[4:]))]
 		frame := binary.BigEndian.AppendUint32(nil, uint32(len(body)+5))
-		frame = append(append(frame, head[8:]...), 0) // no tags
+		frame = append(append(frame, head[8:]...), 0) // no tagged fields
 		if _, err := out.Write(append(frame, body...)); err != nil {
 			return
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// TestTransactions: with both protocols, what is counted as committed, aborted and left open is what the cluster and its consumers see.
+// TestTransactions checks the counts of committed, aborted and open transactions with both transaction protocols. With
+// the newer protocol, it also compares them with the cluster's state.
 func TestTransactions(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -39,16 +40,17 @@ func TestTransactions(t *testing.T) {
 					t.Errorf("%+v: %+v", end, got)
 				}
 				if c.feature < 2 {
-					continue // brokers that cannot list transactions
+					continue // checkOutcomes needs ListTransactions, which not all older versions support
 				}
-				checkEnds(t, fake, l, got)
+				checkOutcomes(t, fake, l, got)
 			}
 		})
 	}
 }
 
-// checkEnds compares what a storm says with the coordinator's list and the committed records before the first open transaction.
-func checkEnds(t *testing.T, fake *kfake.Cluster, l Load, got *Transactions) {
+// checkOutcomes compares the storm's count of open transactions with the coordinator's. If none is open, it also checks
+// the number of committed records.
+func checkOutcomes(t *testing.T, fake *kfake.Cluster, l Load, got *Transactions) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...), kgo.ConsumeTopics(l.Topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
@@ -71,7 +73,7 @@ func checkEnds(t *testing.T, fake *kfake.Cluster, l Load, got *Transactions) {
 		}
 	}
 	if open != got.Open {
-		t.Errorf("%d transactions are open, the storm says %d", open, got.Open)
+		t.Errorf("%d transactions are open, the storm reports %d", open, got.Open)
 	}
 	if got.Open > 0 {
 		return
@@ -85,7 +87,7 @@ func checkEnds(t *testing.T, fake *kfake.Cluster, l Load, got *Transactions) {
 		read += int64(fetches.NumRecords())
 	}
 	if read != 6*got.Committed {
-		t.Errorf("%d committed records, the storm says %d transactions", read, got.Committed)
+		t.Errorf("%d committed records, the storm reports %d transactions", read, got.Committed)
 	}
 }
 

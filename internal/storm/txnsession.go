@@ -14,24 +14,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// joinsByWriting is the transaction.version from which on a partition joins a transaction with its first batch, and each transaction has
-// an epoch of its own (KIP-890). Below it AddPartitionsToTxn and AddOffsetsToTxn say what joins.
-const joinsByWriting = 2
+// txnVersion2 is the first transaction.version in which Produce implicitly adds a partition to the transaction, and
+// each transaction bumps the epoch (KIP-890). Earlier versions need AddPartitionsToTxn and AddOffsetsToTxn.
+const txnVersion2 = 2
 
-// txnVersions are the versions of the requests of a transaction. Which are spoken depends on the cluster's transaction.version.
+// txnVersions holds the API versions used for transactions. They depend on the cluster's transaction.version.
 type txnVersions struct {
 	feature                                                                          int16
 	findCoordinator, init, produce, addPartitions, addOffsets, commitOffsets, endTxn int16
 }
 
-// txnEnds counts what became of the transactions.
-type txnEnds struct{ committed, aborted, open atomic.Int64 }
+// txnOutcomes counts transactions by outcome.
+type txnOutcomes struct{ committed, aborted, open atomic.Int64 }
 
-func (e *txnEnds) summary(feature int16) *Transactions {
+func (e *txnOutcomes) summary(feature int16) *Transactions {
 	return &Transactions{Committed: e.committed.Load(), Aborted: e.aborted.Load(), Open: e.open.Load(), Version: feature}
 }
 
-// checkTransactions refuses brokers that have none, before the load, and finds how to speak with the others.
+// checkTransactions verifies that all brokers support transactions, and chooses the API versions. It runs before the
+// load starts.
 func (l *load) checkTransactions(ctx context.Context) error {
 	for _, b := range l.c.brokers {
 		if v := b.versions; v.addPartitions < 0 || v.endTxn < 0 || v.findCoordinator < 0 || l.o.TxnOffsets && (v.addOffsets < 0 || v.commitOffsets < 0) {
@@ -48,7 +49,7 @@ func (l *load) checkTransactions(ctx context.Context) error {
 		produce: l.produce, addPartitions: lowest(func(v versions) int16 { return v.addPartitions }), addOffsets: lowest(func(v versions) int16 { return v.addOffsets }),
 		commitOffsets: lowest(func(v versions) int16 { return v.commitOffsets }), endTxn: lowest(func(v versions) int16 { return v.endTxn }),
 	}
-	if feature < joinsByWriting { // the next versions of these would follow the other protocol
+	if feature < txnVersion2 { // higher versions of these requests imply KIP-890
 		l.txn.commitOffsets, l.txn.endTxn = min(l.txn.commitOffsets, 4), min(l.txn.endTxn, 4)
 	} else {
 		l.txn.produce = lowest(func(v versions) int16 { return v.produceTxn })
@@ -56,11 +57,12 @@ func (l *load) checkTransactions(ctx context.Context) error {
 	l.produce = l.txn.produce
 	x := newTxnSession(l)
 	defer x.close()
-	_, err = x.pusher().coordinator(ctx, "ottla-storm-first", coordinatorOfTransactions) // makes __transaction_state where it does not exist yet
+	// The first lookup creates __transaction_state if it does not exist.
+	_, err = x.pusher().coordinator(ctx, "ottla-storm-first", coordinatorOfTransactions)
 	return err
 }
 
-// transactionVersion is the finalized feature of that name; 0 where brokers know no features.
+// transactionVersion returns the finalized level of transaction.version, or 0 if the cluster lacks that feature.
 func (c *cluster) transactionVersion(ctx context.Context) (int16, error) {
 	const hasFeatures = 3
 	if c.lowest(func(v versions) int16 { return v.apiVersions }) < hasFeatures {
@@ -74,11 +76,11 @@ func (c *cluster) transactionVersion(ctx context.Context) (int16, error) {
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.Version = hasFeatures
 	request.ClientSoftwareName, request.ClientSoftwareVersion = clientID, "1"
-	answer, err := conn.call(request)
+	response, err := conn.call(request)
 	if err != nil {
 		return 0, err
 	}
-	r := answer.(*kmsg.ApiVersionsResponse)
+	r := response.(*kmsg.ApiVersionsResponse)
 	if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 		return 0, fmt.Errorf("ApiVersions: %w", err)
 	}
@@ -90,14 +92,14 @@ func (c *cluster) transactionVersion(ctx context.Context) (int16, error) {
 	return 0, nil
 }
 
-// txnSession is a connection to each broker that many transactions share.
+// txnSession holds one connection per broker, shared by many concurrent transactions.
 type txnSession struct {
-	load *load
-	run  uint64 // with made, the ids
-	made atomic.Int64
-	mu   struct {
+	load  *load
+	run   uint64 // random; combined with count to form unique transactional ids
+	count atomic.Int64
+	mu    struct {
 		sync.Mutex
-		lanes  map[int32]*sharedLane // by broker
+		lanes  map[int32]*sharedLane // keyed by broker id
 		closed bool
 	}
 }
@@ -122,7 +124,7 @@ func (x *txnSession) close() {
 	x.mu.lanes = nil
 }
 
-// lane gives the connection to a broker, which is opened when it is first used.
+// lane returns the connection to a broker, opening it on first use.
 func (x *txnSession) lane(ctx context.Context, id int32) (*sharedLane, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -144,14 +146,15 @@ func (x *txnSession) lane(ctx context.Context, id int32) (*sharedLane, error) {
 	return x.mu.lanes[id], nil
 }
 
-// runTransactions runs sessions, each with as many transactions at a time as Options.Pipeline says.
+// runTransactions runs sessions in parallel, each with Options.Pipeline concurrent transactions.
 func (l *load) runTransactions(ctx context.Context) error {
 	return l.together(max(1, l.o.Connections/len(l.c.brokers)), func(int) error {
 		return l.again(ctx, func() error { return l.txnSession(ctx) })
 	})
 }
 
-// txnSession returns the error that broke the session: the others only say that it was closed.
+// txnSession runs one session. If it fails, txnSession returns the original error rather than the net.ErrClosed that
+// the other workers then get.
 func (l *load) txnSession(ctx context.Context) error {
 	x := newTxnSession(l)
 	defer x.close()
