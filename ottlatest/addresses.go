@@ -2,13 +2,13 @@ package ottlatest
 
 import "net"
 
-// addresses has a broker listen where it did before, also where the configuration lets the system choose a port.
+// addresses keeps a broker's ports stable across restarts, even if the operating system chose them.
 type addresses struct {
-	chosen []string // in the order in which the broker listens
+	chosen []string // in the order in which the broker opens its listeners
 	held   []net.Conn
 }
 
-// listen returns what a broker that starts calls instead of net.Listen.
+// listen returns a replacement for net.Listen, to be used for one broker startup.
 func (a *addresses) listen() func(network, address string) (net.Listener, error) {
 	again := a.chosen
 	return func(network, address string) (net.Listener, error) {
@@ -31,8 +31,8 @@ func (a *addresses) listen() func(network, address string) (net.Listener, error)
 	}
 }
 
-// hold keeps a port that the system has chosen. While a connection to it is open the system gives it to nobody else, whether something listens
-// or not, and whoever asks for this very port may listen on it again.
+// hold reserves an ephemeral port by keeping a connection to it open. The operating system then does not reassign the
+// port after the listener closes, but still allows listening on it explicitly.
 func (a *addresses) hold(l net.Listener) error {
 	a.chosen = append(a.chosen, l.Addr().String())
 	for _, open := range []func() (net.Conn, error){
@@ -50,7 +50,7 @@ func (a *addresses) hold(l net.Listener) error {
 
 func (a *addresses) release() {
 	for _, c := range a.held {
-		_ = c.(*net.TCPConn).SetLinger(0) // or the port would stay in use for a minute
+		_ = c.(*net.TCPConn).SetLinger(0) // avoids a minute in TIME_WAIT
 		_ = c.Close()
 	}
 	a.held = nil

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestFromAnotherModule tests testdata/module, and the program in docs/testing.md, as a module outside of this one, which may use what is exported
-// and nothing else. It needs no network: the modules that this one requires are there.
+// TestFromAnotherModule runs testdata/module and the example in docs/testing.md as a separate module, which can use
+// only the public API. It needs no network, because its dependencies are already in the module cache.
 func TestFromAnotherModule(t *testing.T) {
 	root, err := filepath.Abs("..")
 	if err != nil {

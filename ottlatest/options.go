@@ -16,17 +16,19 @@ type topic struct {
 	partitions int32
 }
 
-// Topic makes a topic before Run or Start returns. If log.dirs has it from an earlier broker, it must have that many partitions.
+// Topic creates a topic before Run or Start returns. If the topic already exists in log.dirs, its partition count must
+// match.
 func Topic(name string, partitions int32) Option {
 	return Option{func(s *settings) { s.topics = append(s.topics, topic{name, partitions}) }}
 }
 
-// Config sets a configuration key of the broker: those that docs/configuration.md lists. Most are Kafka's. The last value of a key counts.
+// Config sets a broker configuration key. The keys are listed in docs/configuration.md; most are the same as Kafka's.
+// If a key is set more than once, the last value wins.
 func Config(key, value string) Option {
 	return Option{func(s *settings) { s.config = append(s.config, key+"="+value) }}
 }
 
-// Log has the broker write its log to w, as logging.level and logging.format say.
+// Log sends the broker's log to w. The keys logging.level and logging.format control the output.
 func Log(w io.Writer) Option {
 	return Option{func(s *settings) { s.log = w }}
 }

@@ -1,4 +1,5 @@
-// Package ottlatest runs Ottla, a broker that speaks Kafka's protocol, inside a Go program: for tests of code that produces and consumes.
+// Package ottlatest runs Ottla, a Kafka-protocol broker, inside a Go program. Use it to test code that produces or
+// consumes records.
 //
 //	func TestOrders(t *testing.T) {
 //		broker := ottlatest.Run(t, ottlatest.Topic("orders", 3))
@@ -6,34 +7,37 @@
 //		// ...
 //	}
 //
-// It is the broker that `ottla serve` runs, not an imitation. It starts within milliseconds, on a free port of the loopback interface and in a
-// new temporary directory, so that any number can run side by side, in parallel tests too. Any Kafka client can connect, also one of
-// another process. When the broker is closed, its goroutines have ended and its files are removed.
+// This is the same broker that `ottla serve` runs, not a fake. It starts within milliseconds, on a free loopback port
+// and in a new temporary directory, so parallel tests can each run their own. Any Kafka client can connect, even from
+// another process. Closing the broker stops its goroutines and removes its files.
 //
-// [Broker.Kill] ends a broker as kill -9 does, and [Broker.Restart] has it recover on the same address. So a test can show what a program makes
-// of a broker that crashes: which records are there afterwards, and where its consumer groups go on.
+// [Broker.Kill] simulates kill -9, and [Broker.Restart] recovers the broker on the same address. Use them to test how a
+// program handles a broker crash: which records survive, and where its consumer groups resume.
 //
 // # Defaults
 //
-// Without [Config] a broker has the defaults of `ottla serve`, but for these:
+// The broker uses the defaults of `ottla serve`, with the following exceptions. [Config] overrides them.
 //
-//   - listeners=127.0.0.1:0, http.listener=off: a free port, and no page of metrics.
+//   - listeners=127.0.0.1:0, http.listener=off: the broker uses a free port and serves no metrics.
 //   - group.initial.rebalance.delay.ms=0: a new consumer group does not wait for more members.
-//   - producer.state.memory.bytes=2097152, log.free.disk.min.bytes=0: it takes little memory, and any disk will do.
-//   - log.dirs is a new directory below [os.TempDir]. There the broker does not wait for the disk (fsync): what is written survives Kill, but not
-//     a crash of the machine. If log.dirs is set, the broker does wait, and Close leaves the directory to the next broker.
+//   - producer.state.memory.bytes=2097152, log.free.disk.min.bytes=0: the broker uses little memory and requires no
+//     minimum of free disk space.
+//   - log.dirs is a new directory under [os.TempDir], in which the broker skips fsync. Data survives Kill, but not a
+//     machine crash. If you set log.dirs, the broker uses fsync, and Close keeps the directory.
 //
-// No environment variable configures the broker. It catches no signals, and changes neither GOMAXPROCS nor the default logger.
+// The broker reads no configuration from the environment, handles no signals, and changes neither GOMAXPROCS nor the
+// default logger.
 //
 // # Limits
 //
-//   - There is one broker, without replicas: no change of a partition's leader can be tested.
-//   - What Ottla does not have is missing here, too: share groups, delegation tokens. See docs/differences.md.
-//   - Time is that of the system: timeouts and retention take as long as they say. The broker does not work in a bubble of testing/synctest.
-//   - The broker shares memory and CPU with the program, and ends with it. If a test ends by os.Exit, or by the timeout of go test, the directory
-//     ottlatest-* stays behind.
-//   - http.pprof.enable needs a program that imports net/http/pprof.
-//   - Prometheus' client library, which the broker imports, registers /debug/vars in [net/http.DefaultServeMux].
+//   - There is one broker and no replication, so you cannot test leader changes.
+//   - Features that Ottla lacks, such as share groups and delegation tokens, are unavailable. See docs/differences.md.
+//   - The broker uses the system clock, so timeouts and retention take real time. It does not work in a
+//     testing/synctest bubble.
+//   - The broker shares memory and CPU with the program, and exits with it. If a test calls os.Exit or go test times
+//     out, the ottlatest-* directory is not removed.
+//   - http.pprof.enable works only if the program imports net/http/pprof.
+//   - The Prometheus client library, which the broker imports, registers /debug/vars in [net/http.DefaultServeMux].
 package ottlatest
 
 import (
@@ -52,22 +56,22 @@ import (
 	"ottla/internal/node"
 )
 
-// Broker is a broker that Run or Start has started. Its methods are safe for concurrent use.
+// Broker is an in-process broker created by Run or Start. Its methods are safe for concurrent use.
 type Broker struct {
 	config *config.Config
 	fs     disk.FS
-	dir    string // made for this broker, and removed by Close; empty: log.dirs was set
+	dir    string // temporary directory that Close removes; empty if log.dirs was set
 	logger *slog.Logger
 	addr   string
 
 	mu        sync.Mutex
 	addresses addresses
-	node      *node.Node // nil while nothing runs
+	node      *node.Node // nil while the broker is stopped
 	closed    bool
 }
 
-// Run starts a broker for a test, and closes it when the test ends. A broker that does not start ends the test. If the test has failed, the end
-// of the broker's log is in its output, unless [Log] is among the options.
+// Run starts a broker for a test, and closes it when the test finishes. It calls t.Fatalf if the broker fails to start.
+// If the test fails, Run adds the tail of the broker's log to the test output, unless the [Log] option is used.
 func Run(t testing.TB, options ...Option) *Broker {
 	t.Helper()
 	log := &tail{}
@@ -86,8 +90,8 @@ func Run(t testing.TB, options ...Option) *Broker {
 	return b
 }
 
-// Start starts a broker that runs until Close, for programs other than tests. The context bounds the start alone. The error names what is wrong
-// with an option.
+// Start starts a broker that runs until Close, for use outside tests. The context applies only to startup. Start
+// returns an error if an option is invalid.
 func Start(ctx context.Context, options ...Option) (*Broker, error) {
 	s := settings{log: io.Discard}
 	for _, o := range options {
@@ -132,7 +136,7 @@ func (b *Broker) start(ctx context.Context, topics []topic) (err error) {
 	return nil
 }
 
-// stop does nothing if nothing runs.
+// stop shuts down the broker if it is running.
 func (b *Broker) stop() error {
 	if b.node == nil {
 		return nil
@@ -142,16 +146,16 @@ func (b *Broker) stop() error {
 	err := b.node.Stop(ctx)
 	b.node = nil
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil // clients were cut off, nothing else
+		return nil // slow clients were disconnected, but the shutdown completed
 	}
 	return err
 }
 
-// Addr is the address for clients, as HOST:PORT. With several listeners it is that of the first. A restart does not change it.
+// Addr returns the address of the first listener, as HOST:PORT. The address does not change on restart.
 func (b *Broker) Addr() string { return b.addr }
 
-// Kill ends the broker as kill -9 does: connections are cut, requests that were not answered may have been carried out or not, and nothing
-// more is written. Until Restart its port refuses connections.
+// Kill stops the broker as kill -9 would. Connections are dropped, requests in flight may or may not have taken effect,
+// and nothing more is written. The port refuses connections until Restart.
 func (b *Broker) Kill() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -161,8 +165,8 @@ func (b *Broker) Kill() {
 	}
 }
 
-// Restart starts the broker again, with its data and on its address, so that clients connect again by themselves. After Kill it recovers what was
-// acknowledged; a broker that runs is stopped in good order first. The context bounds the start alone.
+// Restart restarts the broker with the same data and address, so that clients reconnect automatically. After Kill, it
+// recovers all acknowledged writes. A running broker is first shut down cleanly. The context applies only to startup.
 func (b *Broker) Restart(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -175,8 +179,8 @@ func (b *Broker) Restart(ctx context.Context) error {
 	return b.start(ctx, nil)
 }
 
-// Close stops the broker, and removes its data unless log.dirs was set. Requests that it has begun to answer get up to shutdown.deadline.ms. Later
-// calls do nothing.
+// Close stops the broker, and removes its data unless log.dirs was set. Requests in flight have up to
+// shutdown.deadline.ms to finish. Later calls do nothing.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -27,7 +27,7 @@ import (
 	"ottla/ottlatest"
 )
 
-// client tries again soon when the broker is down.
+// client returns a client with a short retry backoff.
 func client(t testing.TB, b *ottlatest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	const pause = 10 * time.Millisecond
@@ -62,7 +62,7 @@ func consume(t testing.TB, c *kgo.Client, n int) (values []string) {
 	return values
 }
 
-// TestKill: clients go on with the broker that comes back, and a group where it was.
+// TestKill checks that clients reconnect after Kill and Restart, and that a group resumes at its previous position.
 func TestKill(t *testing.T) {
 	b := ottlatest.Run(t, ottlatest.Topic("orders", 1))
 	producer := client(t, b)
@@ -86,7 +86,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// TestRestartsUnderLoad: a producer that goes on through kills and clean restarts writes each record once, in order.
+// TestRestartsUnderLoad checks that each record is written exactly once and in order, across kills and clean restarts.
 func TestRestartsUnderLoad(t *testing.T) {
 	const records, restarts = 3000, 6
 	b := ottlatest.Run(t, ottlatest.Topic("orders", 1))
@@ -117,8 +117,9 @@ func TestRestartsUnderLoad(t *testing.T) {
 	}
 }
 
-// TestKillTellsNobody: whoever waits for an answer loses the connection, and hears nothing of a disk that failed.
-func TestKillTellsNobody(t *testing.T) {
+// TestKillSendsNoErrorCodes checks that requests in flight during Kill fail with a lost connection, not with a storage
+// error from the broker.
+func TestKillSendsNoErrorCodes(t *testing.T) {
 	const clients, kills = 8, 10
 	b := ottlatest.Run(t)
 	for range kills {
@@ -139,8 +140,8 @@ func TestKillTellsNobody(t *testing.T) {
 		}
 		b.Kill()
 		for range clients {
-			if err, told := <-ended, (*kerr.Error)(nil); errors.As(err, &told) {
-				t.Errorf("a client was told %v", told)
+			if err, brokerErr := <-ended, (*kerr.Error)(nil); errors.As(err, &brokerErr) {
+				t.Errorf("a client received %v", brokerErr)
 			}
 		}
 		if err := b.Restart(t.Context()); err != nil {
@@ -149,8 +150,8 @@ func TestKillTellsNobody(t *testing.T) {
 	}
 }
 
-// TestNothingIsLeft: neither files nor goroutines, though a client waits for records.
-func TestNothingIsLeft(t *testing.T) {
+// TestCloseReleasesEverything checks that Close leaves no files or goroutines, even while a client is fetching.
+func TestCloseReleasesEverything(t *testing.T) {
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	b, err := ottlatest.Start(t.Context(), ottlatest.Topic("orders", 3))
@@ -169,14 +170,14 @@ func TestNothingIsLeft(t *testing.T) {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	if stacks := goroutines(); stacks != "" {
-		t.Errorf("these run on:\n%s", stacks)
+		t.Errorf("leaked goroutines:\n%s", stacks)
 	}
 	if err := b.Restart(t.Context()); err == nil {
 		t.Error("a broker that was closed starts again")
 	}
 }
 
-// goroutines are those of brokers. They get a moment to end.
+// goroutines waits up to a second for all broker goroutines to exit, and returns the stacks of any that remain.
 func goroutines() (left string) {
 	for range 100 {
 		buf := make([]byte, 1<<20)
@@ -194,8 +195,8 @@ func goroutines() (left string) {
 	return left
 }
 
-// global is what belongs to the whole process.
-func global(t *testing.T) map[string]string {
+// globalState returns a snapshot of the process-wide state that a broker must not change.
+func globalState(t *testing.T) map[string]string {
 	t.Helper()
 	_, pprof := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil))
 	families, err := prometheus.DefaultGatherer.Gather()
@@ -214,13 +215,13 @@ func global(t *testing.T) map[string]string {
 	return out
 }
 
-func TestProcessStaysAsItIs(t *testing.T) {
+func TestGlobalStateIsUnchanged(t *testing.T) {
 	t.Setenv("OTTLA_LISTENERS", "nonsense")
 	t.Setenv("OTTLA_CONFIG", "/does/not/exist")
-	before := global(t)
+	before := globalState(t)
 	b := ottlatest.Run(t, ottlatest.Topic("orders", 1))
 	produce(t, client(t, b), "orders", "one")
-	if now := global(t); !maps.Equal(now, before) || now["handler of /debug/pprof/"] != "" {
+	if now := globalState(t); !maps.Equal(now, before) || now["handler of /debug/pprof/"] != "" {
 		t.Errorf("before: %v\nnow: %v", before, now)
 	}
 }
@@ -239,7 +240,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-func TestMistakesAreNamed(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	for _, c := range []struct {
@@ -264,7 +265,7 @@ func TestMistakesAreNamed(t *testing.T) {
 	}
 }
 
-// TestOwnDirectory: where log.dirs is given, the data stays.
+// TestOwnDirectory checks that data survives Close if log.dirs is set.
 func TestOwnDirectory(t *testing.T) {
 	dir := ottlatest.Config("log.dirs", filepath.Join(t.TempDir(), "data"))
 	b, err := ottlatest.Start(t.Context(), dir, ottlatest.Topic("orders", 1))
@@ -288,21 +289,21 @@ func TestOwnDirectory(t *testing.T) {
 	}
 }
 
-// reporter is a test with a result of its own.
-type reporter struct {
+// fakeTB is a testing.TB with a fixed result. It records log output and cleanup functions.
+type fakeTB struct {
 	testing.TB
 	failed  bool
 	log     strings.Builder
 	cleanup []func()
 }
 
-func (r *reporter) Failed() bool                    { return r.failed }
-func (r *reporter) Cleanup(f func())                { r.cleanup = append(r.cleanup, f) }
-func (r *reporter) Logf(format string, args ...any) { fmt.Fprintf(&r.log, format, args...) }
+func (r *fakeTB) Failed() bool                    { return r.failed }
+func (r *fakeTB) Cleanup(f func())                { r.cleanup = append(r.cleanup, f) }
+func (r *fakeTB) Logf(format string, args ...any) { fmt.Fprintf(&r.log, format, args...) }
 
 func TestLogOfAFailedTest(t *testing.T) {
 	for _, failed := range []bool{false, true} {
-		r := &reporter{TB: t, failed: failed}
+		r := &fakeTB{TB: t, failed: failed}
 		b := ottlatest.Run(r)
 		for _, f := range slices.Backward(r.cleanup) {
 			f()

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// tailBytes is how much of a log is kept for a test that fails, at least.
+// tailBytes is the amount of log output that tail keeps when it discards older lines.
 const tailBytes = 64 << 10
 
 // tail keeps the last lines of a log.

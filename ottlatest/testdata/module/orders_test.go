@@ -1,4 +1,4 @@
-// Package orders is what a user of ottlatest has: a module of its own. See module_test.go.
+// Package orders uses ottlatest from a separate module, as a user would. See module_test.go.
 package orders
 
 import (
@@ -12,7 +12,7 @@ import (
 	"ottla/ottlatest"
 )
 
-// These signatures are a promise: programs outside are built with them.
+// External programs depend on these signatures, so they must not change.
 var (
 	_ func(testing.TB, ...ottlatest.Option) *ottlatest.Broker               = ottlatest.Run
 	_ func(context.Context, ...ottlatest.Option) (*ottlatest.Broker, error) = ottlatest.Start
