@@ -1,5 +1,6 @@
-// Command manual writes the manual pages and the shell completions of ottla into a directory: man1/*.1.gz, ottla.bash, ottla.fish, ottla.zsh. They
-// are made from the commands themselves. The date on the pages is SOURCE_DATE_EPOCH, if it is set.
+// Command manual generates ottla's man pages and shell completions from its command tree. It writes man1/*.1.gz,
+// ottla.bash, ottla.fish and ottla.zsh to a directory. If SOURCE_DATE_EPOCH is set, it determines the date on the
+// pages.
 package main
 
 import (
@@ -48,7 +49,7 @@ func write(root *cobra.Command, dir string) error {
 	return nil
 }
 
-// writePages writes a page for the command and for each below it.
+// writePages writes a man page for cmd and, recursively, for its subcommands.
 func writePages(cmd *cobra.Command, dir string) error {
 	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() {
