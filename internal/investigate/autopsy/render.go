@@ -134,7 +134,7 @@ func (r *Report) otherTable() report.Table {
 	var rows [][]string
 	for i := range r.OnHeap {
 		o := &r.OnHeap[i]
-		if o.Told(r.Verdict) || len(rows) == shown {
+		if o.CoveredBy(r.Verdict) || len(rows) == shown {
 			continue
 		}
 		rows = append(rows, []string{o.Name, phrase.Count(float64(o.Objects)), phrase.Bytes(o.Bytes), phrase.Percent(o.Share), string(o.Status), o.Means})

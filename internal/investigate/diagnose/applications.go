@@ -12,41 +12,42 @@ import (
 )
 
 const (
-	// idsMany is from how many client ids on that differ only in a number they are no set of instances any more, but made anew each time.
+	// If at least idsMany client ids differ only in a number, they are assumed to be generated for each producer, not
+	// to belong to a fixed set of instances.
 	idsMany = 50
-	// birthsFew is below how many new producers a client may have begun just then.
+	// A client with fewer than birthsFew new producers may simply have just started.
 	birthsFew = 3
-	// birthsOfProduces is the least part of a leak's Produce requests that come with a new producer.
+	// birthsOfProduces is the minimum ratio of new producers to Produce requests for a client to count as leaking.
 	birthsOfProduces = 0.05
-	placesNamed      = 2 // addresses and the like that are named; of more there is the number
+	placesNamed      = 2 // maximum number of names in a printed list; the rest are only counted
 )
 
-// application is what the clients of one name did, whichever broker and address it was seen at.
+// application sums up the activity of the clients that share a name, over all brokers and addresses.
 type application struct {
 	what, name string
-	library    string // whose default its client id is
-	ids        string // that family of client ids
+	library    string // the library whose default client id it uses, if any
+	ids        string // the pattern of those default client ids
 
 	clientIDs, inits, early, produces, connections int64
-	// waiting are requests right after a connection, where nobody was seen to write: a broker that is full answers none, so that its
-	// clients do not get as far as asking for a producer id.
+	// waiting counts the requests sent right after connecting. It is set only if no client was seen to write: a broker
+	// with a full heap does not respond, so its clients never get to request a producer id.
 	waiting int64
 
 	addresses, principals, software, from []string
-	direct                                bool // seen to write to the topic in question
+	direct                                bool // it was seen writing to the topic under investigation
 }
 
-// applicationsOf puts together who is one application, by the surest name that each has: a client id that somebody chose, else the
-// principal, else the address, else the library. topic is the one in question, or empty.
+// applicationsOf groups clients into applications by their most reliable name: an explicit client id, else the
+// principal, else the address, else the library. If topic is not empty, only clients that may write to it are included.
 func applicationsOf(seen []evidence.Attribution, topic string) []*application {
 	var out []*application
-	byName := map[[2]string]*application{} // by what it is known, and that name; of client ids the family
+	byName := map[[2]string]*application{} // keyed by kind of name and name; a client id is reduced to its family
 	for i := range seen {
 		a := &seen[i]
 		if !mayWriteTo(a, topic) {
 			continue
 		}
-		what, name := surestName(a)
+		what, name := bestName(a)
 		if name == "" {
 			continue
 		}
@@ -64,8 +65,8 @@ func applicationsOf(seen []evidence.Attribution, topic string) []*application {
 	return out
 }
 
-// mayWriteTo says whether a client may be the leak of a topic, by the topics that it was seen to write to. One whose new producers were seen in
-// other topics leaks there.
+// mayWriteTo reports whether a client may cause the leak in a topic, given the topics that it was seen writing to. A
+// client whose new producers were seen only in other topics is ruled out.
 func mayWriteTo(a *evidence.Attribution, topic string) bool {
 	if topic == "" || a.Topic == topic || a.Topic == "" && len(a.Topics) == 0 {
 		return true
@@ -99,14 +100,15 @@ func (b *application) add(a *evidence.Attribution, topic, name string) {
 	}
 }
 
-// clientID is what an application is called by where it chose one.
+// clientID is the kind of name of an application that sets its own client id.
 const clientID = "client id"
 
-// nameKinds are the kinds of names by which an application is known, the surest first.
+// nameKinds lists the kinds of names that identify an application, the most reliable first.
 var nameKinds = []string{clientID, "principal", "address", "client library"}
 
-// surestName is what an application can be found and held by. The default id of a library is no name.
-func surestName(a *evidence.Attribution) (what, name string) {
+// bestName returns the most reliable name for finding and throttling a client, and the kind of that name. A library's
+// default client id identifies only the library.
+func bestName(a *evidence.Attribution) (what, name string) {
 	switch {
 	case a.ClientID != "" && clients.DefaultOf(a.ClientID) == "":
 		return clientID, a.ClientID
@@ -122,11 +124,11 @@ func surestName(a *evidence.Attribution) (what, name string) {
 	return "", ""
 }
 
-// births is how many producers it was seen to make.
+// births returns the number of producers that the application was seen to create.
 func (b *application) births() float64 {
 	n := max(b.inits, b.waiting)
 	if b.inits+b.produces > 0 {
-		n = max(n, b.early) // who only reads, or looks after the cluster, connects too
+		n = max(n, b.early) // only for writers, because consumers and admin clients also connect
 	}
 	if b.clientIDs >= idsMany {
 		n = max(n, b.clientIDs)
@@ -134,7 +136,8 @@ func (b *application) births() float64 {
 	return float64(n)
 }
 
-// leaks tells one that makes producers all the time from one that began not long ago; part is its part of all new producers that were seen.
+// leaks reports whether the application keeps creating producers, as opposed to having just started. part is its share
+// of all new producers that were seen.
 func (b *application) leaks(part float64) bool {
 	if b.waiting > 0 {
 		return part >= 0.5
@@ -142,7 +145,7 @@ func (b *application) leaks(part float64) bool {
 	return b.births() > 0 && (b.direct && part >= 0.5 || b.births() >= birthsOfProduces*float64(b.produces))
 }
 
-// why is what it was seen to do, in words; part is its part of all new producers that were seen.
+// why describes the application's observed activity. part is its share of all new producers that were seen.
 func (b *application) why(part float64) string {
 	var did []string
 	if b.inits > 0 {
@@ -175,17 +178,17 @@ func (b *application) why(part float64) string {
 		names        []string
 	}{{"from", "address", b.addresses}, {"as", "principal", b.principals}, {"with", "client library", b.software}} {
 		if len(w.names) > 0 && w.what != b.what {
-			s += ", " + w.before + " " + some(w.names)
+			s += ", " + w.before + " " + shortList(w.names)
 		}
 	}
-	s += "; by " + some(b.from)
+	s += "; by " + shortList(b.from)
 	if b.library != "" {
 		s += fmt.Sprintf(". Its client id %s is the default of the %s and names nobody: no quota can hold it by that", b.ids, b.library)
 	}
 	return s
 }
 
-// source is the name of what saw it first.
+// source returns the first evidence source other than logs that showed the application, or else SourceLogs.
 func (b *application) source() string {
 	for _, from := range b.from {
 		for _, source := range []string{evidence.SourceMetrics, evidence.SourceHeapDump, evidence.SourceRegistry} {
@@ -197,7 +200,7 @@ func (b *application) source() string {
 	return evidence.SourceLogs
 }
 
-func some(names []string) string {
+func shortList(names []string) string {
 	s := strings.Join(names[:min(len(names), placesNamed)], ", ")
 	if more := len(names) - placesNamed; more > 0 {
 		s += fmt.Sprintf(" and %d more", more)
@@ -205,8 +208,9 @@ func some(names []string) string {
 	return s
 }
 
-// Applications are those that make producers all the time, by what was seen of clients, or that hold most of the connections, as
-// one does that does not close its producers. Who made most comes first. topic is the one in question; empty: any.
+// Applications returns the applications that keep creating producers, or that hold most of the connections, which
+// suggests that they never close their producers. Those that created the most come first. An empty topic means all
+// topics.
 func Applications(seen []evidence.Attribution, topic string) []Suspect {
 	all := applicationsOf(seen, topic)
 	if !slices.ContainsFunc(all, func(b *application) bool { return b.births() > 0 || b.produces > 0 }) {
@@ -223,7 +227,8 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 	for _, b := range all {
 		most = max(most, b.births())
 	}
-	// The same requests may be in several sources, of which not all know the client id: of those that made about as many, the surest name.
+	// Several sources may contain the same requests, and not all of them include the client id. Among the applications
+	// with the highest counts, prefer the most reliable name.
 	slices.SortStableFunc(all, func(a, b *application) int {
 		fewA, fewB := a.births() < most/2, b.births() < most/2
 		switch {
@@ -247,7 +252,7 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 		case b.births() < birthsFew, b.waiting > 0:
 		case b.direct && part >= 0.5:
 			s.Confidence = Confirmed
-		case b.direct || part >= 0.5 || b.inits >= youngBirths: // so many are no restart, whatever others make
+		case b.direct || part >= 0.5 || b.inits >= youngBirths: // too many for a restart, whatever its share
 			s.Confidence = Likely
 		}
 		out = append(out, s)
@@ -255,16 +260,19 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 	return out
 }
 
-// usedOnceEach is from how many producers of one address on that write once or twice each no start of an application explains them.
+// usedOnceEach is the number of producers per address, each writing once or twice, that an application's startup can no
+// longer explain.
 const usedOnceEach = 20
 
-// usesOnce tells an application that makes a producer for each write from one that started at many addresses.
+// usesOnce reports whether the application creates a producer for each write, as opposed to having started at many
+// addresses.
 func (b *application) usesOnce() bool {
 	return len(b.addresses) > 0 && b.inits >= int64(usedOnceEach*len(b.addresses)) && b.produces > 0 && b.produces <= 2*b.inits
 }
 
-// logsSayLeak is H1 where nothing but the requests of clients was seen: one of them asked for so many producer ids that no restart explains it.
-func (f *findings) logsSayLeak(h *Horseman) bool {
+// logsShowLeak evaluates finding H1 from client requests alone. It reports whether a client requested more producer ids
+// than a restart explains, and if so fills in h.
+func (f *findings) logsShowLeak(h *Horseman) bool {
 	all, total := applicationsOf(f.scan.Attributions, ""), 0.0
 	for _, b := range all {
 		total += b.births()

@@ -15,8 +15,8 @@ func TestApplications(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		seen []evidence.Attribution
-		want string // what, name and confidence of each
-		why  string // of the first
+		want string // kind of name, name and confidence of each suspect
+		why  string // substring of the first suspect's Why
 	}{
 		{"one client id at three brokers and many addresses", []evidence.Attribution{
 			orders, {From: healthy, ClientID: "invoice-mailer", Address: "10.0.0.7", Inits: 900, Produces: 900, Software: "librdkafka 2.16.0"},
@@ -29,16 +29,16 @@ func TestApplications(t *testing.T) {
 		{"instances of one application that started once", []evidence.Attribution{{From: healthy, ClientID: "pod-*", ClientIDs: 12, Inits: 12, Produces: 9000}}, "", ""},
 		{"metrics with a client id for each producer", []evidence.Attribution{{From: "metrics of x", ClientID: "job-*", ClientIDs: 800}, {From: "metrics of x", ClientID: "order-service"}}, "client id job-* LIKELY", "went by 800 client ids"},
 		{"a few requests of a heap dump", []evidence.Attribution{{From: "heap dump x", ClientID: "a", Early: 2, Produces: 2}}, "client id a POSSIBLE", "right after it had connected"},
-		{"a full broker that answers nobody", []evidence.Attribution{
+		{"a full broker that does not respond", []evidence.Attribution{
 			{From: "heap dump x", ClientID: "invoice-mailer", Early: 38}, {From: "heap dump x", ClientID: "order-service", Early: 1}, {From: "heap dump x", ClientID: "1", Early: 3},
 		}, "client id invoice-mailer POSSIBLE", "sent 38 requests right after it had connected (90 % of all such requests there"},
-		{"a reader that connects all the time", []evidence.Attribution{{From: "heap dump x", ClientID: "probe", Early: 38}, {From: "heap dump x", ClientID: "order-service", Produces: 900}}, "", ""},
-		{"connections that nobody closes", []evidence.Attribution{{From: "heap dump x", Address: "10.0.0.7", Connections: 400}, {From: "heap dump x", Address: "10.0.0.8", Connections: 9}}, "address 10.0.0.7 POSSIBLE", "held 400 connections"},
+		{"a consumer that keeps reconnecting", []evidence.Attribution{{From: "heap dump x", ClientID: "probe", Early: 38}, {From: "heap dump x", ClientID: "order-service", Produces: 900}}, "", ""},
+		{"connections that are never closed", []evidence.Attribution{{From: "heap dump x", Address: "10.0.0.7", Connections: 400}, {From: "heap dump x", Address: "10.0.0.8", Connections: 9}}, "address 10.0.0.7 POSSIBLE", "held 400 connections"},
 		{"two that leak, seen in requests alone", []evidence.Attribution{
 			{From: healthy, ClientID: "mail-gateway", Inits: 1600, Produces: 1600}, {From: healthy, ClientID: "billing", Inits: 1400, Produces: 1400},
 		}, "client id mail-gateway LIKELY; client id billing LIKELY", "53 % of all new producers"},
-		{"another topic's", []evidence.Attribution{{ClientID: "x", Topic: "orders", Inits: 100}}, "", ""},
-		{"nobody", []evidence.Attribution{{Inits: 100}}, "", ""},
+		{"a client of another topic", []evidence.Attribution{{ClientID: "x", Topic: "orders", Inits: 100}}, "", ""},
+		{"no name", []evidence.Attribution{{Inits: 100}}, "", ""},
 	} {
 		got := Applications(c.seen, "audit")
 		var out []string
@@ -53,8 +53,8 @@ func TestApplications(t *testing.T) {
 	}
 }
 
-// A log of a busy cluster names as many clients as a scan keeps, and they are looked through for each suspect topic: comparing each with
-// each took minutes, in which the test would run into its time limit.
+// The log of a busy cluster can contain the maximum number of clients, which are searched for each suspect topic. A
+// quadratic search would take minutes, and this test would time out.
 func TestApplicationsOfManyClients(t *testing.T) {
 	var seen []evidence.Attribution
 	for i := range evidence.AttributionsMax {
@@ -68,7 +68,7 @@ func TestApplicationsOfManyClients(t *testing.T) {
 	}
 }
 
-// Where nothing names the application, the first thing to do is what would; where something does, it is not.
+// The first remedy is to identify the application, unless the evidence already does.
 func TestHowToFindTheApplication(t *testing.T) {
 	for _, c := range []struct {
 		version string
@@ -92,7 +92,8 @@ func TestHowToFindTheApplication(t *testing.T) {
 		if got := remedies(s, v); find(got, "R0-who") != nil {
 			t.Errorf("%s %s: the log has been read", c.vendor, c.version)
 		}
-		v.Suspects[0].Who = []Suspect{{What: "client library", Name: "apache-kafka-java 3.7.0"}} // alone is not who
+		// a library alone does not identify the application
+		v.Suspects[0].Who = []Suspect{{What: "client library", Name: "apache-kafka-java 3.7.0"}}
 		s.Cluster.Vendor = c.vendor
 		s.Partitions[0].Leader, s.Partitions[0].Replicas = 3, []int32{3, 1}
 		if s.Brokers[0].Host = "kafka1.example.com"; c.host != "" {
@@ -115,7 +116,7 @@ func TestHowToFindTheApplication(t *testing.T) {
 	}
 }
 
-// TestARequestLogAloneNamesTheApplication: a client that asks for a thousand producer ids leaks them, whatever else was seen.
+// A client that requests thousands of producer ids leaks them, even without other evidence.
 func TestARequestLogAloneNamesTheApplication(t *testing.T) {
 	for inits, want := range map[int64]Level{20_000: Armed, 50: Inconclusive} {
 		s := &evidence.Scan{Remains: true, Attributions: []evidence.Attribution{

@@ -11,39 +11,41 @@ import (
 )
 
 const (
-	// birthsGoOn is the part of the share of births of today from which on a stretch of a log counts as written by the same leak: others write more
-	// or less beside it.
-	birthsGoOn = 0.25
-	// birthsClear is how many births more than that, in a row, are no restart of a healthy application.
+	// A range of a log belongs to the current leak if its share of new producers is at least sameLeakFactor times the
+	// current share. The margin allows for the varying traffic of other writers.
+	sameLeakFactor = 0.25
+	// birthsClear is the number of new producers above that threshold that rules out the restart of a healthy
+	// application.
 	birthsClear = 3
-	// birthsMissing is how many births are expected, and not one of them there, where a leak has not begun or has ended.
+	// The leak counts as inactive in a range where birthsMissing new producers are expected and none is found.
 	birthsMissing = 5
-	// shareBirths is from how many births the share of today is taken, where it is not given.
+	// shareBirths is the number of recent new producers from which the current share is estimated, if none is given.
 	shareBirths = 50
-	// backFactor is how many times further back the next stretch lies, as long as births go on.
+	// backFactor multiplies the distance from the end of the log at each step of the backward search.
 	backFactor = 4
-	// beginningExact is how exactly a beginning is wanted, in ms.
+	// beginningExact is the target precision of a leak's start time, in ms.
 	beginningExact = 30_000
 )
 
-// Run is some batches that follow each other in a partition.
+// Run is a sequence of consecutive batches in a partition.
 type Run struct {
 	Batches, Births int64
-	Time            int64 // of the first birth, ms since 1970; without one, of the first batch
+	Time            int64 // of the first new producer, or else of the first batch, in Unix ms
 }
 
-// DatePast fills in since when births go on in a stretch, by all its runs in their order. share is the share of births in the batches of today; 0: that
-// at the end of runs.
+// DatePast finds the time at which the leak started within the log range p, given all of its runs in order, and stores
+// it in p. share is the current ratio of new producers to batches; if it is 0, it is estimated from the last runs.
 func DatePast(p *evidence.Past, runs []Run, share float64) {
 	if share <= 0 {
 		share = shareAtEnd(runs)
 	}
-	// Above the level births gain on the batches, below it they fall behind: where they were furthest behind, the leak began.
+	// The cumulative sum rises while the share of new producers is above the threshold, and falls otherwise. The leak
+	// started at its minimum.
 	sum, least, at := 0.0, 0.0, 0
 	before, lastBirth := int64(0), int64(0)
 	for i, r := range runs {
 		p.Batches, p.Births = p.Batches+r.Batches, p.Births+r.Births
-		if sum += float64(r.Births) - birthsGoOn*share*float64(r.Batches); sum <= least {
+		if sum += float64(r.Births) - sameLeakFactor*share*float64(r.Batches); sum <= least {
 			least, at, before = sum, i+1, p.Batches
 		}
 		if r.Births > 0 {
@@ -70,9 +72,9 @@ func shareAtEnd(runs []Run) float64 {
 	return float64(births) / float64(max(batches, 1))
 }
 
-// NextPast says from which offset on the log of a partition is to be read next to date a leak, by what was read of it so far: further and further
-// back as long as births go on, then between the last stretch without them and the first with them. more is false if nothing would become clearer.
-// start is the first offset that is kept.
+// NextPast returns the next offset to read in the search for the start of a leak, given the ranges read so far. It goes
+// further back while it finds new producers, then bisects between the last range without them and the first with them.
+// more is false if another read would not improve the result. start is the log start offset.
 func NextPast(past []evidence.Past, start int64) (from int64, more bool) {
 	past = slices.Clone(past)
 	i := firstOfLeak(past)
@@ -95,7 +97,8 @@ func NextPast(past []evidence.Past, start int64) (from int64, more bool) {
 	return before.To + gap/2, true
 }
 
-// firstOfLeak sorts stretches of one partition and finds the first one of those in which births go on to this day; -1 if they do not.
+// firstOfLeak sorts the ranges of one partition, and returns the index of the first range of the current leak. It
+// returns -1 if the newest range shows no leak.
 func firstOfLeak(past []evidence.Past) int {
 	slices.SortStableFunc(past, func(a, b evidence.Past) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 	i := len(past) - 1
@@ -108,8 +111,8 @@ func firstOfLeak(past []evidence.Past) int {
 	return i
 }
 
-// onsetOf is when the leak on one topic began, by its own records; nil if nothing tells. The clock of the whole cluster dates it only where
-// there is no other leak.
+// onsetOf returns the start of a topic's leak, or nil if it is unknown. It prefers the topic's own records, and uses
+// the cluster's history of producer ids only if there is no other leak.
 func (f *findings) onsetOf(t *topicFacts) *Onset {
 	if o := f.pastOf(t); o != nil {
 		return o
@@ -123,7 +126,8 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 		return o
 	}
 	begun := f.begun(t)
-	if begun == 0 || t.leak != realLeak || f.scan.Ended.Sub(momentOf(begun)) >= day { // of an older topic the first record says little
+	// the first record of an older topic is too weak a bound
+	if begun == 0 || t.leak != realLeak || f.scan.Ended.Sub(momentOf(begun)) >= day {
 		return nil
 	}
 	o := &Onset{Earliest: momentOf(begun), After: finite(t.births)}
@@ -131,7 +135,7 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 	return o
 }
 
-// pastOf dates a leak by the stretches that were read of its topic: of all partitions the earliest beginning counts.
+// pastOf dates a leak from the log ranges that were read from its topic. It takes the earliest start in any partition.
 func (f *findings) pastOf(t *topicFacts) *Onset {
 	byPartition := map[int32][]evidence.Past{}
 	for i := range f.scan.Past {
@@ -169,14 +173,15 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 	return out
 }
 
-// onsetBy is the beginning of the leak whose first stretch is past[i].
+// onsetBy returns the start of the leak whose first range is past[i].
 func onsetBy(past []evidence.Past, i int) *Onset {
 	first := &past[i]
 	at := momentOf(float64(first.Since))
 	o := &Onset{Known: true, At: at, Earliest: at, Latest: at}
 	switch {
 	case !first.Through:
-	case i > 0 && past[i-1].To < first.From && past[i-1].LastTime < first.Since: // what lies between was not read
+	case i > 0 && past[i-1].To < first.From && past[i-1].LastTime < first.Since:
+		// the gap between the two ranges was not read
 		o.Earliest = momentOf(float64(past[i-1].LastTime))
 		o.At = o.Earliest.Add(at.Sub(o.Earliest) / 2)
 	case i == 0 && first.From > 0:

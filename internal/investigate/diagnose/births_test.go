@@ -8,7 +8,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// probed returns a scan of brokers 1 and 2. Each probe is a second, a broker and an id.
+// probed returns a scan of brokers 1 and 2. Each probe consists of a time in seconds, a broker and a producer id.
 func probed(vendor evidence.Vendor, probes ...[3]int64) *evidence.Scan {
 	s := &evidence.Scan{Cluster: evidence.Cluster{Vendor: vendor}, Brokers: []evidence.Broker{{ID: 1}, {ID: 2}}}
 	for _, p := range probes {
@@ -24,7 +24,7 @@ func TestCounterUsesOnlyMeasuredIntervals(t *testing.T) {
 	down.Partitions = []evidence.Partition{{Replicas: []int32{1, 2, 3}}}
 	for name, c := range map[string]struct {
 		scan    *evidence.Scan
-		want    float64 // -1: unknown
+		want    float64 // new producers per second, or -1 if unknown
 		atLeast bool
 	}{
 		"takeover between the rounds": {probed(ottla, [3]int64{0, 1, 10}, [3]int64{0, 2, 40}, [3]int64{20, 2, after}), -1, false},
@@ -47,7 +47,7 @@ func TestCounterUsesOnlyMeasuredIntervals(t *testing.T) {
 	}
 }
 
-func TestThePastIsNoCurrentRate(t *testing.T) {
+func TestHistoryIsNotACurrentRate(t *testing.T) {
 	s := probed(evidence.VendorKafka)
 	s.Ended = time.Unix(1_800_000_000, 0)
 	for i := range int64(10) {

@@ -9,7 +9,7 @@ import (
 	"ottla/internal/phrase"
 )
 
-// holding summarizes what the leaks have left on the fullest broker, and how fast that grows.
+// holding summarizes the leaked state on the fullest broker, and how fast it grows.
 func (f *findings) holding(v *Verdict) string {
 	if f.scan.Remains {
 		return f.takenWords(v)
@@ -40,7 +40,7 @@ func (f *findings) holding(v *Verdict) string {
 	return s + "."
 }
 
-// diskWords is the forecast for Ottla, which keeps an entry on disk for as long as its records.
+// diskWords returns the disk forecast for Ottla, which keeps an entry for as long as its records.
 func (f *findings) diskWords() string {
 	perSecond, longest := 0.0, 0.0
 	for _, t := range f.ranked {
@@ -63,7 +63,7 @@ func (f *findings) diskWords() string {
 	return s + "."
 }
 
-// certainty returns what was counted, what was estimated, and what was not checked, in at most one line each.
+// certainty lists the counted, estimated and unchecked figures, in at most one line each.
 func (f *findings) certainty() (out []Certainty) {
 	things := map[evidence.Basis][]string{}
 	add := func(basis evidence.Basis, what string) {

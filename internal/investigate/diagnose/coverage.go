@@ -6,38 +6,39 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Activity is whether a leak continues. Only the change between two readings can show that.
+// Activity indicates whether a leak continues. Only the change between two readings can show that.
 type Activity string
 
-// The activities.
+// The values of Activity.
 const (
 	Running    Activity = "running"
 	Stopped    Activity = "stopped"
 	Unmeasured Activity = "unknown" // no second reading, or no writes were possible; any rate is from earlier records
 )
 
-// Pace is a rate, with the time that it covers.
+// Pace describes whether a leak is active, and the interval over which its rate was measured.
 type Pace struct {
 	Activity Activity `json:"activity"`
-	// From and To are the two readings. Without them, they span the records that the rate was computed from.
+	// From and To are the times of the two readings. Without a second reading, they span the records that the rate was
+	// computed from.
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 	// Last is when the last new producer was seen. It is set only if the leak has stopped.
 	Last time.Time `json:"last,omitzero"`
 }
 
-// Leftover is the transactional ids or the consumer groups of the whole cluster.
+// Leftover summarizes either the transactional ids or the consumer groups of the whole cluster.
 type Leftover struct {
 	Kind  evidence.Kind  `json:"kind"`
 	Count float64        `json:"count"`
-	Basis evidence.Basis `json:"basis"` // of Count
+	Basis evidence.Basis `json:"basis"` // how Count was obtained
 	At    time.Time      `json:"at,omitzero"`
-	// PerSecond is the rate of new ones. It is meaningless if RateBasis is "unchecked".
+	// PerSecond is the rate at which ids or groups are created. It is meaningless if RateBasis is "unchecked".
 	PerSecond   float64        `json:"per_second"`
 	RateBasis   evidence.Basis `json:"rate_basis"`
 	BytesEach   float64        `json:"bytes_each"`
 	LifeSeconds float64        `json:"life_seconds"`
-	Key         string         `json:"key"` // the setting behind LifeSeconds
+	Key         string         `json:"key"` // the setting that determines LifeSeconds
 	Prefix      string         `json:"prefix,omitempty"`
 	How         string         `json:"how,omitempty"`
 	// Leaks is set if so many are created, or are left, that they matter to the heap.
@@ -47,15 +48,15 @@ type Leftover struct {
 	Unattributed bool    `json:"unattributed,omitempty"`
 	HeapShare    float64 `json:"heap_share,omitempty"`
 
-	seconds float64 // over which the scan measured the rate of its own; 0 if it did not
+	seconds float64 // duration of the scan's direct measurement of the rate; 0 if there was none
 	growing bool    // several new ones were seen, so PerSecond is part of the forecast
 	suspect bool    // it grows so fast that it would matter, whether or not that proves a leak
 }
 
-// HeapPart is what one kind of state takes on one broker's heap.
+// HeapPart is the memory that one kind of state takes on one broker's heap.
 type HeapPart struct {
 	Kind           evidence.Kind  `json:"kind"`
-	Basis          evidence.Basis `json:"basis"` // of Count and Bytes
+	Basis          evidence.Basis `json:"basis"` // how Count and Bytes were obtained
 	Count          float64        `json:"count"`
 	Bytes          float64        `json:"bytes"`
 	BytesPerSecond float64        `json:"bytes_per_second"`
@@ -65,7 +66,8 @@ type HeapPart struct {
 // MissingBroker is a broker that gave no evidence.
 type MissingBroker struct {
 	ID int32 `json:"id"`
-	// Down is set if it holds replicas but the cluster no longer lists it. Otherwise it is listed and did not answer.
+	// Down is set if the broker holds replicas but the cluster no longer lists it. Otherwise it is listed but did not
+	// respond.
 	Down bool `json:"down"`
 }
 

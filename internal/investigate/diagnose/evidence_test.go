@@ -10,12 +10,12 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// until drops the events from a time on.
+// until drops the events at or after end.
 func until(events []event, end time.Time) []event {
 	return slices.DeleteFunc(events, func(e event) bool { return !e.at.Before(end) })
 }
 
-// jobs start every 10 s, and each sends 30 batches with one producer.
+// jobs returns the events of short jobs that start every 10 s. Each sends 30 batches with one producer.
 func (h *history) jobs(topic string) []event { return h.leak(topic, 0.1, ago(time.Hour), 30, 1) }
 
 // smallHeaps returns the scan of a history whose brokers have heaps of 200 MiB, and a small buffer for the log cleaner.
@@ -28,7 +28,7 @@ func (h *history) smallHeaps() *evidence.Scan {
 	return s
 }
 
-// leakUntil returns a cluster with jobs, and with a leak of 70 producers a second that ends at a time.
+// leakUntil returns the scan of a cluster with short jobs, and with a leak of 70 producers a second that stops at end.
 func leakUntil(end time.Time, jobsTopic string) *evidence.Scan {
 	h := newHistory(1, 3)
 	h.topic("mail", 6)
@@ -75,7 +75,7 @@ func TestALeakInWaves(t *testing.T) {
 	}
 }
 
-// While a broker is frozen, nothing may be written. That is no sign that the leak has stopped.
+// A frozen broker can block all writes. That does not mean that the leak has stopped.
 func TestAFrozenBrokerStopsNoLeak(t *testing.T) {
 	s := leakUntil(ago(5*time.Second), "exports")
 	s.Brokers[2].Answered, s.Brokers[2].Configs = false, nil
@@ -104,7 +104,7 @@ func TestABrokerThatIsDown(t *testing.T) {
 	}
 }
 
-// A short life of producer entries does not help against transactional ids, with either version of transactions.
+// A short producer expiration does not help against leaked transactional ids, with either transaction protocol.
 func TestTransactionalIDsFillTheHeap(t *testing.T) {
 	for _, transactions := range []int16{1, 3} {
 		h := newHistory(1, 3)
@@ -161,7 +161,7 @@ func TestLeftoversWithoutATopic(t *testing.T) {
 	}
 }
 
-// A partition that was added later does not date a leak.
+// A partition that was added later must not determine the start time of a leak.
 func TestAddedPartitionsDoNotDateALeak(t *testing.T) {
 	s := leakUntil(simulatedNow.Add(time.Hour), "exports")
 	added := ago(time.Minute).UnixMilli()

@@ -19,7 +19,7 @@ type findings struct {
 	sets       map[partitionKey]*evidence.ProducerSet
 	setsBasis  evidence.Basis
 	counter    birthFacts
-	remembered remembered
+	remembered entryTotals
 	kink       kink
 	topics     []*topicFacts // every sampled topic, in the order of names
 	byName     map[string]*topicFacts
@@ -34,7 +34,7 @@ type findings struct {
 	coordinators map[evidence.Kind]map[int32]float64 // each broker's part of the transactional ids and groups
 	idempotent   share                               // of the ranked topics' batches, or of all where none leaks
 	covered      float64
-	readers      *readers // made when the first topic is asked about
+	readers      *consumerIndex // made when the first topic is asked about
 	// birthsOfTopics: the rate of births is the sum of the sampled topics, so that what they explain of it says nothing.
 	birthsOfTopics bool
 }
@@ -56,7 +56,7 @@ func (s share) of() float64 {
 func examine(s *evidence.Scan) *findings {
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOf(&s.Cluster, s.Brokers, s.Given),
-		partitions: map[string][]*evidence.Partition{}, byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: rememberedOf(s),
+		partitions: map[string][]*evidence.Partition{}, byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
 		cleaner: cleanerBufferOf(s.Brokers),
 	}
 	for _, m := range metricsOf(s) {
@@ -171,7 +171,7 @@ func (f *findings) internalTopics() map[string]bool {
 // coverage is the share of what could hold live producers that was sampled: partitions weighted by their bound, internal topics left out.
 func (f *findings) coverage() float64 {
 	if f.scan.Remains {
-		return f.looked()
+		return f.inspectedShare()
 	}
 	internal := f.internalTopics()
 	var c share

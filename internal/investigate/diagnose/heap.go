@@ -106,7 +106,7 @@ func (f *findings) loads() map[int32]*load {
 			l.most = l.most || most && counted.count > 0
 		}
 	}
-	f.grownToo(out)
+	f.addHeapGrowth(out)
 	f.addLeftovers(out)
 	return out
 }

@@ -56,14 +56,14 @@ func (f *findings) recreated() Horseman {
 	case f.unexplained():
 		h.Status, h.Confidence = Half, Likely
 		h.Sentence = fmt.Sprintf("the cluster hands out %s, and no topic that could be read shows which application uses them", phrase.RateInWords(f.counter.perSecond, "new producer ids"))
-	case f.historySaysLeak():
+	case f.historyShowsLeak():
 		h.Status, h.Confidence = Half, Likely
 		h.Sentence = fmt.Sprintf("the cluster handed out %s, and nothing shows which application used them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
 	case f.setsSayFresh() && len(f.ranked) == 0:
 		h.Status, h.Confidence = Half, Likely
 		h.Sentence = "the brokers remember many producers that wrote one record each, but no new ones were seen"
 	case f.byNumbers(&h):
-	case len(f.topics) == 0 && f.logsSayLeak(&h):
+	case len(f.topics) == 0 && f.logsShowLeak(&h):
 	default:
 		f.recreatedAbsent(&h)
 	}

@@ -9,7 +9,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// twoLeaks is a cluster where mails has leaked for two hours, and receipts, which is younger, for one.
+// twoLeaks returns a cluster in which the topic mails has leaked for two hours, and the topic receipts for one.
 func twoLeaks() *history {
 	h := newHistory(5, 1)
 	h.topic("orders", 3)
@@ -23,7 +23,7 @@ func twoLeaks() *history {
 	return h
 }
 
-// TestTwoLeaks: each leak has its own application, beginning and part of the heap, and the largest is named first everywhere.
+// Each leak has its own application, start time and share of the heap, and the largest is listed first.
 func TestTwoLeaks(t *testing.T) {
 	h := twoLeaks()
 	s := h.scan()
@@ -70,8 +70,8 @@ func TestTwoLeaks(t *testing.T) {
 	}
 }
 
-// TestWhichOfTwo: what was seen of clients without their topics names no application for certain where two topics leak.
-func TestWhichOfTwo(t *testing.T) {
+// If two topics leak, clients whose topics are unknown are only possible suspects for either.
+func TestClientsWithoutTopicsAreOnlyPossible(t *testing.T) {
 	s := twoLeaks().scan()
 	s.Given.HeapBytes = 512 << 20
 	s.Attributions = []evidence.Attribution{{From: evidence.SourceHeapDump + " x", ClientID: "billing", Inits: 60, Produces: 60}, {From: evidence.SourceHeapDump + " x", ClientID: "mail-gateway", Inits: 40, Produces: 40}}
@@ -88,10 +88,11 @@ func TestWhichOfTwo(t *testing.T) {
 	}
 }
 
-// TestBeginning: a leak is dated by its own topic's records, also where others write there before and beside it.
+// A leak is dated from the records of its own topic, even if healthy producers write there before or during the leak.
 func TestBeginning(t *testing.T) {
 	for name, c := range map[string]struct {
-		before, beside int // producers that live on and write once a second, before the leak and all the time
+		// numbers of long-lived producers that write once a second: only before the leak, and throughout
+		before, beside int
 		perSecond      float64
 		ago            time.Duration
 		known          bool

@@ -10,7 +10,7 @@ import (
 // The bytes that a coordinator keeps for each item. docs/internals/measurements.md has the method.
 const (
 	transactionalIDBytes = 340
-	groupBytes           = 1250 // of the classic protocol; one of the consumer protocol takes up to twice as much
+	groupBytes           = 1250 // with the classic protocol; a group of the consumer protocol takes up to twice as much
 	offsetBytes          = 120
 )
 
@@ -18,7 +18,8 @@ const (
 	keyOffsetsRetention = "offsets.retention.minutes"
 	// coordinatorPartitions is the default number of partitions of both coordinator topics.
 	coordinatorPartitions = 50
-	// namesMany is more new names than a first deployment brings. Unlike producer ids, a restart brings none.
+	// namesMany is more new transactional ids or groups than a first deployment creates. A restart creates new producer
+	// ids, but no new names.
 	namesMany = 200
 )
 
@@ -51,7 +52,7 @@ func (f *findings) coordinatorShares() map[evidence.Kind]map[int32]float64 {
 	return out
 }
 
-// spread adds each coordinator's share of a pile of the whole cluster to its load.
+// spread divides a cluster-wide pile among the coordinators, and adds each share to that broker's load.
 func (f *findings) spread(loads map[int32]*load, kind evidence.Kind, p pile) {
 	if p.count <= 0 && p.rate <= 0 {
 		return
@@ -115,7 +116,7 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		}
 		f.addTally(&l)
 		count, rate := l.Count, 0.0
-		if l.Basis == evidence.AtMost { // An upper bound is no evidence that they exist.
+		if l.Basis == evidence.AtMost { // An upper bound does not show that so many exist.
 			count = math.Min(ofTopics.count, l.Count)
 		}
 		if l.growing {
@@ -126,7 +127,7 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		f.spread(own, kind, all)
 		matters := !f.harmless(rate, own)
 		l.suspect = l.growing && matters
-		// A leak takes a large pile, or many new names and no count that shows them to be the only ones.
+		// A leak requires a large count, or many new names unless a complete count shows that the total is small.
 		many := count >= youngBirths || rate*l.seconds >= counterEnough && (l.Count >= namesMany || !complete(l.Basis))
 		attributed := l.Leaks && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
 		l.Leaks = l.Leaks || many && matters
@@ -139,8 +140,8 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 	}
 }
 
-// idsOfTopics sets what the sampled topics show of transactional ids, and returns that as a pile. Ids that write to
-// other topics or to none are missing from it.
+// idsOfTopics estimates the transactional ids from the sampled topics, stores the estimate in l, and returns it as a
+// pile. It misses ids that write to other topics or to none.
 func (f *findings) idsOfTopics(l *Leftover) (all pile) {
 	for _, t := range f.listed() {
 		count, rate := f.transactionalIDsOf(t)
@@ -154,7 +155,7 @@ func (f *findings) idsOfTopics(l *Leftover) (all pile) {
 	return all
 }
 
-// addTally improves a leftover with the scan's own figures for its kind.
+// addTally refines l with the scan's direct count of its kind.
 func (f *findings) addTally(l *Leftover) {
 	i := slices.IndexFunc(f.scan.Tallies, func(t evidence.Tally) bool { return t.Kind == l.Kind })
 	if i < 0 {
@@ -176,7 +177,7 @@ func (f *findings) addTally(l *Leftover) {
 	if t.Seconds <= 0 {
 		return
 	}
-	// The larger rate counts: while a broker is frozen, only the topics' earlier records show it.
+	// Prefer the larger rate. While a broker is frozen, only the topics' earlier records show the true one.
 	if rate := bounded(t.PerSecond); rate >= l.PerSecond || t.RateBasis != evidence.AtLeast && len(f.missing) == 0 && rate >= explainedEnough*l.PerSecond {
 		l.PerSecond = rate
 	}

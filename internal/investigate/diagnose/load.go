@@ -8,26 +8,27 @@ import (
 
 // pile is state of one kind on a heap. It grows at a constant rate until as much expires as is added.
 type pile struct {
-	count, bytes   float64 // now
-	rate, byteRate float64 // a second
+	count, bytes   float64 // current values
+	rate, byteRate float64 // growth per second
 	plateau        float64 // the bytes at which it levels off
-	peak           float64 // the most bytes, now or later, with each pile that was added at its own most
-	meanRate       float64 // since the leak began
+	peak           float64 // the sum of the maximum sizes, current or future, of the piles that were added
+	meanRate       float64 // mean rate since the leak started
 }
 
-// pileOf returns a pile of count items of per bytes each, of which rate are added a second and stay for life seconds.
+// pileOf returns a pile of count items. New items arrive at the given rate per second and are kept for life seconds.
+// per is the size of one item in bytes.
 func pileOf(count, rate, life, per float64) pile {
 	return pile{count: count, bytes: count * per, rate: rate, byteRate: rate * per, plateau: rate * life * per, peak: max(count, rate*life) * per}
 }
 
-// add adds a part of another pile.
+// add adds the given fraction of another pile.
 func (p *pile) add(other pile, part float64) {
 	p.count, p.bytes = p.count+part*other.count, p.bytes+part*other.bytes
 	p.rate, p.byteRate = p.rate+part*other.rate, p.byteRate+part*other.byteRate
 	p.plateau, p.peak, p.meanRate = p.plateau+part*other.plateau, p.peak+part*other.peak, p.meanRate+part*other.meanRate
 }
 
-// at returns its bytes after some seconds. A pile above its plateau is taken to stay, which errs on the safe side.
+// at returns the pile's bytes after the given time. To be safe, a pile above its plateau is assumed not to shrink.
 func (p *pile) at(seconds float64) float64 {
 	if p.byteRate <= 0 {
 		return p.bytes
@@ -35,7 +36,7 @@ func (p *pile) at(seconds float64) float64 {
 	return math.Max(p.bytes, math.Min(p.bytes+p.byteRate*seconds, max(p.peak, p.plateau)))
 }
 
-// load is what short-lived clients leave on one broker.
+// load is the state that short-lived clients leave on one broker.
 type load struct {
 	entries, ids, groups pile
 	partitions           int
@@ -85,7 +86,7 @@ func (l *load) until(limit float64) float64 {
 	return low
 }
 
-// parts returns the piles that are not empty. The producer entries are always there, first, and have the given basis.
+// parts returns the non-empty piles. The producer entries are always included, come first, and have the given basis.
 func (f *findings) parts(l *load, basis evidence.Basis) (out []HeapPart) {
 	for _, kind := range kinds {
 		p := l.of(kind)
@@ -112,7 +113,8 @@ func (f *findings) harmless(perSecond float64, loads map[int32]*load) bool {
 	return perSecond < harmlessRate
 }
 
-// Below both of these, short-lived clients are ordinary use: a share of the heap at their peak, and a rate a second.
+// Short-lived clients count as ordinary use if their peak share of the heap and their rate per second are both below
+// these limits.
 const (
 	harmlessShare = 0.10
 	harmlessRate  = 1.0

@@ -36,7 +36,7 @@ func (f *findings) isMissing(broker int32) bool {
 	return found
 }
 
-// missingIDs returns the ids of the brokers that are down, or of those that are listed and did not answer.
+// missingIDs returns the ids of the brokers that are down or, if down is false, that are listed but did not respond.
 func (f *findings) missingIDs(down bool) (ids []int32) {
 	for _, m := range f.missing {
 		if m.Down == down {

@@ -112,7 +112,7 @@ func factsOf(t *topicSample, counterMost int64, intact bool) *topicFacts {
 	if len(ratios) > 0 {
 		f.livedRatio = median(ratios)
 	}
-	f.summed()
+	f.addSummaries()
 	f.transactional = 2*f.newTransactional > f.newborn
 	f.measure(intact)
 	return f

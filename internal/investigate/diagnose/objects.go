@@ -9,20 +9,20 @@ import (
 	"ottla/internal/phrase"
 )
 
-// cause is something that fills a broker's heap, told by the number of objects of its classes.
+// cause is a possible cause of a full heap, recognized by the instance counts of its classes.
 type cause struct {
 	id      string
-	name    string   // of many
-	classes []string // without their package: packages moved from version to version
-	// weight is about how many bytes one such object keeps alive with all that belongs to it. It is an estimate, made from the
-	// fields of the classes, and good for one significant digit.
+	name    string   // plural noun
+	classes []string // without the package, which differs between Kafka versions
+	// weight is the approximate retained size of one object in bytes. It is estimated from the fields of the classes,
+	// and accurate to one significant digit.
 	weight float64
-	many   int64 // from how many on it is out of the ordinary whatever the heap
+	many   int64 // the count that is unusual for a heap of any size
 	means  string
-	next   string // where to look
+	next   string // advice on what to check next
 }
 
-// causes are told apart by a histogram. The producers' own entries are not among them.
+// causes lists the causes, other than producer entries, that a class histogram can distinguish.
 var causes = []cause{
 	{"transactional-ids", "transactional ids", []string{"TransactionMetadata"}, transactionalIDBytes, 100_000,
 		"applications use a new transactional.id each time",
@@ -56,34 +56,35 @@ var causes = []cause{
 		"the number of partitions in the cluster"},
 }
 
-// HeapCause is another thing that fills a broker's heap, and what the heap says of it.
+// HeapCause is a possible cause of a full heap other than producer entries, with its size on this heap.
 type HeapCause struct {
 	ID      string  `json:"id"`
 	Name    string  `json:"name"`
 	Objects int64   `json:"objects"`
-	Bytes   float64 `json:"bytes_estimate"` // with all that belongs to them
-	Share   float64 `json:"share"`          // of what is on the heap
+	Bytes   float64 `json:"bytes_estimate"` // estimated retained size
+	Share   float64 `json:"share"`          // fraction of the heap in use
 	Status  Status  `json:"status"`
 	Means   string  `json:"means,omitempty"`
-	Next    string  `json:"next,omitempty"` // where to look
+	Next    string  `json:"next,omitempty"` // advice on what to check next
 }
 
-// The parts of a heap from which on one cause is found, or worth a look.
+// The shares of the heap above which a cause gets the status Found or Half.
 const (
 	causeFound = 0.25
 	causeHalf  = 0.10
-	// buffersLeast: on a smaller heap a broker's usual buffers look large, in bytes.
+	// buffersLeast is the smallest heap size, in bytes, that byte arrays are compared with. On a smaller heap, a
+	// broker's normal buffers would look excessive.
 	buffersLeast = 2 << 30
-	// byteArrays is their class in a histogram.
+	// byteArrays is the class name of byte arrays in a histogram.
 	byteArrays = "[B"
 )
 
-// HeapClass says whether some cause is told by objects of this class; its package is left out.
+// HeapClass reports whether objects of the class are evidence for any HeapCause. name excludes the package.
 func HeapClass(name string) bool {
 	return name == byteArrays || slices.ContainsFunc(causes, func(c cause) bool { return slices.Contains(c.classes, name) })
 }
 
-// onHeap looks for the other things that fill a heap, the largest first.
+// onHeap returns the consumers of heap other than producer entries, the largest first.
 func (f *findings) onHeap() []HeapCause {
 	if len(f.scan.HeapObjects) == 0 {
 		return nil
@@ -124,16 +125,16 @@ func (f *findings) onHeap() []HeapCause {
 	return out
 }
 
-// Told reports whether a leftover of the verdict already accounts for a cause, as a leak of its own.
-func (o *HeapCause) Told(v *Verdict) bool {
+// CoveredBy reports whether the verdict already lists this cause as a leak of transactional ids or groups.
+func (o *HeapCause) CoveredBy(v *Verdict) bool {
 	kind := map[string]evidence.Kind{"transactional-ids": evidence.TransactionalIDs, "committed-offsets": evidence.ConsumerGroups}[o.ID]
 	return slices.ContainsFunc(v.Leftovers, func(l Leftover) bool { return l.Kind == kind && l.Leaks })
 }
 
-// otherWords is a sentence on the largest other cause that was found, or "" if there is none.
+// otherWords returns a sentence on the largest other cause that was found, or "" if there is none.
 func otherWords(v *Verdict) string {
 	for i := range v.OnHeap {
-		if o := &v.OnHeap[i]; o.Status == Found && !o.Told(v) {
+		if o := &v.OnHeap[i]; o.Status == Found && !o.CoveredBy(v) {
 			return fmt.Sprintf("%s %s take about %s, %s of the heap in use.", phrase.Count(float64(o.Objects)), o.Name, phrase.Bytes(o.Bytes), phrase.Percent(o.Share))
 		}
 	}

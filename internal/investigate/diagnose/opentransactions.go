@@ -9,16 +9,16 @@ import (
 	"ottla/internal/phrase"
 )
 
-// From when on a transaction is open for too long, in seconds. Most are over within one; transaction.timeout.ms is 1 minute by default, and
-// brokers allow 15 (transaction.max.timeout.ms).
+// The ages, in seconds, at which a transaction has been open for too long. Most complete within a second.
+// transaction.timeout.ms is 1 minute by default, and brokers allow 15 minutes (transaction.max.timeout.ms).
 const (
 	openArmed = 5 * 60
 	openFound = 15 * 60
-	// overdue is how long after its own timeout a coordinator has aborted a transaction at the latest, where all is well: it looks every 10 s.
+	// A healthy coordinator aborts a transaction at most overdue seconds after its timeout, since it checks every 10 s.
 	overdue = 60
 )
 
-// openTooLong are the transactions that consumers with isolation.level=read_committed wait for, the longest first.
+// openTooLong returns the long-running transactions that block read_committed consumers, the oldest first.
 func openTooLong(s *evidence.Scan) (out []evidence.OpenTransaction) {
 	if s.Transactions == nil {
 		return nil
@@ -46,7 +46,8 @@ func isOverdue(t *evidence.OpenTransaction) bool {
 
 const blocksConsumers = "Consumers with isolation.level=read_committed cannot read past an open transaction."
 
-// otherOpen is a line only where there is such a transaction: it fills no heap.
+// otherOpen returns a finding only if a transaction has been open for too long. Open transactions do not fill a heap,
+// so there is no need to rule them out.
 func (f *findings) otherOpen() []Other {
 	open := openTooLong(f.scan)
 	if len(open) == 0 {
@@ -59,7 +60,7 @@ func (f *findings) otherOpen() []Other {
 	return []Other{o}
 }
 
-// openWords counts them, and names the longest with its topics.
+// openWords describes the open transactions: their number, and the oldest one with its topics.
 func openWords(open []evidence.OpenTransaction) string {
 	longest := &open[0]
 	on := ""
@@ -76,7 +77,7 @@ func openWords(open []evidence.OpenTransaction) string {
 	return fmt.Sprintf("%d transactions stay open. The oldest is that of %s, open for %s%s.", len(open), longest.ID, span, on)
 }
 
-// endTransactions says what to do about them, also on a cluster that is healthy otherwise.
+// endTransactions returns the remedy for long-running transactions, even if the cluster is otherwise healthy.
 func endTransactions(s *evidence.Scan) []Remedy {
 	open := openTooLong(s)
 	if len(open) == 0 {
@@ -93,7 +94,8 @@ func endTransactions(s *evidence.Scan) []Remedy {
 	}}
 }
 
-// withEndTransactions puts that behind what the leak needs now, and before what keeps it from coming back.
+// withEndTransactions inserts the remedy for long-running transactions after the urgent remedies and before the
+// preventive ones.
 func withEndTransactions(rs []Remedy, s *evidence.Scan) []Remedy {
 	at := slices.IndexFunc(rs, func(r Remedy) bool { return r.Kind == kindPrevent || r.Kind == KindUseless })
 	if at < 0 {

@@ -11,7 +11,7 @@ import (
 func TestTransactionsThatStayOpen(t *testing.T) {
 	for name, c := range map[string]struct {
 		open []evidence.OpenTransaction
-		want Status // "": nothing is said
+		want Status // empty if no finding is expected
 		why  string
 	}{
 		"none":      {nil, "", ""},
@@ -26,7 +26,7 @@ func TestTransactionsThatStayOpen(t *testing.T) {
 		remedy := slices.ContainsFunc(v.Remedies, func(r Remedy) bool { return strings.Contains(r.Command, "ottla txn hanging -b h:1") })
 		if at < 0 {
 			if c.want != "" || remedy {
-				t.Errorf("%s: nothing is said; %+v", name, v.Remedies)
+				t.Errorf("%s: no finding; %+v", name, v.Remedies)
 			}
 			continue
 		}

@@ -10,29 +10,31 @@ import (
 )
 
 const (
-	// overGaps is how many mean gaps between new producers may pass without one before they count as over.
+	// A leak counts as over after a pause of overGaps times the mean gap between its new producers.
 	overGaps = 10
-	// changeSigmas is how far the count between two readings must be from what earlier records predict to replace that.
+	// The count between two readings replaces the prediction from earlier records if they differ by more than
+	// changeSigmas standard deviations.
 	changeSigmas = 3
-	// A leak is also over if fewer than strayBirths new producers came where strayExpected were expected. Those few are
-	// of other applications that write to the topic.
+	// A leak is also over if fewer than strayBirths new producers appeared where strayExpected were expected. Those few
+	// belong to other applications that write to the topic.
 	strayBirths   = 5
 	strayExpected = 100
-	// longQuiet is the silence, in seconds, that neither a failed broker nor a client's clock explains.
+	// longQuiet is a pause, in seconds, that is too long to be explained by a failed broker or a client's clock.
 	longQuiet = 3600.0
 )
 
-// partitionRate is the new entries of one sampled partition.
+// partitionRate holds the counts and rates of new entries in one sampled partition.
 type partitionRate struct {
 	index     int32
 	perSecond float64 // the current rate
 
-	// The first reading had earlier new entries in the records since the time since, in ms. opened is set if the first
-	// of them may be the first record.
+	// earlier is the number of new entries in the first reading, whose records start at since (Unix ms). opened is set
+	// if the first of those entries may be the first record that was read.
 	earlier float64
 	since   int64
 	opened  bool
-	// There were later new entries between the readings at from and to. Without a second reading, both are equal.
+	// later is the number of new entries between the two readings, taken at from and to. Without a second reading, from
+	// equals to.
 	later    float64
 	from, to time.Time
 	// active is the rate of the first reading's records up to the topic's last new producer.
@@ -41,7 +43,8 @@ type partitionRate struct {
 
 func (r *partitionRate) seconds() float64 { return r.to.Sub(r.from).Seconds() }
 
-// partitionRateOf takes the new producers that are listed in the first and in later tails of a partition.
+// partitionRateOf builds a partitionRate. earlier and later are the numbers of new producers listed in the partition's
+// first tail and in its later tails.
 func partitionRateOf(tails []*evidence.Tail, earlier, later float64, reached bool) partitionRate {
 	first, last := tails[0], tails[len(tails)-1]
 	r := partitionRate{index: first.Partition, since: first.FirstTime, opened: !reached, from: first.At, to: first.At}
@@ -61,16 +64,16 @@ func partitionRateOf(tails []*evidence.Tail, earlier, later float64, reached boo
 // flow is the rate of a topic's new producers.
 type flow struct {
 	pace            Pace
-	births, entries float64 // current rates a second, of distinct ids and of entries in all partitions
-	whileActive     float64 // entries a second while new producers came, also if they have stopped
+	births, entries float64 // current rates per second of new producer ids, and of new entries in all partitions
+	whileActive     float64 // entries per second while the leak was active, even if it has stopped
 	between         float64 // new entries between the two readings
-	over            bool    // none have come for longer than their gaps explain; a failed broker may be the reason
+	over            bool    // no new producer has appeared for unusually long, possibly because a broker failed
 	how             string
 }
 
-// measure sets the topic's flow. The two readings decide whether new producers still come. The earlier records only
-// refine the rate where they agree with those, or supply it where the readings cannot. intact reports whether all
-// brokers were up: otherwise a lower rate may be the work of the failure.
+// measure sets the topic's flow. The two readings decide whether new producers still appear. Earlier records only
+// refine the rate if they agree with the readings, or supply it if the readings cannot. intact is true if all brokers
+// were up; otherwise the failure may be the cause of a lower rate.
 func (f *topicFacts) measure(intact bool) {
 	outage, usual := f.longestPauses()
 	if outage.length() < math.Max(overGaps*f.meanGap(), 2*usual.length()) {
@@ -119,11 +122,11 @@ func (f *topicFacts) history(outage pause) (expected, variance, seconds float64)
 		r := &f.entryRates[i]
 		n, since := r.earlier, max(r.since, f.firstBirth)
 		if n > 1 && r.opened && r.since >= f.firstBirth {
-			n-- // The first one opens the interval that the others fall in.
+			n-- // The first entry only marks the start of the interval.
 		}
 		past := math.Max(float64(min(f.lastBirth, r.from.UnixMilli()))-float64(since), 0) / 1000
 		past -= math.Max(pause{max(outage.from, since), min(outage.to, r.from.UnixMilli())}.length(), 0) / 1000
-		if f.span > 0 { // The producers were summed up, and so was their rate.
+		if f.span > 0 { // The tails contain only summaries, from which the rate is already computed.
 			r.active = r.perSecond
 			continue
 		}
@@ -160,9 +163,8 @@ type pause struct{ from, to int64 }
 
 func (p pause) length() float64 { return float64(p.to) - float64(p.from) }
 
-// longestPauses returns the two longest pauses after which new producers came again in numbers. One long pause is an
-// outage, and two are a pattern. It ignores the first and the last tenth of the producers, which may be those of other
-// applications.
+// longestPauses returns the two longest pauses after which the leak resumed. One long pause is an outage, and two are a
+// pattern. It ignores the first and the last tenth of the producers, which may belong to other applications.
 func (f *topicFacts) longestPauses() (first, second pause) {
 	var times []int64
 	for i := range f.producers {

@@ -8,15 +8,15 @@ import (
 	"ottla/internal/phrase"
 )
 
-// Relief is what a remedy gives back on the fullest broker, of the heap that leaks take now.
+// Relief is the leaked heap that a remedy frees on the fullest broker.
 type Relief struct {
 	Broker  int32   `json:"broker"`
 	Bytes   float64 `json:"bytes"`
-	Share   float64 `json:"heap_share"` // of the broker's heap; 0 if its size is not known
-	Seconds float64 `json:"seconds"`    // from the command until it is free, at the most
+	Share   float64 `json:"heap_share"` // fraction of the broker's heap; 0 if the heap size is unknown
+	Seconds float64 `json:"seconds"`    // maximum time from the command until the memory is free
 }
 
-// relief returns nil if the bytes are unknown.
+// relief returns the Relief of freeing bytes on the fullest broker, or nil if the amount is unknown.
 func (t *treatment) relief(bytes float64, within time.Duration) *Relief {
 	h := t.v.Worst
 	if h == nil || bytes <= 0 {
@@ -25,7 +25,7 @@ func (t *treatment) relief(bytes float64, within time.Duration) *Relief {
 	return &Relief{Broker: h.Broker, Bytes: finite(bytes), Share: shareOf(bytes, h.HeapMax), Seconds: within.Seconds()}
 }
 
-// words returns a sentence, or nothing for nil.
+// words describes r in a sentence. It returns "" if r is nil.
 func (r *Relief) words() string {
 	if r == nil {
 		return ""
@@ -33,7 +33,7 @@ func (r *Relief) words() string {
 	return fmt.Sprintf("This frees %s on %s within %s.", phrase.Bytes(r.Bytes), brokerName(r.Broker), phrase.SpanInWords(r.Seconds))
 }
 
-// spares returns a sentence on the growth that a remedy prevents, or nothing if that is unknown.
+// spares returns a sentence on the growth that a remedy prevents, or "" if that is unknown.
 func (t *treatment) spares(bytesPerSecond float64) string {
 	if t.v.Worst == nil || bytesPerSecond <= 0 {
 		return ""
@@ -51,7 +51,7 @@ func sumParts(parts []HeapPart, kind evidence.Kind) (sum HeapPart) {
 	return sum
 }
 
-// onHeap returns what one kind of state takes on the fullest broker.
+// onHeap returns the memory that one kind of state takes on the fullest broker.
 func (t *treatment) onHeap(kind evidence.Kind) HeapPart {
 	switch h := t.v.Worst; {
 	case h == nil:

@@ -9,45 +9,48 @@ import (
 	"ottla/internal/phrase"
 )
 
-// Thresholds for numbers of entries without names: a class histogram, or lines of a log.
+// Thresholds for evidence that gives only the number of entries, such as a class histogram or a log line.
 const (
-	// manyEntries are more than applications that keep their producers have on one broker.
+	// manyEntries is more entries than applications that reuse their producers create on one broker.
 	manyEntries = 100_000
-	// fewEntries on a broker need no explanation.
+	// Fewer than fewEntries entries on a broker are normal.
 	fewEntries = 10_000
-	// grownLeast and grownShare: so many more entries, and so large a part of those before, are a clear growth between two looks.
+	// grownLeast and grownShare are the minimum absolute and relative increases between two counts that show clear
+	// growth.
 	grownLeast = youngBirths
 	grownShare = 0.1
-	// spanLeast is the shortest time, in seconds, that a date is projected from: a start of many applications grows too, and ends.
+	// spanLeast is the shortest observation, in seconds, on which a forecast is based. Shorter growth may come from
+	// many applications that start together.
 	spanLeast = 600.0
-	// restartSpan: fewer than youngBirths producers that came within this time, in seconds, may be a rolling restart.
+	// Fewer than youngBirths new producers within restartSpan seconds may be a rolling restart.
 	restartSpan = 3600.0
 )
 
-// Growth is how the number of entries changed between two looks at one broker.
+// Growth is the change in the number of entries between two counts on one broker.
 type Growth struct {
 	From      int64   `json:"from"`
 	To        int64   `json:"to"`
 	Seconds   float64 `json:"seconds"`
 	PerSecond float64 `json:"per_second"`
-	// Guessed: the seconds are those between two files, which may have been copied one after the other.
+	// Guessed is set if Seconds comes from the modification times of two files that may have been copied in succession.
 	Guessed bool   `json:"guessed,omitempty"`
 	Source  string `json:"source"`
 }
 
-// remembered is what a dead broker's heap, or the sum of its partitions, says of all its producers together.
-type remembered struct {
+// entryTotals holds the totals for all producers of a dead broker, taken from its heap or summed over its partitions.
+type entryTotals struct {
 	known   bool
 	atLeast bool
 	entries float64
-	batches float64 // that an entry remembers, 1 to 5; 0: not known
-	used    float64 // bytes on the heap; 0: not known
-	entry   float64 // bytes of one entry, measured; 0: not known
-	growth  *Growth // nil: there was one look
+	batches float64 // mean number of batches per entry, 1 to 5; 0 if unknown
+	used    float64 // bytes of heap in use; 0 if unknown
+	entry   float64 // measured bytes per entry; 0 if unknown
+	growth  *Growth // nil if there was only one count
 }
 
-// rememberedOf reads what remains say; a live cluster is asked for more than numbers.
-func rememberedOf(s *evidence.Scan) (r remembered) {
+// entryTotalsOf returns the totals found in a broker's files. It returns the zero value for a live cluster, which
+// provides more detailed evidence.
+func entryTotalsOf(s *evidence.Scan) (r entryTotals) {
 	if !s.Remains {
 		return r
 	}
@@ -77,10 +80,10 @@ func rememberedOf(s *evidence.Scan) (r remembered) {
 	return r
 }
 
-// copiedApart: files whose times are closer may have been copied one after the other, in seconds.
+// Files whose modification times are less than copiedApart seconds apart may have been copied in succession.
 const copiedApart = 60.0
 
-func (r *remembered) basis() evidence.Basis {
+func (r *entryTotals) basis() evidence.Basis {
 	switch {
 	case !r.known:
 		return evidence.Unchecked
@@ -90,15 +93,15 @@ func (r *remembered) basis() evidence.Basis {
 	return evidence.Counted
 }
 
-// unproven withdraws each ABSENT that rests on a part of a broker's files, or on old ones. They can show a cause, but
-// cannot rule it out.
+// unproven changes Absent to NotChecked in findings that are based on incomplete or old files. Such files can show a
+// cause, but cannot rule it out.
 func (f *findings) unproven(hs []Horseman) []Horseman {
 	if !f.scan.Remains || f.life.Bounded != "" || f.remembered.basis() == evidence.Counted {
 		return hs
 	}
 	for i := range hs {
 		h := &hs[i]
-		ofLeaks := h.ID == "H4" && len(f.ranked) > 0 // it describes the leaks that were found
+		ofLeaks := h.ID == "H4" && len(f.ranked) > 0 // H4 describes only the leaks that were found
 		if h.Status == Absent && !ofLeaks {
 			h.Status, h.Why = NotChecked, whyPartial
 		}
@@ -108,15 +111,15 @@ func (f *findings) unproven(hs []Horseman) []Horseman {
 
 const whyPartial = "the files are old or cover only a part of the broker"
 
-// usedOnce is the least share of entries that have one batch; -1 if that is not known.
-func (r *remembered) usedOnce() float64 {
+// usedOnce returns a lower bound on the share of entries with a single batch, or -1 if it is unknown.
+func (r *entryTotals) usedOnce() float64 {
 	if r.batches <= 0 {
 		return -1
 	}
 	return math.Max(0, math.Min(1, 2-r.batches))
 }
 
-// entryBytes is what one entry takes: measured on this heap, else by version.
+// entryBytes returns the size of one entry, as measured on this heap or else as known for the Kafka version.
 func (f *findings) entryBytes(batches float64) float64 {
 	if f.remembered.entry > 0 {
 		return f.remembered.entry
@@ -124,8 +127,8 @@ func (f *findings) entryBytes(batches float64) float64 {
 	return entryBytes(f.version.taken(), math.Max(batches, f.remembered.batches), f.heapMax, f.scan.Given.CompactHeaders)
 }
 
-// looked is the share of a dead broker's entries that was looked into one by one.
-func (f *findings) looked() float64 {
+// inspectedShare returns the share of a dead broker's entries that were inspected individually.
+func (f *findings) inspectedShare() float64 {
 	entries := int64(0)
 	for _, t := range f.topics {
 		entries += t.leftOut
@@ -136,8 +139,8 @@ func (f *findings) looked() float64 {
 	return math.Min(float64(entries)/f.remembered.entries, 1)
 }
 
-// grownToo projects the growth of a dead broker's heap where no topic has a rate.
-func (f *findings) grownToo(loads map[int32]*load) {
+// addHeapGrowth adds the observed growth of a dead broker's entries to its load, unless the topics already give a rate.
+func (f *findings) addHeapGrowth(loads map[int32]*load) {
 	rate := f.remembered.projected()
 	if rate <= 0 || len(f.scan.Brokers) == 0 {
 		return
@@ -151,16 +154,16 @@ func (f *findings) grownToo(loads map[int32]*load) {
 	l.entries.add(pileOf(0, rate, stay, per), 1)
 }
 
-// projected is the growth that dates are told from; 0 if it was seen for too short a time.
-func (r *remembered) projected() float64 {
+// projected returns the growth in entries per second to use for forecasts, or 0 if the observation was too short.
+func (r *entryTotals) projected() float64 {
 	if g := r.growth; g != nil && !g.Guessed && g.Seconds >= spanLeast {
 		return math.Max(g.PerSecond, 0)
 	}
 	return 0
 }
 
-// growing: a broker gained many entries, and they have one batch each, or take a part of its heap that matters if that goes on for as long as
-// an entry lives.
+// growing reports whether the broker gained many entries, and either most have a single batch, or the growth would take
+// a significant share of the heap before entries start to expire.
 func (f *findings) growing() bool {
 	g := f.remembered.growth
 	if g == nil || f.life.Bounded != "" || g.To-g.From < grownLeast || float64(g.To-g.From) < grownShare*float64(g.From) || len(f.heap) == 0 {
@@ -173,12 +176,14 @@ func (f *findings) growing() bool {
 	return g.PerSecond*(f.life.Seconds+checkInterval.Seconds())*f.heap[0].EntryBytes > shareAbsent*heapMax
 }
 
-// manyUsedOnce: so many entries with one batch each are no restart of the broker, after which every entry has one.
+// manyUsedOnce reports whether there are too many single-batch entries to blame on a broker restart, which also leaves
+// every entry with one batch.
 func (f *findings) manyUsedOnce() bool {
 	return f.remembered.entries >= manyEntries && f.remembered.usedOnce() >= newbornShareFound
 }
 
-// byNumbers is H1 where no single producers were seen, or few of those that there are. It says whether the numbers tell anything.
+// byNumbers evaluates finding H1 from the total number of entries, if few or no individual producers were seen. It
+// reports whether it filled in h.
 func (f *findings) byNumbers(h *Horseman) bool {
 	r := &f.remembered
 	if !r.known || f.covered >= 0.5 {
@@ -202,7 +207,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		if r.growth.Seconds >= restartSpan && !r.growth.Guessed {
 			h.Confidence, h.Why = Likely, "a restart does not take so long"
 		}
-	case r.entries >= manyEntries && once >= newbornShareNone, once >= newbornShareFound && r.entries >= fewEntries && f.takes() >= shareAbsent:
+	case r.entries >= manyEntries && once >= newbornShareNone, once >= newbornShareFound && r.entries >= fewEntries && f.entriesShare() >= shareAbsent:
 		h.Status, h.Confidence = Half, Possible
 		h.Sentence = fmt.Sprintf("at least %s of %s entries are of producers that were used once", phrase.Percent(once), entries)
 	case r.atLeast:
@@ -224,7 +229,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	return true
 }
 
-// words is the growth in a sentence.
+// words describes the growth.
 func (g *Growth) words() string {
 	s := fmt.Sprintf("producer entries grew from %s to %s in %s, or %s", phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.SpanInWords(g.Seconds), phrase.RateInWords(g.PerSecond, ""))
 	if g.Guessed {
@@ -233,8 +238,8 @@ func (g *Growth) words() string {
 	return s
 }
 
-// takes is the share of the heap that the entries of the fullest broker take now.
-func (f *findings) takes() float64 {
+// entriesShare returns the share of the heap that producer entries now take on the fullest broker.
+func (f *findings) entriesShare() float64 {
 	if len(f.heap) == 0 {
 		return 0
 	}
@@ -242,8 +247,9 @@ func (f *findings) takes() float64 {
 	return shareOf(f.heap[0].Bytes, heapMax)
 }
 
-// historySaysLeak: the history of producer ids shows that many were made until the end, and no topic that was seen explains it.
-func (f *findings) historySaysLeak() bool {
+// historyShowsLeak reports whether the history of producer ids in a broker's files ends with a high rate that the
+// inspected topics do not explain.
+func (f *findings) historyShowsLeak() bool {
 	b := &f.births
 	if !f.scan.Remains || b.Source != evidence.SourceClock || b.PerSecond-b.Error < birthsPerSecondMin {
 		return false
@@ -251,7 +257,7 @@ func (f *findings) historySaysLeak() bool {
 	return f.birthsSeen() < explainedEnough*b.PerSecond
 }
 
-// death is the OutOfMemoryError that a broker reported, or nil.
+// death returns the OutOfMemoryError that a broker reported, or nil.
 func (f *findings) death() *evidence.Death {
 	for i := range f.scan.Brokers {
 		if d := f.scan.Brokers[i].Death; d != nil {
@@ -261,8 +267,9 @@ func (f *findings) death() *evidence.Death {
 	return nil
 }
 
-// summed takes over what tails say whose producers are not listed one by one, and that were looked at once.
-func (f *topicFacts) summed() {
+// addSummaries fills in f from tails that were read only once, and that summarize their producers instead of listing
+// them.
+func (f *topicFacts) addSummaries() {
 	var first, last, most int64
 	var entries, transactional int64
 	for _, t := range f.summaries {
@@ -293,7 +300,8 @@ func (f *topicFacts) summed() {
 			f.entryRates[i].perSecond = float64(t.NewbornLeftOut) / f.span
 		}
 	}
-	// One producer that writes to many partitions is one birth: there are no more ids than the range has, or than were counted.
+	// A producer that writes to many partitions counts once. The number of producers is bounded by the range of their
+	// ids, and by their count if there is one.
 	ids := math.Min(float64(entries), math.Max(float64(f.most)-float64(f.least)+1, 1))
 	if f.usedOnce > 0 {
 		ids = math.Min(ids, float64(f.usedOnce))
@@ -302,16 +310,17 @@ func (f *topicFacts) summed() {
 	f.newborn, f.total = int64(ids), max(int64(ids), int64(float64(f.total)/f.spread))
 	f.newTransactional += int64(math.Round(float64(transactional) / f.spread))
 	if f.lifeMedian >= shortLife {
-		f.livedRatio = math.Min(f.lifeMedian/(f.span/2), 1) // they began at any time of the span: in its middle, by the median
+		f.livedRatio = math.Min(f.lifeMedian/(f.span/2), 1) // the median producer started in the middle of the span
 	}
 }
 
-// mayBeRestart: one look shows few producers that all came within a short time. A rolling restart leaves the same, unless they fill the heap.
+// mayBeRestart reports whether a single reading shows so few new producers, or so short a burst, that a rolling restart
+// could explain them. It is false if they fill the heap.
 func (f *topicFacts) mayBeRestart(fills bool) bool {
 	return f.span > 0 && (f.newborn < newbornEnough || f.newborn < youngBirths && f.span < restartSpan) && !fills
 }
 
-// fillsHeap says whether the counted entries of one topic alone take a part of the heap that is a danger.
+// fillsHeap reports whether the counted entries of one topic alone take a dangerous share of the heap.
 func (f *findings) fillsHeap(t *topicFacts) bool {
 	if t.span == 0 {
 		return false
@@ -326,5 +335,5 @@ func (f *findings) fillsHeap(t *topicFacts) bool {
 	return shareOf(entries*f.entrySize(t), heapMax) > shareFound
 }
 
-// knownHeap is -Xmx as given or by metrics; 0 if neither tells.
+// knownHeap returns -Xmx as given by the user or by metrics, or 0 if it is unknown.
 func (f *findings) knownHeap() float64 { return math.Max(float64(f.heapMax), 0) }

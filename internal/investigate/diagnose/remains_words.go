@@ -11,7 +11,7 @@ import (
 	"ottla/internal/phrase"
 )
 
-// remainsHeadline is the first sentence on a broker's files, without the level.
+// remainsHeadline returns the first sentence of the verdict on a broker's files, without the level.
 func (f *findings) remainsHeadline(v *Verdict) string {
 	died, leak := f.death() != nil, leakName(v)
 	_, share := f.taken(v)
@@ -46,7 +46,8 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 	return fmt.Sprintf("The files show %s.", leak)
 }
 
-// leakName names what leaks for certain, as in "a leak of producers and consumer groups". It is empty if nothing does.
+// leakName describes the certain leaks, as in "a leak of producers and consumer groups". It returns "" if there are
+// none.
 func leakName(v *Verdict) string {
 	var kinds []string
 	add := func(kind string) {
@@ -80,7 +81,7 @@ func leakName(v *Verdict) string {
 	return "a leak of " + phrase.List(kinds)
 }
 
-// warningWords is the first sentence for a warning sign that is not a certain leak.
+// warningWords returns the first sentence for a warning sign that is not a certain leak.
 func (f *findings) warningWords(v *Verdict) string {
 	h1 := statusOf(v.Horsemen, "H1")
 	switch g := f.remembered.growth; {
@@ -106,7 +107,7 @@ func (f *findings) fullWords(v *Verdict) string {
 	return ""
 }
 
-// taken returns the kinds of state that matter on the heap, and their share of it together.
+// taken returns the kinds of state that matter on the heap, and their combined share of it.
 func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
 	w := v.Worst
 	if w == nil {
@@ -128,7 +129,7 @@ func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
 	return parts, share
 }
 
-// takenWords is a sentence on how much of the heap the state of short-lived clients takes.
+// takenWords returns a sentence on how much of the heap the state of short-lived clients takes.
 func (f *findings) takenWords(v *Verdict) string {
 	parts, share := f.taken(v)
 	switch {
@@ -169,7 +170,7 @@ func (f *findings) takenWords(v *Verdict) string {
 	return fmt.Sprintf("%s%s take %s, %s %s.", least, phrase.List(counts), phrase.Bytes(bytes), part, of)
 }
 
-// remainsDetails are the sentences after the headline: the crash, the evidence for the verdict, and the rate.
+// remainsDetails returns the sentences after the headline: the crash, the evidence for the verdict, and the rate.
 func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	if !f.scan.Remains {
 		return nil
@@ -208,11 +209,11 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	return append(out, f.shortGrowthWords(v)...)
 }
 
-// numbersWords is a sentence on what the evidence shows where no topic is named, or "" if the headline covers it.
+// numbersWords returns a sentence on the evidence if there is no suspect topic, or "" if the headline covers it.
 func (f *findings) numbersWords(v *Verdict) string {
 	h1, r := &v.Horsemen[0], &f.remembered
 	switch {
-	case len(v.Suspects) > 0 || h1.Status == Absent || f.historySaysLeak() && !f.manyUsedOnce():
+	case len(v.Suspects) > 0 || h1.Status == Absent || f.historyShowsLeak() && !f.manyUsedOnce():
 		return ""
 	case f.manyUsedOnce() && r.usedOnce() >= allNewborn:
 		return "Nearly all of the producers wrote only one batch."
@@ -228,7 +229,7 @@ func (f *findings) numbersWords(v *Verdict) string {
 	return ""
 }
 
-// shortGrowthWords are sentences on growth that was seen for too short a time for a forecast.
+// shortGrowthWords returns sentences on growth that was observed too briefly for a forecast.
 func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 	g := f.remembered.growth
 	if len(v.Suspects) > 0 || !f.growing() || f.manyUsedOnce() || f.remembered.projected() > 0 || f.death() != nil {
@@ -241,7 +242,7 @@ func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 	again := 10 * time.Minute.Seconds()
 	if room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used); room > 0 {
 		seconds := room / (g.PerSecond * v.Worst.EntryBytes)
-		again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds())) // while there is time to do something
+		again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds())) // early enough to leave time to act
 		out = append(out, fmt.Sprintf("If that continues, a heap of %s is full in %s.", phrase.Bytes(heapMax), phrase.SpanInWords(seconds)))
 	}
 	return append(out, fmt.Sprintf("Many applications that start together look the same. Check again in %s.", phrase.SpanInWords(again)))

@@ -7,7 +7,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// shortages are what a JVM can run out of other than its heap, by the words of its OutOfMemoryError in lower case.
+// shortages lists the resources other than heap that a JVM can run out of. words is the matching text of the
+// OutOfMemoryError, in lower case.
 var shortages = []struct{ words, title, command, undo string }{
 	{"map failed", "Double the kernel's limit of memory maps. Each log segment takes two.",
 		"sysctl -w vm.max_map_count=$((2 * $(sysctl -n vm.max_map_count)))", "sysctl -w vm.max_map_count=$(($(sysctl -n vm.max_map_count) / 2))"},
@@ -17,9 +18,9 @@ var shortages = []struct{ words, title, command, undo string }{
 	{"direct buffer memory", "Start the broker with a larger -XX:MaxDirectMemorySize (the size of the heap by default).", "", ""},
 }
 
-// crashLoop starts a broker once with more heap and a short expiration. Startup drops the idle entries of snapshots.
-// Entries that it replays from the log return whatever their age, and stay until the first check, ten minutes later.
-// The heap must be larger for that long.
+// crashLoop returns the remedy that starts a broker once with more heap and a short expiration. Startup drops the idle
+// entries of snapshots. Entries replayed from the log are loaded whatever their age, and remain until the first expiry
+// check, ten minutes later. The heap must be larger for that long.
 func (t *treatment) crashLoop() []Remedy {
 	dead := slices.DeleteFunc(slices.Clone(t.s.Brokers), func(b evidence.Broker) bool { return !t.s.Remains && !t.missing(b.ID) })
 	if !t.isKafka() || len(dead)+len(t.v.Missing) == 0 && !t.s.Remains && t.untilFull() >= day.Seconds() {
@@ -42,11 +43,11 @@ func (t *treatment) crashLoop() []Remedy {
 			}
 		}
 	}
-	t.revive(&r, dead)
+	t.recoveryStart(&r, dead)
 	return []Remedy{r}
 }
 
-func (t *treatment) revive(r *Remedy, dead []evidence.Broker) {
+func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 	heap, usual := unknown("HEAP", "twice the heap that the broker died with, such as 12g"), ""
 	if h := t.v.Worst; h != nil && h.HeapMax > 0 && h.HeapMax <= 1<<50 {
 		heap, usual = jvmSize(2*h.HeapMax), jvmSize(h.HeapMax)
@@ -56,7 +57,7 @@ func (t *treatment) revive(r *Remedy, dead []evidence.Broker) {
 	wait := checkInterval
 	r.Title = "Start a broker that keeps dying with twice the heap."
 	for _, x := range t.expiries() {
-		if x.least >= x.now || x.kind == evidence.ConsumerGroups { // losing offsets is a decision of its own
+		if x.least >= x.now || x.kind == evidence.ConsumerGroups { // losing offsets needs a separate decision
 			continue
 		}
 		r.Title = "Start a broker that keeps dying with twice the heap and a short expiration."
@@ -72,7 +73,7 @@ func (t *treatment) revive(r *Remedy, dead []evidence.Broker) {
 	r.Effect = r.Frees.words()
 	r.Check = comments("Before you start the next broker, wait until this prints nothing:") + t.underReplicated()
 	if t.place.name == placeStrimzi {
-		t.reviveStrimzi(r, heap, usual, file)
+		t.recoveryStartStrimzi(r, heap, usual, file)
 		return
 	}
 	r.Command = comments("Begin with the broker that died last. On its machine, stop its service, and run as Kafka's user:")
@@ -84,8 +85,8 @@ func (t *treatment) revive(r *Remedy, dead []evidence.Broker) {
 	r.Undo = lines(r.Undo, laterUndo, "sh -c "+unknown("RESTART", "the command that ends this broker, waits for that, and starts its service again"))
 }
 
-// shortenAtStart reports whether server.properties decides a key for a dead broker. A dynamic value overrides that
-// file and can be changed only once the broker answers, so it also returns the commands for that.
+// shortenAtStart reports whether server.properties determines a key's value on a dead broker. A dynamic value overrides
+// that file and can be changed only once the broker responds, so it also returns the commands for that.
 func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bool, do, undo string) {
 	var where []setting
 	var show string
@@ -112,11 +113,12 @@ func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bo
 	return static, lines(comments("As soon as it answers, set the dynamic value, which overrides server.properties:"), show, do), undo
 }
 
-// reviveStrimzi goes through the operator, which starts the brokers itself. usual is empty if the heap is unknown.
-func (t *treatment) reviveStrimzi(r *Remedy, heap, usual string, file []string) {
+// recoveryStartStrimzi applies the remedy through Strimzi's operator, which starts the brokers itself. usual is the
+// normal heap size, or empty if it is unknown.
+func (t *treatment) recoveryStartStrimzi(r *Remedy, heap, usual string, file []string) {
 	r.Undo = t.place.patchKafka("jvmOptions", "-Xmx", usual)
 	if usual == "" {
-		heap = "'" + heap + "'" // leaves the single quotes, within which a variable is not expanded
+		heap = "'" + heap + "'" // close the enclosing single quotes, so that the shell expands the variable
 		r.Undo = comments("If the resource had an -Xmx before, use that instead of null:") + r.Undo
 	}
 	r.Command = comments("The pods' memory limit must allow it. With node pools, set jvmOptions there.") +

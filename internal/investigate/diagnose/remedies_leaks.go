@@ -11,18 +11,18 @@ import (
 // leaker is one leak as remedies see it. Every remedy takes its names and its savings from the same leaker, so that
 // they cannot concern different leaks.
 type leaker struct {
-	culprit
+	suspectApp
 	name        string        // the topic, or else the application or the kind
 	application string        // empty if unknown
-	prefix      string        // of its transactional ids or groups, if it has no topic
-	kind        evidence.Kind // what the application recreates
+	prefix      string        // common prefix of its transactional ids or groups, if it has no topic
+	kind        evidence.Kind // the kind of state that the application leaks
 	topic       *Topic        // nil if no topic is known
 	parts       []HeapPart
 	stopped     bool
 }
 
-// culprit has the names by which a quota or an ACL can select an application.
-type culprit struct {
+// suspectApp holds the names by which a quota or an ACL can select an application.
+type suspectApp struct {
 	principal, client, address, library string
 }
 
@@ -38,7 +38,7 @@ func (t *treatment) findLeaks() (out []leaker) {
 			continue
 		}
 		l := leaker{
-			culprit: t.culpritOf(c.Name, c.Who), name: c.Name, application: c.Application, kind: evidence.ProducerEntries,
+			suspectApp: t.suspectAppOf(c.Name, c.Who), name: c.Name, application: c.Application, kind: evidence.ProducerEntries,
 			topic: c, parts: c.Parts, stopped: c.Pace.Activity == Stopped,
 		}
 		if c.Transactional {
@@ -65,17 +65,17 @@ func (t *treatment) findLeaks() (out []leaker) {
 	return out
 }
 
-// leaksWithoutTopic returns the applications that requests name, or else one leak of which nothing is known.
+// leaksWithoutTopic returns a leak for each application identified from its requests, or else one anonymous leak.
 func (t *treatment) leaksWithoutTopic() (out []leaker) {
 	apps := Applications(t.s.Attributions, "")
 	for i := range apps {
-		if a := &apps[i]; a.Confidence != Possible && a.names() && len(out) < SuspectsMax {
+		if a := &apps[i]; a.Confidence != Possible && a.identifies() && len(out) < SuspectsMax {
 			name := a.What + " " + a.Name
-			out = append(out, leaker{culprit: t.culpritOf("", apps[i:i+1]), name: name, application: name, kind: evidence.ProducerEntries})
+			out = append(out, leaker{suspectApp: t.suspectAppOf("", apps[i:i+1]), name: name, application: name, kind: evidence.ProducerEntries})
 		}
 	}
 	if len(out) == 0 {
-		out = []leaker{{culprit: t.culpritOf("", apps), name: "producers", kind: evidence.ProducerEntries}}
+		out = []leaker{{suspectApp: t.suspectAppOf("", apps), name: "producers", kind: evidence.ProducerEntries}}
 	}
 	return out
 }
@@ -95,10 +95,10 @@ func (t *treatment) leaking(kind evidence.Kind) (names []string) {
 	return names
 }
 
-// culpritOf takes the first application that is at least likely, with all that was counted of it. The only principal
-// that may write is the same application as the one that a log shows. Any further suspect is another application, and
-// a quota on the user of one and the client id of another would match no client.
-func (t *treatment) culpritOf(topic string, who []Suspect) (c culprit) {
+// suspectAppOf returns all known names of the first suspect that is at least likely. If the ACLs let only one principal
+// write, it is merged with the next suspect. Any further suspect is a different application, and a quota on the user of
+// one and the client id of another would match no client.
+func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 	done := false
 	for _, w := range who {
 		switch {
@@ -124,13 +124,13 @@ func (t *treatment) culpritOf(topic string, who []Suspect) (c culprit) {
 			}
 		}
 	}
-	if slices.Contains(anybody, c.principal) {
+	if slices.Contains(sharedPrincipals, c.principal) {
 		c.principal = ""
 	}
 	return c
 }
 
-// only returns the name if there is exactly one. A quota on one of several would leave the others.
+// only returns the name if there is exactly one, and "" otherwise. A quota on one of several would miss the others.
 func only(names []string) string {
 	if len(names) != 1 {
 		return ""

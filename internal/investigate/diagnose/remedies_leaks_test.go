@@ -9,9 +9,9 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// illTwice adds a leak of transactional ids into invoices. payments.audit costs 3,600 KiB an hour, and invoices 900 KiB
-// of entries and 900 KiB of ids.
-func illTwice() (*evidence.Scan, *Verdict) {
+// illWithTwoLeaks is like ill, but adds a leak of transactional ids in the topic invoices. Each hour, payments.audit
+// adds 3,600 KiB, and invoices adds 900 KiB of entries and 900 KiB of ids.
+func illWithTwoLeaks() (*evidence.Scan, *Verdict) {
 	s, v := ill("4.3")
 	s.ACLs.ACLs = []evidence.ACL{{Resource: "topic:*"}}
 	s.Attributions = []evidence.Attribution{
@@ -31,7 +31,7 @@ func illTwice() (*evidence.Scan, *Verdict) {
 	return s, v
 }
 
-// wantRemedy checks that a remedy has all of the texts, but none of those that begin with "!".
+// wantRemedy checks that a remedy contains each of the texts. A text that starts with "!" must be absent.
 func wantRemedy(t *testing.T, rs []Remedy, id string, texts ...string) {
 	t.Helper()
 	r := find(rs, id)
@@ -46,7 +46,7 @@ func wantRemedy(t *testing.T, rs []Remedy, id string, texts ...string) {
 }
 
 func TestEachRemedyKeepsToItsLeak(t *testing.T) {
-	s, v := illTwice()
+	s, v := illWithTwoLeaks()
 	got := remedies(s, v)
 	wantRemedy(t, got, "R3-client", "payments.audit (audit)", "explain H1", "3.52 MiB of heap an hour", "!invoices", "!biller")
 	wantRemedy(t, got, "R3-pool", "invoices (biller)", "explain H4b", "1.76 MiB of heap an hour", "!payments")
@@ -62,7 +62,7 @@ func TestEachRemedyKeepsToItsLeak(t *testing.T) {
 }
 
 func TestLosingRecordsNeedsAConfirmedTopic(t *testing.T) {
-	s, v := illTwice()
+	s, v := illWithTwoLeaks()
 	if text := list(remedies(s, v)); strings.Contains(text, "--deny") || strings.Contains(text, "--delete --topic") || strings.Contains(text, "max.message") {
 		t.Errorf("without a request:\n%s", text)
 	}
@@ -86,7 +86,7 @@ func TestLosingRecordsNeedsAConfirmedTopic(t *testing.T) {
 		"itself needs":            func(s *evidence.Scan, _ *Topic) { s.Topics[0].Internal = true },
 		"Ottla":                   func(s *evidence.Scan, _ *Topic) { s.Cluster.Vendor = evidence.VendorOttla },
 	} {
-		s, v := illTwice()
+		s, v := illWithTwoLeaks()
 		change(s, &v.Suspects[0])
 		got := remediesFor(s, v, "payments.audit")
 		if wantRemedy(t, got, "R0-withheld", why); slices.ContainsFunc(got, func(r Remedy) bool { return r.LosesRecords }) {
@@ -128,7 +128,7 @@ func TestRemediesForGroups(t *testing.T) {
 }
 
 func TestCommandsAvoidMissingBrokers(t *testing.T) {
-	s, v := illTwice()
+	s, v := illWithTwoLeaks()
 	s.Brokers = append(s.Brokers, evidence.Broker{ID: 2, Answered: true})
 	s.Partitions[0].Leader, s.Partitions[0].Replicas = 1, []int32{1, 2}
 	v.Missing, v.Suspects[0].Who, v.Suspects[0].Application = []MissingBroker{{ID: 1}}, nil, ""
@@ -161,7 +161,8 @@ func TestQuotasNameBystanders(t *testing.T) {
 
 	s.Attributions = nil
 	v.Suspects[0].Who = []Suspect{{What: clientID, Name: "mailer-3-producer", Confidence: Confirmed}}
-	wantRemedy(t, remedies(s, v), "R2-quota", "--client-id 'mailer-*-producer' ") // the broker rejects an id with a number
+	// the broker rejects an id with a number
+	wantRemedy(t, remedies(s, v), "R2-quota", "--client-id 'mailer-*-producer' ")
 	v.Suspects[0].Who[0].Name = "rdkafka"
 	if r := find(remedies(s, v), "R2-quota-trial"); !strings.Contains(r.Effect, "every other application") {
 		t.Errorf("the trial has no warning: %+v", r)
@@ -179,7 +180,7 @@ func TestAdviceOnOttla(t *testing.T) {
 	if find(got, "R2-quota-trial").Priority != Next || find(got, "R2-quota").Priority != "" {
 		t.Error("the trial does not come first")
 	}
-	v.Suspects[0].Who[0].Name = "producer-*" // healthy Java clients have it too
+	v.Suspects[0].Who[0].Name = "producer-*" // healthy Java clients have this client id too
 	if got := remedies(s, v); find(got, "R2-quota") != nil {
 		t.Error(list(got))
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// remedyPartitionsMax is the number of partitions in one list of offsets.
+	// remedyPartitionsMax is the maximum number of partitions in the offset list of a trim command.
 	remedyPartitionsMax = 200
-	// trimKeeps is the share of the records with live producers that trimming leaves.
+	// trimKeeps is the fraction that trimming keeps of the records whose producers have not expired.
 	trimKeeps = 0.1
 	// markerBytes is the size of the batch that ends a transaction. With a lower max.message.bytes, a transaction stays
 	// open until its coordinator restarts, even after the limit is raised again.
@@ -22,8 +22,8 @@ const (
 	keepsIDs = "The coordinators keep the transactional ids, and the application keeps creating new ones."
 )
 
-// AddRemediesFor adds to the verdict on a scan the remedies that lose records of one topic. Unless that topic is a
-// confirmed leak, it adds one remedy without a command, which gives the reason.
+// AddRemediesFor adds to v the remedies for one topic that lose records. If the topic is not a confirmed leak, it
+// instead adds a remedy without a command that explains why they are withheld.
 func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 	t := newTreatment(s, v)
 	var out []Remedy
@@ -45,7 +45,7 @@ func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 	v.Remedies = append(v.Remedies, out...)
 }
 
-// whyWithheld returns why a topic gets no remedy that loses records, or nothing if it gets them.
+// whyWithheld returns the reason to withhold the remedies that lose a topic's records, or "" if there is none.
 func (t *treatment) whyWithheld(topic string) string {
 	i := slices.IndexFunc(t.v.Suspects, func(c Topic) bool { return c.Name == topic })
 	switch {
@@ -69,7 +69,8 @@ func (t *treatment) whyWithheld(topic string) string {
 	return "Its leak is not confirmed. That takes two readings in which it runs, and a broker's count of its entries."
 }
 
-// block denies the application's principal if that affects no other client, and otherwise closes the topic.
+// block returns a remedy that denies the application's principal if that affects no other client, and otherwise one
+// that blocks all writes to the topic.
 func (t *treatment) block(l *leaker) []Remedy {
 	if !t.isKafka() || t.place.provided() || l.stopped {
 		return nil
@@ -99,7 +100,8 @@ func (t *treatment) block(l *leaker) []Remedy {
 	return []Remedy{r}
 }
 
-// trim deletes records before Kafka 2.4, where their entries go with them. Kafka cannot trim a compacted topic.
+// trim returns a remedy that deletes old records. Before Kafka 2.4, that also removes their producers' entries. Kafka
+// cannot trim a compacted topic.
 func (t *treatment) trim(l *leaker) []Remedy {
 	type offset struct {
 		Topic     string `json:"topic"`
@@ -108,7 +110,7 @@ func (t *treatment) trim(l *leaker) []Remedy {
 	}
 	var list []offset
 	for i := range t.s.Partitions {
-		// Records before Since are older than an entry lives, so they do not count.
+		// Ignore the records before Since, whose entries have already expired.
 		if p := &t.s.Partitions[i]; p.Topic == l.name && p.Start >= 0 && p.End > p.Start {
 			list = append(list, offset{p.Topic, p.Index, p.End - int64(float64(p.End-max(p.Start, p.Since))*trimKeeps)})
 		}
@@ -133,7 +135,8 @@ func (t *treatment) trim(l *leaker) []Remedy {
 	return []Remedy{r}
 }
 
-// deleteTopic works on every version, and is the only way to free entries that are dated in the future.
+// deleteTopic returns a remedy that deletes the topic. It works on every version, and is the only way to free entries
+// that are dated in the future.
 func (t *treatment) deleteTopic(l *leaker) []Remedy {
 	partitions, replicas := 0, 1
 	for i := range t.s.Partitions {

@@ -7,10 +7,11 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// place is where a cluster runs, if its brokers' names tell, because settings of brokers are made elsewhere there.
+// place is the platform that hosts a cluster, as inferred from the brokers' host names. It determines how broker
+// settings are changed.
 type place struct {
 	name               string
-	cluster, namespace string // of Strimzi
+	cluster, namespace string // set only for Strimzi
 }
 
 var strimziHost = regexp.MustCompile(`\.([a-z0-9][a-z0-9.-]*)-kafka-brokers\.([a-z0-9][a-z0-9-]*)\.svc`)
@@ -46,7 +47,7 @@ func placeOf(brokers []evidence.Broker) place {
 	return place{}
 }
 
-// provided: the provider alone makes the settings of brokers.
+// provided reports whether only the provider can change broker settings.
 func (p place) provided() bool {
 	switch p.name {
 	case placeMSKServerless, placeConfluent, placeAiven, placeEventHubs:
@@ -55,5 +56,5 @@ func (p place) provided() bool {
 	return false
 }
 
-// managed: nobody but the provider starts brokers or sees their files.
+// managed reports whether only the provider can start brokers and access their files.
 func (p place) managed() bool { return p.provided() || p.name == placeMSK }

@@ -6,7 +6,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// futureTopicsMax is the number of topics with records from the future that get a remedy.
+// futureTopicsMax is the maximum number of topics that get a remedy for future timestamps.
 const futureTopicsMax = 5
 
 // prevent returns the remedies that keep a leak from returning unnoticed.
@@ -28,7 +28,7 @@ func (t *treatment) prevent() []Remedy {
 	})
 }
 
-// rejectFuture keeps records with a future timestamp, whose entries do not age, out of their topics.
+// rejectFuture returns remedies that keep future timestamps out of topics, because their entries do not expire.
 func (t *treatment) rejectFuture() (out []Remedy) {
 	if !t.present("H5") || !t.isKafka() {
 		return nil
@@ -36,12 +36,12 @@ func (t *treatment) rejectFuture() (out []Remedy) {
 	var topics []string
 	for i := range t.s.Sets {
 		if t.s.Sets[i].Future > 0 && len(topics) < futureTopicsMax {
-			topics = with(topics, t.s.Sets[i].Topic)
+			topics = appendUnique(topics, t.s.Sets[i].Topic)
 		}
 	}
 	for i := range t.s.Tails {
 		if tail := &t.s.Tails[i]; tail.Future > tail.LogAppendTime && len(topics) < futureTopicsMax {
-			topics = with(topics, tail.Topic)
+			topics = appendUnique(topics, tail.Topic)
 		}
 	}
 	key, number, risk := "message.timestamp.after.max.ms", "3600000", "A record dated more than an hour ahead is rejected with INVALID_TIMESTAMP."
@@ -58,7 +58,7 @@ func (t *treatment) rejectFuture() (out []Remedy) {
 	return out
 }
 
-// useless returns what people try first, with the reason why it does not work. The titles are subjects of a sentence.
+// useless returns the obvious measures that do not work, each with the reason. Each title is the subject of a sentence.
 func (t *treatment) useless() (out []Remedy) {
 	add := func(id string, short bool, title, why string) {
 		out = append(out, Remedy{ID: id, Kind: KindUseless, Priority: nextIf(short && t.pressing()), Title: title, Why: why})

@@ -9,14 +9,14 @@ import (
 	"ottla/internal/phrase"
 )
 
-// repairs has the repair for each kind of leak, and the page that explains it.
+// repairs maps each kind of leak to its repair, and to the page that explains it.
 var repairs = map[evidence.Kind]struct{ id, page, change, risk string }{
 	evidence.ProducerEntries:  {"R3-client", "H1", "Create one producer at startup, and keep it.", ""},
 	evidence.TransactionalIDs: {"R3-pool", "H4b", "Give each instance a fixed transactional.id.", "Two running instances with the same id fence each other."},
 	evidence.ConsumerGroups:   {"R3-group", "groups", "Use one fixed group.id, or no group at all.", "Consumers in one group share its partitions."},
 }
 
-// repair returns one repair for each leak. A leak that has stopped may start again, so it keeps a further remedy.
+// repair returns one repair for each leak. A leak that has stopped may resume, so it gets one too, at a lower priority.
 func (t *treatment) repair() (out []Remedy) {
 	var alternative []Remedy
 	for i := range t.leaks {
@@ -37,7 +37,7 @@ func (t *treatment) repair() (out []Remedy) {
 	return append(out, alternative...)
 }
 
-// described names a leak's application as the object of a sentence.
+// described returns a noun phrase for the leaking application.
 func (l *leaker) described() string {
 	switch {
 	case l.topic != nil && l.application != "":
@@ -52,7 +52,7 @@ func (l *leaker) described() string {
 	return "the application that creates the " + l.name
 }
 
-// savings says what the repair of one leak achieves.
+// savings returns a sentence on the heap or disk space that repairing the leak saves.
 func (t *treatment) savings(l *leaker) string {
 	if l.topic != nil && l.topic.DiskBytesPerDay > 0 {
 		return "This saves about " + phrase.Bytes(l.topic.DiskBytesPerDay) + " of disk a day."

@@ -10,7 +10,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// The sources of dynamic values, as evidence has them.
+// The values of evidence.Value.Source for dynamic broker settings.
 const (
 	sourceOwn     = "dynamic-broker"
 	sourceCluster = "dynamic-default-broker"
@@ -21,18 +21,18 @@ const (
 	everyBroker   = -2
 	// remedyBrokersMax is the number of brokers that a check queries one by one.
 	remedyBrokersMax = 5
-	// printedBefore is for settings that a scan does not read. Their commands print them before they set them.
+	// printedBefore is the undo note for settings that a scan does not read. Their remedies print the old value first.
 	printedBefore = "If the command printed an earlier value, set that value again instead."
 )
 
 var propertiesFile = unknown("SERVER_PROPERTIES", "path of the server.properties of this broker")
 
-// setting is a place where a broker's value is in effect. Kafka takes the broker's own dynamic value first, then that
-// of the cluster, then the one in server.properties.
+// setting is a scope, one broker or the whole cluster, in which a dynamic value is set. Kafka prefers the broker's own
+// dynamic value, then that of the cluster, then the one in server.properties.
 type setting struct {
 	broker int32  // everyBroker for the value of the cluster
-	was    string // before the remedy; empty if it was unset
-	dead   bool   // the broker does not answer, and no other broker accepts its own value
+	was    string // the value before the remedy; empty if it was unset
+	dead   bool   // the broker does not respond, and its own value cannot be changed through another broker
 }
 
 func (s *setting) entity() string {
@@ -56,7 +56,7 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 		r.Command, r.Undo = t.place.patchKafka("config", x.key, number), t.place.patchKafka("config", x.key, t.wasSet(x.key))
 		r.Why += " Strimzi's operator may revert a value that is set elsewhere."
 	case x.dynamic:
-		where := t.inForceAt(x.key)
+		where := t.effectiveScopes(x.key)
 		r.Command, r.Undo = t.alterBrokers(x.key, number, where)
 		if where[len(where)-1].broker != everyBroker {
 			r.Why += " A broker's own dynamic value overrides that of the cluster."
@@ -83,9 +83,9 @@ func (t *treatment) setBrokers(r *Remedy, x *expiry, number string) {
 	r.Check = lines(r.Check, t.follow())
 }
 
-// inForceAt returns the places where a new value takes effect: each broker that has its own value, and the cluster
-// unless all brokers have one.
-func (t *treatment) inForceAt(key string) []setting {
+// effectiveScopes returns the scopes in which a key must be set to take effect: each broker that has its own value, and
+// the cluster unless all brokers have one.
+func (t *treatment) effectiveScopes(key string) []setting {
 	cluster, own := setting{broker: everyBroker}, []setting(nil)
 	for i := range t.s.Brokers {
 		b := &t.s.Brokers[i]
@@ -134,7 +134,7 @@ func (t *treatment) setTopic(topic, key, number string, r Remedy) Remedy {
 	return r
 }
 
-// topicNamed returns the zero value for a topic that the scan lacks.
+// topicNamed returns the topic with this name, or the zero value if the scan lacks it.
 func (t *treatment) topicNamed(name string) evidence.Topic {
 	for i := range t.s.Topics {
 		if t.s.Topics[i].Name == name {
@@ -154,7 +154,7 @@ func (t *treatment) setRedpanda(key string, n int64, check string, r Remedy) Rem
 	return r
 }
 
-// wasSet returns a key's value, or nothing if all brokers use the default.
+// wasSet returns a key's value, or "" if all brokers use the default.
 func (t *treatment) wasSet(key string) string {
 	for i := range t.s.Brokers {
 		if was := t.s.Brokers[i].Configs[key]; was.Value != "" && was.Source != "default" {
@@ -164,12 +164,13 @@ func (t *treatment) wasSet(key string) string {
 	return ""
 }
 
-// addProperty appends a line to a broker's file, whose last line may lack its end. Kafka takes a key's last line.
+// addProperty returns a command that appends a line to server.properties, even if the file lacks a final newline. If a
+// key occurs twice, Kafka uses the last value.
 func addProperty(assignment string) string {
 	return `printf '\n%s\n' ` + assignment + " >> " + propertiesFile
 }
 
-// dropProperty removes what addProperty added, and nothing else.
+// dropProperty returns a command that removes exactly the line that addProperty added.
 func dropProperty(assignment string) string {
 	return "sed -i '/^" + regexp.QuoteMeta(assignment) + "$/d' " + propertiesFile
 }
@@ -180,7 +181,7 @@ func updateMSK(revision string) string {
 		" --configuration-info Arn=" + unknown("CONFIGURATION_ARN", "the configuration") + ",Revision=" + unknown("REVISION", revision)
 }
 
-// patchKafka sets a key in a part of Strimzi's resource. An empty text removes the key.
+// patchKafka returns a command that sets a key in a section of Strimzi's Kafka resource. An empty text removes the key.
 func (p *place) patchKafka(part, key, text string) string {
 	var value any
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {

@@ -42,20 +42,20 @@ func fasterThan(leaks []leaker, perSecond float64) []leaker {
 	})
 }
 
-// selected returns the distinct entities that select leaks, the names of those leaks, and their joint growth in bytes
-// a second. entity returns nothing for a leak that it cannot select.
+// selected returns the distinct quota entities that match the leaks, the names of those leaks, and their combined
+// growth in bytes per second. entity returns "" for a leak that no entity matches.
 func selected(leaks []leaker, entity func(*leaker) string) (entities []string, names string, growth float64) {
 	var all []string
 	for i := range leaks {
 		if e := entity(&leaks[i]); e != "" {
-			entities, all = with(entities, e), append(all, leaks[i].name)
+			entities, all = appendUnique(entities, e), append(all, leaks[i].name)
 			growth += sumParts(leaks[i].parts, "").BytesPerSecond
 		}
 	}
 	return entities, phrase.List(all), growth
 }
 
-// quotas gives a remedy the commands that set a quota of 1. configs makes a line of kafka-configs.sh.
+// quotas gives a remedy the commands that set a quota of 1. configs builds a kafka-configs.sh command line.
 func (t *treatment) quotas(configs func(string) string, entities []string, key string, r Remedy) []Remedy {
 	if len(entities) == 0 {
 		return nil
@@ -88,7 +88,7 @@ func (t *treatment) limitConnections(leaks []leaker) []Remedy {
 		ID: "R2-connections", Kind: kindThrottle, Effect: t.spares(growth),
 		Title: "Slow the leak of " + names + " to one new connection a second for each address.",
 		Risk: "Every client at that address waits when it connects, also ottla. Behind a NAT, those are many." +
-			t.bystanders(leaks, func(l *leaker, c *culprit) bool { return l.address != "" && c.address == l.address }),
+			t.bystanders(leaks, func(l *leaker, c *suspectApp) bool { return l.address != "" && c.address == l.address }),
 		Why: "On Kafka 4.3.1, this left 0.4 of 18 new producers a second. It does not slow a client that keeps its connections.",
 	}
 	if !t.versions.known() || t.versions.someBelow(2, 8) {
@@ -116,7 +116,7 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 	return t.quotas(configs, entities, "request_percentage", Remedy{
 		ID: "R2-requests", Kind: kindThrottle, Effect: t.spares(0.85 * growth),
 		Title: "Slow the leak of " + names + " with a request quota of 1 % of a broker thread.",
-		Risk: "It slows everything that this user or client id sends." + t.bystanders(leaks, func(l *leaker, c *culprit) bool {
+		Risk: "It slows everything that this user or client id sends." + t.bystanders(leaks, func(l *leaker, c *suspectApp) bool {
 			exact := clients.Exact(l.client)
 			return (exact || l.principal != "") && (!exact || c.client == l.client) && (l.principal == "" || c.principal == l.principal)
 		}),
@@ -124,7 +124,8 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 	})
 }
 
-// birthQuotas returns Ottla's quota on new producers: first as a trial, which shows whom it would delay.
+// birthQuotas returns the remedies that set Ottla's quota on new producers. The first is a trial, which shows the
+// clients that it would delay.
 func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	entities, names, _ := selected(leaks, func(l *leaker) string {
 		if user, found := strings.CutPrefix(l.principal, "User:"); found {
@@ -145,7 +146,7 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		return r
 	}
 	tried, affected := entities, "Each first write to a partition by any client of this user or client id may wait for up to 10 seconds."+
-		t.bystanders(leaks, func(l *leaker, c *culprit) bool {
+		t.bystanders(leaks, func(l *leaker, c *suspectApp) bool {
 			if l.principal != "" {
 				return c.principal == l.principal
 			}
@@ -171,14 +172,14 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	})}
 }
 
-// bystanders returns a sentence, with a leading space, that names the other clients which a quota was seen to select. It
-// is empty if the evidence shows none, which does not mean that there are none. selects reports whether the quota for a
-// leak applies to a client.
-func (t *treatment) bystanders(leaks []leaker, selects func(l *leaker, c *culprit) bool) string {
+// bystanders returns a sentence, with a leading space, that lists the other clients that a quota would affect. It is
+// empty if the evidence shows none, although some may exist. selects reports whether the quota for a leak applies to a
+// client.
+func (t *treatment) bystanders(leaks []leaker, selects func(l *leaker, c *suspectApp) bool) string {
 	var names []string
 	for i := range t.s.Attributions {
 		a := &t.s.Attributions[i]
-		c := culprit{principal: a.Principal, client: a.ClientID, address: a.Address}
+		c := suspectApp{principal: a.Principal, client: a.ClientID, address: a.Address}
 		if a.ClientID == "" || !slices.ContainsFunc(leaks, func(l leaker) bool { return selects(&l, &c) }) ||
 			slices.ContainsFunc(t.leaks, func(l leaker) bool { return l.mayBe(a) }) {
 			continue
@@ -187,15 +188,15 @@ func (t *treatment) bystanders(leaks []leaker, selects func(l *leaker, c *culpri
 		if a.Address != "" {
 			name += " at " + a.Address
 		}
-		names = with(names, name)
+		names = appendUnique(names, name)
 	}
 	if names == nil {
 		return ""
 	}
-	return " Also affected: " + some(names) + "."
+	return " Also affected: " + shortList(names) + "."
 }
 
-// mayBe reports whether a client that was seen may be the leak itself.
+// mayBe reports whether an observed client may be the leaking application.
 func (l *leaker) mayBe(a *evidence.Attribution) bool {
 	if l.topic != nil && !mayWriteTo(a, l.topic.Name) {
 		return false

@@ -9,8 +9,8 @@ import (
 
 // unnamed returns the largest running leak of producers whose application is unknown, or nil.
 func (t *treatment) unnamed() *leaker {
-	// A log that was read has named all that it can, even if that is many addresses of which none stands out.
-	logged := func(w Suspect) bool { return w.Source == evidence.SourceLogs && w.names() }
+	// If a log already yielded suspects, reading it again would not help, even if none of them stands out.
+	logged := func(w Suspect) bool { return w.Source == evidence.SourceLogs && w.identifies() }
 	for _, l := range t.running() {
 		named := l.application != "" || l.prefix != "" || l.client != "" || l.principal != "" || l.address != ""
 		if !named && l.kind != evidence.ConsumerGroups && (l.topic == nil || !slices.ContainsFunc(l.topic.Who, logged)) {
@@ -78,7 +78,7 @@ func (t *treatment) logRequests(r *Remedy, broker int32) {
 	r.Command, r.Undo = lines(on, "sleep 60", off, read), off
 }
 
-// leaderOf returns the broker that answers and leads most partitions of a topic, or else any broker that answers.
+// leaderOf returns the responding broker that leads the most partitions of a topic, or else any responding broker.
 func (t *treatment) leaderOf(topic *Topic) (best int32) {
 	leads := map[int32]int{}
 	for i := range t.s.Partitions {

@@ -11,18 +11,18 @@ import (
 	"ottla/internal/phrase"
 )
 
-// senderPart is from which part of the new producers on a name in their records is taken for a leak's, and not for that of an application which
-// has just started.
+// senderPart is the share of new producers whose records must contain a name for it to identify the leak. A rarer name
+// may belong to an application that has just started.
 const senderPart = 0.2
 
-// sender is one application as the records of new producers name it.
+// sender is an application that is named in the record headers of new producers.
 type sender struct {
 	evidence.Sender
-	headers []string // that have this name; they are one source, as one application wrote them all
-	newborn int64    // producers whose records were read
+	headers []string // the headers with this name; they count as one source, because one application wrote them all
+	newborn int64    // number of new producers whose records were read
 }
 
-// senders are those of a topic, each once.
+// senders returns the distinct senders of a topic.
 func (f *findings) senders(topic string) []*sender {
 	var out []*sender
 	for i := range f.scan.Fingerprints {
@@ -44,12 +44,13 @@ func (f *findings) senders(topic string) []*sender {
 	return out
 }
 
-// bySender: records of the leaked producers name who sent them, which is one direct source. rules are those who may write to the topic.
-func (f *findings) bySender(t *topicFacts, r *readers, rules []Suspect) []Suspect {
+// bySender returns the suspects named in the record headers of the leaked producers, which count as one direct source.
+// rules lists the principals that the ACLs allow to write to the topic.
+func (f *findings) bySender(t *topicFacts, r *consumerIndex, rules []Suspect) []Suspect {
 	var out []Suspect
 	for _, s := range f.senders(t.name) {
 		w := Suspect{What: string(s.Kind), Name: s.Name, Confidence: Possible, Source: evidence.SourceFingerprint}
-		w.Why = fmt.Sprintf("header %s in the records of %s of %s that were read", some(s.headers), phrase.Exact(float64(s.Producers)), phrase.Plural(float64(s.newborn), "new producer", "new producers"))
+		w.Why = fmt.Sprintf("header %s in the records of %s of %s that were read", shortList(s.headers), phrase.Exact(float64(s.Producers)), phrase.Plural(float64(s.newborn), "new producer", "new producers"))
 		switch s.Kind {
 		case evidence.SenderClass:
 			w.Why += "; the package of the class is the application's, or a library's that it shares"
@@ -69,13 +70,13 @@ func (f *findings) bySender(t *topicFacts, r *readers, rules []Suspect) []Suspec
 				w.Confidence = Confirmed
 			}
 		}
-		w.Why += r.called(s.Name)
+		w.Why += r.locate(s.Name)
 		out = append(out, w)
 	}
 	return out
 }
 
-// alsoWrites says which other source knows a writer of the same name.
+// alsoWrites returns a clause on another source that shows a writer with the same name, or "" if there is none.
 func (f *findings) alsoWrites(t *topicFacts, name string, rules []Suspect) string {
 	for _, rule := range rules {
 		if clients.SameApplication(rule.Name, name) {
@@ -96,15 +97,15 @@ func (f *findings) alsoWrites(t *topicFacts, name string, rules []Suspect) strin
 	return ""
 }
 
-// readers are the members of consumer groups, by what they have in common with who leaks.
-type readers struct {
+// consumerIndex indexes the members of consumer groups by application name and by address, to match them with suspects.
+type consumerIndex struct {
 	members []evidence.GroupMember
-	byName  map[string][]int // indexes of members, by clients.Applications
+	byName  map[string][]int // indexes into members, keyed by the names that clients.Applications returns
 	address map[string][]int
 }
 
-func newReaders(seen *evidence.GroupsSeen) *readers {
-	r := &readers{byName: map[string][]int{}, address: map[string][]int{}}
+func newConsumerIndex(seen *evidence.GroupsSeen) *consumerIndex {
+	r := &consumerIndex{byName: map[string][]int{}, address: map[string][]int{}}
 	if seen == nil {
 		return r
 	}
@@ -125,34 +126,37 @@ func newReaders(seen *evidence.GroupsSeen) *readers {
 	return r
 }
 
-// called says where consumers of an application's name are. That it reads is no evidence that it leaks: it is where to find it.
-func (r *readers) called(name string) string {
+// locate returns a clause on where the consumers of the named application run. That helps to find the application, but
+// is no evidence that it leaks.
+func (r *consumerIndex) locate(name string) string {
 	var groups, addresses []string
 	for _, known := range clients.Applications(name) {
 		for _, i := range r.byName[known] {
-			groups, addresses = with(groups, r.members[i].Group), with(addresses, r.members[i].Address)
+			groups, addresses = appendUnique(groups, r.members[i].Group), appendUnique(addresses, r.members[i].Address)
 		}
 	}
 	if len(groups) == 0 || len(addresses) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; consumers of the group %s run at %s", some(groups), some(addresses))
+	return fmt.Sprintf("; consumers of the group %s run at %s", shortList(groups), shortList(addresses))
 }
 
-// at names the consumers at an address. An address of many groups is that of a gateway or a shared machine, and links nobody.
-func (r *readers) at(address string) string {
+// at returns a clause on the consumer groups at an address. It returns "" if there are many, because the address is
+// then a gateway or a shared machine.
+func (r *consumerIndex) at(address string) string {
 	var groups []string
 	for _, i := range r.address[address] {
-		groups = with(groups, r.members[i].Group)
+		groups = appendUnique(groups, r.members[i].Group)
 	}
 	if len(groups) == 0 || len(groups) > placesNamed {
 		return ""
 	}
-	return "; consumers of the group " + some(groups) + " run at the same address"
+	return "; consumers of the group " + shortList(groups) + " run at the same address"
 }
 
-// ofStreams: Kafka Streams calls the topics that it keeps for itself by its application's id, which is its group too, and nobody else writes there.
-func (r *readers) ofStreams(topic string) []Suspect {
+// ofStreams returns the Kafka Streams application that owns an internal topic, and is thus its only writer. Streams
+// prefixes such topics with the application id, which is also the group id.
+func (r *consumerIndex) ofStreams(topic string) []Suspect {
 	if !strings.HasSuffix(topic, "-changelog") && !strings.HasSuffix(topic, "-repartition") {
 		return nil
 	}
@@ -160,7 +164,7 @@ func (r *readers) ofStreams(topic string) []Suspect {
 	for i := range r.members {
 		m := &r.members[i]
 		if len(m.Group) > len(group) && strings.HasPrefix(topic, m.Group+"-") && strings.Contains(m.ClientID, "-StreamThread-") {
-			group = m.Group // the longest: topics of orders-eu begin like those of orders, too
+			group = m.Group // take the longest match, because the topics of orders-eu also start with orders-
 		}
 	}
 	if group == "" {
@@ -168,32 +172,33 @@ func (r *readers) ofStreams(topic string) []Suspect {
 	}
 	return []Suspect{{
 		What: string(evidence.SenderGroup), Name: group, Confidence: Likely, Source: evidence.SourceGroups,
-		Why: "an application of Kafka Streams with this id, by whose name it calls topics of its own" + r.called(group),
+		Why: "an application of Kafka Streams with this id, by whose name it calls topics of its own" + r.locate(group),
 	}}
 }
 
-// with adds what is not there yet.
-func with(names []string, name string) []string {
+// appendUnique appends name unless it is empty or already present.
+func appendUnique(names []string, name string) []string {
 	if name == "" || slices.Contains(names, name) {
 		return names
 	}
 	return append(names, name)
 }
 
-// names says whether this is who it is, and not only what it looks like. The principal of all who do not log in is nobody.
-func (s *Suspect) names() bool {
-	return !slices.Contains(anybody, s.Name) && slices.Contains([]string{
+// identifies reports whether the suspect identifies an application, as opposed to describing it. The anonymous and
+// wildcard principals do not.
+func (s *Suspect) identifies() bool {
+	return !slices.Contains(sharedPrincipals, s.Name) && slices.Contains([]string{
 		string(evidence.SenderApplication), string(evidence.SenderConnector), string(evidence.SenderGroup), clientID, "principal", "address", "transactional id",
 	}, s.What)
 }
 
-// anybody are the principals that are no single user.
-var anybody = []string{"User:*", "User:ANONYMOUS"}
+// sharedPrincipals lists the principals that do not identify a single user.
+var sharedPrincipals = []string{"User:*", "User:ANONYMOUS"}
 
-// traceHeaders have a trace id and no name, in lower case.
+// traceHeaders lists, in lower case, the headers that carry a trace id but no application name.
 var traceHeaders = []string{"traceparent", "b3", "x-b3-traceid", "uber-trace-id", "x-datadog-trace-id", "sentry-trace", "elasticapmtraceparent", "newrelic", "x-amzn-trace-id", "x_instana_t"}
 
-// traceHeader is the header with a trace id that records of a topic have; empty if they have none.
+// traceHeader returns the key of a trace header in the topic's records, or "" if they have none.
 func (f *findings) traceHeader(topic string) string {
 	for i := range f.scan.Fingerprints {
 		p := &f.scan.Fingerprints[i]
@@ -206,12 +211,13 @@ func (f *findings) traceHeader(topic string) string {
 	return ""
 }
 
-// clientsLacked is what is not known of the leaks' clients without the logs, or with a part of them; empty if the other sources have told it.
+// clientsLacked describes the facts about the leaking clients that are unknown because the logs are missing or
+// incomplete. It returns "" if other sources supplied them.
 func (f *findings) clientsLacked(logs evidence.State) string {
 	named, clientsKnown := 0, 0
 	for _, t := range f.ranked {
 		who := f.who(t)
-		sure := func(w Suspect) bool { return w.names() && w.Confidence != Possible }
+		sure := func(w Suspect) bool { return w.identifies() && w.Confidence != Possible }
 		if slices.ContainsFunc(who, sure) {
 			named++
 		}

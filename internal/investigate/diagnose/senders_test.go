@@ -7,7 +7,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// namedByRecords has topics that other applications leak into, with what names them.
+// namedByRecords returns findings in which a different application leaks into each topic, with evidence that identifies
+// it.
 func namedByRecords() *findings {
 	sender := func(topic, name string, kind evidence.SenderKind, n int64) evidence.Fingerprint {
 		return evidence.Fingerprint{Topic: topic, Newborn: 50, Senders: []evidence.Sender{{Header: "ce_source", Kind: kind, Name: name, Producers: n}}}
@@ -30,7 +31,7 @@ func namedByRecords() *findings {
 	}}
 }
 
-func TestWhoByWhatRecordsSay(t *testing.T) {
+func TestSuspectsFromRecordHeaders(t *testing.T) {
 	f := namedByRecords()
 	for topic, want := range map[string][]string{
 		"mails":                   {"address 10.0.0.7 CONFIRMED, consumers of the group mail run at the same address", "application /shop/invoice-mailer LIKELY, consumers of the group mail run at 10.0.0.7"},
@@ -62,8 +63,8 @@ func TestWhoByWhatRecordsSay(t *testing.T) {
 	}
 }
 
-// What is not known without a log depends on what the other sources have told.
-func TestWhatLogsWouldTell(t *testing.T) {
+// The note on missing logs depends on how much the other sources have revealed.
+func TestNoteOnMissingLogs(t *testing.T) {
 	f := namedByRecords()
 	for _, c := range []struct {
 		topics []string
@@ -84,7 +85,7 @@ func TestWhatLogsWouldTell(t *testing.T) {
 	}
 }
 
-// Where nothing names the application, the report says what would.
+// If the application is unknown, the report points to a trace header that can identify it.
 func TestATraceHeaderLeadsToTheApplication(t *testing.T) {
 	for key, want := range map[string]bool{"Traceparent": true, "other": false} {
 		f := &findings{scan: &evidence.Scan{Fingerprints: []evidence.Fingerprint{{Topic: "audit", HeaderKeys: map[string]int64{key: 1}}}}}

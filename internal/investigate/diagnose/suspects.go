@@ -88,7 +88,7 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 	if live.count >= 0 {
 		out.Live = int64(math.Min(live.count, 1e18))
 	}
-	out.Who, out.Onset, out.Frees = f.tellApart(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
+	out.Who, out.Onset, out.Frees = f.demoteAmbiguous(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
 	out.Application = f.applicationName(out.Who)
 	return out
 }
@@ -110,7 +110,7 @@ func (f *findings) confidenceOf(t *topicFacts, live *liveEntries) Confidence {
 
 // applicationName returns a short name for the first of a leak's suspects, or "" if that is only a guess.
 func (f *findings) applicationName(who []Suspect) string {
-	if len(who) == 0 || !who[0].names() || who[0].Confidence == Possible {
+	if len(who) == 0 || !who[0].identifies() || who[0].Confidence == Possible {
 		return ""
 	}
 	w := &who[0]
@@ -121,7 +121,7 @@ func (f *findings) applicationName(who []Suspect) string {
 	var addresses []string
 	for i := range f.scan.Attributions {
 		if a := &f.scan.Attributions[i]; w.is(a) && a.Address != w.Name && len(addresses) < 2 {
-			addresses = with(addresses, a.Address)
+			addresses = appendUnique(addresses, a.Address)
 		}
 	}
 	if len(addresses) == 1 {
@@ -134,7 +134,7 @@ func (f *findings) applicationName(who []Suspect) string {
 // surest first.
 func (f *findings) who(t *topicFacts) []Suspect {
 	if f.readers == nil {
-		f.readers = newReaders(f.scan.Groups)
+		f.readers = newConsumerIndex(f.scan.Groups)
 	}
 	r := f.readers
 	rules, applications := f.byACL(t), Applications(f.scan.Attributions, t.name)
@@ -146,7 +146,7 @@ func (f *findings) who(t *topicFacts) []Suspect {
 	}
 	order := map[Confidence]int{Confirmed: 0, Likely: 2, Possible: 4}
 	rank := func(w *Suspect) int {
-		if w.names() {
+		if w.identifies() {
 			return order[w.Confidence]
 		}
 		return order[w.Confidence] + 1
@@ -182,7 +182,7 @@ func (f *findings) byACL(t *topicFacts) []Suspect {
 	var out []Suspect
 	for _, name := range names {
 		s := Suspect{What: "principal", Name: name, Confidence: Possible, Source: evidence.SourceACLs, Why: fmt.Sprintf("one of %d that may write to %s", len(names), t.name)}
-		if len(names) == 1 && !slices.Contains(anybody, name) {
+		if len(names) == 1 && !slices.Contains(sharedPrincipals, name) {
 			s.Confidence, s.Why = Likely, "nobody else may write to "+t.name+", superusers aside"
 		}
 		out = append(out, s)
@@ -204,7 +204,7 @@ func covers(a *evidence.ACL, topic string) bool {
 	return name == topic || name == "*"
 }
 
-func (f *findings) byTransaction(t *topicFacts, r *readers) []Suspect {
+func (f *findings) byTransaction(t *topicFacts, r *consumerIndex) []Suspect {
 	if f.scan.Transactions == nil {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (f *findings) byTransaction(t *topicFacts, r *readers) []Suspect {
 			continue
 		}
 		id, _, _ := strings.Cut(known.ID, "#") // the rest is masked
-		out = append(out, Suspect{"transactional id", known.ID, Likely, evidence.SourceTransactions, fmt.Sprintf("holds producer id %d, which wrote here", known.PID) + r.called(id)})
+		out = append(out, Suspect{"transactional id", known.ID, Likely, evidence.SourceTransactions, fmt.Sprintf("holds producer id %d, which wrote here", known.PID) + r.locate(id)})
 		if len(out) == 3 {
 			break
 		}

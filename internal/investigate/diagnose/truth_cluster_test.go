@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// This file models a Kafka cluster down to single batches. It shares no code and no constant with the rules. Batches are
-// computed when they are read, so a log can hold millions of them. Times are seconds after the start of the first scan.
+// This file models a Kafka cluster down to single batches. It shares no code and no constant with the rules. Batches
+// are computed when they are read, so a log can hold millions of them. Times are seconds after the start of the first
+// scan.
 
 const (
 	minute  = 60.0
@@ -18,13 +19,13 @@ const (
 
 	mib = 1 << 20
 
-	// What Kafka 4.3 keeps on its heap, in bytes.
+	// The sizes of state on the heap of Kafka 4.3, in bytes.
 	entryBytes, furtherBatchBytes = 264, 40
 	transactionalIDBytes          = 340
 	groupBytes                    = 1370
 
 	expiryCheck = 10 * minute // the interval at which brokers remove expired entries
-	idsLife     = 7 * day     // of an idle transactional id, and of an empty group
+	idsLife     = 7 * day     // the retention of an idle transactional id, and of an empty group
 )
 
 func instant(t float64) time.Time {
@@ -45,7 +46,8 @@ func noise(seed uint64, k int64) float64 {
 type series struct {
 	seed             uint64
 	from, until, gap float64
-	// Each client writes batches batches, every seconds apart, to each of spread of the first width partitions.
+	// batches is the number of batches that a client writes to each of its partitions, and every is the seconds between
+	// them. spread is the number of partitions per client, chosen among the first width partitions.
 	batches       int64
 	every         float64
 	width, spread int64
@@ -187,12 +189,12 @@ type cluster struct {
 	groups  []*series // each client is a consumer group
 
 	heap, cleanerBuffer float64
-	rest                float64 // the bytes on each heap that no client left there
-	widened             bool    // partitions were added lately
+	rest                float64 // the bytes on each heap that are not client state
+	widened             bool    // partitions were added recently
 	metrics             bool    // the scan is given the brokers' metrics
 
 	expiration  float64 // producer.id.expiration.ms, in seconds
-	shortenedAt float64 // when it was set to ten minutes
+	shortenedAt float64 // the time at which the expiration was set to ten minutes
 }
 
 func (c *cluster) expirationAt(t float64) float64 {
@@ -202,7 +204,7 @@ func (c *cluster) expirationAt(t float64) float64 {
 	return c.expiration
 }
 
-// cut returns the time before which idle producers have been removed at t.
+// cut returns the expiry cutoff at time t. Producers last used before the cutoff have been removed.
 func (c *cluster) cut(t float64) float64 {
 	phase := noise(c.seed, 0) * expiryCheck
 	check := math.Floor((t-phase)/expiryCheck)*expiryCheck + phase
@@ -243,7 +245,7 @@ func transactional(topics ...*topic) (out []*series) {
 	return out
 }
 
-// topicBytes returns what the clients of a topic take on a broker's heap. Coordinators are spread evenly.
+// topicBytes returns the heap that the clients of a topic take on a broker. Coordinators are spread evenly.
 func (c *cluster) topicBytes(t *topic, broker int32, at float64) float64 {
 	_, bytes := c.entries(t, broker, at)
 	return bytes + kept(transactional(t), at)*transactionalIDBytes/float64(c.brokers)
@@ -265,8 +267,8 @@ func (c *cluster) fullest(at float64) (bytes float64) {
 	return bytes
 }
 
-// timeLeft returns the seconds from now until the first broker runs out of memory, within 5 %. It returns forever if all
-// survive the next week.
+// timeLeft returns the seconds from now until the first broker runs out of memory, within 5 %. It returns forever if
+// all survive the next week.
 func (c *cluster) timeLeft(now float64) float64 {
 	for left := minute; left < 7*day; left *= 1.05 {
 		if c.fullest(now+left) >= c.heap {

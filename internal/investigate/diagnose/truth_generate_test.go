@@ -21,7 +21,7 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 // between returns a number whose logarithm is evenly distributed.
 func between(r *rand.Rand, low, high float64) float64 { return low * math.Pow(high/low, r.Float64()) }
 
-// place appends the replicas of n partitions, which go round the brokers from first.
+// place appends the replicas of n partitions, assigned round-robin starting at broker first.
 func place(replicas [][]int32, n int, factor, brokers, first int32) [][]int32 {
 	for range n {
 		var these []int32
@@ -97,7 +97,7 @@ func (g generator) addHealthy() {
 		g.addInstances(t, n, at, gap)
 		t.restarting = true
 	}
-	if g.IntN(3) > 0 { // short jobs; one that writes only a few batches cannot be told from a slow leak
+	if g.IntN(3) > 0 { // short jobs; they write at least 8 batches, or they would be indistinguishable from a slow leak
 		t, jobs := g.addTopic("exports"), g.clients(-between(g.Rand, 2*minute, 5*day), between(g.Rand, 10, 300))
 		jobs.batches, jobs.every, jobs.width = pick[int64](g.Rand, 8, 30, 100), between(g.Rand, 0.01, 0.3), int64(len(t.replicas))
 		t.series = append(t.series, jobs)
@@ -116,7 +116,7 @@ func (g generator) addLeak(name string, perSecond float64, transactional bool) {
 	t.series = append(t.series, s)
 }
 
-// stop ends the leaks that chosen accepts. Some applications are repaired, and continue with one producer.
+// stop stops the leaks for which chosen returns true. Some applications are repaired, and continue with one producer.
 func stop(r *rand.Rand, c *cluster, at float64, chosen func(name string) bool) *cluster {
 	g := generator{r, c.clone()}
 	for _, t := range append(slices.Clone(g.topics), &topic{series: g.groups}) {
@@ -145,7 +145,8 @@ func addPartitions(r *rand.Rand, c *cluster, at float64) *cluster {
 	return c
 }
 
-// stall stops all writes that wait for a frozen broker. The applications are not repaired, and continue when it is back.
+// stall stops all writes that wait for a frozen broker. The applications are not repaired, and continue when it is
+// back.
 func stall(c *cluster, l loss) *cluster {
 	c = c.clone()
 	for _, t := range append(slices.Clone(c.topics), &topic{series: c.groups, replicas: [][]int32{l.missing}}) {
@@ -158,10 +159,10 @@ func stall(c *cluster, l loss) *cluster {
 	return c
 }
 
-// stalled names the loss whose cluster must go through stall.
+// stalled is the name of the loss that requires calling stall on the cluster.
 const stalled = "a frozen broker stalls writes"
 
-// losses returns one loss of each kind for a scan at now.
+// losses returns one loss of evidence of each kind, for a scan at the given time.
 func losses(r *rand.Rand, c *cluster, now float64) []loss {
 	state := func() evidence.State { return pick(r, evidence.Denied, evidence.Failed, evidence.Skipped) }
 	sources := []string{

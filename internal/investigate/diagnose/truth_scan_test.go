@@ -23,13 +23,13 @@ const (
 // loss is the evidence that a scan does not get. The zero value is a complete scan.
 type loss struct {
 	name string
-	// missing are the brokers that failed at failedAt. If they are down, they are fenced and others lead their partitions.
-	// Otherwise they are frozen, and still listed.
+	// missing are the brokers that failed at failedAt. If they are down, they are fenced and others lead their
+	// partitions. Otherwise they are frozen, and still listed.
 	missing  []int32
 	down     bool
 	failedAt float64
 
-	sources  []string // that give nothing, and end in state
+	sources  []string // the sources that yield no evidence; they are reported with the state below
 	state    evidence.State
 	oneRound bool // the scan is interrupted between the rounds
 	noHeap   bool // the heap's size is not given
@@ -43,7 +43,7 @@ type scanner struct {
 	loss
 	scan            *evidence.Scan
 	now, firstRound float64
-	// partly has the sources that lack a part, with the reason.
+	// partly maps each incomplete source to the reason.
 	partly map[string]string
 }
 
@@ -151,7 +151,7 @@ func (s *scanner) configs() {
 	}
 }
 
-// each calls read for the partitions of applications whose leader answers, except for a share of them.
+// each calls read for the non-internal partitions whose leader responds. It skips the fraction given by except.
 func (s *scanner) each(source string, except float64, read func(t *topic, p *evidence.Partition, index int64)) {
 	for i := range s.scan.Partitions {
 		p := &s.scan.Partitions[i]
@@ -191,8 +191,8 @@ func (s *scanner) clients(t float64) (n int64) {
 	return n
 }
 
-// id returns the producer id that a broker hands out at t, when n producers have started. Producers ask the brokers that
-// are up in turn; a negative broker means the one whose turn it is. Each broker takes its ids from its own blocks.
+// id returns the producer id that a broker hands out at t, when n producers have started. Producers ask the brokers
+// that are up in turn; a negative broker means the one whose turn it is. Each broker takes its ids from its own blocks.
 func (s *scanner) id(broker int32, n int64, t float64) int64 {
 	var up []int32
 	for b := range s.brokers {
@@ -290,7 +290,7 @@ func (s *scanner) secondTails() {
 	})
 }
 
-// clock reads the producer ids of the past in one partition of each topic, and dates the suspects.
+// clock samples past producer ids in one partition of each topic, and dates the leaks of the suspect topics.
 func (s *scanner) clock() {
 	suspects := diagnose.SuspectTopics(s.scan, 5)
 	if len(suspects) == 0 {
@@ -420,7 +420,7 @@ func (s *scanner) transactions() {
 	}
 }
 
-// tallies counts the transactional ids and groups at the coordinators that answer.
+// tallies counts the transactional ids and groups at the coordinators that respond.
 func (s *scanner) tallies(started float64) {
 	for _, kind := range []struct {
 		evidence.Kind

@@ -18,9 +18,11 @@ import (
 // These tests compare verdicts with the known truth of generated clusters. With less evidence a verdict may become less
 // certain, but never wrong. With complete evidence it must be right, within these tolerances.
 const (
-	rateTolerance = 0.25 // of a leak's rate, or four standard errors of a count between the two rounds if that is more
-	timeTolerance = 0.4  // beyond the range that is given for the time left, unless the heap is 90 % full by its end
-	rankFactor    = 2    // a leak that takes and will take this many times more heap than another is ranked first
+	// relative error of a leak's rate; four standard errors of the count are allowed if that is more
+	rateTolerance = 0.25
+	// relative error outside the forecast range of the time left, unless the heap is 90 % full by its end
+	timeTolerance = 0.4
+	rankFactor    = 2 // a leak that takes and will take this many times more heap than another is ranked first
 	// A leak that will take this share of the heap must be reported. A smaller one may count as short jobs.
 	matters = 0.05
 )
@@ -33,7 +35,7 @@ var (
 // trial is one scan of a cluster.
 type trial struct {
 	*testing.T
-	*cluster // the truth: what the applications do while all brokers work
+	*cluster // the ground truth, in which all brokers work
 	loss
 	now  float64
 	left float64 // seconds until a broker runs out of memory
@@ -55,7 +57,7 @@ func (tr *trial) wrong(format string, args ...any) {
 
 func (tr *trial) running(s *series) bool { return s.until > tr.now }
 
-// size returns the most that a leak takes on a heap, now and in a week.
+// size returns the largest number of bytes that a leak takes on any heap, now and in a week.
 func (tr *trial) size(name string) (now, later float64) {
 	at := func(t float64) (bytes float64) {
 		i := slices.IndexFunc(tr.topics, func(t *topic) bool { return t.name == name })
@@ -70,7 +72,7 @@ func (tr *trial) size(name string) (now, later float64) {
 	return at(tr.now), max(at(tr.now), at(tr.now+7*day))
 }
 
-// threats returns the leaks that run and matter.
+// threats returns the running leaks that are large enough to require a report.
 func (tr *trial) threats() (names []string) {
 	leaks := tr.leaks()
 	for _, name := range slices.Sorted(maps.Keys(leaks)) {
@@ -138,7 +140,7 @@ func (tr *trial) judge(v *diagnose.Verdict) {
 func (tr *trial) namesMissing() {
 	for _, b := range tr.missing {
 		if !regexp.MustCompile(fmt.Sprintf(`(?i)broker %d (is down|do(es)? not answer|did not answer)`, b)).MatchString(tr.said) {
-			tr.wrong("broker %d is missing, but that is not said", b)
+			tr.wrong("broker %d is missing, but the verdict does not mention it", b)
 		}
 	}
 }
@@ -148,7 +150,7 @@ func (tr *trial) blamesNoHealthyTopic(v *diagnose.Verdict) {
 		if t.leak() != nil {
 			continue
 		}
-		// A restart that is in progress looks like a young leak. The verdict may say that it cannot tell them apart.
+		// A restart in progress looks like a young leak, so the verdict may report it as uncertain.
 		i := slices.IndexFunc(v.Suspects, func(s diagnose.Topic) bool { return s.Name == t.name })
 		if i >= 0 && v.Suspects[i].Maybe && t.restarting {
 			continue
@@ -200,8 +202,8 @@ func (tr *trial) hasLevelAndTime(v *diagnose.Verdict) {
 	if tr.left > 5*day {
 		return
 	}
-	// The late end is "never" if the heap could just hold what the leaks level off at. After partitions were added, the
-	// forecast may be too early: it does not count on the old partitions losing entries.
+	// The upper end of the forecast is "never" if the leaks may level off just below the heap size. After partitions
+	// were added, the forecast may be too early, because it ignores that the old partitions lose entries.
 	w := v.Worst
 	early := w.UntilFullMost >= 0 && tr.left > w.UntilFullMost*(1+timeTolerance) && !tr.widened
 	early = early && tr.fullest(tr.now+w.UntilFullMost) < 0.9*tr.heap
@@ -275,11 +277,12 @@ func TestVerifyFixAgainstTruth(t *testing.T) {
 	}
 }
 
-// judgeFix checks the comparison with a complete scan, at whose time the leaks in were ran and mattered.
-func (tr *trial) judgeFix(fix *diagnose.Fix, were []string) {
+// judgeFix checks the result of VerifyFix. earlier lists the significant leaks that ran during the first, complete
+// scan.
+func (tr *trial) judgeFix(fix *diagnose.Fix, earlier []string) {
 	tr.said = fmt.Sprintf("%s %s %v", fix.Sentence, strings.Join(fix.Details, " "), fix.Rows)
 	leaks := tr.leaks()
-	remain := slices.DeleteFunc(slices.Clone(were), func(name string) bool { return !tr.running(leaks[name]) })
+	remain := slices.DeleteFunc(slices.Clone(earlier), func(name string) bool { return !tr.running(leaks[name]) })
 	untouched := tr.shortenedAt == forever && !slices.ContainsFunc(slices.Collect(maps.Values(leaks)), func(s *series) bool { return !tr.running(s) })
 	repaired := !slices.ContainsFunc(slices.Collect(maps.Values(leaks)), tr.running)
 	switch {
@@ -289,11 +292,11 @@ func (tr *trial) judgeFix(fix *diagnose.Fix, were []string) {
 		tr.wrong("%q still leak", remain)
 	case repaired && fix.Exit == 2:
 		tr.wrong("a working repair is denied")
-	case tr.loss.name != "" || len(were) == 0:
+	case tr.loss.name != "" || len(earlier) == 0:
 	case repaired && (!fix.Stopped || fix.Exit > 1):
 		tr.wrong("the repair is not recognized")
 	case len(remain) > 0 && fix.Exit == 3, untouched && fix.Exit != 2:
-		tr.wrong("it is not seen that %q still leak", remain)
+		tr.wrong("the result misses that %q still leak", remain)
 	}
 	for _, row := range fix.Rows {
 		name := strings.TrimPrefix(row.Name, string(evidence.ConsumerGroups))

@@ -11,7 +11,7 @@ import (
 )
 
 // weigh ranks the leaks by the heap that they will take when the first broker is full, or else at their peak. That
-// counts both what they hold and how fast they grow. Certain leaks come before possible ones.
+// reflects both their size and their growth. Certain leaks come before possible ones.
 func (f *findings) weigh() {
 	horizon, total := math.Inf(1), 0.0
 	if len(f.heap) > 0 {
@@ -48,8 +48,8 @@ func order(first bool) int {
 	return 0
 }
 
-// freedBy is what is free on the fullest broker when no new producers write to the topic any more and the last of its entries has gone; nil if
-// nothing tells how much there is.
+// freedBy returns the heap that is freed on the fullest broker once the topic's leak has stopped and its entries have
+// expired. It returns nil if the amount is unknown.
 func (f *findings) freedBy(t *topicFacts) *Relief {
 	if len(f.heap) == 0 || f.heap[0].Bytes <= 0 {
 		return nil
@@ -63,9 +63,9 @@ func (f *findings) freedBy(t *topicFacts) *Relief {
 	return &Relief{Broker: h.Broker, Bytes: bytes, Share: shareOf(bytes, h.HeapMax), Seconds: t.stay}
 }
 
-// tellApart leaves applications POSSIBLE where several topics leak and nothing shows which of them each writes to: the busiest one would be named
-// for all.
-func (f *findings) tellApart(topic string, who []Suspect) []Suspect {
+// demoteAmbiguous lowers a suspect to Possible if several topics leak and it was not seen writing to this one.
+// Otherwise the busiest application would be blamed for all of them.
+func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 	if len(f.listed()) < 2 {
 		return who
 	}
@@ -82,8 +82,8 @@ func (f *findings) tellApart(topic string, who []Suspect) []Suspect {
 	return who
 }
 
-// is says whether an attribution is of this application.
+// is reports whether an attribution belongs to this suspect.
 func (s *Suspect) is(a *evidence.Attribution) bool {
-	what, name := surestName(a)
+	what, name := bestName(a)
 	return what == s.What && (name == s.Name || what == clientID && clients.Family(name) == clients.Family(s.Name))
 }
