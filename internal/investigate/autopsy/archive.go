@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	memberHeadBytes = 1 << 20 // of a member of an archive that is kept to recognise it
-	archivesMax     = 4       // one in another
-	// unpackedBudget is how many bytes of text and archives are unpacked of one argument: a small file may become any number of them.
+	memberHeadBytes = 1 << 20 // bytes of an archive member that are buffered to detect its type
+	archivesMax     = 4       // maximum nesting depth of archives
+	// unpackedBudget limits the bytes of text and archives that are unpacked for one command-line argument, because a
+	// small file can expand to any size.
 	unpackedBudget = 8 << 30
 )
 
 var errUnpacked = fmt.Errorf("it was read until %d GiB were unpacked; unpack it, and name the files that matter", unpackedBudget>>30)
 
-// unpacking takes what is read of in from the budget, if it is packed.
+// unpacking wraps in so that its bytes count against unpackedBudget, if packed is true.
 func (r *reader) unpacking(in io.Reader, packed bool) io.Reader {
 	if !packed {
 		return in
@@ -39,7 +40,8 @@ func (u unpacked) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// packed reads an archive as if it were a directory, and says of everything else that is packed how to unpack it.
+// packed reads an archive as if it were a directory. For an unsupported format, it records a problem that explains how
+// to unpack the file.
 func (r *reader) packed(f *file, kind string) error {
 	if !userfile.IsArchive(kind) || f.depth >= archivesMax {
 		f.kind = KindUnreadable
@@ -53,7 +55,7 @@ func (r *reader) packed(f *file, kind string) error {
 		return nil
 	}
 	in := io.Reader(h)
-	if kind == "tar" { // a zip is unpacked file by file, and needs to be read from its end
+	if kind == "tar" { // a zip needs random access, so its members are counted individually below
 		in = r.unpacking(h, f.gzip)
 	}
 	err = userfile.Members(kind, in, func(m userfile.Member) error {
@@ -70,7 +72,7 @@ func (r *reader) packed(f *file, kind string) error {
 		m.Reader = r.unpacking(m.Reader, kind == "zip")
 		return r.member(f, m)
 	})
-	_ = h.Close() // read only
+	_ = h.Close() // the file was only read
 	if r.ctx.Err() != nil {
 		return r.ctx.Err()
 	}
@@ -100,7 +102,7 @@ func (r *reader) member(archive *file, m userfile.Member) error {
 	return err
 }
 
-// keep takes a member of an archive into memory if it is read more than once or later.
+// keep loads an archive member into memory if it will be read more than once, or later.
 func (r *reader) keep(f *file) error {
 	if f.rest == nil || f.kind == KindText || f.kind == KindUnknown {
 		return nil

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// agesSlot is the resolution of ages and of the beginning of a leak, ms.
+	// agesSlot is the resolution of entry ages and of a leak's start time, in ms.
 	agesSlot = int64(10 * time.Second / time.Millisecond)
-	// agesSlotsMax bounds the slots of one tally; what is older falls into the oldest one.
+	// agesSlotsMax limits the number of time slots. Beyond it, batches of further times are counted in slot 0, the
+	// oldest.
 	agesSlotsMax = 1 << 16
 )
 
-// slots counts batches, and those with which a producer began, by time: slots of agesSlot.
+// slots counts all batches, and the first batches of new producers, in time slots of length agesSlot.
 type slots map[int64]diagnose.Run
 
 func (s slots) add(ms int64, born bool) {
@@ -31,7 +32,7 @@ func (s slots) add(ms int64, born bool) {
 	}
 }
 
-// born marks one of the batches of a time as one with which a producer began.
+// born marks one of the batches at the given time as the first batch of a new producer.
 func (s slots) born(ms int64) {
 	slot := ms / agesSlot
 	run, seen := s[slot]
@@ -39,7 +40,7 @@ func (s slots) born(ms int64) {
 		slot = 0
 		run = s[slot]
 	}
-	if run.Births >= run.Batches { // of a time that was not counted
+	if run.Births >= run.Batches { // no batch was counted for this producer's time
 		return
 	}
 	if run.Births++; run.Births == 1 || ms < run.Time {
@@ -48,7 +49,7 @@ func (s slots) born(ms int64) {
 	s[slot] = run
 }
 
-// past says since when producers keep beginning; nil if they do not.
+// past returns the start of the ongoing series of new producers, or nil if there is none.
 func (s slots) past() *evidence.Past {
 	order := slices.Sorted(maps.Keys(s))
 	runs := make([]diagnose.Run, 0, len(order))
@@ -63,7 +64,7 @@ func (s slots) past() *evidence.Past {
 	return p
 }
 
-// past dates the leak on this partition: by its segments, or by its entries where these reach further back.
+// past dates the leak in this partition from its segments, or from its entries if they reach further back.
 func (h *holding) past(life diagnose.StateLife) *evidence.Past {
 	var out *evidence.Past
 	if h.segments != nil && h.segments.Past != nil {
@@ -73,7 +74,7 @@ func (h *holding) past(life diagnose.StateLife) *evidence.Past {
 	if h.sample != nil && h.sample.Past != nil && (out == nil || out.Through && out.From > 0) {
 		p := *h.sample.Past
 		if p.From = 1; h.sample.TimeMax-p.Since < int64(life.Seconds*1000) {
-			p.From = 0 // those of before would still be there
+			p.From = 0 // earlier entries would not have expired yet, so this is the true start
 		}
 		if out == nil || p.Since > 0 && p.Since < out.Since {
 			out = &p

@@ -10,7 +10,7 @@ import (
 	"ottla/internal/investigate/logline"
 )
 
-// BenchmarkText is how fast texts are read: a log has gigabytes.
+// BenchmarkText measures the speed of parsing text, which matters because logs can be gigabytes long.
 func BenchmarkText(b *testing.B) {
 	for _, text := range []struct {
 		name string

@@ -12,14 +12,14 @@ import (
 	"ottla/internal/phrase"
 )
 
-// This file decides whether a count of entries covers the whole broker at its end. Any other count is a lower bound,
-// which can show a leak but cannot rule one out.
+// This file decides whether a count of entries covers the whole broker in its final state. Any other count is a lower
+// bound, which can show a leak but cannot rule one out.
 
 const (
 	// staleAfter is how much older than the other evidence a histogram may be, and how long a broker may take to load
 	// its partitions.
 	staleAfter = 10 * time.Minute
-	// fullShare is the least share of -Xmx that is in use on a heap that ran out of memory.
+	// fullShare is the minimum share of -Xmx that is in use on a heap that ran out of memory.
 	fullShare = 0.5
 	// checkpointBytesMax limits the checkpoints of all data directories together. A partition takes about 40 bytes.
 	checkpointBytesMax = 8 << 20
@@ -30,7 +30,7 @@ const (
 // ofDataDir reports whether a file's name is one that a broker keeps at the top of a data directory.
 func ofDataDir(name string) bool { return name == "meta.properties" || name == checkpointName }
 
-// dataDirFile records the data directory that a file is at the top of, if any.
+// dataDirFile records a data directory if f is one of its top-level files, along with the partitions that f lists.
 func (r *reader) dataDirFile(f *file, name string) {
 	if !ofDataDir(name) {
 		return
@@ -75,7 +75,7 @@ func (r *reader) checkDataDirs() {
 // crashed reports whether a log has an OutOfMemoryError, even if the broker was restarted after it.
 func (r *remains) crashed() bool { return r.scan.Brokers[0].Death != nil || r.recovered != "" }
 
-// heapGap returns a sentence on why the histogram may lack what filled the heap, or "" if it is complete.
+// heapGap returns a sentence on why the histogram may miss the objects that filled the heap, or "" if it is complete.
 func (r *remains) heapGap() string {
 	h, heap := r.hist, &r.heap
 	what := "The histogram"
@@ -98,8 +98,8 @@ func (r *remains) heapGap() string {
 	return r.restartGap(what+" was taken", h.At)
 }
 
-// restartGap returns a sentence if evidence is from so soon after a start that a leak may not show yet, or "". After a
-// crash that takes as long as an entry lives.
+// restartGap returns a sentence if the evidence was taken so soon after a restart that a leak may not show yet, and ""
+// otherwise. After a crash, that period is as long as the lifetime of an entry.
 func (r *remains) restartGap(subject string, at time.Time) string {
 	wait := staleAfter
 	if r.recovered != "" {
@@ -146,7 +146,7 @@ func (r *remains) partitionGap() string {
 		return "Some files were not read."
 	case behind > 0:
 		return fmt.Sprintf("For %s, the records since the last snapshot are missing or were not all read.", count(behind))
-	case logged != "": // of partitions that have no directory here, as on another disk
+	case logged != "": // the logs mention partitions without a directory here, perhaps on another disk
 		return logged
 	case r.recovered != "":
 		return r.restartGap("The files end", r.scan.Ended)

@@ -12,7 +12,7 @@ import (
 	"ottla/internal/investigate/diagnose"
 )
 
-// text is all that a report says before its tables.
+// text returns the sentences of a report that precede its tables.
 func (d *document) text() string {
 	return strings.Join(append([]string{d.Sentence, d.Holding}, d.Details...), " ")
 }
@@ -26,7 +26,7 @@ func (d *document) status(id string) diagnose.Status {
 	return ""
 }
 
-// judgeFiles writes files into a directory, and judges it with a heap of 200 MiB. It leaves out files that are nil.
+// judgeFiles writes the non-nil files into a directory, and returns the report on it for a heap of 200 MiB.
 func judgeFiles(t *testing.T, files map[string][]byte) *document {
 	t.Helper()
 	dir := t.TempDir()
@@ -50,7 +50,7 @@ const (
 	firstSegment = "/00000000000000000000.log"
 )
 
-// batches returns a segment from an offset, with n batches in the hour before testNow.
+// batches returns a segment that starts at offset base, with n batches in the hour before testNow.
 func batches(t *testing.T, base, n int64, header func(i int64) batch.Header) (out []byte) {
 	t.Helper()
 	for i := range n {
@@ -136,7 +136,7 @@ func TestALeakThatStopped(t *testing.T) {
 
 func TestEntriesExpireAfterASnapshot(t *testing.T) {
 	const hour = int64(3_600_000)
-	// The snapshot has 100 entries of each of 24 hours, and the segments have 100 more of each of the next 12.
+	// The snapshot contains 100 entries per hour for 24 hours. The segments add 100 per hour for the next 12.
 	p := Partition{
 		Snapshots: []Snapshot{{Entries: 2400, Content: &Producers{Entries: 2400, TimeMin: hour, TimeMax: 25 * hour, Ages: [9]int64{2: 100, 3: 500, 4: 1800}}}},
 		Segments:  &Segments{Producers: 1200, Newborn: 1200, TimeMin: 25 * hour, TimeMax: 37 * hour, Unsaved: [9]int64{2: 100, 3: 500, 4: 600}},

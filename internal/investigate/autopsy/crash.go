@@ -9,19 +9,21 @@ import (
 const outOfMemoryError = "OutOfMemoryError"
 
 var (
-	// The error with its reason. A letter or an option's dash before it makes it part of another word.
+	// errorWithReason matches an OutOfMemoryError followed by its reason, unless the name is part of a longer word or
+	// an option.
 	errorWithReason = regexp.MustCompile(`(?:^|[^\w.$+-])(?:java\.lang\.` + outOfMemoryError + `: *(\S.*)|` + outOfMemoryError + `: *((?:Java heap space|GC overhead|Metaspace|Compressed class|PermGen|Direct buffer|Cannot reserve|[Uu]nable to create|Requested array|Map failed).*))`)
-	// The error alone, where something says that it was thrown.
+	// errorAlone matches an OutOfMemoryError without a reason, if the context shows that it was thrown.
 	errorAlone = regexp.MustCompile(`(?:^\s*|[Cc]aused by:? |Suppressed: |[Dd]ue to:? |thread "[^"]*" |(?:[Ee]xception|[Ee]rror|ERROR|FATAL|threw|thrown|caught)\b[^=]*[ :])java\.lang\.` + outOfMemoryError + `:?\s*(?:\([\w.$]+\))?$`)
-	// What a virtual machine says when it cannot even print the error, and the frame that makes it, in a thread dump.
+	// errorThrown matches the JVM's message when it cannot even print the error, and the error's constructor in a
+	// thread dump.
 	errorThrown = regexp.MustCompile(`java\.lang\.` + outOfMemoryError + `(?: thrown from|\.<init>\()`)
 )
 
-// reasonBytesMax is how much of a reason is kept.
+// reasonBytesMax is the length to which the reason of an OutOfMemoryError is truncated.
 const reasonBytesMax = 64
 
-// outOfMemory says whether a line reports that the virtual machine ran out of memory, and of which. The name of the error alone
-// says nothing: options, settings and lists of classes have it too.
+// outOfMemory reports whether a line shows that the JVM ran out of memory, and returns the reason. The name of the
+// error is not enough, because it also occurs in options, settings and lists of classes.
 func outOfMemory(b []byte) (reason string, ok bool) {
 	if !bytes.Contains(b, []byte(outOfMemoryError)) {
 		return "", false

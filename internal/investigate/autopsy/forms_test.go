@@ -15,7 +15,7 @@ import (
 	"ottla/internal/userfile"
 )
 
-// Rows of a histogram as each tool prints them, with 5 entries of producers.
+// Each tool prints a histogram in its own format. Every case contains 5 producer entries.
 func TestHistogramsOfTools(t *testing.T) {
 	const entry = "org.apache.kafka.storage.internals.log.ProducerStateEntry"
 	for name, text := range map[string]string{
@@ -42,17 +42,18 @@ func TestHistogramsOfTools(t *testing.T) {
 	}
 }
 
-// A date with two meanings is not guessed: another one in the file shows the order, or the report says so.
+// An ambiguous date is never guessed. Either another date in the file shows the order of day and month, or the report
+// lists a problem.
 func TestUnclearDate(t *testing.T) {
 	const rows = "1: 5 240 kafka.log.ProducerStateEntry\nTotal 5 240\n"
 	for _, c := range []struct {
 		first, second string
-		month         time.Month // of the first; 0: not known
+		month         time.Month // month of the first date; 0 if unknown
 	}{
 		{"02/01/2026 08:00:00", "02/13/2026 08:00:00", time.February}, {"02/01/2026 08:00:00", "13/02/2026 08:00:00", time.January}, {"02/01/2026 08:00:00", "02/03/2026 08:00:00", 0}, {"Kam 01 Jan 2026 08:05:06  UTC", "02/13/2026", 0},
 	} {
 		e := readAll(t, writeFile(t, []byte(c.first+"\n"+rows+c.second+"\n"+rows), t.TempDir(), "x"))
-		unknown := testNow // the time of the file, unless the second has one: the first was before that
+		unknown := testNow // the fallback is the file's time, unless the second histogram has an earlier date
 		if c.second == "02/13/2026" {
 			unknown = time.Time{}
 		}
@@ -67,11 +68,11 @@ func TestUnclearDate(t *testing.T) {
 	}
 }
 
-// TestLogsOfOtherCountries: whatever form the times of a server.log have, they are the same, or the report says that they are not known.
+// In any locale's format, the times in a server.log are either parsed correctly or reported as unknown.
 func TestLogsOfOtherCountries(t *testing.T) {
 	for _, c := range []struct {
-		form    string // of Go's package time
-		day     int    // of the first of three lines, each a day later
+		form    string // a layout for time.Format
+		day     int    // day of the first line; the three lines are a day apart
 		problem string
 	}{
 		{"[2006-01-02 15:04:05,000] INFO ", 1, ""}, {"2006-01-02 03:04:05 PM INFO ", 1, ""}, {"01/02/2006 03:04:05 PM INFO ", 11, ""}, {"02/01/2006 15:04:05,000 INFO ", 11, ""}, {"06/01/02 15:04:05 INFO ", 11, ""},
@@ -103,7 +104,7 @@ func TestGroupedCounts(t *testing.T) {
 	}
 }
 
-// Two histograms whose times stand in the log of a garbage collector, a day apart.
+// Each case is a GC log that contains two histograms, a day apart.
 func TestHistogramsInCollectorLogs(t *testing.T) {
 	const rows = "   1:             5            240  kafka.log.ProducerStateEntry\nTotal             5            240\n"
 	decorated := func(decoration string) string {
@@ -191,7 +192,7 @@ func zipArchive(t testing.TB, files map[string][]byte) []byte {
 
 func second(_ int, err error) error { return err }
 
-// An archive says the same as the directory that was packed, and nothing of it is written beside it.
+// An archive gives the same report as the directory that it contains, and is not extracted to disk.
 func TestArchives(t *testing.T) {
 	dir := fixtures(t)
 	want := checkReport(t, readAll(t, filepath.Join(dir, "4.3.1")))
@@ -227,8 +228,9 @@ func TestArchives(t *testing.T) {
 	}
 }
 
-// People append a histogram to what they looked at before: thread dumps, which begin with a date, or lists of files without any.
-func TestHistogramBehindOtherText(t *testing.T) {
+// Users may append a histogram to other output, such as a thread dump, which starts with a date, or an undated list of
+// files.
+func TestHistogramAfterOtherText(t *testing.T) {
 	noise := strings.Repeat("kafka-request-handler-0 daemon prio=5 waiting on condition\n", unknownTextMax/50)
 	histogram := "\n812:\n num     #instances         #bytes  class name\n   1:  5000000  200000000  " + classEntryJava + "\nTotal  5000000  200000000\n"
 	dated := []byte("812:\n2026-12-14 08:00:00\nFull thread dump OpenJDK 64-Bit Server VM\n" + noise + histogram)
@@ -240,7 +242,8 @@ func TestHistogramBehindOtherText(t *testing.T) {
 	}
 }
 
-// A small archive may unpack to more than anybody waits for. What was found until then counts.
+// A small archive can expand to more data than can be read in reasonable time. Reading stops at a limit, and keeps the
+// evidence found so far.
 func TestArchivesAreBounded(t *testing.T) {
 	server := fixture(t, "4.3.1", "server.log")
 	noise := bytes.Repeat([]byte("nothing that anybody knows\n"), unknownTextMax/20)
@@ -280,14 +283,14 @@ func TestArchivesThatCannotBeRead(t *testing.T) {
 			t.Errorf("%s: %+v", name, e.Problems)
 		}
 	}
-	// What is read more than once must fit into memory.
+	// A member that is read more than once must fit into memory.
 	big := make([]byte, spoolBytesMax+1)
 	copy(big, someDump(8))
 	e := readAll(t, writeFile(t, zip(t, tarred(t, map[string][]byte{"x.hprof": big})), dir, "dump.tar.gz"))
 	if len(e.Dumps) != 0 || len(e.Problems) != 1 || !strings.Contains(e.Problems[0].Text, userfile.ErrPacked.Error()) {
 		t.Errorf("a large dump: %d, %v", len(e.Dumps), e.Problems)
 	}
-	// A text may be longer.
+	// A text member is streamed, so it may be larger.
 	var text bytes.Buffer
 	text.Write(fixture(t, "4.3.1", "server.log"))
 	for i := 0; text.Len() < 3*memberHeadBytes; i++ {

@@ -169,7 +169,7 @@ type heap struct {
 	firstBatch int64 // batches that began at sequence 0
 	batchTimes bool  // entries have no time of their own: it is that of batches
 
-	people *people
+	people *clientResolver
 
 	previous     uint64 // the last object, and its class if its size is wanted
 	previousKind *class
@@ -188,7 +188,7 @@ type manager struct {
 }
 
 func newHeap(nowMs int64) *heap {
-	return &heap{names: map[uint64]string{}, classes: newClasses(), all: newTally(nowMs), people: newPeople()}
+	return &heap{names: map[uint64]string{}, classes: newClasses(), all: newTally(nowMs), people: newClientResolver()}
 }
 
 // layoutOf says where in an instance the fields with known names are: own ones first, then those of the class above it.

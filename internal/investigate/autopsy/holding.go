@@ -10,23 +10,24 @@ import (
 	"ottla/internal/investigate/diagnose"
 )
 
-// holding is one partition with entries, put together from all inputs: a heap dump knows better than a snapshot, a snapshot better
-// than a log.
+// holding is one partition with its entries, merged from all inputs. A heap dump takes precedence over a snapshot, and
+// a snapshot over a text log.
 type holding struct {
 	Suspect
-	sample       *Producers // of its entries
-	sampled      int64      // entries that sample stands for
-	once         float64    // share of them that were used once
+	sample       *Producers // statistics of its entries, or of a sample of them
+	sampled      int64      // number of entries that sample represents
+	once         float64    // share of the sampled entries that were used once
 	segments     *Segments
-	offset       int64 // up to which its log goes at least; -1: not known
-	first        Point // the oldest that logs say of it; the newest is last
+	offset       int64 // lower bound on the log end offset; -1 if unknown
+	first        Point // the oldest count in the text logs; last is the newest
 	last         Point
-	logged       bool  // nothing but logs counts its entries
-	current      bool  // as Partition.current
-	loggedOffset int64 // of the snapshot that last was counted in
+	logged       bool  // its entries are counted only in text logs
+	current      bool  // the result of Partition.current
+	loggedOffset int64 // offset of the snapshot in the newest logged count
 }
 
-// holdings are the partitions with entries, the largest first, and how many entries of others a broker has forgotten by now.
+// holdings returns the partitions with entries, the largest first, and the number of entries in partitions that have
+// been idle for so long that all have expired.
 func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int64) {
 	byName := map[string]*holding{}
 	get := func(name string) *holding {
@@ -81,8 +82,8 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 	return out, expired
 }
 
-// lastWrite is when a producer last wrote to the partition, ms since 1970. It is the latest time there is if that is not known, or
-// lies in the future.
+// lastWrite returns the time of the last write to the partition, in Unix ms. It returns math.MaxInt64 if that time is
+// unknown or in the future.
 func (p *Partition) lastWrite() int64 {
 	last := int64(0)
 	if g := p.Segments; g != nil {
@@ -102,7 +103,7 @@ func (p *Partition) lastWrite() int64 {
 	return last
 }
 
-// snapshot is the newest one that can be believed, or nil.
+// snapshot returns the newest usable snapshot, or nil.
 func (p *Partition) snapshot() (last *Snapshot) {
 	for i := range p.Snapshots {
 		if one := &p.Snapshots[i]; one.Damaged == "" || one.Opened {
@@ -112,8 +113,8 @@ func (p *Partition) snapshot() (last *Snapshot) {
 	return last
 }
 
-// saved returns the offset of the newest snapshot, or 0 without one. If the snapshot's name has no offset, any producer
-// may be in it.
+// saved returns the offset of the newest snapshot, or 0 without one. If the snapshot's name contains no offset, it
+// returns math.MaxInt64, because the snapshot may include any producer.
 func (p *Partition) saved() int64 {
 	s := p.snapshot()
 	switch {
@@ -135,8 +136,8 @@ func (p *Partition) current() bool {
 	return g != nil && g.From >= 0 && g.From <= p.saved() && p.saved() <= g.To
 }
 
-// entries is the number of entries at the partition's last write: those of the snapshot and those that came after it,
-// without the ones that have been idle for longer than stay.
+// entries returns the number of entries at the partition's last write. It adds the producers since the snapshot to
+// those in it, and subtracts those that have been idle for longer than stay.
 func (p *Partition) entries(stay time.Duration) int64 {
 	s, g := p.snapshot(), p.Segments
 	switch {
@@ -159,9 +160,10 @@ func (p *Partition) entries(stay time.Duration) int64 {
 	return max(n, min(g.Producers-g.began(), s.Entries))
 }
 
-// oldestAlive is the time before which a partition's last write lies so long ago that its entries are gone, ms since 1970: a broker
-// drops them while it runs and when it loads a snapshot (ProducerStateManager.removeExpiredProducers, loadFromSnapshot). It is
-// measured from the newest write of all partitions, since the broker may be dead for long.
+// oldestAlive returns the expiry cutoff in Unix ms. A partition last written before it has no entries left, because a
+// broker drops them while it runs and when it loads a snapshot (ProducerStateManager.removeExpiredProducers,
+// loadFromSnapshot). The cutoff is relative to the newest write to any partition, since the broker may have died long
+// ago.
 func oldestAlive(e *Evidence, stay time.Duration) int64 {
 	return max(0, newestWrite(e)-stay.Milliseconds())
 }
@@ -176,7 +178,7 @@ func newestWrite(e *Evidence) (newest int64) {
 	return newest
 }
 
-// stayOf returns the longest time that an entry stays on the heap, of all the versions that the broker may have.
+// stayOf returns the longest time that an entry remains on the heap, in any version that the broker may run.
 func stayOf(life diagnose.StateLife) time.Duration {
 	return max(life.Stay(), time.Duration(life.Longest*float64(time.Second)))
 }
@@ -185,7 +187,7 @@ func (h *holding) pids(p *Producers, how string) {
 	if p == nil || p.Entries == 0 {
 		return
 	}
-	if h.PIDHow != "" { // a sample may have missed the ends
+	if h.PIDHow != "" { // widen the range, since a sample may have missed the extremes
 		h.PIDMin, h.PIDMax = min(h.PIDMin, p.PIDMin), max(h.PIDMax, p.PIDMax)
 		return
 	}
@@ -195,7 +197,7 @@ func (h *holding) pids(p *Producers, how string) {
 
 func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	h.Topic, h.Partition = p.Topic, p.Partition
-	if h.Entries >= 0 && h.Entries >= p.Entries { // of several dumps the fullest
+	if h.Entries >= 0 && h.Entries >= p.Entries { // keep the dump with the most entries
 		return
 	}
 	h.Entries, h.Source, h.LowerBound, h.sample = p.Entries, "heap dump "+d.Path, false, p.Sample
@@ -206,7 +208,8 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	}
 	h.pids(p.Sample, how)
 	if p.Sample != nil && p.Sample.OneBatch >= 0 && p.Sample.Entries > 0 {
-		// After a restart every entry has one batch; how many began at sequence 0 is known of all together.
+		// After a restart every entry has one batch. So also limit the share by the entries that start at sequence 0,
+		// which are counted only for the whole dump.
 		n := float64(p.Sample.Entries)
 		h.once = min(float64(p.Sample.OneBatch)/n, float64(d.FirstBatches)/d.withBatches()) + float64(p.Sample.OneCommit)/n
 		h.SingleUse, h.SingleOf, h.SingleHow = h.once, p.Sample.Entries, "entries of the heap dump with one batch or one transaction"
@@ -244,7 +247,7 @@ func (h *holding) fromFiles(p *Partition, stay time.Duration) {
 	}
 }
 
-// singleLeast is how few producers a share is not told from.
+// singleLeast is the minimum number of producers for a meaningful share of single-use ones.
 const singleLeast = 50
 
 func (h *holding) fromSnapshot(last *Snapshot) {
@@ -267,7 +270,7 @@ func (h *holding) fromSegments(g *Segments) {
 	if h.PIDHow == "" {
 		h.PIDMin, h.PIDMax, h.PIDHow = g.PIDMin, g.PIDMax, "batch headers"
 		h.First, h.Last = msTime(g.TimeMin), msTime(g.TimeMax)
-	} else if g.Unsaved != [9]int64{} { // they are newer than the snapshot
+	} else if g.Unsaved != [9]int64{} { // the segments contain producers that are newer than the snapshot
 		h.PIDMax, h.Last = max(h.PIDMax, g.PIDMax), msTime(max(h.Last.UnixMilli(), g.TimeMax))
 	}
 	if h.SingleUse < 0 || g.Producers >= singleLeast {
@@ -286,7 +289,7 @@ func (h *holding) fromLog(path string, p *LoggedPartition) {
 	if h.first.At.IsZero() || first.At.Before(h.first.At) {
 		h.first = first
 	}
-	if !last.At.Before(h.last.At) { // logs are in the order of their times
+	if !last.At.Before(h.last.At) { // keep the newest count of all logs
 		if h.last = last; h.Entries < 0 || h.Source == "" || h.logged {
 			h.Entries, h.Source, h.logged = last.Entries, "snapshot line of "+path, true
 			h.LowerBound, h.loggedOffset = true, p.Offset

@@ -10,34 +10,37 @@ import (
 	"ottla/internal/investigate/report"
 )
 
-// SuspectsMax is how many partitions a report names.
+// SuspectsMax is the maximum number of partitions that a report lists.
 const SuspectsMax = 20
 
-// document is the report as JSON: docs/autopsy.md promises its fields. It is written from the verdict and from what the files say beside it.
+// document is the JSON form of the report. Its fields are a published interface (docs/autopsy.md). It combines the
+// verdict with further facts from the files.
 type document struct {
 	Schema   int            `json:"schema"`
 	Tool     string         `json:"tool"`
 	At       time.Time      `json:"at"`
 	Level    diagnose.Level `json:"level"`
 	Exit     int            `json:"exit"`
-	Sentence string         `json:"sentence"` // the verdict; everything else is its reasons
+	Sentence string         `json:"sentence"` // the verdict; the other fields support it
 	Details  []string       `json:"details,omitempty"`
 	// Holding is a sentence on how much of the heap the state of short-lived clients takes.
 	Holding string `json:"holding,omitempty"`
 
-	Version    Version             `json:"version"`
-	Heap       Heap                `json:"heap"`
-	Births     Births              `json:"births"`
-	Leaks      []diagnose.Topic    `json:"leaks,omitempty"`    // the topics that get new producers all the time, the largest first
+	Version Version `json:"version"`
+	Heap    Heap    `json:"heap"`
+	Births  Births  `json:"births"`
+	// the topics that keep getting new producers, the largest first
+	Leaks      []diagnose.Topic    `json:"leaks,omitempty"`
 	Suspects   []Suspect           `json:"suspects,omitempty"` // the largest first, at most SuspectsMax
-	SuspectsOf int                 `json:"suspects_of"`        // partitions with entries
-	Who        []diagnose.Suspect  `json:"who,omitempty"`      // the applications that may be the leak, the surest first
+	SuspectsOf int                 `json:"suspects_of"`        // total number of partitions with entries
+	Who        []diagnose.Suspect  `json:"who,omitempty"`      // the suspected applications, the most certain first
 	Horsemen   []diagnose.Horseman `json:"horsemen"`
 	Life       diagnose.StateLife  `json:"state_life"`
-	// Others are the other things that fill a broker's heap, with what was seen of them, the largest first.
-	Others    []diagnose.HeapCause `json:"differential,omitempty"`
-	NewTopics []TopicMade          `json:"new_topics,omitempty"` // created since the onset, and may be the cause
-	Leftovers []diagnose.Leftover  `json:"leftovers,omitempty"`  // transactional ids and consumer groups
+	// Others lists the other possible causes of a full heap with their sizes, the largest first.
+	Others []diagnose.HeapCause `json:"differential,omitempty"`
+	// topics created since the leak started, which may be its cause
+	NewTopics []TopicMade          `json:"new_topics,omitempty"`
+	Leftovers []diagnose.Leftover  `json:"leftovers,omitempty"` // transactional ids and consumer groups
 	Certainty []diagnose.Certainty `json:"certainty,omitempty"`
 	Remedies  []diagnose.Remedy    `json:"remedies,omitempty"`
 	Blind     []diagnose.Blind     `json:"blind,omitempty"`
@@ -45,14 +48,14 @@ type document struct {
 	Evidence  *Evidence            `json:"evidence"`
 }
 
-// Version is which Kafka it was, as far as its remains tell.
+// Version is the range of Kafka versions that fits the broker's files.
 type Version struct {
-	Least string `json:"least,omitempty"` // "3.5"
-	Most  string `json:"most,omitempty"`  // empty: no upper bound
+	Least string `json:"least,omitempty"` // lowest possible version, such as "3.5"
+	Most  string `json:"most,omitempty"`  // empty if there is no upper bound
 	How   string `json:"how,omitempty"`
 }
 
-// Text is the version for people.
+// Text formats the version range for display.
 func (v Version) Text() string {
 	switch {
 	case v.Least == "" && v.Most == "":
@@ -67,51 +70,55 @@ func (v Version) Text() string {
 	return v.Least + " to " + v.Most
 }
 
-// Heap is the broker's heap and the entries' part in it. Bytes throughout.
+// Heap describes the broker's heap and the share that producer entries take. All sizes are in bytes.
 type Heap struct {
-	Max        int64   `json:"max_bytes"` // -Xmx; 0: not known
+	Max        int64   `json:"max_bytes"` // -Xmx; 0 if unknown
 	MaxSource  string  `json:"max_source,omitempty"`
-	Used       int64   `json:"used_bytes"` // by all objects; 0: not known
+	Used       int64   `json:"used_bytes"` // size of all objects; 0 if unknown
 	UsedSource string  `json:"used_source,omitempty"`
-	Entries    int64   `json:"entries"` // -1: not known
+	Entries    int64   `json:"entries"` // -1 if unknown
 	Source     string  `json:"entries_source,omitempty"`
 	LowerBound bool    `json:"entries_lower_bound,omitempty"`
 	EntryBytes float64 `json:"entry_bytes"`
 	EntryHow   string  `json:"entry_bytes_how,omitempty"`
-	EntryBound bool    `json:"entry_bytes_is_bound,omitempty"` // EntryBytes are the most that there can be: some producers were only counted
-	Bytes      float64 `json:"bytes"`                          // Entries x EntryBytes
-	Share      float64 `json:"share"`                          // of ShareOf
-	ShareOf    string  `json:"share_of,omitempty"`
-	// BatchesPerEntry is how many batches the broker remembers of a producer, at most 5; -1: not known.
+	// EntryBound is set if EntryBytes is an upper bound, because some producers were counted but not inspected.
+	EntryBound bool    `json:"entry_bytes_is_bound,omitempty"`
+	Bytes      float64 `json:"bytes"` // Entries x EntryBytes
+	// Bytes as a fraction of the total that ShareOf describes
+	Share   float64 `json:"share"`
+	ShareOf string  `json:"share_of,omitempty"`
+	// BatchesPerEntry is the mean number of batches that the broker retains per producer (at most 5), or -1 if unknown.
 	BatchesPerEntry float64 `json:"batches_per_entry"`
-	// PerSecond is how fast entries became more; Known says whether that could be told.
+	// PerSecond is the growth in entries per second. It is valid only if Known is set.
 	Known     bool    `json:"growth_known"`
 	PerSecond float64 `json:"growth_per_second"`
 	GrowthHow string  `json:"growth_how,omitempty"`
-	// UntilFull is from the last look at the heap to out-of-memory, in seconds; -1: never or not known. FullAt is that moment.
+	// UntilFull is the seconds from the last reading of the heap until it is full, or -1 for never or unknown. FullAt
+	// is the time at which it is full.
 	UntilFull float64             `json:"seconds_until_full"`
 	FullAt    time.Time           `json:"full_at"`
-	Sizes     []diagnose.HeapSize `json:"sizes,omitempty"` // where Max is not known: the share of the usual sizes
-	// Died is set by an OutOfMemoryError in a log.
+	Sizes     []diagnose.HeapSize `json:"sizes,omitempty"` // forecasts for common heap sizes, if Max is unknown
+	// Died is set if a log contains an OutOfMemoryError.
 	Died    bool      `json:"died,omitempty"`
 	DiedAt  time.Time `json:"died_at"`
 	DiedHow string    `json:"died_how,omitempty"`
 }
 
-// Births is how fast new producers were made.
+// Births describes the rate at which new producers were created.
 type Births struct {
 	Known     bool    `json:"known"`
 	PerSecond float64 `json:"per_second"`
 	How       string  `json:"how,omitempty"`
-	// Ever is about how many producers the cluster ever made; -1 if nothing tells.
+	// Ever is the approximate number of producers ever created in the cluster, or -1 if unknown.
 	Ever int64 `json:"ever"`
-	// Onset is when the rate rose, and from what to what; zero if it did not or the history is not there.
+	// Onset is the time at which the rate rose from Before to After. It is zero if the rate did not rise or its history
+	// is missing.
 	Onset  time.Time `json:"onset"`
 	Before float64   `json:"before_per_second"`
 	After  float64   `json:"after_per_second"`
 }
 
-// Suspect is one partition and its part in the leak.
+// Suspect describes one partition and its share of the leak.
 type Suspect struct {
 	Name         string    `json:"name"` // topic-partition, or its directory
 	Topic        string    `json:"topic,omitempty"`
@@ -119,17 +126,17 @@ type Suspect struct {
 	Entries      int64     `json:"entries"`
 	Source       string    `json:"source"`
 	LowerBound   bool      `json:"lower_bound,omitempty"`
-	Share        float64   `json:"share"` // of all entries
+	Share        float64   `json:"share"` // fraction of all entries
 	Bytes        float64   `json:"bytes"`
-	PIDMin       int64     `json:"pid_min"` // -1: not known
+	PIDMin       int64     `json:"pid_min"` // -1 if unknown
 	PIDMax       int64     `json:"pid_max"`
 	PIDHow       string    `json:"pid_how,omitempty"`
-	SingleUse    float64   `json:"single_use_share"` // -1: not known
+	SingleUse    float64   `json:"single_use_share"` // -1 if unknown
 	SingleOf     int64     `json:"single_use_of"`
 	SingleHow    string    `json:"single_use_how,omitempty"`
-	PerSecond    float64   `json:"births_per_second"` // -1: not known
+	PerSecond    float64   `json:"births_per_second"` // -1 if unknown
 	PerSecondHow string    `json:"births_how,omitempty"`
-	First        time.Time `json:"first"` // of the last writes of its producers
+	First        time.Time `json:"first"` // First and Last span the last writes of its producers
 	Last         time.Time `json:"last"`
 }
 

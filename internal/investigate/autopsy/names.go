@@ -24,24 +24,25 @@ const (
 )
 
 const (
-	// namesTracked limits the names of one kind that are followed. Beyond it, an even sample is.
+	// namesTracked limits the number of names of one kind that are tracked. Beyond it, only a uniform sample is
+	// tracked.
 	namesTracked = 1 << 16
-	// prefixesMax limits the different prefixes that are counted, and prefixBytesMax the length of one.
+	// prefixesMax limits the number of distinct prefixes that are counted, and prefixBytesMax the length of each.
 	prefixesMax    = 1_000
 	prefixBytesMax = 32
 	// nameLife is how long a coordinator keeps an idle name, by the defaults of transactional.id.expiration.ms and
 	// offsets.retention.minutes.
 	nameLife = 7 * 24 * time.Hour
-	// A rate is measured over the second half of the evidence, but over no more than rateWindowMax. Less than
-	// rateWindowMin may be the start of many applications.
+	// A rate is measured over the second half of the evidence, but over no more than rateWindowMax. A window below
+	// rateWindowMin gives no rate, because it may only show many applications starting.
 	rateWindowMin = 5 * time.Minute
 	rateWindowMax = time.Hour
 )
 
-// names counts different transactional ids or groups in bounded memory. The zero value is ready to use.
+// names counts distinct transactional ids or groups in bounded memory. The zero value is ready to use.
 type names struct {
-	seen        map[uint64]use // by hash
-	mask        uint64         // a name is followed if its hash has none of these bits
+	seen        map[uint64]use // keyed by the hash of the name
+	mask        uint64         // a name is tracked if its hash has none of these bits set
 	prefixes    map[string]int64
 	first, last int64 // ms since 1970
 	partial     bool  // some records were not read
@@ -50,7 +51,7 @@ type names struct {
 // use is the first and the last mention of a name, in ms since 1970.
 type use struct {
 	first, last int64
-	deleted     bool // by the last mention
+	deleted     bool // the last mention was a tombstone
 }
 
 func (n *names) add(name []byte, ms int64, deleted bool) {
@@ -146,7 +147,7 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 // coordinated holds the two kinds of names that coordinators keep.
 type coordinated struct{ transactional, groups names }
 
-// ofTopic returns the names that a topic stores, or nil if it is not a coordinator's.
+// ofTopic returns the counter for a coordinator's topic, or nil for any other topic.
 func (c *coordinated) ofTopic(topic string) *names {
 	switch topic {
 	case transactionsTopic:
@@ -157,14 +158,15 @@ func (c *coordinated) ofTopic(topic string) *names {
 	return nil
 }
 
-// The lines that coordinators log for a name that they did not know. An id that was used before gets a higher epoch.
-// The lines of groups that members join are of no use: such a group is removed within minutes if it commits nothing.
+// These match the lines that coordinators log for a new name. A transactional id that was used before gets an epoch
+// above 0. Lines about groups with members are ignored, because such a group is removed within minutes if it commits
+// nothing.
 var (
 	newTransactionalID = regexp.MustCompile(`Initialized transactionalId (.+) with producerId \d+ and producer epoch 0 on`)
 	newSimpleGroup     = regexp.MustCompile(`\[GroupId (.+)\] Creating a simple consumer group`)
 )
 
-// addLine counts the name in a line of a broker's log, and reports whether the line has a new one.
+// addLine reports whether a line of a broker's log announces a new transactional id or group, and if so counts it.
 func (c *coordinated) addLine(line []byte, at time.Time) bool {
 	match := func(n *names, words string, re *regexp.Regexp) bool {
 		if !bytes.Contains(line, []byte(words)) {

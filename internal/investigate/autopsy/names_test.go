@@ -22,7 +22,7 @@ func (d *document) leftover(kind evidence.Kind) diagnose.Leftover {
 	return diagnose.Leftover{}
 }
 
-// TestTransactionalProducers has 3,000 transactions in an hour, or as many entries, in each kind of file.
+// Each kind of file contains 3,000 transactions from one hour, or 3,000 entries.
 func TestTransactionalProducers(t *testing.T) {
 	const n = 3000
 	log := func(header func(i int64) batch.Header) []byte {

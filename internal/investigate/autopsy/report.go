@@ -244,7 +244,7 @@ func (r *Report) blind() (out []diagnose.Blind) {
 		}
 		add("files", evidence.Partly, why, "what is in some files")
 	}
-	if why := r.nobody(); why != "" {
+	if why := r.missingClientsHint(); why != "" {
 		add("clients", evidence.Skipped, why, "which application it is")
 	}
 	return out

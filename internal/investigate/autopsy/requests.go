@@ -10,34 +10,36 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Who talked to the broker is on its heap: the requests that it was at, and those of the last moments that are not collected yet
-// (RequestContext); its connections (KafkaChannel); and while quotas are on, a sensor for each client that wrote within an hour.
+// This file finds a broker's clients in its heap dump. They appear in current requests and in recent ones that are not
+// yet garbage collected (RequestContext), and in connections (KafkaChannel). If quotas are enabled, there is also a
+// sensor for each client that wrote within the last hour.
 
 const (
-	// rootsMax is how many requests, connections and sensors each are followed, evenly picked; a full heap can have a million of them.
+	// rootsMax limits the samples of requests, of connections and of sensors. A full heap can contain a million of
+	// them.
 	rootsMax = 1 << 12
-	// earlyMax: a request whose number on its connection is at most this is one of a client that has just come. Clients number them from 0 or
-	// 1, and a new producer asks for versions, metadata, its id and whatever a login takes.
+	// A request with a correlation id of at most earlyMax comes from a client that has just connected. Clients count
+	// from 0 or 1, and a new producer first sends ApiVersions, SASL, Metadata and InitProducerId requests.
 	earlyMax = 10
-	// produceSensor begins the name of the sensor that measures what a client writes (kafka.server.ClientQuotaManager).
+	// produceSensor is the name prefix of the sensor that measures a client's writes (kafka.server.ClientQuotaManager).
 	produceSensor = "Produce-"
-	nameBytesMax  = 400 // of a string in memory
-	// ClientsMax is how many clients are kept of a heap dump, or of a log.
+	nameBytesMax  = 400 // bytes kept of each string in the dump
+	// ClientsMax is the maximum number of clients that are kept from one heap dump or log.
 	ClientsMax = 100
 )
 
-// The keys of the requests that make and use producers.
+// The API keys of the requests that create and use producers.
 const (
 	apiProduce        = 0
 	apiInitProducerID = 22
 )
 
-// leadingFields are those that lead from an object to its names, by kind.
+// leadingFields lists, for each kind of object, the reference fields that lead to the client's names.
 var leadingFields = map[objectKind][]string{
 	kindRequest:   {"header", "connectionId", "principal", "clientInformation"},
 	kindChannel:   {"id", "metadataRegistry"},
 	kindSensor:    {"name"},
-	kindHeader:    {"data", "apiKey", "clientId"}, // data since 2.4, the others before
+	kindHeader:    {"data", "apiKey", "clientId"}, // data since Kafka 2.4, the other two before that
 	kindData:      {"clientId"},
 	kindPrincipal: {"principalType", "name"},
 	kindSoftware:  {"softwareName", "softwareVersion"},
@@ -45,18 +47,18 @@ var leadingFields = map[objectKind][]string{
 	kindString:    {"value"},
 }
 
-// object is what is kept of one object: what it refers to, in the order of leadingFields, and its numbers.
+// object holds the relevant fields of one heap object. Its references are in the order of leadingFields.
 type object struct {
 	refs        [4]uint64
 	found       bool
-	wide        bool // a String whose bytes are UTF-16 in the order of the machine
-	char        bool // an array of Java 8, of UTF-16 in the order of the dump
+	wide        bool // a String encoded as UTF-16 in the machine's byte order
+	char        bool // a char array of Java 8, encoded as UTF-16 in the dump's byte order
 	api         int16
 	correlation int32
 	text        []byte
 }
 
-// roots are objects of one kind, evenly picked: one in mask+1.
+// roots is a uniform sample of the objects of one kind. It keeps one in mask+1.
 type roots struct {
 	at   map[uint64]*object
 	mask uint64
@@ -77,19 +79,20 @@ func (r *roots) add(id uint64, o *object) {
 	}
 }
 
-// people follows roots to the names of clients, one step in each pass over the dump. Memory does not grow with the dump.
-type people struct {
+// clientResolver follows references from the sampled roots to the names of clients, one level in each pass over the
+// dump. Its memory use is independent of the size of the dump.
+type clientResolver struct {
 	requests, channels, sensors roots
-	objects                     map[uint64]*object // that roots lead to, by address
-	missing                     int                // of objects
+	objects                     map[uint64]*object // the objects reachable from the roots, by address
+	missing                     int                // number of wanted objects that have not been read yet
 }
 
-func newPeople() *people {
-	return &people{requests: roots{at: map[uint64]*object{}}, channels: roots{at: map[uint64]*object{}}, sensors: roots{at: map[uint64]*object{}}, objects: map[uint64]*object{}}
+func newClientResolver() *clientResolver {
+	return &clientResolver{requests: roots{at: map[uint64]*object{}}, channels: roots{at: map[uint64]*object{}}, sensors: roots{at: map[uint64]*object{}}, objects: map[uint64]*object{}}
 }
 
-// root takes an object that leads to a client, in the first pass.
-func (p *people) root(id uint64, kind objectKind, i instance) {
+// root samples a request, connection or sensor during the first pass.
+func (p *clientResolver) root(id uint64, kind objectKind, i instance) {
 	o := &object{}
 	o.read(kind, i)
 	switch kind {
@@ -104,8 +107,8 @@ func (p *people) root(id uint64, kind objectKind, i instance) {
 	}
 }
 
-// begin asks for what the roots refer to, when they are all known.
-func (p *people) begin() {
+// begin marks the objects that the roots refer to as wanted. It is called once all roots are known.
+func (p *clientResolver) begin() {
 	for _, r := range []*roots{&p.requests, &p.channels, &p.sensors} {
 		for _, o := range r.at {
 			p.want(o)
@@ -113,7 +116,7 @@ func (p *people) begin() {
 	}
 }
 
-func (p *people) want(o *object) {
+func (p *clientResolver) want(o *object) {
 	for _, ref := range o.refs {
 		if ref != 0 && p.objects[ref] == nil {
 			p.objects[ref] = &object{}
@@ -122,8 +125,8 @@ func (p *people) want(o *object) {
 	}
 }
 
-// instance takes an object of a later pass, if it is wanted.
-func (p *people) instance(id uint64, kind objectKind, i instance) {
+// instance reads an object during a later pass, if it is wanted.
+func (p *clientResolver) instance(id uint64, kind objectKind, i instance) {
 	o := p.objects[id]
 	if o == nil || o.found {
 		return
@@ -154,8 +157,8 @@ func (o *object) read(kind objectKind, i instance) {
 	}
 }
 
-// content takes an array that is wanted.
-func (p *people) content(o *object, kind byte, b []byte) {
+// content stores the contents of a wanted array.
+func (p *clientResolver) content(o *object, kind byte, b []byte) {
 	if !o.found {
 		o.found, o.char = true, kind == typeChar
 		o.text = append([]byte(nil), b[:min(len(b), nameBytesMax)]...)
@@ -163,16 +166,16 @@ func (p *people) content(o *object, kind byte, b []byte) {
 	}
 }
 
-// follow is the n-th reference of an object, never nil.
-func (p *people) follow(o *object, n int) *object {
+// follow returns the target of o's nth reference, or an empty object if it is unknown.
+func (p *clientResolver) follow(o *object, n int) *object {
 	if next := p.objects[o.refs[n]]; next != nil {
 		return next
 	}
 	return &object{}
 }
 
-// text is the string that the n-th reference of an object is.
-func (p *people) text(o *object, n int) string {
+// text decodes the String that o's nth reference points to.
+func (p *clientResolver) text(o *object, n int) string {
 	s := p.follow(o, n)
 	array := p.follow(s, 0)
 	if !array.char && !s.wide { // Latin-1
@@ -193,10 +196,12 @@ func (p *people) text(o *object, n int) string {
 	return string(utf16.Decode(units))
 }
 
-func (p *people) software(o *object) string { return clients.Software(p.text(o, 0), p.text(o, 1)) }
+func (p *clientResolver) software(o *object) string {
+	return clients.Software(p.text(o, 0), p.text(o, 1))
+}
 
-// attributions count what was found by client.
-func (p *people) attributions(from string) []evidence.Attribution {
+// attributions sums up the sampled requests, connections and sensors by client.
+func (p *clientResolver) attributions(from string) []evidence.Attribution {
 	tally := clientlog.NewTally()
 	for _, o := range p.requests.at {
 		header := p.follow(o, 0)
@@ -207,7 +212,7 @@ func (p *people) attributions(from string) []evidence.Attribution {
 			api = data.api
 		}
 		if !data.found {
-			continue // the dump is cut, or this was garbage whose parts are overwritten
+			continue // the dump is truncated, or the request was garbage and is partly overwritten
 		}
 		c := clientlog.Client{From: from, ClientID: p.text(data, name), Address: clients.ConnectionAddress(p.text(o, 1)), Software: p.software(p.follow(o, 3))}
 		if principal := p.follow(o, 2); principal.found {
@@ -225,7 +230,8 @@ func (p *people) attributions(from string) []evidence.Attribution {
 		}
 	}
 	for _, o := range p.channels.at {
-		if address := clients.ConnectionAddress(p.text(o, 0)); address != "" { // else one that the broker itself opened
+		// connections that the broker itself opened have no address
+		if address := clients.ConnectionAddress(p.text(o, 0)); address != "" {
 			c := clientlog.Client{From: from, Address: address, Software: p.software(p.follow(p.follow(o, 1), 0))}
 			tally.Of(c).Connections += int64(p.channels.mask + 1)
 		}

@@ -14,16 +14,17 @@ import (
 
 const clientPackage = "org/apache/kafka/common/"
 
-// people writes who talked to a broker. old is the layout of Kafka before 2.4 on Java 8: strings of chars, headers without data.
-type peopleWriter struct {
+// clientWriter writes the objects of a broker's clients into a heap dump. old selects the layout of Kafka before 2.4 on
+// Java 8, where strings are char arrays and request headers have no data field.
+type clientWriter struct {
 	*dumpWriter
 	old     bool
 	strings map[string]int64
 	keys    map[int64]int64
 }
 
-func newPeopleWriter(old bool) *peopleWriter {
-	w := &peopleWriter{newDumpWriter(8), old, map[string]int64{}, map[int64]int64{}}
+func newClientWriter(old bool) *clientWriter {
+	w := &clientWriter{newDumpWriter(8), old, map[string]int64{}, map[int64]int64{}}
 	w.javaClasses()
 	fields := func(refs ...string) (out []dumpFieldOf) {
 		for _, name := range refs {
@@ -49,7 +50,7 @@ func newPeopleWriter(old bool) *peopleWriter {
 	return w
 }
 
-func (w *peopleWriter) string(s string) int64 {
+func (w *clientWriter) string(s string) int64 {
 	if at := w.strings[s]; at != 0 {
 		return at
 	}
@@ -76,8 +77,8 @@ func (w *peopleWriter) string(s string) int64 {
 	return w.strings[s]
 }
 
-// primitives is an array of bytes, or of chars.
-func (w *peopleWriter) primitives(chars bool, b []byte) uint64 {
+// primitives writes an array of bytes or chars, and returns its address.
+func (w *clientWriter) primitives(chars bool, b []byte) uint64 {
 	if !chars {
 		return w.bytes(b)
 	}
@@ -93,15 +94,15 @@ func (w *peopleWriter) primitives(chars bool, b []byte) uint64 {
 	return at
 }
 
-func (w *peopleWriter) software(name string) int64 {
+func (w *clientWriter) software(name string) int64 {
 	if w.old {
 		return 0
 	}
 	return int64(w.object(clientPackage+"network/ClientInformation", 24, map[string]int64{"softwareName": w.string(name), "softwareVersion": w.string("1.0")}))
 }
 
-// request is one with the number that it has on its connection.
-func (w *peopleWriter) request(api, number int64, clientID, user, address string) {
+// request writes a request whose correlation id is number.
+func (w *clientWriter) request(api, number int64, clientID, user, address string) {
 	header := map[string]int64{"correlationId": number, "clientId": w.string(clientID)}
 	if w.old {
 		if w.keys[api] == 0 {
@@ -122,8 +123,8 @@ func (w *peopleWriter) request(api, number int64, clientID, user, address string
 	}
 }
 
-// someRequests has a client that makes a producer for each record, and one that has written for a long time.
-func (w *peopleWriter) someRequests(leaked, healthy int) {
+// someRequests writes the requests of a client that creates a producer for each record, and of a long-lived one.
+func (w *clientWriter) someRequests(leaked, healthy int) {
 	for range leaked {
 		w.request(apiInitProducerID, 3, "invoice-mailer", "mailer", "10.0.0.7")
 		w.request(apiProduce, 4, "invoice-mailer", "mailer", "10.0.0.7")
@@ -135,11 +136,12 @@ func (w *peopleWriter) someRequests(leaked, healthy int) {
 
 func TestADumpNamesTheApplication(t *testing.T) {
 	for _, old := range []bool{false, true} {
-		w := newPeopleWriter(old)
+		w := newClientWriter(old)
 		w.someRequests(20, 500)
 		w.object(clientPackage+"network/KafkaChannel", 100, map[string]int64{"id": w.string("10.0.0.1:9092-10.0.0.9:5000-4")})
 		w.object(clientPackage+"network/KafkaChannel", 100, map[string]int64{"id": w.string("10.0.0.1:9092-10.0.0.9:5001-4"), "disconnected": 1})
-		w.object(clientPackage+"network/KafkaChannel", 100, map[string]int64{"id": w.string("2")}) // to another broker
+		// a connection to another broker
+		w.object(clientPackage+"network/KafkaChannel", 100, map[string]int64{"id": w.string("2")})
 		for _, name := range []string{"Produce-CN%3Dx:job-1", "Produce-CN%3Dx:job-2", "ProduceThrottleTime-CN%3Dx:job-2", "Fetch-:reader", "Produce-", "connections"} {
 			w.object(clientPackage+"metrics/Sensor", 80, map[string]int64{"name": w.string(name)})
 		}
@@ -169,10 +171,10 @@ func TestADumpNamesTheApplication(t *testing.T) {
 		}
 		for _, m := range r.Remedies {
 			if m.ID == "R0-who" {
-				t.Error("it is known who it is")
+				t.Error("got the remedy R0-who, although the application is known")
 			}
 		}
-		// Of a dump that ends early, those who are in it are named as far as they are.
+		// A truncated dump may yield fewer clients, but no wrong names.
 		for n := len(whole) / 5; n < len(whole); n += len(whole) / 5 {
 			cut, _ := readDumpBytes(t, whole[:n])
 			for _, c := range cut.Clients {
@@ -184,9 +186,9 @@ func TestADumpNamesTheApplication(t *testing.T) {
 	}
 }
 
-// However many requests a heap has, a bounded number is followed, and their parts stay what they are.
+// Only a bounded sample of the requests is resolved, and the scaled counts remain about right.
 func TestRequestsOfADumpAreSampled(t *testing.T) {
-	w := newPeopleWriter(false)
+	w := newClientWriter(false)
 	w.someRequests(3*rootsMax, 3*rootsMax)
 	d, _ := readDumpBytes(t, w.end())
 	if len(d.Clients) != 2 || d.Clients[0].ClientID != "invoice-mailer" || d.Clients[1].ClientID == "" {
@@ -206,7 +208,7 @@ func TestRequestsOfADumpAreSampled(t *testing.T) {
 	}
 }
 
-// A log directory may have the request log beside the others.
+// A request log among the inputs identifies the application.
 func TestARequestLogNamesTheApplication(t *testing.T) {
 	e, err := Read(t.Context(), []string{"../collect/testdata/logs/request-4.3.1.log", "../collect/testdata/logs/authorizer-2.3.1.log"}, Options{Now: testNow})
 	if err != nil || len(e.Logs) != 2 || len(e.Problems) > 0 {

@@ -15,31 +15,32 @@ import (
 	"ottla/internal/phrase"
 )
 
-// remains is what all inputs say of one broker: the scan that rules judge, and what the report shows beside their verdict.
+// remains merges all inputs about one broker. It holds the scan for package diagnose, and the further facts that the
+// report shows.
 type remains struct {
 	e          *Evidence
 	scan       *evidence.Scan
 	version    Version
-	hist       *Histogram // the latest look at the heap, also of a dump; nil: there was none
-	heap       Heap       // of it only what inputs say themselves
+	hist       *Histogram // the histogram, possibly of a dump, chosen by lastHistogram; nil if none
+	heap       Heap       // only the fields that come directly from the inputs
 	partitions []*holding
 	expired    int64
 	life       diagnose.StateLife
 
-	tooSmall  string // says that the heap cannot be of the size that was given or logged; empty: it can
-	recovered string // says that the broker ran out of memory, and was started since; empty: it did not
+	tooSmall  string // a warning if the objects exceed the given or logged heap size, else empty
+	recovered string // a note if the broker ran out of memory and was restarted, else empty
 
-	started  time.Time // the last start in the logs; zero if they have none
+	started  time.Time // the last broker startup in the logs; zero if there is none
 	fromHeap bool      // the count of entries is that of hist, not the sum of the partitions
 	gap      string    // a sentence on why the count of entries is only a lower bound; empty if it is complete
 }
 
-// remainsOf turns files into the evidence that a scan of a live cluster has. There is one look at each partition; what is in the future of
-// the files counts as in a scan.
+// remainsOf converts a broker's files into the form of a live scan, with a single reading of each partition. Future
+// timestamps are treated as in a live scan.
 func remainsOf(e *Evidence) *remains {
 	r := &remains{e: e, version: versionOf(e)}
 	r.scan = &evidence.Scan{Schema: evidence.SchemaVersion, Tool: e.Tool, Remains: true}
-	if len(e.Dumps) == 0 { // the producers of a dump are not among these, so they would be no upper bound
+	if len(e.Dumps) == 0 { // OneBatchIDs omits the producers of a dump, so with a dump it is no upper bound
 		r.scan.UsedOnce = e.OneBatchIDs
 	}
 	r.cluster()
@@ -52,17 +53,17 @@ func remainsOf(e *Evidence) *remains {
 	r.addClock()
 	r.scan.Ended = r.end()
 	r.scan.Started = r.scan.Ended
-	r.addLooks()
+	r.addReadings()
 	r.addHeap()
 	r.addTallies()
 	r.addClients()
 	return r
 }
 
-// ottla says that the remains are those of Ottla, not of a broker on a Java virtual machine.
+// ottla reports whether the files come from Ottla rather than from a broker on a JVM.
 func (e *Evidence) ottla() bool { return len(e.Ottla) > 0 && len(e.Histograms) == 0 }
 
-// cluster tells version, settings and fate of the broker.
+// cluster fills in the broker's version and settings, and whether it ran out of memory.
 func (r *remains) cluster() {
 	v := r.version
 	r.scan.Cluster = evidence.Cluster{Controller: -1, Vendor: evidence.VendorKafka, VersionLeast: v.Least, VersionMost: v.Most, VersionWhy: v.How, TransactionVersion: -1}
@@ -109,7 +110,7 @@ func (r *remains) cluster() {
 	r.scan.Brokers = []evidence.Broker{b}
 }
 
-// brokerID reads the broker's number off what it printed when it started; -1 if it did not.
+// brokerID returns the broker's id from the settings that it logged at startup, or -1 if they contain none.
 func brokerID(configs map[string]evidence.Value) int32 {
 	for _, key := range []string{"node.id", "broker.id"} {
 		if n, err := strconv.ParseInt(configs[key].Value, 10, 32); err == nil && n >= 0 {
@@ -119,8 +120,9 @@ func brokerID(configs map[string]evidence.Value) int32 {
 	return -1
 }
 
-// lastHistogram takes the latest look at the heap, if possible one that tells of producers; of equal times the one with most objects.
-// If the broker ran out of memory, a far fuller heap counts more than a later one, which may be from after a restart.
+// lastHistogram selects the latest histogram, preferring one that counts producers. Among equal times it takes the one
+// with the most objects. If the broker ran out of memory, a much fuller heap wins over a later one, which may be from
+// after a restart.
 func (r *remains) lastHistogram() {
 	for i := range r.e.Histograms {
 		h := &r.e.Histograms[i]
@@ -169,7 +171,8 @@ func (r *remains) heapSize() {
 	}
 }
 
-// addTopics lists the topics whose creation the metadata log tells, and marks what is no topic to treat.
+// addTopics adds the topics from the metadata log and from the partitions. It marks Kafka's own topics and unrecognized
+// directories as internal, so that remedies leave them alone.
 func (r *remains) addTopics() {
 	add := func(t evidence.Topic) {
 		if len(r.scan.Topics) < evidence.TopicsMax {
@@ -178,7 +181,7 @@ func (r *remains) addTopics() {
 	}
 	seen := map[string]bool{}
 	for _, t := range r.e.Metadata.topics() {
-		if !seen[t.Name] { // else it was deleted and made anew
+		if !seen[t.Name] { // a name repeats if the topic was deleted and recreated
 			seen[t.Name] = true
 			add(evidence.Topic{Name: t.Name, Internal: strings.HasPrefix(t.Name, "__"), FirstTime: max(0, t.At.UnixMilli())})
 		}
@@ -200,14 +203,14 @@ func (m *Metadata) topics() []TopicMade {
 	return out
 }
 
-// topic is the name that the partition's entries are counted under: its directory where that is none of a partition.
+// topic returns the partition's topic, or the name of its directory if the topic is unknown.
 func (h *holding) topic() string { return cmp.Or(h.Topic, h.Name) }
 
-// stoppedAfter is how long before the broker's last write a leak must have ended to count as stopped. A dying broker
-// takes no new producers for a while.
+// stoppedAfter is how long before the broker's last write a leak must have ended to count as stopped. The margin is
+// needed because a dying broker accepts no new producers for a while.
 const stoppedAfter = time.Hour
 
-// addPartitions makes of each partition a set, as DescribeProducers answers, and a tail.
+// addPartitions adds each partition to the scan, with a tail and with a producer set like that of DescribeProducers.
 func (r *remains) addPartitions() {
 	id, newest := r.scan.Brokers[0].ID, msTime(newestWrite(r.e))
 	for _, h := range r.partitions[:min(len(r.partitions), evidence.PartitionsMax)] {
@@ -239,12 +242,14 @@ func (h *holding) set(broker int32) evidence.ProducerSet {
 	return s
 }
 
-// tail is what the partition's segments say, or its entries: an entry is what the broker keeps of its producer's last batches.
+// tail summarizes the partition's producers from its segments, or else from its entries, which describe each producer's
+// last batches.
 func (h *holding) tail() (evidence.Tail, bool) {
 	t := evidence.Tail{Topic: h.topic(), Partition: h.Partition}
 	n := evidence.Newborn{LeastPID: h.PIDMin, MostPID: h.PIDMax}
 	switch g, c := h.segments, h.sample; {
-	case h.Topic == offsetsTopic: // transactions commit offsets here, but their producers leak in the topics that they write to
+	case h.Topic == offsetsTopic:
+		// transactions commit offsets here, but their producers leak in the topics that they write to
 		return t, false
 	case h.bySegments():
 		t.FirstTime, t.LastTime, t.Batches, t.Idempotent, t.Transactional = g.TimeMin, g.TimeMax, g.Batches, g.Idempotent, g.Transactional
@@ -282,8 +287,9 @@ func (h *holding) bySegments() bool {
 	return h.sample == nil || g.Producers >= max(singleLeast, h.sampled/2) || float64(g.began()) > max(singleLeast, h.once*float64(h.sampled))
 }
 
-// addLooks makes readings of metrics out of histograms, and of the counts of partitions: the first and the last of each, the best source last.
-func (r *remains) addLooks() {
+// addReadings converts the histograms and the partitions' counts into metric readings. It adds the first and the last
+// reading of each source, with the most reliable source last.
+func (r *remains) addReadings() {
 	var first, last Point
 	sum := int64(0)
 	for _, h := range r.partitions {
@@ -300,16 +306,16 @@ func (r *remains) addLooks() {
 	}
 	if last.At.After(first.At) {
 		for _, p := range []Point{first, last} {
-			r.look(evidence.BrokerMetrics{URL: "snapshot lines of logs", At: p.At, AtLeast: true}, p.Entries)
+			r.addReading(evidence.BrokerMetrics{URL: "snapshot lines of logs", At: p.At, AtLeast: true}, p.Entries)
 		}
 	}
 	if r.hist != nil && !r.hist.silent() {
 		if h := r.firstHistogram(); h != nil && h != r.hist {
-			r.look(evidence.BrokerMetrics{URL: "histograms", At: h.At, AtOfFile: h.AtHow == fileTime}, h.Entries().Objects)
+			r.addReading(evidence.BrokerMetrics{URL: "histograms", At: h.At, AtOfFile: h.AtHow == fileTime}, h.Entries().Objects)
 		}
 		entries, source := r.held()
 		r.gap = r.heapGap()
-		r.look(evidence.BrokerMetrics{URL: "histograms", At: r.hist.At, AtLeast: r.gap != "", AtOfFile: r.hist.AtHow == fileTime}, entries)
+		r.addReading(evidence.BrokerMetrics{URL: "histograms", At: r.hist.At, AtLeast: r.gap != "", AtOfFile: r.hist.AtHow == fileTime}, entries)
 		r.heap.Source = source
 		if r.fromHeap = r.gap == "" || entries >= sum; r.fromHeap { // of two lower bounds, the larger one is better
 			return
@@ -317,23 +323,23 @@ func (r *remains) addLooks() {
 	}
 	if r.sawPartitions() || sum > 0 {
 		r.gap = r.partitionGap()
-		r.look(evidence.BrokerMetrics{URL: "all partitions together", At: last.At, AtLeast: r.gap != ""}, sum)
+		r.addReading(evidence.BrokerMetrics{URL: "all partitions together", At: last.At, AtLeast: r.gap != ""}, sum)
 	}
 }
 
-// look adds a reading of how many entries the broker held.
-func (r *remains) look(m evidence.BrokerMetrics, entries int64) {
+// addReading adds a reading of the broker's number of entries.
+func (r *remains) addReading(m evidence.BrokerMetrics, entries int64) {
 	m.Broker, m.Values = r.scan.Brokers[0].ID, map[string]float64{evidence.MetricProducerIDs: float64(entries)}
 	r.scan.Metrics = append(r.scan.Metrics, m)
 	r.heap.Source, r.heap.LowerBound = m.URL, m.AtLeast
 }
 
-// sawPartitions reports whether any input has a count of a partition's entries, even if that is 0.
+// sawPartitions reports whether any input contains a count of a partition's entries, even if that is 0.
 func (r *remains) sawPartitions() bool {
 	return len(r.e.Partitions) > 0 || slices.ContainsFunc(r.e.Logs, func(l TextLog) bool { return len(l.Partitions) > 0 })
 }
 
-// firstHistogram is the oldest one whose time is known.
+// firstHistogram returns the oldest histogram that has a known time and counts producers, or nil.
 func (r *remains) firstHistogram() (first *Histogram) {
 	for i := range r.e.Histograms {
 		if h := &r.e.Histograms[i]; !h.At.IsZero() && !h.silent() && (first == nil || h.At.Before(first.At)) {
@@ -343,8 +349,9 @@ func (r *remains) firstHistogram() (first *Histogram) {
 	return first
 }
 
-// held counts the entries on the heap, and of a dump those that partitions hold: one that was taken without a collection before it has objects
-// that nobody refers to any more, and each append makes an entry for a moment (ProducerAppendInfo).
+// held counts the entries on the heap. For a complete dump, it counts only those that partitions refer to. A dump taken
+// without garbage collection includes unreachable entries, since each append creates a temporary one
+// (ProducerAppendInfo).
 func (r *remains) held() (entries int64, source string) {
 	entries, source = r.hist.Entries().Objects, r.hist.Source
 	for i := range r.e.Dumps {
@@ -363,7 +370,7 @@ func (r *remains) held() (entries int64, source string) {
 	return entries, source
 }
 
-// addHeap puts what is known of the heap itself into the last reading, which is the one that rules go by.
+// addHeap adds the figures about the heap to the last reading, which is the one that package diagnose uses.
 func (r *remains) addHeap() {
 	if len(r.scan.Metrics) == 0 {
 		r.scan.Metrics = []evidence.BrokerMetrics{{Broker: r.scan.Brokers[0].ID, URL: "logs", Values: map[string]float64{}}}
@@ -394,7 +401,7 @@ func (r *remains) addHeap() {
 	})
 }
 
-// simple adds up the classes of some simple names, whatever their package.
+// simple sums the counts of the Kafka classes with the given simple names, in any package.
 func (h *Histogram) simple(names ...string) (c Count) {
 	for class, n := range h.Classes {
 		if slices.Contains(names, simpleName(class)) && ofKafka(class) {
@@ -405,7 +412,7 @@ func (h *Histogram) simple(names ...string) (c Count) {
 	return c
 }
 
-// addClock makes readings of the producer-id clock out of the blocks of ids that brokers were given.
+// addClock builds the history of producer ids from the id blocks that were allocated to brokers.
 func (r *remains) addClock() {
 	var blocks []Block
 	if r.e.Metadata != nil {
@@ -423,19 +430,19 @@ func (r *remains) addClock() {
 	kept, brokers := blocks[:0], map[int32]bool{}
 	for _, b := range blocks {
 		brokers[b.Broker] = true
-		if len(kept) == 0 || b.Next > kept[len(kept)-1].Next { // a log lists a record again when it is replayed
+		if len(kept) == 0 || b.Next > kept[len(kept)-1].Next { // skip records that were logged again during a replay
 			kept = append(kept, b)
 		}
 	}
 	r.scan.Cluster.BrokersLeast = len(brokers)
 	step := (len(kept) + evidence.ClockPointsMax - 1) / evidence.ClockPointsMax
-	for i := len(kept) - 1; i >= 0; i -= step { // the last one always
+	for i := len(kept) - 1; i >= 0; i -= step { // go backwards, so that the newest block is always included
 		r.scan.Clock = append(r.scan.Clock, evidence.ClockPoint{Time: kept[i].At.UnixMilli(), PID: kept[i].Next})
 	}
 	slices.Reverse(r.scan.Clock)
 }
 
-// end is the time of the last thing that the remains tell: the broker's now.
+// end returns the latest time in the broker's files, which the diagnosis treats as the present.
 func (r *remains) end() time.Time {
 	var end time.Time
 	add := func(t time.Time) {
@@ -467,7 +474,8 @@ func (r *remains) end() time.Time {
 	return end.UTC()
 }
 
-// entryBytes is what one entry takes by the sizes of this heap's objects: added up in a dump, told by the layout of a histogram's. 0: not known.
+// entryBytes returns the size of one entry on this heap, or 0 if it is unknown. It is measured in a dump, or else
+// derived from the object layout that a histogram shows.
 func (r *remains) entryBytes(batches float64) float64 {
 	for i := len(r.e.Dumps) - 1; i >= 0; i-- {
 		if b := r.e.Dumps[i].EntryBytes; b > 0 {
@@ -488,8 +496,8 @@ func (r *remains) entryBytes(batches float64) float64 {
 	return diagnose.EntryBytes(cmp.Or(r.version.Most, r.version.Least), batches, heapMax, compact)
 }
 
-// An entry of Kafka before 3.5 built with Scala 2.13, whose collections are others than those of 2.12, in bytes: entry 48,
-// node 32, key 24, queue 24 with an array of 80, slots 8; and each batch.
+// The size in bytes of an entry, and of each of its batches, in Kafka before 3.5 built with Scala 2.13, whose
+// collections differ from those of 2.12. The parts are: entry 48, node 32, key 24, queue 24, its array 80, slots 8.
 const (
 	scala213Entry     = 216
 	scala213Batch     = 40
@@ -501,11 +509,11 @@ func (h *Histogram) scala213() bool {
 	return n > 0 && h.Classes["scala.collection.mutable.HashMap$Node"].Objects >= n && h.Classes["scala.collection.mutable.LinkedList"].Objects < n
 }
 
-// pointersWide is the heap size from which a virtual machine cannot compress its pointers, in bytes.
+// pointersWide is the heap size, in bytes, from which the JVM cannot compress its pointers.
 const pointersWide = 32 << 30
 
-// layoutOf reads off the size of a map's node how the virtual machine lays out objects: 32 bytes with compressed pointers, more
-// without, less with compact headers.
+// layoutOf infers the JVM's object layout from the size of a HashMap node. A node takes 32 bytes with compressed
+// pointers, more without them, and less with compact headers.
 func layoutOf(node, heapMax int64) (heap int64, compact bool) {
 	switch {
 	case node >= 40:

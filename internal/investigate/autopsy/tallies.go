@@ -26,7 +26,7 @@ func (r *remains) addTallies() {
 // empty if no input has one.
 func (r *remains) tally(kind evidence.Kind, classes ...string) evidence.Tally {
 	best := r.heapTally(kind, classes)
-	var named evidence.Tally // the largest of those from names, which also have a prefix and a rate
+	var named evidence.Tally // the largest tally from logs or state topics; these also have a prefix and a rate
 	for _, t := range r.e.Names {
 		if t.Kind == kind && (named.Basis == "" || t.Count > named.Count) {
 			named = t
@@ -70,7 +70,8 @@ func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally
 	}
 	first := r.firstHistogram()
 	if before, known := count(first); known && !first.Cut && h.At.Sub(first.At) >= rateWindowMin && !r.restartedBetween(first.At, h.At) {
-		t.Seconds, t.RateBasis = h.At.Sub(first.At).Seconds(), evidence.AtLeast // those that expired are missing from the growth
+		// the net growth omits the names that expired
+		t.Seconds, t.RateBasis = h.At.Sub(first.At).Seconds(), evidence.AtLeast
 		t.PerSecond = max(n-before, 0) / t.Seconds
 	}
 	return t

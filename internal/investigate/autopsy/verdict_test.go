@@ -10,7 +10,7 @@ import (
 	"ottla/internal/investigate/diagnose"
 )
 
-// TestOneLeakInAllForms: 39,083 producers that were used once, made in ten minutes, are a leak whichever file tells of them.
+// 39,083 single-use producers in ten minutes are reported as a leak, whichever kind of file shows them.
 func TestOneLeakInAllForms(t *testing.T) {
 	const n, seconds = 39_083, 600
 	begin := testNow.Add(-seconds * time.Second)
@@ -43,7 +43,7 @@ func TestOneLeakInAllForms(t *testing.T) {
 	}
 }
 
-// TestGrowthInALog: two class histograms and the lines of server.log that say the same get the same verdict.
+// The same growth gets the same verdict, whether it is seen in two histograms or in server.log.
 func TestGrowthInALog(t *testing.T) {
 	begin := testNow.Add(-12 * time.Hour)
 	log := &Evidence{At: testNow, Given: Given{HeapBytes: 1 << 30, Version: "3.3"}, Logs: []TextLog{{Path: "server.log", First: begin, Last: testNow,
@@ -60,7 +60,7 @@ func TestGrowthInALog(t *testing.T) {
 	}
 }
 
-// TestADeadBrokerIsNotHealthy: whatever its files show of producers, a broker that ran out of memory gets no exit code 0.
+// A broker that ran out of memory never gets exit code 0, even if its files show few producers.
 func TestADeadBrokerIsNotHealthy(t *testing.T) {
 	minute := testNow.Add(-time.Minute)
 	died := TextLog{Path: "server.log", First: minute, Last: testNow, OutOfMem: 3, OutFirst: testNow, OutKind: "Java heap space"}
@@ -86,7 +86,7 @@ func TestADeadBrokerIsNotHealthy(t *testing.T) {
 	}
 }
 
-// TestRemediesOfAllVersions: classes on the heap are those of Kafka 1.1 to 3.4, which differ in the setting that frees entries.
+// The classes in this histogram fit Kafka 1.1 to 3.4, and those versions differ in the setting that expires entries.
 func TestRemediesOfAllVersions(t *testing.T) {
 	h := Histogram{At: testNow, Total: Count{1, 3 << 30}, Classes: map[string]Count{classEntryLog: {20_000_000, 960_000_000}, classBatchLog: {20_000_000, 800_000_000}}}
 	commands := func(version string) string {
@@ -108,7 +108,7 @@ func TestRemediesOfAllVersions(t *testing.T) {
 	}
 }
 
-// TestGrownUntilItDied: entries that became more until the broker had no memory left are a storm, and with a death the way back comes first.
+// Entries that grew until the broker ran out of memory give the level Storm, and the first remedy frees memory.
 func TestGrownUntilItDied(t *testing.T) {
 	points := []Point{{At: testNow.Add(-10 * time.Hour), Entries: 100_000}, {At: testNow.Add(-time.Hour), Entries: 2_900_000}}
 	log := TextLog{Path: "server.log", Lines: 3, First: points[0].At, Last: testNow, Partitions: []*LoggedPartition{{Name: "orders-0", Points: points}}}
@@ -122,7 +122,8 @@ func TestGrownUntilItDied(t *testing.T) {
 	}
 }
 
-// TestAFullHeapIsFreed: a histogram that was searched for producers does not show how often each was used, but that they fill the heap.
+// A histogram filtered to the entry class does not show how often each producer was used, but it does show that they
+// fill the heap.
 func TestAFullHeapIsFreed(t *testing.T) {
 	h := Histogram{At: testNow, Cut: true, Classes: map[string]Count{classEntryLog: {3_000_000, 144_000_000}}}
 	r := checkReport(t, &Evidence{At: testNow, Given: Given{HeapBytes: 1 << 30}, Histograms: []Histogram{h}})

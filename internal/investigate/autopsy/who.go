@@ -6,7 +6,7 @@ import (
 	"ottla/internal/investigate/diagnose"
 )
 
-// addClients names the clients that heap dumps and request logs have.
+// addClients adds the clients found in heap dumps and request logs to the scan.
 func (r *remains) addClients() {
 	for i := range r.e.Dumps {
 		r.scan.Attributions = append(r.scan.Attributions, r.e.Dumps[i].Clients...)
@@ -16,7 +16,7 @@ func (r *remains) addClients() {
 	}
 }
 
-// who lists the applications that may be a leak, the surest first.
+// who returns the suspected applications, the most certain first.
 func (r *Report) who() (out []diagnose.Suspect) {
 	if r.Level != diagnose.Armed && r.Level != diagnose.Storm {
 		return nil
@@ -38,8 +38,9 @@ func (r *Report) who() (out []diagnose.Suspect) {
 	return out
 }
 
-// nobody says which file would name the applications; empty where they are named, or there is no leak.
-func (r *Report) nobody() string {
+// missingClientsHint returns advice on which file would identify the applications. It returns "" if they are known or
+// there is no leak.
+func (r *Report) missingClientsHint() string {
 	switch {
 	case r.Level != diagnose.Armed && r.Level != diagnose.Storm, len(r.who()) > 0:
 		return ""

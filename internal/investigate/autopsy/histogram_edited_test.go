@@ -10,9 +10,9 @@ import (
 	"ottla/internal/investigate/logline"
 )
 
-// TestHistogramsAsPeopleKeepThem: however its lines were sorted and its numbers written, a histogram says the same; and one of which
-// something is missing says so, and is no proof that there are no producers.
-func TestHistogramsAsPeopleKeepThem(t *testing.T) {
+// A histogram gives the same counts however its lines are sorted and its numbers formatted. An incomplete one is marked
+// as such, and does not prove that there are no producers.
+func TestEditedHistograms(t *testing.T) {
 	lines := []string{
 		"   1:       6000000      168000000  [Ljava.lang.Object;",
 		"   2:       3000000      120000000  " + classEntryJava,
@@ -50,8 +50,8 @@ func TestHistogramsAsPeopleKeepThem(t *testing.T) {
 	}
 }
 
-// TestCutHistogramHidesNothing: the first lines of a histogram, without those of producers, change nothing about what other files tell.
-func TestCutHistogramHidesNothing(t *testing.T) {
+// A histogram that is truncated before the producer classes does not override the counts from other files.
+func TestTruncatedHistogramHidesNothing(t *testing.T) {
 	cut := histogramAt(testNow.Add(time.Hour), 0, 0, 1<<30)
 	cut.Cut = true
 	full := histogramAt(testNow, 5_000_000, 5_000_000, 3<<30)
