@@ -23,7 +23,7 @@ func TestLogLines(t *testing.T) {
 			Request{Client: Client{Principal: "User:a", Address: "10.0.0.7"}, PID: -1, Topic: "orders"}},
 		{`Principal = User:a is Denied Operation = Write from host = 10.0.0.7 on resource = Topic:orders`, Request{}},
 		{`Principal = User:a is Allowed operation = WRITE from host = 10.0.0.7 on resource = Topic:LITERAL:o for request = AddPartitionsToTxn with resourceRefCount = 1`, Request{}},
-		{`Completed request:{"requestHeader":{"requestApiKey":22,"clientId":"x"`, Request{}}, // cut off
+		{`Completed request:{"requestHeader":{"requestApiKey":22,"clientId":"x"`, Request{}}, // truncated
 		{`Completed request:{"requestHeader":{"requestApiKey":1,"clientId":"x"}}`, Request{}},
 		{`Completed request:`, Request{}},
 		{``, Request{}},
@@ -35,7 +35,8 @@ func TestLogLines(t *testing.T) {
 	}
 }
 
-// A client id that is made anew each time is one client with many ids, and one that stays is itself, also when it ends in a number.
+// Generated client ids are counted as one client with many ids. A constant id is reported unchanged, even if it ends in
+// a number.
 func TestTally(t *testing.T) {
 	tally := NewTally()
 	for i := range 300 {
@@ -51,7 +52,7 @@ func TestTally(t *testing.T) {
 		{ClientID: "producer-*", ClientIDs: 150, Address: "10.0.0.7", Topic: "audit", Inits: 300},
 		{ClientID: "orders-1", Address: "10.0.0.8", Produces: 6, Matched: 1, Topics: []evidence.TopicUse{{Topic: "refunds", Produces: 1, Matched: 1}, {Topic: "invoices", Produces: 3}, {Topic: "orders", Produces: 1}}},
 	}
-	slices.Reverse(want) // matched first
+	slices.Reverse(want) // clients with matched producer ids come first
 	if left != 0 || !reflect.DeepEqual(got, want) {
 		t.Errorf("%d left\ngot  %+v\nwant %+v", left, got, want)
 	}
@@ -90,7 +91,7 @@ func TestATallyStaysBounded(t *testing.T) {
 	}
 }
 
-// Members are found where they are: what a client wrote into its id is no member, and a line that was cut is none of a request.
+// JSON syntax inside a client id is not mistaken for a member, and a truncated line is rejected.
 func TestRequestAsJSON(t *testing.T) {
 	const line = `Completed request:{"requestHeader":{"requestApiKey":22,"clientId":"a\",\"principal\":\"User:b}{","x":[1,{"clientId":"c"}]}, "request" : {"principal":"d"},"response":{"errorCode":0,"producerId":7},"principal":"User:é","connection":"1:2-10.0.0.7:3-4"} (kafka.request.logger)`
 	want := Request{Client: Client{ClientID: `a","principal":"User:b}{`, Principal: "User:é", Address: "10.0.0.7"}, Init: true, PID: 7}
@@ -104,8 +105,9 @@ func TestRequestAsJSON(t *testing.T) {
 	}
 }
 
-// A topic is named if it is the only one that was written to. Beginnings without an end must not take the square of their number.
-func TestTopicOfAnswer(t *testing.T) {
+// The topic is reported only if the response contains exactly one. Many unterminated "{topic=" prefixes must not take
+// quadratic time.
+func TestTopicOfResponse(t *testing.T) {
 	const one, other = "{topic=a.b,partition_responses=[x]}", "{topic=c,partition_responses=[]}"
 	for answer, want := range map[string]string{"": "", one: "a.b", one + other: "", "{topic={topic=c,partition_responses=": "c", "{topic=a b,partition_responses=": "", strings.Repeat("{topic=", 1<<17) + one: "a.b"} {
 		if got := producedTo(answer); got != want {

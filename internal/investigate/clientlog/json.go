@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// members calls each for the members of the object that b begins with, and says whether that ends. A request log has gigabytes of objects of
-// which few members matter: the others are passed over, not decoded.
+// members calls each for every member of the JSON object at the start of b, and reports whether the object is complete.
+// It does not decode the values, because a request log has gigabytes of them and only a few matter.
 func members(b []byte, each func(key string, value []byte)) (ended bool) {
 	if len(b) == 0 || b[0] != '{' {
 		return false
@@ -30,7 +30,7 @@ func members(b []byte, each func(key string, value []byte)) (ended bool) {
 	}
 }
 
-// valueEnd is the length of the JSON value that b begins with; 0: it does not end.
+// valueEnd returns the length of the JSON value at the start of b, or 0 if the value is incomplete.
 func valueEnd(b []byte) int {
 	depth := 0
 	for i := 0; i < len(b); i++ {
@@ -66,7 +66,7 @@ func valueEnd(b []byte) int {
 	return 0
 }
 
-// text is the string that a JSON value is; empty if it is none.
+// text decodes a JSON string. It returns "" for any other value.
 func text(value []byte) (s string) {
 	if n := len(value); n >= 2 && value[0] == '"' && bytes.IndexByte(value, '\\') < 0 && utf8.Valid(value) {
 		return string(value[1 : n-1])

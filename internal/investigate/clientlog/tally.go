@@ -11,27 +11,27 @@ import (
 
 // Limits of a tally.
 const (
-	// ClientsMax is how many clients are counted at a time. When there are more, the half that did least is forgotten: who leaks asks
-	// most.
+	// ClientsMax is the maximum number of clients that are tracked. When it is reached, the less active half is
+	// dropped. A leaking client survives that, because it requests the most producer ids.
 	ClientsMax = 16 * evidence.AttributionsMax
-	nameMax    = 200     // bytes of a name that is kept
-	idsMax     = 1 << 16 // different client ids that are told apart, of all clients together
+	nameMax    = 200     // bytes kept of each name
+	idsMax     = 1 << 16 // distinct client ids that are tracked, over all clients
 )
 
-// Client is who sent a request, as far as that is known.
+// Client identifies the sender of a request. Unknown fields are empty.
 type Client struct{ From, ClientID, Principal, Address, Software string }
 
-// Count is what one client did.
+// Count holds the request and connection counts of one client.
 type Count struct {
 	Inits, Produces, Matched, Early, Connections int64
 
-	topics []evidence.TopicUse // that it wrote to, at most evidence.AttributionTopicsMax
-	more   bool                // it wrote to others too
-	id     string              // the first of its ids
-	ids    int64               // how many different ones, at least
+	topics []evidence.TopicUse // the topics that it wrote to, at most evidence.AttributionTopicsMax
+	more   bool                // it wrote to more topics than are listed
+	id     string              // the first client id that was seen
+	ids    int64               // lower bound on the number of distinct client ids
 }
 
-// wrote counts requests about one topic; empty: which one is not known.
+// wrote counts requests for one topic. It does nothing if the topic is unknown (empty).
 func (n *Count) wrote(topic string, produces, matched int64) {
 	if topic == "" {
 		return
@@ -49,13 +49,13 @@ func (n *Count) wrote(topic string, produces, matched int64) {
 	n.topics[i].Matched += matched
 }
 
-// Match counts a request for a producer id that was seen to begin in a topic.
+// Match records that a producer id issued to this client appeared as a new producer in the topic.
 func (n *Count) Match(topic string) {
 	n.Matched++
 	n.wrote(topic, 0, 1)
 }
 
-// Tally counts by client, in bounded memory. Client ids that differ only in a number are one client.
+// Tally counts requests by client, in bounded memory. Client ids that differ only in a number count as one client.
 type Tally struct {
 	counts    map[Client]*Count
 	ids       map[uint64]struct{}
@@ -63,12 +63,13 @@ type Tally struct {
 	forgotten int64
 }
 
-// NewTally returns one that has seen nobody.
+// NewTally returns an empty Tally.
 func NewTally() *Tally {
 	return &Tally{counts: map[Client]*Count{}, ids: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
 }
 
-// Of is the count of a client, to be changed by the caller at once.
+// Of returns a client's Count, creating it if necessary. The caller must update it before the next call, which may
+// evict it.
 func (t *Tally) Of(c Client) *Count {
 	id := short(c.ClientID)
 	c = Client{c.From, short(clients.Family(c.ClientID)), short(c.Principal), short(c.Address), short(c.Software)}
@@ -91,7 +92,7 @@ func (t *Tally) Of(c Client) *Count {
 	return n
 }
 
-// Add counts one request that makes or uses a producer.
+// Add counts one InitProducerId or Produce request.
 func (t *Tally) Add(r Request) *Count {
 	n := t.Of(r.Client)
 	if r.Init {
@@ -104,7 +105,7 @@ func (t *Tally) Add(r Request) *Count {
 	return n
 }
 
-// forget drops the half of the clients that did least.
+// forget drops the less active half of the clients.
 func (t *Tally) forget() {
 	for _, c := range t.ranked()[ClientsMax/2:] {
 		delete(t.counts, c)
@@ -112,7 +113,7 @@ func (t *Tally) forget() {
 	}
 }
 
-// ranked are the clients by how many producer ids they asked for, then by what else they did.
+// ranked returns the clients in descending order of producer ids requested, and then of their other activity.
 func (t *Tally) ranked() []Client {
 	out := make([]Client, 0, len(t.counts))
 	for c := range t.counts {
@@ -127,11 +128,11 @@ func (t *Tally) ranked() []Client {
 	return out
 }
 
-// Attributions are the clients that did most, at most most of them; left is how many more there were.
-func (t *Tally) Attributions(most int) (out []evidence.Attribution, left int64) {
+// Attributions returns the most active clients, up to limit. left is the number of clients that it omits.
+func (t *Tally) Attributions(limit int) (out []evidence.Attribution, left int64) {
 	left = t.forgotten
 	for _, c := range t.ranked() {
-		if len(out) >= most {
+		if len(out) >= limit {
 			left++
 			continue
 		}
@@ -148,7 +149,7 @@ func (t *Tally) Attributions(most int) (out []evidence.Attribution, left int64) 
 			})
 		}
 		if n.ids == 1 {
-			a.ClientID = n.id // no family: this is what a quota can hold
+			a.ClientID = n.id // report the exact id, which a quota can match
 		} else {
 			a.ClientIDs = n.ids
 		}
@@ -157,5 +158,5 @@ func (t *Tally) Attributions(most int) (out []evidence.Attribution, left int64) 
 	return out, left
 }
 
-// short bounds what is kept of a name and makes a copy: a line is far longer.
+// short returns a truncated copy of a name. Copying avoids retaining the much longer line that contains it.
 func short(s string) string { return clients.Text([]byte(s), nameMax) }
