@@ -5,20 +5,20 @@ import "time"
 // Kind is a kind of state that short-lived clients leave on a broker's heap.
 type Kind string
 
-// The kinds. The replicas of a partition keep its producer entries; coordinators keep the other two.
+// The kinds of state. The replicas of a partition keep its producer entries; coordinators keep the other two.
 const (
 	ProducerEntries  Kind = "producer entries"
 	TransactionalIDs Kind = "transactional ids"
 	ConsumerGroups   Kind = "consumer groups"
 )
 
-// Basis is how well a figure is known.
+// Basis indicates how a figure was obtained, and so how reliable it is.
 type Basis string
 
-// The bases, from the most certain to the least.
+// The values of Basis, from the most certain to the least.
 const (
 	Counted   Basis = "counted"   // from complete evidence
-	Estimated Basis = "estimated" // from a sample or a rate; the truth may be on either side
+	Estimated Basis = "estimated" // from a sample or a rate; the true value may be higher or lower
 	AtMost    Basis = "at most"   // an upper bound, which can rule a cause out but cannot prove it
 	AtLeast   Basis = "at least"  // a lower bound, which can prove a cause but cannot rule it out
 	Unchecked Basis = "unchecked" // there is no figure
@@ -28,14 +28,14 @@ const (
 const TalliesMax = 8
 
 // Tally is the number of transactional ids or consumer groups that coordinators keep, and how fast it grows. It covers
-// the whole cluster, or the one broker of a scan of remains.
+// the whole cluster, or a single broker if the scan was built from that broker's files.
 type Tally struct {
 	Kind  Kind      `json:"kind"`
 	At    time.Time `json:"at"` // when Count was read
 	Count float64   `json:"count"`
-	Basis Basis     `json:"basis"` // of Count
-	// PerSecond is the rate at which new ones were created between two readings, Seconds apart. Seconds is 0 if the
-	// rate was not measured.
+	Basis Basis     `json:"basis"` // how Count was obtained
+	// PerSecond is the rate at which ids or groups were created between two readings, Seconds apart. Seconds is 0 if
+	// the rate was not measured.
 	PerSecond float64 `json:"per_second"`
 	Seconds   float64 `json:"seconds"`
 	RateBasis Basis   `json:"rate_basis,omitempty"`

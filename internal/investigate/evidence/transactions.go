@@ -1,19 +1,19 @@
 package evidence
 
-// Limits of what is kept of open transactions.
+// Limits on the open transactions that a scan records.
 const (
 	OpenTransactionsMax  = 200
-	TransactionTopicsMax = 10 // of one
+	TransactionTopicsMax = 10 // topics per transaction
 )
 
-// OpenTransaction is a transaction that had been open for longer than a minute when the scan asked for it.
+// OpenTransaction is a transaction that had been open for longer than a minute at the time of the scan.
 type OpenTransaction struct {
-	ID            string  `json:"id"` // masked unless asked for
+	ID            string  `json:"id"` // masked, unless the user requested full ids
 	PID           int64   `json:"pid"`
 	State         string  `json:"state"`
-	Seconds       float64 `json:"seconds"` // for how long it had been open
+	Seconds       float64 `json:"seconds"` // how long it had been open
 	TimeoutMillis int32   `json:"timeout_ms"`
 	Partitions    int     `json:"partitions"`
-	// Topics are those that it wrote to, in the order of their names, at most TransactionTopicsMax.
+	// Topics lists at most TransactionTopicsMax of the topics that it wrote to, sorted by name.
 	Topics []string `json:"topics,omitempty"`
 }
