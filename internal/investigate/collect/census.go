@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// familyMin is the number of names from which a common prefix means that a program generates them.
+	// If at least familyMin names share a prefix, a program is assumed to generate them.
 	familyMin = 10
-	// oneShotShare is the share of a family's names that must not recur for it to count as used once.
+	// A family counts as single-use if at least this share of its names do not recur in the log.
 	oneShotShare = 0.9
 )
 
@@ -26,7 +26,7 @@ type census struct {
 	families map[string]*family
 	offsets  map[uint64]struct{} // hashes of the keys of committed offsets
 	seed     maphash.Seed
-	records  int       // decoded in this round
+	records  int       // number of records decoded in this round
 	hidden   bool      // ACLs may hide names from lists
 	few      []int32   // the coordinators that are known to have few names
 	absent   time.Time // when the first round found that the log does not exist
@@ -40,9 +40,9 @@ type shard struct {
 	sampled bool // a part of the log was skipped
 }
 
-// shardRound is what one round learned of a shard.
+// shardRound holds the results of one round for a shard.
 type shardRound struct {
-	end    mark      // zero if it is unknown
+	end    mark      // the end of the log; zero if unknown
 	read   bool      // the log was read or sampled up to end
 	listed time.Time // when the coordinator listed the names; zero if it did not
 }
@@ -50,9 +50,10 @@ type shardRound struct {
 // name is one transactional id or consumer group.
 type name struct {
 	family *family
-	// written is the window of its first record, and deleted that of its tombstone if no record follows that.
+	// written is the window that contains the name's first record. deleted is the window that contains its tombstone,
+	// or nil if its last record is not a tombstone.
 	written, deleted *window
-	windows          uint8 // a bit for each window that has one of its records, in the round of the first
+	windows          uint8 // bit set of the windows with a record of the name, in the round in which it was first seen
 	offsets          int32
 	listed           [2]bool
 }
@@ -65,13 +66,13 @@ func (n *name) recurs() bool {
 	return bits.OnesCount8(n.windows) >= 3 || bits.Len8(n.windows)-bits.TrailingZeros8(n.windows) > stateLogWindows/2
 }
 
-// family is the names that share a prefix.
+// family holds the counts for all names that share a prefix.
 type family struct {
 	prefix        string
-	logged, recur int // names with records, and those of them that recur
+	logged, recur int // numbers of names with records, and of those that recur
 	committed     int // names with committed offsets
 	offsets       int
-	// Set by tally: the names that exist, those of them that are new, and those that may be new.
+	// The numbers of names that exist, that are new, and that may be new. tally sets them.
 	current, fresh, doubtful int
 }
 
@@ -109,8 +110,9 @@ func (c *census) find(sh *shard, id string) *name {
 	return n
 }
 
-// note adds one record of the log. A key starts with a 16-bit type and the name, as a string with a 16-bit length.
-func (c *census) note(sh *shard, w *window, key []byte, tombstone bool) {
+// addRecord counts one record of the log. A key starts with a 16-bit type and the name, as a string with a 16-bit
+// length.
+func (c *census) addRecord(sh *shard, w *window, key []byte, tombstone bool) {
 	if len(key) < 4 {
 		return
 	}
@@ -146,9 +148,9 @@ func (c *census) note(sh *shard, w *window, key []byte, tombstone bool) {
 	}
 }
 
-// most returns a cautious limit for the length of the shard's list; ok is false if nothing limits it. Unlike estimate,
-// it assumes that every name that does not recur stands for more.
-func (sh *shard) most(round int) (n float64, ok bool) {
+// maxNames returns a conservative upper estimate of the number of names in the shard; ok is false if there is none.
+// Unlike estimate, it extrapolates from every name that does not recur.
+func (sh *shard) maxNames(round int) (n float64, ok bool) {
 	now, before := &sh.rounds[round], &sh.rounds[0]
 	if now.end.at.IsZero() {
 		return 0, false
@@ -199,8 +201,8 @@ func (sh *shard) estimate() float64 {
 	return seen + unseen
 }
 
-// hasList reports whether the round has a list of the shard that nothing shows to be incomplete. Brokers silently omit
-// the names that an ACL denies, and those of a shard that has just moved.
+// hasList reports whether the coordinator listed the shard's names in this round, and the list appears complete.
+// Brokers silently omit the names that an ACL denies, and those of a shard that has just moved.
 func (c *census) hasList(sh *shard, round int) bool {
 	r := &sh.rounds[round]
 	if r.listed.IsZero() || c.hidden {
@@ -218,7 +220,7 @@ func (c *census) hasList(sh *shard, round int) bool {
 			}
 		}
 	}
-	return missing*10 <= logged // some may have expired in between
+	return missing*10 <= logged // some names may have expired between reading and listing
 }
 
 // count returns the shard's number of names in the latest round that has one.
@@ -324,7 +326,8 @@ func (c *census) tally() (evidence.Tally, bool) {
 	return t, t.Basis != evidence.AtLeast || t.Count > 0
 }
 
-// describe adds what is known of the family with the most new names, or else with the most names.
+// describe adds to t the prefix and offset statistics of the family with the most new names, or else of the largest
+// family.
 func (c *census) describe(t *evidence.Tally) {
 	var top *family
 	rank := func(f *family) int64 { // a few new names do not outrank a pile of old ones

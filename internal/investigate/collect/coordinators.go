@@ -14,12 +14,12 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Limits of the lists of transactional ids and consumer groups, in names. A list has no pages, and a broker builds all
-// of it on its heap.
+// Limits on the number of transactional ids or consumer groups to list. The responses are not paginated, so a broker
+// builds the whole list on its heap.
 const (
 	listOfBrokerMax  = 20_000
 	listOfClusterMax = 200_000
-	listedNameBytes  = 100 // of one name in a response, on average
+	listedNameBytes  = 100 // average size of one name in a response
 )
 
 var sourceCoordinators = source{
@@ -131,8 +131,8 @@ func (c *census) read(ctx context.Context, s *step) (evidence.Tally, bool) {
 	return c.tally()
 }
 
-// withoutLog returns the tally of a cluster that has no such state log. Kafka creates the log for the first client
-// that needs it. Other implementations keep the state elsewhere, so that nothing follows from its absence.
+// withoutLog returns the tally of a cluster that has no such state log. Kafka creates the log for the first client that
+// needs it, so the count is zero. Other implementations keep the state elsewhere, so their count is unknown.
 func (c *census) withoutLog(s *step) (evidence.Tally, bool) {
 	if v := s.scan.Cluster.Vendor; v != evidence.VendorKafka && v != evidence.VendorAutoMQ && v != evidence.VendorOttla {
 		s.trouble(errUnsupported{c.topic}, "")
@@ -189,7 +189,7 @@ func (c *census) locate(ctx context.Context, s *step) error {
 }
 
 // topicExists returns nil if a topic exists and may be described. It uses ListOffsets, because older versions of Kafka
-// create an internal topic that a Metadata request names.
+// create an internal topic when a Metadata request mentions it.
 func (s *step) topicExists(ctx context.Context, topic string) error {
 	err := errNothing
 	for _, broker := range s.answering() {
@@ -208,7 +208,7 @@ func (s *step) topicExists(ctx context.Context, topic string) error {
 func (c *census) listNames(ctx context.Context, s *step) {
 	most, unbounded := map[int32]float64{}, map[int32]bool{}
 	for _, sh := range c.shards {
-		n, ok := sh.most(s.round)
+		n, ok := sh.maxNames(s.round)
 		most[sh.part.Leader] += n
 		unbounded[sh.part.Leader] = unbounded[sh.part.Leader] || !ok
 	}
@@ -234,7 +234,8 @@ func (c *census) listNames(ctx context.Context, s *step) {
 			mu.Lock()
 			defer mu.Unlock()
 			c.keepList(broker, s.round, s.now(), ids)
-		} else if classify(err) != evidence.Unsupported { // before Kafka 3.0, the log is all that there is
+		} else if classify(err) != evidence.Unsupported {
+			// Kafka before 3.0 cannot list transactions, so only the log is used
 			s.trouble(err, c.permission)
 		}
 	})
@@ -253,7 +254,7 @@ func (c *census) hasFew(broker int32) bool {
 	return slices.Contains(c.few, broker) || !slices.ContainsFunc(c.shards, func(sh *shard) bool { return sh.part.Leader == broker })
 }
 
-// keepList notes the names of the shards that a broker leads.
+// keepList records the names that a broker listed, for the shards that it leads.
 func (c *census) keepList(broker int32, round int, at time.Time, ids []string) {
 	for _, sh := range c.shards {
 		if sh.part.Leader == broker {

@@ -25,7 +25,7 @@ type coordinators struct {
 
 	mu      sync.Mutex
 	names   [2][]string
-	lists   int  // unfiltered ones
+	lists   int  // number of list requests received
 	loading bool // broker 1 is still loading
 }
 
@@ -73,8 +73,8 @@ func (c *coordinators) list(code *int16) []string {
 	return c.names[c.CurrentNode()]
 }
 
-// add creates names with two records each in both logs, which for a group are two committed offsets. With tombstone it
-// deletes them, and all other names from the lists.
+// add writes two records for each name to both logs; for a group, they are two committed offsets. If tombstone is set,
+// it writes tombstones instead, and empties the brokers' lists.
 func (c *coordinators) add(names []string, tombstone bool) {
 	var byShard [2][]string
 	census := census{shards: []*shard{{}, {}}}
@@ -134,7 +134,8 @@ func numbered(prefix string, from, to int) (names []string) {
 	return names
 }
 
-// scan returns the tallies, after calling between between the rounds. The logs get a budget of 400 KiB each.
+// scan runs a scan and returns its tallies. It calls the given function between the two rounds. Each log gets a budget
+// of 400 KiB.
 func (c *coordinators) scan(between func()) []evidence.Tally {
 	o := quick(c.Cluster)
 	o.Only, o.BytesMax, o.Topics = []string{evidence.SourceCoordinators}, 8<<20, []string{"audit"}

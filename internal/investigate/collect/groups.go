@@ -17,14 +17,14 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Limits of consumer groups.
+// Limits on describing consumer groups.
 const (
-	groupsMax       = 2_000 // that are described, of one broker
-	groupsAtOnce    = 50    // in one request
-	groupListBytes  = 1 << 20
-	groupsBytes     = 1 << 20  // what is reserved for an answer with groupsAtOnce
-	groupNameBytes  = 200      // of a name that is kept
-	groupsPlanBytes = 64 << 10 // what plans take the answers of one broker for
+	groupsMax        = 2_000 // groups described per broker
+	groupsPerRequest = 50    // groups per request
+	groupListBytes   = 1 << 20
+	groupsBytes      = 1 << 20  // budget reserved for one describe response
+	groupNameBytes   = 200      // bytes kept of each name
+	groupsPlanBytes  = 64 << 10 // estimated response bytes per broker, for the scan plan
 )
 
 const permissionGroups = "DESCRIBE on Group"
@@ -49,7 +49,8 @@ type groupsRun struct {
 	members      map[evidence.GroupMember]int64
 }
 
-// runGroups asks each broker for the groups that it coordinates. Only members count: a group without any has no address.
+// runGroups collects the members of the groups that each broker coordinates. It ignores empty groups, which reveal no
+// address.
 func runGroups(ctx context.Context, s *step) error {
 	if len(diagnose.SuspectTopics(s.scan, 1)) == 0 {
 		return nil
@@ -104,7 +105,7 @@ func (s *step) mayListMembers(broker int32) bool {
 	return s.version(broker, kmsg.ListGroups) >= stateFilterVersion || c != nil && c.hasFew(broker)
 }
 
-// applicationsSeen are the names that records have for who sent them: groups of these names come first.
+// applicationsSeen returns the application names found in record headers. Groups with these names are described first.
 func applicationsSeen(scan *evidence.Scan) map[string]bool {
 	out := map[string]bool{}
 	for i := range scan.Fingerprints {
@@ -117,8 +118,8 @@ func applicationsSeen(scan *evidence.Scan) map[string]bool {
 	return out
 }
 
-// mayDescribeGroups tells an empty list from one that brokers emptied: they leave out, without a word, the groups that may not be described, but say
-// so of a group that they are asked for by name.
+// mayDescribeGroups returns an error if ACLs deny describing groups. ListGroups silently omits denied groups, so an
+// empty list is ambiguous, but DescribeGroups reports the denial.
 func (s *step) mayDescribeGroups(ctx context.Context) error {
 	brokers := s.answering()
 	if len(brokers) == 0 {
@@ -128,7 +129,7 @@ func (s *step) mayDescribeGroups(ctx context.Context) error {
 	req.Groups = []string{ClientID}
 	resp, err := req.RequestWith(ctx, s.at(brokers[0], groupsPlanBytes))
 	if err != nil || len(resp.Groups) == 0 {
-		return nil // nothing speaks against the list
+		return nil // no sign of a denial, so trust the list
 	}
 	if err := coded(resp.Groups[0].ErrorCode); errors.Is(err, kerr.GroupAuthorizationFailed) {
 		return err
@@ -136,7 +137,7 @@ func (s *step) mayDescribeGroups(ctx context.Context) error {
 	return nil
 }
 
-// withMembers are the states of groups that have any; brokers below 2.6 do not know the filter.
+// withMembers lists the states of groups that have members. Brokers before 2.6 do not support the state filter.
 var withMembers = []string{"PreparingRebalance", "CompletingRebalance", "Stable", "Assigning", "Reconciling", "NotReady"}
 
 func (r *groupsRun) broker(ctx context.Context, broker int32, known map[string]bool) error {
@@ -172,7 +173,7 @@ func (r *groupsRun) broker(ctx context.Context, broker int32, known map[string]b
 		byType[strings.ToLower(groups[i].GroupType)] = append(byType[strings.ToLower(groups[i].GroupType)], groups[i].Group)
 	}
 	for kind, names := range byType {
-		for some := range slices.Chunk(names, groupsAtOnce) {
+		for some := range slices.Chunk(names, groupsPerRequest) {
 			if err := r.describe(ctx, broker, kind, some); err != nil {
 				return err
 			}
@@ -188,7 +189,8 @@ func (r *groupsRun) count(listed, left int) {
 	r.left += int64(left)
 }
 
-// describe asks for the members of groups of one type, as ListGroups calls it; before version 5 it calls it nothing, and there were only classic ones.
+// describe requests the members of groups of one type, as reported by ListGroups. Before version 5 of that API, the
+// type is empty and all groups are classic.
 func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, names []string) error {
 	at := r.at(broker, groupsBytes)
 	switch kind {
@@ -225,13 +227,14 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 			g := &resp.Groups[i]
 			r.group(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) { return g.Members[n].ClientID, g.Members[n].ClientHost })
 		}
-	default: // share groups, and what comes later
+	default: // share groups and future types
 		r.count(0, len(names))
 	}
 	return nil
 }
 
-// group takes what a broker says of one group: its members, each with client id and host. One that is gone meanwhile is no trouble.
+// group records the client id and host of each member of a group. A group that was deleted since it was listed is not
+// an error.
 func (r *groupsRun) group(name string, code int16, members int, member func(n int) (clientID, host string)) {
 	if err := coded(code); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		r.trouble(err, permissionGroups)

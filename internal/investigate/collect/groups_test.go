@@ -14,8 +14,9 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// answerGroups has one group of each type with two members, and classic ones up to n.
-func answerGroups(c *kfake.Cluster, n int) {
+// fakeGroups makes the cluster report n groups. The second uses the consumer protocol and has one member. The others
+// are classic groups with two members.
+func fakeGroups(c *kfake.Cluster, n int) {
 	c.ControlKey(int16(kmsg.ListGroups), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := kreq.ResponseKind().(*kmsg.ListGroupsResponse)
@@ -63,10 +64,10 @@ func answerGroups(c *kfake.Cluster, n int) {
 
 func TestGroupsOfReaders(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "leak"))
-	answerGroups(c, 2)
+	fakeGroups(c, 2)
 	scan := mustScan(t, quick(c))
 	if wantState(t, scan, evidence.SourceGroups, evidence.Skipped); scan.Groups != nil {
-		t.Errorf("without a leak nobody is asked for: %+v", scan.Groups)
+		t.Errorf("groups were listed although there is no leak: %+v", scan.Groups)
 	}
 	write(t, c, "leak", 0, leak(100, 50, time.Now().UnixMilli()-60_000, 1000)...)
 	scan = mustScan(t, quick(c))
@@ -79,12 +80,12 @@ func TestGroupsOfReaders(t *testing.T) {
 	}
 }
 
-// Of very many groups the first are described, and the number of the others is told. An empty list may be one that may not be seen.
+// Groups beyond the limit are counted but not described. An empty list is reported as denied if ACLs hide the groups.
 func TestGroupsLeftOut(t *testing.T) {
 	for n, want := range map[int]evidence.State{0: evidence.Denied, groupsMax + 10: evidence.Partly} {
 		c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "leak"))
 		write(t, c, "leak", 0, leak(100, 50, time.Now().UnixMilli()-60_000, 1000)...)
-		answerGroups(c, n)
+		fakeGroups(c, n)
 		scan := mustScan(t, quick(c))
 		line := wantState(t, scan, evidence.SourceGroups, want)
 		if n == 0 && (scan.Groups != nil || line.Permission != permissionGroups) || n > 0 && (scan.Groups.LeftOut != 10 || len(scan.Groups.Members) != groupsMax) {

@@ -8,10 +8,14 @@ import (
 	"ottla/internal/investigate/clientlog"
 )
 
-// metricClients counts the clients that a broker's metrics name. Kafka has two kinds of such beans:
-// kafka.server:type=Produce,user=..,client-id=.. while quotas are on, one for each client that wrote within the last hour, and
-// kafka.server:type=socket-server-metrics,clientSoftwareName=..,clientSoftwareVersion=.. with open connections, from 2.4 on. Exporters
-// put the type into the name of the series or into a label, and spell labels in many ways.
+// metricClients counts the clients that appear in a broker's metrics. Kafka has two kinds of MBeans for them:
+//
+//   - kafka.server:type=Produce,user=..,client-id=.. exists for each client that wrote within the last hour, if quotas
+//     are enabled.
+//   - kafka.server:type=socket-server-metrics,clientSoftwareName=..,clientSoftwareVersion=.. counts open connections,
+//     since Kafka 2.4.
+//
+// Exporters put the type into the series name or into a label, and spell the labels in many ways.
 type metricClients struct {
 	from  string
 	tally *clientlog.Tally

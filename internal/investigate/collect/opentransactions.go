@@ -14,13 +14,15 @@ import (
 )
 
 const (
-	// openAfter is from when on a transaction is noted: the default of transaction.timeout.ms, by which most are over.
-	openAfter = time.Minute
-	openAsked = 100     // of one coordinator are described
-	openBytes = 1 << 10 // of one in an answer with its partitions
+	// openAfter is the age above which an open transaction is recorded. It is the default of transaction.timeout.ms, so
+	// most transactions complete sooner.
+	openAfter        = time.Minute
+	openDescribedMax = 100     // transactions described per coordinator
+	openBytes        = 1 << 10 // estimated response size per transaction, including its partitions
 )
 
-// openTransactions finds what stays open. Coordinators list only that, where they know the filter by duration (Kafka 3.8).
+// openTransactions returns the long-running transactions, the oldest first. Since Kafka 3.8, coordinators filter them
+// by duration.
 func (s *step) openTransactions(ctx context.Context) []evidence.OpenTransaction {
 	var mu sync.Mutex
 	var out []evidence.OpenTransaction
@@ -47,7 +49,7 @@ func (s *step) openOn(ctx context.Context, broker int32) ([]evidence.OpenTransac
 	list := kmsg.NewPtrListTransactionsRequest()
 	list.StateFilters = []string{"Ongoing", "PrepareCommit", "PrepareAbort"}
 	list.DurationFilterMillis = openAfter.Milliseconds()
-	listed, err := list.RequestWith(ctx, s.at(broker, openAsked*transactionBytes))
+	listed, err := list.RequestWith(ctx, s.at(broker, openDescribedMax*transactionBytes))
 	if err == nil {
 		err = coded(listed.ErrorCode)
 	}
@@ -55,10 +57,10 @@ func (s *step) openOn(ctx context.Context, broker int32) ([]evidence.OpenTransac
 		return nil, err
 	}
 	describe := kmsg.NewPtrDescribeTransactionsRequest()
-	for _, t := range listed.TransactionStates[:min(len(listed.TransactionStates), openAsked)] {
+	for _, t := range listed.TransactionStates[:min(len(listed.TransactionStates), openDescribedMax)] {
 		describe.TransactionalIDs = append(describe.TransactionalIDs, t.TransactionalID)
 	}
-	if left := len(listed.TransactionStates) - openAsked; left > 0 {
+	if left := len(listed.TransactionStates) - openDescribedMax; left > 0 {
 		s.leftOut(fmt.Sprintf("%d running transactions of broker %d were not looked at", left, broker))
 	}
 	described, err := describe.RequestWith(ctx, s.at(broker, int64(len(describe.TransactionalIDs))*openBytes))
@@ -69,7 +71,8 @@ func (s *step) openOn(ctx context.Context, broker int32) ([]evidence.OpenTransac
 	for i := range described.TransactionStates {
 		t := &described.TransactionStates[i]
 		open := s.now().Sub(time.UnixMilli(t.StartTimestamp))
-		if t.ErrorCode != 0 || t.StartTimestamp <= 0 || open <= openAfter || !slices.Contains(list.StateFilters, t.State) { // over meanwhile, or a broker without the filter
+		// it has completed since, or the broker lacks the duration filter
+		if t.ErrorCode != 0 || t.StartTimestamp <= 0 || open <= openAfter || !slices.Contains(list.StateFilters, t.State) {
 			continue
 		}
 		out = append(out, s.openTransaction(t, open))

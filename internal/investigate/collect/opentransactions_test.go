@@ -15,8 +15,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// longAgo lets the cluster list some transactions of other ages than its clock would give: by id, for how long each is open.
-func longAgo(c *kfake.Cluster, open map[string]time.Duration) {
+// fakeOpenTransactions makes the cluster report open transactions. open maps each transactional id to its age.
+func fakeOpenTransactions(c *kfake.Cluster, open map[string]time.Duration) {
 	c.ControlKey(int16(kmsg.ListTransactions), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		req := kreq.(*kmsg.ListTransactionsRequest)
@@ -65,12 +65,13 @@ func writeTransaction(t *testing.T, c *kfake.Cluster, topic string) {
 	}
 }
 
-// TestOpenTransactions: what is open for longer than a minute is in the scan, whether or not the broker knows a filter for it.
+// The scan records transactions that have been open for over a minute, whether or not the broker can filter by
+// duration.
 func TestOpenTransactions(t *testing.T) {
 	for name, versions := range map[string]*kversion.Versions{"3.0": kversion.V3_0_0(), "newest": kversion.Stable()} {
 		c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "tx"), kfake.MaxVersions(versions))
 		writeTransaction(t, c, "tx")
-		longAgo(c, map[string]time.Duration{"pay-1": 10 * time.Minute, "pay-2": 2 * time.Minute, "pay-3": 5 * time.Second})
+		fakeOpenTransactions(c, map[string]time.Duration{"pay-1": 10 * time.Minute, "pay-2": 2 * time.Minute, "pay-3": 5 * time.Second})
 		o := quick(c)
 		o.ShowIDs = true
 		scan := mustScan(t, o)

@@ -12,32 +12,32 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Limits of dating leaks one by one.
+// Limits on the search for the start of each leak.
 const (
-	pastTopics   = 5  // topics under suspicion that are dated by their own records
-	pastReads    = 40 // stretches of each: a log of 10^12 records needs no more
-	pastRefused  = 3  // of them without an answer, after which the topic is left
-	pastBirths   = 16 // that a stretch should have, if the leak had begun by then
-	pastBytesMin = 32 << 10
-	pastBytesMax = 256 << 10
-	// pastBirthsFactor is how many times fewer new producers than the busiest partition the chosen one may have.
+	pastTopics      = 5  // suspect topics that are dated from their own records
+	pastReads       = 40 // reads per topic, enough for a log of 10^12 records
+	pastFailuresMax = 3  // failed reads after which a topic is abandoned
+	pastBirths      = 16 // new producers that one read should cover while the leak is active
+	pastBytesMin    = 32 << 10
+	pastBytesMax    = 256 << 10
+	// The chosen partition must have at least 1/pastBirthsFactor of the new producers of the busiest one.
 	pastBirthsFactor = 10
 )
 
-// dating is the search for the beginning of one topic's leak, in one partition.
-type dating struct {
+// onsetSearch is the state of the search for the start of one topic's leak, in one partition.
+type onsetSearch struct {
 	part  *evidence.Partition
-	share float64 // of births in the batches of today
-	bytes int32   // of a stretch
-	next  int64   // offset
+	share float64 // current ratio of new producers to batches
+	bytes int32   // size of each read
+	next  int64   // next offset to read
 	reads int
 	past  []evidence.Past
 }
 
-// datings chooses a partition of each suspect, and starts at its tail. first has the time of each partition's oldest
-// record. The oldest partition is chosen, because one that was added during the leak would date the leak by its own
-// creation.
-func (s *step) datings(first map[*evidence.Partition]int64) (out []*dating) {
+// onsetSearches starts a search at the tail of one partition of each suspect topic. first holds the time of each
+// partition's oldest record. The oldest partition is chosen, because one that was added during the leak would make the
+// leak look younger.
+func (s *step) onsetSearches(first map[*evidence.Partition]int64) (out []*onsetSearch) {
 	for _, topic := range diagnose.SuspectTopics(s.scan, pastTopics) {
 		parts := map[int32]*evidence.Partition{}
 		for _, p := range partitionsOf(s.scan, func(p *evidence.Partition) bool { return p.Topic == topic }) {
@@ -59,7 +59,7 @@ func (s *step) datings(first map[*evidence.Partition]int64) (out []*dating) {
 			return cmp.Or(cmp.Compare(since(a), since(b)), cmp.Compare(a.Partition, b.Partition))
 		})
 		births := newest.Births()
-		out = append(out, &dating{
+		out = append(out, &onsetSearch{
 			part: parts[newest.Partition], share: float64(births) / float64(newest.Batches), next: newest.From,
 			bytes: int32(min(max(pastBirths*newest.Bytes/births, pastBytesMin), pastBytesMax)),
 		})
@@ -67,22 +67,24 @@ func (s *step) datings(first map[*evidence.Partition]int64) (out []*dating) {
 	return out
 }
 
-// datePast reads stretches of the logs of topics under suspicion, one of each in a round, until the rules know when its leak began.
+// datePast reads earlier log ranges of the suspect topics, one per topic and iteration, until the start of each leak is
+// known.
 func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64) {
-	all := s.datings(first)
+	all := s.onsetSearches(first)
 	left := slices.Clone(all)
 	for len(left) > 0 && ctx.Err() == nil {
-		// The first partition of an answer always gives a whole batch, others nothing if it is larger than asked for: who got least comes first.
-		slices.SortStableFunc(left, func(a, b *dating) int { return cmp.Compare(len(a.past), len(b.past)) })
-		work := map[int32][][]*dating{}
+		// Only the first partition of a fetch gets a batch that exceeds the requested size, so put the search with the
+		// least progress first.
+		slices.SortStableFunc(left, func(a, b *onsetSearch) int { return cmp.Compare(len(a.past), len(b.past)) })
+		work := map[int32][][]*onsetSearch{}
 		for _, d := range left {
 			if work[d.part.Leader] == nil {
-				work[d.part.Leader] = make([][]*dating, 1)
+				work[d.part.Leader] = make([][]*onsetSearch, 1)
 			}
 			work[d.part.Leader][0] = append(work[d.part.Leader][0], d)
 		}
 		perBroker(ctx, s, work, s.readPast)
-		left = slices.DeleteFunc(left, func(d *dating) bool {
+		left = slices.DeleteFunc(left, func(d *onsetSearch) bool {
 			d.reads++
 			var more bool
 			if len(d.past) > 0 {
@@ -90,7 +92,7 @@ func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64
 			} else {
 				more = true
 			}
-			return !more || d.reads >= pastReads || d.reads-len(d.past) >= pastRefused
+			return !more || d.reads >= pastReads || d.reads-len(d.past) >= pastFailuresMax
 		})
 	}
 	s.write(func(scan *evidence.Scan) {
@@ -100,10 +102,10 @@ func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64
 	})
 }
 
-// readPast reads the next stretch of each.
-func (s *step) readPast(ctx context.Context, broker int32, some []*dating) {
+// readPast fetches the next log range of each search.
+func (s *step) readPast(ctx context.Context, broker int32, some []*onsetSearch) {
 	var stretches []stretch
-	byPart := map[*evidence.Partition]*dating{}
+	byPart := map[*evidence.Partition]*onsetSearch{}
 	for _, d := range some {
 		stretches = append(stretches, stretch{d.part, d.next, d.bytes})
 		byPart[d.part] = d
@@ -119,7 +121,7 @@ func (s *step) readPast(ctx context.Context, broker int32, some []*dating) {
 	})
 }
 
-// pastOf sums up the batches of an answer.
+// pastOf summarizes the batches of a fetch response.
 func pastOf(f fetched, share float64) (evidence.Past, bool) {
 	p := evidence.Past{Topic: f.part.Topic, Partition: f.part.Index, From: f.from}
 	var runs []diagnose.Run

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// TestEachLeakIsDated: stretches of a topic's own log say when its leak began, whatever leaks elsewhere.
+// Each leak is dated from its own topic's log, regardless of other leaks.
 func TestEachLeakIsDated(t *testing.T) {
 	const second, hour = 1000, 3_600_000
 	c := fake(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "shared", "young"))
@@ -37,7 +37,8 @@ func TestEachLeakIsDated(t *testing.T) {
 	}
 }
 
-// Partitions that were added during a leak have only its recent part, even if they now get most of it.
+// Partitions that were added during a leak contain only its recent records, so they must not determine its start even
+// if they now get most writes.
 func TestAddedPartitionsDoNotMoveTheStart(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(5, "leak"))
 	began := time.Now().Add(-30 * time.Minute).UnixMilli()

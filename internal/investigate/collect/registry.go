@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	registryClientsMax  = 100     // sources that are asked for
-	registryAnswerBytes = 1 << 20 // what is reserved for an answer
-	registryIDsMin      = 10      // that a source gets between the rounds, for them to tell more than its totals
-	permissionRegistry  = "DESCRIBE on Cluster"
-	registryFrom        = evidence.SourceRegistry + " of the broker"
+	registryClientsMax    = 100     // number of producer sources to request
+	registryResponseBytes = 1 << 20 // budget reserved for a response
+	// new ids that a source needs between the rounds for the difference to replace the totals
+	registryIDsMin     = 10
+	permissionRegistry = "DESCRIBE on Cluster"
+	registryFrom       = evidence.SourceRegistry + " of the broker"
 )
 
 var sourceRegistry = source{
@@ -24,18 +25,19 @@ var sourceRegistry = source{
 	permissions: permissionRegistry,
 	twice:       true,
 	run:         runRegistry,
-	most:        func(*step) (int64, int64) { return 2, registryAnswerBytes / 16 },
+	most:        func(*step) (int64, int64) { return 2, registryResponseBytes / 16 },
 }
 
-// runRegistry keeps what sources have done since the broker knows them. The second round replaces that by what they did in between, if one made
-// many producers: an application that leaked last week is not today's.
+// runRegistry records the totals of each producer source that an Ottla broker tracks. If a source created many
+// producers between the rounds, the second round replaces the totals with the differences, so that last week's leak is
+// not blamed for today's.
 func runRegistry(ctx context.Context, s *step) error {
 	brokers := s.answering()
 	if s.scan.Cluster.Vendor != evidence.VendorOttla || len(brokers) == 0 {
 		s.skip("only Ottla knows who made its producers")
 		return nil
 	}
-	report, err := registry.Ask(ctx, s.at(brokers[0], registryAnswerBytes), registry.Question{Top: registryClientsMax})
+	report, err := registry.Ask(ctx, s.at(brokers[0], registryResponseBytes), registry.Question{Top: registryClientsMax})
 	if errors.Is(err, registry.ErrUnsupported) {
 		s.skip("this version of Ottla does not know who made its producers")
 		return nil
@@ -73,7 +75,7 @@ func attributionOf(u *registry.Usage, seconds float64) evidence.Attribution {
 	return withFirstTopic(a)
 }
 
-// withFirstTopic names the topic with the most births.
+// withFirstTopic sets a.Topic to the topic with the most new producers.
 func withFirstTopic(a evidence.Attribution) evidence.Attribution {
 	slices.SortStableFunc(a.Topics, func(x, y evidence.TopicUse) int { return cmp.Compare(y.Matched, x.Matched) })
 	a.Topic, a.Matched = "", 0
@@ -83,13 +85,15 @@ func withFirstTopic(a evidence.Attribution) evidence.Attribution {
 	return a
 }
 
-// since returns those of now that have got producer ids since before, with what is new.
+// since returns the clients that obtained producer ids between two readings, with their counts reduced to the
+// difference.
 func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
 	for _, a := range now {
 		i := slices.IndexFunc(before, func(b evidence.Attribution) bool {
 			return b.From == a.From && b.ClientID == a.ClientID && b.Principal == a.Principal && b.Address == a.Address && b.Software == a.Software
 		})
-		if i >= 0 && before[i].Inits <= a.Inits { // else the broker has dropped the source meanwhile, and counts anew
+		// a lower count means that the broker evicted the source and restarted from zero
+		if i >= 0 && before[i].Inits <= a.Inits {
 			old := &before[i]
 			a.Inits, a.Seconds = a.Inits-old.Inits, max(a.Seconds-old.Seconds, 0)
 			for k := range a.Topics {

@@ -12,22 +12,24 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Limits of senders.
+// Limits on reading sender names from record headers.
 const (
-	senderNameBytes = 100 // of a name that is kept
-	// senderBatches is how many newborn producers are looked into, one batch of each.
+	senderNameBytes = 100 // bytes kept of each name
+	// senderBatches is the number of new producers to inspect. One batch of each is read.
 	senderBatches = 100
-	// senderRecords is how many records of a batch are looked at: one application has written all of them.
+	// senderRecords is the number of records to inspect per batch. A few are enough, because one application wrote them
+	// all.
 	senderRecords = 3
 )
 
-// senderHeader is a header whose purpose is to name who sent a record.
+// senderHeader describes a record header that identifies the sender.
 type senderHeader struct {
 	kind evidence.SenderKind
-	read func(value string) string // the name in the value, empty if there is none
+	read func(value string) string // extracts the name from the value; returns "" if there is none
 }
 
-// senderHeaders are all whose values are read without being asked for, by their names in lower case. docs/investigate.md lists them.
+// senderHeaders maps the lower-case keys of the headers whose values a scan reads by default. docs/investigate.md lists
+// them.
 var senderHeaders = map[string]senderHeader{
 	"ce_source":                       {evidence.SenderApplication, plainAddress},     // CloudEvents in binary mode
 	"sw8":                             {evidence.SenderApplication, skyWalkingParent}, // Apache SkyWalking
@@ -42,7 +44,8 @@ var senderHeaders = map[string]senderHeader{
 	"__typeid__":                              {evidence.SenderClass, asIs},     // Spring's JsonSerializer
 }
 
-// ownHeaders are what organisations call a header of their own for the same purpose, in lower case and without separators and a leading x.
+// ownHeaders lists common keys of custom headers that identify the sender, in lower case and without separators or a
+// leading x.
 var ownHeaders = []string{"servicename", "applicationname", "appname", "producername", "sourceservice", "sourceapplication", "producerservice", "producerapplication"}
 
 var headerSeparators = strings.NewReplacer("-", "", "_", "", ".", "")
@@ -60,7 +63,8 @@ func senderHeaderOf(key string) (senderHeader, bool) {
 
 func asIs(value string) string { return value }
 
-// plainAddress is a URI or a part of one, without what may be secret or about a single record.
+// plainAddress strips the user, query and fragment from a URI reference, since they may be secret or specific to one
+// record.
 func plainAddress(value string) string {
 	u, err := url.Parse(value)
 	if err != nil {
@@ -70,7 +74,7 @@ func plainAddress(value string) string {
 	return u.String()
 }
 
-// fullAddress is plainAddress where there is no doubt that it is one.
+// fullAddress is like plainAddress, but returns "" unless the value has a scheme.
 func fullAddress(value string) string {
 	if !strings.Contains(value, "://") {
 		return ""
@@ -78,7 +82,7 @@ func fullAddress(value string) string {
 	return plainAddress(value)
 }
 
-// skyWalkingParent is the fifth of the eight fields of the header sw8, the service that sends.
+// skyWalkingParent returns the sending service, which is the fifth of the eight fields of an sw8 header.
 func skyWalkingParent(value string) string {
 	fields := strings.Split(value, "-")
 	if len(fields) != 8 {
@@ -91,7 +95,8 @@ func skyWalkingParent(value string) string {
 	return string(name)
 }
 
-// baggageService is what the W3C header baggage says of a service. Sentry's member is a release, called name@version where it has a name.
+// baggageService returns the service name in a W3C baggage header. It also accepts a Sentry release of the form
+// name@version.
 func baggageService(value string) string {
 	for member := range strings.SplitSeq(value, ",") {
 		member, _, _ = strings.Cut(member, ";")
@@ -112,7 +117,7 @@ func baggageService(value string) string {
 	return ""
 }
 
-// sendersOf counts the names of senders in the records of newborn producers, one batch of each; read is how many producers that were.
+// sendersOf counts the sender names in one batch of each new producer. read is the number of producers inspected.
 func sendersOf(records []byte) (senders []evidence.Sender, read int64) {
 	counts := map[evidence.Sender]int64{}
 	seen := map[int64]bool{}
@@ -151,11 +156,11 @@ func sendersOf(records []byte) (senders []evidence.Sender, read int64) {
 	return senders[:min(len(senders), evidence.SendersMax)], int64(len(seen))
 }
 
-// sendersIn are the names in the first records of a batch.
+// sendersIn returns the sender names in the first records of a batch.
 func sendersIn(b batch.Batch) map[evidence.Sender]struct{} {
 	out := map[evidence.Sender]struct{}{}
 	n := 0
-	_ = b.Records(func(r batch.Record) error { // what came before a damaged record counts
+	_ = b.Records(func(r batch.Record) error { // on a corrupt record, keep the names found so far
 		if n++; n > senderRecords {
 			return errEnough
 		}

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// withHeaders is a batch of one record of a new producer.
+// withHeaders returns a producer's first batch, which contains one record with the given headers.
 func withHeaders(t *testing.T, offset int64, epoch int16, headers ...batch.RecordHeader) []byte {
 	t.Helper()
 	b, err := batch.Build(nil, batch.Header{BaseOffset: offset, ProducerID: 100 + offset, ProducerEpoch: epoch}, batch.CodecLZ4, []batch.Record{{Offset: offset, Value: []byte("secret"), Headers: headers}})
@@ -55,12 +55,12 @@ func TestSenderHeaders(t *testing.T) {
 			t.Errorf("%s: %s: of %d: %+v", c.key, c.value, read, got)
 		}
 		if strings.Contains(fmt.Sprint(got), "secret") {
-			t.Errorf("%s shows what does not name the sender: %+v", c.key, got)
+			t.Errorf("%s reveals more than the sender's name: %+v", c.key, got)
 		}
 	}
 }
 
-// Producers are counted, not records; those that began earlier are no leak's.
+// Senders are counted per producer, not per header. Producers with an epoch above 0 are not new, and are ignored.
 func TestSendersAreCountedByProducer(t *testing.T) {
 	var records []byte
 	for i := range int64(60) {

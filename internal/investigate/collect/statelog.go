@@ -10,10 +10,10 @@ import (
 
 // Limits of reading a state log, in one round.
 const (
-	// stateLogShare is the percentage of the budget's bytes that is planned for one log. Batches that are larger than a
-	// window may use as much again.
+	// stateLogShare is the percentage of the scan's byte budget that is planned for one log. Batches that are larger
+	// than a window may double that.
 	stateLogShare = 5
-	// stateLogWindows is the number of fetches of one partition. If they cannot cover it, they are spread over it.
+	// stateLogWindows is the number of fetches per partition. If they cannot cover the log, they are spread across it.
 	// Each has a bit in name.windows.
 	stateLogWindows     = 8
 	stateWindowBytesMin = 8 << 10
@@ -24,9 +24,10 @@ const (
 
 // window is a run of offsets that was read without a gap.
 type window struct {
-	round, index int   // index counts the windows of a partition in that round
-	read         int64 // offsets
-	// before and skipped are the unread offsets that it stands for, on each side. Neighbours share a gap equally.
+	round, index int   // index is the window's position among those of its partition and round
+	read         int64 // number of offsets read
+	// before and skipped are the numbers of unread offsets before and after the window that it represents. Adjacent
+	// windows share a gap equally.
 	before, skipped int64
 }
 
@@ -37,7 +38,7 @@ func (w *window) weight() float64 { return 1 + float64(w.before+w.skipped)/float
 type cursor struct {
 	shard     *shard
 	next, end int64
-	left      int // fetches
+	left      int // remaining fetches
 	window    *window
 }
 
@@ -112,7 +113,7 @@ func (c *census) readWindows(ctx context.Context, s *step, cursors []*cursor, by
 	return more, stuck
 }
 
-// advance adds the offsets before to to the window, and reports whether to fetch again. It skips as many offsets as the
+// advance extends the window up to the given offset, and reports whether to fetch again. It skips the offsets that the
 // remaining fetches cannot cover.
 func (cur *cursor) advance(w *window, to int64) bool {
 	if last := cur.window; last != nil && last != w {
@@ -137,7 +138,7 @@ func (cur *cursor) advance(w *window, to int64) bool {
 	return true
 }
 
-// decode notes the records of the whole batches in a response, and returns the offset after the last of them.
+// decode counts the records of the complete batches in a response, and returns the offset after the last of them.
 func (c *census) decode(cur *cursor, w *window, records []byte) int64 {
 	to := cur.next
 	for to < cur.end && c.records < stateRecordsMax {
@@ -153,7 +154,7 @@ func (c *census) decode(cur *cursor, w *window, records []byte) int64 {
 				err = unfolded.Records(func(r batch.Record) error {
 					c.records++
 					if r.Offset >= cur.next && r.Offset < cur.end { // a batch may reach beyond the window
-						c.note(cur.shard, w, r.Key, r.Value == nil)
+						c.addRecord(cur.shard, w, r.Key, r.Value == nil)
 					}
 					return nil
 				})

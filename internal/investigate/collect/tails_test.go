@@ -60,7 +60,7 @@ func TestBrokerFreezesBetweenTheRounds(t *testing.T) {
 	}
 }
 
-// If the partition that grew cannot be read, the idle one must not stand for the topic.
+// If the partition that grew cannot be read, the idle one must not make the whole topic look idle.
 func TestFailedSecondReadingIsAbsent(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "leak"))
 	now := time.Now().UnixMilli()

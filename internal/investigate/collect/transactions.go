@@ -39,7 +39,7 @@ var sourceTransactions = source{
 	run:         runTransactions,
 	most: func(s *step) (int64, int64) {
 		n := int64(len(s.scan.Brokers))
-		return 3*n + 1, (2*transactionsAsked+1)*transactionBytes + n*openAsked*(transactionBytes+openBytes)
+		return 3*n + 1, (2*transactionsAsked+1)*transactionBytes + n*openDescribedMax*(transactionBytes+openBytes)
 	},
 }
 
