@@ -5,24 +5,25 @@ import (
 	"encoding/json"
 )
 
-// document is JSON over several lines, or in one that is longer than the limit: an indented record, a list of them, or what search
-// engines answer, with the records somewhere in it. A record is an object with a message, or a list of a time and a text, that is by
-// itself or in a list. Each is taken out when it ends, so the rest stays small.
+// document incrementally parses JSON that spans several lines or exceeds the line limit: an indented log record, an
+// array of records, or a search engine's response with records nested in it. A record is an object with a message, at
+// the top level or in an array, or a nested array of a time and a text. Each record is removed from the buffer once it
+// is complete, which keeps the buffer small.
 type document struct {
-	text    []byte // without the records
-	open    []int  // where in text the objects and lists begin that have not ended
-	last    byte   // outside of strings, no space
+	text    []byte // the input so far, without the completed records
+	open    []int  // offsets in text of the objects and arrays that are still open
+	last    byte   // the last non-space byte outside strings
 	quoted  bool   // inside a string
-	escaped bool   // behind a backslash
+	escaped bool   // after a backslash
 	found   bool
 }
 
-// nestedMax is how deep objects and lists may lie in each other. Each that ends is parsed, with all that is in it: without a limit that takes
-// minutes for a line of brackets.
+// nestedMax limits the nesting depth of objects and arrays. Each is parsed in full when it closes, so without a limit a
+// line of brackets would take minutes.
 const nestedMax = 64
 
-// documentBegins says whether a line may be the first of a document: a bracket, and then the end or what may follow it in JSON. Each line is
-// asked, so it is no regular expression.
+// documentBegins reports whether a line may start a JSON document. It runs on every line, so it avoids a regular
+// expression.
 func documentBegins(b []byte) bool {
 	const space = " \t\r\n\f"
 	if b = bytes.TrimLeft(b, space+","); len(b) == 0 || b[0] != '[' && b[0] != '{' {
@@ -32,16 +33,17 @@ func documentBegins(b []byte) bool {
 	return len(b) == 0 || bytes.IndexByte([]byte(`"[{]}`), b[0]) >= 0
 }
 
-// state of a document after some more of it was added.
+// state is the result of adding text to a document.
 type state byte
 
 const (
 	unfinished state = iota
 	finished
-	broken // it is no JSON
+	broken // the text is not JSON
 )
 
-// add takes more text and returns the records that end in it. Of a text that is broken nothing is kept behind the place.
+// add appends text to the document, and returns the records that it completes. It discards the text after a syntax
+// error.
 func (d *document) add(b []byte, max int) (records []object, s state) {
 	for _, c := range b {
 		d.text = append(d.text, c)
@@ -53,13 +55,15 @@ func (d *document) add(b []byte, max int) (records []object, s state) {
 			continue
 		case c == ' ', c == '\n', c == '\t', c == '\r':
 			continue
-		case c == ',' && (d.last == '[' || len(d.open) == 0): // behind a record that was taken out, or between two
+		case c == ',' && (d.last == '[' || len(d.open) == 0):
+			// drop the comma after a removed record, or between top-level records
 			d.text = d.text[:len(d.text)-1]
 			continue
 		case c == '"':
 			d.quoted = true
 		case c == '{', c == '[':
-			if n := len(d.open); n > 0 && d.text[d.open[n-1]] == '{' && d.last != ':' { // the one before was cut
+			// the previous object was truncated
+			if n := len(d.open); n > 0 && d.text[d.open[n-1]] == '{' && d.last != ':' {
 				return records, broken
 			}
 			if len(d.open) >= nestedMax {
@@ -68,7 +72,7 @@ func (d *document) add(b []byte, max int) (records []object, s state) {
 			d.open = append(d.open, len(d.text)-1)
 		case c == '}', c == ']':
 			n := len(d.open) - 1
-			if n < 0 || d.text[d.open[n]] != c-2 { // { and }, [ and ] are two apart
+			if n < 0 || d.text[d.open[n]] != c-2 { // in ASCII, a closing bracket is its opening bracket plus 2
 				return records, broken
 			}
 			if o, ok := d.end(); ok {
@@ -86,7 +90,7 @@ func (d *document) add(b []byte, max int) (records []object, s state) {
 	return records, unfinished
 }
 
-// end ends the innermost object or list and takes it out if it is a record.
+// end closes the innermost object or array. If that is a record, end removes and returns it.
 func (d *document) end() (o object, ok bool) {
 	n := len(d.open) - 1
 	begin := d.open[n]
@@ -105,7 +109,8 @@ func (d *document) end() (o object, ok bool) {
 	return o, ok
 }
 
-// parseRow reads a list that has a time and a text: [ "1767211200000000000", "..." ]. With more cells it is the longest.
+// parseRow parses an array with a time and a message, such as ["1767211200000000000", "..."]. If there are more cells,
+// the longest is the message.
 func parseRow(b []byte) (object, bool) {
 	var cells []any
 	d := json.NewDecoder(bytes.NewReader(b))

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// object is a line that is JSON: a record of a logging driver, of journald, or of a JSON layout.
+// object is a JSON log record, as written by a logging driver, journald or a JSON layout.
 type object map[string]any
 
 func parseObject(b []byte) (object, bool) {
-	b = bytes.Trim(b, ", \t\n") // one of a list
+	b = bytes.Trim(b, ", \t\n") // an array element may be followed by a comma
 	if len(b) < 2 || b[0] != '{' || b[len(b)-1] != '}' {
 		return nil, false
 	}
@@ -25,18 +25,19 @@ func parseObject(b []byte) (object, bool) {
 	return o, said || o.thrown(0) != ""
 }
 
-// The names under which layouts and collectors keep the same thing, the most telling first.
+// The keys under which log layouts and collectors store each field, in order of preference.
 var (
 	messageKeys = []string{"full_message", "message", "msg", "MESSAGE", "log", "short_message", "textPayload", "_raw", "line"}
-	innerKeys   = []string{"jsonPayload", "_source", "result", "fields"} // what collectors put around a record
-	timeKeys    = []string{"@timestamp", "instant", "timeMillis", "timestamp", "time", "ts", "__REALTIME_TIMESTAMP"}
-	thrownKeys  = []string{"thrown", "exception", "error", "throwable", "cause"}
-	stackKeys   = []string{"stack_trace", "error.stack_trace", "stacktrace", "stackTrace", "exception.stacktrace"}
-	nameKeys    = []string{"error.type", "name", "exception_class", "type", "class"}
-	reasonKeys  = []string{"error.message", "message", "exception_message", "localizedMessage"}
+	// keys under which collectors nest the original record
+	innerKeys  = []string{"jsonPayload", "_source", "result", "fields"}
+	timeKeys   = []string{"@timestamp", "instant", "timeMillis", "timestamp", "time", "ts", "__REALTIME_TIMESTAMP"}
+	thrownKeys = []string{"thrown", "exception", "error", "throwable", "cause"}
+	stackKeys  = []string{"stack_trace", "error.stack_trace", "stacktrace", "stackTrace", "exception.stacktrace"}
+	nameKeys   = []string{"error.type", "name", "exception_class", "type", "class"}
+	reasonKeys = []string{"error.message", "message", "exception_message", "localizedMessage"}
 )
 
-// first is the first of the strings that there are under the names.
+// first returns the value of the first key that holds a string.
 func (o object) first(keys []string) (s string, ok bool) {
 	for _, k := range keys {
 		if s, ok = text(o[k]); ok {
@@ -46,7 +47,7 @@ func (o object) first(keys []string) (s string, ok bool) {
 	return "", false
 }
 
-// text is a string; journald has those with colours or tabs as a list of bytes.
+// text converts a JSON value to a string. journald encodes strings with colours or tabs as arrays of bytes.
 func text(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
@@ -82,7 +83,7 @@ func (o object) message() (string, bool) {
 	return o.inner().message()
 }
 
-// lines are what a plain layout would have written: the message, and the exception behind it.
+// lines returns the record as a plain-text layout would print it: the message, followed by the exception.
 func (o object) lines() []byte {
 	message, _ := o.message()
 	thrown := o.thrown(0)
@@ -92,7 +93,7 @@ func (o object) lines() []byte {
 	return []byte(message + "\n" + thrown)
 }
 
-// thrown is an exception with its causes.
+// thrown returns the record's exception with its causes, or "" if it has none.
 func (o object) thrown(depth int) string {
 	if o == nil || depth > layersMax {
 		return ""
@@ -124,7 +125,7 @@ func (o object) thrown(depth int) string {
 	return o.inner().thrown(depth + 1)
 }
 
-// exception is the name of an exception and its reason, as Java prints them.
+// exception returns the class and message of an exception, as Java prints them.
 func (o object) exception() string {
 	name, _ := o.first(nameKeys)
 	if reason, _ := o.first(reasonKeys); reason != "" {
@@ -133,7 +134,7 @@ func (o object) exception() string {
 	return name
 }
 
-// time is when the record was written; zero if it does not say.
+// time returns the record's timestamp, or the zero time if it has none.
 func (o object) time() time.Time {
 	if o == nil {
 		return time.Time{}
@@ -160,7 +161,7 @@ func (o object) time() time.Time {
 	return o.inner().time()
 }
 
-// sinceEpoch reads a number of seconds, milli-, micro- or nanoseconds, told apart by their size.
+// sinceEpoch parses a Unix time. It infers the unit, from seconds to nanoseconds, from the magnitude.
 func sinceEpoch(n json.Number) time.Time {
 	v, err := n.Float64()
 	if err != nil || v < 1e9 || v > 4e18 {

@@ -34,7 +34,7 @@ func quoted(s string) string {
 	return string(b)
 }
 
-// Every program that passes on a log leaves the same lines and the same times.
+// The lines and their times are the same, whichever program wrapped the log.
 func TestWrappedLines(t *testing.T) {
 	plain := []string{
 		"[2026-12-14 08:00:00,000] INFO [ProducerStateManager partition=a-0] Wrote it (x)",
@@ -72,7 +72,7 @@ func TestWrappedLines(t *testing.T) {
 		"grep over several files":            func(s, _ string) string { return "logs/server.log.2026-12-14-08:" + s },
 		"grep -H -n":                         func(s, _ string) string { n++; return fmt.Sprintf("server.log:%d:%s", n, s) },
 		"grep -n":                            func(s, _ string) string { n++; return fmt.Sprintf("%d:%s", n, s) },
-		"grep -n, what stands around it":     func(s, _ string) string { n++; return fmt.Sprintf("server.log-%d-%s", n, s) },
+		"grep -n, with lines of context":     func(s, _ string) string { n++; return fmt.Sprintf("server.log-%d-%s", n, s) },
 		"cat -n":                             func(s, _ string) string { n++; return fmt.Sprintf("%6d\t%s", n, s) },
 		"less -N":                            func(s, _ string) string { n++; return fmt.Sprintf("%7d %s", n, s) },
 		"cat -n of journalctl": func(s, c string) string {
@@ -94,10 +94,10 @@ func TestWrappedLines(t *testing.T) {
 	}
 }
 
-// Records in whatever a search engine answers, in one line or indented, are the lines of the log.
+// Log lines are extracted from the JSON responses of search engines, whether compact or indented.
 func TestDocuments(t *testing.T) {
 	var plain []string
-	for i := range 60 { // more than the limit of a line
+	for i := range 60 { // enough to exceed the line limit
 		plain = append(plain, fmt.Sprintf("[2026-12-14 08:%02d:00,000] INFO [ProducerStateManager partition=a-0] \"Wrote\" [it] {x}, (%s)", i, strings.Repeat("x", i)))
 	}
 	each := func(form string) string {
@@ -110,7 +110,7 @@ func TestDocuments(t *testing.T) {
 	}
 	for name, text := range map[string]string{
 		"Grafana's download": `[` + each(`{"line":LINE,"timestamp":"NANOS","fields":{"pod":"kafka-0"}}`) + `]`,
-		"Loki's answer":      `{"status":"success","data":{"resultType":"streams","result":[{"stream":{"pod":"kafka-0"},"values":[` + each(`["NANOS",LINE]`) + `]}],"stats":{"summary":{"bytes":1.5e-3}}}}`,
+		"Loki's response":    `{"status":"success","data":{"resultType":"streams","result":[{"stream":{"pod":"kafka-0"},"values":[` + each(`["NANOS",LINE]`) + `]}],"stats":{"summary":{"bytes":1.5e-3}}}}`,
 		"Elasticsearch's":    `{"took":5,"hits":{"total":{"value":60},"hits":[` + each(`{"_index":"k","_source":{"message":LINE,"tags":["a","b"]},"sort":[1]}`) + `]}}`,
 		"CloudWatch's":       `{"events":[` + each(`{"timestamp":1797235200000,"message":LINE}`) + `],"searchedLogStreams":[]}`,
 		"rows of a table":    `{"tables":[{"name":"PrimaryResult","columns":[{"name":"TimeGenerated","type":"datetime"}],"rows":[` + each(`["2026-12-14T08:00:00Z",LINE,"h",null]`) + `]}]}`,
@@ -130,7 +130,7 @@ func TestDocuments(t *testing.T) {
 			}
 		}
 	}
-	// What is no record stays as it is, and what follows a cut one is read.
+	// JSON that is not a record is returned unchanged, and reading continues after a truncated record.
 	text := "[\n{\n\"a\": [1,\n" + `{"message":"[2026-12-14 08:00:00,000] INFO x"}` + "\n[2026-12-14 08:01:00,000] INFO y\n{\n\"message\": \"z\"\n}\n[]\n"
 	var got []string
 	for _, l := range readAll(t, text) {
@@ -141,7 +141,7 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
-// A line of brackets is text, and reading it takes no longer than another: with each bracket parsed anew it took minutes.
+// A long line of brackets is returned as plain text. Parsing it again at each closing bracket would take minutes.
 func TestNestedBrackets(t *testing.T) {
 	const deep = 100_000
 	text := strings.Repeat("[", deep) + strings.Repeat("]", deep)
@@ -169,7 +169,7 @@ func check(t *testing.T, name string, lines []Line, plain []string) {
 	}
 }
 
-// The same event in the layouts that loggers have for JSON, with an exception behind the message.
+// Each case is the same event, a message with an exception, in a different JSON layout.
 func TestJSONLayouts(t *testing.T) {
 	const message = `"message":"KafkaConfig values: \n\tnode.id = 1"`
 	for name, text := range map[string]string{

@@ -9,9 +9,9 @@ import (
 	"ottla/internal/userfile"
 )
 
-// nameRows are the names of the twelve months and, from Sunday on, of the seven days, in the languages of Europe,
-// East Asia and Indonesia, as the locales of the GNU C library have them. Short forms are left out where the
-// first letters of the names say the same.
+// nameRows has a row for each month, and then for each weekday starting with Sunday. A row lists the names in the
+// languages of Europe, East Asia and Indonesia, taken from the locales of the GNU C library. Abbreviations are omitted
+// if matching by prefix gives the same result.
 var nameRows = [monthsOfYear + 7]string{
 	"enero gener gennaio ianuarie jaanuar janar janeiro januarie january január janvier janvāris janúar jänner leden ledna ocak sausio sausis siječanj siječnja styczeń stycznia tammikuu urtarrila xaneiro ιανουάριος ιανουαρίου студзень студзеня січень січня январь января януари јануари ינואר",
 	"febbraio febreiro febrero februarie february február februāris febrúar fevereiro février helmikuu lutego luty otsaila shkurt vas vasario vasaris veebruar veljača veljače února şubat φεβρουάριος φεβρουαρίου лютага лютий лютого люты фебруар февраль февраля февруари פברואר",
@@ -36,15 +36,15 @@ var nameRows = [monthsOfYear + 7]string{
 
 const monthsOfYear = 12
 
-// meaning has a bit for each row that a word may be a name of.
+// meaning is the set of months and weekdays that a word may denote, with a bit for each row of nameRows.
 type meaning uint32
 
 func (m meaning) month(n int) bool { return m&(1<<(n-1)) != 0 }
 
 func (m meaning) day(weekday int) bool { return m&(1<<(monthsOfYear+weekday)) != 0 }
 
-// meanings has all names and their beginnings, of days from two letters on, of months from three on. What is a whole name in one
-// language counts only as that: "mar" is March, and Tuesday in French, but not the beginning of "marraskuu".
+// meanings maps each name and its prefixes to their meaning. A prefix has at least two letters for a weekday, and three
+// for a month. A whole name overrides a prefix: "mar" is March, and Tuesday in French, but not short for "marraskuu".
 var meanings = sync.OnceValue(func() map[string]meaning {
 	whole, begun := map[string]meaning{}, map[string]meaning{}
 	for row, names := range nameRows {
@@ -67,7 +67,7 @@ var meanings = sync.OnceValue(func() map[string]meaning {
 	return begun
 })
 
-// meaningOf is what a word may name; 0: nothing.
+// meaningOf returns the months and weekdays that a word may denote, or 0 if there are none.
 func meaningOf(word string) meaning {
 	if !utf8.ValidString(word) {
 		word = string(userfile.Latin1([]byte(word)))

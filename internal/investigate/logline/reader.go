@@ -1,7 +1,7 @@
-// Package logline reads logs line by line as people have them: straight from the file, or as containers, journald, syslog, grep
-// and JSON layouts wrapped each line.
+// Package logline reads logs line by line, either in their original form or wrapped by a container runtime, journald,
+// syslog, grep or a JSON layout.
 //
-// It takes the wrapping off and finds out when a line was written. It knows nothing of what a line says.
+// It removes the wrapping and determines when each line was written. It does not interpret the messages.
 package logline
 
 import (
@@ -16,44 +16,45 @@ import (
 
 // Line is one line of a log as its program wrote it.
 type Line struct {
-	Text []byte // without line end, valid until the next call of Next
-	// At is when the line was written, as it says itself, else as its wrapping says; zero: neither does. A time without a zone is
-	// taken as UTC.
+	Text []byte // without the newline; valid until the next call of Next
+	// At is the line's own timestamp, or else that of its wrapping. It is zero if neither has one. A time without a
+	// zone is taken as UTC.
 	At time.Time
-	// Uptime is the time since the start of the virtual machine, where a log of the garbage collector gives that.
+	// Uptime is the time since the JVM started, if the line is from a GC log that includes it.
 	Uptime time.Duration
-	Date   bool // nothing but a date
-	Long   bool // this is the beginning of a line that is longer than the limit
-	// Unclear says that the only date of the line has several meanings, as 01/02/2026 has. Then At is zero.
+	Date   bool // the line contains only a date
+	Long   bool // the line exceeded the limit and was truncated
+	// Unclear is set if the line's only date is ambiguous, such as 01/02/2026. At is then zero.
 	Unclear bool
 }
 
 // Reader reads the lines of one log.
 type Reader struct {
-	// Order is narrowed by each date of the log. Who reads a log again, since some of its dates were unclear before one showed the
-	// order, sets it to what it was in the end.
+	// Order is the set of date orders that fit all dates read so far. To resolve early ambiguous dates, a caller can
+	// read the log again with Order set to its final value.
 	Order Order
 
 	in    *bufio.Reader
 	max   int
 	mod   time.Time
 	err   error
-	ready []Line    // what the last line of the file had in it: a record may have several
-	next  int       // of them
-	json  *document // whose end was not seen yet
-	rest  bool      // of the last line: it is longer than the limit
-	other string    // what stood before the last line that had Kafka's own time somewhere behind it
-	// shift is the difference between the log's own clock, which has no zone, and the one of its wrapping.
+	ready []Line    // the lines extracted from the last input line; a JSON record may contain several
+	next  int       // index into ready
+	json  *document // the unfinished JSON document, or nil
+	rest  bool      // the next read continues a line that exceeded the limit
+	other string    // the unrecognized prefix last seen before a Kafka timestamp
+	// shift is the difference between the log's own timestamps, which have no zone, and those of its wrapping.
 	shift time.Duration
 }
 
-// NewReader reads lines of up to bytesMax bytes. Dates without a year lie in the year before mod, the time of the file. alive is
-// asked before each read of in; its error ends the reading.
+// NewReader returns a Reader for lines of up to bytesMax bytes. A date without a year is placed within the year before
+// mod, the file's modification time. alive is called before each read from in, and reading stops if it returns an
+// error.
 func NewReader(in io.Reader, bytesMax int, mod time.Time, alive func() error) *Reader {
 	return &Reader{Order: AnyOrder, in: bufio.NewReaderSize(userfile.LogReader(guarded{in, alive}), bytesMax), max: bytesMax, mod: mod}
 }
 
-// guarded ends a stream when alive does: a line may have no end.
+// guarded is a reader that fails once alive returns an error, so that even an endless line can be interrupted.
 type guarded struct {
 	io.Reader
 	alive func() error
@@ -66,7 +67,7 @@ func (g guarded) Read(b []byte) (int, error) {
 	return g.Reader.Read(b)
 }
 
-// Next returns the next line; io.EOF after the last.
+// Next returns the next line, or io.EOF after the last one.
 func (r *Reader) Next() (Line, error) {
 	for r.next == len(r.ready) {
 		r.ready, r.next = r.ready[:0], 0
@@ -83,19 +84,19 @@ func (r *Reader) Next() (Line, error) {
 			r.restOfLine(line)
 		case len(line) == 0:
 		default:
-			r.unwrap(bytes.TrimRight(line, "\r\n"), outside{long: long}, 0)
+			r.unwrap(bytes.TrimRight(line, "\r\n"), envelope{long: long}, 0)
 		}
 		r.rest = long
 		if r.err != nil {
-			r.giveUp()
+			r.flushDocument()
 		}
 	}
 	r.next++
 	return r.ready[r.next-1], nil
 }
 
-// innermost takes a line that has no wrapping any more. JSON may go on for several.
-func (r *Reader) innermost(b []byte, o outside, depth int) {
+// innermost handles a fully unwrapped line, which may start or continue a multi-line JSON document.
+func (r *Reader) innermost(b []byte, o envelope, depth int) {
 	first := r.json == nil
 	if first && (depth >= layersMax || !documentBegins(b)) {
 		r.ready = append(r.ready, r.line(b, o))
@@ -116,53 +117,53 @@ func (r *Reader) innermost(b []byte, o outside, depth int) {
 		r.json = nil
 		r.ready = append(r.ready, r.line(b, o))
 	case state == finished:
-		r.giveUp()
-	default: // the document was cut, and this is something else
+		r.flushDocument()
+	default: // the document was truncated, and this line is not part of it
 		r.json.text = r.json.text[:min(len(r.json.text), before)]
-		r.giveUp()
+		r.flushDocument()
 		r.innermost(b, o, depth)
 	}
 }
 
-// restOfLine takes more of a line that is longer than the limit. Only JSON is worth it.
+// restOfLine handles the next chunk of a line that exceeds the limit. It discards the chunk unless the line is JSON.
 func (r *Reader) restOfLine(b []byte) {
 	if r.json == nil {
 		return
 	}
-	switch r.addJSON(b, outside{}, 0) {
+	switch r.addJSON(b, envelope{}, 0) {
 	case broken:
-		r.ready = append(r.ready, r.line(r.json.text, outside{long: true}))
+		r.ready = append(r.ready, r.line(r.json.text, envelope{long: true}))
 		r.json = nil
 	case finished:
 		r.json = nil
 	}
 }
 
-// addJSON adds text to the open document and takes the records that end in it.
-func (r *Reader) addJSON(b []byte, o outside, depth int) state {
+// addJSON adds text to the open document, and queues the lines of the records that it completes.
+func (r *Reader) addJSON(b []byte, o envelope, depth int) state {
 	d := r.json
 	records, state := d.add(b, r.max)
-	r.json = nil // a record is read by itself, and may hold JSON
+	r.json = nil // a record's message may itself be JSON, which is parsed separately
 	for _, record := range records {
-		r.record(record, outside{at: o.at, uptime: o.uptime}, depth)
-		r.giveUp()
+		r.record(record, envelope{at: o.at, uptime: o.uptime}, depth)
+		r.flushDocument()
 	}
 	r.json = d
 	return state
 }
 
-// giveUp takes what is left of a document that was cut for lines.
-func (r *Reader) giveUp() {
+// flushDocument abandons the open document, and queues its remaining text as plain lines.
+func (r *Reader) flushDocument() {
 	if r.json != nil && len(bytes.Trim(r.json.text, "[]{}, \t\n")) > 0 {
 		for line := range bytes.Lines(r.json.text) {
-			r.ready = append(r.ready, r.line(bytes.TrimRight(line, "\n"), outside{}))
+			r.ready = append(r.ready, r.line(bytes.TrimRight(line, "\n"), envelope{}))
 		}
 	}
 	r.json = nil
 }
 
-// record takes the lines of a record.
-func (r *Reader) record(record object, o outside, depth int) {
+// record unwraps and queues the lines of a JSON record.
+func (r *Reader) record(record object, o envelope, depth int) {
 	if at := record.time(); !at.IsZero() {
 		o.at = at
 	}
@@ -175,18 +176,18 @@ func (r *Reader) record(record object, o outside, depth int) {
 	}
 }
 
-// outside is what the wrapping of a line said of it.
-type outside struct {
+// envelope holds the metadata taken from a line's wrapping.
+type envelope struct {
 	at     time.Time
 	uptime time.Duration
 	long   bool
 }
 
-// layersMax is how many wrappings one line may have: colours of a terminal, compose, a time, JSON, its own layout.
+// layersMax limits the nested wrappings of one line, such as a Compose prefix, a timestamp and JSON.
 const layersMax = 8
 
-// unwrap takes off one layer after another.
-func (r *Reader) unwrap(b []byte, o outside, depth int) {
+// unwrap removes all wrappings from a line, and queues the result.
+func (r *Reader) unwrap(b []byte, o envelope, depth int) {
 	b = plain(b)
 	for ; depth < layersMax; depth++ {
 		if record, ok := parseObject(b); ok {
@@ -202,8 +203,8 @@ func (r *Reader) unwrap(b []byte, o outside, depth int) {
 	r.innermost(b, o, depth)
 }
 
-// line finds the time of a line that has no wrapping any more.
-func (r *Reader) line(b []byte, o outside) Line {
+// line builds the Line for fully unwrapped text, and determines its time.
+func (r *Reader) line(b []byte, o envelope) Line {
 	l := Line{Text: b, At: o.at, Uptime: o.uptime, Long: o.long}
 	d, unclear, ok := read(b, r.Order)
 	if d != nil && d.orders&r.Order != 0 {
@@ -213,7 +214,7 @@ func (r *Reader) line(b []byte, o outside) Line {
 	case ok:
 		l.At, l.Date = d.time(), onlyDecoration(d.rest)
 		if !d.zoned && !o.at.IsZero() {
-			r.shift = l.At.Sub(o.at).Round(15 * time.Minute) // zones differ by quarters of an hour
+			r.shift = l.At.Sub(o.at).Round(15 * time.Minute) // zone offsets are multiples of 15 minutes
 		}
 	case !o.at.IsZero():
 		l.At, l.Date = o.at.Add(r.shift), len(b) == 0

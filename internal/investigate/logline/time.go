@@ -7,11 +7,12 @@ import (
 	"unicode"
 )
 
-// timeBytesMax is how much of a line may be its time, in bytes.
+// timeBytesMax is the number of bytes at the start of a line that are searched for a timestamp.
 const timeBytesMax = 96
 
-// Time reads the time that a line begins with, in any form that the layouts of logs and `date` have for it; rest is what follows.
-// Without a zone it is taken as UTC. A date alone counts only if nothing follows. What has two meanings is no time.
+// Time parses the timestamp at the start of a line, in any format that log layouts or date(1) print, and returns the
+// rest of the line. A time without a zone is taken as UTC. A date without a time is accepted only if nothing follows
+// it. An ambiguous date is rejected.
 func Time(line []byte) (at time.Time, rest []byte, zoned, ok bool) {
 	d, _, ok := read(line, AnyOrder)
 	if !ok {
@@ -20,7 +21,7 @@ func Time(line []byte) (at time.Time, rest []byte, zoned, ok bool) {
 	return d.time(), line[min(len(line), timeBytesMax)-len(d.rest):], d.zoned, true
 }
 
-// read is Time with dates in one of the known orders. unclear says that there is a date, but with several meanings.
+// read is like Time, but accepts numeric dates only in the given orders. unclear is true if the date is ambiguous.
 func read(line []byte, known Order) (d *dateLine, unclear, ok bool) {
 	begin := strings.TrimLeft(string(line[:min(len(line), timeBytesMax)]), " \t[#=*>\"-")
 	begin = strings.TrimLeft(withoutLevel(begin), " [")
@@ -36,10 +37,10 @@ func read(line []byte, known Order) (d *dateLine, unclear, ok bool) {
 			return &dateLine{moment: m}, false, true
 		}
 	}
-	return worded(begin, 0, known)
+	return parseFreeForm(begin, 0, known)
 }
 
-// digitsOfDate are the fewest that a date has: 1 Dec 26.
+// digitsOfDate is the minimum number of digits in a date, as in "1 Dec 26".
 const digitsOfDate = 3
 
 func digitsIn(s string) (n int) {
@@ -51,7 +52,8 @@ func digitsIn(s string) (n int) {
 	return n
 }
 
-// decoration may stand around a date that is alone in its line: that of headings, and empty cells of a spreadsheet.
+// decoration lists the characters allowed around a date that is alone on its line, as in a heading or a spreadsheet
+// row.
 const decoration = " \t]=#*-:;,|\"'"
 
 func onlyDecoration(s string) bool { return strings.Trim(s, decoration) == "" }
@@ -68,11 +70,11 @@ func withoutLevel(s string) string {
 	return s
 }
 
-// moment is a time as it is put together from its parts.
+// moment holds the fields of a timestamp while it is parsed.
 type moment struct {
 	year, month, day, hour, minute, second, nano int
 
-	offset int // of the zone, in seconds
+	offset int // zone offset in seconds
 	zoned  bool
 	rest   string
 }
@@ -90,7 +92,7 @@ func at(t time.Time, rest string) moment {
 	return moment{year: t.Year(), month: int(t.Month()), day: t.Day(), hour: t.Hour(), minute: t.Minute(), second: t.Second(), nano: t.Nanosecond(), zoned: true, rest: rest}
 }
 
-// digits is how many digits s begins with.
+// digits returns the number of leading digits in s.
 func digits(s string) int {
 	n := 0
 	for n < len(s) && s[n] >= '0' && s[n] <= '9' {
@@ -99,7 +101,7 @@ func digits(s string) int {
 	return n
 }
 
-// epoch reads seconds since 1970, alone or with a fraction, or milli-, micro- or nanoseconds.
+// epoch parses a Unix time in seconds, with an optional fraction, or in milli-, micro- or nanoseconds.
 func epoch(s string) (moment, bool) {
 	n := digits(s)
 	unit := int64(0)
@@ -126,14 +128,14 @@ func epoch(s string) (moment, bool) {
 		size := fraction(rest)
 		t, rest = t.Add(time.Duration(nanos(rest[1:size]))), rest[size:]
 	case n == 10 && strings.TrimSpace(rest) != "":
-		return moment{}, false // any number may be that long
+		return moment{}, false // ten digits followed by text could be any number
 	case rest != "" && strings.IndexByte(" ]\t|,:", rest[0]) < 0:
 		return moment{}, false
 	}
 	return at(t, rest), t.Year() > 2000
 }
 
-// fraction is the length of a fraction of a second with its point or comma.
+// fraction returns the length of the fractional seconds at the start of s, including the point or comma.
 func fraction(s string) int {
 	if s == "" || s[0] != '.' && s[0] != ',' {
 		return 0
@@ -149,7 +151,8 @@ func nanos(digits string) int {
 	return n
 }
 
-// iso reads ISO 8601 and what is like it, with or without separators: 2026-12-14T08:00:00,123+01:00, 20261214 080000.
+// iso parses ISO 8601 and similar formats, with or without separators, such as 2026-12-14T08:00:00,123+01:00 and
+// 20261214 080000.
 func iso(s string) (m moment, ok bool) {
 	m.rest = s
 	take := func(width int, separators string) (int, bool) {
@@ -175,14 +178,14 @@ func iso(s string) (m moment, ok bool) {
 	}
 	m.hour, ok1 = take(2, "T _-")
 	if !ok1 {
-		return m, onlyDecoration(m.rest) // `date -I`
+		return m, onlyDecoration(m.rest) // a date alone, as printed by date -I
 	}
 	separator := ""
 	if m.rest != "" && strings.IndexByte(":.-", m.rest[0]) >= 0 {
 		separator = m.rest[:1]
 	}
 	ok2 = false
-	if len(m.rest) < 4 || separator != "-" || m.rest[3] != ':' { // else a zone follows the hour
+	if len(m.rest) < 4 || separator != "-" || m.rest[3] != ':' { // in "03-05:00", a zone follows the hour
 		m.minute, ok2 = take(2, separator)
 	}
 	if ok2 {
@@ -191,7 +194,7 @@ func iso(s string) (m moment, ok bool) {
 		}
 		if n := fraction(m.rest); n > 0 {
 			m.nano, m.rest = nanos(m.rest[1:n]), m.rest[n:]
-		} else if n := digits(m.rest); n == 3 { // 20261214080000123
+		} else if n := digits(m.rest); n == 3 { // milliseconds without a separator, as in 20261214080000123
 			m.nano, m.rest = nanos(m.rest[:n]), m.rest[n:]
 		}
 	}
@@ -202,7 +205,7 @@ func iso(s string) (m moment, ok bool) {
 	return m, m.valid() && (ok2 || m.zoned)
 }
 
-// zone reads the zone behind a clock, if there is one.
+// zone parses the time zone after the time of day, if there is one.
 func (m *moment) zone() {
 	s := strings.TrimPrefix(m.rest, " ")
 	if s == "" {
@@ -237,8 +240,8 @@ func (m *moment) zone() {
 	}
 }
 
-// zones are the names that `date` prints for zones, with their distance from UTC in quarters of an hour. Where countries share a
-// name it is the one of RFC 5322 (CST), else the one with most people (IST).
+// zones maps the zone abbreviations that date(1) prints to their UTC offsets, in units of 15 minutes. An ambiguous
+// abbreviation follows RFC 5322 (CST), or else the most populous zone (IST).
 var zones = map[string]int{
 	"Z": 0, "UTC": 0, "GMT": 0, "UT": 0, "WET": 0, "WEST": 4, "BST": 4, "CET": 4, "CEST": 8, "MET": 4, "MEST": 8, "EET": 8, "EEST": 12, "MSK": 12,
 	"SAST": 8, "CAT": 8, "EAT": 12, "WAT": 4, "IDT": 12, "PKT": 20, "IST": 22, "WIB": 28, "WITA": 32, "HKT": 32, "PST": -32, "PDT": -28,

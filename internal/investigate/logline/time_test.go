@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Forms in which `date` prints 14 December 2026, 08:05:06 UTC, in several languages and zones, and layouts of logs.
+// The first cases are all 14 December 2026, 08:05:06 UTC, as printed by log layouts and by date(1) in several languages
+// and zones.
 func TestDates(t *testing.T) {
 	want := time.Date(2026, 12, 14, 8, 5, 6, 0, time.UTC)
 	for _, s := range []string{
@@ -46,7 +47,7 @@ func TestDates(t *testing.T) {
 	}
 }
 
-// TestDatesOfAllLocales has what `date` of the GNU core utilities prints in each, in 2026, with the month, day and hour that it means.
+// Each case is a date in 2026 as printed in one locale, mostly by GNU date, with the expected month, day and hour.
 func TestDatesOfAllLocales(t *testing.T) {
 	for _, c := range []struct{ locale, printed, want string }{
 		{"en_US", "Wed Jan 21 08:05:06 AM UTC 2026", "01-21 08"}, {"en_CA", "Fri 27 Feb 2026 10:05:06 PM UTC", "02-27 22"}, {"en_GB", "Sun  5 Apr 12:05:06 UTC 2026", "04-05 12"},
@@ -87,7 +88,7 @@ func TestDatesOfAllLocales(t *testing.T) {
 	}
 }
 
-// TestClocksOfTwelveHours: AM and PM may stand on either side of the clock.
+// AM and PM may come before or after the time.
 func TestClocksOfTwelveHours(t *testing.T) {
 	for _, s := range []string{
 		"12/20/2026 02:15:03 PM INFO x", "2026-12-20 02:15:03,000 PM INFO x", "2026-12-20 02:15:03 p.m. x", "2026-12-20 02:15:03PM x", "2026/12/20 下午 02:15:03 x", "12/20/2026, 2:15:03.000 PM x", "2026-12-20 14:15:03 PM x",
@@ -100,7 +101,7 @@ func TestClocksOfTwelveHours(t *testing.T) {
 	}
 }
 
-// TestOrderOfDates: one date that has only one meaning shows the order of those behind it.
+// One unambiguous date determines the order of day and month for the dates after it.
 func TestOrderOfDates(t *testing.T) {
 	lines := readAll(t, "05/03/2026 10:00:00 x\n13/03/2026 10:00:00 x\n05/04/2026 10:00:00 x\n05.03.2026 10:00:00 x\n")
 	for i, want := range []string{"0001-01-01", "2026-03-13", "2026-04-05", "2026-03-05"} {

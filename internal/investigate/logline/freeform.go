@@ -10,28 +10,28 @@ import (
 	"unicode/utf8"
 )
 
-// dateLine is a date in words or in numbers that is being read, in whatever order its parts come: "Mon Dec 14 08:00:00 AM CET 2026",
-// "Mo 14. Dez 08:00:00 CET 2026", "2026年 12月 14日 月曜日 08:00:00 JST", "12/14/2026 8:00 PM". Each word is taken for what it can be, and
-// at the end the parts must make one date.
+// dateLine is the parser state for a date whose parts may come in any order, such as "Mon Dec 14 08:00:00 AM CET 2026",
+// "Mo 14. Dez 08:00:00 CET 2026", "2026年 12月 14日 月曜日 08:00:00 JST" or "12/14/2026 8:00 PM". It collects the possible
+// meanings of each word. At the end, they must combine into exactly one date.
 type dateLine struct {
 	moment
 	clock   bool
 	half    half
-	numbers []string  // that are not of the clock: day, month, year
-	names   []meaning // of months and days
-	joint   rune      // what follows the last number; 0: a word came since
-	slashes bool      // or hyphens between the numbers
-	chinese bool      // 年 stands behind the year
-	halves  bool      // the clock begins twice a day, and nothing says which half it is
-	orders  Order     // which the date may have, if it is one in numbers
+	numbers []string  // the day, month and year numbers, in input order
+	names   []meaning // the names of months and weekdays
+	joint   rune      // the character after the last number; 0 if a word has followed
+	slashes bool      // the numbers are separated by slashes or hyphens
+	chinese bool      // the year is followed by 年
+	halves  bool      // the locale uses a 12-hour clock without an AM or PM marker
+	orders  Order     // the possible orders of a numeric date
 }
 
-// half is that of the day: 0 none, 'a' before noon, 'p' after it.
+// half is the half of the day: 'a' for AM, 'p' for PM, or 0 if unspecified.
 type half byte
 
 var halves = regexp.MustCompile(`(?i)^(?:(a\.? ?m|上午|午前|오전|πμ|π\.μ|öö|pd)|p\.? ?m|下午|午後|오후|μμ|μ\.μ|ös|md)\.?`)
 
-// halfOf reads AM and PM, as several languages write them.
+// halfOf parses an AM or PM marker in any of several languages.
 func halfOf(s string) (h half, rest string) {
 	if len(s) < 2 || s[0] < utf8.RuneSelf && (!strings.Contains("aApPmM", s[:1]) || !strings.Contains("mMdD. ", s[1:2])) {
 		return 0, s
@@ -41,7 +41,8 @@ func halfOf(s string) (h half, rest string) {
 		return 0, s
 	}
 	rest = s[m[1]:]
-	if c, _ := utf8.DecodeRuneInString(rest); unicode.IsLetter(c) || strings.ContainsRune("-_/=[", c) { // the beginning of a word
+	// the match is only the start of a longer word
+	if c, _ := utf8.DecodeRuneInString(rest); unicode.IsLetter(c) || strings.ContainsRune("-_/=[", c) {
 		return 0, s
 	}
 	if m[2] >= 0 {
@@ -50,7 +51,7 @@ func halfOf(s string) (h half, rest string) {
 	return 'p', rest
 }
 
-// hour24 is the hour of a clock that begins twice a day.
+// hour24 converts an hour from the 12-hour clock to the 24-hour clock.
 func (h half) hour24(hour int) int {
 	switch {
 	case h == 0 || hour > 12:
@@ -61,9 +62,9 @@ func (h half) hour24(hour int) int {
 	return hour%12 + 12
 }
 
-// worded reads a date line. year is for dates without one; 0: they are none. A date that is in numbers may have one of the known
-// orders. ok is false as well if it can be understood in two ways; then unclear is true.
-func worded(s string, year int, known Order) (d *dateLine, unclear, ok bool) {
+// parseFreeForm parses a date in a locale's format. year is used for a date without one; if it is 0, such dates are
+// rejected. A numeric date must be in one of the known orders. For an ambiguous date, unclear is true and ok is false.
+func parseFreeForm(s string, year int, known Order) (d *dateLine, unclear, ok bool) {
 	d = &dateLine{moment: moment{rest: s}}
 	for first := true; d.take(first); first = false {
 	}
@@ -83,10 +84,10 @@ func worded(s string, year int, known Order) (d *dateLine, unclear, ok bool) {
 	return d, unclear, !unclear && d.valid()
 }
 
-// fillers are words between the parts of a date that say nothing. So do single letters.
+// fillers lists the words that are ignored between the parts of a date. Single letters are ignored too.
 const fillers = " de del den gada tháng um om at kl "
 
-// take takes the next word, number or clock, and says whether there was one that belongs to a date.
+// take consumes the next word, number or time of day, and reports whether it is part of a date.
 func (d *dateLine) take(first bool) bool {
 	s := strings.TrimLeft(d.rest, " ,.()'’")
 	if s == "" {
@@ -114,12 +115,12 @@ func (d *dateLine) take(first bool) bool {
 	}
 	m := meaningOf(word)
 	switch known := m != 0 || utf8.RuneCountInString(word) == 1 || strings.Contains(fillers, " "+strings.ToLower(word)+" "); {
-	case d.complete() && (!known || len(word) == 1 || !onlyDecoration(rest)): // what the line says
+	case d.complete() && (!known || len(word) == 1 || !onlyDecoration(rest)): // the message starts here
 		return false
 	case m != 0 && len(d.names) < 4:
 		d.names = append(d.names, m)
-	case known, first && n <= 40: // it may begin with the day of the week
-	case d.clock && n <= 5 && strings.ToUpper(word) == word: // a zone that nobody knows, before the year
+	case known, first && n <= 40: // an unknown first word may be a weekday
+	case d.clock && n <= 5 && strings.ToUpper(word) == word: // an unknown zone before the year
 	default:
 		return false
 	}
@@ -127,17 +128,17 @@ func (d *dateLine) take(first bool) bool {
 	return true
 }
 
-// complete says that nothing is missing any more but the zone, and what some languages put at the end.
+// complete reports whether the date and time have been read. Only a zone or a locale's suffix may follow.
 func (d *dateLine) complete() bool {
 	return d.clock && (len(d.numbers) == 3 || len(d.numbers) == 2 && d.named())
 }
 
-// named says that a word can only be the name of a month.
+// named reports whether one of the words can only be the name of a month.
 func (d *dateLine) named() bool {
 	return slices.ContainsFunc(d.names, func(m meaning) bool { return m < 1<<monthsOfYear })
 }
 
-// takeNumber takes a clock, or a number of a date. Numbers with nothing but spaces between them are no date.
+// takeNumber consumes a time of day, or one number of a date. Numbers separated only by spaces do not form a date.
 func (d *dateLine) takeNumber(s string) bool {
 	if !d.clock {
 		if m, ok := d.takeClock(s); ok {
@@ -163,7 +164,8 @@ func (d *dateLine) takeNumber(s string) bool {
 
 var clocks = regexp.MustCompile(`^(\d{1,2})(?:([:時时点시])(\d\d)|\.(\d\d)\.)(?:[:分분]?(\d\d)(?:[.,](\d+))?)?[秒초]?`)
 
-// takeClock reads 8:00:00, with a fraction or without seconds. With points it is one only behind a date.
+// takeClock parses a time of day such as 8:00:00, with optional seconds and fraction. It accepts dots as separators
+// only after a date.
 func (d *dateLine) takeClock(s string) (m moment, ok bool) {
 	if n := digits(s); n == 0 || n > 2 || n == len(s) || s[n] != ':' && s[n] != '.' && s[n] < utf8.RuneSelf {
 		return m, false
@@ -180,21 +182,23 @@ func (d *dateLine) takeClock(s string) (m moment, ok bool) {
 	return m, digits(m.rest) == 0
 }
 
-// takeZone reads CET or +01, which is n letters long. Some locales begin with it.
+// takeZone consumes a zone name of n letters, such as CET, or an offset such as +01 if n is 0. Some locales put the
+// zone first.
 func (d *dateLine) takeZone(s string, n int) bool {
 	m := moment{rest: s}
 	if m.zone(); !m.zoned || n > 0 && len(s)-len(m.rest) != n || !d.clock && len(d.numbers)+len(d.names) > 0 {
 		return false
 	}
-	d.halves = d.halves || d.clock && strings.HasPrefix(d.rest, "  ") // Indonesian has no word for AM, and prints none
+	// the Indonesian locale prints an empty AM or PM marker
+	d.halves = d.halves || d.clock && strings.HasPrefix(d.rest, "  ")
 	d.offset, d.zoned, d.rest, d.joint = m.offset, true, m.rest, 0
 	if d.chinese && s[:n] == "CST" {
-		d.offset = 8 * 60 * 60 // that of China
+		d.offset = 8 * 60 * 60 // China Standard Time
 	}
 	return true
 }
 
-// dates are those that the line may mean.
+// dates returns all dates that the parsed parts may denote.
 func (d *dateLine) dates(known Order) []time.Time {
 	if len(d.numbers) == 3 {
 		return d.numeric(known)
@@ -206,7 +210,7 @@ func (d *dateLine) dates(known Order) []time.Time {
 	if len(day) == 4 {
 		year, day = day, year
 	}
-	var all, fitting []time.Time // fitting: another word is the right day of the week
+	var all, fitting []time.Time // fitting holds the dates whose weekday matches another word
 	for month := 1; month <= monthsOfYear; month++ {
 		at, ok := date(year, strconv.Itoa(month), day)
 		named, fits := false, false
@@ -228,10 +232,10 @@ func (d *dateLine) dates(known Order) []time.Time {
 	return all
 }
 
-// Order says which orders day, month and year may have in the dates of a log, where they are numbers.
+// Order is the set of possible orders of day, month and year in the numeric dates of a log.
 type Order uint8
 
-// The orders. A date with points has its day first.
+// The orders of numeric dates. A date with dots is read with the day first.
 const (
 	monthFirst Order = 1 << iota // 12/14/2026
 	dayFirst                     // 14/12/2026
@@ -239,10 +243,10 @@ const (
 	AnyOrder   = monthFirst | dayFirst | yearFirst
 )
 
-// oldest is the year of the first Kafka that remembered producers. No date with a year in two digits is older.
+// oldest is the year in which Kafka introduced producer state. A two-digit year before it is rejected.
 const oldest = 2017
 
-// numeric reads a date of three numbers. Each that has only one meaning in one of the known orders is one.
+// numeric returns the distinct valid dates that the three numbers form in the known orders.
 func (d *dateLine) numeric(known Order) (out []time.Time) {
 	a, b, c := d.numbers[0], d.numbers[1], d.numbers[2]
 	if len(a) == 4 {
@@ -267,7 +271,7 @@ func (d *dateLine) numeric(known Order) (out []time.Time) {
 	return out
 }
 
-// date makes one of a year, which may have two digits, a month and a day.
+// date builds a date from its parts, and reports whether it is valid. The year may have two digits.
 func date(year, month, day string) (time.Time, bool) {
 	y, _ := strconv.Atoi(year)
 	m, _ := strconv.Atoi(month)
