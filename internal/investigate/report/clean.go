@@ -7,8 +7,8 @@ import (
 	"golang.org/x/text/width"
 )
 
-// Clean makes a text that others chose safe for one line of a terminal: what has no shape of its own there, and could change its
-// colours, its direction, or the place of what follows, becomes a dot. It is valid UTF-8.
+// Clean makes untrusted text safe to print on one line of a terminal. It replaces each non-graphic character with a
+// dot, since those could change colours, text direction or the cursor position. The result is valid UTF-8.
 func Clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsGraphic(r) {
@@ -18,7 +18,7 @@ func Clean(s string) string {
 	}, s)
 }
 
-// Columns is how many columns of a terminal a clean text takes.
+// Columns returns the display width of text that has passed through Clean.
 func Columns(s string) (n int) {
 	for _, r := range s {
 		n += columnsOf(r)
@@ -27,7 +27,7 @@ func Columns(s string) (n int) {
 }
 
 func columnsOf(r rune) int {
-	if r < 0x300 { // most text
+	if r < 0x300 { // fast path for Latin text
 		return 1
 	}
 	if unicode.In(r, unicode.Mn, unicode.Me) {

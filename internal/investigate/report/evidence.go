@@ -12,7 +12,7 @@ import (
 	"ottla/internal/phrase"
 )
 
-// evidenceTables returns the tables behind a verdict. Those without rows are dropped later.
+// evidenceTables returns the tables that support a verdict. Those without rows are dropped later.
 func evidenceTables(v *diagnose.Verdict, files Files) []Table {
 	facts := Table{Title: "Facts"}
 	if files.Facts != nil {
@@ -49,7 +49,8 @@ func birthsText(b *diagnose.Births) string {
 	return s
 }
 
-// startText is empty if the start is unknown, because the table of leaks has what is known of each leak.
+// startText describes when the cluster's rate of new producers rose. It returns "" if that is unknown, since the table
+// of leaks already shows the start of each leak.
 func startText(v *diagnose.Verdict) string {
 	o := &v.Onset
 	if !o.Known {
@@ -102,7 +103,7 @@ func moveText(h *diagnose.Heap) string {
 	return fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", h.BombTopic, phrase.Bytes(h.BombBytes))
 }
 
-// findingNames say what the rules look for.
+// findingNames maps the id of each finding to a short description.
 var findingNames = map[string]string{
 	"H1": "producers are recreated", "H2": "idempotence is on", "H3": "entries live long", "H4": "no stable id",
 	"H4b": "new transactional ids", "H5": "dates in the future",
@@ -122,7 +123,7 @@ func findingTable(v *diagnose.Verdict) Table {
 	return t
 }
 
-// sampleTable has all suspects, also those that are too small to be called a leak.
+// sampleTable lists all suspect topics, including those that are too small to be called a leak.
 func sampleTable(v *diagnose.Verdict) Table {
 	t := Table{Title: "What the records show", Head: []string{"Topic", "New producers", "Producers seen", "Batches each", "Entries", "Leak"}}
 	for i := range v.Suspects {
@@ -169,7 +170,7 @@ func leftoverTable(v *diagnose.Verdict) Table {
 	return t
 }
 
-// heapTable has a row for each broker, the fullest first. The bytes cover all that short-lived clients leave.
+// heapTable returns a row for each broker, the fullest first. The sizes include entries, transactional ids and groups.
 func heapTable(v *diagnose.Verdict) Table {
 	t := Table{Title: "Heap", Head: []string{"Broker", "Entries", "Leaked", "An hour", "Levels off at", "Heap", "Full in"}}
 	if v.Life.Bounded != "" {
@@ -201,7 +202,7 @@ func leaked(h *diagnose.Heap) (rate, bytes, plateau float64) {
 	return rate, bytes, plateau
 }
 
-// fullCell rounds to minutes, because a forecast is not known any better.
+// fullCell formats the time until a heap is full. It rounds to minutes, because the forecast is no more precise.
 func fullCell(soonest, latest float64) string {
 	minutes := func(seconds float64) float64 { return math.Max(math.Round(seconds/60), 1) * 60 }
 	switch {

@@ -6,19 +6,18 @@ import (
 	"ottla/internal/investigate/diagnose"
 )
 
-// Files is what a report on a dead broker's files shows in addition to their verdict. The zero value is for a live
-// cluster.
+// Files holds the extra facts and tables of a report on a dead broker's files. The zero value is for a live cluster.
 type Files struct {
-	Facts  [][2]string // names and texts; the first is the version, which the footer repeats
+	Facts  [][2]string // pairs of label and text; the first is the version, which the footer repeats
 	Tables []Table
 }
 
-// TerminalOfFiles is Terminal for a dead broker's files.
+// TerminalOfFiles is like Terminal, for a dead broker's files.
 func TerminalOfFiles(w io.Writer, v *diagnose.Verdict, f Files, s Style) error {
 	return terminal(w, newView(v, f), s)
 }
 
-// MarkdownOfFiles is Markdown for a dead broker's files.
+// MarkdownOfFiles is like Markdown, for a dead broker's files.
 func MarkdownOfFiles(w io.Writer, v *diagnose.Verdict, f Files) error {
 	return printMarkdown(w, newView(v, f))
 }

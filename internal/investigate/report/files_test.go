@@ -9,7 +9,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// TestFiles: a dead broker's files have facts and tables of their own; all that could not be seen is said, as it can be given next time.
+// A report on a dead broker's files has its own facts and tables. It lists the missing evidence, so that the user can
+// supply it next time.
 func TestFiles(t *testing.T) {
 	v := &diagnose.Verdict{
 		Level: diagnose.Inconclusive, Sentence: "it grows", Explained: -1,

@@ -10,8 +10,8 @@ import (
 	"ottla/internal/phrase"
 )
 
-// leakTable has one row for each leak, the largest first. finds has the number of the step that finds a leak's
-// application, by the leak's name.
+// leakTable returns one row for each leak, the largest first. finds maps a leak's name to the number of the step that
+// identifies its application.
 func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
 	add := func(name, topic, application, since, rate string, share float64) {

@@ -8,18 +8,18 @@ import (
 	"ottla/internal/phrase"
 )
 
-// Step is one numbered thing to do.
+// Step is one numbered action in the report.
 type Step struct {
-	id      string // of the remedy
+	id      string // the remedy's id
 	Number  int
 	Title   string
-	Text    []string // what it achieves, and its risk
+	Text    []string // the step's effect and risk
 	Repairs Table    // the leak, the change, and the command that explains it
 	Command string
-	More    []Note // printed on request, or folded away
+	More    []Note // printed on request, or collapsed
 }
 
-// Note is a labelled part of a step. It has one of its three texts.
+// Note is a labelled part of a step. Exactly one of Text, Command and Code is set.
 type Note struct {
 	Label               string
 	Text, Command, Code string
@@ -83,7 +83,7 @@ func stepOf(r *diagnose.Remedy) Step {
 	return s
 }
 
-// addRepair adds a row to the one step that has all repairs.
+// addRepair adds a row to the step that lists all repairs.
 func (s *Step) addRepair(r *diagnose.Remedy) {
 	s.Title = "Have the owners repair the applications."
 	if s.Repairs.Rows == nil {

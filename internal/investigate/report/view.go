@@ -11,33 +11,34 @@ import (
 	"ottla/internal/phrase"
 )
 
-// View is a report in words, in the order of its parts. The terminal, Markdown, HTML and the console all print a View,
-// and choose no words of their own but headings and hints. Its texts hold names that others chose, and are not escaped.
+// View holds the texts of a report, in display order. The terminal, Markdown, HTML and console formats all render a
+// View, and add only headings and hints. The texts contain untrusted names, and are not escaped.
 type View struct {
-	Word     string         // "STORM"
+	Word     string         // the verdict, such as "STORM"
 	Level    diagnose.Level // for the colour of Word
 	Sentence string
 	Details  []string
 	Leaks    Table
 	Holding  string
 	Steps    []Step
-	Useless  string  // a sentence on what does not help
+	Useless  string  // a sentence on the measures that do not help
 	Tables   []Table // other findings, and how certain the verdict is
 	Footer   string
 
-	// The other parts are printed on request, or folded away.
+	// The remaining parts are printed on request, or collapsed.
 	Further      []Step
 	NoHelp       Table
 	FurtherNotes []string
 	Evidence     []Table
 }
 
-// Table is a table with its title. It may have no head.
+// Table is a titled table. Head may be nil.
 type Table struct {
 	Title string
 	Head  []string
 	Rows  [][]string
-	// Details marks a table of Files that always belongs to the evidence. The others stand in for a table of leaks.
+	// Details marks a table of Files that is always shown with the evidence. Other tables of Files appear in the main
+	// report if it has no table of leaks.
 	Details bool
 }
 
@@ -61,7 +62,7 @@ func newView(v *diagnose.Verdict, files Files) *View {
 		}
 	}
 	out.Tables = append(out.Tables, certaintyTable(v))
-	if v.Level == diagnose.Inconclusive { // what would make it conclusive is then the advice
+	if v.Level == diagnose.Inconclusive { // the missing evidence is then the most useful advice
 		out.Tables = append(out.Tables, blind)
 	} else {
 		out.Evidence = append(out.Evidence, blind)
@@ -71,7 +72,7 @@ func newView(v *diagnose.Verdict, files Files) *View {
 	return out
 }
 
-// Sentence returns the verdict's sentence without the level that begins it.
+// Sentence returns the verdict's sentence without its level prefix.
 func Sentence(v *diagnose.Verdict) string {
 	head, rest, found := strings.Cut(v.Sentence, ": ")
 	if found && strings.EqualFold(head, string(v.Level)) {
@@ -80,7 +81,8 @@ func Sentence(v *diagnose.Verdict) string {
 	return v.Sentence
 }
 
-// alsoFound lists the causes that were found and are not in the table of leaks. The tables of files have their own.
+// alsoFound lists the causes that were found and are not in the table of leaks. A report on files has a separate table
+// for them.
 func alsoFound(v *diagnose.Verdict, files Files) Table {
 	t := Table{Title: "Also found"}
 	for _, o := range v.Others {
@@ -137,7 +139,7 @@ func footer(v *diagnose.Verdict, files Files) string {
 	return fmt.Sprintf("%s, %d of %s answered, %s. Scanned %s.", product, answered, plural(all, "broker"), plural(v.Topics, "topic"), phrase.Clock(v.At))
 }
 
-// fixLevels has the colour for each exit code of a verified fix.
+// fixLevels maps each exit code of --verify-fix to the level that determines its colour.
 var fixLevels = map[int]diagnose.Level{0: diagnose.Healthy, 1: diagnose.Armed, 2: diagnose.Storm, 3: diagnose.Inconclusive}
 
 // fixView returns the report of --verify-fix.
@@ -147,7 +149,8 @@ func fixView(f *diagnose.Fix) *View {
 	out.Leaks.Head = []string{"", "before", "after", ""}
 	for _, r := range f.Rows {
 		out.Leaks.Rows = append(out.Leaks.Rows, []string{r.Name, r.Before, r.After, r.Note})
-		if r.Name != "entries" && !strings.Contains(r.Name, " ") && strings.HasPrefix(sentence, r.Name) { // a topic's name keeps its case
+		// a topic's name keeps its case
+		if r.Name != "entries" && !strings.Contains(r.Name, " ") && strings.HasPrefix(sentence, r.Name) {
 			out.Sentence = sentence
 		}
 	}
@@ -178,7 +181,7 @@ const unknown = "unknown"
 
 func plural(n int, noun string) string { return phrase.Plural(float64(n), noun, noun+"s") }
 
-// capital is for words of this program, never for a name.
+// capital capitalizes the first letter. It must not be used for names from the cluster, which are case-sensitive.
 func capital(s string) string {
 	if s == "" {
 		return ""
@@ -186,7 +189,7 @@ func capital(s string) string {
 	return strings.ToUpper(s[:1]) + s[1:]
 }
 
-// uncapital lets a sentence follow a colon.
+// uncapital lowercases the first letter, so that a sentence can follow a colon.
 func uncapital(s string) string {
 	n := min(len(s), 1)
 	return strings.ToLower(s[:n]) + s[n:]

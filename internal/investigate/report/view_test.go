@@ -48,7 +48,7 @@ func TestTableOfLeaks(t *testing.T) {
 	}
 }
 
-// TestFormatsAgree: every text of the view is in each format.
+// Every text of the view appears in each output format.
 func TestFormatsAgree(t *testing.T) {
 	v := storm()
 	view := NewView(v)
@@ -79,7 +79,7 @@ func TestFormatsAgree(t *testing.T) {
 	}
 }
 
-// TestFoldedCommandsRunTheSame: a shell gets the same words from a folded command as from the original.
+// A shell parses a folded command into the same arguments as the original.
 func TestFoldedCommandsRunTheSame(t *testing.T) {
 	for _, words := range []string{
 		`--a 1 --topic 'x --y | z' --b 2`, `--a 'it'\''s --not' --b 2`, `--a $'x\' --y' --b 'c\' --d`, `--a "${X:-one --two}" --b "\" --c" --d`,
