@@ -19,35 +19,38 @@ import (
 const (
 	// decodedBytesMax is the largest key or value that is decoded as Avro or JSON.
 	decodedBytesMax = 1 << 20
-	// registryMax is how long the schema registry may take for an answer of up to schemaBytesMax.
-	registryMax, schemaBytesMax = 3 * time.Second, 1 << 20
-	// schemasMax is how many schemas, with those that they refer to, one page asks for. Bytes that only look like Avro name any number.
+	// registryTimeout limits the duration of a request to the schema registry, and schemaBytesMax the size of its
+	// response.
+	registryTimeout, schemaBytesMax = 3 * time.Second, 1 << 20
+	// schemasMax limits the schemas that one page may request, including referenced schemas. Data that merely looks
+	// like Avro could otherwise cause a request for every record.
 	schemasMax = 100
-	// frameBytes begin a value that has its schema in a registry: a zero byte, and the id.
+	// frameBytes is the size of the prefix of a value whose schema is in a registry: a zero byte and the schema id.
 	frameBytes = 5
 )
 
-// registry is a schema registry as one request sees it. It speaks the REST API of Confluent's, which the others have too.
+// registry is a schema registry client with a cache that lasts for one console request. It uses Confluent's REST API,
+// which other registries implement too.
 type registry struct {
-	ctx     context.Context
-	address string
-	schemas map[uint32]found
-	asked   int
-	down    error // it is not asked again
+	ctx      context.Context
+	address  string
+	schemas  map[uint32]schemaResult
+	requests int
+	down     error // set if the registry is unreachable; stops further requests
 }
 
-type found struct {
+type schemaResult struct {
 	schema *avro.Schema
 	err    error
 }
 
 func newRegistry(ctx context.Context, address string) *registry {
-	return &registry{ctx: ctx, address: strings.TrimSuffix(address, "/"), schemas: map[uint32]found{}}
+	return &registry{ctx: ctx, address: strings.TrimSuffix(address, "/"), schemas: map[uint32]schemaResult{}}
 }
 
 func isFramed(b []byte) bool { return len(b) >= frameBytes && b[0] == 0 }
 
-// decode returns a framed value as JSON. whole is false if it is too large for that.
+// decode converts an Avro value with a schema id prefix to JSON. whole is false if the value is too large to decode.
 func (r *registry) decode(b []byte, whole bool) ([]byte, error) {
 	switch {
 	case r == nil:
@@ -75,17 +78,17 @@ func (r *registry) decode(b []byte, whole bool) ([]byte, error) {
 	return f.schema.EncodeJSON(value)
 }
 
-// registered is a schema as the registry has it.
-type registered struct {
+// schemaResponse is the registry's response to a request for a schema.
+type schemaResponse struct {
 	Schema     string `json:"schema"`
-	Type       string `json:"schemaType"` // empty: Avro
+	Type       string `json:"schemaType"` // empty means Avro
 	References []struct {
 		Subject string `json:"subject"`
 		Version int    `json:"version"`
 	} `json:"references"`
 }
 
-// parse reads a schema, after those that it refers to and that are not among seen.
+// parse fetches and parses the schema at path. It first parses the referenced schemas that are not yet in seen.
 func (r *registry) parse(cache *avro.SchemaCache, path string, seen map[string]bool) (*avro.Schema, error) {
 	seen[path] = true
 	s, err := r.get(path)
@@ -105,13 +108,13 @@ func (r *registry) parse(cache *avro.SchemaCache, path string, seen map[string]b
 	return cache.Parse(s.Schema)
 }
 
-func (r *registry) get(path string) (s registered, err error) {
-	if r.asked++; r.down != nil {
+func (r *registry) get(path string) (s schemaResponse, err error) {
+	if r.requests++; r.down != nil {
 		return s, r.down
-	} else if r.asked > schemasMax {
+	} else if r.requests > schemasMax {
 		return s, fmt.Errorf("a page asks for %d schemas at most", schemasMax)
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, registryMax)
+	ctx, cancel := context.WithTimeout(r.ctx, registryTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.address+path, nil)
 	if err != nil {
@@ -119,7 +122,8 @@ func (r *registry) get(path string) (s registered, err error) {
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		r.down = fmt.Errorf("the schema registry does not answer: %w", errors.Unwrap(err)) // without the address, which may have a login
+		// Unwrap drops the URL, which may contain credentials.
+		r.down = fmt.Errorf("the schema registry does not answer: %w", errors.Unwrap(err))
 		return s, r.down
 	}
 	defer resp.Body.Close()

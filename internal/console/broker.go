@@ -9,20 +9,21 @@ import (
 )
 
 const (
-	// partitionsAtOnce is how many partitions are asked for their offsets before the page is first shown. With more, the script fetches that part.
-	partitionsAtOnce = 2000
-	// diskFullShare is from which share in use a disk needs attention.
+	// eagerPartitionsMax is the largest number of partitions whose offsets are requested during the initial page load.
+	// With more partitions, the page's script loads that section afterwards.
+	eagerPartitionsMax = 2000
+	// diskFullShare is the used fraction of a disk at which the page shows a warning.
 	diskFullShare = 0.9
 )
 
 type brokerPage struct {
 	Cluster               *query.Cluster
 	Partitions            int
-	Leads                 map[int32]int // partitions, by broker
+	Leads                 map[int32]int // number of partitions that each broker leads
 	Leaderless, OutOfSync int
-	Later                 bool // Records and Hanging
+	Later                 bool // Records and Hanging are deferred to the first refresh
 	Records               Trend
-	Counters              *counters // nil: only Ottla tells them
+	Counters              *counters // nil if unavailable; only Ottla reports them
 	Disks                 []query.Disk
 	Quotas                []query.Quota
 	Pager                 pager
@@ -36,7 +37,7 @@ type counters struct {
 	LoginsRefused, AccessRefused       int64
 }
 
-// step is something to do.
+// step is an action that the page recommends to the operator.
 type step struct{ Text, Link, Command string }
 
 func (r *request) broker() (err error) {
@@ -46,15 +47,15 @@ func (r *request) broker() (err error) {
 	}
 	p.countPartitions()
 	p.Disks, err = r.cluster.Disks(r.ctx, p.Cluster)
-	p.Missing.Disks = r.why(err)
+	p.Missing.Disks = r.errorText(err)
 	quotas, err := r.cluster.Quotas(r.ctx)
-	p.Missing.Quotas = r.why(err)
+	p.Missing.Quotas = r.errorText(err)
 	p.Quotas, p.Pager = paged(r, quotas)
-	if p.Later = p.Partitions > partitionsAtOnce && !r.refreshes(); !p.Later {
+	if p.Later = p.Partitions > eagerPartitionsMax && !r.isRefresh(); !p.Later {
 		written, _ := r.cluster.Written(r.ctx, p.Cluster)
 		p.Records = r.growth("cluster", "", written)
 		p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
-		p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.why(err)
+		p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.errorText(err)
 	}
 	var leaks []sources.Advice
 	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
@@ -84,7 +85,7 @@ func (r *request) counters(b *sources.Broker) *counters {
 	}
 }
 
-// steps are what needs attention, the most urgent first.
+// steps returns the recommended actions, the most urgent first.
 func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 	if p.Leaderless > 0 {
 		out = append(out, step{Text: fmt.Sprintf("%s without a leader. Start the brokers that are missing.", phrase.Plural(float64(p.Leaderless), "partition is", "partitions are"))})

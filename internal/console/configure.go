@@ -9,13 +9,13 @@ import (
 	"ottla/internal/query"
 )
 
-// confirmPage asks before a change of a setting that can delete records.
+// confirmPage is the data of the page on which the user confirms a configuration change that can delete records.
 type confirmPage struct {
 	*query.Loss
 	Topic, Key, Value string
 	Unset             bool
-	Token             string // confirms this change, as long as the settings are the ones that were shown
-	Outdated          bool   // the request confirmed other settings
+	Token             string // confirms this change; valid only while the topic's settings are unchanged
+	Outdated          bool   // the submitted token was issued for different settings
 }
 
 // configureTopic sets or unsets a key of a topic. If that can delete records, it first asks for a confirmation.

@@ -15,7 +15,7 @@ const configureT = "/topic/configure?name=t"
 
 var hiddenField = regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)">`)
 
-// confirmation submits a change of topic t, and returns the form of the page that asks about it.
+// confirmation submits a configuration change for topic t, and returns the form on the confirmation page.
 func (s *site) confirmation(change url.Values) url.Values {
 	s.t.Helper()
 	out := url.Values{}
@@ -50,7 +50,7 @@ func TestChangesThatDeleteAskFirst(t *testing.T) {
 	s.want(http.StatusBadRequest, configureT, form("key", "retention.ms", "value", "soon"), "Not a number")
 
 	confirmed := s.confirmation(unset)
-	set("retention.ms", "1000", "was changed") // a compacted topic ignores it
+	set("retention.ms", "1000", "was changed") // a compacted topic ignores retention.ms
 	s.want(http.StatusOK, configureT, confirmed, "have changed since", "up to 4 of them", "not was changed")
 	set("retention.ms", "2592000000", "was changed")
 	s.want(http.StatusOK, configureT, unset, "No record is that old yet")
@@ -64,7 +64,8 @@ func TestChangesThatDeleteAskFirst(t *testing.T) {
 	s.want(http.StatusOK, configureT, s.confirmation(form("key", "retention.bytes", "value", "999999")), "retention.bytes 999999 the topic")
 }
 
-// TestUnknownLossIsNotZero: a user without permissions on the cluster sees neither sizes nor the broker's retention.
+// TestUnknownLossIsNotZero checks that the loss is shown as unknown to a user who lacks the cluster permissions to see
+// sizes and the broker's retention.
 func TestUnknownLossIsNotZero(t *testing.T) {
 	s := newSite(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "bootstrap.user=admin:admin", "super.users=User:ANONYMOUS",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")

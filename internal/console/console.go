@@ -1,8 +1,9 @@
-// Package console is the web page of a Kafka cluster: producers, topics, messages, groups and brokers. The broker serves it for itself, and
-// `ottla console` for any other cluster.
+// Package console is the web UI for a Kafka cluster. It shows producers, topics, messages, groups and brokers. The
+// broker serves its own console, and `ottla console` serves one for any other cluster.
 //
-// It has no rights of its own: each request gets a connection as its user, through package query, and the broker decides. Pages are rendered here; a
-// small script refreshes them. Between requests it keeps only recent samples for rates (trend.go) and running investigations (investigate.go).
+// The console has no permissions itself. Each request connects to the cluster as the requesting user, through package
+// query, and the broker authorizes it. Pages are rendered on the server, and a small script refreshes them. The only
+// data kept between requests are recent samples for rates (trend.go) and investigations (investigate.go).
 package console
 
 import (
@@ -23,11 +24,12 @@ import (
 )
 
 const (
-	// pageMax is how long a page may wait for the cluster; searches and downloads have streamMax.
-	pageMax, streamMax = 20 * time.Second, time.Hour
-	// writeMax is how long a browser may take to read a part of an answer.
-	writeMax = 30 * time.Second
-	// formBytesMax bounds a form, and so a record that is typed in.
+	// pageTimeout limits how long a page waits for the cluster. streamTimeout applies instead to searches, downloads
+	// and live views.
+	pageTimeout, streamTimeout = 20 * time.Second, time.Hour
+	// writeTimeout limits how long a browser may take to read one chunk of a response.
+	writeTimeout = 30 * time.Second
+	// formBytesMax limits the size of a submitted form, and therefore of a record entered in the browser.
 	formBytesMax = 4 << 20
 	policy       = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
@@ -35,38 +37,39 @@ const (
 //go:embed pages static
 var files embed.FS
 
-// User is who sends a request.
+// User identifies the sender of a request.
 type User struct {
-	Name    string    // empty: nobody has logged in
-	Connect []kgo.Opt // how to reach the cluster as this user
+	Name    string    // empty if the request is not authenticated
+	Connect []kgo.Opt // client options for connecting as this user
 }
 
 // ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
 var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Load the page again to log in."}
 
-// Options say which cluster a console shows. User and Bootstrap are required.
+// Options configure a Console. User and Bootstrap are required.
 type Options struct {
-	// User says who sends a request. Without a login it answers the request itself, and returns false.
+	// User authenticates a request. If authentication fails, it writes the response itself and returns false.
 	User func(http.ResponseWriter, *http.Request) (User, bool)
-	// Root is the path before all pages: empty, or a slash and a name.
+	// Root is the URL path prefix of all pages. It is either empty or of the form "/name".
 	Root      string
-	Bootstrap []string // the cluster, as pages and commands name it
-	// ClientConfig is the file that commands need to connect; may be empty.
+	Bootstrap []string // the broker addresses shown in pages and suggested commands
+	// ClientConfig is the file that suggested commands pass to --config. It may be empty.
 	ClientConfig string
-	// Hosts are the names by which the console is reached, beside localhost and IP addresses.
+	// Hosts lists the accepted host names of the console. localhost and IP addresses are always accepted.
 	Hosts []string
-	// Writable allows changes. Otherwise says how to allow them.
+	// Writable allows changes to the cluster. If it is false, pages show the text Otherwise, which explains how to
+	// enable changes.
 	Writable  bool
 	Otherwise string
-	// SchemaRegistry is the address of one; empty: Avro is not decoded.
+	// SchemaRegistry is the URL of a schema registry. If it is empty, Avro is not decoded.
 	SchemaRegistry string
 	Tool           string // "ottla" and its version
-	Metrics        bool   // /metrics is served beside the console
-	// interval is that of an investigation; 0: its default.
+	Metrics        bool   // whether the same server also serves /metrics
+	// interval is the sampling interval of investigations. Zero selects the default.
 	interval time.Duration
 }
 
-// Console is an http.Handler.
+// Console is the http.Handler that serves the web UI.
 type Console struct {
 	o              Options
 	mux            *http.ServeMux
@@ -77,7 +80,7 @@ type Console struct {
 	pages, searches, liveViews *slots
 }
 
-// request is one request of a user.
+// request is an HTTP request together with its user and its connection to the cluster.
 type request struct {
 	*http.Request
 	w       http.ResponseWriter
@@ -93,7 +96,8 @@ type route struct {
 	streams bool
 }
 
-// routes are all pages. A POST changes the cluster, but for that to investigatePath; nothing else does.
+// routes returns the routes of all pages. Only POST routes modify the cluster, and all of them do except
+// investigatePath.
 func routes() []route {
 	return []route{
 		{pattern: "GET /{$}", handle: (*request).producers},
@@ -117,7 +121,7 @@ func routes() []route {
 	}
 }
 
-// New returns a console. It starts nothing, and parses its templates when the first page is asked for.
+// New returns a console. It starts no goroutines, and the templates are parsed on first use.
 func New(o Options) *Console {
 	c := &Console{o: o, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection()}
 	c.pages = newSlots("page loads", true, pagesMax, userPagesMax)
@@ -138,7 +142,7 @@ func New(o Options) *Console {
 	return c
 }
 
-// Close ends investigations.
+// Close cancels running investigations and waits for them to stop.
 func (c *Console) Close() { c.investigations.close() }
 
 // ServeHTTP implements http.Handler.
@@ -152,14 +156,16 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !c.isOwnHost(r.Host):
 		http.Error(w, "The console is not known by this host name. Use its IP address; on a broker, the key console.hosts adds names.", http.StatusMisdirectedRequest)
-	case c.origins.Check(r) != nil, (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document": // a link may lead here
+	case c.origins.Check(r) != nil, (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document":
+		// Other sites may link to a page, but not embed or fetch it.
 		http.Error(w, "Requests from other sites are refused.", http.StatusForbidden)
 	default:
 		c.mux.ServeHTTP(w, r)
 	}
 }
 
-// isOwnHost keeps out sites that have pointed a name of theirs at this address (DNS rebinding). An IP address cannot be such a name.
+// isOwnHost reports whether host is an accepted value of the Host header. The check prevents DNS rebinding, in which
+// another site points its own name at the console's address. IP addresses cannot be rebound, so all are accepted.
 func (c *Console) isOwnHost(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -174,23 +180,23 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	if !known {
 		return
 	}
-	limit := pageMax
+	limit := pageTimeout
 	if to.streams {
-		limit = streamMax
+		limit = streamTimeout
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), limit)
 	defer cancel()
 	r := &request{Request: req, w: w, c: c, ctx: ctx, user: user}
 	err := r.admit()
 	if err == nil {
-		err = r.slotsFor(to).run(ctx, r.limitedAs(), func() error { return r.connected(to.handle) })
+		err = r.slotsFor(to).run(ctx, r.limitKey(), func() error { return r.connected(to.handle) })
 	}
 	if err != nil && req.Context().Err() == nil {
 		r.fail(err)
 	}
 }
 
-// admit refuses changes where the console is read-only, and reads the form.
+// admit rejects changes if the console is read-only, and parses the form of a POST request.
 func (r *request) admit() error {
 	if r.Method != http.MethodPost {
 		return nil
@@ -207,7 +213,7 @@ func (r *request) admit() error {
 	return nil
 }
 
-// connected handles the request with its own connection to the cluster.
+// connected runs handle with a dedicated connection to the cluster.
 func (r *request) connected(handle func(*request) error) (err error) {
 	if r.cluster, err = query.Connect(r.ctx, r.user.Connect); err != nil {
 		return err
@@ -216,10 +222,11 @@ func (r *request) connected(handle func(*request) error) (err error) {
 	return handle(r)
 }
 
-// Write writes a part of the answer. A browser that does not read loses its slot.
+// Write writes and flushes one chunk of the response. It fails after writeTimeout, so that a stalled browser cannot
+// keep its request slot.
 func (r *request) Write(b []byte) (int, error) {
 	control := http.NewResponseController(r.w)
-	_ = control.SetWriteDeadline(time.Now().Add(writeMax)) // not every ResponseWriter has one
+	_ = control.SetWriteDeadline(time.Now().Add(writeTimeout)) // not every ResponseWriter supports deadlines
 	n, err := r.w.Write(b)
 	if err == nil {
 		err = control.Flush()

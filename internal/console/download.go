@@ -17,7 +17,8 @@ import (
 	"ottla/internal/query"
 )
 
-// downloadMax is the highest limit that the download of a search takes. Others are sorted in memory, and have limitMax.
+// downloadMax is the highest record limit accepted for downloading search results. Downloads that are sorted in memory
+// are limited to limitMax.
 const downloadMax = 1_000_000
 
 func (r *request) attachment(name, contentType string) {
@@ -25,13 +26,16 @@ func (r *request) attachment(name, contentType string) {
 	r.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }
 
-// download sends the records that the page of the same query shows, each whole, or all matches of a search that sets no
-// limit. A failure after the first bytes breaks the connection, so that no file that lacks records looks complete.
+// download sends the untruncated records of the messages page with the same URL query. For a search without a limit, it
+// sends all matches. If it fails after the response has started, it breaks the connection, so that a partial file does
+// not look complete.
 func (r *request) download() error {
 	q, err := r.read(downloadMax)
 	q.InLogOrder, q.AllMatches = r.get("as") == "jsonl", len(q.Search) > 0 && r.get("limit") == ""
 	if q.AllMatches && q.From != query.FromNewest && r.get("scan") == "" {
-		q.ScanMax = math.MaxInt64 // The page stops at its last row, so it cannot warn that the default would cut the file.
+		// Scan everything. The page stops searching once it is full, so it cannot warn that the default scan limit
+		// would truncate the download.
+		q.ScanMax = math.MaxInt64
 	}
 	switch {
 	case err != nil:
@@ -77,9 +81,9 @@ func (r *request) download() error {
 	return err
 }
 
-// breakConnection has the rest of the answer fail, and so the mark of its end.
+// breakConnection makes all further writes fail, including the final chunk that marks the response as complete.
 func (r *request) breakConnection() {
-	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Unix(1, 0)) // the servers of net/http have deadlines
+	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Unix(1, 0)) // net/http servers support deadlines
 }
 
 type startedWriter struct {
@@ -92,19 +96,20 @@ func (w *startedWriter) Write(b []byte) (int, error) {
 	return w.Writer.Write(b)
 }
 
-// encoder returns what writes a record in the form that the query names.
+// encoder returns a function that writes a record in the format selected by the "as" parameter.
 func (r *request) encoder(out io.Writer, f *formatter, q *query.Read) (func(*query.Record) error, error) {
 	switch as := r.get("as"); as {
 	case "jsonl":
 		r.attachment(q.Topic+".jsonl", "application/x-ndjson")
 		return func(record *query.Record) error {
 			line := query.AsJSON(&record.Record)
-			line.Transaction, line.KeyAvro, line.ValueAvro = record.Outcome, f.avroOrNothing(record.Key), f.avroOrNothing(record.Value)
+			line.Transaction, line.KeyAvro, line.ValueAvro = record.Outcome, f.avroAsJSON(record.Key), f.avroAsJSON(record.Value)
 			return line.WriteLine(out)
 		}, nil
 	case "csv":
 		r.attachment(q.Topic+".csv", "text/csv; charset=utf-8")
-		rows := csv.NewWriter(struct{ io.Writer }{out}) // given a bufio.Writer, it would flush that one
+		// Hide the type of out, because csv.Writer would reuse a bufio.Writer and flush it after every row.
+		rows := csv.NewWriter(struct{ io.Writer }{out})
 		write := func(row ...string) error {
 			if !q.Uncommitted { // All records are committed, so the last column would be empty.
 				row = row[:len(row)-1]
@@ -120,9 +125,10 @@ func (r *request) encoder(out io.Writer, f *formatter, q *query.Read) (func(*que
 	}
 }
 
-// cell is bytes as a cell of a spreadsheet. What would be a formula there gets an apostrophe before it, and what is no text is in base64.
+// cell formats b as a CSV cell. Text that a spreadsheet would treat as a formula is prefixed with an apostrophe. Binary
+// data is encoded in base64.
 func (f *formatter) cell(b []byte) string {
-	if decoded := f.avroOrNothing(b); decoded != nil {
+	if decoded := f.avroAsJSON(b); decoded != nil {
 		b = decoded
 	}
 	if !utf8.Valid(b) || strings.ContainsRune(string(b), 0) {
@@ -135,11 +141,11 @@ func (f *formatter) cell(b []byte) string {
 	return text
 }
 
-// headersCell is a JSON list, which no spreadsheet takes for a formula.
+// headersCell formats the record's headers as a JSON array, which spreadsheets never treat as a formula.
 func headersCell(record *query.Record) string {
 	if len(record.Headers) == 0 {
 		return ""
 	}
-	text, _ := json.Marshal(query.AsJSON(&record.Record).Headers) // strings and bytes cannot fail
+	text, _ := json.Marshal(query.AsJSON(&record.Record).Headers) // marshalling strings and bytes cannot fail
 	return string(text)
 }

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// WithInterval returns options whose investigations are short.
+// WithInterval sets the sampling interval of investigations, so that tests can shorten them.
 func WithInterval(o Options, interval time.Duration) Options {
 	o.interval = interval
 	return o
 }
 
-// Changes are the paths of all routes that change something.
+// Changes returns the paths of all routes that modify the cluster.
 func Changes() (paths []string) {
 	for _, r := range routes() {
 		if path, posts := strings.CutPrefix(r.pattern, "POST "); posts && path != investigatePath {

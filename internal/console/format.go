@@ -15,15 +15,17 @@ import (
 )
 
 const (
-	// previewBytes is how much of a key or value a list shows, and wholeBytes how much the page of one record does.
+	// previewBytes limits the displayed size of a key or value in a list. wholeBytes is the limit on the page of a
+	// single record.
 	previewBytes, wholeBytes = 1 << 10, 256 << 10
-	// headersShown is how many headers of a record are shown, for each KiB that is shown of its value.
+	// headersShown is the number of headers displayed per KiB of the formatter's size limit.
 	headersShown = 10
-	// indentDepthMax is how deep JSON may be that is indented: each level makes all lines within it longer.
+	// indentDepthMax is the deepest nesting at which JSON is still indented. Indenting deeper JSON could inflate the
+	// page, because each level lengthens all lines inside it.
 	indentDepthMax = 20
 )
 
-// The ways to show bytes.
+// Display formats for keys and values.
 const (
 	formatAuto = "auto"
 	formatJSON = "json"
@@ -32,15 +34,15 @@ const (
 	formatAvro = "avro"
 )
 
-// formatter shows the records of one request.
+// formatter formats the records of one request for display.
 type formatter struct {
 	format   string
-	most     int       // bytes
-	registry *registry // nil: there is none
+	maxBytes int       // display limit for a key or value
+	registry *registry // nil if no schema registry is configured
 }
 
-func (r *request) formatter(most int) (*formatter, error) {
-	f := &formatter{format: cmp.Or(r.get("format"), formatAuto), most: most}
+func (r *request) formatter(maxBytes int) (*formatter, error) {
+	f := &formatter{format: cmp.Or(r.get("format"), formatAuto), maxBytes: maxBytes}
 	if !slices.Contains([]string{formatAuto, formatJSON, formatText, formatHex, formatAvro}, f.format) {
 		return nil, invalid("Records are shown as auto, json, text, hex or avro, not as %.50q.", f.format)
 	}
@@ -50,11 +52,11 @@ func (r *request) formatter(most int) (*formatter, error) {
 	return f, nil
 }
 
-// shown is bytes as text.
+// shown is a key or value formatted for display.
 type shown struct {
 	Text string
-	Kind string // one of the formats, or null
-	Note string // why it is not shown as it was asked for, or not all of it
+	Kind string // one of the format constants, or "null"
+	Note string // explains why Text is truncated or not in the requested format
 }
 
 type recordRow struct {
@@ -79,25 +81,25 @@ var outcomeLabels = map[query.Outcome]string{
 func (f *formatter) row(r *query.Record) recordRow {
 	row := recordRow{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: clock(r.Timestamp), ProducerID: r.ProducerID, Bytes: r.ValueBytes}
 	row.Outcome = outcomeLabels[r.Outcome]
-	keyFormat := formatAuto // keys are seldom what values are
+	keyFormat := formatAuto // keys rarely have the same format as values
 	if f.format == formatHex || f.format == formatText {
 		keyFormat = f.format
 	}
 	row.Key, row.Value = f.show(r.Key, r.KeyBytes, keyFormat), f.show(r.Value, r.ValueBytes, f.format)
-	count := min(len(r.Headers), headersShown*f.most/previewBytes)
+	count := min(len(r.Headers), headersShown*f.maxBytes/previewBytes)
 	for _, h := range r.Headers[:count] {
-		most := max(f.most/count, 100)
+		maxBytes := max(f.maxBytes/count, 100)
 		value := "null"
 		if h.Value != nil {
-			value = visible(h.Value, most)
+			value = visible(h.Value, maxBytes)
 		}
-		row.Headers = append(row.Headers, [2]string{visible([]byte(h.Key), most), value})
+		row.Headers = append(row.Headers, [2]string{visible([]byte(h.Key), maxBytes), value})
 	}
 	row.MoreHeaders = count < len(r.Headers) || r.HeadersClipped
 	return row
 }
 
-// show shows bytes, which may be the beginning of size bytes.
+// show formats b for display. size is the original length, which exceeds len(b) if b was truncated.
 func (f *formatter) show(b []byte, size int, format string) (out shown) {
 	if b == nil {
 		return shown{Kind: "null"}
@@ -112,19 +114,19 @@ func (f *formatter) show(b []byte, size int, format string) (out shown) {
 		}
 		out.Note, format = "Not shown as Avro: "+err.Error()+". ", formatAuto
 	}
-	first := b[:min(len(b), f.most)]
+	first := b[:min(len(b), f.maxBytes)]
 	switch isJSON := (format == formatAuto || format == formatJSON) && whole && json.Valid(b); {
 	case isJSON && (format == formatJSON || bytes.ContainsAny(first, "{[")):
 		var indented bytes.Buffer
-		if f.most > previewBytes && size <= f.most && depth(b) <= indentDepthMax && json.Indent(&indented, b, "", "  ") == nil {
+		if f.maxBytes > previewBytes && size <= f.maxBytes && depth(b) <= indentDepthMax && json.Indent(&indented, b, "", "  ") == nil {
 			return shown{visible(indented.Bytes(), indented.Len()), formatJSON, out.Note}
 		}
-		out.Kind, out.Text = formatJSON, visible(b, f.most)
+		out.Kind, out.Text = formatJSON, visible(b, f.maxBytes)
 	case format == formatHex || format != formatText && !isText(first):
-		first = first[:min(len(first), f.most/4)]
+		first = first[:min(len(first), f.maxBytes/4)]
 		out.Kind, out.Text = formatHex, hex.Dump(first)
 	default:
-		out.Kind, out.Text = formatText, visible(b, f.most)
+		out.Kind, out.Text = formatText, visible(b, f.maxBytes)
 	}
 	if format == formatJSON && out.Kind != formatJSON && whole {
 		out.Note += "This is not JSON. "
@@ -135,7 +137,7 @@ func (f *formatter) show(b []byte, size int, format string) (out shown) {
 	return out
 }
 
-// depth is how deep valid JSON is nested.
+// depth returns the nesting depth of b, which must be valid JSON.
 func depth(b []byte) (deepest int) {
 	level, quoted := 0, false
 	for i := 0; i < len(b); i++ {
@@ -155,7 +157,8 @@ func depth(b []byte) (deepest int) {
 	return deepest
 }
 
-// isText says whether bytes are UTF-8 without control characters but for those of lines. They may end within a character.
+// isText reports whether b is UTF-8 without control characters other than tabs and line breaks. An incomplete last
+// character is allowed.
 func isText(b []byte) bool {
 	for len(b) > 0 && utf8.FullRune(b) {
 		r, size := utf8.DecodeRune(b)
@@ -167,11 +170,12 @@ func isText(b []byte) bool {
 	return true
 }
 
-// visible returns about the first most bytes as text. Bytes that are no UTF-8, control characters, and those that turn the direction of text are escaped.
-func visible(b []byte, most int) string {
+// visible returns roughly the first maxBytes of b as text. It escapes invalid UTF-8, control characters and
+// bidirectional control characters.
+func visible(b []byte, maxBytes int) string {
 	var out strings.Builder
 	for at := 0; at < len(b); {
-		if at >= most {
+		if at >= maxBytes {
 			return out.String() + "…"
 		}
 		r, size := utf8.DecodeRune(b[at:])
@@ -190,8 +194,9 @@ func visible(b []byte, most int) string {
 	return out.String()
 }
 
-// avroOrNothing returns Avro as JSON; nil if the bytes are not that, or the query asks for another format.
-func (f *formatter) avroOrNothing(b []byte) []byte {
+// avroAsJSON converts an Avro value to JSON. It returns nil if b cannot be decoded, or if the user selected another
+// format.
+func (f *formatter) avroAsJSON(b []byte) []byte {
 	if f.registry == nil || f.format != formatAuto && f.format != formatAvro {
 		return nil
 	}

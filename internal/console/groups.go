@@ -14,7 +14,7 @@ import (
 
 type groupRow struct {
 	query.Group
-	Topics  []string // the first few
+	Topics  []string // at most readersShown; More counts the rest
 	More    int
 	Lag     int64
 	Outlook string
@@ -45,8 +45,8 @@ func (r *request) groups() error {
 	if err != nil {
 		return err
 	}
-	leftOut := r.filter()
-	shown, pager := paged(r, slices.DeleteFunc(all, func(g query.Group) bool { return leftOut(g.Name) }))
+	excluded := r.filter()
+	shown, pager := paged(r, slices.DeleteFunc(all, func(g query.Group) bool { return excluded(g.Name) }))
 	names := make([]string, len(shown))
 	for i, g := range shown {
 		names[i] = g.Name
@@ -59,7 +59,7 @@ func (r *request) groups() error {
 	for i, g := range shown {
 		rows[i] = r.groupRow(g, details[i].Positions)
 		if len(details[i].Positions) == 0 {
-			rows[i].Outlook = cmp.Or(r.why(groupProblem(details[i])), rows[i].Outlook)
+			rows[i].Outlook = cmp.Or(r.errorText(groupProblem(details[i])), rows[i].Outlook)
 		}
 	}
 	return r.show("groups", "groups", "Groups", map[string]any{"Rows": rows, "Pager": pager})
@@ -70,15 +70,15 @@ type positionRow struct {
 	Outlook string
 }
 
-// preview is a reset that is not made yet.
+// preview describes the effect of an offset reset before it is applied.
 type preview struct {
-	Moves          []query.Move // the largest
+	Moves          []query.Move // the rowsMax largest moves
 	More           int
-	New            int // partitions of which the group has no offset yet
+	New            int // number of partitions without a committed offset
 	Again, Skipped int64
 }
 
-// describeGroup describes the group that the query names.
+// describeGroup describes the group specified in the URL.
 func (r *request) describeGroup() (*query.GroupDetail, error) {
 	details, err := r.cluster.DescribeGroups(r.ctx, r.groupName())
 	if err != nil {
@@ -94,13 +94,13 @@ func (r *request) group() error {
 	}
 	name, positions := d.Name, d.Positions
 	data := map[string]any{"Group": r.groupRow(d.Group, positions), "Members": len(d.Members), "Topics": query.TopicsOf(positions)}
-	if r.get("to") != "" && !r.refreshes() {
+	if r.get("to") != "" && !r.isRefresh() {
 		moves, err := r.plan(positions)
-		data["Preview"], data["PreviewMissing"] = previewOf(moves), r.why(err)
+		data["Preview"], data["PreviewMissing"] = previewOf(moves), r.errorText(err)
 	}
 	slices.SortStableFunc(positions, func(a, b query.Position) int { return query.CompareLags(a.Lag(), b.Lag()) })
 	shown, pager := paged(r, positions)
-	if pager.Total <= rowsMax { // then rows keep their places while lags change
+	if pager.Total <= rowsMax { // Everything fits on one page, so use an order that is stable as lags change.
 		slices.SortFunc(shown, func(a, b query.Position) int {
 			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 		})
@@ -134,7 +134,7 @@ func previewOf(moves []query.Move) *preview {
 	return p
 }
 
-// plan returns the moves of the reset that the query describes.
+// plan returns the offset changes for the reset specified in the URL.
 func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 	var reset query.Reset
 	switch to := r.get("to"); to {
@@ -144,13 +144,13 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 		reset.To = query.ToLatest
 	case "time":
 		reset.To = query.ToTime
-		reset.Time, err = r.moment("time")
+		reset.Time, err = r.timeField("time")
 	case "offset", "shift":
-		least := int64(0)
+		minValue := int64(0)
 		if reset.To = query.ToOffset; to == "shift" {
-			least, reset.To = math.MinInt64, query.ShiftBy
+			minValue, reset.To = math.MinInt64, query.ShiftBy
 		}
-		if reset.Number, err = r.integer("number", 0, least, math.MaxInt64); r.get("number") == "" {
+		if reset.Number, err = r.integer("number", 0, minValue, math.MaxInt64); r.get("number") == "" {
 			err = invalid("A reset to an offset, or by a number of offsets, needs that number.")
 		}
 	default:
@@ -162,7 +162,8 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 	reset.Topics = map[string][]int32{}
 	topic := r.get("topic")
 	for _, p := range positions {
-		if (topic == "" || topic == p.Topic) && (reset.To != query.ShiftBy || !p.Uncommitted()) { // only an offset can be shifted
+		// Shifting requires a committed offset.
+		if (topic == "" || topic == p.Topic) && (reset.To != query.ShiftBy || !p.Uncommitted()) {
 			reset.Topics[p.Topic] = append(reset.Topics[p.Topic], p.Partition)
 		}
 	}
@@ -190,7 +191,8 @@ func (r *request) resetGroup() error {
 	return r.done("reset", "/group", "name", d.Name)
 }
 
-// groupName is the group that the query names. A form has it escaped once more, because browsers change line breaks and invalid UTF-8 in its fields.
+// groupName returns the group specified in the URL. Forms send the name escaped twice, because browsers alter line
+// breaks and invalid UTF-8 in form fields.
 func (r *request) groupName() string {
 	if name, err := url.QueryUnescape(r.get("escaped")); err == nil && name != "" {
 		return name

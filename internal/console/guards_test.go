@@ -14,14 +14,14 @@ import (
 	"ottla/internal/console"
 )
 
-// everyChange is a query and a form with which each route would change something.
+// everyChange is a URL query that, together with changeForm, is valid input for every route that modifies the cluster.
 const everyChange = "?name=t&topic=t&partition=0&offset=0"
 
 func changeForm() url.Values {
 	return form("name", "new", "confirm", "t", "key", "retention.ms", "value", "1", "partitions", "3")
 }
 
-// TestReadOnly: no route changes anything, by any method.
+// TestReadOnly checks that no route of a read-only console modifies the cluster, with either POST or GET.
 func TestReadOnly(t *testing.T) {
 	s := newSite(t, "console=read")
 	s.topic("t", 1, kgo.StringRecord("one"))
@@ -66,7 +66,7 @@ func TestOtherSites(t *testing.T) {
 	}
 }
 
-// TestDefault: only a loopback address has a console without being asked.
+// TestDefault checks that the console is enabled by default only on a loopback address.
 func TestDefault(t *testing.T) {
 	for set, want := range map[string]string{
 		"": "write", "http.listener=localhost:1": "write", "http.listener=:9464": "off", "http.listener=10.0.0.1:1": "off", "http.listener=off": "off",
@@ -82,8 +82,9 @@ func TestDefault(t *testing.T) {
 	s.body(http.StatusNotFound, "/topics", nil)
 }
 
-// TestRights: with a login on any listener the console asks for one, and each user sees and does what the broker allows.
-func TestRights(t *testing.T) {
+// TestPermissions checks that the console requires authentication if any listener does, and that each user is limited
+// by the broker's ACLs.
+func TestPermissions(t *testing.T) {
 	s := newSite(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "bootstrap.user=admin:admin", "super.users=User:ANONYMOUS",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	s.topic("open", 1, kgo.StringRecord("for readers"))
@@ -132,7 +133,8 @@ func TestRights(t *testing.T) {
 	s.want(http.StatusOK, "/topic/delete?name=secret", form("confirm", "secret"), "was deleted", "not secret")
 }
 
-// TestConfiguredUsers: a password that opens a listener for clients opens the console, and one for metrics does not.
+// TestConfiguredUsers checks that the console accepts the credentials of a client listener, but not those of the
+// metrics endpoint.
 func TestConfiguredUsers(t *testing.T) {
 	const jaas = `sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="%[1]s";`
 	s := newSite(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN", "http.listener=SASL_PLAINTEXT://127.0.0.1:0",
@@ -145,7 +147,8 @@ func TestConfiguredUsers(t *testing.T) {
 	s.body(http.StatusOK, "/topics", nil)
 }
 
-// TestHostileText: what clients choose stays text on every page, and links still lead to it.
+// TestHostileText checks that every page escapes strings supplied by clients, and that links containing them still
+// work.
 func TestHostileText(t *testing.T) {
 	const evil = "<script>alert(\"x\")</script>'\n\xff\u202e/../?a=b#"
 	s := newSite(t)
@@ -170,6 +173,6 @@ func TestHostileText(t *testing.T) {
 		t.Errorf("no link leads to the group: %s", page)
 	}
 	s.want(http.StatusBadRequest, "/messages?topic=t&from="+escaped, nil, "<script>")
-	s.get("/group?to=end&escaped="+url.QueryEscape(escaped), "skip 1") // as the form of the preview sends it
+	s.get("/group?to=end&escaped="+url.QueryEscape(escaped), "skip 1") // escaped twice, as in the preview form
 	s.want(http.StatusOK, "/group/reset?to=end&name="+escaped, form(), "were reset", "Lag 0")
 }

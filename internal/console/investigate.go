@@ -14,17 +14,18 @@ import (
 
 const (
 	investigatePath = "/investigate"
-	// investigationsMax is how many run at a time, and verdictsMax how many are kept.
+	// investigationsMax limits the concurrent investigations, and verdictsMax the results that are kept.
 	investigationsMax, verdictsMax = 2, 16
-	// unwatchedMax is after how long without a look an investigation ends, and its verdict is forgotten.
-	unwatchedMax = 5 * time.Minute
+	// investigationTTL is how long an investigation is kept after its user last viewed it. It is then cancelled, and
+	// its verdict is discarded.
+	investigationTTL = 5 * time.Minute
 )
 
-// investigation is the state of one, as a page shows it.
+// investigation holds the progress and the result of one investigation, for display.
 type investigation struct {
 	Running  bool
 	Progress collect.Progress
-	Step     int // of Steps: the sources, and the second round
+	Step     int // out of Steps: one per evidence source, plus one for the second sampling round
 	Steps    int
 	Verdict  *diagnose.Verdict
 	Problem  string
@@ -32,27 +33,28 @@ type investigation struct {
 	expiry   *time.Timer
 }
 
-// View returns the report, which has the same words as that of `ottla investigate`.
+// View returns the report, with the same wording as in `ottla investigate`.
 func (i *investigation) View() *report.View { return report.NewView(i.Verdict) }
 
-// investigations has the last one of each user: a verdict tells what that user may see.
+// investigations holds the latest investigation of each user. Results are not shared, because a verdict can reveal data
+// that other users may not see.
 type investigations struct {
 	sync.Mutex
-	of      map[string]*investigation
+	byUser  map[string]*investigation
 	running int
 	closed  bool
 	ended   sync.WaitGroup
 }
 
-// look returns a copy of a user's investigation; nil if there is none.
-func (all *investigations) look(user string) *investigation {
+// get returns a copy of the user's investigation, or nil if there is none. It restarts the expiry timer.
+func (all *investigations) get(user string) *investigation {
 	all.Lock()
 	defer all.Unlock()
-	i := all.of[user]
+	i := all.byUser[user]
 	if i == nil {
 		return nil
 	}
-	i.expiry.Reset(unwatchedMax)
+	i.expiry.Reset(investigationTTL)
 	return new(*i)
 }
 
@@ -64,30 +66,31 @@ func (r *request) investigate() error {
 	return r.done("", "/")
 }
 
-// start begins an investigation unless the user has one running. It returns false if there is no room.
+// start starts an investigation unless the user already has one running. It returns false if a limit is reached or the
+// console is closed.
 func (all *investigations) start(user string, o collect.Options) bool {
 	all.Lock()
 	defer all.Unlock()
-	before := all.of[user]
+	before := all.byUser[user]
 	if before != nil && before.Running {
 		return true
 	}
-	if all.closed || all.running == investigationsMax || before == nil && len(all.of) == verdictsMax {
+	if all.closed || all.running == investigationsMax || before == nil && len(all.byUser) == verdictsMax {
 		return false
 	}
-	if all.of == nil {
-		all.of = map[string]*investigation{}
+	if all.byUser == nil {
+		all.byUser = map[string]*investigation{}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	i := &investigation{Running: true, Steps: len(collect.SourceNames()) + 1, cancel: cancel}
-	i.expiry = time.AfterFunc(unwatchedMax, func() {
+	i.expiry = time.AfterFunc(investigationTTL, func() {
 		all.Lock()
 		defer all.Unlock()
-		if cancel(); all.of[user] == i {
-			delete(all.of, user)
+		if cancel(); all.byUser[user] == i {
+			delete(all.byUser, user)
 		}
 	})
-	all.of[user] = i
+	all.byUser[user] = i
 	all.running++
 	all.ended.Go(func() { all.run(ctx, i, o) })
 	return true
@@ -120,7 +123,7 @@ func (all *investigations) run(ctx context.Context, i *investigation, o collect.
 func (all *investigations) close() {
 	all.Lock()
 	all.closed = true
-	for _, i := range all.of {
+	for _, i := range all.byUser {
 		i.cancel()
 		i.expiry.Stop()
 	}

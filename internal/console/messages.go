@@ -17,23 +17,24 @@ import (
 )
 
 const (
-	// limitMax is how many records a page shows, and scanDefault how many a search looks at.
+	// limitMax is the maximum number of records on a page. scanDefault is the default number of records that a search
+	// scans.
 	limitMax, scanDefault = 500, 1_000_000
-	// problemsMax is how many batches that cannot be read a page names.
+	// problemsMax is the maximum number of unreadable batches that a page reports.
 	problemsMax = 10
-	// progressPause is the least time between two reports of progress.
+	// progressPause is the minimum interval between progress reports.
 	progressPause = 100 * time.Millisecond
 )
 
-// read returns what the query asks for.
-func (r *request) read(limitMost int64) (q query.Read, err error) {
+// read parses the URL parameters into a query.Read.
+func (r *request) read(maxLimit int64) (q query.Read, err error) {
 	in := r.get("in")
 	q = query.Read{
 		Topic: r.get("topic"), From: query.From(cmp.Or(r.get("from"), string(query.FromNewest))), Uncommitted: r.get("uncommitted") != "",
 		Search: []byte(r.get("search")), InKey: in == "" || in == "key", InValue: in == "" || in == "value", InHeaders: in == "" || in == "headers",
 	}
 	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
-	limit, limitErr := r.integer("limit", rowsMax, 1, limitMost)
+	limit, limitErr := r.integer("limit", rowsMax, 1, maxLimit)
 	q.Partition, q.Limit = int32(partition), int(limit)
 	q.ScanMax, err = r.integer("scan", scanDefault, 1, math.MaxInt64)
 	if err = cmp.Or(partitionErr, limitErr, err); err != nil {
@@ -44,7 +45,7 @@ func (r *request) read(limitMost int64) (q query.Read, err error) {
 	case query.FromOffset:
 		q.Offset, err = r.integer("offset", 0, 0, math.MaxInt64)
 	case query.FromTime:
-		q.Time, err = r.moment("time")
+		q.Time, err = r.timeField("time")
 	default:
 		err = invalid("Messages are read from newest, start, offset, time or live, not from %.50q.", q.From)
 	}
@@ -55,10 +56,10 @@ func (r *request) read(limitMost int64) (q query.Read, err error) {
 }
 
 type messagesPage struct {
-	Topics   []string // to choose from, if none is chosen
+	Topics   []string // the topics to offer if none is selected
 	Pager    pager
 	Read     query.Read
-	Streams  bool // the script fetches the records
+	Streams  bool // whether the page's script streams the records
 	Rows     []recordRow
 	Summary  string
 	Problems []string
@@ -102,9 +103,9 @@ func (r *request) chooseTopic() error {
 		return err
 	}
 	var p messagesPage
-	leftOut := r.filter()
+	excluded := r.filter()
 	for _, t := range cluster.Topics {
-		if !t.Internal && !leftOut(t.Name) {
+		if !t.Internal && !excluded(t.Name) {
 			p.Topics = append(p.Topics, t.Name)
 		}
 	}
@@ -112,7 +113,7 @@ func (r *request) chooseTopic() error {
 	return r.show("messages", "messages", "Messages", p)
 }
 
-// summary says what a read has done so far.
+// summary returns the status line that describes the progress of a read.
 func summary(q *query.Read, at query.Progress, shown int) string {
 	text := fmt.Sprintf("Records shown: %d.", shown)
 	switch {
@@ -144,7 +145,7 @@ func recordCount(n int64) string {
 	return number(n) + " records"
 }
 
-// event is one line of a stream.
+// event is one JSON line in the response of streamMessages.
 type event struct {
 	Row     string `json:"row,omitempty"` // HTML
 	Problem string `json:"problem,omitempty"`
@@ -154,7 +155,7 @@ type event struct {
 	End     bool   `json:"end,omitempty"`
 }
 
-// streamMessages sends records and progress as JSON lines, until the read ends or the browser leaves.
+// streamMessages sends records and progress as JSON lines, until the read completes or the browser disconnects.
 func (r *request) streamMessages() error {
 	q, err := r.read(limitMax)
 	if err != nil {
@@ -183,18 +184,19 @@ func (r *request) streamMessages() error {
 		},
 		Problem: func(err error) {
 			if problems++; problems <= problemsMax {
-				_ = out.Encode(event{Problem: err.Error()}) // the next write fails too
+				_ = out.Encode(event{Problem: err.Error()}) // the next write will report a failure
 			}
 		},
 	})
 	if q.From == query.FromLive && r.ctx.Err() != nil {
 		err = invalid("A live view ends after an hour. Load the page again to go on.")
 	}
-	_ = out.Encode(event{Summary: summary(&q, at, 0), Problem: r.why(err), End: true}) // the browser may have left
+	// the browser may have disconnected
+	_ = out.Encode(event{Summary: summary(&q, at, 0), Problem: r.errorText(err), End: true})
 	return nil
 }
 
-// record returns the whole record that the query names.
+// record returns the untruncated record specified in the URL.
 func (r *request) record() (*query.Record, error) {
 	partition, partitionErr := r.integer("partition", 0, 0, math.MaxInt32)
 	offset, err := r.integer("offset", 0, 0, math.MaxInt64)
@@ -215,7 +217,7 @@ func (r *request) message() error {
 	}
 	if r.get("raw") != "" {
 		r.attachment(fmt.Sprintf("%s-%d-%d.bin", record.Topic, record.Partition, record.Offset), "application/octet-stream")
-		_, _ = r.Write(record.Value) // the browser may have left
+		_, _ = r.Write(record.Value) // the browser may have disconnected
 		return nil
 	}
 	return r.show("message", "messages", fmt.Sprintf("Record %d of %s, partition %d", record.Offset, record.Topic, record.Partition), f.row(record))
@@ -258,7 +260,8 @@ func (r *request) sendRecord(record *kgo.Record) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.cluster.Record(r.ctx, query.TopicPartition{Topic: sent.Topic, Partition: sent.Partition}, sent.Offset); err != nil { // as for who may only write
+	// The record cannot be read back, for example because the user may only write.
+	if _, err := r.cluster.Record(r.ctx, query.TopicPartition{Topic: sent.Topic, Partition: sent.Partition}, sent.Offset); err != nil {
 		return r.done("written", "/topic", "name", sent.Topic)
 	}
 	return r.done("sent", "/message", "topic", sent.Topic, "partition", sent.Partition, "offset", sent.Offset)

@@ -24,7 +24,7 @@ import (
 	"ottla/internal/query"
 )
 
-// values returns the numbers of the values "v-NUMBER" that a page or a stream has, in their order.
+// values returns the NUMBER of each "v-NUMBER" in the response for path, in order.
 func (s *site) values(path string) string {
 	s.t.Helper()
 	var out []string
@@ -34,7 +34,7 @@ func (s *site) values(path string) string {
 	return strings.Join(out, " ")
 }
 
-func TestWhichRecords(t *testing.T) {
+func TestRecordSelection(t *testing.T) {
 	s, day := newSite(t), time.Now().UTC().Truncate(time.Hour).Add(-24*time.Hour)
 	var records []*kgo.Record
 	for i := range 300 {
@@ -65,7 +65,8 @@ func TestWhichRecords(t *testing.T) {
 	s.want(http.StatusNotFound, "/message?topic=t&offset=1000", nil, "no record at this offset")
 }
 
-// TestGaps: offsets without records, here of aborted transactions, do not hide the records beyond them.
+// TestGaps checks that a range of offsets without visible records, here from aborted transactions, does not hide the
+// records beyond it.
 func TestGaps(t *testing.T) {
 	s := newSite(t)
 	s.topic("t", 2)
@@ -85,7 +86,7 @@ func TestGaps(t *testing.T) {
 			s.produce("t", &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, "v-", n), Timestamp: began.Add(time.Duration(n) * time.Millisecond)})
 		}
 	}
-	s.await("/messages?topic=t", "Records shown: 4.") // markers are written after the answer
+	s.await("/messages?topic=t", "Records shown: 4.") // markers are written after the EndTxn response
 	for query, want := range map[string]string{"limit=3": "3 2 1", "limit=3&from=start": "0 1 2", "limit=1&partition=0": "2", "from=offset&offset=400": "2 3"} {
 		if got := s.values("/messages?topic=t&" + query); got != want {
 			t.Errorf("%s: %s, want %s", query, got, want)
@@ -93,7 +94,8 @@ func TestGaps(t *testing.T) {
 	}
 }
 
-// TestLive: new records come as they are written. A browser that leaves frees its place, and the end of the cluster is told.
+// TestLive checks that a live view delivers new records, frees its slot when the browser disconnects, and reports when
+// the cluster goes down.
 func TestLive(t *testing.T) {
 	broker := newSite(t)
 	broker.topic("t", 2, kgo.StringRecord("old"))
@@ -171,7 +173,8 @@ func TestOddRecords(t *testing.T) {
 	}
 }
 
-// TestBadBatches: a batch that cannot be unpacked, or unfolds to too much, is named, and the records behind it are shown.
+// TestBadBatches checks that a batch that is corrupt or too large when decompressed is reported, and that the records
+// after it are still shown.
 func TestBadBatches(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
@@ -180,10 +183,10 @@ func TestBadBatches(t *testing.T) {
 	defer cluster.Close()
 	s := siteFor(t, cluster.ListenAddrs()[0])
 	s.topic("t", 1, &kgo.Record{}, &kgo.Record{}, &kgo.Record{}, &kgo.Record{}, &kgo.Record{}, &kgo.Record{})
-	var log [][]byte // by offset
+	var log [][]byte // batches, indexed by offset
 	for i, value := range [][]byte{[]byte("v-0"), []byte("v-1"), make([]byte, 65<<20), []byte("v-3"), nil, []byte("v-4")} {
 		record := batch.Record{Value: value}
-		if value == nil { // small as bytes, large as structs
+		if value == nil { // empty headers are small when encoded, but large in memory
 			record.Headers = slices.Grow(record.Headers, 2_000_000)[:2_000_000]
 		}
 		b, err := batch.Build(nil, batch.Header{BaseOffset: int64(i), ProducerID: -1, RecordCount: 1}, batch.CodecZstd, []batch.Record{record})
@@ -201,7 +204,7 @@ func TestBadBatches(t *testing.T) {
 	s.want(http.StatusBadRequest, "/messages/download?topic=t&as=csv", nil, "would lack records")
 }
 
-// TestBrokenDownload: a download that fails after it has begun does not end like a whole one.
+// TestBrokenDownload checks that the client sees an error if a download fails midway.
 func TestBrokenDownload(t *testing.T) {
 	broker := newSite(t)
 	broker.topic("t", 1)
@@ -213,7 +216,7 @@ func TestBrokenDownload(t *testing.T) {
 	defer resp.Body.Close()
 	broker.node.Kill()
 	if n, err := io.Copy(io.Discard, resp.Body); err == nil {
-		t.Errorf("it ends in order after %d bytes", n)
+		t.Errorf("the download ended without an error after %d bytes", n)
 	}
 }
 
@@ -248,7 +251,7 @@ func TestAvro(t *testing.T) {
 	s.must(err)
 	for _, c := range brokers[0].Configs {
 		if strings.Contains(c.MaybeValue(), "hunter2") {
-			t.Errorf("%s tells the password", c.Key)
+			t.Errorf("%s reveals the password", c.Key)
 		}
 	}
 }

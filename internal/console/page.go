@@ -21,7 +21,7 @@ import (
 	"ottla/internal/query"
 )
 
-// templates are the pages by name, each with the layout.
+// templates returns the page templates by name, each combined with the shared layout.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	layout := template.Must(template.New("").Funcs(template.FuncMap{
 		"name": phrase.Typed, "number": number, "bytes": size, "rate": rate, "span": phrase.Span, "percent": phrase.Percent, "time": clock,
@@ -61,7 +61,7 @@ func rate(perSecond float64) string {
 
 func clock(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.000") }
 
-// page is what every template gets.
+// page is the data passed to every template.
 type page struct {
 	*Options
 	r       *request
@@ -72,19 +72,20 @@ type page struct {
 	Data    any
 }
 
-// Link returns the address of a page with pairs of key and value. Names are in the query, where any bytes are safe; an empty value is left out.
+// Link returns the URL of a page with the given key-value pairs as its query, omitting empty values. Topic and group
+// names go in the query rather than the path, because any bytes are safe there.
 func (p *page) Link(to string, pairs ...any) string { return p.r.link(to, nil, pairs...) }
 
-// Here returns the address of another page with the query of this one, changed by some pairs.
+// Here is like Link, but starts from the query of the current page and overrides it with pairs.
 func (p *page) Here(to string, pairs ...any) string { return p.r.link(to, p.r.URL.Query(), pairs...) }
 
-// Get returns a value of this page's query.
+// Get returns a query parameter of the current page.
 func (p *page) Get(key string) string { return p.r.get(key) }
 
-// Path is that of this page.
+// Path returns the URL path of the current page, without Root.
 func (p *page) Path() string { return strings.TrimPrefix(p.r.URL.Path, p.Root) }
 
-// With returns the page with other data, for a part of it.
+// With returns a copy of the page with different Data, for use in a nested template.
 func (p *page) With(data any) *page {
 	part := *p
 	part.Data = data
@@ -113,17 +114,19 @@ func (r *request) link(to string, values url.Values, pairs ...any) string {
 	return r.c.o.Root + to + "?" + values.Encode()
 }
 
-// refreshes says that the script asks, for a page that is shown already: now the parts that take long are wanted too.
-func (r *request) refreshes() bool { return r.get("refresh") != "" }
+// isRefresh reports whether the request comes from the script that refreshes an open page. A refresh also includes the
+// slow sections that the initial load omits.
+func (r *request) isRefresh() bool { return r.get("refresh") != "" }
 
-// notices are what a page says after a change. The address names one: a text in it could be anybody's.
+// notices holds the confirmations shown after a change. The URL carries only the key, so that a crafted link cannot
+// inject its own text.
 var notices = map[string]string{
 	"created": "The topic was created.", "configured": "The configuration was changed.", "grown": "The partitions were added.",
 	"deleted": "The topic was deleted.", "sent": "The record was sent. This is how it is stored.", "written": "The record was sent.",
 	"reset": "The offsets were reset.",
 }
 
-// done sends the browser to a page that says what was done.
+// done redirects the browser to a page that shows the given notice.
 func (r *request) done(notice, to string, pairs ...any) error {
 	http.Redirect(r.w, r.Request, r.link(to, nil, append(pairs, "done", notice)...), http.StatusSeeOther)
 	return nil
@@ -144,11 +147,12 @@ func (r *request) render(status int, name string, p *page) error {
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(status)
-	_, _ = r.Write(bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd"))) // fields repeat the query, which may be any bytes; the browser may have left
+	// Form fields echo the URL query, which may be invalid UTF-8. A write error only means that the browser is gone.
+	_, _ = r.Write(bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd")))
 	return nil
 }
 
-// problem is an error in words for the user.
+// problem is an error with an HTTP status and a message for the user.
 type problem struct {
 	status int
 	text   string
@@ -160,24 +164,24 @@ func invalid(format string, args ...any) error {
 	return &problem{http.StatusBadRequest, fmt.Sprintf(format, args...)}
 }
 
-// explain puts an error into words.
+// explain converts an error to an HTTP status and a message for the user.
 func (r *request) explain(err error) *problem {
 	if known, is := errors.AsType[*problem](err); is {
 		return known
 	}
-	answer, answered := errors.AsType[*kerr.Error](err)
+	code, hasCode := errors.AsType[*kerr.Error](err)
 	switch {
-	case query.IsDenied(err) && answered:
-		return &problem{http.StatusForbidden, "You lack the right for this (" + answer.Message + "). An administrator can give it with ottla acl add."}
+	case query.IsDenied(err) && hasCode:
+		return &problem{http.StatusForbidden, "You lack the right for this (" + code.Message + "). An administrator can give it with ottla acl add."}
 	case errors.Is(err, query.ErrNoRecord):
 		return &problem{http.StatusNotFound, "There is no record at this offset: it is not written yet, was deleted or compacted, or is the marker of a transaction."}
-	case answer == kerr.GroupIDNotFound:
+	case code == kerr.GroupIDNotFound:
 		return &problem{http.StatusNotFound, "There is no such group."}
-	case answer == kerr.UnknownTopicOrPartition, answer == kerr.UnknownTopicID:
+	case code == kerr.UnknownTopicOrPartition, code == kerr.UnknownTopicID:
 		return &problem{http.StatusNotFound, "There is no such topic or partition."}
-	case answer == kerr.UnknownMemberID:
+	case code == kerr.UnknownMemberID:
 		return &problem{http.StatusConflict, "The group has members. Stop its consumers first."}
-	case answered:
+	case hasCode:
 		return &problem{http.StatusBadRequest, "The broker refuses: " + err.Error()}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(r.ctx.Err(), context.DeadlineExceeded):
 		return &problem{http.StatusGatewayTimeout, "The cluster at " + r.bootstrap() + " has not answered in time. If you asked for a change, it may still be made."}
@@ -187,8 +191,8 @@ func (r *request) explain(err error) *problem {
 	return &problem{http.StatusBadGateway, "The cluster at " + r.bootstrap() + " cannot be asked: " + err.Error()}
 }
 
-// why is explain for a part of a page that is missing; empty for no error.
-func (r *request) why(err error) string {
+// errorText returns the message to show in place of a section that failed to load, or "" if err is nil.
+func (r *request) errorText(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -204,7 +208,7 @@ func (r *request) fail(err error) {
 
 func (r *request) bootstrap() string { return strings.Join(r.c.o.Bootstrap, ",") }
 
-// command returns a command line of ottla for this cluster.
+// command returns an ottla command line that connects to this cluster.
 func (r *request) command(format string, args ...any) string {
 	line := "ottla " + fmt.Sprintf(format, args...) + " -b " + phrase.ShellWord(r.bootstrap())
 	if r.c.o.ClientConfig != "" {
@@ -213,21 +217,22 @@ func (r *request) command(format string, args ...any) string {
 	return line
 }
 
-// integer reads a field of the query or the form; usual if it is empty.
-func (r *request) integer(key string, usual, least, most int64) (int64, error) {
+// integer parses a query parameter or form field as an integer. It returns fallback if the field is empty.
+func (r *request) integer(key string, fallback, minValue, maxValue int64) (int64, error) {
 	text := strings.TrimSpace(r.FormValue(key))
 	if text == "" {
-		return usual, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < least || n > most {
-		return 0, invalid("The field %s has %.50q: want a whole number from %d to %d.", key, text, least, most)
+	if err != nil || n < minValue || n > maxValue {
+		return 0, invalid("The field %s has %.50q: want a whole number from %d to %d.", key, text, minValue, maxValue)
 	}
 	return n, nil
 }
 
-// moment reads a time as the field of a browser sends it, which means UTC here, or with a zone.
-func (r *request) moment(key string) (time.Time, error) {
+// timeField parses a field as a time. It accepts RFC 3339, and the datetime-local format of browsers, which it
+// interprets as UTC.
+func (r *request) timeField(key string) (time.Time, error) {
 	text := strings.Replace(strings.TrimSpace(r.FormValue(key)), " ", "T", 1)
 	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04:05", time.RFC3339} {
 		if t, err := time.Parse(layout, text); err == nil {
@@ -237,13 +242,13 @@ func (r *request) moment(key string) (time.Time, error) {
 	return time.Time{}, invalid("The field %s has %.50q: want a time in UTC, such as 2026-01-31T14:00.", key, text)
 }
 
-// rowsMax is how many rows of a list a page has.
+// rowsMax is the number of list rows per page.
 const rowsMax = 50
 
-// pager says which part of a list is shown.
-type pager struct{ First, Last, Total, Previous, Next int } // a page that does not exist is 0
+// pager describes the visible range of a paginated list.
+type pager struct{ First, Last, Total, Previous, Next int } // Previous and Next are 0 if there is no such page
 
-// paged returns the part of a list that the query asks for.
+// paged returns the rows selected by the "page" parameter.
 func paged[T any](r *request, all []T) ([]T, pager) {
 	last := max((len(all)+rowsMax-1)/rowsMax, 1)
 	n, _ := strconv.Atoi(r.get("page"))
@@ -256,7 +261,7 @@ func paged[T any](r *request, all []T) ([]T, pager) {
 	return rows, p
 }
 
-// filter returns whether a name is left out by the query's filter.
+// filter returns a function that reports whether the "filter" parameter excludes a name.
 func (r *request) filter() func(name string) bool {
 	part := strings.ToLower(r.get("filter"))
 	return func(name string) bool { return part != "" && !strings.Contains(strings.ToLower(name), part) }

@@ -32,7 +32,8 @@ func TestTopics(t *testing.T) {
 	s.want(http.StatusNotFound, "/topic?name=orders", nil, "no such topic")
 }
 
-// TestLongLists: the server pages and filters, and with many groups the readers of topics come with the first refresh.
+// TestLongLists checks pagination and filtering. It also checks that with many groups, the topic list shows them only
+// on a refresh.
 func TestLongLists(t *testing.T) {
 	s := newSite(t)
 	var names []string
@@ -86,7 +87,8 @@ func TestGroups(t *testing.T) {
 	s.want(http.StatusConflict, "/group/reset?name=g&to=start", form(), "has members")
 }
 
-// TestProducers: the page names a leak with its remedy, and the investigation agrees.
+// TestProducers checks that the producers page reports a leak and its remedy, and that the investigation finds the same
+// leak.
 func TestProducers(t *testing.T) {
 	s := newSite(t)
 	s.topic("mails", 1)
@@ -109,12 +111,13 @@ func TestProducers(t *testing.T) {
 	other := siteFor(t, s.node.Addr())
 	other.body(http.StatusOK, "/investigate", form())
 	for i := 120; strings.Contains(other.body(http.StatusOK, "/", nil), "Progress of the investigation"); i++ {
-		push(i) // the leak goes on while it is investigated
+		push(i) // keep leaking during the investigation
 	}
 	other.get("/", "HEALTHY", "client id mailer-*: ", "Have the owner repair the application.")
 }
 
-// TestOtherKafka: on a cluster that is no Ottla a masked value stays masked, a transaction that hangs is shown, and its end is told in words.
+// TestOtherKafka runs the console against a cluster other than Ottla. It checks that sensitive values remain hidden,
+// and that a hanging transaction and an unreachable cluster are reported.
 func TestOtherKafka(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(3))
 	if err != nil {

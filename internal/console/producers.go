@@ -10,14 +10,14 @@ import (
 const applicationsShown = 20
 
 type producersPage struct {
-	Report        *sources.Report // nil: the cluster is no Ottla, or Missing says why
+	Report        *sources.Report // nil if the cluster is not Ottla, or for the reason given in Missing
 	Missing       string
-	Leaks         []sources.Advice // with whole commands
+	Leaks         []sources.Advice // Trial and Enforce are complete command lines here
 	Investigation *investigation
 }
 
 func (r *request) producers() error {
-	p := producersPage{Investigation: r.c.investigations.look(r.user.Name)}
+	p := producersPage{Investigation: r.c.investigations.get(r.user.Name)}
 	switch report, err := r.cluster.Sources(r.ctx, applicationsShown); {
 	case err == nil:
 		p.Report, p.Leaks = &report, r.leaksOf(&report)

@@ -28,7 +28,7 @@ func (s *site) setPassword(name, password string) {
 	s.must(err)
 }
 
-// watch opens a live view as a user, and returns its lines after the first.
+// watch opens a live view as the given user, and returns a scanner positioned after the first line.
 func (s *site) watch(user string) *bufio.Scanner {
 	s.t.Helper()
 	s.user = user
@@ -41,7 +41,7 @@ func (s *site) watch(user string) *bufio.Scanner {
 	return lines
 }
 
-// firstWith returns the first line that has one of the texts, or "" if the stream ends without one.
+// firstWith returns the first line that contains one of texts, or "" if there is none.
 func firstWith(lines *bufio.Scanner, texts ...string) string {
 	for lines.Scan() {
 		for _, text := range texts {
@@ -53,14 +53,14 @@ func firstWith(lines *bufio.Scanner, texts ...string) string {
 	return ""
 }
 
-// A session of one millisecond has expired at almost every request. Only valid credentials renew it.
+// With a session lifetime of one millisecond, almost every request must reauthenticate, which needs valid credentials.
 func TestLiveViewEndsWithItsSession(t *testing.T) {
 	s := siteWithUsers(t, "connections.max.reauth.ms=1", "stays", "removed", "changed")
 	views := map[string]*bufio.Scanner{"stays": s.watch("stays"), "removed": s.watch("removed"), "changed": s.watch("changed")}
 	_, err := s.admin.AlterUserSCRAMs(t.Context(), []kadm.DeleteSCRAM{{User: "removed", Mechanism: kadm.ScramSha256}}, nil)
 	s.must(err)
 	s.setPassword("changed", "another")
-	for range 2 { // by then a fetch that was under way has returned
+	for range 2 { // after two rounds, any fetch that was in flight has returned
 		s.produce("t", kgo.StringRecord("soon"))
 		firstWith(views["stays"], "soon")
 	}

@@ -22,14 +22,14 @@ import (
 	"ottla/internal/node"
 )
 
-// site is a console, and a client of its cluster.
+// site is a console under test, together with a client of its cluster.
 type site struct {
 	t       *testing.T
 	url     string
 	node    *node.Node
 	client  *kgo.Client
 	admin   *kadm.Client
-	user    string // who logs in, with the name as password
+	user    string // the user to authenticate as; the password equals the name
 	headers map[string]string
 }
 
@@ -54,7 +54,7 @@ func newSite(t *testing.T, set ...string) *site {
 	return s
 }
 
-// siteFor starts a console for any cluster, as the command does.
+// siteFor starts a standalone console for the cluster at address, as `ottla console` does.
 func siteFor(t *testing.T, address string) *site {
 	c := console.New(console.WithInterval(console.Options{
 		Bootstrap: []string{address}, Writable: true,
@@ -111,7 +111,7 @@ func (s *site) commit(group, topic string, offsets ...int64) {
 	s.must(s.admin.CommitAllOffsets(s.t.Context(), group, all))
 }
 
-// open sends a GET, or with a form a POST.
+// open sends a GET request, or a POST request if form is not nil.
 func (s *site) open(ctx context.Context, path string, form url.Values) *http.Response {
 	s.t.Helper()
 	method := http.MethodGet
@@ -134,7 +134,7 @@ func (s *site) open(ctx context.Context, path string, form url.Values) *http.Res
 	return resp
 }
 
-// body returns an answer, which must have a status.
+// body sends a request, checks the status of the response, and returns its body.
 func (s *site) body(status int, path string, form url.Values) string {
 	s.t.Helper()
 	resp := s.open(s.t.Context(), path, form)
@@ -152,18 +152,18 @@ func (s *site) body(status int, path string, form url.Values) string {
 
 var tags = regexp.MustCompile(`<[^>]*>`)
 
-// textOf is what a page says, on one line.
+// textOf returns the text of an HTML page on one line, without tags.
 func textOf(page string) string {
 	return strings.Join(strings.Fields(html.UnescapeString(tags.ReplaceAllString(page, " "))), " ")
 }
 
-// want checks that a page says some things, and none of those that begin with "not ".
+// want checks that a page contains each of parts. A part with the prefix "not " must be absent instead.
 func (s *site) want(status int, path string, form url.Values, parts ...string) {
 	s.t.Helper()
 	text := textOf(s.body(status, path, form))
 	for _, part := range parts {
 		if part, not := strings.CutPrefix(part, "not "); strings.Contains(text, part) == not {
-			s.t.Errorf("%s: has %q: %v; it says: %.3000s", path, part, not, text)
+			s.t.Errorf("%s: contains %q: %v; page text: %.3000s", path, part, not, text)
 		}
 	}
 }
@@ -173,7 +173,7 @@ func (s *site) get(path string, parts ...string) {
 	s.want(http.StatusOK, path, nil, parts...)
 }
 
-// await loads a page until it says something, and returns all that it says.
+// await reloads a page until its text matches pattern, and returns the text.
 func (s *site) await(path, pattern string) (text string) {
 	s.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(100 * time.Millisecond) {
@@ -181,7 +181,7 @@ func (s *site) await(path, pattern string) (text string) {
 			return text
 		}
 	}
-	s.t.Fatalf("%s never says %q: %s", path, pattern, text)
+	s.t.Fatalf("%s never matched %q: %s", path, pattern, text)
 	return ""
 }
 

@@ -10,8 +10,8 @@ import (
 	"ottla/internal/query"
 )
 
-// The numbers of requests that are served at a time, in total and for one user. Live views have their own slots
-// because they hold them for up to streamMax.
+// Limits on concurrent requests, in total and per user. Live views have separate slots because they hold them for up to
+// streamTimeout.
 const (
 	pagesMax, userPagesMax         = 8, 4
 	searchesMax, userSearchesMax   = 8, 4 // includes downloads
@@ -20,19 +20,19 @@ const (
 
 // slots limits the concurrent requests of one kind.
 type slots struct {
-	kind    string // plural, for messages
+	kind    string // name of the request kind in error messages, in the plural
 	waits   bool   // a request waits for a slot instead of failing
 	userMax int
 	all     chan struct{}
 	mu      struct {
 		sync.Mutex
-		users map[string]*userSlots // only users with a request
+		users map[string]*userSlots // contains only users with a request in progress
 	}
 }
 
 type userSlots struct {
 	taken    chan struct{}
-	requests int // that hold a slot or wait for one; guarded by slots.mu
+	requests int // requests counts the requests that hold or wait for a slot. It is guarded by slots.mu.
 }
 
 func newSlots(kind string, waits bool, total, userMax int) *slots {
@@ -41,8 +41,8 @@ func newSlots(kind string, waits bool, total, userMax int) *slots {
 	return s
 }
 
-// run calls do while it holds a slot. The user's limit comes first, so that a user's backlog does not queue up ahead
-// of other users.
+// run calls do while holding a slot. It acquires the per-user slot first, so that one user's backlog does not queue up
+// ahead of other users.
 func (s *slots) run(ctx context.Context, user string, do func() error) error {
 	own := s.count(user, 1)
 	defer s.count(user, -1)
@@ -57,7 +57,7 @@ func (s *slots) run(ctx context.Context, user string, do func() error) error {
 	return do()
 }
 
-// count changes the number of a user's requests, and returns the user's semaphore.
+// count adds delta to the user's request count, and returns the user's semaphore.
 func (s *slots) count(user string, delta int) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,11 +100,11 @@ func (r *request) slotsFor(to route) *slots {
 	return r.c.searches
 }
 
-// limitedAs returns the key of the per-user limits. Without a login, only the address tells users apart.
-func (r *request) limitedAs() string {
+// limitKey returns the key for the per-user limits. Unauthenticated users are identified by their IP address.
+func (r *request) limitKey() string {
 	if r.user.Name != "" {
 		return "user " + r.user.Name
 	}
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // as the server writes it
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // net/http sets it to IP:port
 	return "address " + from.Addr().String()
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// One user's backlog of pages delays only that user, and leaves nothing behind.
+// One user's backlog of page requests delays only that user, and all slots are released afterwards.
 func TestSlotsOfWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, release, served := newSlots("pages", true, 3, 2), make(chan struct{}), make(chan string, 10)

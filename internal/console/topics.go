@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// groupsAtOnce is how many groups are asked for their offsets before a page is first shown. With more, the script fetches that part.
-	groupsAtOnce = 200
-	// readersShown is how many groups the list of topics names for each.
+	// eagerGroupsMax is the largest number of groups whose offsets are requested during the initial page load. With
+	// more groups, the page's script loads that section afterwards.
+	eagerGroupsMax = 200
+	// readersShown is the number of consumer groups shown per topic in the topic list.
 	readersShown = 3
 )
 
@@ -21,17 +22,17 @@ type topicRow struct {
 	*query.Topic
 	Rate    Trend
 	Readers []query.Reader
-	More    int // readers that are not named
+	More    int // number of groups omitted from Readers
 }
 
-// readersState says why the groups that read topics are missing, if they are.
+// readersState explains why a page lacks the consumer groups of its topics: they load later, or failed to load.
 type readersState struct {
 	Later   bool
 	Missing string
 }
 
-// rows measures topics and finds their readers, of which each gets at most some.
-func (r *request) rows(topics []*query.Topic, most int) (rows []topicRow, state readersState, err error) {
+// rows returns a table row for each topic, with its size and up to maxReaders of its consumer groups.
+func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, state readersState, err error) {
 	if err := r.cluster.Measure(r.ctx, topics...); err != nil || len(topics) == 0 {
 		return nil, state, err
 	}
@@ -40,13 +41,13 @@ func (r *request) rows(topics []*query.Topic, most int) (rows []topicRow, state 
 	}
 	var readers map[string][]query.Reader
 	groups, err := r.cluster.Groups(r.ctx)
-	if state.Later = err == nil && len(groups) > groupsAtOnce && !r.refreshes(); err == nil && !state.Later {
+	if state.Later = err == nil && len(groups) > eagerGroupsMax && !r.isRefresh(); err == nil && !state.Later {
 		readers, err = r.cluster.Readers(r.ctx, groups, topics...)
 	}
-	state.Missing = r.why(err)
+	state.Missing = r.errorText(err)
 	for i := range rows {
 		all := readers[rows[i].Name]
-		rows[i].Readers, rows[i].More = all[:min(len(all), most)], max(len(all)-most, 0)
+		rows[i].Readers, rows[i].More = all[:min(len(all), maxReaders)], max(len(all)-maxReaders, 0)
 	}
 	return rows, state, nil
 }
@@ -56,8 +57,8 @@ func (r *request) topics() error {
 	if err != nil {
 		return err
 	}
-	leftOut, internal := r.filter(), r.get("internal") != ""
-	shown, pager := paged(r, slices.DeleteFunc(cluster.Topics, func(t *query.Topic) bool { return leftOut(t.Name) || t.Internal && !internal }))
+	excluded, internal := r.filter(), r.get("internal") != ""
+	shown, pager := paged(r, slices.DeleteFunc(cluster.Topics, func(t *query.Topic) bool { return excluded(t.Name) || t.Internal && !internal }))
 	rows, readers, err := r.rows(shown, readersShown)
 	if err != nil {
 		return err
@@ -79,11 +80,11 @@ func (r *request) topic() error {
 	partitions, pager := paged(r, t.Partitions)
 	return r.show("topic", "topics", t.Name, map[string]any{
 		"Topic": rows[0], "Readers": readers, "Partitions": partitions, "Pager": pager,
-		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.why(err),
+		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.errorText(err),
 	})
 }
 
-// pairs reads the lines KEY=VALUE of a field.
+// pairs parses a form field that contains one KEY=VALUE per line.
 func (r *request) pairs(field string) (out [][2]string, err error) {
 	for line := range strings.Lines(r.PostFormValue(field)) {
 		if line = strings.TrimRight(line, "\r\n"); strings.TrimSpace(line) == "" {
@@ -114,7 +115,8 @@ func (r *request) createTopic() error {
 	if err = cmp.Or(err, created[name].Err); err != nil {
 		return err
 	}
-	return r.done("created", "/topics", "filter", name) // not the topic's own page: the brokers of Kafka learn of it a moment later
+	// Redirect to the list rather than the topic's page, because Kafka brokers learn of a new topic with a short delay.
+	return r.done("created", "/topics", "filter", name)
 }
 
 func (r *request) growTopic() error {

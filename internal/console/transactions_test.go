@@ -36,7 +36,7 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 	s.await("/messages?topic=t", "Records shown: 3. Hidden until their transactions are known to be committed: 1 record")
 	for query, want := range map[string]string{
 		"?": "5 4 0", "?limit=1": "5", "?from=start": "0 4 5", "?uncommitted=1": "5 4 3 2 1 0", "/stream?search=v-": "5 4 0",
-		// The last two offsets are markers, so these have to read an earlier window.
+		// The last two offsets are markers, so these queries must also read earlier offsets.
 		"/stream?search=v-&scan=2": "5 4 0", "/download?as=jsonl": "0 4 5", "/download?as=csv&search=v-": "0 4 5",
 		"/download?as=jsonl&search=v-&scan=2": "0 4 5",
 	} {
@@ -45,7 +45,7 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 		}
 	}
 	s.get("/messages/stream?topic=t&search=v-2", "found 0. Hidden until")
-	// A single record is fetched without the batches after it, so these have to look ahead for the markers.
+	// A single record is fetched without the batches after it, so these pages must read ahead to find the markers.
 	s.get("/message?topic=t&offset=1", "v-1", "aborted transaction")
 	s.get("/message?topic=t&offset=3", "v-2", "open transaction")
 	s.get("/message?topic=t&offset=4", "v-3", "aborted transaction")
@@ -57,7 +57,7 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 	resp := s.open(t.Context(), "/messages/stream?topic=t&from=live", nil)
 	defer resp.Body.Close()
 	lines, all := bufio.NewScanner(resp.Body), ""
-	lines.Scan() // The first report of progress shows that the view has its offsets.
+	lines.Scan() // The first progress report shows that the live view has determined its start offsets.
 	s.transaction("later", 6)
 	s.produce("t", kgo.StringRecord("v-7"))
 	for !strings.Contains(all, "v-7") && lines.Scan() {

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// A rate is taken over at least trendMin, and about trendSpan or up to twice that.
+	// A rate is first reported after trendMin. In the steady state it is averaged over one to two times trendSpan.
 	trendMin, trendSpan = time.Second, 15 * time.Second
-	// trendKeep is how long samples stay that no page has asked for, and trendsMax how many there are.
+	// trendKeep is how long unused samples are kept. trendsMax limits the number of tracked values.
 	trendKeep, trendsMax = time.Minute, 20_000
 )
 
-// trends remembers earlier values of what pages show, since Kafka tells offsets and no rates.
+// trends keeps earlier samples of displayed values in order to compute rates, because Kafka reports only offsets.
 type trends struct {
 	sync.Mutex
 	seed    maphash.Seed
-	samples map[uint64][2]sample // the older, the newer; by a hash, as names can be long
+	samples map[uint64][2]sample // the older and the newer sample; keyed by hash because names can be long
 }
 
 type sample struct {
@@ -29,14 +29,14 @@ type sample struct {
 	at    time.Time
 }
 
-// Trend is how fast a number changes.
+// Trend is the rate of change of a value.
 type Trend struct {
 	Known     bool
 	PerSecond float64
 }
 
-// of notes a value and returns its trend.
-func (t *trends) of(key [3]string, value float64, now time.Time) Trend {
+// observe records a sample and returns the trend for its key.
+func (t *trends) observe(key [3]string, value float64, now time.Time) Trend {
 	t.Lock()
 	defer t.Unlock()
 	if t.samples == nil {
@@ -60,7 +60,7 @@ func (t *trends) of(key [3]string, value float64, now time.Time) Trend {
 	return Trend{}
 }
 
-// forget drops old samples, and runs again while there are any.
+// forget drops old samples, and reschedules itself as long as samples remain.
 func (t *trends) forget() {
 	t.Lock()
 	defer t.Unlock()
@@ -72,22 +72,24 @@ func (t *trends) forget() {
 	time.AfterFunc(trendKeep, t.forget)
 }
 
-// trend returns how fast a number changes. Samples are kept by user, as users see different parts of the cluster.
+// trend records a value and returns its rate of change. Samples are kept per user, because users see different parts of
+// the cluster.
 func (r *request) trend(kind, name string, value int64) Trend {
 	if value < 0 {
 		return Trend{}
 	}
-	return r.c.trends.of([3]string{r.user.Name, kind, name}, float64(value), time.Now())
+	return r.c.trends.observe([3]string{r.user.Name, kind, name}, float64(value), time.Now())
 }
 
-// growth is trend for a number that only grows, unless its topic was replaced or its broker restarted.
+// growth is like trend, for a counter. If the counter decreases, because its topic was recreated or its broker
+// restarted, the rate is unknown.
 func (r *request) growth(kind, name string, value int64) Trend {
 	t := r.trend(kind, name, value)
 	t.Known = t.Known && t.PerSecond >= 0
 	return t
 }
 
-// String is the rate, or dots while it is measured.
+// String returns the formatted rate, or an ellipsis if the rate is not known yet.
 func (t Trend) String() string {
 	if !t.Known {
 		return "…"
@@ -95,7 +97,7 @@ func (t Trend) String() string {
 	return rate(t.PerSecond)
 }
 
-// Bytes is String for a number of bytes.
+// Bytes is like String, but formats the rate as a byte size.
 func (t Trend) Bytes() string {
 	if !t.Known {
 		return "…"
@@ -103,7 +105,7 @@ func (t Trend) Bytes() string {
 	return phrase.Bytes(t.PerSecond)
 }
 
-// outlook says what becomes of a lag.
+// outlook describes whether a consumer lag is growing, steady or shrinking.
 func outlook(lag int64, t Trend) string {
 	switch {
 	case lag < 0:

@@ -1,14 +1,14 @@
 // @ts-check
-// Refreshes the parts of a page that change, and shows searches and live views. All HTML comes from the server's templates.
+// Refreshes the changing parts of a page, and streams searches and live views. The server renders all HTML.
 "use strict";
 
-/** The first refresh comes soon, since a rate needs a second look. Times are in ms. */
+/** The first refresh comes early, because a rate needs two samples. Times are in ms. */
 const firstRefresh = 1200, refreshPause = 2500;
-/** A page that takes long is refreshed less often: the cluster works for it a fifth of the time at most. */
+/** A slow page is refreshed less often, so that it keeps the cluster busy for at most a fifth of the time. */
 const pausePerWork = 4;
 
 /**
- * Shows why the page is out of date; with an empty text, that it is not.
+ * Shows a notice that explains why the page is out of date. An empty reason hides the notice.
  * @param {string} why
  */
 function showStale(why) {
@@ -19,13 +19,13 @@ function showStale(why) {
 }
 
 /**
- * Reads an answer as a page, and throws the words of one that reports a problem.
- * @param {Response} answer
+ * Parses a response as HTML. For an error response, throws an Error with the page's message.
+ * @param {Response} response
  * @returns {Promise<Document>}
  */
-async function pageOf(answer) {
-  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-  if (!answer.ok) throw new Error((page.getElementById("problem") ?? page.body).textContent ?? "");
+async function pageOf(response) {
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  if (!response.ok) throw new Error((page.getElementById("problem") ?? page.body).textContent ?? "");
   return page;
 }
 
@@ -33,10 +33,10 @@ async function pageOf(answer) {
  * @param {unknown} error
  * @returns {string}
  */
-const words = (error) => (error instanceof Error && !(error instanceof TypeError) ? error.message : "The console does not answer.");
+const errorText = (error) => (error instanceof Error && !(error instanceof TypeError) ? error.message : "The console does not answer.");
 
 /**
- * Makes a node like another one, and touches only what differs: so focus, selection, scrolling and open details stay.
+ * Patches shown to match fresh. Applying only the differences preserves focus, selection, scrolling and open details.
  * @param {Node} shown
  * @param {Node} fresh
  */
@@ -57,7 +57,7 @@ function update(shown, fresh) {
   }
 }
 
-/** Fetches the page again and again while somebody can see it. */
+/** Refreshes the page periodically while it is visible. */
 async function refresh() {
   const began = performance.now();
   if (!document.hidden) {
@@ -71,7 +71,7 @@ async function refresh() {
       }
       showStale("");
     } catch (error) {
-      showStale(words(error));
+      showStale(errorText(error));
     }
   }
   setTimeout(refresh, Math.max(refreshPause, pausePerWork * (performance.now() - began)));
@@ -103,7 +103,7 @@ function addProblem(text) {
 }
 
 /**
- * Shows the records of a search or a live view as they come.
+ * Shows the records of a search or a live view as they arrive.
  * @param {HTMLElement} list
  */
 async function follow(list) {
@@ -114,10 +114,10 @@ async function follow(list) {
   stop.addEventListener("click", () => control.abort());
   addEventListener("pagehide", () => control.abort());
   try {
-    const answer = await fetch(location.origin + list.dataset.stream, { signal: control.signal });
-    if (!answer.ok || !answer.body) return void (await pageOf(answer));
+    const response = await fetch(location.origin + list.dataset.stream, { signal: control.signal });
+    if (!response.ok || !response.body) return void (await pageOf(response));
     let ended = false;
-    for await (const event of eventsOf(answer.body)) {
+    for await (const event of eventsOf(response.body)) {
       if (event.row) list.insertAdjacentHTML("newestFirst" in list.dataset ? "afterbegin" : "beforeend", event.row);
       if (list.children.length > Number(list.dataset.limit)) list.lastElementChild?.remove();
       if (event.problem) addProblem(event.problem);
@@ -128,14 +128,14 @@ async function follow(list) {
     if (!ended) addProblem("The console has stopped answering.");
   } catch (error) {
     if (control.signal.aborted) summary.textContent = `Stopped. ${summary.textContent}`;
-    else addProblem(words(error));
+    else addProblem(errorText(error));
   } finally {
     progress.hidden = stop.hidden = true;
   }
 }
 
 /**
- * Shows only the fields that belong to a choice.
+ * Shows only the form fields that apply to the selected option.
  * @param {HTMLSelectElement} choice
  */
 function showFieldsOf(choice) {
