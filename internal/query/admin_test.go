@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// adminFixture is a cluster with the topic t, whose two partitions each have the offsets 2 to 9. The record at offset n
-// has the time of n seconds after 1970.
+// adminFixture is a cluster with the topic t, whose two partitions each hold the offsets 2 to 9. The record at offset n
+// has the Unix time n.
 type adminFixture struct {
 	*Client
 	t    *testing.T

@@ -38,13 +38,13 @@ func (c *Client) Disks(ctx context.Context, cluster *Cluster) (out []Disk, err e
 	return out, nil
 }
 
-// Quota is one limit.
+// Quota is one client quota.
 type Quota struct {
 	Entity, Key string
 	Value       float64
 }
 
-// Quotas returns all limits, by entity. It needs DESCRIBE_CONFIGS on the cluster.
+// Quotas returns all client quotas, sorted by entity. It needs DESCRIBE_CONFIGS on the cluster.
 func (c *Client) Quotas(ctx context.Context) (out []Quota, err error) {
 	all, err := c.admin.DescribeClientQuotas(ctx, false, nil)
 	for _, q := range all {
@@ -64,7 +64,7 @@ func (c *Client) Quotas(ctx context.Context) (out []Quota, err error) {
 	return out, err
 }
 
-// Written adds up the end offsets of all topics of a cluster; Unknown if one of them is not told.
+// Written returns the sum of the end offsets of all partitions in the cluster, or Unknown if any is unavailable.
 func (c *Client) Written(ctx context.Context, cluster *Cluster) (total int64, err error) {
 	ends, errs, err := c.offsets(ctx, partitionsOf(cluster.Topics...), atEnd, readUncommitted)
 	if err != nil || len(errs) > 0 {
@@ -76,7 +76,8 @@ func (c *Client) Written(ctx context.Context, cluster *Cluster) (total int64, er
 	return total, nil
 }
 
-// Hanging returns the transactions of a cluster that nobody will end. The error may come with some of them.
+// Hanging returns the open transactions that no coordinator will complete. It may return partial results along with an
+// error.
 func (c *Client) Hanging(ctx context.Context, cluster *Cluster) ([]OpenTransaction, error) {
 	open, errs, err := c.OpenTransactions(ctx, partitionsOf(cluster.Topics...), 0)
 	return slices.DeleteFunc(open, func(t OpenTransaction) bool { return !t.Hanging }), cmp.Or(err, cmp.Or(errs...))

@@ -1,7 +1,7 @@
-// Package query is the admin client of the commands and of the console: groups, lag, resets, topics and records. It
-// speaks only Kafka's protocol, so it serves Ottla and any other broker alike, and the broker decides what a user may do.
+// Package query is the admin client shared by the CLI and the console. It covers groups, lag, offset resets, topics and
+// records. It uses only the Kafka protocol, so it works with any broker and leaves authorization to that broker.
 //
-// It keeps nothing between calls, and does not know how its results are shown.
+// The package keeps no state between calls, and does not format its results for display.
 package query
 
 import (
@@ -24,24 +24,25 @@ import (
 const (
 	// ClientID is the client id of the console's requests.
 	ClientID = "ottla-console"
-	// retryMax is for how long a request is tried again. A person waits for the page.
-	retryMax = 5 * time.Second
-	// changeMax is how long a broker may take for a change.
-	changeMax = 10 * time.Second
+	// retryTimeout limits how long a request is retried. It is short because a user is waiting for the page.
+	retryTimeout = 5 * time.Second
+	// changeTimeout limits how long a broker may take to apply a change.
+	changeTimeout = 10 * time.Second
 )
 
-// Client is a connection to a cluster as one user.
+// Client is a connection to a cluster on behalf of one user.
 type Client struct {
 	raw   *kgo.Client
 	admin *kadm.Client
 	opts  []kgo.Opt
 }
 
-// Connect returns a client that ends with ctx. opts say where the cluster is and how to log in. It connects when it is first used.
+// Connect returns a client that works until ctx is cancelled. opts specify the brokers and the credentials. The client
+// connects on first use.
 func Connect(ctx context.Context, opts []kgo.Opt) (*Client, error) {
 	opts = slices.Concat(opts, []kgo.Opt{
 		kgo.WithContext(ctx), kgo.ClientID(ClientID), kgo.SoftwareNameAndVersion(ClientID, "1"), kgo.DisableClientMetrics(),
-		kgo.RetryTimeout(retryMax), kgo.RequestRetries(3),
+		kgo.RetryTimeout(retryTimeout), kgo.RequestRetries(3),
 	})
 	raw, err := kgo.NewClient(opts...)
 	if err != nil {
@@ -49,11 +50,11 @@ func Connect(ctx context.Context, opts []kgo.Opt) (*Client, error) {
 	}
 	c := On(raw)
 	c.opts = opts
-	c.SetChangeTimeout(changeMax)
+	c.SetChangeTimeout(changeTimeout)
 	return c, nil
 }
 
-// On returns a client that uses the connections of another one. It cannot send records.
+// On returns a Client that wraps an existing kgo client. The result does not support Send.
 func On(raw *kgo.Client) *Client { return &Client{raw: raw, admin: kadm.NewClient(raw)} }
 
 // SetChangeTimeout sets how long a broker may take to create or delete something.
@@ -61,13 +62,13 @@ func (c *Client) SetChangeTimeout(d time.Duration) {
 	c.admin.SetTimeoutMillis(int32(min(d.Milliseconds(), math.MaxInt32)))
 }
 
-// Close ends the connections.
+// Close closes the client's connections.
 func (c *Client) Close() { c.raw.Close() }
 
-// Refusal is a broker's answer to a request that it has not carried out.
+// Refusal is the error for a request that the broker rejected.
 type Refusal struct {
 	Err     error
-	Message string // of the broker; may be empty
+	Message string // the broker's error message; may be empty
 }
 
 // Error implements error.
@@ -83,19 +84,19 @@ func refusal(err error, message string) error {
 	return &Refusal{err, message}
 }
 
-// first is the error of the first broker that has failed.
-func first(err error) error {
+// firstShardError returns the first broker's error if err combines the errors of several brokers, and err otherwise.
+func firstShardError(err error) error {
 	if shards, is := errors.AsType[*kadm.ShardErrors](err); is && len(shards.Errs) > 0 {
 		return shards.Errs[0].Err
 	}
 	return err
 }
 
-// IsDenied says that a user lacks a right.
+// IsDenied reports whether err is an authorization failure.
 func IsDenied(err error) bool {
 	return slices.ContainsFunc([]error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed,
-	}, func(denied error) bool { return errors.Is(first(err), denied) })
+	}, func(denied error) bool { return errors.Is(firstShardError(err), denied) })
 }
 
 // isCode reports whether err is one of Kafka's error codes, and not the failure of a connection.
@@ -107,7 +108,7 @@ func IsUnsupported(err error) bool {
 	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || strings.HasSuffix(err.Error(), tooOld))
 }
 
-// Retry calls request up to retryTries times, first after retryPause and then with twice the pause each time.
+// Retry makes up to retryTries attempts. The pause between them starts at retryPause and doubles each time.
 const retryTries, retryPause = 6, 500 * time.Millisecond
 
 // Retry repeats an idempotent request while it returns a temporary error code. kgo retries only failed connections.
@@ -122,7 +123,7 @@ func Retry(ctx context.Context, request func() error) error {
 	}
 }
 
-// TopicPartition names a partition.
+// TopicPartition identifies a partition.
 type TopicPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -140,7 +141,8 @@ func setOf(partitions []TopicPartition) kadm.TopicsSet {
 	return set
 }
 
-// Sources returns who makes producers, or sources.ErrUnsupported.
+// Sources returns a report on the clients that create producers, or sources.ErrUnsupported if the broker does not track
+// them.
 func (c *Client) Sources(ctx context.Context, top int) (sources.Report, error) {
 	if !c.KnowsSources(ctx) {
 		return sources.Report{}, cmp.Or(c.raw.Ping(ctx), sources.ErrUnsupported)
@@ -148,13 +150,15 @@ func (c *Client) Sources(ctx context.Context, top int) (sources.Report, error) {
 	return sources.Ask(ctx, c.raw, sources.Question{Top: top})
 }
 
-// KnowsSources says whether the cluster names sources, by a request for no partition: that needs no right.
+// KnowsSources reports whether the cluster tracks which clients create producers. It probes with a request that lists
+// no partitions, which needs no permission.
 func (c *Client) KnowsSources(ctx context.Context) bool {
 	known, err := c.SourcesOn(ctx)
 	return err == nil && known != nil
 }
 
-// SourcesOn returns the sources of the producers of some partitions, by producer id. On Ottla the controller leads all partitions.
+// SourcesOn returns the client that created each producer on the given partitions, keyed by producer id. It queries the
+// controller, which on Ottla leads all partitions.
 func (c *Client) SourcesOn(ctx context.Context, partitions ...TopicPartition) (map[int64]*sources.Source, error) {
 	cluster, err := c.admin.BrokerMetadata(ctx)
 	if err != nil {
@@ -179,7 +183,8 @@ func (c *Client) SourcesOn(ctx context.Context, partitions ...TopicPartition) (m
 	return sources.Described(resp), nil
 }
 
-// addSources notes who has made the producers. Only Ottla knows, and the transactions are worth showing without it.
+// addSources sets the Source of each transaction. It ignores errors, because only Ottla tracks sources and the
+// transactions are useful without them.
 func (c *Client) addSources(ctx context.Context, found []OpenTransaction) {
 	if len(found) == 0 || !c.KnowsSources(ctx) {
 		return

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Resource has a configuration: a topic, a broker, the loggers of a broker, or a group.
+// Resource identifies an entity with a configuration: a topic, a broker, a broker's loggers, or a group.
 type Resource struct {
 	Kind kmsg.ConfigResourceType
 	Name string // for brokers, empty means the default of all brokers
 }
 
-// source returns the source of the values that were set for this very resource.
+// source returns the ConfigSource of values that are set directly on the resource, rather than inherited.
 func (r Resource) source() kmsg.ConfigSource {
 	switch {
 	case r.Kind == kmsg.ConfigResourceTypeBroker && r.Name == "":
@@ -34,14 +34,14 @@ func (r Resource) source() kmsg.ConfigSource {
 	return kmsg.ConfigSourceDynamicTopicConfig
 }
 
-// Config is one key of a resource, as the broker reports it.
+// Config is one configuration entry of a resource, as the broker reports it.
 type Config struct {
 	kmsg.DescribeConfigsResponseResourceConfig
-	Own     bool // it was set for this resource
+	Own     bool // set directly on this resource, not inherited
 	Untyped bool // the broker is older than Kafka 2.6, and reports no types
 }
 
-// Configs returns the whole configuration of a resource, by key.
+// Configs returns the whole configuration of a resource, sorted by key.
 func (c *Client) Configs(ctx context.Context, r Resource) (out []Config, err error) {
 	err = Retry(ctx, func() error {
 		found, errs, err := c.describeConfigs(ctx, r.Kind, r.Name)
@@ -53,7 +53,7 @@ func (c *Client) Configs(ctx context.Context, r Resource) (out []Config, err err
 	return out, err
 }
 
-// TopicConfigs is like Configs for many topics in one request. errs holds the failures of single topics.
+// TopicConfigs is like Configs for many topics in one request. errs holds the per-topic errors.
 func (c *Client) TopicConfigs(ctx context.Context, topics ...string) (out map[string][]Config, errs map[string]error, err error) {
 	if len(topics) == 0 {
 		return nil, nil, nil
@@ -77,7 +77,7 @@ func (c *Client) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceTy
 		var configs []Config
 		for _, config := range r.Configs {
 			own := config.Source == Resource{kind, r.ResourceName}.source()
-			if resp.Version == 0 { // before Kafka 1.1 there are no sources, and only topics have values of their own
+			if resp.Version == 0 { // Kafka before 1.1 reports no ConfigSource, and only topics can override values.
 				own = kind == kmsg.ConfigResourceTypeTopic && !config.IsDefault
 			}
 			configs = append(configs, Config{config, own, resp.Version < 3})
@@ -95,7 +95,7 @@ func codeError(code int16, message *string) error {
 	return refusal(kerr.ErrorForCode(code), *message)
 }
 
-// Alter changes some values of a resource. With validateOnly, the cluster only checks the changes.
+// Alter applies configuration changes to a resource. With validateOnly, the cluster only checks the changes.
 func (c *Client) Alter(ctx context.Context, r Resource, changes []kadm.AlterConfig, validateOnly bool) error {
 	one := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.Kind, ResourceName: r.Name}
 	for _, change := range changes {
@@ -122,7 +122,8 @@ func (c *Client) Alter(ctx context.Context, r Resource, changes []kadm.AlterConf
 	return err
 }
 
-// replace is Alter for Kafka before 2.3, whose request replaces all values, and so must repeat the unchanged ones.
+// replace implements Alter for Kafka before 2.3. Its AlterConfigs request replaces the whole configuration, so
+// unchanged values must be sent too.
 func (c *Client) replace(ctx context.Context, r Resource, changes []kadm.AlterConfig, validateOnly bool) error {
 	current, err := c.Configs(ctx, r)
 	if err != nil {

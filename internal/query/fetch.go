@@ -17,36 +17,37 @@ import (
 )
 
 const (
-	// fetchBytes is how much one request asks for. A larger batch comes alone.
+	// fetchBytes is the size limit of a Fetch response. A larger batch is still returned, but by itself.
 	fetchBytes = 4 << 20
-	// fetchPartitions is how many partitions one request names.
+	// fetchPartitions is the maximum number of partitions in one Fetch request.
 	fetchPartitions = 500
-	// unpackedBytesMax is how much is unpacked of one partition's answer, and so how large a batch may be.
-	unpackedBytesMax = 64 << 20
-	// recordBytes and headerBytes are about the sizes of a kgo.Record and a kgo.RecordHeader.
+	// decompressedBytesMax limits the decompressed size of one partition's data in a response. A larger batch cannot be
+	// read.
+	decompressedBytesMax = 64 << 20
+	// recordBytes and headerBytes are the approximate sizes of a kgo.Record and a kgo.RecordHeader.
 	recordBytes, headerBytes = 160, 40
-	// leaderTries is how often in a row leaders are looked up again, with leaderPause in between.
+	// leaderTries limits the consecutive leader lookups after failed fetches. leaderPause is the delay before each.
 	leaderTries, leaderPause = 20, 250 * time.Millisecond
 	// holdMax is how long a live read waits for the outcome of a transaction before it reports the records as open.
 	holdMax = time.Second
 )
 
-// cursor is what is left to read of a partition.
+// cursor tracks the range of offsets that remains to be read from a partition.
 type cursor struct {
 	partition, leader int32
 	next, end         int64
-	known             int64 // where the partition ended at its last fetch
+	highWatermark     int64 // as of the latest fetch
 	// unstable is set if next has reached the last stable offset, from which read_committed returns nothing.
 	unstable bool
 	unmarked map[int64]unmarked // by producer id
 	// A live read has been waiting at the offset heldAt since heldSince.
 	heldAt    int64
 	heldSince time.Time
-	// The rest is used by a read that wants a number of records of each partition.
+	// The remaining fields are used by reads that need a fixed number of records from each partition.
 	start, top       int64 // the partition's first offset, and its end when the read started
 	from             int64 // the first offset that is read
-	seen, seenBefore int64 // records in all windows, and in those before the current one
-	cut              bool  // it has more records than are read
+	seen, seenBefore int64 // records seen so far, and before the current window of offsets
+	partial          bool  // the partition has records outside the range that is read
 }
 
 // route identifies the cursors that can share a request.
@@ -55,31 +56,31 @@ type route struct {
 	isolation int8
 }
 
-// reader reads a topic with plain Fetch requests. A kgo consumer would stop at a batch that cannot be unpacked, and does not tell how far it is where
-// offsets have no records.
+// reader reads a topic with plain Fetch requests. A kgo consumer is unsuitable because it stops at a batch that it
+// cannot decode, and reports no progress across offsets without records.
 type reader struct {
-	c         *Client
-	topic     *Topic
-	blind     bool // Outcomes are not determined: every record is reported as Committed.
-	live      bool
-	bytesEach int32 // of one partition in one request
-	cursors   []*cursor
-	// record is called for each record, which it must not keep. False: nothing more is wanted.
+	c              *Client
+	topic          *Topic
+	ignoreOutcomes bool // report every record as Committed, without checking its transaction
+	live           bool
+	bytesEach      int32 // fetch size limit per partition
+	cursors        []*cursor
+	// record is called for each record, and must not retain it. It returns false to stop the read.
 	record func(*kgo.Record, Outcome) bool
-	// problem is told what cannot be read and is skipped.
+	// problem is called when unreadable data is skipped.
 	problem func(error)
-	misses  int   // rounds in a row in which a leader was not found
-	passed  int64 // markers, and records that their outcome hides
+	misses  int   // consecutive rounds in which a leader was unavailable
+	skipped int64 // number of markers and of records hidden because of their transaction's outcome
 	stopped bool
 }
 
-// round sends one request for every cursor that has not reached its end, and says whether any has moved.
+// round fetches once for every unfinished cursor, and reports whether the read made progress.
 func (r *reader) round(ctx context.Context) (moved bool, err error) {
 	r.cursors = slices.DeleteFunc(r.cursors, func(c *cursor) bool { return c.next >= c.end })
 	byRoute := map[route][]*cursor{}
 	for _, c := range r.cursors {
 		to := route{c.leader, readCommitted}
-		if r.blind || c.unstable {
+		if r.ignoreOutcomes || c.unstable {
 			to.isolation = readUncommitted
 		}
 		byRoute[to] = append(byRoute[to], c)
@@ -89,14 +90,14 @@ func (r *reader) round(ctx context.Context) (moved bool, err error) {
 		for some := range slices.Chunk(cursors, fetchPartitions) {
 			did, err := r.fetch(ctx, to, some)
 			moved = moved || did
-			if known, answered := errors.AsType[*kerr.Error](err); r.stopped || ctx.Err() != nil || answered && !known.Retriable {
+			if known, hasCode := errors.AsType[*kerr.Error](err); r.stopped || ctx.Err() != nil || hasCode && !known.Retriable {
 				return moved, errors.Join(ctx.Err(), err)
 			} else if err != nil {
 				lost = err
 			}
 		}
 	}
-	if len(r.cursors) > 1 { // a request that is full has served only its first partitions
+	if len(r.cursors) > 1 { // Rotate for fairness, because a full response covers only the first partitions.
 		r.cursors = append(r.cursors[1:], r.cursors[0])
 	}
 	if lost == nil {
@@ -106,7 +107,8 @@ func (r *reader) round(ctx context.Context) (moved bool, err error) {
 	return true, r.findLeaders(ctx, lost)
 }
 
-// findLeaders asks for the leaders again, unless that has not helped for some time.
+// findLeaders refreshes the partition leaders after a failed fetch. After leaderTries consecutive failures, it returns
+// the fetch error instead.
 func (r *reader) findLeaders(ctx context.Context, why error) error {
 	if r.misses++; r.misses > leaderTries || !pause(ctx, leaderPause) {
 		return why
@@ -126,7 +128,7 @@ func (r *reader) findLeaders(ctx context.Context, why error) error {
 	return nil
 }
 
-// pause waits, and says whether ctx goes on.
+// pause waits for d. It returns false if ctx is cancelled first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -156,7 +158,7 @@ func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved 
 	if err != nil {
 		return false, err
 	}
-	moved = resp.ThrottleMillis > 0 // A client over its quota gets no records, which does not mean that there are none.
+	moved = resp.ThrottleMillis > 0 // A throttled client gets an empty response even if records exist.
 	asked := make(map[int32]*cursor, len(cursors))
 	for _, c := range cursors {
 		asked[c.partition] = c
@@ -166,7 +168,7 @@ func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved 
 		for i := 0; i < len(t.Partitions) && !r.stopped; i++ {
 			if c := asked[t.Partitions[i].Partition]; c != nil {
 				before := c.next
-				err = errors.Join(err, r.take(ctx, c, &t.Partitions[i], to.isolation))
+				err = errors.Join(err, r.deliver(ctx, c, &t.Partitions[i], to.isolation))
 				moved = moved || c.next != before || c.unstable && to.isolation == readCommitted
 			}
 		}
@@ -174,7 +176,7 @@ func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved 
 	return moved, err
 }
 
-// holds reports whether a live read still waits for the transaction that is open at an offset.
+// holds reports whether a live read should keep waiting for the open transaction at offset.
 func (c *cursor) holds(offset int64) bool {
 	if c.heldAt != offset || c.heldSince.IsZero() {
 		c.heldAt, c.heldSince = offset, time.Now()
@@ -182,21 +184,21 @@ func (c *cursor) holds(offset int64) bool {
 	return time.Since(c.heldSince) < holdMax
 }
 
-// take hands over the records of one partition's answer.
-func (r *reader) take(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopicPartition, isolation int8) (err error) {
+// deliver passes the records of one partition's response to r.record, and advances the cursor.
+func (r *reader) deliver(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopicPartition, isolation int8) (err error) {
 	if err := kerr.ErrorForCode(p.ErrorCode); errors.Is(err, kerr.OffsetOutOfRange) {
 		return r.skipDeleted(ctx, c)
 	} else if err != nil {
 		return err
 	}
-	c.known = p.HighWatermark
+	c.highWatermark = p.HighWatermark
 	defer func() { c.unstable = c.next >= p.LastStableOffset }()
 	o := kgo.ProcessFetchPartitionOpts{
 		Offset: c.next, Topic: r.topic.Name, Partition: c.partition, IsolationLevel: kgo.ReadUncommitted(), KeepControlRecords: true,
 	}
-	read, next := kgo.ProcessFetchPartition(o, p, &unpacker{left: unpackedBytesMax}, nil)
+	read, next := kgo.ProcessFetchPartition(o, p, &decompressor{left: decompressedBytesMax}, nil)
 	var outcomes []Outcome
-	if r.blind {
+	if r.ignoreOutcomes {
 		outcomes = make([]Outcome, len(read.Records))
 	} else if isolation == readCommitted {
 		outcomes = stableOutcomes(read.Records, p)
@@ -211,13 +213,15 @@ func (r *reader) take(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopic
 		switch {
 		case record.Offset >= c.end:
 		case record.Attrs.IsControl():
-			r.passed++
+			r.skipped++
 		case !r.record(record, outcomes[i]):
 			c.next, r.stopped = record.Offset+1, true
 			return nil
 		}
 	}
-	if read.Err != nil && next == c.next { // after other batches it may only have lacked room: then it is the first of the next request
+	// Skip a failed batch only if it came first. A later batch may merely have exceeded the shared decompression limit,
+	// and will come first in the next response.
+	if read.Err != nil && next == c.next {
 		next = offsetAfter(p.RecordBatches, c.next)
 		r.problem(fmt.Errorf("partition %d, offsets %d to %d cannot be unpacked and are skipped: %w", c.partition, c.next, next-1, read.Err))
 	}
@@ -225,18 +229,18 @@ func (r *reader) take(ctx context.Context, c *cursor, p *kmsg.FetchResponseTopic
 	return nil
 }
 
-// skipDeleted goes on at the start of a partition whose records were deleted while they were read.
+// skipDeleted moves the cursor to the partition's new start offset after records were deleted during the read.
 func (r *reader) skipDeleted(ctx context.Context, c *cursor) error {
 	at := TopicPartition{r.topic.Name, c.partition}
 	starts, _, err := r.c.offsets(ctx, []TopicPartition{at}, atStart, readUncommitted)
 	if err == nil && starts[at] <= c.next {
-		err = kerr.OffsetOutOfRange // the log was cut at its end
+		err = kerr.OffsetOutOfRange // the end of the log was truncated
 	}
 	c.next = max(c.next, starts[at])
 	return err
 }
 
-// offsetAfter returns the offset after the batch that holds an offset, or the next one if the batches do not tell.
+// offsetAfter returns the offset after the batch that contains offset, or offset+1 if there is no such batch.
 func offsetAfter(batches []byte, offset int64) int64 {
 	const lengthAt, magicAt, lastDeltaAt = 8, 16, 23
 	for len(batches) >= lastDeltaAt+4 && batches[magicAt] == 2 {
@@ -248,27 +252,28 @@ func offsetAfter(batches []byte, offset int64) int64 {
 	return offset + 1
 }
 
-// unpacker is a kgo.Decompressor with a limit for all batches together.
-type unpacker struct{ left int64 }
+// decompressor is a kgo.Decompressor that limits the total decompressed size of all batches.
+type decompressor struct{ left int64 }
 
-func (u *unpacker) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+func (u *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	if codec == kgo.CodecNone {
 		return src, nil
 	}
 	out, err := batch.Decompress(int8(codec), nil, src, max(u.left, 1))
 	if u.left -= int64(len(out)) + decodedBytes(out); err == nil && u.left < 0 {
-		return nil, fmt.Errorf("its records and headers take more than %d MiB", unpackedBytesMax>>20)
+		return nil, fmt.Errorf("its records and headers take more than %d MiB", decompressedBytesMax>>20)
 	}
 	return out, err
 }
 
-// decodedBytes is what kgo allocates for some records, beyond their own bytes: an empty header has 2 bytes in a batch, and headerBytes in memory.
+// decodedBytes estimates the memory that kgo allocates for records in addition to their encoded bytes. For example, an
+// empty header takes 2 bytes in a batch but headerBytes in memory.
 func decodedBytes(records []byte) (total int64) {
 	for all := (kbin.Reader{Src: records}); len(all.Src) > 0 && all.Ok(); {
 		r := kbin.Reader{Src: all.VarintBytes()}
 		r.Int8()    // attributes
-		r.Varlong() // time
-		r.Varint()  // offset
+		r.Varlong() // timestamp delta
+		r.Varint()  // offset delta
 		r.VarintBytes()
 		r.VarintBytes()
 		total += recordBytes + headerBytes*int64(max(r.Varint(), 0))

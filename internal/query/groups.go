@@ -14,29 +14,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupsBatch is how many groups one request names.
+// groupsBatch is the maximum number of groups in one request.
 const groupsBatch = 250
 
-// Group is a group as it is listed.
+// Group is an entry of a ListGroups response.
 type Group struct {
 	Name         string `json:"name"`
-	Type         string `json:"type"`          // classic, consumer, share, streams; empty: the broker is too old to say
-	ProtocolType string `json:"protocol_type"` // consumer, connect, sr; empty: only committed offsets
+	Type         string `json:"type"`          // classic, consumer, share or streams; empty on old brokers
+	ProtocolType string `json:"protocol_type"` // consumer, connect or sr; empty if the group only stores offsets
 	State        string `json:"state"`
 }
 
 // Describable reports whether DescribeGroups supports the type of the group.
 func (g Group) Describable() bool { return g.Type != "share" && g.Type != "streams" }
 
-// OfConsumers reports whether the group is one of consumers, and not of Kafka Connect, for example.
+// OfConsumers reports whether the group's members are consumers, rather than, for example, Kafka Connect workers.
 func (g Group) OfConsumers() bool {
 	return g.Describable() && (g.ProtocolType == "" || g.ProtocolType == "consumer")
 }
 
-// Groups returns all groups that the user may see, by name.
+// Groups returns all groups that the user may see, sorted by name.
 func (c *Client) Groups(ctx context.Context) ([]Group, error) { return c.listGroups(ctx, nil, nil) }
 
-// FindGroups is like Groups, for the groups in one of states and of one of types. An empty list matches all.
+// FindGroups is like Groups, but filters by state and by type. An empty list matches all groups.
 func (c *Client) FindGroups(ctx context.Context, states, types []string) ([]Group, error) {
 	groups, err := c.listGroups(ctx, states, types)
 	if err != nil {
@@ -63,7 +63,7 @@ func (c *Client) FindGroups(ctx context.Context, states, types []string) ([]Grou
 	}), nil
 }
 
-// isHidden reports whether a listed group has been deleted since, or is not for this user to describe.
+// isHidden reports whether err means that a listed group has since been deleted, or that the user may not describe it.
 func isHidden(err error) bool { return errors.Is(err, kerr.GroupIDNotFound) || IsDenied(err) }
 
 func (c *Client) listGroups(ctx context.Context, states, types []string) ([]Group, error) {
@@ -91,9 +91,10 @@ type GroupDetail struct {
 	Group
 	Assignor    string   `json:"assignor"`
 	Coordinator int32    `json:"coordinator"`
-	Epoch       *int32   `json:"epoch,omitempty"` // of a group of type consumer
+	Epoch       *int32   `json:"epoch,omitempty"` // set only for groups of type consumer
 	Members     []Member `json:"members"`
-	// Positions has, in order, every partition of the topics in which the group has an offset or an assignment.
+	// Positions lists, in sorted order, every partition of the topics in which the group has an offset or an
+	// assignment.
 	Positions []Position `json:"-"`
 	// Err is why the group cannot be described: kerr.GroupIDNotFound, ErrGroupType, or the failure of a request.
 	Err error `json:"-"`
@@ -141,7 +142,8 @@ func (c *Client) AwaitGroups(ctx context.Context, names ...string) (out []*Group
 
 // describeMembers describes groups of the classic protocol and of the consumer protocol (KIP-848), without offsets.
 func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDetail {
-	consumers, consumerErrs := describeEach(ctx, names, c.admin.DescribeConsumerGroups) // an old broker fails for all
+	// Old brokers do not support this request, so it fails for every group.
+	consumers, consumerErrs := describeEach(ctx, names, c.admin.DescribeConsumerGroups)
 	isConsumer := func(name string) bool { g, found := consumers[name]; return found && g.Err == nil }
 	classic, errs := describeEach(ctx, slices.DeleteFunc(slices.Clone(names), isConsumer), c.admin.DescribeGroups)
 	out := make([]*GroupDetail, len(names))
@@ -153,8 +155,10 @@ func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDe
 			d.setConsumer(consumers[name])
 		case !found:
 			d.Err = cmp.Or(errs[name], errNotInResponse)
-		case g.Err == nil && g.State == "Dead", errors.Is(g.Err, kerr.GroupIDNotFound): // Dead before Kafka 4.0
-			// A group of the consumer protocol is unknown to the classic request, so the first failure may be the cause.
+		case g.Err == nil && g.State == "Dead", errors.Is(g.Err, kerr.GroupIDNotFound):
+			// Kafka before 4.0 reports an unknown group as Dead.
+			// DescribeGroups cannot find groups that use the consumer protocol, so prefer the error from
+			// ConsumerGroupDescribe.
 			if d.Err = cmp.Or(consumerErrs[name], consumers[name].Err); d.Err == nil || IsUnsupported(d.Err) {
 				d.Err = kerr.GroupIDNotFound
 			}
@@ -180,11 +184,11 @@ func describeEach[M ~map[string]G, G any](ctx context.Context, names []string, d
 		if _, has := found[name]; has {
 			continue
 		}
-		errs[name] = first(err)
-		if len(names) > 1 && IsDenied(err) { // kadm reports one denied group in place of all results
+		errs[name] = firstShardError(err)
+		if len(names) > 1 && IsDenied(err) { // kadm fails the whole call if one group is denied
 			one, err := describe(ctx, name)
 			maps.Copy(found, one)
-			errs[name] = first(err)
+			errs[name] = firstShardError(err)
 		}
 	}
 	return found, errs

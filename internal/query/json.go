@@ -14,7 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// RecordJSON is one line of `ottla consume -o json` or of the console's download, and of `ottla produce --input json`.
+// RecordJSON is the JSON form of a record. `ottla consume -o json` and the console's download write it, and `ottla
+// produce --input json` reads it.
 type RecordJSON struct {
 	Topic       string          `json:"topic"`
 	Partition   int32           `json:"partition"`
@@ -30,7 +31,7 @@ type RecordJSON struct {
 	ValueAvro   json.RawMessage `json:"value_avro,omitempty"`
 }
 
-// HeaderJSON is a header of such a record.
+// HeaderJSON is a header of a RecordJSON.
 type HeaderJSON struct {
 	Key      string  `json:"key"`
 	KeyBytes []byte  `json:"key_base64,omitempty"` // Set if the name is not UTF-8. Key then has replacement characters.
@@ -38,7 +39,7 @@ type HeaderJSON struct {
 	ValBytes []byte  `json:"value_base64,omitempty"`
 }
 
-// AsJSON returns a record in that form.
+// AsJSON converts a record to its JSON form.
 func AsJSON(r *kgo.Record) RecordJSON {
 	out := RecordJSON{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
 	out.Key, out.KeyBytes = textOrBytes(r.Key)
@@ -52,7 +53,8 @@ func AsJSON(r *kgo.Record) RecordJSON {
 	return out
 }
 
-// textOrBytes keeps JSON exact: what is not text goes out in base64, and nothing as null.
+// textOrBytes returns b as a string if it is valid UTF-8, and otherwise as bytes, which JSON encodes losslessly in
+// base64. If b is nil, both results are nil.
 func textOrBytes(b []byte) (*string, []byte) {
 	if b == nil {
 		return nil, nil
@@ -71,12 +73,12 @@ func (r RecordJSON) WriteLine(w io.Writer) error {
 	return e.Encode(r)
 }
 
-// timestampMax is the latest timestamp, in milliseconds, that the client can send: it counts nanoseconds.
+// timestampMax is the latest timestamp, in milliseconds, that kgo can send, because it converts times to nanoseconds.
 const timestampMax = math.MaxInt64 / int64(time.Millisecond)
 
-// ParseLine is the inverse of AsJSON and WriteLine. Only the value is required: without the others, the partition and
-// the offset are -1, and the timestamp is zero. It is stricter than encoding/json, because a misspelt or missing value
-// would become a tombstone, and invalid text would be changed silently.
+// ParseLine is the inverse of AsJSON and WriteLine. Only the value is required. The partition and the offset default to
+// -1, and the timestamp to zero. It is stricter than encoding/json, which would turn a misspelt or missing value into a
+// tombstone, and silently alter invalid text.
 func ParseLine(line []byte) (*Record, error) {
 	if err := checkText(line); err != nil {
 		return nil, err
@@ -137,7 +139,7 @@ func parseHeader(text []byte) (h kgo.RecordHeader, err error) {
 	return h, err
 }
 
-// payload is a field and its twin in base64.
+// payload holds the two alternative JSON fields for a key or value: text and base64.
 type payload struct {
 	text *string
 	raw  []byte
@@ -153,7 +155,7 @@ func (p payload) bytes(name string) ([]byte, error) {
 	return []byte(*p.text), nil
 }
 
-// escapes matches the escapes of JSON strings. Its group is half of a surrogate pair that lacks the other half.
+// escapes matches the escape sequences in JSON strings. Its capture group matches an unpaired surrogate.
 var escapes = regexp.MustCompile(`(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)`)
 
 // checkText rejects text that encoding/json would turn into replacement characters.
@@ -173,7 +175,7 @@ func checkText(line []byte) error {
 	return nil
 }
 
-// parseObject stores the fields of a JSON object in their targets, and returns the names that it has.
+// parseObject decodes the fields of a JSON object into their targets, and returns the set of fields that were present.
 func parseObject(text []byte, targets map[string]any) (has map[string]bool, err error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) {
 		return nil, errors.New("want a JSON object, not a list; jq -c '.[]' puts each element on its own line")
@@ -186,7 +188,7 @@ func parseObject(text []byte, targets map[string]any) (has map[string]bool, err 
 		return nil, errors.New(`want a JSON object such as {"key":"k","value":"v"}`)
 	}
 	for has = map[string]bool{}; d.More(); {
-		token, _ := d.Token() // The text is valid, so this is a name.
+		token, _ := d.Token() // The JSON is valid, so this token is a field name.
 		name, _ := token.(string)
 		switch target := targets[name]; {
 		case target == nil:

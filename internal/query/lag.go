@@ -26,7 +26,7 @@ type Position struct {
 	Member     *Member // nil if the partition is not assigned
 	Err        error   // why the lag is Unknown
 
-	unfetched bool // the request for the committed offset failed, so there may be one
+	unfetched bool // fetching the committed offset failed, so it is unknown whether one exists
 }
 
 // Uncommitted reports whether the group is known to have no offset on the partition.
@@ -44,7 +44,7 @@ func (p Position) Lag() int64 {
 	return p.End - p.Committed
 }
 
-// KnownLag returns the sum of the known lags, and the number of the others.
+// KnownLag returns the sum of the known lags, and the number of positions whose lag is unknown.
 func KnownLag(positions []Position) (total int64, unknown int) {
 	for _, p := range positions {
 		if lag := p.Lag(); lag == Unknown {
@@ -56,7 +56,7 @@ func KnownLag(positions []Position) (total int64, unknown int) {
 	return total, unknown
 }
 
-// Lag adds up lags. If one is Unknown, so is the sum: a part of it would look like progress.
+// Lag returns the total lag. It returns Unknown if any lag is unknown, because a partial sum would look like progress.
 func Lag(positions []Position) int64 {
 	total, unknown := KnownLag(positions)
 	if unknown > 0 {
@@ -127,7 +127,7 @@ func comparePositions(a, b Position) int {
 	return comparePartitions(a.TopicPartition, b.TopicPartition)
 }
 
-// TopicsOf returns the topics of positions that are in order, each once.
+// TopicsOf returns the distinct topics of positions, which must be sorted.
 func TopicsOf(positions []Position) (topics []string) {
 	for _, p := range positions {
 		if len(topics) == 0 || topics[len(topics)-1] != p.Topic {
@@ -137,8 +137,8 @@ func TopicsOf(positions []Position) (topics []string) {
 	return topics
 }
 
-// findLags completes the Positions of groups. The ends are read after the committed offsets, so that a consumer that
-// keeps up is never past the end.
+// findLags adds start and end offsets to the Positions of groups. It runs after the committed offsets were read, so
+// that a consumer that keeps up never appears to be past the end.
 func (c *Client) findLags(ctx context.Context, groups []*GroupDetail) error {
 	var names []string
 	for _, d := range groups {
@@ -174,7 +174,7 @@ func byName(topics []*Topic) map[string]*Topic {
 	return out
 }
 
-// complete adds the other partitions of the topics of positions, and sets the start and end of all.
+// complete extends positions to all partitions of their topics, and sets the start and end offset of each.
 func complete(positions []Position, topics map[string]*Topic) []Position {
 	all := slices.Clone(positions)
 	for _, name := range TopicsOf(positions) {
@@ -215,8 +215,9 @@ type Reader struct {
 	Lag   int64
 }
 
-// Readers returns which of some groups read each of some measured topics: first those whose lag is unknown, then those
-// furthest behind. Kafka cannot be queried by topic, so each group is. An error may come with the other groups' results.
+// Readers returns, for each topic, the groups that consume it, in the order of CompareLags. The offsets of the topics
+// must already be set. Kafka cannot list groups by topic, so every group is queried. Readers may return partial results
+// along with an error.
 func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) (out map[string][]Reader, err error) {
 	wanted := byName(topics)
 	out = map[string][]Reader{}
@@ -248,7 +249,8 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 	return out, err
 }
 
-// refreshEnds reads the ends again where a group is past them: it may have committed since they were measured.
+// refreshEnds rereads each end offset that is lower than a committed offset, because the group may have committed after
+// the end was read.
 func (c *Client) refreshEnds(ctx context.Context, groups []*GroupDetail) {
 	past := map[TopicPartition][]*Position{}
 	for _, d := range groups {
@@ -270,13 +272,14 @@ func (c *Client) refreshEnds(ctx context.Context, groups []*GroupDetail) {
 // CompareLags orders lags by urgency: Unknown first, then the largest.
 func CompareLags(a, b int64) int { return cmp.Compare(uint64(b), uint64(a)) }
 
-// withAssignments describes only the groups that may have assigned partitions.
+// withAssignments returns a GroupDetail for each group except share groups. It requests the members only of groups that
+// may have assigned partitions.
 func (c *Client) withAssignments(ctx context.Context, groups []Group) (out []*GroupDetail) {
 	var active []string
 	for _, g := range groups {
 		if g.OfConsumers() && g.State != "Empty" {
 			active = append(active, g.Name)
-		} else if g.Type != "share" { // which has no committed offsets
+		} else if g.Type != "share" { // share groups have no committed offsets
 			out = append(out, &GroupDetail{Group: g})
 		}
 	}

@@ -7,25 +7,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Offsets do not count records: markers, aborted records and compaction all leave offsets without one. So the last
-// records of a partition are found by reading windows of offsets, from the end backwards, until enough were seen.
+// Not every offset has a visible record, because of markers, aborted transactions and compaction. The last records of a
+// partition are therefore found by reading windows of offsets, from the end backwards, until enough were seen.
 
 const (
-	// windowMax is the width in offsets up to which a window may grow. It bounds the records that are read in vain
-	// when a window reaches across a gap into a dense part of the log.
+	// windowMax is the width, in offsets, to which a window may grow. It limits the wasted reads when a window extends
+	// across a gap into a dense part of the log.
 	windowMax = 1 << 20
-	// passedMax is by how many the markers and hidden records may outnumber the wanted records before no further
-	// window is read.
-	passedMax = 2_000_000
+	// skippedMax limits the backward search. No further window is read once the skipped markers and hidden records
+	// outnumber the requested records by this much.
+	skippedMax = 2_000_000
 )
 
-// Last returns, for each partition in ends, the offset from which n records remain before that partition's end.
-// That is the partition's start if it has fewer, and the end if it was read and has none. With uncommitted, the records
-// of open and aborted transactions count too.
+// Last returns, for each partition in ends, the offset at which the last n records before that end start. If the
+// partition has fewer records, the offset covers all of them; if a scan finds none, it is the end. If uncommitted is
+// set, records of open and aborted transactions are included.
 func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n int64, uncommitted bool) (map[int32]int64, error) {
 	var problem error
 	r := &reading{Read: Read{Topic: topic, From: FromNewest, Uncommitted: uncommitted}, counting: true}
-	r.reader = reader{c: c, blind: uncommitted, bytesEach: 1 << 20, record: r.see, problem: func(err error) { problem = err }}
+	r.reader = reader{c: c, ignoreOutcomes: uncommitted, bytesEach: 1 << 20, record: r.visit, problem: func(err error) { problem = err }}
 	if err := r.open(ctx, func(partition int32) bool { _, wanted := ends[partition]; return wanted }); err != nil {
 		return nil, err
 	}
@@ -49,12 +49,12 @@ func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n
 	r.cursors = nil
 	for _, c := range r.all {
 		switch {
-		case c.seen > n: // The last window has too many: read it again, up to the first record that is wanted.
+		case c.seen > n: // The last window has too many records. Reread it to find the first one that is needed.
 			c.next, c.seen = c.from, c.seen-n
 			r.cursors = append(r.cursors, c)
-		case c.seen < n && c.cut:
+		case c.seen < n && c.partial:
 			return nil, fmt.Errorf("partition %d has only %d records from offset %d on; stopped after %d markers and aborted records",
-				c.partition, c.seen, c.from, r.passed)
+				c.partition, c.seen, c.from, r.skipped)
 		case c.seen > 0:
 			out[c.partition] = c.from
 		}
@@ -66,12 +66,13 @@ func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n
 	return out, problem
 }
 
-// track prepares to find each records of every partition. If the read is FromNewest, it starts with the last window offsets.
+// track prepares a read that needs a fixed number of records per partition, given by each. For FromNewest, window is
+// the number of offsets to read first, at the end of the partition.
 func (r *reading) track(each, window int64) {
 	r.each, r.all = each, make(map[int32]*cursor, len(r.cursors))
 	for _, c := range r.cursors {
 		if c.start, c.top = c.next, c.end; r.From == FromNewest && window < c.end-c.next {
-			c.next, c.cut = c.end-window, true
+			c.next, c.partial = c.end-window, true
 		}
 		c.from, r.all[c.partition] = c.next, c
 	}
@@ -86,11 +87,12 @@ func (r *reading) sweep(ctx context.Context) error {
 	return err
 }
 
-// widen moves the partitions that have had too few records to the window before their last. It reports whether there are any.
+// widen moves each cursor that has found too few records to the preceding window of offsets. It reports whether it
+// moved any.
 func (r *reading) widen() bool {
 	r.cursors = nil
 	for _, c := range r.all {
-		if r.From != FromNewest || !c.cut || c.seen >= r.each || (r.passed-passedMax)/int64(len(r.all)) >= r.each {
+		if r.From != FromNewest || !c.partial || c.seen >= r.each || (r.skipped-skippedMax)/int64(len(r.all)) >= r.each {
 			continue
 		}
 		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)
@@ -98,7 +100,7 @@ func (r *reading) widen() bool {
 			width = int64(min(float64(width), 2*float64(missing)*float64(c.end-c.from)/float64(found)))
 		}
 		c.from, c.end = c.from-min(c.from-c.start, max(width, missing)), c.from
-		c.next, c.cut, c.seenBefore = c.from, c.from > c.start, c.seen
+		c.next, c.partial, c.seenBefore = c.from, c.from > c.start, c.seen
 		r.cursors, r.at.Total = append(r.cursors, c), r.at.Total+c.end-c.from
 	}
 	return len(r.cursors) > 0
@@ -108,7 +110,7 @@ func (r *reading) widen() bool {
 func (r *reading) rewind(ctx context.Context) error {
 	r.cursors, r.counting = nil, true
 	for _, c := range r.all {
-		if c.cut {
+		if c.partial {
 			r.cursors = append(r.cursors, c)
 		}
 	}
@@ -121,7 +123,8 @@ func (r *reading) rewind(ctx context.Context) error {
 	return err
 }
 
-// skipSurplus returns a record function that passes as many records as each cursor's seen, and stores the next offset.
+// skipSurplus returns a record callback that skips the first cursor.seen records of each partition, and stores the
+// offset of the next record in out.
 func (r *reading) skipSurplus(out map[int32]int64) func(*kgo.Record, Outcome) bool {
 	return func(record *kgo.Record, outcome Outcome) bool {
 		if c := r.all[record.Partition]; r.shows(outcome) {

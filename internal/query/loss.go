@@ -21,7 +21,7 @@ type Loss struct {
 	// From and To are the values in effect before and after the change. To is valid only if ToKnown is set.
 	From, To string
 	ToKnown  bool
-	// Records and Bytes are the contents of the whole topic.
+	// Records and Bytes are the totals for the whole topic.
 	Records, Bytes int64
 
 	ByAge      bool      // retention.ms is shorter, or starts to apply
@@ -29,15 +29,16 @@ type Loss struct {
 	OldRecords int64
 
 	BySize      bool  // retention.bytes is smaller, or starts to apply
-	Limit       int64 // bytes of each partition
+	Limit       int64 // the new retention.bytes, per partition
 	ExcessBytes int64
 
-	Compaction bool // starts, or reaches younger records
-	Tombstones bool // are kept for a shorter time
-	Sooner     bool // records that the policy gives up already are removed earlier
+	Compaction bool // compaction starts, or applies to newer records
+	Tombstones bool // tombstones are kept for a shorter time
+	Sooner     bool // records that are already eligible for cleanup are removed earlier
 	Remote     bool // the segments in tiered storage are deleted
 
-	// Terms identifies the topic and the settings that were judged. A confirmation holds only for the same terms.
+	// Terms identifies the topic and the settings that were evaluated. A user's confirmation is valid only while Terms
+	// is unchanged.
 	Terms string
 }
 
@@ -60,8 +61,8 @@ var (
 	lossKeys    = slices.Concat(cleanerKeys, segmentKeys,
 		[]string{keyPolicy, keyRetentionMs, keyRetentionBytes, keyMinLag, keyTombstones, keyRemote, keyJitter})
 
-	// brokerDefaults are the broker keys, strongest first, of topic keys whose default can be given in several units.
-	// Kafka omits all of them from a topic's synonyms unless the first one is set.
+	// brokerDefaults maps a topic key to the broker keys that provide its default in different units, in order of
+	// precedence. Kafka omits all of them from a topic's synonyms unless the first one is set.
 	brokerDefaults = map[string][]string{
 		keyRetentionMs: {"log.retention.ms", "log.retention.minutes", "log.retention.hours"},
 		"segment.ms":   {"log.roll.ms", "log.roll.hours"},
@@ -69,8 +70,9 @@ var (
 	}
 )
 
-// PreviewLoss returns what setting a key of a topic would delete, or nil if nothing. A nil value unsets the key, which
-// is judged by the value that then takes effect. It changes nothing, and fails if the broker would reject the change.
+// PreviewLoss describes the records that could be deleted if key were set to value on the topic. It returns nil if
+// there are none. A nil value unsets the key, so the inherited value is evaluated. PreviewLoss changes nothing, and
+// fails if the broker would reject the change.
 func (c *Client) PreviewLoss(ctx context.Context, topic, key string, value *string, now time.Time) (*Loss, error) {
 	if !slices.Contains(lossKeys, key) {
 		return nil, nil
@@ -100,7 +102,7 @@ func (c *Client) PreviewLoss(ctx context.Context, topic, key string, value *stri
 	if delete(after, key); value != nil {
 		after[key] = *value
 	}
-	loss := judgeLoss(before, after, key, now)
+	loss := evaluateLoss(before, after, key, now)
 	if loss == nil || t == nil {
 		return loss, nil
 	}
@@ -126,11 +128,11 @@ func (c *Client) validateAndDescribe(ctx context.Context, topic, key string, val
 		err = cmp.Or(err, refusal(v.Err, v.ErrMessage))
 	}
 	if err != nil {
-		return nil, first(err)
+		return nil, firstShardError(err)
 	}
 	all, err := c.admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
-		return nil, first(err)
+		return nil, firstShardError(err)
 	}
 	described, err := all.On(topic, nil)
 	return described.Configs, cmp.Or(err, refusal(described.Err, described.ErrMessage))
@@ -144,7 +146,7 @@ func (c *Client) inheritedValue(ctx context.Context, t *Topic, k kadm.Config) *s
 		}
 	}
 	if k.Key == keyRemote {
-		return new("false") // it has no broker key
+		return new("false") // there is no broker setting to inherit
 	}
 	if t == nil || brokerDefaults[k.Key] == nil {
 		return nil
@@ -163,7 +165,7 @@ func (c *Client) inheritedValue(ctx context.Context, t *Topic, k kadm.Config) *s
 	return commonDefault(brokers, brokerDefaults[k.Key])
 }
 
-// commonDefault returns the value of the strongest of some keys, or nil unless all brokers report the same one.
+// commonDefault returns the value of the first of keys that is set. It returns nil unless all brokers agree.
 func commonDefault(brokers kadm.ResourceConfigs, keys []string) (common *string) {
 	for _, b := range brokers {
 		var value *string
@@ -191,15 +193,15 @@ func inTopicUnit(key, value string) string {
 	return strconv.FormatInt(max(n*unit.Milliseconds(), -1), 10)
 }
 
-// cleanup holds a topic's values of lossKeys. A value that is missing is unknown, and is assumed to be the worst.
+// cleanup holds a topic's values for lossKeys. A missing value is unknown, and the worst case is assumed for it.
 type cleanup map[string]string
 
-// is reports whether a value, or an item of a list, is known to be word.
+// is reports whether the value of key equals word, or is a list that contains word.
 func (s cleanup) is(key, word string) bool {
 	return slices.ContainsFunc(strings.Split(s[key], ","), func(item string) bool { return strings.EqualFold(strings.TrimSpace(item), word) })
 }
 
-// may reports whether a value is word, or is unknown.
+// may reports whether the value of key contains word or is unknown.
 func (s cleanup) may(key, word string) bool {
 	_, known := s[key]
 	return !known || s.is(key, word)
@@ -217,8 +219,8 @@ func (s cleanup) number(key string) float64 {
 	return n
 }
 
-// judgeLoss compares the settings before and after a change of one key. It returns nil if no record is at risk.
-func judgeLoss(before, after cleanup, key string, now time.Time) *Loss {
+// evaluateLoss compares the settings before and after a change of one key. It returns nil if no record is at risk.
+func evaluateLoss(before, after cleanup, key string, now time.Time) *Loss {
 	l := &Loss{From: before[key], Records: Unknown, Bytes: Unknown, OldRecords: Unknown, Limit: Unknown, ExcessBytes: Unknown}
 	l.To, l.ToKnown = after[key]
 	// The negated comparisons are true for NaN.
@@ -240,7 +242,8 @@ func judgeLoss(before, after cleanup, key string, now time.Time) *Loss {
 		return nil
 	}
 	if age := after.number(keyRetentionMs); l.ByAge && !math.IsNaN(age) {
-		l.Before = time.UnixMilli(int64(max(float64(now.UnixMilli())-age, 0))) // ListOffsets takes no time before 1970
+		// ListOffsets does not accept times before 1970.
+		l.Before = time.UnixMilli(int64(max(float64(now.UnixMilli())-age, 0)))
 	}
 	if limit := after.number(keyRetentionBytes); l.BySize && !math.IsNaN(limit) {
 		l.Limit = int64(min(limit, 1<<62))
@@ -249,8 +252,8 @@ func judgeLoss(before, after cleanup, key string, now time.Time) *Loss {
 	return l
 }
 
-// firstOffsetsAt returns the first offset of each partition at or after a time, -1 if all its records are older.
-// Partitions that fail are missing.
+// firstOffsetsAt returns each partition's first offset at or after a time, or -1 if all its records are older.
+// Partitions whose lookup fails are omitted.
 func (c *Client) firstOffsetsAt(ctx context.Context, t *Topic, at time.Time) map[TopicPartition]int64 {
 	if at.IsZero() {
 		return nil
@@ -259,8 +262,9 @@ func (c *Client) firstOffsetsAt(ctx context.Context, t *Topic, at time.Time) map
 	return offsets
 }
 
-// count fills in the numbers from a measured topic. kept has the first offset of each partition that is not too old.
-// The sizes of a tiered topic remain unknown, because brokers report only its local part.
+// count computes the record and byte counts from a topic that Measure has filled in. kept holds each partition's first
+// offset within the retention time. The sizes of a tiered topic remain unknown, because brokers report only its local
+// part.
 func (l *Loss) count(t *Topic, kept map[TopicPartition]int64, tiered bool) {
 	l.Records = t.Records()
 	l.OldRecords = t.sum(func(p *Partition) int64 {

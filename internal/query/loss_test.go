@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-func TestJudgeLoss(t *testing.T) {
+func TestEvaluateLoss(t *testing.T) {
 	const compact = "cleanup.policy=compact"
-	for _, c := range []struct{ settings, change, want string }{ // a change without a value has an unknown one
+	for _, c := range []struct{ settings, change, want string }{ // a change without "=" sets an unknown value
 		{"", "retention.ms=999", "age"},
 		{"", "retention.ms=1000", ""},
 		{"", "retention.ms=-1", ""},
@@ -60,7 +60,7 @@ func TestJudgeLoss(t *testing.T) {
 			after[key] = value
 		}
 		var got []string
-		if l := judgeLoss(before, after, key, time.UnixMilli(5000)); l != nil {
+		if l := evaluateLoss(before, after, key, time.UnixMilli(5000)); l != nil {
 			for i, is := range []bool{l.ByAge, l.BySize, l.Compaction, l.Tombstones, l.Sooner, l.Remote} {
 				if is {
 					got = append(got, []string{"age", "size", "compaction", "tombstones", "sooner", "remote"}[i])

@@ -11,16 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What ListOffsets takes in the place of a time, and its isolation levels.
+// The special timestamps and the isolation levels of ListOffsets.
 const (
 	atEnd, atStart                 int64 = -1, -2
 	readUncommitted, readCommitted int8  = 0, 1
 )
 
-// offsetsBatch is how many partitions one request for offsets names.
+// offsetsBatch is the maximum number of partitions in one ListOffsets request.
 const offsetsBatch = 20_000
 
-// errNotInResponse stands for a partition or a group that a broker omitted from its response.
+// errNotInResponse is the error for a partition or group that a broker omitted from its response.
 var errNotInResponse = errors.New("missing from the broker's response")
 
 // PartitionError is a failure that concerns one partition.
@@ -91,8 +91,8 @@ func (c *Client) eachOffset(ctx context.Context, partitions []TopicPartition, at
 	}
 }
 
-// offsets returns the first offset of partitions at or after a time in milliseconds, -1 if there is none. errs holds
-// the error codes of single partitions. err is set if a broker did not respond.
+// offsets returns each partition's first offset at or after a time in milliseconds, or -1 if there is none. errs holds
+// the per-partition errors. err is set if a broker did not respond.
 func (c *Client) offsets(ctx context.Context, partitions []TopicPartition, at int64, isolation int8) (out map[TopicPartition]int64, errs []error, err error) {
 	out = make(map[TopicPartition]int64, len(partitions))
 	c.eachOffset(ctx, partitions, at, isolation, func(o Offset) {
@@ -111,8 +111,9 @@ func (c *Client) offsets(ctx context.Context, partitions []TopicPartition, at in
 	return out, errs, nil
 }
 
-// OffsetsAt returns, in order, the first offset of each partition at or after a time. millis may also be one of the
-// negative values of ListOffsets. With orEnd, a partition without so late a record reports its end.
+// OffsetsAt returns each partition's first offset at or after a time, sorted by partition. millis may also be one of
+// the special negative timestamps of ListOffsets. If orEnd is set, the end offset is returned for a partition whose
+// records are all older.
 func (c *Client) OffsetsAt(ctx context.Context, millis int64, orEnd bool, topics ...*Topic) ([]Offset, error) {
 	var out []Offset
 	var older []TopicPartition
@@ -128,8 +129,8 @@ func (c *Client) OffsetsAt(ctx context.Context, millis int64, orEnd bool, topics
 	return out, ctx.Err()
 }
 
-// FindOffsets sets Start and End of all partitions of topics, or their Err. One broker that is down does not hide the
-// partitions of the others, so it fails only if ctx is done.
+// FindOffsets sets Start and End, or Err, on every partition of topics. It fails only if ctx is done, so that one
+// unavailable broker does not hide the partitions of the others.
 func (c *Client) FindOffsets(ctx context.Context, topics ...*Topic) error {
 	named := byName(topics)
 	partitions := partitionsOf(topics...)

@@ -14,7 +14,7 @@ import (
 // Outcome is the state of the transaction that wrote a record.
 type Outcome string
 
-// The outcomes. A record outside a transaction is Committed.
+// The values of Outcome. A record outside a transaction is Committed.
 const (
 	Committed      Outcome = ""
 	Aborted        Outcome = "aborted"
@@ -22,7 +22,7 @@ const (
 	OutcomeUnknown Outcome = "unknown" // The transaction has no marker within lookAheadBytesMax.
 )
 
-// lookAheadBytesMax is how much of a partition is read in search of the markers for one response.
+// lookAheadBytesMax limits how far to read ahead to find the transaction markers for the records of one response.
 const lookAheadBytesMax = 64 << 20
 
 // unmarked is a range of offsets in which a producer has no marker.
@@ -31,7 +31,7 @@ type unmarked struct {
 	outcome  Outcome
 }
 
-// markerOutcome returns the outcome that the key of a control record states.
+// markerOutcome decodes the transaction outcome from the key of a control record.
 func markerOutcome(key []byte) (outcome Outcome, isMarker bool) {
 	if len(key) < 4 {
 		return "", false
@@ -95,7 +95,7 @@ func (r *reader) unstableOutcomes(ctx context.Context, c *cursor, records []*kgo
 		}
 	}
 	at := next
-	for read := 0; len(waiting) > 0 && at < c.known && read < lookAheadBytesMax; {
+	for read := 0; len(waiting) > 0 && at < c.highWatermark && read < lookAheadBytesMax; {
 		batches, err := r.lookAhead(ctx, c, at)
 		if err != nil {
 			return nil, err
@@ -107,7 +107,7 @@ func (r *reader) unstableOutcomes(ctx context.Context, c *cursor, records []*kgo
 		at, read = after, read+len(batches)
 	}
 	outcome := Uncommitted
-	if at < c.known {
+	if at < c.highWatermark {
 		outcome = OutcomeUnknown
 	}
 	for producerID := range waiting {
@@ -122,7 +122,7 @@ func (r *reader) unstableOutcomes(ctx context.Context, c *cursor, records []*kgo
 	return out, nil
 }
 
-// lookAhead returns the batches of the cursor's partition from an offset on.
+// lookAhead fetches batches of the cursor's partition starting at offset, without moving the cursor.
 func (r *reader) lookAhead(ctx context.Context, c *cursor, offset int64) ([]byte, error) {
 	for {
 		resp, err := r.request(ctx, route{c.leader, readUncommitted}, fetchBytes, &cursor{partition: c.partition, next: offset})

@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// From is where a read begins.
+// From specifies where a read starts.
 type From string
 
-// The places.
+// The starting points of a read.
 const (
 	FromNewest From = "newest"
 	FromStart  From = "start"
@@ -27,54 +27,57 @@ const (
 )
 
 const (
-	// AllPartitions is Read.Partition for the whole topic.
+	// AllPartitions is the value of Read.Partition that selects the whole topic.
 	AllPartitions = -1
-	// KeptBytes is how much is kept of a key, of a value, and of all headers, while records are sorted.
+	// KeptBytes is the size to which the key, the value and the headers of a record are each truncated while it is held
+	// for sorting.
 	KeptBytes = 32 << 10
-	// sortedMax is how many records of all partitions are read to find the first or the newest of a topic.
+	// sortedMax limits the records that are read, across all partitions, to find a topic's oldest or newest records.
 	sortedMax = 20_000
-	// livePause is the time between two looks at a topic in which nothing has come, and stallMax how long records that are there may fail to come.
+	// livePause is the polling interval while no records arrive. stallMax is how long a read waits for records that are
+	// known to exist before it fails.
 	livePause, stallMax = 300 * time.Millisecond, 10 * time.Second
 )
 
-// Read says which records of a topic are wanted.
+// Read specifies which records of a topic to read.
 type Read struct {
 	Topic       string
 	Partition   int32
 	From        From
 	Offset      int64
 	Time        time.Time
-	Uncommitted bool // also those of transactions that are open or were aborted
-	// Search is looked for in the bytes of the parts that are set; empty: all records are wanted.
+	Uncommitted bool // include records of open and aborted transactions
+	// Search is the byte string to find in the parts selected by InKey, InValue and InHeaders. If it is empty, all
+	// records match.
 	Search                    []byte
 	InKey, InValue, InHeaders bool
-	Limit                     int   // of the records that are found; live it is what one partition may lag behind
-	ScanMax                   int64 // of the records that a search looks at; none if it is live
+	Limit                     int   // maximum number of results; for a live read, the maximum lag per partition
+	ScanMax                   int64 // maximum number of records that a search scans; ignored by live reads
 	// AllMatches makes a search ignore Limit, and report each match as it is found, in offset order for each partition.
 	AllMatches bool
 	// InLogOrder reports the records of each partition by ascending offset, so that they can be produced again.
 	InLogOrder bool
 }
 
-// Record is a record, or the beginning of a large one.
+// Record is a record returned by a read. A large one may be truncated.
 type Record struct {
 	kgo.Record
 	KeyBytes, ValueBytes int
-	Clipped              bool // something is missing: Client.Record returns all
+	Clipped              bool // the record is truncated; Client.Record returns all of it
 	HeadersClipped       bool
 	Outcome              Outcome
 }
 
-// Progress is how far a read is.
+// Progress describes how far a read has advanced.
 type Progress struct {
-	Done, Total    int64 // offsets; Total is 0 if the read is live
-	Scanned, Found int64 // records
-	Skipped        int64 // offsets that came too fast for a live read
+	Done, Total    int64 // in offsets; Total is 0 for a live read
+	Scanned, Found int64 // in records
+	Skipped        int64 // offsets that a live read skipped in order to keep up
 	Pending        int64 // matches that are omitted because their transaction is open, or its outcome unknown
-	Partial        bool  // a limit has left records out that might have been found
+	Partial        bool  // a limit excluded records that might have matched
 }
 
-// Sink takes what a read finds. An error of a function ends the read; only Record is required.
+// Sink receives the results of a read. If a callback returns an error, the read stops. Only Record is required.
 type Sink struct {
 	Record   func(*Record) error // must not keep the record
 	Progress func(Progress) error
@@ -88,37 +91,39 @@ func (q *Read) matches(r *kgo.Record) bool {
 		})
 }
 
-// Sorts says that records come at the end and in the order of their times, not as they are found.
+// Sorts reports whether the records are buffered, sorted and delivered when the read completes, rather than as they are
+// found.
 func (q *Read) Sorts() bool {
 	return !q.AllMatches && (q.From == FromNewest || q.From != FromLive && len(q.Search) == 0)
 }
 
-// shows reports whether records with an outcome are wanted. A live read passes each offset only once, so it must not
-// omit records that may yet be committed.
+// shows reports whether the read includes records with the given outcome. A live read visits each offset only once, so
+// it must not omit records that may yet be committed.
 func (q *Read) shows(outcome Outcome) bool {
 	return outcome == Committed || q.Uncommitted || q.From == FromLive && outcome != Aborted
 }
 
-// reading is one Read under way.
+// reading is the state of a Read in progress.
 type reading struct {
 	Read
 	reader
 	sink Sink
 	at   Progress
-	kept []*Record // if it sorts: the best so far, in their order
-	err  error     // of the sink
-	// each is how many records of a partition are enough. all has the cursors by partition, also those that have ended.
+	kept []*Record // the results so far, in order; used only if Sorts is true
+	err  error     // the error returned by the sink
+	// each is the number of records needed per partition. all holds the cursors by partition, including finished ones.
 	// Neither is set for a live read, or for a search that does not start at the newest records.
 	each int64
 	all  map[int32]*cursor
-	// counting is set while records are only counted.
+	// counting is set while records are counted but not reported.
 	counting bool
 }
 
-// Read finds records. An open transaction does not hide the records after it. A live read goes on until ctx ends.
+// Read passes the records selected by q to sink. An open transaction does not hide the records after it. A live read
+// continues until ctx is cancelled.
 func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) {
 	r := &reading{Read: q, sink: sink}
-	r.reader = reader{c: c, live: q.From == FromLive, bytesEach: 1 << 20, record: r.see, problem: sink.Problem}
+	r.reader = reader{c: c, live: q.From == FromLive, bytesEach: 1 << 20, record: r.visit, problem: sink.Problem}
 	if sink.Problem == nil {
 		r.problem = func(error) {}
 	}
@@ -126,11 +131,11 @@ func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) 
 	if err == nil {
 		err = r.readAll(ctx)
 	}
-	r.at.Partial = r.stopped && r.at.Done < r.at.Total || r.lacks()
+	r.at.Partial = r.stopped && r.at.Done < r.at.Total || r.mayBeIncomplete()
 	if q.InLogOrder {
 		slices.SortFunc(r.kept, func(a, b *Record) int { return comparePlaces(&a.Record, &b.Record) })
 	}
-	for _, record := range r.kept { // also what was found before a failure
+	for _, record := range r.kept { // deliver partial results even after a failure
 		if r.err == nil {
 			r.err = sink.Record(record)
 		}
@@ -186,14 +191,14 @@ func (r *reading) open(ctx context.Context, wanted func(partition int32) bool) (
 	return err
 }
 
-// narrow leaves of each partition what can be among the records that are wanted, as far as the limits allow.
+// narrow restricts each cursor to the offsets that can contribute to the result, within the limits of the read.
 func (r *reading) narrow() {
 	if r.From == FromLive || len(r.cursors) == 0 {
 		return
 	}
 	if len(r.Search) == 0 {
 		each := int64(min(r.Limit, max(sortedMax/len(r.cursors), 1)))
-		r.track(each, 2*each) // the marker of a transaction has an offset too
+		r.track(each, 2*each) // doubled because transaction markers also take offsets
 		r.bytesEach = 256 << 10
 	} else if r.From == FromNewest {
 		each := r.share(r.ScanMax)
@@ -204,21 +209,22 @@ func (r *reading) narrow() {
 	}
 }
 
-// lacks says whether the records that were not read of a partition might have been among those that are kept.
-func (r *reading) lacks() bool {
+// mayBeIncomplete reports whether the unread part of any partition might contain records that belong in the result.
+func (r *reading) mayBeIncomplete() bool {
 	kept := map[int32]int64{}
 	for _, record := range r.kept {
 		kept[record.Partition]++
 	}
 	for _, c := range r.all {
-		if c.cut && (len(r.Search) > 0 || c.seen < int64(r.Limit) && kept[c.partition] == c.seen) {
+		if c.partial && (len(r.Search) > 0 || c.seen < int64(r.Limit) && kept[c.partition] == c.seen) {
 			return true
 		}
 	}
 	return false
 }
 
-// share returns how many offsets of each partition can be read if all together may be total: what small partitions do not need goes to the others.
+// share divides a budget of total offsets among the partitions, and returns the limit per partition. The unused share
+// of small partitions goes to the others.
 func (r *reading) share(total int64) int64 {
 	slices.SortFunc(r.cursors, func(a, b *cursor) int { return cmp.Compare(a.end-a.next, b.end-b.next) })
 	for i, c := range r.cursors {
@@ -247,11 +253,12 @@ func (r *reading) run(ctx context.Context) error {
 	}
 }
 
-// report tells the progress, and has a live read without a search skip what nobody could look at.
+// report passes the progress to the sink. In a live read without a search, it also skips ahead on partitions that lag
+// by more than Limit, because no user could read that fast.
 func (r *reading) report() error {
 	left := int64(0)
 	for _, c := range r.cursors {
-		if behind := c.known - c.next - int64(r.Limit); r.From == FromLive && len(r.Search) == 0 && behind > 0 {
+		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && len(r.Search) == 0 && behind > 0 {
 			c.next, r.at.Skipped = c.next+behind, r.at.Skipped+behind
 		} else if r.From != FromLive {
 			left += max(c.end-c.next, 0)
@@ -263,10 +270,10 @@ func (r *reading) report() error {
 	return r.sink.Progress(r.at)
 }
 
-// see looks at one record, and says whether more are wanted.
-func (r *reading) see(record *kgo.Record, outcome Outcome) bool {
+// visit processes one record, and reports whether the read should continue.
+func (r *reading) visit(record *kgo.Record, outcome Outcome) bool {
 	if !r.shows(outcome) {
-		if r.passed++; outcome != Aborted && !r.counting && r.matches(record) {
+		if r.skipped++; outcome != Aborted && !r.counting && r.matches(record) {
 			r.at.Pending++
 		}
 		return true
@@ -276,7 +283,7 @@ func (r *reading) see(record *kgo.Record, outcome Outcome) bool {
 	}
 	if c := r.all[record.Partition]; c != nil {
 		if c.seen++; c.seen == r.each && r.From != FromNewest {
-			c.end, c.cut = record.Offset+1, record.Offset+1 < c.end
+			c.end, c.partial = record.Offset+1, record.Offset+1 < c.end
 		}
 	} else if r.From != FromLive && (!r.AllMatches && r.at.Found >= int64(r.Limit) || r.at.Scanned >= r.ScanMax) {
 		return false
@@ -304,11 +311,13 @@ func comparePlaces(a, b *kgo.Record) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 }
 
-// keep puts a record among the best Limit.
+// keep inserts a record into the sorted results, of which only the first Limit are retained.
 func (r *reading) keep(record *kgo.Record, outcome Outcome) {
 	at, _ := slices.BinarySearchFunc(r.kept, record, func(a *Record, b *kgo.Record) int {
 		order := comparePlaces(&a.Record, b)
-		if r.Partition == AllPartitions && len(r.topic.Partitions) > 1 { // within one partition the offsets are the order, whatever times producers gave
+		// Sort by timestamp only across partitions. A single partition is sorted by offset, whatever timestamps the
+		// producers set.
+		if r.Partition == AllPartitions && len(r.topic.Partitions) > 1 {
 			order = cmp.Or(a.Timestamp.Compare(b.Timestamp), order)
 		}
 		if r.From == FromNewest {
@@ -322,7 +331,7 @@ func (r *reading) keep(record *kgo.Record, outcome Outcome) {
 	}
 }
 
-// clip copies the beginning of a record: the record itself refers to the whole answer.
+// clip returns a truncated copy of a record. Retaining the original would keep the whole Fetch response in memory.
 func clip(r *kgo.Record) *Record {
 	out := &Record{KeyBytes: len(r.Key), ValueBytes: len(r.Value), Clipped: len(r.Key) > KeptBytes || len(r.Value) > KeptBytes}
 	out.Record = kgo.Record{
@@ -340,10 +349,10 @@ func clip(r *kgo.Record) *Record {
 	return out
 }
 
-// ErrNoRecord says that an offset has no record.
+// ErrNoRecord is returned if there is no record at the requested offset.
 var ErrNoRecord = errors.New("there is no record at this offset")
 
-// Record returns one whole record.
+// Record returns the untruncated record at an offset.
 func (c *Client) Record(ctx context.Context, at TopicPartition, offset int64) (found *Record, err error) {
 	t, err := c.Topic(ctx, at.Topic)
 	if err != nil {
@@ -372,11 +381,12 @@ func (c *Client) Record(ctx context.Context, at TopicPartition, offset int64) (f
 	return nil, err
 }
 
-// sendBytesMax is the largest record that can be sent. The topic's own limit is the broker's to apply.
+// sendBytesMax is the size of the largest record that can be sent. The broker enforces the topic's own limit.
 const sendBytesMax = 64 << 20
 
-// Send appends a record, to the partition of its key if it names AllPartitions, and returns it with its place. It makes no producer id: one for each
-// record would be the leak that Ottla is about. So that nothing is written twice, it is not sent again after a failure.
+// Send produces a record and returns it with its partition and offset. If r.Partition is AllPartitions, the key selects
+// the partition. Send disables idempotence, because a new producer id per record would be a producer leak. To avoid
+// duplicates, it does not retry.
 func (c *Client) Send(ctx context.Context, r *kgo.Record) (*kgo.Record, error) {
 	if t, err := c.Topic(ctx, r.Topic); err != nil {
 		return nil, err

@@ -10,18 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Target is the kind of a reset. The meanings are those of kafka-consumer-groups.sh.
+// Target is the kind of an offset reset. The values have the same meaning as in kafka-consumer-groups.sh.
 type Target int
 
 // The targets of a reset.
 const (
 	ToEarliest Target = iota
 	ToLatest
-	ToOffset  // Reset.Number
+	ToOffset  // the offset in Reset.Number
 	ShiftBy   // the committed offset plus Reset.Number
 	ToTime    // the first record at or after Reset.Time, or the end
 	ToCurrent // the committed offset, or the end if there is none
-	ToOffsets // Reset.Offsets
+	ToOffsets // the per-partition offsets in Reset.Offsets
 )
 
 // Reset specifies the new offsets of a group.
@@ -41,19 +41,20 @@ var (
 	ErrNothingToShift = errors.New("nothing is committed, so there is nothing to shift")
 )
 
-// Move is what a reset does on one partition.
+// Move is the change that a reset makes to the committed offset of one partition.
 type Move struct {
 	Position
 	To int64
 }
 
-// within returns the nearest offset that the partition has.
+// within clamps offset to the partition's range.
 func (m Move) within(offset int64) int64 { return max(min(offset, m.End), m.Start) }
 
 // Again returns how many offsets the group reads a second time.
 func (m Move) Again() int64 { return max(m.within(m.Committed)-m.within(m.To), 0) }
 
-// Skipped returns how many offsets the group never reads. Without a committed offset it counts from the start, as Lag does.
+// Skipped returns how many offsets the group never reads. Without a committed offset it counts from the start, as Lag
+// does.
 func (m Move) Skipped() int64 { return max(m.within(m.To)-m.within(m.Committed), 0) }
 
 // Totals adds up Again and Skipped.
@@ -84,8 +85,8 @@ func (r *Reset) scope(positions []Position) map[string][]int32 {
 	return out
 }
 
-// PlanReset returns the moves of a reset, in order. positions are those of the group's GroupDetail. Only ToCurrent can
-// yield an offset that its partition does not have. If one partition fails, there is no plan.
+// PlanReset computes the moves of a reset, sorted by partition. positions must come from the group's GroupDetail. Only
+// ToCurrent can yield an offset outside the partition's range. An error on any partition fails the whole plan.
 func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) ([]Move, error) {
 	scope := r.scope(positions)
 	if len(scope) == 0 {
@@ -157,7 +158,8 @@ func (r *Reset) newOffset(m Move) int64 {
 	return m.End
 }
 
-// Commit applies moves, and sets the Err of those that the broker rejects. It rejects all while the group has members.
+// Commit applies moves, and sets Err on those that the broker rejects. The broker rejects all of them while the group
+// has members.
 func (c *Client) Commit(ctx context.Context, group string, moves []Move) error {
 	offsets := kadm.Offsets{}
 	for _, m := range moves {

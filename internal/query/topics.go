@@ -14,16 +14,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Unknown is a number that the cluster has not told.
+// Unknown stands for a number that the cluster did not report.
 const Unknown = -1
 
-// Topic is a topic with its partitions, in their order.
+// Topic is a topic with its partitions, sorted by index.
 type Topic struct {
 	Name       string
 	ID         [16]byte
 	Internal   bool
 	Partitions []Partition
-	Err        error // why a topic that was requested by name has no partitions
+	Err        error // set if a topic requested by name could not be described
 }
 
 // TopicError is a failure that concerns one topic.
@@ -46,17 +46,17 @@ func (t *Topic) partition(index int32) *Partition {
 	return nil
 }
 
-// Partition is a partition. Start, End and Bytes are Unknown until Measure has found them.
+// Partition describes a partition. Start, End and Bytes are Unknown until Measure sets them.
 type Partition struct {
 	Index, Leader    int32
 	LeaderEpoch      int32
 	Replicas, InSync []int32
 	Start, End       int64
-	Bytes            int64 // of its largest replica
-	Err              error // from the metadata, or why an offset is Unknown
+	Bytes            int64 // size of the largest replica
+	Err              error // the error from the Metadata or ListOffsets request
 }
 
-// sum adds a number of all partitions up; Unknown if one of them is.
+// sum adds up a value over all partitions. It returns Unknown if the value is unknown for any of them.
 func (t *Topic) sum(of func(*Partition) int64) (total int64) {
 	for i := range t.Partitions {
 		n := of(&t.Partitions[i])
@@ -68,16 +68,17 @@ func (t *Topic) sum(of func(*Partition) int64) (total int64) {
 	return total
 }
 
-// Bytes is the size of one replica of the topic.
+// Bytes returns the size of one replica of the topic.
 func (t *Topic) Bytes() int64 { return t.sum(func(p *Partition) int64 { return p.Bytes }) }
 
-// Written is how many offsets the topic has used.
+// Written returns the sum of the topic's end offsets.
 func (t *Topic) Written() int64 { return t.sum(func(p *Partition) int64 { return p.End }) }
 
-// Records is how many offsets the topic keeps. Compaction and the markers of transactions make its records fewer.
+// Records returns the number of offsets that the topic retains. The real number of records can be lower, because of
+// compaction and transaction markers.
 func (t *Topic) Records() int64 { return t.sum((*Partition).Records) }
 
-// Records is how many offsets the partition keeps.
+// Records returns the number of offsets that the partition retains, or Unknown.
 func (p *Partition) Records() int64 {
 	if p.Start < 0 || p.End < 0 {
 		return Unknown
@@ -94,12 +95,12 @@ func partitionsOf(topics ...*Topic) (out []TopicPartition) {
 	return out
 }
 
-// Cluster is what Metadata says.
+// Cluster holds the contents of a Metadata response.
 type Cluster struct {
 	ID         string
 	Controller int32
-	Brokers    []kmsg.MetadataResponseBroker // by id
-	Topics     []*Topic                      // by name
+	Brokers    []kmsg.MetadataResponseBroker // sorted by id
+	Topics     []*Topic                      // sorted by name
 }
 
 // Cluster returns the brokers and all topics that the user may see.
@@ -117,8 +118,8 @@ func (c *Client) Topic(ctx context.Context, name string) (*Topic, error) {
 	return topics[0], nil
 }
 
-// Topics returns one topic for each name, in the same order; one that does not exist has an Err. Without names it
-// returns all topics that the user may see, by name.
+// Topics returns one Topic for each name, in the same order, with Err set if the topic does not exist. Without names,
+// it returns all topics that the user may see, sorted by name.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]*Topic, error) {
 	var requested []kmsg.MetadataRequestTopic
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -137,7 +138,8 @@ func (c *Client) Topics(ctx context.Context, names ...string) ([]*Topic, error) 
 	return out, nil
 }
 
-// metadata does not use kadm, whose maps take several times the memory for 100,000 partitions.
+// metadata sends a Metadata request. It avoids kadm, whose maps take several times as much memory for 100,000
+// partitions.
 func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopic) (*Cluster, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = topics, false
@@ -173,7 +175,8 @@ func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopi
 	return out, nil
 }
 
-// Measure finds the offsets and sizes of topics. Sizes need DESCRIBE on the cluster; what is not told stays Unknown.
+// Measure fills in the offsets and sizes of topics. Sizes need DESCRIBE on the cluster. Values that the cluster does
+// not report remain Unknown.
 func (c *Client) Measure(ctx context.Context, topics ...*Topic) error {
 	partitions := partitionsOf(topics...)
 	if len(partitions) == 0 {
@@ -206,16 +209,16 @@ func known(numbers map[TopicPartition]int64, of TopicPartition) int64 {
 	return Unknown
 }
 
-// Setting is one key of a topic's configuration. The value of a masked one is never kept.
+// Setting is one entry of a topic's configuration. If it is sensitive, Masked is set and Value is empty.
 type Setting struct {
 	Key, Value string
 	Masked     bool
-	Own        bool   // the topic sets it
-	OfBroker   bool   // the brokers' configuration sets it
-	Otherwise  string // what would count if the topic did not set it; empty if that is not told
+	Own        bool   // set on the topic
+	OfBroker   bool   // inherited from the broker configuration
+	Otherwise  string // the broker setting that the topic overrides, as KEY=VALUE; empty if unknown
 }
 
-// Settings returns the configuration of a topic: what the topic sets first, then what the brokers set, then the defaults.
+// Settings returns the configuration of a topic. Topic overrides come first, then broker settings, then defaults.
 func (c *Client) Settings(ctx context.Context, topic string) ([]Setting, error) {
 	configs, err := c.Configs(ctx, Resource{kmsg.ConfigResourceTypeTopic, topic})
 	if err != nil {
@@ -229,7 +232,8 @@ func (c *Client) Settings(ctx context.Context, topic string) ([]Setting, error) 
 			s.Value = *k.Value
 		}
 		if s.Own && !s.Masked && len(k.ConfigSynonyms) > 1 && k.ConfigSynonyms[1].Value != nil {
-			s.Otherwise = k.ConfigSynonyms[1].Name + "=" + *k.ConfigSynonyms[1].Value // the broker's key may have another unit
+			// Include the broker's key, because its unit may differ from that of the topic's key.
+			s.Otherwise = k.ConfigSynonyms[1].Name + "=" + *k.ConfigSynonyms[1].Value
 		}
 		out = append(out, s)
 	}
@@ -252,7 +256,7 @@ func (c *Client) CreateTopics(ctx context.Context, n NewTopics) (kadm.CreateTopi
 	if err != nil {
 		return nil, err
 	}
-	// Kafka before 2.4 takes -1 for a count, and rejects it.
+	// Kafka before 2.4 rejects -1 instead of applying its default, so retry with explicit values.
 	n.Names = nil
 	for name, r := range created {
 		if n.Partitions == -1 && errors.Is(r.Err, kerr.InvalidPartitions) || n.Replicas == -1 && errors.Is(r.Err, kerr.InvalidReplicationFactor) {
@@ -352,7 +356,7 @@ func (c *Client) DeleteRecords(ctx context.Context, before kadm.Offsets) (out []
 	return out, err
 }
 
-// Configure sets keys of a topic, and takes those back whose value is nil.
+// Configure sets configuration keys of a topic. A nil value unsets the key.
 func (c *Client) Configure(ctx context.Context, topic string, settings map[string]*string) error {
 	var changes []kadm.AlterConfig
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
@@ -365,7 +369,7 @@ func (c *Client) Configure(ctx context.Context, topic string, settings map[strin
 	return c.Alter(ctx, Resource{kmsg.ConfigResourceTypeTopic, topic}, changes, false)
 }
 
-// GrowTopic gives a topic more partitions, so that it has count.
+// GrowTopic increases the number of partitions of a topic to count.
 func (c *Client) GrowTopic(ctx context.Context, topic string, count int) error {
 	all, err := c.admin.UpdatePartitions(ctx, count, topic)
 	return cmp.Or(err, refusal(all[topic].Err, all[topic].ErrMessage))

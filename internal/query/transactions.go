@@ -17,11 +17,11 @@ import (
 	"ottla/internal/sources"
 )
 
-// RequestError is the failure of a request that older brokers do not know.
+// RequestError is the failure of a request that older brokers do not support.
 type RequestError struct {
-	What    string // that was being done
+	What    string // the operation that failed
 	Request string
-	Since   string // the version of Apache Kafka that brought it
+	Since   string // the first version of Apache Kafka that supports the request
 	Err     error
 }
 
@@ -31,31 +31,35 @@ func (e *RequestError) Error() string { return e.What + ": " + e.Err.Error() }
 // Unwrap returns the cause.
 func (e *RequestError) Unwrap() error { return e.Err }
 
-// OpenTransaction is a transaction as the leader of one of its partitions knows it: by its producer id.
+// OpenTransaction is an open transaction on one partition, as reported by the partition's leader, which identifies it
+// by producer id.
 type OpenTransaction struct {
 	TopicPartition
 	ProducerID       int64      `json:"producer_id"`
 	ProducerEpoch    int16      `json:"producer_epoch"`
-	CoordinatorEpoch int32      `json:"coordinator_epoch"` // -1: no transaction of this producer has ended here
+	CoordinatorEpoch int32      `json:"coordinator_epoch"` // -1 if the producer has no marker on this partition yet
 	StartOffset      int64      `json:"start_offset"`
-	LastWrite        *time.Time `json:"last_write"` // of its last batch, as the producer dated it
-	Waiting          int64      `json:"waiting"`    // records of the partition that read_committed consumers cannot read yet
-	Hanging          bool       `json:"hanging"`
-	// ID and State are what its coordinator says of the producer id; empty: it knows none.
+	LastWrite        *time.Time `json:"last_write"` // the producer's timestamp on its last batch
+	// records of the partition that read_committed consumers cannot read yet
+	Waiting int64 `json:"waiting"`
+	Hanging bool  `json:"hanging"`
+	// ID and State are the transactional id and its state according to the coordinator. They are empty if no
+	// coordinator recognises the producer id.
 	ID    string `json:"id,omitempty"`
 	State string `json:"state,omitempty"`
-	Abort string `json:"abort,omitempty"` // the command that ends it
-	// Source is who has made the producer, if the broker knows.
+	Abort string `json:"abort,omitempty"` // the command that aborts the transaction
+	// Source is the client that created the producer, or nil if the broker does not report it.
 	Source *sources.Source `json:"source,omitempty"`
 }
 
-// OpenTransactions finds the open transactions of some partitions, that were last written more than idleFor ago, and which of them hang.
-// errs says what is wrong with single partitions.
+// OpenTransactions returns the open transactions on partitions whose last write is more than idleFor ago, and marks
+// those that are hanging. errs holds the per-partition errors.
 //
-// A coordinator knows a transaction before its first record is written, and forgets a partition after the marker is there. So what it does
-// not know, and what is still open when the partition is asked once more, hangs.
+// A coordinator registers a partition before the transaction's first record is written to it, and removes it only after
+// the marker is written. A transaction is therefore hanging if the coordinator does not list the partition and a second
+// query shows that it is still open.
 func (c *Client) OpenTransactions(ctx context.Context, partitions []TopicPartition, idleFor time.Duration) (out []OpenTransaction, errs []error, err error) {
-	waiting, errs, err := c.held(ctx, partitions)
+	waiting, errs, err := c.unstablePartitions(ctx, partitions)
 	if err != nil {
 		return nil, errs, err
 	}
@@ -85,9 +89,10 @@ func (c *Client) OpenTransactions(ctx context.Context, partitions []TopicPartiti
 	return out, errs, nil
 }
 
-// held finds the partitions of which read_committed consumers cannot read all: only these can have open transactions. Their producers,
-// which may be millions, are then not asked for elsewhere.
-func (c *Client) held(ctx context.Context, partitions []TopicPartition) (map[TopicPartition]int64, []error, error) {
+// unstablePartitions returns the partitions whose last stable offset is below their end offset, with the difference.
+// Only these can have open transactions, so the producers of other partitions, possibly millions, need not be
+// requested.
+func (c *Client) unstablePartitions(ctx context.Context, partitions []TopicPartition) (map[TopicPartition]int64, []error, error) {
 	stable, _, err := c.offsets(ctx, partitions, atEnd, readCommitted)
 	if err != nil {
 		return nil, nil, err
@@ -105,10 +110,11 @@ func (c *Client) held(ctx context.Context, partitions []TopicPartition) (map[Top
 	return out, errs, nil
 }
 
-// producersBatch is of how many partitions the producers are asked for at a time. An answer names all producers of each.
+// producersBatch is the number of partitions per DescribeProducers request. It is small because the response lists
+// every producer of each partition.
 const producersBatch = 20
 
-// DescribeOpen asks the leaders for the producers whose transaction is open.
+// DescribeOpen queries the partition leaders for producers with an open transaction.
 func (c *Client) DescribeOpen(ctx context.Context, partitions []TopicPartition) (out []OpenTransaction, errs []error, err error) {
 	for batch := range slices.Chunk(partitions, producersBatch) {
 		req := kmsg.NewPtrDescribeProducersRequest()
@@ -152,8 +158,8 @@ func openOf(topic string, p *kmsg.DescribeProducersResponseTopicPartition) (out 
 // ownersBatch is how many producer ids are looked up at a time.
 const ownersBatch = 1000
 
-// FindOwners notes what the coordinators know of open transactions. Those that they do not know as running there are hanging, as far as can be
-// told now.
+// FindOwners sets the ID and State of open transactions from their coordinators. It provisionally marks a transaction
+// as Hanging if its coordinator does not list the partition; see Confirm.
 func (c *Client) FindOwners(ctx context.Context, open []OpenTransaction) error {
 	pids := map[int64]bool{}
 	for i := range open {
@@ -172,7 +178,7 @@ func (c *Client) FindOwners(ctx context.Context, open []OpenTransaction) error {
 		for _, d := range found {
 			if d.Err == nil {
 				owners[d.ProducerID] = d
-			} else if !errors.Is(d.Err, kerr.TransactionalIDNotFound) { // it has expired meanwhile
+			} else if !errors.Is(d.Err, kerr.TransactionalIDNotFound) { // the id may have expired since it was listed
 				err = cmp.Or(err, d.Err)
 			}
 		}
@@ -194,12 +200,13 @@ func (c *Client) FindOwners(ctx context.Context, open []OpenTransaction) error {
 	return nil
 }
 
-// mayDescribeAll refuses to judge where this user may not see all transactional ids: coordinators leave those out, without a word, and a
-// healthy transaction would look like one that hangs. Of an id that does not exist they say it.
+// mayDescribeAll returns an error if the user may not describe all transactional ids. ListTransactions silently omits
+// forbidden ids, so a healthy transaction would appear to hang. The check describes a nonexistent id, for which the
+// coordinator does report the denial.
 func (c *Client) mayDescribeAll(ctx context.Context) error {
-	const nobody = "ottla-txn-hanging"
-	found, err := c.admin.DescribeTransactions(ctx, nobody)
-	if errors.Is(cmp.Or(first(err), found[nobody].Err), kerr.TransactionalIDAuthorizationFailed) {
+	const probeID = "ottla-txn-hanging"
+	found, err := c.admin.DescribeTransactions(ctx, probeID)
+	if errors.Is(cmp.Or(firstShardError(err), found[probeID].Err), kerr.TransactionalIDAuthorizationFailed) {
 		return errors.New("there are open transactions whose coordinator is not known, and this user may not see all transactional ids: whether they hang can only be told with DESCRIBE on all of them (TransactionalId *)")
 	}
 	if err != nil {
@@ -208,7 +215,7 @@ func (c *Client) mayDescribeAll(ctx context.Context) error {
 	return nil
 }
 
-// Confirm asks the partitions of what seems to hang once more, and leaves out what has ended meanwhile.
+// Confirm rechecks the transactions marked as Hanging with their partitions, and drops those that have since completed.
 func (c *Client) Confirm(ctx context.Context, open []OpenTransaction) ([]OpenTransaction, error) {
 	partitions := map[TopicPartition]bool{}
 	for i := range open {
