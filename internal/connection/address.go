@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// brokersMax is how many addresses one list may have.
+// brokersMax is the maximum number of addresses in a broker list.
 const brokersMax = 1_000
 
-// protocols are the values of security.protocol. An address may begin with one, as in SASL_SSL://HOST:PORT.
+// protocols lists the values of security.protocol. They are also valid address prefixes, as in SASL_SSL://HOST:PORT.
 var protocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 
-// Bootstrap overrides the brokers: HOST:PORT, several separated by commas. Without a port it is 9092. PROTOCOL://HOST:PORT says
-// what security.protocol would say.
+// Bootstrap overrides the brokers with a comma-separated list of HOST:PORT. The default port is 9092. A prefix
+// PROTOCOL:// has the same effect as setting security.protocol.
 func (s *Settings) Bootstrap(brokers string) {
 	s.bootstrap(fromFlag, brokers, "")
 	for _, m := range s.misspelt {
@@ -24,7 +24,8 @@ func (s *Settings) Bootstrap(brokers string) {
 	}
 }
 
-// BootstrapDefault names the brokers where no source does. It refuses to if a misspelt variable of the environment may have been meant to.
+// BootstrapDefault sets the brokers to use when none are configured. It fails if a misspelt environment variable was
+// probably intended to set them.
 func (s *Settings) BootstrapDefault(brokers string) error {
 	for _, m := range s.misspelt {
 		if len(m.corrected.Brokers) > 0 {
@@ -52,8 +53,9 @@ func (s *Settings) bootstrap(from source, brokers, origin string) {
 				s.listeners = append(s.listeners, listener)
 			}
 		}
-		if at := strings.LastIndexByte(b, '@'); at >= 0 { // a name and password, which no broker's address has, would be printed and recorded
-			if len(s.Brokers) > 0 && !strings.Contains(b[:at], ":") { // the comma before it was one of the password
+		// Strip USER:PASSWORD@, which would otherwise be printed and recorded. Broker addresses never need it.
+		if at := strings.LastIndexByte(b, '@'); at >= 0 {
+			if len(s.Brokers) > 0 && !strings.Contains(b[:at], ":") { // the preceding comma was part of the password
 				s.Brokers = append(s.Brokers, noAddress)
 				continue
 			}
@@ -64,18 +66,20 @@ func (s *Settings) bootstrap(from source, brokers, origin string) {
 		}
 		s.Brokers = append(s.Brokers, b)
 	}
-	if s.listenersOld = len(before) > 0 && !slices.ContainsFunc(s.listeners, isProtocol); s.listenersOld {
-		s.listeners = append(before, s.listeners...) // another address of the cluster is no reason to talk to it in the clear
+	if s.listenersInherited = len(before) > 0 && !slices.ContainsFunc(s.listeners, isProtocol); s.listenersInherited {
+		// Keep the earlier protocol, so that overriding the address does not downgrade the connection to plaintext.
+		s.listeners = append(before, s.listeners...)
 	} else {
-		s.listenersFrom, s.listenersBy = from, origin
+		s.listenersFrom, s.listenersOrigin = from, origin
 	}
 }
 
-// noAddress stands in Brokers for what must not be printed.
+// noAddress replaces an entry of Brokers that may contain part of a password.
 const noAddress = "?"
 
-// addresses refuses what is no address, by its number: its text may be a part of a password.
-func (s *Settings) addresses() error {
+// checkAddresses validates the broker addresses. The error identifies an invalid one by its position, because its text
+// may be part of a password.
+func (s *Settings) checkAddresses() error {
 	for i, b := range s.Brokers {
 		host, port, err := net.SplitHostPort(b)
 		n, notNumber := strconv.ParseUint(port, 10, 16)
@@ -93,50 +97,51 @@ func (s *Settings) addresses() error {
 	return nil
 }
 
-// protocol is what security.protocol and the addresses say; the zero value: neither says anything.
-func (s *Settings) protocol() (said, error) {
+// protocol returns the protocol specified by security.protocol or by an address prefix, or the zero value if neither
+// specifies one.
+func (s *Settings) protocol() (protocolSetting, error) {
 	const key = "security.protocol"
 	value, isGiven := s.values[key]
 	given := strings.ToUpper(value)
 	switch {
 	case isGiven && given == "":
-		return said{}, errEmpty(s.origin(key))
+		return protocolSetting{}, errEmpty(s.origin(key))
 	case slices.Contains(protocols, strings.Trim(given, "\"'")) && !slices.Contains(protocols, given):
-		return said{}, fmt.Errorf("%s: leave out the quotes", s.origin(key))
+		return protocolSetting{}, fmt.Errorf("%s: leave out the quotes", s.origin(key))
 	case isGiven && !slices.Contains(protocols, given):
-		return said{}, fmt.Errorf("%s: %s: allowed: %s", s.origin(key), shown(value), strings.Join(protocols, ", "))
+		return protocolSetting{}, fmt.Errorf("%s: %s: allowed: %s", s.origin(key), shown(value), strings.Join(protocols, ", "))
 	}
-	var out said
+	var out protocolSetting
 	if isGiven {
-		out = said{given, s.origin(key) + " says " + given, s.sources[key]}
-		if s.listenersOld && s.listenersFrom < out.from {
+		out = protocolSetting{given, s.origin(key) + " says " + given, s.sources[key]}
+		if s.listenersInherited && s.listenersFrom < out.from {
 			return out, nil
 		}
 	}
 	place := ""
-	if s.listenersBy != "" {
-		place = s.listenersBy + ": "
+	if s.listenersOrigin != "" {
+		place = s.listenersOrigin + ": "
 	}
 	for _, listener := range s.listeners {
 		switch {
 		case slices.Contains(protocols, listener) && out.protocol != "" && out.protocol != listener:
-			return said{}, fmt.Errorf("%san address begins with %s://, but %s: leave out one of them", place, listener, out.words)
+			return protocolSetting{}, fmt.Errorf("%san address begins with %s://, but %s: leave out one of them", place, listener, out.description)
 		case slices.Contains(protocols, listener) && !isGiven:
-			out = said{listener, "another address says " + listener, s.listenersFrom}
+			out = protocolSetting{listener, "another address says " + listener, s.listenersFrom}
 		case !isGiven && (strings.Contains(listener, "SSL") || strings.Contains(listener, "TLS") || strings.Contains(listener, "SASL") || strings.HasPrefix(listener, "HTTP")):
-			return said{}, fmt.Errorf("%san address begins with %s://: allowed: %s; or say how to connect with security.protocol", place, shown(listener), strings.Join(protocols, ", "))
+			return protocolSetting{}, fmt.Errorf("%san address begins with %s://: allowed: %s; or say how to connect with security.protocol", place, shown(listener), strings.Join(protocols, ", "))
 		}
 	}
 	if !isGiven && out.protocol != "" {
-		out.words = place + "an address begins with " + out.protocol + "://"
+		out.description = place + "an address begins with " + out.protocol + "://"
 	}
 	return out, nil
 }
 
-// word is what a name looks like, as opposed to a value with something else, maybe a password, on the same line.
+// word matches a plain name. It does not match a value followed by other text, which might be a password.
 var word = regexp.MustCompile(`^[A-Za-z_]{1,40}$`)
 
-// shown is a mistaken name for an error, unless it may hold a secret.
+// shown returns an invalid name for use in an error message, or a placeholder if the name may contain a secret.
 func shown(name string) string {
 	if !word.MatchString(name) {
 		return "(not shown)"

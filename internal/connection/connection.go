@@ -1,7 +1,7 @@
-// Package connection turns what administrators already have (a Java client.properties, an rpk profile, environment
-// variables, flags) into options of a Kafka client. It owns the parsing of these files and the building of TLS and SASL.
+// Package connection converts existing client configuration (a Java client.properties, an rpk profile, environment
+// variables and flags) into Kafka client options. It parses these files and builds the TLS and SASL configuration.
 //
-// It must not connect to anything, and never puts a secret into an error, a log line or a printed form.
+// The package must not open connections itself, and never includes a secret in an error, a log line or other output.
 package connection
 
 import (
@@ -15,32 +15,35 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Limits of what is read.
+// Limits on input files.
 const (
-	fileBytesMax = 1 << 20 // of a properties file, a profile, a certificate, a key store
+	fileBytesMax = 1 << 20 // size of a properties file, profile, certificate or key store
 	valuesMax    = 10_000  // keys in one file
 )
 
-// Settings are where and how to connect, from one or several sources, later ones winning. The zero value says nothing. It is
-// not for use by several goroutines.
+// Settings specify where and how to connect. They are merged from the environment, files and flags, and later values
+// override earlier ones. The zero value is empty and ready to use. Settings are not safe for concurrent use.
 type Settings struct {
 	Brokers []string
-	// Ignored are keys of the files that mean nothing here, for a note to the user.
+	// Ignored lists the keys in configuration files that have no effect, so that the caller can notify the user.
 	Ignored []string
-	// Unused are variables of the environment that look like settings and are none, each with what may have been meant.
+	// Unused lists the environment variables that look like settings but have no effect, each with a hint such as the
+	// correct spelling.
 	Unused []string
 
-	listeners     []string // what stood before :// in Brokers, or in the list before if Brokers names no protocol
-	listenersFrom source
-	listenersBy   string            // origin of their list; "": --bootstrap
-	listenersOld  bool              // they are of the list before
-	values        map[string]string // by keys of known
-	origins       map[string]string // of values: where each was given
-	sources       map[string]source // of values
-	misspelt      []misspelt
+	// listeners holds the NAME:// prefixes of Brokers. If none is a protocol, it also keeps the protocols of the
+	// overridden broker list.
+	listeners          []string
+	listenersFrom      source
+	listenersOrigin    string            // where the prefixes were set; empty for --bootstrap
+	listenersInherited bool              // the protocol comes from an overridden broker list
+	values             map[string]string // by canonical key
+	origins            map[string]string // where each value was set, for error messages
+	sources            map[string]source // the precedence of each value
+	misspelt           []misspelt
 }
 
-// set takes one value, and says whether its key means something. origin is how errors call it.
+// set stores a value, and reports whether its key is recognised. origin describes the setting in error messages.
 func (s *Settings) set(from source, key, value, origin string) bool {
 	for _, m := range s.misspelt {
 		m.corrected.set(from, key, value, origin)
@@ -58,7 +61,8 @@ func (s *Settings) set(from source, key, value, origin string) bool {
 		return true
 	}
 	for _, other := range replaces[key] {
-		if other != ownTLS || s.sources[other] < from { // in one source the two may contradict each other
+		// Keep a tls.enabled of at least the same precedence, so that a conflict with security.protocol is reported.
+		if other != ownTLS || s.sources[other] < from {
 			delete(s.values, other)
 		}
 	}
@@ -66,7 +70,7 @@ func (s *Settings) set(from source, key, value, origin string) bool {
 	return true
 }
 
-// origin is how an error calls a key: with the place where its value was given.
+// origin describes a key for error messages, including where it was set.
 func (s *Settings) origin(key string) string {
 	if s.origins[key] == "" {
 		return key
@@ -74,7 +78,7 @@ func (s *Settings) origin(key string) string {
 	return s.origins[key]
 }
 
-// Flag takes one KEY=VALUE as rpk takes it after -X, or with a key of a Java client.
+// Flag applies one KEY=VALUE argument of -X. It accepts the keys of rpk and of the Java client.
 func (s *Settings) Flag(keyValue string) error {
 	key, value, found := strings.Cut(keyValue, "=")
 	name, _ := canonical(key)
@@ -82,7 +86,7 @@ func (s *Settings) Flag(keyValue string) error {
 	case !found:
 		return errors.New("want KEY=VALUE, for example brokers=HOST:PORT or user=NAME")
 	case !s.set(fromFlag, key, value, "-X "+printable(key)):
-		if near := meant(key); near != "" {
+		if near := suggestKey(key); near != "" {
 			return fmt.Errorf("unknown key %q: did you mean %s?", printable(key), near)
 		}
 		return fmt.Errorf("unknown key %q: there are %s", printable(key), strings.Join(Keys(), ", "))
@@ -92,13 +96,13 @@ func (s *Settings) Flag(keyValue string) error {
 	return nil
 }
 
-// Keys are the keys that Flag knows.
+// Keys returns the keys that Flag supports, sorted.
 func Keys() []string {
 	out := append([]string{"brokers"}, known...)
 	return slices.Sorted(slices.Values(out))
 }
 
-// Options gives the options of a Kafka client: seeds, TLS, SASL.
+// Options returns the Kafka client options for the seed brokers, TLS and SASL.
 func (s *Settings) Options() ([]kgo.Opt, error) {
 	if len(s.Brokers) == 0 {
 		return nil, errors.New("no broker to connect to: name one with --bootstrap HOST:PORT")
@@ -124,9 +128,9 @@ func (s *Settings) Options() ([]kgo.Opt, error) {
 	return opts, nil
 }
 
-// check refuses addresses that are none, and keys that would change how to connect if they were followed.
+// check rejects invalid addresses, and misspelt or unsupported settings that would affect the connection.
 func (s *Settings) check() error {
-	if err := s.addresses(); err != nil {
+	if err := s.checkAddresses(); err != nil {
 		return err
 	}
 	tls, sasl, err := s.security()
@@ -138,14 +142,14 @@ func (s *Settings) check() error {
 			return m
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(refused)) {
+	for _, key := range slices.Sorted(maps.Keys(unsupported)) {
 		value := s.values[key]
-		if value == "" || !tls && strings.Contains(key, "ssl") || slices.ContainsFunc(refused[key], func(ok string) bool { return strings.EqualFold(ok, value) }) {
+		if value == "" || !tls && strings.Contains(key, "ssl") || slices.ContainsFunc(unsupported[key], func(ok string) bool { return strings.EqualFold(ok, value) }) {
 			continue
 		}
 		instead := "remove it, or override it with -X " + key + "="
-		if insteadOf[key] != "" {
-			instead += "; " + insteadOf[key]
+		if alternatives[key] != "" {
+			instead += "; " + alternatives[key]
 		}
 		return fmt.Errorf("%s is not supported, and changes how to connect: %s", s.origin(key), instead)
 	}

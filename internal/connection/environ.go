@@ -6,40 +6,42 @@ import (
 	"strings"
 )
 
-// variable is a variable of the environment that begins as those for clients do.
+// variable is an environment variable with one of the prefixes KAFKA_, REDPANDA_ and RPK_.
 type variable struct {
 	from             source
 	prefix, name     string
-	key, value, near string // near is the known key that key, which is not known, may have been meant as
+	key, value, near string // if key is unknown, near is the key that was probably intended
 }
 
-// misspelt is a variable that has no meaning as it is spelt. It is an error only where it would decide how to connect, or to whom: it may
-// be of other software.
+// misspelt is an unknown environment variable that resembles a known one. It may belong to other software, so it is an
+// error only if the corrected name would change the brokers or the security settings.
 type misspelt struct {
 	name, instead string
-	corrected     *Settings // what the settings are with the variable as it may have been meant
+	corrected     *Settings // the settings that would result from the corrected name
 }
 
 func (m misspelt) Error() string {
 	return fmt.Sprintf("environment variable %s: unknown: did you mean %s? If it is not meant for this command, unset it", m.name, m.instead)
 }
 
-// Environ takes NAME=VALUE pairs: KAFKA_BOOTSTRAP_SERVERS, KAFKA_SASL_JAAS_CONFIG and the like, rpk's RPK_BROKERS, RPK_USER, and
-// its older REDPANDA_BROKERS, REDPANDA_SASL_USERNAME. Other names are left alone: a shell has variables of other software, too. Only
-// one that looks like the protocol's is an error at once, because without it the connection may be in the clear.
+// Environ applies environment variables, given as NAME=VALUE. It supports names such as KAFKA_BOOTSTRAP_SERVERS and
+// KAFKA_SASL_JAAS_CONFIG, rpk's RPK_BROKERS and RPK_USER, and the older REDPANDA_BROKERS and REDPANDA_SASL_USERNAME.
+// Other names are ignored, because they may belong to other software. Only a misspelling of SECURITY_PROTOCOL fails
+// immediately, because ignoring it could leave the connection unencrypted.
 func (s *Settings) Environ(environ []string) error {
 	variables := variablesOf(environ)
-	for _, v := range variables { // first, because what is spelt right counts more
+	for _, v := range variables { // Handle misspelt variables first, so that correct ones override them.
 		instead := v.prefix + strings.ToUpper(strings.ReplaceAll(v.near, ".", "_"))
 		near, _ := canonical(v.near)
-		switch _, isRefused := refused[v.key]; {
-		case isRefused:
+		switch _, isUnsupported := unsupported[v.key]; {
+		case isUnsupported:
 			s.Unused = append(s.Unused, v.name+" (not supported)")
 		case near == "security.protocol":
 			return fmt.Errorf("environment variable %s: unknown: did you mean %s?", v.name, instead)
 		case near != "":
 			s.Unused = append(s.Unused, v.name+" (did you mean "+instead+"?)")
-			if near == ownUser && strings.Contains(v.value, ":") { // KAFKA_SASL_USERS has the users of a broker, with their passwords
+			// KAFKA_SASL_USERS is not a misspelling: it lists a broker's users and their passwords.
+			if near == ownUser && strings.Contains(v.value, ":") {
 				continue
 			}
 			m := misspelt{v.name, instead, &Settings{}}
@@ -48,7 +50,7 @@ func (s *Settings) Environ(environ []string) error {
 		}
 	}
 	for _, v := range variables {
-		if _, isRefused := refused[v.key]; !isRefused {
+		if _, isUnsupported := unsupported[v.key]; !isUnsupported {
 			s.set(v.from, v.key, v.value, v.name)
 		}
 	}
@@ -61,21 +63,22 @@ func (s *Settings) Environ(environ []string) error {
 	return nil
 }
 
-// variablesOf finds the variables for clients, those that count more behind the others.
+// variablesOf returns the client variables in environ, in order of increasing precedence.
 func variablesOf(environ []string) (out []variable) {
 	sorted := slices.Sorted(slices.Values(environ))
 	for i, prefix := range []string{"KAFKA_", "REDPANDA_", "RPK_"} {
 		for _, pair := range sorted {
 			name, value, _ := strings.Cut(pair, "=")
 			rest, found := strings.CutPrefix(name, prefix)
-			if !found || strings.TrimSpace(value) == "" || strings.HasPrefix(rest, "CFG_") { // KAFKA_CFG_ begins settings of a broker's image
+			// KAFKA_CFG_ variables configure a broker's container image.
+			if !found || strings.TrimSpace(value) == "" || strings.HasPrefix(rest, "CFG_") {
 				continue
 			}
 			key := strings.ToLower(strings.ReplaceAll(rest, "_", "."))
 			v := variable{from: fromKafkaVariable + source(i), prefix: prefix, name: name, value: value,
 				key: strings.ReplaceAll(key, "insecure.skip.verify", "insecure_skip_verify")}
 			if _, known := canonical(v.key); !known {
-				v.near = meant(key)
+				v.near = suggestKey(key)
 			}
 			out = append(out, v)
 		}

@@ -15,8 +15,8 @@ import (
 	"ottla/internal/userfile"
 )
 
-// File takes a Java client.properties or rpk's rpk.yaml, whichever it is by its text; FILE.yaml#NAME is another profile than the
-// current one.
+// File applies a Java client.properties or an rpk.yaml, and detects the format from the extension or the contents. A
+// path of the form FILE.yaml#NAME selects the profile NAME instead of the current profile.
 func (s *Settings) File(path string) error {
 	file, profile := path, ""
 	if i := strings.LastIndexByte(path, '#'); i > 0 && isYAML(path[:i]) {
@@ -42,13 +42,13 @@ func isYAML(path string) bool {
 	return ext == ".yaml" || ext == ".yml"
 }
 
-// profileText begins a line of an rpk.yaml, and of no properties file.
+// profileText matches lines that occur in an rpk.yaml, but not in a properties file.
 var profileText = regexp.MustCompile(`(?m)^(profiles|current_profile|rpk):`)
 
-// Properties takes the text of a Java client.properties.
+// Properties applies the contents of a Java client.properties.
 func (s *Settings) Properties(text []byte) error { return s.properties(text, "") }
 
-// properties calls its lines by what stands before them in place.
+// properties implements Properties. place is the prefix, such as the file name, for later errors about these settings.
 func (s *Settings) properties(text []byte, place string) error {
 	if len(text) > fileBytesMax {
 		return fmt.Errorf("more than %d bytes", fileBytesMax)
@@ -60,8 +60,8 @@ func (s *Settings) properties(text []byte, place string) error {
 	case len(all) > valuesMax:
 		return fmt.Errorf("more than %d keys", valuesMax)
 	}
-	values := map[string]userfile.Property{} // of a key that comes twice, the last one counts
-	given := map[string]bool{}               // by canonical names
+	values := map[string]userfile.Property{} // if a key occurs twice, the last value wins
+	given := map[string]bool{}               // by canonical key
 	for _, p := range all {
 		values[p.Name] = p
 		name, _ := canonical(p.Name)
@@ -75,7 +75,7 @@ func (s *Settings) properties(text []byte, place string) error {
 		if _, ok := canonical(p.Name); ok {
 			continue
 		}
-		if err := mistaken(p, has); err != nil {
+		if err := checkUnknownKey(p, has); err != nil {
 			return fmt.Errorf("line %d: %w", p.Line, err)
 		}
 	}
@@ -85,18 +85,19 @@ func (s *Settings) properties(text []byte, place string) error {
 			return fmt.Errorf("line %d: %s is, or holds, a reference that a config provider would resolve: put its value here, or give it with -X", p.Line, key)
 		}
 		if !s.set(fromFile, key, p.Value, fmt.Sprintf("%sline %d: %s", place, p.Line, key)) || key == "client.dns.lookup" {
-			s.Ignored = append(s.Ignored, note(p))
+			s.Ignored = append(s.Ignored, ignoredLabel(p))
 		}
 	}
 	return nil
 }
 
-// isReference: within a value only where the file names providers, or else it may be a password.
+// isReference reports whether value refers to a Kafka config provider. A ${...} in the middle of a value is recognised
+// only if the file declares providers, because it could otherwise be part of a password.
 func isReference(value string, providers bool) bool {
 	return strings.HasPrefix(value, "${") || providers && userfile.HasReference(value)
 }
 
-// readText reads a small file of text.
+// readText reads a text file of at most fileBytesMax bytes.
 func readText(path string) ([]byte, error) {
 	b, err := readFile(path)
 	if err == nil {
@@ -116,7 +117,7 @@ func toText(b []byte, what string) ([]byte, error) {
 	return b, nil
 }
 
-// readFile reads a small file.
+// readFile reads a file of at most fileBytesMax bytes.
 func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -26,7 +26,7 @@ const (
 	ownAWSToken   = "aws.session.token"
 )
 
-// known are the keys that are followed.
+// known lists the canonical names of the supported keys.
 var known = []string{
 	"bootstrap.servers", "security.protocol", "sasl.mechanism", "sasl.jaas.config", "sasl.oauthbearer.token.endpoint.url",
 	"ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates",
@@ -35,19 +35,19 @@ var known = []string{
 	ownUser, ownPass, ownToken, ownTLS, ownCA, ownCert, ownKey, ownInsecure, ownServerName, ownAWSKey, ownAWSSecret, ownAWSToken,
 }
 
-// aliases are other tools' names for the same, as they stand after -X, in a profile, or in the environment.
+// aliases maps the key names of other tools to canonical keys. They apply to -X, files and the environment.
 var aliases = map[string]string{
 	"brokers": "bootstrap.servers", "bootstrap": "bootstrap.servers", "bootstrap.server": "bootstrap.servers", "broker": "bootstrap.servers",
 	"password": ownPass, "username": ownUser, "sasl.username": ownUser, "sasl.password": ownPass, "sasl.user": ownUser,
 	"sasl.mechanisms": "sasl.mechanism", "sasl.type": "sasl.mechanism",
 	"tls.truststore": ownCA, "tls.insecure": ownInsecure,
-	// librdkafka's
+	// librdkafka's names
 	"metadata.broker.list": "bootstrap.servers", "ssl.ca.location": ownCA, "ssl.certificate.location": ownCert, "ssl.key.location": ownKey,
 	"ssl.ca.pem": "ssl.truststore.certificates", "ssl.certificate.pem": "ssl.keystore.certificate.chain", "ssl.key.pem": "ssl.keystore.key",
 }
 
-// replaces are keys that say the same in other words: the one that comes later counts, so that a file overrides the
-// environment, and a flag the file, whichever words they use.
+// replaces maps a key to other keys that configure the same thing. Setting the key clears them, so that a file
+// overrides the environment and a flag overrides the file even if they use different keys.
 var replaces = map[string][]string{
 	"security.protocol":           {ownTLS},
 	"sasl.jaas.config":            {ownUser, ownPass, ownToken},
@@ -59,47 +59,48 @@ var replaces = map[string][]string{
 	"sasl.oauthbearer.token.endpoint.url": {ownToken},
 }
 
-// refused are keys of Java clients and librdkafka that change how these connect, and that have no counterpart here, with the
-// values that ask for nothing special.
-var refused = map[string][]string{
+// unsupported lists the keys of the Java client and librdkafka that affect the connection but are not implemented here.
+// Each maps to the harmless values that are accepted anyway.
+var unsupported = map[string][]string{
 	"ssl.cipher.suites": nil, "ssl.curves.list": nil, "ssl.sigalgs.list": nil, "ssl.crl.location": nil, "ssl.engine.factory.class": nil,
 	"ssl.engine.location": nil, "ssl.engine.id": {"dynamic"}, "ssl.ca.certificate.stores": {"Root"}, "enable.ssl.certificate.verification": {"true"},
 	"client.dns.lookup": {"use_all_dns_ips", "default", "resolve_canonical_bootstrap_servers_only"}, "bootstrap.controllers": nil,
 }
 
-// insteadOf is what to do in place of a refused key, where there is something.
-var insteadOf = map[string]string{
+// alternatives holds advice for the unsupported keys that have a replacement.
+var alternatives = map[string]string{
 	"enable.ssl.certificate.verification": "to trust any certificate, give " + ownInsecure + "=true",
 	"bootstrap.controllers":               "name brokers with bootstrap.servers",
 }
 
-// unneeded are keys of Java clients and librdkafka that are about security by their names, and without which the connection is
-// the same: where they carry a login that is missing here, logging in says so.
+// unneeded matches security-related keys of the Java client and librdkafka that are safe to ignore. If they supply
+// credentials that are then missing, authentication reports the error.
 var unneeded = regexp.MustCompile(`^(ssl\.(protocol|provider|providers|(key|trust)manager\.algorithm|secure\.random\.implementation)|` +
 	`sasl\.(login|client\.callback|kerberos|oauthbearer)\..+|security\.providers|enable\.sasl\.oauthbearer\.unsecure\.jwt)$`)
 
-// family is how keys begin that are about connecting.
-var family = regexp.MustCompile(`^(ssl|sasl|security|tls|bootstrap)[._-]`)
+// connectionKey matches the keys that affect the connection, by their prefix.
+var connectionKey = regexp.MustCompile(`^(ssl|sasl|security|tls|bootstrap)[._-]`)
 
-// decisive are the keys without which a secured cluster is talked to in the clear, or another one is. Frameworks put a prefix
-// before them.
-var decisive = regexp.MustCompile(`^.+?\.(bootstrap\.servers|security\.protocol|(ssl|sasl)\..+)$`)
+// prefixedKey matches a broker or security key with a framework's prefix, as in spring.kafka.security.protocol.
+// Ignoring such a key could result in a plaintext connection, or a connection to the wrong cluster.
+var prefixedKey = regexp.MustCompile(`^.+?\.(bootstrap\.servers|security\.protocol|(ssl|sasl)\..+)$`)
 
-// foreign are prefixes of keys for connections to something else.
+// foreign matches keys that configure connections to other services, such as a schema registry.
 var foreign = regexp.MustCompile(`^(confluent|(.+\.)?schema\.registry|(admin\.)?listeners\.https)\.`)
 
-// canonical is a key as it stands in known, if it is there under any name.
+// canonical normalises a key and resolves aliases. It also reports whether the result is listed in known or
+// unsupported.
 func canonical(key string) (string, bool) {
 	key = strings.ToLower(strings.TrimSpace(key))
 	if other, ok := aliases[key]; ok {
 		key = other
 	}
-	_, isRefused := refused[key]
-	return key, isRefused || slices.Contains(known, key)
+	_, isUnsupported := unsupported[key]
+	return key, isUnsupported || slices.Contains(known, key)
 }
 
-// meant finds the key that was probably meant by one that is not known; "" if it looks like none.
-func meant(key string) string {
+// suggestKey returns the recognised key that is most similar to an unknown key, or "" if none is close.
+func suggestKey(key string) string {
 	key = strings.ToLower(key)
 	if unneeded.MatchString(key) {
 		return ""
@@ -109,7 +110,8 @@ func meant(key string) string {
 		short := squash(name)
 		d := userfile.Distance(squash(key), short)
 		rest, begins := strings.CutPrefix(strings.TrimLeft(key, `"' `), name)
-		if begins && len(name) > 4 && strings.IndexFunc(rest, isKeyRune) != 0 { // another separator than = stands behind it
+		// The key is correct, but is followed by a separator other than "=".
+		if begins && len(name) > 4 && strings.IndexFunc(rest, isKeyRune) != 0 {
 			d = 0
 		}
 		if d <= len(short)/5 && (d < bestDistance || d == bestDistance && name < best) {
@@ -122,7 +124,7 @@ func meant(key string) string {
 	for name := range aliases {
 		try(name)
 	}
-	for name := range refused {
+	for name := range unsupported {
 		try(name)
 	}
 	return best
@@ -132,7 +134,8 @@ func isKeyRune(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
 }
 
-// squash leaves of a key what is the same in security.protocol, security_protocol and securityProtocol.
+// squash lowercases a key and removes separators, so that security.protocol, security_protocol and securityProtocol
+// compare equal.
 func squash(key string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '.' || r == '_' || r == '-' || !isKeyRune(r) {
@@ -142,9 +145,9 @@ func squash(key string) string {
 	}, strings.ToLower(key))
 }
 
-// mistaken says what is wrong with a key of a file that is not known, if it may be about connecting. has tells which known keys
-// the file has beside it.
-func mistaken(p userfile.Property, has func(key string) bool) error {
+// checkUnknownKey returns an error if an unknown key in a file was probably intended to affect the connection. The
+// callback reports whether the file sets a given known key.
+func checkUnknownKey(p userfile.Property, has func(key string) bool) error {
 	key := p.Name
 	dotted := strings.Map(func(r rune) rune {
 		if r == '_' || r == '-' {
@@ -152,32 +155,34 @@ func mistaken(p userfile.Property, has func(key string) bool) error {
 		}
 		return r
 	}, strings.ToLower(key))
-	if dotted == "user.name" { // a property of Java itself
+	if dotted == "user.name" { // a Java system property
 		return nil
 	}
-	switch near := meant(key); {
-	case strings.ContainsAny(key, "{}<>"), near == "" && strings.ContainsAny(key, "\",;"): // of JSON, XML or a table
+	switch near := suggestKey(key); {
+	case strings.ContainsAny(key, "{}<>"), near == "" && strings.ContainsAny(key, "\",;"):
+		// The file is probably JSON, XML or CSV.
 		return errors.New("want KEY=VALUE, as in a client.properties")
 	case near != "" && strings.EqualFold(printable(key), near):
 		return fmt.Errorf("want %s=VALUE, without quotes around the key, and with = behind it", near)
 	case near != "":
 		return fmt.Errorf("unknown key %q: did you mean %s?", printable(key), near)
-	case decisive.MatchString(dotted) && !foreign.MatchString(dotted) && !strings.EqualFold(p.Value, "false"):
-		return misplaced(key, decisive.FindStringSubmatch(dotted)[1], has)
-	case family.MatchString(strings.ToLower(key)) && !unneeded.MatchString(strings.ToLower(key)):
+	case prefixedKey.MatchString(dotted) && !foreign.MatchString(dotted) && !strings.EqualFold(p.Value, "false"):
+		return checkPrefixedKey(key, prefixedKey.FindStringSubmatch(dotted)[1], has)
+	case connectionKey.MatchString(strings.ToLower(key)) && !unneeded.MatchString(strings.ToLower(key)):
 		return fmt.Errorf("unknown key %q: it may change how to connect; remove it, or correct it", printable(key))
 	}
 	return nil
 }
 
-// misplaced refuses a key with a prefix, unless the file has it without one, too. rest is what stands behind the prefix.
-func misplaced(key, rest string, has func(key string) bool) error {
+// checkPrefixedKey rejects a key with a framework's prefix, unless the file also sets the key without the prefix. rest
+// is the part after the prefix.
+func checkPrefixedKey(key, rest string, has func(key string) bool) error {
 	if _, ok := canonical(rest); !ok {
 		if unneeded.MatchString(rest) {
 			return nil
 		}
-		if rest = meant(rest); rest == "" {
-			rest = "security.protocol" // as for ssl.enabled
+		if rest = suggestKey(rest); rest == "" {
+			rest = "security.protocol" // the right key for guesses such as ssl.enabled
 		}
 	}
 	if has(rest) {
@@ -186,7 +191,8 @@ func misplaced(key, rest string, has func(key string) bool) error {
 	return fmt.Errorf("%q is not followed: write it as %s", printable(key), rest)
 }
 
-// printable is the beginning of a key: a line without a separator is all key, and may hold a secret.
+// printable returns the leading part of a key that is safe to print. A line without a separator is parsed as one long
+// key, and may contain a secret.
 func printable(key string) string {
 	if end := strings.IndexFunc(strings.TrimLeft(key, `"' `), func(r rune) bool { return !isKeyRune(r) }); end >= 0 {
 		key = strings.TrimLeft(key, `"' `)[:end]
@@ -194,12 +200,12 @@ func printable(key string) string {
 	return key[:min(len(key), 80)]
 }
 
-// plainKey is what a key of a client looks like, as opposed to a line that is none.
+// plainKey matches well-formed client keys, as opposed to stray text.
 var plainKey = regexp.MustCompile(`^([a-z0-9_-]+\.)+[a-z0-9_-]+$|^(acks|retries|debug|interceptors)$`)
 
-// note is how a property that is not needed is called: by its key, or where that may be something else, a part of a secret for
-// example, by its line.
-func note(p userfile.Property) string {
+// ignoredLabel returns the entry in Settings.Ignored for a property. That is its key, or its line number if the key may
+// be stray text such as part of a secret.
+func ignoredLabel(p userfile.Property) string {
 	if p.Value != "" && len(p.Name) <= 80 && plainKey.MatchString(p.Name) {
 		return p.Name
 	}

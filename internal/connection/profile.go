@@ -12,7 +12,7 @@ import (
 	"ottla/internal/userfile"
 )
 
-// rpkFile is what matters of rpk's rpk.yaml, and of a redpanda.yaml of before profiles.
+// rpkFile holds the relevant parts of an rpk.yaml, or of a redpanda.yaml from before rpk had profiles.
 type rpkFile struct {
 	Current  string       `yaml:"current_profile"`
 	Profiles []rpkProfile `yaml:"profiles"`
@@ -26,7 +26,7 @@ type rpkProfile struct {
 	Other rpkOther    `yaml:",inline"`
 }
 
-// rpkOther are the keys of a mapping that its type does not name.
+// rpkOther collects the keys of a YAML mapping that match no struct field.
 type rpkOther map[string]yaml.Node
 
 type rpkKafkaAPI struct {
@@ -50,13 +50,13 @@ type rpkKafkaAPI struct {
 	Other rpkOther `yaml:",inline"`
 }
 
-// yamlLine is what an error of the library may tell: the rest of it shows values.
+// yamlLine extracts the line number from a YAML error. The rest of the error may quote secrets.
 var yamlLine = regexp.MustCompile(`line \d+`)
 
-// Profile takes the text of an rpk.yaml. Without a name the profile is the one that the file calls current.
+// Profile applies the named profile from the contents of an rpk.yaml. An empty name selects the file's current_profile.
 func (s *Settings) Profile(text []byte, name string) error { return s.profile(text, name, "") }
 
-// profile calls its keys by what stands before them in place.
+// profile implements Profile. place is the prefix, such as the file name, for later errors about these settings.
 func (s *Settings) profile(text []byte, name, place string) error {
 	var file rpkFile
 	if err := yaml.Unmarshal(text, &file); err != nil {
@@ -68,14 +68,14 @@ func (s *Settings) profile(text []byte, name, place string) error {
 		}
 		return errors.New("not YAML, or not what rpk writes")
 	}
-	if err := file.Other.misplaced(); err != nil {
+	if err := file.Other.rejectMisplaced(); err != nil {
 		return err
 	}
 	if len(file.Profiles) == 0 {
 		if len(file.RPK.Kafka.Brokers) == 0 {
 			return errors.New("no profile of rpk in it")
 		}
-		return s.takeProfile(&file.RPK, place)
+		return s.applyProfile(&file.RPK, place)
 	}
 	if name == "" {
 		name = file.Current
@@ -85,7 +85,7 @@ func (s *Settings) profile(text []byte, name, place string) error {
 		if p.Name != name && (name != "" || len(file.Profiles) > 1) {
 			continue
 		}
-		return s.takeProfile(p, place)
+		return s.applyProfile(p, place)
 	}
 	if name == "" {
 		return errors.New("it has several profiles, and no current_profile: name one, as in rpk.yaml#NAME")
@@ -93,16 +93,17 @@ func (s *Settings) profile(text []byte, name, place string) error {
 	return fmt.Errorf("no profile %q in it", name)
 }
 
-// unknown refuses the keys of a mapping that its type does not name: all there is about how to connect.
-func (o rpkOther) unknown(in, allowed string) error {
+// rejectUnknown returns an error if o contains any key. It is used inside kafka_api, where every key affects the
+// connection.
+func (o rpkOther) rejectUnknown(in, allowed string) error {
 	for key, value := range o {
 		return fmt.Errorf("line %d: unknown key %q in %s: there are %s", value.Line, printable(key), in, allowed)
 	}
 	return nil
 }
 
-// misplaced refuses keys of a mapping around kafka_api that belong into it, or that are it with a mistake.
-func (o rpkOther) misplaced() error {
+// rejectMisplaced returns an error if o contains a key that belongs inside kafka_api, or a misspelling of kafka_api.
+func (o rpkOther) rejectMisplaced() error {
 	for key, value := range o {
 		switch name := squash(key); {
 		case userfile.Distance(name, "kafkaapi") <= 2:
@@ -114,8 +115,8 @@ func (o rpkOther) misplaced() error {
 	return nil
 }
 
-func (s *Settings) takeProfile(profile *rpkProfile, place string) error {
-	if err := profile.Other.misplaced(); err != nil {
+func (s *Settings) applyProfile(profile *rpkProfile, place string) error {
+	if err := profile.Other.rejectMisplaced(); err != nil {
 		return err
 	}
 	p := &profile.Kafka
@@ -124,12 +125,12 @@ func (s *Settings) takeProfile(profile *rpkProfile, place string) error {
 			s.set(fromFile, key, value, place+key)
 		}
 	}
-	if err := p.Other.unknown("kafka_api", "brokers, tls, sasl"); err != nil {
+	if err := p.Other.rejectUnknown("kafka_api", "brokers, tls, sasl"); err != nil {
 		return err
 	}
 	given("brokers", strings.Join(p.Brokers, ","))
-	if t := p.TLS; t != nil { // "tls: {}" means yes
-		if err := t.Other.unknown("tls", "enabled, ca_file, cert_file, key_file, insecure_skip_verify"); err != nil {
+	if t := p.TLS; t != nil { // even "tls: {}" enables TLS
+		if err := t.Other.rejectUnknown("tls", "enabled, ca_file, cert_file, key_file, insecure_skip_verify"); err != nil {
 			return err
 		}
 		given(ownTLS, "true")
@@ -141,7 +142,7 @@ func (s *Settings) takeProfile(profile *rpkProfile, place string) error {
 		given(ownInsecure, t.Insecure)
 	}
 	if a := p.SASL; a != nil {
-		if err := a.Other.unknown("sasl", "user, password, mechanism"); err != nil {
+		if err := a.Other.rejectUnknown("sasl", "user, password, mechanism"); err != nil {
 			return err
 		}
 		given(ownUser, a.User)

@@ -28,7 +28,7 @@ func (s *Settings) SASL() (sasl.Mechanism, error) {
 		}
 	}
 	user, pass := login.Options["username"], login.Options["password"]
-	if v, ok := s.values[ownUser]; ok && (user == "" || !s.vague(ownUser)) {
+	if v, ok := s.values[ownUser]; ok && (user == "" || !s.isAmbiguous(ownUser)) {
 		user = v
 	}
 	if v, ok := s.values[ownPass]; ok {

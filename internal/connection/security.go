@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// source is where a value comes from: the higher one wins.
+// source identifies where a setting came from. A higher value takes precedence.
 type source int
 
 const (
@@ -17,37 +17,38 @@ const (
 	fromFlag
 )
 
-// Keys that ask for TLS or for a login where no protocol is given.
+// Keys that enable TLS or SASL if no protocol is set.
 var (
-	asksTLS = []string{
+	impliesTLS = []string{
 		ownTLS, ownCA, ownCert, ownKey, ownInsecure, "ssl.truststore.location", "ssl.truststore.certificates", "ssl.keystore.location", "ssl.keystore.key",
 	}
-	asksSASL = []string{"sasl.mechanism", "sasl.jaas.config", ownUser, ownPass, ownToken}
+	impliesSASL = []string{"sasl.mechanism", "sasl.jaas.config", ownUser, ownPass, ownToken}
 )
 
-// said is a protocol, and how an error calls the place that says it.
-type said struct {
-	protocol, words string
-	from            source
+// protocolSetting is a security protocol, with a description of where it was set for error messages.
+type protocolSetting struct {
+	protocol, description string
+	from                  source
 }
 
-// security says what the connection needs. A protocol decides, as in Java, unless a stronger source asks for more without naming
-// one: a variable that is left over from other work must not take TLS or the login away from a file or a flag.
+// security reports whether the connection uses TLS and SASL. An explicit protocol decides, as in the Java client,
+// unless a setting of higher precedence implies more security. This keeps a stale environment variable from disabling
+// the TLS or SASL configured in a file or flag.
 func (s *Settings) security() (tls, sasl bool, err error) {
 	p, err := s.protocol()
 	if err != nil {
 		return false, false, err
 	}
 	tls, sasl = p.protocol == "SSL" || p.protocol == "SASL_SSL", strings.HasPrefix(p.protocol, "SASL_")
-	if p.protocol == "" || !tls && s.asked(asksTLS, p.from) || !sasl && s.asked(asksSASL, p.from) {
-		tls, sasl = tls || s.asked(asksTLS, -1), sasl || s.asked(asksSASL, -1)
+	if p.protocol == "" || !tls && s.enabledBy(impliesTLS, p.from) || !sasl && s.enabledBy(impliesSASL, p.from) {
+		tls, sasl = tls || s.enabledBy(impliesTLS, -1), sasl || s.enabledBy(impliesSASL, -1)
 	}
 	value, given := s.values[ownTLS]
 	if p.from < fromFlag {
-		if key := s.emptied(asksTLS); key != "" && !tls && !given {
+		if key := s.emptyFlag(impliesTLS); key != "" && !tls && !given {
 			return false, false, errEmpty(s.origin(key))
 		}
-		if key := s.emptied(asksSASL); key != "" && !sasl {
+		if key := s.emptyFlag(impliesSASL); key != "" && !sasl {
 			return false, false, errEmpty(s.origin(key))
 		}
 	}
@@ -59,17 +60,18 @@ func (s *Settings) security() (tls, sasl bool, err error) {
 	switch {
 	case err != nil:
 		return false, false, err
-	case !on && tls && (p.from > from || s.asked(asksTLS, from) || s.asked(asksSASL, from)): // left over, too
+	case !on && tls && (p.from > from || s.enabledBy(impliesTLS, from) || s.enabledBy(impliesSASL, from)):
+		// Ignore a tls.enabled=false that settings of higher precedence override.
 	case on != tls && p.protocol != "":
-		return false, false, fmt.Errorf("%s, but %s says %t: leave out one of them", p.words, s.origin(ownTLS), on)
+		return false, false, fmt.Errorf("%s, but %s says %t: leave out one of them", p.description, s.origin(ownTLS), on)
 	default:
 		tls = on
 	}
 	return tls, sasl, nil
 }
 
-// asked says whether a source above one gives any of the keys.
-func (s *Settings) asked(keys []string, above source) bool {
+// enabledBy reports whether any of keys enables its feature with a precedence higher than the given one.
+func (s *Settings) enabledBy(keys []string, above source) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
 		value, from := s.values[key], s.sources[key]
 		if value == "" || from <= above {
@@ -79,17 +81,18 @@ func (s *Settings) asked(keys []string, above source) bool {
 		case ownTLS, ownInsecure:
 			on, err := boolean(key, value)
 			return on && err == nil && (key == ownTLS || from >= fromFile)
-		case ownPass: // in the environment it may be of anything
+		case ownPass: // a password in the environment may belong to other software
 			return from >= fromFile
 		case ownUser, ownToken:
-			return !s.vague(key)
+			return !s.isAmbiguous(key)
 		}
 		return true
 	})
 }
 
-// emptied is one of the keys that a flag gives an empty value. In a file that is what a template leaves, after -X it is a mistake.
-func (s *Settings) emptied(keys []string) string {
+// emptyFlag returns the first of keys that -X sets to an empty value, or "" if there is none. Empty values are normal
+// in files generated from templates, but a mistake on the command line.
+func (s *Settings) emptyFlag(keys []string) string {
 	i := slices.IndexFunc(keys, func(key string) bool {
 		value, given := s.values[key]
 		return given && value == "" && s.sources[key] == fromFlag
@@ -100,8 +103,9 @@ func (s *Settings) emptied(keys []string) string {
 	return keys[i]
 }
 
-// vague says whether a user or token is of a variable that other software has too: alone it asks for no login.
-func (s *Settings) vague(key string) bool {
+// isAmbiguous reports whether a user or token comes from an environment variable that other software also uses. Such a
+// variable alone does not enable SASL.
+func (s *Settings) isAmbiguous(key string) bool {
 	switch s.origins[key] {
 	case "KAFKA_USER", "KAFKA_USERNAME":
 		return s.values[ownPass] == ""

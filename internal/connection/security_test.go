@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// sources are what one command line has, in the order in which it reads them.
+// sources holds the configuration inputs of one command, in the order in which they are applied.
 type sources struct {
 	environ    []string
 	file, text string
@@ -15,7 +15,8 @@ type sources struct {
 	bootstrap  string
 }
 
-// connect says how the sources connect: "clear", "TLS", "login", "TLS, login", or the error.
+// connect applies the inputs and describes the resulting connection: "clear", "TLS", "login", "TLS, login", or the
+// error.
 func (c sources) connect(t *testing.T) string {
 	t.Helper()
 	s := &Settings{}
@@ -61,8 +62,9 @@ const (
 	rpkBoth   = "profiles: [{kafka_api: {brokers: ['a:1'], tls: {}, sasl: {user: u, password: hunter2, mechanism: PLAIN}}}]"
 )
 
-// TestNeverLess: what asks for TLS or a login gets it, or an error that names the places.
-func TestNeverLess(t *testing.T) {
+// TestNoSecurityDowngrade checks that a setting that implies TLS or SASL either enables it, or causes an error that
+// identifies the conflicting settings.
+func TestNoSecurityDowngrade(t *testing.T) {
 	ca := file(t, "ca.pem", []byte(certPEM(newAuthority(t).cert)))
 	const properties = "client.properties"
 	plain, off := []string{"KAFKA_SECURITY_PROTOCOL=PLAINTEXT"}, []string{"KAFKA_TLS_ENABLED=false"}
@@ -71,7 +73,7 @@ func TestNeverLess(t *testing.T) {
 		sources
 		want string
 	}{
-		// A value that is empty says nothing.
+		// An empty value never disables security.
 		{sources{file: properties, text: secured, flags: []string{"security.protocol="}}, "-X security.protocol is empty: is a variable not set?"},
 		{sources{file: properties, text: secured, flags: []string{"tls.enabled="}}, "-X tls.enabled is empty: is a variable not set?"},
 		{sources{file: properties, text: "security.protocol=\n" + loginKeys}, "line 1: security.protocol is empty"},
@@ -80,14 +82,14 @@ func TestNeverLess(t *testing.T) {
 		{sources{environ: plain, flags: []string{"user=", "pass="}}, "-X user is empty: is a variable not set?"},
 		{sources{file: properties, text: secured, flags: []string{"tls.ca="}}, "TLS, login"},
 		{sources{file: properties, text: "ssl.truststore.location=\nsasl.jaas.config="}, "clear"},
-		// Other addresses are of the same cluster.
+		// Overriding the addresses keeps the protocol.
 		{sources{file: properties, text: "bootstrap.servers=SASL_SSL://a:1\n" + loginKeys, bootstrap: "b:1"}, "TLS, login"},
 		{sources{file: properties, text: "bootstrap.servers=SASL_SSL://a:1\n" + loginKeys, bootstrap: "INSIDE://b:1"}, "TLS, login"},
 		{sources{file: properties, text: "bootstrap.servers=SASL_SSL://a:1\n" + loginKeys, bootstrap: "SASL_PLAINTEXT://b:1"}, "login"},
 		{sources{environ: []string{"KAFKA_BOOTSTRAP_SERVERS=PLAINTEXT://b:1"}, file: properties, text: secured}, "TLS, login"},
 		{sources{file: properties, text: "bootstrap.servers=SSL://a:1", flags: []string{"tls.enabled=false"}, bootstrap: "b:1"},
 			"line 1: bootstrap.servers: an address begins with SSL://, but -X tls.enabled says false"},
-		// A variable that is left over takes nothing away.
+		// A stale environment variable does not disable security.
 		{sources{environ: plain, file: "rpk.yaml", text: rpkLogin}, "login"},
 		{sources{environ: plain, file: "rpk.yaml", text: rpkBoth}, "TLS, login"},
 		{sources{environ: off, file: "rpk.yaml", text: rpkBoth}, "TLS, login"},
@@ -116,7 +118,8 @@ func TestNeverLess(t *testing.T) {
 	}
 }
 
-// TestVariablesOfOtherSoftware: they stop no command, unless they look like one that would decide how to connect.
+// TestVariablesOfOtherSoftware checks that unknown environment variables cause no error, unless they resemble one that
+// would affect the connection.
 func TestVariablesOfOtherSoftware(t *testing.T) {
 	for _, c := range []struct{ variable, unused string }{
 		{"KAFKA_CFG_SECURITY_PROTOCOL=SSL", ""},
@@ -163,7 +166,7 @@ func TestVariablesOfOtherSoftware(t *testing.T) {
 	}
 }
 
-// TestMisspeltBrokers: the default is not asked where a variable may have been meant to name another cluster.
+// TestMisspeltBrokers checks that the default broker is not used if a misspelt variable may specify another cluster.
 func TestMisspeltBrokers(t *testing.T) {
 	for variables, want := range map[string]string{
 		"KAFKA_BOOTSTRAP_SEVERS=b:1":                  "did you mean KAFKA_BOOTSTRAP_SERVERS?",
@@ -185,8 +188,8 @@ func TestMisspeltBrokers(t *testing.T) {
 	}
 }
 
-// TestErrorsTellNoSecret, not even a part of one.
-func TestErrorsTellNoSecret(t *testing.T) {
+// TestErrorsRevealNoSecret checks that errors contain no part of a secret.
+func TestErrorsRevealNoSecret(t *testing.T) {
 	for _, c := range []struct {
 		sources
 		want string
@@ -206,7 +209,7 @@ func TestErrorsTellNoSecret(t *testing.T) {
 	}
 }
 
-// TestMisplacedKeys: a key that asks for TLS or a login is refused where it is not followed.
+// TestMisplacedKeys checks that a TLS or SASL key is rejected in a position where it would have no effect.
 func TestMisplacedKeys(t *testing.T) {
 	const properties = "client.properties"
 	for _, c := range []struct{ file, text, want string }{
@@ -236,7 +239,8 @@ func TestMisplacedKeys(t *testing.T) {
 	}
 }
 
-// TestUnreadableStores: the error names the place where the path was given.
+// TestUnreadableStores checks that the error for an unreadable key store or trust store identifies where its path was
+// set.
 func TestUnreadableStores(t *testing.T) {
 	empty := file(t, "empty.pem", nil)
 	for _, c := range []struct {

@@ -18,7 +18,7 @@ import (
 
 const dialTimeout = 5 * time.Second
 
-// TLS says how connections are encrypted; nil: they are in the clear.
+// TLS returns the TLS configuration, or nil if connections are not encrypted.
 func (s *Settings) TLS() (*certs.Client, error) {
 	on, _, err := s.security()
 	if err != nil || !on {
@@ -40,14 +40,14 @@ func (s *Settings) TLS() (*certs.Client, error) {
 		}
 	}
 	algorithm, given := s.values["ssl.endpoint.identification.algorithm"]
-	anyName := given && (algorithm == "" || strings.EqualFold(algorithm, "none")) // librdkafka says none
+	anyName := given && (algorithm == "" || strings.EqualFold(algorithm, "none")) // librdkafka uses "none"
 	if given && !anyName && !out.InsecureSkipVerify && !strings.EqualFold(algorithm, "https") {
 		return nil, fmt.Errorf("%s: %s: allowed: https, or nothing", s.origin("ssl.endpoint.identification.algorithm"), shown(algorithm))
 	}
 	return &certs.Client{TLS: out, AnyName: anyName}, nil
 }
 
-// versions follows ssl.enabled.protocols, as far as its versions are safe.
+// versions applies ssl.enabled.protocols, ignoring versions older than TLS 1.2.
 func (s *Settings) versions(c *tls.Config) error {
 	text := strings.ToUpper(s.values["ssl.enabled.protocols"])
 	if text == "" {
@@ -66,8 +66,9 @@ func (s *Settings) versions(c *tls.Config) error {
 	return nil
 }
 
-// Dialer opens connections as the settings say, without logging in: for clients that speak the protocol themselves. control, if not nil, may refuse
-// an address before anything is sent to it, as net.Dialer has it.
+// Dialer returns a dial function that applies the TLS settings but does not perform SASL, for callers that implement
+// the Kafka protocol themselves. If control is not nil, it can reject an address before anything is sent; see
+// net.Dialer.Control.
 func (s *Settings) Dialer(control func(network, address string, c syscall.RawConn) error) (func(ctx context.Context, network, address string) (net.Conn, error), error) {
 	if err := s.check(); err != nil {
 		return nil, err
@@ -83,14 +84,14 @@ func (s *Settings) Dialer(control func(network, address string, c syscall.RawCon
 	return encrypted.Dialer(dialer), nil
 }
 
-// roots are who may sign the brokers' certificates; nil: whom the system trusts.
+// roots returns the CAs trusted to sign broker certificates, or nil to use the system's CAs.
 func (s *Settings) roots() (*x509.CertPool, error) {
 	text, key := []byte(s.values["ssl.truststore.certificates"]), "ssl.truststore.certificates"
 	what := "certificates"
 	if s.values["ssl.truststore.location"] != "" {
 		key = "ssl.truststore.location"
 	}
-	if ca := s.values[ownCA]; ca == "probe" { // librdkafka's word for what the system trusts
+	if ca := s.values[ownCA]; ca == "probe" { // librdkafka's value for the system's CAs
 		return nil, nil
 	} else if ca != "" {
 		key = ownCA
@@ -99,7 +100,7 @@ func (s *Settings) roots() (*x509.CertPool, error) {
 		what = s.values[key]
 		b, err := certs.Read(what)
 		if err != nil {
-			return nil, s.unread(key, err)
+			return nil, s.loadError(key, err)
 		}
 		text = b
 	} else if len(text) == 0 {
@@ -107,7 +108,7 @@ func (s *Settings) roots() (*x509.CertPool, error) {
 	}
 	trusted, err := certs.Trusted(text, s.values["ssl.truststore.password"], what)
 	if err != nil {
-		return nil, s.unread(key, err)
+		return nil, s.loadError(key, err)
 	}
 	pool := x509.NewCertPool()
 	for _, c := range trusted {
@@ -116,19 +117,19 @@ func (s *Settings) roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// swallowed is a path of Windows without the separator behind its drive.
-var swallowed = regexp.MustCompile(`^[A-Za-z]:[^/\\]`)
+// lostBackslash matches a Windows path that lacks the separator after its drive letter.
+var lostBackslash = regexp.MustCompile(`^[A-Za-z]:[^/\\]`)
 
-// unread says where the path, or the text, of certificates or a key was given that cannot be read.
-func (s *Settings) unread(key string, err error) error {
+// loadError wraps an error from loading a certificate or key with the place where it was configured.
+func (s *Settings) loadError(key string, err error) error {
 	hint := ""
-	if swallowed.MatchString(s.values[key]) {
+	if lostBackslash.MatchString(s.values[key]) {
 		hint = `; a .properties file swallows single backslashes: write / or \\`
 	}
 	return fmt.Errorf("%s: %w%s", s.origin(key), err, hint)
 }
 
-// certificates are who we are; none: nobody.
+// certificates returns the client certificates, or nil if none are configured.
 func (s *Settings) certificates() ([]tls.Certificate, error) {
 	v := s.values
 	key, password := ownKey, v["ssl.key.password"]
@@ -155,7 +156,7 @@ func (s *Settings) certificates() ([]tls.Certificate, error) {
 		}
 	}
 	if err != nil {
-		return nil, s.unread(key, err)
+		return nil, s.loadError(key, err)
 	}
 	return out, nil
 }
