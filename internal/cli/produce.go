@@ -277,7 +277,7 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, parser *line
 	switch err := scanner.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
 		return fmt.Errorf("line %d has more than %d bytes, the most that a line may have", number, lineBytesMax)
-	case errors.Is(err, userfile.ErrNotWhole):
+	case errors.Is(err, userfile.ErrInvalidEncoding):
 		return fmt.Errorf("the input from line %d on was not written: %w (--binary writes its bytes)", number, err)
 	case err != nil && !errors.Is(err, io.EOF):
 		return fmt.Errorf("reading the input: %w", err)

@@ -12,22 +12,23 @@ import (
 	"time"
 )
 
-// zipBytesMax is the largest zip that is read from a stream, in bytes: its table of contents is at its end.
+// zipBytesMax is the size limit for a zip archive read from a stream. Such an archive must be buffered in memory,
+// because its directory is at the end.
 const zipBytesMax = 64 << 20
 
-// Member is one file of an archive. Its content can be read once, until the next member is asked for.
+// Member is one file in an archive. Its contents can be read once, and only until the next member is visited.
 type Member struct {
-	Name    string // with slashes, without a way out of the archive
-	Size    int64  // as the archive says
+	Name    string // slash-separated path that cannot escape the archive's root
+	Size    int64  // the size declared by the archive
 	ModTime time.Time
 	io.Reader
 }
 
-// IsArchive says whether a kind that Packed told holds files that Members can read.
+// IsArchive reports whether kind, a result of Packed, is an archive format that Members supports.
 func IsArchive(kind string) bool { return kind == "tar" || kind == "zip" }
 
-// Members hands over the regular files of an archive, one after another. Nothing is written to the disk. It ends with the first
-// error of visit or of the archive.
+// Members calls visit for each regular file in an archive, without writing to disk. It stops at the first error from
+// visit or from the archive.
 func Members(kind string, in io.Reader, visit func(Member) error) error {
 	if kind == "zip" {
 		return zipMembers(in, visit)
@@ -43,7 +44,7 @@ func Members(kind string, in io.Reader, visit func(Member) error) error {
 		if h.Typeflag != tar.TypeReg {
 			continue
 		}
-		if err := visit(Member{inside(h.Name), h.Size, h.ModTime, t}); err != nil {
+		if err := visit(Member{cleanMemberName(h.Name), h.Size, h.ModTime, t}); err != nil {
 			return err
 		}
 	}
@@ -69,10 +70,11 @@ func zipMembers(in io.Reader, visit func(Member) error) error {
 	return nil
 }
 
-// visitZipped leaves errors of one file to whoever reads it: the others may be whole.
+// visitZipped calls visit for one file in a zip archive. If the file cannot be opened, the member's Read returns the
+// error, so that the other files can still be visited.
 func visitZipped(f *zip.File, visit func(Member) error) error {
 	const encrypted = 1
-	m := Member{Name: inside(f.Name), Size: int64(min(f.UncompressedSize64, 1<<62)), ModTime: f.Modified}
+	m := Member{Name: cleanMemberName(f.Name), Size: int64(min(f.UncompressedSize64, 1<<62)), ModTime: f.Modified}
 	content, err := f.Open()
 	switch {
 	case f.Flags&encrypted != 0:
@@ -81,18 +83,19 @@ func visitZipped(f *zip.File, visit func(Member) error) error {
 		err = fmt.Errorf("it is compressed by method %d: %w", f.Method, ErrPacked)
 	}
 	if err != nil {
-		m.Reader = failing{err}
+		m.Reader = errReader{err}
 		return visit(m)
 	}
 	m.Reader = content
 	return errors.Join(visit(m), content.Close())
 }
 
-type failing struct{ error }
+type errReader struct{ error }
 
-func (f failing) Read([]byte) (int, error) { return 0, f.error }
+func (f errReader) Read([]byte) (int, error) { return 0, f.error }
 
-// randomAccess returns a file as it is, and reads a stream into memory.
+// randomAccess returns an io.ReaderAt for the input, and its size. It uses a file directly, and reads a stream into
+// memory.
 func randomAccess(in io.Reader) (io.ReaderAt, int64, error) {
 	type file interface {
 		io.ReaderAt
@@ -109,7 +112,7 @@ func randomAccess(in io.Reader) (io.ReaderAt, int64, error) {
 	return bytes.NewReader(b), int64(len(b)), err
 }
 
-// inside is the name of a member as one that lies in the archive, whatever it says.
-func inside(name string) string {
+// cleanMemberName converts a member's name to a relative path that cannot escape the archive's root.
+func cleanMemberName(name string) string {
 	return strings.TrimPrefix(path.Clean("/"+strings.ReplaceAll(name, `\`, "/")), "/")
 }

@@ -1,7 +1,7 @@
 package userfile
 
-// Distance is how many characters were added, left out or replaced between two names, of which only the beginning is compared: it
-// finds the name that was probably meant.
+// Distance returns the Levenshtein distance between the first 64 bytes of a and b. It is used to suggest corrections
+// for misspelt names.
 func Distance(a, b string) int {
 	const lengthMax = 64
 	a, b = a[:min(len(a), lengthMax)], b[:min(len(b), lengthMax)]

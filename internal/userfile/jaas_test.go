@@ -31,7 +31,7 @@ func TestJAAS(t *testing.T) {
 		if got, err := ParseJAAS(text); err == nil {
 			t.Errorf("%s: %q", text, got)
 		} else if strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: the error tells the secret: %v", text, err)
+			t.Errorf("%s: the error reveals the secret: %v", text, err)
 		}
 	}
 }

@@ -2,8 +2,8 @@ package userfile
 
 import "regexp"
 
-// reference is ${PROVIDER:KEY} or ${PROVIDER:PATH:KEY}.
+// reference matches ${PROVIDER:KEY} and ${PROVIDER:PATH:KEY}.
 var reference = regexp.MustCompile(`\$\{[^}]*:[^}]*\}`)
 
-// HasReference says whether a value has a part that a config provider of Kafka resolves (Java's ConfigTransformer).
+// HasReference reports whether value contains a reference to a Kafka config provider (see Kafka's ConfigTransformer).
 func HasReference(value string) bool { return reference.MatchString(value) }

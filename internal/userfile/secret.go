@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Secret returns the one line of a text that holds a password. Blanks around it may be a part of it; blank lines behind it are none.
+// Secret returns the password from a text that must have a single line. It keeps surrounding spaces, which may be part
+// of the password, and ignores trailing blank lines.
 func Secret(text []byte) (string, error) {
 	text, err := Text(text)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestSecret(t *testing.T) {
-	for form, in := range saved("gehe\u00efm 1 ") {
+	for form, in := range encodingsOf("gehe\u00efm 1 ") {
 		if got, err := Secret([]byte(in)); err != nil || got != "gehe\u00efm 1 " {
 			t.Errorf("%s: %q, %v", form, got, err)
 		}

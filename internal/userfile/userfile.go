@@ -1,8 +1,9 @@
-// Package userfile reads files as people have them: with a byte-order mark, in UTF-16 as PowerShell and Notepad save it,
-// with any line ends, compressed or packed. Every command that takes a file reads it with this package, so that the same
-// file means the same to all of them.
+// Package userfile reads files supplied by users. It handles byte-order marks, UTF-16 as saved by PowerShell and
+// Notepad, all line endings, and archives, and it detects compressed files. Every command reads its input files through
+// this package, so that all commands interpret a file in the same way.
 //
-// It knows nothing of what a file says. Secrets may be in it: no error holds any of its text.
+// The package does not interpret the meaning of a file. Files may contain secrets, so errors never quote their
+// contents.
 package userfile
 
 import (
@@ -21,10 +22,10 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// ErrPacked says that a file is compressed or an archive where plain text was expected.
+// ErrPacked is returned for a compressed file or an archive where plain text was expected.
 var ErrPacked = errors.New("unpack it first")
 
-// headBytes is how much of a file tells what it is.
+// headBytes is the number of leading bytes used to detect a file's format.
 const headBytes = 512
 
 // Read returns the text of a file of at most bytesMax bytes, in UTF-8. "-" is standard input.
@@ -39,7 +40,7 @@ func Read(path string, bytesMax int64) ([]byte, error) {
 	return b, nil
 }
 
-// Bytes returns the content of a file of at most bytesMax bytes as it is. "-" is standard input.
+// Bytes returns the raw contents of a file of at most bytesMax bytes. "-" is standard input.
 func Bytes(path string, bytesMax int64) ([]byte, error) {
 	f := os.Stdin
 	if path != "-" {
@@ -59,8 +60,8 @@ func Bytes(path string, bytesMax int64) ([]byte, error) {
 	return b, nil
 }
 
-// Text returns a text in UTF-8 without a byte-order mark. What has none, and is not UTF-16 by its look, comes back as it is:
-// it need not be valid UTF-8.
+// Text converts b to UTF-8 without a byte-order mark. Input that has no byte-order mark and does not look like UTF-16
+// is returned unchanged, even if it is not valid UTF-8.
 func Text(b []byte) ([]byte, error) {
 	head := b[:min(len(b), headBytes)]
 	if kind := Packed(head); kind != "" {
@@ -73,7 +74,8 @@ func Text(b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// TextReader is Text for what is too large for the memory, or comes line by line. It does not look for packed files.
+// TextReader is the streaming form of Text, for large or interactive input. It does not detect compressed files or
+// archives.
 func TextReader(r io.Reader) io.Reader {
 	in := bufio.NewReaderSize(r, 64<<10)
 	if d := decoder(firstLine(in)); d != transform.Nop {
@@ -82,14 +84,15 @@ func TextReader(r io.Reader) io.Reader {
 	return in
 }
 
-// firstLine returns at least what there is of the first line, without waiting for the next one: somebody may be typing.
+// firstLine peeks at the first line and any further buffered input, up to headBytes. It does not wait for a second
+// line, because the input may be interactive.
 func firstLine(in *bufio.Reader) (head []byte) {
 	for n := 1; n <= headBytes; n++ {
 		b, err := in.Peek(n)
 		if err != nil {
-			return b // the error comes with the first read
+			return b // the caller gets the error when it reads
 		}
-		// In UTF-16 a zero may be to come.
+		// In little-endian UTF-16, also wait for the zero byte after the line feed.
 		if b[n-1] == '\n' && (n%2 == 0 || bytes.IndexByte(b, 0) < 0) || n%2 == 0 && bytes.HasSuffix(b, []byte("\n\x00")) {
 			break
 		}
@@ -98,24 +101,25 @@ func firstLine(in *bufio.Reader) (head []byte) {
 	return head
 }
 
-// LogReader is TextReader, and makes line feeds of carriage returns where only those end the lines.
+// LogReader is like TextReader, but also converts carriage returns to line feeds if the input uses bare carriage
+// returns as line endings.
 func LogReader(r io.Reader) io.Reader {
-	const most = 64 << 10
-	in := bufio.NewReaderSize(TextReader(r), most)
-	head, err := in.Peek(headBytes) // an error comes with the first read
-	for n := 2 * headBytes; err == nil && n <= most && !bytes.ContainsAny(head[:len(head)-1], "\r\n"); n *= 2 {
-		head, err = in.Peek(n) // the first line is a long one
+	const bufferBytes = 64 << 10
+	in := bufio.NewReaderSize(TextReader(r), bufferBytes)
+	head, err := in.Peek(headBytes) // the caller gets any error when it reads
+	for n := 2 * headBytes; err == nil && n <= bufferBytes && !bytes.ContainsAny(head[:len(head)-1], "\r\n"); n *= 2 {
+		head, err = in.Peek(n) // no line ending yet, so peek further
 	}
 	if bytes.IndexByte(bytes.TrimSuffix(head, []byte{'\r'}), '\r') >= 0 && bytes.IndexByte(head, '\n') < 0 {
-		return returns{in}
+		return crToLFReader{in}
 	}
 	return in
 }
 
-// returns makes line feeds of carriage returns.
-type returns struct{ io.Reader }
+// crToLFReader converts carriage returns to line feeds.
+type crToLFReader struct{ io.Reader }
 
-func (r returns) Read(b []byte) (int, error) {
+func (r crToLFReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
 	for i, c := range b[:n] {
 		if c == '\r' {
@@ -125,16 +129,18 @@ func (r returns) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Latin1 returns text that is not UTF-8 as what ISO 8859-1 makes of its bytes, as Java reads the files of its properties.
+// Latin1 returns text unchanged if it is valid UTF-8. Otherwise it decodes it as ISO 8859-1, as Java does for
+// properties files.
 func Latin1(text []byte) []byte {
 	if utf8.Valid(text) {
 		return text
 	}
-	out, _ := charmap.ISO8859_1.NewDecoder().Bytes(text) // every byte is a character
+	out, _ := charmap.ISO8859_1.NewDecoder().Bytes(text) // cannot fail, because every byte is valid
 	return out
 }
 
-// decoder is chosen by the mark, or where there is none by the zeros that ASCII has in UTF-16.
+// decoder selects a decoder by the byte-order mark. Without one, it detects UTF-16 by the zero bytes in ASCII
+// characters.
 func decoder(head []byte) transform.Transformer {
 	switch {
 	case bytes.HasPrefix(head, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(head, []byte{0, 0, 0xfe, 0xff}):
@@ -142,7 +148,7 @@ func decoder(head []byte) transform.Transformer {
 	case bytes.HasPrefix(head, []byte{0xff, 0xfe}), bytes.HasPrefix(head, []byte{0xfe, 0xff}):
 		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder()
 	case bytes.HasPrefix(head, []byte{0xef, 0xbb, 0xbf}):
-		return &withoutMark{}
+		return &bomStripper{}
 	}
 	switch even, odd := zeros(head); {
 	case len(head) < 4:
@@ -154,7 +160,7 @@ func decoder(head []byte) transform.Transformer {
 	return transform.Nop
 }
 
-// zeros counts the zero bytes at even and at odd places.
+// zeros counts the zero bytes at even and at odd indexes.
 func zeros(head []byte) (even, odd int) {
 	for i, c := range head {
 		switch {
@@ -168,7 +174,8 @@ func zeros(head []byte) (even, odd int) {
 	return even, odd
 }
 
-// printable says whether the head can be text in UTF-16: small numbers have as many zeros.
+// printable reports whether head, read as UTF-16, is free of unusual control characters. This rules out binary data
+// with small integers, which has the same pattern of zero bytes.
 func printable(head []byte, order binary.ByteOrder) bool {
 	for ; len(head) > 1; head = head[2:] {
 		if c := order.Uint16(head); c < ' ' && c != '\t' && c != '\n' && c != '\r' {
@@ -178,12 +185,12 @@ func printable(head []byte, order binary.ByteOrder) bool {
 	return true
 }
 
-// withoutMark drops the mark of UTF-8 and changes nothing else, be it valid or not.
-type withoutMark struct{ begun bool }
+// bomStripper removes a leading UTF-8 byte-order mark, and copies all other bytes without validating them.
+type bomStripper struct{ begun bool }
 
-func (w *withoutMark) Reset() { w.begun = false }
+func (w *bomStripper) Reset() { w.begun = false }
 
-func (w *withoutMark) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+func (w *bomStripper) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
 	if !w.begun {
 		if len(src) < 3 && !atEOF {
 			return 0, 0, transform.ErrShortSrc
@@ -195,7 +202,7 @@ func (w *withoutMark) Transform(dst, src []byte, atEOF bool) (written, read int,
 	return written, read + n, err
 }
 
-// packings are how compressed files and archives begin, and what unpacks them.
+// packings lists the magic bytes of compression and archive formats, and the command that unpacks each.
 var packings = []struct {
 	kind   string
 	at     int
@@ -207,7 +214,8 @@ var packings = []struct {
 	{"rar", 0, "Rar!\x1a\x07", "unrar x"}, {"tar", 257, "ustar", "tar -xf"},
 }
 
-// UnpackFirst is the error for a packed file that is not read as it is. It wraps ErrPacked and names the command that helps.
+// UnpackFirst returns the error for a file that the user must unpack. The error wraps ErrPacked and includes the
+// command to run.
 func UnpackFirst(kind, path string) error {
 	for _, p := range packings {
 		if p.kind == kind {
@@ -217,7 +225,8 @@ func UnpackFirst(kind, path string) error {
 	return ErrPacked
 }
 
-// Packed says how a file is packed, by its first bytes: gzip, zip, tar and the like; "" if it is not.
+// Packed detects a compression or archive format, such as "gzip", "zip" or "tar", from a file's first bytes. It returns
+// "" for other files.
 func Packed(head []byte) string {
 	for _, p := range packings {
 		if len(head) >= p.at && bytes.HasPrefix(head[p.at:], []byte(p.magic)) {

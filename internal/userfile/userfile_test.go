@@ -23,7 +23,7 @@ func TestProperties(t *testing.T) {
 		{"no value", "a", "a", "", 1},
 		{"the last one wins", "a=1\na=2", "a", "2", 2},
 		{"continued", "a=one \\\n    two \\\n\tthree", "a", "one two three", 1},
-		{"continued by an odd number only", "a=one\\\\\nb=2", "b", "2", 2},
+		{"an escaped backslash does not continue the line", "a=one\\\\\nb=2", "b", "2", 2},
 		{"a comment sign in a continued line", "a=one\\\n# two", "a", "one# two", 1},
 		{"CR LF", "a=1\r\nb=2\r\n", "b", "2", 2},
 		{"escapes", `a=\t\n\r\f\q\\`, "a", "\t\n\r\fq\\", 1},
@@ -31,8 +31,8 @@ func TestProperties(t *testing.T) {
 		{"Unicode", `a=caf\u00e9 \ud83d\ude00`, "a", "café 😀", 1},
 		{"half a surrogate pair", `a=\ud83dx`, "a", "\ufffdx", 1},
 		{"ISO 8859-1", "a=caf\xe9", "a", "café", 1},
-		{"UTF-8 below a comment that is not", "# caf\xe9\na=café", "a", "café", 2},
-		{"UTF-8 with a mark", "\ufeffa=café", "a", "café", 1},
+		{"UTF-8 after a Latin-1 comment", "# caf\xe9\na=café", "a", "café", 2},
+		{"UTF-8 with a BOM", "\ufeffa=café", "a", "café", 1},
 		{"continued at the end", `a=b\`, "a", "b", 1},
 	} {
 		got, err := Properties([]byte(c.text))
@@ -47,8 +47,8 @@ func TestProperties(t *testing.T) {
 	}
 }
 
-// saved are the forms in which editors and shells save the same text.
-func saved(text string) map[string]string {
+// encodingsOf returns text in each of the encodings that editors and shells use.
+func encodingsOf(text string) map[string]string {
 	units := utf16.Encode([]rune(text))
 	var little, big strings.Builder
 	for _, u := range units {
@@ -56,14 +56,14 @@ func saved(text string) map[string]string {
 		big.Write([]byte{byte(u >> 8), byte(u)})
 	}
 	return map[string]string{
-		"UTF-8": text, "UTF-8 with a mark": "\ufeff" + text, "UTF-16": "\xff\xfe" + little.String(), "UTF-16, big end first": "\xfe\xff" + big.String(),
-		"UTF-16 without a mark": little.String(), "UTF-16, big end first, without a mark": big.String(),
+		"UTF-8": text, "UTF-8 with a BOM": "\ufeff" + text, "UTF-16": "\xff\xfe" + little.String(), "UTF-16, big-endian": "\xfe\xff" + big.String(),
+		"UTF-16 without a BOM": little.String(), "UTF-16, big-endian, without a BOM": big.String(),
 	}
 }
 
 func TestText(t *testing.T) {
 	for _, want := range []string{"a=b\nc=d\n", "security.protocol=SASL_SSL\r\nname=caf\u00e9 \U0001F600\r\n", strings.Repeat("line\n", 20_000)} {
-		for form, in := range saved(want) {
+		for form, in := range encodingsOf(want) {
 			if got, err := Text([]byte(in)); err != nil || string(got) != want {
 				t.Errorf("%s: %.60q, %v", form, got, err)
 			}
@@ -73,16 +73,17 @@ func TestText(t *testing.T) {
 			}
 		}
 	}
-	for _, in := range []string{"", "x", "\xff", "caf\xe9", "a\x00b", "\x01\x00\x02\x00\x03\x00", "\x00\x01\x00\x02"} { // what is no other encoding stays as it is
+	// Input in no recognised encoding is returned unchanged.
+	for _, in := range []string{"", "x", "\xff", "caf\xe9", "a\x00b", "\x01\x00\x02\x00\x03\x00", "\x00\x01\x00\x02"} {
 		if got, err := Text([]byte(in)); err != nil || string(got) != in {
 			t.Errorf("%q: %q, %v", in, got, err)
 		}
 	}
 }
 
-// TestExactReader: data is decoded whole, or stays as it is, or is refused.
+// TestExactReader checks that input is either decoded without loss, returned unchanged, or rejected.
 func TestExactReader(t *testing.T) {
-	for form, in := range saved("a:\u00e9\U0001F600\nb\n" + strings.Repeat("line\n", 20_000)) {
+	for form, in := range encodingsOf("a:\u00e9\U0001F600\nb\n" + strings.Repeat("line\n", 20_000)) {
 		text, decodes := ExactReader(iotest.HalfReader(strings.NewReader(in)))
 		got, err := io.ReadAll(text)
 		if err != nil || string(got) != "a:\u00e9\U0001F600\nb\n"+strings.Repeat("line\n", 20_000) || decodes != strings.Contains(form, "UTF-16") {
@@ -96,19 +97,19 @@ func TestExactReader(t *testing.T) {
 		}
 	}
 	for name, in := range map[string]string{
-		"half a character": "\xff\xfea\x00\n\x00b", "half a pair": "\xff\xfea\x00\n\x00\x00\xd8x\x00", "far behind": "\xfe\xff" + strings.Repeat("\x00a", 50_000) + "\xdc\x00",
+		"half a character": "\xff\xfea\x00\n\x00b", "half a pair": "\xff\xfea\x00\n\x00\x00\xd8x\x00", "late in the input": "\xfe\xff" + strings.Repeat("\x00a", 50_000) + "\xdc\x00",
 	} {
 		text, _ := ExactReader(strings.NewReader(in))
-		if got, err := io.ReadAll(text); !errors.Is(err, ErrNotWhole) || strings.Contains(string(got), "\ufffd") {
+		if got, err := io.ReadAll(text); !errors.Is(err, ErrInvalidEncoding) || strings.Contains(string(got), "\ufffd") {
 			t.Errorf("%s: %.60q, %v", name, got, err)
 		}
 	}
 	if got, err := io.ReadAll(func() io.Reader { r, _ := ExactReader(strings.NewReader("\xff\xfe\xfd\xff")); return r }()); err != nil || string(got) != "\ufffd" {
-		t.Errorf("a replacement character of the text's own: %q, %v", got, err)
+		t.Errorf("a replacement character in the input: %q, %v", got, err)
 	}
 }
 
-// TestLogReader: carriage returns end lines where nothing else does.
+// TestLogReader checks that carriage returns are treated as line endings only in input without line feeds.
 func TestLogReader(t *testing.T) {
 	for _, length := range []int{1, headBytes - 1, headBytes, 3 * headBytes} {
 		line := strings.Repeat("x", length)
@@ -122,9 +123,9 @@ func TestLogReader(t *testing.T) {
 	}
 }
 
-// TestTextReaderWaitsForOneLine: the first line of somebody who types comes before the second is written.
+// TestTextReaderWaitsForOneLine checks that the first line of interactive input is returned before the second is typed.
 func TestTextReaderWaitsForOneLine(t *testing.T) {
-	for form, in := range saved("hello\n") {
+	for form, in := range encodingsOf("hello\n") {
 		r, w := io.Pipe()
 		got := make([]byte, len("hello\n"))
 		read := make(chan error, 1)

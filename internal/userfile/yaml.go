@@ -6,8 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// YAMLFault finds what is wrong with a text that a reader of YAML has refused, if it is what people cannot see: readers tell of it in the words
-// of their grammar, and often with another line or none. nil: it is something else.
+// YAMLFault checks a text that failed to parse as YAML for invisible causes: invalid UTF-8, tabs and non-breaking
+// spaces. Parsers report these obscurely, and often with a wrong or missing line number. It returns nil if it finds
+// none.
 func YAMLFault(text []byte) error {
 	number := 0
 	for line := range bytes.Lines(text) {
