@@ -6,22 +6,22 @@ import (
 	"unicode"
 )
 
-// partWords stand around an application's name and say which part of it is meant: its consumer, its group, a thread of Kafka Streams.
-// "consumer-" and "connect-" come before it in what Kafka's clients and Kafka Connect call their consumers.
+// partWords are prefixes and suffixes that denote a component of an application, such as its consumer, its group or a
+// Kafka Streams thread. For example, Kafka's clients and Kafka Connect add the prefixes "consumer-" and "connect-".
 var partWords = []string{"consumer", "producer", "client", "group", "cg", "streamthread", "connect", "connector", "sink", "source"}
 
-// commonWords tell no applications apart: a name that has no other word names none.
+// commonWords are too generic to identify an application. A name that consists only of them is ignored.
 var commonWords = []string{
 	"app", "application", "service", "server", "worker", "api", "kafka", "test", "default", "main", "user", "anonymous", "event", "events", "message", "messages",
 	"localhost", "unknown", "java", "python", "node", "dotnet", "go", "http", "https", "com", "org", "net", "example", "local", "dev", "prod", "production", "staging",
 }
 
-// applicationBytesMin is the shortest name that two applications do not have by chance.
+// applicationBytesMin is the minimum length of an application name. Shorter names could match by chance.
 const applicationBytesMin = 4
 
-// Applications are the names of applications that a client id, a group, a principal or an address like urn:shop:mailer may stand for, in a form
-// in which they can be compared: without case, separators, what is counted up, and words for a part of the application. "Invoice-Mailer",
-// "consumer-invoice-mailer-3" and "User:CN=invoice_mailer,O=Shop" are all "invoicemailer".
+// Applications extracts candidate application names from a client id, a group id, a principal or a URI such as
+// urn:shop:mailer. For comparison, the names are lowercased and stripped of separators, counters and partWords.
+// "Invoice-Mailer", "consumer-invoice-mailer-3" and "User:CN=invoice_mailer,O=Shop" all yield "invoicemailer".
 func Applications(name string) []string {
 	if _, dn, ok := strings.Cut(name, "CN="); ok {
 		name, _, _ = strings.Cut(dn, ",")
@@ -38,11 +38,11 @@ func Applications(name string) []string {
 
 func application(name string) string {
 	words := strings.FieldsFunc(strings.ToLower(Family(name)), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-	apart := func(word string) bool { return slices.Contains(partWords, word) }
-	for len(words) > 0 && apart(words[0]) {
+	isPartWord := func(word string) bool { return slices.Contains(partWords, word) }
+	for len(words) > 0 && isPartWord(words[0]) {
 		words = words[1:]
 	}
-	for len(words) > 0 && (apart(words[len(words)-1]) || strings.Trim(words[len(words)-1], "0123456789") == "") {
+	for len(words) > 0 && (isPartWord(words[len(words)-1]) || strings.Trim(words[len(words)-1], "0123456789") == "") {
 		words = words[:len(words)-1]
 	}
 	if !slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(commonWords, word) }) {
@@ -54,7 +54,7 @@ func application(name string) string {
 	return ""
 }
 
-// SameApplication says whether two names may have been given to one application, and not by chance.
+// SameApplication reports whether two names probably belong to the same application.
 func SameApplication(a, b string) bool {
 	others := Applications(b)
 	return slices.ContainsFunc(Applications(a), func(name string) bool { return slices.Contains(others, name) })

@@ -12,7 +12,8 @@ import (
 // that touch a letter, as in "s3-sink", are part of a name. Folding a folded id changes nothing.
 func Fold(clientID string) string {
 	for {
-		// A star can make its neighbour recognisable. Each round that changes the id removes letters or digits.
+		// Repeat, because replacing one part can make the next recognisable. The loop terminates because every change
+		// removes letters or digits.
 		folded := FoldNumbers(WithoutRandom(clientID))
 		if folded == clientID {
 			return folded
@@ -36,7 +37,7 @@ func WithoutRandom(name string) string {
 	if hasHexRun(name) {
 		name = uuid.ReplaceAllString(name, "*")
 	}
-	// Parts with an exact form go first: together with a short name, one could pass for a nanoid.
+	// Replace parts with a fixed format first, because such a part plus a short name could be mistaken for a nanoid.
 	name = replaceWords(name, func(s string, start, end int) bool {
 		return isHexID(s[start:end]) || isULID(s[start:end]) || isPodPart(s, start, end)
 	})
@@ -48,7 +49,7 @@ func WithoutRandom(name string) string {
 
 const (
 	digits = "0123456789"
-	// podAlphabet has the characters of the names that Kubernetes generates (k8s.io/apimachinery/pkg/util/rand).
+	// podAlphabet holds the characters of the names that Kubernetes generates (k8s.io/apimachinery/pkg/util/rand).
 	podAlphabet = "bcdfghjklmnpqrstvwxz2456789"
 	// ulidAlphabet is Crockford's base 32.
 	ulidAlphabet = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
@@ -58,7 +59,7 @@ const (
 	podNameBytesMax    = 63
 	ulidBytes          = 26
 	nanoidBytes        = 21
-	nanoidOddPairsMin  = 7 // of 20; a nanoid has about 14, and a name in camel case about 2
+	nanoidOddPairsMin  = 7 // out of 20 pairs; a nanoid has about 14, and a name in camel case about 2
 	randomWordBytesMin = 16
 
 	uuidPattern = `[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}`
@@ -68,7 +69,8 @@ var (
 	uuid    = regexp.MustCompile(uuidPattern)
 	longHex = regexp.MustCompile(uuidPattern + `|[0-9a-fA-F]*[0-9][0-9a-fA-F]{7,}`)
 
-	// hexWords are words that consist of hexadecimal digits. They are names, also with a number after them.
+	// hexWords are real words that consist of hexadecimal digits. They are not treated as ids, even if a number
+	// follows.
 	hexWords = []string{"cafe", "face", "feed", "facade", "decade", "deface", "efface", "accede", "beaded", "face2face"}
 	// podLookalike matches the abbreviations that have the form of a pod's suffix.
 	podLookalike = regexp.MustCompile(`^((http|smtp|grpc|mqtt|xmpp|sftp|rtmp|rtsp|pkcs|dhcp|mgmt|hdfs|jdbc|snmp|html|wrkr).|` +
@@ -82,7 +84,8 @@ func withoutLongHex(s string) string {
 	return longHex.ReplaceAllString(s, "*")
 }
 
-// hasHexRun reports whether s has eight hexadecimal digits in a row. It saves most names the regular expressions.
+// hasHexRun reports whether s contains eight consecutive hexadecimal digits. This cheap check avoids running the
+// regular expressions on most names.
 func hasHexRun(s string) bool {
 	run := 0
 	for i := 0; i < len(s) && run < 8; i++ {
@@ -93,8 +96,8 @@ func hasHexRun(s string) bool {
 	return run == 8
 }
 
-// replaceWords puts a star in the place of each word s[start:end] that is generated. A word is a run of ASCII letters
-// and digits.
+// replaceWords replaces each word s[start:end] for which generated returns true with a star. A word is a run of ASCII
+// letters and digits.
 func replaceWords(s string, generated func(s string, start, end int) bool) string {
 	var out []byte
 	copied := 0
@@ -136,7 +139,7 @@ func isPodPart(s string, start, end int) bool {
 	case start == 0 || s[start-1] != '-' || len(word) < podSuffixBytes:
 		return false
 	case len(word) == podSuffixBytes:
-		// A suffix of digits only is left to the callers that fold numbers, unless it follows a hash.
+		// An all-digit suffix is treated as a counter, which FoldNumbers handles, unless it follows a hash.
 		return isPodSuffix(word) && (!consistsOf(word, digits) || followsPodHash(s[:start-1]))
 	case end == podNameBytesMax: // a long name is truncated, and the suffix follows without a hyphen
 		return consistsOf(word[len(word)-podSuffixBytes:], podAlphabet)
@@ -156,8 +159,8 @@ func isPodSuffix(word string) bool {
 	return len(word) == podSuffixBytes && consistsOf(word, podAlphabet) && !podLookalike.MatchString(word)
 }
 
-// withoutNanoids replaces nanoids. Their alphabet includes the hyphen and the underscore, so they are not words: of
-// the overlapping runs of the right length between two separators, the most random one is taken.
+// withoutNanoids replaces nanoids with stars. A nanoid can contain hyphens and underscores, so it may span several
+// words. If candidates of the right length overlap, the most random one is replaced.
 func withoutNanoids(s string) string {
 	var out []byte
 	for {
@@ -189,16 +192,16 @@ func mayBeNanoid(s string) bool {
 	return upper && lower
 }
 
-// followers has, for each letter from a to z, the letters that commonly follow it in a word.
+// followers lists, for each letter from a to z, the letters that commonly follow it in a word.
 var followers = [26]string{
 	"bcdfgiklmnprstuvwxy", "aeiloru", "acehiklortu", "aeiorsuy", "acdeflmnpqrstvwx", "aefilortu", "aeghinoru", "aeiotu",
 	"abcdefglmnoprstvz", "aeo", "aeis", "adeilostuy", "abeimopsu", "acdefgiostv", "bcdfgiklmnoprstuvw", "aehiloprtu", "u",
 	"acdegikmnorstuvy", "acehiopstuy", "acehiorstuy", "abcdeilmnprst", "aeio", "aehior", "pt", "mnps", "ae",
 }
 
-// oddPairs counts the adjacent characters of s that are unusual in a name: a letter next to a digit, letters that seldom
-// follow each other, and a capital after a small letter, unless it starts a word in camel case. It returns 0
-// if s hardly mixes capitals, small letters and digits, because other languages than English have other pairs of letters.
+// oddPairs counts the pairs of adjacent characters in s that are unusual in a name: a letter next to a digit, letters
+// that rarely follow each other, and a change to upper case that does not start a camel-case word. It returns 0 if s
+// barely mixes cases and digits, because rare letter pairs alone may just indicate a language other than English.
 func oddPairs(s string) (count int) {
 	follows := func(a, b byte) bool { return strings.IndexByte(followers[(a|0x20)-'a'], b|0x20) >= 0 }
 	mixed := 0

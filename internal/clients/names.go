@@ -1,7 +1,7 @@
-// Package clients interprets the names of clients: which client ids differ only in a counter or a random part, which
-// are the default of a library, and which names belong to one application.
+// Package clients interprets client names. It determines which client ids differ only in a counter or a random part,
+// which are a library's default, and which names belong to the same application.
 //
-// It must not know where a name was seen.
+// The package must not depend on where a name was observed.
 package clients
 
 import (
@@ -15,8 +15,8 @@ import (
 
 var trailingPart = regexp.MustCompile(`([-_.:@#/])[0-9]+$`)
 
-// Family makes one name of those that differ only in what a library or a platform counts up or rolls: "producer-17" is
-// "producer-*", a UUID is "*". A leak makes a new client id each time.
+// Family replaces the random parts and the trailing counter of a client id with stars: "producer-17" becomes
+// "producer-*", and a UUID becomes "*". This groups the producers of a leak, which often each have a new client id.
 func Family(clientID string) string {
 	s := WithoutRandom(clientID)
 	if s == "" || s[len(s)-1] < '0' || s[len(s)-1] > '9' {
@@ -25,11 +25,12 @@ func Family(clientID string) string {
 	return trailingPart.ReplaceAllString(s, "$1*")
 }
 
-// defaults are the client ids that libraries send where the application chose none, as their sources have them. Kafka's Java client
-// counts up, and so do kafka-python and aiokafka; with a transactional id Java's producer is called by that, which is a name.
+// defaults lists the default client ids of libraries, taken from their source code. The Java client, kafka-python and
+// aiokafka append a counter. A transactional Java producer appends its transactional id instead, which identifies the
+// application and so is not matched.
 var defaults = []struct {
 	id      *regexp.Regexp
-	library string // as explain.Library understands it
+	library string // a name that explain.Library accepts
 }{
 	{regexp.MustCompile(`^(producer|adminclient|consumer-.*|consumer)-([0-9]+|\*)$`), "Java client"},
 	{regexp.MustCompile(`^rdkafka$`), "librdkafka"},
@@ -41,8 +42,8 @@ var defaults = []struct {
 	{regexp.MustCompile(`^aiokafka-.+$`), "aiokafka"},
 }
 
-// DefaultOf is the library whose default a client id, or a family of them, is; empty if it is none. Such an id says nothing of the
-// application.
+// DefaultOf returns the library that uses clientID by default, or "" if there is none. clientID may be a result of
+// Family. A default id does not identify an application.
 func DefaultOf(clientID string) string {
 	for _, d := range defaults {
 		if d.id.MatchString(clientID) {
@@ -52,11 +53,13 @@ func DefaultOf(clientID string) string {
 	return ""
 }
 
-// Exact says whether a client id is one that brokers can be told: no family, for which a quota would hold nobody.
+// Exact reports whether clientID is a literal id rather than a pattern from Family. A Kafka quota on a pattern would
+// match no client.
 func Exact(clientID string) bool { return clientID != "" && !strings.Contains(clientID, "*") }
 
-// ConnectionAddress is the client's address in the name of a connection: "local:port-remote:port-processor", since 3.x with
-// one more number. The port says nothing: every connection has another.
+// ConnectionAddress extracts the client's address from a Kafka connection id. The format is
+// "local:port-remote:port-processor", with one more number since Kafka 3.x. The port is dropped because it differs for
+// every connection.
 func ConnectionAddress(connection string) string {
 	_, remote, ok := strings.Cut(connection, "-")
 	if !ok {
@@ -69,7 +72,8 @@ func ConnectionAddress(connection string) string {
 	return ""
 }
 
-// Software is name and version of a client's library in one; brokers call it "unknown" where it did not say.
+// Software joins the name and version of a client library. It omits "unknown", which brokers use if the client did not
+// report a value.
 func Software(name, version string) string {
 	if name == "unknown" || name == "" {
 		return ""
@@ -80,7 +84,8 @@ func Software(name, version string) string {
 	return strings.TrimSpace(name + " " + version)
 }
 
-// User is the principal of a user as metrics and sensors have it: its name, escaped as in a URL (org.apache.kafka.common.utils.Sanitizer).
+// User converts a URL-escaped user name from Kafka's metrics and sensors to a principal (see
+// org.apache.kafka.common.utils.Sanitizer).
 func User(sanitized string) string {
 	if name, err := url.PathUnescape(sanitized); err == nil && name != "" {
 		return "User:" + name
@@ -88,9 +93,9 @@ func User(sanitized string) string {
 	return ""
 }
 
-// Text is the beginning of some bytes as text that cannot harm a terminal.
-func Text(b []byte, most int) string {
-	if len(b) <= most && !slices.ContainsFunc(b, func(c byte) bool { return c < ' ' || c > '~' }) {
+// Text returns the first maxBytes of b as text that is safe to print on a terminal.
+func Text(b []byte, maxBytes int) string {
+	if len(b) <= maxBytes && !slices.ContainsFunc(b, func(c byte) bool { return c < ' ' || c > '~' }) {
 		return string(b)
 	}
 	text := strings.Map(func(r rune) rune {
@@ -98,8 +103,8 @@ func Text(b []byte, most int) string {
 			return '?'
 		}
 		return r
-	}, strings.ToValidUTF8(string(b[:min(len(b), most)]), "?"))
-	if len(b) > most {
+	}, strings.ToValidUTF8(string(b[:min(len(b), maxBytes)]), "?"))
+	if len(b) > maxBytes {
 		text += fmt.Sprintf("... (%d bytes)", len(b))
 	}
 	return text
