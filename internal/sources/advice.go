@@ -11,11 +11,12 @@ import (
 // anonymous is the user of clients that do not authenticate.
 const anonymous = "ANONYMOUS"
 
-// Advice is what the command and the console print about a leak.
+// Advice is the text that the CLI and the console show for a leak.
 type Advice struct {
-	Finding  string // names the application
-	Affected string // names the other clients to which the quota applies
-	// Trial and Enforce are arguments of ottla, quoted for a shell. Enforce is empty if no quota can select the leak.
+	Finding  string // identifies the leaking application
+	Affected string // describes the other clients to which the quota applies
+	// Trial and Enforce are shell-quoted ottla arguments that set a trial quota and an enforced quota. Enforce is empty
+	// if no quota can target the leak.
 	Trial, Enforce string
 }
 
@@ -106,8 +107,8 @@ func (a *Application) Where() string {
 	return a.Addresses[0]
 }
 
-// quotaIsOnClientID reports whether the suggested quota selects the client id. A user is preferred, because a client
-// cannot choose another.
+// quotaIsOnClientID reports whether the suggested quota is set on the client id rather than the user. The user is
+// preferred, because a client can change its client id freely.
 func (a *Application) quotaIsOnClientID() bool { return a.User == anonymous && a.ClientID != "" }
 
 // quotaSelects reports whether the quota suggested for a applies to the application other.

@@ -8,34 +8,36 @@ import (
 const (
 	// NamesMax is how many addresses, libraries and bystanders are listed for an application.
 	NamesMax = 5
-	// leaksDetailedMax is for how many leaks a report lists the bystanders.
+	// leaksDetailedMax is the maximum number of leaks for which a report lists Bystanders.
 	leaksDetailedMax = 20
-	// culpritRepeats is the number of repeats that makes a source part of a leak, whatever it writes to.
-	culpritRepeats = 5
+	// leakSourceRepeats is the number of producers created after startup at which a source is considered part of a
+	// leak, regardless of its topics.
+	leakSourceRepeats = 5
 )
 
 // The values of Report.Verdict.
 const (
 	VerdictQuiet = "quiet" // few producers are being created
-	VerdictBusy  = "busy"  // many are, as in a rollout, but no application is known to leak
+	VerdictBusy  = "busy"  // many producers are being created, as in a rollout, but no leak is identified
 	VerdictLeak  = "leak"
 )
 
-// Application is the sum of all sources with one user and one folded client id, which are the only names in its Source.
+// Application aggregates all sources with the same user and folded client id. Only those two fields of its Source are
+// set.
 type Application struct {
 	Usage
 	Addresses    []string `json:"addresses,omitempty"` // at most NamesMax, the most active first
-	AddressCount int      `json:"address_count"`       // of the sources in the table
+	AddressCount int      `json:"address_count"`       // distinct addresses among the tracked sources
 	Libraries    []string `json:"libraries,omitempty"` // with versions; at most NamesMax, the most active first
 	RecentIDs    int64    `json:"recent_ids"`          // producer ids issued within PaceMinutes
 	Leaks        bool     `json:"leaks"`
-	// Bystanders are the sources that are not part of the leak, but to which the suggested quota would apply too. At most
-	// NamesMax of BystanderCount are listed.
+	// Bystanders are the sources that are not part of the leak, but to which the suggested quota would apply too. At
+	// most NamesMax of BystanderCount are listed.
 	Bystanders     []Usage `json:"bystanders,omitempty"`
 	BystanderCount int     `json:"bystander_count,omitempty"`
 }
 
-// row is a copy of an entry at one moment.
+// row is a snapshot of an entry in the registry.
 type row struct {
 	Usage
 	activity
@@ -76,7 +78,7 @@ func (r *Report) summarize(rows []row, count int) {
 			others = append(others, g)
 		}
 	}
-	// Leaks come first, so that no limit on the rows or on the series of a metric can hide one.
+	// Sort leaks first, so that a limit on rows or metric series cannot hide them.
 	slices.SortStableFunc(leaking, func(a, b *group) int { return cmp.Compare(b.recent, a.recent) })
 	slices.SortStableFunc(others, func(a, b *group) int { return compareUsage(&a.Usage, &b.Usage) })
 	r.Applications = []Application{}
@@ -92,7 +94,7 @@ func (r *Report) summarize(rows []row, count int) {
 func (g *group) addRow(s *row) {
 	g.rows = append(g.rows, s)
 	g.add(&s.activity)
-	// The rate is summed in births, so that it has no rounding errors.
+	// Round to a whole number of births, so that floating-point errors do not accumulate.
 	g.BirthsPerSecond = float64(int64((g.BirthsPerSecond+s.BirthsPerSecond)*RateSeconds+0.5)) / RateSeconds
 	g.IDs, g.Births, g.Living = g.IDs+s.IDs, g.Births+s.Births, g.Living+s.Living
 	g.Slowed, g.WouldSlow = g.Slowed+s.Slowed, g.WouldSlow+s.WouldSlow
@@ -129,7 +131,8 @@ func (g *group) listNames() {
 	g.Topics = g.Topics[:min(len(g.Topics), TopicsMax)]
 }
 
-// findBystanders lists the sources with living producers that the suggested quota selects, other than the leak's.
+// findBystanders lists the sources that have active producers and would be affected by the suggested quota, but are not
+// part of the leak.
 func (g *group) findBystanders(all []row) {
 	for i := range all {
 		s := &all[i]
@@ -144,11 +147,12 @@ func (g *group) findBystanders(all []row) {
 	}
 }
 
-// includes reports whether a row of a leaking group is part of the leak. Under a library's default client id, the group
-// can hold many programs. Those rows count that behave like the most active one and write to its topic.
+// includes reports whether a row of a leaking group is part of the leak. A group with a library's default client id can
+// contain unrelated programs. In that case, a row is included if it keeps creating producers, or if it behaves like the
+// most active row and writes to the same topic.
 func (g *group) includes(s *row) bool {
 	first := g.rows[0]
-	if !g.sharesClientID() || s == first || s.repeats >= culpritRepeats {
+	if !g.sharesClientID() || s == first || s.repeats >= leakSourceRepeats {
 		return true
 	}
 	sameTopic := len(first.Topics) == 0 || slices.ContainsFunc(s.Topics, func(t Topic) bool { return t.Name == first.Topics[0].Name })

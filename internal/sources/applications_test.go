@@ -19,7 +19,7 @@ func (b *bench) create(s Source, topic string, partitions int) {
 	}
 }
 
-// load creates producers of the client id mailer, in turn at each of some addresses.
+// load creates producers with the client id "mailer", round-robin over the given number of addresses.
 func (b *bench) load(producers, addresses, partitions int, pause time.Duration) {
 	for i := range producers {
 		b.create(Source{User: anonymous, ClientID: "mailer", Address: address(i % addresses)}, "mails", partitions)
@@ -76,7 +76,8 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// A leak over more addresses than the table holds keeps its counts, although each address is smaller than any other source.
+// A leak over more addresses than the table holds keeps its counts, although each address is smaller than any other
+// source.
 func TestLeakCannotEvictItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
@@ -89,14 +90,15 @@ func TestLeakCannotEvictItself(t *testing.T) {
 			b.create(Source{User: anonymous, ClientID: "mailer", Address: address(i)}, "mails", 1)
 			if i%perInterval == perInterval-1 {
 				<-time.After(saveInterval)
-				b.makeRoomLocked(time.Now())
+				b.evictLocked(time.Now())
 			}
 		}
 		b.create(Source{User: "wide", Address: address(0)}, "t", 5000)
 		<-time.After(time.Second)
 		r := b.Top(1, time.Now())
 		a := r.Applications[0]
-		// Births go to the others only while the table is full and has no remainder of the application: twice.
+		// Two intervals are counted in the catch-all entry, because the table is full then and lacks an aggregate entry
+		// for the application.
 		if !a.Leaks || a.ClientID != "mailer" || a.Births != producers-2*perInterval || a.Topics[0].Births != a.Births || r.Sources > TableMax {
 			t.Errorf("of %d sources, the first application is %s with %d births in %v; leaks: %t", r.Sources, a.Source, a.Births, a.Topics, a.Leaks)
 		}
@@ -137,7 +139,7 @@ func TestAdviceNamesBystanders(t *testing.T) {
 	}
 }
 
-// Sources that an older version stored keep their names and producer ids, and count for their application.
+// Sources stored by an older version keep their names and producer ids, and are included in their application's totals.
 func TestStoredSourcesAreAddedUp(t *testing.T) {
 	b := newBench(t, 0)
 	old := keyOf(Source{User: "u", ClientID: "mailer-*-x2k4q", Address: address(1)})

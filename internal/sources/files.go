@@ -21,19 +21,20 @@ const (
 
 const (
 	formatVersion = 1
-	// saveInterval is how much a crash loses.
+	// saveInterval is the time between saves. A crash loses the changes since the last save.
 	saveInterval = 2 * time.Second
-	// tableBytesMax is above the largest table: each name may be escaped to six times its length.
+	// tableBytesMax exceeds the size of the largest possible table file, in which JSON escapes make each name six times
+	// as long.
 	tableBytesMax = 64 << 20
 )
 
-// files is the state of writing.
+// files holds the state for saving the registry to disk.
 type files struct {
-	turn    chan struct{} // held during I/O
+	ioLock  chan struct{} // ioLock is held during I/O on the ring file.
 	wake    chan struct{}
-	failing bool // of Run: the last save has failed
-	// frozen is set by Open if the table on a volume cannot be read. Nothing is written then, so that the files are
-	// complete again when the operator has restored the object.
+	failing bool // failing is set if the last save failed. Only Run uses it.
+	// frozen is set by Open if the table file in a cluster's object store is corrupt. It disables all writes, so that
+	// the files are consistent again once the operator restores the object.
 	frozen bool
 }
 
@@ -44,7 +45,7 @@ func (f *files) signal() {
 	}
 }
 
-// stored is the table file.
+// stored is the JSON content of the table file.
 type stored struct {
 	Format      int       `json:"format"`
 	StepSeconds uint32    `json:"step_seconds"`
@@ -75,20 +76,23 @@ func (r *Registry) load() error {
 	}
 	r.mu.ring = s.Ring
 	for _, e := range s.Sources {
-		if s.StepSeconds != r.stepSeconds || e.Living.Step < 0 { // another expiration: each producer counts again from its next step on
+		// The expiration setting has changed, so reset the active counts. A producer is counted again when it writes in
+		// a later time step.
+		if s.StepSeconds != r.stepSeconds || e.Living.Step < 0 {
 			e.Living = window{}
 		}
 		if e.Source == (Source{}) {
 			r.mu.others = e
 		} else {
-			e.app = Source{User: e.User, ClientID: Fold(e.ClientID)} // an older version has folded less
+			// Fold again, because older versions replaced fewer parts of a client id.
+			e.app = Source{User: e.User, ClientID: Fold(e.ClientID)}
 			r.mu.table[keyOf(e.Source).number] = &e
 		}
 	}
 	return nil
 }
 
-// RemoveTorn removes a table that a power loss has left unreadable.
+// RemoveTorn removes the table file if a power loss has left it unreadable.
 func RemoveTorn(fsys disk.FS, dir string) error {
 	name := filepath.Join(dir, TableName)
 	data, err := disk.ReadFile(fsys, name, tableBytesMax)
@@ -101,7 +105,7 @@ func RemoveTorn(fsys disk.FS, dir string) error {
 	return err
 }
 
-// Run writes the files until ctx ends, and once more then.
+// Run saves the registry periodically, and a final time when ctx is cancelled.
 func (r *Registry) Run(ctx context.Context) {
 	ticker := time.NewTicker(saveInterval)
 	defer ticker.Stop()
@@ -118,7 +122,7 @@ func (r *Registry) Run(ctx context.Context) {
 	}
 }
 
-// report logs the first of a series of failures. A full disk is reported by the log of the partitions.
+// report logs the first of a series of failures. It ignores a full disk, which package seglog already reports.
 func (r *Registry) report(err error) {
 	if err != nil && !r.files.failing && !disk.NoSpaceLeft(err) {
 		r.o.Logger.Warn("the sources of new producers cannot be written: they are unknown after a restart", "error", err)
@@ -126,10 +130,11 @@ func (r *Registry) report(err error) {
 	r.files.failing = err != nil
 }
 
-// save writes what has changed. The table is replaced without fsync, so a power loss can leave an empty file: then counting begins again.
+// save writes the registry to disk if it has changed. The table file is replaced without fsync, so a power loss can
+// leave it empty, which resets the counts.
 func (r *Registry) save() error {
 	r.mu.Lock()
-	r.makeRoomLocked(time.Now())
+	r.evictLocked(time.Now())
 	if !r.mu.changed || r.files.frozen {
 		r.mu.Unlock()
 		return nil
@@ -170,10 +175,11 @@ func (r *Registry) writeTable(s *stored) error {
 	return r.o.FS.Rename(name+".tmp", name)
 }
 
-// withRing writes the ids that wait, and then calls read if there is one. Ids that cannot be written are lost.
+// withRing writes the pending producer ids to the ring file, and then calls read unless it is nil. Ids that cannot be
+// written are lost.
 func (r *Registry) withRing(read func(disk.File) error) error {
-	r.files.turn <- struct{}{}
-	defer func() { <-r.files.turn }()
+	r.files.ioLock <- struct{}{}
+	defer func() { <-r.files.ioLock }()
 	r.mu.Lock()
 	pending := r.mu.ring.pending
 	r.mu.ring.pending = nil
@@ -187,14 +193,14 @@ func (r *Registry) withRing(read func(disk.File) error) error {
 	} else if err != nil {
 		return err
 	}
-	if err = writePlaces(f, pending); read != nil {
-		err = read(f) // older ids are there also if the disk is full
+	if err = writeSlots(f, pending); read != nil {
+		err = read(f) // older ids are readable even if the write failed on a full disk
 	}
 	return errors.Join(err, f.Close())
 }
 
-// Find returns the sources of producer ids, in their order. A source is nil if the id is not in the ring, and the zero Source if the table does not have it.
-// Ids of one source share its pointer, which must not be changed.
+// Find returns the source of each producer id, in the order of ids. A result is nil if the id is not in the ring file,
+// and the zero Source if its source is not in the table. The results are shared and must not be modified.
 func (r *Registry) Find(ids []int64) ([]*Source, error) {
 	out := make([]*Source, len(ids))
 	err := r.withRing(func(f disk.File) error {
@@ -206,7 +212,7 @@ func (r *Registry) Find(ids []int64) ([]*Source, error) {
 			if !kept {
 				continue
 			}
-			number, err := readPlace(f, position, id)
+			number, err := readSlot(f, position, id)
 			if err != nil {
 				return err
 			}
@@ -229,7 +235,7 @@ func (r *Registry) sourceOf(number uint32) *Source {
 	return &r.mu.others.Source
 }
 
-// Describe names the source of a producer id, for a line of the log. A nil Registry knows none.
+// Describe returns the source of a producer id as text for a log line. On a nil Registry it returns "unknown".
 func (r *Registry) Describe(id int64) string {
 	if r == nil {
 		return "unknown"

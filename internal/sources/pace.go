@@ -5,40 +5,41 @@ import "time"
 const (
 	// PaceMinutes is the time over which new producers are counted to recognise a leak.
 	PaceMinutes = 5
-	// paceStepSeconds is the step of those counts. A window holds twice paceSteps.
+	// paceStepSeconds is the time resolution of the producer counts. A window must hold at least 2*paceSteps steps.
 	paceStepSeconds = 30
 	paceSteps       = PaceMinutes * 60 / paceStepSeconds
 
-	// An instance that starts may create up to startIDsMax producers within startTime. Further ones are repeats.
+	// A starting application instance may create up to startIDsMax producers within startTime. Any further producers
+	// are called repeats.
 	startTime   = 2 * time.Second
 	startIDsMax = 16
 
-	// An application leaks if it has leakRepeats repeats within PaceMinutes. Instances that create one producer and exit
-	// have no repeats, and differ from a rollout only in that they do not stop: they leak from churnIDs producers in each
-	// of two successive periods, or from floodIDs in one.
+	// An application leaks if it creates leakRepeats producers after startup within PaceMinutes. That rule misses
+	// instances that create one producer and exit, which look like a rollout that never stops. They are reported as a
+	// leak at churnIDs producers in each of two successive periods, or at floodIDs in one period.
 	leakRepeats = 100
 	churnIDs    = PaceMinutes * 60
 	floodIDs    = 2000
-	// busyIDs is the number of new producers within PaceMinutes from which a report does not give the all-clear.
+	// busyIDs is the number of new producers within PaceMinutes at which the verdict changes from quiet to busy.
 	busyIDs = 100
 
-	// Producers are still being created if there were ongoingIDs within RateSeconds, or in each of the last ongoingSteps
-	// whole steps.
+	// Producer creation is considered ongoing if at least ongoingIDs ids were issued within RateSeconds, or in each of
+	// the last ongoingSteps complete time steps.
 	ongoingIDs   = 3
 	ongoingSteps = 3
 )
 
-// pace records when a source was given new producer ids. It counts ids and not births, because one producer has a birth
-// on every partition that it writes to. It is not stored.
+// pace records when a source was issued new producer ids. It counts ids rather than first batches, because one producer
+// has a first batch on every partition that it writes to. It is not persisted.
 type pace struct {
 	bySecond      window
-	ids, repeats  window        // by step
-	started, last time.Duration // the first and the latest id since the source was last idle for PaceMinutes
-	sinceStart    int64         // the ids since started
+	ids, repeats  window        // in steps of paceStepSeconds
+	started, last time.Duration // times of the first and the latest id since the source was last idle for PaceMinutes
+	sinceStart    int64         // number of ids issued since started
 }
 
-// add counts a producer id. at is the time since the start of the process. oneInstance is false for an entry that
-// stands for many sources, whose starts cannot be told from repeats.
+// add counts a new producer id. at is the time since the process started. oneInstance is false for an entry that
+// aggregates many sources, where startups cannot be distinguished from repeated creation.
 func (p *pace) add(at time.Duration, oneInstance bool) {
 	second := int64(at / time.Second)
 	p.bySecond.add(second, 1)
@@ -50,7 +51,8 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	p.sinceStart++
 	switch {
 	case !oneInstance:
-	case p.sinceStart == startIDsMax+1 && at-p.started < startTime: // it was no start, so the earlier ids count too
+	case p.sinceStart == startIDsMax+1 && at-p.started < startTime:
+		// This is too many ids for a normal startup, so count the earlier ones as repeats too.
 		p.repeats.add(second/paceStepSeconds, startIDsMax)
 	case p.sinceStart > startIDsMax || at-p.started >= startTime:
 		p.repeats.add(second/paceStepSeconds, 1)
@@ -63,12 +65,12 @@ func (p *pace) merge(other *pace) {
 	p.repeats.merge(&other.repeats)
 }
 
-// activity is the pace of one or more sources at one moment, in producer ids.
+// activity is a snapshot of the number of producer ids recently issued to one or more sources.
 type activity struct {
 	latest          int64 // within RateSeconds
 	steps           [ongoingSteps]int64
 	recent, repeats int64 // within PaceMinutes
-	earlier         int64 // within the PaceMinutes before those
+	earlier         int64 // within the preceding period of PaceMinutes
 }
 
 func (p *pace) at(second int64) activity {
@@ -99,7 +101,7 @@ func (a *activity) ongoing() bool {
 	return max(a.latest, fewest) >= ongoingIDs
 }
 
-// leaks is the rule by which the command, the console and the alert name a leak.
+// leaks reports whether the activity indicates a producer leak. The CLI, the console and the alert all use this rule.
 func (a *activity) leaks() bool {
 	return a.ongoing() && (a.repeats >= leakRepeats || min(a.recent, a.earlier) >= churnIDs || a.recent >= floodIDs)
 }

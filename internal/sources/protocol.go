@@ -13,44 +13,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Tag is the number of the tagged fields that carry sources. Kafka counts its own tags from 0, and both sides skip a tag that they do not know.
+// Tag identifies the tagged fields that carry producer sources in the Kafka protocol. Kafka numbers its own tags from
+// 0, and both clients and brokers skip unknown tags.
 //
-//	DescribeCluster     request: a Question as JSON. Response: a Report as JSON
-//	DescribeProducers   request: empty. Response: a list of Source as JSON; each producer whose source is known has its index there, as uvarint
-const Tag = 0x6f74 // "ot"
+//   - In DescribeCluster, the request carries a Question and the response a Report, both as JSON.
+//   - In DescribeProducers, the request's field is empty and the response carries a JSON list of Source. Each producer
+//     with a known source carries its index in that list, as a uvarint.
+const Tag = 0x6f74 // "ot" in ASCII
 
-// QuestionIDsMax is how many producer ids one question may name.
+// QuestionIDsMax is the maximum number of producer ids in a Question.
 const QuestionIDsMax = 1000
 
-// ErrUnsupported says that a broker has skipped the question.
+// ErrUnsupported is returned if the broker ignored the request for producer sources.
 var ErrUnsupported = errors.New("this broker does not know who made its producers: only Ottla does")
 
-// Question is what a client wants to know.
+// Question is a client's request for a Report.
 type Question struct {
-	Top int     `json:"top,omitempty"` // how many sources, and how many applications
-	IDs []int64 `json:"ids,omitempty"` // producer ids whose sources are wanted
+	Top int     `json:"top,omitempty"` // maximum number of sources, and of applications, to return
+	IDs []int64 `json:"ids,omitempty"` // producer ids to look up
 }
 
-// Report is the answer to a Question.
+// Report is the response to a Question.
 type Report struct {
 	BirthsPerSecond  float64   `json:"births_per_second"` // in the last RateSeconds
 	Births           int64     `json:"births"`
 	Living           int64     `json:"living"`
-	Sources          int       `json:"sources"` // in the table
+	Sources          int       `json:"sources"` // number of tracked sources
 	ExpirationMillis int64     `json:"expiration_ms"`
-	MemoryBytes      int64     `json:"memory_bytes"` // that the state of producers takes
+	MemoryBytes      int64     `json:"memory_bytes"` // memory used by producer state
 	BudgetBytes      int64     `json:"budget_bytes"`
 	Broker           Broker    `json:"broker"`
 	Top              []Usage   `json:"top"`
 	OfIDs            []*Source `json:"of_ids,omitempty"` // see Registry.Find
 
 	// Older brokers send none of the following.
-	Applications []Application `json:"applications"` // those that leak first, then in the order of Top
+	Applications []Application `json:"applications"` // leaking applications first, then sorted like Top
 	RecentIDs    int64         `json:"recent_ids"`   // producer ids issued within PaceMinutes
 	Verdict      string        `json:"verdict,omitempty"`
 }
 
-// Rows returns the applications, or each source of Top as one if bySource is set or the broker is too old to add them up.
+// Rows returns one row per application. It returns one row per source instead if bySource is set, or if the broker is
+// too old to report applications.
 func (r *Report) Rows(bySource bool) []Application {
 	if !bySource && r.Verdict != "" {
 		return r.Applications
@@ -81,7 +84,7 @@ func (r *Report) HideTopics(hidden func(topic string) bool) {
 	}
 }
 
-// Broker has counters of the broker's process, since its start.
+// Broker holds counters since the start of the broker process.
 type Broker struct {
 	ReceivedBytes int64 `json:"received_bytes"`
 	SentBytes     int64 `json:"sent_bytes"`
@@ -90,27 +93,27 @@ type Broker struct {
 	AccessRefused int64 `json:"access_refused"`
 }
 
-// Usage is what a source has done since the table has it.
+// Usage holds the statistics of a source since the registry started tracking it.
 type Usage struct {
 	Source
 	BirthsPerSecond float64   `json:"births_per_second"`
 	Births          int64     `json:"births"`
 	Living          int64     `json:"living"`
-	IDs             int64     `json:"ids"`        // producer ids that it was given
-	Slowed          int64     `json:"slowed"`     // births whose answers a quota has held back
-	WouldSlow       int64     `json:"would_slow"` // births that a quota on trial would have held back
+	IDs             int64     `json:"ids"`        // number of producer ids issued
+	Slowed          int64     `json:"slowed"`     // first batches whose response a quota delayed
+	WouldSlow       int64     `json:"would_slow"` // first batches that a trial quota would have delayed
 	Since           time.Time `json:"since"`
-	Topics          []Topic   `json:"topics,omitempty"`      // those with the most births first
-	MoreTopics      bool      `json:"more_topics,omitempty"` // some were left out
+	Topics          []Topic   `json:"topics,omitempty"`      // sorted by Births, descending
+	MoreTopics      bool      `json:"more_topics,omitempty"` // Topics is incomplete
 }
 
-// Topic is a topic with the births of one source.
+// Topic holds the number of first batches that a source's producers wrote to a topic.
 type Topic struct {
 	Name   string `json:"name"`
 	Births int64  `json:"births"`
 }
 
-// Field returns the content of Tag among the tags of a structure.
+// Field returns the content of the tagged field with the number Tag.
 func Field(tags *kmsg.Tags) (content []byte, found bool) {
 	tags.Each(func(tag uint32, value []byte) {
 		if tag == Tag {
@@ -120,7 +123,7 @@ func Field(tags *kmsg.Tags) (content []byte, found bool) {
 	return content, found
 }
 
-// Encode returns a value of this file as JSON.
+// Encode returns v as JSON, for use in a tagged field.
 func Encode[T Question | Report | []*Source](v T) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -129,7 +132,7 @@ func Encode[T Question | Report | []*Source](v T) []byte {
 	return text
 }
 
-// Ask sends a question. It needs DESCRIBE on the cluster.
+// Ask requests a Report from a broker. It needs DESCRIBE on the cluster.
 func Ask(ctx context.Context, to kmsg.Requestor, q Question) (r Report, err error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.UnknownTags.Set(Tag, Encode(q))
@@ -150,8 +153,8 @@ func Ask(ctx context.Context, to kmsg.Requestor, q Question) (r Report, err erro
 	return r, nil
 }
 
-// Described returns the sources that a response names, by producer id. Kafka names none. The request must go to one broker: kgo drops its tags when it
-// splits it by leader.
+// Described returns the sources in a response, keyed by producer id, or nil for a response from Apache Kafka. The
+// request must be sent to a specific broker, because kgo drops tagged fields when it splits a request by leader.
 func Described(resp *kmsg.DescribeProducersResponse) map[int64]*Source {
 	var list []*Source
 	if text, found := Field(&resp.UnknownTags); !found || json.Unmarshal(text, &list) != nil {

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// TableMax is how many sources are told apart.
+	// TableMax is the maximum number of sources that are tracked individually.
 	TableMax = 4096
 	// TopicsMax is how many topics are kept for a source.
 	TopicsMax = 8
-	// RateSeconds is the time over which births a second are counted.
+	// RateSeconds is the period over which BirthsPerSecond is averaged.
 	RateSeconds = 5
-	// dropCount is how many sources a full table gives up at a time, when new ones have found no room.
+	// dropCount is the number of sources evicted at a time when the table is too full for a new one.
 	dropCount = TableMax / 8
-	// recentWeight is as how many living producers a recent birth counts then.
+	// recentWeight is the weight of a new producer, relative to an active one, when sources are ranked for eviction.
 	recentWeight = 100
 )
 
-// Options say where a registry is kept. All but Logger are required.
+// Options configure a Registry. All fields except Logger are required.
 type Options struct {
 	FS  disk.FS
 	Dir string
@@ -38,25 +38,26 @@ type Options struct {
 
 // Registry counts the producers of each source. It is safe for concurrent use.
 //
-// A birth is the first batch of a producer id on a partition, which costs Kafka an entry on its heap. Such a pair is living until it has been idle for
-// the expiration, rounded up by a 24th at most.
+// A birth is the first batch of a producer id on a partition. In Apache Kafka, each birth adds an entry to the heap.
+// The producer is counted as living on that partition until it has been idle for Options.Expiration, plus at most 1/24
+// of that time.
 type Registry struct {
 	o           Options
-	stepSeconds uint32 // of entry.Living
+	stepSeconds uint32 // time resolution of entry.Living
 	started     time.Time
 	files       files
 
-	mu struct { // taken after files.turn, and never held during I/O
+	mu struct { // mu is acquired after files.ioLock, and is never held during I/O.
 		sync.Mutex
-		table   map[uint32]*entry // by number; others is not in it
+		table   map[uint32]*entry // by Key.number; excludes the catch-all entry, others
 		others  entry
-		missed  bool // a source has found the table full
-		changed bool // since the table was written
+		missed  bool // a source could not be added since the last eviction check
+		changed bool // there are unsaved changes
 		ring    ringState
 	}
 }
 
-// entry is what is counted for a source. It is stored as JSON.
+// entry holds the counters of one source. It is stored as JSON.
 type entry struct {
 	Source
 	IDs        int64     `json:"ids"`
@@ -66,18 +67,19 @@ type entry struct {
 	Since      time.Time `json:"since"`
 	Topics     []Topic   `json:"topics,omitempty"`
 	MoreTopics bool      `json:"more_topics,omitempty"`
-	Living     window    `json:"living"` // pairs, by the step of their last batch
-	recent     window    // births, by seconds since the start of the process
+	Living     window    `json:"living"` // producer-partition pairs, by the time of their last batch
+	recent     window    // first batches in each second since the process started
 	pace       pace
-	app        Source // the application to which it belongs
+	app        Source // the application to which the source belongs
 }
 
-// Open reads what was kept. What cannot be read is reported to the logger and replaced.
+// Open loads the saved registry. If the table file is unreadable, Open logs the error and starts with an empty
+// registry.
 func Open(o Options) *Registry {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	r := &Registry{o: o, started: time.Now(), files: files{turn: make(chan struct{}, 1), wake: make(chan struct{}, 1)}}
+	r := &Registry{o: o, started: time.Now(), files: files{ioLock: make(chan struct{}, 1), wake: make(chan struct{}, 1)}}
 	r.stepSeconds = uint32(min(max((o.Expiration/time.Second+windowSteps-1)/windowSteps, 1), 1<<31))
 	r.mu.table = map[uint32]*entry{}
 	if err := r.load(); r.files.frozen {
@@ -85,12 +87,12 @@ func Open(o Options) *Registry {
 	} else if err != nil {
 		o.Logger.Warn("the sources of older producers cannot be read: counting begins again", "error", err)
 	}
-	r.mu.ring.begin(o.NextID)
+	r.mu.ring.startRun(o.NextID)
 	return r
 }
 
-// entryLocked returns the entry of a source and its number. If there is no room, or another source has the number, it
-// returns the remainder of the source's application, or else the others.
+// entryLocked returns the entry of a source and its number. If the table is full or the number collides, it falls back
+// to the application's aggregate entry, and then to the catch-all entry.
 func (r *Registry) entryLocked(k *Key, now time.Time) (*entry, uint32) {
 	r.mu.changed = true
 	if e := r.findOrAddLocked(k, now); e != nil {
@@ -107,7 +109,8 @@ func (r *Registry) entryLocked(k *Key, now time.Time) (*entry, uint32) {
 	return &r.mu.others, othersNumber
 }
 
-// findOrAddLocked returns nil if the table has no place for a source.
+// findOrAddLocked returns the entry of a source, creating it if needed. It returns nil if the table is full or another
+// source has the same number.
 func (r *Registry) findOrAddLocked(k *Key, now time.Time) *entry {
 	e := r.mu.table[k.number]
 	switch {
@@ -120,10 +123,12 @@ func (r *Registry) findOrAddLocked(k *Key, now time.Time) *entry {
 	return e
 }
 
-// isRemainder reports whether the entry sums the sources of an application that have no entry, or is the others.
+// isRemainder reports whether e aggregates sources that are not tracked individually, either for one application or as
+// the catch-all entry.
 func (e *entry) isRemainder() bool { return e.Source == e.app }
 
-// Issued notes that a source was given a producer id. A transactional id gets the same one again, with a later epoch.
+// Issued records that a producer id was issued to a source. A transactional producer can receive the same id again with
+// a higher epoch, which is not counted as a new id.
 func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,7 +137,7 @@ func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
 		e.IDs++
 		e.pace.add(max(now.Sub(r.started), 0), !e.isRemainder())
 	}
-	if r.mu.ring.note(id, number) {
+	if r.mu.ring.enqueue(id, number) {
 		r.files.signal()
 	}
 }
@@ -140,12 +145,12 @@ func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
 // Birth is the first batch of a producer on a partition.
 type Birth struct {
 	Topic     string
-	Age       uint32 // at which it was appended
-	Slowed    bool   // by a quota
-	WouldSlow bool   // by a quota on trial
+	Age       uint32 // the value of Options.Age when the batch was appended
+	Slowed    bool   // a quota delayed the response
+	WouldSlow bool   // a trial quota would have delayed the response
 }
 
-// Born counts a birth.
+// Born records the first batch of a producer on a partition.
 func (r *Registry) Born(k *Key, b Birth, now time.Time) {
 	second := r.second(now)
 	r.mu.Lock()
@@ -163,8 +168,9 @@ func (r *Registry) Born(k *Key, b Birth, now time.Time) {
 	e.countTopic(b.Topic, 1)
 }
 
-// Wrote keeps a known producer living. It was seen last at the age before, maybe by the marker of a transaction: then it is counted in an earlier step.
-// Nearly all calls take no lock.
+// Wrote records that a known producer is still active, by moving it from the time step of before to that of age. before
+// is the broker age at the producer's previous activity. If that was a transaction marker, which the registry does not
+// see, the producer is taken from an earlier step. Almost all calls return without locking.
 func (r *Registry) Wrote(k *Key, before, age uint32, now time.Time) {
 	if r.step(before) == r.step(age) {
 		return
@@ -180,7 +186,8 @@ func (r *Registry) step(age uint32) int64 { return int64(age / r.stepSeconds) }
 
 func (r *Registry) second(now time.Time) int64 { return max(int64(now.Sub(r.started)/time.Second), 0) }
 
-// countTopic counts births in a topic. A topic that finds no room replaces the one with the fewest, so that a new leak is seen.
+// countTopic adds to a topic's count. If the list is full, a new topic replaces the one with the lowest count, so that
+// a new leak becomes visible.
 func (e *entry) countTopic(name string, births int64) {
 	fewest := 0
 	for i := range e.Topics {
@@ -199,10 +206,10 @@ func (e *entry) countTopic(name string, births int64) {
 	e.Topics[fewest], e.MoreTopics = Topic{name, births}, true
 }
 
-// makeRoomLocked drops the smallest sources if others have found no room, so that a new leak gets a place soon and keeps
-// it. The counts of a dropped source go to the remainder of its application. They go to the others only with the
-// application's last entry, so a leak cannot lose its counts by spreading over more addresses than the table holds.
-func (r *Registry) makeRoomLocked(now time.Time) {
+// evictLocked evicts the smallest sources if a new source did not fit in the table, so that a new leak is soon tracked.
+// The counts of an evicted source move to its application's aggregate entry. Only an application's last entry is merged
+// into the catch-all entry, so a leak keeps its counts even if it spans more addresses than the table holds.
+func (r *Registry) evictLocked(now time.Time) {
 	if missed := r.mu.missed; !missed || len(r.mu.table) < TableMax {
 		r.mu.missed = false
 		return
@@ -224,7 +231,8 @@ func (r *Registry) makeRoomLocked(now time.Time) {
 			return
 		}
 		e, into := r.mu.table[s.number], &r.mu.others
-		// entries is not updated: a remainder that has just grown must not be dropped by its earlier weight.
+		// The entries map is deliberately not updated in this loop. Otherwise an aggregate entry that has just grown
+		// could be evicted based on its old weight.
 		if entries[e.app] > 1 && e.isRemainder() {
 			continue
 		}
@@ -236,7 +244,7 @@ func (r *Registry) makeRoomLocked(now time.Time) {
 	}
 }
 
-// absorb adds the counts of a dropped entry.
+// absorb adds the counts of an evicted entry to e.
 func (e *entry) absorb(dropped *entry) {
 	e.IDs, e.Births = e.IDs+dropped.IDs, e.Births+dropped.Births
 	e.Slowed, e.WouldSlow = e.Slowed+dropped.Slowed, e.WouldSlow+dropped.WouldSlow
@@ -254,8 +262,8 @@ func (e *entry) absorb(dropped *entry) {
 	}
 }
 
-// Top returns the totals, and at most count sources and count applications: those with the most births a second first,
-// then those with the most living producers. Applications that leak come before all others.
+// Top returns the totals and the top count sources and applications, sorted by BirthsPerSecond and then by Living.
+// Leaking applications come before all others.
 func (r *Registry) Top(count int, now time.Time) Report {
 	count = max(count, 0)
 	out, rows := r.snapshot(now)
@@ -275,7 +283,8 @@ func compareUsage(a, b *Usage) int {
 	return cmp.Or(cmp.Compare(b.BirthsPerSecond, a.BirthsPerSecond), cmp.Compare(b.Living, a.Living), cmp.Compare(b.Births, a.Births), a.Since.Compare(b.Since))
 }
 
-// snapshot returns the totals and a copy of each entry, so that producers do not wait while they are sorted and summed.
+// snapshot returns the totals and a copy of each entry, so that the caller can sort and sum them without blocking
+// producers.
 func (r *Registry) snapshot(now time.Time) (Report, []row) {
 	second, step := r.second(now), r.step(r.o.Age())
 	r.mu.Lock()

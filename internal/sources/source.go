@@ -1,9 +1,12 @@
-// Package sources remembers who made which producer: the user, the client id, the address and the client library.
+// Package sources tracks which client created each producer. Such a client is called a source, and is identified by its
+// user, client id, address and client library.
 //
-// A Registry has a table of at most TableMax sources with their counts, and a ring file with the source of each of the last RingIDs producer ids. Both
-// are for diagnosis only: they are written without fsync, a crash loses the last seconds, and no request fails because of them.
+// A Registry keeps a table with the counters of at most TableMax sources, and a ring file with the source of each of
+// the last RingIDs producer ids. Both serve only for diagnosis. They are written without fsync, so a crash loses the
+// last few seconds, and their errors never fail a request.
 //
-// Clients ask for both through tagged fields of Kafka's protocol (protocol.go). The package knows neither partitions nor rights.
+// Clients query both through tagged fields in the Kafka protocol (protocol.go). The package does not depend on
+// partitions or ACLs.
 package sources
 
 import (
@@ -14,20 +17,20 @@ import (
 	"ottla/internal/clients"
 )
 
-// nameBytesMax is how much of a name is kept. A client id can have 32 KiB.
+// nameBytesMax is the length to which names are truncated. A client id can be up to 32 KiB long.
 const nameBytesMax = 200
 
-// Source is a client that makes producers. A Source with only a user and a client id stands for the sources of that
-// application that have no room in the table, and the zero Source for all others that have none.
+// Source is a client that creates producers. A Source with only a user and a client id aggregates the sources of that
+// application that do not fit in the table. The zero Source aggregates all remaining untracked sources.
 type Source struct {
 	User     string `json:"user,omitempty"`      // without "User:"
-	ClientID string `json:"client_id,omitempty"` // folded
+	ClientID string `json:"client_id,omitempty"` // normalised by Fold
 	Address  string `json:"address,omitempty"`   // without the port
 	Library  string `json:"library,omitempty"`
-	Version  string `json:"version,omitempty"` // of the library
+	Version  string `json:"version,omitempty"` // the library's version
 }
 
-// Others is how the zero Source is shown.
+// Others is the display name of the zero Source.
 const Others = "(other sources)"
 
 // String describes the source in one line.
@@ -44,20 +47,20 @@ func (s Source) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// Software is the client library with its version.
+// Software returns the name and version of the client library.
 func (s Source) Software() string { return strings.TrimSpace(s.Library + " " + s.Version) }
 
-// application returns the names that all instances of the source's application share.
+// application returns the fields that all instances of the source's application share.
 func (s Source) application() Source { return Source{User: s.User, ClientID: s.ClientID} }
 
-// Key is a source with its number, which a connection computes once.
+// Key is a source with its precomputed lookup number. It is computed once per connection.
 type Key struct {
 	Source
-	NarrowID string // the client id by FoldNumbers, for quotas
-	number   uint32 // a checksum of the names, so that it means the same after a crash and after the source was dropped
+	NarrowID string // the client id normalised by FoldNumbers, for matching quotas
+	number   uint32 // a checksum of the Source, and therefore stable across crashes and evictions
 }
 
-// NewKey folds the client id of a source, and makes all its names short and printable.
+// NewKey returns the key of a source. It folds the client id, truncates the names and replaces unprintable characters.
 func NewKey(s Source) Key {
 	k := keyOf(Source{printable(s.User), Fold(s.ClientID), s.Address, printable(s.Library), printable(s.Version)})
 	k.NarrowID = FoldNumbers(s.ClientID)
@@ -69,10 +72,10 @@ func keyOf(s Source) Key {
 	return Key{Source: s, number: max(number, othersNumber+1)}
 }
 
-// The number 0 is an empty place in the ring.
+// othersNumber is the source number of the catch-all entry. The number 0 marks an empty slot in the ring file.
 const othersNumber = 1
 
-// printable returns the beginning of a name, with a question mark for each character that a terminal would not print.
+// printable truncates a name to nameBytesMax, and replaces unprintable characters with question marks.
 func printable(name string) string {
 	name = strings.ToValidUTF8(name[:min(len(name), nameBytesMax)], "?")
 	return strings.Clone(strings.Map(func(r rune) rune {
@@ -83,8 +86,8 @@ func printable(name string) string {
 	}, name))
 }
 
-// Fold returns a client id as a Source has it: short, printable, and folded by clients.Fold.
+// Fold normalises a client id for use in a Source. It truncates the id, makes it printable, and applies clients.Fold.
 func Fold(clientID string) string { return clients.Fold(printable(clientID)) }
 
-// FoldNumbers is like Fold, with clients.FoldNumbers.
+// FoldNumbers is like Fold, but applies clients.FoldNumbers.
 func FoldNumbers(clientID string) string { return clients.FoldNumbers(printable(clientID)) }

@@ -17,7 +17,7 @@ import (
 
 const day = 24 * 3600
 
-// bench is a registry on a disk in memory, with an age that the test sets.
+// bench is a registry on an in-memory disk, with a broker age that the test controls.
 type bench struct {
 	*Registry
 	t   *testing.T
@@ -35,7 +35,7 @@ func newBench(t *testing.T, firstID int64) *bench {
 	return b
 }
 
-// start starts a process on what the one before has saved.
+// start opens the registry from the saved files, as after a restart.
 func (b *bench) start(firstID int64) {
 	b.Registry = Open(Options{
 		FS: b.fs, Dir: "/d", NextID: firstID, Age: func() uint32 { return b.age }, Expiration: day * time.Second, Logger: slog.New(slog.NewTextHandler(&b.log, nil)),
@@ -49,7 +49,7 @@ func (b *bench) mustSave() {
 	}
 }
 
-// want checks the users of ids: "?" for an unknown one.
+// want checks the user recorded for each id. users is a comma-separated list, with "?" for an unknown id.
 func (b *bench) want(users string, ids ...int64) {
 	b.t.Helper()
 	found, err := b.Find(ids)
@@ -79,7 +79,8 @@ func TestFold(t *testing.T) {
 	}
 }
 
-// FuzzFold: what `producers top` prints can be given to a quota, and is text.
+// FuzzFold checks that a folded client id is printable and unchanged by folding again, so that the output of `producers
+// top` can be used in a quota.
 func FuzzFold(f *testing.F) {
 	for _, seed := range []string{"producer-1", "a-0123456789abcdefg-1", "abcdefabcdef1", strings.Repeat("é", 101), "1\x001"} {
 		f.Add(seed)
@@ -92,13 +93,14 @@ func FuzzFold(f *testing.F) {
 	})
 }
 
-// TestRing: the last ids are kept through restarts, whatever gaps those leave, and no id gets the source of another.
+// TestRing checks that recent ids survive restarts despite gaps in the ids, and that no id is attributed to the wrong
+// source.
 func TestRing(t *testing.T) {
 	const first, second = 1 << 40, 1<<40 + 2_000_000_123
 	b, now := newBench(t, first), time.Now()
 	b.want("?", first)
 	b.Issued(user("a"), first+1, 0, now)
-	b.Issued(user("b"), first, 0, now) // the answer to a transactional id comes late
+	b.Issued(user("b"), first, 0, now) // out of order, as for a slow transactional InitProducerId
 	b.want("b,a,?,?", first, first+1, first+2, first-1)
 	b.mustSave()
 	b.Issued(user("lost"), first+2, 0, now)
@@ -107,17 +109,17 @@ func TestRing(t *testing.T) {
 	b.Issued(user("d"), first, 1, now) // another instance has taken the transactional id over
 	b.want("d,a,?,c", first, first+1, first+2, second)
 
-	b.Issued(user("e"), second+RingIDs-2, 0, now) // takes the place of first
+	b.Issued(user("e"), second+RingIDs-2, 0, now) // overwrites the slot of first
 	b.want("?,a,c,e", first, first+1, second, second+RingIDs-2)
 	b.Issued(user("f"), first, 2, now)
 	b.Issued(user("g"), second+RingIDs+1, 0, now)
 	b.want("?,e,?,?,g", first, second+RingIDs-2, second+RingIDs-1, second+RingIDs, second+RingIDs+1)
-	if info, err := b.fs.Stat("/d/" + RingName); err != nil || info.Size > RingIDs*placeBytes {
+	if info, err := b.fs.Stat("/d/" + RingName); err != nil || info.Size > RingIDs*slotBytes {
 		t.Errorf("the ring has %d bytes, %v", info.Size, err)
 	}
 }
 
-// TestRingWraps: adjacent ids on both sides of the file's end.
+// TestRingWraps checks consecutive ids that wrap around the end of the ring file.
 func TestRingWraps(t *testing.T) {
 	b := newBench(t, 0)
 	for i, name := range []string{"a", "b", "c", "d"} {
@@ -126,7 +128,7 @@ func TestRingWraps(t *testing.T) {
 	b.want("a,b,c,d", RingIDs-2, RingIDs-1, RingIDs, RingIDs+1)
 }
 
-// TestLiving: a producer counts once for as long as it writes, and until it has been idle for the expiration.
+// TestLiving checks that a producer is counted exactly once until it has been idle for the expiration time.
 func TestLiving(t *testing.T) {
 	b, k, now := newBench(t, 0), user("a"), time.Now()
 	b.Issued(k, 0, 0, now)
@@ -141,7 +143,8 @@ func TestLiving(t *testing.T) {
 		if got := b.Top(1, now); got.Living != want || got.Top[0].Living != want || got.Births != 3 {
 			t.Fatalf("at age %d: %+v, want %d living", b.age, got, want)
 		}
-		if b.age%(2*3600) != 3000 { // every second step begins with the marker of a transaction, of which the registry is not told
+		// Every second step starts with a transaction marker, which the registry does not see.
+		if b.age%(2*3600) != 3000 {
 			b.Wrote(k, b.age, b.age+600, now)
 		}
 		if b.age == day/2 {
@@ -151,7 +154,8 @@ func TestLiving(t *testing.T) {
 	}
 }
 
-// TestLeakAmongMany: the table is bounded, nothing is lost from the totals, and a leak that begins when it is full comes first within seconds.
+// TestLeakAmongMany checks that the table is bounded, that the totals remain exact, and that a leak that starts when
+// the table is full reaches the top within seconds.
 func TestLeakAmongMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, births := newBench(t, 0), int64(0)
@@ -179,7 +183,7 @@ func TestLeakAmongMany(t *testing.T) {
 		}
 		b.want("paused", 0)
 		got := b.Top(2, time.Now())
-		leak := got.Top[1] // behind the others together
+		leak := got.Top[1] // Top[0] is the catch-all entry
 		if got.Sources > TableMax || got.Births != births || got.Living != births || got.BirthsPerSecond != 1100 {
 			t.Errorf("%d sources, %d births, %d living, %v a second; there were %d births", got.Sources, got.Births, got.Living, got.BirthsPerSecond, births)
 		}
@@ -189,8 +193,9 @@ func TestLeakAmongMany(t *testing.T) {
 	})
 }
 
-// TestDamagedTable: what a power loss or a newer version leaves costs the counts, and is reported.
-func TestDamagedTable(t *testing.T) {
+// TestCorruptTable checks that a table file that is corrupt or from a newer version is logged, and that the registry
+// still works.
+func TestCorruptTable(t *testing.T) {
 	for _, text := range []string{"", `{"format":1,"ring":{"end":-5}}`, `{"format":2}`, "\x00\x00"} {
 		b := newBench(t, 0)
 		if err := disk.WriteFileSynced(b.fs, "/d/"+TableName, []byte(text)); err != nil {
@@ -209,8 +214,9 @@ type volumeFS struct{ disk.FS }
 
 func (volumeFS) Ordered() bool { return true }
 
-// TestDamagedTableOnAVolume checks that a table which the operator can restore is not replaced.
-func TestDamagedTableOnAVolume(t *testing.T) {
+// TestCorruptTableOnAVolume checks that a corrupt table in a cluster's store is not overwritten, because the operator
+// can restore it.
+func TestCorruptTableOnAVolume(t *testing.T) {
 	b := newBench(t, 0)
 	b.fs = volumeFS{b.fs}
 	if err := disk.WriteFileSynced(b.fs, "/d/"+TableName, []byte("damaged")); err != nil {
@@ -228,7 +234,8 @@ func TestDamagedTableOnAVolume(t *testing.T) {
 	}
 }
 
-// TestIdleWritesNothing: a broker without producers has no files, and one on a bucket pays for no upload.
+// TestIdleWritesNothing checks that a broker without producers writes no files, which would cost uploads on an object
+// store.
 func TestIdleWritesNothing(t *testing.T) {
 	b := newBench(t, 0)
 	b.mustSave()

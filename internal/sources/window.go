@@ -1,11 +1,11 @@
 package sources
 
-// windowSteps is how many whole steps a window covers, beside the current one.
+// windowSteps is the number of complete time steps that a window covers, in addition to the current one.
 const windowSteps = 24
 
-// window counts events by the step of time in which they happened, and forgets those of older steps.
+// window is a sliding window that counts events per time step.
 type window struct {
-	Step   int64                   `json:"step"` // the latest
+	Step   int64                   `json:"step"` // the latest time step
 	Counts [windowSteps + 1]uint32 `json:"counts"`
 }
 
@@ -15,7 +15,7 @@ func (w *window) has(step int64) bool {
 	return step >= 0 && step <= w.Step && step >= w.Step-windowSteps
 }
 
-// add counts events. Those of a step that is forgotten count for the oldest one.
+// add counts n events in a step. Events older than the window are added to its oldest step.
 func (w *window) add(step int64, n uint32) {
 	for s := max(w.Step+1, step-windowSteps); s <= step; s++ {
 		*w.at(s) = 0
@@ -24,7 +24,7 @@ func (w *window) add(step int64, n uint32) {
 	*w.at(max(step, w.Step-windowSteps)) += n
 }
 
-// remove takes back an event of a step or, if it has none, of the latest step before it that has one.
+// remove subtracts one event from step or, if that step is empty, from the nearest earlier step that is not.
 func (w *window) remove(step int64) {
 	for step = min(step, w.Step); w.has(step); step-- {
 		if *w.at(step) > 0 {
@@ -34,7 +34,7 @@ func (w *window) remove(step int64) {
 	}
 }
 
-// sum returns the events of the steps from first to last.
+// sum returns the number of events in the steps from first to last, inclusive.
 func (w *window) sum(first, last int64) (total int64) {
 	for step := first; step <= last; step++ {
 		if w.has(step) {
