@@ -7,8 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// Typed writes a name that others chose as it can be given to a command again, and so that it changes neither colours, nor lines, nor
-// columns, which two blanks divide: where it would, as $'a\tb', which shells make the name of.
+// Typed formats an untrusted name so that it is safe to print and can be passed back to a command. If the name could
+// alter terminal colours, break lines or shift table columns (which are separated by two spaces), it is returned in the
+// shell's $'a\tb' quoting.
 func Typed(name string) string {
 	isPlain := func(r rune) bool { return r == ' ' || unicode.IsGraphic(r) && !unicode.IsSpace(r) }
 	if utf8.ValidString(name) && !strings.ContainsFunc(name, func(r rune) bool { return !isPlain(r) }) &&
@@ -40,12 +41,12 @@ func Typed(name string) string {
 	return b.String() + "'"
 }
 
-// ShellWord writes a name that others chose as one word of a command that can be pasted.
+// ShellWord quotes an untrusted name as a single shell word, for commands that users paste.
 func ShellWord(name string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/@,+-"
 	shown := Typed(name)
 	switch {
-	case shown != name: // it is $'...' already
+	case shown != name: // already quoted as $'...'
 		return shown
 	case name != "" && strings.Trim(name, plain) == "":
 		return name

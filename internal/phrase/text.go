@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Moment formats a time for a reader at now: "13:38 UTC", with the day and the year only if they differ.
+// Moment formats t as in "13:38 UTC". It adds the date and the year only if they differ from those of now.
 func Moment(t, now time.Time) string {
 	switch t, now = t.UTC(), now.UTC(); {
 	case t.Year() != now.Year():
