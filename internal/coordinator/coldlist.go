@@ -8,9 +8,9 @@ import (
 	"ottla/internal/group"
 )
 
-// eachCold visits the groups of the cold store: those that have records of their own, and those that have nothing but offsets. They
-// are read in the order of their keys, a page at a time, and put together: a look-up for each group would take many times as long. fn
-// may use the store.
+// eachCold calls fn for each group in the cold store, including groups that have only offsets. It merges paged scans of
+// the group records and of the offsets in key order, which is many times faster than a lookup per group. fn may use the
+// store.
 func (c *Coordinator) eachCold(ctx context.Context, num uint64, fn func(group.Listing) error) error {
 	groups := pages[group.Listing]{read: c.coldListings(num)}
 	offsets := c.offsetGroups(num)
@@ -18,15 +18,15 @@ func (c *Coordinator) eachCold(ctx context.Context, num uint64, fn func(group.Li
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		g, err := groups.first()
+		g, err := groups.peek()
 		if err != nil {
 			return err
 		}
-		id, err := offsets.first()
+		id, err := offsets.peek()
 		if err != nil {
 			return err
 		}
-		order := 0 // of g and id
+		order := 0 // the result of comparing g.ID with id
 		switch {
 		case g == nil && id == nil:
 			return nil
@@ -55,10 +55,10 @@ func (c *Coordinator) eachCold(ctx context.Context, num uint64, fn func(group.Li
 	}
 }
 
-// compareIDs compares in the order of groupPrefix.
+// compareIDs orders group ids like their keys in the cold store (see groupPrefix): by length, then by bytes.
 func compareIDs(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
 
-// offsetGroups are the groups that have offsets, pending or committed, each once.
+// offsetGroups iterates over the distinct groups that have pending or committed offsets.
 type offsetGroups [2]pages[string]
 
 func (c *Coordinator) offsetGroups(num uint64) *offsetGroups {
@@ -69,10 +69,10 @@ func (c *Coordinator) offsetGroups(num uint64) *offsetGroups {
 	return &o
 }
 
-// first returns the next group, or nil at the end. It stays until drop.
-func (o *offsetGroups) first() (least *string, err error) {
+// peek returns the next group without consuming it, or nil at the end. drop consumes it.
+func (o *offsetGroups) peek() (least *string, err error) {
 	for i := range o {
-		id, err := o[i].first()
+		id, err := o[i].peek()
 		if err != nil {
 			return nil, err
 		}
@@ -91,15 +91,15 @@ func (o *offsetGroups) drop(id string) {
 	}
 }
 
-// coldListings returns a function that reads a page of the groups that have records of their own. The records of one may be on
-// several pages.
+// coldListings returns a function that reads the next page of groups that have metadata records. The records of one
+// group may span several pages.
 func (c *Coordinator) coldListings(num uint64) func(from []byte) ([]group.Listing, []byte, error) {
-	var open *group.Group // whose records are being read
+	var open *group.Group // the group whose records are being read
 	var openID string
 	return func(from []byte) (page []group.Listing, next []byte, err error) {
 		end := func() {
 			if open != nil {
-				open.Simple() // if none of its records could be read
+				open.Simple() // takes effect only if none of the group's records was readable
 				page = append(page, open.Listing())
 			}
 		}
@@ -122,8 +122,8 @@ func (c *Coordinator) coldListings(num uint64) func(from []byte) ([]group.Listin
 	}
 }
 
-// replayCold applies a record of the cold store to its group; rest is what splitCold returned. One that cannot be read is passed over,
-// as at Kafka.
+// replayCold applies a record from the cold store to its group. rest is the key suffix returned by splitCold. An
+// unreadable record is skipped, as in Kafka.
 func (c *Coordinator) replayCold(g *group.Group, id string, rest, val []byte) error {
 	record, err := metadataRecordKey(id, rest)
 	if err != nil {
@@ -136,7 +136,7 @@ func (c *Coordinator) replayCold(g *group.Group, id string, rest, val []byte) er
 	return nil
 }
 
-// pages reads a list a page at a time.
+// pages is an iterator that reads a list one page at a time.
 type pages[T any] struct {
 	read func(from []byte) (page []T, next []byte, err error) // next is nil at the end
 	page []T
@@ -144,8 +144,8 @@ type pages[T any] struct {
 	end  bool
 }
 
-// first returns the next element, or nil at the end. It stays until drop.
-func (p *pages[T]) first() (*T, error) {
+// peek returns the next element without consuming it, or nil at the end. drop consumes it.
+func (p *pages[T]) peek() (*T, error) {
 	for len(p.page) == 0 && !p.end {
 		var err error
 		if p.page, p.from, err = p.read(p.from); err != nil {

@@ -8,8 +8,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// TestListOfManyGroups: groups with offsets, with and without records of their own, are listed once each, over several pages of the cold store,
-// and by far fewer reads than there are groups.
+// TestListOfManyGroups checks that each group is listed once, whether or not it has metadata records. The listing spans
+// several pages of the cold store, and must need far fewer reads than there are groups.
 func TestListOfManyGroups(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		const groups = 2 * scanChunk

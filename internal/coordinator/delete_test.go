@@ -259,7 +259,7 @@ func TestTopicDeletedDuringCommits(t *testing.T) {
 			start(i, "t1")
 		}
 		w.deleteTopicNamed("t0", topicID("t0"))
-		pauseFor(2 * sweepAgain)
+		pauseFor(2 * sweepRetryInterval)
 		for version, code := range map[int16]int16{9: kerr.UnknownTopicOrPartition.Code, 10: kerr.UnknownTopicID.Code} {
 			late := simple(id(0), "t0", 0, 7)
 			late.id, late.version = topicID("t0"), version

@@ -10,17 +10,18 @@ import (
 )
 
 const (
-	// DeletedTopicsMax is how many deleted topics may wait for their offsets to be removed. Of more the offsets stay until they
-	// expire.
+	// DeletedTopicsMax limits the deleted topics that are queued for removal of their committed offsets. The offsets of
+	// any further topics remain until they expire.
 	DeletedTopicsMax = 100_000
-	// sweepAgain is when the removal of deleted topics' offsets is tried again where it was not whole.
-	sweepAgain = 5 * time.Second
-	// sweepRest is how many times as long as a walk over the offsets took nobody walks after it, up to sweepRestMax: the topics that
-	// are deleted meanwhile share the next one, so that walks take a tenth of a core at most however often topics are deleted.
-	sweepRest    = 10
-	sweepRestMax = 5 * time.Second
-	// seekAfter is how many offsets of other topics a walk passes one by one before it looks for the next one that matters: that costs
-	// as much as some of them.
+	// sweepRetryInterval is the delay before an incomplete removal of offsets is retried.
+	sweepRetryInterval = 5 * time.Second
+	// After a scan of the offsets, deleteLoop pauses for sweepPauseFactor times the scan's duration, up to
+	// sweepPauseMax. Topics deleted during the pause share the next scan. This holds scans to about a tenth of a core,
+	// however often topics are deleted.
+	sweepPauseFactor = 10
+	sweepPauseMax    = 5 * time.Second
+	// seekAfter is the number of unrelated offsets that a scan steps over before it seeks to the next deleted topic
+	// instead. A seek costs as much as several steps.
 	seekAfter = 16
 )
 
@@ -30,7 +31,7 @@ type deletedTopic struct {
 	at time.Time
 }
 
-// deletedTopics waits for deleteLoop.
+// deletedTopics is the queue of topics that deleteLoop has yet to process.
 type deletedTopics struct {
 	wake chan struct{}
 	mu   struct {
@@ -46,8 +47,8 @@ func newDeletedTopics() *deletedTopics {
 	return d
 }
 
-// TopicDeleted has the offsets that were committed for a topic removed, in the background, as Kafka does
-// (OffsetMetadataManager.onPartitionsDeleted). Those of a later topic of the same name stay.
+// TopicDeleted schedules the background removal of a topic's committed offsets, as Kafka does in
+// OffsetMetadataManager.onPartitionsDeleted. Offsets of a newer topic with the same name are kept.
 func (c *Coordinator) TopicDeleted(name string, id [16]byte) {
 	if name == Topic {
 		c.topicChanged()
@@ -79,7 +80,8 @@ func (d *deletedTopics) take() *goneTopics {
 	return g
 }
 
-// deleteLoop removes the offsets of deleted topics: of all that were deleted meanwhile in one walk over the cold store.
+// deleteLoop removes the offsets of deleted topics. One scan of the cold store handles all topics deleted since the
+// previous scan.
 func (c *Coordinator) deleteLoop() {
 	for {
 		select {
@@ -91,19 +93,19 @@ func (c *Coordinator) deleteLoop() {
 		for _, s := range c.host.All() {
 			s.awaitApplied()
 			for s.removeGone(gone) != sweepWhole {
-				if c.offline.Load() || c.o.Partitions() == 0 || pause(c.ctx, sweepAgain) != nil {
+				if c.offline.Load() || c.o.Partitions() == 0 || pause(c.ctx, sweepRetryInterval) != nil {
 					break
 				}
 			}
 		}
-		if pause(c.ctx, min(sweepRest*time.Since(began), sweepRestMax)) != nil {
+		if pause(c.ctx, min(sweepPauseFactor*time.Since(began), sweepPauseMax)) != nil {
 			return
 		}
 	}
 }
 
-// awaitApplied returns when all that was appended before the call is in the cold store, or never will be: a walk over the cold store
-// does not see what is on its way there.
+// awaitApplied waits until all group records appended before the call have been applied to the cold store, or have
+// failed. A scan of the cold store would miss records that are still queued.
 func (s *shard) awaitApplied() {
 	var wait []*Future
 	s.mu.Lock()
@@ -115,13 +117,13 @@ func (s *shard) awaitApplied() {
 	s.mu.Unlock()
 	for _, f := range wait {
 		if _, err := waitCode(s.c.ctx, f); err != nil {
-			return // closing
+			return // the coordinator is closing
 		}
 	}
 }
 
-// removeGone removes the offsets of deleted topics from a shard: first those of undecided transactions, which may become committed ones
-// meanwhile, then those.
+// removeGone removes the offsets of deleted topics from a shard. It removes the pending offsets of open transactions
+// first, because they can become committed offsets during the scan.
 func (s *shard) removeGone(gone *goneTopics) sweepEnd {
 	end := s.removeGoneOf(spacePending, gone)
 	if end == sweepCut {
@@ -130,8 +132,8 @@ func (s *shard) removeGone(gone *goneTopics) sweepEnd {
 	return max(end, s.removeGoneOf(spaceOffset, gone))
 }
 
-// removeGoneOf goes through one space, a chunk at a time. Between two chunks the shard serves others, and what was removed is durable
-// before the next.
+// removeGoneOf removes the offsets of deleted topics from one key space, in chunks. After each chunk, it releases the
+// shard's lock and waits until the removals are durable.
 func (s *shard) removeGoneOf(space byte, gone *goneTopics) sweepEnd {
 	end := sweepWhole
 	var from []byte
@@ -156,8 +158,8 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 		return sweptChunk{end: sweepCut}
 	}
 	num := s.mu.P.Num()
-	offsets, next, err := s.c.offsetsFrom(num, []byte{space}, from, gone.pass)
-	offsets = slices.DeleteFunc(offsets, func(o coldOffset) bool { return !isOf(gone.byName[o.topic], o.v) })
+	offsets, next, err := s.c.offsetsFrom(num, []byte{space}, from, gone.skip)
+	offsets = slices.DeleteFunc(offsets, func(o coldOffset) bool { return !belongsToDeleted(gone.byName[o.topic], o.v) })
 	if space == spacePending && err == nil {
 		offsets, err = s.c.uncommitted(num, offsets)
 	}
@@ -177,12 +179,12 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 	return chunk
 }
 
-// uncommitted returns those of some pending offsets beside which none is committed, each once. One that is committed may be of a later
-// topic of the same name, and what removes it removes both.
+// uncommitted returns the pending offsets whose key has no committed offset, without duplicates. A tombstone removes
+// both kinds, and the committed offset may belong to a newer topic with the same name.
 func (c *Coordinator) uncommitted(num uint64, pending []coldOffset) (out []coldOffset, err error) {
 	for i, o := range pending {
 		if i > 0 && bytes.Equal(pending[i-1].key, o.key) {
-			continue // of another producer
+			continue // the same key, from another producer
 		}
 		committed, err := hasEntry(c.o.Store, num, o.key)
 		if err != nil {
@@ -195,8 +197,9 @@ func (c *Coordinator) uncommitted(num uint64, pending []coldOffset) (out []coldO
 	return out, nil
 }
 
-// isOf says whether an offset belongs to one of the deleted topics of its name: by id, or if it has none by when it was committed.
-func isOf(gone []deletedTopic, v *offsetValue) bool {
+// belongsToDeleted reports whether an offset belongs to one of the deleted topics. It compares topic ids or, if the
+// offset has none, the commit time with the deletion time.
+func belongsToDeleted(gone []deletedTopic, v *offsetValue) bool {
 	for _, t := range gone {
 		if v.topicID == t.id || v.topicID == [16]byte{} && v.committed <= t.at.UnixMilli() {
 			return true
@@ -205,29 +208,30 @@ func isOf(gone []deletedTopic, v *offsetValue) bool {
 	return false
 }
 
-// goneTopics are deleted topics whose offsets are looked for. A walk costs little for what it does not look for: of a group it passes over
-// many offsets of other topics at once, and a group that has none of these topics' is not touched.
+// goneTopics is the set of deleted topics that one scan searches for. The scan is cheap for other topics: it seeks past
+// long runs of their offsets, and does not load unaffected groups.
 type goneTopics struct {
-	byName map[string][]deletedTopic
-	keys   [][]byte // the names as they follow the group in the key of an offset, in the order of such keys
-	passed int      // offsets of other topics, one after the other
+	byName  map[string][]deletedTopic
+	keys    [][]byte // the topic names, encoded as in offset keys and sorted
+	skipped int      // number of consecutive offsets of other topics
 }
 
-// pass says whether the offset of a key is of another topic, and from which key on there may be one that is not; nil: from the next.
-func (g *goneTopics) pass(key []byte) (seek []byte, other bool) {
+// skip reports whether key belongs to a topic that is not in the set. If so, seek is the key at which the scan should
+// resume, or nil to continue with the next key.
+func (g *goneTopics) skip(key []byte) (seek []byte, other bool) {
 	topic, ok := topicInKey(key)
 	if !ok {
-		return nil, false // whoever reads it says what is wrong
+		return nil, false // the caller reports the malformed key when it parses it
 	}
 	i, found := slices.BinarySearchFunc(g.keys, topic, bytes.Compare)
 	if found {
-		g.passed = 0
+		g.skipped = 0
 		return nil, false
 	}
-	if g.passed++; g.passed < seekAfter {
+	if g.skipped++; g.skipped < seekAfter {
 		return nil, true
 	}
-	g.passed = 0
+	g.skipped = 0
 	group := key[:len(key)-partitionBytes-len(topic)]
 	if i == len(g.keys) {
 		return coldstate.AfterPrefix(group), true

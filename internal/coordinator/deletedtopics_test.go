@@ -9,8 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestWalkPassesOtherTopics: a walk for deleted topics finds all of their offsets and looks at few of the others.
-func TestWalkPassesOtherTopics(t *testing.T) {
+// TestScanSkipsOtherTopics checks that a scan for deleted topics finds all their offsets, and visits few offsets of
+// other topics.
+func TestScanSkipsOtherTopics(t *testing.T) {
 	inWorld(t, worldOptions{partitions: 1}, func(t *testing.T, w *world) {
 		const groups, others = 5, 800
 		for g := range groups {
@@ -31,7 +32,7 @@ func TestWalkPassesOtherTopics(t *testing.T) {
 			for from, more := []byte(nil), true; more; more = from != nil {
 				offsets, next, err := w.c.offsetsFrom(w.parts[0].Num(), []byte{spaceOffset}, from, func(key []byte) ([]byte, bool) {
 					looked++
-					return gone.pass(key)
+					return gone.skip(key)
 				})
 				if err != nil {
 					t.Fatal(err)
@@ -51,7 +52,8 @@ func TestWalkPassesOtherTopics(t *testing.T) {
 	})
 }
 
-// TestOffsetsOfEarlierTopic: what was committed for a topic does not count for the next one of the name, also while it is still there.
+// TestOffsetsOfEarlierTopic checks that a recreated topic does not inherit the committed offsets of its predecessor,
+// even before they are removed.
 func TestOffsetsOfEarlierTopic(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		for _, topic := range []string{"t0", "t1"} {

@@ -35,7 +35,7 @@ func (c *Coordinator) loadGroups(ctx context.Context, p *partition.Partition) ([
 	r := replay{c: c, num: p.Num(), batch: c.o.Store.NewBatch(), dues: c.newDues(), began: time.Now().UnixMilli()}
 	defer r.batch.Close()
 	r.offsets = newOffsetStore(c.o.Store, r.batch)
-	if err := c.host.Replay(ctx, p, r.batch, r.fold, func(end int64) error { return r.offsets.forgetLost(p.Num(), end) }); err != nil {
+	if err := c.host.Replay(ctx, p, r.batch, r.fold, func(end int64) error { return r.offsets.rollBackTo(p.Num(), end) }); err != nil {
 		return nil, err
 	}
 	return c.markedGroups(p.Num())
@@ -74,7 +74,7 @@ func (r *replay) marker(b batch.Batch) error {
 	if err != nil || !ends {
 		return nil
 	}
-	return r.offsets.endTransaction(r.num, place{b.Header().LastOffset() + 1, r.producer}, m.Commit, &r.dues, r.began)
+	return r.offsets.endTransaction(r.num, recordPosition{b.Header().LastOffset() + 1, r.producer}, m.Commit, &r.dues, r.began)
 }
 
 func (r *replay) record(rec batch.Record) error {
@@ -83,7 +83,7 @@ func (r *replay) record(rec batch.Record) error {
 		return err
 	}
 	one := group.Record{Key: rec.Key, Value: rec.Value}
-	kind, id, err := r.offsets.putRecord(num, one, place{rec.Offset + 1, r.producer}, r.c.o.Metrics)
+	kind, id, err := r.offsets.putRecord(num, one, recordPosition{rec.Offset + 1, r.producer}, r.c.o.Metrics)
 	if err != nil || kind == group.KindUnknown {
 		return err
 	}

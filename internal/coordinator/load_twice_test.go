@@ -11,8 +11,8 @@ import (
 	"ottla/internal/group"
 )
 
-// TestLoadedOnce: a shard that is asked for again and again while it loads is loaded once. A second load would make each of its groups again,
-// without the members that have joined since the first.
+// TestLoadedOnce checks that a shard is loaded only once, even if it is requested repeatedly while loading. A second
+// load would recreate its groups, and lose the members that joined after the first.
 func TestLoadedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := mustOpen(t, disk.NewMem(), worldOptions{partitions: 1})

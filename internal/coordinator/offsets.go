@@ -49,7 +49,7 @@ func (m *offsetCommit) refuse(code int16) kmsg.Response {
 
 // CommitOffsets handles OffsetCommit. The future's answer is commit.Response. As Group it waits for at most one look-up.
 func (c *Coordinator) CommitOffsets(commit Commit, client group.Client) *Future {
-	return c.commitOffsets(&offsetCommit{commit, commit.Response, nobody}, client)
+	return c.commitOffsets(&offsetCommit{commit, commit.Response, noProducer}, client)
 }
 
 func (c *Coordinator) commitOffsets(commit *offsetCommit, _ group.Client) *Future {
@@ -109,7 +109,7 @@ func (s *shard) commitAllowedLocked(l *live, m *offsetCommit, now time.Time) int
 			return codeNotAvailable
 		}
 	}
-	check := group.CommitCheck{Member: r.MemberID, Instance: r.InstanceID, Epoch: r.Generation, Version: r.Version, Txn: m.by != nobody}
+	check := group.CommitCheck{Member: r.MemberID, Instance: r.InstanceID, Epoch: r.Generation, Version: r.Version, Txn: m.by != noProducer}
 	code := l.g.CommitAllowed(check, now)
 	for i := 0; code == 0 && i < len(m.Partitions) && l.g.CommitsByPartition(); i++ {
 		code = l.g.CommitPartitionAllowed(check, m.Partitions[i].TopicID, m.Partitions[i].Request.Partition)

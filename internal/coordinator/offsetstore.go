@@ -10,19 +10,20 @@ import (
 	"ottla/internal/metrics"
 )
 
-// offsetStore writes committed offsets to the cold store, in the order of the log.
+// offsetStore writes committed offsets to the cold store, in log order.
 //
-// What a transaction commits is pending until its marker follows, and kept beside the committed offsets until then. A marker finds
-// it by the producer, everybody else by the group. The latest record in the log counts, not the latest marker: so a pending offset
-// does not replace one whose record came later. For this the entries say where their records end. A committed offset says it only if
-// there were pending ones in its partition when it came, because all that are pending later are newer.
+// Offsets committed in a transaction are pending until its marker arrives. They are stored separately under two keys:
+// by producer for the marker, and by group for all other lookups. The latest offset record in the log wins, regardless
+// of the order of markers, so a pending offset never replaces one that was written after it. To decide this, entries
+// store the log position of their record. A committed offset stores it only if its log partition had pending offsets at
+// the time, because any later pending offset is newer.
 //
-// Whatever is applied again after a crash, from some offset of the log to its end, gives the same: each record and each marker does
-// to the entries of its keys what it did before, and the last one of a key decides.
+// Replaying the log from any offset to its end after a crash yields the same state. Each record and marker has the same
+// effect on its keys as before, and the last one for a key wins.
 type offsetStore struct {
 	store *coldstate.Store
 	batch *coldstate.Batch
-	// open says of partitions whether they have pending offsets, where that is known. There are few partitions.
+	// open caches whether each log partition has pending offsets. It needs no limit, because there are few partitions.
 	open map[uint64]bool
 }
 
@@ -30,15 +31,15 @@ func newOffsetStore(store *coldstate.Store, b *coldstate.Batch) offsetStore {
 	return offsetStore{store: store, batch: b, open: map[uint64]bool{}}
 }
 
-// place says where a record is in the log, and of whose transaction.
-type place struct {
-	end      int64 // the offset behind it
-	producer int64 // batch.NoProducerID: of none
+// recordPosition holds a record's position in the log, and the transactional producer that wrote it.
+type recordPosition struct {
+	end      int64 // the offset after the record
+	producer int64 // batch.NoProducerID outside a transaction
 }
 
-// putRecord does what a record of any kind says. It returns the kind of the record and its group; group.KindUnknown is one that cannot be
-// read, which is counted.
-func (o *offsetStore) putRecord(num uint64, r group.Record, at place, m *metrics.Groups) (kind group.Kind, id string, err error) {
+// putRecord applies a record of any kind, and returns its kind and its group id. For an unreadable record, it
+// increments BadRecords and returns group.KindUnknown.
+func (o *offsetStore) putRecord(num uint64, r group.Record, at recordPosition, m *metrics.Groups) (kind group.Kind, id string, err error) {
 	key, kind, id, err := coldKey(r.Key)
 	switch {
 	case err != nil || key == nil:
@@ -54,8 +55,8 @@ func (o *offsetStore) putRecord(num uint64, r group.Record, at place, m *metrics
 	return kind, id, err
 }
 
-// put does what the record of an offset says; key is that of the committed offset, and no value removes it.
-func (o *offsetStore) put(num uint64, key, value []byte, at place) error {
+// put applies an offset record. key is the cold store key of the committed offset. A nil value removes the offset.
+func (o *offsetStore) put(num uint64, key, value []byte, at recordPosition) error {
 	if value == nil {
 		return o.remove(num, key)
 	}
@@ -77,7 +78,8 @@ func (o *offsetStore) put(num uint64, key, value []byte, at place) error {
 	return nil
 }
 
-// withEnd adds to a value where its record ends. What cannot be read stays as it is: nobody will read it.
+// withEnd returns an encoded offset value with its log position set to end. A value that cannot be decoded is returned
+// unchanged, because it is never used.
 func withEnd(value []byte, end int64) []byte {
 	v, err := decodeOffset(value)
 	if err != nil {
@@ -87,12 +89,12 @@ func withEnd(value []byte, end int64) []byte {
 	return v.encode()
 }
 
-// pending says whether a partition may have pending offsets.
+// pending reports whether a log partition may have pending offsets.
 func (o *offsetStore) pending(num uint64) (bool, error) {
 	if some, known := o.open[num]; known {
 		return some, nil
 	}
-	if err := o.batch.Commit(); err != nil { // which may remove the last one
+	if err := o.batch.Commit(); err != nil { // the batch may remove the last pending offset
 		return false, err
 	}
 	some, err := hasEntry(o.store, num, []byte{spacePending})
@@ -102,7 +104,7 @@ func (o *offsetStore) pending(num uint64) (bool, error) {
 	return some, err
 }
 
-// hasEntry says whether the store has an entry whose key begins with prefix.
+// hasEntry reports whether the store contains a key with the given prefix.
 func hasEntry(store *coldstate.Store, num uint64, prefix []byte) (some bool, err error) {
 	_, _, err = store.ScanBytes(num, prefix, nil, 1, func(_, _ []byte) ([]byte, error) {
 		some = true
@@ -111,7 +113,7 @@ func hasEntry(store *coldstate.Store, num uint64, prefix []byte) (some bool, err
 	return some, err
 }
 
-// remove removes an offset, and what transactions have committed for the same partition.
+// remove removes a committed offset, and all pending transactional offsets for the same group and partition.
 func (o *offsetStore) remove(num uint64, key []byte) error {
 	o.batch.DeleteBytes(num, key)
 	if some, err := o.pending(num); !some || err != nil {
@@ -128,15 +130,15 @@ func (o *offsetStore) remove(num uint64, key []byte) error {
 	})
 }
 
-// endTransaction has what a transaction has committed counted, or forgotten; at is the place of its marker. The groups are to be
-// looked at by the sweep.
-func (o *offsetStore) endTransaction(num uint64, at place, commit bool, d *dues, now int64) error {
+// endTransaction applies a transaction marker by committing or discarding the producer's pending offsets. It also
+// schedules an expiry check for the affected groups.
+func (o *offsetStore) endTransaction(num uint64, at recordPosition, commit bool, d *dues, now int64) error {
 	if some, err := o.pending(num); !some || err != nil {
 		return err
 	}
 	prefix := txnPrefix(at.producer)
 	err := o.chunks(num, prefix, func(found []coldEntry) error {
-		// What is of the producer's next transaction stays: the marker is applied again.
+		// If the marker is being replayed, keep the offsets of the producer's later transactions.
 		found = slices.DeleteFunc(found, func(e coldEntry) bool { return endOf(e.value) > at.end })
 		keys := make([][]byte, len(found))
 		for i, e := range found {
@@ -149,7 +151,7 @@ func (o *offsetStore) endTransaction(num uint64, at place, commit bool, d *dues,
 		for i, e := range found {
 			value := e.value
 			if !commit || committed[i] > endOf(value) {
-				value = nil // nothing changes
+				value = nil // keep the current committed offset
 			}
 			if err := o.decide(num, keys[i], value, at.producer, d, now); err != nil {
 				return err
@@ -161,7 +163,7 @@ func (o *offsetStore) endTransaction(num uint64, at place, commit bool, d *dues,
 	return err
 }
 
-// decide replaces a committed offset by a value, if there is one, and forgets what a producer has pending there.
+// decide removes the producer's pending offset for key. If value is not nil, it becomes the committed offset.
 func (o *offsetStore) decide(num uint64, key, value []byte, producer int64, d *dues, now int64) error {
 	id, _, err := splitCold(key)
 	if err != nil {
@@ -176,8 +178,8 @@ func (o *offsetStore) decide(num uint64, key, value []byte, producer int64, d *d
 	return o.spill()
 }
 
-// committedEnds returns where the records of committed offsets end, as endOf, 0 also for one that is not there. The keys are in order.
-// All are found in one walk, which costs less than a look-up for each.
+// committedEnds returns the log position (see endOf) of the committed offset under each key, or 0 if there is none.
+// keys must be sorted. It uses a single scan, which is cheaper than a lookup per key.
 func (o *offsetStore) committedEnds(num uint64, keys [][]byte) ([]int64, error) {
 	ends, i := make([]int64, len(keys)), 0
 	if len(keys) == 0 {
@@ -192,14 +194,14 @@ func (o *offsetStore) committedEnds(num uint64, keys [][]byte) ([]int64, error) 
 			i++
 		}
 		if i == len(keys) {
-			return []byte{spaceOffset + 1}, nil // behind all of them
+			return []byte{spaceOffset + 1}, nil // seek past the key space to stop the scan
 		}
 		return keys[i], nil
 	})
 	return ends, err
 }
 
-// endOf is where the record of a value ends; 0: not known.
+// endOf returns the log position stored in an encoded offset value, or 0 if it is unknown.
 func endOf(value []byte) int64 {
 	v, err := decodeOffset(value)
 	if err != nil {
@@ -210,8 +212,8 @@ func endOf(value []byte) int64 {
 
 type coldEntry struct{ key, value []byte }
 
-// chunks calls fn for the entries of a partition whose keys begin with prefix, some at a time, all that was written before included. fn
-// may write.
+// chunks calls fn with successive chunks of a partition's entries whose keys start with prefix. It commits the batch
+// first, so that earlier writes are visible. fn may write to the batch.
 func (o *offsetStore) chunks(num uint64, prefix []byte, fn func([]coldEntry) error) error {
 	if err := o.batch.Commit(); err != nil {
 		return err
@@ -234,7 +236,7 @@ func (o *offsetStore) chunks(num uint64, prefix []byte, fn func([]coldEntry) err
 	return nil
 }
 
-// each is chunks for one entry at a time.
+// each is like chunks, but calls fn for one entry at a time.
 func (o *offsetStore) each(num uint64, prefix []byte, fn func(coldEntry) error) error {
 	return o.chunks(num, prefix, func(found []coldEntry) error {
 		for _, e := range found {
@@ -249,7 +251,7 @@ func (o *offsetStore) each(num uint64, prefix []byte, fn func(coldEntry) error) 
 	})
 }
 
-// spill commits a batch that is full.
+// spill commits the batch if it is full.
 func (o *offsetStore) spill() error {
 	if o.batch.Bytes() < o.store.BatchBytesMax() {
 		return nil
@@ -257,9 +259,10 @@ func (o *offsetStore) spill() error {
 	return o.batch.Commit()
 }
 
-// forgetLost makes the entries of a partition fit a log that has lost its end: other records will take the offsets from there on. An
-// offset that was committed stays; one that was pending is gone, because the log decides about it.
-func (o *offsetStore) forgetLost(num uint64, logEnd int64) error {
+// rollBackTo adjusts a partition's entries after its log lost the records from logEnd on, whose positions new records
+// will reuse. Committed offsets from the lost range are kept, without their position. Pending offsets are removed,
+// because their transaction's records are no longer in the log.
+func (o *offsetStore) rollBackTo(num uint64, logEnd int64) error {
 	err := o.each(num, []byte{spacePending}, func(e coldEntry) error {
 		if endOf(e.value) <= logEnd {
 			return nil

@@ -13,10 +13,10 @@ import (
 	"ottla/internal/metrics"
 )
 
-// offsetStep is a record or a marker of a log.
+// offsetStep is an offset record or a transaction marker in a simulated log.
 type offsetStep struct {
-	key      []byte // nil: a marker
-	offset   int64  // -1: the record removes
+	key      []byte // nil for a marker
+	offset   int64  // -1 for a tombstone
 	producer int64
 	commit   bool
 }
@@ -37,12 +37,12 @@ func randomSteps(rng *rand.Rand, count int) (steps []offsetStep) {
 	return steps
 }
 
-// play applies the steps from one to another. The last ones may still be in the batch.
+// play applies steps[from:to]. The last writes may remain uncommitted in the batch.
 func (o *offsetStore) play(t *testing.T, num uint64, steps []offsetStep, from, to int) {
 	t.Helper()
 	d := dues{retention: 1000, check: 1}
 	for i := from; i < to; i++ {
-		s, at := steps[i], place{int64(i + 1), steps[i].producer}
+		s, at := steps[i], recordPosition{int64(i + 1), steps[i].producer}
 		var err error
 		switch {
 		case s.key == nil:
@@ -59,7 +59,7 @@ func (o *offsetStore) play(t *testing.T, num uint64, steps []offsetStep, from, t
 	}
 }
 
-// state is what the store has of offsets, without where their records end: that need not be the same.
+// state returns the offsets in the store by key. It omits their log positions, which may differ after a replay.
 func (o *offsetStore) state(t *testing.T, num uint64) map[string]int64 {
 	t.Helper()
 	out := map[string]int64{}
@@ -78,7 +78,7 @@ func (o *offsetStore) state(t *testing.T, num uint64) map[string]int64 {
 	return out
 }
 
-// wantSteps is what Apache Kafka's OffsetMetadataManager has in memory after the steps.
+// wantSteps returns the state that Apache Kafka's OffsetMetadataManager would have after the steps.
 func wantSteps(steps []offsetStep) map[string]int64 {
 	committed, pending := map[string]int64{}, map[int64]map[string]int64{0: {}, 1: {}}
 	for _, s := range steps {
@@ -86,7 +86,8 @@ func wantSteps(steps []offsetStep) map[string]int64 {
 		switch {
 		case s.key == nil:
 			for key, offset := range pending[s.producer] {
-				if had, found := committed[key]; s.commit && (!found || offset > had) { // offsets grow with the log
+				// In this test, a higher offset means a later record.
+				if had, found := committed[key]; s.commit && (!found || offset > had) {
 					committed[key] = offset
 				}
 			}
@@ -110,8 +111,9 @@ func wantSteps(steps []offsetStep) map[string]int64 {
 	return committed
 }
 
-// TestOffsetStoreAppliesAgain: a log that is applied up to some place, and then from an earlier one to its end, gives what it gives at once.
-func TestOffsetStoreAppliesAgain(t *testing.T) {
+// TestOffsetStoreReplayIsIdempotent applies part of a log, and then replays it from an earlier position to its end. The
+// result must equal that of applying the log once.
+func TestOffsetStoreReplayIsIdempotent(t *testing.T) {
 	cold, err := openCold(disk.NewMem(), "/offsets", coldstate.MemoryBytesMin, metrics.New().Groups.Cold)
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +122,7 @@ func TestOffsetStoreAppliesAgain(t *testing.T) {
 	for run := range uint64(longtest.Or(1000, 20_000)) {
 		steps := randomSteps(rng, 30)
 		crash := rng.Intn(len(steps) + 1)
-		again := rng.Intn(crash + 1) // the last checkpoint before it
+		again := rng.Intn(crash + 1) // the last checkpoint before the crash
 		first := newOffsetStore(cold, cold.NewBatch())
 		first.play(t, run, steps, 0, crash)
 		if err := first.batch.Commit(); err != nil {
@@ -134,7 +136,7 @@ func TestOffsetStoreAppliesAgain(t *testing.T) {
 			for i, s := range steps {
 				text += fmt.Sprintf("%d: %+v\n", i, s)
 			}
-			t.Fatalf("run %d, crash behind %d, again from %d: got %v, want %v\n%s", run, crash, again, got, want, text)
+			t.Fatalf("run %d, crash after %d, replay from %d: got %v, want %v\n%s", run, crash, again, got, want, text)
 		}
 		second.batch.Close()
 	}

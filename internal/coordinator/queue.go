@@ -93,12 +93,12 @@ func (q *queue) put(b *coldstate.Batch, p *pending) error {
 // putMarker ends a transaction.
 func (q *queue) putMarker(p *pending) error {
 	d := q.c.newDues()
-	return q.offsets.endTransaction(p.P.Num(), place{p.End, p.producer}, p.committed, &d, time.Now().UnixMilli())
+	return q.offsets.endTransaction(p.P.Num(), recordPosition{p.End, p.producer}, p.committed, &d, time.Now().UnixMilli())
 }
 
 // placeOf is where one of the records is in the log.
-func (p *pending) placeOf(record int) place {
-	return place{p.End - int64(len(p.records)-record-1), p.producer}
+func (p *pending) placeOf(record int) recordPosition {
+	return recordPosition{p.End - int64(len(p.records)-record-1), p.producer}
 }
 
 // putRecords adds records of any kind.

@@ -240,7 +240,7 @@ func (s *shard) removeLocked(l *live) {
 
 // appendLocked appends records of a group as one batch. They are kept until they are applied.
 func (s *shard) appendLocked(l *live, records []group.Record, now time.Time) (*pending, error) {
-	return s.appendByLocked(nobody, l, records, now)
+	return s.appendByLocked(noProducer, l, records, now)
 }
 
 // appendByLocked is appendLocked for records that belong to a producer's transaction.

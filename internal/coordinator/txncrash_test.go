@@ -2,11 +2,11 @@ package coordinator
 
 import "fmt"
 
-// playedTxn is a transaction of the play. Each offset that one commits is committed once in the whole play, and nothing else is
-// committed for its partition before the transaction ends.
+// playedTxn is a transaction in the crash scenario. Each offset that it commits is unique in the scenario, and no other
+// offset is committed for the same partition until the transaction completes.
 type playedTxn struct {
-	offsets []txnCommit // those that were acknowledged
-	commit  bool        // how it ends, or else it is aborted
+	offsets []txnCommit // the acknowledged offset commits
+	commit  bool        // true to commit, false to abort
 }
 
 func offsetName(m commit) string { return fmt.Sprintf("%s %s %d", m.group, m.topic, m.partition) }
@@ -14,7 +14,7 @@ func offsetName(m commit) string { return fmt.Sprintf("%s %s %d", m.group, m.top
 // txnCommit commits an offset in a transaction.
 func (p *played) txnCommit(w *world, m txnCommit) error {
 	exists := of(p.gone, m.group).attempt("exists")
-	of(p.offsets, offsetName(m.commit)) // which stays as it is
+	of(p.offsets, offsetName(m.commit)) // track the offset, which must not change yet
 	if p.txns[m.producer] == nil {
 		p.txns[m.producer] = &playedTxn{}
 	}
@@ -26,7 +26,7 @@ func (p *played) txnCommit(w *world, m txnCommit) error {
 	return nil
 }
 
-// end ends a transaction. Its group goes if the transaction was aborted and committed the only offset.
+// end commits or aborts a transaction. After an abort, a group that has no other offsets may disappear.
 func (p *played) end(w *world, producer int64, commit bool) error {
 	txn := p.txns[producer]
 	txn.commit = commit
@@ -48,7 +48,8 @@ func (p *played) end(w *world, producer int64, commit bool) error {
 	return nil
 }
 
-// firstTxns goes on with plain commits, and leaves the transaction of producer 3 open.
+// firstTxns runs plain commits and the first transactions of the scenario. It leaves the transaction of producer 3
+// open.
 func (p *played) firstTxns(w *world) error {
 	if err := p.commits(w, simple("a", "t0", 0, 3), simple("b", "t0", 0, 2), simple("a", "t0", 0, 4)); err != nil {
 		return err
@@ -66,7 +67,7 @@ func (p *played) firstTxns(w *world) error {
 	return p.end(w, 2, false)
 }
 
-// lastTxns goes on with plain commits, and leaves the transactions of two producers open.
+// lastTxns runs plain commits and the last transactions of the scenario. It leaves those of producers 4 and 5 open.
 func (p *played) lastTxns(w *world) error {
 	if err := p.commits(w, simple("a", "t0", 0, 6), simple("f", "t0", 0, 1)); err != nil {
 		return err
@@ -86,7 +87,8 @@ func (p *played) lastTxns(w *world) error {
 	return nil
 }
 
-// endAll ends the transactions of whose end nobody was told, as their coordinator does after a crash: the marker may be there already.
+// endAll writes markers for all transactions whose completion was not acknowledged, as the transaction coordinator does
+// after a crash. Some markers may be duplicates.
 func (p *played) endAll(w *world) error {
 	for producer, txn := range p.txns {
 		for _, m := range txn.offsets {

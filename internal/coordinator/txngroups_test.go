@@ -15,7 +15,8 @@ import (
 	"ottla/internal/producer"
 )
 
-// TestTxnCommitAllowed: the answers are those of Apache Kafka 4.3.1.
+// TestTxnCommitAllowed checks how TxnOffsetCommit validates members and generations. The expected codes are those of
+// Apache Kafka 4.3.1.
 func TestTxnCommitAllowed(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		classic, generation := mustJoin(t, w, "classic")
@@ -29,13 +30,13 @@ func TestTxnCommitAllowed(t *testing.T) {
 			want                *kerr.Error
 		}{
 			{"a member", "classic", classic, generation, nil},
-			{"nobody", "classic", "", -1, nil},
+			{"no member", "classic", "", -1, nil},
 			{"a later generation", "classic", classic, generation + 1, kerr.IllegalGeneration},
 			{"an earlier generation", "classic", classic, generation - 1, kerr.IllegalGeneration},
 			{"another member", "classic", "nobody", generation, kerr.UnknownMemberID},
 			{"a generation without a member", "classic", "", generation, kerr.UnknownMemberID},
 			{"a member of a consumer group", "consumer", "m", consumer.MemberEpoch, nil},
-			{"nobody in a consumer group", "consumer", "", -1, nil},
+			{"no member in a consumer group", "consumer", "", -1, nil},
 			{"a later epoch", "consumer", "m", consumer.MemberEpoch + 1, kerr.IllegalGeneration},
 			{"an earlier epoch", "consumer", "m", consumer.MemberEpoch - 1, kerr.IllegalGeneration},
 			{"another member of a consumer group", "consumer", "nobody", consumer.MemberEpoch, kerr.UnknownMemberID},
@@ -56,8 +57,9 @@ func TestTxnCommitAllowed(t *testing.T) {
 	})
 }
 
-// TestTxnRefused: who is fenced, what does not exist, and what is too large is told so, and changes nothing.
-func TestTxnRefused(t *testing.T) {
+// TestTxnRejected checks that a fenced producer, an unknown topic and oversized metadata each get the right error and
+// change nothing.
+func TestTxnRejected(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		m := by(1, simple("g", "t0", 0, 1))
 		m.epoch = 1
@@ -88,8 +90,8 @@ func TestTxnRefused(t *testing.T) {
 	})
 }
 
-// TestPendingOffsetsKeepGroups: a group that has nothing but what an undecided transaction has committed is there, and none of its
-// offsets expires. When the transaction is over it goes in its time.
+// TestPendingOffsetsKeepGroups checks that neither a group nor its offsets expire while it has pending offsets in an
+// open transaction. After the transaction completes, the group expires normally.
 func TestPendingOffsetsKeepGroups(t *testing.T) {
 	for _, commit := range []bool{false, true} {
 		inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
@@ -121,7 +123,7 @@ func TestPendingOffsetsKeepGroups(t *testing.T) {
 	}
 }
 
-// wantNothingPending checks that the store has no entry of a transaction.
+// wantNothingPending checks that the store contains no pending transactional offsets.
 func wantNothingPending(t *testing.T, w *world) {
 	t.Helper()
 	for _, p := range w.parts {
@@ -133,15 +135,16 @@ func wantNothingPending(t *testing.T, w *world) {
 	}
 }
 
-// TestDeletedBeforeTheEnd: what is deleted during a transaction does not come back with its marker.
-func TestDeletedBeforeTheEnd(t *testing.T) {
+// TestDeletedDuringTransaction checks that a commit marker does not restore offsets that were deleted during the
+// transaction.
+func TestDeletedDuringTransaction(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		for i, id := range []string{"group", "offset", "topic"} {
 			m := by(int64(i), simple(id, "t1", 0, 1))
 			m.id = topicID("t1")
 			mustTxnCommit(t, w, m)
 		}
-		later := simple("topic", "t1", 1, 5) // of the next topic of the name
+		later := simple("topic", "t1", 1, 5) // an offset for the recreated topic
 		mustTxnCommit(t, w, by(2, simple("topic", "t1", 1, 4)))
 		if out, err := w.c.DeleteGroups(t.Context(), []string{"group"}); err != nil || out[0].ErrorCode != 0 {
 			t.Fatal(out, err)
@@ -167,8 +170,8 @@ func TestDeletedBeforeTheEnd(t *testing.T) {
 	})
 }
 
-// TestTxnAfterKill kills the process after each step of a transaction, with what the disk had not synced of the store lost or not, and goes
-// on from there.
+// TestTxnAfterKill simulates a crash after each step of several transactions, with and without flushing the cold store
+// first, and then runs the remaining steps.
 func TestTxnAfterKill(t *testing.T) {
 	steps := []func(*testing.T, *world){
 		func(t *testing.T, w *world) { mustTxnCommit(t, w, by(1, simple("g", "t0", 0, 1))) },
@@ -211,8 +214,8 @@ func TestTxnAfterKill(t *testing.T) {
 	}
 }
 
-// TestLogLosesTransaction: a disk that loses what the log had leaves a store that knows more. What was pending is gone with its records, and
-// offsets that are committed later, at lower places in the log, count.
+// TestLogLosesTransaction covers a cold store that is ahead of the log because the disk lost records. Pending offsets
+// from the lost records must be dropped, and new commits must take effect although their log positions are lower.
 func TestLogLosesTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := disk.NewMem()
@@ -241,7 +244,7 @@ func TestLogLosesTransaction(t *testing.T) {
 	})
 }
 
-// TestPendingOffsetsOnDisk: what undecided transactions have committed costs no memory but that of the store.
+// TestPendingOffsetsOnDisk checks that the pending offsets of open transactions use no memory beyond the cold store's.
 func TestPendingOffsetsOnDisk(t *testing.T) {
 	const perCommit, growthMax = 1000, 4 << 20
 	commits := longtest.Or(20, 200)

@@ -14,28 +14,30 @@ import (
 	"ottla/internal/seglog"
 )
 
-// TxnCommit is one TxnOffsetCommit, with the partitions that the broker found to exist.
+// TxnCommit is a TxnOffsetCommit request whose partitions the broker has validated.
 type TxnCommit struct {
 	Request *kmsg.TxnOffsetCommitRequest
-	// Response is the whole answer. It has the partitions of Request in its order, those that were refused with their code.
+	// Response is the complete response. It lists the partitions in the order of Request, with error codes already set
+	// for rejected ones.
 	Response *kmsg.TxnOffsetCommitResponse
-	// Partitions are those to commit.
+	// Partitions lists the partitions to commit.
 	Partitions []TxnCommitPartition
 }
 
 // TxnCommitPartition is one partition of a TxnCommit.
 type TxnCommitPartition struct {
 	Topic   string
-	TopicID [16]byte // zero: not known
-	// Request is what to commit.
+	TopicID [16]byte // zero if unknown
+	// Request holds the offset to commit.
 	Request *kmsg.TxnOffsetCommitRequestTopicPartition
-	// Code is where in TxnCommit.Response the partition's error code goes. It is written before the future is done, not later.
+	// Code points to the partition's error code in TxnCommit.Response. It is never written after the future completes.
 	Code *int16
 }
 
-// CommitTxnOffsets handles TxnOffsetCommit: what it commits counts when the transaction does. The caller has made sure that the
-// transaction holds the group's partition (PartitionFor), and that it cannot end before the call returns. The future's answer is
-// commit.Response. It waits for at most two look-ups: of the group and of the producer.
+// CommitTxnOffsets handles TxnOffsetCommit. The offsets take effect when the transaction commits. The caller must
+// ensure that the transaction includes the group's partition (see PartitionFor), and cannot complete before this call
+// returns. The future yields commit.Response. The call blocks for at most two lookups, one for the group and one for
+// the producer.
 func (c *Coordinator) CommitTxnOffsets(commit TxnCommit, client group.Client) *Future {
 	m := commit.plain()
 	if commit.Request.Group == "" {
@@ -45,7 +47,7 @@ func (c *Coordinator) CommitTxnOffsets(commit TxnCommit, client group.Client) *F
 	return c.commitOffsets(m, client)
 }
 
-// plain is the commit as an OffsetCommit of a producer.
+// plain converts the request to the form used for OffsetCommit, with the producer attached.
 func (m *TxnCommit) plain() *offsetCommit {
 	r := kmsg.NewPtrOffsetCommitRequest()
 	r.Group, r.Generation, r.MemberID, r.InstanceID = m.Request.Group, m.Request.Generation, m.Request.MemberID, m.Request.InstanceID
@@ -63,31 +65,32 @@ func (m *TxnCommit) plain() *offsetCommit {
 	return out
 }
 
-// writer is the producer for whose transaction something is appended, or nobody.
+// writer identifies the transactional producer on whose behalf records are appended. It is noProducer outside a
+// transaction.
 type writer struct {
 	producer int64
 	epoch    int16
 }
 
-var nobody = writer{batch.NoProducerID, -1}
+var noProducer = writer{batch.NoProducerID, -1}
 
-// header is that of a batch of its records.
+// header returns the batch header for the writer's records.
 func (w writer) header() batch.Header {
 	h := batch.Header{ProducerID: w.producer, ProducerEpoch: w.epoch, BaseSequence: batch.NoSequence}
-	if w != nobody {
+	if w != noProducer {
 		h.Attributes = batch.AttributeTransactional
 	}
 	return h
 }
 
-// options are those of an append that somebody waits for.
+// options returns append options that request an immediate sync, because a client is waiting.
 func (w writer) options(now time.Time) partition.AppendOptions {
-	return partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, Coordinated: w != nobody}
+	return partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, Coordinated: w != noProducer}
 }
 
-// EndTransaction appends the marker of a producer's transaction to a partition of __consumer_offsets, and has the offsets that the
-// transaction committed there counted or forgotten, in the order of the log. It waits until the partition is loaded, up to a limit;
-// the error is then ErrLoading. That the partition does not exist is partition.ErrDeleted.
+// EndTransaction appends a transaction marker to a partition of __consumer_offsets. When the marker is applied, in log
+// order, it commits or discards the transaction's pending offsets. EndTransaction returns ErrLoading if the partition
+// does not load within newTopicWait, and partition.ErrDeleted if it does not exist.
 func (c *Coordinator) EndTransaction(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
 	m, ends, err := marker.Marker()
 	if err != nil || !ends {
@@ -101,7 +104,7 @@ func (c *Coordinator) EndTransaction(ctx context.Context, index int32, marker ba
 	if errors.Is(err, ErrLoading) {
 		loading, cancel := context.WithTimeout(ctx, newTopicWait)
 		defer cancel()
-		_, _ = c.host.Enter(loading, shards[index]) // the second try says what is wrong
+		_, _ = c.host.Enter(loading, shards[index]) // the retry below reports any error
 		t, err = shards[index].endTransaction(ctx, marker, m.Commit)
 	}
 	return t, err
@@ -120,17 +123,18 @@ func (s *shard) endTransaction(ctx context.Context, marker batch.Batch, commit b
 	}
 	by := writer{marker.Header().ProducerID, marker.Header().ProducerEpoch}
 	p := &pending{s: s, producer: by.producer, committed: commit}
-	// In a hurry: the records of all groups behind it wait for it.
+	// Request an immediate sync, because later records of all groups are queued after the marker.
 	if err := s.c.queue.AppendBatchLocked(ctx, &s.mu.Shard, marker, by.options(time.Now()), p); err != nil {
 		return seglog.Ticket{}, fmt.Errorf("append to %s: %w", s.mu.P.Dir(), err)
 	}
 	s.mu.markers = append(s.mu.markers, p)
-	s.mu.changed = true // it may be about the group that the sweep looks at
+	s.mu.changed = true // the marker may affect the group that the expiry scan is checking
 	s.c.usage.pending(s.c.queue.Bytes())
 	return p.Ticket, nil
 }
 
-// markersAppliedLocked returns what is done, or has failed, when all markers are applied that are appended now; nil if they are.
+// markersAppliedLocked returns a future that completes when all markers appended so far have been applied or have
+// failed. It returns nil if no marker is pending.
 func (s *shard) markersAppliedLocked() *Future {
 	n := len(s.mu.markers)
 	if n == 0 {

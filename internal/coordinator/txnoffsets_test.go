@@ -23,10 +23,10 @@ type txnCommit struct {
 	epoch    int16
 }
 
-// by is a commit in a transaction of a producer.
+// by turns m into a transactional commit by the given producer.
 func by(producer int64, m commit) txnCommit { return txnCommit{commit: m, producer: producer} }
 
-// startTxnCommit commits the partitions from m.partition on, one for each offset from m.offset on.
+// startTxnCommit starts a commit for count consecutive partitions. Partition m.partition+i gets the offset m.offset+i.
 func (w *world) startTxnCommit(m txnCommit, count int) (*Future, *kmsg.TxnOffsetCommitResponse) {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.Version, req.Group, req.MemberID, req.Generation = 5, m.group, m.member, m.generation
@@ -62,7 +62,7 @@ func mustTxnCommit(t *testing.T, w *world, m txnCommit) {
 	}
 }
 
-// end ends a transaction of a producer on the partition that holds a group. When it returns the marker is durable.
+// end writes a producer's transaction marker to the log partition of group id, and waits until it is durable.
 func (w *world) end(producer int64, epoch int16, id string, commit bool) error {
 	raw, err := batch.BuildMarker(nil, producer, epoch, batch.Marker{Commit: commit}, time.Now().UnixMilli())
 	if err != nil {
@@ -87,7 +87,8 @@ func mustEnd(t *testing.T, w *world, producer int64, id string, commit bool) {
 	}
 }
 
-// stable fetches offsets that no transaction is about to change, in words; no topic: all of the group.
+// stable fetches offsets with RequireStable set, and returns them as text. An empty topic selects all of the group's
+// offsets.
 func (w *world) stable(t *testing.T, id, topic string, partitions ...int32) string {
 	t.Helper()
 	req := kmsg.NewOffsetFetchRequestGroup()
@@ -123,8 +124,8 @@ func wantStable(t *testing.T, w *world, id, topic string, partition int32, want 
 
 const unstable = "-1 UNSTABLE_OFFSET_COMMIT"
 
-// TestTxnOffsets: what a transaction commits counts when it is committed, and is told to be undecided until then. The answers are those
-// of Apache Kafka 4.3.1.
+// TestTxnOffsets checks that transactional offsets take effect when the transaction commits, and are reported as
+// unstable until then. The expected responses are those of Apache Kafka 4.3.1.
 func TestTxnOffsets(t *testing.T) {
 	inWorld(t, worldOptions{}, func(t *testing.T, w *world) {
 		mustTxnCommit(t, w, by(1, simple("g", "t0", 0, 1)))
@@ -145,10 +146,10 @@ func TestTxnOffsets(t *testing.T) {
 		}
 		mustEnd(t, w, 1, "g", false)
 		wantStable(t, w, "g", "t0", 0, "1")
-		mustEnd(t, w, 1, "g", true) // nothing is left that it could commit
+		mustEnd(t, w, 1, "g", true) // no pending offset remains for this marker to commit
 		wantStable(t, w, "g", "t0", 0, "1")
 
-		// Twice in one transaction, then a plain commit: it is the latest in the log and stays.
+		// Commit twice in one transaction, then once outside it. The last commit is the latest in the log, so it wins.
 		f, _ := w.startTxnCommit(by(1, simple("g", "t0", 0, 3)), 2)
 		if _, err := f.Wait(t.Context()); err != nil {
 			t.Fatal(err)
@@ -174,7 +175,8 @@ func TestTxnOffsets(t *testing.T) {
 	})
 }
 
-// TestTwoTransactions: of two producers the one counts whose offset came later in the log, whichever ends first.
+// TestTwoTransactions checks that if two producers commit an offset for the same partition, the later record in the log
+// wins, whichever transaction completes first.
 func TestTwoTransactions(t *testing.T) {
 	for _, first := range []int64{1, 2} {
 		for _, restart := range []bool{false, true} {
@@ -196,9 +198,9 @@ func TestTwoTransactions(t *testing.T) {
 	}
 }
 
-// TestFetchBehindFailedMarker: while the end of a transaction is on its way the offsets of before are no answer, also if the end turns out not to
-// be durable.
-func TestFetchBehindFailedMarker(t *testing.T) {
+// TestFetchAfterFailedMarker checks that OffsetFetch does not return the old offsets once a commit marker has been
+// appended, even if the marker then fails to sync.
+func TestFetchAfterFailedMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := disk.NewFaults()
 		w := mustOpen(t, slowDisk{disk.NewFaulty(disk.NewMem(), faults)}, worldOptions{})
@@ -212,7 +214,7 @@ func TestFetchBehindFailedMarker(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Minute) // what is flushed behind the commits must not be what fails
+		<-time.After(time.Minute) // let background flushes finish, so that the fault hits the marker
 		synctest.Wait()
 		faults.Add(disk.Fault{Ops: disk.OpSync | disk.OpSyncFS, Times: disk.Forever})
 		if _, err := w.c.EndTransaction(t.Context(), w.c.PartitionFor("g"), marker); err != nil {
