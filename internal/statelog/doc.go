@@ -1,11 +1,12 @@
-// Package statelog hosts internal topics whose records are the state of something: __consumer_offsets has that of consumer groups, and
-// __transaction_state that of transactions.
+// Package statelog manages the internal topics that store coordinator state: __consumer_offsets for consumer groups,
+// and __transaction_state for transactions.
 //
-// The log of a partition is the truth. The cold store has its compacted view: for each key what its latest record says, together with the position
-// up to which that holds, in one batch. A Host has the partitions of a topic as shards. It loads each before it is used: that reads only the tail of
-// the log behind that position (Replay). What is appended later follows into the view in the order of the log, when it is durable (Queue). Beside
-// that the view has when each id is to be looked at next (Due).
+// A partition's log is the source of truth. The cold store holds a compacted view of it: the latest value of each key,
+// written in the same batch as a checkpoint of the log position. A Host manages the partitions of a topic as shards,
+// and loads each before use by replaying the log after the checkpoint (Replay). Records appended later are applied to
+// the view in log order once they are durable (Queue). The view also contains an index of the next deadline of each
+// group or transactional id (Due).
 //
-// The package must not know what a record says, nor who waits for it: transactions answer when their record is durable, groups when it is in the
-// view.
+// The package must not interpret records or decide when to respond to clients. The transaction coordinator responds
+// when a record is durable, and the group coordinator when it has been applied to the view.
 package statelog

@@ -7,11 +7,12 @@ import (
 	"ottla/internal/coldstate"
 )
 
-// Due says when an id is to be looked at, in milliseconds since 1970. The view has it as a key without a value, in a space of its owner's:
+// Due is an entry of the deadline index: the time, in Unix milliseconds, at which a group or transactional id must next
+// be checked. It is stored as a key without a value, in a key space that the caller chooses:
 //
 //	space(1) at(8) id
 //
-// Entries may be there too much, not too little.
+// The index may hold stale entries, but never lacks one.
 type Due struct {
 	At int64
 	ID string
@@ -23,13 +24,13 @@ const (
 	dueChunk = 500
 )
 
-// Key returns the key of an entry. What was due before 1970 is due at its beginning.
+// Key returns the entry's key in the cold store. A negative time is stored as 0.
 func (d Due) Key(space byte) []byte {
 	k := append(make([]byte, 0, dueHeadBytes+len(d.ID)), space)
 	return append(binary.BigEndian.AppendUint64(k, uint64(max(d.At, 0))), d.ID...)
 }
 
-// ParseDue reads the key of an entry.
+// ParseDue is the inverse of Due.Key.
 func ParseDue(key []byte) (Due, error) {
 	if len(key) < dueHeadBytes {
 		return Due{}, fmt.Errorf("%w: key %x of what is due", coldstate.ErrCorrupt, key)
@@ -37,13 +38,14 @@ func ParseDue(key []byte) (Due, error) {
 	return Due{int64(binary.BigEndian.Uint64(key[1:])), string(key[dueHeadBytes:])}, nil
 }
 
-// DueUntil returns entries of a partition up to a time, in its order, and from where on to ask for more; nil: there are none.
+// DueUntil returns a chunk of a partition's deadlines up to the time until, earliest first. To get the next chunk, pass
+// next as from. next is nil after the last chunk.
 func DueUntil(store *coldstate.Store, num uint64, space byte, from []byte, until int64) (due []Due, next []byte, err error) {
 	over := false
 	next, more, err := store.ScanBytes(num, []byte{space}, from, dueChunk, func(key, _ []byte) ([]byte, error) {
 		d, err := ParseDue(key)
 		if over = over || d.At > until; err != nil || over {
-			return []byte{space + 1}, err // behind all of them
+			return []byte{space + 1}, err // seek past the key space to stop the scan
 		}
 		due = append(due, d)
 		return nil, nil

@@ -2,27 +2,27 @@ package statelog
 
 import "sync"
 
-// follower has one goroutine handle items in the order in which they were pushed, each when it is ready.
+// follower is a FIFO queue whose single goroutine waits for each item to become ready, and then handles it.
 type follower[T any] struct {
-	most   int
-	ready  func(T) <-chan struct{}
-	handle func([]T)
-	wake   chan struct{}
-	ended  chan struct{}
-	mu     struct {
+	batchMax int
+	ready    func(T) <-chan struct{}
+	handle   func([]T)
+	wake     chan struct{}
+	ended    chan struct{}
+	mu       struct {
 		sync.Mutex
 		items  []T
 		closed bool
 	}
 }
 
-// newFollower returns one that hands at most so many items to handle at a time, which must not keep the list. An item is ready when its channel is
-// closed.
-func newFollower[T any](most int, ready func(T) <-chan struct{}, handle func([]T)) *follower[T] {
-	return &follower[T]{most: most, ready: ready, handle: handle, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+// newFollower returns a follower that passes up to batchMax items to each call of handle, which must not retain the
+// slice. An item is ready when the channel that ready returns for it is closed.
+func newFollower[T any](batchMax int, ready func(T) <-chan struct{}, handle func([]T)) *follower[T] {
+	return &follower[T]{batchMax: batchMax, ready: ready, handle: handle, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
-// Push adds an item behind the others. It does not wait.
+// Push appends an item to the queue without blocking.
 func (f *follower[T]) Push(item T) {
 	f.mu.Lock()
 	f.mu.items = append(f.mu.items, item)
@@ -37,7 +37,7 @@ func (f *follower[T]) signal() {
 	}
 }
 
-// Close returns when all that was pushed is handled, and Run has ended.
+// Close waits until all pushed items have been handled and Run has returned.
 func (f *follower[T]) Close() {
 	f.mu.Lock()
 	f.mu.closed = true
@@ -46,7 +46,7 @@ func (f *follower[T]) Close() {
 	<-f.ended
 }
 
-// Run handles items until Close. It is called once.
+// Run handles items until Close is called. It must be called only once.
 func (f *follower[T]) Run() {
 	defer close(f.ended)
 	var taken []T
@@ -71,15 +71,15 @@ func (f *follower[T]) Run() {
 	}
 }
 
-// await waits for the first of the items and counts those that are ready with it.
+// await waits until the first item is ready, and returns the number of leading items that are ready, up to batchMax.
 func (f *follower[T]) await(items []T) int {
 	<-f.ready(items[0])
-	for n, item := range items[1:min(len(items), f.most)] {
+	for n, item := range items[1:min(len(items), f.batchMax)] {
 		select {
 		case <-f.ready(item):
 		default:
 			return n + 1
 		}
 	}
-	return min(len(items), f.most)
+	return min(len(items), f.batchMax)
 }

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// TestFollower: items are handled in their order, at most so many at a time, and none before it is ready.
+// TestFollower checks that items are handled in order, in batches of limited size, and only when they are ready.
 func TestFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ready := make([]chan struct{}, 8)
@@ -18,8 +18,8 @@ func TestFollower(t *testing.T) {
 		for i := range ready {
 			f.Push(i)
 		}
-		go f.Run()                               // which takes them together
-		for _, i := range []int{1, 2, 3, 4, 6} { // all wait for the first
+		go f.Run()                               // started after the pushes, so that it sees all items together
+		for _, i := range []int{1, 2, 3, 4, 6} { // these items must wait for item 0
 			close(ready[i])
 		}
 		synctest.Wait()

@@ -11,82 +11,87 @@ import (
 	"ottla/internal/partition"
 )
 
-// Why a shard cannot be used now.
+// Errors for a shard that is not ready for use.
 var (
 	ErrGone    = errors.New("the topic does not exist, or is another one than before")
 	ErrLoading = errors.New("the partition is still loading")
 )
 
-// Shard is one partition of an internal topic. Its owner embeds it in a type that has what is in memory of the partition.
+// Shard is one partition of an internal topic. A coordinator embeds it in the type that holds the partition's in-memory
+// state.
 type Shard struct {
-	// The lock guards what is in memory. It is held while something is appended, so that a Queue gets records in the order of the log.
+	// The mutex guards the in-memory state. It is also held during appends, so that the Queue receives records in log
+	// order.
 	sync.Mutex
 	Index int32
-	// P is nil while the view does not have all of its log.
+	// P is nil until the shard is loaded, that is, until the cold store has caught up with the log.
 	P       *partition.Partition
-	loading chan struct{} // closed when the load under way has ended; nil: there is none
-	buffer  []byte        // of the last batch that was appended; reused
+	loading chan struct{} // closed when the current load finishes; nil if no load is running
+	buffer  []byte        // reused for encoding batches
 }
 
-// Base returns the shard itself, so that a type which has one embedded is Hosted.
+// Base returns s. It lets types that embed a Shard implement Hosted.
 func (s *Shard) Base() *Shard { return s }
 
-// Hosted is a Shard with what its owner keeps in memory of it.
+// Hosted is a type that embeds a Shard and adds a coordinator's in-memory state.
 type Hosted interface {
 	comparable
 	Base() *Shard
 }
 
-// Topic is an internal topic with its view. All fields are required.
+// Topic provides access to an internal topic and its cold store. All fields are required.
 type Topic struct {
-	// Store has the view; others may keep there what belongs to other partitions.
+	// Store holds the compacted view of the topic. It may be shared with other topics.
 	Store *coldstate.Store
-	// Partition returns a partition. It is asked with every request, and so has to be cheap; another answer than before means that the topic was
-	// deleted and made again.
+	// Partition returns a partition by index. It is called for every request, so it must be cheap. A changed result
+	// means that the topic was deleted and recreated.
 	Partition func(index int32) (*partition.Partition, error)
-	// Partitions is how many there are; 0 while the topic does not exist. It does not change while the topic exists.
+	// Partitions returns the number of partitions, or 0 if the topic does not exist. The number is constant while the
+	// topic exists.
 	Partitions func() int32
-	// EnsureTopic makes the topic if it does not exist. It waits for the disk.
+	// EnsureTopic creates the topic if it does not exist. It blocks on disk I/O.
 	EnsureTopic func() error
 }
 
-// HostOptions say what a Host does with its topic. All are required but Lost.
+// HostOptions configure a Host. All fields except Lost are required.
 type HostOptions[S Hosted] struct {
 	Topic
-	// What names in the log whatever the topic keeps: "transactions".
+	// What describes the topic's contents in log messages, for example "transactions".
 	What string
-	// New returns a shard that has nothing in memory.
+	// New returns an empty shard.
 	New func() S
-	// Load brings the view of a partition up to the end of its log. What it returns is called under the lock when the shard is in use.
+	// Load replays a partition's log into the cold store. The Host calls the returned function, with the shard's lock
+	// held, when the shard becomes ready.
 	Load func(ctx context.Context, s S, p *partition.Partition) (use func(), err error)
-	// Lost is called under the lock of a shard that was in use and whose partition is gone.
+	// Lost is called, with the shard's lock held, when the partition of a loaded shard has been deleted.
 	Lost       func(s S)
 	LoadErrors interface{ Inc() }
 	Logger     *slog.Logger
 }
 
-// Host has the shards of an internal topic.
+// Host manages the shards of an internal topic, and loads them on demand.
 type Host[S Hosted] struct {
 	o       HostOptions[S]
-	ctx     context.Context // ends when the host closes
+	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	slot    chan struct{} // of who loads
-	mu      struct {      // taken under the lock of a shard
+	slot    chan struct{} // slot is a semaphore that allows one load at a time.
+	mu      struct {      // mu may be acquired while a shard's lock is held.
 		sync.Mutex
-		shards []S // by index; those of a topic that is gone stay
+		shards []S // by partition index; kept after the topic is deleted
 		closed bool
 	}
 }
 
-// NewHost returns a host. It is to be closed.
+// NewHost returns a new Host. The caller must close it.
 func NewHost[S Hosted](o HostOptions[S]) *Host[S] {
 	h := &Host[S]{o: o, slot: make(chan struct{}, 1)}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	return h
 }
 
-// Close ends the loads that are under way, and waits until what is gone is dropped. No shard is loaded any more.
+// Close cancels running loads and prevents new ones. It waits for background work, including the cleanup of deleted
+// partitions.
 func (h *Host[S]) Close() {
 	h.mu.Lock()
 	h.mu.closed = true
@@ -108,14 +113,14 @@ func (h *Host[S]) All() []S {
 	return h.mu.shards[:n:n]
 }
 
-// Seen returns all shards there ever were, those of a topic that is gone too.
+// Seen returns all shards that were ever created, including those of a deleted topic.
 func (h *Host[S]) Seen() []S {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clip(h.mu.shards)
 }
 
-// For returns the shard of an id; false while the topic does not exist.
+// For returns the shard responsible for id. found is false if the topic does not exist.
 func (h *Host[S]) For(id string) (s S, found bool) {
 	all := h.All()
 	if len(all) == 0 {
@@ -124,7 +129,8 @@ func (h *Host[S]) For(id string) (s S, found bool) {
 	return all[partition.ForName(id, int32(len(all)))], true
 }
 
-// EnterLocked says whether a shard can be used, or why not: ErrGone or ErrLoading. It has it loaded then.
+// EnterLocked returns nil if the shard is ready, and ErrGone if its partition was deleted or replaced. Otherwise it
+// starts loading the shard, if necessary, and returns ErrLoading. The caller must hold the shard's lock.
 func (h *Host[S]) EnterLocked(s S) error {
 	b := s.Base()
 	lost, err := h.CheckLocked(s)
@@ -142,7 +148,7 @@ func (h *Host[S]) EnterLocked(s S) error {
 	return ErrLoading
 }
 
-// start has do run beside the caller, unless the host is closed.
+// start runs do in a new goroutine, unless the host is closed.
 func (h *Host[S]) start(do func()) (started bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,7 +158,8 @@ func (h *Host[S]) start(do func()) (started bool) {
 	return !h.mu.closed
 }
 
-// CheckLocked gives up what is in memory if the partition is gone, or another one has taken its place. The error says that there is none now.
+// CheckLocked unloads the shard if its partition was deleted or replaced, and reports whether it did. err is set if the
+// partition does not currently exist. The caller must hold the shard's lock.
 func (h *Host[S]) CheckLocked(s S) (lost bool, err error) {
 	b := s.Base()
 	p, err := h.o.Partition(b.Index)
@@ -164,18 +171,20 @@ func (h *Host[S]) CheckLocked(s S) (lost bool, err error) {
 	}
 	gone := b.P.Num()
 	b.P = nil
-	h.start(func() { h.drop(gone) }) // else the next start does it
+	h.start(func() { h.drop(gone) }) // if the host is closed, the next startup cleans up
 	return true, err
 }
 
-// drop removes the view of a partition that is gone. It waits while the disk is full, so nobody calls it who has a lock or answers requests.
+// drop removes a deleted partition's entries from the cold store. It blocks while the disk is full, so it must not be
+// called with a lock held or from a request handler.
 func (h *Host[S]) drop(gone uint64) {
 	if err := dropViews(h.o.Store, gone); err != nil {
 		h.o.Logger.Warn(h.o.What+" of a deleted topic were not dropped; the next start tries again", "error", err)
 	}
 }
 
-// Enter is EnterLocked for a caller that can wait for the load. The error is ErrLoading if that fails, or if ctx ends first.
+// Enter is like EnterLocked, but acquires the lock itself and waits for the shard to load. It returns ErrLoading if the
+// load fails or ctx is cancelled first.
 func (h *Host[S]) Enter(ctx context.Context, s S) (*partition.Partition, error) {
 	b := s.Base()
 	b.Lock()
@@ -197,16 +206,16 @@ func (h *Host[S]) Enter(ctx context.Context, s S) (*partition.Partition, error) 
 	return b.P, nil
 }
 
-// EnterAll returns when each shard is loaded or cannot be, or when ctx ends.
+// EnterAll waits until every shard has loaded or failed to load, or until ctx is cancelled.
 func (h *Host[S]) EnterAll(ctx context.Context) {
 	for _, s := range h.All() {
 		if _, err := h.Enter(ctx, s); errors.Is(err, ErrGone) {
-			_, _ = h.Enter(ctx, s) // the topic that took its place; whoever uses the shard finds out what is wrong
+			_, _ = h.Enter(ctx, s) // Load the recreated topic, if any. The next request to the shard reports any error.
 		}
 	}
 }
 
-// load brings a shard into use. One is loaded at a time: their reads are sequential.
+// load loads a shard and marks it ready. Shards load one at a time, to keep disk reads sequential.
 func (h *Host[S]) load(s S) {
 	h.slot <- struct{}{}
 	defer func() { <-h.slot }()
@@ -230,7 +239,8 @@ func (h *Host[S]) load(s S) {
 	}
 }
 
-// DropOrphans removes the views of partitions that do not exist any more, and returns how many there were. live is that of coldstate.Store.Orphans.
+// DropOrphans removes the cold store entries of partitions that no longer exist, and returns the number of such
+// partitions. live is passed to coldstate.Store.Orphans.
 func DropOrphans(store *coldstate.Store, live func(num uint64) bool) (int, error) {
 	orphans, err := store.Orphans(live)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestHost: a shard is loaded once, however often it is asked for; a load that fails is tried again with the next request.
+// TestHost checks that a shard is loaded once, however often it is requested, and that the next request retries a
+// failed load.
 func TestHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openTopic(t, 4)
@@ -44,9 +45,9 @@ func TestHost(t *testing.T) {
 			t.Errorf("loaded %v", loaded)
 		}
 
-		w.make(1)
+		w.recreate(1)
 		fail = errors.New("damaged")
-		for _, want := range []error{ErrGone, ErrLoading, nil} { // another topic, whose load fails once
+		for _, want := range []error{ErrGone, ErrLoading, nil} { // the topic was recreated, and its first load fails
 			if _, err := h.Enter(t.Context(), all[0]); !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
@@ -55,7 +56,7 @@ func TestHost(t *testing.T) {
 			}
 		}
 		h.Close()
-		w.make(1)
+		w.recreate(1)
 		_, _ = h.Enter(t.Context(), all[0])
 		if _, err := h.Enter(t.Context(), all[0]); !errors.Is(err, ErrLoading) || len(loaded) != 6 {
 			t.Errorf("after Close: %v, loaded %v", err, loaded)
@@ -64,14 +65,15 @@ func TestHost(t *testing.T) {
 	})
 }
 
-// TestHostLost: who keeps something in memory of a partition is told when it is gone, and its view is removed.
+// TestHostLost checks that deleting a loaded partition calls Lost, and removes the partition's entries from the cold
+// store.
 func TestHostLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openTopic(t, 2)
 		var lost []int32
 		h := w.host(func(*Shard) error { return nil }, func(s *Shard) {
 			if s.P == nil {
-				t.Error("told too late")
+				t.Error("Lost was called after the partition was cleared")
 			}
 			lost = append(lost, s.Index)
 		})
@@ -82,7 +84,7 @@ func TestHostLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.Close()
-		w.make(0)
+		w.recreate(0)
 		if _, found := h.For("x"); found || len(h.All()) != 0 || len(h.Seen()) != 2 {
 			t.Error("a topic that was deleted has shards")
 		}
@@ -102,7 +104,8 @@ func TestHostLost(t *testing.T) {
 	})
 }
 
-// TestLostOnFullDisk: a request that finds the topic gone does not wait until there is room for the removal of its view.
+// TestLostOnFullDisk checks that a request for a deleted topic does not block while a full disk delays the cleanup of
+// the cold store.
 func TestLostOnFullDisk(t *testing.T) {
 	w := openTopic(t, 1)
 	h := w.host(func(*Shard) error { return nil }, nil)
@@ -127,25 +130,25 @@ func TestLostOnFullDisk(t *testing.T) {
 			}
 		}
 	}()
-	for before := int64(-1); before != commits.Load(); { // until they wait
+	for before := int64(-1); before != commits.Load(); { // wait until the commits block on the full disk
 		before = commits.Load()
 		<-time.After(200 * time.Millisecond)
 	}
-	w.make(0)
-	answered := make(chan error)
+	w.recreate(0)
+	entered := make(chan error)
 	go func() {
 		s.Lock()
 		defer s.Unlock()
-		answered <- h.EnterLocked(s)
+		entered <- h.EnterLocked(s)
 	}()
 	select {
-	case err := <-answered:
+	case err := <-entered:
 		if !errors.Is(err, ErrGone) {
 			t.Error(err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Error("it waits")
-		defer func() { <-answered }()
+		t.Error("EnterLocked blocks on the full disk")
+		defer func() { <-entered }()
 	}
 	w.store.EndWaits()
 	if err := <-filled; !disk.NoSpaceLeft(err) {

@@ -17,35 +17,35 @@ const (
 	bufferBytesMax = 64 << 10
 )
 
-// Record is what was appended to a partition as one batch.
+// Record describes one batch that was appended to a shard's partition.
 type Record struct {
 	Shard  *Shard
-	P      *partition.Partition // that the shard had then
+	P      *partition.Partition // the shard's partition at the time of the append
 	Ticket seglog.Ticket
-	End    int64 // the offset behind it
+	End    int64 // the offset after the batch
 	bytes  int64
 }
 
-// InLog returns the record itself, so that a type which has one embedded is an Item.
+// InLog returns r. It lets types that embed a Record implement Item.
 func (r *Record) InLog() *Record { return r }
 
-// Item is a Record with what its owner knows of it.
+// Item is a type that embeds a Record and adds a coordinator's own data.
 type Item interface{ InLog() *Record }
 
-// QueueOptions say whose items a Queue takes. All are required.
+// QueueOptions configure a Queue. All fields are required.
 type QueueOptions[T Item] struct {
 	Store *coldstate.Store
-	// Put adds what an item says to a batch. It may commit the batch: what is in the view before its position is applied again after a crash,
-	// to no effect.
+	// Put adds an item's changes to a cold store batch. It may commit the batch before the checkpoint is updated,
+	// because replaying those changes after a crash is harmless.
 	Put func(b *coldstate.Batch, item T) error
-	// Done is told of an item that is in the view, or never will be, under the lock of its shard.
+	// Done is called, with the shard's lock held, when an item has been applied to the cold store or discarded.
 	Done func(item T, failed bool)
-	// Fail is told why nothing is applied any more.
+	// Fail is called once, with the error that stopped the queue from applying items.
 	Fail func(error)
 }
 
-// Queue takes what was appended to the view, in the order of the log, when it is durable. After a failure nothing is applied any more: the view
-// would have a hole. The next start reads the log from its position.
+// Queue applies appended batches to the cold store, in log order, once they are durable. After a failure it applies
+// nothing more, because that would leave a gap. The next startup replays the log from the checkpoint.
 type Queue[T Item] struct {
 	*follower[T]
 	o      QueueOptions[T]
@@ -54,17 +54,19 @@ type Queue[T Item] struct {
 	bytes  atomic.Int64
 }
 
-// NewQueue returns a queue. Run handles what is appended, until Close.
+// NewQueue returns a new Queue. The caller must call Run, which applies items until Close.
 func NewQueue[T Item](o QueueOptions[T]) *Queue[T] {
 	q := &Queue[T]{o: o, batch: o.Store.NewBatch()}
 	q.follower = newFollower(applyCountMax, func(item T) <-chan struct{} { return item.InLog().Ticket.Done() }, q.take)
 	return q
 }
 
-// Bytes is the size of all that is not in the view yet. Its bound is the caller's, who checks it before an append.
+// Bytes returns the total size of the batches that are not yet applied. The queue has no limit itself, so callers must
+// check Bytes before they append.
 func (q *Queue[T]) Bytes() int64 { return q.bytes.Load() }
 
-// AppendLocked appends records as one batch, of which the item says more. The shard is in use.
+// AppendLocked appends records to the log as one batch, and queues item to apply them. The shard must be loaded, and
+// the caller must hold its lock.
 func (q *Queue[T]) AppendLocked(ctx context.Context, s *Shard, h batch.Header, records []batch.Record, o partition.AppendOptions, item T) error {
 	raw, err := batch.Build(s.buffer[:0], h, batch.CodecNone, records)
 	if err != nil {
@@ -80,7 +82,7 @@ func (q *Queue[T]) AppendLocked(ctx context.Context, s *Shard, h batch.Header, r
 	return q.AppendBatchLocked(ctx, s, b, o, item)
 }
 
-// AppendBatchLocked is AppendLocked for a batch that is there.
+// AppendBatchLocked is like AppendLocked, for a batch that is already encoded.
 func (q *Queue[T]) AppendBatchLocked(ctx context.Context, s *Shard, b batch.Batch, o partition.AppendOptions, item T) error {
 	a, err := s.P.Append(ctx, b, o)
 	if err != nil {
@@ -92,7 +94,7 @@ func (q *Queue[T]) AppendBatchLocked(ctx context.Context, s *Shard, b batch.Batc
 	return nil
 }
 
-// Close returns when all that was appended is applied or given up. Run must have been called.
+// Close waits until all queued items have been applied or discarded. Run must have been called.
 func (q *Queue[T]) Close() {
 	q.follower.Close()
 	q.batch.Close()
@@ -124,13 +126,14 @@ func (q *Queue[T]) apply(items []T) error {
 		if err := r.Ticket.Err(); err != nil {
 			return err
 		}
-		if !r.counts() {
+		if !r.isCurrent() {
 			continue
 		}
 		if err := q.o.Put(q.batch, item); err != nil {
 			return err
 		}
-		q.batch.SetCheckpoint(r.P.Num(), coldstate.Checkpoint{Offset: r.End}) // the position comes last
+		// The checkpoint must be written after the changes that it covers.
+		q.batch.SetCheckpoint(r.P.Num(), coldstate.Checkpoint{Offset: r.End})
 		if q.batch.Bytes() >= q.o.Store.BatchBytesMax() {
 			if err := q.batch.Commit(); err != nil {
 				return err
@@ -140,8 +143,8 @@ func (q *Queue[T]) apply(items []T) error {
 	return q.batch.Commit()
 }
 
-// counts says whether the shard still has the partition.
-func (r *Record) counts() bool {
+// isCurrent reports whether the shard still uses the partition to which the record was appended.
+func (r *Record) isCurrent() bool {
 	r.Shard.Lock()
 	defer r.Shard.Unlock()
 	return r.Shard.P == r.P

@@ -11,7 +11,8 @@ import (
 	"ottla/internal/partition"
 )
 
-// TestQueue: the view gets what counts, with its position, and nothing that comes behind a failure.
+// TestQueue checks that the queue applies items with their checkpoint, skips those of deleted partitions, and applies
+// nothing after a failure.
 func TestQueue(t *testing.T) {
 	w := openTopic(t, 3)
 	shards := make([]*Shard, 3)
@@ -54,9 +55,9 @@ func TestQueue(t *testing.T) {
 	}
 	add(kept, gone)
 	was := gone.P
-	gone.P = nil // the topic was deleted meanwhile
+	gone.P = nil // simulate that the topic is deleted after the append
 	if q.Bytes() == 0 {
-		t.Error("nothing is on its way")
+		t.Error("no bytes are pending")
 	}
 	ready()
 	gone.P = was
@@ -76,7 +77,7 @@ func TestQueue(t *testing.T) {
 	go q.Run()
 	q.Close()
 	if n := q.Bytes(); n != 0 {
-		t.Errorf("%d bytes are still on their way", n)
+		t.Errorf("%d bytes are still pending", n)
 	}
 	w.close(t)
 }

@@ -8,10 +8,12 @@ import (
 	"ottla/internal/partition"
 )
 
-// Replay brings the view of a partition up to the end of its log. fold adds what a batch of records says to b, which is the caller's.
+// Replay brings the cold store up to date with a partition's log. It calls fold for each record batch after the
+// checkpoint. fold must add the changes to b, which the caller owns.
 //
-// The log may end before the position of the view: the disk has lost what it had synced, or an older version did not wait for fsync. Other records
-// will take the offsets from end on. So forget takes out of the view what would not be replaced, and the whole log is read again.
+// The log can end before the checkpoint if the disk lost synced data, or if an older version did not wait for fsync.
+// New records will then reuse the offsets from end on. In that case, Replay calls forget to remove the entries that a
+// replay would not overwrite, and replays the whole log.
 func (h *Host[S]) Replay(ctx context.Context, p *partition.Partition, b *coldstate.Batch, fold func(batch.Batch) error, forget func(end int64) error) error {
 	num := p.Num()
 	check, known, err := h.o.Store.Checkpoint(num)
@@ -55,7 +57,8 @@ func (h *Host[S]) Replay(ctx context.Context, p *partition.Partition, b *coldsta
 		}
 	}
 	if ahead {
-		// New records take offsets below the position that a power loss would bring back, and a replay would pass over them.
+		// Persist the lowered checkpoint now. Otherwise a power loss could restore the old, higher one, and the next
+		// replay would skip new records below it.
 		return h.o.Store.Flush()
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"ottla/internal/seglog"
 )
 
-// blocks issues producer ids; nobody here needs one.
+// blocks is a stub allocator of producer ids, which these tests do not use.
 type blocks struct{}
 
 func (blocks) ReserveProducerIDs(atLeast, count int64, _ uint32) (start, end int64, err error) {
@@ -26,15 +26,15 @@ func (blocks) IssueMarks() []pidstore.IssueMark { return nil }
 
 func (blocks) SetIssueMarks([]pidstore.IssueMark) error { return nil }
 
-// topic is an internal topic on a disk in memory, and its view.
+// topic is an internal topic and its cold store, on an in-memory disk.
 type topic struct {
 	fs    *disk.Mem
 	m     *metrics.Metrics
 	logs  *seglog.Store
-	cold  *coldstate.Store // of producers
+	cold  *coldstate.Store // producer state
 	pids  *pidstore.Store
-	store *coldstate.Store // the view
-	num   uint64           // the last one given
+	store *coldstate.Store // the compacted view of the topic
+	num   uint64           // the last partition number assigned
 	mu    struct {
 		sync.Mutex
 		parts []*partition.Partition
@@ -53,12 +53,12 @@ func openTopic(t *testing.T, partitions int) *topic {
 	w.pids = must(pidstore.Open(pidstore.Options{
 		Cold: w.cold, MemoryBytes: 1 << 20, ExpirationMillis: 86_400_000, IDs: must(pidstore.NewIDs(blocks{}, m.Producers)), SyncLog: func(uint64) {}, Metrics: m.Producers,
 	}))
-	w.make(partitions)
+	w.recreate(partitions)
 	return w
 }
 
-// make replaces the topic; 0 partitions: it is deleted.
-func (w *topic) make(partitions int) {
+// recreate replaces the topic with a new one, or deletes it if partitions is 0.
+func (w *topic) recreate(partitions int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	config := seglog.DefaultConfig()
@@ -89,7 +89,7 @@ func (w *topic) partitions() int32 {
 	return int32(len(w.mu.parts))
 }
 
-// host returns a host whose loads are what load says.
+// host returns a Host with the given Load and Lost callbacks.
 func (w *topic) host(load func(s *Shard) error, lost func(*Shard)) *Host[*Shard] {
 	return NewHost(HostOptions[*Shard]{
 		Topic: Topic{Store: w.store, Partition: w.partition, Partitions: w.partitions}, What: "states", New: func() *Shard { return new(Shard) },
