@@ -71,7 +71,7 @@ func (b *Broker) deleteTopics(ctx context.Context, r *wire.Request, req *kmsg.De
 		return d.resp
 	}
 	err := b.o.Transactions.WhileIdle(ctx, func() { d.remove(doomed) })
-	if errors.Is(err, transactor.ErrUnderWay) {
+	if errors.Is(err, transactor.ErrInProgress) {
 		err = errTransactions
 	}
 	if err != nil {

@@ -60,7 +60,7 @@ func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg
 		resp.Markers = append(resp.Markers, out)
 	}
 	for _, w := range all {
-		*w.code = b.code(writeMarker, b.o.Transactions.Marked(ctx, w.ticket))
+		*w.code = b.code(writeMarker, b.o.Transactions.AwaitMarker(ctx, w.ticket))
 	}
 	return resp
 }

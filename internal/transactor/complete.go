@@ -16,19 +16,19 @@ import (
 	"ottla/internal/txn"
 )
 
-// offsetsTopic is the topic whose markers decide committed offsets.
+// offsetsTopic is the topic in which a marker also commits or discards consumer offsets.
 const offsetsTopic = "__consumer_offsets"
 
 const (
-	// markersWaitMax is how long a transaction keeps its turn for partitions that cannot take their marker now: they may be loading,
-	// or damaged, or the disk be full.
-	markersWaitMax = turnWaitMax
-	// How long is waited until they are asked again.
+	// markersWaitMax is how long a transaction keeps its per-id lock while retrying markers. A marker can fail because
+	// its partition is loading or corrupt, or because the disk is full.
+	markersWaitMax = lockWaitMax
+	// The bounds of the exponential backoff between attempts to write a marker.
 	markerRetryMin = 50 * time.Millisecond
 	markerRetryMax = 2 * time.Second
 )
 
-// fence aborts the transaction that is under way, against the will of its producer.
+// fence aborts the ongoing transaction and fences its producer.
 func (l *live) fence() error {
 	next, err := l.state.Fence(l.c.o.Level(), time.Now().UnixMilli(), l.c.o.NewID)
 	if err != nil {
@@ -44,8 +44,8 @@ func (l *live) fence() error {
 	return l.complete()
 }
 
-// complete writes the markers of a transaction whose decision is durable. Where partitions cannot take theirs in time the others have
-// them all the same, the error is CONCURRENT_TRANSACTIONS, and watch comes back to the rest.
+// complete writes the markers of a transaction whose decision is durable. If some partitions do not accept a marker in
+// time, the others still get theirs, complete returns CONCURRENT_TRANSACTIONS, and watch retries the rest later.
 func (l *live) complete() error {
 	c, t := l.c, l.state
 	m := batch.Marker{Commit: t.State == txn.PrepareCommit, CoordinatorEpoch: l.p.LeaderEpoch()}
@@ -57,18 +57,19 @@ func (l *live) complete() error {
 		return kerr.ConcurrentTransactions
 	case len(left) > 0:
 		if _, err := l.write(t.Await(left)); err != nil {
-			return err // all get another marker then, which changes nothing
+			return err // the retry then writes all markers again, which is harmless
 		}
 		return kerr.ConcurrentTransactions
 	}
 	c.o.Metrics.Ended(m.Commit)
-	// Only an Init that is refused waits for this record: else the next one of the id comes behind it, and without it the markers are
-	// written again.
+	// There is no need to wait for this record; only a rejected Init does. The id's next record follows it in the log,
+	// and if it is lost, the markers are simply written again.
 	_, err = l.write(t.Complete(time.Now().UnixMilli()))
 	return err
 }
 
-// mark writes the markers of the transaction and returns when they are durable, with the partitions that could not take one.
+// mark writes the transaction's markers and waits until they are durable. It returns the partitions to which the marker
+// could not be appended.
 func (l *live) mark(m batch.Marker) (left []txn.Partition, err error) {
 	c := l.c
 	ctx, cancel := context.WithTimeout(c.ctx, markersWaitMax)
@@ -104,7 +105,7 @@ func (l *live) mark(m batch.Marker) (left []txn.Partition, err error) {
 	return left, nil
 }
 
-// sleep says false if ctx ends first.
+// sleep waits for d. It returns false if ctx is cancelled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -116,12 +117,14 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// markPartition appends the marker of the transaction to one partition. The zero ticket is for one that needs none any more.
+// markPartition appends the transaction's marker to one partition. It returns the zero ticket if the partition no
+// longer needs a marker.
 func (l *live) markPartition(ctx context.Context, to txn.Partition, m batch.Marker) (seglog.Ticket, error) {
 	c, who := l.c, txn.Producer{ID: l.state.ProducerID, Epoch: l.state.Epoch}
 	ticket, err := c.appendMarker(ctx, to, who, m, 0)
 	if errors.Is(err, producer.ErrCoordinatorFenced) {
-		// An administrator has ended a transaction of the producer as a coordinator with a higher epoch. This one may be a later one.
+		// An administrator wrote a marker for this producer with a higher coordinator epoch. That may have been for an
+		// earlier transaction, so this marker is still needed.
 		m.CoordinatorEpoch = math.MaxInt32
 		ticket, err = c.appendMarker(ctx, to, who, m, 0)
 	}
@@ -135,7 +138,8 @@ func (l *live) markPartition(ctx context.Context, to txn.Partition, m batch.Mark
 	return ticket, err
 }
 
-// appendMarker appends a marker; version is that of transactions, as an administrator names it, and 0 for markers of the coordinator.
+// appendMarker appends a marker to a partition. version is the transaction version from an administrator's
+// WriteTxnMarkers request, or 0 for the coordinator's own markers.
 func (c *Coordinator) appendMarker(ctx context.Context, to txn.Partition, who txn.Producer, m batch.Marker, version int16) (seglog.Ticket, error) {
 	p := c.o.Target(to)
 	if p == nil {
@@ -155,13 +159,15 @@ func (c *Coordinator) appendMarker(ctx context.Context, to txn.Partition, who tx
 	}
 	a, err := p.Append(ctx, marker, partition.AppendOptions{
 		AcksAll: true, Now: now, Coordinated: true,
-		Txn: partition.Txn{FromZero: version >= txn.VersionBumps}, // then a marker with the epoch of the transaction is refused
+		// From version 2 on, a marker that does not bump the producer epoch is rejected.
+		Txn: partition.Txn{FromZero: version >= txn.VersionBumps},
 	})
 	return a.Ticket, err
 }
 
-// WriteMarker is WriteTxnMarkers for one partition, of somebody who knows better than the coordinator. version is that of
-// transactions. Who writes several markers waits for all together, with Marked.
+// WriteMarker handles one partition of a WriteTxnMarkers request, with which an administrator overrides the
+// coordinator. version is the transaction version. It does not wait for the disk, so that a caller can write several
+// markers and then call AwaitMarker for each.
 func (c *Coordinator) WriteMarker(ctx context.Context, to txn.Partition, who txn.Producer, m batch.Marker, version int16) (seglog.Ticket, error) {
 	if c.ctx.Err() != nil {
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
@@ -169,8 +175,8 @@ func (c *Coordinator) WriteMarker(ctx context.Context, to txn.Partition, who txn
 	return c.appendMarker(ctx, to, who, m, version)
 }
 
-// Marked waits until a marker is durable.
-func (c *Coordinator) Marked(ctx context.Context, t seglog.Ticket) error {
+// AwaitMarker waits until a marker is durable.
+func (c *Coordinator) AwaitMarker(ctx context.Context, t seglog.Ticket) error {
 	t.Hurry()
 	return c.awaitDurable(ctx, t)
 }

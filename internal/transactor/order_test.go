@@ -11,8 +11,8 @@ import (
 	"ottla/internal/statelog"
 )
 
-// TestCheckpointsFollowTheLog: records of ids that share a partition reach the cold store in the order of the log. One that came after the
-// checkpoint of a later one would be passed over by the next start.
+// TestCheckpointsFollowTheLog checks that the records of a partition are applied to the cold store in log order.
+// Otherwise a checkpoint could cover an unapplied record, which the next startup would skip.
 func TestCheckpointsFollowTheLog(t *testing.T) {
 	w, err := openWorld(disk.NewMem(), &blocks{})
 	if err != nil {
@@ -36,7 +36,7 @@ func TestCheckpointsFollowTheLog(t *testing.T) {
 	for i := range 64 {
 		all.Go(func() {
 			for j := range 40 {
-				if _, err := w.c.Init(context.Background(), fmt.Sprintf("%d-%d", i, j), nobody, timeoutMillis); err != nil {
+				if _, err := w.c.Init(context.Background(), fmt.Sprintf("%d-%d", i, j), noProducer, timeoutMillis); err != nil {
 					t.Error(err)
 				}
 			}

@@ -11,8 +11,8 @@ type pending struct {
 	statelog.Record
 	l           *live
 	state       *txn.Txn
-	value       []byte // for the cold store; nil: the id is forgotten
-	before, due int64  // when the id was due, and is now
+	value       []byte // the value for the cold store; nil deletes the id
+	before, due int64  // the id's previous and new deadline
 }
 
 func (c *Coordinator) queueOptions() statelog.QueueOptions[*pending] {
@@ -28,7 +28,8 @@ func (c *Coordinator) apply(b *coldstate.Batch, p *pending) error {
 	return nil
 }
 
-// applied ends a record that the cold store has now, or never gets. It is the oldest of its id.
+// applied removes a record from its id's pending list after it was applied to the cold store or discarded. Records are
+// applied in order, so it is always the first in the list.
 func (p *pending) applied(bool) {
 	p.l.pending = p.l.pending[1:]
 	p.l.forgetLocked()

@@ -12,15 +12,16 @@ import (
 	"ottla/internal/txn"
 )
 
-// TestReplacedWhileWaiting: who waits for the turn of an id while its topic is replaced does not get the state that the former one had.
+// TestReplacedWhileWaiting checks that a request does not get stale state if the topic is recreated while it waits for
+// the per-id lock.
 func TestReplacedWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := must(openWorld(disk.NewMem(), &blocks{}))
-		must(w.c.Init(t.Context(), "x", nobody, timeoutMillis))
-		first := must(w.c.hold(t.Context(), "x"))
+		must(w.c.Init(t.Context(), "x", noProducer, timeoutMillis))
+		first := must(w.c.acquire(t.Context(), "x"))
 		waited := make(chan error)
 		go func() {
-			l, err := w.c.hold(t.Context(), "x")
+			l, err := w.c.acquire(t.Context(), "x")
 			if err == nil {
 				l.release()
 			}
@@ -28,9 +29,9 @@ func TestReplacedWhileWaiting(t *testing.T) {
 		}()
 		synctest.Wait()
 		at := txn.Partition{Topic: Topic, Index: partition.ForName("x", statePartitions)}
-		w.add(Topic, at.Index, 100) // another one in its place
+		w.add(Topic, at.Index, 100) // replace the partition
 		if _, _, err := w.c.shard(t.Context(), "x"); !errors.Is(err, kerr.NotCoordinator) {
-			t.Errorf("the topic is another one: %v", err)
+			t.Errorf("after the topic was replaced: %v", err)
 		}
 		first.release()
 		if err := <-waited; !errors.Is(err, kerr.NotCoordinator) {

@@ -9,10 +9,11 @@ import (
 	"ottla/internal/txn"
 )
 
-// All requests wait for the disk, and for the step before them on the same transactional id. Their errors are Kafka's, or ctx's.
+// The request methods in this file block on disk I/O, and on earlier requests for the same transactional id. They
+// return Kafka errors or the error of ctx.
 
-// Init is InitProducerId with a transactional id. A transaction of the id that is under way is aborted first.
-// If it succeeds, it has appended a record, and that record is durable.
+// Init handles InitProducerId for a transactional id. It first aborts the id's ongoing transaction, if any. On success,
+// it has appended a record, and that record is durable.
 func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, timeoutMillis int32) (txn.Producer, error) {
 	switch {
 	case id == "":
@@ -20,7 +21,7 @@ func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, tim
 	case timeoutMillis <= 0 || timeoutMillis > c.o.Config.TimeoutMillisMax:
 		return txn.Producer{}, kerr.InvalidTransactionTimeout
 	}
-	l, err := c.hold(ctx, id)
+	l, err := c.acquire(ctx, id)
 	if err != nil {
 		return txn.Producer{}, err
 	}
@@ -31,7 +32,7 @@ func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, tim
 			return txn.Producer{}, err
 		}
 		next, err = txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
-		if err != nil { // the answer stays, but as in Kafka it comes when everybody can see that the transaction has ended
+		if err != nil { // As in Kafka, return the error only once the completed abort is visible to other requests.
 			_ = c.awaitDurable(ctx, l.last)
 		}
 	}
@@ -45,8 +46,8 @@ func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, tim
 	return txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}, err
 }
 
-// Add is AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether this call has appended a record, which is
-// durable by now. It appends none if the transaction has the partitions already.
+// Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is
+// durable on return. Nothing is appended if the transaction already includes the partitions.
 func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
 	l, recorded, err := c.add(ctx, id, who, version, partitions)
 	if err == nil {
@@ -55,7 +56,8 @@ func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, vers
 	return recorded, err
 }
 
-// Begin is Add for who writes to the partitions now: the transaction cannot end before written was called.
+// Begin is like Add, for callers that are about to append to the partitions. The transaction cannot complete until the
+// caller calls written.
 func (c *Coordinator) Begin(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (written func(), err error) {
 	l, _, err := c.add(ctx, id, who, version, partitions)
 	if err != nil {
@@ -64,7 +66,7 @@ func (c *Coordinator) Begin(ctx context.Context, id string, who txn.Producer, ve
 	return l.release, nil
 }
 
-// add adds partitions to a transaction. If it succeeds, the caller has the turn of l and must release it.
+// add adds partitions to a transaction. On success, the caller holds the lock of l and must call l.release.
 func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (l *live, recorded bool, err error) {
 	switch {
 	case id == "":
@@ -72,7 +74,7 @@ func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, vers
 	case version >= txn.VersionBumps && c.o.Level() == 0:
 		return nil, false, kerr.UnsupportedVersion
 	}
-	if l, err = c.hold(ctx, id); err != nil {
+	if l, err = c.acquire(ctx, id); err != nil {
 		return nil, false, err
 	}
 	next, err := l.state.Add(who, version, partitions, time.Now().UnixMilli())
@@ -80,7 +82,7 @@ func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, vers
 		_, err = l.write(next)
 	}
 	if err == nil {
-		err = c.awaitDurable(ctx, l.last) // also where an earlier request did not wait so long
+		err = c.awaitDurable(ctx, l.last) // an earlier request may have returned before its record was durable
 	}
 	if err != nil {
 		l.release()
@@ -89,12 +91,13 @@ func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, vers
 	return l, recorded, nil
 }
 
-// Verify says whether a transaction that is under way has a partition, and keeps it from ending before written was called.
+// Verify checks that the ongoing transaction includes a partition. On success, the transaction cannot complete until
+// the caller calls written.
 func (c *Coordinator) Verify(ctx context.Context, id string, who txn.Producer, p txn.Partition) (written func(), err error) {
 	if id == "" {
 		return nil, kerr.InvalidRequest
 	}
-	l, err := c.hold(ctx, id)
+	l, err := c.acquire(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -108,23 +111,24 @@ func (c *Coordinator) Verify(ctx context.Context, id string, who txn.Producer, p
 	return l.release, nil
 }
 
-// VerifyAll is Verify for who writes nothing now. The answers are in the order of the partitions.
+// VerifyAll is like Verify, for callers that are not about to append. It returns one result for each partition, in the
+// same order.
 func (c *Coordinator) VerifyAll(ctx context.Context, id string, who txn.Producer, partitions []txn.Partition) []error {
-	answers := make([]error, len(partitions))
+	errs := make([]error, len(partitions))
 	var l *live
 	err := error(kerr.InvalidRequest)
 	if id != "" {
-		l, err = c.hold(ctx, id)
+		l, err = c.acquire(ctx, id)
 	}
 	if err == nil {
 		defer l.release()
 	}
 	for i, p := range partitions {
-		if answers[i] = err; err == nil {
-			answers[i] = l.state.Verify(who, p)
+		if errs[i] = err; err == nil {
+			errs[i] = l.state.Verify(who, p)
 		}
 	}
-	return answers
+	return errs
 }
 
 // Ended is the result of End.
@@ -135,7 +139,8 @@ type Ended struct {
 	Recorded bool
 }
 
-// End is EndTxn. It answers when the decision is durable; markers are written behind the answer.
+// End handles EndTxn. It returns when the decision to commit or abort is durable. The markers are written in the
+// background.
 func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, version int16, commit bool) (Ended, error) {
 	switch {
 	case id == "":
@@ -143,7 +148,7 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	case version >= txn.VersionBumps && c.o.Level() == 0:
 		return Ended{}, kerr.UnsupportedVersion
 	}
-	l, err := c.hold(ctx, id)
+	l, err := c.acquire(ctx, id)
 	if err != nil {
 		return Ended{}, err
 	}
@@ -163,15 +168,15 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	if !c.inBackground(func() {
 		defer l.release()
 		if c.awaitDurable(c.ctx, ticket) == nil {
-			_ = l.complete() // else watch does it
+			_ = l.complete() // watch retries after a failure
 		}
 	}) {
 		l.release()
 	}
-	answer := txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}
+	nextProducer := txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}
 	if next.NextID >= 0 {
-		answer = txn.Producer{ID: next.NextID}
+		nextProducer = txn.Producer{ID: next.NextID}
 	}
 	err = c.awaitDurable(ctx, ticket)
-	return Ended{Next: answer, Recorded: err == nil}, err
+	return Ended{Next: nextProducer, Recorded: err == nil}, err
 }

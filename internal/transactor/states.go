@@ -11,7 +11,7 @@ import (
 	"ottla/internal/txn"
 )
 
-// Describe returns the last durable state of a transactional id, without waiting for its turn.
+// Describe returns the last durable state of a transactional id, without acquiring the per-id lock.
 func (c *Coordinator) Describe(ctx context.Context, id string) (*txn.Txn, error) {
 	if id == "" {
 		return nil, kerr.InvalidRequest
@@ -30,9 +30,10 @@ func (c *Coordinator) Describe(ctx context.Context, id string) (*txn.Txn, error)
 	return t, nil
 }
 
-// current returns the last durable state of an id; nil if there is none.
+// current returns the last durable state of a transactional id, or nil if there is none.
 func (c *Coordinator) current(s *shard, p *partition.Partition, id string) (*txn.Txn, error) {
-	// First what may be newer than the cold store, else it could have left in between.
+	// Check the pending records first. In the opposite order, a record that is applied between the two reads would be
+	// missed.
 	if t, found := s.recent(id); found {
 		return t, nil
 	}
@@ -59,24 +60,25 @@ func (s *shard) recent(id string) (t *txn.Txn, found bool) {
 	return nil, false
 }
 
-// ErrUnderWay says that a transaction has not ended.
-var ErrUnderWay = errors.New("transactions are under way")
+// ErrInProgress is returned by WhileIdle if a transaction has not completed.
+var ErrInProgress = errors.New("transactions are under way")
 
-// WhileIdle calls do if all transactions have ended, on all of their partitions, and lets none begin before do returns. Else the error is
-// ErrUnderWay: who deletes __transaction_state then leaves partitions undecided for ever.
+// WhileIdle calls do if all transactions have completed on all their partitions, and blocks new ones until do returns.
+// Otherwise it returns ErrInProgress. It protects the deletion of __transaction_state, which would leave unfinished
+// transactions open forever.
 func (c *Coordinator) WhileIdle(ctx context.Context, do func()) error {
-	if !c.held.TryLock() {
-		return ErrUnderWay
+	if !c.activity.TryLock() {
+		return ErrInProgress
 	}
-	defer c.held.Unlock()
+	defer c.activity.Unlock()
 	err := c.List(ctx, func(_ string, t *txn.Txn) error {
 		if t.State == txn.Ongoing || t.Decided() {
-			return ErrUnderWay
+			return ErrInProgress
 		}
 		return nil
 	})
 	if errors.Is(err, kerr.CoordinatorLoadInProgress) && ctx.Err() == nil {
-		err = nil // part of the topic is damaged, and its deletion is the way out
+		err = nil // part of the topic is corrupt, and deleting it is the way to recover
 	}
 	if err == nil {
 		do()
@@ -84,10 +86,10 @@ func (c *Coordinator) WhileIdle(ctx context.Context, do func()) error {
 	return err
 }
 
-// List calls fn for all transactional ids, until it returns an error, which is returned.
+// List calls fn for each transactional id. It stops at the first error and returns it.
 func (c *Coordinator) List(ctx context.Context, fn func(id string, t *txn.Txn) error) error {
 	visit := func(id string, t *txn.Txn) error {
-		if err := ctx.Err(); err != nil || t == nil { // or it is forgotten
+		if err := ctx.Err(); err != nil || t == nil { // t is nil if the id has expired
 			return err
 		}
 		return fn(id, t)
@@ -120,7 +122,7 @@ func (c *Coordinator) List(ctx context.Context, fn func(id string, t *txn.Txn) e
 	return nil
 }
 
-// pendingIDs returns the ids that have a record on its way to the cold store, which may have an older one or none.
+// pendingIDs returns the ids with records that are not yet applied. For these ids, the cold store may be out of date.
 func (s *shard) pendingIDs() map[string]struct{} {
 	s.Lock()
 	defer s.Unlock()

@@ -13,11 +13,11 @@ import (
 	"ottla/internal/txn"
 )
 
-// TestListOfNewID: an id is listed as soon as it is durable, though the cold store does not know it yet, and its transaction counts as one that is
-// under way.
+// TestListOfNewID checks that List and WhileIdle see a new id as soon as its record is durable, before it reaches the
+// cold store.
 func TestListOfNewID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		c := New(w.c.o) // never started: nothing reaches the cold store
+		c := New(w.c.o) // never started, so nothing reaches the cold store
 		defer c.cancel()
 		list := func() (ids []string) {
 			err := c.List(t.Context(), func(id string, _ *txn.Txn) error { ids = append(ids, id); return nil })
@@ -36,13 +36,14 @@ func TestListOfNewID(t *testing.T) {
 		if _, err := c.Add(t.Context(), "new", who, txn.VersionBumps, []txn.Partition{{Topic: "a", Index: 0}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.WhileIdle(t.Context(), func() {}); !errors.Is(err, ErrUnderWay) {
+		if err := c.WhileIdle(t.Context(), func() {}); !errors.Is(err, ErrInProgress) {
 			t.Errorf("idle: %v", err)
 		}
 	})
 }
 
-// TestFencedAfterAbort: a producer that is refused, and has its transaction aborted all the same, finds that it has ended.
+// TestFencedAfterAbort checks that if Init aborts a transaction and then rejects the producer, the abort is complete
+// when Init returns.
 func TestFencedAfterAbort(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		who, err := w.c.Init(t.Context(), "x", txn.Producer{ID: -1, Epoch: -1}, timeoutMillis)
@@ -58,15 +59,15 @@ func TestFencedAfterAbort(t *testing.T) {
 			}
 			now, err := w.c.Describe(t.Context(), "x")
 			if err != nil || now.State != txn.CompleteAbort {
-				t.Fatalf("after the answer: %+v, %v", now, err)
+				t.Fatalf("after Init returned: %+v, %v", now, err)
 			}
 			who.Epoch = now.Epoch
 		}
 	})
 }
 
-// TestWhileIdleWithDamage: a topic of which part cannot be read can be deleted.
-func TestWhileIdleWithDamage(t *testing.T) {
+// TestWhileIdleWithUnreadableState checks that __transaction_state can be deleted even if it cannot be loaded.
+func TestWhileIdleWithUnreadableState(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		o := w.c.o
 		var err error
@@ -85,7 +86,7 @@ func TestWhileIdleWithDamage(t *testing.T) {
 	})
 }
 
-// TestDescribeAfterFailedWrite: a state whose record could not be made durable is not described.
+// TestDescribeAfterFailedWrite checks that Describe does not return a state whose record failed to sync.
 func TestDescribeAfterFailedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := disk.NewFaults()
@@ -93,7 +94,7 @@ func TestDescribeAfterFailedWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := New(w.c.o) // never started: its records stay on their way to the cold store
+		c := New(w.c.o) // never started, so its records remain pending
 		defer c.cancel()
 		who, err := c.Init(t.Context(), "x", txn.Producer{ID: -1, Epoch: -1}, timeoutMillis)
 		if err != nil {

@@ -16,15 +16,15 @@ import (
 	"ottla/internal/txn"
 )
 
-// decided says whether consumers with read_committed see all of a partition.
+// decided reports whether the partition has no open transaction.
 func decided(p *partition.Partition) bool {
 	s := must(p.State(context.Background()))
 	return s.Stable == s.HighWatermark
 }
 
-// TestPartitionThatTakesNoMarker: one partition that cannot be written to holds up no other, no other transaction, and no request for
-// longer than the wait for a turn; when it can be written to its transaction ends.
-func TestPartitionThatTakesNoMarker(t *testing.T) {
+// TestUnwritablePartition checks that a partition that rejects markers blocks neither other partitions nor other
+// transactions, and delays requests by at most lockWaitMax. The transaction must complete once the partition recovers.
+func TestUnwritablePartition(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		closed := must(seglog.OpenStore(seglog.Options{FS: w.fs, Dir: "/closed", FreeBytesMin: -1, Metrics: w.m.Log}))
 		if err := closed.Close(); err != nil {
@@ -36,8 +36,8 @@ func TestPartitionThatTakesNoMarker(t *testing.T) {
 			Topic: "a", Num: 99, Logs: closed, Producers: w.pids, Metrics: w.m.Partitions, Settings: healthy.Settings(),
 		}))
 		ctx := context.Background()
-		x, y := must(w.c.Init(ctx, "x", nobody, timeoutMillis)), must(w.c.Init(ctx, "y", nobody, timeoutMillis))
-		z := must(w.c.Init(ctx, "z", nobody, timeoutMillis/4)) // its timeout comes first
+		x, y := must(w.c.Init(ctx, "x", noProducer, timeoutMillis)), must(w.c.Init(ctx, "y", noProducer, timeoutMillis))
+		z := must(w.c.Init(ctx, "z", noProducer, timeoutMillis/4)) // z times out first
 		must(w.c.Add(ctx, "x", x, txn.VersionBumps, []txn.Partition{bad}))
 		must(w.c.Add(ctx, "z", z, txn.VersionBumps, []txn.Partition{bad}))
 		if err := errors.Join(w.write("x", x, 1, 0), w.write("y", y, 2, 0)); err != nil {
@@ -55,7 +55,7 @@ func TestPartitionThatTakesNoMarker(t *testing.T) {
 			t.Error("the timeout of one transaction waits for another one")
 		}
 		began := time.Now()
-		if _, err := w.c.Init(ctx, "x", nobody, timeoutMillis); !errors.Is(err, kerr.ConcurrentTransactions) || time.Since(began) > turnWaitMax {
+		if _, err := w.c.Init(ctx, "x", noProducer, timeoutMillis); !errors.Is(err, kerr.ConcurrentTransactions) || time.Since(began) > lockWaitMax {
 			t.Errorf("got %v after %v", err, time.Since(began))
 		}
 		if got := must(w.c.Describe(ctx, "x")); len(got.Partitions) != 1 || got.Partitions[0] != bad {
@@ -70,17 +70,18 @@ func TestPartitionThatTakesNoMarker(t *testing.T) {
 	})
 }
 
-// TestMarkerOfHigherCoordinator: that an administrator has ended a transaction with a high epoch keeps no later one open.
+// TestMarkerOfHigherCoordinator checks that later transactions still complete after an administrator wrote a marker
+// with a high coordinator epoch.
 func TestMarkerOfHigherCoordinator(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ctx, a := context.Background(), txn.Partition{Topic: "a"}
-		x := must(w.c.Init(ctx, "x", nobody, timeoutMillis))
+		x := must(w.c.Init(ctx, "x", noProducer, timeoutMillis))
 		if err := w.write("x", x, 0, 0); err != nil {
 			t.Fatal(err)
 		}
 		ticket, err := w.c.WriteMarker(ctx, a, x, batch.Marker{CoordinatorEpoch: math.MaxInt32}, 0)
 		if err == nil {
-			err = w.c.Marked(ctx, ticket)
+			err = w.c.AwaitMarker(ctx, ticket)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -98,17 +99,17 @@ func TestMarkerOfHigherCoordinator(t *testing.T) {
 	})
 }
 
-// TestBeginAfterLostRequest: a partition gets no record before the coordinator has durably named it, also where the request that added it
-// has ended before that.
+// TestBeginAfterLostRequest checks that Begin and Verify wait until the record that adds the partition is durable, even
+// if the request that wrote the record returned early.
 func TestBeginAfterLostRequest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ctx, a := context.Background(), []txn.Partition{{Topic: "a"}}
-		x := must(w.c.Init(ctx, "x", nobody, timeoutMillis))
+		x := must(w.c.Init(ctx, "x", noProducer, timeoutMillis))
 		for _, begin := range []func() (func(), error){
 			func() (func(), error) { return w.c.Begin(ctx, "x", x, txn.VersionBumps, a) },
 			func() (func(), error) { return w.c.Verify(ctx, "x", x, a[0]) },
 		} {
-			l := must(w.c.hold(ctx, "x"))
+			l := must(w.c.acquire(ctx, "x"))
 			ticket := must(l.write(must(l.state.Add(x, txn.VersionBumps, a, time.Now().UnixMilli()))))
 			l.release()
 			end := must(begin())
@@ -122,12 +123,12 @@ func TestBeginAfterLostRequest(t *testing.T) {
 	})
 }
 
-// TestSizeOfRecords: a transaction with more partitions than a record may hold is refused for good, and one that has more than that since
-// the limit was lowered ends all the same.
+// TestSizeOfRecords checks that adding partitions beyond the record size limit fails with a non-retriable error, and
+// that a transaction that already exceeds a lowered limit still completes.
 func TestSizeOfRecords(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ctx := context.Background()
-		x := must(w.c.Init(ctx, "x", nobody, timeoutMillis))
+		x := must(w.c.Init(ctx, "x", noProducer, timeoutMillis))
 		if err := w.write("x", x, 0, 0); err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +139,7 @@ func TestSizeOfRecords(t *testing.T) {
 			p.SetSettings(&settings)
 		}
 		if _, err := w.c.Add(ctx, "x", x, txn.VersionBumps, []txn.Partition{{Topic: "a", Index: 1}}); !errors.Is(err, kerr.UnknownServerError) {
-			t.Errorf("got %v, want an error that no client answers by trying again", err)
+			t.Errorf("got %v, want a non-retriable error", err)
 		}
 		pass(timeoutMillis*time.Millisecond + 2*checkInterval)
 		if !decided(w.parts[txn.Partition{Topic: "a"}]) {

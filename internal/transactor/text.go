@@ -6,7 +6,7 @@ import (
 	"ottla/internal/statelog"
 )
 
-// EntryText says in words what an entry of the cold store is, and whether it can be read.
+// EntryText returns a human-readable description of a cold store entry, and reports whether the entry could be decoded.
 func EntryText(key, value []byte) (text string, readable bool) {
 	if len(key) > 1 && key[0] == spaceState {
 		t, err := parseCold(value)

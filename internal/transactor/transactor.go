@@ -1,20 +1,28 @@
-// Package transactor hosts transactions: it is Kafka's transaction coordinator for all transactional ids. It appends the records of
-// their state machine to __transaction_state, answers when they are durable, writes the markers that end a transaction to its
-// partitions, and sees to those that take too long, were decided before a stop, or are not used any more.
+// Package transactor is the transaction coordinator for all transactional ids. It appends state changes to
+// __transaction_state, responds when they are durable, and writes commit and abort markers to the partitions of each
+// transaction. In the background, it aborts transactions that time out, completes those that a shutdown interrupted,
+// and expires unused ids.
 //
-// The log is the truth; the cold store is the compacted view of it, together with the offset up to which that holds. A transactional
-// id is in memory while a request is about it, or a record of it is on its way to the cold store: a million of them cost disk.
+// The log is the source of truth. The cold store holds a compacted view of it, with a checkpoint. A transactional id is
+// in memory only while a request uses it or one of its records is waiting to be applied, so idle ids cost only disk
+// space.
 //
-// The package must not know sockets, request handlers, what a producer may do when (package txn), or how topics are kept.
+// The package must not depend on sockets, request handlers or the way topics are stored. The rules for state
+// transitions belong in package txn.
 //
 // Invariants:
 //
-//  1. Who changes a transaction has its turn, from the look at its state until what it has decided is done: markers included. For a
-//     partition that cannot take its marker the turn is kept a while only. The transaction stays decided, and watch comes back to it.
-//  2. An answer leaves after the record of its step is durable.
-//  3. A partition gets a record of a transaction only after the record that names the partition is durable, and while the transaction
-//     cannot end (Begin). So every partition that holds records of an undecided transaction gets a marker, whatever stops when.
-//  4. Markers may be written twice, never not at all: the second one changes nothing.
+//  1. A goroutine that changes a transaction holds the per-id lock from reading the state until the change is complete,
+//     including its markers. If a partition does not accept its marker in time, the lock is released, the transaction
+//     remains in its Prepare state, and watch retries later.
+//
+//  2. A response is sent only after the record of its state change is durable.
+//
+//  3. A transactional batch is appended to a partition only after the record that adds the partition to the transaction
+//     is durable, and only while the transaction cannot complete (see Begin). Every partition with records of an open
+//     transaction therefore gets a marker, even after a crash.
+//
+//  4. Each marker is written at least once. A duplicate has no effect.
 package transactor
 
 import (
@@ -39,37 +47,40 @@ import (
 const Topic = "__transaction_state"
 
 const (
-	// turnWaitMax is how long a request waits for the one before it, or for markers, until the client is told to try again.
-	turnWaitMax = 5 * time.Second
-	// pendingBytesMax bounds the records on their way to the cold store. Above it clients are told to try again.
+	// lockWaitMax is how long a request waits for the per-id lock, which an earlier request or its markers may hold.
+	// After that, the client gets a retriable error.
+	lockWaitMax = 5 * time.Second
+	// pendingBytesMax limits the size of the records waiting to be applied to the cold store. Above it, clients get a
+	// retriable error.
 	pendingBytesMax = 64 << 20
 )
 
-// Config is what an operator may set.
+// Config holds the settings that an operator can change.
 type Config struct {
 	TimeoutMillisMax int32         // transaction.max.timeout.ms
 	Expiration       time.Duration // transactional.id.expiration.ms
 	CheckInterval    time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
 }
 
-// Options say what a coordinator is made of. All are required but Logger.
+// Options configure a Coordinator. All fields except Sources and Logger are required.
 type Options struct {
 	statelog.Topic
-	// Target returns a partition that a transaction has written to; nil if it is gone.
+	// Target returns a partition that a transaction has written to, or nil if it was deleted.
 	Target func(txn.Partition) *partition.Partition
-	// EndOffsets appends a marker to a partition of __consumer_offsets, whose committed offsets it decides.
+	// EndOffsets appends a marker to a partition of __consumer_offsets, which commits or discards the transaction's
+	// offsets.
 	EndOffsets func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error)
 	NewID      txn.NewID
-	// Sources knows who has made which producer; nil: nobody.
+	// Sources identifies the client that created a producer, for log messages. It may be nil.
 	Sources *sources.Registry
-	// Level is the feature transaction.version that is in force.
+	// Level returns the current level of the feature transaction.version.
 	Level   func() int16
 	Config  Config
 	Metrics *metrics.Transactions
-	Logger  *slog.Logger // nil: nothing is logged
+	Logger  *slog.Logger // nil disables logging
 }
 
-// Coordinator hosts all transactions. It is safe for concurrent use.
+// Coordinator manages all transactions. It is safe for concurrent use.
 type Coordinator struct {
 	o     Options
 	log   *slog.Logger
@@ -77,13 +88,14 @@ type Coordinator struct {
 	queue *statelog.Queue[*pending]
 	mu    struct {
 		sync.Mutex
-		closed bool // nothing more is started
+		closed bool // set by Close; prevents new background work
 	}
-	ctx     context.Context // ends when the coordinator closes
+	ctx     context.Context // cancelled by Close and SetOffline
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// held is locked for reading by who has or waits for the turn of an id.
-	held sync.RWMutex
+	// activity is read-locked for as long as a per-id lock is held or awaited. WhileIdle write-locks it to block all
+	// changes.
+	activity sync.RWMutex
 }
 
 // shard is one partition of __transaction_state.
@@ -92,43 +104,45 @@ type shard struct {
 	live map[string]*live
 }
 
-// turn is a lock that one can stop waiting for.
-type turn chan struct{}
+// idLock is the mutex that serializes requests for one transactional id. Waiting for it can be cancelled with a
+// context.
+type idLock chan struct{}
 
-func newTurn() turn {
-	t := make(turn, 1)
-	t <- struct{}{}
-	return t
+func newIDLock() idLock {
+	l := make(idLock, 1)
+	l <- struct{}{}
+	return l
 }
 
-func (t turn) take(ctx context.Context) error {
+func (l idLock) acquire(ctx context.Context) error {
 	select {
-	case <-t:
+	case <-l:
 		return nil
 	case <-ctx.Done():
 	}
 	select {
-	case <-t:
+	case <-l:
 		return nil
 	default:
 		return context.Cause(ctx)
 	}
 }
 
-func (t turn) give() { t <- struct{}{} }
+func (l idLock) release() { l <- struct{}{} }
 
-// live is a transactional id in memory.
+// live is the in-memory state of a transactional id.
 type live struct {
 	c    *Coordinator
 	s    *shard
 	id   string
-	refs int // who has or waits for the turn; guarded by the shard's lock
-	turn turn
-	// Of who has the turn:
-	p     *partition.Partition // that state is of; nil: the state is not known
-	state *txn.Txn             // nil: the id is not known
-	last  seglog.Ticket        // of the last record, which state is durable with
-	// pending are the records that the cold store does not have yet, in their order; guarded by the shard's lock.
+	refs int // refs counts the goroutines that hold or wait for lock. It is guarded by the shard's lock.
+	lock idLock
+	// The next three fields are guarded by lock.
+	p     *partition.Partition // the partition from which state was loaded; nil if not loaded yet
+	state *txn.Txn             // nil if the id does not exist
+	last  seglog.Ticket        // ticket of the latest record; done when state is durable
+	// pending holds the records that are not yet applied to the cold store, oldest first. It is guarded by the shard's
+	// lock.
 	pending []*pending
 }
 
@@ -147,14 +161,14 @@ func New(o Options) *Coordinator {
 	return c
 }
 
-// Start begins to answer, and to complete what was decided before the last stop.
+// Start starts the background work, which includes completing the transactions that the last shutdown interrupted.
 func (c *Coordinator) Start() {
 	go c.queue.Run()
 	c.running.Go(c.watch)
 }
 
-// Close ends the background work. What was decided is completed by the next start. The log must still be open; the cold store is
-// closed by its owner afterwards. It is called once, after Start.
+// Close stops the background work. The next startup writes any outstanding markers. Close must be called once, after
+// Start, and before the log and the cold store are closed.
 func (c *Coordinator) Close() {
 	c.mu.Lock()
 	c.mu.closed = true
@@ -165,10 +179,10 @@ func (c *Coordinator) Close() {
 	c.queue.Close()
 }
 
-// SetOffline has everything answered with COORDINATOR_NOT_AVAILABLE from now on. It waits for nothing.
+// SetOffline makes all further state changes fail with COORDINATOR_NOT_AVAILABLE. It does not block.
 func (c *Coordinator) SetOffline(error) { c.cancel() }
 
-// inBackground runs something unless the coordinator closes. It says whether it does.
+// inBackground runs do in a new goroutine and returns true, unless the coordinator is closed or offline.
 func (c *Coordinator) inBackground(do func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,10 +193,10 @@ func (c *Coordinator) inBackground(do func()) bool {
 	return true
 }
 
-// Ready says whether there is a topic to keep transactions in.
+// Ready reports whether __transaction_state exists.
 func (c *Coordinator) Ready() bool { return c.o.Partitions() > 0 }
 
-// EnsureTopic makes __transaction_state if it does not exist. It waits for the disk.
+// EnsureTopic creates __transaction_state if it does not exist. It blocks on disk I/O.
 func (c *Coordinator) EnsureTopic() error {
 	if c.Ready() {
 		return nil
@@ -190,7 +204,7 @@ func (c *Coordinator) EnsureTopic() error {
 	return c.o.EnsureTopic()
 }
 
-// shard returns the shard of an id, loaded, and its partition.
+// shard returns the shard responsible for id and its partition, after waiting for the shard to load.
 func (c *Coordinator) shard(ctx context.Context, id string) (*shard, *partition.Partition, error) {
 	s, found := c.host.For(id)
 	if !found {
@@ -200,7 +214,7 @@ func (c *Coordinator) shard(ctx context.Context, id string) (*shard, *partition.
 	return s, p, err
 }
 
-// enter returns the partition of a shard when its records are in the cold store.
+// enter waits until a shard is loaded, and returns its partition.
 func (c *Coordinator) enter(ctx context.Context, s *shard) (*partition.Partition, error) {
 	p, err := c.host.Enter(ctx, s)
 	switch {
@@ -212,24 +226,25 @@ func (c *Coordinator) enter(ctx context.Context, s *shard) (*partition.Partition
 	return p, nil
 }
 
-// hold gives the caller the turn of a transactional id, with its state. It is to be released, by whoever has it then.
-func (c *Coordinator) hold(ctx context.Context, id string) (*live, error) {
+// acquire locks a transactional id and returns its state. The caller must call release, possibly from another
+// goroutine.
+func (c *Coordinator) acquire(ctx context.Context, id string) (*live, error) {
 	if c.ctx.Err() != nil {
 		return nil, kerr.CoordinatorNotAvailable
 	}
 	if c.queue.Bytes() >= pendingBytesMax {
 		return nil, kerr.CoordinatorLoadInProgress
 	}
-	c.held.RLock()
-	l, err := c.holdIn(ctx, id)
+	c.activity.RLock()
+	l, err := c.lockAndLoad(ctx, id)
 	if err != nil {
-		c.held.RUnlock()
+		c.activity.RUnlock()
 	}
 	return l, err
 }
 
-func (c *Coordinator) holdIn(ctx context.Context, id string) (*live, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, turnWaitMax, kerr.ConcurrentTransactions)
+func (c *Coordinator) lockAndLoad(ctx context.Context, id string) (*live, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, lockWaitMax, kerr.ConcurrentTransactions)
 	defer cancel()
 	s, p, err := c.shard(ctx, id)
 	if err != nil {
@@ -238,26 +253,28 @@ func (c *Coordinator) holdIn(ctx context.Context, id string) (*live, error) {
 	s.Lock()
 	l := s.live[id]
 	if l == nil {
-		l = &live{c: c, s: s, id: id, turn: newTurn()}
+		l = &live{c: c, s: s, id: id, lock: newIDLock()}
 		s.live[id] = l
 	}
 	l.refs++
 	s.Unlock()
-	if err := l.turn.take(ctx); err != nil {
+	if err := l.lock.acquire(ctx); err != nil {
 		l.unref()
 		return nil, err
 	}
 	s.Lock()
 	replaced := s.P != p
 	s.Unlock()
-	if replaced { // while the turn was waited for; whoever came later may have read the state of the new topic
-		l.turn.give()
+	// The topic was replaced while this request waited for the lock. A later request may already have loaded the new
+	// topic's state, which must not be overwritten.
+	if replaced {
+		l.lock.release()
 		l.unref()
 		return nil, kerr.NotCoordinator
 	}
 	if l.p != p {
 		if l.state, err = c.read(p, id); err != nil {
-			l.turn.give()
+			l.lock.release()
 			l.unref()
 			c.log.Warn("a transaction could not be read", "id", id, "error", err)
 			return nil, kerr.CoordinatorNotAvailable
@@ -268,12 +285,12 @@ func (c *Coordinator) holdIn(ctx context.Context, id string) (*live, error) {
 }
 
 func (l *live) release() {
-	l.turn.give()
+	l.lock.release()
 	l.unref()
-	l.c.held.RUnlock()
+	l.c.activity.RUnlock()
 }
 
-// unref forgets an id that nobody is about.
+// unref drops a reference, and removes the id from memory if it is no longer in use.
 func (l *live) unref() {
 	l.s.Lock()
 	defer l.s.Unlock()
@@ -287,8 +304,8 @@ func (l *live) forgetLocked() {
 	}
 }
 
-// write appends the record of the next state, nil to forget the id. For who has the turn the state is in force at once, for all others
-// when the ticket is done.
+// write appends a record with the next state, or a tombstone if next is nil. The holder of the per-id lock sees the new
+// state immediately. Other readers see it when the ticket is done.
 func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	c, now := l.c, time.Now()
 	r := batch.Record{Timestamp: now.UnixMilli(), Key: txn.Key(l.id)}
@@ -297,18 +314,20 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	}
 	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence}
 	p := &pending{l: l, state: next, value: coldValue(next), before: c.due(l.state), due: c.due(next)}
-	ends := next == nil || next.State != txn.Ongoing // what has begun can end, however many partitions it has
+	// Exempt these records from the size limit, so that a started transaction can always complete, however many
+	// partitions it has.
+	ends := next == nil || next.State != txn.Ongoing
 	l.s.Lock()
 	defer l.s.Unlock()
-	if l.s.P != l.p { // the topic was deleted since the turn began
+	if l.s.P != l.p { // the topic was deleted after the per-id lock was acquired
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}
 	err := c.queue.AppendLocked(c.ctx, &l.s.Shard, h, []batch.Record{r}, partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, AnySize: ends}, p)
-	if errors.Is(err, batch.ErrTooLarge) { // for so many partitions
+	if errors.Is(err, batch.ErrTooLarge) { // the transaction has too many partitions
 		return seglog.Ticket{}, kerr.UnknownServerError
 	}
 	if err != nil {
-		if !errors.Is(err, seglog.ErrDiskFull) && c.ctx.Err() == nil { // of which the log has told
+		if !errors.Is(err, seglog.ErrDiskFull) && c.ctx.Err() == nil { // seglog already reports a full disk
 			c.log.Warn("the state of a transaction could not be appended", "id", l.id, "error", err)
 		}
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
@@ -318,7 +337,7 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	return p.Ticket, nil
 }
 
-// awaitDurable returns when a record is, or when ctx ends.
+// awaitDurable waits until the ticket's record is durable or ctx is cancelled.
 func (c *Coordinator) awaitDurable(ctx context.Context, t seglog.Ticket) error {
 	select {
 	case <-t.Done():

@@ -15,7 +15,7 @@ import (
 	"ottla/internal/txn"
 )
 
-var nobody = txn.Producer{ID: -1, Epoch: -1}
+var noProducer = txn.Producer{ID: -1, Epoch: -1}
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -24,11 +24,11 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// TestTimeout: a transaction that nobody ends is aborted after its timeout, and its producer fenced.
+// TestTimeout checks that an abandoned transaction is aborted after its timeout, and that its producer is fenced.
 func TestTimeout(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ctx := context.Background()
-		who := must(w.c.Init(ctx, "x", nobody, timeoutMillis))
+		who := must(w.c.Init(ctx, "x", noProducer, timeoutMillis))
 		if err := w.write("x", who, 0, 0); err != nil {
 			t.Fatal(err)
 		}
@@ -50,15 +50,15 @@ func TestTimeout(t *testing.T) {
 	})
 }
 
-// TestExpiration: an id that nobody uses is forgotten, one that is used stays.
+// TestExpiration checks that an unused transactional id expires, and that one in use does not.
 func TestExpiration(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ctx := context.Background()
 		for _, id := range []string{"old", "used"} {
-			must(w.c.Init(ctx, id, nobody, timeoutMillis))
+			must(w.c.Init(ctx, id, noProducer, timeoutMillis))
 		}
 		pass(expiration - time.Minute)
-		must(w.c.Init(ctx, "used", nobody, timeoutMillis))
+		must(w.c.Init(ctx, "used", noProducer, timeoutMillis))
 		pass(10 * time.Minute)
 		synctest.Wait()
 		if _, err := w.c.Describe(ctx, "old"); !errors.Is(err, kerr.TransactionalIDNotFound) {
@@ -70,11 +70,11 @@ func TestExpiration(t *testing.T) {
 	})
 }
 
-// TestMemory: transactional ids that nobody is about take none.
+// TestMemory checks that idle transactional ids are not kept in memory.
 func TestMemory(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range 2000 {
-			must(w.c.Init(context.Background(), fmt.Sprint(i), nobody, timeoutMillis))
+			must(w.c.Init(context.Background(), fmt.Sprint(i), noProducer, timeoutMillis))
 		}
 		synctest.Wait()
 		for _, s := range w.c.host.All() {
@@ -89,21 +89,21 @@ func TestMemory(t *testing.T) {
 	})
 }
 
-// play is a script of transactions, and what a client may know of each when the disk fails.
-type play struct {
+// scenario runs a fixed series of transactions until the disk fails, and records each outcome as the client saw it.
+type scenario struct {
 	issued  blocks
 	outcome map[string]string // value -> "committed", "aborted" or "unknown"
 }
 
-var errOver = errors.New("the play is over")
+var errInterrupted = errors.New("the scenario was interrupted")
 
-// transaction writes to some partitions and ends.
-func (p *play) transaction(w *world, id string, who txn.Producer, commit bool) (txn.Producer, error) {
+// transaction writes to every data partition, and then commits or aborts.
+func (p *scenario) transaction(w *world, id string, who txn.Producer, commit bool) (txn.Producer, error) {
 	value := fmt.Sprintf("%s/%d", id, who.Epoch)
-	p.outcome[value] = "aborted" // until it is asked to be committed nobody may see it
+	p.outcome[value] = "aborted" // the value must be invisible until a commit is requested
 	for i := range int32(dataPartitions) {
 		if w.write(id, who, i, 0) != nil {
-			return who, errOver
+			return who, errInterrupted
 		}
 	}
 	if commit {
@@ -111,7 +111,7 @@ func (p *play) transaction(w *world, id string, who txn.Producer, commit bool) (
 	}
 	ended, err := w.c.End(context.Background(), id, who, txn.VersionBumps, commit)
 	if err != nil {
-		return who, errOver
+		return who, errInterrupted
 	}
 	if commit {
 		p.outcome[value] = "committed"
@@ -119,44 +119,44 @@ func (p *play) transaction(w *world, id string, who txn.Producer, commit bool) (
 	return ended.Next, nil
 }
 
-func (p *play) run(fs disk.FS) error {
+func (p *scenario) run(fs disk.FS) error {
 	w, err := openWorld(fs, &p.issued)
 	if err != nil {
-		return errOver
+		return errInterrupted
 	}
 	err = func() error {
 		ctx := context.Background()
-		x, err := w.c.Init(ctx, "x", nobody, timeoutMillis)
+		x, err := w.c.Init(ctx, "x", noProducer, timeoutMillis)
 		if err != nil {
-			return errOver
+			return errInterrupted
 		}
 		for i := range 4 {
 			if x, err = p.transaction(w, "x", x, i%2 == 0); err != nil {
 				return err
 			}
 		}
-		y, err := w.c.Init(ctx, "y", nobody, timeoutMillis)
+		y, err := w.c.Init(ctx, "y", noProducer, timeoutMillis)
 		if err != nil {
-			return errOver
+			return errInterrupted
 		}
 		p.outcome[fmt.Sprintf("y/%d", y.Epoch)] = "aborted"
-		if w.write("y", y, 1, 0) != nil { // its producer does not come back
-			return errOver
+		if w.write("y", y, 1, 0) != nil { // the producer abandons this transaction
+			return errInterrupted
 		}
-		if _, err = w.c.Init(ctx, "y", nobody, timeoutMillis); err != nil {
-			return errOver
+		if _, err = w.c.Init(ctx, "y", noProducer, timeoutMillis); err != nil {
+			return errInterrupted
 		}
 		_, err = p.transaction(w, "x", x, true)
 		return err
 	}()
 	if closeErr := w.close(); err != nil || closeErr != nil {
-		return errOver
+		return errInterrupted
 	}
 	return nil
 }
 
-// verify looks at what a crash has left: after the timeouts, no transaction is half done.
-func (p *play) verify(fs disk.FS) error {
+// verify recovers from a crash, and checks that no transaction is partially committed or still open after the timeouts.
+func (p *scenario) verify(fs disk.FS) error {
 	issued := p.issued
 	w, err := openWorld(fs, &issued)
 	if err != nil {
@@ -166,7 +166,7 @@ func (p *play) verify(fs disk.FS) error {
 	synctest.Wait()
 	values, open, err := w.visible()
 	if err == nil {
-		err = p.judge(values, open)
+		err = p.checkOutcomes(values, open)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w\n%s", err, w.describe())
@@ -174,8 +174,8 @@ func (p *play) verify(fs disk.FS) error {
 	return errors.Join(err, w.close())
 }
 
-// judge compares what is visible to what clients know.
-func (p *play) judge(values map[string]int, open bool) error {
+// checkOutcomes compares the visible records with the outcomes that the clients saw.
+func (p *scenario) checkOutcomes(values map[string]int, open bool) error {
 	if open {
 		return errors.New("a transaction is open for ever")
 	}
@@ -188,13 +188,13 @@ func (p *play) judge(values map[string]int, open bool) error {
 	return nil
 }
 
-// TestCrashAtEveryOperation: a crash between any two operations of the disk leaves no transaction half done.
+// TestCrashAtEveryOperation checks that transactions remain atomic after a crash between any two disk operations.
 func TestCrashAtEveryOperation(t *testing.T) {
 	runs := 0
 	for at := int64(0); ; at += longtest.Or[int64](7, 1) {
 		untouched := false
 		synctest.Test(t, func(t *testing.T) {
-			mem, p := disk.NewMem(), &play{outcome: map[string]string{}}
+			mem, p := disk.NewMem(), &scenario{outcome: map[string]string{}}
 			faults := disk.NewFaults(disk.Fault{At: at, Kind: disk.FaultCrash})
 			err := p.run(disk.NewFaulty(mem, faults))
 			if untouched = faults.Fired() == 0; untouched && err != nil {

@@ -13,27 +13,28 @@ import (
 	"ottla/internal/txn"
 )
 
-// The cold store has of a partition of __transaction_state, under keys of bytes:
+// The cold store holds these entries for each partition of __transaction_state:
 //
-//	't' id          -> last epoch(2), value of the id's record in format 1; see txn.Txn.LastEpoch, which the record does not have
-//	'd' due(8) id   -> empty: when the id has to be looked at; see statelog.Due
+//	't' id          -> last epoch(2), then the id's record value in format 1, which lacks txn.Txn.LastEpoch
+//	'd' due(8) id   -> empty; the id's next deadline, see statelog.Due
 const (
 	spaceState = 't'
 	spaceDue   = 'd'
 
 	epochBytes = 2
 
-	// scanChunk is how many entries are looked at while an iterator is open.
+	// scanChunk is the number of entries that a scan reads before it reopens its iterator.
 	scanChunk = 500
-	// expirationSteps: an idle id is looked at up to one of so many parts of the expiration late. Else each transaction would write
-	// another due key.
+	// The expiry time of an idle id is rounded up to a multiple of Expiration/expirationSteps. Otherwise every
+	// transaction would write a different deadline key.
 	expirationSteps = 64
 	never           = int64(-1)
 )
 
 func stateKey(id string) []byte { return append([]byte{spaceState}, id...) }
 
-// coldValue is what the cold store keeps of a state. The value in the log may be of format 0, which has less.
+// coldValue encodes a state for the cold store. It always uses format 1, even if the log uses format 0, which has fewer
+// fields.
 func coldValue(t *txn.Txn) []byte {
 	if t == nil {
 		return nil
@@ -53,7 +54,7 @@ func parseCold(value []byte) (*txn.Txn, error) {
 	return t, err
 }
 
-// due is when a transaction is to be looked at; never for an id that is not known.
+// due returns the next deadline of t in Unix milliseconds, or the constant never if t is nil.
 func (c *Coordinator) due(t *txn.Txn) int64 {
 	if t == nil {
 		return never
@@ -67,7 +68,7 @@ func (c *Coordinator) due(t *txn.Txn) int64 {
 	return max(due-due%step+step, 0)
 }
 
-// read returns what the cold store has of an id; nil if that is nothing.
+// read returns the state of id from the cold store, or nil if there is none.
 func (c *Coordinator) read(p *partition.Partition, id string) (*txn.Txn, error) {
 	value, found, err := c.o.Store.GetBytes(p.Num(), stateKey(id), nil)
 	if err != nil || !found {
@@ -76,7 +77,8 @@ func (c *Coordinator) read(p *partition.Partition, id string) (*txn.Txn, error) 
 	return parseCold(value)
 }
 
-// put changes what the cold store has of an id; before and due are of Coordinator.due.
+// put stores the state of id, or deletes it if value is nil. before and due are the id's old and new deadline, as
+// returned by Coordinator.due.
 func put(b *coldstate.Batch, num uint64, id string, value []byte, before, due int64) {
 	if value == nil {
 		b.DeleteBytes(num, stateKey(id))
@@ -94,7 +96,7 @@ func put(b *coldstate.Batch, num uint64, id string, value []byte, before, due in
 	}
 }
 
-// replay brings the cold store up to the end of a partition's log. Nothing comes into memory.
+// replay brings the cold store up to date with a partition's log. It loads no state into memory.
 func (c *Coordinator) replay(ctx context.Context, _ *shard, p *partition.Partition) (use func(), err error) {
 	b := c.o.Store.NewBatch()
 	defer b.Close()
@@ -102,7 +104,7 @@ func (c *Coordinator) replay(ctx context.Context, _ *shard, p *partition.Partiti
 	return func() {}, c.host.Replay(ctx, p, b, fold, func(int64) error { b.DeletePartition(p.Num()); return nil })
 }
 
-// fold applies a batch of records. Due keys of what they replace may stay: they are found out when their time comes.
+// fold applies a batch of records. It may leave stale deadline keys, which handleDeadline removes when they expire.
 func (c *Coordinator) fold(b *coldstate.Batch, num uint64, records batch.Batch) error {
 	if records.Header().Control() {
 		return nil
@@ -115,14 +117,14 @@ func (c *Coordinator) fold(b *coldstate.Batch, num uint64, records batch.Batch) 
 		}
 		if err != nil || !known {
 			c.o.Metrics.BadRecords.Inc()
-			return nil // whoever reads the log passes over it
+			return nil // skip the unreadable record
 		}
 		put(b, num, id, coldValue(t), never, c.due(t))
 		return nil
 	})
 }
 
-// each calls fn for the transactional ids of all partitions, as they are durable, until it returns an error.
+// each calls fn for each transactional id of partition p in the cold store. It stops at the first error.
 func (c *Coordinator) each(p *partition.Partition, fn func(id string, t *txn.Txn) error) error {
 	var from []byte
 	for more := true; more; {

@@ -9,13 +9,15 @@ import (
 	"ottla/internal/txn"
 )
 
-// watchersMax is how many transactions are ended or expired at a time.
+// watchersMax is the maximum number of deadlines that are handled concurrently.
 const watchersMax = 32
 
-// measureRest is how many times as long as a look at all open transactions took there is none: it reads each of them.
-const measureRest = 20
+// measurePauseFactor limits the cost of measure, which reads every open transaction. Successive runs are at least this
+// multiple of a run's duration apart.
+const measurePauseFactor = 20
 
-// watch ends what takes too long, completes what was decided before the last stop, and forgets ids that nobody uses.
+// watch periodically aborts transactions that have timed out, writes outstanding markers, and expires unused
+// transactional ids.
 func (c *Coordinator) watch() {
 	ticker := time.NewTicker(c.o.Config.CheckInterval)
 	defer ticker.Stop()
@@ -26,12 +28,12 @@ func (c *Coordinator) watch() {
 				return
 			}
 			if p, err := c.enter(c.ctx, s); err == nil {
-				c.lookAtDue(p, time.Now())
+				c.handleDeadlines(p, time.Now())
 			}
 		}
 		if now := time.Now(); !now.Before(measureAt) {
 			c.measure(now)
-			measureAt = now.Add(measureRest * time.Since(now))
+			measureAt = now.Add(measurePauseFactor * time.Since(now))
 		}
 		select {
 		case <-ticker.C:
@@ -41,7 +43,7 @@ func (c *Coordinator) watch() {
 	}
 }
 
-func (c *Coordinator) lookAtDue(p *partition.Partition, now time.Time) {
+func (c *Coordinator) handleDeadlines(p *partition.Partition, now time.Time) {
 	var from []byte
 	for more := true; more && c.ctx.Err() == nil; more = from != nil {
 		ids, next, err := statelog.DueUntil(c.o.Store, p.Num(), spaceDue, from, now.UnixMilli())
@@ -51,21 +53,22 @@ func (c *Coordinator) lookAtDue(p *partition.Partition, now time.Time) {
 		}
 		from = next
 		slots := make(chan struct{}, watchersMax)
-		var looking sync.WaitGroup
+		var workers sync.WaitGroup
 		for _, d := range ids {
 			slots <- struct{}{}
-			looking.Go(func() {
+			workers.Go(func() {
 				defer func() { <-slots }()
-				c.lookAt(p, d)
+				c.handleDeadline(p, d)
 			})
 		}
-		looking.Wait()
+		workers.Wait()
 	}
 }
 
-// lookAt does what is due for an id. Whoever has its turn now does what there is to do himself, or makes it due again.
-func (c *Coordinator) lookAt(p *partition.Partition, d statelog.Due) {
-	l, err := c.hold(c.ctx, d.ID)
+// handleDeadline completes, aborts or expires a transactional id whose deadline has passed. If the per-id lock is
+// unavailable, it does nothing: the lock's holder either does the work or leaves a deadline in the index.
+func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
+	l, err := c.acquire(c.ctx, d.ID)
 	if err != nil {
 		return
 	}
@@ -74,13 +77,13 @@ func (c *Coordinator) lookAt(p *partition.Partition, d statelog.Due) {
 	switch {
 	case l.p != p:
 	case c.due(t) != d.At:
-		c.correctDue(p, d, c.due(t)) // it is of a state before
+		c.correctDue(p, d, c.due(t)) // the deadline belongs to an earlier state
 	case t.Decided():
 		_ = l.complete()
 	case t.State == txn.Ongoing:
 		c.log.Info("aborting a transaction that takes longer than its timeout", "id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis,
 			"source", c.o.Sources.Describe(t.ProducerID))
-		if _ = l.fence(); l.state != t { // else the next look does it
+		if _ = l.fence(); l.state != t { // if the state is unchanged, the next check retries
 			c.o.Metrics.TimedOut.Inc()
 		}
 	default:
@@ -90,7 +93,8 @@ func (c *Coordinator) lookAt(p *partition.Partition, d statelog.Due) {
 	}
 }
 
-// correctDue replaces a due key. The right one may be missing, where the expiration has been set to another time.
+// correctDue replaces a stale deadline key with the current one, which may be missing if the expiration setting has
+// changed.
 func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int64) {
 	b := c.o.Store.NewBatch()
 	defer b.Close()
@@ -103,7 +107,8 @@ func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int
 	}
 }
 
-// measure tells of the transactions that are under way: they are due within the longest timeout.
+// measure updates the metrics of open transactions. It finds them in the deadline index, because their deadlines all
+// lie within the maximum transaction timeout.
 func (c *Coordinator) measure(now time.Time) {
 	open, oldest := 0, now
 	until := now.Add(time.Duration(c.o.Config.TimeoutMillisMax) * time.Millisecond)

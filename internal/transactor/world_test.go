@@ -21,7 +21,7 @@ import (
 	"ottla/internal/txn"
 )
 
-// blocks issues producer ids; what it has answered survives every crash.
+// blocks allocates producer ids. Its reservations survive simulated crashes.
 type blocks struct{ end int64 }
 
 func (b *blocks) ReserveProducerIDs(atLeast, count int64, _ uint32) (start, end int64, err error) {
@@ -39,9 +39,9 @@ type world struct {
 	fs          disk.FS
 	ids         *pidstore.IDs
 	logs        *seglog.Store
-	cold, store *coldstate.Store // of producers; of transactions
+	cold, store *coldstate.Store // producer state and transaction state, respectively
 	pids        *pidstore.Store
-	swapping    sync.RWMutex // parts, once the coordinator runs
+	swapping    sync.RWMutex // swapping guards parts once the coordinator is running.
 	parts       map[txn.Partition]*partition.Partition
 	m           *metrics.Metrics
 	c           *Coordinator
@@ -63,7 +63,7 @@ func openCold(fs disk.FS, dir string, memory int64, m *metrics.Cold) (*coldstate
 	return coldstate.Open(coldstate.Options{FS: fs, Dir: dir, MemoryBytes: memory, Metrics: m})
 }
 
-// openWorld opens what is on the disk; what could be opened is closed with an error too.
+// openWorld opens the stores on fs and starts a coordinator. On failure, it closes the stores that it had opened.
 func openWorld(fs disk.FS, issued *blocks) (w *world, err error) {
 	w = &world{fs: fs, m: metrics.New(), parts: map[txn.Partition]*partition.Partition{}}
 	defer func() {
@@ -101,9 +101,11 @@ func openWorld(fs disk.FS, issued *blocks) (w *world, err error) {
 			Store: w.store, Partitions: func() int32 { return statePartitions }, EnsureTopic: func() error { return nil },
 			Partition: func(i int32) (*partition.Partition, error) { return w.part(txn.Partition{Topic: Topic, Index: i}), nil },
 		},
-		Target:     w.part,
-		EndOffsets: func(context.Context, int32, batch.Batch) (seglog.Ticket, error) { panic("nobody commits offsets here") },
-		NewID:      w.ids.Next, Level: func() int16 { return txn.VersionBumps },
+		Target: w.part,
+		EndOffsets: func(context.Context, int32, batch.Batch) (seglog.Ticket, error) {
+			panic("these tests commit no offsets")
+		},
+		NewID: w.ids.Next, Level: func() int16 { return txn.VersionBumps },
 		Config:  Config{TimeoutMillisMax: 900_000, Expiration: expiration, CheckInterval: checkInterval},
 		Metrics: w.m.Transactions,
 	})
@@ -117,7 +119,7 @@ func (w *world) part(p txn.Partition) *partition.Partition {
 	return w.parts[p]
 }
 
-// swap puts another partition in the place of one.
+// swap replaces a partition with p.
 func (w *world) swap(at txn.Partition, p *partition.Partition) {
 	w.swapping.Lock()
 	defer w.swapping.Unlock()
@@ -157,7 +159,7 @@ func (w *world) closeStores() error {
 	return errors.Join(errs...)
 }
 
-// write sends one record of a transaction, as a client of version 2.
+// write appends one transactional record, like a client that uses transaction version 2.
 func (w *world) write(id string, who txn.Producer, index, sequence int32) error {
 	h := batch.Header{ProducerID: who.ID, ProducerEpoch: who.Epoch, BaseSequence: sequence, LeaderEpoch: -1, Attributes: batch.AttributeTransactional}
 	raw, err := batch.Build(nil, h, 0, []batch.Record{{Value: []byte(fmt.Sprintf("%s/%d", id, who.Epoch))}})
@@ -180,7 +182,7 @@ func (w *world) write(id string, who txn.Producer, index, sequence int32) error 
 	return a.Ticket.Err()
 }
 
-// visible returns the values that a consumer with read_committed sees, and whether anything is undecided.
+// visible returns the values that a read_committed consumer sees, and whether any transaction is open.
 func (w *world) visible() (values map[string]int, open bool, err error) {
 	values = map[string]int{}
 	for i := range int32(dataPartitions) {
@@ -219,7 +221,7 @@ func (w *world) visible() (values map[string]int, open bool, err error) {
 	return values, open, nil
 }
 
-// describe tells what a failure needs to be understood: the batches of all partitions, and the transactions that were aborted.
+// describe lists the batches and aborted transactions of all partitions, for failure messages.
 func (w *world) describe() string {
 	var out strings.Builder
 	for at, p := range w.parts {
@@ -244,7 +246,7 @@ func (w *world) describe() string {
 	return out.String()
 }
 
-// inWorld runs fn in a bubble of its own.
+// inWorld runs fn with a new world in a synctest bubble.
 func inWorld(t *testing.T, fn func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w, err := openWorld(disk.NewMem(), &blocks{})
@@ -258,5 +260,5 @@ func inWorld(t *testing.T, fn func(t *testing.T, w *world)) {
 	})
 }
 
-// pass lets time go by in a bubble.
+// pass advances the fake clock of the synctest bubble by d.
 func pass(d time.Duration) { <-time.After(d) }

@@ -10,18 +10,18 @@ import (
 	"ottla/internal/txn"
 )
 
-// TestLostAnswer: a producer that has not got the answer to its commit asks for its epoch, as franz-go does, and goes on. It may have been
-// the last epoch of its id, and the broker may have stopped in between and have only its log.
-func TestLostAnswer(t *testing.T) {
+// TestLostResponse checks that a producer that missed the response to its commit can recover with InitProducerId, as
+// franz-go does. It also covers an exhausted epoch, and a broker restart with and without the cold store.
+func TestLostResponse(t *testing.T) {
 	for name, epoch := range map[string]int16{"any epoch": 5, "last but one": math.MaxInt16 - 2, "last": math.MaxInt16 - 1} {
 		for _, stop := range []string{"no", "clean", "log alone"} {
 			t.Run(name+", stop "+stop, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fs, issued := disk.NewMem(), &blocks{}
 					w := must(openWorld(fs, issued))
-					who := must(w.c.Init(t.Context(), "x", nobody, timeoutMillis))
+					who := must(w.c.Init(t.Context(), "x", noProducer, timeoutMillis))
 					who.Epoch = epoch
-					l := must(w.c.hold(t.Context(), "x"))
+					l := must(w.c.acquire(t.Context(), "x"))
 					jump := *l.state
 					jump.Epoch = epoch
 					must(l.write(&jump))
@@ -42,7 +42,7 @@ func TestLostAnswer(t *testing.T) {
 						}
 						w = must(openWorld(fs, issued))
 					}
-					for range 2 { // this answer may be lost, too
+					for range 2 { // the InitProducerId response may be lost too
 						if got, err := w.c.Init(t.Context(), "x", who, timeoutMillis); err != nil || got != lost {
 							t.Errorf("got %+v, %v, want %+v", got, err, lost)
 						}
@@ -56,8 +56,8 @@ func TestLostAnswer(t *testing.T) {
 	}
 }
 
-// TestStateInColdStore: it has what the next request needs, also where records in the log have less; and what earlier versions stored wrong
-// is right again.
+// TestStateInColdStore checks that the cold store keeps the fields that log records may lack, and that a wrong
+// LastEpoch stored by earlier versions is corrected on reading.
 func TestStateInColdStore(t *testing.T) {
 	state := &txn.Txn{ProducerID: 100, PreviousID: 1, NextID: -1, LastEpoch: math.MaxInt16 - 1, State: txn.Empty, TimeoutMillis: 1, StartMillis: -1, UpdateMillis: 2}
 	if got := must(parseCold(coldValue(state))); got.PreviousID != 1 || got.LastEpoch != state.LastEpoch {
