@@ -5,10 +5,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// reader reads the value of a record. kmsg's own makes room for as many elements, and loops over as many tags, as a damaged record says.
+// reader decodes the value of a record. It replaces kmsg's decoder, which trusts the element and tag counts of a
+// corrupt record, and so can allocate or loop excessively.
 type reader struct {
 	kbin.Reader
-	flexible bool // lengths and tags as in the later versions of Kafka's formats
+	flexible bool // whether the format has compact lengths and tagged fields
 }
 
 func (r *reader) list() int32 {
@@ -25,7 +26,7 @@ func (r *reader) name() string {
 	return r.String()
 }
 
-// tags calls known with each tag and what it holds.
+// tags calls known with the number and the value of each tagged field.
 func (r *reader) tags(known func(tag uint32, value *kbin.Reader)) {
 	if !r.flexible {
 		return
@@ -35,7 +36,7 @@ func (r *reader) tags(known func(tag uint32, value *kbin.Reader)) {
 		value := kbin.Reader{Src: r.Span(int(r.Uvarint()))}
 		known(tag, &value)
 		if !value.Ok() {
-			r.Span(-1) // not whole either
+			r.Span(-1) // the field is truncated, so fail the outer reader too
 		}
 	}
 }

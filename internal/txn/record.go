@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ErrRecord says that bytes are no record of a transactional id.
+// ErrRecord is returned for bytes that are not a valid __transaction_state record.
 var ErrRecord = errors.New("invalid record of a transaction")
 
-// Key is the key of the records of a transactional id.
+// Key returns the record key for a transactional id.
 func Key(id string) []byte {
 	k := kmsg.TxnMetadataKey{TransactionalID: id}
 	return k.AppendTo(nil)
@@ -34,7 +34,7 @@ func ParseKey(key []byte) (id string, known bool, err error) {
 	return k.TransactionalID, true, nil
 }
 
-// Value is the value of the record of a transaction. level is the feature transaction.version that is in force.
+// Value encodes t as a record value. level is the current level of the feature transaction.version.
 func (t *Txn) Value(level int16) []byte {
 	v := kmsg.NewTxnMetadataValue()
 	v.Version = min(level, VersionFlexible)
@@ -42,7 +42,7 @@ func (t *Txn) Value(level int16) []byte {
 	v.TimeoutMillis, v.State, v.ClientTransactionVersion = t.TimeoutMillis, kmsg.TransactionState(t.State), t.Version
 	v.LastUpdateTimestamp, v.StartTimestamp = t.UpdateMillis, t.StartMillis
 	if t.State != Empty {
-		v.Topics = []kmsg.TxnMetadataValueTopic{} // as Kafka, which cannot read null there
+		v.Topics = []kmsg.TxnMetadataValueTopic{} // empty rather than null, which Kafka cannot read here
 	}
 	for i := 0; i < len(t.Partitions); {
 		topic := kmsg.NewTxnMetadataValueTopic()
@@ -55,7 +55,8 @@ func (t *Txn) Value(level int16) []byte {
 	return v.AppendTo(nil)
 }
 
-// ParseValue is the inverse of Value, but for LastEpoch, which a record does not have: it is none where it does not follow from the rest.
+// ParseValue is the inverse of Value. Records do not store LastEpoch, so it is derived from the other fields if
+// possible, and is -1 otherwise.
 func ParseValue(value []byte) (*Txn, error) {
 	r := &reader{Reader: kbin.Reader{Src: value}}
 	v := r.value()
@@ -78,9 +79,9 @@ func ParseValue(value []byte) (*Txn, error) {
 	slices.SortFunc(t.Partitions, comparePartitions)
 	switch {
 	case t.State == Ongoing:
-		t.PreviousID = t.ProducerID // older versions have kept the one before
+		t.PreviousID = t.ProducerID // older versions stored a stale PreviousID here
 	case t.Version < VersionBumps || t.State == Empty:
-	case t.Epoch == 0: // and with the id before
+	case t.Epoch == 0: // the previous producer id ran out of epochs
 		t.LastEpoch = epochExhausted
 	default:
 		t.LastEpoch = t.Epoch - 1

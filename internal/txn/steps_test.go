@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// producerSteps are all steps that change what is known of the producers of a transactional id: the one it has, those before and after, and
-// the epoch that a producer has that missed an answer. States and answers are those of Apache Kafka 4.3.1 (the script zombies in
-// test/transactions has them from a broker), but where a name says "unlike Kafka". Each test begins with a state; a line is then a request, or
-// what the broker does by itself, and the state or the error that follows. New producer ids are 100, 101 and so on.
+// producerSteps holds scripts for all transitions that change the current, previous or next producer id, or LastEpoch.
+// The expected results match Apache Kafka 4.3.1, as recorded by the script "zombies" in test/transactions, unless the
+// name contains "unlike Kafka". A "state" line sets the initial state. Every other line is a request or a coordinator
+// action, followed by the resulting state or error. New producer ids start at 100.
 var producerSteps = map[string]string{
 	"a new transactional id": `
 		init                   = Empty 100/0 previous=100
@@ -46,7 +46,7 @@ var producerSteps = map[string]string{
 		fence v1               = PrepareAbort 1/6 previous=1
 		complete               = CompleteAbort 1/6 previous=1
 		init 1/5               = PRODUCER_FENCED`,
-	"the answer to the commit at the last epoch is lost, and the producer asks for its epoch": `
+	"InitProducerId after a lost commit response at the last epoch": `
 		state                  = CompleteCommit 1/32766 previous=1 last=32765 version=2
 		add 1/32766            = Ongoing 1/32766 previous=1 last=32765 version=2
 		commit 1/32766         = PrepareCommit 1/32767 previous=1 next=100 last=32766 version=2
@@ -55,13 +55,13 @@ var producerSteps = map[string]string{
 		init 1/32765           = PRODUCER_FENCED
 		init 2/32766           = PRODUCER_FENCED
 		init 1/32766           = Empty 100/0 previous=1 last=32766 version=2`,
-	"the same, and it commits again": `
+	"commit retry after a lost response at the last epoch": `
 		state                  = CompleteCommit 100/0 previous=1 last=32766 version=2
 		commit 1/32766         = CompleteCommit 100/0 previous=1 last=32766 version=2
 		abort 1/32766          = INVALID_TXN_STATE
 		commit 1/32765         = INVALID_PRODUCER_ID_MAPPING
 		commit 1/32766 v1      = INVALID_PRODUCER_ID_MAPPING`,
-	"the producer before comes while its successor has a transaction": `
+	"the previous producer returns during its successor's transaction": `
 		state                  = CompleteCommit 100/0 previous=1 last=32766 version=2
 		add 100/0              = Ongoing 100/0 previous=100 last=32766 version=2
 		init 1/32766           = PRODUCER_FENCED
@@ -72,7 +72,7 @@ var producerSteps = map[string]string{
 		complete               = CompleteCommit 100/1 previous=100 last=0 version=2
 		init 1/32766           = PRODUCER_FENCED
 		commit 1/32766         = INVALID_PRODUCER_ID_MAPPING`,
-	"and after a transaction of version 1": `
+	"the previous producer returns after a version 1 transaction": `
 		state                  = CompleteCommit 100/0 previous=1 last=32766 version=2
 		add 100/0 v1           = Ongoing 100/0 previous=100 last=32766
 		commit 100/0 v1        = PrepareCommit 100/0 previous=100 last=32766
@@ -96,28 +96,28 @@ var producerSteps = map[string]string{
 		init                   = Empty 100/0 previous=1
 		init 1/32766           = PRODUCER_FENCED
 		abort 1/32766          = PRODUCER_FENCED`,
-	"InitProducerId comes again and again, unlike Kafka, which answers the second one alone": `
+	"InitProducerId can be retried repeatedly, unlike Kafka, which accepts one retry": `
 		state                  = Empty 1/32766 previous=1
 		init 1/32766           = Empty 100/0 previous=1 last=32766
 		init 1/32766           = Empty 100/0 previous=1 last=32766
 		init 1/32766           = Empty 100/0 previous=1 last=32766
 		add 100/0              = Ongoing 100/0 previous=100 last=32766 version=2
 		init 1/32766           = PRODUCER_FENCED`,
-	"an answer with the last epoch is lost, unlike Kafka, which answers UNKNOWN_SERVER_ERROR": `
+	"a retry that reaches the last epoch succeeds, unlike Kafka, which returns UNKNOWN_SERVER_ERROR": `
 		state                  = CompleteCommit 1/32765 previous=1 last=32764 version=2
 		init 1/32765           = Empty 1/32766 previous=1 last=32765 version=2
 		init 1/32765           = Empty 1/32766 previous=1 last=32765 version=2`,
-	"an abort of nothing at the last epoch": `
+	"an abort of an empty transaction at the last epoch": `
 		state                  = Empty 1/32766 previous=1
 		abort 1/32766          = PrepareAbort 1/32767 previous=1 next=100 last=32766 version=2
 		complete               = CompleteAbort 100/0 previous=1 last=32766 version=2
 		abort 1/32766          = CompleteAbort 100/0 previous=1 last=32766 version=2`,
-	"a transaction takes too long at the last epoch": `
+	"a transaction times out at the last epoch": `
 		state                  = Ongoing 1/32766 previous=1 version=2
 		fence                  = PrepareAbort 1/32767 previous=1 next=100 last=32766 version=2
 		complete               = CompleteAbort 100/0 previous=1 last=32766 version=2
 		init 1/32766           = Empty 100/0 previous=1 last=32766 version=2`,
-	"the same where epochs do not rise with each transaction": `
+	"a version 1 transaction times out at the last epoch": `
 		state                  = Ongoing 1/32766 previous=1
 		fence v1               = PrepareAbort 1/32767 previous=1
 		complete               = CompleteAbort 1/32767 previous=1
@@ -129,14 +129,15 @@ var producerSteps = map[string]string{
 		commit 1/32766 v1      = PrepareCommit 1/32766 previous=1
 		complete               = CompleteCommit 1/32766 previous=1
 		init 1/32766           = Empty 100/0 previous=1 last=32766`,
-	"a client makes up the epoch that nobody gets": `
+	"a client sends the reserved highest epoch": `
 		state                  = CompleteAbort 1/32767 previous=1
 		add 1/32767            = Ongoing 1/32767 previous=1 version=2
 		abort 1/32767          = PrepareAbort 1/32767 previous=1 next=100 last=32767 version=2
 		complete               = CompleteAbort 100/0 previous=1 last=32767 version=2`,
 }
 
-// TestSteps takes the steps. After each the state is also read again from its record, as after a restart.
+// TestSteps runs the scripts in producerSteps. After each step, it also reloads the state from its record, as a restart
+// would.
 func TestSteps(t *testing.T) {
 	for name, steps := range producerSteps {
 		t.Run(name, func(t *testing.T) {
@@ -149,7 +150,7 @@ func TestSteps(t *testing.T) {
 					state = parseState(t, want)
 					continue
 				}
-				next, err := take(t, state, request, newID)
+				next, err := applyStep(t, state, request, newID)
 				got := stateText(next)
 				if err != nil {
 					got, _, _ = strings.Cut(err.Error(), ":")
@@ -166,13 +167,13 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// take does one step of a test: a request with the producer that sends it and the version that its client speaks, or a word.
-func take(t *testing.T, state *Txn, request string, newID NewID) (*Txn, error) {
+// applyStep runs one line of a script: a verb, optionally followed by the producer as ID/EPOCH and by "v1".
+func applyStep(t *testing.T, state *Txn, request string, newID NewID) (*Txn, error) {
 	verb, rest, _ := strings.Cut(request, " ")
 	who, version := Producer{noID, noEpoch}, VersionBumps
 	for arg := range strings.FieldsSeq(rest) {
 		if arg == "v1" {
-			version = 0 // which the broker says of all clients before version 2
+			version = 0 // the broker uses 0 for all clients before version 2
 		} else if _, err := fmt.Sscanf(arg, "%d/%d", &who.ID, &who.Epoch); err != nil {
 			t.Fatalf("%s: %v", request, err)
 		}
@@ -194,7 +195,8 @@ func take(t *testing.T, state *Txn, request string, newID NewID) (*Txn, error) {
 	return nil, nil
 }
 
-// stateText shows a state without what is none; "fence" is what Init says of a transaction that has to be aborted first.
+// stateText formats a state, omitting unset fields. It returns "fence" for nil, which Init returns if a transaction
+// must be aborted first.
 func stateText(s *Txn) string {
 	if s == nil {
 		return "fence"
@@ -241,7 +243,8 @@ func parseState(t *testing.T, text string) *Txn {
 	return s
 }
 
-// checkReload reads a state from its record. The last epoch is not in there, but follows from the end of a transaction that has raised it.
+// checkReload checks that a state survives encoding and decoding. LastEpoch is not stored, so it is restored only after
+// a commit or abort that bumped the epoch.
 func checkReload(t *testing.T, s *Txn) {
 	t.Helper()
 	got, err := ParseValue(s.Value(VersionBumps))
@@ -249,7 +252,7 @@ func checkReload(t *testing.T, s *Txn) {
 		t.Fatal(err)
 	}
 	want := *s
-	want.LastEpoch = min(s.LastEpoch, epochExhausted) // nobody has been given a higher one
+	want.LastEpoch = min(s.LastEpoch, epochExhausted) // higher epochs are never issued
 	ended := s.Decided() || s.State == CompleteCommit || s.State == CompleteAbort
 	if !ended || s.Version < VersionBumps {
 		want.LastEpoch = noEpoch

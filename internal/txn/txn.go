@@ -1,16 +1,17 @@
-// Package txn is the state machine of one transactional id, as Kafka's transaction coordinator has it, and the records in
-// __transaction_state that it is kept as.
+// Package txn implements the state machine of one transactional id, as in Kafka's transaction coordinator, and its
+// record format in __transaction_state.
 //
-// It owns which request is allowed when, with which error else, and how producer id and epoch go on. It is pure: a step takes
-// a transaction and the time, and returns the next one, which takes effect when its record is durable. It must not know logs,
-// partitions, timers or who hosts it.
+// The package decides which requests are valid in each state, which errors the others get, and how the producer id and
+// epoch advance. It is pure: a transition takes a state and the time, and returns the next state, which takes effect
+// when its record is durable. The package must not depend on logs, partitions, timers or the coordinator.
 //
-// The way of a transaction:
+// A transaction goes through these states:
 //
 //	Empty -> Ongoing -> PrepareCommit -> CompleteCommit -> Ongoing ...
 //	                 -> PrepareAbort  -> CompleteAbort
 //
-// From Prepare on it is decided: markers are written to its partitions until all have one, whatever stops in between.
+// In a Prepare state the outcome is final. The coordinator writes markers until every partition has one, even across
+// restarts.
 package txn
 
 import (
@@ -21,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// State is where a transaction stands; the numbers are Kafka's.
+// State is the state of a transaction. The numeric values match Kafka's.
 type State int8
 
 // The states of a transaction.
@@ -46,28 +47,28 @@ func (s State) String() string {
 	return stateNames[s]
 }
 
-// StateByName finds a state.
+// StateByName returns the state with the given Kafka name, and reports whether it exists.
 func StateByName(name string) (State, bool) {
 	i := slices.Index(stateNames[:], name)
 	return State(i), i >= 0
 }
 
-// Versions of transactions (the feature transaction.version), as far as they differ here.
+// The levels of the feature transaction.version that affect this package.
 const (
-	// VersionFlexible is the first whose records have tagged fields.
+	// VersionFlexible is the first version whose records have tagged fields.
 	VersionFlexible int16 = 1
-	// VersionBumps is the first in which each transaction raises the epoch of its producer (KIP-890).
+	// VersionBumps is the first version in which every transaction bumps the producer epoch (KIP-890).
 	VersionBumps int16 = 2
 )
 
 const (
 	noID    int64 = -1
 	noEpoch int16 = -1
-	// epochExhausted is from where on a producer needs another id: the one above is for who has to fence it.
+	// epochExhausted is the epoch at which a producer needs a new id. The one higher epoch is reserved for fencing it.
 	epochExhausted int16 = math.MaxInt16 - 1
 )
 
-// Partition is one that a transaction has written to.
+// Partition identifies a partition that is part of a transaction.
 type Partition struct {
 	Topic string
 	Index int32
@@ -77,53 +78,53 @@ func comparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
-// Txn is what is known of a transactional id. It is never changed: a step makes another one.
+// Txn is the state of a transactional id. It is immutable; each transition returns a new Txn.
 type Txn struct {
 	ProducerID int64
-	PreviousID int64 // before the last step
-	NextID     int64 // that follows when the transaction is complete; -1: the same
+	PreviousID int64 // the producer id before the last transition
+	NextID     int64 // the producer id to use once the transaction completes; -1 if unchanged
 	Epoch      int16
-	LastEpoch  int16 // before the last raise that a producer was told; -1: none
-	Version    int16 // of transactions, as the client spoke
+	LastEpoch  int16 // the epoch before the last bump, for recognising retries; -1 if none
+	Version    int16 // the transaction version that the client used
 	State      State
 	// TimeoutMillis is how long a transaction may take.
 	TimeoutMillis int32
-	StartMillis   int64       // when the transaction began; -1: there was none
-	UpdateMillis  int64       // of the last step
+	StartMillis   int64       // start time of the transaction; -1 if there was none
+	UpdateMillis  int64       // time of the last transition
 	Partitions    []Partition // sorted
 }
 
-// Holds says whether a partition is part of the transaction.
+// Holds reports whether a partition is part of the transaction.
 func (t *Txn) Holds(p Partition) bool {
 	_, found := slices.BinarySearchFunc(t.Partitions, p, comparePartitions)
 	return found
 }
 
-// Decided says whether markers are being written.
+// Decided reports whether the outcome is final but the markers are still being written.
 func (t *Txn) Decided() bool { return t.State == PrepareCommit || t.State == PrepareAbort }
 
 func (t *Txn) exhausted() bool { return t.Epoch >= epochExhausted }
 
-// Producer is who a client says it is; ID -1: it does not say.
+// Producer is the producer id and epoch that a client sent. ID is -1 if it sent none.
 type Producer struct {
 	ID    int64
 	Epoch int16
 }
 
-// step begins the next state. What a producer may still do that has missed a change of the producer id ends with the next step: no later
-// request of it counts against its successor.
+// step returns a copy of t in the given state. It resets PreviousID, so a client that missed a change of producer id
+// can retry only until the next transition, and cannot disturb its successor afterwards.
 func (t *Txn) step(state State, now int64) *Txn {
 	next := *t
 	next.State, next.UpdateMillis, next.PreviousID, next.NextID = state, now, t.ProducerID, noID
 	return &next
 }
 
-// NewID issues a producer id. It may wait for the disk.
+// NewID issues a producer id. It may block on disk I/O.
 type NewID func() (int64, error)
 
-// Init is InitProducerId: a producer begins with a transactional id. t is nil if nothing is known of it. Where a transaction is
-// under way the answer is nil without an error: fence it, complete it, and ask again.
-func Init(t *Txn, who Producer, timeoutMillis int32, now int64, newID NewID) (*Txn, error) {
+// Init returns the state after InitProducerId. t is nil for a new transactional id. If a transaction is ongoing, Init
+// returns nil without an error; the caller must then call Fence and Complete, and retry.
+func Init(t *Txn, producer Producer, timeoutMillis int32, now int64, newID NewID) (*Txn, error) {
 	if t == nil {
 		id, err := newID()
 		if err != nil {
@@ -131,8 +132,9 @@ func Init(t *Txn, who Producer, timeoutMillis int32, now int64, newID NewID) (*T
 		}
 		t = &Txn{ProducerID: id, PreviousID: noID, NextID: noID, Epoch: noEpoch, LastEpoch: noEpoch}
 	}
-	// A producer that names itself goes on after an error. An id that was exhausted has been replaced meanwhile.
-	known := who.ID == noID || t.Epoch == noEpoch || who.ID == t.ProducerID || who.ID == t.PreviousID && who.Epoch >= epochExhausted
+	// A producer sends its id when it recovers from an error. If that id ran out of epochs, it may already have been
+	// replaced.
+	known := producer.ID == noID || t.Epoch == noEpoch || producer.ID == t.ProducerID || producer.ID == t.PreviousID && producer.Epoch >= epochExhausted
 	switch {
 	case t.Decided():
 		return nil, kerr.ConcurrentTransactions
@@ -143,23 +145,23 @@ func Init(t *Txn, who Producer, timeoutMillis int32, now int64, newID NewID) (*T
 	}
 	next := t.step(Empty, now)
 	next.Partitions, next.StartMillis, next.TimeoutMillis = nil, -1, timeoutMillis
-	if t.exhausted() && (who.ID == noID || who.Epoch == t.Epoch) {
+	if t.exhausted() && (producer.ID == noID || producer.Epoch == t.Epoch) {
 		id, err := newID()
 		if err != nil {
 			return nil, err
 		}
 		next.ProducerID, next.Epoch, next.LastEpoch = id, 0, noEpoch
-		if who.ID != noID {
+		if producer.ID != noID {
 			next.LastEpoch = t.Epoch
 		}
 		return next, nil
 	}
 	switch {
-	case who.ID == noID:
+	case producer.ID == noID:
 		next.Epoch, next.LastEpoch = t.Epoch+1, noEpoch
-	case t.Epoch == noEpoch || who.Epoch == t.Epoch:
+	case t.Epoch == noEpoch || producer.Epoch == t.Epoch:
 		next.Epoch, next.LastEpoch = t.Epoch+1, t.Epoch
-	case who.Epoch == t.LastEpoch: // the answer before was lost, and this one may be, too
+	case producer.Epoch == t.LastEpoch: // This is a retry after a lost response. Keep PreviousID for further retries.
 		next.PreviousID = t.PreviousID
 	default:
 		return nil, kerr.ProducerFenced
@@ -167,17 +169,18 @@ func Init(t *Txn, who Producer, timeoutMillis int32, now int64, newID NewID) (*T
 	return next, nil
 }
 
-// Add is AddPartitionsToTxn, and what a batch of a transaction does where it is the first on its partition. It returns t itself
-// if the transaction has all of the partitions. t is nil if nothing is known of the id, here and below.
-func (t *Txn) Add(who Producer, version int16, partitions []Partition, now int64) (*Txn, error) {
+// Add returns the state after AddPartitionsToTxn, or after a transaction's first batch on a partition adds it
+// implicitly. It returns t itself if the transaction already includes all the partitions. As in Verify and End, t is
+// nil for an unknown transactional id.
+func (t *Txn) Add(producer Producer, version int16, partitions []Partition, now int64) (*Txn, error) {
 	switch {
 	case t == nil:
 		return nil, kerr.InvalidProducerIDMapping
 	case t.Decided():
 		return nil, kerr.ConcurrentTransactions
-	case t.ProducerID != who.ID:
+	case t.ProducerID != producer.ID:
 		return nil, kerr.InvalidProducerIDMapping
-	case t.Epoch != who.Epoch:
+	case t.Epoch != producer.Epoch:
 		return nil, kerr.ProducerFenced
 	}
 	all := slices.Concat(t.Partitions, partitions)
@@ -194,12 +197,13 @@ func (t *Txn) Add(who Producer, version int16, partitions []Partition, now int64
 	return next, nil
 }
 
-// Verify says whether the transaction that is under way has a partition, for clients that add them by a request of its own.
-func (t *Txn) Verify(who Producer, p Partition) error {
+// Verify checks that the ongoing transaction includes a partition. It is used for clients that add partitions
+// explicitly, with AddPartitionsToTxn.
+func (t *Txn) Verify(producer Producer, p Partition) error {
 	switch {
-	case t == nil || t.ProducerID != who.ID:
+	case t == nil || t.ProducerID != producer.ID:
 		return kerr.InvalidProducerIDMapping
-	case t.Epoch != who.Epoch:
+	case t.Epoch != producer.Epoch:
 		return kerr.ProducerFenced
 	case t.Decided():
 		return kerr.ConcurrentTransactions
@@ -209,47 +213,48 @@ func (t *Txn) Verify(who Producer, p Partition) error {
 	return nil
 }
 
-// End is EndTxn. It returns t itself if the producer asks again for what has happened: it is told of t then.
-func (t *Txn) End(who Producer, version int16, commit bool, now int64, newID NewID) (*Txn, error) {
+// End returns the state after EndTxn. For a retry of a request that has already completed, it returns t itself.
+func (t *Txn) End(producer Producer, version int16, commit bool, now int64, newID NewID) (*Txn, error) {
 	switch {
 	case t == nil:
 		return nil, kerr.InvalidProducerIDMapping
 	case version < VersionBumps:
-		return t.endSameEpoch(who, version, commit, now)
+		return t.endSameEpoch(producer, version, commit, now)
 	case t.Decided():
 		return nil, kerr.ConcurrentTransactions
 	}
-	// With the epoch that every transaction raises, a request that comes again is told from the next one.
-	replaced := t.PreviousID == who.ID && who.Epoch == epochExhausted && t.Epoch == 0
-	again := t.Version >= VersionBumps && (replaced || t.ProducerID == who.ID && t.Epoch == who.Epoch+1)
+	// Every transaction bumps the epoch, so the epoch distinguishes a retry from a new request.
+	replaced := t.PreviousID == producer.ID && producer.Epoch == epochExhausted && t.Epoch == 0
+	isRetry := t.Version >= VersionBumps && (replaced || t.ProducerID == producer.ID && t.Epoch == producer.Epoch+1)
 	complete := t.State == CompleteCommit || t.State == CompleteAbort
 	switch {
-	case t.ProducerID != who.ID && !replaced:
+	case t.ProducerID != producer.ID && !replaced:
 		return nil, kerr.InvalidProducerIDMapping
-	case again && complete && commit == (t.State == CompleteCommit):
+	case isRetry && complete && commit == (t.State == CompleteCommit):
 		return t, nil
-	case again && complete:
+	case isRetry && complete:
 		return nil, kerr.InvalidTxnState
-	case t.Epoch != who.Epoch:
+	case t.Epoch != producer.Epoch:
 		return nil, kerr.ProducerFenced
 	case t.State != Ongoing && commit:
 		return nil, kerr.InvalidTxnState
 	}
-	next, err := t.raise(version, commit, now, newID)
+	next, err := t.decideAndBump(version, commit, now, newID)
 	if err != nil {
 		return nil, err
 	}
-	if t.State != Ongoing { // an abort of nothing: the producer does not know whether its first batch has arrived
+	// An empty transaction may be aborted, because the producer cannot be sure that its first batch did not arrive.
+	if t.State != Ongoing {
 		next.StartMillis = now
 	}
 	return next, nil
 }
 
-func (t *Txn) endSameEpoch(who Producer, version int16, commit bool, now int64) (*Txn, error) {
+func (t *Txn) endSameEpoch(producer Producer, version int16, commit bool, now int64) (*Txn, error) {
 	switch {
-	case t.ProducerID != who.ID:
+	case t.ProducerID != producer.ID:
 		return nil, kerr.InvalidProducerIDMapping
-	case t.Epoch != who.Epoch:
+	case t.Epoch != producer.Epoch:
 		return nil, kerr.ProducerFenced
 	case t.Decided():
 		return nil, kerr.ConcurrentTransactions
@@ -270,8 +275,9 @@ func (t *Txn) decide(commit bool, now int64) *Txn {
 	return t.step(PrepareAbort, now)
 }
 
-// raise decides a transaction with the next epoch, and with the next id if that was the last epoch that a producer may have.
-func (t *Txn) raise(version int16, commit bool, now int64, newID NewID) (*Txn, error) {
+// decideAndBump moves the transaction to its Prepare state and bumps the epoch. If the epochs are exhausted, it also
+// allocates the next producer id.
+func (t *Txn) decideAndBump(version int16, commit bool, now int64, newID NewID) (*Txn, error) {
 	next := t.decide(commit, now)
 	next.Epoch, next.LastEpoch, next.Version = t.epochAfter(), t.Epoch, version
 	if t.exhausted() {
@@ -284,29 +290,30 @@ func (t *Txn) raise(version int16, commit bool, now int64, newID NewID) (*Txn, e
 	return next, nil
 }
 
-// epochAfter does not run over: the highest epoch is given to nobody, but a client may make it up.
+// epochAfter returns the next epoch, without overflowing. The highest epoch is never issued, but a client could still
+// send it.
 func (t *Txn) epochAfter() int16 { return max(t.Epoch, t.Epoch+1) }
 
-// Fence aborts the transaction that is under way, because another producer has come with the id or it has taken too long. The
-// producer is refused from then on, but for InitProducerId and EndTxn of those whose epochs rise with each transaction, which
-// level, the feature transaction.version, says.
+// Fence aborts the ongoing transaction, because it timed out or another producer has claimed the transactional id.
+// Later requests from the old producer are rejected. If level, the feature transaction.version, is at least
+// VersionBumps, that producer can still recover with InitProducerId or EndTxn.
 func (t *Txn) Fence(level int16, now int64, newID NewID) (*Txn, error) {
 	if level >= VersionBumps {
-		return t.raise(level, false, now, newID)
+		return t.decideAndBump(level, false, now, newID)
 	}
 	next := t.decide(false, now)
 	next.Epoch, next.LastEpoch, next.Version = t.epochAfter(), noEpoch, 0
 	return next, nil
 }
 
-// Await is the decision while only some partitions have no marker yet.
+// Await returns a copy of a decided transaction that lists only the partitions that still need a marker.
 func (t *Txn) Await(partitions []Partition) *Txn {
 	next := *t
 	next.Partitions = partitions
 	return &next
 }
 
-// Complete follows when all partitions have their marker.
+// Complete returns the state after all markers have been written.
 func (t *Txn) Complete(now int64) *Txn {
 	state := CompleteAbort
 	if t.State == PrepareCommit {
@@ -314,14 +321,15 @@ func (t *Txn) Complete(now int64) *Txn {
 	}
 	next := t.step(state, now)
 	next.Partitions = nil
-	if t.NextID != noID { // LastEpoch stays: it is the one that the producer has, not that of the markers
+	// Keep LastEpoch, which must be the epoch that the producer has, not the bumped epoch of the markers.
+	if t.NextID != noID {
 		next.ProducerID, next.Epoch = t.NextID, 0
 	}
 	return next
 }
 
-// DueMillis is when the transaction has to be looked at: it was decided and must be completed, it takes too long, or the id has
-// not been used for expirationMillis.
+// DueMillis returns the time at which the coordinator must next act: immediately for a decided transaction, at the
+// timeout for an ongoing one, and otherwise when the id has been idle for expirationMillis.
 func (t *Txn) DueMillis(expirationMillis int64) int64 {
 	switch {
 	case t.Decided():

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ids issues 100, 101 ...
+// ids returns a NewID that counts up from 100.
 func ids() NewID {
 	next := int64(99)
 	return func() (int64, error) { next++; return next, nil }
@@ -19,8 +19,8 @@ func ids() NewID {
 
 func p(topic string, index int32) Partition { return Partition{Topic: topic, Index: index} }
 
-// TestWhileMarkersAreWritten has what Apache Kafka 4.3.1 answers while a transaction is decided and not complete: what the scripts in
-// test/transactions cannot ask of a broker that completes it at once.
+// TestWhileMarkersAreWritten checks that requests in a Prepare state get the same errors as in Apache Kafka 4.3.1. The
+// scripts in test/transactions cannot cover this, because a real broker leaves that state immediately.
 func TestWhileMarkersAreWritten(t *testing.T) {
 	newID := ids()
 	decided := &Txn{ProducerID: 1, PreviousID: noID, NextID: noID, Epoch: 1, LastEpoch: 0, Version: VersionBumps, State: PrepareCommit, Partitions: []Partition{p("a", 0)}}
@@ -28,17 +28,17 @@ func TestWhileMarkersAreWritten(t *testing.T) {
 		ask  func() error
 		want error
 	}{
-		"init":                          {func() error { _, err := Init(decided, Producer{noID, noEpoch}, 1, 0, newID); return err }, kerr.ConcurrentTransactions},
-		"init of a stranger":            {func() error { _, err := Init(decided, Producer{9, 0}, 1, 0, newID); return err }, kerr.ConcurrentTransactions},
-		"add":                           {func() error { _, err := decided.Add(Producer{1, 1}, 2, []Partition{p("a", 1)}, 0); return err }, kerr.ConcurrentTransactions},
-		"add, epoch before":             {func() error { _, err := decided.Add(Producer{1, 0}, 2, []Partition{p("a", 1)}, 0); return err }, kerr.ConcurrentTransactions},
-		"verify":                        {func() error { return decided.Verify(Producer{1, 1}, p("a", 0)) }, kerr.ConcurrentTransactions},
-		"verify, epoch before":          {func() error { return decided.Verify(Producer{1, 0}, p("a", 0)) }, kerr.ProducerFenced},
-		"end again":                     {func() error { _, err := decided.End(Producer{1, 0}, 2, true, 0, newID); return err }, kerr.ConcurrentTransactions},
-		"end otherwise":                 {func() error { _, err := decided.End(Producer{1, 0}, 2, false, 0, newID); return err }, kerr.ConcurrentTransactions},
-		"end of a stranger":             {func() error { _, err := decided.End(Producer{9, 1}, 2, true, 0, newID); return err }, kerr.ConcurrentTransactions},
-		"end, old client":               {func() error { _, err := decided.End(Producer{1, 1}, 0, true, 0, newID); return err }, kerr.ConcurrentTransactions},
-		"end, old client, epoch before": {func() error { _, err := decided.End(Producer{1, 0}, 0, true, 0, newID); return err }, kerr.ProducerFenced},
+		"init":                            {func() error { _, err := Init(decided, Producer{noID, noEpoch}, 1, 0, newID); return err }, kerr.ConcurrentTransactions},
+		"init by another producer":        {func() error { _, err := Init(decided, Producer{9, 0}, 1, 0, newID); return err }, kerr.ConcurrentTransactions},
+		"add":                             {func() error { _, err := decided.Add(Producer{1, 1}, 2, []Partition{p("a", 1)}, 0); return err }, kerr.ConcurrentTransactions},
+		"add, previous epoch":             {func() error { _, err := decided.Add(Producer{1, 0}, 2, []Partition{p("a", 1)}, 0); return err }, kerr.ConcurrentTransactions},
+		"verify":                          {func() error { return decided.Verify(Producer{1, 1}, p("a", 0)) }, kerr.ConcurrentTransactions},
+		"verify, previous epoch":          {func() error { return decided.Verify(Producer{1, 0}, p("a", 0)) }, kerr.ProducerFenced},
+		"end again":                       {func() error { _, err := decided.End(Producer{1, 0}, 2, true, 0, newID); return err }, kerr.ConcurrentTransactions},
+		"end, opposite outcome":           {func() error { _, err := decided.End(Producer{1, 0}, 2, false, 0, newID); return err }, kerr.ConcurrentTransactions},
+		"end by another producer":         {func() error { _, err := decided.End(Producer{9, 1}, 2, true, 0, newID); return err }, kerr.ConcurrentTransactions},
+		"end, old client":                 {func() error { _, err := decided.End(Producer{1, 1}, 0, true, 0, newID); return err }, kerr.ConcurrentTransactions},
+		"end, old client, previous epoch": {func() error { _, err := decided.End(Producer{1, 0}, 0, true, 0, newID); return err }, kerr.ProducerFenced},
 	} {
 		if err := c.ask(); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
@@ -46,7 +46,8 @@ func TestWhileMarkersAreWritten(t *testing.T) {
 	}
 }
 
-// TestEpochs: whatever producers do, nobody gets an id and an epoch that somebody had before, and no epoch is above the highest.
+// TestEpochs runs random requests, and checks that no pair of producer id and epoch is issued twice and that epochs
+// never overflow.
 func TestEpochs(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -57,7 +58,7 @@ func TestEpochs(t *testing.T) {
 		for step := range 300 {
 			now := int64(step)
 			if state != nil && r.IntN(50) == 0 && state.Epoch < epochExhausted-3 && !state.Decided() && state.State != Ongoing {
-				jump := *state // epochs run out
+				jump := *state // skip ahead until the epochs are almost exhausted
 				jump.Epoch = epochExhausted - int16(r.IntN(3))
 				state, who = &jump, Producer{jump.ProducerID, jump.Epoch}
 			}
@@ -87,7 +88,8 @@ func TestEpochs(t *testing.T) {
 			if next.Epoch < 0 || next.Epoch == math.MaxInt16 && (next.State == Empty || next.State == Ongoing) {
 				t.Fatalf("seed %d step %d: epoch %d in state %s", seed, step, next.Epoch, next.State)
 			}
-			if state = next; state.Decided() || state.Epoch == math.MaxInt16 { // which no producer is told
+			// this epoch is never returned to a producer
+			if state = next; state.Decided() || state.Epoch == math.MaxInt16 {
 				continue
 			}
 			if at := (Producer{state.ProducerID, state.Epoch}); at != who {
@@ -109,7 +111,7 @@ func TestRecords(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, full) {
 		t.Fatalf("got %+v, %v, want %+v", got, err, full)
 	}
-	old := *full // version 0 of records does not have these
+	old := *full // record version 0 lacks the following fields
 	old.PreviousID, old.NextID, old.Version, old.LastEpoch = noID, noID, 0, noEpoch
 	if got, err = ParseValue(full.Value(0)); err != nil || !reflect.DeepEqual(got, &old) {
 		t.Fatalf("got %+v, %v, want %+v", got, err, &old)
@@ -151,7 +153,8 @@ func FuzzParseValue(f *testing.F) {
 	})
 }
 
-// TestRecordsOfEarlierVersions: they kept the first producer id that was exhausted with every later state.
+// TestRecordsOfEarlierVersions checks that an exhausted producer id is fenced, although earlier versions kept storing
+// it as PreviousID in every later state.
 func TestRecordsOfEarlierVersions(t *testing.T) {
 	stored := &Txn{ProducerID: 100, PreviousID: 1, NextID: noID, LastEpoch: noEpoch, Version: 2, State: Ongoing, Partitions: []Partition{p("a", 0)}}
 	got, err := ParseValue(stored.Value(2))
