@@ -1,11 +1,11 @@
-// Package longtest is the switch between the two lengths of the slow tests. `go test ./...` goes through a short, seeded
-// part of them; with LONG_TESTS=1 in the environment, as in `make test-long`, each goes through all of its histories,
-// faults and cut points.
+// Package longtest selects between the short and the long form of slow tests. By default, these tests run a small,
+// seeded sample of their cases. With LONG_TESTS=1 in the environment, as in `make test-long`, they run all histories,
+// faults and crash points.
 package longtest
 
 import "os"
 
-// Enabled says whether the long histories were asked for.
+// Enabled reports whether the long form of the tests was requested.
 func Enabled() bool { return os.Getenv("LONG_TESTS") == "1" }
 
 // Or returns the first value for the short run, the second for the long one.
