@@ -24,7 +24,7 @@ func (n *Node) announce(banner io.Writer) {
 			n.logger.Warn(warning, "listener", l.Name, "address", n.boundTo(l).String())
 		}
 	}
-	if l, _ := n.config.HTTP(); n.console != nil && !l.Loopback() && (!l.TLS || !n.consoleAsksLogin()) {
+	if l, _ := n.config.HTTP(); n.console != nil && !l.Loopback() && (!l.TLS || !n.consoleRequiresLogin()) {
 		n.logger.Warn("other machines can reach the console, and it has no TLS or no login: use http.listener=SASL_SSL://HOST:PORT, or console=off", "address", n.HTTPAddr())
 	}
 	if !n.directory.clean {
@@ -71,7 +71,7 @@ func (n *Node) banner() string {
 		line("metrics", "%s://%s/metrics  %s", scheme, n.httpBound.Addr(), n.config.Asks(l))
 		if mode := n.config.Console(); mode != config.ConsoleOff {
 			about := map[string]string{config.ConsoleRead: "read-only", config.ConsoleWrite: "allows changes"}[mode]
-			if n.consoleAsksLogin() {
+			if n.consoleRequiresLogin() {
 				about += ", asks for a login"
 			}
 			line("console", "%s://%s/  %s", scheme, n.httpBound.Addr(), about)

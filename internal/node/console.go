@@ -37,24 +37,26 @@ func (n *Node) openConsole() error {
 	return nil
 }
 
-// knowsClients says whether any listener for clients wants to know them, by a password, a token or a certificate.
-func (n *Node) knowsClients() bool {
+// authenticatesClients reports whether any Kafka listener requires a password, a token or a client certificate.
+func (n *Node) authenticatesClients() bool {
 	return slices.ContainsFunc(n.config.Listeners(), func(l config.Listener) bool {
 		return l.Login || n.requiresCertificate(l)
 	})
 }
 
-// consoleAsksLogin says whether any listener asks who is there. Then the console does too: without access rules, whoever gets in may do everything.
-func (n *Node) consoleAsksLogin() bool {
+// consoleRequiresLogin reports whether the console requires authentication. It does if any listener does, because
+// without ACLs every user of the console has full access.
+func (n *Node) consoleRequiresLogin() bool {
 	own, _ := n.config.HTTP()
-	return own.Login || n.knowsClients()
+	return own.Login || n.authenticatesClients()
 }
 
 const consoleLogin = "Log in with credentials that a Kafka listener of this broker accepts: the name and password of a user, and a client certificate if it requires one.\n" +
 	"If your browser cannot send them, as with a token, run the console on your own machine: ottla console --config client.properties"
 
-// consoleUser is console.Options.User. The user's requests reach the broker within this process, with the address of
-// the browser, so ACLs and quotas apply. Like any client, the console logs in for each connection and each session.
+// consoleUser implements console.Options.User. The user's requests reach the broker within this process, with the
+// browser's address, so ACLs and quotas apply. Like any client, the console authenticates for each connection and each
+// session.
 func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.User, known bool) {
 	c := credentialsOf(r)
 	who, refused := n.consoleIdentity(r.Context(), &c)
@@ -65,7 +67,7 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 	}
 	if who.Principal != wire.Anonymous {
 		u.Name = strings.TrimPrefix(who.Principal, "User:")
-	} else if n.consoleAsksLogin() {
+	} else if n.consoleRequiresLogin() {
 		u.Name = c.name
 	}
 	logIn := func(ctx context.Context) (string, time.Time, error) {
@@ -100,7 +102,7 @@ func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Iden
 		return n.logins.LogIn(ctx, withPassword, c.from.Addr(), c.name, c.password)
 	}
 	who := &login.Identity{Principal: wire.Anonymous}
-	if n.knowsClients() {
+	if n.authenticatesClients() {
 		if who.Principal = n.certifiedPrincipal(c.chain); who.Principal == "" {
 			return nil, &login.Refusal{User: c.name, Reason: "each Kafka listener with authentication needs a token, or a client certificate that it trusts"}
 		}
@@ -117,14 +119,14 @@ func (n *Node) requiresCertificate(l config.Listener) bool {
 	return l.TLS && strings.EqualFold(n.config.ListenerText(l.Name, "ssl.client.auth"), "required")
 }
 
-// certifiedPrincipal returns the principal from the first Kafka listener that accepts a certificate without a login,
-// or "" if there is none. http.listener may trust other authorities, so its own check proves nothing here.
+// certifiedPrincipal returns the principal from the first Kafka listener that accepts the certificate without SASL, or
+// "" if there is none. The certificate check of http.listener is not enough, because it may trust other CAs.
 func (n *Node) certifiedPrincipal(chain []*x509.Certificate) string {
 	for _, l := range n.config.Listeners() {
 		if !l.TLS || l.Login || !n.certificates[l.Name].Trusts(chain) {
 			continue
 		}
-		if name, _, _ := principals(n.config, l); name != nil { // startup has checked the rules
+		if name, _, _ := principals(n.config, l); name != nil { // the rules were validated at startup
 			if principal, err := name(chain[0]); err == nil {
 				return principal
 			}

@@ -17,7 +17,7 @@ import (
 func TestConsoleAdmitsLikeKafkaListeners(t *testing.T) {
 	file, broker := certificate(t, "broker")
 	trustedFile, trusted := certificate(t, "trusted")
-	scraperFile, scraper := certificate(t, "scraper") // only http.listener trusts it
+	scraperFile, scraper := certificate(t, "scraper") // trusted only by http.listener
 
 	fsys := dataWithUsers(t)
 
@@ -54,7 +54,7 @@ func TestConsoleAdmitsLikeKafkaListeners(t *testing.T) {
 			"ssl.keystore.location=" + file, "ssl.truststore.location=" + trustedFile, "connection.failed.authentication.delay.ms=0",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ann;User:CN=trusted,O=Example",
 		}, c.set...)...)
-		// This also caches the password as correct, which must not count for another mechanism.
+		// This request also caches the password as correct. The cache entry must not apply to another mechanism.
 		if status, _ := getWith(t, n, broker, "/metrics", "ann:short", nil); status != http.StatusOK {
 			t.Errorf("%s: the metrics respond with %d", name, status)
 		}
@@ -96,7 +96,7 @@ func dataWithUsers(t *testing.T) disk.FS {
 	return fsys
 }
 
-// testKeySet has the Ed25519 public key of RFC 8037.
+// testKeySet contains the Ed25519 public key from RFC 8037.
 const testKeySet = `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"1","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`
 
 // getWith requests a page over TLS, with NAME:PASSWORD and a client certificate if they are given.

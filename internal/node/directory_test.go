@@ -16,7 +16,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestFailedFirstStartLeavesNothing: whatever of it fails, a port, a setting or the disk, there is no data directory afterwards, and none above it.
+// TestFailedFirstStartLeavesNothing checks that a first startup that fails because of a port, a setting or the disk
+// leaves neither the data directory nor new parent directories.
 func TestFailedFirstStartLeavesNothing(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -32,20 +33,20 @@ func TestFailedFirstStartLeavesNothing(t *testing.T) {
 		n, err := Start(t.Context(), Options{Config: testConfig(t, append(set, "log.dirs=srv/ottla/data")...), FS: fsys})
 		if err == nil {
 			stop(t, n)
-			t.Fatalf("%q: it starts", set)
+			t.Fatalf("%q: Start succeeded", set)
 		}
 		if names, err := mem.List("srv"); err != nil || len(names) > 0 {
 			t.Errorf("%q: the failed start has left %v, %v", set, names, err)
 		}
 	}
-	// Before the ports are known to be free not even a directory is made, which somebody would see.
+	// No directory may be created, even temporarily, before the ports are bound.
 	untouched := disk.NewFaults(disk.Fault{Ops: disk.OpMutating, Times: disk.Forever})
 	refused(disk.NewFaulty(mem, untouched), "listeners="+taken.Addr().String())
 	refused(disk.NewFaulty(mem, untouched), "http.listener="+taken.Addr().String())
 	if n := untouched.Fired(); n > 0 {
 		t.Errorf("%d changes before the ports are known to be free", n)
 	}
-	refused(mem, "bootstrap.user.file=missing") // found out when the catalog is there
+	refused(mem, "bootstrap.user.file=missing") // fails after the catalog has been created
 	for at := int64(0); ; at++ {
 		faults := disk.NewFaults(disk.Fault{At: at, Kind: disk.FaultError})
 		if n, err := Start(t.Context(), Options{Config: testConfig(t, "log.dirs=srv/ottla/data"), FS: disk.NewFaulty(mem, faults)}); err == nil {
@@ -61,14 +62,14 @@ func TestFailedFirstStartLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestFailedStartKeepsWhatWasThere: only what the start itself has made is removed.
-func TestFailedStartKeepsWhatWasThere(t *testing.T) {
+// TestFailedStartKeepsExistingData checks that a failed startup removes only the files that it created itself.
+func TestFailedStartKeepsExistingData(t *testing.T) {
 	mem := disk.NewMem()
-	if err := mem.MkdirAll("data"); err != nil { // such as a volume
+	if err := mem.MkdirAll("data"); err != nil { // an existing empty directory, such as a mount point
 		t.Fatal(err)
 	}
 	if _, err := Start(t.Context(), Options{Config: testConfig(t, "bootstrap.user.file=missing"), FS: mem}); err == nil {
-		t.Fatal("it starts")
+		t.Fatal("Start succeeded")
 	}
 	if _, err := mem.Stat("data"); err != nil {
 		t.Error(err)
@@ -78,7 +79,7 @@ func TestFailedStartKeepsWhatWasThere(t *testing.T) {
 	produce(t, n, "a", "one")
 	stop(t, n)
 	if _, err := Start(t.Context(), Options{Config: testConfig(t, "bootstrap.user.file=missing"), FS: mem}); err == nil {
-		t.Fatal("it starts")
+		t.Fatal("Start succeeded")
 	}
 	n = start(t, mem)
 	if offset := produce(t, n, "a", "two"); offset != 1 {
@@ -87,22 +88,23 @@ func TestFailedStartKeepsWhatWasThere(t *testing.T) {
 	stop(t, n)
 }
 
-// lateStop ends a start when it looks for the last time whether it is to go on.
+// lateStop is a context that reports cancellation on one chosen call of Err, after running the before hook.
 type lateStop struct {
 	context.Context
-	looks, last int
+	calls, last int
 	before      func()
 }
 
 func (c *lateStop) Err() error {
-	if c.looks++; c.looks != c.last {
+	if c.calls++; c.calls != c.last {
 		return nil
 	}
 	c.before()
 	return context.Canceled
 }
 
-// TestStoppedFirstStartKeepsRecords: a start that is told to stop when it serves clients already does not remove what they have written.
+// TestStoppedFirstStartKeepsRecords checks that a first startup that is cancelled after it began to serve clients keeps
+// the records that they wrote.
 func TestStoppedFirstStartKeepsRecords(t *testing.T) {
 	whole := &lateStop{Context: t.Context()}
 	n, err := Start(whole, Options{Config: testConfig(t), FS: disk.NewMem()})
@@ -129,7 +131,7 @@ func TestStoppedFirstStartKeepsRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := Start(&lateStop{Context: t.Context(), last: whole.looks, before: write}, Options{Config: testConfig(t, "http.listener=off"), FS: mem, Listen: listen}); !errors.Is(err, context.Canceled) {
+	if _, err := Start(&lateStop{Context: t.Context(), last: whole.calls, before: write}, Options{Config: testConfig(t, "http.listener=off"), FS: mem, Listen: listen}); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	n = start(t, mem)
@@ -139,8 +141,8 @@ func TestStoppedFirstStartKeepsRecords(t *testing.T) {
 	stop(t, n)
 }
 
-// TestFailedStartKeepsLink: a link to a volume that is not mounted yet stays, for the data directory itself and for one above it. Without the link
-// the next start would make a new directory in its place, beside the data.
+// TestFailedStartKeepsLink checks that a failed startup keeps a symlink to an unmounted volume, whether the link is the
+// data directory or its parent. Without the link, the next startup would create an empty directory in its place.
 func TestFailedStartKeepsLink(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(filepath.Join(t.TempDir(), "volume"), link); err != nil {
@@ -148,7 +150,7 @@ func TestFailedStartKeepsLink(t *testing.T) {
 	}
 	for _, dir := range []string{link, filepath.Join(link, "data")} {
 		if _, err := openDirectory(disk.OS(), dir); err == nil {
-			t.Fatalf("%s is made", dir)
+			t.Fatalf("%s was created", dir)
 		}
 		if _, err := os.Lstat(link); err != nil {
 			t.Fatalf("%s: %v", dir, err)
@@ -156,7 +158,7 @@ func TestFailedStartKeepsLink(t *testing.T) {
 	}
 }
 
-// missingDrive is the file system of a name whose first part does not exist, such as Z: on Windows.
+// missingDrive is a file system whose root does not exist, like an unmapped drive Z: on Windows.
 type missingDrive struct{ disk.FS }
 
 func (missingDrive) Stat(name string) (disk.Info, error) {
@@ -167,14 +169,15 @@ func (missingDrive) MkdirAll(name string) error {
 	return &fs.PathError{Op: "mkdir", Path: name, Err: fs.ErrNotExist}
 }
 
-// TestMissingDrive: a data directory on a drive that does not exist is refused.
+// TestMissingDrive checks that a data directory on a nonexistent drive is rejected.
 func TestMissingDrive(t *testing.T) {
 	if _, err := openDirectory(missingDrive{disk.NewMem()}, "/srv/data"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
 }
 
-// TestLostCatalog: a data directory without it is known as one, and the error names what is missing and what to do.
+// TestLostCatalog checks that a data directory without catalog.log is still recognized as Ottla's, and that the error
+// explains how to restore the file.
 func TestLostCatalog(t *testing.T) {
 	mem := disk.NewMem()
 	n := start(t, mem)
@@ -189,7 +192,7 @@ func TestLostCatalog(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := mem.Stat(name); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a new catalog was made: %v", err)
+		t.Errorf("a new catalog was created: %v", err)
 	}
 	if err := mem.Rename("copy", name); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestUnfinishedExportIsRefused looks at the directory that a kill during the verification would leave.
+// TestUnfinishedExportIsRefused checks that serve and import reject the directory of an export that was killed during
+// verification.
 func TestUnfinishedExportIsRefused(t *testing.T) {
 	ctx, store, local := t.Context(), objects.NewMem(), disk.NewMem()
 	v, err := volume.Open(ctx, volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Interval: -1})

@@ -12,7 +12,7 @@ import (
 	"ottla/internal/partition"
 )
 
-// TestReadyOnAFullDisk: /readyz says that nothing is appended, and that it is over, without a restart.
+// TestReadyOnAFullDisk checks that /readyz fails while the disk is full, and recovers without a restart.
 func TestReadyOnAFullDisk(t *testing.T) {
 	n := start(t, disk.NewMem(), "log.free.disk.min.bytes=0")
 	createTopic(t, n, "t", 1)
@@ -27,7 +27,7 @@ func TestReadyOnAFullDisk(t *testing.T) {
 		}
 	}
 	if series(t, n, "ottla_log_appends_refused") != 1 {
-		t.Error("the metrics do not say that nothing is appended")
+		t.Error("the metrics do not report rejected appends")
 	}
 	n.faults.Clear()
 	for code := 0; code != http.StatusOK; {
@@ -37,13 +37,13 @@ func TestReadyOnAFullDisk(t *testing.T) {
 		t.Error(err)
 	}
 	if series(t, n, "ottla_log_appends_refused") != 0 {
-		t.Error("the metrics say that nothing is appended")
+		t.Error("the metrics still report rejected appends")
 	}
 	stop(t, n)
 }
 
-// TestLimitsAreMeasured: alert rules compare with what is set.
-func TestLimitsAreMeasured(t *testing.T) {
+// TestLimitsAreExported checks that configured limits are exported as metrics, so that alert rules can use them.
+func TestLimitsAreExported(t *testing.T) {
 	n := start(t, disk.NewMem(), "log.free.disk.min.bytes=1048576", "transaction.max.timeout.ms=60000")
 	for name, want := range map[string]float64{"ottla_log_free_min_bytes": 1 << 20, "ottla_transaction_timeout_max_seconds": 60, "ottla_log_offline": 0} {
 		if got := series(t, n, name); got != want {
@@ -53,7 +53,8 @@ func TestLimitsAreMeasured(t *testing.T) {
 	stop(t, n)
 }
 
-// TestStartOnAFullDisk: it is refused in one sentence, and costs nothing: with space the same start works.
+// TestStartOnAFullDisk checks that startup on a full disk fails with a one-line error, and succeeds once there is
+// space.
 func TestStartOnAFullDisk(t *testing.T) {
 	mem := disk.NewMem()
 	stop(t, start(t, mem))
@@ -66,7 +67,8 @@ func TestStartOnAFullDisk(t *testing.T) {
 	stop(t, start(t, mem))
 }
 
-// TestStopWhileAppendsWaitForSpace: it ends without a deadline, in one sentence.
+// TestStopWhileAppendsWaitForSpace checks that shutdown on a full disk returns a one-line error instead of hanging,
+// even without a deadline.
 func TestStopWhileAppendsWaitForSpace(t *testing.T) {
 	mem := disk.NewMem()
 	n := start(t, mem, "log.journal.bytes=16384")
@@ -97,7 +99,7 @@ func TestStopWhileAppendsWaitForSpace(t *testing.T) {
 	}
 	<-a.Ticket.Done()
 	if a.Ticket.Err() == nil {
-		t.Error("what was not written is acknowledged")
+		t.Error("an unwritten batch was acknowledged")
 	}
 	stop(t, start(t, mem))
 }

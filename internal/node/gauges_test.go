@@ -60,14 +60,16 @@ func TestVolumeGauges(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("no sweep is reported")
 		}
-		if err := disk.WriteFileAtomic(v.FS(), "data/.change", []byte("x")); err != nil { // a checkpoint and a sweep follow
+		// Each write triggers a checkpoint and a sweep.
+		if err := disk.WriteFileAtomic(v.FS(), "data/.change", []byte("x")); err != nil {
 			t.Fatal(err)
 		}
 		_, page = get(t, n, "/metrics")
 	}
 }
 
-// TestSingleBrokerHasNoClusterGauges checks what keeps the alerts for clusters silent on a single broker.
+// TestSingleBrokerHasNoClusterGauges checks that a single broker exports no cluster metrics, so that cluster alerts
+// cannot fire for it.
 func TestSingleBrokerHasNoClusterGauges(t *testing.T) {
 	_, page := get(t, start(t, disk.NewMem()), "/metrics")
 	if strings.Contains(page, "ottla_store_") || strings.Contains(page, "ottla_cluster_") {

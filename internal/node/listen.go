@@ -9,13 +9,13 @@ import (
 	"ottla/internal/config"
 )
 
-// listenOn binds the address of a listener. As in Kafka, 0.0.0.0 also accepts IPv6 if the host has it. It is limited to
-// IPv4 only if another listener or another process has the same port on an IPv6 address.
+// listenOn binds the address of a listener. As in Kafka, 0.0.0.0 also accepts IPv6 if the host supports it. The
+// listener is limited to IPv4 only if another listener or process uses the same port on an IPv6 address.
 func (n *Node) listenOn(l config.Listener) (net.Listener, error) {
 	if !isAnyIPv4(l) {
 		return n.listen("tcp", l.Addr())
 	}
-	// The configuration has been checked, so another listener on this port has an IPv6 address.
+	// The configuration has been validated, so any other listener on this port must use an IPv6 address.
 	if l.Port != 0 && slices.ContainsFunc(listeners(n.config), func(other config.Listener) bool { return other != l && other.Port == l.Port }) {
 		return n.listen("tcp4", l.Addr())
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Go binds 0.0.0.0 with the network "tcp" for both families, or for IPv4 on a host without IPv6.
+// With the network "tcp", Go binds 0.0.0.0 for both IPv4 and IPv6, or for IPv4 only on a host without IPv6.
 func TestNetworksOfListeners(t *testing.T) {
 	for _, c := range []struct {
 		listeners, http string

@@ -14,16 +14,18 @@ import (
 )
 
 const (
-	// logWarningsMax is how many lines of one warning or error the log has within logWindow. Of the others it tells the number.
+	// logWarningsMax is how many times the same warning or error is logged per logWindow. Further lines are only
+	// counted.
 	logWarningsMax = 100
-	// logNoticesMax is the same for lines that are no warnings: retention has one for each partition.
+	// logNoticesMax is like logWarningsMax for the INFO level. It is higher because retention logs one line per
+	// partition.
 	logNoticesMax = 1000
 	logWindow     = time.Minute
-	// logValueBytesMax is how much a line shows of one value: a client chooses ids of up to 32 KiB.
+	// logValueBytesMax is the length at which a logged value is truncated. Clients can choose ids of up to 32 KiB.
 	logValueBytesMax = 4 << 10
 )
 
-// NewLogger writes to w as the keys logging.level and logging.format say.
+// NewLogger returns a logger that writes to w, configured by logging.level and logging.format.
 func NewLogger(w io.Writer, c *config.Config) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(c.Text("logging.level"))); err != nil {
@@ -36,9 +38,11 @@ func NewLogger(w io.Writer, c *config.Config) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, o))
 }
 
-// logHandler stands between the parts of the broker and the operator's log, so that none of them has to think of how often a client or a
-// broken disk makes it say the same. An error is its text, on one line: the text format would add the stack that some libraries keep.
-// Debug lines are not limited.
+// logHandler rate-limits repeated messages, so that callers need not consider how often a client or a broken disk can
+// trigger them. Debug lines are not limited.
+//
+// It also logs each error as its message on a single line, because the text format would add the stack trace that some
+// libraries attach.
 type logHandler struct {
 	slog.Handler
 	limit *logLimit
@@ -75,7 +79,7 @@ func readable(v slog.Value) slog.Value {
 	text := ""
 	switch err, isError := v.Any().(error); {
 	case isError:
-		text = strings.ReplaceAll(err.Error(), "\n", "; ") // of errors.Join
+		text = strings.ReplaceAll(err.Error(), "\n", "; ") // errors.Join separates errors with newlines
 	case v.Kind() == slog.KindString:
 		text = v.String()
 	default:
@@ -87,19 +91,19 @@ func readable(v slog.Value) slog.Value {
 	return slog.StringValue(text)
 }
 
-// logLimit counts the lines of each message. A message has no variable parts, so there are as many as the code has.
+// logLimit counts the logged lines per message. Messages are constants, so the number of counters is bounded.
 type logLimit struct {
 	to     slog.Handler
-	silent atomic.Bool // nothing is written any more
+	silent atomic.Bool // if set, all output is discarded
 	sync.Mutex
-	messages map[string]*logCount // those of the last logWindow
+	messages map[string]*logCount // counters of the messages logged within the last logWindow
 }
 
-// logCount is one message from its first line until logWindow later.
+// logCount counts the lines of one message during a logWindow that starts with the first line.
 type logCount struct {
-	lines, leftOut int
-	level          slog.Level
-	end            *time.Timer
+	lines, suppressed int
+	level             slog.Level
+	end               *time.Timer
 }
 
 func (l *logLimit) admit(level slog.Level, message string) bool {
@@ -108,14 +112,14 @@ func (l *logLimit) admit(level slog.Level, message string) bool {
 	c := l.messages[message]
 	if c == nil {
 		c = &logCount{level: level}
-		c.end = time.AfterFunc(logWindow, func() { l.tell(message, c) })
+		c.end = time.AfterFunc(logWindow, func() { l.flush(message, c) })
 		l.messages[message] = c
 	}
 	if c.lines < logLinesMax(level) {
 		c.lines++
 		return true
 	}
-	c.leftOut++
+	c.suppressed++
 	return false
 }
 
@@ -126,8 +130,9 @@ func logLinesMax(level slog.Level) int {
 	return logNoticesMax
 }
 
-// tell ends the count of a message, unless that has been done.
-func (l *logLimit) tell(message string, c *logCount) {
+// flush closes the window c of a message and logs the number of suppressed lines, if any. It does nothing if the window
+// is already closed.
+func (l *logLimit) flush(message string, c *logCount) {
 	l.Lock()
 	defer l.Unlock()
 	if l.messages[message] != c {
@@ -135,15 +140,15 @@ func (l *logLimit) tell(message string, c *logCount) {
 	}
 	c.end.Stop()
 	delete(l.messages, message)
-	if c.leftOut > 0 && !l.silent.Load() {
+	if c.suppressed > 0 && !l.silent.Load() {
 		r := slog.NewRecord(time.Now(), c.level, "more lines of one message were left out", 0)
-		r.AddAttrs(slog.String("message", message), slog.Int("lines", c.leftOut), slog.Duration("within", logWindow))
-		_ = l.to.Handle(context.Background(), r) // as slog does
+		r.AddAttrs(slog.String("message", message), slog.Int("lines", c.suppressed), slog.Duration("within", logWindow))
+		_ = l.to.Handle(context.Background(), r) // slog.Logger ignores handler errors too
 	}
 }
 
-// tellAll ends all counts, for a stop.
-func (l *logLimit) tellAll() {
+// flushAll calls flush for every message. It is used at shutdown.
+func (l *logLimit) flushAll() {
 	l.Lock()
 	left := make(map[string]*logCount, len(l.messages))
 	for message, c := range l.messages {
@@ -151,6 +156,6 @@ func (l *logLimit) tellAll() {
 	}
 	l.Unlock()
 	for message, c := range left {
-		l.tell(message, c)
+		l.flush(message, c)
 	}
 }

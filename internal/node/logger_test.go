@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// withStack is an error as of libraries that keep where it was made, and print that for %+v.
+// withStack imitates the errors of libraries that record a stack trace and print it for %+v.
 type withStack struct{ error }
 
 func (w withStack) Format(s fmt.State, _ rune) {
@@ -22,7 +22,7 @@ func (w withStack) Format(s fmt.State, _ rune) {
 	}
 }
 
-func TestLogShowsWhatCanBeRead(t *testing.T) {
+func TestLogValuesAreReadable(t *testing.T) {
 	for name, c := range map[string]struct {
 		value any
 		want  string
@@ -62,11 +62,11 @@ func (b *lockedBuffer) String() string {
 	return b.buf.String()
 }
 
-// A client that makes the broker say the same over and over gets a bounded number of lines, the operator the number of the others, and every
-// other message its own lines.
+// TestLogIsLimited checks that a repeated message is logged a limited number of times, that the suppressed lines are
+// counted, and that other messages are unaffected.
 func TestLogIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var out lockedBuffer // a timer writes the counts
+		var out lockedBuffer // locked because a timer goroutine writes to it too
 		h := newLogHandler(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		log := slog.New(h)
 		lines := func(part string) (n int) {
@@ -92,12 +92,12 @@ func TestLogIsLimited(t *testing.T) {
 		timer := time.NewTimer(logWindow + time.Second)
 		<-timer.C
 		if want := fmt.Sprintf(`level=WARN msg="more lines of one message were left out" message="connection closed" lines=%d within=1m0s`, 5000-logWarningsMax); lines(want) != 1 {
-			t.Errorf("the log does not say %s:\n%s", want, out.String()[max(0, len(out.String())-500):])
+			t.Errorf("the log does not contain %s:\n%s", want, out.String()[max(0, len(out.String())-500):])
 		}
 		for range logWarningsMax + 2 {
 			log.Warn("connection closed")
 		}
-		h.limit.tellAll()
+		h.limit.flushAll()
 		if a, b := lines(`msg="connection closed"`), lines("lines=2 "); a != 2*logWarningsMax || b != 1 {
 			t.Errorf("after the window: %d lines in all, %d counts at the end", a, b)
 		}

@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// nameTimeMax bounds the search for the domain of the machine: without an answer the start goes on.
+// nameTimeMax is the timeout for the DNS lookup of the machine's domain. After it, startup continues without the
+// domain.
 const nameTimeMax = 2 * time.Second
 
-// machineName is the short name of this machine.
+// machineName returns the host name of this machine, or "localhost" if it is unknown.
 func machineName() string {
 	name, err := os.Hostname()
 	if err != nil {
@@ -20,21 +21,22 @@ func machineName() string {
 	return name
 }
 
-// wholeName is the name of this machine with its domain, as far as that can be found.
-func wholeName(name string) string {
+// qualifiedName returns the fully qualified form of a host name, or name itself if the lookup fails.
+func qualifiedName(name string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), nameTimeMax)
 	defer cancel()
 	return withDomain(ctx, name, net.DefaultResolver)
 }
 
-// resolver is the part of net.Resolver that is needed here.
+// resolver is the subset of net.Resolver that withDomain uses.
 type resolver interface {
 	LookupHost(ctx context.Context, host string) ([]string, error)
 	LookupAddr(ctx context.Context, address string) ([]string, error)
 }
 
-// withDomain completes the name of a machine as Java does: by the first name of its first address. In a StatefulSet of Kubernetes other pods know
-// kafka-0.kafka-headless.default.svc.cluster.local, and not kafka-0. Where the address has another name, such as localhost, it stays as it is.
+// withDomain qualifies a host name as Java does, by a reverse lookup of its first address. This matters in a Kubernetes
+// StatefulSet, where other pods can resolve kafka-0.kafka-headless.default.svc.cluster.local but not kafka-0. If the
+// lookup gives an unrelated name, such as localhost, name is returned unchanged.
 func withDomain(ctx context.Context, name string, r resolver) string {
 	addresses, err := r.LookupHost(ctx, name)
 	if err != nil || len(addresses) == 0 {

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// hosts has the names of addresses, as /etc/hosts has them.
+// hosts is a resolver that maps addresses to host names, like /etc/hosts.
 type hosts map[string][]string
 
 func (h hosts) LookupHost(_ context.Context, host string) (out []string, err error) {
@@ -32,7 +32,7 @@ func (h hosts) LookupAddr(_ context.Context, address string) ([]string, error) {
 	return h[address], nil
 }
 
-func TestNameOfTheMachine(t *testing.T) {
+func TestWithDomain(t *testing.T) {
 	for _, c := range []struct {
 		hosts hosts
 		want  string
@@ -50,7 +50,8 @@ func TestNameOfTheMachine(t *testing.T) {
 	}
 }
 
-// TestAdvertisedWithoutHost: a host that is left out stands for the machine, whichever list leaves it out.
+// TestAdvertisedWithoutHost checks that an empty host, in listeners or in advertised.listeners, is advertised as the
+// machine's host name.
 func TestAdvertisedWithoutHost(t *testing.T) {
 	c, err := config.Load(config.Input{Set: []string{"listeners=a=:0,b=127.0.0.1:0,c=127.0.0.1:0", "advertised.listeners=b=:9092", "http.listener=off", "log.dirs=data"}})
 	if err != nil {
@@ -66,12 +67,12 @@ func TestAdvertisedWithoutHost(t *testing.T) {
 		t.Skip(err)
 	}
 	if host, port := n.advertisedAddr("A"); host != name || port == 0 {
-		t.Errorf("not advertised: clients are told %s:%d, want %s", host, port, name)
+		t.Errorf("not advertised: got %s:%d, want %s", host, port, name)
 	}
 	if host, port := n.advertisedAddr("B"); host != name && !strings.HasPrefix(host, name+".") || port != 9092 {
-		t.Errorf("advertised without a host: clients are told %s:%d, want %s", host, port, name)
+		t.Errorf("advertised without a host: got %s:%d, want %s", host, port, name)
 	}
 	if host, _ := n.advertisedAddr("C"); host != "127.0.0.1" {
-		t.Errorf("not advertised: clients are told %s", host)
+		t.Errorf("not advertised: got %s", host)
 	}
 }

@@ -138,7 +138,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		n.coldFS = o.Shared.Volume.Background() // the logs have all that a cold store loses
 	}
 	for _, step := range []func() error{n.readCertificates, n.lockUsedDirectory, n.bind, n.lockDirectory, n.finishImport, n.openState, n.openProducers, n.openSources, n.attach, n.openGroups, n.openTransactions,
-		n.openLogins, n.openRules, n.openQuotas, n.serve, n.openConsole, n.serveHTTP} {
+		n.openLogins, n.openACLs, n.openQuotas, n.serve, n.openConsole, n.serveHTTP} {
 		err := ctx.Err()
 		if err == nil {
 			err = step()
@@ -341,7 +341,7 @@ func (n *Node) startServer(b *broker.Broker) error {
 // resolveAdvertised completes what clients are told with what is listened on, and with the name of the machine: with its domain where
 // advertised.listeners leaves the host out, and short where nothing is advertised, as clients of such brokers know it.
 func (n *Node) resolveAdvertised() map[string]config.Listener {
-	out, whole := map[string]config.Listener{}, sync.OnceValue(func() string { return wholeName(machineName()) })
+	out, whole := map[string]config.Listener{}, sync.OnceValue(func() string { return qualifiedName(machineName()) })
 	for i, l := range n.config.Listeners() {
 		if i < len(n.bound) {
 			if tcp, ok := n.bound[i].Addr().(*net.TCPAddr); ok {

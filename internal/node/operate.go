@@ -17,51 +17,54 @@ import (
 	"ottla/internal/metrics"
 )
 
-// ClusterStatus is what a store says of itself and of the brokers that share it.
+// ClusterStatus describes an object store and the brokers that share it.
 type ClusterStatus struct {
 	volume.Status
 	Brokers []BrokerStatus `json:"brokers"`
 	Cost    Cost           `json:"cost"`
 }
 
-// BrokerStatus is what a broker tells of itself.
+// BrokerStatus is the status that a broker has published in the object store.
 type BrokerStatus struct {
 	member.Entry
-	Lives   bool `json:"lives"` // it has told something while it was looked
+	Lives   bool `json:"lives"` // a new heartbeat arrived while Status was polling
 	Drained bool `json:"drained"`
 }
 
-// Serves says that the broker serves clients.
+// Serves reports whether the broker's last published state is member.Serves.
 func (b *BrokerStatus) Serves() bool { return b.State == member.Serves }
 
-// Cost is what the store costs a day in US dollars, by the prices of S3 Standard in us-east-1. Others have other prices, or none.
+// Cost is the estimated daily cost of the object store in US dollars, at the prices of S3 Standard in us-east-1. Other
+// stores have different prices, or are free.
 type Cost struct {
-	Storage  float64 `json:"storage"`
-	Requests float64 `json:"requests"` // on average since the brokers that live have begun, without those that did so within the last minute
+	Storage float64 `json:"storage"`
+	// Requests is based on each live broker's average request rate since it started. Brokers that started within the
+	// last minute are ignored.
+	Requests float64 `json:"requests"`
 }
 
 // Prices of S3 Standard, in US dollars.
 const (
 	pricePerGBDay   = 0.023 / 30
-	pricePerWrite   = 0.005 / 1000 // also for a list
+	pricePerWrite   = 0.005 / 1000 // also the price of a list request
 	pricePerRead    = 0.0004 / 1000
 	secondsPerDay   = 24 * 60 * 60
 	bytesPerGB      = 1 << 30
-	costsAfter      = 60 // seconds: a start makes more requests than what follows
-	lookAgain       = 500 * time.Millisecond
-	livesWithin     = 4 * time.Second // each broker tells something every 3 s
-	inspectionBytes = 1 << 30         // of the local copy of what is inspected
+	costsAfter      = 60 // minimum uptime in seconds, since startup inflates the request rate
+	pollInterval    = 500 * time.Millisecond
+	heartbeatWait   = 4 * time.Second // each broker writes a heartbeat every 3 s
+	inspectionBytes = 1 << 30         // size limit of the local copy in InspectStore
 )
 
-// openCluster returns a store for commands. It needs only the permission to read.
+// openCluster opens the object store for a command. It needs only read permission.
 func openCluster(ctx context.Context, location string, logger *slog.Logger) (*objects.Observer, error) {
 	if !strings.HasPrefix(location, objects.S3Prefix) {
-		if _, err := disk.OS().Stat(location); err != nil { // or it would be made
+		if _, err := disk.OS().Stat(location); err != nil { // objects.Open would create a missing directory
 			return nil, fmt.Errorf("store: %w", err)
 		}
 	}
 	opened, _, err := objects.Open(location)
-	if err != nil { // without the location, in which people write secrets
+	if err != nil { // omit the location, which may contain a secret
 		return nil, fmt.Errorf("store: %w", err)
 	}
 	store := observed(opened, metrics.NewStore(), logger)
@@ -71,8 +74,8 @@ func openCluster(ctx context.Context, location string, logger *slog.Logger) (*ob
 	return store, nil
 }
 
-// readFailure returns the error of a command that reads the store. If reads were given up, that is the cause, and not
-// the damage that the command may seem to have found.
+// readFailure returns the error that a command should report after reading the store. If reads ran out of retries, that
+// failure replaces err, which might wrongly suggest corruption.
 func readFailure(store *objects.Observer, location string, err error) error {
 	if cause := store.ReadErr(); cause != nil {
 		return fmt.Errorf("failed to read the store %s: %w", location, cause)
@@ -80,7 +83,8 @@ func readFailure(store *objects.Observer, location string, err error) error {
 	return err
 }
 
-// Status looks at a store for as long as brokers that live take to say something.
+// Status returns the status of the cluster at location. It waits up to heartbeatWait for heartbeats, to find out which
+// brokers are alive.
 func Status(ctx context.Context, location string, logger *slog.Logger) (s ClusterStatus, err error) {
 	store, err := openCluster(ctx, location, logger)
 	if err != nil {
@@ -92,7 +96,7 @@ func Status(ctx context.Context, location string, logger *slog.Logger) (s Cluste
 	if s.Objects == 0 {
 		return s, fmt.Errorf("%s: %w: it has no data of Ottla", location, fs.ErrNotExist)
 	}
-	if err := s.lookAtBrokers(ctx, store); err != nil {
+	if err := s.pollBrokers(ctx, store); err != nil {
 		return s, err
 	}
 	s.Cost.Storage = float64(s.Bytes) / bytesPerGB * pricePerGBDay
@@ -107,7 +111,7 @@ func Status(ctx context.Context, location string, logger *slog.Logger) (s Cluste
 	return s, nil
 }
 
-func (s *ClusterStatus) lookAtBrokers(ctx context.Context, store objects.Store) (err error) {
+func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (err error) {
 	before := map[int32]uint64{}
 	for began := time.Now(); ; {
 		all, err := member.Entries(ctx, store)
@@ -120,18 +124,18 @@ func (s *ClusterStatus) lookAtBrokers(ctx context.Context, store objects.Store) 
 			if _, known := before[e.ID]; !known {
 				before[e.ID] = e.Beat
 			}
-			e.Settings = nil // they are for DescribeConfigs
+			e.Settings = nil // only DescribeConfigs uses the settings
 			b := BrokerStatus{Entry: e, Lives: e.Beat != before[e.ID]}
 			if b.Lives {
 				live++
 			}
 			s.Brokers = append(s.Brokers, b)
 		}
-		if live == len(all) || time.Since(began) > livesWithin {
+		if live == len(all) || time.Since(began) > heartbeatWait {
 			break
 		}
 		select {
-		case <-time.After(lookAgain):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -144,13 +148,13 @@ func (s *ClusterStatus) lookAtBrokers(ctx context.Context, store objects.Store) 
 	return nil
 }
 
-// Drain has a broker serve no more, or allows it again.
+// Drain asks a broker to stop serving. With undo, it allows the broker to serve again.
 func Drain(ctx context.Context, location string, id int32, undo bool, logger *slog.Logger) error {
 	store, err := openCluster(ctx, location, logger)
 	if err != nil {
 		return err
 	}
-	if undo { // also of one that is gone
+	if undo { // allowed even if the broker no longer exists
 		return member.Undrain(ctx, store, id)
 	}
 	all, err := member.Entries(ctx, store)
@@ -167,7 +171,8 @@ func Drain(ctx context.Context, location string, id int32, undo bool, logger *sl
 	return fmt.Errorf("there is no broker %d: there are %s", id, strings.Join(ids, ", "))
 }
 
-// InspectStore calls do with the data directory that a store has, at dir. What is read of it is copied below temp meanwhile.
+// InspectStore calls do with a file system that presents the store's data directory at dir. Data that is read is cached
+// below temp until do returns.
 func InspectStore(ctx context.Context, fsys disk.FS, temp, location string, logger *slog.Logger, do func(fsys disk.FS, dir string) error) error {
 	store, err := openCluster(ctx, location, logger)
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// readOnlyBucket serves the objects of a store as s3://orders. It denies all writes, and reads too once told to.
+// readOnlyBucket serves the objects of a store as s3://orders. It denies all writes, and also object reads while
+// denyReads is set.
 func readOnlyBucket(t *testing.T, store objects.Store) (denyReads *atomic.Bool) {
 	denyReads = new(atomic.Bool)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -54,8 +55,8 @@ func readOnlyBucket(t *testing.T, store objects.Store) (denyReads *atomic.Bool) 
 	return denyReads
 }
 
-// TestCommandsOnlyRead: the commands that look at a store need no permission to write. Without that to read, they end
-// with the cause.
+// TestCommandsOnlyRead checks that status, export and check need no write permission, and that they report the cause if
+// reads are denied.
 func TestCommandsOnlyRead(t *testing.T) {
 	defer func(p objects.Patience) { storePatience = p }(storePatience)
 	storePatience.Refusal = time.Nanosecond
@@ -91,12 +92,12 @@ func TestCommandsOnlyRead(t *testing.T) {
 	}
 }
 
-// TestCommandOutlastsOutage: a command's first request is retried as long as any other.
+// TestCommandOutlastsOutage checks that a command's first request is retried for as long as any other.
 func TestCommandOutlastsOutage(t *testing.T) {
 	var requests atomic.Int32
 	s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "close") // an idle connection would stop the fake clock
-		if requests.Add(1) <= 30 {            // their pauses take 18 to 25 seconds
+		if requests.Add(1) <= 30 {            // 30 retries take 18 to 25 seconds
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}

@@ -14,12 +14,12 @@ import (
 // The serving broker responds to DescribeConfigs for the standby brokers too. So each broker publishes its settings in
 // its entry in the store.
 
-// publishedBytesMax bounds the keys and values that a broker publishes. JSON may need six bytes for one, and the entry
-// must stay below the 64 KiB that other brokers read.
+// publishedBytesMax limits the total size of the keys and values that a broker publishes. JSON escaping can turn one
+// byte into six, and the entry must stay below the 64 KiB that other brokers read.
 const publishedBytesMax = 8 << 10
 
-// publishedSettings returns the settings that were given explicitly. A secret has an empty value, and so has a value
-// that does not fit. Short values are taken first.
+// publishedSettings returns the explicitly configured settings. Secrets, and values that would exceed
+// publishedBytesMax, are replaced by empty strings. Short values take priority.
 func publishedSettings(c *config.Config) map[string]string {
 	given := slices.DeleteFunc(staticConfigs(c), func(s catalog.StaticConfig) bool { return !s.Explicit })
 	slices.SortStableFunc(given, func(a, b catalog.StaticConfig) int { return len(a.Value) - len(b.Value) })
@@ -36,7 +36,7 @@ func publishedSettings(c *config.Config) map[string]string {
 	return out
 }
 
-// otherSettings is broker.Options.OtherSettings.
+// otherSettings implements broker.Options.OtherSettings.
 func (n *Node) otherSettings(id int32) ([]catalog.StaticConfig, bool) {
 	for _, o := range n.shared.View.Others() {
 		if o.ID == id {
@@ -46,10 +46,12 @@ func (n *Node) otherSettings(id int32) ([]catalog.StaticConfig, bool) {
 	return nil, false
 }
 
-// settingsOf replaces the values in own, the configuration of this broker, with those of another broker.
+// settingsOf returns the configuration of the broker that published e. It uses own, this broker's configuration, as a
+// template.
 func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticConfig {
 	given := maps.Clone(e.Settings)
-	if given == nil { // an earlier version: assume this broker's settings, except for those that usually differ
+	// Earlier versions publish no settings. Assume this broker's, except for those that usually differ.
+	if given == nil {
 		var addresses []string
 		for _, name := range slices.Sorted(maps.Keys(e.Listeners)) {
 			addresses = append(addresses, name+"://"+e.Listeners[name])
@@ -72,7 +74,7 @@ func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticCon
 		switch {
 		case explicit:
 			s.Value, s.Null, s.NoValue = value, value == "", s.NoValue || value == ""
-		case strings.HasPrefix(s.Name, "listener.name."): // such a key exists only where it is set
+		case strings.HasPrefix(s.Name, "listener.name."): // per-listener keys have no default to report
 			continue
 		case s.Explicit:
 			s.Value, s.Null = s.Default, s.NoValue

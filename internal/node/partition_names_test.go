@@ -12,7 +12,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestLostProducersNameThePartition: the store of producers does not know topics, and still says of which partition it misses some.
+// TestLostProducersNameThePartition checks that the log line about lost producer state includes the partition's name,
+// although pidstore does not track topics.
 func TestLostProducersNameThePartition(t *testing.T) {
 	mem := disk.NewMem()
 	n := start(t, mem)

@@ -9,7 +9,7 @@ import (
 	"ottla/internal/quota"
 )
 
-// openQuotas puts the limits of clients in force.
+// openQuotas loads the client quotas from the catalog.
 func (n *Node) openQuotas() error {
 	all := map[quota.Entity]quota.Limits{}
 	for key, text := range n.catalog.Entries(catalog.TableQuotas) {
@@ -25,7 +25,7 @@ func (n *Node) openQuotas() error {
 	return nil
 }
 
-// connectionWait is server.Options.ConnectionWait.
+// connectionWait implements server.Options.ConnectionWait.
 func (n *Node) connectionWait(from netip.Addr) time.Duration {
 	if wait, admitted := n.quotas.Admit(quota.Client{IP: from.String()}, quota.Connections, 1, time.Now()); !admitted {
 		return wait

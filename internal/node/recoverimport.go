@@ -17,13 +17,14 @@ import (
 	"ottla/internal/sources"
 )
 
-// A single broker that was killed, or lost power, leaves torn writes. A volume must not have any, because a broker takes
-// them for damage there. An import therefore recovers such a directory first.
+// A single broker that was killed, or lost power, leaves torn writes in its data directory. A volume must not contain
+// any, because brokers treat them as corruption there. An import therefore recovers such a directory first.
 
 // importRecoveryBytesMax limits the changes that the recovery of an import keeps in memory.
 const importRecoveryBytesMax = 1 << 30
 
-// recoveredView returns the directory as the next start of a single broker would leave it. fsys is only read.
+// recoveredView returns a view of the directory as it would be after a single broker's crash recovery. It does not
+// modify fsys.
 func recoveredView(ctx context.Context, fsys disk.FS, dir string, logger *slog.Logger) (disk.FS, error) {
 	if clean, err := StoppedCleanly(fsys, dir); clean || err != nil {
 		return fsys, err
@@ -49,15 +50,16 @@ func recoveredView(ctx context.Context, fsys disk.FS, dir string, logger *slog.L
 	return view, nil
 }
 
-// IsUnrecoveredImport reports whether a volume may have the torn writes of a single broker. Earlier versions imported a
-// directory as it was. A cluster writes no journal, so one with records shows that no broker has started since.
+// IsUnrecoveredImport reports whether a volume may contain the torn writes of a single broker. Earlier versions
+// imported a directory without recovering it. A cluster writes no journal, so a non-empty journal shows that no broker
+// has started since the import.
 func IsUnrecoveredImport(fsys disk.FS, dir string) (bool, error) {
 	records, err := logcheck.JournalRecords(fsys, dir)
 	return records > 0, err
 }
 
-// finishImport recovers an import that an earlier version has not recovered. It also removes the journal, which each
-// takeover would download.
+// finishImport recovers data that an earlier version imported without recovery. It also removes the journal, which
+// every takeover would otherwise download.
 func (n *Node) finishImport() error {
 	if n.shared == nil {
 		return nil
@@ -99,7 +101,7 @@ func recoverTornWrites(ctx context.Context, fsys disk.FS, dir string, logger *sl
 	return logs, errors.Join(sources.RemoveTorn(fsys, dir), removeJournal(fsys, dir))
 }
 
-// recoverPartitions loads all partitions. Like a start, it continues after one that cannot be loaded.
+// recoverPartitions loads all partitions. As at startup, a partition that fails to load is logged and skipped.
 func (n *Node) recoverPartitions(ctx context.Context) (names []string, err error) {
 	for _, t := range n.catalog.Topics() {
 		for _, p := range t.Partitions {
@@ -117,8 +119,8 @@ func (n *Node) recoverPartitions(ctx context.Context) (names []string, err error
 	return names, nil
 }
 
-// keptJournal looks like a local disk, and keeps the journal from being erased. An interrupted recovery on a volume
-// then leaves the sign that IsUnrecoveredImport needs.
+// keptJournal is a file system that looks like a local disk and prevents the journal from being erased. If a recovery
+// on a volume is interrupted, IsUnrecoveredImport therefore still reports true.
 type keptJournal struct{ disk.FS }
 
 func (k keptJournal) OpenReadWrite(name string, create bool) (disk.File, error) {

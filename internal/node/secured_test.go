@@ -12,7 +12,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// Who gets in where: each listener asks for what its settings say.
+// TestSecuredListeners checks that each listener enforces its own TLS and SASL settings.
 func TestSecuredListeners(t *testing.T) {
 	file, broker := certificate(t, "broker")
 	known, knownPair := certificate(t, "known")
@@ -36,21 +36,21 @@ func TestSecuredListeners(t *testing.T) {
 		login    sasl.Mechanism
 		ok       bool
 	}{
-		"the first user":                        {saslSSL, with(nil), admin.AsSha512Mechanism(), true},
-		"the first user with PLAIN":             {saslSSL, with(nil), plain.Auth{User: "admin", Pass: "right"}.AsMechanism(), true},
-		"a user of the settings":                {saslSSL, with(nil), plain.Auth{User: "app", Pass: "secret"}.AsMechanism(), true},
-		"a wrong password":                      {saslSSL, with(nil), scram.Auth{User: "admin", Pass: "wrong"}.AsSha512Mechanism(), false},
-		"a mechanism of others":                 {saslSSL, with(nil), admin.AsSha256Mechanism(), false},
-		"no login":                              {saslSSL, with(nil), nil, false},
-		"no encryption":                         {saslSSL, nil, admin.AsSha512Mechanism(), false},
-		"a certificate":                         {ssl, with(&knownPair), nil, true},
-		"an unknown certificate":                {ssl, with(&unknown), nil, false},
-		"no certificate":                        {ssl, with(nil), nil, false},
-		"a login in the clear":                  {saslPlaintext, nil, admin.AsSha256Mechanism(), true},
-		"a user of the settings, of another":    {saslPlaintext, nil, plain.Auth{User: "app", Pass: "secret"}.AsMechanism(), false},
-		"nothing, where nothing is asked":       {plaintext, nil, nil, true},
-		"a login where none is":                 {plaintext, nil, admin.AsSha256Mechanism(), false},
-		"TLS, where the listener does not know": {plaintext, with(nil), nil, false},
+		"the first user":                    {saslSSL, with(nil), admin.AsSha512Mechanism(), true},
+		"the first user with PLAIN":         {saslSSL, with(nil), plain.Auth{User: "admin", Pass: "right"}.AsMechanism(), true},
+		"a JAAS user":                       {saslSSL, with(nil), plain.Auth{User: "app", Pass: "secret"}.AsMechanism(), true},
+		"a wrong password":                  {saslSSL, with(nil), scram.Auth{User: "admin", Pass: "wrong"}.AsSha512Mechanism(), false},
+		"a disabled mechanism":              {saslSSL, with(nil), admin.AsSha256Mechanism(), false},
+		"no login":                          {saslSSL, with(nil), nil, false},
+		"no encryption":                     {saslSSL, nil, admin.AsSha512Mechanism(), false},
+		"a certificate":                     {ssl, with(&knownPair), nil, true},
+		"an unknown certificate":            {ssl, with(&unknown), nil, false},
+		"no certificate":                    {ssl, with(nil), nil, false},
+		"a login in the clear":              {saslPlaintext, nil, admin.AsSha256Mechanism(), true},
+		"a JAAS user of another listener":   {saslPlaintext, nil, plain.Auth{User: "app", Pass: "secret"}.AsMechanism(), false},
+		"anonymous on a plaintext listener": {plaintext, nil, nil, true},
+		"SASL on a plaintext listener":      {plaintext, nil, admin.AsSha256Mechanism(), false},
+		"TLS on a plaintext listener":       {plaintext, with(nil), nil, false},
 	} {
 		opts := []kgo.Opt{kgo.SeedBrokers(n.Addrs()[c.listener]), kgo.RequestRetries(0)}
 		if c.tls != nil {
@@ -63,10 +63,10 @@ func TestSecuredListeners(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, listener := range []string{"SASL_SSL", "SSL"} { // the certificate is an hour old and lasts for another
+	for _, listener := range []string{"SASL_SSL", "SSL"} { // the certificate is an hour old and expires in an hour
 		remaining, lifetime := series(t, n, `ottla_certificate_remaining_seconds{listener="`+listener+`"}`), series(t, n, `ottla_certificate_lifetime_seconds{listener="`+listener+`"}`)
 		if remaining < 1800 || remaining > 3600 || lifetime != 7200 {
-			t.Errorf("%s: the certificate of %v s lasts for %v s", listener, lifetime, remaining)
+			t.Errorf("%s: certificate lifetime %v s, remaining %v s", listener, lifetime, remaining)
 		}
 	}
 	stop(t, n)

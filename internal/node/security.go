@@ -22,7 +22,8 @@ import (
 	"ottla/internal/userfile"
 )
 
-// Check finds what a start would refuse in the settings of listeners, and in the files that they name. The logger gets what a start would warn of.
+// Check validates the store location, the listener settings and their certificate files without starting a broker. It
+// returns the errors and logs the warnings that these would cause at startup.
 func Check(c *config.Config, logger *slog.Logger) error {
 	if location := c.Text("store"); location != "" {
 		if err := objects.CheckLocation(location); err != nil {
@@ -33,14 +34,16 @@ func Check(c *config.Config, logger *slog.Logger) error {
 	return err
 }
 
-// principals names whoever shows a certificate on a listener; nil where clients log in, or show none. Notes are for the operator.
+// principals returns the function that maps a client certificate to a principal on listener l, and warnings about the
+// mapping rules. The function is nil if the listener uses SASL or has no TLS.
 func principals(c *config.Config, l config.Listener) (name func(*x509.Certificate) (string, error), notes []string, err error) {
 	if !l.TLS || l.Login {
 		return nil, nil, nil
 	}
 	name, notes, err = certs.Principals(c.ListenerText(l.Name, "ssl.principal.mapping.rules"))
 	switch {
-	case errors.Is(err, certs.ErrExpression) && c.ListenerText(l.Name, "ssl.client.auth") == "none": // a file of Kafka's may have it in vain
+	case errors.Is(err, certs.ErrExpression) && c.ListenerText(l.Name, "ssl.client.auth") == "none":
+		// Without client certificates the rules are unused, so tolerate an expression that only Kafka supports.
 		return nil, []string{err.Error()}, nil
 	case err != nil:
 		return nil, nil, fmt.Errorf("listener %s: ssl.principal.mapping.rules: %w", l.Name, err)
@@ -48,13 +51,13 @@ func principals(c *config.Config, l config.Listener) (name func(*x509.Certificat
 	return name, notes, nil
 }
 
-// readCertificates comes before anything in the data directory is touched.
+// readCertificates loads the TLS certificates. It runs before the data directory is modified.
 func (n *Node) readCertificates() (err error) {
 	n.certificates, err = loadCertificates(n.config, n.logger)
 	return err
 }
 
-// loadCertificates reads what listeners need to encrypt, by their names.
+// loadCertificates returns the certificates of the TLS listeners, keyed by listener name.
 func loadCertificates(c *config.Config, logger *slog.Logger) (map[string]*certs.Server, error) {
 	out := map[string]*certs.Server{}
 	for _, l := range listeners(c) {
@@ -79,7 +82,7 @@ func loadCertificates(c *config.Config, logger *slog.Logger) (map[string]*certs.
 	return out, nil
 }
 
-// listeners are those for clients, and the one for metrics and health.
+// listeners returns the Kafka listeners, followed by the HTTP listener if it is enabled.
 func listeners(c *config.Config) []config.Listener {
 	out := slices.Clone(c.Listeners())
 	if l, on := c.HTTP(); on {
@@ -88,7 +91,7 @@ func listeners(c *config.Config) []config.Listener {
 	return out
 }
 
-// users keeps the users of login in the catalog.
+// users stores the users of package login in the catalog.
 type users struct{ catalog *catalog.Catalog }
 
 func (u users) Entries() map[string]string { return u.catalog.Entries(catalog.TableUsers) }
@@ -101,10 +104,12 @@ func (u users) Remove(key string) error {
 	return u.catalog.SetEntries(catalog.TableUsers, []catalog.Entry{{Key: key, Removed: true}})
 }
 
-// httpLogins and consoleLogins are the names of http.listener and the console where logins are judged. No listener for clients can have them.
+// httpLogins and consoleLogins are the listener names under which http.listener and the console authenticate users.
+// They cannot collide with the name of a Kafka listener.
 const httpLogins, consoleLogins = "http.listener", "http.console"
 
-// openLogins opens what judges logins and keeps users. Users can be made before any listener asks for a login.
+// openLogins sets up authentication and user management. It does so even if no listener uses SASL, so that users can be
+// created in advance.
 func (n *Node) openLogins() (err error) {
 	o := login.Options{
 		Store: users{n.catalog}, Listeners: map[string]login.Listener{}, Logger: n.logger,
@@ -128,7 +133,7 @@ func (n *Node) openLogins() (err error) {
 	if n.logins, err = login.New(o); err != nil {
 		return err
 	}
-	if err := n.makeFirstUser(); err != nil {
+	if err := n.createFirstUser(); err != nil {
 		return err
 	}
 	n.warnOfNoUsers(o.Listeners)
@@ -153,15 +158,16 @@ func loginListener(c *config.Config, l config.Listener) (login.Listener, error) 
 	}, err
 }
 
-// firstUserBytesMax is the size of the largest bootstrap.user.file, in bytes.
+// firstUserBytesMax is the maximum size of bootstrap.user.file, in bytes.
 const firstUserBytesMax = 4 << 10
 
-// makeFirstUser makes the user that the settings name, if they do and there is no user. Once there are users the file may be gone.
-func (n *Node) makeFirstUser() error {
+// createFirstUser creates the user given by bootstrap.user or bootstrap.user.file, if no user exists yet. Once users
+// exist, a missing file is not an error.
+func (n *Node) createFirstUser() error {
 	users := n.logins.Users()
 	text, key := n.config.Text("bootstrap.user"), "bootstrap.user"
 	path := n.config.Text("bootstrap.user.file")
-	if text == "" && path != "" && (len(users) == 0 || path != "-") { // nobody may write to standard input again
+	if text == "" && path != "" && (len(users) == 0 || path != "-") { // reading stdin could block a restart forever
 		key = "bootstrap.user.file"
 		b, err := userfile.Read(path, firstUserBytesMax)
 		if err == nil {
@@ -190,7 +196,7 @@ func (n *Node) makeFirstUser() error {
 	return nil
 }
 
-// warnOfNoUsers says how a first user is made, if a listener asks for a login that nobody can have.
+// warnOfNoUsers logs how to create the first user if a listener requires authentication but no credentials exist.
 func (n *Node) warnOfNoUsers(asking map[string]login.Listener) {
 	if len(n.logins.Users()) > 0 {
 		return
@@ -202,8 +208,8 @@ func (n *Node) warnOfNoUsers(asking map[string]login.Listener) {
 	}
 }
 
-// openRules puts access rules in force, if they are asked for.
-func (n *Node) openRules() error {
+// openACLs loads the ACLs from the catalog if authorization is enabled.
+func (n *Node) openACLs() error {
 	if !n.config.Authorizes() {
 		return nil
 	}
@@ -211,13 +217,14 @@ func (n *Node) openRules() error {
 	for key := range n.catalog.Entries(catalog.TableACLs) {
 		r, err := acl.ParseKey(key)
 		if err != nil {
-			return fmt.Errorf("an access rule in the catalog cannot be read: %w", err) // without it somebody might do what it forbids
+			// Skipping the ACL could allow an operation that it denies.
+			return fmt.Errorf("an access rule in the catalog cannot be read: %w", err)
 		}
 		rules = append(rules, r)
 	}
 	supers, anyIfNone := n.config.SuperUsers(), n.config.Bool("allow.everyone.if.no.acl.found")
 	n.rules = acl.NewBook(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
-	for _, principal := range n.logins.SuperUsers() { // only as long as there are such users
+	for _, principal := range n.logins.SuperUsers() { // these are super users only while the user exists
 		n.rules.SetSuperUser(principal, true)
 		supers = append(supers, principal)
 	}
@@ -234,7 +241,8 @@ func (n *Node) openRules() error {
 	return nil
 }
 
-// serverListeners are the listeners for clients, as they are bound.
+// serverListeners returns the bound Kafka listeners. In a cluster, each is followed by a listener for the connections
+// that standby brokers forward.
 func (n *Node) serverListeners() (out []server.Listener, err error) {
 	for i, l := range n.config.Listeners() {
 		s := server.Listener{Name: l.Name, Addr: l.Addr(), Bound: n.bound[i], Login: l.Login}
@@ -246,13 +254,14 @@ func (n *Node) serverListeners() (out []server.Listener, err error) {
 		}
 		out = append(out, s)
 		if n.shared != nil {
-			out = append(out, server.Listener{Name: l.Name, Bound: n.shared.PassedOn[l.Name], Login: l.Login})
+			out = append(out, server.Listener{Name: l.Name, Bound: n.shared.Forwarded[l.Name], Login: l.Login})
 		}
 	}
 	return out, nil
 }
 
-// loginFrameBytesMax is the largest request before a login. There is one limit for all listeners.
+// loginFrameBytesMax returns the maximum request size before authentication. All listeners share one limit, the largest
+// that is configured.
 func (n *Node) loginFrameBytesMax() (largest int32) {
 	for _, l := range n.config.Listeners() {
 		largest = max(largest, int32(n.config.Int(n.config.For(l.Name, "sasl.server.max.receive.size"))))

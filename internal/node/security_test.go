@@ -32,7 +32,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// certificate makes one that signs itself, for 127.0.0.1 and clients, and the file of it and its key.
+// certificate creates a self-signed certificate for localhost that works for servers and clients. file is a PEM file
+// with the certificate and its key.
 func certificate(t *testing.T, name string) (file string, pair tls.Certificate) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -73,7 +74,7 @@ func trusting(pair tls.Certificate) *tls.Config {
 	return &tls.Config{RootCAs: roots, ServerName: "localhost"}
 }
 
-// output can be written to and read at the same time.
+// output is a buffer that is safe for concurrent use.
 type output struct {
 	sync.Mutex
 	b bytes.Buffer
@@ -91,7 +92,7 @@ func (o *output) String() string {
 	return o.b.String()
 }
 
-// startLogged starts a node and returns what it logged up to then. A node that does not start is nil.
+// startLogged starts a node and returns its log and banner so far. n is nil if startup fails.
 func startLogged(t *testing.T, fsys disk.FS, set ...string) (n *Node, log string, err error) {
 	t.Helper()
 	var o output
@@ -102,8 +103,8 @@ func startLogged(t *testing.T, fsys disk.FS, set ...string) (n *Node, log string
 	return n, o.String(), err
 }
 
-// A start that fails for its certificates leaves the data directory as it was.
-func TestStartNamesWhatIsWrongWithCertificates(t *testing.T) {
+// An invalid certificate setting fails startup with a specific error, and leaves the data directory untouched.
+func TestStartReportsCertificateErrors(t *testing.T) {
 	good, _ := certificate(t, "broker")
 	for _, c := range []struct {
 		want string
@@ -123,7 +124,7 @@ func TestStartNamesWhatIsWrongWithCertificates(t *testing.T) {
 			t.Error("the data directory was touched")
 		}
 	}
-	// A rule that Kafka takes does no harm where nobody shows a certificate.
+	// A mapping rule that only Kafka supports causes just a warning if the listener requests no client certificates.
 	n, log, err := startLogged(t, disk.NewMem(), "listeners=SSL://127.0.0.1:0", "ssl.keystore.location="+good, "ssl.principal.mapping.rules=RULE:(?=a).*/x/")
 	if err != nil || !strings.Contains(log, "level=WARN msg=\"a rule of ssl.principal.mapping.rules cannot be meant so") {
 		t.Fatalf("%v, %s", err, log)
@@ -138,24 +139,24 @@ func TestFirstUser(t *testing.T) {
 		t.Fatalf("%v, %s", err, log)
 	}
 	stop(t, n)
-	// On a data directory that exists, with rules in force.
+	// The first user can be created in an existing data directory, with ACLs enabled.
 	const rules = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	n, log, err = startLogged(t, mem, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "bootstrap.user.file="+fileOf(t, "\nadmin:hunter2:3\n"), rules)
 	if err != nil || strings.Contains(log, "level=ERROR") || strings.Contains(log, "hunter2") || !strings.Contains(log, "user=admin key=bootstrap.user.file") {
 		t.Fatalf("%v, %s", err, log)
 	}
 	if n.logins.CheckPassword(t.Context(), "PLAINTEXT", netip.Addr{}, "admin", "hunter2:3") != nil || !n.rules.Allowed(acl.Who{Principal: "User:admin"}, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, acl.ClusterName) {
-		t.Error("the first user is no super user")
+		t.Error("the first user is not a super user")
 	}
 	stop(t, n)
-	// No second one, and the file may be gone.
+	// After a restart the first user is still a super user, and bootstrap.user.file may be missing.
 	n, log, err = startLogged(t, mem, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "bootstrap.user.file=/no/such", rules)
 	if err != nil || strings.Contains(log, "level=ERROR") || n.rules.Allowed(acl.Who{Principal: "User:b"}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t") ||
 		!n.rules.Allowed(acl.Who{Principal: "User:admin"}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t") {
 		t.Fatalf("%v, %s", err, log)
 	}
 	stop(t, n)
-	// Nor does such a start wait for what only the first one was given.
+	// Once users exist, bootstrap.user.file=- must not read standard input.
 	in, out, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -182,7 +183,7 @@ func TestFirstUser(t *testing.T) {
 	}
 }
 
-// Users are made first, and the listener that asks for them comes later, as in Kafka.
+// As in Kafka, users can be created before any listener requires authentication.
 func TestUsersBeforeLogins(t *testing.T) {
 	mem := disk.NewMem()
 	n := start(t, mem)
@@ -216,11 +217,11 @@ func TestUsersBeforeLogins(t *testing.T) {
 	stop(t, n)
 }
 
-func TestRulesOfTheCatalogAreInForce(t *testing.T) {
+func TestStoredACLsAreEnforced(t *testing.T) {
 	mem := disk.NewMem()
 	n := start(t, mem)
 	if n.rules != nil {
-		t.Error("a node that was told nothing has rules")
+		t.Error("ACLs are enabled by default")
 	}
 	rule := acl.Rule{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "t", Principal: "User:a", Host: "*",
 		Operation: kmsg.ACLOperationRead, Permission: kmsg.ACLPermissionTypeAllow}
@@ -280,7 +281,7 @@ func TestMetricsForUsers(t *testing.T) {
 	stop(t, n)
 }
 
-// Neither clients nor the banner nor the log see what is secret.
+// Secrets must not appear in DescribeConfigs, the banner or the log.
 func TestSecretsStaySecret(t *testing.T) {
 	n, log, err := startLogged(t, disk.NewMem(), "bootstrap.user=admin:hunter2", "ssl.key.password=hunter2", "listener.name.plaintext.ssl.keystore.password=hunter2",
 		`listener.name.plaintext.plain.sasl.jaas.config=a.PlainLoginModule required user_a="hunter2";`)
@@ -300,11 +301,11 @@ func TestSecretsStaySecret(t *testing.T) {
 			t.Errorf("super.users=%s without the first user", c.MaybeValue())
 		}
 		if strings.Contains(c.MaybeValue(), "hunter2") {
-			t.Errorf("%s is told", c.Key)
+			t.Errorf("%s is exposed", c.Key)
 		}
 		for _, s := range c.Synonyms {
 			if s.Value != nil && strings.Contains(*s.Value, "hunter2") {
-				t.Errorf("%s is told as %s", c.Key, s.Key)
+				t.Errorf("%s is exposed as %s", c.Key, s.Key)
 			}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// sendCounter is the real file system, and counts the bytes that are sent straight from its files.
+// sendCounter wraps the real file system and counts the bytes that are sent directly from files to sockets.
 type sendCounter struct {
 	disk.FS
 	sent *atomic.Int64
@@ -39,13 +39,14 @@ func (f countedFile) SendTo(conn syscall.RawConn, offset, length int64) (int64, 
 	return f.Sender.SendTo(conn, offset, length)
 }
 
-// A response mixes ranges of files with copied records, and a range may be larger than one write.
+// A fetch response can mix file ranges with copied records, and a range may need several writes.
 func TestBacklogIsSentFromFiles(t *testing.T) {
 	const large, valueBytes = 300, 10_000
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	fsys := sendCounter{disk.OS(), new(atomic.Int64)}
-	n, err := Start(t.Context(), Options{Config: testConfig(t, "log.dirs="+t.TempDir()), FS: fsys}) // Killable would wrap the files.
+	// Killable is not set, because it would wrap the files.
+	n, err := Start(t.Context(), Options{Config: testConfig(t, "log.dirs="+t.TempDir()), FS: fsys})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,23 +23,25 @@ import (
 )
 
 const (
-	// directoriesMax is how many brokers of one machine find a directory of their own if none is given.
+	// directoriesMax is how many default directories a broker tries if log.dirs is unset. Each broker on a machine
+	// needs a separate one.
 	directoriesMax = 100
 )
 
-// storePatience applies to commands, and to a broker until it serves or stands by. From then on a broker retries for
-// ever, also a refusal, because an operator may repair the credentials.
+// storePatience limits how long store requests are retried by commands, and by a broker until it serves or becomes a
+// standby. After that a broker retries forever, even if access is denied, because an operator may fix the credentials.
 var storePatience = objects.Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
 
-// Shared is what a broker has that shares its data with others.
+// Shared holds the additional state of a broker that is part of a cluster.
 type Shared struct {
-	Volume   *volume.Volume
-	View     *member.View
-	PassedOn map[string]net.Listener // connections that others have accepted, by the names of listeners
-	Requests *metrics.Store
+	Volume    *volume.Volume
+	View      *member.View
+	Forwarded map[string]net.Listener // connections forwarded by standby brokers, keyed by listener name
+	Requests  *metrics.Store
 }
 
-// internalReplicas is the replication factor that the broker's own topics show, as in Kafka. The store has the copies.
+// internalReplicas is the replication factor that a cluster reports for internal topics, matching Kafka's default. The
+// actual redundancy comes from the object store.
 const internalReplicas = 3
 
 func (n *Node) replicationFactor(key string) int16 {
@@ -53,12 +55,12 @@ func (s *Shared) isBroker(id int32) bool {
 	return slices.ContainsFunc(s.View.Others(), func(o member.Other) bool { return o.ID == id })
 }
 
-// others are the other brokers as clients of a listener see them.
+// others returns the other brokers, with the addresses that they advertise for the given listener.
 func (s *Shared) others(listener string) (out []broker.Node) {
 	for _, o := range s.View.Others() {
 		n := broker.Node{ID: o.ID, Rack: o.Rack, Offline: o.Offline}
 		if host, port, err := net.SplitHostPort(o.Listeners[listener]); err == nil {
-			number, _ := strconv.Atoi(port) // as a broker has written it
+			number, _ := strconv.Atoi(port) // a broker wrote the port, so it is numeric
 			n.Host, n.Port = host, int32(number)
 		}
 		out = append(out, n)
@@ -66,35 +68,35 @@ func (s *Shared) others(listener string) (out []broker.Node) {
 	return out
 }
 
-// sharing is a process that is one of the brokers of a store.
-type sharing struct {
+// clusterProcess is the state of a cluster's broker that is kept across its standby and serving phases.
+type clusterProcess struct {
 	o        Options
 	requests *metrics.Store
 	secret   []byte
 	port     *peers.Port
-	host     string // by which others reach this machine
+	host     string // the host name at which other brokers reach this one
 	store    objects.Store
-	clients  map[string]config.Listener // what clients are told, by the names of listeners
+	clients  map[string]config.Listener // advertised addresses, keyed by listener name
 	started  time.Time
 	dir      string            // the local directory
-	settings map[string]string // as published
-	logger   *slog.Logger      // limits repetitions, for messages that clients can cause
+	settings map[string]string // the result of publishedSettings
+	logger   *slog.Logger      // rate-limited, for messages that clients can trigger
 }
 
-// ServeShared runs one of the brokers that share the store of the configuration, until ctx ends.
+// ServeShared runs one broker of the cluster that shares the configured store, until ctx is cancelled.
 func ServeShared(ctx context.Context, o Options) error {
 	location := o.Config.Text("store")
 	opened, local, err := objects.Open(location)
-	if err != nil { // without the location, in which people write secrets
+	if err != nil { // omit the location, which may contain a secret
 		return fmt.Errorf("store: %w", err)
 	}
 	advertised := (&Node{config: o.Config}).resolveAdvertised()
 	if err := checkReachable(o.Config, advertised, local); err != nil {
 		return err
 	}
-	s := &sharing{o: o, requests: metrics.NewStore(), started: time.Now()}
+	s := &clusterProcess{o: o, requests: metrics.NewStore(), started: time.Now()}
 	limited := newLogHandler(o.Logger.Handler())
-	defer limited.limit.tellAll()
+	defer limited.limit.flushAll()
 	s.logger = slog.New(limited)
 	store := observed(opened, s.requests, o.Logger)
 	if err := objects.Check(ctx, store); err != nil {
@@ -110,7 +112,7 @@ func ServeShared(ctx context.Context, o Options) error {
 	}
 	defer s.port.Close()
 	m := member.Options{
-		Store: store, Local: o.FS, Tell: s.tell, StopMax: o.Config.Millis("shutdown.deadline.ms"),
+		Store: store, Local: o.FS, Tell: s.describe, StopMax: o.Config.Millis("shutdown.deadline.ms"),
 		Volume: volume.Options{
 			Interval:   storeTime(o.Config, "store.commit.interval.ms", volume.IntervalDefault, 0),
 			Keep:       deleteDelay(o.Config),
@@ -125,8 +127,8 @@ func ServeShared(ctx context.Context, o Options) error {
 	return s.runMember(ctx, m, o.Config)
 }
 
-// tell is what other brokers and clients have to know of this one.
-func (s *sharing) tell() member.Entry {
+// describe returns the information that this broker publishes in its heartbeat, such as its addresses and settings.
+func (s *clusterProcess) describe() member.Entry {
 	e := member.Entry{
 		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Listeners: map[string]string{}, Settings: s.settings,
 		Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
@@ -138,15 +140,16 @@ func (s *sharing) tell() member.Entry {
 	return e
 }
 
-// observed returns the store for a command, or for a broker that starts.
+// observed wraps store in an Observer with the retry limits for commands and starting brokers.
 func observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objects.Observer {
 	o := objects.Observed(store, m, logger)
 	o.SetPatience(storePatience)
 	return o
 }
 
-// runMember finds the directory: where none is given, brokers of one machine have one each.
-func (s *sharing) runMember(ctx context.Context, m member.Options, c *config.Config) error {
+// runMember calls member.Run on the local directory. If log.dirs is unset and the default directory is locked, it tries
+// numbered ones, so that several brokers can run on one machine.
+func (s *clusterProcess) runMember(ctx context.Context, m member.Options, c *config.Config) error {
 	dir, _ := c.Lookup("log.dirs")
 	for i := 1; ; i++ {
 		m.Path = dir.Text
@@ -168,7 +171,7 @@ func (s *sharing) runMember(ctx context.Context, m member.Options, c *config.Con
 	}
 }
 
-func (s *sharing) serve(ctx context.Context, p member.Place) (member.Server, error) {
+func (s *clusterProcess) serve(ctx context.Context, p member.Place) (member.Server, error) {
 	o := s.o
 	var names []string
 	for _, l := range o.Config.Listeners() {
@@ -178,21 +181,23 @@ func (s *sharing) serve(ctx context.Context, p member.Place) (member.Server, err
 	o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(p.ID)), "log.dirs": p.Dir})
 	n, err := Start(ctx, o)
 	if err != nil {
-		return nil, err // not n, which would be a server that is nil
+		return nil, err // returning n would give a non-nil interface that holds a nil pointer
 	}
 	s.requests.SetServes(true)
 	return n, nil
 }
 
-// directoryKeep is how long a directory keeps objects that are not needed any more: it has hundreds a second, and no other machine reads them.
+// directoryKeep is the default store.delete.delay.ms for a store in a directory. It is short because such a store
+// creates hundreds of objects per second, and no other machine reads them.
 const directoryKeep = 10 * time.Minute
 
-// deleteDelay returns store.delete.delay.ms as storeTime does.
+// deleteDelay returns the effective store.delete.delay.ms. A negative result means no delay.
 func deleteDelay(c *config.Config) time.Duration {
 	return storeTime(c, "store.delete.delay.ms", volume.KeepDefault, directoryKeep)
 }
 
-// storeTime is a key in milliseconds as a volume takes it: below 0 for no wait. Its default depends on the kind of store.
+// storeTime returns the value of a millisecond key for use in volume.Options, where a negative duration means no wait.
+// The default depends on whether the store is a bucket or a directory.
 func storeTime(c *config.Config, key string, forBucket, forDirectory time.Duration) time.Duration {
 	d := forDirectory
 	if c.Text(key) != "" {
@@ -203,7 +208,8 @@ func storeTime(c *config.Config, key string, forBucket, forDirectory time.Durati
 	return cmp.Or(d, -1)
 }
 
-// peerListener is the listener on whose address other brokers reach this one: the first that clients of other machines are told of.
+// peerListener returns the listener whose host other brokers use to reach this one. That is the first listener that
+// advertises a non-loopback address, or the first listener if none does.
 func peerListener(c *config.Config, advertised map[string]config.Listener) config.Listener {
 	for _, l := range c.Listeners() {
 		if !advertised[l.Name].Loopback() {
@@ -213,7 +219,8 @@ func peerListener(c *config.Config, advertised map[string]config.Listener) confi
 	return c.Listeners()[0]
 }
 
-// checkReachable refuses addresses that only clients of this machine could use, unless the store is on this machine too.
+// checkReachable returns an error if all listeners advertise loopback addresses, unless the store is on this machine
+// too.
 func checkReachable(c *config.Config, advertised map[string]config.Listener, local bool) error {
 	l := advertised[c.Listeners()[0].Name]
 	if local || !advertised[peerListener(c, advertised).Name].Loopback() {

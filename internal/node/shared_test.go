@@ -15,20 +15,20 @@ import (
 	"ottla/internal/disk"
 )
 
-// sharer is a broker that shares a store, with a listener that wants TLS and a login.
-type sharer struct {
+// clusterBroker is a broker of a test cluster. Its listener requires TLS and SASL.
+type clusterBroker struct {
 	address string
 	stop    context.CancelFunc
 	ended   chan error
 }
 
-func share(t *testing.T, store, certificates string) *sharer {
+func startClusterBroker(t *testing.T, store, certificates string) *clusterBroker {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &sharer{address: l.Addr().String(), ended: make(chan error, 1)}
+	s := &clusterBroker{address: l.Addr().String(), ended: make(chan error, 1)}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -48,12 +48,13 @@ func share(t *testing.T, store, certificates string) *sharer {
 	return s
 }
 
-// TestShared: clients of a broker that stands by see a cluster, log in, write and read, and go on when the broker that served has stopped.
+// TestShared checks that a client of a standby broker can authenticate, see the whole cluster, produce and consume, and
+// that it keeps working after the serving broker stops.
 func TestShared(t *testing.T) {
 	certificates, pair := certificate(t, "broker")
 	store := t.TempDir()
-	first := share(t, store, certificates)
-	connect := func(s *sharer) *kgo.Client {
+	first := startClusterBroker(t, store, certificates)
+	connect := func(s *clusterBroker) *kgo.Client {
 		c, err := kgo.NewClient(kgo.SeedBrokers(s.address), kgo.DialTLSConfig(trusting(pair)), kgo.SASL(scram.Auth{User: "admin", Pass: "right"}.AsSha512Mechanism()),
 			kgo.DefaultProduceTopic("a"), kgo.ConsumeTopics("a"), kgo.MetadataMinAge(10*time.Millisecond))
 		if err != nil {
@@ -69,20 +70,20 @@ func TestShared(t *testing.T) {
 			select {
 			case <-time.After(20 * time.Millisecond):
 			case <-ctx.Done():
-				t.Fatal("nobody answers")
+				t.Fatal("no broker responds")
 			}
 		}
 		return c
 	}
-	await(connect(first)) // it serves
-	second := share(t, store, certificates)
+	await(connect(first)) // wait until the first broker is serving
+	second := startClusterBroker(t, store, certificates)
 	c := await(connect(second))
 	admin := kadm.NewClient(c)
 	if _, err := admin.CreateTopic(ctx, 1, 3, map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, "a"); err != nil {
 		t.Fatal(err)
 	}
 	var d kadm.Metadata
-	for len(d.Brokers) != 2 { // the one that serves looks for others now and then
+	for len(d.Brokers) != 2 { // the serving broker discovers standbys by polling
 		var err error
 		if d, err = admin.Metadata(ctx, "a"); err != nil {
 			t.Fatal(err)
@@ -95,7 +96,7 @@ func TestShared(t *testing.T) {
 		if err := c.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		first.stop() // once
+		first.stop() // the second call has no effect
 	}
 	for want := 0; want < 2; {
 		fetches := c.PollFetches(ctx)

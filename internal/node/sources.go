@@ -7,7 +7,8 @@ import (
 	"ottla/internal/sources"
 )
 
-// openSources reads who has made which producer. Nobody waits for its files, as for those of the cold stores.
+// openSources loads the table that records which client created each producer. Its files use the same file system as
+// the cold stores, because no request waits for them to be durable.
 func (n *Node) openSources() error {
 	n.sources = sources.Open(sources.Options{
 		FS: n.coldFS, Dir: n.dir, NextID: n.ids.Issued(), Age: n.producers.Age, Expiration: n.config.Millis("producer.id.expiration.ms"), Logger: n.logger,
@@ -16,14 +17,15 @@ func (n *Node) openSources() error {
 	return nil
 }
 
-// describeBroker is broker.Options.Describe.
+// describeBroker implements broker.Options.Describe.
 func (n *Node) describeBroker(r *sources.Report) {
 	stats := n.producers.Stats()
 	r.MemoryBytes, r.BudgetBytes = stats.HotBytes+stats.OverlayBytes+n.cold.MemoryInUse().Total(), n.config.Int("producer.state.memory.bytes")
 	r.Broker = sources.Broker(n.metrics.Totals())
 }
 
-// refreshSources exports the applications. Their addresses are no labels, because they change with every rollout.
+// refreshSources updates the producer metrics of each application. Addresses are not used as labels, because they
+// change with every rollout.
 func (n *Node) refreshSources(now time.Time) {
 	report := n.sources.Top(metrics.SourceSeriesMax, now)
 	var all []metrics.SourceUse

@@ -25,7 +25,8 @@ func TestLeakIsExported(t *testing.T) {
 	}
 }
 
-// TestSourcesSurvive: sources and the quota on them are there after a restart, and client ids stay text in a bounded number of series.
+// TestSourcesSurvive checks that producer sources and their quotas survive a restart. It also checks that the metrics
+// sanitize client ids and limit the number of series.
 func TestSourcesSurvive(t *testing.T) {
 	fsys := disk.NewMem()
 	n := start(t, fsys)
@@ -62,7 +63,8 @@ func TestSourcesSurvive(t *testing.T) {
 	}
 }
 
-// TestStopEndsWaits: a stop waits neither for an answer that a quota holds back nor for a muted client, whose large request was still taken.
+// TestStopEndsWaits checks that shutdown waits neither for a response that a quota delays, nor for a client that was
+// muted after a large request.
 func TestStopEndsWaits(t *testing.T) {
 	n := start(t, disk.NewMem())
 	createTopic(t, n, "t", 2)
@@ -85,7 +87,7 @@ func TestStopEndsWaits(t *testing.T) {
 	for n.sources.Top(0, time.Now()).Births < 3 {
 		<-time.After(time.Millisecond)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second) // less than the answer is held for
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second) // shorter than the quota's delay
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {
 		t.Fatal(err)

@@ -14,9 +14,9 @@ import (
 	"ottla/internal/metrics"
 )
 
-// standBy serves clients while another broker has the data: it passes their connections on. Metrics and health are its own; if their address is taken, as by
-// another broker of this machine, there are none.
-func (s *sharing) standBy(view *member.View) (end func(), err error) {
+// standBy forwards client connections to the serving broker until end is called. It also serves this broker's metrics
+// and health checks, unless the HTTP address is in use, for example by another broker on this machine.
+func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
 	n := &Node{config: s.o.Config, logger: s.logger, listen: s.o.Listen, metrics: metrics.New()}
 	if n.listen == nil {
 		n.listen = net.Listen
@@ -46,12 +46,13 @@ func (s *sharing) standBy(view *member.View) (end func(), err error) {
 	}, nil
 }
 
-// sharesAddress says whether another broker has an address of this one, as brokers of one machine may: then it belongs to the one that serves.
-func (s *sharing) sharesAddress() bool {
+// sharesAddress reports whether another broker advertises one of this broker's addresses. Brokers on the same machine
+// may do so; the serving broker then holds the port.
+func (s *clusterProcess) sharesAddress() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), storePatience.Failure)
 	defer cancel()
 	all, err := member.Entries(ctx, s.store)
-	own := s.tell()
+	own := s.describe()
 	return err == nil && slices.ContainsFunc(all, func(e member.Entry) bool {
 		for name, address := range own.Listeners {
 			if e.Listeners[name] == address && e.Address != own.Address {
@@ -62,7 +63,7 @@ func (s *sharing) sharesAddress() bool {
 	})
 }
 
-func (s *sharing) relay(n *Node, view *member.View) (*peers.Relay, error) {
+func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error) {
 	o := peers.RelayOptions{
 		Secret: s.secret, ConnectionsMax: int(n.config.Int("max.connections")), Logger: n.logger,
 		Owner: func() string { return view.Owner().Address }, Dir: s.dir,

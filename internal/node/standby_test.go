@@ -52,7 +52,8 @@ func poll(t *testing.T, what string, done func() bool) {
 	}
 }
 
-// A standby has its own configuration, and both brokers log the clients of a listener that only the standby has.
+// A standby reports its own configuration. If a client connects to a listener that only the standby has, both brokers
+// log a warning.
 func TestStandbyWithOtherSettings(t *testing.T) {
 	store, first, second, added := "store="+t.TempDir(), freeAddress(t), freeAddress(t), freeAddress(t)
 	servingLog := serveShared(t, store, "listeners="+first, "broker.rack=a", "max.connections=500")
@@ -114,7 +115,7 @@ func TestPublishedSettingsAreSmallAndWithoutSecrets(t *testing.T) {
 	}
 }
 
-// During a rolling upgrade, a standby publishes no settings.
+// During a rolling upgrade, a standby that runs an earlier version publishes no settings.
 func TestSettingsOfAnEarlierVersion(t *testing.T) {
 	e := member.Entry{ID: 7, Listeners: map[string]string{"PLAINTEXT": "b:9092"}}
 	var got []string

@@ -15,7 +15,7 @@ import (
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopping.Do(func() {
 		n.stopErr = n.stop(ctx, ctx)
-		n.logLimit.tellAll()
+		n.logLimit.flushAll()
 	})
 	return n.stopErr
 }
@@ -129,6 +129,6 @@ func (n *Node) Kill() {
 	// Every write fails by intention, so that nothing takes long.
 	n.stopping.Do(func() {
 		n.stopErr = n.stop(now, context.Background())
-		n.logLimit.tellAll()
+		n.logLimit.flushAll()
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"ottla/internal/txn"
 )
 
-// openTransactions builds the coordinator of transactions. Its cold store is that of groups: both keep what belongs to partitions of a
-// topic of their own.
+// openTransactions starts the transaction coordinator. It shares a cold store with the group coordinator, since both
+// keep their state per partition of a separate internal topic.
 func (n *Node) openTransactions() error {
 	n.transactions = transactor.New(transactor.Options{
 		Topic: n.internalTopic(transactor.Topic, n.ensureTransactionsTopic),
@@ -43,7 +43,7 @@ func (n *Node) openTransactions() error {
 	return nil
 }
 
-// transactionLevel is the feature transaction.version that is in force.
+// transactionLevel returns the current level of the feature transaction.version.
 func (n *Node) transactionLevel() int16 {
 	if level, found := n.catalog.Feature(broker.TransactionFeature); found {
 		return level
@@ -51,7 +51,8 @@ func (n *Node) transactionLevel() int16 {
 	return broker.TransactionLevelMax
 }
 
-// ensureTransactionsTopic makes __transaction_state as Kafka does (TransactionStateManager.transactionTopicConfigs).
+// ensureTransactionsTopic creates __transaction_state if it is missing, with the same settings as Kafka
+// (TransactionStateManager.transactionTopicConfigs).
 func (n *Node) ensureTransactionsTopic() error {
 	policy, codec, replicas := "compact", "uncompressed", strconv.FormatInt(n.config.Int("transaction.state.log.min.isr"), 10)
 	segment := strconv.FormatInt(n.config.Int("transaction.state.log.segment.bytes"), 10)

@@ -12,7 +12,7 @@ import (
 	"ottla/internal/partition"
 )
 
-// series is the value of a series at /metrics, with its labels if it has any.
+// series returns the value of a series at /metrics. name must include the labels, if there are any.
 func series(t *testing.T, n *Node, name string) float64 {
 	t.Helper()
 	_, page := get(t, n, "/metrics")
@@ -25,22 +25,23 @@ func series(t *testing.T, n *Node, name string) float64 {
 	return value
 }
 
-// TestStandstills: time counts as long as the last stable offset does not move, for the partition where that is longest.
-func TestStandstills(t *testing.T) {
+// TestStuckLSO checks that the reported time is the longest for which any partition's last stable offset has been
+// stuck.
+func TestStuckLSO(t *testing.T) {
 	a, b := new(partition.Partition), new(partition.Partition)
 	var s standstills
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
 	for _, step := range []struct {
 		now  int64
-		a, b int64 // last stable offsets; 0: nothing waits
+		a, b int64 // last stable offsets; 0 means no open transaction
 		want time.Duration
 	}{
 		{now: 100, a: 7, want: 0},
 		{now: 160, a: 7, b: 3, want: time.Minute},
-		{now: 170, a: 8, b: 3, want: 10 * time.Second}, // a got on
+		{now: 170, a: 8, b: 3, want: 10 * time.Second}, // partition a has advanced
 		{now: 200, a: 8, want: 30 * time.Second},
 		{now: 210, want: 0},
-		{now: 220, a: 8, want: 0}, // another wait at the same offset
+		{now: 220, a: 8, want: 0}, // stuck again at the same offset, so the time restarts
 	} {
 		found := map[*partition.Partition]standstill{}
 		for p, stable := range map[*partition.Partition]int64{a: step.a, b: step.b} {
@@ -54,7 +55,8 @@ func TestStandstills(t *testing.T) {
 	}
 }
 
-// TestOpenTransactionIsMeasured: whoever looks at the metrics sees what an open transaction keeps from consumers.
+// TestOpenTransactionIsMeasured checks that the metrics show how many offsets an open transaction hides from consumers,
+// and for how long.
 func TestOpenTransactionIsMeasured(t *testing.T) {
 	n := start(t, disk.NewMem())
 	createTopic(t, n, "orders", 1)
@@ -72,7 +74,7 @@ func TestOpenTransactionIsMeasured(t *testing.T) {
 		t.Errorf("with three records in an open transaction %v offsets wait", got)
 	}
 	if got := series(t, n, stuck); got <= 0 || got > 60 {
-		t.Errorf("at the second look, consumers wait for %v s", got)
+		t.Errorf("at the second scrape, consumers wait for %v s", got)
 	}
 	if err := c.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)

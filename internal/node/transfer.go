@@ -14,10 +14,10 @@ import (
 	"ottla/internal/metrics"
 )
 
-// importCacheBytes is how much of what is imported stays on the local disk a second time.
+// importCacheBytes limits the temporary local copy that an import creates next to the source directory.
 const importCacheBytes = 1 << 30
 
-// Import brings the data directory of a broker that does not run into a store without data.
+// Import copies the data directory of a stopped broker into an empty object store.
 func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slog.Logger) (err error) {
 	if err := volume.CheckUnmarked(fsys, dir); err != nil {
 		return err
@@ -58,17 +58,17 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 // ExportOptions are the arguments of Export.
 type ExportOptions struct {
 	FS       disk.FS
-	Location string // of the store
+	Location string // the bucket URL or directory of the object store
 	Dir      string
 	Logger   *slog.Logger
-	// ZeroMissing writes zeros for the bytes of missing and short objects. Finish must then salvage the copy.
+	// ZeroMissing writes zeros in place of missing or truncated objects. Finish must then salvage the copy.
 	ZeroMissing bool
 	// Finish verifies or salvages the complete copy; see volume.Export.
 	Finish func(copied disk.FS) error
 }
 
-// Export writes the data in a store as a data directory, which a single broker can serve. Brokers may go on meanwhile.
-// If it fails, it leaves no data in the directory.
+// Export copies the data in an object store to a data directory that a single broker can serve. The cluster may keep
+// running. If Export fails, it leaves no data in the directory.
 func Export(ctx context.Context, o ExportOptions) error {
 	if names, err := o.FS.List(o.Dir); err == nil && len(names) > 0 {
 		return fmt.Errorf("%s is not empty: choose a new directory", o.Dir)

@@ -102,7 +102,7 @@ func takeOverStore(t *testing.T, store objects.Store) (*wholeNode, error) {
 		return n, err
 	}
 	passedOn := map[string]net.Listener{"PLAINTEXT": newPipeListener()}
-	return n, n.start(&node.Shared{Volume: n.v, View: &member.View{}, PassedOn: passedOn, Requests: metrics.NewStore()})
+	return n, n.start(&node.Shared{Volume: n.v, View: &member.View{}, Forwarded: passedOn, Requests: metrics.NewStore()})
 }
 
 func mustTakeOverStore(t *testing.T, store objects.Store) *wholeNode {
