@@ -2,13 +2,16 @@ package catalog
 
 import "math"
 
-// A list of throttled replicas can have any length, and every setting is kept in memory and in the change log.
+// Configuration values need size limits, because a list of throttled replicas can have any length, and every setting is
+// kept in memory and in the change log.
 const (
-	// valueBytesMax is the length of a value of a topic or broker key. It is Kafka's limit, and below stringBytesMax.
+	// valueBytesMax is the maximum length of a topic or broker configuration value. It is Kafka's limit, and below
+	// stringBytesMax.
 	valueBytesMax = math.MaxInt16
-	// shortValueBytes is the length up to which a value needs no accounting, because the number of topics is limited.
+	// shortValueBytes is the length up to which a value does not count towards longValuesBytesMax. The limit on topics
+	// already bounds such values.
 	shortValueBytes = 64
-	// longValuesBytesMax is the total length of the longer values of all topics.
+	// longValuesBytesMax limits the total length of all topic configuration values longer than shortValueBytes.
 	longValuesBytesMax = 8 << 20
 )
 

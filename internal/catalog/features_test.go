@@ -6,7 +6,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestFeatures: a level survives a restart, and its change is told by the epoch.
+// TestFeatures checks that a feature level survives a restart, and that each change increments the epoch.
 func TestFeatures(t *testing.T) {
 	fs := disk.NewMem()
 	c, err := openTest(fs)

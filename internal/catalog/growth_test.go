@@ -9,8 +9,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestGrowthByOne: a topic that grows one partition at a time is not copied each time, neither in the change log's state, nor when that is read
-// again, nor for clients; and who holds an older view of it keeps that.
+// TestGrowthByOne checks that adding partitions one at a time does not copy the topic's slices each time, whether in
+// the committer's state, during replay, or in the published view. Older views must remain unchanged.
 func TestGrowthByOne(t *testing.T) {
 	const partitions = 3000
 	mem := disk.NewMem()
@@ -39,7 +39,7 @@ func TestGrowthByOne(t *testing.T) {
 	}
 	moved["state that is read"] = again
 	for what, places := range moved {
-		if len(places) > 40 { // memory grows by a quarter at least
+		if len(places) > 40 { // append grows a slice by at least a quarter
 			t.Errorf("%s: copied %d times for %d partitions", what, len(places), partitions)
 		}
 	}
@@ -56,7 +56,8 @@ func TestGrowthByOne(t *testing.T) {
 	n.stop()
 }
 
-// TestTopicsAreSorted: the list is right after any changes, and the one that somebody holds does not change.
+// TestTopicsAreSorted checks that Topics is complete and sorted after random changes, and that earlier results are not
+// modified.
 func TestTopicsAreSorted(t *testing.T) {
 	c := mustOpen(t)
 	random := rand.New(rand.NewPCG(1, 2))
@@ -105,7 +106,8 @@ func TestTopicsAreSorted(t *testing.T) {
 	}
 }
 
-// TestSettingsAreForgotten: a configuration that no topic has any more takes no memory, and topics of the same one share it.
+// TestSettingsAreForgotten checks that unused configurations are freed, and that topics with equal configurations share
+// one.
 func TestSettingsAreForgotten(t *testing.T) {
 	n := startNode(t, disk.NewMem())
 	defer n.stop()
@@ -127,11 +129,11 @@ func TestSettingsAreForgotten(t *testing.T) {
 	}
 	a, _ := n.c.Topic("a")
 	if got := a.Partitions[0].Settings().Log.RetentionMillis; got != 2999 {
-		t.Errorf("retention of %d ms is in force, want 2999", got)
+		t.Errorf("the effective retention is %d ms, want 2999", got)
 	}
 	set("a", 7)
 	a, _ = n.c.Topic("a")
 	if b, _ := n.c.Topic("b"); a.settings != b.settings {
-		t.Error("two topics of the same configuration have settings of their own")
+		t.Error("two topics with equal configurations do not share their settings")
 	}
 }

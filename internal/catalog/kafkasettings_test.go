@@ -12,7 +12,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// everySetting has a value for every topic key of Kafka 2.8 to 4.3. Only those in needStore are the defaults.
+// everySetting holds a value for every topic key of Kafka 2.8 to 4.3. All values differ from the defaults, except for
+// the keys in needStore.
 var everySetting = map[string]string{
 	"cleanup.policy": "compact", "compression.gzip.level": "5", "compression.lz4.level": "5", "compression.type": "zstd",
 	"compression.zstd.level": "5", "delete.retention.ms": "5", "file.delete.delay.ms": "5", "flush.messages": "10000",
@@ -117,7 +118,8 @@ func TestOlderKeysTakeEffect(t *testing.T) {
 	}
 }
 
-// TestLocalRetentionWithinRetention: as in Kafka, the two are compared only for a topic with remote storage.
+// TestLocalRetentionWithinRetention checks that, as in Kafka, local.retention.ms is validated against retention.ms only
+// if remote storage is enabled.
 func TestLocalRetentionWithinRetention(t *testing.T) {
 	c := openOn(t, disk.NewMem(), true)
 	if err := createWith(c, "t", map[string]string{"retention.ms": "5", "local.retention.ms": "9"}).Err; err != nil {
@@ -150,7 +152,8 @@ func TestHarmlessBrokerKeys(t *testing.T) {
 	}
 }
 
-// TestLongValues: no value is stored that the change log could not read again, and the total is limited.
+// TestLongValues checks that values too long for the change log are rejected, and that the total size of long values is
+// limited.
 func TestLongValues(t *testing.T) {
 	const key = "leader.replication.throttled.replicas"
 	c := mustOpen(t)

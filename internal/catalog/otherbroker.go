@@ -9,14 +9,15 @@ import (
 // started with.
 func (c *Catalog) OtherBrokerConfig(id int32, static []StaticConfig) ([]ConfigEntry, error) {
 	var layers brokerConfigs
-	err := c.committer.propose(func(t *tx) error { // only this broker's own settings are published for readers
+	err := c.committer.propose(func(t *tx) error { // only the committer's state has other brokers' settings
 		layers.own, layers.general = maps.Clone(t.state.brokers[strconv.Itoa(int(id))]), maps.Clone(t.state.brokers[""])
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	other := &Catalog{o: c.o, static: make(map[string]StaticConfig, len(static))} // has only what BrokerConfig reads
+	// This stub has only the fields that BrokerConfig reads.
+	other := &Catalog{o: c.o, static: make(map[string]StaticConfig, len(static))}
 	for _, s := range static {
 		other.static[s.Name] = s
 	}

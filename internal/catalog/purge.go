@@ -10,41 +10,41 @@ import (
 )
 
 const (
-	// DeletedPartitionsMax is how many partitions of deleted topics may wait for their data to be removed before new topics and
-	// partitions wait too.
+	// DeletedPartitionsMax limits the deleted partitions whose data has not been removed yet. Above it, creating topics
+	// and partitions blocks.
 	DeletedPartitionsMax = 100_000
 
-	// purgesMax is how many partitions of deleted topics are removed at the same time. Each waits for the disk several times, and
-	// all that wait at the same time share an fsync.
+	// purgesMax is the maximum number of deleted partitions that are removed concurrently. Each removal waits for the
+	// disk several times, and concurrent ones share an fsync.
 	purgesMax = 512
 
-	// deletionWaitMax bounds how long the creation of topics waits for the deletion of topics of the same names, and for room among
-	// the deleted ones: both may themselves wait for a recovery or for room on the disk.
+	// deletionWaitMax is how long topic creation waits for the removal of deleted topics with the same names, and for
+	// the backlog to fall to DeletedPartitionsMax. Removal can itself be blocked by a recovery or a full disk.
 	deletionWaitMax = 10 * time.Second
 )
 
-// deletion is a topic that is gone for clients while its files and producer entries are being removed. It is in the
-// change log until nothing is left, so that a crash leaves no orphan; a topic of the same name waits for it, so that
-// what is found under its name at a start is never a new topic's.
+// deletion is a topic that clients no longer see, but whose files and producer entries are still being removed. It
+// stays in the change log until removal is complete, so that a crash leaves no orphans. The name cannot be reused until
+// then, so files found under it at startup never belong to a new topic.
 type deletion struct {
 	topic  *Topic
-	done   chan struct{}          // closed when the attempt under way has ended; nil: there is none
-	left   []*partition.Partition // which nobody has begun to remove in this attempt
-	busy   int                    // partitions that are being removed
-	failed []*partition.Partition // which are to be tried again; nil: all
-	err    error                  // of the last attempt
+	done   chan struct{}          // closed when the current attempt finishes; nil if none is running
+	left   []*partition.Partition // partitions that no worker has started to remove in this attempt
+	busy   int                    // the number of partitions that are being removed
+	failed []*partition.Partition // partitions for the next attempt; nil means all
+	err    error                  // the error of the last attempt
 }
 
-// deletions are all topics that are gone for clients but not removed, and the work on them. No step looks at all of them, so that
-// removing a topic takes as long among a hundred thousand as alone.
+// deletions tracks the deleted topics whose data has not been removed yet. No operation scans all of them, so the cost
+// of removing a topic is the same with a backlog of a hundred thousand.
 type deletions struct {
 	byID    map[[16]byte]*deletion
 	byName  map[string]*deletion
-	count   int           // partitions of all
-	purged  chan struct{} // closed when count falls; nil: nobody waits for that
-	queue   []*deletion   // to be worked on, in the order of their deletion
-	awaited []*deletion   // the same for those that somebody waits for: they come first
-	failed  []*deletion   // whose last attempt failed
+	count   int           // the total number of partitions in pending deletions
+	purged  chan struct{} // closed when count decreases; nil if there are no waiters
+	queue   []*deletion   // deletions that are waiting for a worker, oldest first
+	awaited []*deletion   // deletions that block a topic creation; processed before queue
+	failed  []*deletion   // deletions whose last attempt failed
 	workers int
 }
 
@@ -68,7 +68,7 @@ func (x *deletions) remove(id [16]byte) {
 	}
 }
 
-// next takes the next partition to be removed; nil when there is none.
+// next dequeues the next partition to remove. It returns nil if there is none.
 func (x *deletions) next() (*deletion, *partition.Partition) {
 	for _, queue := range []*[]*deletion{&x.awaited, &x.queue} {
 		for len(*queue) > 0 {
@@ -79,7 +79,7 @@ func (x *deletions) next() (*deletion, *partition.Partition) {
 				d.busy++
 				return d, p
 			}
-			(*queue)[0] = nil // the memory of the queue outlives what was in it
+			(*queue)[0] = nil // do not keep the deletion alive through the backing array
 			*queue = (*queue)[1:]
 		}
 		*queue = nil
@@ -87,7 +87,7 @@ func (x *deletions) next() (*deletion, *partition.Partition) {
 	return nil, nil
 }
 
-// resumeLocked has a deletion worked on, unless it is already.
+// resumeLocked queues an attempt to remove a deleted topic, unless one is in progress.
 func (c *Catalog) resumeLocked(d *deletion) {
 	x := &c.live.deletions
 	if d.done != nil || c.live.logs == nil || c.closing.Load() {
@@ -101,24 +101,25 @@ func (c *Catalog) resumeLocked(d *deletion) {
 	}
 	d.done, d.failed, d.err = make(chan struct{}), nil, nil
 	x.queue = append(x.queue, d)
-	c.hireLocked()
+	c.startWorkerLocked()
 }
 
-// hireLocked starts one more worker if there may be work for it.
-func (c *Catalog) hireLocked() {
+// startWorkerLocked starts another worker if deletions are queued and fewer than purgesMax workers are running.
+func (c *Catalog) startWorkerLocked() {
 	if x := &c.live.deletions; x.workers < purgesMax && len(x.queue)+len(x.awaited) > 0 {
 		x.workers++
 		c.purging.Go(c.runPurges)
 	}
 }
 
-// runPurges removes partitions of deleted topics until there are none. Who removes the last one of a topic ends its deletion.
+// runPurges removes partitions of deleted topics until the queues are empty. The worker that finishes a topic's last
+// partition completes its deletion.
 func (c *Catalog) runPurges() {
 	c.live.Lock()
 	defer c.live.Unlock()
 	x := &c.live.deletions
 	for d, p := x.next(); d != nil; d, p = x.next() {
-		c.hireLocked()
+		c.startWorkerLocked()
 		c.live.Unlock()
 		err := c.purgePartition(p)
 		c.live.Lock()
@@ -142,7 +143,8 @@ func (c *Catalog) purgePartition(p *partition.Partition) error {
 	return nil
 }
 
-// endAttemptLocked forgets a topic of which nothing is left. It gives up the lock meanwhile.
+// endAttemptLocked records the topic as purged if all its partitions were removed, and otherwise keeps it for a retry.
+// It temporarily releases c.live.
 func (c *Catalog) endAttemptLocked(d *deletion) {
 	err := d.err
 	c.live.Unlock()
@@ -165,25 +167,26 @@ func (c *Catalog) endAttemptLocked(d *deletion) {
 	d.done = nil
 }
 
-// ResumeDeletions has deletions that failed tried again.
+// ResumeDeletions retries the deletions that have failed.
 func (c *Catalog) ResumeDeletions() {
 	c.live.Lock()
 	defer c.live.Unlock()
 	failed := c.live.deletions.failed
 	c.live.deletions.failed = nil
 	for _, d := range failed {
-		if c.live.deletions.byID[d.topic.ID] == d { // else somebody who waited for it had it tried again
+		if c.live.deletions.byID[d.topic.ID] == d { // otherwise a retry by awaitDeletions has completed it
 			c.resumeLocked(d)
 		}
 	}
 }
 
-// awaitDeletions waits until deleted topics of the names are gone, trying once more where that failed before, and until there is room for
-// more deleted topics. It waits for all together no longer than deletionWaitMax; what is not gone then is refused when it is proposed.
+// awaitDeletions waits until the deleted topics with the given names are removed, retrying failed removals once, and
+// until the backlog is within DeletedPartitionsMax. It returns after deletionWaitMax at the latest; the caller's
+// proposal is then rejected if it is still blocked.
 func (c *Catalog) awaitDeletions(names ...string) {
 	timer := time.NewTimer(deletionWaitMax)
 	defer timer.Stop()
-	for _, done := range c.hurryDeletions(names) {
+	for _, done := range c.prioritizeDeletions(names) {
 		select {
 		case <-done:
 		case <-timer.C:
@@ -199,8 +202,9 @@ func (c *Catalog) awaitDeletions(names ...string) {
 	}
 }
 
-// hurryDeletions has the deletions of topics come before all others, and returns what closes when each has ended.
-func (c *Catalog) hurryDeletions(names []string) (done []chan struct{}) {
+// prioritizeDeletions moves the deletions of the named topics ahead of all others. It returns one channel per attempt,
+// which is closed when the attempt finishes.
+func (c *Catalog) prioritizeDeletions(names []string) (done []chan struct{}) {
 	c.live.Lock()
 	defer c.live.Unlock()
 	x := &c.live.deletions
@@ -213,7 +217,7 @@ func (c *Catalog) hurryDeletions(names []string) (done []chan struct{}) {
 			continue
 		}
 		c.resumeLocked(d)
-		if d.done != nil { // else there is no attempt: the catalog is not attached, or closing
+		if d.done != nil { // nil if the catalog is closing or not yet attached
 			x.awaited = append(x.awaited, d)
 			done = append(done, d.done)
 		}
@@ -221,7 +225,8 @@ func (c *Catalog) hurryDeletions(names []string) (done []chan struct{}) {
 	return done
 }
 
-// purgedIfFull returns a channel that closes when a deleted topic is removed, if too many wait for that.
+// purgedIfFull returns a channel that is closed when the next deleted topic has been removed. It returns nil if the
+// backlog is within DeletedPartitionsMax or no worker is running.
 func (c *Catalog) purgedIfFull() chan struct{} {
 	c.live.Lock()
 	defer c.live.Unlock()

@@ -9,7 +9,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// awaitDeletion waits until a deleted topic of the name is gone, and says if it is not.
+// awaitDeletion waits for the removal of a deleted topic, and returns an error if it does not complete.
 func (c *Catalog) awaitDeletion(name string) error {
 	c.awaitDeletions(name)
 	c.live.RLock()
@@ -20,7 +20,7 @@ func (c *Catalog) awaitDeletion(name string) error {
 	return nil
 }
 
-// deletedPartitions makes and deletes topics until more partitions than are allowed wait to be removed.
+// deletedPartitions creates and deletes topics until more than DeletedPartitionsMax partitions await removal.
 func deletedPartitions(t *testing.T, c *Catalog) (ids [][16]byte) {
 	t.Helper()
 	for i := 0; i*PartitionsPerRequestMax <= DeletedPartitionsMax; i++ {
@@ -45,10 +45,11 @@ func (c *Catalog) purgeOne(id [16]byte) error {
 	})
 }
 
-// TestDeletionsPending: there are no new topics and partitions while too many deleted ones wait, but everything may be deleted.
+// TestDeletionsPending checks that creating topics and partitions fails while too many deleted partitions await
+// removal, and that deleting topics still works.
 func TestDeletionsPending(t *testing.T) {
 	mem := disk.NewMem()
-	c, err := openTest(mem) // never attached: nothing is removed
+	c, err := openTest(mem) // the catalog is never attached, so no data is removed
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +69,7 @@ func TestDeletionsPending(t *testing.T) {
 		if err := c.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if c, err = openTest(mem); err != nil { // it counts what waited before
+		if c, err = openTest(mem); err != nil { // the backlog must survive a restart
 			t.Fatal(err)
 		}
 	}
@@ -79,16 +80,17 @@ func TestDeletionsPending(t *testing.T) {
 		t.Errorf("a topic whose old one is not removed: %v", err)
 	}
 	if _, err := c.CreateTopic(TopicSpec{Name: "three", Partitions: 1, ReplicationFactor: 1}, false); err != nil {
-		t.Errorf("with room again: %v", err)
+		t.Errorf("after the backlog shrank: %v", err)
 	}
 }
 
-// TestCreationWaitsForRoom: whoever makes and deletes topics faster than they can be removed gets as fast as that, and no error.
-func TestCreationWaitsForRoom(t *testing.T) {
+// TestCreationWaitsForBacklog checks that a client that creates and deletes topics faster than they can be removed is
+// slowed down instead of getting an error.
+func TestCreationWaitsForBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := mustOpen(t)
 		ids := deletedPartitions(t, c)
-		c.live.deletions.workers = 1 // somebody is at it
+		c.live.deletions.workers = 1 // pretend that a worker is running
 		created := make(chan error, 1)
 		go func() {
 			_, err := c.CreateTopic(TopicSpec{Name: "new", Partitions: 1, ReplicationFactor: 1}, false)
@@ -109,13 +111,14 @@ func TestCreationWaitsForRoom(t *testing.T) {
 	})
 }
 
-// TestAwaitedDeletionComesFirst: who makes a topic of the name of a deleted one does not wait for all that were deleted before.
+// TestAwaitedDeletionComesFirst checks that recreating a deleted topic does not wait for the topics that were deleted
+// before it.
 func TestAwaitedDeletionComesFirst(t *testing.T) {
 	n := startNode(t, disk.NewMem())
 	defer n.stop()
 	x := &n.c.live.deletions
 	n.c.live.Lock()
-	x.workers = purgesMax // no others start
+	x.workers = purgesMax // prevent workers from starting
 	n.c.live.Unlock()
 	for _, name := range []string{"a", "b", "c"} {
 		n.create(name, 2)
@@ -123,7 +126,7 @@ func TestAwaitedDeletionComesFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if waits := n.c.hurryDeletions([]string{"none", "c"}); len(waits) != 1 {
+	if waits := n.c.prioritizeDeletions([]string{"none", "c"}); len(waits) != 1 {
 		t.Fatalf("%d deletions to wait for, want 1", len(waits))
 	}
 	var order string

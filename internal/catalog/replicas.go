@@ -6,13 +6,14 @@ import (
 	"strconv"
 )
 
-// Where brokers share a store it has the copies, and a replication factor changes nothing. It is kept as it was asked for, so that whoever looks finds what
-// the script has set.
+// In a cluster, the object store provides the redundancy, so the replication factor has no effect. It is stored as
+// requested, so that tools read back the value that they set.
 
-// replicasKey is where a topic's settings have it. It is no key of a topic's configuration: nobody can see or set it there.
+// replicasKey is the key under which the replication factor is stored among a topic's settings. Clients can neither see
+// nor set it as a topic configuration.
 const replicasKey = "replication.factor"
 
-// isShared says that other brokers can take the data over.
+// isShared reports whether the broker is part of a cluster that shares an object store.
 func (c *Catalog) isShared() bool { return c.o.Registered != nil }
 
 func (c *Catalog) replicasOf(spec *TopicSpec) int {
@@ -28,16 +29,16 @@ func (c *Catalog) replicasOf(spec *TopicSpec) int {
 	return max(n, 1)
 }
 
-// Replicas is the replication factor, as it was asked for.
+// Replicas returns the replication factor that was requested for the topic.
 func (t *Topic) Replicas() int { return replicas(t.overrides) }
 
-// replicas reads it from the settings of a topic.
+// replicas returns the replication factor stored in a topic's settings, or 1 if there is none.
 func replicas(overrides map[string]string) int {
 	n, _ := strconv.Atoi(overrides[replicasKey])
 	return max(n, 1)
 }
 
-// SetReplicas notes another replication factor.
+// SetReplicas records a new replication factor for a topic.
 func (c *Catalog) SetReplicas(topic string, n int) error {
 	return c.committer.propose(func(t *tx) error {
 		known := t.byName[topic]
@@ -51,17 +52,18 @@ func (c *Catalog) SetReplicas(topic string, n int) error {
 	})
 }
 
-// withReplicas takes over what a request to replace all configuration does not mean.
+// withReplicas returns next with the replication factor from current, so that replacing a topic's whole configuration
+// preserves it.
 func withReplicas(next, current map[string]string) map[string]string {
 	n, there := current[replicasKey]
-	if _, set := next[replicasKey]; there && !set { // set is refused
+	if _, set := next[replicasKey]; there && !set { // a request that sets the key is rejected later
 		next = maps.Clone(next)
 		next[replicasKey] = n
 	}
 	return next
 }
 
-// CheckReplicas refuses brokers that there are not.
+// CheckReplicas rejects a replica list that is empty, or contains unknown or duplicate brokers.
 func (c *Catalog) CheckReplicas(brokers []int32) error {
 	if len(brokers) == 0 {
 		return Refuse(ErrInvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")

@@ -7,7 +7,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestReplicas: where brokers share a store a replication factor is kept as it was given, whatever happens to the configuration.
+// TestReplicas checks that a cluster keeps a topic's requested replication factor across configuration changes.
 func TestReplicas(t *testing.T) {
 	c, err := Open(Options{FS: disk.NewMem(), Dir: testDir, NodeID: 1, Registered: func(id int32) bool { return id < 4 }})
 	if err != nil {
@@ -20,7 +20,7 @@ func TestReplicas(t *testing.T) {
 		return []ResourceChange{{Type: ResourceTopic, Name: "a", Changes: []ConfigChange{{Name: key, Op: op, Value: value}}}}
 	}
 	if err := c.IncrementalAlterConfigs(change(OpAppend, "retention.ms", text("1")), false)[0]; !errors.Is(err, ErrInvalidConfig) {
-		t.Errorf("appended to what is no list: %v", err)
+		t.Errorf("append to a key that is not a list: %v", err)
 	}
 	for _, err := range [][]error{c.IncrementalAlterConfigs(change(OpDelete, replicasKey, nil), false), c.AlterConfigs(change(OpSet, "retention.ms", text("5")), false)} {
 		if err[0] != nil {
@@ -31,13 +31,13 @@ func TestReplicas(t *testing.T) {
 		t.Errorf("set as a configuration: %v", err)
 	}
 	if a, _ := c.Topic("a"); a.Replicas() != 3 {
-		t.Errorf("it has %d replicas", a.Replicas())
+		t.Errorf("the topic has %d replicas", a.Replicas())
 	}
 	if err := c.SetReplicas("a", 2); err != nil {
 		t.Fatal(err)
 	}
 	if a, _ := c.Topic("a"); a.Replicas() != 2 {
-		t.Errorf("reassigned, it has %d replicas", a.Replicas())
+		t.Errorf("reassigned, the topic has %d replicas", a.Replicas())
 	}
 	for _, wrong := range [][]int32{nil, {1, 9}, {1, 1}} {
 		if err := c.CheckReplicas(wrong); !errors.Is(err, ErrInvalidReplicaAssignment) {
@@ -46,15 +46,15 @@ func TestReplicas(t *testing.T) {
 	}
 }
 
-// TestPanicEndsOthers: a change that panics does not keep those waiting that came with it.
+// TestPanicEndsOthers checks that a proposal that panics does not block the others in its group commit.
 func TestPanicEndsOthers(t *testing.T) {
 	c := mustOpen(t)
-	c.committer.write.Lock() // so that both are in one group
+	c.committer.write.Lock() // hold the lock so that the proposals can join one group commit
 	ended := make(chan struct{}, 2)
 	for _, bad := range []bool{true, false} {
 		go func() {
 			defer func() {
-				_ = recover() // as the server does
+				_ = recover() // the server also recovers from panics in handlers
 				ended <- struct{}{}
 			}()
 			_ = c.committer.propose(func(*tx) error {

@@ -5,44 +5,47 @@ import (
 	"slices"
 )
 
-// Table is a set of entries by key that the catalog keeps for others, and does not understand. The numbers are on disk.
+// Table identifies a key-value table that the catalog stores for another package without interpreting it. The numeric
+// values are stored on disk.
 type Table byte
 
-// The tables.
+// The tables of the catalog.
 const (
-	TableUsers Table = 1 // what users log in with; its values are secrets
+	TableUsers Table = 1 // user credentials; the values are secret
 	TableACLs  Table = 2
-	// TableQuotas has limits of clients, by whom they are for.
+	// TableQuotas holds client quotas, keyed by entity.
 	TableQuotas Table = 3
 )
 
-// Limits of one table. A start reads all of it into memory.
+// These limits apply to each table, because tables are loaded fully into memory at startup.
 const (
 	TableEntriesMax = 100_000
-	// TableBytesMax bounds its keys and values together: 100,000 users with two passwords each take some 50 MB.
+	// TableBytesMax limits the total size of a table's keys and values. 100,000 users with two passwords each take
+	// about 50 MB.
 	TableBytesMax = 64 << 20
-	// tableChangeMax is how many entries go into one change: a frame of the change log holds as many of the longest.
+	// tableChangeMax is the maximum number of entries per change, chosen so that even the longest entries fit into one
+	// frame of the change log.
 	tableChangeMax = 64
-	// tableStepBytesMax bounds one call of SetEntries. A frame of the change log holds more, and what does not fit there fails together with the
-	// changes of others.
+	// tableStepBytesMax limits the size of one SetEntries call. It is below the change log's frame limit, because an
+	// oversized frame would also fail the other changes that are committed with it.
 	tableStepBytesMax = 8 << 20
 )
 
-// Entry is an entry of a table that is set, or removed.
+// Entry is an update to a table that sets or removes one key.
 type Entry struct {
 	Key, Value string
 	Removed    bool
 }
 
-// Entries returns the entries of a table.
+// Entries returns a copy of a table's entries.
 func (c *Catalog) Entries(t Table) map[string]string {
 	c.committer.write.Lock()
 	defer c.committer.write.Unlock()
 	return maps.Clone(c.committer.write.staged.tables[t])
 }
 
-// SetEntries changes a table in one step, durably. What is removed need not exist. Who keeps a copy of the table changes that afterwards,
-// and calls this for one change after the other.
+// SetEntries updates a table atomically and durably. Removing a missing key is not an error. A caller that caches the
+// table must serialize its calls, and update the cache after each one returns.
 func (c *Catalog) SetEntries(t Table, entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
@@ -89,7 +92,7 @@ func (c *Catalog) SetEntries(t Table, entries []Entry) error {
 	})
 }
 
-// setTable changes a table in place: nobody but the committer has it.
+// setTable modifies a table in place. That is safe because the map is never shared outside the committer.
 func (s *state) setTable(c *change) {
 	t := Table(c.count)
 	for _, x := range c.settings {

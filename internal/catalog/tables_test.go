@@ -19,7 +19,7 @@ func mustOpenTest(t *testing.T, fsys disk.FS) *Catalog {
 	return c
 }
 
-// TestTables: entries are there after a restart and a compaction, whatever was set and removed, and do not grow without bound.
+// TestTables checks that table updates survive a compaction and a restart, and that the number of entries is limited.
 func TestTables(t *testing.T) {
 	fsys := disk.NewMem()
 	c := mustOpenTest(t, fsys)
@@ -65,7 +65,7 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// TestLongEntries: a table of the longest entries is read again after a compaction, and there are only so many of them.
+// TestLongEntries checks that entries of the maximum length survive a compaction, and that their total size is limited.
 func TestLongEntries(t *testing.T) {
 	fsys := disk.NewMem()
 	c := mustOpenTest(t, fsys)
@@ -94,7 +94,7 @@ func TestLongEntries(t *testing.T) {
 		}
 	}
 	if err := c.SetEntries(TableUsers, entry(made)); err != nil {
-		t.Errorf("there is no room for another: %v", err)
+		t.Errorf("adding an entry after a removal: %v", err)
 	}
 	if err := c.SetEntries(TableUsers, entry(made+1)); !errors.Is(err, ErrPolicyViolation) {
 		t.Errorf("one too many: %v", err)
@@ -104,6 +104,6 @@ func TestLongEntries(t *testing.T) {
 		all = append(all, Entry{Key: entry(i)[0].Key, Removed: true})
 	}
 	if err := c.SetEntries(TableUsers, all); !errors.Is(err, ErrPolicyViolation) || c.committer.write.reload {
-		t.Errorf("too much at once: %v; others fail with it: %v", err, c.committer.write.reload)
+		t.Errorf("oversized call: %v; failed the whole commit: %v", err, c.committer.write.reload)
 	}
 }

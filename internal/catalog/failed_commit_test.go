@@ -8,15 +8,16 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestRefusedForNothing: if a step cannot be written, no request is refused because of another change of that step.
-func TestRefusedForNothing(t *testing.T) {
+// TestNoRejectionByUnwrittenChange checks that a request is not rejected for conflicting with an earlier change in the
+// same group commit if that commit then fails.
+func TestNoRejectionByUnwrittenChange(t *testing.T) {
 	faults := disk.NewFaults()
 	c := mustOpenTest(t, disk.NewFaulty(disk.NewMem(), faults))
 	if _, err := c.CreateTopic(TopicSpec{Name: "t", Partitions: 1, ReplicationFactor: 1}, false); err != nil {
 		t.Fatal(err)
 	}
 	got := make(chan error, 2)
-	c.committer.write.Lock() // a step before is being written
+	c.committer.write.Lock() // simulate a commit in progress, so that both requests queue up
 	for n := 1; n <= 2; n++ {
 		go func() { got <- c.CreatePartitions("t", 2, nil, false) }()
 		for waiting := 0; waiting < n; runtime.Gosched() {
