@@ -177,7 +177,7 @@ func (s *clusterProcess) serve(ctx context.Context, p member.Place) (member.Serv
 	for _, l := range o.Config.Listeners() {
 		names = append(names, l.Name)
 	}
-	o.Shared = &Shared{p.Volume, p.View, s.port.Lines(names), s.requests}
+	o.Shared = &Shared{p.Volume, p.View, s.port.Listeners(names), s.requests}
 	o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(p.ID)), "log.dirs": p.Dir})
 	n, err := Start(ctx, o)
 	if err != nil {

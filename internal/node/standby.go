@@ -74,7 +74,7 @@ func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error)
 	}
 	var err error
 	for _, l := range n.config.Listeners() {
-		e := peers.Entrance{Name: l.Name}
+		e := peers.Endpoint{Name: l.Name}
 		if l.TLS {
 			e.TLS = n.certificates[l.Name].TLS()
 		}
@@ -82,12 +82,12 @@ func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error)
 			e.Listener, err = n.listenOn(l)
 		}
 		if err != nil {
-			for _, bound := range o.Entrances {
+			for _, bound := range o.Endpoints {
 				_ = bound.Listener.Close()
 			}
 			return nil, fmt.Errorf("cannot listen on %s: %w (another one: --listen HOST:PORT)", l.Addr(), err)
 		}
-		o.Entrances = append(o.Entrances, e)
+		o.Endpoints = append(o.Endpoints, e)
 	}
 	return peers.StartRelay(o)
 }

@@ -1,8 +1,9 @@
-// Package peers passes the connections of clients on from a broker that stands by to the one that serves. So a client may connect to any broker, and users,
-// access rules and quotas are judged in one place, with the client's own address and certificate.
+// Package peers forwards client connections from a standby broker to the serving broker. A client may therefore connect
+// to any broker, while authentication, ACLs and quotas are enforced in one place, using the client's own address and
+// certificate.
 //
-// Each broker listens for the others on a port of its own. Both ends of such a connection show that they know a secret that is in the store: whoever can read
-// that can read all data anyway.
+// Each broker accepts forwarded connections on a dedicated port. The two brokers authenticate each other with a secret
+// that is kept in the object store. This is safe because permission to read the secret already allows reading all data.
 //
-// It must not know what clients say.
+// The package must not interpret the forwarded bytes.
 package peers

@@ -25,7 +25,8 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// TestRelay: a client of a broker that stands by talks to the one that serves, also if that changes, and is known there by its own address.
+// TestRelay checks that a standby's client reaches the serving broker, also after a takeover, and that this broker sees
+// the client's own address.
 func TestRelay(t *testing.T) {
 	store, logger := objects.NewMem(), slog.New(slog.DiscardHandler)
 	secret, err := Secret(t.Context(), store)
@@ -38,7 +39,7 @@ func TestRelay(t *testing.T) {
 	var owner atomic.Value
 	owner.Store("")
 	relay, err := StartRelay(RelayOptions{
-		Entrances: []Entrance{{Listener: listen(t), Name: "PLAINTEXT"}}, Secret: secret, ConnectionsMax: 10,
+		Endpoints: []Endpoint{{Listener: listen(t), Name: "PLAINTEXT"}}, Secret: secret, ConnectionsMax: 10,
 		Owner: func() string { return owner.Load().(string) }, Logger: logger,
 	})
 	if err != nil {
@@ -46,7 +47,8 @@ func TestRelay(t *testing.T) {
 	}
 	defer relay.Stop()
 	for _, name := range []string{"first", "second"} {
-		client, err := net.Dial("tcp", relay.o.Entrances[0].Listener.Addr().String()) // waits for the owner
+		// The relay holds the connection until an owner is reachable.
+		client, err := net.Dial("tcp", relay.o.Endpoints[0].Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,12 +56,12 @@ func TestRelay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		line := port.Lines([]string{"PLAINTEXT"})["PLAINTEXT"]
+		listener := port.Listeners([]string{"PLAINTEXT"})["PLAINTEXT"]
 		owner.Store(port.Addr().String())
 		if _, err := fmt.Fprintln(client, "who am I?"); err != nil {
 			t.Fatal(err)
 		}
-		nc, err := line.Accept()
+		nc, err := listener.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,14 +74,15 @@ func TestRelay(t *testing.T) {
 		}
 		_ = nc.Close()
 		if n, err := client.Read(make([]byte, 1)); n > 0 || err == nil {
-			t.Error("the client was not told that the connection has ended")
+			t.Error("the client's connection was not closed")
 		}
-		_ = line.Close()
+		_ = listener.Close()
 		port.Close()
 	}
 }
 
-// TestSilentOwner: clients of a broker that became silent get to the next one. A connection that was passed on ends, one that was not yet goes there.
+// TestSilentOwner checks that clients are not stuck on an unresponsive broker after a takeover. Forwarded connections
+// are closed, and pending ones go to the new owner.
 func TestSilentOwner(t *testing.T) {
 	secret, logger := make([]byte, secretBytes), slog.New(slog.DiscardHandler)
 	var owner atomic.Value
@@ -90,12 +93,12 @@ func TestSilentOwner(t *testing.T) {
 		}
 		t.Cleanup(port.Close)
 		owner.Store(port.Addr().String())
-		return port.Lines([]string{"PLAINTEXT"})["PLAINTEXT"]
+		return port.Listeners([]string{"PLAINTEXT"})["PLAINTEXT"]
 	}
 	first := serve()
 	defer first.Close()
 	relay, err := StartRelay(RelayOptions{
-		Entrances: []Entrance{{Listener: listen(t), Name: "PLAINTEXT"}}, Secret: secret, ConnectionsMax: 10,
+		Endpoints: []Endpoint{{Listener: listen(t), Name: "PLAINTEXT"}}, Secret: secret, ConnectionsMax: 10,
 		Owner: func() string { return owner.Load().(string) }, Logger: logger,
 	})
 	if err != nil {
@@ -103,12 +106,12 @@ func TestSilentOwner(t *testing.T) {
 	}
 	defer relay.Stop()
 	connect := func() net.Conn {
-		client, err := net.Dial("tcp", relay.o.Entrances[0].Listener.Addr().String())
+		client, err := net.Dial("tcp", relay.o.Endpoints[0].Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = client.Close() })
-		_ = client.SetDeadline(time.Now().Add(ownerMax / 2)) // before the relay gives up
+		_ = client.SetDeadline(time.Now().Add(ownerMax / 2)) // shorter than the relay's own timeout
 		return client
 	}
 	passedOn := connect()
@@ -122,7 +125,7 @@ func TestSilentOwner(t *testing.T) {
 		t.Errorf("a connection to the broker that served before: %v", err)
 	}
 	waiting := connect()
-	if _, err := silent.Accept(); err != nil { // and says nothing
+	if _, err := silent.Accept(); err != nil { // accept, but never complete the handshake
 		t.Fatal(err)
 	}
 	second := serve()
@@ -137,21 +140,21 @@ func TestSilentOwner(t *testing.T) {
 	}
 }
 
-// TestStranger: whoever does not know the secret is neither believed nor talked to.
-func TestStranger(t *testing.T) {
+// TestWrongSecret checks that both sides reject a peer with a different secret.
+func TestWrongSecret(t *testing.T) {
 	port, err := Listen("127.0.0.1:0", make([]byte, secretBytes), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer port.Close()
-	line := port.Lines([]string{"PLAINTEXT"})["PLAINTEXT"]
-	defer line.Close()
-	other, err := secured([]byte("another secret"))
+	listener := port.Listeners([]string{"PLAINTEXT"})["PLAINTEXT"]
+	defer listener.Close()
+	other, err := tlsConfig([]byte("another secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := tls.Dial("tcp", port.Addr().String(), other); err == nil || !strings.Contains(err.Error(), errStranger.Error()) {
-		t.Errorf("the client believes a stranger: %v", err)
+	if _, err := tls.Dial("tcp", port.Addr().String(), other); err == nil || !strings.Contains(err.Error(), errUnknownPeer.Error()) {
+		t.Errorf("the client accepted a peer with the wrong secret: %v", err)
 	}
 	other.VerifyConnection = nil
 	nc, err := tls.Dial("tcp", port.Addr().String(), other)
@@ -161,19 +164,19 @@ func TestStranger(t *testing.T) {
 	_ = writeHello(nc, &Client{Listener: "PLAINTEXT", Address: "127.0.0.1:1"})
 	_ = nc.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := nc.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad certificate") {
-		t.Errorf("the port believes a stranger: %v", err)
+		t.Errorf("the port accepted a peer with the wrong secret: %v", err)
 	}
 }
 
-// TestNobodyAccepts: a port closes although a connection was brought to a broker that has never served.
-func TestNobodyAccepts(t *testing.T) {
+// TestCloseWithPendingConnection checks that Close returns even if a forwarded connection was never accepted.
+func TestCloseWithPendingConnection(t *testing.T) {
 	secret := make([]byte, secretBytes)
 	port, err := Listen("127.0.0.1:0", secret, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	port.Lines([]string{"PLAINTEXT"})
-	config, err := secured(secret)
+	port.Listeners([]string{"PLAINTEXT"})
+	config, err := tlsConfig(secret)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,23 +15,24 @@ import (
 )
 
 const (
-	// helloMax is how long another broker may take to say whom it brings.
+	// helloMax is the timeout for a TLS handshake and, between brokers, for the hello message that identifies the
+	// client.
 	helloMax = 10 * time.Second
-	// hellosMax is how many of them may be at that.
+	// hellosMax is the maximum number of connections from other brokers that are being set up concurrently.
 	hellosMax = 1000
-	// acceptPause is the time after a failed accept, as without a free handle.
+	// acceptPause is the delay after a failed accept, for example when the process is out of file descriptors.
 	acceptPause = 100 * time.Millisecond
 )
 
-// Client is who is at the far end of a connection that is passed on.
+// Client describes the client of a forwarded connection.
 type Client struct {
-	Listener  string `json:"listener"`            // where it connected, by name
-	Address   string `json:"address"`             // its own
-	Principal string `json:"principal,omitempty"` // by its certificate
-	Dir       string `json:"dir,omitempty"`       // the data directory of the broker that it connected to
+	Listener  string `json:"listener"`            // the name of the listener that the client connected to
+	Address   string `json:"address"`             // the client's IP address and port
+	Principal string `json:"principal,omitempty"` // derived from the client's certificate
+	Dir       string `json:"dir,omitempty"`       // the data directory of the forwarding broker
 }
 
-// writeHello says whom a connection brings.
+// writeHello sends the first message of a forwarded connection, which identifies the client.
 func writeHello(w io.Writer, c *Client) error {
 	text, err := json.Marshal(c)
 	if err == nil {
@@ -52,7 +53,7 @@ func readHello(r io.Reader) (c Client, err error) {
 	return c, json.Unmarshal(text, &c)
 }
 
-// Port is where the other brokers connect. It is open for as long as the process runs.
+// Port accepts connections from other brokers. It is open for the lifetime of the process.
 type Port struct {
 	listener net.Listener
 	tls      *tls.Config
@@ -63,13 +64,13 @@ type Port struct {
 	hellos   chan struct{}
 	mu       struct {
 		sync.Mutex
-		lines map[string]*line // of the broker that serves here, by the name of its listener
+		listeners map[string]*chanListener // keyed by listener name; empty until this broker first serves
 	}
 }
 
-// Listen opens the port.
+// Listen opens a Port that accepts brokers with the same secret.
 func Listen(address string, secret []byte, logger *slog.Logger) (*Port, error) {
-	config, err := secured(secret)
+	config, err := tlsConfig(secret)
 	if err != nil {
 		return nil, err
 	}
@@ -83,14 +84,14 @@ func Listen(address string, secret []byte, logger *slog.Logger) (*Port, error) {
 	return p, nil
 }
 
-// Addr is where it listens.
+// Addr returns the address on which the port listens.
 func (p *Port) Addr() *net.TCPAddr { return p.listener.Addr().(*net.TCPAddr) }
 
-// Close ends the port, but not the connections that came through it.
+// Close closes the port. Connections that the server has already accepted remain open.
 func (p *Port) Close() {
 	p.cancel()
 	_ = p.listener.Close()
-	p.Lines(nil)
+	p.Listeners(nil)
 	p.running.Wait()
 }
 
@@ -119,7 +120,8 @@ func (p *Port) accept() {
 	}
 }
 
-// receive hands a connection to the broker that serves here. If none does the other one tries again.
+// receive authenticates a forwarded connection and delivers it to the matching listener. If this broker is not serving
+// that listener, it closes the connection.
 func (p *Port) receive(nc net.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, helloMax)
 	defer cancel()
@@ -135,48 +137,50 @@ func (p *Port) receive(nc net.Conn) {
 	}
 	if !ended() || err != nil {
 		_ = nc.Close()
-		if err != nil && !errors.Is(err, io.EOF) && p.ctx.Err() == nil { // some look whether the process lives, and say nothing
+		// liveness probes disconnect without sending data
+		if err != nil && !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
 			p.logger.Debug("a connection of another broker was refused", "from", nc.RemoteAddr(), "error", err)
 		}
 		return
 	}
 	p.mu.Lock()
-	l, hasServed := p.mu.lines[client.Listener], len(p.mu.lines) > 0
+	l, hasServed := p.mu.listeners[client.Listener], len(p.mu.listeners) > 0
 	p.mu.Unlock()
 	if l == nil && hasServed {
 		p.logger.Warn("connection closed: a standby broker forwards a client of a listener that this broker does not have",
 			"listener", client.Listener, "from", client.Address, "standby", nc.RemoteAddr())
 	}
-	if l == nil || !l.take(&Conn{secure, client, net.TCPAddrFromAddrPort(from)}) {
+	if l == nil || !l.deliver(&Conn{secure, client, net.TCPAddrFromAddrPort(from)}) {
 		_ = nc.Close()
 	}
 }
 
-// Lines returns a listener for each name, with the connections that were accepted there by others. Those before end.
-func (p *Port) Lines(names []string) map[string]net.Listener {
-	out, lines := map[string]net.Listener{}, map[string]*line{}
+// Listeners returns a net.Listener for each name, which accepts the connections that standbys forward from their
+// listener of that name. It closes the listeners of the previous call.
+func (p *Port) Listeners(names []string) map[string]net.Listener {
+	out, listeners := map[string]net.Listener{}, map[string]*chanListener{}
 	for _, name := range names {
-		l := &line{address: p.listener.Addr(), accepted: make(chan net.Conn), closed: make(chan struct{})}
-		out[name], lines[name] = l, l
+		l := &chanListener{address: p.listener.Addr(), accepted: make(chan net.Conn), closed: make(chan struct{})}
+		out[name], listeners[name] = l, l
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range p.mu.lines {
-		_ = l.Close() // what waits there, if nobody has ever accepted, is ended
+	for _, l := range p.mu.listeners {
+		_ = l.Close() // also closes the connections that are waiting to be accepted
 	}
-	p.mu.lines = lines
+	p.mu.listeners = listeners
 	return out
 }
 
-// line is a net.Listener.
-type line struct {
+// chanListener is a net.Listener that receives its connections from a channel.
+type chanListener struct {
 	address  net.Addr
 	accepted chan net.Conn
 	once     sync.Once
 	closed   chan struct{}
 }
 
-func (l *line) take(c net.Conn) bool {
+func (l *chanListener) deliver(c net.Conn) bool {
 	select {
 	case l.accepted <- c:
 		return true
@@ -186,7 +190,7 @@ func (l *line) take(c net.Conn) bool {
 }
 
 // Accept implements net.Listener.
-func (l *line) Accept() (net.Conn, error) {
+func (l *chanListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
 		return c, nil
@@ -196,26 +200,26 @@ func (l *line) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (l *line) Close() error {
+func (l *chanListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (l *line) Addr() net.Addr { return l.address }
+func (l *chanListener) Addr() net.Addr { return l.address }
 
-// Conn is a connection that another broker passes on.
+// Conn is a client connection that a standby broker forwards.
 type Conn struct {
 	*tls.Conn
 	client Client
 	from   *net.TCPAddr
 }
 
-// RemoteAddr is the address of the client.
+// RemoteAddr returns the address of the client, not that of the standby.
 func (c *Conn) RemoteAddr() net.Addr { return c.from }
 
-// CertifiedPrincipal is who the client is by its certificate; empty: it has shown none.
+// CertifiedPrincipal returns the principal derived from the client's certificate, or "" if there is none.
 func (c *Conn) CertifiedPrincipal() string { return c.client.Principal }
 
-// StandbyDir returns the data directory of the broker that passes the connection on. Earlier versions send none.
+// StandbyDir returns the data directory of the forwarding broker, or "" if that broker's version does not send it.
 func (c *Conn) StandbyDir() string { return c.client.Dir }

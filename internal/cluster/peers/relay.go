@@ -13,34 +13,35 @@ import (
 )
 
 const (
-	// ownerMax is how long a client waits for a broker that serves, as during a take-over; then its connection ends. dialPause is the time between two tries.
+	// ownerMax is how long a connection waits for a serving broker, for example during a takeover, before it is closed.
+	// dialPause is the delay between attempts to reach that broker.
 	ownerMax, dialPause = 10 * time.Second, 200 * time.Millisecond
-	// relayBytes is the size of the buffer for each direction.
+	// relayBytes is the size of the copy buffer for each direction of a connection.
 	relayBytes = 8 << 10
 )
 
-// Entrance is an address for clients of a broker that stands by.
-type Entrance struct {
+// Endpoint is a listener on which a standby broker accepts clients.
+type Endpoint struct {
 	Listener  net.Listener
 	Name      string
-	TLS       *tls.Config // nil: plain text
+	TLS       *tls.Config // nil disables TLS
 	Principal func(*x509.Certificate) (string, error)
 }
 
-// RelayOptions say where clients come from and go to. All are required, except for OwnerLacks and Dir.
+// RelayOptions configure a Relay. All fields except OwnerLacks and Dir are required.
 type RelayOptions struct {
-	Entrances      []Entrance
+	Endpoints      []Endpoint
 	Secret         []byte
 	ConnectionsMax int
-	// Owner is the port for other brokers of the one that serves; empty: it is not known.
+	// Owner returns the address of the serving broker's Port, or "" if it is unknown.
 	Owner func() string
-	// OwnerLacks reports whether the serving broker is known not to have a listener.
+	// OwnerLacks reports whether the serving broker is known to lack the named listener.
 	OwnerLacks func(listener string) bool
 	Dir        string // the data directory of this broker
 	Logger     *slog.Logger
 }
 
-// Relay passes connections on.
+// Relay forwards client connections to the serving broker.
 type Relay struct {
 	o       RelayOptions
 	tls     *tls.Config
@@ -50,53 +51,53 @@ type Relay struct {
 	running sync.WaitGroup
 	mu      struct {
 		sync.Mutex
-		owner  string             // that serves, or did last
-		serves context.Context    // until another one does
-		cut    context.CancelFunc // ends that
+		owner       string             // the address of the last known serving broker
+		ownerCtx    context.Context    // cancelled when the owner changes
+		cancelOwner context.CancelFunc // cancels ownerCtx
 	}
 }
 
-// StartRelay accepts clients until Stop.
+// StartRelay starts a Relay, which accepts clients until Stop is called.
 func StartRelay(o RelayOptions) (*Relay, error) {
-	config, err := secured(o.Secret)
+	config, err := tlsConfig(o.Secret)
 	if err != nil {
 		return nil, err
 	}
 	r := &Relay{o: o, tls: config, slots: make(chan struct{}, o.ConnectionsMax)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.mu.serves, r.mu.cut = context.WithCancel(r.ctx)
-	r.running.Go(r.follow)
-	for i := range o.Entrances {
-		r.running.Go(func() { r.accept(&o.Entrances[i]) })
+	r.mu.ownerCtx, r.mu.cancelOwner = context.WithCancel(r.ctx)
+	r.running.Go(r.watchOwner)
+	for i := range o.Endpoints {
+		r.running.Go(func() { r.accept(&o.Endpoints[i]) })
 	}
 	return r, nil
 }
 
-// Stop closes the addresses and ends all connections.
+// Stop closes the listeners and all connections.
 func (r *Relay) Stop() {
 	r.cancel()
-	for i := range r.o.Entrances {
-		_ = r.o.Entrances[i].Listener.Close()
+	for i := range r.o.Endpoints {
+		_ = r.o.Endpoints[i].Listener.Close()
 	}
 	r.running.Wait()
 }
 
-// owner returns the address of the broker that serves; empty: it is not known. serves ends when another one does: the one before may have become silent, and then
-// ends no connection.
-func (r *Relay) owner() (address string, serves context.Context) {
+// owner returns the address of the serving broker, or "" if it is unknown. The returned context is cancelled when the
+// owner changes, because an unresponsive former owner would never close its connections.
+func (r *Relay) owner() (address string, ownerCtx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	address = r.o.Owner()
 	if address != "" && address != r.mu.owner {
-		r.mu.cut()
+		r.mu.cancelOwner()
 		r.mu.owner = address
-		r.mu.serves, r.mu.cut = context.WithCancel(r.ctx)
+		r.mu.ownerCtx, r.mu.cancelOwner = context.WithCancel(r.ctx)
 	}
-	return address, r.mu.serves
+	return address, r.mu.ownerCtx
 }
 
-// follow has connections end also when no client comes.
-func (r *Relay) follow() {
+// watchOwner polls for a new owner, so that connections to the former one are closed even if no new client connects.
+func (r *Relay) watchOwner() {
 	for r.ctx.Err() == nil {
 		r.owner()
 		select {
@@ -106,7 +107,7 @@ func (r *Relay) follow() {
 	}
 }
 
-func (r *Relay) accept(e *Entrance) {
+func (r *Relay) accept(e *Endpoint) {
 	for {
 		nc, err := e.Listener.Accept()
 		switch {
@@ -114,7 +115,7 @@ func (r *Relay) accept(e *Entrance) {
 			select {
 			case r.slots <- struct{}{}:
 				r.running.Go(func() {
-					r.pass(e, nc)
+					r.proxy(e, nc)
 					<-r.slots
 				})
 			default:
@@ -132,8 +133,8 @@ func (r *Relay) accept(e *Entrance) {
 	}
 }
 
-// pass connects a client with the broker that serves, for as long as both want.
-func (r *Relay) pass(e *Entrance, nc net.Conn) {
+// proxy copies data between a client and the serving broker until either disconnects or the owner changes.
+func (r *Relay) proxy(e *Endpoint, nc net.Conn) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = nc.Close() })
@@ -146,16 +147,16 @@ func (r *Relay) pass(e *Entrance, nc net.Conn) {
 		r.o.Logger.Debug("a client was not passed on", "from", nc.RemoteAddr(), "listener", e.Name, "error", err)
 		return
 	}
-	owner, serves, err := r.dial(ctx, &client)
+	owner, ownerCtx, err := r.dial(ctx, &client)
 	if err != nil {
 		r.o.Logger.Debug("a client found no broker that serves", "from", nc.RemoteAddr(), "error", err)
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = owner.NetConn().Close() })
-	if r.o.OwnerLacks != nil && r.o.OwnerLacks(e.Name) { // the serving broker decides, and logs it too
+	if r.o.OwnerLacks != nil && r.o.OwnerLacks(e.Name) { // the serving broker will close the connection and log it too
 		r.o.Logger.Warn("connection closed: the serving broker does not have this listener", "listener", e.Name, "from", nc.RemoteAddr())
 	}
-	defer context.AfterFunc(serves, cancel)()
+	defer context.AfterFunc(ownerCtx, cancel)()
 	var back sync.WaitGroup
 	back.Go(func() {
 		forward(inner, owner)
@@ -166,21 +167,25 @@ func (r *Relay) pass(e *Entrance, nc net.Conn) {
 	back.Wait()
 }
 
-// isDisconnect reports whether a handshake failed only because one side went away, as a port probe does.
+// isDisconnect reports whether a handshake failed only because one side disconnected or timed out, as with a port
+// probe.
 func isDisconnect(err error) bool {
 	if network, is := errors.AsType[*net.OpError](err); is {
-		return network.Op != "remote error" // which is how crypto/tls reports the client's alert
+		return network.Op != "remote error" // crypto/tls uses this Op for an alert from the client
 	}
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// forward copies what arrives. The types are hidden, since io.Copy would take larger buffers for them.
+// forward copies data until EOF or an error. It hides the concrete types, because their ReadFrom and WriteTo methods
+// would allocate larger buffers.
 func forward(to io.Writer, from io.Reader) {
-	_, _ = io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, relayBytes)) // either end may leave at any time
+	// Errors are expected, because either side may disconnect at any time.
+	_, _ = io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, relayBytes))
 }
 
-// identify learns from a client what the broker that serves cannot.
-func (r *Relay) identify(ctx context.Context, e *Entrance, nc net.Conn) (Client, net.Conn, error) {
+// identify performs the TLS handshake, if any, and collects the client's address and principal, which the serving
+// broker cannot see. It also returns the decrypted connection.
+func (r *Relay) identify(ctx context.Context, e *Endpoint, nc net.Conn) (Client, net.Conn, error) {
 	c := Client{Listener: e.Name, Address: nc.RemoteAddr().String(), Dir: r.o.Dir}
 	if e.TLS == nil {
 		return c, nc, nil
@@ -198,14 +203,15 @@ func (r *Relay) identify(ctx context.Context, e *Entrance, nc net.Conn) (Client,
 	return c, secure, err
 }
 
-// dial connects to the broker that serves, as soon as there is one. serves ends when another one does.
-func (r *Relay) dial(ctx context.Context, c *Client) (owner *tls.Conn, serves context.Context, err error) {
+// dial connects to the serving broker, retrying for up to ownerMax. The returned context is cancelled when the owner
+// changes.
+func (r *Relay) dial(ctx context.Context, c *Client) (owner *tls.Conn, ownerCtx context.Context, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ownerMax)
 	defer cancel()
 	for {
-		address, serves := r.owner()
-		if owner, err = r.dialOwner(ctx, serves, address, c); err == nil {
-			return owner, serves, nil
+		address, ownerCtx := r.owner()
+		if owner, err = r.dialOwner(ctx, ownerCtx, address, c); err == nil {
+			return owner, ownerCtx, nil
 		}
 		select {
 		case <-time.After(dialPause):
@@ -215,13 +221,13 @@ func (r *Relay) dial(ctx context.Context, c *Client) (owner *tls.Conn, serves co
 	}
 }
 
-func (r *Relay) dialOwner(ctx, serves context.Context, address string, c *Client) (*tls.Conn, error) {
+func (r *Relay) dialOwner(ctx, ownerCtx context.Context, address string, c *Client) (*tls.Conn, error) {
 	if address == "" {
 		return nil, errors.New("no broker serves")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(serves, cancel)()
+	defer context.AfterFunc(ownerCtx, cancel)()
 	nc, err := (&tls.Dialer{Config: r.tls}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err

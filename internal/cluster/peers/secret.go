@@ -17,15 +17,15 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-// secretName is the object with the secret. Nothing ever changes it.
+// secretName is the name of the object that holds the cluster's secret. The object never changes.
 const secretName = "secret"
 
 const secretBytes = 32
 
-// errStranger says that the other end does not know the secret.
-var errStranger = errors.New("peers: not a broker of this store")
+// errUnknownPeer is returned if the peer fails to prove that it has the cluster's secret.
+var errUnknownPeer = errors.New("peers: not a broker of this store")
 
-// Secret returns the secret of a store, which the first broker makes.
+// Secret returns the cluster's secret, and creates it in the store if it does not exist.
 func Secret(ctx context.Context, s objects.Store) ([]byte, error) {
 	s = objects.Retrying(s)
 	found, err := s.Get(ctx, secretName, 0, secretBytes+1)
@@ -45,8 +45,9 @@ func Secret(ctx context.Context, s objects.Store) ([]byte, error) {
 	return found, nil
 }
 
-// secured returns the settings of both ends. The certificate has the key that the secret gives, and nothing else of it counts.
-func secured(secret []byte) (*tls.Config, error) {
+// tlsConfig returns the TLS configuration for both sides of a connection between brokers. The certificate's key is
+// derived from the secret, and only that key is verified.
+func tlsConfig(secret []byte) (*tls.Config, error) {
 	seed := sha256.Sum256(append([]byte("ottla peers "), secret...))
 	key := ed25519.NewKeyFromSeed(seed[:])
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().AddDate(100, 0, 0)}
@@ -56,15 +57,16 @@ func secured(secret []byte) (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
-		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true, // VerifyConnection does more: names and authorities say nothing here
+		// VerifyConnection checks the key instead of host names and CAs.
+		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true,
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
-				return errStranger
+				return errUnknownPeer
 			}
 			shown, ok := s.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
 			if !ok || !bytes.Equal(shown, key.Public().(ed25519.PublicKey)) {
-				return errStranger
+				return errUnknownPeer
 			}
 			return nil
 		},
