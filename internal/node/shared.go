@@ -112,7 +112,7 @@ func ServeShared(ctx context.Context, o Options) error {
 	}
 	defer s.port.Close()
 	m := member.Options{
-		Store: store, Local: o.FS, Tell: s.describe, StopMax: o.Config.Millis("shutdown.deadline.ms"),
+		Store: store, Local: o.FS, Describe: s.describe, StopMax: o.Config.Millis("shutdown.deadline.ms"),
 		Volume: volume.Options{
 			Interval:   storeTime(o.Config, "store.commit.interval.ms", volume.IntervalDefault, 0),
 			Keep:       deleteDelay(o.Config),
@@ -171,7 +171,7 @@ func (s *clusterProcess) runMember(ctx context.Context, m member.Options, c *con
 	}
 }
 
-func (s *clusterProcess) serve(ctx context.Context, p member.Place) (member.Server, error) {
+func (s *clusterProcess) serve(ctx context.Context, p member.Assignment) (member.Server, error) {
 	o := s.o
 	var names []string
 	for _, l := range o.Config.Listeners() {

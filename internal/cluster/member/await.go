@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// lookInterval is how often somebody who stands by looks whether the owner still listens, and stopInterval how often whether one that stops has done so.
-	lookInterval, stopInterval = 200 * time.Millisecond, 300 * time.Millisecond
-	// dialMax is how long a connection to the owner's port may take.
+	// probeInterval is how often a standby probes the owner's port. stopInterval is how often it rereads the entry of
+	// an owner that is not serving, for example one that is shutting down.
+	probeInterval, stopInterval = 200 * time.Millisecond, 300 * time.Millisecond
+	// dialMax is the timeout for connecting to the owner's port.
 	dialMax = 500 * time.Millisecond
-	// unnamedMax is how long an owner may take to write its entry after it has taken over. That includes a retry, and
-	// the wait for a store that allows one write a second for a name. aloneMax applies if no other broker is known.
+	// unnamedMax is how long a new owner may take to write its entry after the takeover. It allows for one retry, and
+	// for stores that accept only one write per second to an object. aloneMax replaces it if no other broker is known.
 	unnamedMax, aloneMax = 3 * time.Second, time.Second
 )
 
-// await returns the owner when it is to be replaced.
-func (m *member) await(ctx context.Context) (Entry, error) {
+// awaitTakeover blocks until this broker should take over, and returns the entry of the owner to replace.
+func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 	var last Entry
 	seen, listened := time.Now(), false
 	for {
@@ -31,35 +32,36 @@ func (m *member) await(ctx context.Context) (Entry, error) {
 		switch {
 		case err != nil || ctx.Err() != nil:
 			return last, cmp.Or(ctx.Err(), err)
-		case e.isNews(&last):
+		case e.changedSince(&last):
 			if e.Process != last.Process {
-				m.tellOwner(e)
+				m.logOwner(e)
 				listened = false
 			}
 			last, seen = e, now
-		default: // while the store does not respond, the owner may be unable to write
+		default: // time spent waiting for the store is not silence, since the owner may be unable to write
 			seen = seen.Add(now.Sub(asked))
 		}
 		m.view.setOwner(last)
-		reason := m.mayReplace(last, now.Sub(seen))
+		reason := m.takeoverReason(last, now.Sub(seen))
 		if reason != "" && !m.isDrained(ctx) {
 			m.reason = reason
 			if now.Sub(seen) >= silenceMax {
-				m.bury(last)
+				m.markOffline(last)
 			}
 			return last, nil
 		}
 		if reason != "" || last.Process != 0 {
 			m.started()
 		}
-		if !listened && now.Sub(seen) > 2*beatInterval && errors.Is(m.o.Listens(ctx, last.Address), syscall.ECONNREFUSED) && last.State == Serves && !m.isDrained(ctx) {
-			m.reason = "nothing listens any more where the one that served did, and it tells nothing" // as after all brokers have ended
+		if !listened && now.Sub(seen) > 2*heartbeatInterval && errors.Is(m.o.Listens(ctx, last.Address), syscall.ECONNREFUSED) && last.State == Serves && !m.isDrained(ctx) {
+			// This happens, for example, when the cluster restarts after all brokers were killed.
+			m.reason = "nothing listens any more where the one that served did, and it tells nothing"
 			return last, nil
 		}
 		if m.watch(ctx, last, &listened) {
 			if now, err := read(ctx, m.o.Store, entryName(last.ID)); err == nil && now.Process == last.Process && now.State != StandsBy && now.State != Left && !m.isDrained(ctx) {
 				m.reason = "the process of the one that served has ended"
-				m.bury(now)
+				m.markOffline(now)
 				return last, nil
 			}
 		}
@@ -71,15 +73,16 @@ func (m *member) await(ctx context.Context) (Entry, error) {
 	}
 }
 
-func (m *member) tellOwner(e Entry) {
+func (m *member) logOwner(e Entry) {
 	if e.Process != 0 && e.State != Left && e.State != StandsBy && e.Process != m.dir.last.Process && e.Process != m.process {
 		m.o.Logger.Info("another broker serves: this one stands by", "broker", e.ID, "address", e.Address)
 	}
 }
 
-// owner returns what the owner of the volume tells. If that is unknown it is an entry without a broker, with the highest epoch that was seen.
+// owner returns the entry of the volume's owner. If the owner is unknown, only Epoch is set, to the highest epoch seen.
 func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
-	if last.Process != 0 && last.State != StandsBy && last.State != Left && last.Epoch >= m.known { // else another one may own it by now
+	// Read only the last owner's entry, unless another broker may have taken over by now.
+	if last.Process != 0 && last.State != StandsBy && last.State != Left && last.Epoch >= m.known {
 		e, err := read(ctx, m.o.Store, entryName(last.ID))
 		if err != nil || e.Epoch == last.Epoch {
 			return e, err
@@ -99,8 +102,9 @@ func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
 	return best, err
 }
 
-// mayReplace says why the owner is to be replaced, of whom nothing was heard for a while; empty: it is not.
-func (m *member) mayReplace(e Entry, silent time.Duration) string {
+// takeoverReason returns why the owner e should be replaced, or "" if it should not. silent is the time since its last
+// heartbeat.
+func (m *member) takeoverReason(e Entry, silent time.Duration) string {
 	switch {
 	case e.Epoch == 0:
 		return "nobody has served yet"
@@ -116,10 +120,11 @@ func (m *member) mayReplace(e Entry, silent time.Duration) string {
 	return ""
 }
 
-// watch waits until it is time to look at the entry again. It returns true if the process of the owner has ended: it listened, and its port refuses now.
+// watch probes the owner's port until it is time to reread its entry. It reports whether the owner's process has
+// exited, which shows as a port that used to accept connections and now refuses them.
 func (m *member) watch(ctx context.Context, owner Entry, listened *bool) (gone bool) {
-	until := time.After(beatInterval)
-	if owner.State != Serves { // not yet, or not any more: clients wait
+	until := time.After(heartbeatInterval)
+	if owner.State != Serves { // clients are waiting, so poll more often
 		until = time.After(stopInterval)
 	}
 	for {
@@ -137,12 +142,12 @@ func (m *member) watch(ctx context.Context, owner Entry, listened *bool) (gone b
 			return false
 		case <-ctx.Done():
 			return false
-		case <-time.After(lookInterval):
+		case <-time.After(probeInterval):
 		}
 	}
 }
 
-// Listens is Options.Listens for TCP.
+// Listens implements Options.Listens with a TCP connection.
 func Listens(ctx context.Context, address string) error {
 	d := net.Dialer{Timeout: dialMax}
 	c, err := d.DialContext(ctx, "tcp", address)

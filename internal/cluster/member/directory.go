@@ -18,38 +18,39 @@ import (
 )
 
 const (
-	// identityName is a file in the directory of a broker, volumeDir is its copy of the volume.
+	// A broker's local directory contains the identity file identityName, and the copy of the volume in volumeDir.
 	identityName, volumeDir = "ottla-broker.json", "volume"
 	identityBytesMax        = 4096
-	// firstID is the first number that is given out. Those below are for brokers whose node.id is set.
+	// firstID is the first automatically allocated broker id. Lower ids are reserved for brokers that set node.id.
 	firstID = 1001
-	// idLimit is above all numbers that are given out. A name in id/ with a higher one belongs to another program.
+	// idLimit is the upper bound of allocated broker ids. An object in id/ with a higher number belongs to another
+	// program.
 	idLimit = 1 << 24
 )
 
-// ErrRestored says that a store has an older state than this broker has seen there.
+// ErrRestored is returned if the store is in an older state than this broker last saw.
 var ErrRestored = errors.New("the store was restored from a copy, or is another one")
 
-// ErrForeign says that a directory has something else than a broker's copy of a store.
+// ErrForeign is returned if the local directory contains anything other than a broker's copy of a store.
 var ErrForeign = errors.New("the directory has data that is no copy of a store")
 
-// identity is what a broker's directory remembers.
+// identity is the state that a broker persists in its local directory.
 type identity struct {
 	Format  int    `json:"format"`
-	ID      int32  `json:"id"`      // that was given out; 0: none was
-	Process uint64 `json:"process"` // that used the directory last
-	// Epoch and Position are where the log of the volume was when this broker owned it last.
+	ID      int32  `json:"id"`      // the automatically allocated broker id, or 0
+	Process uint64 `json:"process"` // Entry.Process of the directory's last user
+	// Epoch and Position are the end of the volume's log when this broker last owned it.
 	Epoch    int32  `json:"epoch"`
 	Position uint64 `json:"position"`
 }
 
-// IsCopy says whether a directory is that of a broker that shares its data.
+// IsCopy reports whether dir is the local directory of a broker in a cluster.
 func IsCopy(fsys disk.FS, dir string) bool {
 	_, err := fsys.Stat(filepath.Join(dir, identityName))
 	return err == nil
 }
 
-// directory is the local directory of a broker. It is locked, so that the process that used it last has ended.
+// directory is the local directory of a broker. Holding its lock proves that the process that used it last has exited.
 type directory struct {
 	fs   disk.FS
 	path string
@@ -57,7 +58,7 @@ type directory struct {
 	last identity
 }
 
-// openDirectory locks a directory, and makes it if it is missing.
+// openDirectory creates the directory if necessary, locks it, and reads its identity file.
 func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 	names, err := fsys.List(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -90,8 +91,8 @@ func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 	return d, nil
 }
 
-// remember notes who uses the directory from now on, and what it has owned.
-func (d *directory) remember(i identity) error {
+// saveIdentity atomically replaces the identity file.
+func (d *directory) saveIdentity(i identity) error {
 	i.Format = formatVersion
 	text, err := json.Marshal(i)
 	if err != nil {
@@ -100,7 +101,7 @@ func (d *directory) remember(i identity) error {
 	return disk.WriteFileAtomic(d.fs, filepath.Join(d.path, identityName), text)
 }
 
-// discardCopy removes the copy of the volume that an earlier process left. No takeover uses it.
+// discardCopy removes the copy of the volume that an earlier process left. A takeover never reuses it.
 func (d *directory) discardCopy() error {
 	if err := d.fs.RemoveAll(filepath.Join(d.path, volumeDir)); err != nil {
 		return fmt.Errorf("failed to remove the old local copy: %w", err)
@@ -108,7 +109,7 @@ func (d *directory) discardCopy() error {
 	return nil
 }
 
-// checkStore finds out whether the store still has what this broker has written there.
+// checkStore returns ErrRestored if the store's log ends before the epoch or position that this broker has seen.
 func (d *directory) checkStore(ctx context.Context, s objects.Store, seen identity) error {
 	now, err := volume.Last(ctx, s)
 	if err == nil && (now.Epoch < seen.Epoch || now.Position < seen.Position) {
@@ -122,7 +123,7 @@ const idPrefix = "id/"
 
 func idName(id int32) string { return fmt.Sprintf("%s%08x", idPrefix, ^uint32(id)) }
 
-// parseID returns the number in a name, or 0 if giveID did not create that name.
+// parseID returns the broker id in an object name, or 0 if allocateID could not have created that name.
 func parseID(name string) int32 {
 	n, err := strconv.ParseUint(strings.TrimPrefix(name, idPrefix), 16, 32)
 	if id := int32(^uint32(n)); err == nil && id >= firstID && id < idLimit && idName(id) == name {
@@ -131,8 +132,8 @@ func parseID(name string) int32 {
 	return 0
 }
 
-// giveID returns a number that no broker has had.
-func giveID(ctx context.Context, s objects.Store, process uint64) (int32, error) {
+// allocateID claims a broker id that has never been allocated.
+func allocateID(ctx context.Context, s objects.Store, process uint64) (int32, error) {
 	names, err := objects.Find(ctx, s, idPrefix, idName(idLimit), 1, func(name string) bool { return parseID(name) != 0 })
 	if err != nil {
 		return 0, err

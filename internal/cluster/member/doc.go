@@ -1,12 +1,12 @@
-// Package member makes a process one of the brokers that share a store. It gives the broker its number, tells the others that it lives, stands by while another
-// one serves, and takes over when that one is gone.
+// Package member manages a broker's membership in a cluster that shares an object store. It allocates the broker's id,
+// writes heartbeats, keeps the broker on standby while another one serves, and takes over when that one fails.
 //
-// No clock decides who owns the data: that is the volume's log (see package volume). What brokers tell each other only says when it is worth to take over. A
-// mistake costs a take-over, never data.
+// Ownership of the data is decided by the volume's log (see package volume), never by a clock. Heartbeats only suggest
+// when to attempt a takeover, so a wrong guess causes an unnecessary takeover but never loses data.
 //
-// The names of its objects:
+// The package uses these objects:
 //
-//	b/{broker}    what a broker tells the others, written again and again
-//	drain/{n}     broker n is to serve no more
-//	id/{^n}       number n was given to a broker; the newest comes first
+//	b/{broker}    the broker's Entry, rewritten with every heartbeat
+//	drain/{n}     exists while broker n must not serve
+//	id/{^n}       exists once id n has been allocated; the newest sorts first
 package member

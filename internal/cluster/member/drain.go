@@ -13,7 +13,7 @@ const drainPrefix = "drain/"
 
 func drainName(id int32) string { return fmt.Sprintf("%s%d", drainPrefix, id) }
 
-// Drain has a broker hand over what it serves, and not take over until it is allowed to again.
+// Drain asks a broker to hand over the volume if it is serving, and not to take over until Undrain is called.
 func Drain(ctx context.Context, s objects.Store, id int32) error {
 	return objects.Retrying(s).Put(ctx, drainName(id), nil)
 }
@@ -32,9 +32,9 @@ func IsDrained(ctx context.Context, s objects.Store, id int32) (bool, error) {
 	return err == nil, err
 }
 
-// isDrained reports whether this broker must not serve. In doubt it may.
+// isDrained reports whether this broker must not serve. It returns false if the store cannot be read.
 func (m *member) isDrained(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, beatInterval)
+	ctx, cancel := context.WithTimeout(ctx, heartbeatInterval)
 	defer cancel()
 	drained, _ := IsDrained(ctx, m.o.Store, m.id)
 	return drained

@@ -15,43 +15,44 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-// formatVersion is that of all objects of this package.
+// formatVersion is the format version of the entries and of the identity file.
 const formatVersion = 1
 
-// State is what a broker does.
+// State is the current role of a broker in the cluster.
 type State string
 
-// The states.
+// The states of a broker. The values are stored in the object store and must not change.
 const (
 	StandsBy  State = "stands by"
 	TakesOver State = "takes over"
 	Serves    State = "serves"
 	Stops     State = "stops"
-	Left      State = "left" // the data is anybody's
+	Left      State = "left" // the broker has released the volume, so any broker may take over
 )
 
-// Entry is what a broker tells the others.
+// Entry is the status that a broker publishes in the object store with every heartbeat.
 type Entry struct {
 	Format  int    `json:"format"`
 	ID      int32  `json:"id"`
-	Process uint64 `json:"process"` // by chance: no two processes have the same
-	Beat    uint64 `json:"beat"`    // grows, so that others see that the process lives
+	Process uint64 `json:"process"` // a random number that identifies the process
+	Beat    uint64 `json:"beat"`    // incremented with every heartbeat
 	State   State  `json:"state"`
-	Epoch   int32  `json:"epoch,omitempty"` // of the volume, if the broker owns it, or owned it last
+	Epoch   int32  `json:"epoch,omitempty"` // the last epoch in which the broker owned the volume
 	Version string `json:"version,omitempty"`
-	// Address is the port for other brokers, which is open for as long as the process runs.
+	// Address is the host and port for connections from other brokers. It is open for the lifetime of the process.
 	Address   string            `json:"address,omitempty"`
-	Listeners map[string]string `json:"listeners,omitempty"` // where clients connect, by the names of the listeners
+	Listeners map[string]string `json:"listeners,omitempty"` // advertised addresses, keyed by listener name
 	Rack      string            `json:"rack,omitempty"`
-	// Settings are the keys that the broker was started with. Secrets have empty values. Nil in earlier versions.
+	// Settings is the configuration that the broker was started with. Secrets have empty values. Earlier versions leave
+	// it nil.
 	Settings map[string]string `json:"settings,omitempty"`
-	// Requests are those to the store, by kind, in the Seconds since the process began.
+	// Requests counts the process's requests to the store, by kind. Seconds is its uptime.
 	Requests map[string]int64 `json:"requests,omitempty"`
 	Seconds  int64            `json:"seconds,omitempty"`
 }
 
-// isNews says that a broker has told something since.
-func (e *Entry) isNews(last *Entry) bool {
+// changedSince reports whether e is a different heartbeat from last.
+func (e *Entry) changedSince(last *Entry) bool {
 	return e.ID != last.ID || e.Process != last.Process || e.Beat != last.Beat || e.Epoch != last.Epoch || e.State != last.State
 }
 
@@ -65,15 +66,17 @@ func isEntryName(name string) bool {
 }
 
 const (
-	// entriesMax is how many brokers there may be.
+	// entriesMax is the maximum number of brokers in a cluster.
 	entriesMax = 1000
-	// entryBytesMax is how much of an entry is read. Another program's object of that name may have any size.
+	// entryBytesMax is the maximum number of bytes read from an entry. Another program's object of the same name may
+	// have any size.
 	entryBytesMax = 64 << 10
-	// readsMax is how many entries are read at a time.
+	// readsMax is the maximum number of entries that are read concurrently.
 	readsMax = 16
 )
 
-// read returns an entry. It is empty if there is none, or none that this version understands: later ones only ever add fields.
+// read returns the named entry, or a zero Entry if the object is missing or invalid. Entries of later versions remain
+// readable, because those only add fields.
 func read(ctx context.Context, s objects.Store, name string) (e Entry, err error) {
 	data, err := objects.Retrying(s).Get(ctx, name, 0, entryBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -88,7 +91,7 @@ func read(ctx context.Context, s objects.Store, name string) (e Entry, err error
 	return e, nil
 }
 
-// Entries returns what all brokers tell.
+// Entries returns the entries of all brokers.
 func Entries(ctx context.Context, s objects.Store) ([]Entry, error) {
 	names, err := objects.Find(ctx, s, entryPrefix, "", entriesMax, isEntryName)
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 	"ottla/internal/metrics"
 )
 
-// hooked calls before ahead of each request. An error of before is the response.
+// hooked is a store that runs a hook ahead of each request except Delete. If the hook returns an error, the request
+// fails with it.
 type hooked struct {
 	objects.Store
 	before func(ctx context.Context, kind, name string) error
@@ -48,14 +49,15 @@ func (h hooked) Get(ctx context.Context, name string, off, n int64) ([]byte, err
 	return h.Store.Get(ctx, name, off, n)
 }
 
-func (h hooked) List(ctx context.Context, prefix, after string, most int) ([]objects.Object, error) {
+func (h hooked) List(ctx context.Context, prefix, after string, limit int) ([]objects.Object, error) {
 	if err := h.before(ctx, "list", prefix); err != nil {
 		return nil, err
 	}
-	return h.Store.List(ctx, prefix, after, most)
+	return h.Store.List(ctx, prefix, after, limit)
 }
 
-// TestStartSurvivesErrors: a broker starts with the first number, whichever of its requests fails or loses its response.
+// TestStartSurvivesErrors checks that a broker starts and gets the first id even if random requests fail or lose their
+// responses.
 func TestStartSurvivesErrors(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -64,15 +66,15 @@ func TestStartSurvivesErrors(t *testing.T) {
 			b := c.start("a:1", 0, disk.NewMem())
 			<-time.After(30 * time.Second)
 			c.store.SetFaults(0, 0, 0)
-			if id := c.place(c.owner(time.Second)).ID; id != firstID {
-				t.Errorf("seed %d: its number is %d", seed, id)
+			if id := c.assignment(c.owner(time.Second)).ID; id != firstID {
+				t.Errorf("seed %d: the broker id is %d", seed, id)
 			}
 			b.stop()
 		})
 	}
 }
 
-// refuse gives each broker a store with the patience of a start, which refuses some requests.
+// refuse makes the store deny the selected requests. As in production, brokers retry them only briefly during startup.
 func (c *cluster) refuse(refuses func(request string) bool) {
 	c.wrap = func(s objects.Store) objects.Store {
 		o := objects.Observed(hooked{s, func(_ context.Context, kind, name string) error {
@@ -86,7 +88,7 @@ func (c *cluster) refuse(refuses func(request string) bool) {
 	}
 }
 
-// TestRunningBrokersOutlastRefusals: once they have started, brokers wait until their credentials are repaired.
+// TestRunningBrokersOutlastRefusals checks that running brokers keep retrying while the store denies access.
 func TestRunningBrokersOutlastRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -101,14 +103,15 @@ func TestRunningBrokersOutlastRefusals(t *testing.T) {
 		refuses.Store(false)
 		<-time.After(time.Minute)
 		if c.owner(time.Second); len(c.mu.past) != 1 {
-			t.Errorf("these have served: %v", c.mu.past)
+			t.Errorf("the owners were: %v", c.mu.past)
 		}
 		b.stop()
 		a.stop()
 	})
 }
 
-// TestStartEndsWhenRefused: whichever kind of object a starting broker may not use, it exits with the cause.
+// TestStartEndsWhenRefused checks that a starting broker exits with the cause if it is denied access to any kind of
+// object.
 func TestStartEndsWhenRefused(t *testing.T) {
 	for _, refused := range []string{"list id/", "create id/", "get b/", "list b/", "list log/", "create log/"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -126,7 +129,8 @@ func TestStartEndsWhenRefused(t *testing.T) {
 	}
 }
 
-// TestStalledRequestsKeepOwner: a broker is not replaced while its lists stall, or after the store was silent for all.
+// TestStalledRequestsKeepOwner checks that the owner is not replaced when list requests stall, or when all requests of
+// all brokers do.
 func TestStalledRequestsKeepOwner(t *testing.T) {
 	for _, stalled := range []string{"list", ""} {
 		synctest.Test(t, func(t *testing.T) {
@@ -153,7 +157,7 @@ func TestStalledRequestsKeepOwner(t *testing.T) {
 			close(resume)
 			<-time.After(time.Minute)
 			if c.owner(time.Second); len(c.mu.past) != 1 {
-				t.Errorf("with stalled %q, these have served: %v", stalled, c.mu.past)
+				t.Errorf("with stalled %q, the owners were: %v", stalled, c.mu.past)
 			}
 			b.stop()
 			a.stop()
@@ -161,9 +165,10 @@ func TestStalledRequestsKeepOwner(t *testing.T) {
 	}
 }
 
-// TestOneWriteASecond: on such a store, a handover is quick at any moment between two beats, and happens once.
+// TestOneWriteASecond uses a store that accepts one write per second to each object. A handover must be quick and
+// happen only once, regardless of its timing relative to the heartbeats.
 func TestOneWriteASecond(t *testing.T) {
-	for after := time.Duration(0); after < beatInterval; after += 250 * time.Millisecond {
+	for after := time.Duration(0); after < heartbeatInterval; after += 250 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
 			var written sync.Map
@@ -183,7 +188,7 @@ func TestOneWriteASecond(t *testing.T) {
 			a.stop()
 			c.owner(time.Second)
 			if <-time.After(time.Minute); len(c.mu.past) != 2 {
-				t.Errorf("after %s these have served: %v", after, c.mu.past)
+				t.Errorf("after %s the owners were: %v", after, c.mu.past)
 			}
 			for _, b := range others {
 				b.stop()
@@ -192,26 +197,28 @@ func TestOneWriteASecond(t *testing.T) {
 	}
 }
 
-// TestLoneBrokerReopens: after a failure of its volume, a broker serves again, unless the store has lost its commits.
+// TestLoneBrokerReopens checks that a broker serves again after its volume fails, unless the store has lost its
+// commits.
 func TestLoneBrokerReopens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		b := c.start("a:1", 0, disk.NewMem())
 		for range 3 {
-			_ = c.place(c.owner(2 * againPause)).Volume.Close(t.Context())
+			_ = c.assignment(c.owner(2 * reopenPause)).Volume.Close(t.Context())
 		}
-		v := c.place(c.owner(2 * againPause)).Volume
+		v := c.assignment(c.owner(2 * reopenPause)).Volume
 		newest, err := c.store.List(t.Context(), "log/", "", 1)
 		if err = errors.Join(err, c.store.Delete(t.Context(), []string{newest[0].Name}), v.Close(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-b.ended; !errors.Is(err, ErrRestored) {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("Run returned %v", err)
 		}
 	})
 }
 
-// TestEntryAheadOfLog: an entry with an epoch that the log never reached blocks no broker, and starts no contest.
+// TestEntryAheadOfLog checks that an entry with an epoch that the log never reached neither blocks a takeover nor
+// causes repeated ones.
 func TestEntryAheadOfLog(t *testing.T) {
 	for _, state := range []State{Left, Serves} {
 		synctest.Test(t, func(t *testing.T) {
@@ -220,9 +227,9 @@ func TestEntryAheadOfLog(t *testing.T) {
 				t.Fatal(err)
 			}
 			a, b := c.start("a:1", 1, disk.NewMem()), c.start("b:1", 2, disk.NewMem())
-			c.owner(silenceMax + 2*beatInterval)
+			c.owner(silenceMax + 2*heartbeatInterval)
 			if <-time.After(time.Minute); len(c.mu.past) != 1 {
-				t.Errorf("these have served: %v", c.mu.past)
+				t.Errorf("the owners were: %v", c.mu.past)
 			}
 			a.stop()
 			b.stop()
@@ -230,7 +237,7 @@ func TestEntryAheadOfLog(t *testing.T) {
 	}
 }
 
-// TestStartOnFullDisk: the copy of the last process has filled the disk.
+// TestStartOnFullDisk checks that a broker starts even if the previous process's local copy has filled the disk.
 func TestStartOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, local := newCluster(t), disk.NewMem()
@@ -247,7 +254,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	})
 }
 
-// TestForeignObjects: other people's objects are neither read as ours nor deleted.
+// TestForeignObjects checks that objects of other programs are ignored and not deleted.
 func TestForeignObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -265,8 +272,8 @@ func TestForeignObjects(t *testing.T) {
 		}
 		for id := range int32(2) {
 			b := c.start("a:1", 0, disk.NewMem())
-			if got := c.place(c.owner(time.Second)).ID; got != firstID+id {
-				t.Errorf("its number is %d", got)
+			if got := c.assignment(c.owner(time.Second)).ID; got != firstID+id {
+				t.Errorf("the broker id is %d", got)
 			}
 			if all, err := Entries(t.Context(), c.store); len(all) == 0 || all[len(all)-1].ID != firstID+id || err != nil {
 				t.Errorf("the entries are %+v, %v", all, err)

@@ -17,93 +17,99 @@ import (
 )
 
 const (
-	// beatInterval is how often a broker says that it lives, and how often others look.
-	beatInterval = 3 * time.Second
-	// silenceMax is after how long without a beat an owner is replaced.
+	// heartbeatInterval is how often a broker writes its entry, and how often it reads those of other brokers.
+	heartbeatInterval = 3 * time.Second
+	// silenceMax is how long an owner may go without a heartbeat before it is replaced.
 	silenceMax = 9 * time.Second
-	// closeMax is how long the last changes may take to reach the store at a stop.
+	// closeMax is the timeout for committing the last changes during a handover.
 	closeMax = time.Minute
-	// againPause is the time before a broker that could not go on opens the volume again, and portPause that before one whose address was taken does.
-	againPause, portPause = time.Second, 10 * time.Second
-	// noteInterval is how often a broker that serves notes on its disk how far the data is.
-	noteInterval = time.Minute
+	// reopenPause is how long a broker waits after a failure before it tries to take over again. portPause applies
+	// instead if its address was in use.
+	reopenPause, portPause = time.Second, 10 * time.Second
+	// saveInterval is how often the serving broker saves the volume's log position to its local disk.
+	saveInterval = time.Minute
 )
 
-// Place is what a broker serves on.
-type Place struct {
+// Assignment holds the id and the resources that a broker needs in order to serve.
+type Assignment struct {
 	ID     int32
-	Dir    string // of the volume
+	Dir    string // the path of the data directory within Volume
 	Volume *volume.Volume
 	View   *View
 }
 
-// Server is a broker that serves.
+// Server is a running broker, as started by Options.Serve.
 type Server interface {
-	// Stop ends it; clients have until ctx ends.
+	// Stop shuts the broker down. Requests in flight may finish until ctx is done.
 	Stop(ctx context.Context) error
-	// Offline is closed when it can write no more.
+	// Offline returns a channel that is closed when the broker can no longer write.
 	Offline() <-chan struct{}
 }
 
-// Options say which broker this is. All but ID, StopMax and Started are required.
+// Options configure Run. All fields except ID, HasID, StopMax and Started are required.
 type Options struct {
 	Store objects.Store
-	Local disk.FS // its syncs are needed for what a broker knows of itself, not for the copy of the volume
-	Path  string  // the broker's directory
+	Local disk.FS // the local disk; the identity file is synced, but the copy of the volume is not
+	Path  string  // the broker's local directory
 	ID    int32
-	HasID bool // or else a number is given out
-	// Tell returns what others are told besides. Whoever stands by looks at its Address whether the process still listens.
-	Tell    func() Entry
-	Volume  volume.Options // how the volume is kept; where is set here
-	StopMax time.Duration  // for clients, at a stop
+	HasID bool // if false, ID is ignored and an id is allocated
+	// Describe returns the descriptive fields of this broker's entry, such as its addresses. Standbys probe
+	// Entry.Address to detect that the process has exited.
+	Describe func() Entry
+	Volume   volume.Options // tuning of the volume; Run fills in the locations and callbacks
+	StopMax  time.Duration  // how long requests in flight may take during a handover
 	// Serve starts a broker.
-	Serve func(context.Context, Place) (Server, error)
-	// StandBy is called when another broker serves; what it returns, before this one does.
+	Serve func(context.Context, Assignment) (Server, error)
+	// StandBy is called whenever this broker becomes a standby. The returned function is called before the broker
+	// starts to serve or exits.
 	StandBy func(*View) (end func(), err error)
-	// Listens says whether a process listens at an address: nil or refused mean that it was found out, any other error that it was not.
+	// Listens probes an address. It returns nil if a process listens there, and ECONNREFUSED if none does. Any other
+	// error is inconclusive.
 	Listens func(ctx context.Context, address string) error
 	// Started is called once, when this broker serves or has found that it must stand by.
 	Started func()
 	Logger  *slog.Logger
 }
 
-// errAgain says that the volume is somebody else's, or could not be served: this broker stands by.
-var errAgain = errors.New("member: stand by")
+// errStandBy sends this broker back to standby, because another broker owns the volume or serving has failed.
+var errStandBy = errors.New("member: stand by")
 
 type member struct {
 	o       Options
 	dir     *directory
 	id      int32
-	self    identity // as the directory has it; of run
+	self    identity // self is the content of the identity file. It is owned by the run goroutine.
 	process uint64
-	known   int32  // the highest epoch of the volume that was seen; of run
-	owned   int32  // the last epoch that was this broker's; of run
-	reason  string // why it takes over; of run
-	// Owned by run:
-	stale  map[int32]Entry // entries with an epoch that the log does not have
-	alone  bool            // no other broker has an entry, except those that have left
+	known   int32  // known is the highest epoch of the volume seen so far. It is owned by the run goroutine.
+	owned   int32  // owned is the last epoch in which this broker was the owner. Only the run goroutine uses it.
+	reason  string // reason is the cause of the takeover, for the log. It is owned by the run goroutine.
+	// The following fields are owned by the run goroutine.
+	stale  map[int32]Entry // entries that claim an epoch which the log never reached
+	alone  bool            // there are no other brokers, apart from those in the state Left
 	served bool            // this process has served before
-	// Owned by beats:
-	beat uint64
-	twin Entry // that was found at the last beat
+	// The following fields are owned by the heartbeatLoop goroutine.
+	beat      uint64
+	duplicate Entry // the last entry seen from another process with the same broker id
 
 	started func()
 	failed  chan error
-	changed chan struct{} // the entry must be written
+	changed chan struct{} // wakes heartbeatLoop after a state change
 	view    View
-	news    struct { // the last of each broker
+	seen    struct { // the latest heartbeat of each broker
 		sync.Mutex
-		of map[int32]heard
+		byID map[int32]lastSeen
 	}
 
-	mu struct { // the state in the entry
+	mu struct { // mu guards the state and epoch that the next heartbeat publishes.
 		sync.Mutex
 		state State
 		epoch int32
 	}
 }
 
-// Run stands by, takes over, serves, and stands by again when another broker has taken over, until ctx ends. Then it hands the volume over.
+// Run runs a broker of the cluster until ctx is cancelled. The broker starts as a standby, takes over when no other
+// broker serves, and returns to standby if it is replaced. If it is serving when ctx is cancelled, it hands the volume
+// over.
 func Run(ctx context.Context, o Options) error {
 	m := &member{o: o, process: rand.Uint64(), failed: make(chan error, 1), changed: make(chan struct{}, 1), stale: map[int32]Entry{}}
 	m.started = sync.OnceFunc(func() {
@@ -111,7 +117,7 @@ func Run(ctx context.Context, o Options) error {
 			o.Started()
 		}
 	})
-	m.news.of = map[int32]heard{}
+	m.seen.byID = map[int32]lastSeen{}
 	var err error
 	if m.dir, err = openDirectory(o.Local, o.Path); err != nil {
 		return err
@@ -124,7 +130,7 @@ func (m *member) run(ctx context.Context) (err error) {
 	given := m.dir.last.ID
 	if m.id = m.o.ID; !m.o.HasID {
 		if given == 0 {
-			if given, err = giveID(ctx, m.o.Store, m.process); err != nil {
+			if given, err = allocateID(ctx, m.o.Store, m.process); err != nil {
 				return fmt.Errorf("get a number for this broker: %w", err)
 			}
 		}
@@ -137,81 +143,84 @@ func (m *member) run(ctx context.Context) (err error) {
 	switch {
 	case before.Process == m.dir.last.Process:
 		m.owned = before.Epoch
-	case m.lives(ctx, &before):
-		return twins(m.id, &before)
+	case m.isAlive(ctx, &before):
+		return duplicateIDError(m.id, &before)
 	}
 	if err := m.dir.checkStore(ctx, m.o.Store, m.dir.last); err != nil {
 		return err
 	}
-	if err := m.dir.discardCopy(); err != nil { // it may have filled the disk
+	if err := m.dir.discardCopy(); err != nil { // do this first, because the old copy may have filled the disk
 		return err
 	}
 	m.self = identity{ID: given, Process: m.process, Epoch: m.dir.last.Epoch, Position: m.dir.last.Position}
-	if err := m.dir.remember(m.self); err != nil {
+	if err := m.dir.saveIdentity(m.self); err != nil {
 		return err
 	}
 	m.mu.state, m.mu.epoch = StandsBy, m.owned
-	stopBeats := m.startBeats(ctx)
-	for err = errAgain; errors.Is(err, errAgain); {
+	stopHeartbeats := m.startHeartbeats(ctx)
+	for err = errStandBy; errors.Is(err, errStandBy); {
 		select {
 		case err = <-m.failed:
 		default:
-			err = m.turnOver(ctx)
+			err = m.runCycle(ctx)
 		}
 	}
-	stopBeats()
-	if err == nil && m.owned == 0 { // the others need only the entry of the last owner
+	stopHeartbeats()
+	if err == nil && m.owned == 0 { // this broker never owned the volume, so no other broker needs its entry
 		last, cancel := context.WithTimeout(context.Background(), lastWriteMax)
 		defer cancel()
-		_ = objects.Retrying(m.o.Store).Delete(last, []string{entryName(m.id)}) // or the owner deletes it later
+		// on failure, the owner deletes it later
+		_ = objects.Retrying(m.o.Store).Delete(last, []string{entryName(m.id)})
 	}
 	return err
 }
 
-// lives says whether a process still has the number that this one is to get: it listens where it said, and goes on to tell others.
-func (m *member) lives(ctx context.Context, e *Entry) bool {
+// isAlive reports whether the process that wrote e, an entry with this broker's id, is still running. It is if its port
+// does not refuse connections and its heartbeats continue.
+func (m *member) isAlive(ctx context.Context, e *Entry) bool {
 	if e.Process == 0 || e.State == Left || errors.Is(m.o.Listens(ctx, e.Address), syscall.ECONNREFUSED) {
 		return false
 	}
 	select {
-	case <-time.After(2 * beatInterval):
+	case <-time.After(2 * heartbeatInterval):
 	case <-ctx.Done():
 	}
 	now, err := read(ctx, m.o.Store, entryName(m.id))
-	return err == nil && now.isNews(e)
+	return err == nil && now.changedSince(e)
 }
 
-func twins(id int32, other *Entry) error {
+func duplicateIDError(id int32, other *Entry) error {
 	return fmt.Errorf("two brokers have the number %d, this one and that at %s: give each a node.id of its own, or leave it out", id, other.Address)
 }
 
-// turnOver stands by, and then serves for as long as it can. A nil error means that ctx has ended.
-func (m *member) turnOver(ctx context.Context) error {
+// runCycle waits as a standby, takes over, and serves for as long as possible. It returns nil only if ctx was
+// cancelled.
+func (m *member) runCycle(ctx context.Context) error {
 	end, err := m.o.StandBy(&m.view)
 	if err != nil {
 		return err
 	}
 	ended := sync.OnceFunc(end)
 	defer ended()
-	m.tell(StandsBy, m.owned)
-	owner, err := m.await(ctx)
-	if err == nil && m.served { // as at startup: the store may have lost what this process committed
+	m.setState(StandsBy, m.owned)
+	owner, err := m.awaitTakeover(ctx)
+	if err == nil && m.served { // as at startup, check that the store has not lost this process's commits
 		err = m.dir.checkStore(ctx, m.o.Store, m.self)
 	}
 	if ctx.Err() != nil {
 		if m.owned > 0 {
-			m.tell(Left, m.owned)
+			m.setState(Left, m.owned)
 		}
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return m.own(ctx, owner, ended)
+	return m.takeOver(ctx, owner, ended)
 }
 
-// own replaces an owner, and serves.
-func (m *member) own(ctx context.Context, owner Entry, before func()) error {
+// takeOver replaces the given owner and serves. It calls before just before it starts the server.
+func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error {
 	owning, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -222,35 +231,35 @@ func (m *member) own(ctx context.Context, owner Entry, before func()) error {
 	o.Taken = func(taken int32) {
 		epoch, m.known, m.owned = taken, taken, taken
 		m.o.Logger.Info("this broker takes over", "reason", m.reason, "epoch", taken)
-		m.tell(TakesOver, taken)
-		tasks.Go(func() { every(owning, func() { m.look(owning) }) })
+		m.setState(TakesOver, taken)
+		tasks.Go(func() { every(owning, func() { m.refreshView(owning) }) })
 	}
 	v, err := volume.Open(ctx, o)
-	if errors.Is(err, volume.ErrNoCache) { // somebody has deleted a part of the copy, which was one when this process began
+	if errors.Is(err, volume.ErrNoCache) { // the directory was a valid copy at startup, so its marker was deleted since
 		if err = o.Local.RemoveAll(o.Dir); err == nil {
 			v, err = volume.Open(ctx, o)
 		}
 	}
 	if err != nil {
-		return m.gaveUp(ctx, epoch, err)
+		return m.handleFailure(ctx, epoch, err)
 	}
 	before()
-	server, err := m.o.Serve(ctx, Place{m.id, o.Dir, v, &m.view})
+	server, err := m.o.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view})
 	if err != nil {
 		failure := v.Err()
-		_ = v.Close(expired()) // nothing was written that anybody waits for
+		_ = v.Close(expired()) // no client is waiting for the uncommitted changes
 		if failure != nil {
 			return m.reopen(ctx, epoch, failure)
 		}
-		return m.gaveUp(ctx, epoch, err)
+		return m.handleFailure(ctx, epoch, err)
 	}
 	m.served = true
 	m.started()
-	m.tell(Serves, epoch)
+	m.setState(Serves, epoch)
 	drained := make(chan struct{})
 	drain := sync.OnceFunc(func() { close(drained) })
-	tasks.Go(func() { m.forgetLeft(owning) })
-	tasks.Go(func() { // so that the volume notices a new owner also if no client writes
+	tasks.Go(func() { m.deleteLeftEntries(owning) })
+	tasks.Go(func() { // detect a new owner even if no client writes
 		every(owning, func() { _ = v.Prove(owning) })
 	})
 	tasks.Go(func() {
@@ -263,35 +272,35 @@ func (m *member) own(ctx context.Context, owner Entry, before func()) error {
 	return m.serve(ctx, server, v, epoch, drained)
 }
 
-// replaceOnly returns volume.Options.Replace for an owner that is to be replaced. The log knows the epoch for certain,
-// so it corrects this broker's view in both directions.
+// replaceOnly returns a volume.Options.Replace function that permits replacing only the given owner. The log's epoch is
+// authoritative, so the function also raises or lowers m.known to match it.
 func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 	asked := false
 	return func(epoch int32) error {
-		if epoch == owner.Epoch && !asked { // asked twice, the owner lives and has gone on
+		if epoch == owner.Epoch && !asked { // a second call means that the owner is alive and has committed again
 			asked = true
 			return nil
 		}
-		if epoch < owner.Epoch && owner.Process != 0 { // as after a restore of the log alone
+		if epoch < owner.Epoch && owner.Process != 0 { // for example, only the log was restored from a backup
 			m.stale[owner.ID] = owner
 		}
 		if m.known = epoch; m.owned > epoch {
 			m.owned = 0
 		}
-		return errAgain
+		return errStandBy
 	}
 }
 
-// serve returns when this broker serves no more.
+// serve blocks until this broker must stop serving, and then stops the server and closes the volume.
 func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epoch int32, drained <-chan struct{}) (err error) {
-	notes := time.NewTicker(noteInterval)
-	defer notes.Stop()
-	defer m.note(v, epoch)
+	saves := time.NewTicker(saveInterval)
+	defer saves.Stop()
+	defer m.savePosition(v, epoch)
 	for served := true; served; {
-		m.note(v, epoch)
+		m.savePosition(v, epoch)
 		served = false
 		select {
-		case <-notes.C:
+		case <-saves.C:
 			served = true
 		case <-ctx.Done():
 			return m.handOver(server, v, epoch)
@@ -302,72 +311,73 @@ func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epo
 			if err := m.handOver(server, v, epoch); err != nil {
 				m.o.Logger.Warn("the data was not handed over in order", "error", err)
 			}
-			return errAgain
+			return errStandBy
 		case <-v.Lost():
 		case <-server.Offline():
 		}
 	}
 	failure := v.Err()
-	_ = server.Stop(expired()) // what it could not write is nobody's
+	_ = server.Stop(expired()) // uncommitted changes are discarded
 	_ = v.Close(expired())
 	return m.reopen(ctx, epoch, failure)
 }
 
-// reopen follows a failure of the volume, or of the server if failure is nil. Unless the volume has a new owner, any
-// broker may open it again from the store, also this one.
+// reopen handles a failure of the volume, or of the server if failure is nil. Unless the volume has a new owner, any
+// broker, including this one, may then reopen it from the store.
 func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
-		return m.gaveUp(ctx, epoch, failure)
+		return m.handleFailure(ctx, epoch, failure)
 	}
 	m.o.Logger.Error("this broker cannot go on: its data is opened again from the store, here or by another broker")
-	return m.again(ctx, epoch, againPause)
+	return m.stepDown(ctx, epoch, reopenPause)
 }
 
-// note remembers how far the log of the volume is, so that a store that was restored to an older state is noticed.
-func (m *member) note(v *volume.Volume, epoch int32) {
+// savePosition saves the volume's log position locally, so that a rollback of the store can be detected.
+func (m *member) savePosition(v *volume.Volume, epoch int32) {
 	m.self.Epoch, m.self.Position = epoch, v.Position()
-	if err := m.dir.remember(m.self); err != nil {
+	if err := m.dir.saveIdentity(m.self); err != nil {
 		m.o.Logger.Warn("it was not noted how far the data is: a store that is restored to an older state would not be noticed", "error", err)
 	}
 }
 
-// gaveUp judges why the volume is not served. epoch is 0 if it was never this broker's.
-func (m *member) gaveUp(ctx context.Context, epoch int32, err error) error {
+// handleFailure decides how to continue after opening or serving the volume has failed. It returns errStandBy to go
+// back to standby; any other result ends Run. epoch is 0 if the takeover did not happen.
+func (m *member) handleFailure(ctx context.Context, epoch int32, err error) error {
 	switch {
-	case errors.Is(err, errAgain):
-		return errAgain
+	case errors.Is(err, errStandBy):
+		return errStandBy
 	case errors.Is(err, volume.ErrLost):
 		m.known = max(m.known, epoch+1)
-		return errAgain
+		return errStandBy
 	}
 	if epoch > 0 {
-		m.tell(Left, epoch)
+		m.setState(Left, epoch)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return nil
-	case errors.Is(err, syscall.EADDRINUSE): // the process that served before may have stopped without having ended
+	case errors.Is(err, syscall.EADDRINUSE): // the previous owner may be frozen and still hold the port
 		m.o.Logger.Error("this broker cannot serve yet", "error", err)
-		return m.again(ctx, epoch, portPause)
+		return m.stepDown(ctx, epoch, portPause)
 	}
 	return err
 }
 
-// again gives the volume away if it is this broker's still.
-func (m *member) again(ctx context.Context, epoch int32, pause time.Duration) error {
+// stepDown returns errStandBy. If this broker is still the owner, it first releases the volume and waits for pause.
+func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration) error {
 	if m.known == epoch {
-		m.tell(Left, epoch)
+		m.setState(Left, epoch)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
 	}
-	return errAgain
+	return errStandBy
 }
 
-// handOver stops in order: whoever takes over finds all that was written.
+// handOver shuts the server down cleanly and commits all changes, so that the next owner sees them.
 func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
-	m.tell(Stops, epoch)
+	m.setState(Stops, epoch)
 	clients, cancel := context.WithTimeout(context.Background(), m.o.StopMax)
 	defer cancel()
 	err := server.Stop(clients)
@@ -376,12 +386,13 @@ func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 	if closeErr := v.Close(last); closeErr != nil {
 		err = errors.Join(err, fmt.Errorf("hand the data over: %w", closeErr))
 	}
-	m.tell(Left, epoch)
+	m.setState(Left, epoch)
 	return err
 }
 
-// forgetLeft removes what brokers have told that have left. That of the last owner is of use until there is another one.
-func (m *member) forgetLeft(ctx context.Context) {
+// deleteLeftEntries deletes the entries of other brokers in the state Left. A former owner's entry is needed only until
+// there is a new owner.
+func (m *member) deleteLeftEntries(ctx context.Context) {
 	all, err := Entries(ctx, m.o.Store)
 	for _, e := range all {
 		if err == nil && e.State == Left && e.ID != m.id {

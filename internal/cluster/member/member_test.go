@@ -19,23 +19,25 @@ import (
 	"ottla/internal/disk"
 )
 
-// cluster is brokers that share a store, each in goroutines of its own.
+// cluster is a set of in-process brokers that share a store.
 type cluster struct {
 	t        *testing.T
 	store    *objects.Mem
-	requests atomic.Int64 // to the store
-	// putAt is how long, by address, a Put takes to arrive. Its answer then comes after putTime.
+	requests atomic.Int64 // counts the requests to the store
+	// putAt is how long a Put takes to reach the store, keyed by broker address. Such a Put returns after putTime in
+	// total.
 	putAt map[string]time.Duration
-	// wrap, if set, stands between each broker and the store.
+	// wrap, if set, wraps the store of each broker.
 	wrap func(objects.Store) objects.Store
 	mu   struct {
 		sync.Mutex
-		serving map[string]Place // by address
-		past    []string         // addresses, in the order in which they have served
+		serving map[string]Assignment // keyed by broker address
+		past    []string              // addresses of the brokers that have served, in order
 	}
 }
 
-// broker is one of them. Its store can be out of reach, as for a process that is dead, stopped, or cut off.
+// broker is a member of a test cluster. It can be disconnected from the store, to simulate a process that is dead,
+// frozen or partitioned.
 type broker struct {
 	c       *cluster
 	address string
@@ -44,19 +46,19 @@ type broker struct {
 	ended   chan error
 	reach   struct {
 		sync.Mutex
-		cut  chan struct{} // closed when the store is in reach again; nil: it is
-		dead bool          // nobody listens
+		cut  chan struct{} // non-nil while disconnected; closed on reconnection
+		dead bool          // set by die
 	}
 }
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, store: objects.NewMem()}
-	c.mu.serving = map[string]Place{}
+	c.mu.serving = map[string]Assignment{}
 	return c
 }
 
-// reached waits while the store is out of reach.
-func (b *broker) reached(ctx context.Context) error {
+// waitConnected counts a request and blocks while the broker is disconnected from the store.
+func (b *broker) waitConnected(ctx context.Context) error {
 	b.c.requests.Add(1)
 	b.reach.Lock()
 	cut := b.reach.cut
@@ -72,42 +74,42 @@ func (b *broker) reached(ctx context.Context) error {
 	}
 }
 
-func (b *broker) cutOff() {
+func (b *broker) disconnect() {
 	b.reach.Lock()
 	defer b.reach.Unlock()
 	b.reach.cut = make(chan struct{})
 }
 
-func (b *broker) comeBack() {
+func (b *broker) reconnect() {
 	b.reach.Lock()
 	defer b.reach.Unlock()
 	close(b.reach.cut)
 	b.reach.cut = nil
 }
 
-// die ends the process as far as others can see.
+// die makes the process appear dead to the other brokers.
 func (b *broker) die() {
-	b.cutOff()
+	b.disconnect()
 	b.reach.Lock()
 	defer b.reach.Unlock()
 	b.reach.dead = true
 }
 
-// farStore is the store as a broker reaches it.
-type farStore struct {
+// remoteStore is one broker's connection to the store. Requests block while the broker is disconnected.
+type remoteStore struct {
 	objects.Store
 	b *broker
 }
 
-func (s farStore) Create(ctx context.Context, name string, data []byte) error {
-	if err := s.b.reached(ctx); err != nil {
+func (s remoteStore) Create(ctx context.Context, name string, data []byte) error {
+	if err := s.b.waitConnected(ctx); err != nil {
 		return err
 	}
 	return s.Store.Create(ctx, name, data)
 }
 
-func (s farStore) Put(ctx context.Context, name string, data []byte) error {
-	if err := s.b.reached(ctx); err != nil {
+func (s remoteStore) Put(ctx context.Context, name string, data []byte) error {
+	if err := s.b.waitConnected(ctx); err != nil {
 		return err
 	}
 	if at, slow := s.b.c.putAt[s.b.address]; slow {
@@ -119,21 +121,21 @@ func (s farStore) Put(ctx context.Context, name string, data []byte) error {
 
 const putTime = 30 * time.Millisecond
 
-func (s farStore) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
-	if err := s.b.reached(ctx); err != nil {
+func (s remoteStore) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
+	if err := s.b.waitConnected(ctx); err != nil {
 		return nil, err
 	}
 	return s.Store.Get(ctx, name, off, n)
 }
 
-func (s farStore) List(ctx context.Context, prefix, after string, most int) ([]objects.Object, error) {
-	if err := s.b.reached(ctx); err != nil {
+func (s remoteStore) List(ctx context.Context, prefix, after string, limit int) ([]objects.Object, error) {
+	if err := s.b.waitConnected(ctx); err != nil {
 		return nil, err
 	}
-	return s.Store.List(ctx, prefix, after, most)
+	return s.Store.List(ctx, prefix, after, limit)
 }
 
-// fakeServer writes its address into the volume.
+// fakeServer is a Server that only tracks which brokers are serving.
 type fakeServer struct {
 	c       *cluster
 	address string
@@ -149,8 +151,8 @@ func (s *fakeServer) Stop(context.Context) error {
 	return nil
 }
 
-func (c *cluster) serve(address string) func(context.Context, Place) (Server, error) {
-	return func(_ context.Context, p Place) (Server, error) {
+func (c *cluster) serve(address string) func(context.Context, Assignment) (Server, error) {
+	return func(_ context.Context, p Assignment) (Server, error) {
 		name := filepath.Join(p.Dir, fmt.Sprintf("%d", time.Now().UnixNano()))
 		if err := disk.WriteFileAtomic(p.Volume.FS(), name, []byte(address)); err != nil {
 			return nil, err
@@ -163,13 +165,13 @@ func (c *cluster) serve(address string) func(context.Context, Place) (Server, er
 	}
 }
 
-// start starts a broker; id 0 has it given a number.
+// start starts a broker. If id is 0, an id is allocated.
 func (c *cluster) start(address string, id int32, local *disk.Mem) *broker {
 	b := &broker{c: c, address: address, local: local, ended: make(chan error, 1)}
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	o := Options{
-		Store: farStore{c.store, b}, Local: local, Path: "/data", ID: id, HasID: id != 0, Tell: func() Entry { return Entry{Address: address} }, StopMax: time.Second,
+		Store: remoteStore{c.store, b}, Local: local, Path: "/data", ID: id, HasID: id != 0, Describe: func() Entry { return Entry{Address: address} }, StopMax: time.Second,
 		Volume: volume.Options{Interval: -1}, Serve: c.serve(address), Logger: slog.New(slog.DiscardHandler),
 		StandBy: func(*View) (func(), error) { return func() {}, nil },
 		Listens: c.listens,
@@ -199,7 +201,7 @@ type syscallError struct{}
 func (*syscallError) Error() string { return "refused" }
 func (*syscallError) Unwrap() error { return syscall.ECONNREFUSED }
 
-// owner waits until exactly one broker serves that can reach the store, and returns its address.
+// owner waits until exactly one serving broker can confirm its ownership, and returns its address.
 func (c *cluster) owner(within time.Duration) string {
 	c.t.Helper()
 	began := time.Now()
@@ -224,11 +226,11 @@ func (c *cluster) owner(within time.Duration) string {
 		}
 		<-time.After(50 * time.Millisecond)
 	}
-	c.t.Fatalf("nobody serves after %s; served have: %v", within, c.mu.past)
+	c.t.Fatalf("no broker serves after %s; past owners: %v", within, c.mu.past)
 	return ""
 }
 
-func (c *cluster) place(address string) Place {
+func (c *cluster) assignment(address string) Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.serving[address]
@@ -242,29 +244,30 @@ func (b *broker) stop() {
 	}
 }
 
-// TestTakeOver: whatever happens to the one that serves, another one goes on, and soon.
+// TestTakeOver checks that a standby takes over promptly when the serving broker stops, dies, is disconnected or is
+// drained.
 func TestTakeOver(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		to     func(b *broker)
 		within time.Duration
 	}{
-		{"it stops", func(b *broker) { b.stop() }, time.Second},
-		{"its process dies", func(b *broker) {
+		{"owner stops", func(b *broker) { b.stop() }, time.Second},
+		{"owner crashes", func(b *broker) {
 			b.die()
 			b.c.mu.Lock()
 			delete(b.c.mu.serving, b.address)
 			b.c.mu.Unlock()
 		}, time.Second},
-		{"its machine is silent", (*broker).cutOff, silenceMax + 2*beatInterval},
-		{"it is drained", func(b *broker) {
+		{"owner is disconnected", (*broker).disconnect, silenceMax + 2*heartbeatInterval},
+		{"owner is drained", func(b *broker) {
 			b.c.mu.Lock()
 			id := b.c.mu.serving[b.address].ID
 			b.c.mu.Unlock()
 			if err := Drain(b.c.t.Context(), b.c.store, id); err != nil {
 				b.c.t.Fatal(err)
 			}
-			<-time.After(2 * beatInterval)
+			<-time.After(2 * heartbeatInterval)
 		}, time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -275,34 +278,34 @@ func TestTakeOver(t *testing.T) {
 					brokers[address] = all.start(address, 0, disk.NewMem())
 				}
 				first := all.owner(2 * time.Second)
-				<-time.After(20 * time.Second) // nothing happens without a reason
+				<-time.After(20 * time.Second) // a healthy owner must not be replaced
 				if again := all.owner(time.Second); again != first || len(all.mu.past) != 1 {
-					t.Fatalf("without a reason others have served: %v", all.mu.past)
+					t.Fatalf("unexpected takeover: %v", all.mu.past)
 				}
 				c.to(brokers[first])
 				second := all.owner(c.within)
 				if second == first {
 					t.Fatalf("%s still serves", first)
 				}
-				for _, o := range all.place(second).View.Others() {
+				for _, o := range all.assignment(second).View.Others() {
 					if o.Address == first && !o.Offline && brokers[first].reach.cut != nil {
 						t.Errorf("clients of %s are sent to %s", second, first)
 					}
 				}
 				<-time.After(time.Minute)
 				if again := all.owner(time.Second); again != second || len(all.mu.past) != 2 {
-					t.Fatalf("without a reason others have served after %s: %v", second, all.mu.past)
+					t.Fatalf("unexpected takeover after %s: %v", second, all.mu.past)
 				}
 				if b := brokers[first]; b.reach.cut != nil && !b.reach.dead {
-					b.comeBack() // and finds out that it has lost
-					<-time.After(2 * beatInterval)
+					b.reconnect() // the former owner now discovers that it was replaced
+					<-time.After(2 * heartbeatInterval)
 					if now := all.owner(time.Second); now != second {
 						t.Errorf("%s serves after %s came back, not %s", now, first, second)
 					}
 				}
 				for _, b := range brokers {
 					if b.reach.dead {
-						b.comeBack()
+						b.reconnect()
 					}
 					b.cancel()
 				}
@@ -312,7 +315,7 @@ func TestTakeOver(t *testing.T) {
 	}
 }
 
-// TestFormerOwnersAreOffline: clients are not told of owners that died before this broker started.
+// TestFormerOwnersAreOffline checks that owners that died before this broker started are reported as offline.
 func TestFormerOwnersAreOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -323,14 +326,14 @@ func TestFormerOwnersAreOffline(t *testing.T) {
 			}
 		}
 		b := c.start("a:1", 0, disk.NewMem())
-		if others := c.place(c.owner(time.Second)).View.Others(); len(others) != 2 || !others[0].Offline || !others[1].Offline {
+		if others := c.assignment(c.owner(time.Second)).View.Others(); len(others) != 2 || !others[0].Offline || !others[1].Offline {
 			t.Errorf("%+v", others)
 		}
 		b.stop()
 	})
 }
 
-// TestIdleRequests: three brokers without clients make at most 6 requests a second.
+// TestIdleRequests checks that three idle brokers send at most 6 requests per second to the store.
 func TestIdleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const seconds = 300
@@ -351,7 +354,8 @@ func TestIdleRequests(t *testing.T) {
 	})
 }
 
-// TestRestart: a broker that died goes on at once with its number, since nobody else can have its directory.
+// TestRestart checks that a broker that restarts after a crash keeps its id and takes over immediately. The directory
+// lock proves that the old process is gone.
 func TestRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, local := newCluster(t), disk.NewMem()
@@ -364,29 +368,30 @@ func TestRestart(t *testing.T) {
 			t.Errorf("%s serves", now)
 		}
 		if id := c.mu.serving["a:2"].ID; id != firstID {
-			t.Errorf("its number is %d", id)
+			t.Errorf("the broker id is %d", id)
 		}
 		again.stop()
-		b.comeBack()
+		b.reconnect()
 		b.cancel()
 		<-time.After(time.Minute)
 	})
 }
 
-// TestTwins: of two brokers with the same node.id one ends, and says why.
-func TestTwins(t *testing.T) {
-	testTwins(t, nil)
+// TestDuplicateID checks that one of two brokers with the same node.id exits with a clear error.
+func TestDuplicateID(t *testing.T) {
+	testDuplicateID(t, nil)
 }
 
-// TestTwinsInStep: both read before either writes, and the same one always writes last. That hides a twin only if the last one has the
-// lower process number, which is random.
-func TestTwinsInStep(t *testing.T) {
+// TestDuplicateIDInLockstep covers two brokers with the same id that both read before either writes, where the same one
+// always writes last. That can hide the conflict only if the last writer has the lower process number. The numbers are
+// random, so the test repeats.
+func TestDuplicateIDInLockstep(t *testing.T) {
 	for range 20 {
-		testTwins(t, map[string]time.Duration{"a:1": putTime / 3, "b:1": putTime / 2})
+		testDuplicateID(t, map[string]time.Duration{"a:1": putTime / 3, "b:1": putTime / 2})
 	}
 }
 
-func testTwins(t *testing.T, putAt map[string]time.Duration) {
+func testDuplicateID(t *testing.T, putAt map[string]time.Duration) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -397,18 +402,18 @@ func testTwins(t *testing.T, putAt map[string]time.Duration) {
 		case err = <-a.ended:
 			a = b
 		case err = <-b.ended:
-		case <-time.After(5 * beatInterval):
-			t.Fatal("both live")
+		case <-time.After(5 * heartbeatInterval):
+			t.Fatal("both brokers are still running")
 		}
 		if err == nil || !strings.Contains(err.Error(), "two brokers have the number 7") {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("Run returned %v", err)
 		}
-		c.owner(silenceMax + 2*beatInterval)
+		c.owner(silenceMax + 2*heartbeatInterval)
 		a.stop()
 	})
 }
 
-// TestRestored: a store that has less than a broker has seen there is not taken for the same.
+// TestRestored checks that a broker rejects a store that is in an older state than it last saw.
 func TestRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, local := newCluster(t), disk.NewMem()
@@ -417,12 +422,12 @@ func TestRestored(t *testing.T) {
 		b.stop()
 		c.store = objects.NewMem()
 		if err := <-c.start("a:1", 0, local).ended; !errors.Is(err, ErrRestored) {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("Run returned %v", err)
 		}
 	})
 }
 
-// TestPowerLoss: what a broker knows of itself is there after a loss of power.
+// TestPowerLoss checks that the identity file survives a power loss.
 func TestPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, local := newCluster(t), disk.NewMem()
@@ -438,7 +443,7 @@ func TestPowerLoss(t *testing.T) {
 	})
 }
 
-// TestUnreadableEntry: what another version tells does not keep brokers from taking over.
+// TestUnreadableEntry checks that invalid entries, and those of a later version, do not prevent a takeover.
 func TestUnreadableEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -458,7 +463,7 @@ func TestUnreadableEntry(t *testing.T) {
 	})
 }
 
-// TestForeignDirectory: data of somebody else is never taken for a copy.
+// TestForeignDirectory checks that a directory with other data is never mistaken for a local copy.
 func TestForeignDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local := disk.NewMem()
@@ -469,7 +474,7 @@ func TestForeignDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := <-newCluster(t).start("a:1", 0, local).ended; !errors.Is(err, ErrForeign) {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("Run returned %v", err)
 		}
 	})
 }

@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// forgottenAfter is after how long without a beat a broker is none any more.
+// forgottenAfter is how long a broker may go without a heartbeat before its entry is deleted.
 const forgottenAfter = time.Hour
 
-// Other is another broker.
+// Other describes another broker of the cluster.
 type Other struct {
 	Entry
 	Offline bool
 }
 
-// View is what this broker knows of the others.
+// View is this broker's current knowledge of the other brokers. It is safe for concurrent use.
 type View struct {
 	owner  atomic.Pointer[Entry]
 	others atomic.Pointer[[]Other]
 }
 
-// Owner is the broker that serves, as a broker that stands by knows it; one without an address: it is not known.
+// Owner returns the entry of the serving broker, or a zero Entry if it is unknown. It is updated only while this broker
+// is a standby.
 func (v *View) Owner() Entry {
 	if e := v.owner.Load(); e != nil && e.State == Serves {
 		return *e
@@ -31,7 +32,7 @@ func (v *View) Owner() Entry {
 
 func (v *View) setOwner(e Entry) { v.owner.Store(&e) }
 
-// Others are all other brokers, as the one that serves knows them.
+// Others returns all other brokers. The list is updated only while this broker owns the volume.
 func (v *View) Others() []Other {
 	if all := v.others.Load(); all != nil {
 		return *all
@@ -39,48 +40,48 @@ func (v *View) Others() []Other {
 	return nil
 }
 
-// heard is when the last news came of a broker.
-type heard struct {
+// lastSeen is a broker's latest entry and the time at which it was first seen.
+type lastSeen struct {
 	entry Entry
 	at    time.Time
 }
 
-// bury has a broker count as offline until it tells something new.
-func (m *member) bury(e Entry) {
-	m.news.Lock()
-	defer m.news.Unlock()
-	m.news.of[e.ID] = heard{e, time.Now().Add(-silenceMax)}
+// markOffline treats a broker as offline until its next heartbeat.
+func (m *member) markOffline(e Entry) {
+	m.seen.Lock()
+	defer m.seen.Unlock()
+	m.seen.byID[e.ID] = lastSeen{e, time.Now().Add(-silenceMax)}
 }
 
-// look learns what the others tell.
-func (m *member) look(ctx context.Context) {
+// refreshView reads the entries of all brokers, updates the view, and deletes expired entries.
+func (m *member) refreshView(ctx context.Context) {
 	asked := time.Now()
 	all, err := Entries(ctx, m.o.Store)
 	if err != nil {
-		return // nothing is known to have changed
+		return // keep the current view
 	}
-	if forgotten := m.learn(all, time.Since(asked)); len(forgotten) > 0 {
-		_ = m.o.Store.Delete(ctx, forgotten) // or the next time
+	if forgotten := m.updateView(all, time.Since(asked)); len(forgotten) > 0 {
+		_ = m.o.Store.Delete(ctx, forgotten) // on failure, the next refresh retries
 	}
 }
 
-// learn updates the view, and returns the names of the entries to delete. The time that it took to read the entries
-// does not count as silence: while the store does not respond, no broker can write.
-func (m *member) learn(all []Entry, took time.Duration) (forgotten []string) {
-	m.news.Lock()
-	defer m.news.Unlock()
+// updateView updates the view from all entries, and returns the names of those to delete. The time that it took to read
+// them does not count as silence, because no broker can write heartbeats while the store is unresponsive.
+func (m *member) updateView(all []Entry, took time.Duration) (forgotten []string) {
+	m.seen.Lock()
+	defer m.seen.Unlock()
 	now, others := time.Now(), []Other(nil)
 	for _, e := range all {
-		last, known := m.news.of[e.ID]
-		if !known || e.isNews(&last.entry) {
-			last = heard{e, now}
-			if !known && e.State != StandsBy { // a former owner, which would say that it stands by if it lived
+		last, known := m.seen.byID[e.ID]
+		if !known || e.changedSince(&last.entry) {
+			last = lastSeen{e, now}
+			if !known && e.State != StandsBy { // a former owner; if it were alive, its state would be StandsBy
 				last.at = now.Add(-silenceMax)
 			}
 		} else if now.Sub(last.at)-took < silenceMax {
 			last.at = last.at.Add(took)
 		}
-		m.news.of[e.ID] = last
+		m.seen.byID[e.ID] = last
 		silent := now.Sub(last.at)
 		switch {
 		case e.ID == m.id || e.State == Left:

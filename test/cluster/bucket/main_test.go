@@ -190,10 +190,10 @@ func TestBrokers(t *testing.T) {
 		defer stop()
 		err := member.Run(ctx, member.Options{
 			Store: store, Local: disk.NewMem(), Path: dir, Logger: slog.New(slog.DiscardHandler),
-			Tell: func() member.Entry {
+			Describe: func() member.Entry {
 				return member.Entry{Version: "1", Address: "a:1", Listeners: map[string]string{"A": "a:2"}, Rack: "r", Settings: map[string]string{"broker.rack": "r"}, Requests: map[string]int64{"get": 1}, Seconds: 1}
 			},
-			Serve:   func(context.Context, member.Place) (member.Server, error) { return server{}, nil },
+			Serve:   func(context.Context, member.Assignment) (member.Server, error) { return server{}, nil },
 			StandBy: func(*member.View) (func(), error) { return func() {}, nil },
 			Listens: func(context.Context, string) error { return nil },
 		})

@@ -1,0 +1,147 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"ottla/internal/cluster/objects"
+)
+
+const (
+	// lastWriteMax is how long an exiting broker tries to write or delete its entry.
+	lastWriteMax = 5 * time.Second
+	// duplicateReadMax is how long the check for a duplicate broker id may delay a heartbeat.
+	duplicateReadMax = heartbeatInterval / 2
+)
+
+// setState changes the state in this broker's entry. It does not wait for the write, so a slow or failing write delays
+// neither a takeover nor a handover.
+func (m *member) setState(s State, epoch int32) {
+	m.mu.Lock()
+	m.mu.state, m.mu.epoch = s, epoch
+	m.mu.Unlock()
+	select {
+	case m.changed <- struct{}{}:
+	default:
+	}
+}
+
+// startHeartbeats starts the only goroutine that writes this broker's entry. stop returns when the last state is
+// written, or after lastWriteMax. A write in flight is not cancelled earlier, because a cancelled write could still
+// arrive after the next one.
+func (m *member) startHeartbeats(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopping, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		m.heartbeatLoop(ctx, stopping)
+	}()
+	return func() {
+		defer cancel()
+		defer time.AfterFunc(lastWriteMax, cancel).Stop()
+		close(stopping)
+		<-stopped
+	}
+}
+
+// heartbeatLoop writes this broker's entry periodically and after each state change. It never waits long for any other
+// request, because a broker whose heartbeats stop is replaced.
+func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
+	var overwritten time.Time // when the entry was last found overwritten by a duplicate that must exit
+	for ctx.Err() == nil {
+		pause := heartbeatInterval
+		// The duplicate exits only after it has seen two heartbeats of this process, so write more often. If both wrote
+		// in lockstep and the duplicate wrote last, it would only ever read its own entry.
+		if time.Since(overwritten) < 2*heartbeatInterval {
+			pause /= 2
+		}
+		select {
+		case <-m.changed:
+		case <-time.After(pause):
+		case <-stopping:
+			if len(m.changed) == 0 {
+				return
+			}
+		}
+		if m.beat > 0 { // check before every write but the first, because a write overwrites a duplicate's entry
+			switch m.findDuplicate(ctx) {
+			case thisExits:
+				continue
+			case otherExits:
+				overwritten = time.Now()
+			}
+		}
+		// Each attempt writes the latest state.
+		err := objects.Retry(ctx, func() error { return m.o.Store.Put(ctx, entryName(m.id), m.nextEntry()) })
+		if errors.Is(err, objects.ErrGaveUp) {
+			m.fail(err)
+		}
+	}
+}
+
+func (m *member) nextEntry() []byte {
+	select {
+	case <-m.changed:
+	default:
+	}
+	m.beat++
+	e := m.o.Describe()
+	m.mu.Lock()
+	e.Format, e.ID, e.Process, e.Beat, e.State, e.Epoch = formatVersion, m.id, m.process, m.beat, m.mu.state, m.mu.epoch
+	m.mu.Unlock()
+	text, err := json.Marshal(e)
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return text
+}
+
+// fail makes Run return err.
+func (m *member) fail(err error) {
+	select {
+	case m.failed <- err:
+	default:
+	}
+}
+
+// duplicateResult is the outcome of findDuplicate.
+type duplicateResult int
+
+const (
+	noDuplicate duplicateResult = iota
+	otherExits
+	thisExits
+)
+
+// findDuplicate checks whether another process uses the same broker id. Of the two, the one with the lower
+// Entry.Process must exit.
+func (m *member) findDuplicate(ctx context.Context) duplicateResult {
+	ctx, cancel := context.WithTimeout(ctx, duplicateReadMax)
+	defer cancel()
+	e, err := read(ctx, m.o.Store, entryName(m.id))
+	if err != nil || e.Process == m.process || e.Process == 0 || e.State == Left {
+		return noDuplicate
+	}
+	if e.Process < m.process {
+		return otherExits
+	}
+	before := m.duplicate
+	if m.duplicate = e; before.Process != e.Process || before.Beat == e.Beat {
+		return noDuplicate // an entry that does not advance may be a delayed write of a dead process
+	}
+	m.fail(duplicateIDError(m.id, &e))
+	return thisExits
+}
+
+// every calls do immediately and then after each heartbeatInterval, until ctx is done.
+func every(ctx context.Context, do func()) {
+	for ctx.Err() == nil {
+		do()
+		select {
+		case <-time.After(heartbeatInterval):
+		case <-ctx.Done():
+		}
+	}
+}
