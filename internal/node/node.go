@@ -312,7 +312,7 @@ func (n *Node) serve() error {
 		Metrics: n.metrics, Logger: n.logger,
 	}
 	if n.shared != nil {
-		o.Prove, o.Others, o.OtherSettings = n.shared.Volume.Prove, n.shared.others, n.otherSettings
+		o.Prove, o.Others, o.OtherSettings = n.shared.Volume.ConfirmOwnership, n.shared.others, n.otherSettings
 	}
 	return n.startServer(broker.New(o))
 }

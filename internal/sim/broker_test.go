@@ -151,7 +151,7 @@ func (b *testBroker) serve() error {
 		}
 		if o.Groups, o.Transactions = b.groups, b.transactions; !shared.unproved {
 			if o.Prove = shared.prove; o.Prove == nil {
-				o.Prove = shared.v.Prove
+				o.Prove = shared.v.ConfirmOwnership
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func newCoordinating(t *testing.T, unproved bool) *coordinating {
 			c.proofs.Add(1)
 			<-time.After(step)
 		}
-		return v.Prove(ctx)
+		return v.ConfirmOwnership(ctx)
 	}}
 	// Without a journal, as in a cluster: its flushes would add commits.
 	c.world = newWrappedWorld(t, map[string]string{"log.journal.bytes": "-1"}, func(disk.FS) disk.FS { return fs })

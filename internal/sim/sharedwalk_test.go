@@ -136,7 +136,7 @@ func (r *sharedWalk) succeeds() {
 		}
 		x, b, err := r.opens(r.mem)
 		rival.Wait()
-		if errors.Is(err, volume.ErrLost) || x != nil && x.v.Prove(context.Background()) != nil { // the other one came later
+		if errors.Is(err, volume.ErrLost) || x != nil && x.v.ConfirmOwnership(context.Background()) != nil { // the other one came later
 			x.ends(b)
 			continue
 		}

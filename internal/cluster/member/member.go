@@ -260,7 +260,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	drain := sync.OnceFunc(func() { close(drained) })
 	tasks.Go(func() { m.deleteLeftEntries(owning) })
 	tasks.Go(func() { // detect a new owner even if no client writes
-		every(owning, func() { _ = v.Prove(owning) })
+		every(owning, func() { _ = v.ConfirmOwnership(owning) })
 	})
 	tasks.Go(func() {
 		every(owning, func() {

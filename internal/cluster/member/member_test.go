@@ -210,7 +210,7 @@ func (c *cluster) owner(within time.Duration) string {
 		c.mu.Lock()
 		var alive []string
 		for address, p := range c.mu.serving {
-			if ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond); p.Volume.Prove(ctx) == nil {
+			if ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond); p.Volume.ConfirmOwnership(ctx) == nil {
 				alive = append(alive, address)
 				cancel()
 			} else {

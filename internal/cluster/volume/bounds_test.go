@@ -16,7 +16,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// noBases is a store in which no checkpoint is ever done.
+// noBases is a store in which checkpoints never finish.
 type noBases struct{ objects.Store }
 
 func (s noBases) Create(ctx context.Context, name string, data []byte) error {
@@ -27,7 +27,8 @@ func (s noBases) Create(ctx context.Context, name string, data []byte) error {
 	return s.Store.Create(ctx, name, data)
 }
 
-// TestLogIsBounded: a take-over reads the log of two checkpoints at most, also if one owner after the other dies before its first.
+// TestLogIsBounded checks that a takeover reads at most two checkpoint intervals of log, even if every owner dies
+// before it finishes a checkpoint.
 func TestLogIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const checkpoint, file = 100_000, 10_000
@@ -51,12 +52,13 @@ func TestLogIsBounded(t *testing.T) {
 			<-done
 		}
 		if s, err := Look(t.Context(), store); s.LogBytes > 2*checkpoint+2*file || err != nil {
-			t.Errorf("a take-over reads %d bytes of the log, %v", s.LogBytes, err)
+			t.Errorf("a takeover reads %d bytes of the log, %v", s.LogBytes, err)
 		}
 	})
 }
 
-// TestFolderMarker: tools make an empty object with the name of a folder.
+// TestFolderMarker checks that an empty object named "log/" is ignored. Some tools create such objects to represent
+// folders.
 func TestFolderMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -72,8 +74,8 @@ func TestFolderMarker(t *testing.T) {
 	})
 }
 
-// TestEvictsWhatNobodyReads: a file that is read stays in the local copy longer than others.
-func TestEvictsWhatNobodyReads(t *testing.T) {
+// TestEvictsLeastRecentlyUsed checks that a recently read file is evicted after the others.
+func TestEvictsLeastRecentlyUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, err := Open(t.Context(), Options{Store: objects.NewMem(), Local: disk.NewMem(), Dir: dir, Interval: -1, CheckpointBytes: 500_000, CheckpointAge: time.Second})
 		if err != nil {
@@ -88,7 +90,7 @@ func TestEvictsWhatNobodyReads(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for i := range 3 { // the checkpoint, and what makes it count
+		for i := range 3 { // trigger a checkpoint and the commit that activates it
 			if err := disk.WriteFileSynced(v.FS(), filepath.Join(dir, "x"), []byte{byte(i)}); err != nil {
 				t.Fatal(err)
 			}
@@ -97,7 +99,7 @@ func TestEvictsWhatNobodyReads(t *testing.T) {
 		if _, err := files["hot"].ReadAt(make([]byte, 1), 0); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait() // the checkpoint may be looking at it
+		synctest.Wait() // a running checkpoint may be reading v.o.CacheBytes
 		v.o.CacheBytes = 450_000
 		v.evict()
 		missing := 0
@@ -105,7 +107,7 @@ func TestEvictsWhatNobodyReads(t *testing.T) {
 			missing += len(f.local.gaps(span{0, f.size}))
 		}
 		if hot := v.mu.t.names["hot"]; hot.local.bytes < hot.size || missing == 0 {
-			t.Errorf("%d files have left, the one that was read among them: %v", missing, hot.local.bytes < hot.size)
+			t.Errorf("%d files were evicted; including the recently read one: %v", missing, hot.local.bytes < hot.size)
 		}
 		if err := v.Close(t.Context()); err != nil {
 			t.Fatal(err)
@@ -113,7 +115,7 @@ func TestEvictsWhatNobodyReads(t *testing.T) {
 	})
 }
 
-// counted is a store that adds up the sizes of the objects below a prefix that are created.
+// counted is a store that sums the sizes of the objects created below a prefix.
 type counted struct {
 	objects.Store
 	prefix string
@@ -127,8 +129,8 @@ func (s counted) Create(ctx context.Context, name string, data []byte) error {
 	return s.Store.Create(ctx, name, data)
 }
 
-// TestCheckpointsUploadWhatIsNew: a file that grows fast is not uploaded again by each checkpoint.
-func TestCheckpointsUploadWhatIsNew(t *testing.T) {
+// TestCheckpointsUploadOnlyNewBytes checks that checkpoints upload each byte of a fast-growing file only once.
+func TestCheckpointsUploadOnlyNewBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const step, steps = 9 << 20, 6
 		store := counted{objects.NewMem(), "data/", new(atomic.Int64)}
@@ -142,7 +144,7 @@ func TestCheckpointsUploadWhatIsNew(t *testing.T) {
 			if err = errors.Join(err, f.Sync()); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Second) // for the checkpoint
+			<-time.After(time.Second) // wait for the checkpoint
 		}
 		if got := store.bytes.Load(); got != step*steps {
 			t.Errorf("checkpoints uploaded %d bytes of a file of %d", got, step*steps)
@@ -163,14 +165,15 @@ func (s slowReads) Get(ctx context.Context, name string, off, n int64) ([]byte, 
 	return s.Store.Get(ctx, name, off, n)
 }
 
-// TestOldReadsDelayNobody: while readers wait for the beginning of a file, its end is written, committed and read.
-func TestOldReadsDelayNobody(t *testing.T) {
+// TestFetchesDoNotBlockWrites checks that the end of a file can be written, committed and read while other readers are
+// fetching its start from a slow store.
+func TestFetchesDoNotBlockWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 2 << 20
 		store, name := objects.NewMem(), filepath.Join(dir, "segment")
 		v := openAt(t, store, disk.NewMem())
 		err := disk.WriteFileSynced(v.FS(), name, make([]byte, size))
-		<-time.After(time.Second) // for the checkpoint
+		<-time.After(time.Second) // wait for the checkpoint
 		if err = errors.Join(err, v.Close(t.Context())); err != nil {
 			t.Fatal(err)
 		}
@@ -205,11 +208,12 @@ func TestOldReadsDelayNobody(t *testing.T) {
 	})
 }
 
-// TestFewPositions: small commits lead to checkpoints too, so that a take-over makes a bounded number of requests.
+// TestFewPositions checks that many small commits also trigger a checkpoint, which bounds the number of requests in a
+// takeover.
 func TestFewPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
-		for range 5 { // no owner alone commits enough
+		for range 5 { // no single owner commits enough to trigger a checkpoint
 			v, err := Open(t.Context(), Options{Store: store, Local: disk.NewMem(), Dir: dir, Interval: time.Millisecond})
 			if err != nil {
 				t.Fatal(err)
@@ -222,7 +226,7 @@ func TestFewPositions(t *testing.T) {
 			kill(v)
 		}
 		if last, h, err := newest(t.Context(), store); last-h.Covered > checkpointPositions+10 || err != nil {
-			t.Errorf("a take-over reads the positions %d to %d, %v", h.Covered+1, last, err)
+			t.Errorf("a takeover reads the positions %d to %d, %v", h.Covered+1, last, err)
 		}
 	})
 }

@@ -11,28 +11,28 @@ import (
 )
 
 const (
-	// evictBytes is how much is fetched before the size of the local copy is checked.
+	// evictBytes is the number of bytes fetched from the store between two checks of the local copy's size.
 	evictBytes = 16 << 20
-	// cacheBytesMin is how much is cached even on a disk that is too small, so that readers make progress.
+	// cacheBytesMin is the cache size that is allowed even on a disk that is too small, so that readers make progress.
 	cacheBytesMin = 16 << 20
-	// unsavedCheckpoints is the space that is kept free for new writes, in units of Options.CheckpointBytes: two for the
-	// log that no checkpoint has, and one for the time that an eviction takes.
+	// unsavedCheckpoints is the disk space reserved for new writes, in units of Options.CheckpointBytes. Two units
+	// cover the data that is not yet in a checkpoint, and one covers the writes that arrive during an eviction.
 	unsavedCheckpoints = 3
-	// checkpointBytesMin is how far fitToDisk lowers the distance between checkpoints.
+	// checkpointBytesMin is the lowest value to which fitToDisk reduces Options.CheckpointBytes.
 	checkpointBytesMin = 8 << 20
-	// evictGain is the most bytes that an eviction copies for each byte that it frees; see evictLocked.
+	// evictGain is the maximum number of bytes that an eviction copies for each byte that it frees; see evictLocked.
 	evictGain = 4
 )
 
-// fitToDisk makes checkpoints more frequent on a small disk, because only saved bytes can be evicted. New writes then
-// take at most half of the usable space.
+// fitToDisk makes checkpoints more frequent on a small disk, because only checkpointed bytes can be evicted. New writes
+// then take at most half of the usable space.
 func (o *Options) fitToDisk() {
 	if free, err := o.Local.FreeBytes(o.Dir); err == nil {
 		o.CheckpointBytes = min(o.CheckpointBytes, max((free-o.FreeBytesMin)/(2*unsavedCheckpoints), checkpointBytesMin))
 	}
 }
 
-// cacheLimit returns how many saved bytes the local copy may hold if its total size is now used.
+// cacheLimit returns how many checkpointed bytes the local copy may hold. used is the copy's current total size.
 func (v *Volume) cacheLimit(used int64) int64 {
 	free, err := v.o.Local.FreeBytes(v.o.Dir)
 	if err != nil {
@@ -43,10 +43,10 @@ func (v *Volume) cacheLimit(used int64) int64 {
 	return min(v.o.CacheBytes, max(space, cacheBytesMin))
 }
 
-// cached is what the local copy has of a file.
+// cached describes how much of a file is in the local copy.
 type cached struct {
 	file           *file
-	saved, unsaved int64 // bytes
+	saved, unsaved int64 // bytes that are, and are not yet, in a checkpoint
 	used           int64
 }
 
@@ -67,8 +67,8 @@ func (v *Volume) cachedFiles() []cached {
 	return all
 }
 
-// evict drops saved bytes from the local copy until it is within its limit, from the least recently used files first.
-// Files with few cached bytes go last, because each costs a request to get back.
+// evict drops checkpointed bytes from the local copy until it is within its limit, starting with the least recently
+// used files. Files with few cached bytes are evicted last, because refetching each one costs a request.
 func (v *Volume) evict() {
 	v.evicting.Lock()
 	defer v.evicting.Unlock()
@@ -100,7 +100,7 @@ func (v *Volume) evict() {
 	}
 }
 
-// evictFile drops the saved bytes of a file from the local copy.
+// evictFile drops the checkpointed bytes of a file from the local copy.
 func (v *Volume) evictFile(f *file) error {
 	local, err := v.openLocal(f, true)
 	if local == nil {
@@ -112,8 +112,8 @@ func (v *Volume) evictFile(f *file) error {
 	return f.evictLocked(local)
 }
 
-// evictLocked empties the local file and writes back the bytes that no checkpoint has. Unlike punching a hole, this
-// works on every file system. Those bytes are few, because evictions follow checkpoints.
+// evictLocked empties the local file and writes back the bytes that are not yet in a checkpoint. Unlike punching a
+// hole, this works on every file system. There are few such bytes, because evictions run right after checkpoints.
 func (f *file) evictLocked(local disk.File) error {
 	if err := f.local.split(local, f.savedLocked()); err != nil {
 		return err

@@ -7,31 +7,32 @@ import (
 	"slices"
 )
 
-// kind is what a change does.
+// kind is the type of a change. It determines which fields of the change are used.
 type kind byte
 
 const (
-	kindCreate   kind = iota + 1 // a new file, empty; id, name
-	kindWrite                    // id, at, data
-	kindTruncate                 // id, at
-	kindRemove                   // a file or an empty directory; name
-	kindTree                     // a directory with all that is in it is removed; name
-	kindRename                   // name, to
-	kindMkdir                    // with the missing ones above; name
+	kindCreate   kind = iota + 1 // creates an empty file; uses id and name
+	kindWrite                    // writes to a file; uses id, at and data
+	kindTruncate                 // sets the size of a file; uses id and at
+	kindRemove                   // removes a file or an empty directory; uses name
+	kindTree                     // removes a directory recursively; uses name
+	kindRename                   // renames a file or directory; uses name and to
+	kindMkdir                    // creates a directory and its missing parents; uses name
 )
 
-// change is one change of the directory. Names are relative to it.
+// change is one file system operation in the volume's log. Names are relative to the data directory.
 type change struct {
 	kind     kind
-	id       uint64 // of a file: another one may get its name
+	id       uint64 // identifies the file, since its name may be reused
 	at       int64
 	name, to string
 	data     []byte
 }
 
-// A change is its kind, then the fields that the kind has: numbers as uvarint, texts and data behind their length.
+// A change is encoded as its kind, followed by the fields that the kind uses. Numbers are uvarints; strings and data
+// are prefixed with their length.
 
-// appendHead encodes a change up to its data.
+// appendHead appends the encoding of c to b, except for the bytes of c.data.
 func (c *change) appendHead(b []byte) []byte {
 	b = append(b, byte(c.kind))
 	switch c.kind {
@@ -52,10 +53,10 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// changeBuffer holds the encoded changes of one commit. It cuts them into parts as they arrive, with room for each
-// part's checksum, so that a large commit is never copied.
+// changeBuffer holds the encoded changes of one commit. It splits them into parts as they arrive, with spare capacity
+// for each part's checksum, so that a large commit is never copied.
 type changeBuffer struct {
-	parts [][]byte // all but the last have partBytes
+	parts [][]byte // each part but the last is partBytes long
 	bytes int64
 }
 
@@ -76,14 +77,15 @@ func (b *changeBuffer) write(p []byte) {
 		}
 		last := &b.parts[len(b.parts)-1]
 		n := min(len(p), partBytes-len(*last))
-		if size := len(*last); cap(*last)-size < n { // append grows by a quarter, and so copies each byte five times
+		// Double the capacity. append would grow it by a quarter, and so copy each byte five times.
+		if size := len(*last); cap(*last)-size < n {
 			*last = slices.Grow(*last, min(size+n, partBytes-size)+crc32.Size)
 		}
 		*last, p = append(*last, p[:n]...), p[n:]
 	}
 }
 
-// reader reads numbers and texts; after an error it returns nothing any more.
+// reader decodes uvarints and length-prefixed byte strings. After an error, it returns zero values.
 type reader struct {
 	b   []byte
 	err error
@@ -110,7 +112,7 @@ func (r *reader) bytes() []byte {
 	return out
 }
 
-// eachChange calls do for all changes of a commit.
+// eachChange decodes the changes of a commit and calls do for each.
 func eachChange(b []byte, do func(*change) error) error {
 	r := reader{b: b}
 	for len(r.b) > 0 {

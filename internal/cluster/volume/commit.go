@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	// waitingBytesMax is how many bytes of changes may wait for a commit; then writes wait.
+	// waitingBytesMax is the amount of buffered changes at which writes block until the next commit starts.
 	waitingBytesMax = 128 << 20
-	// commitBytes is how many bytes of changes start a commit without a sync.
+	// commitBytes is the amount of buffered changes that triggers a commit without a sync.
 	commitBytes = 8 << 20
-	// lazyWait is when changes are committed that no sync waits for.
+	// lazyWait is how long changes stay buffered if no sync requests a commit.
 	lazyWait = 10 * time.Second
-	// syncGrace is how long after a commit the next one waits for a sync. The caller that the commit has just released
-	// is about to sync again, and would otherwise miss the next commit and wait for two.
+	// syncGrace is how long the committer waits for a sync after finishing a commit. The caller that was just released
+	// is likely to sync again, and would otherwise miss the next commit and have to wait for two.
 	syncGrace = 5 * time.Millisecond
 )
 
-// change calls do with v.mu held, as soon as there is room for another change. do makes the change in the local copy,
-// and records it.
+// change waits until the volume can accept another change, and then calls do with v.mu held. do must apply the change
+// to the local copy and record it.
 func (v *Volume) change(do func() error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -32,8 +32,8 @@ func (v *Volume) change(do func() error) error {
 	return do()
 }
 
-// fullLocked reports whether a change has to wait: for a commit, or for a checkpoint, so that a takeover never reads
-// the log of more than two checkpoints.
+// fullLocked reports whether new changes must wait, either for a commit to empty the buffer or for a checkpoint. The
+// latter limits the log that a takeover reads to twice Options.CheckpointBytes.
 func (v *Volume) fullLocked() bool {
 	waiting := v.mu.changes.bytes
 	switch {
@@ -44,7 +44,7 @@ func (v *Volume) fullLocked() bool {
 	case v.o.CheckpointBytes <= 0 || v.mu.bytes+waiting < 2*v.o.CheckpointBytes:
 		return false
 	}
-	// After a failed checkpoint the log may grow a little, until the next attempt is due.
+	// After a failed checkpoint, the log may grow a little until the next attempt.
 	return v.mu.busy || v.mu.bytes+waiting >= v.mu.retry
 }
 
@@ -74,7 +74,7 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-// run commits one object at a time. The changes that arrive during a commit share the next one.
+// run is the commit loop. It writes one log object at a time; changes that arrive during a commit share the next one.
 func (v *Volume) run() {
 	defer close(v.ended)
 	for began := (time.Time{}); ; {
@@ -85,7 +85,7 @@ func (v *Volume) run() {
 			began = time.Now()
 			owned = v.commit()
 		case asked:
-			owned = v.prove()
+			owned = v.confirmPending()
 		default:
 			select {
 			case <-time.After(wait):
@@ -100,15 +100,16 @@ func (v *Volume) run() {
 	}
 }
 
-// untilCommit returns when the next commit is due, ignoring the interval, and whether a call of Prove is waiting.
+// untilCommit returns the time until the next commit, ignoring Options.Interval, and whether a ConfirmOwnership call is
+// waiting.
 func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	asked = len(v.mu.proofs) > 0
+	asked = len(v.mu.confirmations) > 0
 	switch {
 	case v.mu.wanted > v.mu.done:
 		return 0, asked
-	case v.mu.ready != nil, v.mu.changes.bytes >= commitBytes, !v.mu.busy && (v.dueLocked() || v.fullLocked()):
+	case v.mu.ready != nil, v.mu.changes.bytes >= commitBytes, !v.mu.busy && (v.needsCheckpointLocked() || v.fullLocked()):
 		return max(v.mu.committed.Add(syncGrace).Sub(now), 0), asked
 	case v.mu.changes.bytes > 0:
 		return max(v.mu.since.Add(lazyWait).Sub(now), 0), asked
@@ -116,18 +117,19 @@ func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
 	return time.Hour, asked
 }
 
-// prove completes the waiting calls of Prove. No commit is in progress.
-func (v *Volume) prove() (owned bool) {
+// confirmPending completes the waiting ConfirmOwnership calls with one read from the store. No commit may be in
+// progress.
+func (v *Volume) confirmPending() (owned bool) {
 	v.mu.Lock()
-	proofs := v.mu.proofs
-	v.mu.proofs = nil
+	confirmations := v.mu.confirmations
+	v.mu.confirmations = nil
 	v.mu.Unlock()
-	return v.settle(proofs, v.log.prove(v.ctx))
+	return v.settle(confirmations, v.log.confirmOwnership(v.ctx))
 }
 
-// settle sends the result to the given calls of Prove. An error makes the volume fail.
-func (v *Volume) settle(proofs []chan error, err error) (owned bool) {
-	for _, p := range proofs {
+// settle sends err to the given ConfirmOwnership calls. A non-nil err also fails the volume.
+func (v *Volume) settle(confirmations []chan error, err error) (owned bool) {
+	for _, p := range confirmations {
 		p <- err
 	}
 	if err != nil {
@@ -136,25 +138,25 @@ func (v *Volume) settle(proofs []chan error, err error) (owned bool) {
 	return err == nil
 }
 
-// commit makes all changes up to now durable. It also completes the calls of Prove that began before it.
+// commit makes all buffered changes durable. It also completes the ConfirmOwnership calls that started before it.
 func (v *Volume) commit() (owned bool) {
 	v.mu.Lock()
-	changes, count, proofs, ready := v.mu.changes, v.mu.count, v.mu.proofs, v.mu.ready
-	v.mu.changes, v.mu.proofs = changeBuffer{}, nil
+	changes, count, confirmations, ready := v.mu.changes, v.mu.count, v.mu.confirmations, v.mu.ready
+	v.mu.changes, v.mu.confirmations = changeBuffer{}, nil
 	v.mu.bytes += changes.bytes
 	v.mu.positions++
 	cut := v.cutLocked()
-	v.turnLocked() // Writers that wait for room fill the next commit during this one.
+	v.broadcastLocked() // The buffer is empty again, so blocked writers can fill it during this commit.
 	v.mu.Unlock()
 	n, err := v.log.append(v.ctx, changes, ready)
-	if !v.settle(proofs, err) {
+	if !v.settle(confirmations, err) {
 		return false
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.last.Store(n)
 	v.mu.done, v.mu.committed = count, time.Now()
-	v.turnLocked()
+	v.broadcastLocked()
 	if ready != nil {
 		v.mu.ready = nil
 		v.adoptLocked(ready)
@@ -168,13 +170,13 @@ func (v *Volume) commit() (owned bool) {
 	return true
 }
 
-// turnLocked wakes the goroutines that wait for a commit or for room.
-func (v *Volume) turnLocked() {
+// broadcastLocked wakes the goroutines that are waiting for a commit, a checkpoint or buffer space.
+func (v *Volume) broadcastLocked() {
 	close(v.mu.turned)
 	v.mu.turned = make(chan struct{})
 }
 
-// sync returns when all changes up to now are committed.
+// sync blocks until all earlier changes are committed.
 func (v *Volume) sync() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -189,7 +191,7 @@ func (v *Volume) sync() error {
 	return v.mu.err
 }
 
-// waitLocked returns when turnLocked is next called.
+// waitLocked releases v.mu until the next call of broadcastLocked.
 func (v *Volume) waitLocked() {
 	turned := v.mu.turned
 	v.mu.Unlock()
@@ -198,24 +200,25 @@ func (v *Volume) waitLocked() {
 	v.mu.Lock()
 }
 
-// Prove returns nil if the volume was still owned at a moment after the call.
-func (v *Volume) Prove(ctx context.Context) error {
-	answer := make(chan error, 1)
+// ConfirmOwnership returns nil if this process still owned the volume at some point after the call started.
+func (v *Volume) ConfirmOwnership(ctx context.Context) error {
+	result := make(chan error, 1)
 	v.mu.Lock()
 	if err := v.mu.err; err != nil {
 		v.mu.Unlock()
 		return err
 	}
-	v.mu.proofs = append(v.mu.proofs, answer)
+	v.mu.confirmations = append(v.mu.confirmations, result)
 	v.mu.Unlock()
 	v.signal()
 	select {
-	case err := <-answer:
+	case err := <-result:
 		return err
 	case <-ctx.Done():
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.mu.proofs = slices.DeleteFunc(v.mu.proofs, func(c chan error) bool { return c == answer }) // or they gather while the store fails
+		// Remove the waiter, or abandoned waiters would pile up during an outage of the store.
+		v.mu.confirmations = slices.DeleteFunc(v.mu.confirmations, func(c chan error) bool { return c == result })
 		return context.Cause(ctx)
 	}
 }

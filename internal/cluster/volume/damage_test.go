@@ -22,7 +22,7 @@ import (
 
 func randomBytes(seed byte, n int) []byte {
 	data := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{seed}).Read(data) // It never fails.
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(data) // Read never fails.
 	return data
 }
 
@@ -33,7 +33,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// writeAt writes to a file of a file system, and syncs it.
+// writeAt writes data to the named file at off, and syncs the file.
 func writeAt(y disk.FS, name string, data []byte, off int64) error {
 	f, err := y.OpenReadWrite(name, true)
 	if err != nil {
@@ -50,7 +50,7 @@ func mustHave(t *testing.T, v *Volume, name string, want []byte) {
 	}
 }
 
-// TestLocalDamage checks that each use of a damaged local file ends the ownership, and leaves the store intact.
+// TestLocalDamage checks that any use of a corrupt local file fails the volume and leaves the store intact.
 func TestLocalDamage(t *testing.T) {
 	name, content := filepath.Join(dir, "t", "segment"), randomBytes(1, 3*blockBytes)
 	damages := map[string]func(local disk.FS) error{
@@ -70,7 +70,7 @@ func TestLocalDamage(t *testing.T) {
 		"overwrite": func(y disk.FS) error { return writeAt(y, name, content[blockBytes+1:][:2], blockBytes+1) },
 		"checkpoint": func(y disk.FS) error {
 			<-time.After(CheckpointAgeDefault)
-			_ = writeAt(y, filepath.Join(dir, "x"), []byte{1}, 0) // The checkpoint may end the volume during the sync.
+			_ = writeAt(y, filepath.Join(dir, "x"), []byte{1}, 0) // The checkpoint may fail the volume during the sync.
 			<-time.After(time.Second)
 			return writeAt(y, filepath.Join(dir, "x"), []byte{1}, 0)
 		},
@@ -90,7 +90,7 @@ func TestLocalDamage(t *testing.T) {
 					}
 					err = use(v.FS())
 					if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
-						t.Errorf("got %v, want an error that makes no claim about the file", err)
+						t.Errorf("got %v, want an error other than fs.ErrNotExist and io.EOF", err)
 					}
 					if err := v.Err(); !errors.Is(err, errLocalCopy) || !strings.Contains(err.Error(), name) {
 						t.Errorf("the volume has ended with %v, want damage to %s", err, name)
@@ -105,7 +105,7 @@ func TestLocalDamage(t *testing.T) {
 	}
 }
 
-// TestNoTornWrite checks that a write that fits only in part is not committed at all.
+// TestNoTornWrite checks that a write that only partly fits on the disk is not committed at all.
 func TestNoTornWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, local, name := objects.NewMem(), disk.NewMem(), filepath.Join(dir, "segment")
@@ -123,7 +123,7 @@ func TestNoTornWrite(t *testing.T) {
 	})
 }
 
-// TestRestoredObject checks that a damaged pack stops no checkpoint, and that putting it back repairs the file.
+// TestRestoredObject checks that a corrupt pack does not block checkpoints, and that restoring it repairs the file.
 func TestRestoredObject(t *testing.T) {
 	const object = "data/1/1"
 	name, content := filepath.Join(dir, "segment"), randomBytes(2, 9000)
@@ -138,20 +138,20 @@ func TestRestoredObject(t *testing.T) {
 				v := openWith(t, Options{Store: store, Local: disk.NewMem(), CacheBytes: 1})
 				defer kill(v)
 				must(t, writeAt(v.FS(), name, content[:1000], 0))
-				<-time.After(time.Second) // The checkpoint is made, and the file is evicted.
+				<-time.After(time.Second) // Wait for the checkpoint and the eviction of the file.
 				whole, err := store.Get(t.Context(), object, 0, -1)
 				must(t, err, store.Delete(t.Context(), []string{object}))
 				if damaged := damage(slices.Clone(whole)); damaged != nil {
 					must(t, store.Put(t.Context(), object, damaged))
 				}
-				if kind == "flipped" { // Only the file's reader can find this damage.
+				if kind == "flipped" { // Packs have no checksums, so the reader must report this corruption.
 					_, err := disk.ReadFile(v.FS(), name, 1<<20)
 					must(t, err)
 					if err := disk.Damaged(v.FS(), name, 600, 601, io.EOF); !strings.Contains(err.Error(), object) {
 						t.Errorf("%v does not name %s", err, object)
 					}
 				}
-				for at := 1000; at < len(content); at += 1000 { // Each checkpoint would merge the small pieces.
+				for at := 1000; at < len(content); at += 1000 { // Checkpoints would normally merge these small pieces.
 					must(t, writeAt(v.FS(), name, content[at:at+1000], int64(at)))
 					<-time.After(time.Second)
 				}
@@ -185,8 +185,8 @@ func (s archived) Get(ctx context.Context, name string, off, n int64) ([]byte, e
 	return s.Store.Get(ctx, name, off, n)
 }
 
-// TestUnreadableObject checks that an object that the store keeps refusing delays only its own readers, although a
-// checkpoint wants to move its pieces.
+// TestUnreadableObject checks that an object that the store never returns blocks only its own readers, even when a
+// checkpoint tries to move its data.
 func TestUnreadableObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 2 * smallFetchBytes
@@ -199,7 +199,7 @@ func TestUnreadableObject(t *testing.T) {
 			must(t, writeAt(v.Background(), name(i), content, 0))
 		}
 		must(t, writeAt(v.FS(), name(-1), make([]byte, 3*fetchesMax*size), 0))
-		<-time.After(time.Second) // All of it is in data/1/1, which becomes sparse.
+		<-time.After(time.Second) // The checkpoint puts these files in data/1/1, which the removal makes sparse.
 		must(t, v.FS().Remove(name(-1)), v.Close(t.Context()))
 
 		o.Store, o.Local, o.CheckpointBytes, o.CacheBytes = archived{store, "data/1/1"}, disk.NewMem(), size, 1
@@ -268,7 +268,8 @@ func TestExtents(t *testing.T) {
 	})
 }
 
-// TestSmallWritesShareExtents checks that the checksums of a file take memory by its size, not by its writes.
+// TestSmallWritesShareExtents checks that the memory for a file's checksums depends on its size, not on the number of
+// writes.
 func TestSmallWritesShareExtents(t *testing.T) {
 	const blocks = 4
 	f := newFile(1, "f", time.Time{})

@@ -11,12 +11,12 @@ import (
 	"sync"
 )
 
-// blockBytes is the most that one checksum of the local copy covers. A small read verifies that much, and each block
-// of the local copy takes 16 bytes of memory.
+// blockBytes is the maximum number of bytes that one checksum of the local copy covers. A small read verifies up to a
+// whole block, and each cached block takes 16 bytes of memory.
 const blockBytes = 16 << 10
 
-// errLocalCopy reports that the local copy differs from what was written to it. The volume then fails, because the
-// store has all that was committed and a new owner starts from there.
+// errLocalCopy reports that the local copy differs from the data written to it. The volume then fails. No committed
+// data is lost, because the next owner starts from the store.
 var errLocalCopy = errors.New("the local copy is damaged")
 
 var (
@@ -42,18 +42,18 @@ func newExtent(from int64, data []byte) extent {
 
 func (e extent) to() int64 { return e.from + int64(e.bytes) }
 
-// extents are the ranges of a file that the local copy has. Other bytes of the local file are never read.
+// extents are the ranges of a file that are present in the local copy. Other bytes of the local file are never read.
 type extents struct {
 	list  []extent // sorted, without overlaps
-	bytes int64    // the total of list
+	bytes int64    // the total length of the extents in list
 }
 
-// find returns the index of the first extent that ends after at.
+// find returns the index of the first extent that ends after the given offset.
 func (x *extents) find(at int64) int {
 	return sort.Search(len(x.list), func(i int) bool { return x.list[i].to() > at })
 }
 
-// run copies the adjacent extents that cover the start of s into buf, as far as they fit.
+// run returns the contiguous extents that cover a prefix of s. It copies them into buf, and stops when buf is full.
 func (x *extents) run(s span, buf []extent) []extent {
 	n := 0
 	for _, e := range x.list[x.find(s.from):] {
@@ -83,7 +83,7 @@ func (x *extents) gaps(s span) (gaps []span) {
 	return gaps
 }
 
-// drop removes all extents that overlap s, and returns the index at which they were.
+// drop removes all extents that overlap s, and returns the index at which an extent for s would be inserted.
 func (x *extents) drop(s span) int {
 	i := x.find(s.from)
 	j := i
@@ -94,7 +94,8 @@ func (x *extents) drop(s span) int {
 	return i
 }
 
-// put records that the local file has data at from. No extent may reach across either end of that range; see split.
+// put records that the local file contains data at offset from. No existing extent may cross either end of that range;
+// see split.
 func (x *extents) put(from int64, data []byte) {
 	if len(data) == 0 {
 		return
@@ -120,7 +121,8 @@ func (x *extents) putZeros(s span) {
 	}
 }
 
-// join merges extent i into the one before it if they are adjacent in one block, so that small writes need no memory.
+// join merges extent i into its predecessor if they are adjacent within one block, so that small writes take no extra
+// memory.
 func (x *extents) join(i int) {
 	if i == 0 || i >= len(x.list) {
 		return
@@ -129,14 +131,15 @@ func (x *extents) join(i int) {
 	if a.to() != b.from || b.from%blockBytes == 0 {
 		return
 	}
-	// A CRC is linear: the effect of a's checksum on the following bytes depends only on their number.
+	// Combine the checksums without rereading the data. A CRC is linear, so the contribution of a.sum depends only on
+	// the length of b.
 	blank := zeros[:b.bytes]
 	a.sum = crc32.Update(a.sum, castagnoli, blank) ^ crc32.Update(0, castagnoli, blank) ^ b.sum
 	a.bytes += b.bytes
 	x.list = slices.Delete(x.list, i, i+1)
 }
 
-// split makes at a boundary between extents, so that the bytes on one side of it can change.
+// split divides the extent that spans the given offset, so that the bytes on either side can change independently.
 func (x *extents) split(local io.ReaderAt, at int64) error {
 	i := x.find(at)
 	if i == len(x.list) || x.list[i].from >= at {
@@ -153,7 +156,7 @@ func (x *extents) split(local io.ReaderAt, at int64) error {
 	return nil
 }
 
-// readRun fills p with verified bytes from off on, as far as the adjacent extents in run reach.
+// readRun reads and verifies bytes starting at off, until p is full or the contiguous extents in run are exhausted.
 func readRun(local io.ReaderAt, run []extent, p []byte, off int64) (n int, err error) {
 	for len(run) > 0 && err == nil {
 		at, whole := off+int64(n), 0
@@ -178,7 +181,7 @@ func readRun(local io.ReaderAt, run []extent, p []byte, off int64) (n int, err e
 	return n, nil
 }
 
-// readWhole reads adjacent extents into p, which has their length, and verifies them.
+// readWhole reads contiguous extents into p and verifies their checksums. len(p) must equal their total length.
 func readWhole(local io.ReaderAt, run []extent, p []byte) error {
 	from := run[0].from
 	switch n, err := local.ReadAt(p, from); {

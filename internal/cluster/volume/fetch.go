@@ -13,24 +13,25 @@ import (
 )
 
 const (
-	// A fetch is a read of missing bytes from the store. The first one of a file has at least fetchMin bytes, because a
-	// takeover needs only a few bytes of thousands of files. Each further one is fetchGrowth times as long, up to
-	// smallFetchBytes, or up to fetchMax if it continues where the last one ended.
+	// A fetch reads bytes that are missing locally from the store. A file's first fetch reads ahead only to fetchMin
+	// bytes, because a takeover needs just a few bytes from each of thousands of files. Each later fetch is fetchGrowth
+	// times as long, up to smallFetchBytes, or up to fetchMax for sequential reads.
 	fetchMin, smallFetchBytes, fetchMax, fetchGrowth = 4 << 10, 256 << 10, 4 << 20, 4
-	// fetchesMax limits the concurrent requests for more than smallFetchBytes, which share the network with commits.
-	// smallFetchesMax limits the others, which mostly wait.
+	// fetchesMax limits concurrent fetches larger than smallFetchBytes, which compete with commits for bandwidth.
+	// smallFetchesMax limits smaller fetches, which are dominated by latency.
 	fetchesMax, smallFetchesMax = 8, 192
-	// placesMax is how many objects a report of damage names.
+	// placesMax is the maximum number of objects that a corruption report lists.
 	placesMax = 8
-	// optionalTries is how often a checkpoint or a prefetch tries to read a piece. Both can do without it.
+	// optionalTries is the number of attempts that a checkpoint or a prefetch makes to read a piece. Both can continue
+	// without the piece.
 	optionalTries = 3
 )
 
 // errUnreadable reports that the store has failed to return an object, which may be intact.
 var errUnreadable = errors.New("failed to read the object")
 
-// read reads a file like io.ReaderAt. With cache, it reads ahead in the store and keeps those bytes in the local file.
-// Checkpoints read without it.
+// read reads from a file, with the semantics of io.ReaderAt. If cache is set, it reads ahead in the store and keeps the
+// fetched bytes in the local file. Checkpoints do not set cache.
 func (v *Volume) read(f *file, local disk.File, p []byte, off int64, cache bool) (n int, err error) {
 	for n < len(p) && err == nil {
 		at, more := off+int64(n), 0
@@ -46,7 +47,8 @@ func (v *Volume) read(f *file, local disk.File, p []byte, off int64, cache bool)
 	return n, v.failIfDamaged(f, err)
 }
 
-// fetch reads the missing bytes at off from the store. It returns 0 and no error if the caller must look again.
+// fetch reads locally missing bytes at off from the store. It returns 0 and no error if the caller must retry, starting
+// with the local copy.
 func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool) (int, error) {
 	s := span{off, off + int64(len(p))}
 	if cache {
@@ -65,13 +67,13 @@ func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool
 		tries = optionalTries
 	}
 	data, err := v.assemble(pieces, gaps[0], tries)
-	if len(data) == 0 { // Damage after the first byte is left to the read that needs it.
+	if len(data) == 0 { // If some bytes were read, ignore the error. A read that needs the rest will get it.
 		return 0, v.fetchFailed(f, pieces, err)
 	}
 	if cache {
 		f.lastFetch = span{off, off + int64(len(data))}
 		f.mu.Lock()
-		if f.drops == drops { // Otherwise the range may have been written, saved and evicted since.
+		if f.drops == drops { // Otherwise data may be stale: the range may have been rewritten and evicted.
 			f.fillLocked(local, data, off)
 		}
 		f.mu.Unlock()
@@ -80,7 +82,7 @@ func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool
 	return copy(p, data), nil
 }
 
-// readAhead returns the least length of a fetch at off. The caller holds f.fetching.
+// readAhead returns the minimum length of a fetch at off. The caller must hold f.fetching.
 func (f *file) readAhead(off int64) int64 {
 	limit := int64(smallFetchBytes)
 	if off == f.lastFetch.to {
@@ -89,7 +91,8 @@ func (f *file) readAhead(off int64) int64 {
 	return max(fetchMin, min(fetchGrowth*f.lastFetch.bytes(), limit))
 }
 
-// fetchFailed returns the error for the reader of f, or nil if a newer checkpoint has moved the bytes.
+// fetchFailed converts a fetch error into the error for the reader of f. It returns nil if a newer checkpoint has moved
+// the bytes, so that the read is retried.
 func (v *Volume) fetchFailed(f *file, pieces []piece, err error) error {
 	var damaged *objectError
 	if !errors.As(err, &damaged) {
@@ -103,17 +106,17 @@ func (v *Volume) fetchFailed(f *file, pieces []piece, err error) error {
 	switch {
 	case moved:
 		return nil
-	case v.mu.t.files[f.id] == nil: // The sweep was right to delete the object.
+	case v.mu.t.files[f.id] == nil: // The file was removed, so a missing object is not corruption.
 		return fmt.Errorf("failed to read %s: the file was removed", f.name)
 	}
 	v.markDamagedLocked(damaged.object, f.name, damaged.problem)
 	return fmt.Errorf("read %s: %w", f.name, err)
 }
 
-// assemble reads a range of a file from its pieces, like getPiece. With an error, it returns the bytes before the
-// failure.
+// assemble reads a range of a file by calling getPiece for each of its pieces. On error, it also returns the bytes
+// before the failure.
 func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
-	wanted := cutPieces(pieces, s)
+	wanted := slicePieces(pieces, s)
 	parts, errs := make([][]byte, len(wanted)), make([]error, len(wanted))
 	_ = each(len(wanted), requestsMax, func(i int) error {
 		parts[i], errs[i] = v.getPiece(v.ctx, wanted[i], tries)
@@ -136,10 +139,10 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 	return data, nil
 }
 
-// getPiece reads a piece. If its object is too short, it returns the bytes that exist along with the error. A failed
-// request is sent at most tries times, or, with 0, until the store works again.
+// getPiece reads a piece from the store. If the object is too short, it returns the existing bytes along with the
+// error. tries limits the number of attempts; 0 means no limit.
 //
-// The store's error is never wrapped: fs.ErrNotExist or io.EOF from the store would look like a fact about the file.
+// The store's error is never wrapped, because callers would take fs.ErrNotExist or io.EOF to be about their file.
 func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte, err error) {
 	slots := v.smallFetches
 	if p.Bytes > smallFetchBytes {
@@ -148,7 +151,7 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte,
 	limited, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	err = objects.Retry(limited, func() (err error) {
-		select { // The slot is free between two tries, so that one unreadable object does not block all reads.
+		select { // The slot is released between attempts, so that one unreadable object does not block all reads.
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		case <-ctx.Done():
@@ -176,7 +179,8 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte,
 	return data[:p.Bytes], nil
 }
 
-// markDamagedLocked keeps checkpoints from copying an object, so that restoring the object repairs the volume.
+// markDamagedLocked logs a corrupt object once and keeps checkpoints from copying its data, so that restoring the
+// object repairs the volume.
 func (v *Volume) markDamagedLocked(object, file, problem string) {
 	if v.mu.damaged[object] {
 		return
@@ -200,7 +204,7 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	defer f.mu.Unlock()
 	saved := f.savedLocked()
 	var places []string
-	for _, p := range cutPieces(f.pieces, span{from, min(max(to, from+1), saved)}) {
+	for _, p := range slicePieces(f.pieces, span{from, min(max(to, from+1), saved)}) {
 		if len(places) < placesMax && !slices.Contains(places, p.Object) {
 			places = append(places, p.Object)
 			v.markDamagedLocked(p.Object, rel, "holds bytes that failed a check")
@@ -209,10 +213,11 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	if len(places) == 0 {
 		return "bytes that were written since the last checkpoint"
 	}
-	// All of the file's bytes in these objects are dropped, because they may differ in more than the caller has checked.
+	// Drop all cached bytes of the file that belong to these objects, because the corruption may extend beyond the
+	// range that the caller checked.
 	v.splitUnsavedLocked(f, saved)
 	if i := f.local.find(saved); i < len(f.local.list) {
-		saved = min(saved, f.local.list[i].from) // An extent with unsaved bytes must stay.
+		saved = min(saved, f.local.list[i].from) // Keep an extent whose bytes are not all in a checkpoint.
 	}
 	at := int64(0)
 	for _, p := range f.pieces {
@@ -225,8 +230,8 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	return "the object " + strings.Join(places, " or ")
 }
 
-// splitUnsavedLocked separates the saved bytes of a file from those that were appended to them, so that the saved ones
-// can be dropped. The caller holds v.mu and f.mu. After a failure, the next report of the damage tries again.
+// splitUnsavedLocked splits a file's extents at the end of its checkpointed bytes, so that those can be dropped. The
+// caller must hold v.mu and f.mu. If the split fails, the next LocateDamage call retries it.
 func (v *Volume) splitUnsavedLocked(f *file, saved int64) {
 	local, err := v.openLocalLocked(f, false)
 	if err == nil {

@@ -11,12 +11,13 @@ import (
 	"ottla/internal/disk"
 )
 
-// runMax is how many extents one read of the local copy verifies.
+// runMax is the maximum number of extents that one read of the local copy verifies.
 const runMax = 64
 
-// file is the state of one file. It outlives its name for as long as a handle is open.
+// file is the state of one file. A removed file remains usable for as long as a handle is open.
 //
-// Each byte below size is in the local copy, or unchanged since the last checkpoint and so in pieces, or both.
+// Every byte below size is available from the local copy, from pieces, or from both. A byte that has changed since the
+// last checkpoint is always in the local copy.
 type file struct {
 	id   uint64
 	name string       // guarded by Volume.mu
@@ -28,9 +29,9 @@ type file struct {
 	size     int64
 	modified time.Time
 	local    extents
-	pieces   []piece // the file in the last checkpoint; never changed in place
-	// low is the first byte that may have changed since the last checkpoint began. saving is the value that it had
-	// then, until the checkpoint is committed, and math.MaxInt64 at other times.
+	pieces   []piece // the file's content in the last checkpoint; never modified in place
+	// low is the lowest offset that may have changed since the latest checkpoint started. While that checkpoint is in
+	// progress, saving holds the previous value of low; otherwise it is math.MaxInt64.
 	low, saving int64
 	drops       int // counts how often bytes were dropped from the local copy
 
@@ -52,13 +53,15 @@ func (f *file) info() disk.Info {
 	return disk.Info{Size: f.size, ModTime: f.modified}
 }
 
-// savedLocked returns the length of the prefix that can be read from pieces, and so may leave the local copy.
+// savedLocked returns the length of the file's prefix that is unchanged since the last checkpoint, and so may be
+// evicted from the local copy.
 func (f *file) savedLocked() int64 { return min(f.low, f.saving) }
 
-// changeLocalLocked writes or truncates the local file. Unless it fails, applyLocked must follow under the same lock.
+// changeLocalLocked writes to or truncates the local file. If it succeeds, the caller must call applyLocked before
+// releasing the lock.
 //
-// A failed write is not recorded at all, so the volume has no torn writes. If it has overwritten bytes, their checksums
-// reveal that at the next read.
+// A failed write is not recorded at all, so the volume contains no torn writes. If it overwrote existing bytes, the
+// next read detects that by their checksums.
 func (f *file) changeLocalLocked(local disk.File, c *change) error {
 	end := c.at + int64(len(c.data))
 	if err := errors.Join(f.local.split(local, c.at), f.local.split(local, end)); err != nil {
@@ -69,7 +72,7 @@ func (f *file) changeLocalLocked(local disk.File, c *change) error {
 	}
 	_, err := local.WriteAt(c.data, c.at)
 	if err != nil && end > f.size {
-		_ = local.Truncate(f.size) // It frees the space. The bytes after size are never read.
+		_ = local.Truncate(f.size) // This only frees space. Bytes past f.size are never read.
 	}
 	return err
 }
@@ -100,8 +103,8 @@ func (f *file) readLocal(local io.ReaderAt, p []byte, off int64) (int, error) {
 	if off >= size {
 		return 0, io.EOF
 	}
-	// Reading without the lock keeps writers from waiting for the disk. A concurrent change looks like damage, so only
-	// a second read under the lock can tell.
+	// Read without the lock first, so that writers do not wait for the disk. A concurrent change looks like corruption,
+	// so repeat a failed read under the lock.
 	if n, err := readRun(local, run, p, off); err == nil {
 		return n, nil
 	}
@@ -110,7 +113,8 @@ func (f *file) readLocal(local io.ReaderAt, p []byte, off int64) (int, error) {
 	return readRun(local, f.local.run(wanted, buf[:]), p, off)
 }
 
-// fillLocked caches the bytes of a fetch that are still missing. A failure, as on a full disk, leaves them missing.
+// fillLocked writes fetched bytes into the gaps of the local copy. If a write fails, for example on a full disk, the
+// bytes remain uncached.
 func (f *file) fillLocked(local disk.File, data []byte, off int64) {
 	for _, gap := range f.local.gaps(span{off, min(off+int64(len(data)), f.size)}) {
 		part := data[gap.from-off : gap.to-off]

@@ -16,22 +16,25 @@ import (
 // heldFilesMax is how many files one removal holds open; see holdOpen.
 const heldFilesMax = 256
 
-// FS is the directory. Its syncs return when all changes up to then are committed; a crash takes changes back only from the end.
+// FS returns the volume as a file system. A sync blocks until all earlier changes are committed. A crash can lose only
+// the most recent changes, and never reorders them.
 func (v *Volume) FS() disk.FS { return directory{v, false} }
 
-// Background is the same directory for changes that nobody waits for: a sync returns at once. The order of all changes is kept.
+// Background is like FS, but syncs return immediately. It is for changes whose durability no caller waits for. They are
+// still committed in order with all others.
 func (v *Volume) Background() disk.FS { return directory{v, true} }
 
 // Ordered implements disk.Ordered.
 func (directory) Ordered() bool { return true }
 
-// directory implements disk.FS. The table decides whether an operation is possible; the local copy follows it.
+// directory implements disk.FS on a volume. Each operation is validated against the file table, and then applied to the
+// local copy.
 type directory struct {
 	v    *Volume
 	lazy bool
 }
 
-// rel returns the name of a file within the volume, with slashes.
+// rel returns the slash-separated path of a file relative to the volume's root.
 func (d directory) rel(op, name string) (string, error) {
 	rel, err := filepath.Rel(d.v.o.Dir, name)
 	if err != nil || rel == ".." || strings.HasPrefix(rel, ".."+string(filepath.Separator)) || rel == cacheName {
@@ -101,7 +104,8 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	return &openFile{d: d, file: t.names[rel], local: local, readOnly: readOnly}, nil
 }
 
-// changeName makes a change of names. allowed returns why the table forbids it, and do makes it in the local copy.
+// changeName performs and records a remove, rename or mkdir. allowed validates it against the file table, and do
+// applies it to the local copy.
 func (d directory) changeName(op, name string, c *change, allowed func(t *table) error, do func() error) (err error) {
 	if c.name, err = d.rel(op, name); err != nil {
 		return err
@@ -125,8 +129,9 @@ func (d directory) changeName(op, name string, c *change, allowed func(t *table)
 	}))
 }
 
-// holdOpen opens the local files at or below a name, and returns a function that closes them. A file system frees a
-// removed file at its last close, which can take seconds on a busy disk, even for a small file. No lock is held then.
+// holdOpen opens the local files at or below name, and returns a function that closes them. A file system frees a
+// removed file at its last close, which can take seconds on a busy disk, even for a small file. Holding the files open
+// moves that delay outside the volume's lock.
 func (d directory) holdOpen(name string) (release func()) {
 	var held []disk.File
 	if rel, err := d.rel("remove", name); err == nil {
@@ -142,7 +147,7 @@ func (d directory) holdOpen(name string) (release func()) {
 	}
 	return func() {
 		for _, local := range held {
-			_ = local.Close() // It was only read.
+			_ = local.Close() // The handle is read-only, so the error does not matter.
 		}
 	}
 }
@@ -173,9 +178,9 @@ func (d directory) RemoveAll(name string) error {
 	})
 }
 
-// recordMissingLocked records what a removal of a tree that failed has removed.
+// recordMissingLocked records the removal of the entries that a failed RemoveAll did delete.
 func (v *Volume) recordMissingLocked(tree string) {
-	for _, name := range slices.Backward(v.mu.t.tree(tree)) { // what is in a directory before that
+	for _, name := range slices.Backward(v.mu.t.tree(tree)) { // children before their directory
 		if _, err := v.o.Local.Stat(v.path(name)); errors.Is(err, fs.ErrNotExist) {
 			v.recordLocked(&change{kind: kindRemove, name: name})
 		}
@@ -195,14 +200,15 @@ func (d directory) Rename(oldName, newName string) (err error) {
 		case c.name == c.to:
 		case strings.HasPrefix(c.to, c.name+"/"):
 			return fs.ErrInvalid
-		case t.isDir(c.to): // Like os.Rename, it does not replace a directory.
+		case t.isDir(c.to): // Like os.Rename, never replace a directory.
 			return fs.ErrExist
 		case t.isDir(c.name) && t.has(c.to):
 			return syscall.ENOTDIR
 		}
 		return nil
 	}, func() error {
-		// ext4 writes a file to the disk when it replaces another one. The local copy need not wait for that.
+		// Remove the target first, because ext4 flushes a file that is renamed over another. The local copy need not
+		// wait for that.
 		if d.v.mu.t.has(c.to) {
 			if err := d.v.o.Local.Remove(newName); err != nil {
 				return err
@@ -278,7 +284,7 @@ func (d directory) KeepForSyncFS(dir string) error {
 
 func (d directory) SyncFS(dir string) error { return d.SyncDir(dir) }
 
-// Lock takes a lock among the processes of this machine. Of the volume the file is a part as any other.
+// Lock takes a file lock that excludes only processes on this machine. The lock file is an ordinary file of the volume.
 func (d directory) Lock(name string) (io.Closer, error) {
 	f, err := d.OpenReadWrite(name, true)
 	if err == nil {
@@ -290,7 +296,8 @@ func (d directory) Lock(name string) (io.Closer, error) {
 	return d.v.o.Local.Lock(name)
 }
 
-// FreeBytes evicts first if the disk is almost full, because another program may have filled it.
+// FreeBytes returns the free space of the local disk. If the disk is almost full, perhaps because of another program,
+// it evicts cached data first.
 func (d directory) FreeBytes(dir string) (int64, error) {
 	free, err := d.v.o.Local.FreeBytes(dir)
 	if err != nil || free >= d.v.o.FreeBytesMin+evictBytes {

@@ -57,8 +57,8 @@ func (d *smallDisk) FreeBytes(string) (int64, error) {
 	return d.size, nil
 }
 
-// TestSmallDisk checks that the local copy leaves FreeBytesMin free on a disk that is smaller than the default distance
-// between checkpoints.
+// TestSmallDisk checks that the local copy leaves FreeBytesMin free on a disk that is smaller than
+// CheckpointBytesDefault.
 func TestSmallDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reserve = 16 << 20
@@ -77,8 +77,8 @@ func TestSmallDisk(t *testing.T) {
 	})
 }
 
-// TestDeleteDelayHolds checks that an object stays for Keep after it became useless, however old it is, and that it
-// then goes although the owner has changed.
+// TestDeleteDelayHolds checks that an object is kept for Options.Keep after it becomes obsolete, regardless of its age,
+// and is then deleted even if the owner has changed.
 func TestDeleteDelayHolds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, name := objects.NewMem(), filepath.Join(dir, "segment")
@@ -97,7 +97,7 @@ func TestDeleteDelayHolds(t *testing.T) {
 		}{{time.Second, false}, {KeepDefault - time.Minute, false}, {KeepDefault / 5, true}} {
 			<-time.After(step.wait)
 			if _, err := store.Get(t.Context(), "data/1/1", 0, 0); errors.Is(err, fs.ErrNotExist) != step.gone {
-				t.Errorf("after %s more: %v; want that the object is gone: %v", step.wait, err, step.gone)
+				t.Errorf("after %s more: %v; want deleted: %v", step.wait, err, step.gone)
 			}
 			must(t, v.Close(t.Context()))
 			v = open()
@@ -106,7 +106,7 @@ func TestDeleteDelayHolds(t *testing.T) {
 	})
 }
 
-// undated is a store whose lists have no times.
+// undated is a store that lists objects without modification times.
 type undated struct{ objects.Store }
 
 func (s undated) List(ctx context.Context, prefix, after string, limit int) ([]objects.Object, error) {
@@ -117,7 +117,8 @@ func (s undated) List(ctx context.Context, prefix, after string, limit int) ([]o
 	return page, err
 }
 
-// TestDeletesWithoutTimes checks that an owner that lives for long enough needs no times from the store.
+// TestDeletesWithoutTimes checks that a long-running owner deletes obsolete objects even if the store reports no
+// modification times.
 func TestDeletesWithoutTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, name := objects.NewMem(), filepath.Join(dir, "segment")
@@ -130,18 +131,18 @@ func TestDeletesWithoutTimes(t *testing.T) {
 		for _, gone := range []bool{false, true} {
 			<-time.After(KeepDefault - time.Minute)
 			if _, err := store.Get(t.Context(), "data/1/1", 0, 0); errors.Is(err, fs.ErrNotExist) != gone {
-				t.Errorf("got %v; want that the object is gone: %v", err, gone)
+				t.Errorf("got %v; want deleted: %v", err, gone)
 			}
 		}
 	})
 }
 
-// TestUploadsAreBounded checks what checkpoints upload and list for partitions that grow at different speeds, and that
-// the space of a deleted topic comes back.
+// TestUploadsAreBounded checks the write amplification and the number of pieces for partitions that grow at different
+// rates. It also checks that the space of a deleted topic is reclaimed.
 func TestUploadsAreBounded(t *testing.T) {
 	for _, c := range []struct {
 		partitions int
-		ratio      float64 // of the bytes that checkpoints upload to those that were written
+		ratio      float64 // the maximum number of bytes that checkpoints upload per byte written
 	}{{40, 1.25}, {1000, 2.25}} {
 		p, written, rounds := newPaper(t), int64(0), longtest.Or(12, 100)
 		for i := range rounds {
@@ -168,7 +169,7 @@ func TestUploadsAreBounded(t *testing.T) {
 	}
 }
 
-// bucketLatency is a store that takes as long as S3. It keeps no content but that of the log's heads.
+// bucketLatency is a store with the latency of S3. It discards the content of parts and packs.
 type bucketLatency struct{ objects.Store }
 
 func (s bucketLatency) Create(ctx context.Context, name string, data []byte) error {
@@ -196,8 +197,8 @@ func (d zeroDisk) Create(name string) (disk.File, error) { return zeroed(d.FS.Cr
 func (zeroFile) WriteAt(p []byte, _ int64) (int, error)  { return len(p), nil }
 func (zeroFile) ReadAt(p []byte, _ int64) (int, error)   { clear(p); return len(p), nil }
 
-// TestThroughput simulates a broker with 256 MiB of requests in flight, on a processor that takes no time. As in the
-// broker, one goroutine syncs, and each sync acknowledges the writes that preceded it.
+// TestThroughput simulates a broker with 256 MiB of requests in flight and an infinitely fast CPU. As in the broker,
+// one goroutine syncs, and each sync acknowledges the writes that preceded it.
 func TestThroughput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const inFlight, partitions, request = 256, 40, 1 << 20

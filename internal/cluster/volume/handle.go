@@ -14,7 +14,7 @@ import (
 type openFile struct {
 	d     directory
 	file  *file
-	local disk.File // always writable, because reads fill its gaps
+	local disk.File // always writable, because reads cache fetched bytes in it
 	// readOnly forbids changes through this handle.
 	readOnly bool
 	closed   atomic.Bool
@@ -61,7 +61,7 @@ func (f *openFile) change(c *change) error {
 		if err := f.file.changeLocalLocked(f.local, c); err != nil {
 			return err
 		}
-		if v.mu.t.files[c.id] == nil { // A file without a name ends with its last handle, so the log does not need it.
+		if v.mu.t.files[c.id] == nil { // A removed file disappears with its last handle, so its changes are not logged.
 			f.file.applyLocked(c)
 			return nil
 		}
@@ -82,7 +82,7 @@ func (f *openFile) Close() error {
 	return f.local.Close()
 }
 
-// openLocal opens the local copy of a file. It returns nil and no error if the file has lost its name.
+// openLocal opens the local copy of a file. It returns nil and no error if the file has been removed.
 func (v *Volume) openLocal(f *file, writable bool) (disk.File, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -93,7 +93,7 @@ func (v *Volume) openLocal(f *file, writable bool) (disk.File, error) {
 }
 
 func (v *Volume) openLocalLocked(f *file, writable bool) (local disk.File, err error) {
-	if v.mu.closing && v.mu.err != nil { // The next owner may have the directory.
+	if v.mu.closing && v.mu.err != nil { // The volume is closed, and the next owner may be using the directory.
 		return nil, fs.ErrClosed
 	}
 	if writable {
@@ -107,8 +107,9 @@ func (v *Volume) openLocalLocked(f *file, writable bool) (local disk.File, err e
 	return local, nil
 }
 
-// localError converts an error of the local copy, for an operation that the table allows. If the error makes a claim
-// about names, the claim is false and the copy is damaged. Other errors, such as a full disk, stay as they are.
+// localError converts the error of a local operation that the file table had allowed. An error that contradicts the
+// table, such as fs.ErrNotExist, means that the local copy is corrupt. Other errors, such as a full disk, are returned
+// unchanged.
 func localError(err error) error {
 	for _, claim := range []error{fs.ErrNotExist, fs.ErrExist, syscall.ENOTDIR, syscall.EISDIR} {
 		if errors.Is(err, claim) {
@@ -118,7 +119,7 @@ func localError(err error) error {
 	return err
 }
 
-// failIfDamaged gives up the volume if err reports damage to the local copy. f is the file concerned, or nil.
+// failIfDamaged fails the volume if err reports a corrupt local copy. f is the affected file, or nil.
 func (v *Volume) failIfDamaged(f *file, err error) error {
 	if !errors.Is(err, errLocalCopy) {
 		return err

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// wholeBytesDefault is the largest file that a takeover prefetches. Of other files it fetches what is read.
+	// wholeBytesDefault is the size of the largest file that a takeover prefetches. Larger files are fetched on demand.
 	wholeBytesDefault = 64 << 10
-	// prefetchBytes is the total size of the prefetched files; the smallest come first. With the gaps between them, the
-	// requests read at most twice as much.
+	// prefetchBytes limits the total size of the prefetched files, which are chosen smallest first. Including the gaps
+	// between them, the requests read at most twice as much.
 	prefetchBytes = 24 << 20
-	// gapMax is how many bytes between two pieces are read in vain rather than with two requests.
+	// gapMax is the largest gap, in bytes, between two pieces that are still fetched with a single request.
 	gapMax = 16 << 10
 )
 
 func (v *Volume) path(name string) string { return filepath.Join(v.o.Dir, filepath.FromSlash(name)) }
 
-// load creates the files of the last checkpoint, and applies the changes since.
+// load creates the files of the last checkpoint, and replays the log after it.
 func (v *Volume) load(ctx context.Context) (err error) {
 	defer func() {
 		if errors.Is(err, ErrCorrupt) {
@@ -86,8 +86,8 @@ func (v *Volume) restore(b *base) error {
 	})
 }
 
-// wanted is a piece, and where it belongs.
-type wanted struct {
+// filePiece is a piece together with its file and its offset in that file.
+type filePiece struct {
 	piece
 	file *file
 	at   int64
@@ -95,47 +95,47 @@ type wanted struct {
 
 // prefetch reads the small files with few requests. Recovery would otherwise need a request for each.
 func (v *Volume) prefetch(ctx context.Context, b *base) error {
-	var small []wanted
+	var small []filePiece
 	total := int64(0)
-	for _, s := range slices.SortedFunc(slices.Values(b.Files), func(x, y saved) int { return cmp.Compare(x.Size, y.Size) }) {
+	for _, s := range slices.SortedFunc(slices.Values(b.Files), func(x, y savedFile) int { return cmp.Compare(x.Size, y.Size) }) {
 		if total += s.Size; s.Size > v.o.wholeBytes || total > prefetchBytes {
 			break
 		}
 		at := int64(0)
 		for _, p := range s.Pieces {
-			small = append(small, wanted{p, v.mu.t.files[s.ID], at})
+			small = append(small, filePiece{p, v.mu.t.files[s.ID], at})
 			at += p.Bytes
 		}
 	}
-	requests := together(small)
+	requests := coalesce(small)
 	total = 0
-	requests = slices.DeleteFunc(requests, func(r []wanted) bool {
+	requests = slices.DeleteFunc(requests, func(r []filePiece) bool {
 		total += covering(r).Bytes
 		return total > 2*prefetchBytes
 	})
 	return each(len(requests), readsMax, func(i int) error { return v.prefetchPieces(ctx, requests[i]) })
 }
 
-// together sorts pieces by where they are, and puts those into one request that lie close to each other.
-func together(all []wanted) (requests [][]wanted) {
-	slices.SortFunc(all, func(a, b wanted) int { return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At)) })
+// coalesce sorts pieces by object and offset, and groups nearby ones into one request.
+func coalesce(all []filePiece) (requests [][]filePiece) {
+	slices.SortFunc(all, func(a, b filePiece) int { return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At)) })
 	for i, w := range all {
 		if i > 0 && w.Object == all[i-1].Object && w.At-(all[i-1].At+all[i-1].Bytes) <= gapMax {
 			requests[len(requests)-1] = append(requests[len(requests)-1], w)
 		} else {
-			requests = append(requests, []wanted{w})
+			requests = append(requests, []filePiece{w})
 		}
 	}
 	return requests
 }
 
 // covering returns the range of an object that one request reads.
-func covering(request []wanted) piece {
+func covering(request []filePiece) piece {
 	first, last := request[0], request[len(request)-1]
 	return piece{first.Object, first.At, last.At + last.Bytes - first.At}
 }
 
-func (v *Volume) prefetchPieces(ctx context.Context, request []wanted) error {
+func (v *Volume) prefetchPieces(ctx context.Context, request []filePiece) error {
 	all := covering(request)
 	data, err := v.getPiece(ctx, all, optionalTries)
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, errUnreadable) {

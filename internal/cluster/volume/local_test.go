@@ -16,7 +16,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestNewerFormat: a volume that a later version has written is refused at once.
+// TestNewerFormat checks that a volume in a newer format is rejected without retries.
 func TestNewerFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -32,7 +32,7 @@ func TestNewerFormat(t *testing.T) {
 	})
 }
 
-// reopened returns what the next owner finds, on an empty disk.
+// reopened closes v, opens the volume again on an empty disk, and returns a dump of its content.
 func reopened(t *testing.T, v *Volume, store objects.Store) string {
 	t.Helper()
 	if err := v.Close(t.Context()); err != nil {
@@ -43,7 +43,7 @@ func reopened(t *testing.T, v *Volume, store objects.Store) string {
 	return tree(t, next.FS(), dir)
 }
 
-// TestLockFile: whatever is done with the name of a lock file can be done again by the next owner.
+// TestLockFile checks that the next owner can replay the removal or renaming of a lock file.
 func TestLockFile(t *testing.T) {
 	for name, use := range map[string]func(y disk.FS, lock string) error{
 		"removed": func(y disk.FS, lock string) error { return y.Remove(lock) },
@@ -71,7 +71,7 @@ func TestLockFile(t *testing.T) {
 	}
 }
 
-// fullOnce makes a directory, but not what is to be in it, the first time.
+// fullOnce is a file system on which the first MkdirAll of a/b creates only a, and then fails with ENOSPC.
 type fullOnce struct {
 	disk.FS
 	failed bool
@@ -85,8 +85,9 @@ func (y *fullOnce) MkdirAll(name string) error {
 	return y.FS.MkdirAll(name)
 }
 
-// TestHalfMade: a directory that was made by a call that failed is part of the volume when it is asked for again.
-func TestHalfMade(t *testing.T) {
+// TestPartialMkdirAll checks that a directory left by a failed MkdirAll is recorded in the volume when it is created
+// again.
+func TestPartialMkdirAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
 		v := openAt(t, store, &fullOnce{FS: disk.NewMem()})
@@ -105,7 +106,7 @@ func TestHalfMade(t *testing.T) {
 	})
 }
 
-// lateLock lets something happen just before a lock is taken.
+// lateLock is a file system that runs a hook just before it takes a lock.
 type lateLock struct {
 	disk.FS
 	before func()
@@ -116,15 +117,16 @@ func (y *lateLock) Lock(name string) (io.Closer, error) {
 	return y.FS.Lock(name)
 }
 
-// halfRemoved removes one file of a tree, and fails.
+// halfRemoved is a file system whose RemoveAll removes one file and then fails.
 type halfRemoved struct{ disk.FS }
 
 func (y halfRemoved) RemoveAll(name string) error {
 	return errors.Join(y.Remove(filepath.Join(name, "f")), syscall.EIO)
 }
 
-// TestHalfRemoved: a file that gets the name of one that a failed removal has removed has nothing of that.
-func TestHalfRemoved(t *testing.T) {
+// TestPartialRemoveAll checks that a file that a failed RemoveAll deleted does not get its old content back when it is
+// created again.
+func TestPartialRemoveAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
 		v := openAt(t, store, halfRemoved{disk.NewMem()})
@@ -148,7 +150,8 @@ func TestHalfRemoved(t *testing.T) {
 	})
 }
 
-// TestCacheIsCleared: what the former user of a local copy wrote last, before it gave the lock back, is removed too.
+// TestCacheIsCleared checks that Open also removes files that the local copy's previous user wrote just before it
+// released the lock.
 func TestCacheIsCleared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local := disk.NewMem()

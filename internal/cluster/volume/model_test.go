@@ -9,9 +9,12 @@ import (
 	"ottla/internal/longtest"
 )
 
-// The protocol of the log, as brokers that take a volume over, commit, checkpoint, delete and prove, on a store that knows one condition. A step is one
-// request that takes effect, or one that does not answer: that may take effect at any later time, or never, and again; so may a deletion that was
-// decided once. A broker may pause between any two steps for any time, or for ever. No clock is used.
+// This file models the log protocol. Brokers take over, commit, checkpoint, delete objects and confirm ownership on a
+// store whose only conditional operation is create-if-absent.
+//
+// Each step is one request, which either takes effect or gets no response. A request without a response may take effect
+// at any later time, repeatedly, or never; so may any deletion once it has been issued. A broker may pause between any
+// two steps, even forever. The model has no clock.
 
 const (
 	modelPositions = 12
@@ -22,12 +25,12 @@ type modelKind uint8
 
 const (
 	modelFence      modelKind = 1 + iota
-	modelCommit               // changes
-	modelCheckpoint           // the same, and it names a base that covers everything before it
-	modelOther                // the same changes with other bytes: only a mistake writes it
+	modelCommit               // an ordinary commit
+	modelCheckpoint           // a commit that refers to a checkpoint of all earlier positions
+	modelOther                // a commit retried with different bytes, which violates the protocol
 )
 
-// modelObject is what the log has at a position; the zero value: nothing.
+// modelObject is the object at one log position. The zero value means that there is none.
 type modelObject struct {
 	kind      modelKind
 	by, epoch uint8
@@ -37,51 +40,52 @@ type modelPhase uint8
 
 const (
 	modelIdle    modelPhase = iota
-	modelFencing            // it tries to create its fence at next
-	modelChecks             // the fence is there: is it the newest?
+	modelFencing            // the broker is trying to create its fence
+	modelChecks             // the broker must verify that its fence is the newest object
 	modelOwner
 	modelLost
 )
 
-// modelBroker is one process from its start to its end.
+// modelBroker is the state of one broker process.
 type modelBroker struct {
 	phase       modelPhase
 	next, epoch uint8
-	pending     modelObject // what it tries to create at next
-	refused     bool        // a try was refused, the object is not read yet
-	asked       bool        // a proof is wanted
-	owned       bool        // it was the owner when it was asked
-	askedLate   bool        // the commit that is under way was begun before
+	pending     modelObject // the object that the broker is trying to create at position next
+	refused     bool        // the name was taken, and the broker has yet to read the object
+	asked       bool        // an ownership check is pending
+	owned       bool        // the broker was the owner when the check was requested
+	askedLate   bool        // the check was requested after the current commit started
 	commits     uint8
 }
 
 type modelState struct {
-	store   [modelPositions]modelObject               // what a read finds now
-	truth   [modelPositions]modelObject               // what was created first: the history
-	late    [modelPositions][modelBrokers]modelObject // sent without an answer
-	deletes [modelPositions]bool                      // decided once
+	store   [modelPositions]modelObject               // the current content of the store
+	truth   [modelPositions]modelObject               // the first object ever created at each position
+	late    [modelPositions][modelBrokers]modelObject // creates that got no response and may still take effect
+	deletes [modelPositions]bool                      // positions whose deletion has been issued
 	b       [modelBrokers]modelBroker
 }
 
-// mistakes are rules that are left out.
+// mistakes selects the protocol rules that the model deliberately breaks.
 type mistakes struct {
 	fencesDeleted, newestDeleted, noCheck, headCheck, otherBytes, absentFails, anyCommitProves, proofWhilePending, staleLists, notAtomic bool
 }
 
-// modelStep is what may happen next, and what is wrong about it.
+// modelStep is a possible next state, with the invariant violation that it causes, if any.
 type modelStep struct {
 	s     modelState
 	wrong string
 }
 
-// steps collects what may happen after a state.
+// steps collects the possible successors of a state.
 type steps struct {
 	mistakes
 	from *modelState
 	out  []modelStep
 }
 
-// add adds a step that begins as a copy of the state, which do changes. do returns what must never be.
+// add adds the successor that results from applying do to a copy of the state. do returns a description of any
+// invariant violation, or "".
 func (m *steps) add(do func(s *modelState) string) {
 	next := *m.from
 	wrong := do(&next)
@@ -100,7 +104,7 @@ func (s *modelState) newest() int {
 	return -1
 }
 
-// owns tells whether the last fence of the history is that of b.
+// owns reports whether broker b wrote the last valid fence.
 func (s *modelState) owns(b int) bool {
 	for p := modelPositions - 1; p >= 0; p-- {
 		if s.truth[p].kind == modelFence {
@@ -110,14 +114,14 @@ func (s *modelState) owns(b int) bool {
 	return false
 }
 
-// create is a request to create an object that takes effect now.
+// create applies a create request to the store, and checks the log's invariants.
 func (s *modelState) create(p uint8, o modelObject) (created bool, wrong string) {
 	if s.store[p].kind != 0 {
 		return false, ""
 	}
 	s.store[p] = o
 	if s.truth[p].kind != 0 {
-		return true, "" // it was there, and was deleted
+		return true, "" // the position was used before, and its object was deleted
 	}
 	s.truth[p] = o
 	before := modelObject{}
@@ -136,7 +140,7 @@ func (s *modelState) create(p uint8, o modelObject) (created bool, wrong string)
 	return true, ""
 }
 
-// readable checks that whoever takes over now finds everything behind the last base.
+// readable checks that a new owner would find every commit since the last checkpoint. It returns the violation, or "".
 func (s *modelState) readable() string {
 	last := modelPositions - 1
 	for last >= 0 && s.truth[last].kind == 0 {
@@ -153,7 +157,7 @@ func (s *modelState) readable() string {
 	return ""
 }
 
-// settled ends the commit of a broker.
+// settled completes the pending commit of broker b.
 func (m *steps) settled(s *modelState, b int) (wrong string) {
 	x := &s.b[b]
 	at := x.next
@@ -164,7 +168,7 @@ func (m *steps) settled(s *modelState, b int) (wrong string) {
 		s.deletes[at] = s.deletes[at] || m.newestDeleted
 	}
 	if s.truth[at] != x.pending {
-		wrong = fmt.Sprintf("broker %d acknowledges what is not in the log at %d", b, at)
+		wrong = fmt.Sprintf("broker %d acknowledges a commit that is not in the log at %d", b, at)
 	}
 	if x.asked && (!x.askedLate || m.anyCommitProves) {
 		if x.asked = false; !x.owned {
@@ -176,14 +180,14 @@ func (m *steps) settled(s *modelState, b int) (wrong string) {
 	return wrong
 }
 
-// after returns everything that may happen next.
+// after returns all possible successors of s.
 func (m mistakes) after(s *modelState) []modelStep {
 	all := &steps{mistakes: m, from: s}
 	all.late()
 	for b := range modelBrokers {
 		switch s.b[b].phase {
 		case modelIdle:
-			all.look(b)
+			all.findEnd(b)
 		case modelChecks:
 			all.check(b)
 		case modelOwner:
@@ -196,7 +200,7 @@ func (m mistakes) after(s *modelState) []modelStep {
 	return all.out
 }
 
-// late are requests that take effect though nobody waits for them any more.
+// late adds the steps in which a delayed create or delete takes effect.
 func (m *steps) late() {
 	for p := range modelPositions {
 		if m.from.deletes[p] && m.from.store[p].kind != 0 {
@@ -210,8 +214,8 @@ func (m *steps) late() {
 	}
 }
 
-// look finds the end of the log.
-func (m *steps) look(b int) {
+// findEnd adds the steps in which broker b finds the end of the log and prepares its fence.
+func (m *steps) findEnd(b int) {
 	found := m.from.newest()
 	for at := found; at >= -1 && (at == found || m.staleLists); at-- {
 		if at+1 >= modelPositions {
@@ -232,7 +236,7 @@ func (m *steps) look(b int) {
 	}
 }
 
-// check looks whether the fence is the newest object.
+// check adds the step in which broker b verifies that its fence is the newest object.
 func (m *steps) check(b int) {
 	m.add(func(s *modelState) string {
 		x := &s.b[b]
@@ -254,7 +258,7 @@ func (m *steps) check(b int) {
 	})
 }
 
-// own is what an owner may begin: a proof, a commit.
+// own adds the steps in which the owner b checks its ownership or starts a commit.
 func (m *steps) own(b int) {
 	x := m.from.b[b]
 	if !x.asked {
@@ -292,7 +296,7 @@ func (m *steps) own(b int) {
 	}
 }
 
-// try is what may become of an object that a broker wants to create.
+// try adds the possible outcomes of broker b's pending create.
 func (m *steps) try(b int) {
 	x := m.from.b[b]
 	switch {
@@ -302,7 +306,7 @@ func (m *steps) try(b int) {
 		m.add(func(s *modelState) string { return m.readTaken(s, b) })
 		return
 	}
-	m.add(func(s *modelState) string { // it is answered
+	m.add(func(s *modelState) string { // the request gets a response
 		y := &s.b[b]
 		if m.notAtomic && s.store[x.next].kind > modelFence {
 			s.store[x.next] = modelObject{}
@@ -321,7 +325,7 @@ func (m *steps) try(b int) {
 		return wrong
 	})
 	if m.from.late[x.next][b].kind == 0 {
-		m.add(func(s *modelState) string { // it is not
+		m.add(func(s *modelState) string { // the request gets no response
 			s.late[x.next][b] = x.pending
 			if m.otherBytes && x.phase == modelOwner {
 				s.b[b].pending.kind = modelOther
@@ -333,7 +337,7 @@ func (m *steps) try(b int) {
 	}
 }
 
-// readTaken reads the object that has taken a name.
+// readTaken models broker b reading the existing object after its create found the name taken.
 func (m *steps) readTaken(s *modelState, b int) string {
 	x := &s.b[b]
 	there := s.store[x.next]
@@ -353,7 +357,7 @@ func (m *steps) readTaken(s *modelState, b int) string {
 	return ""
 }
 
-// walk takes random steps until something is wrong, or nothing can happen any more.
+// walk takes up to 400 random steps and returns the first invariant violation, or "".
 func (m mistakes) walk(random *rand.Rand) (wrong string) {
 	s := modelState{}
 	for range 400 {
@@ -371,7 +375,8 @@ func (m mistakes) walk(random *rand.Rand) (wrong string) {
 	return ""
 }
 
-// TestProtocol searches the orders in which owners, candidates, deletions and repeated requests can meet, and finds each rule to be needed.
+// TestProtocol explores random interleavings of owners, takeovers, deletions and repeated requests. The correct
+// protocol must keep all invariants, and breaking any one rule must violate one.
 func TestProtocol(t *testing.T) {
 	t.Parallel()
 	for seed := range longtest.Or[uint64](1_000, 20_000) {
@@ -380,16 +385,16 @@ func TestProtocol(t *testing.T) {
 		}
 	}
 	for name, m := range map[string]mistakes{
-		"fences are deleted":                               {fencesDeleted: true},
-		"the newest object may be deleted":                 {newestDeleted: true},
-		"no look at the log after the fence":               {noCheck: true},
-		"only the next name is looked at after the fence":  {headCheck: true},
-		"a retry has other bytes":                          {otherBytes: true},
-		"a read that finds nothing counts as a failure":    {absentFails: true},
-		"a commit that was under way proves":               {anyCommitProves: true},
-		"a free name proves while a commit is not settled": {proofWhilePending: true},
-		"the store lists old states":                       {staleLists: true},
-		"the store creates twice":                          {notAtomic: true},
+		"fences are deleted":                             {fencesDeleted: true},
+		"the newest object may be deleted":               {newestDeleted: true},
+		"the log is not listed after the fence":          {noCheck: true},
+		"only the next name is checked after the fence":  {headCheck: true},
+		"a retry has other bytes":                        {otherBytes: true},
+		"a read that finds nothing counts as a failure":  {absentFails: true},
+		"an earlier commit confirms ownership":           {anyCommitProves: true},
+		"a free name confirms ownership during a commit": {proofWhilePending: true},
+		"the store lists old states":                     {staleLists: true},
+		"the store creates twice":                        {notAtomic: true},
 	} {
 		found := ""
 		seed := uint64(0)
@@ -397,7 +402,7 @@ func TestProtocol(t *testing.T) {
 			found = m.walk(rand.New(rand.NewPCG(seed, 1)))
 		}
 		if found == "" {
-			t.Errorf("%s: nothing is found to be wrong", name)
+			t.Errorf("%s: no violation found", name)
 		}
 		t.Logf("%s: %s, after %d walks", name, strings.TrimSpace(found), seed)
 	}

@@ -7,11 +7,12 @@ import (
 )
 
 const (
-	// packBytes is the largest size of a pack, an object with pieces of files.
+	// packBytes is the maximum size of a pack, an object in data/ that holds ranges of files.
 	packBytes = 16 << 20
-	// packsMax is how many packs are uploaded at a time: one connection to a bucket is slower than the log grows.
+	// packsMax is the number of concurrent pack uploads. A single connection to a bucket could not keep up with the
+	// log.
 	packsMax = 12
-	// packReadsMax is how many files are read at a time for one pack, since some reads wait for the store.
+	// packReadsMax is the number of files that are read concurrently for one pack, since some reads wait for the store.
 	packReadsMax = 8
 )
 
@@ -35,12 +36,12 @@ func (v *Volume) nextName(prefix string) string {
 	return fmt.Sprintf("%s%d/%d", prefix, v.epoch, v.objects)
 }
 
-// layOut assigns the planned pieces of a checkpoint to packs, in the order of the files.
+// layOut assigns the pieces that a checkpoint must upload to new packs, in file order.
 func (v *Volume) layOut(b *base) (packs []*pack) {
 	for i := range b.Files {
 		s := &b.Files[i]
 		pieces := make([]piece, 0, len(s.Pieces))
-		run := span{} // adjacent planned pieces
+		run := span{} // the file range of consecutive pieces to upload
 		for j, p := range s.Pieces {
 			run.to += p.Bytes
 			if !p.planned() {
@@ -50,7 +51,8 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				continue
 			}
 			for run.bytes() > 0 {
-				// A run of up to half a pack is not split, because the next checkpoint would merge its small end.
+				// A run of up to half a pack is not split, because the next checkpoint would upload its small tail
+				// again to merge it.
 				if len(packs) == 0 || packBytes-packs[len(packs)-1].bytes < min(run.bytes(), packBytes/2) {
 					packs = append(packs, &pack{name: v.nextName(dataPrefix)})
 				}
@@ -66,7 +68,7 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 	return packs
 }
 
-// upload creates the packs.
+// upload reads the content of the packs from their files, and writes the packs to the store.
 func (v *Volume) upload(packs []*pack) error {
 	return each(len(packs), packsMax, func(i int) error {
 		p := packs[i]
@@ -82,8 +84,8 @@ func (v *Volume) upload(packs []*pack) error {
 	})
 }
 
-// readNow reads verified bytes of a file as it is now. If the file was truncated or removed since the checkpoint began,
-// the rest reads as zeros: that change follows in the log.
+// readNow reads and verifies the current content of a file. If the file was truncated or removed since the checkpoint
+// started, the missing bytes read as zeros. That is safe, because replaying the log repeats the truncation or removal.
 func (v *Volume) readNow(f *file, p []byte, off int64) error {
 	local, err := v.openLocal(f, false)
 	if local == nil {

@@ -8,8 +8,8 @@ import (
 
 const dataPrefix, basePrefix, partPrefix = "data/", "base/", "part/"
 
-// piece is a range of an object that holds consecutive bytes of a file. In the plan of a checkpoint, a piece without an
-// object stands for bytes that have to be uploaded.
+// piece is a byte range of an object that holds consecutive bytes of a file. While a checkpoint is being planned, an
+// empty Object marks bytes that still have to be uploaded.
 type piece struct {
 	Object string `json:"object"`
 	At     int64  `json:"at,omitempty"`
@@ -18,8 +18,8 @@ type piece struct {
 
 func (p piece) planned() bool { return p.Object == "" }
 
-// cutPieces returns the pieces that hold a range of a file.
-func cutPieces(pieces []piece, s span) (cut []piece) {
+// slicePieces returns the pieces that hold the range s of a file, trimmed to that range.
+func slicePieces(pieces []piece, s span) (cut []piece) {
 	at := int64(0)
 	for _, p := range pieces {
 		if at >= s.to {
@@ -33,7 +33,7 @@ func cutPieces(pieces []piece, s span) (cut []piece) {
 	return cut
 }
 
-// objectError reports an object that is missing or differs from what was written.
+// objectError reports a missing or corrupt object.
 type objectError struct{ object, problem string }
 
 func (e *objectError) Error() string {
@@ -42,8 +42,8 @@ func (e *objectError) Error() string {
 
 func (e *objectError) Unwrap() error { return ErrCorrupt }
 
-// parseName returns the n numbers that follow prefix in the name of an object. The first is the epoch. It returns nil
-// unless an owner would have spelled the name exactly so, because a bucket may hold the objects of other programs.
+// parseName returns the n numbers that follow prefix in an object name. The first is the epoch. It returns nil unless
+// the name is exactly in the form that this package writes, because a bucket may hold objects of other programs.
 func parseName(name, prefix string, n int) []uint64 {
 	rest, found := strings.CutPrefix(name, prefix)
 	fields := strings.Split(rest, "/")

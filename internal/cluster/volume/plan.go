@@ -8,45 +8,47 @@ import (
 	"strings"
 )
 
-// A checkpoint uploads the bytes that have changed. It also uploads some old pieces again, to keep the lists of pieces
-// short and to free objects that are mostly garbage. Writers may wait for a checkpoint, so this work has budgets, and
-// what exceeds them is left to later checkpoints.
+// A checkpoint uploads the bytes that have changed. It also rewrites some old pieces, to keep the lists of pieces short
+// and to free objects that are mostly garbage. Writers may be waiting for the checkpoint, so rewriting has a budget,
+// and the remaining work is left to later checkpoints.
 const (
-	// A piece below pieceBytes is merged with the bytes that follow it, unless it is pieceGrowth times as long as they
-	// are. A file that grows slowly then has few pieces, and each byte is uploaded few times.
+	// A piece smaller than pieceBytes is merged with the rest of its file, unless it is at least pieceGrowth times as
+	// long as that rest. A slowly growing file thus has few pieces, and each byte is uploaded only a few times.
 	pieceGrowth, pieceBytes = 2, 2 << 20
-	// A merge waits until it covers mergePieces pieces or mergeBytes, unless it has at most tinyMergeBytes.
+	// A merge is postponed until it covers mergePieces pieces or mergeBytes bytes. Merges of up to tinyMergeBytes are
+	// done immediately.
 	mergePieces, mergeBytes, tinyMergeBytes = 8, 4 << 20, 16 << 10
-	// Under load, a checkpoint copies one in sparseShare of Options.CheckpointBytes out of sparse objects.
+	// Under load, a checkpoint may copy Options.CheckpointBytes/sparseShare bytes out of objects that are mostly
+	// garbage.
 	sparseShare = 6
-	// requestBytes is the least that a piece counts against a budget if it must be fetched.
+	// requestBytes is the minimum charge against the rewrite budget for a piece that must be fetched from the store.
 	requestBytes = 256 << 10
 )
 
-// planChanges sets the pieces of a file: those of the last checkpoint where they still hold, and planned ones for the
-// rest. It returns the planned bytes.
-func (s *saved) planChanges() (bytes int64) {
+// planChanges fills s.Pieces. Unchanged ranges reuse the pieces of the last checkpoint, and the rest is marked for
+// upload. It returns the number of bytes to upload.
+func (s *savedFile) planChanges() (bytes int64) {
 	f := s.file
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.Pieces = cutPieces(f.pieces, span{0, s.low})
+	s.Pieces = slicePieces(f.pieces, span{0, s.low})
 	at := s.low
 	plan := func(to int64) {
 		if to > at {
 			s.Pieces, bytes = append(s.Pieces, piece{Bytes: to - at}), bytes+to-at
 		}
 	}
-	// Changed bytes stay in the local copy until they are saved, so its gaps are unchanged.
+	// Changed bytes cannot be evicted before a checkpoint, so any range that is missing locally is unchanged.
 	for _, gap := range f.local.gaps(span{s.low, min(s.Size, f.size)}) {
 		plan(gap.from)
-		s.Pieces, at = append(s.Pieces, cutPieces(f.pieces, gap)...), gap.to
+		s.Pieces, at = append(s.Pieces, slicePieces(f.pieces, gap)...), gap.to
 	}
 	plan(s.Size)
 	return bytes
 }
 
-// cost returns what it takes to upload a piece again that starts at a byte of the file.
-func (s *saved) cost(p piece, at int64) int64 {
+// cost returns the charge against the rewrite budget for uploading p again. at is the piece's offset in the file.
+func (s *savedFile) cost(p piece, at int64) int64 {
 	if p.planned() {
 		return 0
 	}
@@ -58,7 +60,7 @@ func (s *saved) cost(p piece, at int64) int64 {
 	return p.Bytes
 }
 
-// planRewrites adds old pieces to the plan. It never touches an object that is known to be damaged or unreadable.
+// planRewrites marks old pieces to be uploaded again. It skips objects that are known to be corrupt or unreadable.
 func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	v.mu.Lock()
 	sparse, damaged := v.mu.sparse, map[string]bool{}
@@ -69,7 +71,8 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	if budget < 0 {
 		budget = CheckpointBytesDefault
 	}
-	// Objects have no checksums, so only this owner's pieces are merged: their bytes were verified at the upload.
+	// Packs have no checksums, so merge only the pieces that this owner wrote. It verified their bytes when it uploaded
+	// them.
 	own := fmt.Sprintf("%s%d/", dataPrefix, v.epoch)
 	planMerges(b, budget, func(p piece) bool { return strings.HasPrefix(p.Object, own) && !damaged[p.Object] })
 	sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return damaged[object] })
@@ -78,12 +81,13 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 
 // merge is a run of small pieces at the end of a file.
 type merge struct {
-	file   *saved
+	file   *savedFile
 	pieces int
 	cost   int64
 }
 
-// planMerges merges small pieces with the bytes that were appended to them, in the files with most pieces first.
+// planMerges merges the small pieces at the end of each file with its newly appended bytes. Merges that cover the most
+// pieces get the budget first.
 func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	var merges []merge
 	for i := range b.Files {
@@ -115,7 +119,8 @@ func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	}
 }
 
-// planMoves moves all pieces out of the first sparse objects, so that a later sweep deletes those.
+// planMoves moves all pieces out of the given sparse objects, in order, until the budget is spent. A later sweep
+// deletes the emptied objects.
 func planMoves(b *base, budget int64, sparse []string) {
 	type content struct {
 		pieces []*piece

@@ -8,24 +8,25 @@ import (
 )
 
 const (
-	// readsMax is how many requests a takeover sends at a time. Most of them are small.
+	// readsMax is the number of concurrent requests during a takeover. Most of them are small.
 	readsMax = 64
-	// readAheadBytes is how many bytes of log objects a takeover has in memory, and how many bytes of parts.
+	// readAheadBytes limits the memory that a takeover uses for log objects. The same limit applies separately to their
+	// parts.
 	readAheadBytes = 64 << 20
-	// readPositions is how many positions of the log a takeover lists at a time: one page of a bucket.
+	// readPositions is the number of log objects that a takeover lists per request. It equals the page size of S3.
 	readPositions = 1000
 )
 
-// entry is one position of the log while a takeover reads it.
+// entry is a log object that a takeover is reading.
 type entry struct {
 	position uint64
-	size     int64 // of its object
+	size     int64 // the size of the object, in bytes
 	head     head
-	changes  [][]byte // one element, or one for each part
+	changes  [][]byte // the inline changes, or one element per part
 }
 
-// read calls apply with the changes of each position after the last checkpoint, in order. It reads ahead with parallel
-// requests, and has only a part of the log in memory.
+// read calls apply with the changes of each commit after the last checkpoint, in order. It reads ahead with parallel
+// requests, but keeps only a bounded amount of the log in memory.
 func (l *objectLog) read(ctx context.Context, apply func(changes []byte) error) error {
 	for first := l.head.Covered + 1; first < l.next; first += readPositions {
 		entries := make([]entry, min(readPositions, l.next-first))
@@ -98,7 +99,7 @@ func (l *objectLog) readParts(ctx context.Context, entries []entry) error {
 	})
 }
 
-// batches cuts entries into runs of at most readAheadBytes, or of one entry that is larger.
+// batches splits entries into groups of at most readAheadBytes. A larger entry forms a group by itself.
 func batches(entries []entry, size func(*entry) int64) iter.Seq[[]entry] {
 	return func(yield func([]entry) bool) {
 		for len(entries) > 0 {

@@ -10,14 +10,14 @@ import (
 	"ottla/internal/disk"
 )
 
-// A replay collects appends below smallAppendBytes, up to pendingBytesMax in all, before it writes them.
+// A replay buffers appends smaller than smallAppendBytes, and writes them out when they total pendingBytesMax.
 const smallAppendBytes, pendingBytesMax = 16 << 10, 64 << 20
 
-// replay applies committed changes to the table and the local copy. No other goroutine uses the volume yet, so it takes
-// no locks.
+// replay applies committed changes to the file table and the local copy. No other goroutine uses the volume yet, so it
+// takes no locks.
 //
-// With thousands of partitions, the log alternates between more files than can stay open. Small appends are
-// therefore collected, so that one open and one write serve many. Any other change of a file writes them out first.
+// With thousands of partitions, the log alternates between more files than can stay open. Small appends are therefore
+// buffered, so that many share one open and one write. Any other change to a file flushes its buffer first.
 type replay struct {
 	v            *Volume
 	pending      map[*file]*appends
@@ -69,7 +69,7 @@ func (r *replay) applyLocally(c *change) error {
 	return local.Rename(path(c.name), path(c.to))
 }
 
-// changeFile writes or truncates f, which is nil if the file has lost its name.
+// changeFile writes to or truncates f, which is nil if the file has been removed.
 func (r *replay) changeFile(f *file, c *change) error {
 	switch {
 	case f == nil:
@@ -97,7 +97,7 @@ func (r *replay) flushFile(f *file) error {
 	return r.write(f, a)
 }
 
-// flush writes all collected appends.
+// flush writes all buffered appends to the local copy.
 func (r *replay) flush() error {
 	files := slices.Collect(maps.Keys(r.pending))
 	err := each(len(files), runtime.GOMAXPROCS(0), func(i int) error { return r.write(files[i], r.pending[files[i]]) })

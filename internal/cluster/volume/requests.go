@@ -9,12 +9,14 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-// The requests of a volume. All of them follow the retry rules of objects.Retry.
+// This file contains the volume's requests to the store. All of them follow the retry rules of objects.Retry.
 
 const (
-	// logStart sorts before the name of every position below 2^48, and after most names that other people would choose.
+	// logStart is where a listing of the log starts. It sorts before every position below 2^48, and after most names
+	// that other programs would put in log/.
 	logStart = logPrefix + "ffff"
-	// missesMax is how often in a row the same object may be listed as the newest one, and then not be found.
+	// missesMax limits the consecutive retries when the store lists a log object as the newest but a read does not find
+	// it.
 	missesMax = 10
 )
 
@@ -27,7 +29,8 @@ func list(ctx context.Context, o objects.Store, prefix, after string, limit int)
 	return objects.Retrying(o).List(ctx, prefix, after, limit)
 }
 
-// create creates an object, and returns when that is settled: ErrLost if another broker has taken its name.
+// create creates an object, retrying until the outcome is known. It returns ErrLost if another broker has taken the
+// name.
 func create(ctx context.Context, o objects.Store, name string, data []byte) error {
 	ours, err := objects.Claim(ctx, o, name, data)
 	if err == nil && !ours {
@@ -36,7 +39,7 @@ func create(ctx context.Context, o objects.Store, name string, data []byte) erro
 	return err
 }
 
-// lastPosition returns the last position of the log, or 0 if there is none. It skips other people's objects.
+// lastPosition returns the last position of the log, or 0 if the log is empty. It skips objects of other programs.
 func lastPosition(ctx context.Context, o objects.Store) (uint64, error) {
 	names, err := objects.Find(ctx, o, logPrefix, logStart, 1, func(name string) bool { return logPosition(name) > 0 })
 	if err != nil || len(names) == 0 {
@@ -45,7 +48,7 @@ func lastPosition(ctx context.Context, o objects.Store) (uint64, error) {
 	return logPosition(names[0]), nil
 }
 
-// newest returns the last position of the log and its head; 0 if there is none.
+// newest returns the position and header of the newest log object. The position is 0 if the log is empty.
 func newest(ctx context.Context, o objects.Store) (n uint64, h head, err error) {
 	for missing, misses := uint64(0), 0; ; misses++ {
 		if n, err = lastPosition(ctx, o); err != nil || n == 0 {
@@ -59,7 +62,7 @@ func newest(ctx context.Context, o objects.Store) (n uint64, h head, err error) 
 		case err == nil:
 			h, _, err = decodeHead(data)
 		case errors.Is(err, fs.ErrNotExist) && misses < missesMax:
-			continue // there is a newer object by now
+			continue // the object was probably superseded and deleted after it was listed
 		case errors.Is(err, fs.ErrNotExist):
 			err = fmt.Errorf("%w: it is listed, but cannot be read", ErrCorrupt)
 		}

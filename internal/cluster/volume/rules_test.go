@@ -16,23 +16,24 @@ import (
 	"ottla/internal/disk"
 )
 
-// Each test of this file fails if the volume breaks one of the rules of the log that TestProtocol finds to be needed.
+// The tests in this file check that the implementation follows the protocol rules that TestProtocol shows to be
+// necessary.
 
-// slowStore lets something else happen during the first request for a name that begins with prefix: before it takes effect, or after that if its answer
-// gets lost.
+// slowStore runs a hook during the first Create of a name with the given prefix. The hook normally runs before the
+// request takes effect. If lost is set, it runs afterwards, and the response is lost.
 type slowStore struct {
 	objects.Store
-	prefix    string
-	lost      bool
-	meanwhile func()
+	prefix string
+	lost   bool
+	hook   func()
 }
 
 func (s *slowStore) pause(name string) (paused bool) {
-	do := s.meanwhile
+	do := s.hook
 	if do == nil || !strings.HasPrefix(name, s.prefix) {
 		return false
 	}
-	s.meanwhile = nil
+	s.hook = nil
 	do()
 	return true
 }
@@ -53,7 +54,7 @@ func writeText(v *Volume, text string) error {
 	return disk.WriteFileAtomic(v.FS(), filepath.Join(dir, "a"), []byte(text))
 }
 
-// writeMuch has a volume make checkpoints, and delete what they make superfluous.
+// writeMuch writes enough for the volume to create checkpoints and delete obsolete objects.
 func writeMuch(t *testing.T, v *Volume) {
 	t.Helper()
 	for i := range 40 {
@@ -71,7 +72,7 @@ func mustWrite(t *testing.T, v *Volume, text string) {
 	}
 }
 
-// mustRead takes a volume over, and compares its file.
+// mustRead takes over the volume and checks the content of the file that writeText writes.
 func mustRead(t *testing.T, store objects.Store, want string) {
 	t.Helper()
 	v := openAt(t, store, disk.NewMem())
@@ -81,7 +82,7 @@ func mustRead(t *testing.T, store objects.Store, want string) {
 	}
 }
 
-// mustBeGone checks that a test has made what it needs.
+// mustBeGone checks that log position n has been deleted, which the calling test depends on.
 func mustBeGone(t *testing.T, store objects.Store, n uint64) {
 	t.Helper()
 	if _, err := store.Get(t.Context(), logName(n), 0, 0); !errors.Is(err, fs.ErrNotExist) {
@@ -89,12 +90,13 @@ func mustBeGone(t *testing.T, store objects.Store, n uint64) {
 	}
 }
 
-// TestSlowFence: while somebody was about to take over, the owner has gone on, and has deleted the object that had the name of the fence.
+// TestSlowFence checks a takeover whose fence is delayed until the owner has used that log position and deleted it
+// again.
 func TestSlowFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
 		owner := openAt(t, store, disk.NewMem())
-		next := openAt(t, &slowStore{Store: store, prefix: logPrefix, meanwhile: func() {
+		next := openAt(t, &slowStore{Store: store, prefix: logPrefix, hook: func() {
 			writeMuch(t, owner)
 			mustBeGone(t, store, 2)
 		}}, disk.NewMem())
@@ -110,7 +112,8 @@ func TestSlowFence(t *testing.T) {
 	})
 }
 
-// TestWakesLate: an owner that wakes up after others have come and gone, and have deleted all that they do not need, has lost.
+// TestWakesLate checks that a paused owner is still fenced after several later owners have deleted their obsolete
+// objects.
 func TestWakesLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -130,47 +133,47 @@ func TestWakesLate(t *testing.T) {
 	})
 }
 
-// TestProofDuringCommit: the object of a commit has come, and was deleted by the next owner, before the former one hears of it. Neither its free name nor the
-// end of the commit proves anything to those who ask meanwhile.
-func TestProofDuringCommit(t *testing.T) {
+// TestConfirmDuringCommit covers a commit whose response is lost and whose object the next owner then deletes. A
+// concurrent ConfirmOwnership call must fail, although the name is free again and the retried commit succeeds.
+func TestConfirmDuringCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, proof := objects.NewMem(), make(chan error, 1)
 		slow := &slowStore{Store: store, prefix: logPrefix, lost: true}
 		owner := openAt(t, slow, disk.NewMem())
-		slow.meanwhile = func() {
+		slow.hook = func() {
 			next := openAt(t, store, disk.NewMem())
 			writeMuch(t, next)
 			mustBeGone(t, store, 2)
 			kill(next)
-			go func() { proof <- owner.Prove(t.Context()) }()
+			go func() { proof <- owner.ConfirmOwnership(t.Context()) }()
 			<-time.After(time.Second)
 		}
-		_ = writeText(owner, "last") // it may count or not
+		_ = writeText(owner, "last") // the write may or may not succeed
 		if err := <-proof; !errors.Is(err, ErrLost) {
-			t.Errorf("the former owner proves: %v", err)
+			t.Errorf("the former owner's ConfirmOwnership returned %v, want ErrLost", err)
 		}
 		_ = owner.Close(t.Context())
 	})
 }
 
-// slowSweep does not list pieces of files before it is told to.
+// slowSweep is a store that blocks listings of data/ until resume is closed.
 type slowSweep struct {
 	objects.Store
-	goOn chan struct{}
+	resume chan struct{}
 }
 
-func (s slowSweep) List(ctx context.Context, prefix, after string, most int) ([]objects.Object, error) {
+func (s slowSweep) List(ctx context.Context, prefix, after string, limit int) ([]objects.Object, error) {
 	if prefix == "data/" {
-		<-s.goOn
+		<-s.resume
 	}
-	return s.Store.List(ctx, prefix, after, most)
+	return s.Store.List(ctx, prefix, after, limit)
 }
 
-// TestSlowSweep: a former owner that is still deleting what it does not need leaves alone what the next one has written.
+// TestSlowSweep checks that a former owner's delayed sweep does not delete the new owner's objects.
 func TestSlowSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, goOn := objects.NewMem(), make(chan struct{})
-		owner := openAt(t, slowSweep{store, goOn}, disk.NewMem())
+		store, resume := objects.NewMem(), make(chan struct{})
+		owner := openAt(t, slowSweep{store, resume}, disk.NewMem())
 		text := strings.Repeat("long enough for a checkpoint", 30)
 		mustWrite(t, owner, text)
 		<-time.After(time.Second)
@@ -180,14 +183,14 @@ func TestSlowSweep(t *testing.T) {
 		if err := next.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		close(goOn)
+		close(resume)
 		<-time.After(time.Second)
 		mustRead(t, store, text+text)
 		_ = owner.Close(t.Context())
 	})
 }
 
-// lateParts takes an hour for each part of a commit.
+// lateParts is a store that takes an hour to create each part of a commit.
 type lateParts struct{ objects.Store }
 
 func (s lateParts) Create(ctx context.Context, name string, data []byte) error {
@@ -201,7 +204,8 @@ func (s lateParts) Create(ctx context.Context, name string, data []byte) error {
 	return s.Store.Create(ctx, name, data)
 }
 
-// TestLargeCommit: a commit in parts counts when all of them are there, and they stay when a checkpoint counts that was made just before.
+// TestLargeCommit checks that a multi-part commit completes only when all parts exist, and that the sweep after the
+// preceding checkpoint keeps them.
 func TestLargeCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -218,12 +222,12 @@ func TestLargeCommit(t *testing.T) {
 	})
 }
 
-// TestChangedObject: a take-over finds a changed byte in whatever it reads but pieces of files.
+// TestChangedObject checks that a takeover detects a flipped bit in a checkpoint, a log object or a part.
 func TestChangedObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mark = "marked"
 		sound := objects.NewMem()
-		for i, size := range []int{600, 1, partBytes / 4} { // in a checkpoint, in the log, in parts
+		for i, size := range []int{600, 1, partBytes / 4} { // the mark ends up in base/, log/ and part/
 			o := Options{Store: sound, Local: disk.NewMem(), Dir: dir, CheckpointBytes: -1, Keep: -1}
 			if i == 0 {
 				o.CheckpointBytes = 500
@@ -266,7 +270,7 @@ func TestChangedObject(t *testing.T) {
 			}
 		}
 		if len(kinds) != 3 {
-			t.Errorf("changed were %v", kinds)
+			t.Errorf("corrupted kinds of objects: %v, want 3", kinds)
 		}
 	})
 }

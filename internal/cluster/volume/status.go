@@ -7,16 +7,16 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-// Status is what a store has.
+// Status summarizes the content of an object store.
 type Status struct {
-	Epoch    int32  `json:"epoch"`    // of the last owner
-	Position uint64 `json:"position"` // of the last commit
+	Epoch    int32  `json:"epoch"`    // the epoch of the latest owner
+	Position uint64 `json:"position"` // the log position of the latest commit
 	Objects  int64  `json:"objects"`
 	Bytes    int64  `json:"bytes"`
-	LogBytes int64  `json:"log_bytes"` // behind the last checkpoint: a take-over reads them
+	LogBytes int64  `json:"log_bytes"` // the size of the log after the last checkpoint, which a takeover reads
 }
 
-// Last returns only the epoch and the position; both are 0 if there was no owner.
+// Last returns a Status with only Epoch and Position set. Both are 0 if the volume has never had an owner.
 func Last(ctx context.Context, o objects.Store) (s Status, err error) {
 	_, err = s.head(ctx, o)
 	return s, err

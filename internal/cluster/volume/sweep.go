@@ -12,26 +12,29 @@ import (
 )
 
 const (
-	// sweepsPerKeep is how often the store is listed in the time for which useless objects are kept.
+	// sweepsPerKeep is the number of sweeps per Options.Keep period. Each sweep lists the store.
 	sweepsPerKeep = 10
-	// firstSweepWait is the longest that a new owner waits before its first sweep, which would slow the takeover.
+	// firstSweepWait is the maximum delay before a new owner's first sweep. Sweeping immediately would slow the
+	// takeover.
 	firstSweepWait = 10 * time.Second
-	// idleSweepWait is the shortest time between two sweeps if no checkpoint was made.
+	// idleSweepWait is the minimum time between two sweeps if there is no new checkpoint.
 	idleSweepWait = time.Minute
-	// modifiedPrecision is how much the store may round the time at which an object was written.
+	// modifiedPrecision is the maximum rounding error of the modification times that the store reports.
 	modifiedPrecision = time.Second
-	// listMax is how many names one call lists. A bucket needs many requests for that; a directory is read whole.
+	// listMax is the number of objects per call of list. A bucket splits the call into many requests, while a directory
+	// is read in full for each call.
 	listMax = 100_000
-	// garbageBytesMin is the least garbage for which the rest of an object is copied. Less is not worth the risk: packs
-	// have no checksums, so a copy would carry along damage that no reader has found yet.
+	// garbageBytesMin is the minimum amount of garbage in a pack for its live data to be moved. A smaller gain is not
+	// worth the risk: packs have no checksums, so copying could spread undetected corruption.
 	garbageBytesMin = 256 << 10
 	// deletesMax is how many objects one request deletes.
 	deletesMax = 1000
-	// deleteWait is how long one such request is retried. An object that cannot be deleted must not keep all others.
+	// deleteWait is how long a delete request is retried, so that one undeletable object does not block all other
+	// deletions.
 	deleteWait = time.Minute
 )
 
-// sweepLoop sweeps the store until the volume stops. Neither commits nor checkpoints wait for it.
+// sweepLoop periodically deletes obsolete objects until the volume stops. Neither commits nor checkpoints wait for it.
 func (v *Volume) sweepLoop() {
 	interval := v.o.Keep / sweepsPerKeep
 	timer := time.NewTimer(min(interval, firstSweepWait))
@@ -56,8 +59,8 @@ func (v *Volume) sweepLoop() {
 	}
 }
 
-// sweep deletes the objects that have been useless for Options.Keep, and finds those of which the current checkpoint b
-// needs less than half. b is nil if there is none yet.
+// sweep deletes the objects that have been obsolete for Options.Keep, and records the packs that are more than half
+// garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
 	s := &sweeper{v: v, current: b, needed: b.needs(), sparse: map[string]float64{}, old: v.oldPosition()}
 	if v.o.Keep <= 0 {
@@ -89,8 +92,8 @@ type sweepMark struct {
 	at       time.Time
 }
 
-// oldPosition returns a position that this owner saw committed at least Options.Keep ago, or 0. It keeps the sweep
-// working on a store whose lists have no usable times.
+// oldPosition returns a log position that this owner saw committed at least Options.Keep ago, or 0. It lets sweeps work
+// on stores that list no usable modification times.
 func (v *Volume) oldPosition() uint64 {
 	v.marks = append(v.marks, sweepMark{v.last.Load(), time.Now()})
 	for len(v.marks) > 1 && time.Since(v.marks[1].at) >= v.o.Keep {
@@ -102,7 +105,7 @@ func (v *Volume) oldPosition() uint64 {
 	return v.marks[0].position
 }
 
-// needs returns the objects that a checkpoint refers to, with the bytes that it needs of each pack.
+// needs returns the objects that a checkpoint refers to. For a pack, the value is the number of bytes in use.
 func (b *base) needs() map[string]int64 {
 	if b == nil {
 		return nil
@@ -121,28 +124,29 @@ func (b *base) needs() map[string]int64 {
 
 // sweeper is the state of one sweep.
 //
-// It deletes what the horizon has made useless: the checkpoint that was current Options.Keep ago. No later checkpoint
-// needs an older object that the horizon does not need. The times in the store's lists identify the horizon, so a new
-// owner continues where the last one stopped. They only delay deletions: any checkpoint of the log is safe as horizon.
+// The horizon is the checkpoint that was current Options.Keep ago. A sweep deletes the older objects that the horizon
+// does not refer to, since no later checkpoint can need them. The horizon is found by the store's modification times,
+// so a new owner continues where the last one stopped. Wrong times affect only when objects are deleted, because any
+// committed checkpoint is a safe horizon.
 type sweeper struct {
 	v       *Volume
 	current *base
-	needed  map[string]int64 // by current
+	needed  map[string]int64 // the objects that the current checkpoint refers to
 
 	cutoff  time.Time // Options.Keep ago, by the clock of the store
-	old     uint64    // a position that is older than that by the local clock
-	decided bool      // horizon is final
-	horizon *base     // nil: nothing is deleted
+	old     uint64    // a log position that is at least Options.Keep old by the local clock
+	decided bool      // whether the horizon has been chosen
+	horizon *base     // if nil, nothing is deleted
 	kept    map[string]int64
 
-	sparse    map[string]float64 // the needed share of each sparse object
-	bytes     int64              // of the objects that stay
+	sparse    map[string]float64 // the fraction still in use of each pack that is mostly garbage
+	bytes     int64              // the total size of the objects that are kept
 	deleteErr error
 }
 
 func (s *sweeper) setHorizon(b *base) { s.decided, s.horizon, s.kept = true, b, b.needs() }
 
-// walk lists the objects below a prefix, and deletes the useless ones of each page before it reads the next.
+// walk lists the objects below a prefix, and deletes the obsolete ones of each page before it reads the next.
 func (s *sweeper) walk(prefix string) error {
 	v := s.v
 	v.mu.Lock()
@@ -150,14 +154,14 @@ func (s *sweeper) walk(prefix string) error {
 	v.mu.Unlock()
 	after := ""
 	if prefix == logPrefix {
-		after = logName(last + 1) // Later positions may be those of a new owner.
+		after = logName(last + 1) // Skip later positions, which may belong to a new owner.
 	}
 	for {
 		page, err := list(v.ctx, v.o.Store, prefix, after, listMax)
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		var useless []string
+		var obsolete []string
 		for _, o := range page {
 			covered, own := s.classify(o.Name)
 			if own && prefix == logPrefix && !s.decided {
@@ -167,7 +171,7 @@ func (s *sweeper) walk(prefix string) error {
 			}
 			bytes, needed := s.needed[o.Name]
 			if _, kept := s.kept[o.Name]; covered && !needed && !kept {
-				useless = append(useless, o.Name)
+				obsolete = append(obsolete, o.Name)
 			} else if own {
 				s.bytes += o.Size
 			}
@@ -175,7 +179,7 @@ func (s *sweeper) walk(prefix string) error {
 				s.sparse[o.Name] = float64(bytes) / float64(o.Size)
 			}
 		}
-		for chunk := range slices.Chunk(useless, deletesMax) {
+		for chunk := range slices.Chunk(obsolete, deletesMax) {
 			ctx, cancel := context.WithTimeout(v.ctx, deleteWait)
 			s.deleteErr = cmp.Or(objects.Retrying(v.o.Store).Delete(ctx, chunk), s.deleteErr)
 			cancel()
@@ -184,8 +188,9 @@ func (s *sweeper) walk(prefix string) error {
 	}
 }
 
-// tryHorizon takes the horizon from an object of the log, if that is old enough. It sees the log newest first, starting
-// with this owner's last commit, which had finished at the local time committed.
+// tryHorizon sets the horizon to the checkpoint that the log object o refers to, if o is old enough. It is called for
+// log objects from newest to oldest, starting with this owner's last commit. committed is the local time at which that
+// commit finished.
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	v := s.v
 	if s.cutoff.IsZero() {
@@ -204,7 +209,8 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 		b, err = readBase(v.ctx, v.o.Store, h.Base)
 	}
 	s.setHorizon(b)
-	if errors.Is(err, ErrCorrupt) { // An owner with a shorter delay has deleted the checkpoint. A later sweep finds one.
+	// An owner with a shorter delay has deleted this checkpoint. A later sweep will use a newer one.
+	if errors.Is(err, ErrCorrupt) {
 		return nil
 	}
 	return err
@@ -224,7 +230,8 @@ func (s *sweeper) classify(name string) (covered, own bool) {
 	}
 	for _, prefix := range []string{dataPrefix, basePrefix} {
 		if n := parseName(name, prefix, 2); n != nil {
-			// An owner numbers packs and checkpoints with one counter, so the packs of later checkpoints compare higher.
+			// An owner numbers packs and checkpoints with one counter, so the packs of later checkpoints compare
+			// higher.
 			return slices.Compare(n, parseName(h.name, basePrefix, 2)) < 0, true
 		}
 	}
@@ -233,10 +240,10 @@ func (s *sweeper) classify(name string) (covered, own bool) {
 
 // Usage describes the space that a volume takes.
 type Usage struct {
-	StoreBytes  int64     // of the volume's objects, at the last complete sweep
-	NeededBytes int64     // of the directory's files
-	LocalBytes  int64     // of the local copy
-	Swept       time.Time // the end of the last complete sweep; zero if this owner has made none
+	StoreBytes  int64     // the size of the volume's objects at the last complete sweep
+	NeededBytes int64     // the total size of the files in the volume
+	LocalBytes  int64     // the size of the local copy
+	Swept       time.Time // when this owner last completed a sweep; zero if it never has
 }
 
 // Usage returns the space that the volume takes. It sends no request.

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// table holds the names of the directory. It is the only authority on which files exist and how long they are: the
-// local copy can lose files and bytes. Applying the same changes gives the same table on every broker.
+// table is the in-memory index of the volume's files and directories. It is the only authority on which files exist and
+// how long they are, because the local copy can lose files and bytes. Applying the same changes gives the same table on
+// every broker.
 type table struct {
 	files map[uint64]*file
 	names map[string]*file
@@ -27,14 +28,14 @@ func (t *table) isDir(name string) bool { return t.dirs[name] != nil }
 
 func (t *table) has(name string) bool { return t.names[name] != nil || t.isDir(name) }
 
-// add gives a file its name.
+// add registers f under its id and name.
 func (t *table) add(f *file) {
 	t.files[f.id], t.names[f.name] = f, f
 	t.next = max(t.next, f.id+1)
 	t.link(f.name)
 }
 
-// link enters a name in its directory.
+// link adds name to the entries of its parent directory.
 func (t *table) link(name string) {
 	dir := path.Dir(name)
 	t.mkdir(dir)
@@ -48,8 +49,8 @@ func (t *table) mkdir(name string) {
 	}
 }
 
-// apply records a change that has succeeded on the local copy. For a write or a truncation, the caller holds the file's
-// lock. Such a change has no effect if the file has lost its name.
+// apply records a change that has succeeded on the local copy. For a write or a truncation, the caller must hold the
+// file's lock. Such a change has no effect if the file has been removed.
 func (t *table) apply(c *change) {
 	switch c.kind {
 	case kindCreate:
@@ -97,7 +98,7 @@ func (t *table) rename(from, to string) {
 	}
 }
 
-// tree returns a name and all names below it, each directory before its entries. It is empty for an unknown name.
+// tree returns root and all paths below it, each directory before its entries. It returns nil if root does not exist.
 func (t *table) tree(root string) (names []string) {
 	if t.has(root) {
 		names = append(names, root)

@@ -10,19 +10,19 @@ import (
 	"ottla/internal/disk"
 )
 
-// ErrNotEmpty says that there is data already where some is to be brought.
+// ErrNotEmpty is returned by Import if the store already contains data.
 var ErrNotEmpty = errors.New("volume: there is data already")
 
 var errUnfinished = errors.New("volume: the import of this data was not finished: do it again")
 
-// unfinishedName is a file in a volume whose import was not finished.
+// unfinishedName is the marker file that a volume contains until its import has finished.
 const unfinishedName = "import-unfinished"
 
-// Import brings a directory of any file system into a store that has no data yet. skip says what is left out, by its path below the directory. One that was
-// interrupted is done again from the start.
+// Import copies a directory into an empty store. It omits the paths, relative to dir, for which skip returns true. If
+// an earlier import was interrupted, Import discards its data and starts over.
 func Import(ctx context.Context, o Options, from disk.FS, dir string, skip func(path string) bool) error {
 	o.setDefaults()
-	if err := o.checkEmpty(ctx); err != nil { // before anybody is replaced
+	if err := o.checkEmpty(ctx); err != nil { // check first, so that a running broker is not fenced
 		return err
 	}
 	v, err := takeOver(ctx, o)
@@ -35,7 +35,7 @@ func Import(ctx context.Context, o Options, from disk.FS, dir string, skip func(
 	return errors.Join(err, v.Close(ctx))
 }
 
-// checkEmpty refuses a store with data other than that of an import that was not finished.
+// checkEmpty returns ErrNotEmpty if the store contains data, unless that data is from an unfinished import.
 func (o *Options) checkEmpty(ctx context.Context) error {
 	if last, err := Last(ctx, o.Store); err != nil || last.Epoch == 0 {
 		return err
@@ -79,7 +79,8 @@ func (v *Volume) importAll(to, from disk.FS, dir string, skip func(path string) 
 	return err
 }
 
-// Inspect returns the directory that a store has at this moment. Nothing is owned: the owner may go on, and changes stay in the local copy, which end removes.
+// Inspect returns a snapshot of the volume without taking ownership, so the owner may keep running. Changes affect only
+// the local copy, which end removes.
 func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, err error) {
 	o.setDefaults()
 	lock, err := clearCache(o.Local, o.Dir)
@@ -94,8 +95,8 @@ func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, er
 	return v.Background(), end, nil
 }
 
-// Export writes the directory that a store has at this moment into that of Options, which then has all of it. It
-// verifies no file: finish does that, with an Ordered view of o.Local that is also a disk.DamageLocator.
+// Export writes a complete snapshot of the volume to o.Dir. Verifying the files is left to finish, which receives a
+// view of o.Local that implements disk.Ordered and disk.DamageLocator.
 //
 // The directory is marked as a local copy until finish has succeeded. After an error, Export leaves it empty.
 func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
@@ -112,7 +113,7 @@ func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
 		err = finish(exported{o.Local, directory{v: v}})
 	}
 	if err == nil {
-		err = o.Local.SyncFS(o.Dir) // before the mark goes
+		err = o.Local.SyncFS(o.Dir) // the data must be durable before the marker is removed
 	}
 	if closeErr := lock.Close(); err != nil || closeErr != nil {
 		return errors.Join(err, closeErr, o.discardExport())
@@ -129,7 +130,8 @@ type exported struct {
 // Ordered implements disk.Ordered.
 func (exported) Ordered() bool { return true }
 
-// discardExport empties the directory. The mark goes last, so that a partial removal does not look like data.
+// discardExport empties the directory. The marker file is removed last, so that a partly removed export is not mistaken
+// for valid data.
 func (o *Options) discardExport() error {
 	lock, err := clearCache(o.Local, o.Dir)
 	if err != nil {
@@ -141,11 +143,11 @@ func (o *Options) discardExport() error {
 	return o.unmark()
 }
 
-// CheckUnmarked returns an error if a directory is marked as a local copy. Its files may have zeros in place of data,
-// which a recovery would take for torn writes.
+// CheckUnmarked returns an error if a directory is marked as a local copy. Its files may contain zeros in place of
+// data, which recovery would mistake for torn writes.
 func CheckUnmarked(local disk.FS, dir string) error {
 	if _, err := local.Stat(filepath.Join(dir, cacheName)); err != nil {
-		return nil // A directory that cannot be read fails later, with its cause.
+		return nil // If the directory is unreadable, a later step reports the cause.
 	}
 	return fmt.Errorf("%s is an unfinished export or a broker's local copy of a store, and may lack data: "+
 		"create a complete copy with `ottla cluster export`", dir)
@@ -178,7 +180,8 @@ func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 	return v, nil
 }
 
-// complete fetches all that the local copy lacks. The volume is not used afterwards, so it records no checksums.
+// complete fetches all bytes that are missing from the local copy. The volume is not used afterwards, so it records no
+// checksums.
 func (v *Volume) complete() error {
 	type chunk struct {
 		file *file
@@ -210,9 +213,9 @@ func (v *Volume) complete() error {
 	})
 }
 
-// assembleWithZeros is like assemble, with zeros for the bytes of missing and short objects.
+// assembleWithZeros is like assemble, but returns zeros for the bytes of missing or truncated objects.
 func (v *Volume) assembleWithZeros(f *file, s span) (data []byte, err error) {
-	for _, p := range cutPieces(f.pieces, s) {
+	for _, p := range slicePieces(f.pieces, s) {
 		part, err := v.getPiece(v.ctx, p, 0)
 		if damaged := (*objectError)(nil); errors.As(err, &damaged) {
 			v.mu.Lock()

@@ -9,7 +9,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestTransfer: a directory that is imported and exported again is the same, and an import that was interrupted is never served.
+// TestTransfer checks that an import followed by an export preserves a directory, and that an interrupted import cannot
+// be opened.
 func TestTransfer(t *testing.T) {
 	from, store, ctx := disk.NewMem(), objects.NewMem(), context.Background()
 	want := map[string]string{"/from/catalog.log": "topics", "/from/a-0/0.log": string(make([]byte, 3*copyTestBytes)), "/from/skipped": "x", "/from/empty": ""}
@@ -34,10 +35,10 @@ func TestTransfer(t *testing.T) {
 		}
 		return false
 	}); !errors.Is(err, context.Canceled) {
-		t.Fatalf("an import without time: %v", err)
+		t.Fatalf("a cancelled import: %v", err)
 	}
 	if _, err := Open(ctx, options(store, "/copy")); !errors.Is(err, errUnfinished) {
-		t.Errorf("the rest of an import opens: %v", err)
+		t.Errorf("opening an unfinished import: %v", err)
 	}
 	if err := Import(ctx, options(store, "/copy"), from, "/from", skip); err != nil {
 		t.Fatal(err)
@@ -57,10 +58,10 @@ func TestTransfer(t *testing.T) {
 		}
 	}
 	if names, err := out.Local.List("/from"); len(names) != 4 || err != nil {
-		t.Errorf("exported are %v, %v", names, err)
+		t.Errorf("the export contains %v, %v", names, err)
 	}
 	if err := Export(ctx, options(objects.NewMem(), "/from"), accept); err == nil {
-		t.Error("nothing was exported")
+		t.Error("exporting an empty store succeeded")
 	}
 }
 

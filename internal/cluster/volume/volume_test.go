@@ -34,7 +34,7 @@ func openWith(t *testing.T, o Options) *Volume {
 	return v
 }
 
-// tree is all that a directory has, in one text.
+// tree returns a recursive dump of a directory's names and file contents.
 func tree(t *testing.T, y disk.FS, name string) string {
 	t.Helper()
 	names, err := y.List(name)
@@ -61,23 +61,24 @@ func tree(t *testing.T, y disk.FS, name string) string {
 	return b.String()
 }
 
-// user changes a directory at random. Errors of names that do not fit are no matter.
+// user applies random operations to a directory. It ignores the errors of invalid ones, such as removing a missing
+// file.
 type user struct {
 	t      *testing.T
 	random *rand.Rand
 	fs     disk.FS
 	open   []disk.File
-	states []string // after each change
+	states []string // a dump of the directory after each change
 	syncs  []*syncCall
 }
 
-// syncCall is a sync of all changes up to a state.
+// syncCall records the index of the state that a sync covers, and whether the sync succeeded.
 type syncCall struct {
 	state int
 	ok    bool
 }
 
-// sync returns at once if it does not wait: changes and commits meet.
+// sync syncs the directory. If wait is false, the sync runs in the background, so that changes overlap with the commit.
 func (u *user) sync(wait bool) error {
 	s := &syncCall{state: len(u.states) - 1}
 	u.syncs = append(u.syncs, s)
@@ -93,8 +94,8 @@ func (u *user) sync(wait bool) error {
 	return nil
 }
 
-// left returns what the next owner may find. No sync is under way.
-func (u *user) left() []string {
+// validStates returns the states that the next owner may find. No sync may be in progress.
+func (u *user) validStates() []string {
 	last := 0
 	for _, s := range u.syncs {
 		if s.ok {
@@ -159,7 +160,7 @@ func (u *user) close() {
 	}
 }
 
-// distant takes a while to create an object, so that changes are made meanwhile.
+// distant is a store that delays each Create, so that changes overlap with commits.
 type distant struct{ objects.Store }
 
 func (s distant) Create(ctx context.Context, name string, data []byte) error {
@@ -167,8 +168,8 @@ func (s distant) Create(ctx context.Context, name string, data []byte) error {
 	return s.Store.Create(ctx, name, data)
 }
 
-// TestSurvives: whoever takes a volume over finds a state that the directory had, and no older one than that of the last sync, whatever the store
-// does with requests.
+// TestSurvives checks that a new owner finds a state that the directory had at or after the last sync, even if the
+// store loses, delays or repeats requests.
 func TestSurvives(t *testing.T) {
 	for seed := range uint64(80) {
 		synctest.Test(t, func(t *testing.T) {
@@ -179,7 +180,7 @@ func TestSurvives(t *testing.T) {
 			before := []string{""}
 			for range 6 {
 				o := Options{Store: distant{store}, Local: disk.NewMem()}
-				if seed%2 > 0 { // the copy has nothing that was not read, and soon loses it again
+				if seed%2 > 0 { // disable prefetching, and evict as much as possible
 					o.wholeBytes, o.CacheBytes = -1, 1
 				}
 				v := openWith(t, o)
@@ -196,7 +197,7 @@ func TestSurvives(t *testing.T) {
 						v.evict()
 						<-time.After(time.Duration(random.IntN(400)) * time.Millisecond)
 					} else if random.IntN(5) == 0 {
-						<-time.After(time.Duration(random.IntN(5)) * time.Millisecond) // less than a commit takes
+						<-time.After(time.Duration(random.IntN(5)) * time.Millisecond) // shorter than a commit
 					}
 				}
 				closed := random.IntN(3) == 0
@@ -208,7 +209,7 @@ func TestSurvives(t *testing.T) {
 					kill(v)
 				}
 				synctest.Wait()
-				if before = u.left(); closed {
+				if before = u.validStates(); closed {
 					before = before[len(before)-1:]
 				}
 				u.close()
@@ -218,7 +219,7 @@ func TestSurvives(t *testing.T) {
 	}
 }
 
-// kill ends a volume as the death of its process does.
+// kill stops a volume without committing, as if its process had crashed.
 func kill(v *Volume) {
 	v.cancel()
 	<-v.ended
@@ -226,7 +227,7 @@ func kill(v *Volume) {
 	v.running.Wait()
 }
 
-// TestTwoOwners: the former owner can neither commit nor prove anything, and knows why.
+// TestTwoOwners checks that a former owner gets ErrLost from both writes and ConfirmOwnership.
 func TestTwoOwners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -234,12 +235,12 @@ func TestTwoOwners(t *testing.T) {
 		if err := disk.WriteFileAtomic(old.FS(), filepath.Join(dir, "a"), []byte("old")); err != nil {
 			t.Fatal(err)
 		}
-		if err := old.Prove(t.Context()); err != nil {
-			t.Errorf("the owner cannot prove it: %v", err)
+		if err := old.ConfirmOwnership(t.Context()); err != nil {
+			t.Errorf("the owner's ConfirmOwnership failed: %v", err)
 		}
 		next := openAt(t, store, disk.NewMem())
-		if err := old.Prove(t.Context()); !errors.Is(err, ErrLost) {
-			t.Errorf("the former owner proves: %v", err)
+		if err := old.ConfirmOwnership(t.Context()); !errors.Is(err, ErrLost) {
+			t.Errorf("the former owner's ConfirmOwnership returned %v, want ErrLost", err)
 		}
 		<-old.Lost()
 		if err := disk.WriteFileAtomic(old.FS(), filepath.Join(dir, "a"), []byte("older")); !errors.Is(err, ErrLost) {
@@ -255,7 +256,7 @@ func TestTwoOwners(t *testing.T) {
 	})
 }
 
-// TestDeletes: a store does not keep what no take-over needs, nor what a process that died has left; fences stay.
+// TestDeletes checks that sweeps delete obsolete objects and the leftovers of crashed owners, but keep fences.
 func TestDeletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -285,7 +286,7 @@ func TestDeletes(t *testing.T) {
 		if _, err := store.Get(t.Context(), logName(1), 0, 0); err != nil {
 			t.Errorf("the first fence: %v", err)
 		}
-		if len(list) > 30 { // 5 commits fill a checkpoint, and the next one is under way
+		if len(list) > 30 { // a checkpoint is written every 5 commits, and one may be in progress
 			t.Errorf("%d objects are left after 400 commits", len(list))
 		}
 		_ = f.Close()
@@ -295,7 +296,7 @@ func TestDeletes(t *testing.T) {
 	})
 }
 
-// TestLostWhileRead: who is replaced before it has read the volume is told that, and not that objects are missing.
+// TestLostWhileRead checks that a broker that is replaced while it loads the volume gets ErrLost, not ErrCorrupt.
 func TestLostWhileRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -311,12 +312,12 @@ func TestLostWhileRead(t *testing.T) {
 		write(0)
 		_, err := Open(t.Context(), Options{Store: store, Local: disk.NewMem(), Dir: dir, Taken: write})
 		if !errors.Is(err, ErrLost) || errors.Is(err, ErrCorrupt) {
-			t.Errorf("got %v, want that the volume is lost", err)
+			t.Errorf("got %v, want ErrLost", err)
 		}
 	})
 }
 
-// TestNoCache: a directory that somebody else uses is left alone.
+// TestNoCache checks that Open rejects a local directory that contains other data.
 func TestNoCache(t *testing.T) {
 	local := disk.NewMem()
 	if err := local.MkdirAll(filepath.Join(dir, "topic-0")); err != nil {

@@ -68,7 +68,7 @@ func fill(t *testing.T, store objects.Store) {
 		first.write("topic-1/log", []byte("removed by the next owner"))
 	}
 	second := own(t, store, 1000) // and the first one finds its next name taken
-	if err := first.v.Prove(t.Context()); !errors.Is(err, volume.ErrLost) {
+	if err := first.v.ConfirmOwnership(t.Context()); !errors.Is(err, volume.ErrLost) {
 		t.Fatalf("the former owner proves: %v", err)
 	}
 	_ = first.v.Close(t.Context())
