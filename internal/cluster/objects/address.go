@@ -19,14 +19,14 @@ var (
 	bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:-]{1,61}[A-Za-z0-9]$`)
 	hostLabels = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]*$`)
 	regionName = regexp.MustCompile(`^` + regionPattern + `$`)
-	// publicHost matches the ordinary names of Amazon S3, and amazonHost also those for FIPS and PrivateLink.
+	// publicHost matches the standard host names of Amazon S3. amazonHost also matches those for FIPS and PrivateLink.
 	publicHost = regexp.MustCompile(`^s3(\.dualstack)?(?:[.-](?:` + regionPattern + `|external-1))?\.amazonaws\.com(?:\.cn)?$`)
 	amazonHost = regexp.MustCompile(`(?:^|\.)s3[a-z-]*?(?:\.dualstack)?(?:[.-](` + regionPattern + `))?(?:\.vpce)?\.amazonaws\.com(?:\.cn)?$`)
 )
 
-// address is where the requests for a bucket go.
+// address is the endpoint that receives the requests for a bucket.
 type address struct {
-	scheme, host string // of the server
+	scheme, host string // the server's URL scheme and host, without the bucket
 	virtual      bool   // the bucket is part of the host name, not of the path
 	region       string
 	dualStack    bool
@@ -34,11 +34,12 @@ type address struct {
 
 func (a address) String() string { return a.scheme + "://" + a.host }
 
-// addresses finds the address of a bucket. At Amazon, it may have to learn the region and which name is reachable.
+// addresses tracks the endpoint of a bucket. On AWS, it may have to discover the bucket's region, and whether the plain
+// or the dual-stack host name is reachable.
 type addresses struct {
-	public    bool // the host follows from the region
+	public    bool // a standard AWS endpoint, whose host name is derived from the region
 	fips      bool
-	anyRegion bool // no region is set
+	anyRegion bool // no region is configured, so the bucket's region is discovered
 	mu        struct {
 		sync.Mutex
 		current address
@@ -49,10 +50,10 @@ type addresses struct {
 func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	at, err := url.Parse(cmp.Or(s.endpoint, "https://s3.amazonaws.com"))
 	if err != nil || at.Host == "" || at.User != nil || at.Scheme != "http" && at.Scheme != "https" || strings.Trim(at.Path, "/") != "" {
-		shown := s.endpoint[strings.LastIndexByte(s.endpoint, '@')+1:] // in front of it may be a password
+		shown := s.endpoint[strings.LastIndexByte(s.endpoint, '@')+1:] // omit the user info, which may hold a password
 		return nil, fmt.Errorf("the endpoint %q is no address like https://HOST:PORT: correct AWS_ENDPOINT_URL, or endpoint_url of the profile", shown)
 	}
-	// A default port is left out, because proxies drop it from the Host header, which is signed.
+	// Omit a default port, because proxies drop it from the Host header, which is signed.
 	host := strings.TrimSuffix(at.Host, map[string]string{"http": ":80", "https": ":443"}[at.Scheme])
 	now, a := address{scheme: at.Scheme, host: host, region: s.region}, &addresses{fips: s.fips}
 	if amazon := amazonHost.FindStringSubmatch(host); amazon != nil {
@@ -66,7 +67,7 @@ func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	now.region = cmp.Or(now.region, defaultRegion)
 	if public := publicHost.FindStringSubmatch(host); public != nil {
 		a.public, a.anyRegion, now.dualStack = true, s.region == "", s.dualStack || public[1] != ""
-		if now, err = a.named(now); err != nil {
+		if now, err = a.withHost(now); err != nil {
 			return nil, err
 		}
 	}
@@ -74,9 +75,9 @@ func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	return a, nil
 }
 
-// named fills in Amazon's host name for the region. The domain of a region is the same for all services, so the SDK's
-// table for STS has it.
-func (a *addresses) named(at address) (address, error) {
+// withHost returns the address with Amazon's S3 host name for its region. All services of a region share a domain, so
+// it is taken from the SDK's endpoint table for STS.
+func (a *addresses) withHost(at address) (address, error) {
 	if at.region == "aws-global" {
 		at.region = defaultRegion
 	}
@@ -102,21 +103,22 @@ func (a *addresses) current() address {
 	return a.mu.current
 }
 
-// unreachable switches between the plain and the dual-stack name, until one has responded. A private subnet may reach
-// only the first, and a host without IPv4 only the second.
+// unreachable switches between the plain and the dual-stack host name, unless one of them has already responded. A
+// private subnet may reach only the first, and a host without IPv4 only the second.
 func (a *addresses) unreachable(at address) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.mu.settled && at == a.mu.current {
 		at.dualStack = !at.dualStack
-		a.mu.current, _ = a.named(at) // the region was accepted before
+		a.mu.current, _ = a.withHost(at) // cannot fail, because the region was already validated
 	}
 }
 
 // errMoved reports that a request must be sent again, to the region of the bucket.
 var errMoved = errors.New("the bucket is in another region")
 
-// responded records that an address is reachable. region is that of the bucket, if a response that failed has it.
+// responded records that an address is reachable. region is the bucket's region as reported by an error response, or
+// "". If no region is configured and this one differs, responded switches to it and returns errMoved.
 func (a *addresses) responded(at address, region string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -127,7 +129,7 @@ func (a *addresses) responded(at address, region string) error {
 		return nil
 	}
 	at.region = region
-	at, err := a.named(at)
+	at, err := a.withHost(at)
 	if err != nil {
 		return err
 	}

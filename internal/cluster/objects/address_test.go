@@ -14,7 +14,7 @@ import (
 // hosts is a transport that records where requests go. No request leaves the process.
 type hosts struct {
 	seen    []string
-	respond func(r *http.Request) (status int, header http.Header) // status 0: the host cannot be reached
+	respond func(r *http.Request) (status int, header http.Header) // status 0 simulates an unreachable host
 }
 
 func (h *hosts) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -60,8 +60,8 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// TestFindsAddress: the region is learned if none is set. The dual-stack name is used only if the plain one has never
-// responded.
+// TestFindsAddress checks that the region is discovered if none is set, and that the dual-stack host name is used only
+// if the plain one has never responded.
 func TestFindsAddress(t *testing.T) {
 	const plain, dual = "orders.s3.us-east-1.amazonaws.com/a us-east-1", "orders.s3.dualstack.us-east-1.amazonaws.com/a us-east-1"
 	const far = "orders.s3.eu-west-1.amazonaws.com/a eu-west-1"

@@ -29,17 +29,18 @@ import (
 )
 
 const (
-	// settingsBytesMax bounds the files of the AWS tools.
+	// settingsBytesMax is the maximum size of an AWS config, credentials or CA bundle file.
 	settingsBytesMax = 1 << 20
-	// roleMax is how long one request for the credentials of a role may take.
+	// roleMax is the timeout of one request for a role's credentials.
 	roleMax = 5 * time.Second
-	// defaultRegion is the region that servers other than Amazon's expect, and the one of Amazon's global endpoints.
+	// defaultRegion is the region that S3-compatible servers expect, and that Amazon's global endpoints use.
 	defaultRegion = "us-east-1"
 )
 
-// loadAWSConfig reads the environment and the files of the AWS tools.
+// loadAWSConfig reads the AWS environment variables and the shared config and credentials files.
 func loadAWSConfig(ctx context.Context) (aws.Config, error) {
-	// The SDK skips a file that it cannot read, and would then sign as the machine's role. It also reads any size.
+	// Check the files first. The SDK has no size limit, and silently skips an unreadable file, so it would fall back to
+	// the machine's role.
 	for variable, name := range map[string]string{"AWS_CONFIG_FILE": "config", "AWS_SHARED_CREDENTIALS_FILE": "credentials"} {
 		if _, _, err := awsFile(variable, name); err != nil {
 			return aws.Config{}, err
@@ -48,7 +49,7 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	// The SDK adds AWS_CA_BUNDLE to this pool. Without a pool, it would trust only the bundle.
 	client := awshttp.NewBuildableClient().WithTimeout(roleMax).WithTransportOptions(func(t *http.Transport) {
 		t.DialContext, t.DisableKeepAlives, t.TLSClientConfig = dial, true, &tls.Config{MinVersion: tls.VersionTLS12}
-		t.TLSClientConfig.RootCAs, _ = x509.SystemCertPool() // nil if the system has none
+		t.TLSClientConfig.RootCAs, _ = x509.SystemCertPool() // nil if the system has no certificate pool
 	})
 	env, err := config.NewEnvConfig()
 	if err != nil {
@@ -61,7 +62,7 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	case err == nil:
 		return c, nil
 	case noProfile && missing.Profile == "default" && os.Getenv("AWS_PROFILE") == "default":
-		// The default profile need not exist, but the SDK has no option to ignore the variable.
+		// The default profile need not exist. Unset AWS_PROFILE, because the SDK has no option to ignore it.
 		if err := os.Unsetenv("AWS_PROFILE"); err != nil {
 			return c, err
 		}
@@ -71,8 +72,9 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	case noProfile:
 		return c, fmt.Errorf("the files of the AWS tools have no profile %q: correct AWS_PROFILE or source_profile", missing.Profile)
 	}
-	// The SDK has no option to ignore a bundle, only one to replace it. If that helps, the bundle was the cause.
-	c, otherErr := loadWithSDK(ctx, client, env, config.WithCustomCABundle(bytes.NewReader(unusedAuthority())))
+	// The error may come from an unusable CA bundle. The SDK cannot ignore a bundle, so retry with a placeholder. If
+	// that succeeds, the bundle was the cause.
+	c, otherErr := loadWithSDK(ctx, client, env, config.WithCustomCABundle(bytes.NewReader(placeholderCA())))
 	if otherErr != nil {
 		return c, fmt.Errorf("the settings of the AWS tools: %w", asFailure(otherErr))
 	}
@@ -81,7 +83,8 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 
 func loadWithSDK(ctx context.Context, client *awshttp.BuildableClient, env config.EnvConfig, options ...func(*config.LoadOptions) error) (aws.Config, error) {
 	if env.WebIdentityTokenFilePath != "" && !env.Credentials.HasKeys() {
-		// In the AWS CLI, a web identity in the environment precedes a profile's keys, but not the role that it assumes.
+		// As in the AWS CLI, a web identity in the environment overrides a profile's keys, but not a role that the
+		// profile assumes.
 		name := cmp.Or(env.SharedConfigProfile, "default")
 		if p, err := readProfile(name); err == nil && p.value("role_arn") != "" && p.value("source_profile")+p.value("credential_source") != "" {
 			options = append(options, config.WithSharedConfigProfile(name))
@@ -89,13 +92,14 @@ func loadWithSDK(ctx context.Context, client *awshttp.BuildableClient, env confi
 	}
 	return config.LoadDefaultConfig(ctx, append(options,
 		config.WithHTTPClient(client), config.WithDefaultRegion(defaultRegion), config.WithLogger(logging.Nop{}),
-		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), // Retry has the rules
+		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), // this package does its own retries
 		config.WithEndpointCredentialOptions(func(o *endpointcreds.Options) { o.HTTPClient = client }),
 	)...)
 }
 
-// loadForKeys returns the configuration for keys in the environment, without the SDK. The SDK rejects a profile whose
-// credentials are incomplete even if they are not used, but the profile's other settings still apply.
+// loadForKeys builds the configuration without the SDK's loader, for access keys that are set in the environment. The
+// loader rejects a profile with incomplete credentials even if they are unused, but the profile's other settings must
+// still apply.
 func loadForKeys(client *awshttp.BuildableClient, env config.EnvConfig, name string) (aws.Config, error) {
 	p, err := readProfile(name)
 	if err != nil {
@@ -129,7 +133,7 @@ func loadForKeys(client *awshttp.BuildableClient, env config.EnvConfig, name str
 	return c, nil
 }
 
-// bundleError returns the error for a bundle that cannot be used, or nil if the store has no TLS and does not need it.
+// bundleError returns the error for an unusable CA bundle, or nil if the endpoint uses plain HTTP and needs none.
 func bundleError(c aws.Config, cause error) error {
 	if s, err := settingsOf(c); err != nil || strings.HasPrefix(s.endpoint, "http://") {
 		return err
@@ -137,19 +141,20 @@ func bundleError(c aws.Config, cause error) error {
 	return fmt.Errorf("the file of AWS_CA_BUNDLE or ca_bundle has no certificate: %w", asFailure(cause))
 }
 
-// unusedAuthority returns a certificate in PEM that vouches for nothing: it has expired, and its key is discarded.
-func unusedAuthority() []byte {
+// placeholderCA returns a PEM certificate that is harmless to trust, because it has expired and its key is discarded.
+func placeholderCA() []byte {
 	public, private, _ := ed25519.GenerateKey(nil) // the system's random source never fails
 	template := &x509.Certificate{}
-	der, _ := x509.CreateCertificate(rand.Reader, template, template, public, private) // the SDK reports an empty one
+	// On failure the certificate is empty, which the SDK reports.
+	der, _ := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// awsFile reads one of the files of the AWS tools. One that is missing is empty.
+// awsFile reads the AWS config or credentials file. A missing file is treated as empty.
 func awsFile(variable, name string) (path string, text []byte, err error) {
 	if path = os.Getenv(variable); path == "" {
 		home, err := os.UserHomeDir()
-		if err != nil { // a service may have none
+		if err != nil { // a service may have no home directory
 			return "", nil, nil
 		}
 		path = filepath.Join(home, ".aws", name)
@@ -160,7 +165,7 @@ func awsFile(variable, name string) (path string, text []byte, err error) {
 	return path, text, nil
 }
 
-// awsSettings are the settings of the AWS tools that determine the address of a bucket. Each may be unset.
+// awsSettings are the AWS settings that determine the endpoint of a bucket. Each may be unset.
 type awsSettings struct {
 	endpoint, region, addressing string
 	dualStack, fips              bool
@@ -198,7 +203,7 @@ func settingsOf(c aws.Config) (s awsSettings, err error) {
 	return s, nil
 }
 
-// profileText is a profile as the configuration file has it, without the checks of the SDK.
+// profileText is a profile read directly from the AWS config file, without the SDK's validation.
 type profileText struct {
 	file    *ini.File
 	section *ini.Section
@@ -214,7 +219,7 @@ func readProfile(profile string) (*profileText, error) {
 		return nil, err
 	}
 	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, text)
-	if err != nil { // it quotes a line, which may hold a secret
+	if err != nil { // omit err, because it quotes a line that may hold a secret
 		return nil, fmt.Errorf("%s is not in the format of the AWS tools: \"aws configure list\" tells more", path)
 	}
 	section := "profile " + profile
@@ -234,7 +239,7 @@ func s3Settings(section *ini.Section) map[string]string {
 	return settings
 }
 
-// tlsConfigOf returns the TLS settings, with the authorities of the system and of AWS_CA_BUNDLE.
+// tlsConfigOf returns a TLS configuration that trusts the system's CAs and those in AWS_CA_BUNDLE.
 func tlsConfigOf(c aws.Config) *tls.Config {
 	client, ok := c.HTTPClient.(*awshttp.BuildableClient)
 	if !ok {

@@ -15,7 +15,7 @@ import (
 	"ottla/internal/metrics"
 )
 
-// check ends also where an error would be tried again.
+// check calls Check with a timeout, so that endless retries cannot hang the test.
 func check(t *testing.T, s Store) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -92,7 +92,7 @@ endpoint_url = http://bundle
 	}
 }
 
-// TestCredentials: from each place where they may be.
+// TestCredentials checks that credentials are found in files, from a process, and through roles.
 func TestCredentials(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	role := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -127,7 +127,8 @@ source_profile = base`)},
 	}
 }
 
-// TestRefusals: a start ends at once with the cause and the next step, and no message has a secret.
+// TestRefusals checks that a misconfigured store fails startup promptly, with an error that gives the cause and the fix
+// and contains no secret.
 func TestRefusals(t *testing.T) {
 	plain, secure := newFakeS3(t, (*httptest.Server).Start), newFakeS3(t, (*httptest.Server).StartTLS)
 	far := newFakeS3(t, (*httptest.Server).Start)
@@ -174,7 +175,7 @@ func TestRefusals(t *testing.T) {
 				o := Observed(s, metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))
 				o.SetPatience(Patience{Refusal: time.Nanosecond})
 				if err = check(t, o); !errors.Is(err, ErrRefused) || !errors.Is(err, ErrGaveUp) {
-					t.Errorf("%v would be tried again", err)
+					t.Errorf("%v would be retried", err)
 				}
 			}
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error()+log.String(), testSecret) {

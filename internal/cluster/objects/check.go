@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// ErrUnfit says that a store does not keep the rules of Store.
+// ErrUnfit is returned if a store does not provide the guarantees that the Store interface requires.
 var ErrUnfit = errors.New("the store cannot be shared by brokers")
 
-// fitStores are those that do, as far as is known.
+// fitStores lists the stores that are known to work, for error messages.
 const fitStores = "stores that can: AWS S3, Cloudflare R2, SeaweedFS from March 2026 on, versitygw, or a directory for brokers of one machine; for MinIO, see the manual"
 
 const (
-	// checkRounds names are created concurrently, each by checkCreates racing requests.
+	// Check creates checkRounds objects concurrently, each with checkCreates racing requests.
 	checkRounds, checkCreates = 6, 8
 	// orderSample is how many objects CheckReads lists.
 	orderSample = 100
@@ -29,7 +29,7 @@ const (
 	cleanUpMax = 5 * time.Second
 )
 
-// expiring is a store that can delete objects by itself.
+// expiring is implemented by stores whose lifecycle rules can delete objects.
 type expiring interface {
 	// expiry describes the rule that will delete an object that this process wrote. It is empty if there is none.
 	expiry() string
@@ -42,9 +42,9 @@ func expiryOf(s Store) string {
 	return ""
 }
 
-// Check tests all that a cluster relies on: one of many racing creates wins, a new object is read and listed
-// immediately, lists are in order, Put replaces an object, and no rule expires objects. It takes five round trips.
-// Requests are retried, because the store may start together with its brokers.
+// Check verifies the guarantees that a cluster relies on: only one of several racing creates succeeds, a new object can
+// be read and listed immediately, listings are sorted, Put replaces an object, and no lifecycle rule expires objects.
+// It takes five round trips. Requests are retried, because the store may be starting at the same time as the brokers.
 func Check(ctx context.Context, s Store) error {
 	c := checker{s: Retrying(s), prefix: fmt.Sprintf("check/%014x", rand.Uint64()>>8)}
 	for i := range checkRounds + 1 {
@@ -59,15 +59,17 @@ func Check(ctx context.Context, s Store) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, cleanUpMax)
 	defer cancel()
-	// These objects are small. Only a refusal matters, because all other objects would remain too.
+	// Leftover test objects are small and harmless. Report only a denied delete, which means that no obsolete object
+	// could be deleted either.
 	if deleteErr := c.s.Delete(limited, c.names); err == nil && isRefusal(deleteErr) {
 		return deleteErr
 	}
 	return err
 }
 
-// CheckReads is the part of Check that needs no permission to write: the store responds, and lists its first objects
-// in order. Only names of letters, digits and slashes count, because some stores sort others as a file system does.
+// CheckReads is the part of Check that needs no write permission. It verifies that the store responds and lists its
+// first objects in order. It compares only names of lowercase letters, digits and slashes, because some stores sort
+// other names as a file system does.
 func CheckReads(ctx context.Context, s Store) error {
 	page, err := Retrying(s).List(ctx, "", "", orderSample)
 	page = slices.DeleteFunc(page, func(o Object) bool { return strings.Trim(o.Name, "/0123456789abcdefghijklmnopqrstuvwxyz") != "" })
@@ -80,7 +82,7 @@ func CheckReads(ctx context.Context, s Store) error {
 type checker struct {
 	s       Store
 	prefix  string
-	names   []string // sorted
+	names   []string // the names of the test objects, sorted
 	created bool
 }
 
@@ -89,7 +91,7 @@ func unfit(format string, args ...any) error {
 }
 
 func (c *checker) run(ctx context.Context) error {
-	// The middle name is written last, so that the order of names is not that of time, in either direction.
+	// The middle name is written last, to detect a store that sorts by time, whether ascending or descending.
 	late := c.names[checkRounds/2]
 	raced := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return name == late })
 	winners := make([][]byte, len(raced))
@@ -119,7 +121,7 @@ func (c *checker) run(ctx context.Context) error {
 		func() error { return c.list(ctx, c.names[1], 2, c.names[2:4]) },
 		func() error { return c.read(ctx, late, put) },
 		func() error {
-			// A store that allows one write a second for a name rejects this at first, and accepts a retry.
+			// A store that allows one write per second to an object rejects this at first, but accepts a retry.
 			if err := c.s.Put(ctx, raced[0], put); err != nil {
 				return err
 			}
@@ -133,8 +135,8 @@ const (
 	unordered        = "it does not list objects in the order of their names, by which brokers find the newest data"
 )
 
-// race returns the content of the request that created the object. It is nil if the winner's response was lost, and
-// its retry found the name taken.
+// race sends concurrent creates for one name, and returns the content of the one that succeeded. It returns nil if the
+// winner's response was lost and its retry found the name taken.
 func (c *checker) race(ctx context.Context, name string) (winner []byte, err error) {
 	content := func(i int) []byte { return fmt.Appendf(nil, "request %d", i) }
 	winners := 0
@@ -170,7 +172,8 @@ func (c *checker) read(ctx context.Context, name string, want []byte) error {
 	return err
 }
 
-// readMissing sends the request with which an owner proves that it was not replaced.
+// readMissing checks that reading a missing object returns fs.ErrNotExist. An owner relies on this to confirm that it
+// has not been replaced.
 func (c *checker) readMissing(ctx context.Context, name string) error {
 	switch _, err := c.s.Get(ctx, name, 0, 0); {
 	case err == nil:
@@ -194,7 +197,7 @@ func (c *checker) list(ctx context.Context, after string, limit int, want []stri
 	return nil
 }
 
-// concurrently calls do for 0 to n-1, and returns the errors.
+// concurrently calls do for 0 to n-1, each in its own goroutine, and returns the errors.
 func concurrently(n int, do func(i int) error) []error {
 	errs := make([]error, n)
 	var calls sync.WaitGroup

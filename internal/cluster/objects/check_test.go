@@ -13,45 +13,45 @@ import (
 	"time"
 )
 
-// odd is a store in memory with requests of its own.
-type odd struct {
+// stubStore is an in-memory store whose methods can be overridden individually.
+type stubStore struct {
 	*Mem
 	create func(ctx context.Context, m *Mem, name string, data []byte) error
 	get    func(m *Mem, name string) ([]byte, error)
-	list   func(m *Mem, prefix, after string, most int) ([]Object, error)
+	list   func(m *Mem, prefix, after string, limit int) ([]Object, error)
 	put    func(m *Mem, name string, data []byte) error
 	delete func() error
 }
 
-func (o odd) Create(ctx context.Context, name string, data []byte) error {
+func (o stubStore) Create(ctx context.Context, name string, data []byte) error {
 	if o.create == nil {
 		return o.Mem.Create(ctx, name, data)
 	}
 	return o.create(ctx, o.Mem, name, data)
 }
 
-func (o odd) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
+func (o stubStore) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
 	if o.get == nil {
 		return o.Mem.Get(ctx, name, off, n)
 	}
 	return o.get(o.Mem, name)
 }
 
-func (o odd) List(ctx context.Context, prefix, after string, most int) ([]Object, error) {
+func (o stubStore) List(ctx context.Context, prefix, after string, limit int) ([]Object, error) {
 	if o.list == nil {
-		return o.Mem.List(ctx, prefix, after, most)
+		return o.Mem.List(ctx, prefix, after, limit)
 	}
-	return o.list(o.Mem, prefix, after, most)
+	return o.list(o.Mem, prefix, after, limit)
 }
 
-func (o odd) Put(ctx context.Context, name string, data []byte) error {
+func (o stubStore) Put(ctx context.Context, name string, data []byte) error {
 	if o.put == nil {
 		return o.Mem.Put(ctx, name, data)
 	}
 	return o.put(o.Mem, name, data)
 }
 
-func (o odd) Delete(ctx context.Context, names []string) error {
+func (o stubStore) Delete(ctx context.Context, names []string) error {
 	if o.delete == nil {
 		return o.Mem.Delete(ctx, names)
 	}
@@ -59,7 +59,7 @@ func (o odd) Delete(ctx context.Context, names []string) error {
 }
 
 // oncePerSecond is a store that rejects a second write of a name within a second.
-func oncePerSecond() odd {
+func oncePerSecond() stubStore {
 	var mu sync.Mutex
 	write := func(m *Mem, name string, do func() error) error {
 		mu.Lock()
@@ -69,7 +69,7 @@ func oncePerSecond() odd {
 		}
 		return do()
 	}
-	return odd{
+	return stubStore{
 		create: func(_ context.Context, m *Mem, name string, data []byte) error {
 			return write(m, name, func() error { return m.create(name, data) })
 		},
@@ -79,7 +79,7 @@ func oncePerSecond() odd {
 	}
 }
 
-// starting returns the store as a broker uses it at startup.
+// starting wraps s with limited retries, as a broker does at startup.
 func starting(s Store) Store {
 	o := observe(s)
 	o.SetPatience(Patience{Refusal: time.Second, Failure: 30 * time.Second})
@@ -90,52 +90,52 @@ func TestCheck(t *testing.T) {
 	ctx, began := context.Background(), time.Time{}
 	var tries atomic.Int32
 	for name, c := range map[string]struct {
-		store  odd
+		store  stubStore
 		want   error
 		within time.Duration
 	}{
-		"a good one": {odd{}, nil, 0},
-		"one that ignores the condition": {odd{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
+		"conforming store": {stubStore{}, nil, 0},
+		"store that ignores the condition": {stubStore{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
 			return m.Put(ctx, name, data)
 		}}, ErrUnfit, 0},
-		"one that ignores the condition in one race": {odd{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
+		"store that ignores the condition in one race": {stubStore{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
 			if strings.HasSuffix(name, "5") {
 				return m.Put(ctx, name, data)
 			}
 			return m.create(name, data)
 		}}, ErrUnfit, 0},
-		"one that lists later": {odd{list: func(*Mem, string, string, int) ([]Object, error) { return nil, nil }}, ErrUnfit, 0},
-		"one that lists backwards": {odd{list: func(m *Mem, prefix, after string, most int) ([]Object, error) {
-			list, err := m.List(ctx, prefix, after, most)
+		"stale listings": {stubStore{list: func(*Mem, string, string, int) ([]Object, error) { return nil, nil }}, ErrUnfit, 0},
+		"store that lists backwards": {stubStore{list: func(m *Mem, prefix, after string, limit int) ([]Object, error) {
+			list, err := m.List(ctx, prefix, after, limit)
 			slices.Reverse(list)
 			return list, err
 		}}, ErrUnfit, 0},
-		"one that always lists from the start": {odd{list: func(m *Mem, prefix, _ string, most int) ([]Object, error) {
-			return m.List(ctx, prefix, "", most)
+		"store that always lists from the start": {stubStore{list: func(m *Mem, prefix, _ string, limit int) ([]Object, error) {
+			return m.List(ctx, prefix, "", limit)
 		}}, ErrUnfit, 0},
-		"one that finds later":      {odd{get: func(*Mem, string) ([]byte, error) { return nil, fs.ErrNotExist }}, ErrUnfit, 0},
-		"one that finds other data": {odd{get: func(*Mem, string) ([]byte, error) { return []byte("old"), nil }}, ErrUnfit, 0},
-		"one that never replaces": {odd{put: func(m *Mem, name string, data []byte) error {
+		"stale reads":                 {stubStore{get: func(*Mem, string) ([]byte, error) { return nil, fs.ErrNotExist }}, ErrUnfit, 0},
+		"store that finds other data": {stubStore{get: func(*Mem, string) ([]byte, error) { return []byte("old"), nil }}, ErrUnfit, 0},
+		"store that never replaces": {stubStore{put: func(m *Mem, name string, data []byte) error {
 			_ = m.create(name, data)
 			return nil
 		}}, ErrUnfit, 0},
-		"one that refuses":             {odd{create: func(context.Context, *Mem, string, []byte) error { return ErrRefused }}, ErrRefused, 3 * time.Second},
-		"one that refuses a plain PUT": {odd{put: func(*Mem, string, []byte) error { return ErrRefused }}, ErrRefused, 3 * time.Second},
-		"one that keeps all":           {odd{delete: func() error { return ErrRefused }}, ErrRefused, 3 * time.Second},
-		"one write a second":           {oncePerSecond(), nil, 3 * time.Second},
-		"one that comes up late": {odd{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
+		"store that refuses":             {stubStore{create: func(context.Context, *Mem, string, []byte) error { return ErrRefused }}, ErrRefused, 3 * time.Second},
+		"store that refuses a plain PUT": {stubStore{put: func(*Mem, string, []byte) error { return ErrRefused }}, ErrRefused, 3 * time.Second},
+		"denies deletes":                 {stubStore{delete: func() error { return ErrRefused }}, ErrRefused, 3 * time.Second},
+		"one write a second":             {oncePerSecond(), nil, 3 * time.Second},
+		"store that comes up late": {stubStore{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
 			if time.Since(began) < 29*time.Second {
 				return errors.New("connection refused")
 			}
 			return m.create(name, data)
 		}}, nil, 30 * time.Second},
-		"one that loses the answer to the winner, and has conflicts": {odd{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
+		"store that loses the winner's response, and has conflicts": {stubStore{create: func(ctx context.Context, m *Mem, name string, data []byte) error {
 			if err := m.create(name, data); tries.Add(1) > checkRounds*checkCreates {
 				return err
 			}
 			return errors.New("409 Conflict")
 		}}, nil, pauseMin},
-		"one that never answers": {odd{create: func(ctx context.Context, _ *Mem, _ string, _ []byte) error {
+		"store that never responds": {stubStore{create: func(ctx context.Context, _ *Mem, _ string, _ []byte) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}}, context.DeadlineExceeded, 31 * time.Second},
@@ -149,7 +149,7 @@ func TestCheck(t *testing.T) {
 					t.Errorf("%v after %v, want %v within %v", err, took, c.want, c.within)
 				}
 				if list, _ := c.store.Mem.List(t.Context(), "", "", 1); len(list) > 0 && c.store.delete == nil {
-					t.Errorf("left is %v", list)
+					t.Errorf("remaining: %v", list)
 				}
 			})
 		})

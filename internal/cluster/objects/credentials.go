@@ -17,28 +17,28 @@ import (
 const (
 	// reloadMin is the shortest time between two loads of credentials.
 	reloadMin = time.Second
-	// reloadInterval is the time after which a failed load is repeated at the latest, and after which keys from a file
-	// are read again.
+	// reloadInterval is the maximum delay before a failed load is retried. It is also how often keys from a file are
+	// reread.
 	reloadInterval = time.Minute
-	// loadMax is how long one load may take. A credential_process may wait for a person.
+	// loadMax is the timeout for loading credentials. It is long because a credential_process may wait for user input.
 	loadMax = 2 * time.Minute
 )
 
-// credentials keeps the credentials that the SDK finds, and renews them in the background. The SDK's own cache lets
-// requests wait for a renewal, which would delay acknowledgements, and never reads a changed file again.
+// credentials caches the credentials that the SDK finds, and renews them in the background. The SDK's own cache blocks
+// requests during a renewal, which would delay acknowledgements, and never rereads a changed file.
 type credentials struct {
 	load func(context.Context) (aws.Credentials, error)
 	mu   struct {
 		sync.Mutex
 		value   aws.Credentials
-		err     error         // of the last load
-		loaded  time.Time     // when that ended
-		due     time.Time     // of the next load
-		loading chan struct{} // closed when the running load ends; nil if there is none
+		err     error         // the error of the last load
+		loaded  time.Time     // when the last load finished
+		due     time.Time     // the earliest time of the next load
+		loading chan struct{} // closed when the current load finishes; nil if none is running
 	}
 }
 
-// get returns valid credentials. It waits only if there are none.
+// get returns valid credentials. It blocks only if none are cached.
 func (c *credentials) get(ctx context.Context) (aws.Credentials, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,11 +60,11 @@ func (c *credentials) get(ctx context.Context) (aws.Credentials, error) {
 	if c.validLocked() {
 		return c.mu.value, nil
 	}
-	return c.mu.value, c.mu.err // if the source itself returned expired credentials, the server decides
+	return c.mu.value, c.mu.err // if the provider returned expired credentials, let the server decide
 }
 
-// validLocked reports whether the credentials are worth sending. For a machine's role, the SDK cuts the lifetime to an
-// hour, and AWS extends it during an outage of the metadata service, so only the server can tell.
+// validLocked reports whether the cached credentials may still work. The expiry of an EC2 role's credentials is
+// ignored, because the SDK caps it at an hour, and AWS extends it during an outage of the metadata service.
 func (c *credentials) validLocked() bool {
 	v := c.mu.value
 	return v.HasKeys() && (!v.Expired() || v.Source == ec2rolecreds.ProviderName)
@@ -79,7 +79,7 @@ func (c *credentials) reload() {
 	if c.mu.err = err; err == nil {
 		c.mu.value = value
 	}
-	wait := 100 * 365 * 24 * time.Hour // until the server rejects them
+	wait := 100 * 365 * 24 * time.Hour // static keys are reloaded only if the server rejects them
 	switch v := c.mu.value; {
 	case v.CanExpire || !v.HasKeys():
 		wait = time.Until(v.Expires) / 2
@@ -95,7 +95,8 @@ func (c *credentials) reload() {
 	c.mu.loading = nil
 }
 
-// rejected schedules a load, because the server refused a request: an operator may have replaced the credentials.
+// rejected schedules a reload after the server has denied a request, since an operator may have replaced the
+// credentials.
 func (c *credentials) rejected() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,14 +119,14 @@ func loadCredentials(ctx context.Context) (aws.Credentials, error) {
 	}
 	missing := errors.New("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile that has them " +
 		"(after \"aws sso login\" if it uses SSO), or give the machine a role: " + cause)
-	if mayPass(err) {
+	if isTransient(err) {
 		return value, missing
 	}
 	return value, fmt.Errorf("%w: %w", ErrRefused, missing)
 }
 
-// mayPass reports whether a source of credentials may work later without an operator's help.
-func mayPass(err error) bool {
+// isTransient reports whether a failure to get credentials may resolve without an operator's help.
+func isTransient(err error) bool {
 	var response interface{ HTTPStatusCode() int }
 	if errors.As(err, &response) && response.HTTPStatusCode() != 0 {
 		status := response.HTTPStatusCode()

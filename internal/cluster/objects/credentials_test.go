@@ -14,8 +14,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestRenewal: valid credentials are used without delay while their source is slow and fails, and new ones soon after
-// it is back.
+// TestRenewal checks that valid credentials are returned without delay while their provider is slow and failing, and
+// are renewed soon after it recovers.
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -45,7 +45,8 @@ func TestRenewal(t *testing.T) {
 	})
 }
 
-// TestChangedFile: a broker uses new keys without a restart, immediately if the old ones are refused.
+// TestChangedFile checks that changed keys in the credentials file are picked up without a restart, and promptly if the
+// old ones are rejected.
 func TestChangedFile(t *testing.T) {
 	path := writeFile(t, "")
 	setAWS(t, "AWS_ACCESS_KEY_ID", "", "AWS_SHARED_CREDENTIALS_FILE", path)
@@ -69,7 +70,8 @@ func TestChangedFile(t *testing.T) {
 	})
 }
 
-// TestMachineRoleOutlastsOutage: the SDK reports an hour for credentials that hold for six.
+// TestMachineRoleOutlastsOutage checks that an EC2 role's credentials stay in use while they cannot be renewed. They
+// are valid for six hours, although the SDK reports one.
 func TestMachineRoleOutlastsOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

@@ -17,8 +17,9 @@ import (
 	"ottla/internal/disk"
 )
 
-// Dir keeps objects in a directory that several processes of one machine share. An object gets its name when it is whole and durable, by a link, which is
-// refused if the name is taken. A network file system may answer such a link wrongly.
+// Dir is a Store in a directory that processes on one machine share. Create writes and syncs a temporary file and then
+// hard-links it to the object's name, which fails if the name is taken. Network file systems may report the result of a
+// link incorrectly.
 type Dir struct {
 	fs   disk.FS
 	link disk.Linker
@@ -26,13 +27,14 @@ type Dir struct {
 }
 
 const (
-	// tempPrefix begins the names of files that are not whole yet.
+	// tempPrefix is the name prefix of files that are still being written.
 	tempPrefix = "new-"
-	// tempMax is how old such a file may be before it is taken to be left by a process that died.
+	// tempMax is the age at which a temporary file is assumed to be left over from a crash.
 	tempMax = time.Hour
 )
 
-// NewDir returns the store in a directory, which is made if it is missing. It removes what processes have left that died while they wrote.
+// NewDir opens the store in a directory, which it creates if necessary. It removes temporary files left by crashed
+// processes.
 func NewDir(fsys disk.FS, path string) (*Dir, error) {
 	link, can := fsys.(disk.Linker)
 	if !can {
@@ -46,19 +48,21 @@ func NewDir(fsys disk.FS, path string) (*Dir, error) {
 	for _, name := range names {
 		file := filepath.Join(path, name)
 		if info, err := fsys.Stat(file); err == nil && isTemp(name) && time.Since(info.ModTime) > tempMax {
-			_ = fsys.Remove(file) // it only takes space
+			_ = fsys.Remove(file) // a leftover file only wastes space
 		}
 	}
 	return d, err
 }
 
-// isTemp reports whether write created a file of this name. Other people's files may have the same prefix.
+// isTemp reports whether name has the exact form of Dir's temporary files. Files of other programs may share the
+// prefix.
 func isTemp(name string) bool {
 	digits, ok := strings.CutPrefix(name, tempPrefix)
 	return ok && len(digits) == 16 && strings.Trim(digits, "0123456789abcdef") == ""
 }
 
-// checkRoot fails if the directory itself is gone, as a bucket can be. That must not read as an empty store.
+// checkRoot returns an error if the store's directory is missing. Like a missing bucket, that must not look like an
+// empty store.
 func (d *Dir) checkRoot() error {
 	_, err := d.fs.Stat(d.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,14 +95,15 @@ func (d *Dir) write(name string, data []byte, place func(temp, path string) erro
 	if err == nil {
 		err = place(temp, path)
 	}
-	if errors.Is(err, fs.ErrNotExist) { // which would say that there is no such object
+	if errors.Is(err, fs.ErrNotExist) { // callers would take this error to be about the object
 		err = fmt.Errorf("%s was removed while it was written", temp)
 	}
-	_ = d.fs.Remove(temp) // a rename has done so
+	_ = d.fs.Remove(temp) // fails harmlessly if the file was renamed
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	// Also if the name is taken: whoever took it may have failed to sync it, and may be the caller, who tries again.
+	// Sync even if the name was taken. The object's creator, possibly an earlier attempt by this caller, may have
+	// failed to sync it.
 	if syncErr := d.fs.SyncDir(filepath.Dir(path)); syncErr != nil {
 		return asFailure(syncErr)
 	}
@@ -130,19 +135,19 @@ func (d *Dir) Get(_ context.Context, name string, off, n int64) ([]byte, error) 
 }
 
 // List implements Store.
-func (d *Dir) List(ctx context.Context, prefix, after string, most int) (out []Object, err error) {
+func (d *Dir) List(ctx context.Context, prefix, after string, limit int) (out []Object, err error) {
 	dir := prefix[:strings.LastIndexByte(prefix, '/')+1]
-	return d.list(ctx, nil, strings.TrimSuffix(dir, "/"), prefix, after, most)
+	return d.list(ctx, nil, strings.TrimSuffix(dir, "/"), prefix, after, limit)
 }
 
 // list appends the objects in a directory and below, in the order of their names.
-func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string, most int) ([]Object, error) {
+func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string, limit int) ([]Object, error) {
 	names, err := d.fs.List(d.file(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return out, d.checkRoot()
 	}
 	for _, name := range d.inObjectOrder(dir, names) {
-		if err != nil || len(out) >= most {
+		if err != nil || len(out) >= limit {
 			break
 		}
 		if err = ctx.Err(); err != nil || dir == "" && isTemp(name) {
@@ -152,7 +157,7 @@ func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string,
 			name = dir + "/" + name
 		}
 		if !strings.HasPrefix(name, prefix) || name+"/" <= after && !strings.HasPrefix(after, name+"/") {
-			continue // neither it nor anything below it is wanted
+			continue // neither this name nor any name below it can match
 		}
 		info, statErr := d.fs.Stat(d.file(name))
 		switch {
@@ -160,8 +165,9 @@ func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string,
 		case statErr != nil:
 			err = statErr
 		case info.Dir:
-			// Other people's directories, such as lost+found, may be private. One that prefix names is an error.
-			if out, err = d.list(ctx, out, name, prefix, after, most); errors.Is(err, fs.ErrPermission) {
+			// Skip unreadable directories of other programs, such as lost+found. If the directory in prefix itself is
+			// unreadable, List still fails.
+			if out, err = d.list(ctx, out, name, prefix, after, limit); errors.Is(err, fs.ErrPermission) {
 				err = nil
 			}
 		case name > after:
@@ -171,8 +177,8 @@ func (d *Dir) list(ctx context.Context, out []Object, dir, prefix, after string,
 	return out, err
 }
 
-// inObjectOrder reorders the sorted names of a directory: the objects in "log/" come after the file "log.txt". It
-// appends a slash to the names of such directories.
+// inObjectOrder reorders the sorted entries of a directory to match the order of object names, in which "log/1" comes
+// after "log.txt". It does so by appending a slash to the affected subdirectories.
 func (d *Dir) inObjectOrder(dir string, names []string) []string {
 	for i := 0; i+1 < len(names); i++ {
 		if rest, ok := strings.CutPrefix(names[i+1], names[i]); ok && rest < "/" {

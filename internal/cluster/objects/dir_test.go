@@ -11,7 +11,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestDirRemovesLeftovers: what processes have left that died while they wrote, and nothing that somebody may be writing.
+// TestDirRemovesLeftovers checks that NewDir removes old temporary files, but keeps recent ones and unrelated files.
 func TestDirRemovesLeftovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := disk.NewMem()
@@ -29,21 +29,23 @@ func TestDirRemovesLeftovers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if names, err := mem.List("/a"); !slices.Equal(names, []string{"new-000000000000000b", "new-report.txt", "other"}) || err != nil {
-			t.Errorf("left are %q, %v", names, err)
+			t.Errorf("remaining: %q, %v", names, err)
 		}
 	})
 }
 
-// robbed loses each file before it gets its name, as that of a process that was stopped for longer than tempMax.
-type robbed struct{ *disk.Mem }
+// tempRemover is a file system that removes each file just before it is linked. This happens to a process that is
+// paused for longer than tempMax.
+type tempRemover struct{ *disk.Mem }
 
-func (r robbed) Link(from, to string) error {
+func (r tempRemover) Link(from, to string) error {
 	return errors.Join(r.Remove(from), r.Mem.Link(from, to))
 }
 
-// TestDirLosesAFile: that leaves open whether there is such an object, as any other failure.
+// TestDirLosesAFile checks that a lost temporary file is reported as a plain failure, not as fs.ErrNotExist or
+// fs.ErrExist.
 func TestDirLosesAFile(t *testing.T) {
-	s, err := NewDir(robbed{disk.NewMem()}, "/a")
+	s, err := NewDir(tempRemover{disk.NewMem()}, "/a")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +54,7 @@ func TestDirLosesAFile(t *testing.T) {
 	}
 }
 
-// TestDirOrder: other people's files do not disturb the order of a list, at any page size.
+// TestDirOrder checks that files of other programs do not disturb the order of a listing, wherever it starts.
 func TestDirOrder(t *testing.T) {
 	s, err := NewDir(disk.NewMem(), "/a")
 	if err != nil {
@@ -71,7 +73,7 @@ func TestDirOrder(t *testing.T) {
 	}
 }
 
-// TestDirIsGone: a missing directory is no empty store.
+// TestDirIsGone checks that a missing directory is an error rather than an empty store.
 func TestDirIsGone(t *testing.T) {
 	mem := disk.NewMem()
 	s, err := NewDir(mem, "/a")

@@ -28,12 +28,13 @@ const (
 	testSecret = "test-secret-key"
 )
 
-// TestMain leads each connection to this machine, whatever its address says, so that no test can ask Amazon or the metadata address of a virtual machine.
+// TestMain restricts all connections to the loopback interface, so that no test can reach AWS or a virtual machine's
+// metadata service.
 func TestMain(m *testing.M) {
 	loopback := func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, err := net.SplitHostPort(address)
 		if err == nil && !isLoopback(host) && !strings.HasSuffix(host, ".example.com") {
-			err = fmt.Errorf("a test asks %s", address)
+			err = fmt.Errorf("a test tried to connect to %s", address)
 		}
 		if err != nil {
 			return nil, err
@@ -49,7 +50,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// setAWS sets variables of the AWS tools, and clears all others.
+// setAWS clears all AWS environment variables, and then sets test defaults and the given name-value pairs.
 func setAWS(t *testing.T, pairs ...string) {
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
@@ -65,14 +66,15 @@ func setAWS(t *testing.T, pairs ...string) {
 	}
 }
 
-// fakeS3 speaks the part of S3 that a store needs, as AWS documents it. What it keeps is in a Mem.
+// fakeS3 implements the subset of the S3 API that this package uses, as documented by AWS. It keeps its objects in a
+// Mem.
 type fakeS3 struct {
 	*httptest.Server
 	objects        *Mem
 	bucket, region string
 	pageMax        int
-	// fault may answer a request itself; do lets the request take effect.
-	fault func(w http.ResponseWriter, r *http.Request, do func() *httptest.ResponseRecorder) (answered bool)
+	// fault, if set, may respond to a request in place of the server. It can call do to apply the request.
+	fault func(w http.ResponseWriter, r *http.Request, do func() *httptest.ResponseRecorder) (handled bool)
 	mu    struct {
 		sync.Mutex
 		requests []string
@@ -88,7 +90,7 @@ func newFakeS3(t *testing.T, start func(*httptest.Server)) *fakeS3 {
 	return f
 }
 
-// requests returns what was asked since the last call.
+// requests returns the requests received since the last call.
 func (f *fakeS3) requests() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,9 +103,9 @@ func (f *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.requests = append(f.mu.requests, r.Method+" "+r.URL.RequestURI())
 	f.mu.Unlock()
 	do := func() *httptest.ResponseRecorder {
-		answer := httptest.NewRecorder()
-		f.serve(answer, r)
-		return answer
+		recorded := httptest.NewRecorder()
+		f.serve(recorded, r)
+		return recorded
 	}
 	if f.fault != nil && f.fault(w, r, do) {
 		return
@@ -196,7 +198,7 @@ func (f *fakeS3) get(w http.ResponseWriter, r *http.Request, key string) {
 	_, _ = w.Write(data)
 }
 
-// list gives at most pageMax names at a time, in the order of their bytes. The token of the next page is the last name.
+// list returns at most pageMax names per page, in byte order. The continuation token is the last name.
 func (f *fakeS3) list(w http.ResponseWriter, r *http.Request) {
 	type content struct {
 		Key          string
@@ -211,19 +213,19 @@ func (f *fakeS3) list(w http.ResponseWriter, r *http.Request) {
 		Contents              []content
 	}
 	result.EncodingType = r.FormValue("encoding-type")
-	most, _ := strconv.Atoi(r.FormValue("max-keys"))
-	if most > 65535 { // as SeaweedFS
+	limit, _ := strconv.Atoi(r.FormValue("max-keys"))
+	if limit > 65535 { // SeaweedFS has this limit
 		refuse(w, http.StatusBadRequest, s3Error{Code: "InvalidArgument", Message: "max-keys is too large."})
 		return
 	}
-	most = min(most, f.pageMax)
+	limit = min(limit, f.pageMax)
 	after := cmp.Or(r.FormValue("continuation-token"), r.FormValue("start-after"))
-	found, _ := f.objects.List(r.Context(), r.FormValue("prefix"), after, most+1)
-	for _, o := range found[:min(most, len(found))] {
+	found, _ := f.objects.List(r.Context(), r.FormValue("prefix"), after, limit+1)
+	for _, o := range found[:min(limit, len(found))] {
 		result.Contents = append(result.Contents, content{url.QueryEscape(o.Name), "2026-12-22T09:00:00.000Z", o.Size})
 		result.NextContinuationToken = o.Name
 	}
-	if result.IsTruncated = len(found) > most; !result.IsTruncated {
+	if result.IsTruncated = len(found) > limit; !result.IsTruncated {
 		result.NextContinuationToken = ""
 	}
 	_ = xml.NewEncoder(w).Encode(result)

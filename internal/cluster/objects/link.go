@@ -8,49 +8,53 @@ import (
 )
 
 const (
-	// resendMin is how long a request runs, at least, before it is sent again. Some stores allow one write a second
-	// for a name.
+	// resendMin is the minimum time before a pending request is sent again. Some stores allow only one write per second
+	// to an object.
 	resendMin = time.Second
 	// silenceMax is how long a small request may go without progress before it fails.
 	silenceMax = 10 * time.Second
-	// largeBytes is the size from which a second copy of a request is a burden for a slow link.
+	// largeBytes is the size from which a request counts as large, meaning that sending it twice would burden a slow
+	// link.
 	largeBytes = 256 << 10
 	// slowBytesPerSecond is the speed assumed for bytes whose progress cannot be seen, because they are in the buffers
 	// of the kernel or of a proxy. A slower link works too, after some requests have failed.
 	slowBytesPerSecond = 256 << 10
-	// overtakeFactor is how many times faster another request must have been to show that the link is not to blame.
+	// overtakeFactor is how many times faster another request must have been to show that a slow request has stalled,
+	// rather than that the link is slow.
 	overtakeFactor = 4
-	// Large requests of one size class have credit for creditMax extra copies. A request that gets a result returns its
-	// credit. Time earns slowBytesPerSecond, but at least one copy for each resendMax, to notice the end of an outage.
+	// creditMax is the budget of extra copies for the large requests of one size class. A request that completes
+	// refunds its copies. The budget also refills at slowBytesPerSecond, but by at least one copy per resendMax, so
+	// that the end of an outage is noticed.
 	creditMax = 2
-	// sizeClasses is the number of size classes: small requests, and then one for each factor of 4.
+	// sizeClasses is the number of request size classes. One is for small requests, and each further one spans a factor
+	// of 4.
 	sizeClasses = 6
 )
 
-// link tracks the requests of one direction. It tells a request that has stalled, which should be sent again, from a
-// link that is slow, where more copies would only do harm.
+// link tracks the requests in one direction, such as uploads. It distinguishes a stalled request, which should be sent
+// again, from a slow network, where extra copies would only do harm.
 type link struct {
 	mu       sync.Mutex
-	queued   int64     // declared bytes of the large transfers under way
-	moved    time.Time // last progress of a large transfer
+	queued   int64     // the total declared size of the large transfers in progress
+	moved    time.Time // when a large transfer last made progress
 	finished time.Time // when a large transfer last succeeded
-	speed    float64   // of that transfer, in bytes per second
+	speed    float64   // the speed of the last successful large transfer, in bytes per second
 	classes  [sizeClasses]sizeClass
 }
 
-// sizeClass describes recent requests of about one size.
+// sizeClass holds statistics on recent requests of similar size.
 type sizeClass struct {
-	silence time.Duration // smoothed longest time without progress
-	limit   time.Duration // raised time limit after failures, which must not delay copies
-	debt    float64       // used credit
-	repaid  time.Time     // when debt was last lowered for the passing of time
+	silence time.Duration // moving average of each request's longest time without progress
+	limit   time.Duration // the timeout as raised by backOff; it does not delay resending
+	debt    float64       // the used part of creditMax
+	repaid  time.Time     // when debt was last reduced for elapsed time
 }
 
-// transfer is one copy of a request. Its fields are guarded by link.mu.
+// transfer tracks the progress of one copy of a request. Its fields are guarded by link.mu.
 type transfer struct {
 	link         *link
-	declared     int64 // 0 if unknown
-	bytes        int64 // moved so far
+	declared     int64 // the expected size in bytes, or 0 if unknown
+	bytes        int64 // bytes transferred so far
 	queued       int64 // the highest link.queued seen
 	began, moved time.Time
 	silence      time.Duration // longest time without progress
@@ -58,7 +62,7 @@ type transfer struct {
 
 type transferKey struct{}
 
-// progressOf returns the function with which a store reports that n bytes of the request have moved.
+// progressOf returns the callback with which a store reports that it has transferred n more bytes of the request.
 func progressOf(ctx context.Context) func(n int) {
 	if t, ok := ctx.Value(transferKey{}).(*transfer); ok {
 		return t.progress
@@ -100,7 +104,7 @@ func (t *transfer) progressLocked(n int) {
 	}
 }
 
-// end removes the transfer from the link, and learns from it if it succeeded.
+// end removes the transfer from the link. If it succeeded, end also updates the link's statistics.
 func (t *transfer) end(succeeded bool) {
 	l := t.link
 	l.mu.Lock()
@@ -119,7 +123,7 @@ func (t *transfer) end(succeeded bool) {
 	}
 }
 
-// expired reports whether the transfer has been silent for so long that it has failed, and for how long.
+// expired returns how long the transfer has made no progress, and whether that exceeds its timeout.
 func (t *transfer) expired() (silent time.Duration, expired bool) {
 	t.link.mu.Lock()
 	defer t.link.mu.Unlock()
@@ -132,8 +136,8 @@ func (t *transfer) expired() (silent time.Duration, expired bool) {
 	return silent, silent >= limit
 }
 
-// backOff doubles the time limit for large requests like this one, which has expired. So any link is fast enough in
-// the end.
+// backOff doubles the timeout of the size class after a large transfer has timed out, so that requests eventually
+// succeed however slow the link is.
 func (t *transfer) backOff(silent time.Duration) {
 	t.link.mu.Lock()
 	defer t.link.mu.Unlock()
@@ -142,15 +146,15 @@ func (t *transfer) backOff(silent time.Duration) {
 	}
 }
 
-// claimCopy reports whether the request should be sent again, and takes the credit for that. overtaken reports that
-// the reason is a faster request, and not silence.
+// claimCopy reports whether the request should be sent again, and charges a large one against the budget for copies.
+// overtaken is true if the reason is that another request was much faster, rather than a lack of progress.
 func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	l := t.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, c := time.Now(), t.class()
-	// On a slow link, buffers drain in bursts. A transfer that has moved for a long time may need as long again for
-	// what is left in them.
+	// On a slow link, buffers drain in bursts. A transfer that has been sending for a long time may need as long again
+	// for the buffered bytes.
 	usual := max(resendMin, 2*c.silence, 2*t.silence, t.moved.Sub(t.began))
 	if !t.isLarge() {
 		return now.Sub(t.moved) >= usual, false
@@ -169,7 +173,7 @@ func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	return true, overtaken
 }
 
-// refund returns the credit for n copies of a request that has a result.
+// refund returns n copies to the budget after their request has completed.
 func (t *transfer) refund(n int) {
 	t.link.mu.Lock()
 	defer t.link.mu.Unlock()

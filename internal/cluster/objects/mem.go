@@ -12,17 +12,18 @@ import (
 	"time"
 )
 
-// ErrNoAnswer is what a request ends with whose answer Mem loses.
-var ErrNoAnswer = errors.New("objects: no answer")
+// ErrNoResponse is returned when Mem simulates a lost request or response.
+var ErrNoResponse = errors.New("objects: no answer")
 
-// Mem is a store in memory. With faults it loses requests and answers, and lets requests take effect late, or twice, as a network and proxies do.
+// Mem is an in-memory Store. After SetFaults, it loses requests and responses, and applies requests late or twice, as
+// networks and proxies do.
 type Mem struct {
 	late time.Duration
 	mu   struct {
 		sync.Mutex
 		objects map[string]memObject
-		random  *rand.Rand // nil: no faults
-		faults  int        // one request in so many has one, of each kind
+		random  *rand.Rand // nil until SetFaults is called
+		faults  int        // each kind of fault has a probability of 1/faults; 0 disables faults
 		creates int
 	}
 }
@@ -39,14 +40,15 @@ func NewMem() *Mem {
 	return m
 }
 
-// SetFaults lets one request in so many have a fault of each kind from now on, as the seed says; 0: none. What is late comes within the given time.
+// SetFaults injects each kind of fault with a probability of 1/every per request, using the given random seed. A value
+// of 0 disables faults. late is the maximum delay of a delayed request.
 func (m *Mem) SetFaults(every int, seed uint64, late time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.late, m.mu.faults, m.mu.random = late, every, rand.New(rand.NewPCG(seed, 0))
 }
 
-// Clone returns a copy without faults.
+// Clone returns a copy of the store with faults disabled.
 func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,15 +57,16 @@ func (m *Mem) Clone() *Mem {
 	return c
 }
 
-// Creates is how many objects were created.
+// Creates returns the number of objects that Create has created.
 func (m *Mem) Creates() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.creates
 }
 
-// fate draws what becomes of a request: a number below the count of faults, or one that means none.
-func (m *Mem) fate() (fault int, wait time.Duration) {
+// drawFault picks a random fault number and delay for a request. A number that the caller does not handle means no
+// fault.
+func (m *Mem) drawFault() (fault int, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.faults <= 0 {
@@ -78,16 +81,16 @@ func (m *Mem) Create(ctx context.Context, name string, data []byte) error {
 		return err
 	}
 	data = slices.Clone(data)
-	switch fault, wait := m.fate(); fault {
-	case 0: // the answer is lost
+	switch fault, wait := m.drawFault(); fault {
+	case 0: // the response is lost
 		_ = m.create(name, data)
-		return ErrNoAnswer
-	case 1: // it takes effect late
+		return ErrNoResponse
+	case 1: // the request takes effect late
 		time.AfterFunc(wait, func() { _ = m.create(name, data) })
-		return ErrNoAnswer
-	case 2: // it is lost
-		return ErrNoAnswer
-	case 3: // somebody on the way sends it again
+		return ErrNoResponse
+	case 2: // the request is lost
+		return ErrNoResponse
+	case 3: // a proxy sends the request twice
 		_ = m.create(name, data)
 	}
 	return m.create(name, data)
@@ -120,8 +123,8 @@ func (m *Mem) Get(ctx context.Context, name string, off, n int64) ([]byte, error
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if fault, _ := m.fate(); fault == 0 {
-		return nil, ErrNoAnswer
+	if fault, _ := m.drawFault(); fault == 0 {
+		return nil, ErrNoResponse
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,12 +140,12 @@ func (m *Mem) Get(ctx context.Context, name string, off, n int64) ([]byte, error
 }
 
 // List implements Store.
-func (m *Mem) List(ctx context.Context, prefix, after string, most int) (out []Object, err error) {
+func (m *Mem) List(ctx context.Context, prefix, after string, limit int) (out []Object, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if fault, _ := m.fate(); fault == 0 {
-		return nil, ErrNoAnswer
+	if fault, _ := m.drawFault(); fault == 0 {
+		return nil, ErrNoResponse
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -152,7 +155,7 @@ func (m *Mem) List(ctx context.Context, prefix, after string, most int) (out []O
 		}
 	}
 	slices.SortFunc(out, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
-	return out[:min(len(out), most)], nil
+	return out[:min(len(out), limit)], nil
 }
 
 // Delete implements Store.

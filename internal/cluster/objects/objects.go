@@ -1,10 +1,10 @@
-// Package objects is a store of objects that knows one condition: an object is created only if its name is free. A cluster decides with it who owns
-// its data.
+// Package objects provides object stores with one conditional operation, create-if-absent. A cluster uses that
+// operation to decide which broker owns its data.
 //
-// It has a bucket (S3), a directory that processes of one machine share (Dir), and a store in memory that loses, delays
-// and repeats requests as a network does (Mem). Each of them sends a request once. Observer adds time limits, and
-// sends a stalled request again. Retry repeats a request that has failed. The package must not know what objects are
-// for.
+// There are three implementations: a bucket (S3), a directory shared by the processes of one machine (Dir), and an
+// in-memory store that can lose, delay and repeat requests (Mem). Each of them sends a request only once. Observer adds
+// timeouts and resends stalled requests, and Retry repeats failed ones. The package must not depend on how the objects
+// are used.
 package objects
 
 import (
@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Object is what a list says of one.
+// Object describes one object in a listing.
 type Object struct {
 	Name string
 	Size int64
@@ -21,24 +21,28 @@ type Object struct {
 	Modified time.Time
 }
 
-// Store is a store of objects. Names are made of slashes, letters and digits. All methods are safe for concurrent use.
+// Store is an object store. Names consist of slashes, letters and digits. All methods are safe for concurrent use.
 //
-// Whoever has created an object, or has been refused, finds it at once with Get and List; so does everybody else.
+// A Store is strongly consistent: once Create has returned nil or fs.ErrExist, the object is visible to Get and List in
+// all processes.
 type Store interface {
-	// Create makes an object. fs.ErrExist: the name is taken. Any other error says nothing: the object may be there, or may come later.
+	// Create creates an object, or returns fs.ErrExist if the name is taken. After any other error the outcome is
+	// unknown: the object may exist, or may appear later.
 	Create(ctx context.Context, name string, data []byte) error
-	// Put makes or replaces an object.
+	// Put creates or replaces an object.
 	Put(ctx context.Context, name string, data []byte) error
-	// Get returns up to n bytes of an object from off on, all of them if n is negative. fs.ErrNotExist: there is none.
+	// Get returns up to n bytes of an object starting at off, or all remaining bytes if n is negative. It returns
+	// fs.ErrNotExist if the object does not exist.
 	Get(ctx context.Context, name string, off, n int64) ([]byte, error)
-	// List returns up to most objects whose names begin with prefix and come after another name, in the order of their names.
-	// It returns fewer only if there are no more.
-	List(ctx context.Context, prefix, after string, most int) ([]Object, error)
-	// Delete removes objects; a missing one is no error.
+	// List returns up to limit objects whose names start with prefix and sort after the given name, in name order. It
+	// returns fewer only if there are no more.
+	List(ctx context.Context, prefix, after string, limit int) ([]Object, error)
+	// Delete removes the named objects. Missing objects are ignored.
 	Delete(ctx context.Context, names []string) error
 }
 
-// asFailure keeps an error about some other file from reading as fs.ErrExist or fs.ErrNotExist of the object.
+// asFailure strips fs.ErrExist and fs.ErrNotExist from an error about some other file, so that callers do not take it
+// to be about their object.
 func asFailure(err error) error {
 	if err != nil && isResult(err) {
 		return errors.New(err.Error())

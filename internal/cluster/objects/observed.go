@@ -13,55 +13,56 @@ import (
 	"ottla/internal/metrics"
 )
 
-// busyMax is how long a store may ask for a retry before that counts as a failure. Some stores do so routinely, for a
-// second write of a name within a second.
+// busyMax is how long a store may keep returning errBusy before a warning is logged. Some stores return it routinely
+// when an object is written twice within a second.
 const busyMax = 3 * time.Second
 
-// deleteWeight is how many bytes each name of a deletion counts as. A server may need many seconds for a full page.
+// deleteWeight is the size in bytes that each object adds to a delete request when its timeout is computed. A server
+// may need many seconds to delete a full page of objects.
 const deleteWeight = 16 << 10
 
-// Observer is a store that watches the requests to another one. It counts them, sends a stalled one again, and ends
-// one that makes no progress. It logs when the store starts to fail, and when it works again. It does not retry a
-// request that has failed: see Retry.
+// Observer wraps a Store to record metrics, resend stalled requests, and time out those that make no progress. It logs
+// when the store starts to fail and when it recovers. It does not retry failed requests; see Retry.
 type Observer struct {
 	store   Store
 	metrics *metrics.Store
 	logger  *slog.Logger
-	// Lists and deletions take their time in the server, which says nothing about uploads and downloads.
+	// Lists and deletes are tracked separately, because their duration depends on the server and not on the bandwidth.
 	up, down, lists, deletes link
 	mu                       struct {
 		sync.Mutex
-		reads, writes bool      // the last one has failed
-		createFailed  time.Time // of the last create, if it failed
+		reads, writes bool      // whether reads and writes are currently failing
+		createFailed  time.Time // when the last create failed; zero if it succeeded
 		since         time.Time
-		warned        bool // of the current failure
+		warned        bool // whether the current outage has been logged
 		warnedExpiry  bool
 		patience      Patience
 		gaveUp        map[metrics.StoreRequest]error
 	}
 }
 
-// Observed returns an Observer of s, whose requests are retried for ever until SetPatience is called.
+// Observed wraps s in an Observer. Retry repeats its requests forever unless SetPatience sets a limit.
 func Observed(s Store, m *metrics.Store, logger *slog.Logger) *Observer {
 	return &Observer{store: s, metrics: m, logger: logger}
 }
 
-// SetPatience sets how long Retry repeats a request to this store. Once it has given up, all requests of that kind
-// fail immediately, until the next call. Otherwise a command would wait again for each of thousands of objects.
+// SetPatience sets how long Retry repeats a request to this store. Once a request has run out of retries, all requests
+// of that kind fail immediately until SetPatience is called again. Otherwise a command would wait anew for each of
+// thousands of objects.
 func (o *Observer) SetPatience(p Patience) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.mu.patience, o.mu.gaveUp = p, map[metrics.StoreRequest]error{}
 }
 
-// ReadErr returns the error with which reads were given up, or nil.
+// ReadErr returns the error of a Get or List that ran out of retries, or nil.
 func (o *Observer) ReadErr() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return cmp.Or(o.mu.gaveUp[metrics.StoreGet], o.mu.gaveUp[metrics.StoreList])
 }
 
-// failure is the error of a request. It leads Retry to the patience of the store.
+// failure wraps the error of a request with its Observer, so that Retry can apply the store's Patience.
 type failure struct {
 	error
 	observer *Observer
@@ -85,7 +86,8 @@ func (o *Observer) giveUp(f *failure, tries int, failing time.Duration) error {
 	return o.mu.gaveUp[f.kind]
 }
 
-// request sends a request that moves about size bytes, of which it uploads sent.
+// request runs do with timeouts, resending and metrics. size is the expected number of bytes transferred, and sent is
+// the number uploaded.
 func (o *Observer) request(ctx context.Context, kind metrics.StoreRequest, name string, sent int, size int64, do func(context.Context) response) response {
 	o.mu.Lock()
 	r := response{err: o.mu.gaveUp[kind]}
@@ -99,7 +101,7 @@ func (o *Observer) request(ctx context.Context, kind metrics.StoreRequest, name 
 		o.metrics.Count(kind, time.Since(began), sent, len(r.data), isResult(r.err) || ctx.Err() != nil)
 		return r
 	}
-	if isDir(o.store) { // a system call cannot be cancelled, and a second one waits for the same disk
+	if isDir(o.store) { // a system call cannot be cancelled, and a resent one would wait for the same disk
 		r = counted(ctx)
 	} else {
 		r = o.link(kind).send(ctx, size, counted)
@@ -113,7 +115,7 @@ func (o *Observer) request(ctx context.Context, kind metrics.StoreRequest, name 
 	return r
 }
 
-// isDir reports whether s is a directory, or observes one.
+// isDir reports whether s is a Dir, or an Observer of one.
 func isDir(s Store) bool {
 	if o, ok := s.(*Observer); ok {
 		s = o.store
@@ -134,8 +136,9 @@ func (o *Observer) link(kind metrics.StoreRequest) *link {
 	return &o.up
 }
 
-// report logs the start and the end of a failure. It ends when both reads and writes work again: a store that is full
-// or read-only still serves some requests. Likewise, heartbeats that succeed do not hide commits that keep failing.
+// report logs the start and the end of an outage. An outage ends only when both reads and writes work again, because a
+// full or read-only store still serves some requests. Likewise, successful heartbeats do not hide commits that keep
+// failing.
 func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -144,7 +147,7 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 		o.mu.warnedExpiry = true
 		o.logger.Error("a lifecycle rule of the bucket will delete objects that the cluster needs; remove the rule", "expiration", rule)
 	}
-	if starting && isRefusal(err) { // the process exits with this error
+	if starting && isRefusal(err) { // no need to log, because the process will exit with this error
 		return
 	}
 	before, began := o.mu.reads || o.mu.writes, failingSince(err)
@@ -205,9 +208,9 @@ func (o *Observer) Get(ctx context.Context, name string, off, n int64) ([]byte, 
 }
 
 // List implements Store.
-func (o *Observer) List(ctx context.Context, prefix, after string, most int) ([]Object, error) {
+func (o *Observer) List(ctx context.Context, prefix, after string, limit int) ([]Object, error) {
 	r := o.request(ctx, metrics.StoreList, prefix, 0, 0, func(ctx context.Context) (r response) {
-		r.list, r.err = o.store.List(ctx, prefix, after, most)
+		r.list, r.err = o.store.List(ctx, prefix, after, limit)
 		return r
 	})
 	return r.list, r.err

@@ -19,10 +19,11 @@ func observe(s Store) *Observer {
 	return Observed(s, metrics.NewStore(), slog.New(slog.DiscardHandler))
 }
 
-// TestObservedEnds: a request to a store that does not answer ends, later if it moves much.
-func TestObservedEnds(t *testing.T) {
+// TestObservedTimeout checks that a request to an unresponsive store times out, and that a large request gets more
+// time.
+func TestObservedTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := observe(odd{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, _ string, _ []byte) error {
+		s := observe(stubStore{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, _ string, _ []byte) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}})
@@ -35,12 +36,13 @@ func TestObservedEnds(t *testing.T) {
 	})
 }
 
-// TestObservedTells: a failure has one line at its begin and one at its end, also while only writes fail, and a store that is briefly busy has none.
-func TestObservedTells(t *testing.T) {
+// TestObservedLogs checks that an outage is logged once at its start and once at its end, even if only writes fail, and
+// that a briefly busy store is not logged.
+func TestObservedLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		var fails error
-		s := Observed(odd{Mem: NewMem(), create: func(_ context.Context, m *Mem, name string, data []byte) error {
+		s := Observed(stubStore{Mem: NewMem(), create: func(_ context.Context, m *Mem, name string, data []byte) error {
 			if fails != nil {
 				return fails
 			}
@@ -50,7 +52,7 @@ func TestObservedTells(t *testing.T) {
 			fails error
 			want  string
 		}{
-			{ErrRefused, ""}, // with which a start ends
+			{ErrRefused, ""}, // not logged during startup, where the process exits with the error
 			{nil, ""},
 			{errBusy, ""},
 			{nil, ""},
@@ -78,11 +80,11 @@ func TestObservedTells(t *testing.T) {
 	})
 }
 
-// TestObservedCounts: a name that is taken, or free, is an answer; only others are failures.
+// TestObservedCounts checks the request metrics. fs.ErrExist and fs.ErrNotExist must not count as failures.
 func TestObservedCounts(t *testing.T) {
 	m, page := metrics.NewStore(), metrics.New()
 	m.AddTo(page)
-	s := Observed(odd{Mem: NewMem(), delete: func() error { return errors.New("busy") }}, m, slog.New(slog.DiscardHandler))
+	s := Observed(stubStore{Mem: NewMem(), delete: func() error { return errors.New("busy") }}, m, slog.New(slog.DiscardHandler))
 	_, _ = s.Get(t.Context(), "1", 0, -1)
 	_ = s.Create(t.Context(), "1", []byte("12345"))
 	_ = s.Create(t.Context(), "1", []byte("12345"))
@@ -101,14 +103,14 @@ func TestObservedCounts(t *testing.T) {
 	}
 }
 
-// TestRefusedCommits: heartbeats that succeed do not hide a commit that is refused for ever.
+// TestRefusedCommits checks that successful heartbeats do not hide a commit that the store keeps rejecting.
 func TestRefusedCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		m, page := metrics.NewStore(), metrics.New()
 		m.AddTo(page)
 		m.SetServes(true)
-		refuses := odd{Mem: NewMem(), create: func(context.Context, *Mem, string, []byte) error { return ErrRefused }}
+		refuses := stubStore{Mem: NewMem(), create: func(context.Context, *Mem, string, []byte) error { return ErrRefused }}
 		s := Observed(refuses, m, slog.New(slog.NewTextHandler(&log, nil)))
 		for range 70 {
 			_ = s.Create(t.Context(), "log/1", nil)
@@ -130,7 +132,7 @@ type expiringMem struct{ *Mem }
 
 func (expiringMem) expiry() string { return "a rule" }
 
-// TestCommandLogsExpiry: a command that writes, such as an import, reports a lifecycle rule as a broker does.
+// TestCommandLogsExpiry checks that a command that writes, such as an import, logs a lifecycle rule as a broker does.
 func TestCommandLogsExpiry(t *testing.T) {
 	var log bytes.Buffer
 	s := Observed(expiringMem{NewMem()}, metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))

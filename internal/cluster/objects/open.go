@@ -9,16 +9,18 @@ import (
 	"ottla/internal/disk"
 )
 
-// ErrRefused says that a store refuses a request, and will go on to do so until somebody changes rights, names or settings.
+// ErrRefused marks a request that the store will keep rejecting until an operator corrects permissions, names or
+// settings.
 var ErrRefused = errors.New("the store refuses")
 
-// CheckLocation refuses what Open does, and asks and makes nothing.
+// CheckLocation validates a location as Open does, without sending requests or creating a directory.
 func CheckLocation(location string) error {
 	if strings.HasPrefix(location, S3Prefix) {
 		_, err := NewS3(location)
 		return err
 	}
-	// No directory is called so, but a mistyped bucket is; on Windows a single letter is a drive.
+	// A location with a scheme is a mistyped bucket URL, not a directory. A single letter is allowed, because it is a
+	// drive on Windows.
 	if scheme, rest, found := strings.Cut(location, ":/"); found && len(scheme) > 1 && !strings.ContainsAny(scheme, `/\`) {
 		typed := scheme + ":/"
 		if strings.HasPrefix(rest, "/") {
@@ -29,7 +31,8 @@ func CheckLocation(location string) error {
 	return nil
 }
 
-// Open returns the store at a location: s3://BUCKET/PREFIX, or a directory of this machine. local says that only processes of this machine can reach it.
+// Open returns the store at location, which is s3://BUCKET/PREFIX or a local directory. local reports whether only
+// processes on this machine can reach the store.
 func Open(location string) (store Store, local bool, err error) {
 	if err := CheckLocation(location); err != nil {
 		return nil, false, err

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// TestPageIsNoObject: a proxy's page is never an object's content, but an object may look like a page.
-func TestPageIsNoObject(t *testing.T) {
+// TestProxyPageIsRejected checks that a proxy's HTML page is never returned as an object's content, while an object
+// that contains HTML can be read.
+func TestProxyPageIsRejected(t *testing.T) {
 	const page = "<html><body>Down for maintenance</body></html>"
 	f := newFakeS3(t, (*httptest.Server).Start)
 	f.fault = func(w http.ResponseWriter, r *http.Request, _ func() *httptest.ResponseRecorder) bool {
@@ -44,7 +45,7 @@ func TestPageIsNoObject(t *testing.T) {
 	}
 }
 
-// TestWhiteSpaceIsNoProgress: a response that only keeps its connection open counts as stalled.
+// TestWhiteSpaceIsNoProgress checks that a response that sends only keep-alive white space counts as stalled.
 func TestWhiteSpaceIsNoProgress(t *testing.T) {
 	var trickled atomic.Bool
 	f := newFakeS3(t, (*httptest.Server).Start)

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// copiesMax is how many copies of one request are under way at a time.
+	// copiesMax is the maximum number of copies of one request that are in flight concurrently.
 	copiesMax = 3
-	// resendMax is the longest pause between two copies of a stalled request.
+	// resendMax is the longest backoff between two resends of a stalled request.
 	resendMax = 8 * time.Second
 	// watchInterval is how often a request that takes longer than resendMin is examined.
 	watchInterval = 100 * time.Millisecond
@@ -27,7 +27,7 @@ type response struct {
 // stallError reports that no copy of a request made progress.
 type stallError struct {
 	silent time.Duration
-	detail error // what the store reported when the request was cancelled
+	detail error // the error that the store returned when the request was cancelled
 }
 
 func (e *stallError) Error() string {
@@ -36,7 +36,8 @@ func (e *stallError) Error() string {
 
 func (e *stallError) Unwrap() error { return context.DeadlineExceeded }
 
-// failingSince returns when a request that has just failed with err stopped working.
+// failingSince returns when the failure reported by err started. That is the time of the last progress for a stalled
+// request, and the current time otherwise.
 func failingSince(err error) time.Time {
 	if stall, ok := errors.AsType[*stallError](err); ok {
 		return time.Now().Add(-stall.silent)
@@ -44,27 +45,27 @@ func failingSince(err error) time.Time {
 	return time.Now()
 }
 
-// requestCopy is one of the copies of a request.
+// requestCopy is one of the concurrent attempts at a request.
 type requestCopy struct {
 	*transfer
 	response
 	cancel context.CancelFunc
-	spare  bool // started only because the others were silent
+	spare  bool // whether to cancel this copy if the oldest one makes progress again
 }
 
-// race holds the copies of one request. The first result wins.
+// race holds the concurrent copies of one request. The first to return a result wins.
 type race struct {
 	link    *link
 	size    int64
 	do      func(context.Context) response
 	done    chan *requestCopy
-	live    []*requestCopy // not cancelled, oldest first
-	running int            // goroutines, also of cancelled copies
+	live    []*requestCopy // the copies that have not been cancelled, oldest first
+	running int            // the number of goroutines, including those of cancelled copies
 	started int
-	next    time.Time // the earliest start of another copy
+	next    time.Time // the earliest time at which another copy may start
 }
 
-// send calls do, and calls it again concurrently if it stalls. The request may take any time while it makes progress.
+// send calls do, and calls it again concurrently if it stalls. The request does not time out while it makes progress.
 // All calls have returned when send does, so the caller may reuse its buffers.
 func (l *link) send(ctx context.Context, size int64, do func(context.Context) response) response {
 	r := race{link: l, size: size, do: do, done: make(chan *requestCopy, 1)}
@@ -102,7 +103,7 @@ func (l *link) send(ctx context.Context, size int64, do func(context.Context) re
 
 // adjust starts another copy if the request has stalled, or cancels one that has turned out to be needless.
 func (r *race) adjust(ctx context.Context) {
-	newest := r.live[len(r.live)-1] // while it moves, another copy would not help
+	newest := r.live[len(r.live)-1] // while the newest copy makes progress, another would not help
 	if len(r.live) > 1 && newest.spare && r.live[0].movedSince(newest.began) {
 		r.drop(newest)
 		return
@@ -112,7 +113,7 @@ func (r *race) adjust(ctx context.Context) {
 	}
 	if claimed, overtaken := newest.claimCopy(); claimed {
 		if len(r.live) == copiesMax {
-			r.drop(r.live[1]) // the oldest has come furthest if the link is only slow
+			r.drop(r.live[1]) // keep the oldest copy, which is furthest along if the link is merely slow
 		}
 		r.start(ctx).spare = !overtaken && r.size >= largeBytes
 	}

@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// wire is a store behind a link that all uploads share evenly. It keeps no objects.
-type wire struct {
+// sharedLink is a store whose bandwidth is divided evenly among concurrent uploads. It keeps no objects.
+type sharedLink struct {
 	Store
 	bytesPerSecond int
-	reports        bool                   // progress
-	stalls         func(name string) bool // the response never comes
+	reports        bool                   // whether uploads report their progress
+	stalls         func(name string) bool // selects the uploads that never get a response
 	uploads        atomic.Int64
 	carried        atomic.Int64
 }
 
-func (w *wire) Create(ctx context.Context, name string, data []byte) error {
-	steps := 2 // a second
+func (w *sharedLink) Create(ctx context.Context, name string, data []byte) error {
+	steps := 2 // simulation steps per second
 	if w.bytesPerSecond >= 1e9 {
 		steps = 20
 	}
@@ -50,7 +50,8 @@ func uploadAll(t *testing.T, s Store, prefix string, count, size int) {
 	}
 }
 
-// TestSlowLink: uploads finish on a slow link with little extra traffic, also if buffers hide their progress.
+// TestSlowLink checks that uploads finish on a slow link with little extra traffic, even if buffers hide their
+// progress.
 func TestSlowLink(t *testing.T) {
 	for _, c := range []struct {
 		bytesPerSecond, parts int
@@ -66,7 +67,7 @@ func TestSlowLink(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			const rounds, size = 10, 4 << 20
-			w := &wire{bytesPerSecond: c.bytesPerSecond, reports: c.reports}
+			w := &sharedLink{bytesPerSecond: c.bytesPerSecond, reports: c.reports}
 			s := observe(w)
 			for range rounds {
 				uploadAll(t, s, "part/", c.parts, size)
@@ -78,15 +79,15 @@ func TestSlowLink(t *testing.T) {
 	}
 }
 
-// TestStalledRequests: each commit has a request that stalls once or twice, with and without a checkpoint's uploads
-// next to it. None takes 3 seconds.
+// TestStalledRequests checks that a commit finishes within 2.5 seconds if one of its requests stalls once or twice,
+// with and without concurrent checkpoint uploads.
 func TestStalledRequests(t *testing.T) {
 	for _, c := range []struct{ parts, size, stalls, background int }{
 		{1, 200, 1, 0}, {1, 200, 2, 12}, {1, 4 << 20, 2, 0}, {1, 4 << 20, 1, 12}, {32, 4 << 20, 1, 0}, {32, 4 << 20, 1, 12},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var left atomic.Int32
-			w := &wire{bytesPerSecond: 1e9, reports: true, stalls: func(name string) bool { return name == "part/0" && left.Add(-1) >= 0 }}
+			w := &sharedLink{bytesPerSecond: 1e9, reports: true, stalls: func(name string) bool { return name == "part/0" && left.Add(-1) >= 0 }}
 			s := observe(w)
 			var done atomic.Bool
 			var checkpoints sync.WaitGroup
@@ -108,7 +109,8 @@ func TestStalledRequests(t *testing.T) {
 	}
 }
 
-// TestOutageEnds: uploads that a store swallowed during an outage finish soon after it, however long it was.
+// TestOutageEnds checks that uploads that got no response during an outage finish soon after it, however long it
+// lasted.
 func TestOutageEnds(t *testing.T) {
 	for _, c := range []struct {
 		parts, size  int
@@ -121,7 +123,7 @@ func TestOutageEnds(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			end := time.Now().Add(c.outage)
-			s := observe(&wire{bytesPerSecond: 1e9, reports: true, stalls: func(string) bool { return time.Now().Before(end) }})
+			s := observe(&sharedLink{bytesPerSecond: 1e9, reports: true, stalls: func(string) bool { return time.Now().Before(end) }})
 			if uploadAll(t, s, "part/", c.parts, c.size); time.Since(end) > c.want {
 				t.Errorf("%+v: finished %s after the outage", c, time.Since(end))
 			}
@@ -129,13 +131,13 @@ func TestOutageEnds(t *testing.T) {
 	}
 }
 
-// TestStallInBody: an upload that stalls halfway is soon sent again, also if it is the first one, or if a slow one
-// has just been sent three times.
+// TestStallInBody checks that an upload that stalls halfway is soon resent, even if it is the first upload, or follows
+// a slow one that was sent three times.
 func TestStallInBody(t *testing.T) {
 	for slow := range 2 {
 		synctest.Test(t, func(t *testing.T) {
 			var stalled atomic.Bool
-			s := observe(odd{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, name string, data []byte) error {
+			s := observe(stubStore{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, name string, data []byte) error {
 				takes := 60 * time.Millisecond
 				if name == "slow0" {
 					takes = 2500 * time.Millisecond
@@ -158,14 +160,14 @@ func TestStallInBody(t *testing.T) {
 	}
 }
 
-// TestBursts: on a slow link, buffers drain in bursts with pauses of seconds. The first pause looks like a stall,
-// but the needless copy is soon cancelled, and later pauses cause no other.
+// TestBursts simulates a slow link whose buffers drain in bursts, seconds apart. The first pause looks like a stall,
+// but the resent request must soon be cancelled, and later pauses must not cause another.
 func TestBursts(t *testing.T) {
 	for _, wasFast := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const size = 4 << 20
 			var carried atomic.Int64
-			s := observe(odd{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, name string, _ []byte) error {
+			s := observe(stubStore{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, name string, _ []byte) error {
 				for sent := 0; name == "slow0" && sent < size && ctx.Err() == nil; sent += largeBytes {
 					carried.Add(largeBytes)
 					progressOf(ctx)(largeBytes)
@@ -184,11 +186,11 @@ func TestBursts(t *testing.T) {
 	}
 }
 
-// TestTrickle: an upload that moves, but far more slowly than the others, is sent again.
+// TestTrickle checks that an upload is resent if it progresses far more slowly than the others.
 func TestTrickle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var first atomic.Bool
-		s := observe(odd{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, _ string, _ []byte) error {
+		s := observe(stubStore{Mem: NewMem(), create: func(ctx context.Context, _ *Mem, _ string, _ []byte) error {
 			for trickles := !first.Swap(true); trickles && ctx.Err() == nil; <-time.After(50 * time.Millisecond) {
 				progressOf(ctx)(1000)
 			}

@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// ErrGaveUp reports that a request is no longer retried, because the store's Patience has run out. It says nothing
-// about the object.
+// ErrGaveUp reports that a request is no longer retried, because the store's Patience has run out. The state of the
+// object is unknown.
 var ErrGaveUp = errors.New("gave up")
 
 const (
-	// The pause before a retry starts at pauseMin and doubles up to pauseMax. Up to a quarter is left out at random,
-	// so that requests that failed together do not return together.
+	// The pause before a retry starts at pauseMin and doubles up to pauseMax. Random jitter shortens it by up to a
+	// quarter, so that requests that failed together are not retried together.
 	pauseMin, pauseMax = 10 * time.Millisecond, time.Second
-	// triesMin is how often a request is tried before Patience applies.
+	// triesMin is the minimum number of attempts for a request, regardless of Patience.
 	triesMin = 3
 	// pageMax is how many objects one request lists or deletes. It is the limit of S3.
 	pageMax = 1000
 )
 
-// Patience is how long one request is retried after its first failure. The zero value means for ever.
+// Patience is how long one request is retried after its first failure. The zero value means forever.
 type Patience struct {
 	// Refusal applies to errors that last until an operator acts. It leaves time to reload credentials.
 	Refusal time.Duration
@@ -34,9 +34,9 @@ type Patience struct {
 	Failure time.Duration
 }
 
-// Retry holds the retry rules of all requests. It calls do until do succeeds or returns fs.ErrExist or
-// fs.ErrNotExist, or until ctx is done. If the errors come from an Observer with a Patience, Retry also stops when
-// that has run out, and returns ErrGaveUp.
+// Retry implements the retry policy of all store requests. It calls do until do succeeds or returns fs.ErrExist or
+// fs.ErrNotExist, or until ctx is done. If the errors come from an Observer with a Patience, Retry also stops when that
+// has run out, and returns ErrGaveUp.
 func Retry(ctx context.Context, do func() error) error {
 	var first time.Time
 	var last error
@@ -48,7 +48,7 @@ func Retry(ctx context.Context, do func() error) error {
 		if tries == 1 {
 			first = failingSince(err)
 		}
-		if last == nil || ctx.Err() == nil { // a cancelled try would hide the cause
+		if last == nil || ctx.Err() == nil { // the error of a cancelled attempt would hide the real cause
 			last = err
 		}
 		if f, ok := errors.AsType[*failure](err); ok && tries >= triesMin && ctx.Err() == nil {
@@ -67,7 +67,8 @@ func Retry(ctx context.Context, do func() error) error {
 	}
 }
 
-// isResult reports whether err is an outcome that Store defines, and not a failure.
+// isResult reports whether err is a definite outcome of a request (nil, fs.ErrExist or fs.ErrNotExist) rather than a
+// failure.
 func isResult(err error) bool {
 	return err == nil || errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist)
 }
@@ -79,7 +80,7 @@ func isRefusal(err error) bool {
 
 // Retrying returns a store that applies Retry to each request. Long lists and deletions are retried page by page.
 //
-// Its Create can return fs.ErrExist for an object that an earlier try created. Claim finds out.
+// Its Create can return fs.ErrExist for an object that an earlier attempt created. Use Claim to distinguish that case.
 func Retrying(s Store) Store {
 	if r, ok := s.(retrying); ok {
 		return r
@@ -109,7 +110,7 @@ func (r retrying) List(ctx context.Context, prefix, after string, limit int) (al
 	for len(all) < limit {
 		var page []Object
 		want := limit - len(all)
-		if !isDir(r.s) { // A directory is read whole for each page, so pages would take quadratic time.
+		if !isDir(r.s) { // A Dir reads the whole directory for each page, so paging would take quadratic time.
 			want = min(want, pageMax)
 		}
 		if err := Retry(ctx, func() error {
@@ -121,7 +122,7 @@ func (r retrying) List(ctx context.Context, prefix, after string, limit int) (al
 		if all = append(all, page...); len(page) < want {
 			break
 		}
-		if page[want-1].Name == after { // a caller that pages would never finish
+		if page[want-1].Name == after { // the listing does not advance, so paging would never finish
 			return nil, fmt.Errorf("%w: a list that starts after %q returns that name", ErrUnfit, after)
 		}
 		after = page[want-1].Name
@@ -138,8 +139,8 @@ func (r retrying) Delete(ctx context.Context, names []string) error {
 	return nil
 }
 
-// Find returns the first limit names that start with prefix, sort after the given name, and match. It skips other
-// people's objects, however many there are. Requests are retried.
+// Find returns the first limit names that start with prefix, sort after the given name, and satisfy match. It skips any
+// number of other objects. Requests are retried.
 func Find(ctx context.Context, s Store, prefix, after string, limit int, match func(name string) bool) ([]string, error) {
 	var names []string
 	for want := limit; ; want = pageMax {
@@ -158,8 +159,9 @@ func Find(ctx context.Context, s Store, prefix, after string, limit int, match f
 	}
 }
 
-// Claim creates an object, and reports whether the name holds these bytes or others. It retries until that is
-// settled. A name that is taken is read, because an earlier try may have created the object.
+// Claim creates an object, and reports whether the object with that name now contains data. It retries until the
+// outcome is known. If the name is taken, it compares the content, because an earlier attempt may have created the
+// object.
 func Claim(ctx context.Context, s Store, name string, data []byte) (ours bool, err error) {
 	err = Retry(ctx, func() error {
 		err := s.Create(ctx, name, data)
@@ -168,7 +170,7 @@ func Claim(ctx context.Context, s Store, name string, data []byte) (ours bool, e
 		}
 		there, err := s.Get(ctx, name, 0, -1)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s was deleted again", name) // which settles nothing
+			return fmt.Errorf("%s was deleted again", name) // The outcome is still unknown, so retry.
 		}
 		ours = err == nil && bytes.Equal(there, data)
 		return err

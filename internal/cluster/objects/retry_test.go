@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// TestPatience: a command gives up and names the cause; a serving broker waits until the store is repaired.
+// TestPatience checks that retries stop with the cause when Patience runs out, and that without a limit they continue
+// until the store recovers.
 func TestPatience(t *testing.T) {
 	limited := Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
 	for _, c := range []struct {
@@ -27,14 +28,14 @@ func TestPatience(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			o := observe(odd{Mem: NewMem(), get: func(*Mem, string) ([]byte, error) {
+			o := observe(stubStore{Mem: NewMem(), get: func(*Mem, string) ([]byte, error) {
 				if time.Since(began) < time.Hour {
 					return nil, c.cause
 				}
 				return nil, nil
 			}})
 			o.SetPatience(c.patience)
-			for range 100 { // only the first one waits
+			for range 100 { // only the first request waits
 				_, err := Retrying(o).Get(t.Context(), "1", 0, -1)
 				gaveUp := errors.Is(err, ErrGaveUp) && errors.Is(err, c.cause) && errors.Is(o.ReadErr(), c.cause)
 				if took := time.Since(began); gaveUp != (c.patience == limited) || took < c.after || took > c.after+pauseMax {
@@ -45,17 +46,17 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// TestLongList: a list goes on from the page that failed, and has no time limit as a whole.
+// TestLongList checks that a listing resumes at the page that failed, and has no overall timeout.
 func TestLongList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pages = 5
 		requests := 0
-		s := odd{Mem: NewMem(), list: func(m *Mem, prefix, after string, most int) ([]Object, error) {
-			<-time.After(time.Duration(min(most, pages*pageMax)) * time.Second / pageMax / 2)
+		s := stubStore{Mem: NewMem(), list: func(m *Mem, prefix, after string, limit int) ([]Object, error) {
+			<-time.After(time.Duration(min(limit, pages*pageMax)) * time.Second / pageMax / 2)
 			if requests++; requests%2 == 0 {
 				return nil, errors.New("status 503")
 			}
-			return m.List(context.Background(), prefix, after, most)
+			return m.List(context.Background(), prefix, after, limit)
 		}}
 		for i := range pages*pageMax - 1 {
 			_ = s.Mem.create(fmt.Sprintf("log/%04d", i), nil)
@@ -70,11 +71,12 @@ func TestLongList(t *testing.T) {
 	})
 }
 
-// TestClaim: whatever becomes of the first try, a name is ours if it has our bytes.
+// TestClaim checks that Claim recognizes its own object by content if the first attempt created it but returned an
+// error.
 func TestClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, first := range []error{ErrNoAnswer, fs.ErrNotExist} {
-			s := odd{Mem: NewMem(), create: func(_ context.Context, m *Mem, name string, data []byte) error {
+		for _, first := range []error{ErrNoResponse, fs.ErrNotExist} {
+			s := stubStore{Mem: NewMem(), create: func(_ context.Context, m *Mem, name string, data []byte) error {
 				if err := m.create(name, data); err != nil {
 					return err
 				}

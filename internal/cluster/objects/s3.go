@@ -27,10 +27,10 @@ import (
 	"github.com/aws/smithy-go/encoding/httpbinding"
 )
 
-// S3Prefix begins the location of a store in a bucket: s3://BUCKET/PREFIX.
+// S3Prefix is the scheme of a bucket location, as in s3://BUCKET/PREFIX.
 const S3Prefix = "s3://"
 
-// allocateMax is how many bytes of a response are allocated before they arrive.
+// allocateMax limits the buffer that is preallocated for a response, in bytes.
 const allocateMax = 64 << 20
 
 // S3 keeps objects in a bucket, below a prefix.
@@ -43,8 +43,8 @@ type S3 struct {
 	expiration     atomic.Pointer[string]
 }
 
-// NewS3 returns the store at a location. Credentials, endpoint, region, a private authority and path style are taken from where the tools of AWS
-// have them.
+// NewS3 returns the store at location. It reads the credentials, endpoint, region, CA bundle and addressing style from
+// the standard AWS environment variables and files.
 func NewS3(location string) (*S3, error) {
 	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(location, S3Prefix), "/")
 	if !bucketName.MatchString(bucket) || strings.Contains(bucket, "..") {
@@ -62,18 +62,20 @@ func NewS3(location string) (*S3, error) {
 	if err != nil {
 		return nil, err
 	}
-	if prefix = strings.Trim(path.Clean("/"+prefix), "/"); prefix != "" { // where a slash is doubled, not all servers keep both
+	// Clean the prefix, because not all servers preserve double slashes.
+	if prefix = strings.Trim(path.Clean("/"+prefix), "/"); prefix != "" {
 		prefix += "/"
 	}
 	s := &S3{
 		bucket: bucket, prefix: prefix, credentials: &credentials{load: loadCredentials}, transport: newTransport(tlsConfigOf(config)),
-		signer: v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }), // S3 escapes a path once
+		// Unlike other AWS services, S3 expects the path to be escaped only once.
+		signer: v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }),
 	}
 	s.addresses, err = newAddresses(settings, bucket)
 	return s, err
 }
 
-// OnLoopback says that the server is on this machine.
+// OnLoopback reports whether the endpoint is a loopback address.
 func (s *S3) OnLoopback() bool {
 	return isLoopback((&url.URL{Host: s.addresses.current().host}).Hostname())
 }
@@ -94,8 +96,8 @@ type s3Request struct {
 	body        []byte
 }
 
-// send sends a request once, and returns the response if its status is 2xx. Otherwise the error is a *serverError, or
-// there was no response.
+// send sends a request without retries, and returns the response if its status is 2xx. Any other status results in a
+// *serverError.
 func (s *S3) send(ctx context.Context, r s3Request) (*http.Response, error) {
 	resp, err := s.sendTo(ctx, s.addresses.current(), r)
 	if errors.Is(err, errMoved) {
@@ -130,9 +132,10 @@ func (s *S3) sendTo(ctx context.Context, at address, r s3Request) (*http.Respons
 		return resp, s.addresses.responded(at, "")
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax)) // a server that rejects early may reset the connection
+	// Ignore read errors, because a server that rejects a request early may reset the connection.
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax))
 	e := s.serverError(resp.StatusCode, text)
-	e.isPage = isPage(resp, text)
+	e.isHTML = isHTML(resp, text)
 	e.Region = cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), e.Region)
 	if err := s.addresses.responded(at, e.Region); err != nil {
 		return nil, err
@@ -143,8 +146,9 @@ func (s *S3) sendTo(ctx context.Context, at address, r s3Request) (*http.Respons
 	return nil, e
 }
 
-// signed returns a request without its body. The signature covers the content of an object through Content-MD5: a
-// server computes MD5 anyway, for the ETag, while SHA-256 took more than half of a busy broker's processor time.
+// signed returns the signed HTTP request, without its body. The signature covers an object's content through
+// Content-MD5. Servers compute MD5 for the ETag anyway, whereas SHA-256 took more than half of a busy broker's CPU
+// time.
 func (s *S3) signed(ctx context.Context, at address, r s3Request) (*http.Request, error) {
 	credentials, err := s.credentials.get(ctx)
 	if err != nil {
@@ -196,7 +200,7 @@ func (s *S3) put(ctx context.Context, name string, data []byte, header http.Head
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax))
 	if err != nil {
-		return s.cutShort(err)
+		return s.incomplete(err)
 	}
 	if len(bytes.TrimSpace(text)) > 0 {
 		return s.serverError(resp.StatusCode, text)
@@ -207,7 +211,7 @@ func (s *S3) put(ctx context.Context, name string, data []byte, header http.Head
 	if resp.Header.Get("Etag") != "" {
 		return nil
 	}
-	// Nothing shows that this response comes from the store, and not from a proxy.
+	// A response without an ETag may come from a proxy instead of the store, so read the object back.
 	there, err := s.Get(ctx, name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !bytes.Equal(there, data) {
 		return s.serverError(resp.StatusCode, nil)
@@ -219,7 +223,8 @@ func (s *S3) put(ctx context.Context, name string, data []byte, header http.Head
 func (s *S3) Get(ctx context.Context, name string, off, n int64) ([]byte, error) {
 	r := s3Request{method: http.MethodGet, key: s.prefix + name}
 	if n >= 0 {
-		r.header = http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+max(n, 1)-1)}} // a range has at least one byte
+		// An HTTP range cannot be empty.
+		r.header = http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+max(n, 1)-1)}}
 	} else if off > 0 {
 		r.header = http.Header{"Range": {fmt.Sprintf("bytes=%d-", off)}}
 	}
@@ -228,8 +233,8 @@ func (s *S3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 		switch {
 		case e.status == http.StatusNotFound && e.Code == "NoSuchKey":
 			return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
-		case e.status == http.StatusRequestedRangeNotSatisfiable && r.header != nil && !e.isPage:
-			return nil, nil // it exists, and ends before off
+		case e.status == http.StatusRequestedRangeNotSatisfiable && r.header != nil && !e.isHTML:
+			return nil, nil // the object exists, but has no bytes at off
 		}
 	}
 	if err != nil {
@@ -243,12 +248,12 @@ func (s *S3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 	return data, err
 }
 
-// readObject returns the bytes from off on, of which n are wanted. It fails unless the response is from the object,
-// and is complete.
+// readObject reads the response to a request for n bytes at off. It may return more than n bytes. It fails if the
+// response is incomplete or is not the object's content.
 func (s *S3) readObject(ctx context.Context, resp *http.Response, name string, off, n int64) ([]byte, error) {
 	b := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), allocateMax)+bytes.MinRead))
 	if _, err := b.ReadFrom(resp.Body); err != nil {
-		return nil, s.cutShort(err)
+		return nil, s.incomplete(err)
 	}
 	data, contentRange := b.Bytes(), resp.Header.Get("Content-Range")
 	if contentRange != "" || resp.StatusCode == http.StatusPartialContent {
@@ -259,7 +264,7 @@ func (s *S3) readObject(ctx context.Context, resp *http.Response, name string, o
 		if parsed < 2 || first != off || last-first+1 != got || !complete {
 			return nil, fmt.Errorf("%s sent %d bytes as the range %q, for %d bytes from %d on", s.addresses.current(), got, contentRange, n, off)
 		}
-		if err := s.rejectPage(ctx, resp, name, nil, size); err != nil {
+		if err := s.rejectHTML(ctx, resp, name, nil, size); err != nil {
 			return nil, err
 		}
 		return data, nil
@@ -268,19 +273,19 @@ func (s *S3) readObject(ctx context.Context, resp *http.Response, name string, o
 		return nil, s.serverError(resp.StatusCode, data)
 	}
 	if resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 {
-		return nil, s.cutShort(errors.New("it has no length"))
+		return nil, s.incomplete(errors.New("it has no length"))
 	}
-	if err := s.rejectPage(ctx, resp, name, data, int64(len(data))); err != nil {
+	if err := s.rejectHTML(ctx, resp, name, data, int64(len(data))); err != nil {
 		return nil, err
 	}
 	return data[min(off, int64(len(data))):], nil // a server may ignore a range
 }
 
-// rejectPage returns an error if a response is a web page, such as a proxy's, and not the object. An object may look
-// like one, by its content or by the type that a restore tool gave it, so the store's list decides. A size of 0 is
-// unknown.
-func (s *S3) rejectPage(ctx context.Context, resp *http.Response, name string, body []byte, size int64) error {
-	if !isPage(resp, body) {
+// rejectHTML returns an error if a response is a web page, for example from a proxy, instead of the object. A real
+// object may also look like HTML, by its content or by a content type set during a restore, so its name and size are
+// checked against a listing. A size of 0 means unknown.
+func (s *S3) rejectHTML(ctx context.Context, resp *http.Response, name string, body []byte, size int64) error {
+	if !isHTML(resp, body) {
 		return nil
 	}
 	listed, err := s.List(ctx, name, "", 1)
@@ -303,13 +308,13 @@ type listPage struct {
 }
 
 // List implements Store.
-func (s *S3) List(ctx context.Context, prefix, after string, most int) (out []Object, err error) {
+func (s *S3) List(ctx context.Context, prefix, after string, limit int) (out []Object, err error) {
 	query := url.Values{"list-type": {"2"}, "encoding-type": {"url"}, "prefix": {s.prefix + prefix}}
 	if after != "" {
 		query.Set("start-after", s.prefix+after)
 	}
-	for len(out) < most {
-		query.Set("max-keys", strconv.Itoa(min(most-len(out), pageMax)))
+	for len(out) < limit {
+		query.Set("max-keys", strconv.Itoa(min(limit-len(out), pageMax)))
 		var page listPage
 		if err := s.document(ctx, s3Request{method: http.MethodGet, query: query}, &page); err != nil {
 			return nil, err
@@ -324,15 +329,15 @@ func (s *S3) List(ctx context.Context, prefix, after string, most int) (out []Ob
 			}
 			out = append(out, Object{strings.TrimPrefix(c.Key, s.prefix), c.Size, modified})
 		}
-		if !page.IsTruncated || len(out) >= most {
+		if !page.IsTruncated || len(out) >= limit {
 			break
 		}
 		if page.NextContinuationToken == "" || page.NextContinuationToken == query.Get("continuation-token") {
-			return nil, s.cutShort(errors.New("a list has no token for its next page"))
+			return nil, s.incomplete(errors.New("a list has no token for its next page"))
 		}
 		query.Set("continuation-token", page.NextContinuationToken)
 	}
-	return out[:min(len(out), most)], nil
+	return out[:min(len(out), limit)], nil
 }
 
 // Delete implements Store.
@@ -363,10 +368,11 @@ func (s *S3) Delete(ctx context.Context, names []string) error {
 	return nil
 }
 
-// documentBytesMax bounds the XML of a response. A page of the longest names has about 4 MB.
+// documentBytesMax is the maximum size of an XML response. A listing page with the longest possible names takes about 4
+// MB.
 const documentBytesMax = 16 << 20
 
-// document sends a request, and decodes the response into result. Another root element is an error.
+// document sends a request and decodes the XML response into result. An unexpected root element is an error.
 func (s *S3) document(ctx context.Context, r s3Request, result any) error {
 	resp, err := s.send(ctx, r)
 	if err != nil {
@@ -375,7 +381,7 @@ func (s *S3) document(ctx context.Context, r s3Request, result any) error {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, documentBytesMax))
 	if err != nil {
-		return s.cutShort(err)
+		return s.incomplete(err)
 	}
 	if xml.Unmarshal(text, result) != nil {
 		return s.serverError(resp.StatusCode, text)

@@ -35,7 +35,7 @@ func mustS3(t *testing.T, location string) *S3 {
 	return s
 }
 
-// writeFile returns the path of a new file.
+// writeFile writes text to a temporary file and returns its path.
 func writeFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
@@ -45,14 +45,14 @@ func writeFile(t *testing.T, text string) string {
 	return path
 }
 
-// TestS3 holds the store in a bucket to what Store promises, by each way to a server.
+// TestS3 checks that S3 meets the Store contract with both path-style and virtual-hosted addressing.
 func TestS3(t *testing.T) {
 	t.Run("path style", func(t *testing.T) {
 		f := newFakeS3(t, (*httptest.Server).Start)
 		f.pageMax = 1
 		setAWS(t, "AWS_ENDPOINT_URL", f.URL)
 		s := mustS3(t, "s3://orders//a b//c+ü%2F/")
-		holds(t, s)
+		testStoreContract(t, s)
 		if !s.OnLoopback() {
 			t.Error("the server is taken to be on another machine")
 		}
@@ -67,11 +67,12 @@ func TestS3(t *testing.T) {
 		authority := writeFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: f.Certificate().Raw})))
 		config := writeFile(t, "[default]\ns3 =\n  addressing_style = virtual\n")
 		setAWS(t, "AWS_ENDPOINT_URL", "https://example.com:"+f.port(), "AWS_CA_BUNDLE", authority, "AWS_CONFIG_FILE", config)
-		holds(t, mustS3(t, "s3://orders"))
+		testStoreContract(t, mustS3(t, "s3://orders"))
 	})
 }
 
-// TestS3Faults: what a request leaves open is an error, and never data or success; no request is sent twice.
+// TestS3Faults checks that an inconclusive response is reported as a failure, never as data or success, and that S3
+// itself does not retry.
 func TestS3Faults(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	setAWS(t, "AWS_ENDPOINT_URL", f.URL)
@@ -85,10 +86,10 @@ func TestS3Faults(t *testing.T) {
 		}
 	}
 	cut := func(w http.ResponseWriter, do func() *httptest.ResponseRecorder) {
-		if answer := do(); answer.Body.Len() > 0 {
-			w.Header().Set("Last-Modified", answer.Header().Get("Last-Modified"))
-			w.Header().Set("Content-Length", strconv.Itoa(answer.Body.Len()))
-			_, _ = w.Write(answer.Body.Bytes()[:answer.Body.Len()/2])
+		if recorded := do(); recorded.Body.Len() > 0 {
+			w.Header().Set("Last-Modified", recorded.Header().Get("Last-Modified"))
+			w.Header().Set("Content-Length", strconv.Itoa(recorded.Body.Len()))
+			_, _ = w.Write(recorded.Body.Bytes()[:recorded.Body.Len()/2])
 			_ = http.NewResponseController(w).Flush()
 		}
 		panic(http.ErrAbortHandler)
@@ -98,10 +99,10 @@ func TestS3Faults(t *testing.T) {
 			do()
 			refuse(w, http.StatusInternalServerError, s3Error{Code: "InternalError"})
 		},
-		"a connection that breaks in an answer": cut,
-		"a busy server":                         status(http.StatusServiceUnavailable, "SlowDown"),
-		"a conflict":                            status(http.StatusConflict, "ConditionalRequestConflict"),
-		"status 200 with an error":              status(http.StatusOK, "InternalError"),
+		"a connection that breaks in a response": cut,
+		"a busy server":                          status(http.StatusServiceUnavailable, "SlowDown"),
+		"a conflict":                             status(http.StatusConflict, "ConditionalRequestConflict"),
+		"status 200 with an error":               status(http.StatusOK, "InternalError"),
 		"status 200 with a page of a proxy": func(w http.ResponseWriter, _ func() *httptest.ResponseRecorder) {
 			_, _ = io.WriteString(w, "<html><body>Please log in</body></html>")
 		},
@@ -136,11 +137,11 @@ func TestS3Faults(t *testing.T) {
 		})
 	}
 	if err := s.Create(t.Context(), "new an error after the work is done", nil); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("create of what a request has made that has failed: %v", err)
+		t.Errorf("create of an object that a failed request created: %v", err)
 	}
 }
 
-// TestS3WithoutRanges: a server may send all of an object where a part was asked for.
+// TestS3WithoutRanges checks the Store contract on a server that ignores the Range header.
 func TestS3WithoutRanges(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	f.fault = func(_ http.ResponseWriter, r *http.Request, _ func() *httptest.ResponseRecorder) bool {
@@ -148,10 +149,10 @@ func TestS3WithoutRanges(t *testing.T) {
 		return false
 	}
 	setAWS(t, "AWS_ENDPOINT_URL", f.URL)
-	holds(t, mustS3(t, "s3://orders"))
+	testStoreContract(t, mustS3(t, "s3://orders"))
 }
 
-// TestS3DeletesMany: more than fit into one request.
+// TestS3DeletesMany deletes more objects than fit into one request.
 func TestS3DeletesMany(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	setAWS(t, "AWS_ENDPOINT_URL", f.URL)
@@ -164,11 +165,12 @@ func TestS3DeletesMany(t *testing.T) {
 		t.Error(err)
 	}
 	if list, err := s.List(t.Context(), "", "", 10); len(list) > 0 || err != nil {
-		t.Errorf("left are %v, %v", list, err)
+		t.Errorf("remaining: %v, %v", list, err)
 	}
 }
 
-// TestS3Results: only a response about the object itself says that it exists, is missing, or was written.
+// TestS3Results checks that success, fs.ErrExist and fs.ErrNotExist are returned only for a valid response about the
+// requested object.
 func TestS3Results(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	setAWS(t, "AWS_ENDPOINT_URL", f.URL)
@@ -213,7 +215,7 @@ func TestS3Results(t *testing.T) {
 	}
 }
 
-// pipeServer makes all connections lead to serve. It works within synctest.
+// pipeServer replaces all connections with in-memory pipes that serve handles. It works within synctest.
 func pipeServer(t *testing.T, serve func(address string, c net.Conn)) {
 	guarded := dial
 	t.Cleanup(func() { dial = guarded })
@@ -224,26 +226,26 @@ func pipeServer(t *testing.T, serve func(address string, c net.Conn)) {
 	}
 }
 
-// TestS3Silence: a request fails when it makes no progress, and what has arrived until then is no data.
+// TestS3Silence checks that a request without progress fails, and returns no partial data.
 func TestS3Silence(t *testing.T) {
 	const head = " 200 OK\r\nLast-Modified: Tue, 22 Dec 2026 09:00:00 GMT\r\n"
 	for name, c := range map[string]struct {
-		answer string
-		closes bool
-		after  time.Duration
-		key    string
+		response string
+		closes   bool
+		after    time.Duration
+		key      string
 	}{
-		"before an answer":            {"", false, silenceMax, testKey},
-		"in an answer":                {"HTTP/1.1" + head + "Content-Length: 5000000\r\n\r\n12345", false, silenceMax, testKey},
-		"after the end, unmarked":     {"HTTP/1.0" + head + "\r\n12345", true, 0, testKey},
-		"of the role of this machine": {"", false, roleMax, ""},
+		"before a response":         {"", false, silenceMax, testKey},
+		"in a response":             {"HTTP/1.1" + head + "Content-Length: 5000000\r\n\r\n12345", false, silenceMax, testKey},
+		"response without a length": {"HTTP/1.0" + head + "\r\n12345", true, 0, testKey},
+		"credentials endpoint":      {"", false, roleMax, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setAWS(t, "AWS_ENDPOINT_URL", "http://127.0.0.1", "AWS_ACCESS_KEY_ID", c.key, "AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/role")
 			synctest.Test(t, func(t *testing.T) {
 				pipeServer(t, func(_ string, server net.Conn) {
 					_, _ = http.ReadRequest(bufio.NewReader(server))
-					_, _ = io.WriteString(server, c.answer)
+					_, _ = io.WriteString(server, c.response)
 					if c.closes {
 						_ = server.Close()
 					}
@@ -258,7 +260,8 @@ func TestS3Silence(t *testing.T) {
 	}
 }
 
-// TestS3Progress: an upload and a download that move are neither ended nor sent again, however long they take.
+// TestS3Progress checks that uploads and downloads that make progress are neither cancelled nor resent, however long
+// they take.
 func TestS3Progress(t *testing.T) {
 	setAWS(t, "AWS_ENDPOINT_URL", "http://127.0.0.1")
 	synctest.Test(t, func(t *testing.T) {
@@ -290,7 +293,7 @@ func TestS3Progress(t *testing.T) {
 	})
 }
 
-// TestS3Expiry: a lifecycle rule ends a start, and is logged once if it appears later.
+// TestS3Expiry checks that a lifecycle rule fails Check and is logged only once.
 func TestS3Expiry(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	f.fault = func(w http.ResponseWriter, _ *http.Request, _ func() *httptest.ResponseRecorder) bool {

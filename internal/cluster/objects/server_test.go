@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// TestServer holds a real server to what Store promises. OTTLA_TEST_STORE names a location there, and the server and credentials are those of the AWS
-// tools: `go run ./test/harness/run store s3 DIR` starts one and prints its settings.
+// TestServer checks that a real S3 server meets the Store contract. OTTLA_TEST_STORE sets the location; the endpoint
+// and credentials come from the usual AWS settings. `go run ./test/harness/run store s3 DIR` starts a server and prints
+// its settings.
 func TestServer(t *testing.T) {
 	location := os.Getenv("OTTLA_TEST_STORE")
 	if location == "" {
-		t.Skip("OTTLA_TEST_STORE names no location")
+		t.Skip("OTTLA_TEST_STORE is not set")
 	}
 	s, err := NewS3(fmt.Sprintf("%s/%d", location, time.Now().UnixNano()))
 	if err != nil {
@@ -21,5 +22,5 @@ func TestServer(t *testing.T) {
 	if err := check(t, s); err != nil {
 		t.Fatal(err)
 	}
-	holds(t, s)
+	testStoreContract(t, s)
 }

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestStores holds each store to what Store promises.
+// TestStores checks that Dir and Mem meet the Store contract.
 func TestStores(t *testing.T) {
 	dir, err := NewDir(disk.OS(), filepath.Join(t.TempDir(), "a", "b"))
 	if err != nil {
@@ -25,11 +25,11 @@ func TestStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, s := range map[string]Store{"directory": dir, "simulated directory": simulated, "memory": NewMem()} {
-		t.Run(name, func(t *testing.T) { holds(t, s) })
+		t.Run(name, func(t *testing.T) { testStoreContract(t, s) })
 	}
 }
 
-// TestDirIsDurable: what was created is there after a loss of power, and nothing that is not whole.
+// TestDirIsDurable checks that written objects survive a power loss, and that no partial object appears.
 func TestDirIsDurable(t *testing.T) {
 	mem := disk.NewMem()
 	s, err := NewDir(mem, "/a")
@@ -44,11 +44,11 @@ func TestDirIsDurable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if list, err := after.List(t.Context(), "", "", 10); !slices.EqualFunc(list, []Object{{Name: "b/1", Size: 3}, {Name: "log/1", Size: 3}}, sameNameAndSize) || err != nil {
-		t.Errorf("left are %v, %v", list, err)
+		t.Errorf("remaining: %v, %v", list, err)
 	}
 }
 
-func holds(t *testing.T, s Store) {
+func testStoreContract(t *testing.T, s Store) {
 	ctx := t.Context()
 	want := func(what string, err, want error) {
 		t.Helper()
@@ -57,7 +57,7 @@ func holds(t *testing.T, s Store) {
 		}
 	}
 	_, err := s.Get(ctx, "log/1", 0, -1)
-	want("get of nothing", err, fs.ErrNotExist)
+	want("get of a missing object", err, fs.ErrNotExist)
 	list, err := s.List(ctx, "log/", "", 10)
 	if len(list) > 0 || err != nil {
 		t.Errorf("an empty store lists %v, %v", list, err)
@@ -70,7 +70,7 @@ func holds(t *testing.T, s Store) {
 			if err == nil {
 				created.Add(1)
 			} else {
-				want("create of what is there", err, fs.ErrExist)
+				want("create of an existing object", err, fs.ErrExist)
 			}
 		})
 	}
@@ -83,7 +83,7 @@ func holds(t *testing.T, s Store) {
 		t.Errorf("got %q, %v", data, err)
 	}
 	if data, err := s.Get(ctx, "log/1", 4, 100); len(data) != 1 || err != nil {
-		t.Errorf("behind the end: %q, %v", data, err)
+		t.Errorf("past the end: %q, %v", data, err)
 	}
 	want("put", s.Put(ctx, "b/7", []byte("old")), nil)
 	want("put", s.Put(ctx, "b/7", []byte("newer")), nil)
@@ -116,10 +116,10 @@ func holds(t *testing.T, s Store) {
 	if list, err := s.List(ctx, "", "", 10); len(list) != 5 || err != nil || !sameNameAndSize(list[0], Object{Name: "b/7", Size: 5}) || list[0].Modified.IsZero() {
 		t.Errorf("in the end there are %v, %v", list, err)
 	}
-	want("create of what was deleted", s.Create(ctx, "log/1", nil), nil)
+	want("create of a deleted object", s.Create(ctx, "log/1", nil), nil)
 }
 
-// noHandle fails to sync a directory for some time, as a process does that has too many files open.
+// noHandle is a file system whose first syncs of the log directory fail, as if the process had too many open files.
 type noHandle struct {
 	*disk.Mem
 	fails int
@@ -133,7 +133,7 @@ func (y *noHandle) SyncDir(name string) error {
 	return y.Mem.SyncDir(name)
 }
 
-// TestTakenIsDurable: whoever tries again to create an object after an error is told that it is there only when no loss of power can take it back.
+// TestTakenIsDurable checks that a retried Create returns fs.ErrExist only once the object is durable.
 func TestTakenIsDurable(t *testing.T) {
 	mem := &noHandle{Mem: disk.NewMem()}
 	s, err := NewDir(mem, "/a")

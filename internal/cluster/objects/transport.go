@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// idleConnectionsMax is how many connections stay open. A takeover sends about 200 requests at a time.
+	// idleConnectionsMax is the maximum number of idle connections. A takeover sends about 200 concurrent requests.
 	idleConnectionsMax = 256
 	// idleMax is how long an unused connection stays open.
 	idleMax = time.Minute
-	// connectMax limits a connection attempt, and also its TLS handshake. It is below silenceMax, so that the error
-	// names the cause.
+	// connectMax is the dial timeout; the TLS handshake may take twice as long. Both are below silenceMax, so that the
+	// error shows the real cause instead of a stall.
 	connectMax = 4 * time.Second
-	// unsentBytesMax is how many bytes the kernel accepts that it cannot send yet. By default it takes megabytes, and
-	// an upload on a slow link would look finished, and then stalled.
+	// unsentBytesMax limits the unsent bytes that the kernel buffers per socket. With the default of several megabytes,
+	// an upload on a slow link would appear to finish and then stall.
 	unsentBytesMax = 128 << 10
 )
 
@@ -30,7 +30,8 @@ var dial = (&net.Dialer{Timeout: connectMax, Control: func(_, _ string, c syscal
 	return c.Control(limitUnsent)
 }}).DialContext
 
-// newTransport uses HTTP/1.1 only, so that a second copy of a stalled request gets a connection of its own.
+// newTransport returns a transport that uses only HTTP/1.1, so that a stalled request is resent on a separate
+// connection.
 func newTransport(config *tls.Config) *http.Transport {
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: dial, TLSClientConfig: config, TLSHandshakeTimeout: 2 * connectMax,
@@ -39,8 +40,8 @@ func newTransport(config *tls.Config) *http.Transport {
 	}
 }
 
-// upload is the body of a request. net/http may go on reading a body after the request has returned, when the caller
-// owns the bytes again; release prevents that.
+// upload is the body of a request. net/http may keep reading a body after the request has returned and the caller has
+// reused the buffer; release prevents that.
 type upload struct {
 	progress func(n int)
 	mu       sync.Mutex
@@ -54,7 +55,8 @@ func (u *upload) release() {
 	u.released = true
 }
 
-// open returns a reader from the start. net/http needs a second one if it finds an idle connection closed.
+// open returns a new reader of the whole body. net/http needs a second one if it retries after finding an idle
+// connection closed.
 func (u *upload) open() (io.ReadCloser, error) { return io.NopCloser(&uploadReader{upload: u}), nil }
 
 type uploadReader struct {
@@ -82,7 +84,7 @@ type download struct {
 	io.ReadCloser
 	progress func(n int)
 	request  *upload
-	isObject bool // otherwise white space is no progress: servers send it to keep a connection open
+	isObject bool // if false, white space does not count as progress, since servers send it as a keep-alive
 }
 
 func (d download) Read(p []byte) (int, error) {

@@ -2,5 +2,5 @@
 
 package objects
 
-// limitUnsent does nothing on this system, where the progress of uploads is coarser.
+// limitUnsent does nothing on this system, so upload progress is measured less precisely.
 func limitUnsent(uintptr) {}

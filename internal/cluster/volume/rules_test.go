@@ -45,7 +45,7 @@ func (s *slowStore) Create(ctx context.Context, name string, data []byte) error 
 	}
 	err := s.Store.Create(ctx, name, data)
 	if s.pause(name) {
-		return objects.ErrNoAnswer
+		return objects.ErrNoResponse
 	}
 	return err
 }

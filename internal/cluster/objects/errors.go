@@ -13,15 +13,15 @@ import (
 // errorBytesMax bounds the part of an error response that is read.
 const errorBytesMax = 64 << 10
 
-// errBusy reports that a working store asks for a retry, because the same name is being written or was just written.
+// errBusy reports that a healthy store requests a retry, because the same object is being written or was just written.
 var errBusy = errors.New("the store is busy")
 
-// nextSteps are what to do about refusals, by the codes of S3.
+// nextSteps maps the permanent S3 error codes to advice for the operator.
 var nextSteps = map[string]string{
 	"NoSuchBucket":          "create the bucket, or correct its name",
 	"InvalidBucketName":     "correct the name of the bucket",
 	"InvalidAccessKeyId":    "correct AWS_ACCESS_KEY_ID or the profile, or AWS_ENDPOINT_URL if they are for another server",
-	"XAdminUserNotFound":    "correct AWS_ACCESS_KEY_ID or the profile", // the same of versitygw
+	"XAdminUserNotFound":    "correct AWS_ACCESS_KEY_ID or the profile", // versitygw's code for InvalidAccessKeyId
 	"SignatureDoesNotMatch": "AWS_SECRET_ACCESS_KEY, or that of the profile, does not belong to the access key",
 	"AccessDenied": "the credentials need s3:ListBucket for the bucket and s3:GetObject for its objects, and to write also s3:PutObject and s3:DeleteObject; " +
 		"with SSE-KMS they need kms:Decrypt, and to write also kms:GenerateDataKey",
@@ -32,13 +32,13 @@ var nextSteps = map[string]string{
 	"InvalidToken":         "AWS_SESSION_TOKEN does not belong to the access key: correct or unset it",
 }
 
-// serverError is a response that is not the expected one. It is never fs.ErrExist or fs.ErrNotExist: only the method
-// that sent the request can tell whether the response is about its object.
+// serverError is an unexpected response from the server. It never matches fs.ErrExist or fs.ErrNotExist, because only
+// the method that sent the request can determine whether the response is about its object.
 type serverError struct {
-	Code, Message, Region string // empty if the body is no error document of S3
+	Code, Message, Region string // empty unless the body is an S3 error document
 
 	status int
-	isPage bool
+	isHTML bool
 	bucket string
 	at     address
 }
@@ -46,7 +46,7 @@ type serverError struct {
 func (s *S3) serverError(status int, body []byte) *serverError {
 	e := &serverError{status: status, bucket: s.bucket, at: s.addresses.current()}
 	if isErrorDocument(body) {
-		_ = xml.Unmarshal(body, e) // what was decoded of a truncated document is still of use
+		_ = xml.Unmarshal(body, e) // a truncated document may still yield useful fields
 	}
 	return e
 }
@@ -61,17 +61,18 @@ func isErrorDocument(body []byte) bool {
 	return bytes.HasPrefix(head, []byte("<Error>")) || bytes.HasPrefix(head, []byte("<Error "))
 }
 
-// isPage reports whether a response is HTML, by its type or by the start of its body.
-func isPage(resp *http.Response, body []byte) bool {
+// isHTML reports whether a response is a web page, based on its content type or the start of its body.
+func isHTML(resp *http.Response, body []byte) bool {
 	return !isErrorDocument(body) && strings.Contains(strings.ToLower(resp.Header.Get("Content-Type"))+http.DetectContentType(body), "html")
 }
 
-// nextStep returns what an operator must do about a refusal. It is empty if a retry may succeed.
+// nextStep returns advice for the operator if the error is permanent, or "" if a retry may succeed.
 func (e *serverError) nextStep() string {
 	switch {
 	case e.Region != "" && e.Region != e.at.region && (e.status/100 == 3 || e.status == http.StatusBadRequest):
 		return "set AWS_REGION=" + e.Region
-	case e.Code == "" && (e.status/100 == 3 || e.status == http.StatusBadRequest): // a starting proxy sends others
+	case e.Code == "" && (e.status/100 == 3 || e.status == http.StatusBadRequest):
+		// Other statuses without an S3 code are retried, because they may come from a proxy that is starting.
 		return "correct AWS_ENDPOINT_URL (https or http, host, port)"
 	case nextSteps[e.Code] != "":
 		return nextSteps[e.Code]
@@ -104,11 +105,12 @@ func (e *serverError) Unwrap() error {
 	return nil
 }
 
-func (s *S3) cutShort(err error) error {
+func (s *S3) incomplete(err error) error {
 	return fmt.Errorf("the response of %s is incomplete: %w", s.addresses.current(), err)
 }
 
-// noResponse describes the error of a connection, and finds those that last until an operator changes settings.
+// noResponse adds the endpoint to a connection error. It wraps ErrRefused if the cause is a wrong TLS setting, which
+// retries cannot fix.
 func noResponse(at address, err error) error {
 	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(record.RecordHeader[:]) == "HTTP/" {
 		return fmt.Errorf("%w: %s does not use TLS; AWS_ENDPOINT_URL must begin with http://", ErrRefused, at)
