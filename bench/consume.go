@@ -26,20 +26,22 @@ type backlog struct {
 	codec                               string
 }
 
-// records returns how many records a consumer of the workload finds: more than a real client reads in a measurement.
+// records returns the number of records in the backlog of a workload. It is more than a real client reads in one
+// measurement.
 func (b *bench) records(w workload) int64 {
 	perSecond := 1_250_000.0
 	switch {
 	case w.batchBytes == oneRecord:
-		perSecond = 100_000 // They are slow to write, and only lean consumers read them, again and again.
+		// Single-record batches are slow to write. Only lean consumers use them, and those reread the topic.
+		perSecond = 100_000
 	case w.recordBytes < 1024:
 		perSecond = 4_000_000
 	}
 	return int64(perSecond * b.seconds(2).Seconds())
 }
 
-// prepare returns a topic with the records of the workload, in the page cache or not. Rows share such topics until the
-// end of their section.
+// prepare returns a topic that contains the records of the workload. The topic is in the page cache unless w.cold is
+// set. Rows share these topics until the end of their section.
 func (b *bench) prepare(ctx context.Context, k *bed.Broker, w workload) (string, error) {
 	key := backlog{k, w.recordBytes, w.batchBytes, w.partitions, w.codec}
 	topic := b.backlogs[key]
@@ -59,7 +61,7 @@ func (b *bench) prepare(ctx context.Context, k *bed.Broker, w workload) (string,
 	return topic, k.CacheTopic(topic)
 }
 
-// deleteBacklogs deletes the topics of prepare.
+// deleteBacklogs deletes the topics that prepare created.
 func (b *bench) deleteBacklogs(ctx context.Context) (err error) {
 	for key, topic := range b.backlogs {
 		if key.broker.Alive() {
@@ -100,7 +102,7 @@ func fill(ctx context.Context, k *bed.Broker, topic string, w workload, count in
 	return errors.Join(client.Flush(ctx), context.Cause(ctx))
 }
 
-// fetch reads a topic with the tool of librdkafka or of Kafka.
+// fetch returns a load that reads a topic with librdkafka's or Kafka's performance tool.
 func (b *bench) fetch(w workload) load {
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		topic, err := b.prepare(ctx, k, w)
@@ -120,7 +122,8 @@ func (b *bench) fetch(w workload) load {
 	}
 }
 
-// fetchLean reads a topic with lean consumers. From the page cache they read it again and again, and from disk once.
+// fetchLean returns a load that reads a topic with lean consumers: repeatedly if the topic is in the page cache, and
+// once if it is read from disk.
 func (b *bench) fetchLean(w workload) load {
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		topic, err := b.prepare(ctx, k, w)

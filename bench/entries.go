@@ -15,7 +15,8 @@ const (
 	entriesSteps      = 10
 )
 
-// entriesMetrics are the rate and the processor time of each tenth of the entries.
+// entriesMetrics returns the metrics of the entries section, including a rate and a processor time for each tenth of
+// the entries.
 func entriesMetrics() (metrics []results.Metric) {
 	for step := 1; step <= entriesSteps; step++ {
 		title := fmt.Sprintf("from %d to %d %%", (step-1)*100/entriesSteps, step*100/entriesSteps)
@@ -26,7 +27,8 @@ func entriesMetrics() (metrics []results.Metric) {
 	return append(metrics, results.Metric{Name: "kept", Title: "the last rate divided by the first", Better: results.Higher}, memory)
 }
 
-// entries has the broker store n producer entries, and measures whether that gets slower.
+// entries returns a load that creates n producer entries, and measures whether the broker slows down as they
+// accumulate.
 func (b *bench) entries(n int64) load {
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		const topic = storm.TopicPrefix + "entries"

@@ -21,15 +21,16 @@ const (
 	latencyProducers   = 10
 	latencyPartitions  = 12
 	latencyRecordBytes = 1 << 10
-	latencyBegin       = 500 * time.Millisecond // by then the consumer waits
-	latencyRest        = 20 * time.Second       // for the last records
+	latencyBegin       = 500 * time.Millisecond // time for the consumer to start fetching
+	latencyRest        = 20 * time.Second       // time for the last records to arrive
 )
 
-// latency sends single records of 1 KiB at a fixed rate, whatever becomes of those before. Each has a time at which it is due, and its
-// latency counts from then: a broker that stalls is charged for all that should have come meanwhile.
+// latency returns a load that sends single records of 1 KiB at a fixed rate, without waiting for responses. A record's
+// latency is measured from its scheduled send time, so a stall of the broker affects all records that should have been
+// sent during it.
 func (b *bench) latency(rate int) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
-		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the garbage of some seconds has room
+		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a few seconds of garbage fit in memory
 		runtime.GC()
 		err = withTopic(ctx, k, latencyPartitions, func(topic string) error {
 			warm := int(float64(rate) * b.seconds(0.5).Seconds())
@@ -56,8 +57,8 @@ func quantiles(to map[string]float64, name string, took []time.Duration) {
 	to[name+"-p99"] = took[len(took)*99/100].Seconds() * 1000
 }
 
-// sendAtRate returns how long each of n records took until it was acknowledged, and until a consumer had it. Nothing is consumed from
-// the servers that only show limits.
+// sendAtRate sends n records, and returns the time until each was acknowledged and until it was consumed. For the null
+// servers, which cannot be consumed from, consumed is nil.
 func sendAtRate(ctx context.Context, k *bed.Broker, topic string, rate, n int) (acked, consumed []time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -71,7 +72,7 @@ func sendAtRate(ctx context.Context, k *bed.Broker, topic string, rate, n int) (
 		return nil, nil, err
 	}
 	defer end()
-	for i, p := range producers { // with this record it is connected and has its producer id
+	for i, p := range producers { // a first record makes each producer connect and get its id
 		if err := p.ProduceSync(ctx, &kgo.Record{Partition: int32(i % latencyPartitions)}).FirstErr(); err != nil {
 			return nil, nil, err
 		}
@@ -113,8 +114,9 @@ func sendAtRate(ctx context.Context, k *bed.Broker, topic string, rate, n int) (
 	return acked, consumed, wait(ctx, &left)
 }
 
-// consume reads the topic, and says which of the numbered records has come, until the function that it returns is called.
-func consume(ctx context.Context, k *bed.Broker, topic string, came func(i int)) (end func(), err error) {
+// consume reads the topic in the background, and calls received with the number of each record. The returned function
+// closes the consumer.
+func consume(ctx context.Context, k *bed.Broker, topic string, received func(i int)) (end func(), err error) {
 	consumer, err := kgo.NewClient(kgo.SeedBrokers(k.Addr), kgo.ConsumeTopics(topic))
 	if err != nil {
 		return nil, err
@@ -123,7 +125,7 @@ func consume(ctx context.Context, k *bed.Broker, topic string, came func(i int))
 		for ctx.Err() == nil {
 			consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 				if len(r.Value) == latencyRecordBytes {
-					came(int(binary.BigEndian.Uint64(r.Value)))
+					received(int(binary.BigEndian.Uint64(r.Value)))
 				}
 			})
 		}

@@ -25,8 +25,8 @@ const leanVersion = 12
 type leanConsumer struct {
 	topic      string
 	partitions []int32
-	until      time.Time     // it starts again at the end of the topic until then; if zero, it reads the topic once
-	records    *atomic.Int64 // counts what it has received
+	until      time.Time     // the topic is reread until this time; if zero, it is read once
+	records    *atomic.Int64 // counts the received records
 }
 
 func (c leanConsumer) run(ctx context.Context, address string) error {

@@ -11,12 +11,12 @@ import (
 
 const (
 	onDiskBytes  = 2_000_000_000
-	warmingBytes = onDiskBytes / 20 // in each run that warms Kafka up
+	warmingBytes = onDiskBytes / 20 // bytes written in each warm-up run of Kafka
 	onDiskMax    = 10 * time.Minute
 )
 
-// produceToDisk writes onDiskBytes as fast as the broker takes them, and stops the clock when they are on disk. So a broker that
-// leaves them in the page cache pays for the write too.
+// produceToDisk returns a load that writes onDiskBytes as fast as the broker accepts them. The clock stops when the
+// data is on disk, so the time includes the write-back for a broker that does not call fsync.
 func (b *bench) produceToDisk(w workload) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		bytes := b.number(onDiskBytes)

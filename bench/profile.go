@@ -13,7 +13,8 @@ import (
 	"ottla/bench/results"
 )
 
-// profileOnly leaves the rows whose names contain a text, and of the brokers Ottla without fsync: what remains is its own work.
+// profileOnly keeps only the rows whose names contain text. It runs them on Ottla without fsync, so that the profile
+// shows the broker's own work.
 func (b *bench) profileOnly(all []section, text string) (out []section, err error) {
 	b.rounds, b.profile = 1, true
 	for _, s := range all {
@@ -34,8 +35,9 @@ func (b *bench) profileOnly(all []section, text string) (out []section, err erro
 	return out, nil
 }
 
-// profiled is a load that also prints in which functions Ottla spent its processor time. The profile starts with the measured part and
-// lasts b.counted(), even if the load ends sooner. Its file stays, for go tool pprof. Storms and single records do not mark that start.
+// profiled wraps the load of a row so that it also prints a CPU profile of Ottla. The profile starts with the measured
+// part and lasts b.counted(), even if the load ends sooner. Its file is kept for go tool pprof. Storms and latency
+// loads cannot be profiled, because they do not call beginCounting.
 func (b *bench) profiled(r row) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		file, err := os.CreateTemp("", "ottla-*.pprof")
@@ -65,7 +67,8 @@ func (b *bench) profiled(r row) load {
 	}
 }
 
-// missingProfiles returns why loads left no profile. Other runs report a failed load on their page; a profile run has none.
+// missingProfiles returns the errors of the loads that produced no profile. A normal run lists failed loads on the
+// generated page, but a profiling run generates no page.
 func missingProfiles(samples []results.Sample) (err error) {
 	for _, s := range samples {
 		if s.Round > 0 && s.Note != "" {

@@ -15,8 +15,8 @@ import (
 	"ottla/internal/measure"
 )
 
-// repeat has some workers do the same thing over and over, each with a client of its own. What comes first does not count: each does it
-// once, with which its connections and coordinators are there, and then for half a second.
+// repeat runs one worker per client, and measures how fast the workers can call once in a loop. Two warm-up steps are
+// not measured: a first call, which sets up connections and coordinators, and the following half second.
 func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client, once func(ctx context.Context, worker, times int) error) (results.Sample, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -73,8 +73,8 @@ func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client
 	}), nil
 }
 
-// wait returns when all workers have ended, or else why ctx has: a producer gives up a record that is on its way only when its broker answers,
-// which may have ended too.
+// wait waits for all workers, or returns the cause of ctx if that is done first. A worker can block forever if the
+// broker has died, because a producer does not abandon a record in flight without a response.
 func wait(ctx context.Context, workers *sync.WaitGroup) error {
 	done := make(chan struct{})
 	go func() {
@@ -88,7 +88,7 @@ func wait(ctx context.Context, workers *sync.WaitGroup) error {
 	return context.Cause(ctx)
 }
 
-// clients makes clients; the function that it returns closes them.
+// clients creates n clients, and returns them with a function that closes them.
 func clients(n int, options func(i int) []kgo.Opt) (all []*kgo.Client, end func(), err error) {
 	end = func() {
 		for _, c := range all {
@@ -106,7 +106,7 @@ func clients(n int, options func(i int) []kgo.Opt) (all []*kgo.Client, end func(
 	return all, end, nil
 }
 
-// transactions has producers commit one transaction after the other, each with one record of 1 KiB.
+// transactions returns a load in which each producer commits transactions in a loop, each with one record of 1 KiB.
 func (b *bench) transactions(producers int) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		err = withTopic(ctx, k, 12, func(topic string) error {
@@ -148,7 +148,7 @@ func (b *bench) commitOffsets(ctx context.Context, k *bed.Broker) (s results.Sam
 	return s, err
 }
 
-// consumeOnce has consumers join a group of their own, read a record, commit, and leave for good.
+// consumeOnce measures single-use consumers. Each joins a new group, reads a record, commits, and leaves.
 func (b *bench) consumeOnce(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 	err = withTopic(ctx, k, 1, func(topic string) error {
 		all, end, err := clients(groupWorkers, func(int) []kgo.Opt { return []kgo.Opt{kgo.SeedBrokers(k.Addr), kgo.DefaultProduceTopic(topic)} })

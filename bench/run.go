@@ -14,29 +14,29 @@ import (
 	"ottla/bench/results"
 )
 
-// section is a table: rows, each of which is measured with each broker.
+// section describes one table of the page. Each of its rows is measured with each of its brokers.
 type section struct {
 	results.Section
 	brokers []results.Broker // the columns
 	rows    []row
-	// fresh gives each measurement a broker of its own, which it may stop and start, and takes one round. Otherwise the brokers
-	// keep running from one section to the next, and one of them has work.
+	// fresh starts a new broker for each measurement, which the load may restart, and limits the section to one round.
+	// Otherwise the brokers keep running from one section to the next, and only one is under load at a time.
 	fresh   bool
 	options bed.Options
 }
 
-// row is a line of a table: a load.
+// row is a named load in a section.
 type row struct {
 	name    string
-	brokers []results.Broker // only these; empty: all of the section
+	brokers []results.Broker // if not empty, replaces the section's brokers
 	load    load
-	idle    bool // it only reads a value, so there is nothing to warm up
+	idle    bool // the load only reads a value, so it needs no warm-up
 }
 
-// load puts work on a broker and returns what came out.
+// load runs a workload against a broker and returns the measured sample.
 type load func(ctx context.Context, k *bed.Broker) (results.Sample, error)
 
-// values makes a sample of values alone.
+// values returns a sample that contains only the given values.
 func values(v map[string]float64) results.Sample { return results.Sample{Values: v} }
 
 // bench is one run of the benchmark.
@@ -44,19 +44,20 @@ type bench struct {
 	bed     *bed.Bed
 	log     io.Writer
 	rounds  int
-	quick   bool // everything small, to see whether it works
-	warming bool // the round under way does not count
-	profile bool // print where the processor time of Ottla goes
-	// counting is called when the part of a load begins that counts; nil: nobody wants to know.
+	quick   bool // scale all loads down, for a smoke test
+	warming bool // the current round is a warm-up
+	profile bool // print a CPU profile of Ottla
+	// counting, if not nil, is called when the measured part of a load starts.
 	counting func(k *bed.Broker)
 	run      results.Run
 
 	running  map[results.Broker]*bed.Broker
-	backlogs map[backlog]string // the names of their topics
+	backlogs map[backlog]string // the topic of each backlog
 }
 
-// measure takes the samples of a section: round by round, row by row, broker by broker. Every other round takes the brokers in
-// the reverse order, so that none always follows the same one. Kafka warms up just before its first run of a row.
+// measure takes the samples of a section: round by round, row by row, broker by broker. Every other round takes the
+// brokers in the reverse order, so that none always follows the same one. Kafka warms up just before its first run of a
+// row.
 func (b *bench) measure(ctx context.Context, s section) error {
 	b.run.Sections = append(b.run.Sections, s.Section)
 	rounds := b.rounds
@@ -74,7 +75,7 @@ func (b *bench) measure(ctx context.Context, s section) error {
 				slices.Reverse(kinds)
 			}
 			for _, kind := range kinds {
-				if kind.Limit() && round < rounds { // once is enough for a limit
+				if kind.Limit() && round < rounds { // the null servers are measured only once
 					continue
 				}
 				if err := b.measureOne(ctx, s, r, kind, round); err != nil {
@@ -96,7 +97,7 @@ func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.B
 			return err
 		}
 	}
-	if err := b.bed.Sync(ctx); err != nil { // so that no broker pays for the writes of the one before
+	if err := b.bed.Sync(ctx); err != nil { // so that the previous broker's write-back does not slow this one
 		return err
 	}
 	b.record(ctx, s.Name, r, k, round)
@@ -106,8 +107,8 @@ func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.B
 	return nil
 }
 
-// broker returns the running broker of a kind, and starts it if necessary. One that has exited is an error,
-// because a new Kafka would be cold.
+// broker returns the running broker of a kind, and starts it on first use. It fails if that broker has exited, because
+// a restarted Kafka would be cold.
 func (b *bench) broker(ctx context.Context, kind results.Broker, o bed.Options) (k *bed.Broker, err error) {
 	process := kind
 	if kind == results.KafkaFsync {
@@ -135,7 +136,7 @@ func (b *bench) discard() {
 	clear(b.running)
 }
 
-// record puts a load on a broker, and keeps what came out, or why nothing did.
+// record runs the load of a row on a broker, and stores the sample along with any error.
 func (b *bench) record(ctx context.Context, section string, r row, k *bed.Broker, round int) {
 	began, take := time.Now(), r.load
 	b.warming = round == 0
@@ -156,7 +157,7 @@ func (b *bench) record(ctx context.Context, section string, r row, k *bed.Broker
 	fmt.Fprintf(b.log, "%s, %s, round %d, %.1f s: %s %s\n", r.name, k.Kind, round, s.Seconds, strings.Join(text, ", "), s.Note)
 }
 
-// seconds is a time at full size, and less for --quick.
+// seconds returns a duration of n seconds, scaled down for --quick.
 func (b *bench) seconds(n float64) time.Duration {
 	if b.quick {
 		n = max(n/4, 0.5)
@@ -164,7 +165,7 @@ func (b *bench) seconds(n float64) time.Duration {
 	return time.Duration(n * float64(time.Second))
 }
 
-// counted is how long the part of a load is that counts. Profiles need more of it.
+// counted returns the length of the measured part of a load. It is longer when profiling.
 func (b *bench) counted() time.Duration {
 	if b.profile {
 		return 4 * b.seconds(2)
@@ -172,7 +173,7 @@ func (b *bench) counted() time.Duration {
 	return b.seconds(2)
 }
 
-// number is how many of something there are at full size, and less for --quick.
+// number returns n, scaled down for --quick.
 func (b *bench) number(n int64) int64 {
 	if b.quick {
 		return max(n/100, min(n, 1000))
@@ -180,9 +181,9 @@ func (b *bench) number(n int64) int64 {
 	return n
 }
 
-// withTopic makes a topic for one measurement.
+// withTopic calls use with a temporary topic.
 func withTopic(ctx context.Context, k *bed.Broker, partitions int, use func(topic string) error) (err error) {
-	topic := fmt.Sprintf("ottla-storm-%d", time.Now().UnixNano()) // a name that storms may write to
+	topic := fmt.Sprintf("ottla-storm-%d", time.Now().UnixNano()) // storms write only to topics with this prefix
 	if err := k.CreateTopic(ctx, topic, partitions); err != nil {
 		return err
 	}
@@ -190,7 +191,7 @@ func withTopic(ctx context.Context, k *bed.Broker, partitions int, use func(topi
 	return use(topic)
 }
 
-// pause lets time pass in which something is measured.
+// pause waits for d, or until ctx is done.
 func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():

@@ -8,7 +8,7 @@ import (
 	"ottla/internal/storm"
 )
 
-// The values that loads give.
+// The metrics that loads report.
 var (
 	throughput  = results.Metric{Name: "throughput", Unit: "MB/s", Better: results.Higher}
 	rate        = results.Metric{Name: "rate", Unit: "1/s", Better: results.Higher}
@@ -33,15 +33,15 @@ const (
 	onDiskSection = "on-disk"
 )
 
-// headSections are measured if the command line names none.
+// headSections are the sections that are measured by default.
 var headSections = []string{firstSection, onDiskSection}
 
-// sections are all tables, in the order of the page. What is measured with one is in the functions that it names.
+// sections returns all sections in the order of the page.
 func (b *bench) sections() []section {
 	return slices.Concat(b.firstSections(), b.workloadSections(), b.coordinatorSections(), b.memorySections())
 }
 
-// Workloads, and what may be different.
+// The base workloads. The functions below derive variants from them.
 var (
 	kibibyte = workload{recordBytes: 1024, partitions: 12, codec: "none"}
 	small    = workload{recordBytes: 100, partitions: 12, codec: "none"}
@@ -60,7 +60,7 @@ func with(w workload, changes ...func(*workload)) workload {
 	return w
 }
 
-// firstSections are the table at the top of the page, and what its loads reach without a broker.
+// firstSections returns the sections at the top of the page, and one that runs the same loads against the null servers.
 func (b *bench) firstSections() []section {
 	return []section{
 		{
@@ -117,7 +117,7 @@ func (b *bench) firstSections() []section {
 	}
 }
 
-// workloadSections are other partitions, codecs, listeners and rates.
+// workloadSections returns the sections that vary partitions, codecs, consumers, listeners and rates.
 func (b *bench) workloadSections() []section {
 	return []section{
 		{
@@ -179,7 +179,7 @@ func (b *bench) workloadSections() []section {
 	}
 }
 
-// coordinatorSections are transactions, groups, and producers that come once.
+// coordinatorSections returns the sections on transactions, consumer groups and single-use producers.
 func (b *bench) coordinatorSections() []section {
 	return []section{
 		{
@@ -208,7 +208,7 @@ func (b *bench) coordinatorSections() []section {
 	}
 }
 
-// memorySections are about what a broker has to remember.
+// memorySections returns the sections on the cost of many producers and partitions.
 func (b *bench) memorySections() []section {
 	return []section{
 		{
@@ -251,7 +251,7 @@ func (b *bench) memorySections() []section {
 	}
 }
 
-// hundredMillion is measured only if it is named: it takes a quarter of an hour.
+// hundredMillion is a section that runs only on request, because it takes 15 minutes.
 const hundredMillion = "100m"
 
 var (

@@ -17,15 +17,15 @@ import (
 
 const mebibyte = 1 << 20
 
-// stormOf are the options of a storm on a topic that exists: only its time bounds it.
-func stormOf(k *bed.Broker, topic string, most time.Duration) storm.Options {
+// stormOf returns the options for a storm on an existing topic that is limited only by its duration.
+func stormOf(k *bed.Broker, topic string, duration time.Duration) storm.Options {
 	o := storm.Defaults()
 	o.Bootstrap, o.BrokerPID, o.Topic, o.ReuseTopic = []string{k.Addr}, k.PID(), topic, true
-	o.MaxProducers, o.MaxBytes, o.MaxDuration = math.MaxInt64, math.MaxInt64, most
+	o.MaxProducers, o.MaxBytes, o.MaxDuration = math.MaxInt64, math.MaxInt64, duration
 	return o
 }
 
-// storm has producers come that write one batch, with one record of 100 bytes, and never come again.
+// storm returns a load of single-use producers, whose batches contain one record of 100 bytes.
 func (b *bench) storm(partitions int, mode storm.Mode) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		err = withTopic(ctx, k, partitions, func(topic string) error {
@@ -54,7 +54,8 @@ func (b *bench) storm(partitions int, mode storm.Mode) load {
 	}
 }
 
-// bystander measures one steady producer, which writes a record every 5 ms, while others come once.
+// bystander returns a load that measures the latency of a steady producer, which writes a record every 5 ms, while
+// single-use producers arrive at the given rate.
 func (b *bench) bystander(rate float64) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		err = withTopic(ctx, k, 1, func(topic string) error {
@@ -75,14 +76,15 @@ func (b *bench) bystander(rate float64) load {
 }
 
 const (
-	// deadlyHeap is small, so that the end comes within a minute or two.
+	// deadlyHeap is small, so that Kafka runs out of memory within two minutes.
 	deadlyHeap = "256m"
-	// deadlyPartitions are those that each producer writes to.
+	// deadlyPartitions is the number of partitions that each producer writes to.
 	deadlyPartitions = 1000
 	deadlySilence    = 30 * time.Second
 )
 
-// deadly is the storm of the picture: it goes on until the broker gives no answers for half a minute, or for two minutes.
+// deadly runs the storm that the README's picture shows. It stops after two minutes, or when the broker has not
+// responded for 30 seconds.
 func (b *bench) deadly(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 	const topic = storm.TopicPrefix + "deadly"
 	if err := k.CreateTopic(ctx, topic, deadlyPartitions); err != nil {
@@ -114,8 +116,8 @@ const (
 	retriedBatches   = 5 * retriedProducers
 )
 
-// remembered fills a broker with producers, or transactional ids, that never come again, and measures what they cost, how the broker
-// starts again, and whether it knows the batches that some of them send a second time.
+// remembered returns a load that fills a broker with n single-use producers or transactional ids. It measures memory,
+// restart times, and whether the broker detects retried batches as duplicates after a restart.
 func (b *bench) remembered(n int64, mode storm.Mode) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		const topic = storm.TopicPrefix + "remembered"
@@ -145,7 +147,7 @@ func (b *bench) remembered(n int64, mode storm.Mode) load {
 		if err := k.Stop(ctx); err != nil {
 			return s, err
 		}
-		if s.Values["restart"], err = again(ctx, k, topic); err != nil {
+		if s.Values["restart"], err = timeRestart(ctx, k, topic); err != nil {
 			return s, err
 		}
 		for name := range samples {
@@ -159,13 +161,13 @@ func (b *bench) remembered(n int64, mode storm.Mode) load {
 			s.Values[name+"-twice"] = float64(done.Retry.Duplicated) * 100 / retriedBatches
 		}
 		k.Kill()
-		s.Values["killed"], err = again(ctx, k, topic)
+		s.Values["killed"], err = timeRestart(ctx, k, topic)
 		return s, err
 	}
 }
 
-// again starts a broker on its data, and returns after how many seconds a partition takes a record.
-func again(ctx context.Context, k *bed.Broker, topic string) (seconds float64, err error) {
+// timeRestart starts a stopped broker, and returns the seconds until a partition accepts a record.
+func timeRestart(ctx context.Context, k *bed.Broker, topic string) (seconds float64, err error) {
 	if err := k.Start(ctx); err != nil {
 		return 0, err
 	}
@@ -180,7 +182,7 @@ func again(ctx context.Context, k *bed.Broker, topic string) (seconds float64, e
 	return (k.Ready + time.Since(began)).Seconds(), err
 }
 
-// partitions makes a topic with so many, lets the broker rest, and starts it again.
+// partitions returns a load that creates a topic with n partitions, measures the idle broker, and times a restart.
 func (b *bench) partitions(n int64) load {
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		const topic = "many"
@@ -221,7 +223,7 @@ func (b *bench) partitions(n int64) load {
 	}
 }
 
-// residentMemory is that of a broker as it is.
+// residentMemory reads the current resident memory of a broker.
 func residentMemory(_ context.Context, k *bed.Broker) (results.Sample, error) {
 	usage, err := k.Usage()
 	return values(map[string]float64{"rss": float64(usage.RSSBytes) / mebibyte}), err

@@ -13,35 +13,35 @@ import (
 	"ottla/bench/results"
 )
 
-// workload is what a perf tool of librdkafka or of Apache Kafka writes or reads.
+// workload describes the records that librdkafka's or Kafka's performance tool writes or reads.
 type workload struct {
-	java        bool // Kafka's own tools; else librdkafka's
+	java        bool // use Kafka's tools instead of librdkafka's
 	recordBytes int
-	batchBytes  int // the largest batch that a consumer finds; 0 means 1 MB
+	batchBytes  int // maximum batch size in a consumer's backlog; 0 means 1 MB
 	partitions  int
 	codec       string
-	secured     bool // over TLS, with a SCRAM login
-	shortLinger bool // librdkafka's own linger.ms, not that of its tool
+	secured     bool // use TLS and SCRAM
+	shortLinger bool // use librdkafka's default linger.ms instead of its tool's
 	cold        bool // read from the disk, not from the page cache
 }
 
 const (
-	endless = "1000000000" // records: the measurement ends before
-	toolMax = time.Minute  // for one measurement, which takes seconds
+	endless = "1000000000" // more records than any measurement sends
+	toolMax = time.Minute  // timeout of one measurement, which normally takes seconds
 
-	oneRecord = 2000 // as batchBytes: a batch holds one record of 1 KiB
+	oneRecord = 2000 // a value of batchBytes that fits only one record of 1 KiB
 )
 
-// What the tools are told beside the workload. rdkafka_performance sets linger.ms=1000 by itself.
+// The arguments that the tools get for every workload. rdkafka_performance itself sets linger.ms=1000.
 var (
 	rdkafkaProducer = strings.Fields("-P -a -1 -u -i 50 -X enable.idempotence=true -X log_level=3")
-	// Without the last two the consumer rests for a second whenever 64 MiB wait in it.
+	// Without the last two settings, the consumer pauses for a second whenever its queue holds 64 MiB.
 	rdkafkaConsumer = strings.Fields("-C -o beginning -u -i 50 -X log_level=3 -X queued.max.messages.kbytes=2097151 -X fetch.queue.backoff.ms=10")
 	javaProducer    = strings.Fields("--throughput -1 --reporting-interval 50 --command-property acks=all enable.idempotence=true")
 	javaConsumer    = strings.Fields("--show-detailed-stats --hide-header --reporting-interval 50")
 )
 
-// produce writes as fast as the broker takes it.
+// produce returns a load that writes as fast as the broker accepts records.
 func (b *bench) produce(w workload) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		err = withTopic(ctx, k, w.partitions, func(topic string) error {
@@ -66,8 +66,9 @@ func (b *bench) producer(k *bed.Broker, w workload, topic, count string) ([]stri
 	return b.bed.Rdkafka(k, w.secured, args...), column("dr")
 }
 
-// watch runs a tool, reads how many records it has moved, and measures two seconds of it, or less if it ends before. They begin half a
-// second after its first record, and with Java two seconds: by then its own compiler has done most of its work.
+// watch runs a tool and measures its throughput for two seconds, or until it exits. The measurement starts half a
+// second after the first record. For Java it starts after two seconds, when the client's JIT compiler has done most of
+// its work.
 func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, records counter, w workload) (results.Sample, error) {
 	warm := b.seconds(0.5)
 	if w.java {
@@ -98,8 +99,8 @@ func (b *bench) watch(ctx context.Context, k *bed.Broker, command []string, reco
 	return last.since(first, w), nil
 }
 
-// reading is the progress of a load: the records that the tool has moved, and the processor time that the broker and the
-// client have used.
+// reading is the progress of a load: the records that the tool has moved, and the processor time that the broker and
+// the client have used.
 type reading struct {
 	at             time.Time
 	records        int64
@@ -117,16 +118,18 @@ func (r reading) since(first reading, w workload) results.Sample {
 	return r.withCores(first, map[string]float64{"throughput": megabytes / r.at.Sub(first.at).Seconds(), "cpu": (r.cpu - first.cpu).Seconds() / (megabytes / 1000)})
 }
 
-// withCores returns a sample of the values, and of the cores that the broker and the client used between two readings.
+// withCores returns a sample with the values v, plus the number of cores that the broker and the client used between
+// two readings.
 func (r reading) withCores(first reading, v map[string]float64) results.Sample {
 	seconds := r.at.Sub(first.at).Seconds()
 	v[results.BrokerCores], v[results.ClientCores] = (r.cpu-first.cpu).Seconds()/seconds, (r.clientCPU-first.clientCPU).Seconds()/seconds
 	return values(v)
 }
 
-// follow runs a tool and calls next for each line that reports records, until next returns false. That leaves the start of the tool out.
+// follow runs a tool and calls next for each line that reports records, until next returns false. Lines before the
+// first record are skipped, which excludes the tool's startup.
 func (b *bench) follow(ctx context.Context, k *bed.Broker, command []string, records counter, next func(reading) bool) error {
-	var ended error // of the broker
+	var ended error // set if the broker has exited
 	err := b.bed.Follow(ctx, command, func(line string) bool {
 		n, ok := records(line)
 		if !ok || n == 0 {
@@ -139,10 +142,11 @@ func (b *bench) follow(ctx context.Context, k *bed.Broker, command []string, rec
 	return errors.Join(err, ended)
 }
 
-// counter reads in a line of a tool how many records it has moved since its begin.
+// counter parses a line of a tool's output, and returns the total number of records transferred so far.
 type counter func(line string) (records int64, ok bool)
 
-// column reads a column of rdkafka_performance -u: "dr" has what was delivered, "msgs" what was read.
+// column returns a counter for a column of rdkafka_performance -u: "dr" for delivered records, or "msgs" for consumed
+// ones.
 func column(title string) counter {
 	at := -1
 	return func(line string) (int64, bool) {

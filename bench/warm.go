@@ -13,18 +13,19 @@ import (
 // A load on Kafka has settled when its results have stopped improving and the JVM has stopped compiling. Either alone
 // is not enough: noise hides a slow improvement, and heap and caches grow without any compilation.
 const (
-	settleRuns        = 2    // the last runs that are compared with as many before them
-	settleGainMax     = 1.10 // how many times better they may be
-	settleCompilerMax = 0.05 // the share of a core that the compilers may take during them
+	settleRuns        = 2    // this many latest runs are compared with the same number before them
+	settleGainMax     = 1.10 // the factor by which the latest runs may be better
+	settleCompilerMax = 0.05 // the share of a core that the JIT compilers may use in the latest runs
 	settleMax         = 3 * time.Minute
 	settleFailuresMax = 3
 )
 
 // warm repeats a load on Kafka until it has settled. These runs are recorded as round 0.
 //
-// With fsync it is the same JVM, which has settled without fsync just before. Only the compilers are watched then.
+// Kafka with fsync runs in the JVM that has just settled without fsync, so for it warm only waits until the compilers
+// are idle.
 func (b *bench) warm(ctx context.Context, s section, r row, k *bed.Broker) error {
-	var runs []results.Sample // those that succeeded
+	var runs []results.Sample // the successful runs
 	failures := 0
 	for began := time.Now(); ctx.Err() == nil; {
 		before, err := k.CompilerCPU()
@@ -65,8 +66,8 @@ func compiled(runs []results.Sample) bool {
 	return compiler <= settleCompilerMax*elapsed
 }
 
-// steady reports whether the last runs were no better than those before them. It ignores the 99th percentiles, which
-// single pauses decide.
+// steady reports whether the last runs were no better than those before them. It ignores the 99th percentiles, because
+// a single pause can dominate them.
 func steady(runs []results.Sample, metrics []results.Metric) bool {
 	n := len(runs)
 	if n < 2*settleRuns {

@@ -33,7 +33,8 @@ func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
 			return fmt.Errorf("failed to set %s: %w", setting, err)
 		}
 		k.Kind = kind
-		return k.Await(ctx, time.Minute, func() bool { // The controller responds before the broker has the change.
+		// The controller responds before the broker has applied the change.
+		return k.Await(ctx, time.Minute, func() bool {
 			described, _ := admin.DescribeBrokerConfigs(ctx)
 			for _, broker := range described {
 				for _, c := range broker.Configs {
@@ -47,7 +48,7 @@ func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
 	})
 }
 
-// CompilerCPU returns the processor time that the JVM's just-in-time compilers have taken.
+// CompilerCPU returns the processor time that the JVM's just-in-time compilers have used.
 func (k *Broker) CompilerCPU() (sum time.Duration, err error) {
 	tasks := fmt.Sprintf("/proc/%d/task/", k.PID())
 	threads, err := os.ReadDir(tasks)
@@ -72,6 +73,6 @@ func (k *Broker) CompilerCPU() (sum time.Duration, err error) {
 // ClientCPU returns the processor time of this process, which runs the Go clients, and of the tool that Follow runs.
 func (b *Bed) ClientCPU() time.Duration {
 	self, _ := measure.ReadProcess(os.Getpid())
-	tool, _ := measure.ReadProcess(b.followed) // It stays readable until Follow has waited for it.
+	tool, _ := measure.ReadProcess(b.followed) // The tool's statistics remain readable until Follow has reaped it.
 	return self.CPU + tool.CPU
 }

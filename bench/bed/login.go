@@ -10,10 +10,10 @@ import (
 // The user that exists on all brokers.
 const user, password = "bench", "only-on-loopback"
 
-// certificate is the file with the certificate that clients trust.
+// certificate returns the path of the CA certificate that clients trust.
 func (b *Bed) certificate() string { return b.program("ca.pem") }
 
-// javaLogin is the file that tells Java's clients how to log in.
+// javaLogin returns the path of the properties file with which Java clients authenticate.
 func (b *Bed) javaLogin() string { return b.program("login.properties") }
 
 func (b *Bed) makeCertificate() error {
@@ -21,7 +21,7 @@ func (b *Bed) makeCertificate() error {
 	return errors.Join(harness.WriteCertificates(b.work, user), os.WriteFile(b.javaLogin(), []byte(login), 0o600))
 }
 
-// Java is the command line of one of Apache Kafka's tools, as its scripts have it.
+// Java returns the command line that runs one of Apache Kafka's tools in the same way as Kafka's scripts.
 func (b *Bed) Java(k *Broker, secured bool, class string, args ...string) []string {
 	addr := k.Addr
 	if secured {
@@ -30,7 +30,7 @@ func (b *Bed) Java(k *Broker, secured bool, class string, args ...string) []stri
 	return append([]string{"java", "-Xmx512m", "-cp", b.libs + "/*", "org.apache.kafka.tools." + class, "--bootstrap-server", addr}, args...)
 }
 
-// Rdkafka is the command line of rdkafka_performance. stdbuf has it print each line at once.
+// Rdkafka returns a command line for rdkafka_performance. It uses stdbuf to make the output line-buffered.
 func (b *Bed) Rdkafka(k *Broker, secured bool, args ...string) []string {
 	addr := k.Addr
 	if secured {

@@ -15,12 +15,13 @@ import (
 )
 
 const (
-	topicMax = 3 * time.Minute // 10,000 partitions take Kafka most of a minute
-	// atOnce is how many partitions are made by one request: Kafka refuses what takes 10,000 records of its metadata.
-	atOnce = 5000
+	topicMax = 3 * time.Minute // Kafka needs almost a minute for 10,000 partitions
+	// partitionsPerRequest limits the partitions that one request creates, because Kafka rejects a request that needs
+	// 10,000 metadata records.
+	partitionsPerRequest = 5000
 )
 
-// Admin calls a function with an administrator of the broker.
+// Admin calls do with an admin client for the broker.
 func (k *Broker) Admin(ctx context.Context, do func(context.Context, *kadm.Client) error) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(k.Addr), kgo.MetadataMinAge(lookEvery))
 	if err != nil {
@@ -34,17 +35,17 @@ func (k *Broker) Admin(ctx context.Context, do func(context.Context, *kadm.Clien
 	return do(ctx, admin)
 }
 
-// CreateTopic makes a topic, and returns when all its partitions have a leader.
+// CreateTopic creates a topic, and waits until all its partitions have a leader.
 func (k *Broker) CreateTopic(ctx context.Context, topic string, partitions int) error {
 	return k.Admin(ctx, func(ctx context.Context, admin *kadm.Client) error {
 		for made := 0; made < partitions; {
-			more := min(partitions-made, atOnce)
+			more := min(partitions-made, partitionsPerRequest)
 			if made == 0 {
 				if _, err := admin.CreateTopic(ctx, int32(more), 1, nil, topic); err != nil {
 					return fmt.Errorf("topic %s: %w", topic, err)
 				}
-			} else if answers, err := admin.CreatePartitions(ctx, more, topic); err != nil || answers.Error() != nil {
-				return fmt.Errorf("partitions of topic %s: %w, %w", topic, err, answers.Error())
+			} else if responses, err := admin.CreatePartitions(ctx, more, topic); err != nil || responses.Error() != nil {
+				return fmt.Errorf("partitions of topic %s: %w, %w", topic, err, responses.Error())
 			}
 			made += more
 			if err := k.Await(ctx, topicMax, func() bool { return leaders(ctx, admin, topic) == made }); err != nil {
@@ -55,7 +56,7 @@ func (k *Broker) CreateTopic(ctx context.Context, topic string, partitions int) 
 	})
 }
 
-// leaders counts the partitions that have one.
+// leaders returns the number of the topic's partitions that have a leader.
 func leaders(ctx context.Context, admin *kadm.Client, topic string) (n int) {
 	known, err := admin.Metadata(ctx, topic)
 	if err != nil {
@@ -69,23 +70,25 @@ func leaders(ctx context.Context, admin *kadm.Client, topic string) (n int) {
 	return n
 }
 
-// DeleteTopic deletes a topic, and returns when its files are gone: else they would go while the next load is measured.
+// DeleteTopic deletes a topic and waits until its files are removed, so that their removal does not disturb the next
+// measurement.
 func (k *Broker) DeleteTopic(ctx context.Context, topic string) error {
 	return k.Admin(ctx, func(ctx context.Context, admin *kadm.Client) error {
 		if _, err := admin.DeleteTopic(ctx, topic); err != nil {
 			return fmt.Errorf("delete topic %s: %w", topic, err)
 		}
 		return k.Await(ctx, topicMax, func() bool {
-			left, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*")) // the pattern is sound
+			left, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*")) // the pattern is valid
 			return len(left) == 0
 		})
 	})
 }
 
-// CacheTopic brings the segments of a topic into the page cache. Some virtual machines drop pages that were not used for a few seconds,
-// so a topic that was written earlier may be on disk alone. It reads them twice, because a first read from disk can take that long.
+// CacheTopic loads the segments of a topic into the page cache. Some virtual machines drop pages that were unused for a
+// few seconds, so a topic that was written earlier may no longer be cached. The segments are read twice, because pages
+// can already be dropped again during the slow first read.
 func (k *Broker) CacheTopic(topic string) error {
-	segments, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*", "*.log")) // the pattern is sound
+	segments, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*", "*.log")) // the pattern is valid
 	if len(segments) == 0 {
 		return fmt.Errorf("topic %s has no segments in %s", topic, k.Data)
 	}

@@ -9,7 +9,7 @@ const (
 	unknownTopicOrPartition = 3
 )
 
-// fill makes the answer to a request.
+// fill fills in the response to a request.
 func (s *server) fill(req kmsg.Request, resp kmsg.Response) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

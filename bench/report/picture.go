@@ -10,7 +10,7 @@ import (
 	"ottla/bench/results"
 )
 
-// The picture, in pixels: its size and the ground of the curves.
+// The size of the picture and the edges of its plot area, in pixels.
 const (
 	width, height            = 900, 430
 	left, right, top, bottom = 84, 750, 90, 370
@@ -24,8 +24,9 @@ text{font:13px system-ui,-apple-system,"Segoe UI","Liberation Sans",Arial,sans-s
 </style>
 `
 
-// picture draws the memory of both brokers along what they had to remember; nil if the table has no curves of both. It goes on beyond the
-// end of Kafka's curve, where there is a cross if it died, and ends before Ottla's does.
+// picture returns an SVG plot of each broker's memory against its number of producer entries, or nil if the table lacks
+// a curve. The x axis extends past the end of Kafka's curve, which is marked with a cross if Kafka died. Ottla's curve
+// is clipped at the end of the axis.
 func picture(t *Table) []byte {
 	curves, ends := map[results.Broker][][2]float64{}, map[results.Broker]string{}
 	for _, s := range t.samples {
@@ -38,15 +39,15 @@ func picture(t *Table) []byte {
 		return nil
 	}
 	const beyond = 2.6
-	most := kafka[len(kafka)-1][0] * beyond
+	xMax := kafka[len(kafka)-1][0] * beyond
 	last := ottla[len(ottla)-1]
-	ottla = slices.DeleteFunc(slices.Clone(ottla), func(p [2]float64) bool { return p[0] > most })
+	ottla = slices.DeleteFunc(slices.Clone(ottla), func(p [2]float64) bool { return p[0] > xMax })
 	highest := 0.0
 	for _, p := range slices.Concat(kafka, ottla) {
 		highest = max(highest, p[1])
 	}
 	highest = math.Ceil(highest/100) * 100
-	x := func(v float64) float64 { return left + (right-left)*v/most }
+	x := func(v float64) float64 { return left + (right-left)*v/xMax }
 	y := func(v float64) float64 { return bottom - (bottom-top)*v/highest }
 
 	var out strings.Builder
@@ -62,11 +63,11 @@ func picture(t *Table) []byte {
 		fmt.Fprintf(&out, "<path class=\"grid\" d=\"M%d %.1fH%d\"/>\n", left, y(v), right)
 		text(left-8, y(v)+4, "mute end", "%.0f", v)
 	}
-	step := math.Pow(10, math.Floor(math.Log10(most)))
-	if most/step < 3 {
+	step := math.Pow(10, math.Floor(math.Log10(xMax)))
+	if xMax/step < 3 {
 		step /= 2
 	}
-	for v := 0.0; v <= most; v += step {
+	for v := 0.0; v <= xMax; v += step {
 		text(x(v), bottom+20, "mute mid", "%s", number(v))
 	}
 	text((left+right)/2, bottom+42, "mute mid", "producers of partitions that the broker has to remember")

@@ -15,8 +15,8 @@ import (
 type Table struct {
 	results.Section
 	Run     *results.Run
-	samples []results.Sample // those that count
-	Notes   []string         // what went wrong
+	samples []results.Sample // excludes warm-up runs
+	Notes   []string         // errors of failed samples
 }
 
 func tableOf(run *results.Run, s results.Section) *Table {
@@ -36,7 +36,7 @@ func tableOf(run *results.Run, s results.Section) *Table {
 	return t
 }
 
-// Measured says when, at which commit, and in how many rounds.
+// Measured returns the date, the commit and the number of rounds of the measurement.
 func (t *Table) Measured() string {
 	day, _, _ := strings.Cut(cmp.Or(t.Began, t.Run.Began), "T")
 	rounds := map[int]bool{}
@@ -90,7 +90,7 @@ func (t *Table) clientLimits(row string) bool {
 	return true
 }
 
-// columns are the brokers, in their order.
+// columns lists the brokers in the order of their columns.
 var columns = []struct {
 	broker results.Broker
 	title  string
@@ -105,7 +105,7 @@ var columns = []struct {
 	{results.NullDisk, "only writes and fsyncs"},
 }
 
-// comparisons are the columns that say how many times better Ottla is.
+// comparisons lists the columns that show by which factor Ottla is better than Kafka.
 var comparisons = []struct {
 	title        string
 	kafka, ottla results.Broker
@@ -115,7 +115,7 @@ var comparisons = []struct {
 	{"as shipped", results.Kafka, results.Ottla},
 }
 
-// line is a line of a table: a metric of a row.
+// line is one printed line of a table. It shows one metric of one load.
 type line struct {
 	row    string
 	title  string
@@ -123,13 +123,13 @@ type line struct {
 	cells  map[results.Broker]*cell
 }
 
-// cell is what one broker had in all rounds.
+// cell holds one broker's values from all rounds.
 type cell struct {
 	values []float64 // sorted
-	text   string    // in place of a number
+	text   string    // printed instead of a number
 }
 
-// lines has one for each row and metric that there are values of.
+// lines returns a line for each combination of row and metric that was measured.
 func (t *Table) lines(details bool) (out []*line) {
 	for _, m := range t.Metrics {
 		if m.Detail != details {
@@ -177,7 +177,7 @@ func (c *cell) median() float64 {
 	return (c.values[(n-1)/2] + c.values[n/2]) / 2
 }
 
-// String is the median, and small behind it the least and the greatest value.
+// String returns the median, followed by the minimum and maximum in small print.
 func (c *cell) String() string {
 	switch {
 	case c == nil:
@@ -190,7 +190,8 @@ func (c *cell) String() string {
 	return fmt.Sprintf("%s <sub>%s - %s</sub>", number(c.median()), number(c.values[0]), number(c.values[len(c.values)-1]))
 }
 
-// compare returns how many times better Ottla is, and whether that holds for any two rounds. It is not ok without both values.
+// compare returns the factor by which Ottla's median is better than Kafka's. clear reports that the ranges of their
+// values do not overlap. ok is false if the two cannot be compared, for example because a value is missing.
 func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bool) {
 	k, o := l.cells[kafka], l.cells[ottla]
 	if k == nil || o == nil || len(k.values) == 0 || len(o.values) == 0 || l.better == results.Fact {
@@ -204,10 +205,10 @@ func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bo
 	return times, !overlap, !math.IsNaN(times)
 }
 
-// Main is the table itself, Details the one of what it cost. Either is empty if there is nothing in it.
+// Main returns the table of the main metrics as Markdown, or "" if it has no lines.
 func (t *Table) Main() string { return t.markdown(t.lines(false)) }
 
-// Details is described with Main.
+// Details is like Main for the detail metrics, which show processor time.
 func (t *Table) Details() string { return t.markdown(t.lines(true)) }
 
 func (t *Table) markdown(lines []*line) string {
@@ -258,7 +259,7 @@ func (t *Table) markdown(lines []*line) string {
 	return out.String()
 }
 
-// Losses are the lines in which Kafka is better in every round.
+// Losses returns the lines in which Kafka is better in every round.
 func (t *Table) Losses() (out []string) {
 	for _, l := range append(t.lines(false), t.lines(true)...) {
 		for _, c := range comparisons {
@@ -270,7 +271,7 @@ func (t *Table) Losses() (out []string) {
 	return out
 }
 
-// number has three digits, and commas between thousands.
+// number formats v with three significant digits and thousands separators.
 func number(v float64) string {
 	if math.IsInf(v, 0) {
 		return "∞"
