@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// archive is a tar file in memory, in which nothing depends on the machine: all files have the same time.
+// archive is a reproducible tar file in memory. All its files have the same modification time.
 type archive struct {
 	date    time.Time
 	content bytes.Buffer
 	writer  *tar.Writer
-	has     map[string]bool // directories
+	has     map[string]bool // the directories added so far
 }
 
-// owner has numbers, as there are no names in an archive that could be looked up.
+// owner is a numeric user and group, because an archive has no user database to resolve names.
 type owner struct{ user, group int }
 
 var byRoot = owner{0, 0}
@@ -27,8 +27,8 @@ func newArchive(date time.Time) *archive {
 	return a
 }
 
-// add adds a file, or a directory if the name ends with a slash. Directories above it come first: a container engine that has to think them up may
-// close them to all but root.
+// add adds a file, or a directory if the name ends with a slash. It first adds missing parent directories, because a
+// container engine that creates them implicitly may make them accessible only to root.
 func (a *archive) add(name string, mode int64, by owner, content []byte) error {
 	name = strings.TrimPrefix(name, "/")
 	if parent := path.Dir(strings.TrimSuffix(name, "/")) + "/"; !a.has[parent] {

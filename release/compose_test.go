@@ -7,7 +7,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/cli"
 )
 
-// TestComposeFile reads the compose file as Docker Compose does: a key that it does not know is an error.
+// TestComposeFile loads the compose file with Docker Compose's parser, which rejects unknown keys.
 func TestComposeFile(t *testing.T) {
 	options, err := cli.NewProjectOptions([]string{"../deploy/compose.yaml"}, cli.WithName("test"))
 	if err != nil {
@@ -22,11 +22,11 @@ func TestComposeFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.HasPrefix(broker.Image, "ottla:") {
-		t.Errorf("the image is %q, which no release has", broker.Image)
+		t.Errorf("the image is %q, want a name that starts with ottla:", broker.Image)
 	}
 	for _, port := range broker.Ports {
 		if port.HostIP != "127.0.0.1" {
-			t.Errorf("port %d is open to %q, though nobody is asked for a login", port.Target, port.HostIP)
+			t.Errorf("port %d is open to %q, although authentication is off", port.Target, port.HostIP)
 		}
 	}
 }

@@ -26,7 +26,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// writeImage writes a container image that is what the Dockerfile describes, without a container engine.
+// writeImage builds the container image that the Dockerfile describes, without a container engine.
 func (r *release) writeImage() error {
 	commands, err := lastStage("Dockerfile")
 	if err != nil {
@@ -43,7 +43,8 @@ func (r *release) writeImage() error {
 	return r.writeArtifact(".oci.tar", content, certificatesModule())
 }
 
-// lastStage has the commands of a Dockerfile that make the image itself; those before only build.
+// lastStage returns the commands of a Dockerfile's final stage, which defines the image. Earlier stages only build its
+// files.
 func lastStage(path string) ([]instructions.Command, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -106,9 +107,9 @@ func (r *release) image(commands []instructions.Command) (v1.Image, error) {
 	return mutate.ConfigFile(image, config)
 }
 
-// copyInto adds what a COPY of the Dockerfile takes from the build before it.
+// copyInto adds the file or directory that a COPY command would take from the build stage.
 func (r *release) copyInto(files *archive, c *instructions.CopyCommand) error {
-	by, mode := byRoot, int64(0o755) // as a container engine makes a directory
+	by, mode := byRoot, int64(0o755) // a container engine's defaults for a directory
 	if c.Chown != "" {
 		if _, err := fmt.Sscanf(c.Chown, "%d:%d", &by.user, &by.group); err != nil {
 			return fmt.Errorf("COPY to %s: --chown=%s: want USER:GROUP in numbers: %w", c.DestPath, c.Chown, err)
@@ -136,8 +137,9 @@ func (r *release) copyInto(files *archive, c *instructions.CopyCommand) error {
 	}
 }
 
-// certificates are Mozilla's root certificates as of the version in go.mod: those of the machine would make images differ. For a few Mozilla has
-// a last day of issue, which a PEM file cannot say; without them, servers with older certificates could not be reached.
+// certificates returns Mozilla's root certificates from the module version in go.mod, because using the machine's would
+// make the image irreproducible. Mozilla trusts a few roots only for certificates issued before a certain date, which
+// PEM cannot express. They are included anyway, so that servers with older certificates remain reachable.
 func certificates() []byte {
 	var out bytes.Buffer
 	for root := range bundle.Roots() {
@@ -146,13 +148,13 @@ func certificates() []byte {
 	return out.Bytes()
 }
 
-// certificatesModule is the module that they come from, as this program was built with it.
+// certificatesModule returns the build information of the module that provides the root certificates.
 func certificatesModule() *debug.Module {
 	info, _ := debug.ReadBuildInfo()
 	return info.Deps[slices.IndexFunc(info.Deps, func(m *debug.Module) bool { return m.Path == "golang.org/x/crypto/x509roots/fallback" })]
 }
 
-// set applies a command of the Dockerfile that is a setting of the image.
+// set applies a Dockerfile command that changes the image's configuration.
 func set(settings *v1.Config, command instructions.Command) error {
 	switch c := command.(type) {
 	case *instructions.UserCommand:
@@ -182,8 +184,8 @@ func set(settings *v1.Config, command instructions.Command) error {
 	return nil
 }
 
-// archived is the image as a file that every tool reads: an OCI image layout, and the manifest.json by which older versions of `docker load` find
-// the same blobs.
+// archived returns the image as a tar file with an OCI image layout. It adds a manifest.json that refers to the same
+// blobs, for older versions of `docker load`.
 func (r *release) archived(image v1.Image) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "ottla-release-")
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
-// unpack unpacks a tar file with its owners.
+// unpack extracts a tar file into a temporary directory, and preserves the file owners.
 func unpack(t *testing.T, from io.Reader) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -31,12 +31,13 @@ func unpack(t *testing.T, from io.Reader) string {
 	return dir
 }
 
-// TestImage checks an archive that the release has written, and runs the broker in it as container engines do: the image's files are its root
-// directory, and environment and command line are the image's. The user is the image's, or one that OpenShift has chosen. It wants root.
+// TestImage validates an image archive, and runs its broker as a container engine would: in a chroot, with the image's
+// environment and command line. It runs once as the image's user, and once as an arbitrary user as on OpenShift. The
+// test requires root.
 func TestImage(t *testing.T) {
 	path := os.Getenv("IMAGE")
 	if path == "" {
-		t.Skip("IMAGE names no archive")
+		t.Skip("IMAGE is not set")
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -63,7 +64,7 @@ func TestImage(t *testing.T) {
 	}
 	var own syscall.Credential
 	if _, err := fmt.Sscanf(config.Config.User, "%d:%d", &own.Uid, &own.Gid); err != nil || own.Uid == 0 {
-		t.Fatalf("the image's user is %q, want numbers that are not root's", config.Config.User)
+		t.Fatalf("the image's user is %q, want a numeric UID:GID other than root", config.Config.User)
 	}
 	for name, user := range map[string]syscall.Credential{"own user": own, "user of OpenShift": {Uid: 1000650000, Gid: 0}} {
 		t.Run(name, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestImage(t *testing.T) {
 
 func runBroker(t *testing.T, root string, image v1.Config, user *syscall.Credential) {
 	t.Helper()
-	// Where a container has a network of its own, this has the machine's.
+	// Unlike a container, the chroot shares the host's network, so the default ports may be in use.
 	environment := append(slices.Clone(image.Env), "OTTLA_LISTENERS=127.0.0.1:0", "OTTLA_HTTP_LISTENER=off")
 	command := func(words []string) *exec.Cmd {
 		c := exec.CommandContext(t.Context(), words[0], words[1:]...)
@@ -93,7 +94,7 @@ func runBroker(t *testing.T, root string, image v1.Config, user *syscall.Credent
 		t.Fatal(err)
 	}
 	address := ready(t, log)
-	go func() { _, _ = io.Copy(io.Discard, log) }() // or the broker would wait for a reader
+	go func() { _, _ = io.Copy(io.Discard, log) }() // otherwise the broker would block on the pipe
 
 	check := slices.Clone(image.Healthcheck.Test[1:])
 	check[len(check)-1] = address
@@ -107,11 +108,11 @@ func runBroker(t *testing.T, root string, image v1.Config, user *syscall.Credent
 		t.Fatal(err)
 	}
 	if err := broker.Wait(); err != nil {
-		t.Errorf("the broker did not stop in good order: %v", err)
+		t.Errorf("the broker did not stop cleanly: %v", err)
 	}
 }
 
-// ready is the address on which the broker listens, once it says so.
+// ready waits until the broker logs that it is ready, and returns its address.
 func ready(t *testing.T, log io.Reader) string {
 	t.Helper()
 	var seen []string

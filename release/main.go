@@ -1,7 +1,8 @@
-// Command release makes what `make release` offers beside the binary: bills of materials and, for Linux, a Debian package, an RPM package and a
-// container image. The same binary, sources and SOURCE_DATE_EPOCH give the same bytes: nothing else of the machine goes into them.
+// Command release builds the artifacts that `make release` ships with a binary: bills of materials and, for Linux, a
+// Debian package, an RPM package and a container image. The output is reproducible: it depends only on the binary, the
+// sources and SOURCE_DATE_EPOCH.
 //
-// It has a module of its own, so that programs that import Ottla do not get its dependencies.
+// The command is a separate module, so that programs that import Ottla do not inherit its dependencies.
 package main
 
 import (
@@ -14,12 +15,12 @@ import (
 	"time"
 )
 
-// release is what all that is made from one binary has in common.
+// release holds the inputs that all artifacts of one binary share.
 type release struct {
 	binary  string
 	build   *buildinfo.BuildInfo
-	version string    // as Git and `ottla version` say it
-	date    time.Time // of the commit
+	version string    // as printed by git describe and `ottla version`
+	date    time.Time // the commit time
 	manual  string    // directory with the manual pages and the shell completions
 }
 
@@ -65,7 +66,8 @@ func run(binary, version, manual string) error {
 	return nil
 }
 
-// writeArtifact writes a file beside the binary, and its bill of materials. It has what the binary was built of, and what else is in it.
+// writeArtifact writes a file next to the binary, along with its bill of materials. The bill lists the binary's modules
+// and those in more.
 func (r *release) writeArtifact(extension string, content []byte, more ...*debug.Module) error {
 	path := r.binary + extension
 	if err := os.WriteFile(path, content, 0o644); err != nil {
@@ -74,7 +76,7 @@ func (r *release) writeArtifact(extension string, content []byte, more ...*debug
 	return r.writeBOM(path, more...)
 }
 
-// setting is what the binary was built with, such as GOARCH.
+// setting returns a build setting of the binary, such as GOARCH.
 func (r *release) setting(key string) string {
 	for _, s := range r.build.Settings {
 		if s.Key == key {

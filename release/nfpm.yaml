@@ -1,4 +1,5 @@
-# What is in the Debian package and in the RPM package. Paths are those of the sources; variables are set by packages.go.
+# The contents of the Debian and RPM packages. Source paths are relative to the root of the repository, and packages.go
+# sets the variables.
 name: ottla
 version: ${VERSION}
 version_schema: none
@@ -13,7 +14,7 @@ description: |-
   idempotent producer, in bounded memory, so that a batch that is sent again is
   not written twice. Its other commands find producer leaks on any Kafka cluster.
 rpm:
-  buildhost: localhost # or it would be the name of the machine
+  buildhost: localhost # the default is the host name, which is not reproducible
 contents:
   - {src: "${BINARY}", dst: /usr/bin/ottla, expand: true, file_info: {mode: 0o755}}
   - {src: "${UNIT}", dst: /usr/lib/systemd/system/ottla.service, expand: true, file_info: &file {mode: 0o644}}

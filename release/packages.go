@@ -17,7 +17,7 @@ import (
 func (r *release) writeDeb() error { return r.writePackage("deb") }
 func (r *release) writeRPM() error { return r.writePackage("rpm") }
 
-// writePackage makes a package of the format from nfpm.yaml, which says what is in it.
+// writePackage builds a package in the given format, with the contents that nfpm.yaml lists.
 func (r *release) writePackage(format string) error {
 	unit, err := packagedUnit("deploy/systemd/ottla.service")
 	if err != nil {
@@ -55,14 +55,14 @@ func (r *release) writePackage(format string) error {
 	return r.writeArtifact("."+format, out.Bytes())
 }
 
-// packagedUnit is the service unit with the paths and the user of a package. The one in deploy/ is for a binary that was copied to /usr/local/bin,
-// where nobody has made a user.
+// packagedUnit returns the systemd unit, adapted to the paths and the user of the packages. The original in deploy/
+// assumes a binary in /usr/local/bin and no dedicated user.
 func packagedUnit(path string) ([]byte, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	_, unit, found := strings.Cut(string(text), "[Unit]") // what is above says how to install the unit
+	_, unit, found := strings.Cut(string(text), "[Unit]") // drop the installation instructions at the top
 	unit = "[Unit]" + unit
 	for _, edit := range [][2]string{
 		{"=/usr/local/bin/ottla ", "=/usr/bin/ottla "},
@@ -77,11 +77,12 @@ func packagedUnit(path string) ([]byte, error) {
 	return []byte(unit), nil
 }
 
-// described is what `git describe --tags --dirty` prints: a tag such as v1.2.0 or v1.2.0-rc1, and the number and the last of the commits since.
+// described matches the output of `git describe --tags --dirty`: a tag such as v1.2.0 or v1.2.0-rc1, optionally
+// followed by the number of later commits and a commit hash.
 var described = regexp.MustCompile(`^v?(\d+(?:\.\d+)+)(?:-([A-Za-z][\w.]*))?(?:-(\d+)-(g[0-9a-f]+))?(-dirty)?$`)
 
-// packageVersion makes a version of which dpkg and rpm know the order: v1.2.0-rc1 is older than v1.2.0 ("~"), and a commit after a tag is newer
-// ("+"). What has no tag is older than all that have, and among itself in the order of time.
+// packageVersion converts a Git version to one that dpkg and rpm sort correctly: v1.2.0-rc1 is older than v1.2.0 ("~"),
+// and a commit after a tag is newer ("+"). Untagged versions sort by date, before all tagged ones.
 func packageVersion(version string, date time.Time) string {
 	m := described.FindStringSubmatch(version)
 	if m == nil {

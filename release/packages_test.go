@@ -14,7 +14,8 @@ import (
 
 func TestPackageVersion(t *testing.T) {
 	date := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	// What git describe says, from old to new, and what dpkg and rpm sort in the same order: "~" sorts before the end of the version, "+" behind it.
+	// The cases are ordered from old to new. In dpkg and rpm, a suffix with "~" sorts before the plain version, and one
+	// with "+" after it.
 	for described, want := range map[string]string{
 		"5432b57":                 "0~20260102030405.5432b57",
 		"1234567-dirty":           "0~20260102030405.1234567.dirty",
@@ -30,7 +31,8 @@ func TestPackageVersion(t *testing.T) {
 	}
 }
 
-// TestDocuments: the packages have every page of docs/, which the README and the settings in them refer to.
+// TestDocuments checks that the packages contain every page of docs/, because the packaged README and configuration
+// file refer to them.
 func TestDocuments(t *testing.T) {
 	t.Chdir("..")
 	config, err := nfpm.ParseFileWithEnvMapping("release/nfpm.yaml", func(string) string { return "" })
