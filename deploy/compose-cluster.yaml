@@ -1,5 +1,6 @@
 # Three brokers and an S3 server, to try a cluster on one machine: docker compose -f deploy/compose-cluster.yaml up -d
-# Clients on this machine connect to localhost:9092,localhost:9093,localhost:9094. Kill the broker that serves, and they go on.
+# Clients on this machine connect to localhost:9092,localhost:9093,localhost:9094. If you kill the serving broker, they
+# continue with another one.
 x-broker: &broker
   image: ottla:latest
   build: ..
@@ -19,7 +20,7 @@ services:
     command: ["--port", ":7070", "--access", "ottla", "--secret", "ottla-secret", "posix", "/data"]
     volumes: ["s3-data:/data"]
     restart: unless-stopped
-  bucket: # made once
+  bucket: # creates the bucket if it is missing
     image: amazon/aws-cli:latest
     environment: *store
     entrypoint: ["sh", "-c", "until aws s3api head-bucket --bucket ottla || aws s3 mb s3://ottla; do sleep 1; done"]

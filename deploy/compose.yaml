@@ -4,7 +4,8 @@ services:
   ottla:
     image: ottla:latest
     build: ..
-    # Nobody is asked for a login: see docs/security.md before you open the ports to others. These need a name by which they reach the broker.
+    # Authentication is off. Read docs/security.md before you open the ports to other machines. Clients there also need
+    # an advertised address that they can reach, as in the example below.
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9464:9464"]
     # environment:
     #   OTTLA_ADVERTISED_LISTENERS: broker.example.com:9092

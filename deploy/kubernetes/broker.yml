@@ -1,5 +1,7 @@
-# Three brokers that share a bucket: one serves, the others stand by and pass clients on. No volume claims: what is in /data is a copy.
-# First make the secret that it names (docs/cluster.md), and set the bucket below. Clients connect to ottla:9092 and log in with SCRAM-SHA-512.
+# Three brokers that share a bucket. One serves, and the others stand by and pass clients on to it. They need no
+# persistent volumes, because /data holds only a copy of the bucket's data.
+# First create the secret "ottla" (see docs/cluster.md), and set the bucket below. Clients connect to ottla:9092 and
+# authenticate with SCRAM-SHA-512.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -97,7 +99,7 @@ metadata:
   name: ottla
   labels: {app.kubernetes.io/name: ottla}
 ---
-# A node that is drained takes one broker at a time.
+# Draining nodes evicts at most one broker at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
