@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
 # Three brokers that share a directory, to try a cluster on this machine:
 #   cluster.sh start   clients connect to 127.0.0.1:9093, or 9094, or 9095; the data is in ./ottla-cluster
-#   cluster.sh kill    ends the broker that serves with kill -9
-#   cluster.sh stop    stops all; the data stays
-# It uses bin/ottla, and builds it if it is missing. CLUSTER_DIR names another directory for the data.
+#   cluster.sh kill    kills the serving broker with kill -9
+#   cluster.sh stop    stops all brokers, and keeps the data
+# It uses bin/ottla, and builds it if it is missing. Set CLUSTER_DIR to keep the data in another directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 ottla=bin/ottla
 dir=${CLUSTER_DIR:-ottla-cluster}
 ports=(9093 9094 9095)
 
-running() { # PORT: prints the process that was started for it, if that still runs
+running() { # PORT: prints the pid of the broker on that port, if it is running
   local pid
   pid=$(cat "$dir/$1.pid" 2>/dev/null) && [ "$(ps -o args= -p "$pid" 2>/dev/null | grep -c -- "--listen 127.0.0.1:$1 ")" = 1 ] && echo "$pid"
 }

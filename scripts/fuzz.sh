@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs every fuzz target: fuzz.sh RUNS, such as 1000x. With a duration in place of a number of runs, Go before 1.27 sometimes fails at the
-# end of it (golang/go#75804). FUZZSECONDS also limits the time of each target: one input of the slowest takes 0.1 s.
+# Runs every fuzz target: fuzz.sh RUNS, such as 1000x. Avoid passing a duration, because Go before 1.27 sometimes fails
+# when it expires (golang/go#75804). Use FUZZSECONDS to limit the time of each target instead. The slowest target takes
+# 0.1 s per input.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 runs=${1:?usage: fuzz.sh RUNS}
@@ -14,7 +15,8 @@ for package in $(grep -rl --include='*_test.go' '^func Fuzz' internal | xargs -n
   "$go" test -c -vet=off -fuzz . -o "$work/test" "./$package"
   for target in $(grep -hoE '^func Fuzz\w+' "$package"/*_test.go | cut -c 6-); do
     echo "fuzz $package $target"
-    # Minimizing would use up the time of a short run. An interrupted run stops cleanly, and fails only if an input has failed.
+    # Minimizing would use up the time of a short run. An interrupted run stops cleanly, and fails only if an input has
+    # failed.
     (cd "$package" && timeout --foreground --preserve-status -s INT "${FUZZSECONDS:-0}" "$work/test" \
       -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$runs" -test.fuzzminimizetime 1x \
       -test.fuzzcachedir "$cache/$package") >"$work/log" 2>&1 || { tail -40 "$work/log"; exit 1; }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Tests that Ottla can be had from a Git URL, far from these sources: cloned and installed, and as a dependency of another module. There is no such
-# host: Git takes a clone on this disk for it. Only other modules come from the module proxy.
+# Tests that Ottla works from a Git URL, outside this checkout: cloned and installed, and as a dependency of another
+# module. The host does not exist; Git redirects its URL to a local clone. Only other modules come from the module
+# proxy.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,7 +21,7 @@ git clone --quiet https://git.example.com/team/ottla.git "$work/clone"
 "$work/bin/ottla" version | grep -F "devel-${commit:0:12} "
 
 echo "-- replace ottla => git.example.com/team/ottla.git $commit"
-cp -r ottlatest/testdata/module "$work/orders" # a program that tests itself with a broker
+cp -r ottlatest/testdata/module "$work/orders" # a module whose tests use ottlatest
 cd "$work/orders"
 go mod init orders
 go mod edit -require ottla@v0.0.0 -replace "ottla=git.example.com/team/ottla.git@$commit"

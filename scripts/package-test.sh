@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Tests what `make release` packs, for this machine's platform. It wants root, and Debian's or Ubuntu's packages.
-#   The Debian package and the RPM package, each in a fresh Debian: the release of OLD is installed, the broker started as its service unit says,
-#   and upgraded. Records and settings survive that, and records a removal, too.
-#   The container image: release/image_test.go starts the broker in it.
+# Tests the artifacts of `make release` for this machine's platform. It requires root on Debian or Ubuntu.
+# The Debian and RPM packages are each tested in a fresh Debian chroot. The test installs the release OLD, starts the
+# broker with the commands of its service unit, and upgrades it. Records and settings must survive the upgrade, and
+# records must survive a removal. release/image_test.go tests the container image.
 # Arguments choose among deb, rpm and image; the default is all three.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -12,7 +12,7 @@ suite=bookworm
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ottla
 export CGO_ENABLED=0 TZ=UTC
 
-need() { # command, which is also the name of its package
+need() { # COMMAND: installs the package of the same name if the command is missing
   command -v "$1" >/dev/null || { apt-get update -qq && apt-get install -y -qq --no-install-recommends "$1" >/dev/null; }
 }
 kinds=${*:-deb rpm image}
@@ -20,7 +20,7 @@ need mmdebstrap
 [[ $kinds != *rpm* ]] || need rpm
 
 work=$(mktemp -d)
-chmod 755 "$work" # the service's user has to get to its root directory
+chmod 755 "$work" # the service's user must be able to reach the chroot
 broker=
 cleanup() {
   [ -z "$broker" ] || { kill "$broker" 2>/dev/null && wait "$broker"; } || true
@@ -29,7 +29,7 @@ cleanup() {
 trap cleanup EXIT
 fail() { echo "package-test.sh: $*" >&2; exit 1; }
 
-# Packs a binary as release.sh does. Prints its name, to which the packages add their extension.
+# Packages a binary as release.sh does. Prints the path of the packages without their extension.
 pack() { # binary, commit
   local version packed
   version=$(git describe --tags --always "$2")
@@ -39,14 +39,14 @@ pack() { # binary, commit
   echo "$packed"
 }
 
-# A Debian with nothing but what every Debian has, and what the package depends on.
+# Creates a minimal Debian with only the essential packages and Ottla's dependencies.
 debian() { # directory
   [ -f "$cache/$suite.tar" ] || { mmdebstrap --quiet --variant=essential --include=adduser "$suite" "$work/$suite.tar" && mv "$work/$suite.tar" "$cache/"; }
   mkdir "$1"
   tar -x -f "$cache/$suite.tar" -C "$1" --exclude='./dev/*'
 }
 
-# Runs a line of the service unit as the user that it names.
+# Runs a command of the service unit as the unit's user.
 unit() { # ExecStartPre or ExecStart
   local file=$root/usr/lib/systemd/system/ottla.service words user
   user=$(sed -n 's/^User=//p' "$file")
@@ -76,8 +76,8 @@ stop() {
 
 ottla() { chroot "$root" /usr/bin/ottla "$@" -b "$address"; }
 
-# An installation from its beginning to its end. The three functions are the package manager's.
-life() { # install, remove, purge
+# Installs, upgrades and removes the package. The arguments are functions that call the package manager.
+lifecycle() { # install, remove
   grep -q '^ottla:' "$root/etc/passwd" && fail "this Debian is not fresh"
   "$1" "$old"
   echo 'listeners=PLAINTEXT://127.0.0.1:0' >>"$root/etc/ottla/server.properties"
@@ -112,7 +112,7 @@ remove_deb() {
   grep -q 'stay in /var/lib/ottla' "$work/purge" || fail "the purge does not say what it leaves"
   [ ! -e "$root/etc/ottla" ] || fail "the purge left settings"
 }
-# rpm is not at home in a Debian, so it knows of no package that has useradd.
+# --nodeps is needed because rpm's database on Debian has no package that provides useradd.
 install_rpm() { rpm --root "$root" --nodeps -U "$root/packages/${1##*/}.rpm"; rpm --root "$root" --nodeps -V ottla | grep -v ' c /etc/ottla/server.properties$' && fail "the files are not as the package says"; true; }
 remove_rpm() { rpm --root "$root" --nodeps -e ottla; }
 
@@ -134,5 +134,5 @@ for format in $kinds; do
   debian "$root"
   mkdir "$root/packages"
   cp "$old.$format" "$new.$format" "$root/packages"
-  life "install_$format" "remove_$format"
+  lifecycle "install_$format" "remove_$format"
 done
