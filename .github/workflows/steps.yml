@@ -1,4 +1,4 @@
-# Runs each step of .ci/run as a job of its own. The script lists the steps, so the two cannot differ.
+# Runs each step of .ci/run as a separate job. The list of jobs comes from that script, so the two cannot differ.
 name: steps
 
 on:
