@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestMetricsAreDefinedInOnePackage keeps docs/metrics.md complete: it is generated from internal/metrics, and would miss a series from elsewhere.
-// The series of an investigation are not a broker's.
+// TestMetricsAreDefinedInOnePackage keeps docs/metrics.md complete. That page is generated from internal/metrics, and
+// would miss a series defined elsewhere. internal/investigate is exempt, because its series are not broker metrics.
 func TestMetricsAreDefinedInOnePackage(t *testing.T) {
 	_, sources := load(t)
 	for _, s := range sources {

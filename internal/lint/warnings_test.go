@@ -16,12 +16,13 @@ import (
 const varies = "…"
 
 var (
-	// warningRow is a row of docs/warnings.md: | LEVEL | `message` | what to do |. A message that has a backtick is between two.
+	// warningRow matches a row of docs/warnings.md: | LEVEL | `message` | action |. A message that contains a backtick
+	// is enclosed in double backticks.
 	warningRow = regexp.MustCompile("(?m)^\\| (WARN|ERROR) \\| (?:`` (.+?) ``|`([^`]+)`) \\| \\S.* \\|$")
 	formatVerb = regexp.MustCompile(`(%[a-z])+`)
 )
 
-// TestWarningsAreDocumented keeps the promise of docs/warnings.md that an operator finds every warning and error there, by its text.
+// TestWarningsAreDocumented checks that docs/warnings.md lists exactly the warnings and errors that the code logs.
 func TestWarningsAreDocumented(t *testing.T) {
 	fset, sources := load(t)
 	logged := newMessageTracer(sources).warnings()
@@ -38,25 +39,26 @@ func TestWarningsAreDocumented(t *testing.T) {
 	}
 	for _, line := range slices.Sorted(maps.Keys(logged)) {
 		if _, text, _ := strings.Cut(line, " "); text == varies {
-			t.Errorf("%s: the text of this message cannot be found: use a literal, and put what varies into attributes", fset.Position(logged[line]))
+			t.Errorf("%s: the text of this message cannot be found: use a literal, and pass the variable parts as attributes", fset.Position(logged[line]))
 		} else if !listed[line] {
 			t.Errorf("%s: docs/warnings.md has no row for: %s", fset.Position(logged[line]), line)
 		}
 	}
 }
 
-// scoped is a node with the function that it is in.
+// scoped is a syntax node with its enclosing function and its directory.
 type scoped[N ast.Node] struct {
 	node N
 	in   *ast.FuncDecl
 	dir  string
 }
 
-// messageTracer follows the message of a call of slog back to its literals. It goes by names, because checking types would take many seconds.
+// messageTracer traces the message of a slog call back to its string literals. It matches identifiers by name, because
+// type checking would take many seconds.
 type messageTracer struct {
 	functions map[string][]scoped[*ast.FuncDecl]
 	calls     map[string][]scoped[*ast.CallExpr]
-	values    map[string][]scoped[ast.Expr] // of constants, variables of packages, and fields
+	values    map[string][]scoped[ast.Expr] // the values of constants, package variables and fields
 }
 
 func newMessageTracer(sources []source) *messageTracer {
@@ -93,7 +95,7 @@ func (m *messageTracer) add(d ast.Decl, dir string) {
 	})
 }
 
-// lastName is x of both x and a.b.x.
+// lastName returns "x" for both x and a.b.x.
 func lastName(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -108,7 +110,8 @@ func belowWarning(call *ast.CallExpr) bool {
 	return slices.ContainsFunc(call.Args, func(e ast.Expr) bool { return lastName(e) == "LevelInfo" || lastName(e) == "LevelDebug" })
 }
 
-// warnings returns "LEVEL message" of all that can be logged at these levels, with a place that does so. A level that varies counts as WARN.
+// warnings maps each possible warning and error, as "LEVEL message", to a position that logs it. A variable level is
+// treated as WARN.
 func (m *messageTracer) warnings() map[string]token.Pos {
 	out := map[string]token.Pos{}
 	for name, at := range map[string]int{"Warn": 0, "Error": 0, "WarnContext": 1, "ErrorContext": 1, "Log": 2, "LogAttrs": 2, "NewRecord": 2} {
@@ -117,7 +120,7 @@ func (m *messageTracer) warnings() map[string]token.Pos {
 			if !is || len(c.node.Args) <= at || lastName(method.X) == "http" || belowWarning(c.node) {
 				continue
 			}
-			if name == "NewRecord" && lastName(c.node.Args[at]) == "Message" { // a handler passes a record on
+			if name == "NewRecord" && lastName(c.node.Args[at]) == "Message" { // a log handler that forwards a record
 				continue
 			}
 			level := "WARN"
@@ -132,7 +135,7 @@ func (m *messageTracer) warnings() map[string]token.Pos {
 	return out
 }
 
-// texts returns what an expression can be, or, of a list, its elements.
+// texts returns the possible string values of an expression. For a list, it returns those of the elements.
 func (m *messageTracer) texts(e ast.Expr, in *ast.FuncDecl, dir string) (out []string) {
 	switch e := e.(type) {
 	case *ast.BasicLit:
@@ -163,7 +166,8 @@ func (m *messageTracer) texts(e ast.Expr, in *ast.FuncDecl, dir string) (out []s
 	return out
 }
 
-// part is texts for an operand of +. Only tables and parameters are followed: other operands are names and values.
+// part is like texts for an operand of +. It follows only literals, table lookups and parameters, and treats other
+// operands as run-time values.
 func (m *messageTracer) part(e ast.Expr, in *ast.FuncDecl, dir string) []string {
 	switch e := e.(type) {
 	case *ast.BasicLit, *ast.BinaryExpr, *ast.IndexExpr:
@@ -193,7 +197,7 @@ func (m *messageTracer) variable(name string, in *ast.FuncDecl, dir string) (out
 	if name == "nil" {
 		return nil
 	}
-	if at := parameterIndex(in, name); at >= 0 { // of a wrapper, such as one that limits the rate
+	if at := parameterIndex(in, name); at >= 0 { // a parameter of a logging wrapper, such as a rate limiter
 		for _, c := range m.calls[in.Name.Name] {
 			if (c.dir == dir || in.Name.IsExported()) && len(c.node.Args) > at && !belowWarning(c.node) {
 				out = append(out, m.texts(c.node.Args[at], c.in, c.dir)...)
@@ -210,7 +214,8 @@ func (m *messageTracer) variable(name string, in *ast.FuncDecl, dir string) (out
 	return out
 }
 
-// assigned returns what a function puts into one of its variables. It leaves out +=, which only adds details at the end.
+// assigned returns the strings that a function assigns to one of its variables. It ignores +=, which only appends
+// details.
 func (m *messageTracer) assigned(name string, in *ast.FuncDecl, dir string) (out []string) {
 	is := func(e ast.Expr) bool { id, ok := e.(*ast.Ident); return ok && id.Name == name }
 	ast.Inspect(in, func(n ast.Node) bool {
@@ -247,7 +252,7 @@ func (m *messageTracer) value(name, dir string) (out []string) {
 	return out
 }
 
-// result returns what a call with count results can give as the one at an index.
+// result returns the possible strings of a call's result with the index at. The called function has count results.
 func (m *messageTracer) result(call *ast.CallExpr, at, count int, in *ast.FuncDecl, dir string) (out []string) {
 	name := lastName(call.Fun)
 	switch name {
