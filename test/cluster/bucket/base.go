@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// checkBase reads the checkpoint that the newest object names, and begins the directory with it.
+// checkBase reads the checkpoint that the newest log object refers to, and initializes the directory from it.
 func (c *checker) checkBase(ctx context.Context) error {
 	object := c.newest.Base
 	if object == "" {
@@ -43,7 +43,7 @@ func (c *checker) checkBase(ctx context.Context) error {
 	return nil
 }
 
-// checkFile looks for the pieces of a file, and writes it out.
+// checkFile checks that all pieces of a checkpointed file exist, and copies them to the output directory, if any.
 func (c *checker) checkFile(ctx context.Context, f savedFile) error {
 	if err := c.tree.makeFile(f.Name, f.ID, f.Size); err != nil {
 		return err

@@ -9,12 +9,12 @@ import (
 	"strconv"
 )
 
-// firstGiven is the first number that brokers get from the store.
-const firstGiven = 1001
+// firstAssignedID is the first broker id that is allocated through the store.
+const firstAssignedID = 1001
 
 var states = []string{"stands by", "takes over", "serves", "stops", "left"}
 
-// readBrokers reads what brokers tell.
+// readBrokers reads the brokers' status objects.
 func (c *checker) readBrokers(ctx context.Context) error {
 	for object := range c.objects {
 		n, _ := parseName(object)
@@ -23,7 +23,7 @@ func (c *checker) readBrokers(ctx context.Context) error {
 		}
 		text, err := c.store.Get(ctx, object, 0, -1)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // it has left since
+			continue // the broker left after the listing
 		}
 		b := broker{}
 		if err == nil {
@@ -47,7 +47,7 @@ func (c *checker) readBrokers(ctx context.Context) error {
 	return nil
 }
 
-// checkBrokers compares what brokers tell with the log.
+// checkBrokers compares the epochs in the brokers' status objects with the log.
 func (c *checker) checkBrokers() {
 	slices.SortFunc(c.brokers, func(a, b broker) int { return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.ID, b.ID)) })
 	for i, b := range c.brokers {
@@ -60,11 +60,12 @@ func (c *checker) checkBrokers() {
 	}
 }
 
-// secretBytes is the length of what brokers know each other by.
+// secretBytes is the length of the secret with which brokers authenticate each other.
 const secretBytes = 32
 
-// checkNumbers looks for a number that was given to a broker, and may be given again, and at the secret.
-func (c *checker) checkNumbers(ctx context.Context) error {
+// checkIDs checks that the allocated broker ids have no gap, since a missing id could be allocated twice. It also
+// checks the length of the secret.
+func (c *checker) checkIDs(ctx context.Context) error {
 	if size, there := c.objects["secret"]; there && size != secretBytes {
 		_ = c.note("secret", faultf("it has %d bytes, want %d", size, secretBytes))
 	}
@@ -87,7 +88,7 @@ func (c *checker) checkNumbers(ctx context.Context) error {
 	}
 	slices.Sort(given)
 	for i, n := range given {
-		if want := firstGiven + uint64(i); n != want {
+		if want := firstAssignedID + uint64(i); n != want {
 			return c.note("id", faultf("broker %d got its number here, and %d is missing", n, want))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// listMax is how many names are asked for at a time.
+	// listMax is the page size of a listing.
 	listMax = 1000
 	// copyBytes is how much of a file is in memory at a time.
 	copyBytes = 4 << 20
@@ -20,27 +20,29 @@ const (
 	brokersPrefix, partsPrefix = "b/", "part/"
 )
 
-// checker is what is known of a store. The store may be in use: what it lists was there before the newest position that is looked at.
+// checker holds the state of one check. Brokers may use the store concurrently, so the checker considers only the log
+// up to the newest position in its listing.
 type checker struct {
 	store  objects.Store
-	out    *output // nil: the directory is not written out
+	out    *output // nil if the directory is not exported
 	tree   *tree
 	faults []string
 
-	objects   map[string]int64 // sizes
-	positions []uint64         // of the log, that exist; the first comes first
+	objects   map[string]int64 // sizes by object name
+	positions []uint64         // the existing log positions, ascending
 	brokers   []broker
 
-	last   uint64 // position
+	last   uint64 // the newest log position
 	newest head
-	base   checkpoint          // that newest names
-	needed map[string]struct{} // objects
-	// broken says that a change could not be made, so that those behind it say nothing about the directory.
+	base   checkpoint          // the checkpoint that newest refers to
+	needed map[string]struct{} // the names of referenced objects
+	// broken is set once a change could not be applied. Later changes are then skipped, because the state of the
+	// directory is unknown.
 	broken   bool
 	unneeded []string
 }
 
-// note keeps a fault, and returns any other error.
+// note records err and returns nil if err is a fault. It returns any other error unchanged.
 func (c *checker) note(where string, err error) error {
 	var f fault
 	if errors.As(err, &f) {
@@ -72,7 +74,8 @@ func (c *checker) getSealed(ctx context.Context, object string) ([]byte, error) 
 
 func (c *checker) run(ctx context.Context) error {
 	c.objects, c.needed, c.tree = map[string]int64{}, map[string]struct{}{}, newTree()
-	// What brokers tell and parts come before the log: what refers to something is looked at later than that.
+	// Status objects and parts are listed before the log. Otherwise they could refer to an epoch or position that is
+	// newer than the listed log.
 	for _, prefix := range []string{brokersPrefix, partsPrefix} {
 		if err := c.list(ctx, prefix); err != nil {
 			return err
@@ -89,10 +92,10 @@ func (c *checker) run(ctx context.Context) error {
 		c.last = c.positions[len(c.positions)-1]
 		var err error
 		if c.newest, _, err = c.readObject(ctx, c.last); err != nil {
-			return c.note(position(c.last), err) // nothing else can be judged
+			return c.note(position(c.last), err) // all other checks depend on this object
 		}
 	}
-	for _, step := range []func(context.Context) error{c.checkBase, c.checkLog, c.checkNumbers} {
+	for _, step := range []func(context.Context) error{c.checkBase, c.checkLog, c.checkIDs} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -129,13 +132,13 @@ func (c *checker) list(ctx context.Context, prefix string) error {
 	}
 }
 
-// need notes that an object is referred to, and returns how long it is.
+// need marks an object as referenced, and returns its size.
 func (c *checker) need(ctx context.Context, object string) (int64, error) {
 	c.needed[object] = struct{}{}
 	if size, listed := c.objects[object]; listed {
 		return size, nil
 	}
-	list, err := c.store.List(ctx, object, "", 1) // it may be new
+	list, err := c.store.List(ctx, object, "", 1) // the object may be newer than the listing
 	if err == nil && (len(list) == 0 || list[0].Name != object) {
 		err = faultf("%s is missing", object)
 	}
@@ -146,14 +149,15 @@ func (c *checker) need(ctx context.Context, object string) (int64, error) {
 	return list[0].Size, nil
 }
 
-// besideVolume are the kinds of objects that nothing refers to.
-var besideVolume = []string{"b", "id", "drain", "secret"}
+// standaloneKinds are the kinds of objects that are not part of the volume, and so are never referenced.
+var standaloneKinds = []string{"b", "id", "drain", "secret"}
 
-// checkUnneeded judges the objects that nothing refers to. Most wait to be deleted, or belong to a commit or checkpoint that is under way.
+// checkUnneeded checks the unreferenced objects. Most are harmless: they await deletion, or belong to a commit or
+// checkpoint in progress.
 func (c *checker) checkUnneeded() {
 	for object := range c.objects {
 		n, _ := parseName(object)
-		if _, needed := c.needed[object]; needed || slices.Contains(besideVolume, n.kind) {
+		if _, needed := c.needed[object]; needed || slices.Contains(standaloneKinds, n.kind) {
 			continue
 		}
 		c.unneeded = append(c.unneeded, object)

@@ -11,23 +11,23 @@ import (
 	"strings"
 )
 
-// formatVersion is that of docs/internals/formats/store.md.
+// formatVersion is the version that docs/internals/formats/store.md describes.
 const formatVersion = 1
 
-// fault is something wrong with what the store has, as opposed to a store that does not answer.
+// fault is an error in the contents of the store, as opposed to a failure to read them.
 type fault string
 
 func (f fault) Error() string { return string(f) }
 
 func faultf(format string, args ...any) error { return fault(fmt.Sprintf(format, args...)) }
 
-// name is what the name of an object says. Fields that its kind lacks are 0.
+// name is a parsed object name. Fields that do not apply to its kind are zero.
 type name struct {
-	kind     string // the text before the first slash
-	epoch    uint64
-	n        uint64 // a position of the log, or the number of a broker
-	i        uint64
-	specimen string // of check
+	kind   string // the text before the first slash
+	epoch  uint64
+	n      uint64 // a log position or a broker id
+	i      uint64
+	suffix string // the text after "check/"
 }
 
 func (n name) String() string {
@@ -45,12 +45,12 @@ func (n name) String() string {
 	case "id":
 		return fmt.Sprintf("id/%08x", ^uint32(n.n))
 	case "check":
-		return "check/" + n.specimen
+		return "check/" + n.suffix
 	}
 	return ""
 }
 
-// parseName reads the name of an object. There is one way to write each.
+// parseName parses an object name. It accepts only the canonical spelling.
 func parseName(text string) (n name, err error) {
 	kind, rest, _ := strings.Cut(text, "/")
 	n.kind = kind
@@ -69,7 +69,7 @@ func parseName(text string) (n name, err error) {
 		_, err = fmt.Sscanf(rest, "%x", &complement)
 		n.n = uint64(^complement)
 	case "check":
-		n.specimen = rest
+		n.suffix = rest
 	}
 	if err != nil || n.String() != text {
 		return n, faultf("%s: no object has such a name", text)
@@ -77,7 +77,7 @@ func parseName(text string) (n name, err error) {
 	return n, nil
 }
 
-// head begins an object of the log.
+// head is the header of a log object.
 type head struct {
 	Format  int
 	Epoch   uint64
@@ -88,7 +88,7 @@ type head struct {
 	Parts   []string
 }
 
-// unseal checks the checksum that an object ends with, and takes it off.
+// unseal verifies and strips the checksum at the end of an object.
 func unseal(object []byte) ([]byte, error) {
 	end := max(len(object)-crc32.Size, 0)
 	if sum := crc32.Checksum(object[:end], crc32.MakeTable(crc32.Castagnoli)); end == 0 || sum != binary.BigEndian.Uint32(object[end:]) {
@@ -131,7 +131,8 @@ type broker struct {
 	Seconds                uint64
 }
 
-// decodeJSON refuses what the format does not have: then either that or the program is wrong.
+// decodeJSON decodes strictly, because an unknown field means that either the format's documentation or the broker is
+// wrong.
 func decodeJSON(text []byte, into any, format *int) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
@@ -150,7 +151,7 @@ func decodeJSON(text []byte, into any, format *int) error {
 	return nil
 }
 
-// headEnd returns where the head of an object of the log begins and ends, from its first bytes.
+// headEnd returns the byte range of a log object's header. It needs only the first bytes of the object.
 func headEnd(object []byte) (from, to int64, err error) {
 	length, size := binary.Uvarint(object)
 	if size <= 0 || length > 1<<30 {
@@ -159,7 +160,7 @@ func headEnd(object []byte) (from, to int64, err error) {
 	return int64(size), int64(size) + int64(length), nil
 }
 
-// decodeHead returns the head of an object of the log, and what follows it.
+// decodeHead returns the header of a log object, and the encoded changes after it.
 func decodeHead(object []byte) (h head, changes []byte, err error) {
 	from, to, err := headEnd(object)
 	if err != nil {
@@ -175,7 +176,7 @@ func decodeHead(object []byte) (h head, changes []byte, err error) {
 type change struct {
 	kind     byte
 	id       uint64
-	at       int64 // also the size of a file that is cut off
+	at       int64 // the write offset, or the new size for setSize
 	name, to string
 	data     []byte
 }
@@ -211,7 +212,7 @@ func (c change) String() string {
 	return fmt.Sprintf("a change of kind %d", c.kind)
 }
 
-// fields reads the fields of changes. ok turns false when the bytes end before a field does.
+// fields decodes the fields of changes. ok becomes false if a field is truncated or invalid.
 type fields struct {
 	rest []byte
 	ok   bool
@@ -227,7 +228,7 @@ func (f *fields) number() uint64 {
 	return v
 }
 
-// offset reads a number that is a place in a file.
+// offset reads a file offset.
 func (f *fields) offset() int64 {
 	v := int64(f.number())
 	f.ok = f.ok && v >= 0

@@ -7,16 +7,16 @@ import (
 	"slices"
 )
 
-// headBytes is how much is read of an object of which only the head is wanted; more if that is longer.
+// headBytes is the size of the first read when only an object's header is needed. A longer header takes a second read.
 const headBytes = 4096
 
-// entry is a position of the log.
+// entry is the header of a log object, with its position.
 type entry struct {
 	head
 	n uint64
 }
 
-// readObject reads an object of the log. Of a large one that the checkpoint covers it reads only the head.
+// readObject reads a log object. If the object is large and covered by the checkpoint, only its header is read.
 func (c *checker) readObject(ctx context.Context, n uint64) (h head, changes []byte, err error) {
 	object := name{kind: "log", n: n}.String()
 	if n > c.newest.Covered || c.objects[object] <= headBytes {
@@ -39,7 +39,7 @@ func (c *checker) readObject(ctx context.Context, n uint64) (h head, changes []b
 	return decodeHead(data)
 }
 
-// checkLog reads the heads of all positions, and the changes of those behind the checkpoint.
+// checkLog checks the headers of all log objects, and applies the changes of those after the checkpoint.
 func (c *checker) checkLog(ctx context.Context) error {
 	for _, n := range c.base.Fences {
 		if _, there := slices.BinarySearch(c.positions, n); !there {
@@ -74,10 +74,10 @@ func (c *checker) checkLog(ctx context.Context) error {
 	return nil
 }
 
-// position names a position of the log in a message.
+// position formats a log position for a message.
 func position(n uint64) string { return fmt.Sprintf("%s (position %d)", name{kind: "log", n: n}, n) }
 
-// readEntry reads a position of the log. One that does not count has the number 0.
+// readEntry reads the log object at position n. It returns the zero entry for an object that should be ignored.
 func (c *checker) readEntry(ctx context.Context, n uint64) (e entry, changes []byte, err error) {
 	object, covered := name{kind: "log", n: n}.String(), n <= c.newest.Covered
 	known := slices.Contains(c.base.Fences, n)
@@ -93,13 +93,15 @@ func (c *checker) readEntry(ctx context.Context, n uint64) (e entry, changes []b
 		return entry{}, nil, err
 	case known && !h.Fence:
 		return entry{}, nil, faultf("the checkpoint knows a fence here, and this is none")
-	case covered && h.Fence && !known && c.base.Format != 0: // created too late
+	case covered && h.Fence && !known && c.base.Format != 0:
+		// a stale fence, written to a position that was already deleted
 		return entry{}, nil, nil
 	}
 	return entry{h, n}, changes, nil
 }
 
-// follows checks that a position can come after another one. Of those between them none was a fence.
+// follows checks that e is a valid successor of before. Positions between the two may be missing, but none of those was
+// a fence.
 func (e entry) follows(before entry) error {
 	epoch, same := before.Epoch, before.Owner
 	if e.Fence {
@@ -126,13 +128,14 @@ func (e entry) follows(before entry) error {
 		return faultf("%q is no checkpoint", e.Base)
 	}
 	last, _ := parseName(before.Base)
-	if now.epoch != before.Epoch || now.epoch == last.epoch && now.i <= last.i { // whoever has written the object before has made it
+	// The checkpoint must come from the owner that wrote the previous object.
+	if now.epoch != before.Epoch || now.epoch == last.epoch && now.i <= last.i {
 		return faultf("checkpoint %s comes after %q in epoch %d", e.Base, before.Base, before.Epoch)
 	}
 	return nil
 }
 
-// checkChanges collects the changes of a position, and makes them.
+// checkChanges reads the changes of a log position, including its parts, and applies them.
 func (c *checker) checkChanges(ctx context.Context, e entry, changes []byte) error {
 	if e.n == 0 {
 		return nil

@@ -1,11 +1,11 @@
-// Command bucket checks what brokers keep in the store that they share, as docs/internals/formats/store.md describes it: that the log of the data directory has no
-// hole and one owner at a time, that checksums are right, and that all objects that are referred to are there. It shares no code with the brokers, so that a
-// mistake of theirs, or of the description, shows.
+// Command bucket checks the shared store of a cluster against docs/internals/formats/store.md. The log must have no
+// gaps and one owner at a time, checksums must match, and all referenced objects must exist. It shares no decoding code
+// with the broker, so that it exposes mistakes in either the broker or the documentation.
 //
 //	go run ./test/cluster/bucket [-out DIR] [-unneeded] STORE
 //
-// STORE is a directory or s3://BUCKET/PREFIX; brokers may be using it. With -out the data directory is written out, for ottla check to judge what is in
-// its files. The exit code is 1 if there is a fault, and 2 if the store could not be read.
+// STORE is a directory or s3://BUCKET/PREFIX, and may be in use. With -out, the data directory is exported, so that
+// ottla check can verify its files. The exit code is 1 if there is a fault, and 2 if the store could not be read.
 package main
 
 import (
@@ -63,7 +63,7 @@ func (c *checker) open(args []string, dir string) (err error) {
 	if len(args) != 1 {
 		return fmt.Errorf("want one store, a directory or s3://BUCKET/PREFIX, and got %d arguments", len(args))
 	}
-	if !strings.HasPrefix(args[0], objects.S3Prefix) { // or it would be made
+	if !strings.HasPrefix(args[0], objects.S3Prefix) { // Open would create a missing directory
 		if _, err := os.Stat(args[0]); err != nil {
 			return err
 		}

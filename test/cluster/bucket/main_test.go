@@ -27,7 +27,7 @@ type user struct {
 	v *volume.Volume
 }
 
-// own takes a volume over. checkpoints is after how many bytes one is made.
+// own takes over the volume in a store. checkpoints is the number of bytes between two checkpoints.
 func own(t *testing.T, store objects.Store, checkpoints int64) user {
 	t.Helper()
 	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: dir, CheckpointBytes: checkpoints, Keep: -1})
@@ -60,23 +60,24 @@ func (u user) close() {
 	u.do(u.v.Close(u.t.Context()))
 }
 
-// fill makes a store that has some of everything: take-overs, checkpoints, parts, files and directories that were renamed, replaced and removed.
+// fill populates a store with takeovers, checkpoints and parts, and with files and directories that were renamed,
+// replaced or removed.
 func fill(t *testing.T, store objects.Store) {
 	first := own(t, store, 1000)
 	for i := range 30 {
 		first.write("topic-0/log", bytes.Repeat([]byte{byte(i)}, 200+i))
 		first.write("topic-1/log", []byte("removed by the next owner"))
 	}
-	second := own(t, store, 1000) // and the first one finds its next name taken
+	second := own(t, store, 1000) // this fences the first owner
 	if err := first.v.ConfirmOwnership(t.Context()); !errors.Is(err, volume.ErrLost) {
-		t.Fatalf("the former owner proves: %v", err)
+		t.Fatalf("the former owner got %v, want ErrLost", err)
 	}
 	_ = first.v.Close(t.Context())
 	second.do(second.v.FS().RemoveAll(filepath.Join(dir, "topic-1")))
 	second.write("large", bytes.Repeat([]byte("checkpoint"), 100_000))
 	second.write("topic-2/a/b", []byte("renamed with its directory"))
 	second.rename("topic-2", "topic-3")
-	<-time.After(time.Second) // the checkpoint is there, and what it has replaced is deleted
+	<-time.After(time.Second) // wait for the checkpoint, and for the deletion of the objects it replaces
 	second.close()
 	third := own(t, store, -1)
 	third.write("parts", bytes.Repeat([]byte("part"), 3<<20))
@@ -101,7 +102,7 @@ func check(t *testing.T, store objects.Store, out string) *checker {
 	return c
 }
 
-// files returns what a directory has: contents by name, and directories with a slash.
+// files returns the contents of all files below root, by name. Directories are included, with a trailing slash.
 func files(t *testing.T, y disk.FS, root string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -133,8 +134,9 @@ func files(t *testing.T, y disk.FS, root string) map[string]string {
 	return out
 }
 
-// TestSound: nothing is wrong with what volumes write, and the directory that is written out is the one that they had.
-func TestSound(t *testing.T) {
+// TestValidStore checks that a store written by volumes has no faults, and that the exported directory equals the
+// volume's.
+func TestValidStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, out := objects.NewMem(), t.TempDir()
 		fill(t, store)
@@ -157,7 +159,7 @@ func TestSound(t *testing.T) {
 	})
 }
 
-// TestUnfinishedImport: a directory that no broker would serve is not called sound.
+// TestUnfinishedImport checks that an interrupted import is a fault, because no broker would serve the directory.
 func TestUnfinishedImport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -170,13 +172,13 @@ func TestUnfinishedImport(t *testing.T) {
 	})
 }
 
-// server is what a broker runs in a test of what it tells the others.
+// server is a member.Server that does nothing.
 type server struct{}
 
 func (server) Stop(context.Context) error { return nil }
 func (server) Offline() <-chan struct{}   { return nil }
 
-// TestBrokers: nothing is wrong with what brokers write beside the volume.
+// TestBrokers checks that the objects that brokers write outside the volume cause no faults.
 func TestBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -201,7 +203,7 @@ func TestBrokers(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := check(t, store, "")
-		if len(c.faults) > 0 || len(c.unneeded) > 0 || len(c.brokers) != 1 || c.brokers[0].ID != firstGiven || c.brokers[0].Epoch != 1 {
+		if len(c.faults) > 0 || len(c.unneeded) > 0 || len(c.brokers) != 1 || c.brokers[0].ID != firstAssignedID || c.brokers[0].Epoch != 1 {
 			t.Errorf("faults %q, unneeded %q, brokers %+v", c.faults, c.unneeded, c.brokers)
 		}
 	})

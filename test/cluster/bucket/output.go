@@ -7,10 +7,10 @@ import (
 	"os"
 )
 
-// output is the data directory that is written out. Names in the store cannot lead out of it.
+// output is the exported data directory. File names from the store cannot escape it.
 type output struct{ root *os.Root }
 
-// newOutput makes a directory, or takes an empty one.
+// newOutput creates the output directory. If it exists, it must be empty.
 func newOutput(dir string) (*output, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
@@ -58,7 +58,8 @@ func (o *output) setSize(name string, size int64) error {
 	return errors.Join(f.Truncate(size), f.Close())
 }
 
-// apply makes a change that the tree has taken. written is the name of the file that it writes to; empty: that has none any more.
+// apply applies a change that the tree has accepted. written is the path of the file to write to, or empty if that file
+// was removed.
 func (o *output) apply(c change, written string) error {
 	switch c.kind {
 	case makeFile:

@@ -10,7 +10,7 @@ import (
 type node struct {
 	name     string
 	parent   *node
-	children map[string]*node // nil: it is a file
+	children map[string]*node // nil for a file
 	id       uint64
 	size     int64
 }
@@ -27,22 +27,22 @@ func (n *node) put(child *node, name string) {
 	n.children[name] = child
 }
 
-// tree is the names and sizes in the data directory. It refuses each change that a file system would refuse.
+// tree tracks the names and sizes in the data directory. It rejects each change that a file system would reject.
 type tree struct {
 	root  *node
-	files map[uint64]*node // that have a name
+	files map[uint64]*node // by id; excludes removed files
 }
 
 func newTree() *tree {
 	return &tree{root: &node{children: map[string]*node{}}, files: map[uint64]*node{}}
 }
 
-// markOfCopies is a name that brokers keep for themselves.
-const markOfCopies = "volume-cache"
+// cacheMarker is a file name that brokers reserve for marking their local copies.
+const cacheMarker = "volume-cache"
 
-// find returns what has a name; nil: nothing has it, and it would be a child of dir.
+// find returns the node with the given path, or nil if there is none, and its parent directory.
 func (t *tree) find(name string) (n, dir *node, err error) {
-	if !fs.ValidPath(name) || name == "." || name == markOfCopies || strings.ContainsAny(name, "\\\x00") {
+	if !fs.ValidPath(name) || name == "." || name == cacheMarker || strings.ContainsAny(name, "\\\x00") {
 		return nil, nil, faultf("%q is no name for a file", name)
 	}
 	n = t.root
@@ -89,7 +89,7 @@ func (t *tree) makeDir(name string) error {
 	return nil
 }
 
-// forget takes a name away, and all below it.
+// forget removes a node and its descendants.
 func (t *tree) forget(n *node) {
 	for _, child := range n.children {
 		t.forget(child)
@@ -138,7 +138,8 @@ func (t *tree) apply(c change) error {
 	case remove, removeTree:
 		n, _, err := t.find(c.name)
 		switch {
-		case c.kind == removeTree && n == nil && fs.ValidPath(c.name): // nothing is removed, wherever it would have been
+		case c.kind == removeTree && n == nil && fs.ValidPath(c.name):
+			// removing a missing tree succeeds, even if its parent is missing
 		case err != nil:
 			return err
 		case n == nil:
@@ -156,7 +157,7 @@ func (t *tree) apply(c change) error {
 	return nil
 }
 
-// bytes is the size of all files.
+// bytes returns the total size of all files.
 func (t *tree) bytes() (sum int64) {
 	for _, f := range t.files {
 		sum += f.size

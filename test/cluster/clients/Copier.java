@@ -12,7 +12,7 @@ import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** An application with transactions, as it is written for Apache Kafka: see clients.go for what it does. */
+/** Copies a topic in transactions with the Java client. clients.go describes the arguments. */
 class Copier {
     public static void main(String[] args) {
         String topic = args[1], copy = topic + "-copy";
@@ -34,7 +34,7 @@ class Copier {
                     producer.sendOffsetsToTransaction(records.nextOffsets(), consumer.groupMetadata());
                     producer.commitTransaction();
                 } catch (TimeoutException e) {
-                    throw e; // no take-over lasts for a minute
+                    throw e; // no takeover should last a minute
                 } catch (KafkaException e) {
                     System.out.println("aborts: " + e);
                     producer.abortTransaction(); // throws if the error was fatal

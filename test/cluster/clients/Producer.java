@@ -7,7 +7,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The producer of Apache Kafka: see clients.go for what it does. It is idempotent by default. */
+/** Produces numbered records with the Java client, which is idempotent by default. See clients.go. */
 class Producer {
     public static void main(String[] args) throws Exception {
         String topic = args[1], results = args[3];

@@ -1,13 +1,14 @@
-// Package clients checks that brokers keep what they have acknowledged to franz-go, librdkafka and the Java client.
+// Package clients checks that brokers keep the records that they have acknowledged to franz-go, librdkafka and the Java
+// client.
 //
 // Each client has an idempotent producer with otherwise default settings. It numbers its records from 0 in each
-// partition until it is stopped, and then waits for the last responses. For each record it writes a line to the
-// file RESULTS, with tabs: the partition, the number, the offset or "refused" with the reason, and the time of the
-// response in milliseconds. Producer.java and producer.py take BROKERS TOPIC PARTITIONS RESULTS, and stop when the file
+// partition until it is stopped, and then waits for the last responses. For each record it writes a tab-separated line
+// to the file RESULTS: the partition, the number, the offset or "refused" with the reason, and the time of the response
+// in milliseconds. Producer.java and producer.py take BROKERS TOPIC PARTITIONS RESULTS, and stop when the file
 // RESULTS.stop exists.
 //
 // Copier.java and copier.py take BROKERS TOPIC RESULTS. They read the topic in a group and copy it to TOPIC-copy in
-// transactions, until RESULTS.stop exists and they are at its end.
+// transactions, until RESULTS.stop exists and they have reached the end of the topic.
 package clients
 
 import (
@@ -33,7 +34,7 @@ import (
 
 const (
 	partitions = 4
-	waitMax    = 5 * time.Minute // for a client to start, and to finish after it was told to stop
+	waitMax    = 5 * time.Minute // timeout for a client to start or to stop
 
 	// The paths are relative to the root of the repository.
 	sources = "test/cluster/clients/"
@@ -42,19 +43,19 @@ const (
 	install = "bash test/compat/jars.sh && bash test/compat/clients/python/confluent-kafka/install.sh"
 )
 
-// Each client has the name of the topic that it writes.
+// Each client is named after the topic that it writes.
 var (
 	producers = []string{"franz-go", "librdkafka", "java"}
 	copiers   = []string{"librdkafka-copy", "java-copy"}
 )
 
-// Group is the running clients.
+// Group is the set of running clients.
 type Group struct {
 	brokers   []string
 	dir       string
 	processes map[string]*harness.Process // all but franz-go
-	stop      context.CancelFunc          // of franz-go
-	produced  chan error                  // the result of franz-go
+	stop      context.CancelFunc          // stops the franz-go producer
+	produced  chan error                  // receives the result of the franz-go producer
 }
 
 // Start installs the clients, creates their topics and starts them. Their results and logs go to dir. It must be called
@@ -103,7 +104,7 @@ func Start(ctx context.Context, brokers []string, dir string) (*Group, error) {
 	return g, nil
 }
 
-// Kill ends the clients that still run.
+// Kill kills the clients that are still running.
 func (g *Group) Kill() {
 	g.stop()
 	for _, p := range g.processes {
@@ -129,7 +130,7 @@ func (g *Group) Finish(out io.Writer) (faults int, err error) {
 		}
 	}
 	wrong, err := check(g.brokers, g.dir, out)
-	differ, copyErr := copied(g.brokers, out)
+	differ, copyErr := checkCopies(g.brokers, out)
 	return faults + wrong + differ, errors.Join(err, copyErr)
 }
 
@@ -157,7 +158,7 @@ func create(brokers, topics []string) error {
 	return errors.Join(err, made.Error())
 }
 
-// produce is the producer of franz-go. It stops when ctx is done.
+// produce runs the franz-go producer until ctx is done.
 func produce(ctx context.Context, brokers []string, topic, results string) error {
 	out, err := os.Create(results)
 	if err != nil {
@@ -174,11 +175,11 @@ func produce(ctx context.Context, brokers []string, topic, results string) error
 	for number := 0; ctx.Err() == nil; number++ {
 		for p := range int32(partitions) {
 			client.Produce(sending, &kgo.Record{Topic: topic, Partition: p, Value: strconv.AppendInt(nil, int64(number), 10)}, func(r *kgo.Record, err error) {
-				answer := strconv.FormatInt(r.Offset, 10)
+				result := strconv.FormatInt(r.Offset, 10)
 				if err != nil {
-					answer = "refused " + err.Error()
+					result = "refused " + err.Error()
 				}
-				fmt.Fprintf(out, "%d\t%d\t%s\t%d\n", p, number, answer, time.Now().UnixMilli())
+				fmt.Fprintf(out, "%d\t%d\t%s\t%d\n", p, number, result, time.Now().UnixMilli())
 			})
 		}
 		<-time.After(10 * time.Millisecond)
@@ -186,7 +187,7 @@ func produce(ctx context.Context, brokers []string, topic, results string) error
 	return errors.Join(client.Flush(sending), out.Close())
 }
 
-// check prints what is wrong, and returns how much that is.
+// check compares each producer's results with its topic. It prints the faults and returns their number.
 func check(brokers []string, dir string, out io.Writer) (wrong int, err error) {
 	for _, topic := range producers {
 		file := filepath.Join(dir, topic)
@@ -194,8 +195,8 @@ func check(brokers []string, dir string, out io.Writer) (wrong int, err error) {
 		if err != nil {
 			return wrong, err
 		}
-		answers, err := parse(string(results))
-		if err == nil && len(answers) == 0 {
+		deliveries, err := parse(string(results))
+		if err == nil && len(deliveries) == 0 {
 			err = errors.New("the producer has sent no record")
 		}
 		if err != nil {
@@ -205,8 +206,8 @@ func check(brokers []string, dir string, out io.Writer) (wrong int, err error) {
 		if err != nil {
 			return wrong, fmt.Errorf("%s: %w", topic, err)
 		}
-		faults := judge(answers, log)
-		fmt.Fprintf(out, "%s: %d records, %d faults; at most %.2f s without an answer\n", topic, len(answers), len(faults), longestPause(answers).Seconds())
+		faults := verify(deliveries, log)
+		fmt.Fprintf(out, "%s: %d records, %d faults; at most %.2f s without an answer\n", topic, len(deliveries), len(faults), longestPause(deliveries).Seconds())
 		for _, f := range faults[:min(len(faults), 10)] {
 			fmt.Fprintf(out, "  %s\n", f)
 		}
@@ -215,8 +216,8 @@ func check(brokers []string, dir string, out io.Writer) (wrong int, err error) {
 	return wrong, nil
 }
 
-// copied prints the partitions whose copies differ, and returns how many those are.
-func copied(brokers []string, out io.Writer) (wrong int, err error) {
+// checkCopies prints the partitions whose copies differ, and returns their number.
+func checkCopies(brokers []string, out io.Writer) (wrong int, err error) {
 	for _, copier := range copiers {
 		topic := strings.TrimSuffix(copier, "-copy")
 		from, err := read(brokers, topic)

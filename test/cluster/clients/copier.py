@@ -1,4 +1,4 @@
-"""An application with transactions on confluent-kafka, which is librdkafka: see clients.go for what it does."""
+"""Copies a topic in transactions with confluent-kafka (librdkafka). clients.go describes the arguments."""
 import os
 import sys
 import threading
@@ -26,7 +26,8 @@ def restart():
 
 
 def send_offsets(offsets):
-    # librdkafka waits for ever if the group's coordinator has left the cluster, with any broker (confluentinc/librdkafka#5511).
+    # With any broker, librdkafka waits forever if the group's coordinator has left the cluster
+    # (confluentinc/librdkafka#5511).
     watchdog = threading.Timer(20, restart)
     watchdog.start()
     try:
@@ -58,6 +59,7 @@ while not os.path.exists(results + ".stop") or not at_end():
         print("aborts:", e, flush=True)
         retried(producer.abort_transaction)
         first = {r.partition(): r.offset() for r in reversed(records)}
-        for partition in first.keys() & {p.partition for p in consumer.assignment()}:  # the others begin at their committed offsets
+        # Other partitions resume at their committed offsets.
+        for partition in first.keys() & {p.partition for p in consumer.assignment()}:
             consumer.seek(TopicPartition(topic, partition, first[partition]))
 consumer.close()

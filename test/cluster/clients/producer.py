@@ -1,4 +1,4 @@
-"""The producer of confluent-kafka, which is librdkafka: see clients.go for what it does."""
+"""Produces numbered records with confluent-kafka (librdkafka). clients.go describes the arguments."""
 import os
 import sys
 import time
@@ -23,8 +23,8 @@ with open(results, "w") as out:
                 try:
                     producer.produce(topic, str(number), partition=partition, on_delivery=answered(partition, number))
                     break
-                except BufferError:  # it holds as many records as it may
+                except BufferError:  # the producer's queue is full
                     producer.poll(0.1)
         number += 1
         producer.poll(0.01)
-    sys.exit(producer.flush(120))  # how many are not answered
+    sys.exit(producer.flush(120))  # flush returns the number of undelivered records

@@ -22,8 +22,8 @@ const (
 // Class identifies the requests that are counted together.
 type Class struct {
 	Kind Kind
-	// Prefix is the key up to and including its first slash, such as "log/", or "" if it has none. A list counts for
-	// its prefix, and DeleteObjects for its first key.
+	// Prefix is the key up to and including its first slash, such as "log/", or "" if it has none. A list request is
+	// classified by its prefix, and DeleteObjects by its first key.
 	Prefix string
 }
 

@@ -118,7 +118,7 @@ func (f *files) open(key string) (*os.File, object, error) {
 	return file, f.index[i], err
 }
 
-// remove deletes an object. A missing one is no error.
+// remove deletes an object. It succeeds if the object does not exist.
 func (f *files) remove(key string) error {
 	// Freeing the blocks of a large file is slow. With the file open, that happens in Close, after mu is released.
 	file, _, err := f.open(key)

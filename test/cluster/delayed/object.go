@@ -77,7 +77,7 @@ func receive(file *os.File, r *http.Request) (int64, error) {
 // size. The last chunk is empty, and may be followed by trailers. Signatures and trailers are ignored.
 type chunkReader struct {
 	r       *bufio.Reader
-	left    uint64 // bytes of the current chunk
+	left    uint64 // unread bytes of the current chunk
 	started bool
 }
 

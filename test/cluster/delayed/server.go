@@ -1,5 +1,5 @@
-// Package delayed is an S3 server for tests and measurements. It adds the latency of a remote store to each request, and
-// counts requests and bytes.
+// Package delayed is an S3 server for tests and measurements. It adds the latency of a remote store to each request,
+// and counts requests and bytes.
 //
 // It serves one bucket in path style, and keeps it in a directory with the layout of a directory store. It supports
 // PutObject (also with If-None-Match: * and with aws-chunked bodies), GetObject and HeadObject with one range,
@@ -37,7 +37,7 @@ type Delays struct {
 	Other     time.Duration // for each other request
 }
 
-// S3 returns the delays with which Ottla's limits are stated.
+// S3 returns the delays that Ottla's documented limits assume for S3.
 func S3() Delays {
 	return Delays{Put: 50 * time.Millisecond, PutPerMiB: 12 * time.Millisecond, Other: 25 * time.Millisecond}
 }
@@ -170,7 +170,7 @@ func (s *Server) routeBucket(w http.ResponseWriter, r *http.Request, query url.V
 		return s.deleteMany(w, r)
 	case r.Method == http.MethodGet && query.Has("location"):
 		s.count(Other, "", 1, 0)
-		writeXML(w, http.StatusOK, struct { // It is empty for us-east-1.
+		writeXML(w, http.StatusOK, struct { // The location is empty for us-east-1.
 			XMLName xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ LocationConstraint"`
 		}{})
 		return nil

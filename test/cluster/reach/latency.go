@@ -11,11 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// samplePauseMin is the shortest pause between two samples. It is the default commit interval, so that an idle volume
-// is idle again. A random addition keeps the samples out of step with the commits of a busy one.
+// samplePauseMin is the shortest pause between two samples. It equals the default commit interval, so that one sample's
+// commit does not delay the next sample. Random jitter is added, so that the samples do not synchronize with the
+// commits of a busy volume.
 const samplePauseMin = 100 * time.Millisecond
 
-// latency measures single records and transactions of franz-go, with the default commit interval. It has no limits.
+// latency measures single records and transactions with franz-go, at the default commit interval. It only reports, and
+// checks no limits.
 func latency(ctx context.Context, r *run) error {
 	if _, err := r.startBroker(ctx, deleteSoon...); err != nil {
 		return err
@@ -43,7 +45,8 @@ func latency(ctx context.Context, r *run) error {
 	return err
 }
 
-// producePaced produces until stop is closed. It starts at a random time, so that several producers do not send in bursts.
+// producePaced produces until stop is closed. It starts at a random time, so that several producers do not send in
+// bursts.
 func (p *producer) producePaced(ctx context.Context, bytesPerSecond float64, stop <-chan struct{}) error {
 	interval := time.Duration(float64(len(p.bulk)*len(p.partitions)) / bytesPerSecond * float64(time.Second))
 	next := time.Now().Add(rand.N(interval + 1))
@@ -92,7 +95,7 @@ func (r *run) sample(ctx context.Context, name string, operation func(*kgo.Clien
 		}
 		took = append(took, time.Since(start))
 	}
-	took = took[1:] // The first one includes the connection and the producer id.
+	took = took[1:] // The first sample includes connecting and getting a producer id.
 	slices.Sort(took)
 	percentile := func(p int) int64 { return took[(len(took)*p+99)/100-1].Milliseconds() }
 	fmt.Printf("%s: median %d ms, 99th percentile %d ms, of %d samples\n", name, percentile(50), percentile(99), len(took))

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// load is the producers of one topic.
+// load is the set of producers that write to one topic.
 type load []*producer
 
 // admin calls f with a client that waits as long as a slow broker needs.

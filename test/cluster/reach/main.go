@@ -42,7 +42,8 @@ var sections = []section{
 	{"takeover/segments", "kill -9 after much data in a few active segments", 4, 1200, true, takeover},
 	{"cache/few", "the size of the local copy while a few partitions are written and read", 4, 3072, false, cache},
 	{"cache/many", "the same with many partitions", 2000, 3072, false, cache},
-	{"upload", "uploaded bytes and the longest wait, with retention and topic deletions", 40, 19074, true, upload}, // 20 GB
+	// 20 GB
+	{"upload", "uploaded bytes and the longest wait, with retention and topic deletions", 40, 19074, true, upload},
 	{"latency", "a record and a transaction, on an idle and on a busy volume", 40, 0, false, latency},
 	{"throughput", "the broker compared with the store alone", 0, 0, false, throughput},
 }
@@ -101,7 +102,7 @@ func parseFlags() (o options) {
 	return o
 }
 
-// choose checks the options, and returns the sections that the arguments name.
+// choose validates the options, and returns the sections with the given names.
 func (o options) choose(names []string) (chosen []section, err error) {
 	if len(names) == 0 {
 		chosen = sections

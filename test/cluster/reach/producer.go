@@ -19,7 +19,7 @@ const (
 	// inFlightMax is the number of requests in flight that an idempotent producer may have.
 	inFlightMax    = 5
 	batchBytesMax  = 1000 << 10 // below the default of message.max.bytes
-	smallBytes     = 100        // the value of a small record
+	smallBytes     = 100        // the value size of a small record
 	produceVersion = 8
 )
 
@@ -34,7 +34,8 @@ const (
 	sequenceAt     = 53
 	countAt        = 57
 	headerBytes    = 61
-	// markFromEnd is where a batch holds the number of its partition: in the last four bytes of the last value.
+	// markFromEnd locates the partition number that is stamped into each batch, as a distance from the end of the
+	// batch. The number occupies the last four bytes of the last value.
 	markFromEnd = 5
 )
 
@@ -48,12 +49,12 @@ type producer struct {
 	partitions []int32
 	id         int64
 	inFlight   int
-	// bulk and small are the batches that it sends. Each is built once, to save processor time.
+	// bulk and small are the batches that the producer sends. Each is built once, to save processor time.
 	bulk, small []byte
 
 	sent, acked int32         // records for each partition
 	window      []request     // sent and not acknowledged, oldest first
-	bytes       atomic.Int64  // of acknowledged batches
+	bytes       atomic.Int64  // total size of the acknowledged batches
 	longestWait time.Duration // from the first sending of a request to its acknowledgement
 	lastErr     error         // the last error code in a response
 	scratch     []byte
@@ -108,7 +109,7 @@ func (p *producer) produce(ctx context.Context, next func() []byte) error {
 		if _, err := call[*kmsg.MetadataResponse](c, metadata); err != nil {
 			return err
 		}
-		for written := 0; ; written-- { // the requests of the window that were sent on this connection
+		for written := 0; ; written-- { // written counts the window's requests that were sent on this connection
 			for ; written < len(p.window) || p.extendWindow(next); written++ {
 				if err := c.send(p.encode(p.window[written])); err != nil {
 					return err

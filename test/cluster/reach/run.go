@@ -72,7 +72,7 @@ func (r *run) limit(name string, got, limit float64, unit string) {
 	fmt.Printf("%s: %.2f %s (limit %g: %s)\n", name, got, unit, limit, verdict)
 }
 
-// limitTime is like limit for a time, which -untimed only prints.
+// limitTime is like limit for a duration. With -untimed, it only prints the duration.
 func (r *run) limitTime(name string, got, limit time.Duration) {
 	if r.untimed {
 		fmt.Printf("%s: %.2f s\n", name, got.Seconds())

@@ -24,20 +24,21 @@ import (
 )
 
 const (
-	singles     = 500 // records, or objects, that are waited for one by one
+	singles     = 500 // the number of records or objects that are written sequentially
 	recordBytes = 1 << 10
-	uploadBytes = 8 << 20 // as large a part of a commit is
-	uploads     = 16      // at a time
-	bulkClients = 8       // each has few requests on the way, and each waits for a commit
+	uploadBytes = 8 << 20 // the size of one part of a commit
+	uploads     = 16      // concurrent uploads
+	bulkClients = 8       // one client is too slow, because its few requests in flight all wait for a commit
 	waitMax     = 2 * time.Minute
-	aloneMax    = 30 * time.Second // the store alone has no checkpoints that would take longer to show
+	aloneMax    = 30 * time.Second // a short run suffices for the store alone, which has no checkpoints
 )
 
 // retention keeps 3 GiB, so that a long run does not fill the store.
 var retention = map[string]*string{"segment.bytes": new("134217728"), "retention.bytes": new("134217728")}
 
-// throughput measures first the broker, then the store alone with objects of the same size: through minio-go with its
-// defaults, and with the requests that a broker sends, which cost less processor time. It has no limits.
+// throughput measures the broker, and then the store alone with objects of the same size. The store is measured twice:
+// through minio-go with its defaults, and with the broker's requests, which cost less processor time. The section
+// checks no limits.
 func throughput(ctx context.Context, r *run) error {
 	// Old data is deleted soon, so that the disk does not fill up.
 	b, err := r.startBroker(ctx, "store.commit.interval.ms=0", "store.delete.delay.ms=0",
@@ -48,7 +49,7 @@ func throughput(ctx context.Context, r *run) error {
 	return measureThroughput(ctx, r.store.Location+"/alone", b.Address, r.duration)
 }
 
-func measureThroughput(ctx context.Context, location, broker string, long time.Duration) error {
+func measureThroughput(ctx context.Context, location, broker string, duration time.Duration) error {
 	store, _, err := objects.Open(location)
 	if err != nil {
 		return err
@@ -78,16 +79,16 @@ func measureThroughput(ctx context.Context, location, broker string, long time.D
 		return err
 	}
 	fmt.Printf("one at a time: a record with acks=all takes %s in the median, %s of 99 %%; an object of 300 bytes %s, %s\n", record[0], record[1], object[0], object[1])
-	written, err := measureRecords(ctx, connect, long)
+	written, err := measureRecords(ctx, connect, duration)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("in bulk, for %s: %.0f MB/s of records\n", long, written/1e6)
-	return compare(ctx, location, store, written, min(long, aloneMax))
+	fmt.Printf("in bulk, for %s: %.0f MB/s of records\n", duration, written/1e6)
+	return compare(ctx, location, store, written, min(duration, aloneMax))
 }
 
-// compare prints how fast the store takes objects, and which part of that the broker has written.
-func compare(ctx context.Context, location string, store objects.Store, written float64, long time.Duration) error {
+// compare prints the store's own throughput, and the broker's as a fraction of it.
+func compare(ctx context.Context, location string, store objects.Store, written float64, duration time.Duration) error {
 	plain, err := plainPut(location)
 	if err != nil {
 		return err
@@ -96,11 +97,11 @@ func compare(ctx context.Context, location string, store objects.Store, written 
 		name string
 		put  put
 	}{{"minio-go with its defaults", plain}, {"requests like a broker's", store.Put}} {
-		stored, err := measureObjects(ctx, way.put, long)
+		stored, err := measureObjects(ctx, way.put, duration)
 		if err != nil {
 			return err
 		}
-		fmt.Printf("the store alone, %s, for %s: %.0f MB/s; the broker has %.2f of that\n", way.name, long, stored/1e6, written/stored)
+		fmt.Printf("the store alone, %s, for %s: %.0f MB/s; the broker has %.2f of that\n", way.name, duration, stored/1e6, written/stored)
 	}
 	return nil
 }
@@ -137,15 +138,15 @@ func measureSingles(one func(i int) error) (out [2]time.Duration, err error) {
 	return [2]time.Duration{took[singles/2].Round(10 * time.Microsecond), took[singles*99/100].Round(10 * time.Microsecond)}, nil
 }
 
-// measureRecords returns the bytes of values a second that all producers together had acknowledged.
-func measureRecords(ctx context.Context, connect func() (*kgo.Client, error), long time.Duration) (total float64, err error) {
+// measureRecords returns the total throughput of all producers, in acknowledged value bytes per second.
+func measureRecords(ctx context.Context, connect func() (*kgo.Client, error), duration time.Duration) (total float64, err error) {
 	errs, rates := make([]error, bulkClients), make([]float64, bulkClients)
 	var all sync.WaitGroup
 	for i := range bulkClients {
 		all.Go(func() {
 			var c *kgo.Client
 			if c, errs[i] = connect(); errs[i] == nil {
-				rates[i], errs[i] = produce(ctx, c, long)
+				rates[i], errs[i] = produce(ctx, c, duration)
 				c.Close()
 			}
 		})
@@ -157,7 +158,7 @@ func measureRecords(ctx context.Context, connect func() (*kgo.Client, error), lo
 	return total, errors.Join(errs...)
 }
 
-func produce(ctx context.Context, c *kgo.Client, long time.Duration) (float64, error) {
+func produce(ctx context.Context, c *kgo.Client, duration time.Duration) (float64, error) {
 	var failed atomic.Pointer[error]
 	var acknowledged atomic.Int64
 	value := make([]byte, recordBytes)
@@ -165,7 +166,7 @@ func produce(ctx context.Context, c *kgo.Client, long time.Duration) (float64, e
 		value[i] = byte(rand.Uint32())
 	}
 	began := time.Now()
-	for time.Since(began) < long && failed.Load() == nil {
+	for time.Since(began) < duration && failed.Load() == nil {
 		c.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				failed.Store(&err)
@@ -185,7 +186,7 @@ func produce(ctx context.Context, c *kgo.Client, long time.Duration) (float64, e
 	return float64(acknowledged.Load()) / time.Since(began).Seconds(), nil
 }
 
-func measureObjects(ctx context.Context, put put, long time.Duration) (float64, error) {
+func measureObjects(ctx context.Context, put put, duration time.Duration) (float64, error) {
 	began, sent := time.Now(), atomic.Int64{}
 	data := make([]byte, uploadBytes)
 	for i := range data {
@@ -195,9 +196,10 @@ func measureObjects(ctx context.Context, put put, long time.Duration) (float64, 
 	var all sync.WaitGroup
 	for i := range uploads {
 		all.Go(func() {
-			for n := 0; time.Since(began) < long && errs[i] == nil; n++ {
+			for n := 0; time.Since(began) < duration && errs[i] == nil; n++ {
 				name := fmt.Sprintf("raw/%d", i)
-				if errs[i] = put(ctx, name, data); errs[i] == nil { // the same again, so that the disk does not fill up
+				// overwrite one object, so that the disk does not fill up
+				if errs[i] = put(ctx, name, data); errs[i] == nil {
 					sent.Add(uploadBytes)
 				}
 			}

@@ -14,13 +14,14 @@ import (
 const (
 	uploadRatioMax = 2.3
 	ackWaitMax     = 3 * time.Second
-	// retainedShare is the part of all produced bytes that retention keeps, as a divisor.
+	// retainedShare sets the retention, which keeps 1/retainedShare of the produced bytes.
 	retainedShare = 8
-	// settleTime lets the delays of deleteSoon pass, one after the other.
+	// settleTime is longer than the sum of the delays in deleteSoon.
 	settleTime = 15 * time.Second
 )
 
-// lane is a share of the partitions and of the bytes. It writes to several topics in turn, and deletes each but the last.
+// lane is a share of the partitions and of the bytes. It writes to several topics in turn, and deletes each but the
+// last.
 type lane struct{ index, topics int }
 
 var lanes = []lane{{0, 1}, {1, 1}, {2, 3}, {3, 5}}
@@ -61,7 +62,7 @@ func upload(ctx context.Context, r *run) error {
 	return r.printSizes(ctx)
 }
 
-// writeLane returns the producers that it has used.
+// writeLane writes the topics of a lane, and returns their producers.
 func (r *run) writeLane(ctx context.Context, l lane) (all load, err error) {
 	partitions := (r.partitions + l.index) / len(lanes)
 	bytes := r.mib * mib / int64(r.partitions)

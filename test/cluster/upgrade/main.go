@@ -23,7 +23,7 @@ import (
 	"ottla/test/harness"
 )
 
-const stepMax = 30 * time.Second // for a broker to stop, and to start
+const stepMax = 30 * time.Second // timeout for a broker to stop or to start
 
 func main() {
 	from := flag.String("from", "23fa633", "the released `commit`")
@@ -46,7 +46,8 @@ func main() {
 	_ = os.RemoveAll(dir) // The check has passed.
 }
 
-// run starts the cluster and the load. binaries has the binary for each request of the load.
+// run starts the cluster and the load script. binaries maps each line with which the script requests a rolling restart
+// to the binary to use.
 func run(ctx context.Context, c *harness.Cluster, binaries map[string]string) error {
 	starting, cancel := context.WithTimeout(ctx, 3*stepMax)
 	defer cancel()
@@ -59,7 +60,7 @@ func run(ctx context.Context, c *harness.Cluster, binaries map[string]string) er
 	defer cancel()
 	load := exec.CommandContext(ctx, "test/cluster/upgrade/streams.sh")
 	load.Env, load.Stderr = append(os.Environ(), "BOOTSTRAP="+strings.Join(c.Addresses(), ",")), os.Stderr
-	load.Cancel = func() error { return load.Process.Signal(syscall.SIGTERM) } // Its traps must run.
+	load.Cancel = func() error { return load.Process.Signal(syscall.SIGTERM) } // The script's traps must run.
 	in, err := load.StdinPipe()
 	out, outErr := load.StdoutPipe()
 	if err := errors.Join(err, outErr, load.Start()); err != nil {
@@ -81,7 +82,7 @@ func run(ctx context.Context, c *harness.Cluster, binaries map[string]string) er
 	return errors.Join(err, load.Wait())
 }
 
-// roll restarts each broker. So the serving broker changes at least once, in a cluster of both versions.
+// roll restarts the brokers one by one, so that at least one takeover happens while both versions are running.
 func roll(ctx context.Context, c *harness.Cluster) error {
 	for i := range c.Brokers {
 		ctx, cancel := context.WithTimeout(ctx, 2*stepMax)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# The load of main.go. Kafka Streams counts and joins exactly once, and a read_committed consumer must see what a batch
-# computes from the same input. The line "roll VERSION" requests a rolling restart, and a line of input reports its end.
+# The load for main.go. Kafka Streams counts and joins exactly once, and its committed output must equal a batch
+# computation on the same input. The script prints "roll VERSION" to request a rolling restart, and then waits for a
+# line on its standard input.
 export RESULTS=/dev/null
 source "$(dirname "$0")/../../compat/ecosystem/lib.sh"
 scenario=$eco/streams

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-// names returns the objects of a store, in their order.
+// names returns the sorted names of the objects with a prefix.
 func names(t *testing.T, store objects.Store, prefix string) (out []string) {
 	t.Helper()
 	list, err := store.List(t.Context(), prefix, "", 1000)
@@ -27,7 +27,7 @@ func names(t *testing.T, store objects.Store, prefix string) (out []string) {
 	return out
 }
 
-// edit replaces an object by what do makes of it; nil: deletes it.
+// edit replaces the content of an object with the result of do. If do returns nil, the object is deleted.
 func edit(t *testing.T, store objects.Store, object string, do func([]byte) []byte) {
 	t.Helper()
 	before, err := store.Get(t.Context(), object, 0, -1)
@@ -36,7 +36,7 @@ func edit(t *testing.T, store objects.Store, object string, do func([]byte) []by
 	}
 	after := do(bytes.Clone(before))
 	if bytes.Equal(before, after) {
-		t.Fatalf("%s is as it was", object)
+		t.Fatalf("the edit did not change %s", object)
 	}
 	if after == nil {
 		err = store.Delete(t.Context(), []string{object})
@@ -52,7 +52,8 @@ func deleted([]byte) []byte { return nil }
 
 func shortened(b []byte) []byte { return b[:len(b)-1] }
 
-// replaced returns a mistake of a broker, which gives the object a right checksum: one text of the same length is in the place of another.
+// replaced returns an edit that replaces the first match of pattern with a text of the same length. It updates the
+// checksum, to simulate a bug in a broker.
 func replaced(pattern, by string) func([]byte) []byte {
 	return written(func(b []byte) []byte {
 		at := regexp.MustCompile(pattern).FindIndex(b)
@@ -68,11 +69,11 @@ func written(do func([]byte) []byte) func([]byte) []byte {
 }
 
 func otherOwner(b []byte) []byte {
-	b[regexp.MustCompile(`"owner":\d+`).FindIndex(b)[1]-1] ^= 1 // also a digit
+	b[regexp.MustCompile(`"owner":\d+`).FindIndex(b)[1]-1] ^= 1 // the result is still a digit
 	return b
 }
 
-// flipped changes one bit of a byte that is so far from the end.
+// flipped returns an edit that flips one bit, fromEnd bytes before the end.
 func flipped(fromEnd int) func([]byte) []byte {
 	return func(b []byte) []byte {
 		b[len(b)-fromEnd] ^= 1
@@ -80,8 +81,8 @@ func flipped(fromEnd int) func([]byte) []byte {
 	}
 }
 
-// TestDamage: each kind of damage is found, and is called what it is.
-func TestDamage(t *testing.T) {
+// TestCorruption checks that each kind of corruption is reported with the right message.
+func TestCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sound := objects.NewMem()
 		fill(t, sound)
@@ -107,7 +108,7 @@ func TestDamage(t *testing.T) {
 			{"a checkpoint goes back", commit, replaced(`"base":"base/\d+/`, `"base":"base/1/`), "comes after"},
 			{"the newest fence is deleted", fence, deleted, "are missing"},
 			{"the first fence is deleted", first, deleted, "it was a fence, and is missing"},
-			{"a fence is none", first, replaced(`"fence":true`, `"fence":null`), "this is none"},
+			{"a fence loses its flag", first, replaced(`"fence":true`, `"fence":null`), "this is none"},
 			{"a part is deleted", "part/", deleted, "it is missing"},
 			{"a part is shortened", "part/", shortened, "its checksum is wrong"},
 			{"a byte of a part is changed", "part/", flipped(100), "its checksum is wrong"},
@@ -137,7 +138,8 @@ func text(t *testing.T, store objects.Store, object string) string {
 	return string(b)
 }
 
-// TestEachObjectIsNeeded: of a store from which all was deleted that is not needed, no object can be missing but the last commit.
+// TestEachObjectIsNeeded checks that, in a store without garbage, the loss of any object except the last commit is
+// detected.
 func TestEachObjectIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sound := objects.NewMem()
@@ -147,19 +149,20 @@ func TestEachObjectIsNeeded(t *testing.T) {
 			store := sound.Clone()
 			edit(t, store, object, deleted)
 			if found := check(t, store, "").faults; len(found) == 0 && object != newest {
-				t.Errorf("%s can be missing", object)
+				t.Errorf("the loss of %s was not detected", object)
 			}
 		}
 		t.Logf("%d objects", len(all))
 	})
 }
 
-// TestBeside: what is beside the volume is judged too, and what processes that died leave behind is no fault.
-func TestBeside(t *testing.T) {
+// TestUnreferencedObjects checks that objects outside the volume are validated, and that the leftovers of crashed
+// brokers are not faults.
+func TestUnreferencedObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sound := objects.NewMem()
 		fill(t, sound)
-		tells := func(id, epoch int) string {
+		status := func(id, epoch int) string {
 			return fmt.Sprintf(`{"format":1,"id":%d,"process":18446744073709551615,"beat":1,"state":"serves","epoch":%d}`, id, epoch)
 		}
 		log := names(t, sound, "log/")
@@ -167,19 +170,19 @@ func TestBeside(t *testing.T) {
 			name     string
 			objects  map[string]string
 			unneeded int
-			want     string // empty: no fault
+			want     string // empty if no fault is expected
 		}{
-			{"pieces, parts and a checkpoint that nobody names", map[string]string{"data/1/99": "x", "part/2/5/0": "x", "base/2/99": "x", "check/0123456789abcdef": "x"}, 4, ""},
+			{"unreferenced pieces, parts and checkpoint", map[string]string{"data/1/99": "x", "part/2/5/0": "x", "base/2/99": "x", "check/0123456789abcdef": "x"}, 4, ""},
 			{"a fence that came too late", map[string]string{name{kind: "log", n: 2}.String(): text(t, sound, log[len(log)-1])}, 1, ""},
-			{"pieces of an epoch to come", map[string]string{"data/4/1": "x"}, 1, "the log ends with epoch 3"},
-			{"a part of a position to come", map[string]string{"part/3/9999/0": "x"}, 1, "the log ends at position"},
-			{"a name that does not exist", map[string]string{"data/01/1": "x"}, 0, "no object has such a name"},
-			{"brokers", map[string]string{"b/1": tells(1, 2), "b/1001": tells(1001, 3), "id/fffffc16": "ff", "id/fffffc15": "1"}, 0, ""},
-			{"two brokers with one epoch", map[string]string{"b/1": tells(1, 3), "b/2": tells(2, 3)}, 0, "brokers 1 and 2 both had epoch 3"},
-			{"a log that was restored to an earlier state", map[string]string{"b/1": tells(1, 4)}, 0, "broker 1 had epoch 4"},
-			{"a secret that was cut off", map[string]string{"secret": "x"}, 0, "it has 1 bytes, want 32"},
-			{"the number of another broker", map[string]string{"b/1": tells(2, 1)}, 0, "it is about broker 2"},
-			{"a number that may be given again", map[string]string{"id/fffffc15": "1"}, 0, "1001 is missing"},
+			{"pieces of a future epoch", map[string]string{"data/4/1": "x"}, 1, "the log ends with epoch 3"},
+			{"a part of a future position", map[string]string{"part/3/9999/0": "x"}, 1, "the log ends at position"},
+			{"an invalid name", map[string]string{"data/01/1": "x"}, 0, "no object has such a name"},
+			{"brokers", map[string]string{"b/1": status(1, 2), "b/1001": status(1001, 3), "id/fffffc16": "ff", "id/fffffc15": "1"}, 0, ""},
+			{"two brokers with one epoch", map[string]string{"b/1": status(1, 3), "b/2": status(2, 3)}, 0, "brokers 1 and 2 both had epoch 3"},
+			{"a log that was restored to an earlier state", map[string]string{"b/1": status(1, 4)}, 0, "broker 1 had epoch 4"},
+			{"a truncated secret", map[string]string{"secret": "x"}, 0, "it has 1 bytes, want 32"},
+			{"the id of another broker", map[string]string{"b/1": status(2, 1)}, 0, "it is about broker 2"},
+			{"a gap in the broker ids", map[string]string{"id/fffffc15": "1"}, 0, "1001 is missing"},
 		} {
 			store := sound.Clone()
 			for object, text := range c.objects {

@@ -10,21 +10,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// answer is what a producer was told of a record.
-type answer struct {
+// delivery is a producer's delivery report for one record.
+type delivery struct {
 	partition, number int
 	offset            int64
-	refusal           string // empty: it was acknowledged
+	refusal           string // the error, or empty if the record was acknowledged
 	at                time.Time
 }
 
-func parse(results string) (out []answer, err error) {
+func parse(results string) (out []delivery, err error) {
 	for line := range strings.Lines(results) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		if len(f) != 4 {
 			return nil, fmt.Errorf("%q is no answer", line)
 		}
-		a := answer{}
+		a := delivery{}
 		millis, e1 := strconv.ParseInt(f[3], 10, 64)
 		partition, e2 := strconv.Atoi(f[0])
 		number, e3 := strconv.Atoi(f[1])
@@ -42,8 +42,8 @@ func parse(results string) (out []answer, err error) {
 	return out, nil
 }
 
-// judge wants each record of a producer once, where it was told, and in the order in which they were sent.
-func judge(answers []answer, log [partitions][]*kgo.Record) (faults []string) {
+// verify checks that each record is in the log exactly once, at its acknowledged offset, and in the order of sending.
+func verify(deliveries []delivery, log [partitions][]*kgo.Record) (faults []string) {
 	found := [partitions]map[string][]int64{} // offsets by value
 	for p, records := range log {
 		found[p] = map[string][]int64{}
@@ -54,7 +54,7 @@ func judge(answers []answer, log [partitions][]*kgo.Record) (faults []string) {
 			}
 		}
 	}
-	for _, a := range answers {
+	for _, a := range deliveries {
 		value := strconv.Itoa(a.number)
 		offsets := found[a.partition][value]
 		delete(found[a.partition], value)
@@ -66,7 +66,8 @@ func judge(answers []answer, log [partitions][]*kgo.Record) (faults []string) {
 			faults = append(faults, fmt.Sprintf("lost: %s was acknowledged at %d", subject, a.offset))
 		case len(offsets) > 1:
 			faults = append(faults, fmt.Sprintf("doubled: %s is at %v", subject, offsets))
-		case offsets[0] != a.offset && a.offset >= 0: // a client that was told that the record is a duplicate may not know where it is
+		case offsets[0] != a.offset && a.offset >= 0:
+			// A client may report no offset for a record that the broker recognized as a duplicate.
 			faults = append(faults, fmt.Sprintf("moved: %s was acknowledged at %d and is at %d", subject, a.offset, offsets[0]))
 		}
 	}
@@ -87,9 +88,9 @@ func number(r *kgo.Record) int {
 	return n
 }
 
-func longestPause(answers []answer) (longest time.Duration) {
-	for i := 1; i < len(answers); i++ {
-		longest = max(longest, answers[i].at.Sub(answers[i-1].at))
+func longestPause(deliveries []delivery) (longest time.Duration) {
+	for i := 1; i < len(deliveries); i++ {
+		longest = max(longest, deliveries[i].at.Sub(deliveries[i-1].at))
 	}
 	return longest
 }
