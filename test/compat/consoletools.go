@@ -25,7 +25,7 @@ type consoleCase struct {
 	args  string // FILE is a file with the input; GROUP is a new group
 	input string
 	fails bool
-	long  bool // The original waits for a group or a timeout.
+	long  bool // The original tool is slow, because it waits for a group or a timeout.
 }
 
 func consoleCases() []consoleCase {
@@ -109,7 +109,8 @@ func (s *suite) consoleTools(ctx context.Context) {
 	}
 }
 
-// consoleEffect runs a case, and returns what it has printed or written. name is that of its topic or group.
+// consoleEffect runs a case, and returns a consumer's output or the records that a producer wrote. name is the topic or
+// group to use.
 func (s *suite) consoleEffect(ctx context.Context, c consoleCase, name string, ottla bool) (string, error) {
 	topic, writes := "console", c.tool == consoleProducer || c.tool == "-P"
 	if writes {

@@ -15,29 +15,30 @@ import (
 )
 
 const (
-	copyGap  = 25 * time.Millisecond // between rounds of the records that are to be copied
-	copyEach = 4                     // records to each partition in a round
-	// Clients and broker are killed once, with all parts so often.
+	copyGap  = 25 * time.Millisecond // the pause between two rounds of input records
+	copyEach = 4                     // input records per partition and round
+	// The number of times that the clients and the broker are killed, without and with the slow checks.
 	copyRounds     = 1
 	copyRoundsSlow = 6
 	killDelayMax   = 300 * time.Millisecond
-	copyStepMin    = 3 // transactions that a client commits between two kills, at least
+	copyStepMin    = 3 // the minimum number of transactions that a client commits between two kills
 )
 
-// copier is a client that copies the topic of its act in transactions, which hold its offsets, too.
+// copier is a client that copies a topic in transactions, which also commit its offsets.
 type copier struct {
 	*act
 	target string
 	starts int
 
 	mu              sync.Mutex
-	copied, aborted int // transactions that the driver told of
+	copied, aborted int // transactions that the driver has reported
 	abortedRecords  int
 	wrong           error
 }
 
-// copies lets every client that has transactions copy a topic while records come in. Clients are killed at random and started again
-// with the same transactional id, and so is the broker. In the end each record must have been copied exactly once.
+// copies makes every client that supports transactions copy a topic while records arrive. The clients are killed at
+// random times and restarted with the same transactional id, and the broker is killed too. In the end, each record must
+// have been copied exactly once.
 func (s *suite) copies(ctx context.Context) {
 	const name = "copies in transactions"
 	if s.broker.launch == nil {
@@ -45,8 +46,8 @@ func (s *suite) copies(ctx context.Context) {
 		return
 	}
 	all, err := findDrivers(s.options.drivers, s.options.clients)
-	// With the group protocol "classic" the successor of a killed process gets its partitions at once, if it has the same instance id.
-	// With "consumer" it would have to wait for 45 s after each kill.
+	// With the group protocol "classic", a restarted process with the same instance id gets its partitions immediately.
+	// With "consumer", it would have to wait for 45 s after each kill.
 	all = slices.DeleteFunc(all, func(d *driver) bool { return d.transactions == "" || d.protocol == "consumer" })
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("%w: no such client", errSkip)
@@ -87,9 +88,9 @@ func (s *suite) playCopies(ctx context.Context, copiers []*copier, acts []*act) 
 	input := s.startTrickle(ctx, acts, copyGap, copyEach)
 	each("copies in transactions", (*copier).start)
 	for range rounds {
-		each("copies on after kill -9", (*copier).killed)
+		each("copies on after kill -9", (*copier).killAndRestart)
 		s.killAndRestart(ctx)
-		each("copies on after kill -9 of the broker", (*copier).outlives)
+		each("copies on after kill -9 of the broker", (*copier).resume)
 	}
 	s.check(ctx, "records to copy come in", func(context.Context) error { return input.stop() })
 	each("copies the rest", (*copier).finish)
@@ -108,10 +109,10 @@ func (c *copier) start(ctx context.Context) error {
 		return err
 	}
 	c.members = append(c.members, p)
-	return c.goesOn(ctx)
+	return c.awaitProgress(ctx)
 }
 
-// line takes what the driver prints after each transaction.
+// line parses the line that the driver prints after each transaction.
 func (c *copier) line(line string) {
 	word, count, _ := strings.Cut(line, "\t")
 	records, err := strconv.Atoi(count)
@@ -134,24 +135,24 @@ func (c *copier) transactions() int {
 	return c.copied
 }
 
-// goesOn waits for a few more transactions.
-func (c *copier) goesOn(ctx context.Context) error {
+// awaitProgress waits until the client has committed copyStepMin more transactions.
+func (c *copier) awaitProgress(ctx context.Context) error {
 	before := c.transactions()
 	return c.until(ctx, func() bool { return c.transactions() >= before+copyStepMin }, func() string { return "it copies nothing" })
 }
 
-// outlives waits as goesOn does, for a client that may give up while the broker is away: then it is started again, as an application is.
-func (c *copier) outlives(ctx context.Context) error {
+// resume is like awaitProgress, but first restarts the client if it exited while the broker was down.
+func (c *copier) resume(ctx context.Context) error {
 	if last := c.members[len(c.members)-1]; !last.running() {
 		fmt.Printf("      %s ended while the broker was away: %s\n", c.d.name(), last.stderr.String())
 		last.asked = true
 		return c.start(ctx)
 	}
-	return c.goesOn(ctx)
+	return c.awaitProgress(ctx)
 }
 
-// killed ends the client at any point of a transaction, and starts it again.
-func (c *copier) killed(ctx context.Context) error {
+// killAndRestart kills the client at a random point of a transaction, and restarts it.
+func (c *copier) killAndRestart(ctx context.Context) error {
 	delay := time.NewTimer(rand.N(killDelayMax))
 	defer delay.Stop()
 	select {
@@ -169,8 +170,8 @@ func (c *copier) finish(ctx context.Context) error {
 	return errors.Join(err, c.leave(ctx))
 }
 
-// level looks at the epoch of the producer: each transaction has its own from the second level of transaction.version on, and
-// each start before it.
+// level checks which transaction.version the client uses, based on its producer epoch. At level 2 each transaction
+// increments the epoch, and at lower levels only a restart of the client does.
 func (c *copier) level(ctx context.Context) error {
 	return c.s.admin(ctx, func(a *kadm.Client) error {
 		described, err := a.DescribeTransactions(ctx, c.group)
@@ -192,7 +193,7 @@ func (c *copier) level(ctx context.Context) error {
 	})
 }
 
-// verdict reads the copy with clients of all kinds.
+// verdict verifies the copy with each reader client, at both isolation levels.
 func (c *copier) verdict(ctx context.Context) error {
 	if c.wrong != nil {
 		return c.wrong

@@ -16,18 +16,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// reconnectMax is how long a consumer may need to find a broker that was killed and started again, and to ask it where
-// the leader epochs ended.
+// reconnectMax is the time that a consumer gets to reconnect to a restarted broker, and to query the end offsets of its
+// leader epochs.
 const reconnectMax = 3 * time.Second
 
-// idleGroup has committed the end, as a consumer does that found it by asking for the latest offset.
+// idleGroup is a group that has committed the end offset as ListOffsets returned it.
 const idleGroup = "idle-java"
 
-// idleReader is a consumer that waits at the end of a partition. It starts again from the beginning if it takes the log for truncated.
+// idleReader is a consumer that waits at the end of a partition. If it concludes that the log was truncated, it
+// restarts from the beginning.
 type idleReader struct {
 	name  string
 	args  []string
-	ready func(ctx context.Context, r *idleReader) (bool, error) // that it has found the end
+	ready func(ctx context.Context, r *idleReader) (bool, error) // reports whether the consumer has reached the end
 	cmd   *exec.Cmd
 
 	mu     sync.Mutex
@@ -35,7 +36,7 @@ type idleReader struct {
 	stderr strings.Builder
 }
 
-// Write implements io.Writer for its standard output, which comes in whole lines.
+// Write receives the consumer's standard output, which arrives in whole lines.
 func (r *idleReader) Write(b []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,10 +50,10 @@ func (r *idleReader) read() []string {
 	return slices.Clone(r.values)
 }
 
-// notes is the standard error of a reader.
-type notes struct{ r *idleReader }
+// stderrWriter receives the standard error of an idleReader.
+type stderrWriter struct{ r *idleReader }
 
-func (n notes) Write(b []byte) (int, error) {
+func (n stderrWriter) Write(b []byte) (int, error) {
 	n.r.mu.Lock()
 	defer n.r.mu.Unlock()
 	return n.r.stderr.Write(b)
@@ -80,9 +81,9 @@ func (s *suite) idleReaders(topic string) []*idleReader {
 	}
 }
 
-// idle has consumers wait at the end of a partition while the broker is killed twice with nothing written in between, and
-// then writes. They must read that, once and in order: a leader epoch that they were told of and that the broker does not
-// know any more looks to them like a truncated log.
+// idle kills the broker twice, without writes in between, while consumers wait at the end of a partition. It then
+// writes records, and the consumers must read only those, once and in order. If the broker forgot a leader epoch that
+// it had reported, they would conclude that the log was truncated.
 func (s *suite) idle(ctx context.Context) {
 	const name, topic = "consumers at the end of an idle partition, two kills", "idle"
 	if s.broker.launch == nil {
@@ -96,7 +97,7 @@ func (s *suite) idle(ctx context.Context) {
 		if err := s.writeValues(ctx, topic, "old-1", "old-2"); err != nil {
 			return err
 		}
-		if err := s.killed(ctx); err != nil { // the epoch that the consumers are told of has no records
+		if err := s.killed(ctx); err != nil { // the consumers will see a leader epoch without records
 			return err
 		}
 		err := s.admin(ctx, func(a *kadm.Client) error {
@@ -112,7 +113,7 @@ func (s *suite) idle(ctx context.Context) {
 		readers := s.idleReaders(topic)
 		for _, r := range readers {
 			r.cmd = exec.CommandContext(ctx, r.args[0], r.args[1:]...)
-			r.cmd.Stdout, r.cmd.Stderr = r, notes{r}
+			r.cmd.Stdout, r.cmd.Stderr = r, stderrWriter{r}
 			r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 			if err := r.cmd.Start(); err != nil {
 				return err
@@ -169,7 +170,7 @@ func (s *suite) writeValues(ctx context.Context, topic string, values ...string)
 	return nil
 }
 
-// poll asks until the answer is yes or ctx ends.
+// poll calls done until it returns true or an error, or until ctx is done.
 func poll(ctx context.Context, done func() (bool, error)) error {
 	for {
 		if ok, err := done(); ok || err != nil {
@@ -181,7 +182,7 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 	}
 }
 
-// pause returns false if ctx ends first.
+// pause waits for d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -28,7 +28,8 @@ import (
 
 const (
 	securedRecords = 40
-	// refusedMax is longer than any client needs to start, and shorter than those wait that go on after an error.
+	// refusedMax is the time in which a rejected client must fail. It is longer than any client's startup, and shorter
+	// than the timeouts of clients that keep retrying.
 	refusedMax = 50 * time.Second
 
 	adminUser, adminPassword = "admin", "correct horse, battery"
@@ -37,31 +38,31 @@ const (
 	privateTopic             = "private"
 )
 
-// What clients say in their own words.
+// These patterns match the error messages of all clients.
 var (
-	saysDenied        = regexp.MustCompile(`(?i)topic[ _]?authorization|not authorized`)
-	saysWrongPassword = regexp.MustCompile(`(?i)authentication[ _]?failed`)
+	deniedPattern        = regexp.MustCompile(`(?i)topic[ _]?authorization|not authorized`)
+	wrongPasswordPattern = regexp.MustCompile(`(?i)authentication[ _]?failed`)
 )
 
-// vault is what a secured broker and its clients need to know of each other.
-type vault struct {
+// securedEnv holds the addresses and credentials that a secured broker and its clients share.
+type securedEnv struct {
 	trusted   *x509.CertPool
 	dir       string
-	sasl, ssl string // addresses: of logins, of client certificates
+	sasl, ssl string // the addresses of the SASL listener and of the mutual TLS listener
 	token     string
 }
 
-func (v *vault) file(name string) string { return filepath.Join(v.dir, name) }
+func (v *securedEnv) file(name string) string { return filepath.Join(v.dir, name) }
 
-// secured lets clients and tools use a broker that encrypts, asks who they are and follows access rules. The user of the clients
-// may do what they need and nothing else.
+// secured runs clients and tools against a broker with TLS, authentication and ACLs. The clients' user has only the
+// permissions that they need.
 func (s *suite) secured(ctx context.Context) {
 	if s.options.ottla == "" {
 		s.check(ctx, "secured broker", func(context.Context) error { return fmt.Errorf("%w: the suite starts none", errSkip) })
 		return
 	}
 	usual, failures := s.broker, s.failures()
-	var v *vault
+	var v *securedEnv
 	defer func() {
 		if s.failures() > failures {
 			s.broker.printLog()
@@ -72,7 +73,7 @@ func (s *suite) secured(ctx context.Context) {
 		s.broker = usual
 	}()
 	ok := s.check(ctx, "a secured broker starts", func(ctx context.Context) (err error) {
-		if v, err = s.newVault(); err != nil {
+		if v, err = s.newSecuredEnv(); err != nil {
 			return err
 		}
 		s.broker = s.securedBroker(v)
@@ -81,13 +82,13 @@ func (s *suite) secured(ctx context.Context) {
 	if !ok {
 		return
 	}
-	if !s.check(ctx, "ottla makes a user with least rights", func(ctx context.Context) error { return s.leastRights(ctx, v) }) {
+	if !s.check(ctx, "ottla makes a user with least rights", func(ctx context.Context) error { return s.createAppUser(ctx, v) }) {
 		return
 	}
 	s.securedTools(ctx, v)
 	s.logins(ctx, v)
 	s.check(ctx, "a client without a certificate is refused", v.noCertificate)
-	s.check(ctx, "the log of a secured broker holds no secret", func(context.Context) error { return v.notIn(s.broker.log) })
+	s.check(ctx, "the log of a secured broker holds no secret", func(context.Context) error { return v.checkNoSecrets(s.broker.log) })
 }
 
 func (s *suite) failures() int {
@@ -96,8 +97,8 @@ func (s *suite) failures() int {
 	return s.mu.failed
 }
 
-func (s *suite) newVault() (v *vault, err error) {
-	v = &vault{dir: s.path("secured"), trusted: x509.NewCertPool()}
+func (s *suite) newSecuredEnv() (v *securedEnv, err error) {
+	v = &securedEnv{dir: s.path("secured"), trusted: x509.NewCertPool()}
 	if err := errors.Join(os.Mkdir(v.dir, 0o700), harness.WriteCertificates(v.dir, appUser)); err != nil {
 		return nil, err
 	}
@@ -124,7 +125,7 @@ func (s *suite) newVault() (v *vault, err error) {
 		os.WriteFile(v.file("admin.properties"), []byte(admin), 0o600))
 }
 
-func (v *vault) serverProperties() string {
+func (v *securedEnv) serverProperties() string {
 	return fmt.Sprintf(`listeners=SASL_SSL://%s,SSL://%s
 log.dirs=%s
 http.listener=off
@@ -141,14 +142,14 @@ bootstrap.user.file=%s
 `, v.sasl, v.ssl, v.file("data"), v.file("broker.pem"), v.file("ca.pem"), v.file("jwks.json"), securedAudience, v.file("first-user"))
 }
 
-func (s *suite) securedBroker(v *vault) *broker {
+func (s *suite) securedBroker(v *securedEnv) *broker {
 	login := []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: v.trusted}), kgo.SASL(scram.Auth{User: adminUser, Pass: adminPassword}.AsSha512Mechanism())}
 	return &broker{name: "secured ottla", bootstrap: v.sasl, login: login, data: v.file("data"), log: v.file("broker.log"),
 		launch: launchOttla(harness.Options{Binary: s.options.ottla, Config: v.file("server.properties"), Log: v.file("broker.log")})}
 }
 
-// leastRights makes the user whom all clients log in as, as docs/security.md tells administrators to.
-func (s *suite) leastRights(ctx context.Context, v *vault) error {
+// createAppUser creates the clients' user with minimal permissions, as docs/security.md describes.
+func (s *suite) createAppUser(ctx context.Context, v *securedEnv) error {
 	for _, args := range []string{
 		"topic create " + privateTopic,
 		"user add " + appUser + " --password-file " + v.file("app-password"),
@@ -163,8 +164,8 @@ func (s *suite) leastRights(ctx context.Context, v *vault) error {
 	return nil
 }
 
-// securedTools are those of users and rules.
-func (s *suite) securedTools(ctx context.Context, v *vault) {
+// securedTools checks Kafka's tools for ACLs and SCRAM users.
+func (s *suite) securedTools(ctx context.Context, v *securedEnv) {
 	admin := " --command-config " + v.file("admin.properties")
 	rule := " --allow-principal User:carol --operation Read --topic shared"
 	users := " --entity-type users --entity-name carol"
@@ -187,8 +188,8 @@ func (s *suite) securedTools(ctx context.Context, v *vault) {
 	})
 }
 
-// logins plays the clients, a few at the same time.
-func (s *suite) logins(ctx context.Context, v *vault) {
+// logins runs the authentication cases of all clients, a few at a time.
+func (s *suite) logins(ctx context.Context, v *securedEnv) {
 	all, err := findDrivers(s.options.drivers, s.options.clients)
 	all = slices.DeleteFunc(all, func(d *driver) bool { return len(d.mechanisms) == 0 })
 	if err != nil || len(all) == 0 {
@@ -203,7 +204,7 @@ func (s *suite) logins(ctx context.Context, v *vault) {
 	var wg sync.WaitGroup
 	for client, protocols := range byClient {
 		for i, l := range v.logins(client, protocols[0].mechanisms) {
-			d := *protocols[i%len(protocols)] // the group protocols that a client knows take turns
+			d := *protocols[i%len(protocols)] // alternate between the client's group protocols
 			d.login = l.variables
 			a := &act{s: s, d: &d, topic: l.topic, group: "secured-" + client + "-" + strconv.Itoa(i), ledger: newLedger(actPartitions)}
 			wg.Go(func() {
@@ -217,15 +218,15 @@ func (s *suite) logins(ctx context.Context, v *vault) {
 	wg.Wait()
 }
 
-// login is one way to log in, and what comes of it.
+// login is one authentication case, with the function that checks its outcome.
 type login struct {
 	what, topic string
-	variables   []string // what clients/README.md says of drivers that log in
+	variables   []string // the driver's environment; see clients/README.md
 	play        func(*act, context.Context) error
 }
 
-// logins are those of one client. The user may write to what begins with "secured-".
-func (v *vault) logins(client string, mechanisms []string) (out []login) {
+// logins returns the authentication cases for one client. The user may write to topics with the prefix "secured-".
+func (v *securedEnv) logins(client string, mechanisms []string) (out []login) {
 	topic := "secured-" + client + "-"
 	for _, m := range mechanisms {
 		out = append(out, login{"produces and reads after a login with " + m, topic + m, v.password(m, appPassword), (*act).producesAndReads})
@@ -235,14 +236,15 @@ func (v *vault) logins(client string, mechanisms []string) (out []login) {
 	return append(out,
 		login{"produces and reads with a client certificate", topic + "certificate", certificate, (*act).producesAndReads},
 		login{"is refused to write to a topic that no rule allows", privateTopic, right,
-			func(a *act, ctx context.Context) error { return a.refused(ctx, saysDenied) }},
+			func(a *act, ctx context.Context) error { return a.refused(ctx, deniedPattern) }},
 		login{"is refused to read a topic that no rule allows", privateTopic, right, (*act).refusedToRead},
 		login{"says that a password is wrong", topic + "wrong", wrong,
-			func(a *act, ctx context.Context) error { return a.refused(ctx, saysWrongPassword) }})
+			func(a *act, ctx context.Context) error { return a.refused(ctx, wrongPasswordPattern) }})
 }
 
-// password is how to log in with one, or with the token in its place.
-func (v *vault) password(mechanism, password string) []string {
+// password returns the environment with which a driver uses a SASL mechanism. OAUTHBEARER uses the token instead of the
+// password.
+func (v *securedEnv) password(mechanism, password string) []string {
 	env := []string{"BOOTSTRAP=" + v.sasl, "TLS_CA=" + v.file("ca.pem"), "SASL_MECHANISM=" + mechanism}
 	if mechanism == "OAUTHBEARER" {
 		return append(env, "SASL_TOKEN="+v.token)
@@ -267,7 +269,7 @@ func (a *act) producesAndReads(ctx context.Context) error {
 	return errors.Join(a.verdict(ctx), a.allCommitted(ctx))
 }
 
-// refused lets the client write what the broker must refuse: it has to end, and to say why.
+// refused runs a producer that the broker must reject. The client must exit with an error that matches why.
 func (a *act) refused(ctx context.Context, why *regexp.Regexp) error {
 	ctx, cancel := context.WithTimeout(ctx, refusedMax)
 	defer cancel()
@@ -286,14 +288,15 @@ func (a *act) refused(ctx context.Context, why *regexp.Regexp) error {
 	return nil
 }
 
-// refusedToRead waits until the client says why it gets nothing. Some go on then, in case the rules change.
+// refusedToRead waits until a consumer reports an authorization error. It need not exit, since some clients keep
+// retrying in case the ACLs change.
 func (a *act) refusedToRead(ctx context.Context) error {
 	p, err := a.member("reader", 1)
 	if err != nil {
 		return err
 	}
 	p.asked = true
-	says := func() bool { return saysDenied.MatchString(p.stderr.String()) }
+	says := func() bool { return deniedPattern.MatchString(p.stderr.String()) }
 	err = a.until(ctx, func() bool { return says() || !p.running() }, func() string { return "it says nothing: " + p.stderr.String() })
 	if err == nil && !says() {
 		err = errors.Join(errors.New("it ends and does not say why: "+p.stderr.String()), p.err)
@@ -301,8 +304,9 @@ func (a *act) refusedToRead(ctx context.Context) error {
 	return err
 }
 
-// noCertificate connects where one is required. The client's side of the handshake is over before the broker has looked.
-func (v *vault) noCertificate(ctx context.Context) error {
+// noCertificate checks that the mutual TLS listener rejects a client without a certificate. The error arrives at the
+// first read, because the client finishes its handshake before the broker checks the certificate.
+func (v *securedEnv) noCertificate(ctx context.Context) error {
 	conn, err := (&tls.Dialer{Config: &tls.Config{RootCAs: v.trusted}}).DialContext(ctx, "tcp", v.ssl)
 	if err != nil {
 		return err
@@ -321,8 +325,8 @@ func (v *vault) noCertificate(ctx context.Context) error {
 	return nil
 }
 
-// notIn looks for passwords and tokens in a file.
-func (v *vault) notIn(file string) error {
+// checkNoSecrets fails if the file contains a password or the token.
+func (v *securedEnv) checkNoSecrets(file string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestWhatClientsSay: what clients say of a refusal is told from what they say of other troubles.
-func TestWhatClientsSay(t *testing.T) {
+// TestClientErrorPatterns checks that the patterns distinguish authorization and authentication failures from other
+// client errors.
+func TestClientErrorPatterns(t *testing.T) {
 	const denied, password = 1, 2
 	for text, want := range map[string]int{
 		"org.apache.kafka.common.errors.TopicAuthorizationException: Not authorized to access topics: [private]":         denied,
@@ -21,10 +22,10 @@ func TestWhatClientsSay(t *testing.T) {
 		"kafka: client has run out of available brokers to talk to: EOF":                                                 0,
 	} {
 		got := 0
-		if saysDenied.MatchString(text) {
+		if deniedPattern.MatchString(text) {
 			got |= denied
 		}
-		if saysWrongPassword.MatchString(text) {
+		if wrongPasswordPattern.MatchString(text) {
 			got |= password
 		}
 		if got != want {
@@ -33,9 +34,9 @@ func TestWhatClientsSay(t *testing.T) {
 	}
 }
 
-// TestSecretsAreFound: also where a log has put them in quotation marks.
+// TestSecretsAreFound checks that secrets are found in a log, even if they are quoted and escaped.
 func TestSecretsAreFound(t *testing.T) {
-	v := vault{token: "a.b.c"}
+	v := securedEnv{token: "a.b.c"}
 	log := filepath.Join(t.TempDir(), "log")
 	for text, found := range map[string]bool{
 		"user=app":                              false,
@@ -47,7 +48,7 @@ func TestSecretsAreFound(t *testing.T) {
 		if err := os.WriteFile(log, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := v.notIn(log); (err != nil) != found {
+		if err := v.checkNoSecrets(log); (err != nil) != found {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

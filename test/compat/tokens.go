@@ -12,12 +12,12 @@ import (
 // tokenLife is how long a token is valid.
 const tokenLife = 24 * time.Hour
 
-// issuer signs the tokens of OAUTHBEARER.
+// issuer signs OAUTHBEARER tokens.
 type issuer struct{ key crypto.Signer }
 
 const tokenKeyID = "compat"
 
-// writeKeySet writes what the broker checks tokens with.
+// writeKeySet writes the JWKS file with which the broker verifies tokens.
 func (a issuer) writeKeySet(file string) error {
 	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: a.key.Public(), KeyID: tokenKeyID, Algorithm: string(jose.ES256), Use: "sig"}}}
 	text, err := json.Marshal(set)
@@ -27,7 +27,7 @@ func (a issuer) writeKeySet(file string) error {
 	return os.WriteFile(file, text, 0o600)
 }
 
-// token says that its bearer is the user.
+// token returns a signed JWT for the user.
 func (a issuer) token(user, audience string) (string, error) {
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: a.key}, (&jose.SignerOptions{}).WithHeader("kid", tokenKeyID))
 	if err != nil {

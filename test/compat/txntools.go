@@ -10,7 +10,7 @@ import (
 
 const leftOpenMax = time.Minute
 
-// transactionTools look at one transaction that is committed and one that is left open, and end that.
+// transactionTools uses kafka-transactions to inspect a committed and an open transaction, and to abort the open one.
 func (s *suite) transactionTools(ctx context.Context) {
 	const topic = "transactional"
 	var open *kgo.Client
@@ -44,7 +44,8 @@ func (s *suite) transactionTools(ctx context.Context) {
 		{"kafka-transactions describe", kafkaTransactions, "BOOTSTRAP describe --transactional-id tool-open", 0, []string{row + `Ongoing\s+\d+\s+\d{13}\s+\d+\s+transactional-1\s*$`}},
 		{"kafka-transactions describe, unknown", kafkaTransactions, "BOOTSTRAP describe --transactional-id nobody", 1, []string{`nobody. failed because the ID could not be found`}},
 		{"kafka-transactions describe-producers, committed", kafkaTransactions, producers + "0", 0,
-			[]string{`^\d+\s+1\s+\d+\s+-1\s+\S+\s+None\s*$`}}, // with the next epoch, in which nothing was written yet
+			// the commit started a new epoch, which has no batches yet
+			[]string{`^\d+\s+1\s+\d+\s+-1\s+\S+\s+None\s*$`}},
 		{"kafka-transactions describe-producers, time of the commit", kafkaTransactions, producers + "0", 0, []string{`\s\d{13}\s+None\s*$`}},
 		{"kafka-transactions describe-producers, open", kafkaTransactions, producers + "1", 0, []string{`^\d+\s+0\s+-1\s+0\s+\d{13}\s+0\s*$`}},
 		{"kafka-transactions find-hanging, none of the open ones", kafkaTransactions, "BOOTSTRAP find-hanging --broker-id 1 --max-transaction-timeout 0", 0, []string{`^Topic\s+Partition`, `!^transactional\s`}},

@@ -1,5 +1,5 @@
-# Flink as a local cluster in one process, copying the topic $in to $out, for the scenarios that need it; sourced after lib.sh.
-# guarantee is the sink's: AT_LEAST_ONCE or EXACTLY_ONCE.
+# Helpers that run Flink as a local cluster in one process, and copy the topic $in to $out. Source this after lib.sh.
+# $guarantee is the sink's delivery guarantee: AT_LEAST_ONCE or EXACTLY_ONCE.
 kafka_jars
 jars "$scenario/pom.xml" "$cache/flink"
 installed kcat kcat librdkafka1
@@ -18,7 +18,7 @@ cluster() { # [CHECKPOINT]
 }
 last() { ls -td "$work"/checkpoints/*/chk-*/_metadata 2>/dev/null | head -1 | xargs -r dirname; }
 written=0
-more() { # 2000 records, some at a time
+more() { # produces 2000 records in four steps
   local i
   for i in 1 2 3 4; do
     lines $((written + 1)) $((written + 500)) | produce "$in" 2>>"$work/kcat.log"

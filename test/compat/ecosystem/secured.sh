@@ -1,29 +1,29 @@
-# A broker that allows users only what access rules say, for the scenarios that need one; sourced before lib.sh. The scenario runs with the
-# environment of `test/harness/run.sh with`. Who connects to $BOOTSTRAP, without a login, may do everything.
+# Helpers for scenarios that need a broker with ACLs. Source this before lib.sh. It reruns the scenario under
+# `test/harness/run.sh with`. Unauthenticated clients on $BOOTSTRAP are super users.
 compat=$(dirname "${BASH_SOURCE[0]}")/..
 [ -n "${SECRETS:-}" ] || exec "$compat/../harness/run.sh" with "${OTTLA:-$compat/../../bin/ottla}" \
   authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS -- "$0" "$@"
-export NEW_PASSWORD=rights-are-few # of users that `ottla user add` makes
+export NEW_PASSWORD=rights-are-few # the password that `ottla user add` sets
 
 # page SECTION prints the commands in that section of docs/security.md.
 page() { awk -v section="## $1" '/^## / {on = $0 == section} on && /^ottla /' "$compat/../../docs/security.md"; }
-# typed COMMAND runs one of them as its reader does, who has the file admin.properties.
+# typed COMMAND runs a command from the manual in the directory that contains admin.properties.
 typed() { (cd "$SECRETS" && ottla() { "$OTTLA" "$@"; } && eval "$1") >>"$work/ottla.log" 2>&1 || { tail -2 "$work/ottla.log"; return 1; }; }
-# granted runs all commands of the array commands.
+# granted runs each command in the array $commands.
 granted() {
   local command
   for command in "${commands[@]}"; do typed "$command" || return; done
 }
-# right COMMAND says what the command allows.
+# right COMMAND prints the arguments of an `ottla acl add` command that describe the permission.
 right() { sed 's/.* --user [^ ]* //; s/ --config .*//' <<<"$1"; }
-# login USER prints how he connects, as lines of a client.properties.
+# login USER prints a client.properties for the user.
 login() { sed "s/username=.*/username=\"$1\" password=\"$NEW_PASSWORD\";/" "$SECRETS/admin.properties"; }
 
-# unhindered USER fails if the broker has refused him anything.
-unhindered() { ! grep -o "access refused.* principal=User:$1 .*" "$BROKER_LOG"; }
-# misses COMMAND LOG [command...] takes the rules away that a command has added, until the log speaks of it, and gives them back. What follows
-# is run again and again, so that there is something to refuse.
-misses() {
+# never_denied USER fails if the broker has denied any request of the user.
+never_denied() { ! grep -o "access refused.* principal=User:$1 .*" "$BROKER_LOG"; }
+# denied_without COMMAND LOG [LOAD...] removes the ACLs that COMMAND added, waits for an authorization error in LOG, and
+# restores them. While it waits, it runs the command LOAD repeatedly to cause requests.
+denied_without() {
   local command=$1 log=$2 from code=0
   shift 2
   from=$(($(stat -c %s "$log") + 1))

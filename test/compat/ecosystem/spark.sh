@@ -1,4 +1,4 @@
-# Spark from its Python package, with its package for Kafka, for the scenarios that need it; sourced after lib.sh.
+# Helpers that install and run PySpark with its Kafka connector. Source this after lib.sh.
 kafka_jars
 jars "$scenario/pom.xml" "$cache/spark"
 installed kcat kcat librdkafka1
@@ -9,7 +9,7 @@ if ! grep -q "^Version: $version$" "$venv"/lib/python3*/site-packages/pyspark-*.
   python3 -m venv "$venv" 2>/dev/null || { installed /none python3-venv && python3 -m venv "$venv"; }
   timeout 800 "$venv/bin/pip" install -q "pyspark==$version" >"$work/pip.log" 2>&1 || { tail -3 "$work/pip.log"; exit 1; }
 fi
-# What Spark has itself, in whatever version, must not come a second time.
+# Omit the jars that Spark already includes in any version.
 artifact() { sed 's#.*/##; s/-[0-9][0-9.]*\.jar$//'; }
 own=$(ls "$venv"/lib/python3*/site-packages/pyspark/jars | artifact)
 packages=$(for jar in "$cache"/spark/*.jar; do grep -qxF "$(artifact <<<"$jar")" <<<"$own" || echo "$jar"; done | paste -sd,)

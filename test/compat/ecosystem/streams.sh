@@ -1,16 +1,16 @@
-# The orders and payments of a shop, counted and joined by Kafka Streams exactly once (Orders.java), for the scenarios that need them;
-# sourced after lib.sh.
+# Helpers that run Orders.java, a Kafka Streams application that counts orders and joins them with payments exactly
+# once. Source this after lib.sh.
 app=shop-$run orders=orders-$run payments=payments-$run counts=counts-$run paid=paid-$run
-application_more=() # more of its configuration
-made() { # the topics that the application reads and writes
+application_more=() # additional settings of the application
+made() { # creates the application's input and output topics
   local t
   for t in "$orders" "$payments" "$counts" "$paid"; do
     topic_tool --create --topic "$t" --partitions 3 --replication-factor 1 >"$work/topic.log" 2>&1 || { cat "$work/topic.log"; exit 1; }
   done
 }
 
-# The state directory has the transactional ids: an application that has it back fences the one that was killed, one that has
-# lost it has to wait until the transactions of the other have timed out.
+# The state directory determines the transactional ids. If the application restarts with it, it fences its killed
+# predecessor. Without it, it must wait until the predecessor's transactions time out.
 application() { # STATE_DIRECTORY
   start app "${java[@]}" -Dorg.slf4j.simpleLogger.defaultLogLevel=info -cp "$cache/streams-classes:$kafka_libs/*" Orders \
     "$BOOTSTRAP" "$app" "$orders" "$payments" "$counts" "$paid" "$work/$1" \
@@ -18,7 +18,7 @@ application() { # STATE_DIRECTORY
 }
 : >"$work/orders"
 : >"$work/payments"
-feed() { # [TIMES] 250 orders, by default 8 times; each third is paid in two parts
+feed() { # [TIMES]: produces 250 orders, by default 8 times; every third order has two payments
   local from i
   for i in $(seq "${1:-8}"); do
     from=$(wc -l <"$work/orders")

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// result is one check, a line of a run; only group, client and what are always there.
+// result is one line of a run's output, and describes one check. Only Group, Client and What are required.
 type result struct {
 	Group   string `json:"group"`
 	Client  string `json:"client"`
@@ -21,26 +21,27 @@ type result struct {
 	What    string `json:"what"`
 	OK      bool   `json:"ok"`
 	Why     string `json:"why"`
-	Area    string `json:"area"`   // what many similar checks are about
-	Remark  string `json:"remark"` // what the reader should know of the client
-	Skip    bool   `json:"skip"`   // left out: Why says why
+	Area    string `json:"area"`   // the common title of many similar checks
+	Remark  string `json:"remark"` // a note on the client, for the page
+	Skip    bool   `json:"skip"`   // the check was skipped, for the reason in Why
 }
 
-// card is the data file.
+// card is the content of the data file from which the page is generated.
 type card struct {
 	Broker   string     `json:"broker"`
 	Date     string     `json:"date"`
 	Subjects []*subject `json:"subjects"`
 }
 
-// subject sums up one client, tool, system or suite.
+// subject summarizes the checks of one client, tool, system or suite.
 type subject struct {
 	Group   string   `json:"group"`
 	Name    string   `json:"name"`
 	Version string   `json:"version"`
 	Passed  int      `json:"passed"`
 	Ran     []string `json:"ran,omitempty"` // checks that passed or failed; similar ones share an entry
-	// RanUnnamed counts the entries that Ran lacks. Only data that were taken from a page, which abridged its lists, have any.
+	// RanUnnamed is the number of entries missing from Ran. It is nonzero only in data that was recovered from a page
+	// with abridged lists.
 	RanUnnamed int       `json:"ran_unnamed,omitempty"`
 	Remarks    []string  `json:"remarks,omitempty"`
 	Failed     []outcome `json:"failed,omitempty"`
@@ -55,7 +56,8 @@ type outcome struct {
 
 const lineBytesMax = 1 << 20
 
-// read sums up the lines of a run. Subjects are sorted, so that the data files of two runs can be compared.
+// read summarizes the results of a run by subject. Subjects are sorted, so that the data files of two runs can be
+// compared.
 func read(r io.Reader) ([]*subject, error) {
 	byName := map[[2]string]*subject{}
 	var subjects []*subject
@@ -88,12 +90,12 @@ func read(r io.Reader) ([]*subject, error) {
 
 func (s *subject) add(res result) {
 	s.Version = cmp.Or(s.Version, res.Version)
-	s.Remarks = including(s.Remarks, res.Remark)
+	s.Remarks = appendUnique(s.Remarks, res.Remark)
 	if res.Skip || skippedByWord(res) {
 		s.LeftOut = append(s.LeftOut, outcome{short(res), res.Why})
 		return
 	}
-	s.Ran = including(s.Ran, cmp.Or(res.Area, short(res)))
+	s.Ran = appendUnique(s.Ran, cmp.Or(res.Area, short(res)))
 	if res.OK {
 		s.Passed++
 	} else {
@@ -101,15 +103,15 @@ func (s *subject) add(res result) {
 	}
 }
 
-// including appends a text unless it is empty or there already.
-func including(list []string, text string) []string {
+// appendUnique appends text to list, unless it is empty or already present.
+func appendUnique(list []string, text string) []string {
 	if text == "" || slices.Contains(list, text) {
 		return list
 	}
 	return append(list, text)
 }
 
-// short is what was checked without the client's name, which stands beside it.
+// short returns the name of a check without the leading client name, which the page shows separately.
 func short(res result) string {
 	name, _, _ := strings.Cut(res.Client, " (")
 	for _, prefix := range []string{res.Client + ": ", res.Client + " ", name + ": ", name + " "} {
@@ -120,7 +122,7 @@ func short(res result) string {
 	return res.What
 }
 
-// skippedByWord: some runners have no field for what they leave out.
+// skippedByWord reports whether the reason marks a check as skipped. Some runners do not set the Skip field.
 func skippedByWord(res result) bool {
 	return !res.OK && strings.HasPrefix(res.Why, "skipped")
 }

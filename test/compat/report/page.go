@@ -9,10 +9,10 @@ import (
 
 const (
 	whyMax   = 400
-	namedMax = 2 // checks that were left out for one reason; more are counted on the page, and named in the data
+	namedMax = 2 // if more checks are skipped for one reason, the page shows only their number
 )
 
-// page renders the card; data is the name of the data file beside it.
+// page renders the card as Markdown. data is the name of the data file, which the page links to.
 func (c card) page(data string) string {
 	var b strings.Builder
 	sum := total(c.Subjects)
@@ -58,7 +58,7 @@ func (s section) write(b *strings.Builder, subjects []*subject) {
 	}
 }
 
-// head begins a table whose last columns are the counts.
+// head writes a table header with the given columns, followed by those for the counts.
 func head(b *strings.Builder, columns ...string) {
 	fmt.Fprintf(b, "| %s | Passed | Failed | Left out |\n|%s---:|---:|---:|\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)))
 }
@@ -71,7 +71,7 @@ func row(b *strings.Builder, subjects []*subject, cells ...string) {
 	fmt.Fprintf(b, "| %d | %d | %d |\n", sum.passed, sum.failed, sum.leftOut)
 }
 
-// plainTable has a row for each subject.
+// plainTable returns a function that writes a table with one row per subject.
 func plainTable(column string) func(*strings.Builder, []*subject) {
 	return func(b *strings.Builder, subjects []*subject) {
 		head(b, column, "Version")
@@ -81,7 +81,7 @@ func plainTable(column string) func(*strings.Builder, []*subject) {
 	}
 }
 
-// toolTable has a row for each version: the tools come together.
+// toolTable writes one row per version, because Kafka's tools are released together.
 func toolTable(b *strings.Builder, subjects []*subject) {
 	head(b, "Tools", "Version")
 	versions, byVersion := groupBy(subjects, func(s *subject) string { return s.Version })
@@ -94,7 +94,7 @@ func toolTable(b *strings.Builder, subjects []*subject) {
 	}
 }
 
-// clientTable has a row for each client, which the run names once for each group protocol.
+// clientTable writes one row per client, and merges the client's results for both group protocols.
 func clientTable(b *strings.Builder, subjects []*subject) {
 	head(b, "Client", "Language", "Version", "Scenarios")
 	names, byName := groupBy(subjects, func(s *subject) string {
@@ -103,13 +103,13 @@ func clientTable(b *strings.Builder, subjects []*subject) {
 	for _, name := range names {
 		var versions []string
 		for _, s := range byName[name] {
-			versions = including(versions, s.Version)
+			versions = appendUnique(versions, s.Version)
 		}
 		row(b, byName[name], name, languages[name], strings.Join(versions, " and "), strings.Join(scenariosOf(byName[name]), ", "))
 	}
 }
 
-// consumerProtocol ends the name of a client that ran with group.protocol=consumer.
+// consumerProtocol is the name suffix of a client that ran with group.protocol=consumer.
 const consumerProtocol = " (consumer)"
 
 func scenariosOf(variants []*subject) (names []string) {
@@ -122,7 +122,7 @@ func scenariosOf(variants []*subject) (names []string) {
 			if name == "group" && strings.HasSuffix(s.Name, consumerProtocol) {
 				name = "KIP-848"
 			}
-			names = including(names, name)
+			names = appendUnique(names, name)
 		}
 	}
 	return names
@@ -169,7 +169,8 @@ func nameOrCount(list []outcome) string {
 
 const noReason = "no reason given"
 
-// explain words a runner's reason for readers who do not know the runner. One that is new is shown as it is.
+// explain translates a runner's reason for skipping a check into a sentence for the page. Unknown reasons are not
+// translated.
 func explain(why string) string {
 	for _, e := range explanations {
 		if strings.Contains(why, e.has) {
@@ -199,7 +200,7 @@ func cut(s string) string {
 	return strings.ToValidUTF8(s[:whyMax], "") + " ..."
 }
 
-// escape makes one line of table text of anything.
+// escape converts arbitrary text to a single line that is safe in a Markdown table.
 func escape(s string) string {
 	return strings.NewReplacer("|", `\|`, "<", "&lt;", ">", "&gt;", "*", `\*`, "`", "'").Replace(strings.Join(strings.Fields(s), " "))
 }

@@ -1,6 +1,7 @@
 package main
 
-// introduction takes the name of the data file, and the numbers of checks that passed, failed and were left out.
+// introduction is a format string. It takes the name of the data file, and the numbers of passed, failed and skipped
+// checks.
 const introduction = `<!-- Generated from %[1]s; do not edit. The wording is in test/compat/report/text.go: go run ./test/compat/report -->
 # Compatibility
 
@@ -10,7 +11,7 @@ single broker. The details of each row are in the data file, [%[1]s](%[1]s).
 - Result: **%[2]d checks passed, %[3]d failed, %[4]d were left out**
 `
 
-// sections are the groups in the order of the page; others follow.
+// sections lists the known groups in the order of the page. Unknown groups come after them.
 var sections = []section{
 	{"clients", "Clients", `Each client runs with its default settings. The table shows the scenarios that ran for it. A missing scenario was not tested with that client.
 
@@ -32,7 +33,7 @@ investigate and autopsy commands. The steps ` + "`remedies` and `crash`" + ` als
 broker is killed repeatedly.`, plainTable("Test")},
 }
 
-// scenarios are the short names that the section about clients explains, by how the names of their checks begin.
+// scenarios maps prefixes of check names to the short scenario names that the "Clients" section explains.
 var scenarios = []struct{ name, begins string }{
 	{"produce", "produces, also after kill"},
 	{"assign", "reads by assignment"},
@@ -42,7 +43,7 @@ var scenarios = []struct{ name, begins string }{
 	{"codecs", "every codec"},
 }
 
-// languages are those of the directories in test/compat/clients.
+// languages maps each client in test/compat/clients to its programming language.
 var languages = map[string]string{
 	"kcat":               "C",
 	"confluent-kafka-go": "Go", "franz-go": "Go", "kafka-go": "Go", "sarama": "Go",
@@ -52,7 +53,7 @@ var languages = map[string]string{
 	"rdkafka": "Rust", "rskafka": "Rust",
 }
 
-// explanations stand for the reasons that have these words.
+// explanations maps phrases in a runner's reason for skipping a check to the sentence that the page shows.
 var explanations = []struct{ has, text string }{
 	{"share groups", "Needs share groups, which Ottla does not have."},
 	{"needs no broker", "Tests the library alone or against its own mock broker."},

@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
-# Kafka Connect with exactly.once.source.support=enabled: a file source whose worker is killed in full flow and started again, a
-# second worker that takes over, and the broker killed. A read_committed consumer must see each line of the file once.
+# Tests a Kafka Connect file source with exactly.once.source.support=enabled. Under load, its worker is killed and
+# restarted, a second worker takes over, and the broker is killed. A read_committed consumer must see each line of the
+# file once.
 source "$(dirname "$0")/../lib.sh"
 source "$eco/connect.sh"
 kafka_jars
 installed kcat kcat librdkafka1
 client="Kafka Connect, exactly-once source"
 worker_more="exactly.once.source.support=enabled
-plugin.discovery=service_load" # a worker that scans its jars takes long to come back
+plugin.discovery=service_load" # scanning the jars would slow down each restart
 topic=connect-once-$run
 in=$work/in.txt
 : >"$in"
-more() { # appends 1000 lines to the source's file, some at a time
+more() { # appends 1000 lines to the source's file, in small steps
   local i written
   for i in $(seq 40); do
     written=$(wc -l <"$in")
@@ -27,7 +28,7 @@ made() {
     \"topic\":\"$topic\",\"exactly.once.support\":\"required\",\"transaction.boundary\":\"poll\"}" &&
     { await 60 running 1 source || { echo "the task does not run"; failure; return 1; }; }
 }
-holder() { # the number of the worker that runs the task
+holder() { # prints the number of the worker that runs the task
   local id n
   id=$(rest 1 GET /connectors/source/status | python3 -c 'import json, sys; print(json.load(sys.stdin)["tasks"][0]["worker_id"])')
   for n in 1 2; do [ "$id" != "127.0.0.1:${port[n]}" ] || echo "$n"; done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Kafka Connect as a user who has the rights that docs/security.md gives him, and no others: a file source that writes exactly once, and a
-# file sink. Each of these rights is then taken away for a while, and must be missed.
+# Runs Kafka Connect with only the ACLs that docs/security.md lists, with an exactly-once file source and a file sink.
+# Each ACL is then removed in turn, which must cause an authorization error.
 source "$(dirname "$0")/../secured.sh"
 source "$(dirname "$0")/../lib.sh"
 source "$eco/connect.sh"
@@ -36,10 +36,10 @@ worker 1
 need "$client" $kafka_version "a worker, an exactly-once source and a sink run" up
 more 500
 need "$client" $kafka_version "each line is there once, and reaches the sink" arrived
-verdict "$client" $kafka_version "the broker has refused nothing" unhindered connect
+verdict "$client" $kafka_version "the broker has refused nothing" never_denied connect
 for command in "${commands[@]:1}"; do
-  verdict "$client" $kafka_version "is refused without $(right "$command")" misses "$command" "$work/worker1.log" more
-  kill9 worker1 # what was refused may have ended parts of it
+  verdict "$client" $kafka_version "is refused without $(right "$command")" denied_without "$command" "$work/worker1.log" more
+  kill9 worker1 # the error may have stopped parts of the worker
   worker 1
   need "$client" $kafka_version "runs again with $(right "$command")" up
 done

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Flink's exactly-once sink: each checkpoint commits a transaction. The job fails and recovers by itself, its process is killed
-# and started again from the last checkpoint, and the broker is killed. A read_committed consumer must see each record once.
+# Tests Flink's exactly-once sink, which commits a transaction at each checkpoint. The job fails and recovers, its
+# process is killed and restarted from the last checkpoint, and the broker is killed. A read_committed consumer must see
+# each record once.
 source "$(dirname "$0")/../lib.sh"
 source "$eco/flink.sh"
 client="Flink, exactly-once sink" guarantee=EXACTLY_ONCE
@@ -16,7 +17,7 @@ sleep 1
 log "the job fails"
 touch "$work/fail"
 wait "$feeder"
-written=$((written + 2000)) # more ran in a process of its own
+written=$((written + 2000)) # the background job could not update this variable
 failed() { grep -q 'fails as asked' "$work/flink.log" || { echo "it has not failed"; return 1; }; }
 verdict "$client" "$version" "job failed and recovered: each record is there once" eval 'once && failed'
 more &
@@ -37,7 +38,7 @@ if [ -n "${RESTART_CMD:-}" ]; then
   written=$((written + 2000))
   verdict "$client" "$version" "topic to topic$(restarted): each record is there once" once
 fi
-# A failure between two transactions aborts nothing: the job fails until one has hit records.
+# A failure between two transactions aborts nothing, so the job is failed repeatedly until records are aborted.
 for try in 1 2 3 4 5 6 7 8 9 10; do
   all=$(records "$out" read_uncommitted '%s\n' | wc -l)
   [ "$all" -le "$written" ] || break

@@ -4,7 +4,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 
 /**
  * Writes each line of the standard input to a topic, in transactions of 50 records: Transactions BOOTSTRAP TOPIC.
- * Before each transaction that is committed, one of 20 records with the same first lines is aborted.
+ * Before each committed transaction, it writes the first 20 of those lines in a transaction that it aborts.
  */
 public final class Transactions {
     public static void main(String[] args) {
@@ -16,7 +16,7 @@ public final class Transactions {
             producer.initTransactions();
             for (int from = 0; from < lines.length; from += 50) {
                 write(producer, args[1], lines, from, Math.min(from + 20, lines.length));
-                producer.flush(); // else the records would never leave the client
+                producer.flush(); // otherwise the abort would discard the records unsent
                 producer.abortTransaction();
                 write(producer, args[1], lines, from, Math.min(from + 50, lines.length));
                 producer.commitTransaction();

@@ -1,4 +1,6 @@
-"""Spark reads the committed records of a topic, as a table and as a stream, and prints them: committed.py BOOTSTRAP TOPIC JARS.
+"""Prints the committed records of a topic, read by Spark as a table and as a stream.
+
+Usage: committed.py BOOTSTRAP TOPIC JARS
 
 Each line begins with "table" or "stream".
 """

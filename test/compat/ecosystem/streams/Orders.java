@@ -11,7 +11,8 @@ import org.apache.kafka.streams.kstream.KStream;
 /**
  * Counts the orders of each customer, and joins orders with their payments, exactly once:
  * Orders BOOTSTRAP APPLICATION ORDERS PAYMENTS COUNTS PAID STATE_DIRECTORY [name=value...].
- * Without a cache each order gives a record with the new count: one that is counted twice, or not at all, shows in the output.
+ * The cache is disabled, so each order emits a new count. An order that is counted twice or never therefore shows in
+ * the output.
  */
 public final class Orders {
     public static void main(String[] args) {

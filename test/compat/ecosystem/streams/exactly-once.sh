@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Kafka Streams counts orders and joins them with payments, with processing.guarantee=exactly_once_v2. The application is killed
-# in full flow, first with its state kept and then with its state lost, and the broker too. What a read_committed consumer sees
-# must be what a batch makes of the same input, no record more.
+# Kafka Streams counts orders and joins them with payments, with processing.guarantee=exactly_once_v2. The application
+# is killed under load, once keeping its state and once losing it. The broker is killed too. The committed output must
+# equal a batch computation on the same input.
 source "$(dirname "$0")/../lib.sh"
 kafka_jars
 installed kcat kcat librdkafka1
@@ -39,7 +39,7 @@ if [ -n "${RESTART_CMD:-}" ]; then
 fi
 stop app
 verdict "$client" $kafka_version "count and join, ended: the result is that of a batch" exact
-# Without aborted records the kills have shown nothing.
+# The kills prove nothing unless they aborted some records.
 all=$(results read_uncommitted | wc -l) committed=$(results read_committed | wc -l)
 log "$committed records committed, $((all - committed)) aborted"
 verdict "$client" $kafka_version "count and join: the kills have aborted records, which read_uncommitted sees" test "$all" -gt "$committed"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Kafka Streams, exactly once, as a user who has the rights that docs/security.md gives him, and no others. Each of them is then taken away
-# for a while, and must be missed.
+# Runs Kafka Streams exactly once, with only the ACLs that docs/security.md lists. Each ACL is then removed in turn,
+# which must cause an authorization error.
 source "$(dirname "$0")/../secured.sh"
 source "$(dirname "$0")/../lib.sh"
 source "$eco/streams.sh"
@@ -18,9 +18,9 @@ need "$client" $kafka_version "the commands of docs/security.md make a user with
 application state
 feed
 need "$client" $kafka_version "count and join: the result is that of a batch" exact
-verdict "$client" $kafka_version "the broker has refused nothing" unhindered shop
+verdict "$client" $kafka_version "the broker has refused nothing" never_denied shop
 for command in "${commands[@]:1}"; do
-  verdict "$client" $kafka_version "is refused without $(right "$command")" misses "$command" "$work/app.log" feed 1
+  verdict "$client" $kafka_version "is refused without $(right "$command")" denied_without "$command" "$work/app.log" feed 1
   need "$client" $kafka_version "with $(right "$command") again, the result is that of a batch" exact
 done
 stop app

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# The tests of DescribeClientQuotas and AlterClientQuotas that come in the modules of sarama, kafka-go and franz-go's pkg/kfake, against
-# the broker of `test/harness/run.sh with`, which must have no quotas yet. Each test is copied unchanged from its module and appended to
-# NAME.go.in, which replaces the helpers that find a broker. No TestMain or other test of those modules is compiled.
+# Runs the DescribeClientQuotas and AlterClientQuotas tests of sarama, kafka-go and franz-go's pkg/kfake against the
+# broker of `test/harness/run.sh with`, which must have no quotas yet. Each test is copied unchanged from its module and
+# appended to NAME.go.in, which replaces the helpers that find a broker. No TestMain or other test of those modules is
+# compiled.
 #   RESULTS          file that gets a JSON line for each test (needs jq); without it the results are only printed
 #   CACHE            where the tests are copied and compiled (default test/compat/.cache)
 #   SECONDS_MAX      how long the tests of one suite may run (default 120)
-# kfake's TestPersistQuotasRestart runs without its restart: it shows that a second client reads the quota, not that it is on disk.
-# Left out: tests of encoding, which ask no broker, and kfake's TestFaultCoverage, which injects faults into the fake.
-# Ends with code 1 after a failure.
+# kfake's TestPersistQuotasRestart runs without its restart, so it shows only that a second client reads the quota.
+# Encoding tests are omitted because they use no broker, and kfake's TestFaultCoverage because it injects faults into
+# the fake. The exit code is 1 if a test fails.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${SECRETS:?run it as the command of test/harness/run.sh with}" "${BOOTSTRAP:?run it as the command of test/harness/run.sh with}"
@@ -16,10 +17,10 @@ cache=${CACHE:-$here/../../.cache}
 mkdir -p "$cache/quota-tests"
 cache=$(cd "$cache/quota-tests" && pwd)
 export CGO_ENABLED=0 GOWORK=off
-export KAFKA_VERSION=4.3.1 # without it, or below 2.6, the test of kafka-go passes without asking the broker
+export KAFKA_VERSION=4.3.1 # if unset or below 2.6, kafka-go's test passes without contacting the broker
 closing=() code=0
 
-# begin sets name, source and version, and makes dir anew with our part of the test file.
+# begin sets name, source and version, and recreates $dir with the head of the test file.
 begin() { # NAME MODULE DIRECTORY_OF_THE_GO_MOD_THAT_NAMES_THE_VERSION
   name=$1 dir=$cache/$1
   go -C "$3" mod download "$2"
@@ -48,7 +49,7 @@ result() { # WHAT OK WHY
     '{group: "suites", client: $client, version: $v, what: $what, ok: $ok, skip: false, why: $why}' >>"$RESULTS"
 }
 
-# run counts a test as failed unless it says that it passed, so also when it is skipped, does not compile or does not end.
+# run runs the tests. A test that does not print PASS has failed, even if it was skipped, did not compile or hung.
 run() {
   local log=$dir/log passed=0 failed=0 test
   if ! (cd "$dir" && nice go test -mod=mod -vet=off -count=1 -v -timeout "${SECONDS_MAX:-120}s" .) >"$log" 2>&1; then

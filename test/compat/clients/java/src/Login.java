@@ -4,7 +4,7 @@ import org.apache.kafka.common.security.auth.AuthenticateCallbackHandler;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerToken;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerTokenCallback;
 
-/** How the driver connects to a broker that encrypts and asks who is there. */
+/** Configures the driver's TLS and SASL settings from the environment. */
 final class Login {
     private static final String MODULES = "org.apache.kafka.common.security.";
 
@@ -38,7 +38,7 @@ final class Login {
         return '"' + text.replace("\\", "\\\\").replace("\"", "\\\"") + '"';
     }
 
-    /** Hands over the token that the driver was given. */
+    /** Provides the OAUTHBEARER token in SASL_TOKEN. */
     public static final class Token implements AuthenticateCallbackHandler, OAuthBearerToken {
         private static final long LIFETIME_MILLIS = 3_600_000;
         private final long start = System.currentTimeMillis();
