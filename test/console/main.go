@@ -1,6 +1,6 @@
-// Command console lets headless Chromium walk through the console as a user would: that of an Ottla broker, and that of
-// one with authentication. With LONG_TESTS=1 it also walks through ottla console for Apache Kafka. Run it in the root
-// of the repository, after make build:
+// Command console drives headless Chromium through the web console as a user would, on one broker without
+// authentication and one with it. With LONG_TESTS=1 it also tests ottla console against Apache Kafka. Run it in the
+// root of the repository, after make build:
 //
 //	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure]
 package main
@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	startMax = 2 * time.Minute // for a broker or a console
+	startMax = 2 * time.Minute // timeout for a broker or a console to start
 	walkMax  = 10 * time.Minute
 )
 
@@ -32,7 +32,7 @@ var (
 	measures = flag.Bool("measure", false, "run measure.sh instead of the walk")
 )
 
-// session has the processes of one run, and their directory.
+// session holds the processes of one run, and their directory.
 type session struct {
 	dir       string
 	processes []*harness.Process
@@ -61,7 +61,7 @@ func main() {
 	_ = os.RemoveAll(dir) // The check has passed.
 }
 
-// run runs a command line, whose words have no spaces, with more variables in its environment.
+// run splits a command line at spaces, and runs it with additional environment variables.
 func run(ctx context.Context, line string, env ...string) error {
 	words := strings.Fields(line)
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
@@ -153,7 +153,7 @@ func (s *session) kafka(ctx context.Context) (url string, err error) {
 	return strings.TrimSpace(line.Text), err
 }
 
-// fill gives a broker orders, a group that lags, and an application that leaks producers.
+// fill creates a topic of orders and a lagging group on a broker, and starts a producer leak.
 func (s *session) fill(ctx context.Context, address string) error {
 	if err := run(ctx, "bash test/console/prepare.sh orders", "BOOTSTRAP="+address); err != nil {
 		return err

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures the console: its first page, a search beside `ottla consume`, and its pages on a large cluster. It needs 1 GB of disk, and asserts nothing.
+# Times the console's pages on an empty broker and on a large one, and compares a search with `ottla consume`. It needs
+# 1 GB of disk, and asserts nothing.
 # Run it with go run ./test/console -measure, which starts the broker.
 set -euo pipefail
 

@@ -21,7 +21,8 @@ orders() {
   "$OTTLA" topic create orders --partitions 3 -b "$BOOTSTRAP" >/dev/null
   seq 3000 | awk '{printf "order-%d|{\"id\":%d,\"customer\":\"%s\",\"items\":%d,\"total\":%.2f}\n", $1, $1, $1 == 1234 ? "Zebulon" : $1 % 2 ? "alice" : "bob", $1 % 5 + 1, $1 % 97 * 1.7 + 4}' |
     "$OTTLA" produce orders --key-separator '|' -b "$BOOTSTRAP"
-  "$OTTLA" consume orders --group billing --from start -n 1 -b "$BOOTSTRAP" >/dev/null # waits until a new cluster has a coordinator
+  # Wait until a new cluster has a group coordinator.
+  "$OTTLA" consume orders --group billing --from start -n 1 -b "$BOOTSTRAP" >/dev/null
   "$OTTLA" group --reset-offsets --group billing --topic orders --to-offset 300 --execute -b "$BOOTSTRAP" >/dev/null
 }
 

@@ -1,4 +1,5 @@
-// Walks through the console in headless Chromium: see main.go. One line for each check; ends with code 1 after a failure.
+// Walks through the console in headless Chromium; see main.go. It prints one line per check, and exits with code 1 if
+// one fails.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -12,7 +13,8 @@ const browser = await chromium.launch({ executablePath });
 const desk = { viewport: { width: 1200, height: 800 } }, phone = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
 let passed = 0, failed = 0;
 
-// check opens a console, and fails also if the page has an error, breaks its policy or asks another address.
+// check opens a console and runs the steps. It also fails if the page throws an error, violates its Content Security
+// Policy, or sends a request to another origin.
 async function check(name, address, options, steps) {
   const context = await browser.newContext(options), problems = [];
   const page = await context.newPage();
@@ -41,7 +43,7 @@ const fill = (page, label, text) => page.getByLabel(label).first().fill(text);
 const unfold = (page, text) => page.locator("summary", { hasText: text }).click();
 const choose = (page, name, value) => page.locator(`select[name=${name}]`).selectOption(value);
 
-// looksRight wants a page that fits its screen, and that axe finds usable: contrast, labels, keyboard.
+// looksRight checks that the page fits the screen and passes axe's accessibility checks.
 async function looksRight(page, picture) {
   await page.waitForLoadState();
   assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= page.viewportSize().width, "the page is wider than the screen");
@@ -92,7 +94,7 @@ async function changes(page) {
   await unfold(page, "Create a topic");
   await page.getByLabel("Name", { exact: true }).fill("notes");
   await press(page, "Create");
-  await follow(page, "notes"); // which may come with a refresh
+  await follow(page, "notes"); // the link may appear only after a refresh
   await fill(page, "Key", "retention.ms");
   await fill(page, "Value", "3600000");
   await press(page, "Set");
@@ -128,7 +130,7 @@ async function changes(page) {
   await says(page, "The topic was deleted.");
 }
 
-// resetByKeyboard uses no mouse.
+// resetByKeyboard resets a group's offsets using only the keyboard.
 async function resetByKeyboard(page) {
   const reach = async (text) => {
     for (let i = 0; i < 60; i++) {

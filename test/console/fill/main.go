@@ -1,4 +1,5 @@
-// Fill gives the broker at the address in its argument 10,000 topics of 10 partitions, and a group for each. See ../measure.sh.
+// Command fill creates 10,000 topics with 10 partitions each, and a group for each topic, on the broker at the given
+// address. See ../measure.sh.
 package main
 
 import (
