@@ -15,7 +15,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// check looks at the shell blocks without running them: their syntax, and the commands and flags of ottla. ciScript is the text of .ci/run.
+// check validates the shell blocks without running them: their syntax, and ottla's commands and flags. ciScript is the
+// text of .ci/run.
 func check(blocks []block, ciScript string) error {
 	var errs []error
 	for _, b := range blocks {
@@ -47,12 +48,13 @@ func checkBlock(b block, ciScript string) error {
 	return nil
 }
 
-// checkFlags has ottla parse a command line. With --help it does nothing else; a last flag that lacks its value takes only the first --help.
+// checkFlags makes ottla parse a command line without executing it, by appending --help. It appends the flag twice,
+// because a final flag without a value would consume the first one.
 func checkFlags(args []string) error {
 	if at := slices.Index(args, "--"); at >= 0 {
 		args = args[:at]
 	}
-	// Beside --help, a command that has subcommands ignores a word that is none of them.
+	// With --help, an unknown subcommand is ignored, so it is checked separately.
 	if cmd, rest, err := cli.Commands().Find(args); err == nil && cmd.HasParent() && cmd.HasSubCommands() && len(rest) > 0 && commandName.MatchString(rest[0]) {
 		if err := cmd.ValidateArgs(rest[:1]); err != nil {
 			return err
@@ -67,7 +69,7 @@ func checkFlags(args []string) error {
 }
 
 var (
-	// token is a comment, a redirection, something that ends a command, or a word with its quotes.
+	// token matches a comment, a redirection, a command separator, or a word including its quotes.
 	token       = regexp.MustCompile(`#.*|\d?[<>]+&?\s*[^\s;|&()]+|\$\(|[\n;|&()]|(?:'[^']*'|"[^"]*"|\$[^(\s]|[^\s;|&()<>'"$])+`)
 	commandName = regexp.MustCompile(`^[a-z][a-z-]*$`)
 	assignment  = regexp.MustCompile(`^\w+=`)
@@ -75,7 +77,8 @@ var (
 	wrappers = []string{"sudo", "exec", "time", "if", "until", "while", "then", "do", "!"}
 )
 
-// ottlaCommands returns the arguments of each call of ottla in a script. An argument with a variable becomes "1", which most flags accept.
+// ottlaCommands returns the arguments of each call of ottla in a script. An argument with a variable becomes "1", which
+// most flags accept.
 func ottlaCommands(script string) (commands [][]string) {
 	var words []string
 	for _, t := range token.FindAllString(strings.ReplaceAll(script, "\\\n", " ")+"\n", -1) {

@@ -43,7 +43,8 @@ docker run ottla no`)
 	}
 }
 
-// TestPages writes fences as ~~~. An empty want means that the page passes.
+// TestPages checks and runs small pages, in which ~~~ stands for a code fence. An empty want means that the page
+// passes.
 func TestPages(t *testing.T) {
 	// A test that is started in the background ignores Ctrl-C, and so would its children, unless it handles the signal.
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)

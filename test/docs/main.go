@@ -1,9 +1,10 @@
-// Command docs runs the commands in the manual, so that none of them can go stale. Run it in the root of the repository:
+// Command docs runs the commands in the manual, so that none of them can go stale. Run it in the root of the
+// repository:
 //
 //	go run ./test/docs [-check] [-ottla BINARY] [PAGE...]
 //
-// Without pages it takes all of them. They run one after the other, because they use the default ports. CONTRIBUTING.md describes the marks
-// that a code block can have.
+// Without pages it takes all of them. They run one after the other, because they use the default ports. CONTRIBUTING.md
+// describes the marks that a code block can have.
 package main
 
 import (
@@ -65,7 +66,7 @@ func runPages(ctx context.Context, names []string, binary string, checkOnly bool
 	return nil
 }
 
-// read returns the blocks of a page, checked.
+// read parses a page, and returns its blocks after the static checks.
 func read(root, name string) ([]block, error) {
 	page, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {

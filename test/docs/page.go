@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// block is a fenced code block of a page. The fields after text are its marks: CONTRIBUTING.md says what each one means.
+// block is a fenced code block of a page. The fields after text are its marks, which CONTRIBUTING.md explains.
 type block struct {
-	line     int // of the opening fence
+	line     int // the line number of the opening fence
 	language string
 	text     string
 
@@ -26,15 +26,15 @@ type block struct {
 // needs are the things that a block may require and that CI does not have.
 var needs = []string{"s3", "kubernetes", "systemd", "docker", "kafka", "release", "time"}
 
-// otherShells are languages under which commands would escape the run.
+// otherShells are block languages that are rejected, because commands in such blocks would go untested.
 var otherShells = []string{"", "bash", "shell", "console", "zsh"}
 
-// otherFence matches the fences that Markdown knows and parse does not.
+// otherFence matches the Markdown fences that parse does not support.
 var otherFence = regexp.MustCompile("^[ >]*(~~~|```)")
 
 func (b *block) runs() bool { return b.language == "sh" && b.needs == "" && !b.ci }
 
-// pages lists the manual, relative to the root of the repository.
+// pages returns the paths of the manual's pages, relative to the root of the repository.
 func pages(root string) ([]string, error) {
 	names := []string{"README.md", "CONTRIBUTING.md", "deploy/README.md"}
 	err := fs.WalkDir(os.DirFS(root), "docs", func(name string, _ fs.DirEntry, err error) error {

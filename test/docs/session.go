@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	blockMax = 30 * time.Minute // the README's go test on a cold cache
+	blockMax = 30 * time.Minute // enough for go test with a cold cache
 	stopMax  = time.Minute
-	// inputLines is how often a block with the mark input can read it.
+	// inputLines is the number of lines on the standard input of a block that is marked input=WORD.
 	inputLines = 100
 )
 
@@ -29,18 +29,18 @@ const (
 
 // session is the run of one page.
 type session struct {
-	root    string // of the repository
+	root    string // the root of the repository
 	tmp     string // removed at the end
 	env     []string
-	serving *process // nil: no serve block runs
+	serving *process // the running serve block, or nil
 	last    *process
 }
 
-// process is a shell that runs a block, in a process group of its own.
+// process is a shell that runs a block in a separate process group.
 type process struct {
 	cmd   *exec.Cmd
 	log   string
-	exit  int // the code with which it must end
+	exit  int // the expected exit code
 	ended chan struct{}
 }
 
@@ -100,7 +100,7 @@ func (s *session) step(ctx context.Context, b block) error {
 func (s *session) start(b block, dir string) (*process, error) {
 	script, env := prelude, s.env
 	switch {
-	case b.clone && b.serve: // the broker must not open the data of whoever works in the clone
+	case b.clone && b.serve: // the broker must not open a developer's data in the clone
 		dir, env = s.root, append(slices.Clone(env), "OTTLA_LOG_DIRS="+s.path("data"))
 	case b.clone: // the next block returns to the page's directory
 		dir, script = s.root, script+`trap '`+saveVariables+`' EXIT; `
@@ -114,7 +114,8 @@ func (s *session) start(b block, dir string) (*process, error) {
 	}
 	defer log.Close()
 	p.cmd.Dir, p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = dir, env, log, log
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // no terminal, where a password would be asked for
+	// Detach from the terminal, so that no command prompts for a password.
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	p.cmd.WaitDelay = time.Second
 	if b.input != "" {
 		p.cmd.Stdin = strings.NewReader(strings.Repeat(b.input+"\n", inputLines))
@@ -123,13 +124,13 @@ func (s *session) start(b block, dir string) (*process, error) {
 		return nil, err
 	}
 	go func() {
-		_ = p.cmd.Wait() // how it ended is in ProcessState
+		_ = p.cmd.Wait() // the exit status is in ProcessState
 		close(p.ended)
 	}()
 	return p, nil
 }
 
-// stop presses Ctrl-C in the terminal of the serve block.
+// stop sends SIGINT to the running serve block, as Ctrl-C would, and waits for it to exit.
 func (s *session) stop() error {
 	p := s.serving
 	if s.serving = nil; p == nil {
@@ -148,7 +149,7 @@ func (s *session) stop() error {
 
 func (p *process) signal(sig syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, sig) } // the group may be gone
 
-// wait waits for the end of the block, and then kills what the block has left running.
+// wait waits for the block to exit, checks its exit code, and kills any processes that it left running.
 func (p *process) wait(ctx context.Context) error {
 	defer p.signal(syscall.SIGKILL)
 	select {
