@@ -18,19 +18,19 @@ import (
 
 const (
 	topic, group, retention = "orders", "billing", "123456789000"
-	// Each run writes batches of batchBytes, one after the other. They fill several segments, and a store makes a
-	// checkpoint after 1,000 commits.
+	// Each run writes this many batches of batchBytes sequentially. That fills several segments, and exceeds the 1,000
+	// commits after which a store gets a checkpoint.
 	batches, storeBatches, batchBytes = 150, 1100, 16 << 10
 )
 
-// data is what the brokers have acknowledged so far.
+// data tracks everything that the brokers have acknowledged so far.
 type data struct {
 	format
 	values     []string // the records that a read_committed consumer sees
 	committed  int64    // the group's offset
 	producer   int64
-	sequence   int32  // of the producer's next batch
-	last       []byte // its last batch
+	sequence   int32  // the sequence number of the producer's next batch
+	last       []byte // the producer's last batch
 	lastOffset int64
 }
 

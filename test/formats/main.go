@@ -1,10 +1,11 @@
-// Command formats checks that this version opens whatever the released commits have stored. Run it in the repository,
-// after make build:
+// Command formats checks that this version can open the data of every released commit. Run it in the repository, after
+// make build:
 //
 //	go run ./test/formats [-ottla BINARY]
 //
-// It builds each released commit, fills a data directory or a cluster's store with it, and stops or kills it. This
-// version must then serve all of it, and continue. A store must also go back to the commit that wrote it.
+// It builds each released commit, uses it to fill a data directory or a cluster's store, and stops or kills it. This
+// version must then serve all the data and accept more. A store must also survive a downgrade to the commit that wrote
+// it.
 package main
 
 import (
@@ -20,10 +21,10 @@ import (
 	"ottla/test/harness"
 )
 
-// format is a stored format, and the commit that stands for it.
+// format is a stored format, with a commit that writes it.
 type format struct {
 	name, commit string
-	transactions bool // the commit has them
+	transactions bool // whether the commit supports transactions
 	store        bool
 }
 
@@ -34,7 +35,7 @@ var formats = []format{
 	{name: "store 1", commit: "23fa633", transactions: true, store: true},
 }
 
-// trialMax limits one format with one kind of shutdown, without the build.
+// trialMax is the timeout for testing one format with one kind of shutdown. It excludes the build.
 const trialMax = 3 * time.Minute
 
 func main() {
