@@ -18,7 +18,7 @@ type Options struct {
 	Data      string   // its data directory, or its local copy of Store
 	Log       string   // the file to which its output is appended
 	Store     string   // empty for a single broker
-	Address   string   // of its plaintext listener; a free one by default
+	Address   string   // the address of the plaintext listener; a free one by default
 	Listeners []string // as PROTOCOL://HOST:PORT; they replace the listener at Address
 	HTTP      string   // the address of its HTTP listener; off by default
 	Config    string   // a configuration file; it replaces Data, the listeners and HTTP

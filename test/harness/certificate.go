@@ -15,8 +15,9 @@ import (
 	"time"
 )
 
-// WriteCertificates writes the certificate of a new authority to dir/ca.pem. The authority signs broker.crt for a broker
-// on 127.0.0.1, and client.crt with user as its common name. NAME.key has the key of each, and NAME.pem has both.
+// WriteCertificates writes the certificate of a new CA to dir/ca.pem. The CA signs broker.crt for a broker on
+// 127.0.0.1, and client.crt with user as its common name. For each of the two, NAME.key contains the key, and NAME.pem
+// contains the key and the certificate.
 func WriteCertificates(dir, user string) error {
 	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "Test CA"}, KeyUsage: x509.KeyUsageCertSign,
 		IsCA: true, BasicConstraintsValid: true}

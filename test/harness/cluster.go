@@ -11,7 +11,7 @@ import (
 
 // Cluster is a number of brokers on one store. The caller must close it. It is not safe for concurrent use.
 type Cluster struct {
-	Binary  string // for each broker that starts from now on
+	Binary  string // used for each broker that is started from now on
 	Dir     string // holds a log for each broker, and their local copies below local/
 	Store   string // the location; if it is empty, the cluster can have only one broker
 	Brokers []*Broker
@@ -55,7 +55,7 @@ func (c *Cluster) Relaunch(i int) error {
 	return err
 }
 
-// Close kills all brokers. It fails if a broker, also a replaced one, has exited by itself or with an error.
+// Close kills all brokers. It fails if any broker, including a replaced one, exited unexpectedly or with an error.
 func (c *Cluster) Close() error {
 	for _, b := range c.Brokers {
 		c.kill(b)

@@ -24,7 +24,8 @@ var KafkaSingle = []string{
 	"transaction.state.log.min.isr=1",
 }
 
-// KafkaSmall are settings for a Kafka that is to start quickly, fit a small heap, and create no topic by itself.
+// KafkaSmall are settings that make Kafka start quickly and fit a small heap. They also disable automatic topic
+// creation.
 var KafkaSmall = []string{
 	"offsets.topic.num.partitions=4",
 	"transaction.state.log.num.partitions=4",
@@ -45,9 +46,9 @@ type KafkaOptions struct {
 	Version    string   // 2.3.1 or later; below 3.3, it gets a ZooKeeper in a separate JVM
 	Dir        string   // for server.properties, stdout.log and the directory logs
 	Data       string   // its log directory; Dir/data by default
-	Address    string   // of its plaintext listener; a free one by default
+	Address    string   // the address of the plaintext listener; a free one by default
 	Controller string   // the address of its controller or ZooKeeper; a free one by default
-	Listeners  []string // further ones, as PROTOCOL://HOST:PORT
+	Listeners  []string // additional listeners, as PROTOCOL://HOST:PORT
 	Settings   []string // as KEY=VALUE
 	Users      []string // as NAME:PASSWORD, for SCRAM-SHA-512; needs Kafka 3.5 or later
 	JVM        []string // the options of its JVM; -Xmx512m by default
@@ -59,7 +60,7 @@ type Kafka struct {
 	KafkaOptions
 	Java []string // the arguments of java that select the jars and the logging
 
-	*Process  `json:"-"` // of the last start
+	*Process  `json:"-"` // the most recently started process
 	zooKeeper *Process
 }
 
@@ -147,7 +148,7 @@ func (k *Kafka) Start(ctx context.Context) error {
 	return err
 }
 
-// Launch is like Start, but does not wait for the broker. It first kills what remains of the last start.
+// Launch is like Start, but does not wait for the broker. It first kills any processes from the previous start.
 func (k *Kafka) Launch(ctx context.Context) error {
 	k.Kill()
 	if k.hasZooKeeper() {
@@ -186,7 +187,7 @@ func (k *Kafka) startZooKeeper(ctx context.Context) error {
 	})
 }
 
-// Kill kills the broker and its ZooKeeper. It may be called at any time, also again.
+// Kill kills the broker and its ZooKeeper. It may be called at any time, and more than once.
 func (k *Kafka) Kill() {
 	for _, p := range []*Process{k.Process, k.zooKeeper} {
 		if p != nil {

@@ -13,11 +13,11 @@ import (
 // below reports whether version is older than major.minor.
 func below(version string, major, minor int) bool {
 	var a, b int
-	_, _ = fmt.Sscanf(version, "%d.%d", &a, &b) // Maven rejects what is no version.
+	_, _ = fmt.Sscanf(version, "%d.%d", &a, &b) // Maven rejects an invalid version.
 	return a < major || a == major && b < minor
 }
 
-// kafkaPOM lists the broker, and a logging library that works on a current JDK.
+// kafkaPOM returns a Maven POM that depends on the broker, and on a logging library that works on a current JDK.
 func kafkaPOM(version string) string {
 	const log4j = "org.apache.logging.log4j:log4j-"
 	artifacts := []string{"org.apache.kafka:kafka_2.13:" + version, log4j + "slf4j-impl:2.25.4", log4j + "core:2.25.4"}

@@ -1,5 +1,5 @@
-// Package harness starts brokers for the programs in test/ and bench/. It knows Ottla only as users do: by its command
-// line, its log and its ports.
+// Package harness starts brokers for the programs in test/ and bench/. It treats Ottla as a black box, and uses only
+// its command line, its log and its ports.
 package harness
 
 import (
@@ -9,8 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// The ports lie below the range that Linux gives to clients. A client could otherwise take a broker's port while the
-// broker restarts.
+// The ports are below Linux's ephemeral range. A client could otherwise take a broker's port while the broker restarts.
 const firstPort, ports = 20000, 12000
 
 // Each process starts at a random port and counts up, so it hands out no port twice.

@@ -18,7 +18,7 @@ import (
 
 const (
 	linesMax  = 100_000         // lines of output that Await can find; the log file has all of them
-	tailBytes = 2000            // of the log file, in an error
+	tailBytes = 2000            // how much of the log file an error includes
 	drainMax  = 5 * time.Second // how long descendants of an exited process may keep its output open
 )
 
@@ -41,7 +41,7 @@ type Process struct {
 	lines   []Line
 	partial []byte        // the output after the last newline
 	changed chan struct{} // closed and replaced at each new output
-	stopped bool          // the caller has ended it
+	stopped bool          // Stop or Kill was called
 }
 
 // StartProcess starts cmd, and appends its output to the file log. If cmd.Stdout is set, only the standard error goes
@@ -154,7 +154,7 @@ func (p *Process) Failure(what string, cause error) error {
 	if cause == nil {
 		cause = errors.New("exit status 0")
 	}
-	text, _ := os.ReadFile(p.log) // It only adds to the error.
+	text, _ := os.ReadFile(p.log) // The error is still useful without the log.
 	text = bytes.TrimSpace(text[max(0, len(text)-tailBytes):])
 	return fmt.Errorf("%s %s: %w; %s ends with:\n%s", p.name, what, cause, p.log, text)
 }
@@ -175,7 +175,7 @@ func (p *Process) Alive() bool {
 	}
 }
 
-// Wait waits for the exit, and returns what exec.Cmd.Wait returned.
+// Wait waits for the process to exit, and returns the result of exec.Cmd.Wait.
 func (p *Process) Wait() error {
 	<-p.exited
 	return p.exitErr
@@ -195,11 +195,11 @@ func (p *Process) end(s os.Signal) error {
 	p.mu.Lock()
 	p.stopped = true
 	p.mu.Unlock()
-	_ = p.Signal(s) // It may have exited.
+	_ = p.Signal(s) // The process may have exited.
 	return p.Wait()
 }
 
-// Kill sends SIGKILL and waits for the exit. It may be called at any time, also again.
+// Kill sends SIGKILL and waits for the exit. It may be called at any time, and more than once.
 func (p *Process) Kill() { _ = p.end(syscall.SIGKILL) }
 
 // Stop sends SIGTERM, and fails unless the process exits with code 0 before ctx is done.

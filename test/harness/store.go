@@ -19,7 +19,7 @@ const versitygwVersion = "v1.8.0"
 type StoreOptions struct {
 	Kind   string         // dir for a directory, s3 for versitygw, or delayed for the server of package delayed
 	Dir    string         // holds the objects, and the log of versitygw
-	Delays delayed.Delays // of the kind delayed
+	Delays delayed.Delays // used only if Kind is "delayed"
 }
 
 // Store is a directory, or a bucket of an S3 server on loopback.
@@ -27,7 +27,7 @@ type Store struct {
 	StoreOptions
 	Location string          // the value for --store
 	Env      []string        // as NAME=VALUE; with it, a client uses the server and no other address
-	Delayed  *delayed.Server // nil for the other kinds
+	Delayed  *delayed.Server // nil unless Kind is "delayed"
 
 	address   *net.TCPAddr
 	versitygw *Process
@@ -56,7 +56,7 @@ func StartStore(ctx context.Context, o StoreOptions) (s *Store, err error) {
 	return s, s.Restart(ctx)
 }
 
-// Kill ends the S3 server in the middle of its requests. It may be called again.
+// Kill stops the S3 server without waiting for its requests. It may be called more than once.
 func (s *Store) Kill() {
 	if s.Delayed != nil {
 		_ = s.Delayed.Close() // It fails only if the port is closed already.
@@ -86,7 +86,7 @@ func (s *Store) startVersitygw(ctx context.Context, data string) error {
 	// Never add --nometa, which makes the server ignore If-None-Match.
 	cmd := exec.Command(binary, "--port", s.address.String(), "--access", delayed.AccessKey, "--secret", delayed.SecretKey,
 		"--keep-alive", "--quiet", "posix", data)
-	cmd.Env = []string{} // Many variables are settings of it.
+	cmd.Env = []string{} // versitygw would read many environment variables as settings.
 	if s.versitygw, err = StartProcess(cmd, filepath.Join(s.Dir, "versitygw.log")); err != nil {
 		return err
 	}

@@ -19,13 +19,13 @@ import (
 	"ottla/test/harness"
 )
 
-// A daemon is a broker that outlives the command that started it. Its parent is a keeper: a process of this program
-// that runs until the command stop or kill. The directory of a daemon has these files for scripts:
+// A daemon is a broker that outlives the command that started it. Its parent is the keeper, a supervising process of
+// this program that runs until the "stop" or "kill" command. The daemon's directory contains these files for scripts:
 //
 //	address     HOST:PORT of the plaintext listener; it never changes
 //	pid         the process id of the broker, until stop or kill
 //	data        the data directory
-//	stdout.log  the output of all starts
+//	stdout.log  the broker's output, across restarts
 type daemon struct {
 	Ottla *harness.Options
 	Kafka *harness.Kafka
@@ -52,9 +52,9 @@ func startOttla(ctx context.Context, args []string) error {
 	return daemon{Ottla: &o}.start(ctx, dir, o.Address)
 }
 
-// startKafka starts Apache Kafka as a daemon, with harness.KafkaSmall and a heap such as 256m. If DIR has had one, the
-// new one gets its addresses and data. LISTENERS and SCRAM_USERS in the environment hold the words of Listeners and
-// Users in harness.KafkaOptions.
+// startKafka starts Apache Kafka as a daemon, with harness.KafkaSmall and a heap such as 256m. It reuses the addresses
+// and data of an earlier Kafka in DIR. The environment variables LISTENERS and SCRAM_USERS set Listeners and Users of
+// harness.KafkaOptions, as space-separated lists.
 func startKafka(ctx context.Context, args []string) error {
 	if len(args) < 3 {
 		return errUsage
@@ -117,7 +117,7 @@ func resume(ctx context.Context, dir string) error {
 	return nil
 }
 
-// keep is the keeper. It prints "ready" or an error, and closes its output.
+// keep starts the broker, prints "ready" or an error, and closes its output. It kills the broker when ctx is done.
 func keep(ctx context.Context, dir string) error {
 	lock, err := os.Create(filepath.Join(dir, keeperFile))
 	if err == nil {
@@ -141,7 +141,8 @@ func keep(ctx context.Context, dir string) error {
 	return err
 }
 
-// launch starts the broker and waits for it. If a process was started, end is not nil, also after an error.
+// launch starts the broker and waits until it serves. If a process was started, end kills it, and is not nil even after
+// an error.
 func launch(ctx context.Context, dir string) (end func(), err error) {
 	d, err1 := load(dir)
 	limit, err2 := time.ParseDuration(cmp.Or(os.Getenv("START_SECONDS"), "60") + "s")
@@ -175,7 +176,7 @@ func signalPid(file string, s syscall.Signal) error {
 	return syscall.Kill(pid, s)
 }
 
-// stop ends a daemon with SIGTERM, or after stopMax with SIGKILL.
+// stop sends SIGTERM to a daemon, and kills it if it has not exited after stopMax.
 func stop(ctx context.Context, dir string) error {
 	ticker, late := time.NewTicker(20*time.Millisecond), time.Now().Add(stopMax)
 	defer ticker.Stop()
@@ -188,7 +189,7 @@ func stop(ctx context.Context, dir string) error {
 	return kill(ctx, dir)
 }
 
-// kill ends a daemon with SIGKILL, and waits for its exit. It does nothing if none runs.
+// kill sends SIGKILL to a daemon, and waits for it to exit. It does nothing if no daemon is running.
 func kill(_ context.Context, dir string) error {
 	lock, err := os.Open(filepath.Join(dir, keeperFile))
 	if errors.Is(err, os.ErrNotExist) {

@@ -22,15 +22,15 @@ func certificates(_ context.Context, dir string) error {
 	return harness.WriteCertificates(dir, "client")
 }
 
-// with runs a command with a temporary Ottla broker, and exits as the command does. The command's environment has:
+// with runs a command with a temporary Ottla broker, and passes on its exit code. The command gets these variables:
 //
 //	OTTLA                     the binary
 //	BOOTSTRAP                 HOST:PORT of a listener without authentication
-//	BOOTSTRAP_SASL_PLAINTEXT  of one with SCRAM
-//	BOOTSTRAP_SASL_SSL        of one with SCRAM over TLS
-//	BOOTSTRAP_SSL             of one that requires a client certificate
+//	BOOTSTRAP_SASL_PLAINTEXT  a listener with SCRAM
+//	BOOTSTRAP_SASL_SSL        a listener with SCRAM over TLS
+//	BOOTSTRAP_SSL             a listener that requires a client certificate
 //	SECRETS                   a directory with the files of harness.WriteCertificates, and with admin.properties for
-//	                          the first user, who may do everything
+//	                          the first user, who has all permissions
 //	BROKER_LOG, BROKER_PID    the log and the process id of the broker
 //
 // With CLUSTER=1, three brokers share a store, and the addresses are those of a standby.
@@ -78,7 +78,7 @@ func with(ctx context.Context, args []string) error {
 	}
 	cmd := exec.CommandContext(ctx, args[dashes+1], args[dashes+2:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // Its traps must run.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // A script's traps must run.
 	cmd.Env = append(os.Environ(), "OTTLA="+o.Binary, "SECRETS="+dir, "BOOTSTRAP="+plain, "BOOTSTRAP_SSL="+ssl,
 		"BOOTSTRAP_SASL_PLAINTEXT="+sasl, "BOOTSTRAP_SASL_SSL="+saslSSL,
 		"BROKER_LOG="+brokers[0].Log, fmt.Sprint("BROKER_PID=", brokers[0].Pid()))
