@@ -8,8 +8,9 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * An application that reads as a consumer group, and makes a producer for each message that it sends, with the headers of CloudEvents and no
- * client id of its own: Mailer BOOTSTRAP SOURCE-TOPIC TOPIC SECONDS. It is run from its source, with the jars of a broker.
+ * An application that consumes in a group, and creates a new producer for each message that it sends. Its messages have
+ * CloudEvents headers, and it sets no client id. Run it from source with a broker's jars:
+ * Mailer BOOTSTRAP SOURCE-TOPIC TOPIC SECONDS.
  */
 public class Mailer {
   public static void main(String[] args) throws Exception {

@@ -1,11 +1,11 @@
-# A broker that dies again at each start, and the way out that is printed for it. Sourced by run.sh.
+# Tests the printed remedy for a broker in a crash loop. Sourced by run.sh.
 
 # Few producers that each write to a thousand partitions are the quickest way to fill a heap.
 wide=(storm -m wide -p 1000 --topic ottla-storm-death --keep --connections 4 --record-bytes 16 -o json)
 
-# crash VERSION fills the heap with producers that have been idle for half a day, kills the broker, sees that the same heap is not enough for
-# a start, and then does what the autopsy of the remains says, and nothing else. From 3.4 on the broker has a dynamic value of its own for how long
-# they stay, which counts more than its server.properties.
+# crash VERSION fills the heap with producers that have been idle for half a day, and kills the broker. It confirms that
+# the broker cannot recover with the same heap, and then runs exactly the commands that the autopsy prints. From Kafka
+# 3.4 on, the broker has a dynamic producer.id.expiration.ms, which overrides its server.properties.
 crash() {
   local d=$work/broker address client="Apache Kafka $1, -Xmx256m, a crash loop" version=$1 own="--entity-type brokers --entity-name 1"
   local -a properties=(log.roll.ms=30000 log.index.size.max.bytes=65536 controlled.shutdown.enable=false)
@@ -33,26 +33,26 @@ crash() {
   check "it bears new producers again" timeout 200 "$ottla" "${wide[@]}" -b "$address" -n 50 --reuse-topic --max-seconds 120 --stall 60s -q
 }
 
-# filled: the broker stops answering a storm, or ends.
+# filled runs a storm, and succeeds if the broker stops responding or exits.
 filled() {
   local code=0
   timeout -s INT -k 10 800 "$ottla" "${wide[@]}" -b "$address" -n 100000 --ahead -12h --topic-config retention.ms=-1 --max-seconds 760 --stall 20s -q >"$work/storm.json" 2>"$work/storm.err" || code=$?
   tail -n 1 "$work/storm.err"
   { [ $code = 1 ] || [ $code = 3 ]; } && grep -qE 'answer|timeout|EOF|refused|reset' "$work/storm.err" || { echo "the storm ended with $code"; return 1; }
 }
-# full ADDRESS: what the broker remembers leaves room for no more than some of the producers that it bore before.
+# full ADDRESS succeeds if the broker's heap is too full to accept 150 more producers.
 full() {
   local code=0
   timeout -s INT -k 10 100 "$ottla" "${wide[@]}" -b "$1" -n 150 --reuse-topic --max-seconds 60 --stall 15s -q >"$work/again.json" 2>"$work/again.err" || code=$?
   tail -n 1 "$work/again.err"
   case $code in
     0) echo "it bears 150 more producers"; return 1 ;;
-    124) ;; # so slow are its answers: before, it bore more of them in half the time
+    124) ;; # timed out; the healthy broker accepted more producers in half the time
     1 | 3) grep -qE 'answer|timeout|EOF|refused|reset' "$work/again.err" ;;
     *) echo "exit code $code"; return 1 ;;
   esac
 }
-# dead_again: it ends for want of memory while it starts, or what it remembers fills its heap.
+# dead_again restarts the broker, and succeeds if it runs out of memory or its producer state fills the heap again.
 dead_again() { # DIR
   local pid
   if START_SECONDS=180 "$harness" resume "$1" >"$work/restart.log" 2>&1; then
@@ -66,7 +66,7 @@ dead_again() { # DIR
     jstat -gcutil "$pid" | awk 'NR == 2 {print "it does not come up, " $4 " % of its old generation are taken"; exit !($4 > 95)}'
   fi
 }
-# dropped: of some hundred thousand entries those are left that came with the last minutes.
+# dropped succeeds if most of the several hundred thousand producer entries have expired.
 dropped() {
   local entries
   entries=$(live)

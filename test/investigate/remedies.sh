@@ -1,6 +1,6 @@
-# The remedies that a report prints, pasted as they stand, with nothing but ottla on the path. Sourced by run.sh.
+# Runs the remedies exactly as a report prints them, without Kafka's scripts on the PATH. Sourced by run.sh.
 
-# remedies VERSION makes a leak, has its report printed, and runs command, check and undo of each remedy against the broker.
+# remedies VERSION causes a leak, gets a report, and runs the command, check and undo of each remedy.
 remedies() {
   local d=$work/broker address id client="Apache Kafka $1, remedies" version=$1 topic=ottla-storm-remedies
   local -a properties=(allow.everyone.if.no.acl.found=true super.users=User:ANONYMOUS "authorizer.class.name=$(authorizer "$1")")
@@ -15,7 +15,7 @@ remedies() {
   done < <(judge_remedies)
 }
 
-# only_ottla DIR prepares for what a report prints: no script of Kafka is there, and what only an administrator knows is in variables.
+# only_ottla DIR provides ottla for the printed commands, and sets the variables that an administrator would set.
 only_ottla() {
   mkdir -p "$work/bin"
   ln -sf "$ottla" "$work/bin/ottla"
@@ -23,8 +23,8 @@ only_ottla() {
   export RESTART SERVER_PROPERTIES=$1/server.properties
 }
 
-# pasting DIR prepares for what a report prints: ottla, and what only an administrator knows. Below 2.6 quotas are made in ZooKeeper, by
-# Kafka's scripts.
+# pasting DIR is like only_ottla. Below Kafka 2.6 it also provides Kafka's scripts, because quotas are then set through
+# ZooKeeper.
 pasting() {
   local script
   only_ottla "$1"
@@ -48,8 +48,8 @@ authorizer() { # VERSION
   fi
 }
 
-# reported VERSION writes the report as $work/ill.json. Who leaks is told by a broker's logs, which this broker does not write: the scan is
-# given what they would have said.
+# reported VERSION writes the report to $work/ill.json. This broker writes no request log, so the function adds the
+# leaking client to the recorded scan as if it had been found there.
 reported() {
   timeout 100 "$ottla" investigate -b "$address" --heap $heap --interval 6s -q --fail-on never -o json --record "$work/seen.json" >"$work/first.json"
   python3 - "$work/seen.json" <<'PY'
@@ -63,8 +63,8 @@ PY
   timeout 60 "$ottla" investigate --replay "$work/seen.json" --remedies-for $topic -q --fail-on never -o json >"$work/ill.json"
 }
 
-# judge_remedies lists what can be pasted, in the order of the report; REMEDIES names the only ones that are wanted. Those that prevent need a repository, a build or a port of their own;
-# a broker that dies again at each start is the step crash.
+# judge_remedies lists the ids of the remedies to test, in the order of the report. REMEDIES restricts the list. It
+# omits preventive remedies, which need a repository, a build or a port, and the one that crash.sh tests.
 judge_remedies() {
   python3 - "$work/ill.json" <<'PY'
 import json, os, sys
@@ -84,8 +84,9 @@ print(next(r for r in json.load(open(path))["remedies"] if r["id"] == name).get(
 PY
 }
 
-# paste TEXT runs each line in a bash of its own, as it stands, and fails with the first that does. An investigation ends with its verdict:
-# anything up to 3 is one. PASTE_SECONDS (150) bounds each line. Most checks end with the same one, which takes its time: it runs once.
+# paste TEXT runs each line unchanged in a new bash, and stops at the first failure. PASTE_SECONDS (default 150) is the
+# timeout of each line. For ottla investigate, exit codes up to 3 are verdicts, not failures. Most checks end with the
+# same slow investigation, so it runs only once.
 paste() {
   local line code
   while IFS= read -r line; do
@@ -101,7 +102,7 @@ paste() {
   done <<<"$1"
 }
 
-# pasted ID: the command runs, the check agrees, the way back runs, and the check does not agree any more.
+# pasted ID runs a remedy's command, after which its check must pass, and its undo, after which the check must fail.
 pasted() {
   local before=0 check
   [ "$1" != R1-trim ] || before=$(live)
@@ -117,7 +118,7 @@ pasted() {
       await 60 paste "$(part "$1" undo)" || return 1
       PATH=$work/bin:$PATH bash -c "$(part "$1" check)" 2>&1 | grep -E "^$topic( |\$)"
       ;;
-    R3-*) ;; # pages to read
+    R3-*) ;; # these remedies only show documentation
     *)
       paste "$(part "$1" undo)" || return 1
       check=$(part "$1" check)
@@ -126,7 +127,7 @@ pasted() {
   esac
 }
 
-# live is how many producers the broker remembers.
+# live prints the number of producer entries on the broker's heap.
 live() {
   histogram "$work/broker" "$work/live.txt"
   python3 -c 'import sys; sys.path.insert(0, sys.argv[1]); import judge; print(judge.entries(sys.argv[2]))' "$here" "$work/live.txt"

@@ -1,6 +1,6 @@
-# A broker of Apache Kafka that wants TLS and a login, and every client command with one client.properties; sourced by run.sh.
+# Tests the client commands against an Apache Kafka that requires TLS and SCRAM. Sourced by run.sh.
 
-# secured_start DIR starts it with such a listener at $secured, and writes DIR/client.properties for a client of it.
+# secured_start DIR starts Kafka with a SASL_SSL listener at $secured, and writes DIR/client.properties for it.
 secured_start() {
   local login=org.apache.kafka.common.security.scram.ScramLoginModule
   mkdir -p "$1"
@@ -14,7 +14,8 @@ secured_start() {
     ssl.keystore.type=PEM "ssl.keystore.location=$1/broker.pem"
 }
 
-# secured has one client.properties open the cluster to each client command, and checks that nothing else does.
+# secured checks that each client command works with the same client.properties, and that access fails without valid
+# credentials.
 secured() {
   local kafka=$work/kafka address secured name
   client="Apache Kafka 4.3.1, TLS and SCRAM" version=4.3.1

@@ -1,4 +1,4 @@
-# Which application is it? A leak beside a healthy load, on a small heap, and what names it. Sourced by run.sh.
+# Tests that reports identify the leaking application among healthy ones, on a small heap. Sourced by run.sh.
 
 request_log() { # LEVEL
   "$ottla" kafka-configs.sh --bootstrap-server "$address" --alter --entity-type broker-loggers --entity-name 1 --add-config "kafka.request.logger=$1"
@@ -9,7 +9,8 @@ who() {
   log "the question which application it is begins"
   kafka_start 4.3.1 "$d" 256m log.index.size.max.bytes=65536
   begin healthy "$all/bin/healthy" -bootstrap "$address" -duration 15m -pods 5 -transactions=false
-  storm -m fast -n 3000 --topic ottla-storm-who || log "the storm before the leak fails" # so many are no restart of applications
+  # Create more producers than a restart of applications could explain.
+  storm -m fast -n 3000 --topic ottla-storm-who || log "the storm before the leak fails"
   begin leak "$ottla" storm -b "$address" -m faithful --connections 8 --rate 40 --topic ottla-storm-who --reuse-topic --keep -n 100000 --max-seconds 900 -o json
   await 60 leaked 100 || log "the leak is slow: $(tail -n 1 "$work/leak.log")"
   check "where nothing tells, the report has the command that would" asks_who
@@ -48,7 +49,7 @@ named_by_log() {
   judge "$work/log.json" '{[w["name"] + " " + w["confidence"] for w in v["suspects"][0]["who"]][:2]}' \
     '[v["suspects"][0]["who"][0][k] for k in ("what", "name")] == ["client id", "ottla-storm"]' '"R0-who" not in [r["id"] for r in v["remedies"]]'
 }
-# A collection a moment before takes the requests away that name the client: then the next dump has them.
+# dump_garbage tries several dumps, because a garbage collection can remove the requests that identify the client.
 dump_garbage() { # PID
   local n
   for n in 1 2 3 4; do

@@ -45,10 +45,10 @@ type cluster struct {
 	brokers  []*harness.Kafka
 	client   *kgo.Client
 	admin    *kadm.Client
-	metadata atomic.Pointer[kmsg.MetadataResponse] // the newest that refresh has read
+	metadata atomic.Pointer[kmsg.MetadataResponse] // the result of the last successful refresh
 }
 
-// startCluster returns when all brokers serve. The caller must call kill, also after an error.
+// startCluster returns when all brokers serve. The caller must call kill, even after an error.
 func startCluster(ctx context.Context, dir string) (c *cluster, err error) {
 	c = new(cluster)
 	controller := ""
@@ -166,8 +166,8 @@ func (c *cluster) addPartitions(ctx context.Context, topic string, n int) error 
 	return errors.Join(err, response.Error())
 }
 
-// lives returns the seconds for which broker 2 keeps an idle producer, transactional id and consumer group.
-func (c *cluster) lives(ctx context.Context) (producer, id, group float64, err error) {
+// expirations returns the seconds for which broker 2 keeps an idle producer, transactional id and consumer group.
+func (c *cluster) expirations(ctx context.Context) (producer, id, group float64, err error) {
 	resources, err := c.admin.DescribeBrokerConfigs(ctx, 2)
 	if err != nil {
 		return 0, 0, 0, err
@@ -211,7 +211,7 @@ func histogram(ctx context.Context, k *harness.Kafka, file string) (bytes, entri
 }
 
 // awaitDeath returns the first broker that runs out of memory, once it has written its heap dump. It kills the others,
-// whose collectors would take the processors.
+// whose garbage collectors would saturate the processors.
 func (c *cluster) awaitDeath(ctx context.Context) (*harness.Kafka, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*changeMax)
 	defer cancel()

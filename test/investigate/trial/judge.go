@@ -10,15 +10,18 @@ import (
 	"time"
 )
 
-// The tolerances. A rate or count may lie outside the true span by a share of it, plus a slack for small values.
+// The tolerances. A reported rate or count may deviate from the true range by the fraction share, plus an absolute
+// slack for small values.
 const (
 	share      = 0.25
-	rateSlack  = 0.5 // a second
-	countSlack = 100 // It covers the jobs and the repaired applications, which the truth does not count.
-	// timeFactor is wide because the true time left rests on approximate sizes.
+	rateSlack  = 0.5 // per second
+	countSlack = 100 // allows for the jobs and the repaired applications, which the truth omits
+	// timeFactor is the tolerance of the forecast. It is large because the expected time is computed from approximate
+	// object sizes.
 	timeFactor = 3
 	onsetSlack = 30 * time.Second
-	// A report need not call fewer than restartMax a leak, because a start of many applications creates as many.
+	// restartMax is the count below which a report need not diagnose a leak, because restarting many applications
+	// creates as many ids or groups.
 	restartMax = 1000
 )
 
@@ -39,7 +42,7 @@ func (r *row) faultIf(wrong bool, format string, args ...any) {
 	}
 }
 
-// compare checks a figure. A bound can be wrong on one side only.
+// compare records a fault if value is too far from the truth. A lower or upper bound is checked in one direction only.
 func (r *row) compare(what string, value float64, basis string, truth span, slack float64) {
 	tooLow := value < truth.Low*(1-share)-slack && basis != "at least"
 	tooHigh := value > truth.High*(1+share)+slack && basis != "at most"
@@ -84,7 +87,7 @@ func judgeLevel(p *phase, r *report) row {
 		out.verdict += ", " + hours(forecast)
 	}
 	out.faultIf(p.allStopped() && r.Level == "storm", "no leak is running")
-	// Without a broker, a report may be unable to tell.
+	// While a broker is missing, an inconclusive report is acceptable.
 	if !p.doomed() || p.Missing != 0 && r.Level == "inconclusive" {
 		return out
 	}
@@ -146,7 +149,8 @@ func find(topics []topic, name string) *topic {
 
 func judgeTopic(p *phase, topics []topic, name string, truth leak) row {
 	out := row{subject: name, truth: describe(p, truth), verdict: "not listed"}
-	// Markers are no records. Whether a topic that gets only markers leaks is open, but its transactional ids do.
+	// A blocked topic receives only transaction markers, so the report need not list it as leaking. Its transactional
+	// ids are checked separately.
 	mustRun := truth.running() && !truth.Blocked
 	t := find(topics, name)
 	if t == nil {
@@ -281,8 +285,8 @@ func judgeAutopsy(p *phase, r *report) []row {
 	return []row{cause, entries, judgeRemains(p, r, kindIDs, p.IDs.Count), judgeRemains(p, r, kindGroups, p.Groups.Count)}
 }
 
-// judgeRemains checks the transactional ids or groups of a dead broker. Its heap has a third of the cluster's, and its
-// log directory has replicas of all.
+// judgeRemains checks the number of transactional ids or groups in an autopsy. The dead broker's heap holds a third of
+// those in the cluster, and its log directory holds replicas of all.
 func judgeRemains(p *phase, r *report, kind string, all span) row {
 	truth, l := span{all.Low / brokers, all.High}, r.leftover(kind)
 	dump := slices.ContainsFunc(p.Remains, func(path string) bool { return strings.HasSuffix(path, dumpFile) })

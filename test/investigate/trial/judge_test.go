@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// rightReport is a report on the truth in TestJudge.
+// rightReport is a correct report for the phase in TestJudge.
 const rightReport = `{
   "level": "storm", "missing_brokers": [{"id": 3, "down": true}],
   "worst": {"entries": 3600, "seconds_until_full": 7000, "seconds_until_full_most": 9000},

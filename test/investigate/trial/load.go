@@ -28,7 +28,7 @@ const (
 const (
 	mailRate, invoicesRate, readerRate = 30, 6, 4 // tasks a second
 
-	workers = 4 // of each leaking application; each has one client
+	workers = 4 // workers per leaking application, each with one client
 	taskMax = 6 * time.Second
 )
 
@@ -41,12 +41,12 @@ const (
 	repaired // It does the same work with a fixed set of producers, transactional ids or groups.
 )
 
-// A load is the applications, and the record of what they have left on the brokers.
+// A load runs the applications, and tracks the producers, transactional ids and groups that they create.
 type load struct {
 	cluster *cluster
 	running sync.WaitGroup
 
-	mailer, invoicer, reader    atomic.Int32 // modes
+	mailer, invoicer, reader    atomic.Int32 // the mode of each application
 	mail, invoices, ids, groups series
 	wide                        atomic.Bool // Each new producer of the mailer writes to all partitions.
 }
@@ -200,7 +200,7 @@ func (l *load) writeInvoice(ctx context.Context, w worker, leak bool) {
 // readReport leaks a consumer group, which remains for as long as its committed offset does.
 func (l *load) readReport(ctx context.Context, w worker, leak bool) {
 	if !leak {
-		_ = w.consume(ctx, w.name) // A failure leaves nothing new.
+		_ = w.consume(ctx, w.name) // The group is reused, so a failure does not change the counts.
 	} else if w.consume(ctx, readerClient+"-"+uuid()) == nil {
 		l.groups.add(nil)
 	} else {

@@ -4,7 +4,7 @@
 //	go run ./test/investigate/trial -ottla bin/ottla -replay DIR
 //
 // Three applications leak: one creates idempotent producers, one transactional ids, and one consumer groups. A
-// long-lived producer and short jobs run next to them. The trial counts what they create, takes the cluster through
+// long-lived producer and short jobs run next to them. The trial counts the leaked state, takes the cluster through
 // the phases in phases.go, and prints truth and verdict in one table. judge.go has the checks and their tolerances.
 //
 // DIR keeps the truth, the recorded scans, and the files of the broker that died: about 300 MB. With -replay, the trial
@@ -29,7 +29,7 @@ import (
 
 const (
 	truthFile = "truth.json"
-	// runMax ends a trial that hangs. A normal run takes about a third of it.
+	// runMax is the timeout of a trial. A normal run takes about a third of it.
 	runMax = 30 * time.Minute
 )
 
@@ -118,7 +118,7 @@ const rowFormat = "%-24s %-18s %-44s %s\n"
 func (t *trial) check(ctx context.Context, p *phase, r *report) error {
 	rows := judge(p, r)
 	if p.Scan != "" {
-		// A request for a healthy topic may be rejected with an error. There is then no remedy to object to.
+		// ottla may reject --remedies-for with a healthy topic. There are then no remedies to check.
 		if asked, err := t.report(ctx, append(p.replayArguments(), "--remedies-for", jobsTopic)...); err == nil {
 			rows = append(rows, judgeRequest(asked))
 		}

@@ -26,11 +26,11 @@ type session struct {
 	*trial
 	cluster *cluster
 	load    *load
-	stop    func() // ends the load, and waits for it
+	stop    func() // stops the load, and waits for it
 
 	logs     []string // the arguments that give scans the request log
 	before   string   // the recording that --verify-fix compares with
-	failures []string // for the next phase
+	failures []string // reported with the next phase
 }
 
 func (t *trial) run(ctx context.Context) error {
@@ -65,13 +65,14 @@ func (t *trial) run(ctx context.Context) error {
 	return nil
 }
 
-// scan waits for the last change to take effect, and investigates. Amend adds what the load does not record.
+// scan waits for the last change to take effect, runs ottla investigate, and checks the report. The amend functions add
+// facts to the truth that the load does not track.
 func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) error {
 	p := &phase{Name: name, Before: s.before, Failures: s.failures}
 	s.failures = nil
 	file := fmt.Sprintf("%02d-%s", len(s.phases)+1, strings.ReplaceAll(name, " ", "-"))
 	p.Scan = file + ".json.gz"
-	producerLife, idLife, groupLife, err := s.cluster.lives(ctx)
+	producerLife, idLife, groupLife, err := s.cluster.expirations(ctx)
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,7 @@ func (s *session) block(ctx context.Context) error {
 	return nil
 }
 
-// repair shows that transactional ids alone, and groups alone, still fill the heap, and then ends all leaks.
+// repair shows that transactional ids alone, and groups alone, still fill the heap, and then stops all leaks.
 func (s *session) repair(ctx context.Context) error {
 	for _, step := range []struct {
 		name                     string
@@ -211,10 +212,10 @@ func (s *session) repair(ctx context.Context) error {
 	return nil
 }
 
-// lastResorts lets the leaks return, applies the remedies that need a rolling restart, and deletes a topic.
+// lastResorts restarts the leaks, applies the remedies that need a rolling restart, and deletes a topic.
 func (s *session) lastResorts(ctx context.Context) error {
 	s.load.set(leaking, leaking, leaking)
-	// A leak that has returned has two starts, and a report may give either.
+	// A restarted leak has two start times, and a report may give either.
 	again := func(p *phase) { p.Mail.Began, p.Invoices.Began = time.Time{}, time.Time{} }
 	if err := s.scan(ctx, "leaks return", again); err != nil {
 		return err
@@ -239,7 +240,8 @@ func (s *session) lastResorts(ctx context.Context) error {
 	return nil
 }
 
-// die lets each new producer write to many partitions, which fills a heap in minutes, and examines the remains.
+// die makes each new producer write to many partitions, which fills a heap in minutes. It then runs autopsies on the
+// dead broker's files.
 func (s *session) die(ctx context.Context) error {
 	if err := retry(ctx, time.Minute, func(ctx context.Context) error { return s.cluster.addPartitions(ctx, mailTopic, 90) }); err != nil {
 		return err

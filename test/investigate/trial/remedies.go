@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// requestLogFor replaces the minute for which a report lets the request log grow.
+// requestLogFor is how long the request log is collected. It replaces the one-minute sleep in the printed remedy.
 const requestLogFor = 15 * time.Second
 
 // groupsFile is where a remedy lists the groups that it then deletes.
@@ -29,14 +29,14 @@ var lossy = regexp.MustCompile(`max\.message\.bytes=|--delete --topic|delete-rec
 func (r remedy) losesRecords() bool { return lossy.MatchString(r.Command) }
 func (r remedy) restarts() bool     { return strings.Contains(r.Command, "${RESTART") }
 
-// treats reports whether the remedy changes a running cluster without losing records. The step crash of run.sh tests
-// the remedy for a broker that cannot start.
+// treats reports whether the remedy changes a running cluster without losing records. It excludes the remedy for a
+// broker that cannot start, which ../crash.sh tests.
 func (r remedy) treats() bool {
 	return (r.Kind == "free memory" || r.Kind == "throttle") && r.Command != "" && !r.losesRecords() && r.ID != "R1-crash-loop"
 }
 
-// remedies returns the wanted remedies for a phase's recording. If topic is set, it requests those that lose the
-// topic's records. It records a failure if there are none.
+// remedies returns the remedies that wanted selects from the report on a phase, and records a failure if there are
+// none. If topic is set, it also requests the remedies that lose that topic's records.
 func (s *session) remedies(ctx context.Context, p *phase, topic string, wanted func(remedy) bool) []remedy {
 	args := p.replayArguments()
 	if topic != "" {
@@ -99,8 +99,8 @@ func (s *session) applyWithRestart(ctx context.Context, p *phase) (restarted boo
 
 var loggerOf = regexp.MustCompile(`broker-loggers --entity-name (\d)`)
 
-// paste runs the printed lines, and records those that fail. The next scan takes the place of a printed investigation.
-// A line is retried, because a change takes a moment to reach all brokers.
+// paste runs the commands of a remedy, and records those that fail. It skips ottla investigate, because a scan follows
+// anyway. Commands are retried, because a change takes a moment to reach all brokers.
 func (s *session) paste(ctx context.Context, text string, variables ...string) {
 	for line := range strings.Lines(text) {
 		if m := loggerOf.FindStringSubmatch(line); m != nil {
@@ -116,7 +116,7 @@ func (s *session) paste(ctx context.Context, text string, variables ...string) {
 		var out []byte
 		err := retry(ctx, 20*time.Second, func(context.Context) (err error) {
 			cmd := exec.CommandContext(ctx, "bash", "-c", line)
-			// A report leaves to the operator what it cannot know: an address, and which groups may be deleted.
+			// The commands expect the operator to supply an address, and the list of groups that may be deleted.
 			cmd.Env = append([]string{"PATH=" + s.dir + ":" + os.Getenv("PATH"), "ADDRESS=127.0.0.2", "REVIEWED=" + groupsFile}, variables...)
 			cmd.Dir = s.dir
 			out, err = cmd.CombinedOutput()

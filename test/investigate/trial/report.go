@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// A report has the fields that the trial checks, of the JSON of investigate, --verify-fix and autopsy. It does not use
-// Ottla's own types, so that a renamed field fails the trial as it would fail a user's script.
+// A report holds the JSON fields that the trial checks in the output of investigate, --verify-fix and autopsy. It does
+// not use Ottla's own types, so that a renamed field fails the trial as it would fail a user's script.
 type report struct {
 	Level     string
 	Exit      int
 	Horsemen  []struct{ ID, Status string }
-	Suspects  []topic // An autopsy has partitions here, and its topics in Leaks.
+	Suspects  []topic // An autopsy lists partitions here, and topics in Leaks.
 	Leaks     []topic
 	Leftovers []leftover
 	Remedies  []remedy

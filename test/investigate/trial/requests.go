@@ -1,7 +1,7 @@
 package main
 
-// The leaking applications write their requests themselves, on connections that they keep. A client for each task would
-// take the processors from the brokers.
+// The leaking applications send raw requests over long-lived connections. Creating a client for each task would leave
+// the brokers too little processor time.
 
 import (
 	"context"
@@ -77,7 +77,7 @@ func (w worker) endTransaction(ctx context.Context, p producer, commit bool) err
 	return kerr.ErrorForCode(response.ErrorCode)
 }
 
-// consume does what a short-lived consumer does: it joins a group, commits an offset, and leaves.
+// consume acts like a short-lived consumer: it joins a group, commits an offset, and leaves.
 func (w worker) consume(ctx context.Context, group string) error {
 	subscription := kmsg.ConsumerMemberMetadata{Topics: []string{ordersTopic}}
 	join := kmsg.NewPtrJoinGroupRequest()

@@ -17,15 +17,16 @@ type phase struct {
 	Scan    string   // the recording; empty for an autopsy
 	Before  string   // an earlier recording, for --verify-fix
 	Remains []string // the arguments of an autopsy
-	// Partial is set for remains that cannot show what the heap held. The report may then leave everything unknown.
+	// Partial is set if the files of an autopsy cannot show the contents of the heap. The report may then be
+	// inconclusive.
 	Partial bool
 
 	Missing int32 // the broker that is frozen or down, or 0
 	Frozen  bool
 
 	Mail, Invoices, IDs, Groups leak
-	// HeapBytes and HeapEntries are from a class histogram of broker 2, taken after the scan. HeapExpected is the
-	// number of entries by the record of the load. If the two numbers differ, the trial itself is wrong.
+	// HeapBytes and HeapEntries come from a class histogram of broker 2, taken after the scan. HeapExpected is the
+	// number of entries that the load has counted. If it differs from HeapEntries, the trial itself is wrong.
 	HeapBytes, HeapEntries float64
 	HeapExpected           span
 	// Failures are the printed commands that failed, and the remedies that were missing, since the previous phase.
@@ -42,9 +43,9 @@ func (p *phase) replayArguments() []string {
 // A leak is the truth about the entries of one topic, or about the cluster's transactional ids or groups.
 type leak struct {
 	Count span
-	Rate  span      // new ones a second
-	Life  float64   // seconds
-	Began time.Time // zero if the records no longer show it
+	Rate  span      // creations per second
+	Life  float64   // seconds until an idle item expires
+	Began time.Time // the start of the leak; zero if the records no longer show it
 	// Blocked is set if only the markers of aborted transactions reach the topic.
 	Blocked bool
 }
@@ -52,7 +53,8 @@ type leak struct {
 func (l *leak) running() bool { return l.Rate.Low > 0 }
 func (l *leak) stopped() bool { return l.Rate.High == 0 }
 
-// A span contains the true value, which changes during a scan, and is uncertain after a request has timed out.
+// A span is a range that contains the true value. The value is not exact, because it changes during a scan, and because
+// requests can time out.
 type span struct{ Low, High float64 }
 
 func (s span) plus(o span) span { return span{s.Low + o.Low, s.High + o.High} }
@@ -71,11 +73,12 @@ func number(n float64) string {
 	return fmt.Sprintf("%.0f", n)
 }
 
-// The approximate heap that Kafka 4.3.1 uses for one of each kind, in bytes.
+// The approximate heap bytes that Kafka 4.3.1 uses for a producer entry, a transactional id and a group.
 const entryBytes, idBytes, groupBytes = 264, 340, 1370
 
-// untilFull returns the seconds until a broker's heap is full, or +Inf if the leaks level off before. Each broker holds
-// all producer entries, and a third of the transactional ids and groups. Rate selects one end of the rates.
+// untilFull returns the seconds until a broker's heap is full, or +Inf if the leaks level off first. Each broker holds
+// all producer entries, and a third of the transactional ids and groups. rate selects the lower or upper bound of each
+// leak's rate.
 func (p *phase) untilFull(rate func(span) float64) float64 {
 	after := func(seconds float64) float64 {
 		gain := func(l leak, bytes float64) float64 {
@@ -102,13 +105,13 @@ func (p *phase) doomed() bool { return !math.IsInf(p.lifetime().High, 1) }
 
 var errUncertain = errors.New("the outcome is unknown")
 
-// A series has the times at which an application has left something on the brokers.
+// A series holds the times at which an application created a producer entry, a transactional id or a group.
 type series struct {
 	mu             sync.Mutex
 	sure, possible []time.Time // ascending; possible includes sure
 }
 
-// add records the result of a request that leaves something if it succeeds.
+// add records the result of an attempt to create one item.
 func (s *series) add(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,14 +123,15 @@ func (s *series) add(err error) {
 	}
 }
 
-// forget records that the oldest n were deleted.
+// forget records that the oldest n items were deleted.
 func (s *series) forget(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sure, s.possible = s.sure[min(n, len(s.sure)):], s.possible[min(n, len(s.possible)):]
 }
 
-// during returns the truth for a scan. The rates are the extremes of all intervals in which the scan can have measured.
+// during returns the truth for a scan that ran between from and to. The rate spans the lowest and highest rate of any
+// interval that the scan could have measured.
 func (s *series) during(from, to time.Time, life float64) leak {
 	s.mu.Lock()
 	defer s.mu.Unlock()
