@@ -14,14 +14,14 @@ import (
 	"strings"
 )
 
-// rewritten are the packages whose goroutines are disturbed: all between a client's request and the disk that have some. tested are
-// those whose tests run: they, and the whole broker on a disk that crashes.
+// rewritten lists the packages that get yield points: all concurrent packages between a client's request and the disk.
+// tested lists the packages whose tests run. It adds sim, which tests the whole broker on a crashing disk.
 var (
 	rewritten = []string{"journal", "seglog", "partition", "pidstore", "statelog", "coordinator", "transactor", "catalog", "cluster/volume", "cluster/member"}
 	tested    = append([]string{"sim"}, rewritten...)
 )
 
-// mainFile is added to each tested package. A failure ends with what the disk was asked last.
+// mainFile is added to each tested package. After a failure, it prints the last disk operations.
 const mainFile = `package %s
 
 import (
@@ -41,10 +41,10 @@ func TestMain(m *testing.M) {
 }
 `
 
-// builder makes the test binaries.
+// builder builds the test binaries.
 type builder struct {
-	root string // of the module
-	dir  string // of the rewritten sources and the binaries, which a build without a change needs again
+	root string // the module root
+	dir  string // holds the rewritten sources and the binaries, which later builds reuse
 }
 
 func newBuilder() (*builder, error) {
@@ -53,19 +53,19 @@ func newBuilder() (*builder, error) {
 		return nil, fmt.Errorf("go env GOMOD: %w", err)
 	}
 	root := filepath.Dir(strings.TrimSpace(string(out)))
-	return &builder{root, filepath.Join(root, "bin", ".cache", "orders")}, nil // go and internal/lint look into no .cache
+	return &builder{root, filepath.Join(root, "bin", ".cache", "orders")}, nil // go and internal/lint ignore .cache
 }
 
 func (b *builder) packageDir(pkg string) string { return filepath.Join(b.root, "internal", pkg) }
 
-// command returns one of a test binary, in the directory where its test data is.
+// command returns a command that runs a package's test binary in the package's directory, where its test data is.
 func (b *builder) command(pkg string, args ...string) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(b.dir, path.Base(pkg)+".test"), args...)
 	cmd.Dir = b.packageDir(pkg)
 	return cmd
 }
 
-// build returns how many places there are in the rewritten sources.
+// build rewrites the sources and builds the test binaries. It returns the number of yield points.
 func (b *builder) build(packages *regexp.Regexp) (places int, err error) {
 	var w rewriter
 	o := overlay{dir: b.dir, Replace: map[string]string{}}
@@ -104,14 +104,15 @@ func (b *builder) build(packages *regexp.Regexp) (places int, err error) {
 	return w.places, o.build(b.root, args, paths)
 }
 
-// overlay has go read copies in the place of files, and files where there are none.
+// overlay is the input of go build -overlay, which replaces or adds source files.
 type overlay struct {
-	dir     string            // of the copies
-	Replace map[string]string // as go wants it
+	dir     string            // holds the replacement files
+	Replace map[string]string // maps each original path to its replacement
 }
 
 func (o *overlay) add(name string, source []byte) error {
-	copied := filepath.Join(o.dir, "src", filepath.Base(filepath.Dir(name)), filepath.Base(name)+".copy") // no file for gofmt -l
+	// The suffix hides the file from gofmt -l.
+	copied := filepath.Join(o.dir, "src", filepath.Base(filepath.Dir(name)), filepath.Base(name)+".copy")
 	o.Replace[name] = copied
 	if err := os.MkdirAll(filepath.Dir(copied), 0o755); err != nil {
 		return err
@@ -137,13 +138,16 @@ func (o *overlay) build(root string, args, packages []string) error {
 	return nil
 }
 
-// faultWords are those of a file that crashes a disk or has it fail, or has processes share a store. All tests of package sim do, with the help of others.
+// faultWords matches test files that crash a disk, inject disk faults, or use a shared store. It matches all of package
+// sim, whose tests do so through helpers.
 var faultWords = regexp.MustCompile(`^package sim\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
 
-// canaries are tests that have a loop notice a disk that lies. Some lies do no harm in some orders.
+// canaries matches the tests that expect a crash loop to detect a deliberately unreliable disk. They are skipped,
+// because such a disk does no harm in some goroutine orders.
 var canaries = regexp.MustCompile(`Canary|Caught|Noticed`)
 
-// tests returns the names of a package's tests but for canaries; underFaults leaves out files without any faultWords.
+// tests returns the names of a package's tests, except canaries. If underFaults is set, it skips files that do not
+// match faultWords.
 func (b *builder) tests(pkg string, underFaults bool) (names []string, err error) {
 	files, err := filepath.Glob(filepath.Join(b.packageDir(pkg), "*_test.go"))
 	if err != nil {

@@ -30,7 +30,7 @@ func rewrite(t *testing.T, name string) (before, after []byte, places int) {
 	return before, after, w.places
 }
 
-// lines returns the line of every statement but the calls that were put in.
+// lines returns the type and line number of every statement, except the inserted calls.
 func lines(t *testing.T, fset *token.FileSet, f *ast.File) (out []string) {
 	t.Helper()
 	ast.Inspect(f, func(n ast.Node) bool {
@@ -45,7 +45,7 @@ func lines(t *testing.T, fset *token.FileSet, f *ast.File) (out []string) {
 	return out
 }
 
-// pointOnly imports the one package that a copy needs and the source does not.
+// pointOnly is an importer that provides a stub of package point, the only import that rewriting adds.
 type pointOnly struct{}
 
 func (pointOnly) Import(path string) (*types.Package, error) {
@@ -56,7 +56,8 @@ func (pointOnly) Import(path string) (*types.Package, error) {
 	return p, nil
 }
 
-// TestRewrite: a copy is a valid program with the same statements in the same lines, and a call before each that follows another.
+// TestRewrite checks that a rewritten file compiles, keeps each statement on its line, and has the expected number of
+// yield points.
 func TestRewrite(t *testing.T) {
 	before, after, places := rewrite(t, "statements.go")
 	if got := strings.Count(string(after), "ordersPoint.At("); got != places || places != 24 {
@@ -80,7 +81,7 @@ func TestRewrite(t *testing.T) {
 	}
 }
 
-// TestPlantedRace: a race that a program does not show by itself is found with some of the first seeds.
+// TestPlantedRace checks that one of the first seeds exposes a deliberate race that does not show in normal runs.
 func TestPlantedRace(t *testing.T) {
 	b, err := newBuilder()
 	if err != nil {

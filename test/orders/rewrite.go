@@ -12,15 +12,16 @@ import (
 	"ottla/test/orders/point"
 )
 
-// A rewriter puts a call before each statement of Go sources, on the line of that statement, so that all lines keep their numbers.
+// A rewriter puts a call before each statement of Go sources, on the line of that statement, so that all lines keep
+// their numbers.
 type rewriter struct {
-	places int // so far, of all files
+	places int // the yield points inserted so far, in all files
 }
 
 const pointImport = `; import ordersPoint "ottla/test/orders/point"`
 
 type insertion struct {
-	at   int // byte of the source
+	at   int // byte offset in the source
 	text string
 }
 
@@ -51,7 +52,8 @@ func (w *rewriter) file(name string, source []byte) ([]byte, error) {
 	return insert(source, insertions), nil
 }
 
-// statements returns those that follow each other in a node. The body of a switch or select has clauses, not statements.
+// statements returns the statement list of a node. It returns nil for the body of a switch or select, which contains
+// only clauses.
 func statements(n ast.Node) []ast.Stmt {
 	switch n := n.(type) {
 	case *ast.BlockStmt:

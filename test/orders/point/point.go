@@ -1,5 +1,5 @@
-// Package point is what rewritten sources call between two statements: it lets other goroutines run there, at the places and as
-// often as a seed says. See ottla/test/orders.
+// Package point implements the yield points that ottla/test/orders inserts between statements. A seed determines which
+// points yield to other goroutines, and how often.
 package point
 
 import (
@@ -10,37 +10,38 @@ import (
 	"sync/atomic"
 )
 
-// SeedVariable names the environment variable with the seed. Without it nothing happens at any place.
+// SeedVariable is the environment variable that holds the seed. If it is unset, no point yields.
 const SeedVariable = "ORDERS_SEED"
 
-// PlacesMax is how many places there may be.
+// PlacesMax is the maximum number of yield points.
 const PlacesMax = 1 << 16
 
 const (
 	// procsMax is the largest GOMAXPROCS: more threads than CPUs let the kernel stop a goroutine at any instruction.
 	procsMax = 4
-	// longPause is one of some 100 microseconds if nothing else is to be done. Time itself is of no use here: in a bubble of
-	// testing/synctest it stands still, and a sleep would move it.
+	// longPause is a number of yields that takes a few hundred microseconds if no other goroutine is runnable. A pause
+	// cannot sleep, because that would advance the fake clock of testing/synctest.
 	longPause  = 1000
 	shortPause = 16
-	// Where each place is chosen, it yields yieldsMax times, and then once in visitsPerYield visits; where one in n is, n times as
-	// often. So ten thousand places take seconds, with any seed, and a hot loop does not take all the time there is.
+	// These constants limit the yields of a point. If one in n points is active, each has a budget of n*yieldsMax
+	// yields, plus one for every visitsPerYield visits. Ten thousand points therefore cost only seconds with any seed,
+	// even in hot loops.
 	yieldsMax      = 2000
 	visitsPerYield = 256
 )
 
-// place says what happens between two statements. It is written before main and read by all goroutines.
+// place configures one yield point. It is written during init, and is read-only afterwards.
 type place struct {
-	oneIn  uint16 // visits, a power of 2, on which there is a pause; 0: never
-	yields uint16 // of a pause
+	oneIn  uint16 // the point pauses on one in this many visits; a power of 2, or 0 for never
+	yields uint16 // yields per pause
 }
 
 var (
 	seed   uint64
-	most   uint64 // yields of a place before it is held back
+	budget uint64 // each point's initial budget of yields
 	places [PlacesMax]place
 	visits [PlacesMax]atomic.Uint64
-	spent  [PlacesMax]atomic.Uint64 // yields
+	spent  [PlacesMax]atomic.Uint64 // each point's yields so far
 )
 
 func init() {
@@ -49,14 +50,14 @@ func init() {
 	}
 }
 
-// choose picks places. A race that needs one pause at the right place shows best when hardly anything else is slow; one that needs
-// several shows when there are many.
+// choose selects the active yield points for a seed. Their density varies: a race that needs one pause shows best with
+// few active points, and a race that needs several pauses shows best with many.
 func choose(s uint64) {
 	seed = s
 	rng := rand.New(rand.NewPCG(s, 0))
 	runtime.GOMAXPROCS(1 + rng.IntN(procsMax))
 	chosen := 1 << (2 * rng.IntN(4)) // one in 1, 4, 16 or 64
-	most = yieldsMax * uint64(chosen)
+	budget = yieldsMax * uint64(chosen)
 	for i := range places {
 		places[i] = place{}
 		if rng.IntN(chosen) == 0 {
@@ -66,17 +67,17 @@ func choose(s uint64) {
 	}
 }
 
-// At is called between two statements. It is small enough to be inlined: at most places of most seeds it costs one load.
+// At is called at yield point n. It is small enough to be inlined, so an inactive point costs one load.
 func At(n uint16) {
 	if places[n].oneIn != 0 {
-		reach(n)
+		maybeYield(n)
 	}
 }
 
-// reach pauses, or not. What it does at a visit follows from the seed and the number of the visit.
-func reach(n uint16) {
+// maybeYield decides from the seed and the visit count whether point n pauses, and then yields.
+func maybeYield(n uint16) {
 	p, visit := places[n], visits[n].Add(1)
-	if mix(seed^uint64(n)<<48^visit)&uint64(p.oneIn-1) != 0 || spent[n].Load() > most+visit/visitsPerYield {
+	if mix(seed^uint64(n)<<48^visit)&uint64(p.oneIn-1) != 0 || spent[n].Load() > budget+visit/visitsPerYield {
 		return
 	}
 	spent[n].Add(uint64(p.yields))

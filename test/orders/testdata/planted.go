@@ -1,4 +1,5 @@
-// Command planted publishes a failure in two steps, as no program should: a second failure between them counts as a success.
+// Command planted contains a deliberate race. It publishes a failure in two steps, and a second failure between those
+// steps is reported as a success.
 package main
 
 import (
