@@ -4,7 +4,10 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** An application that makes a producer for each record, for two minutes at most: Leak BROKER TOPIC [USER], with the password in $PASSWORD. */
+/**
+ * An application that creates a producer for each record, for up to two minutes.
+ * Usage: Leak BROKER TOPIC [USER], with the password in $PASSWORD.
+ */
 class Leak {
     public static void main(String[] args) throws Exception {
         Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", args[0]));

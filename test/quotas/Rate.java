@@ -8,7 +8,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The Java client under a quota: see main.go. */
+/** Measures the Java client's throughput under a quota. See main.go. */
 class Rate {
     static final int VALUE_BYTES = 10_000;
     static final AtomicLong records = new AtomicLong();

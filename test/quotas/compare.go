@@ -68,11 +68,11 @@ func compare(ottla, kafka string) error {
 	return errors.Join(failures...)
 }
 
-// client speaks the protocol itself, and ignores throttle times. It records the first error, which voids its figures.
+// client sends raw requests, and ignores throttle times. It records its first error, which invalidates its results.
 type client struct {
 	scenario
 	broker string
-	conn   net.Conn // nil: each request gets a new connection
+	conn   net.Conn // if nil, each request uses a new connection
 
 	mu  sync.Mutex
 	err error
@@ -102,15 +102,15 @@ func (c *client) try(source net.Addr, clientID string, req kmsg.Request) (kmsg.R
 	return responses[0], nil
 }
 
-// ask sends a request. After an error, the response is empty.
-func (c *client) ask(req kmsg.Request) kmsg.Response {
+// request sends a request. After an error, it returns an empty response.
+func (c *client) request(req kmsg.Request) kmsg.Response {
 	resp, err := c.try(nil, c.name, req)
 	c.check(err)
 	return resp
 }
 
-// stay makes the client use one connection, until the returned function is called.
-func (c *client) stay() (leave func()) {
+// keepConnection makes the client use one connection, until the returned function is called.
+func (c *client) keepConnection() (leave func()) {
 	conn, err := net.Dial("tcp", c.broker)
 	if c.check(err); err != nil {
 		return func() {}
@@ -121,7 +121,7 @@ func (c *client) stay() (leave func()) {
 
 // setQuota sets the quota of the scenario, and gives Kafka time to apply it.
 func (c *client) setQuota(kind, name string) {
-	resp := c.ask(&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+	resp := c.request(&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
 		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: kind, Name: &name}},
 		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: c.key, Value: c.limit}},
 	}}})
@@ -131,7 +131,7 @@ func (c *client) setQuota(kind, name string) {
 	<-time.After(3 * time.Second)
 }
 
-// prepare creates the topic with batches of a size, and sets the quota for the client id.
+// prepare creates the topic, writes batches of the given size to it, and sets the quota for the client id.
 func (c *client) prepare(batches, bytes int) {
 	c.create(false, 1, c.name)
 	<-time.After(5 * time.Second) // Kafka elects the leader after its response.
@@ -147,7 +147,7 @@ func (c *client) create(validateOnly bool, partitions int32, names ...string) (a
 	for _, name := range names {
 		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: 1})
 	}
-	resp := c.ask(req).(*kmsg.CreateTopicsResponse)
+	resp := c.request(req).(*kmsg.CreateTopicsResponse)
 	for _, t := range resp.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err == nil {
 			accepted++
@@ -164,7 +164,7 @@ func (c *client) produce(bytes int) (throttle float64) {
 	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, RecordCount: 1, BaseTimestamp: now, MaxTimestamp: now}
 	records, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: now, Value: make([]byte, bytes)}})
 	c.check(err)
-	resp := c.ask(&kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{
+	resp := c.request(&kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{
 		Topic: c.name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}},
 	}}}).(*kmsg.ProduceResponse)
 	for _, t := range resp.Topics {
@@ -177,7 +177,7 @@ func (c *client) produce(bytes int) (throttle float64) {
 func (c *client) fetch() (megabytes, throttle float64) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.PartitionMaxBytes = 50 << 20
-	resp := c.ask(&kmsg.FetchRequest{Version: 11, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20, SessionEpoch: -1,
+	resp := c.request(&kmsg.FetchRequest{Version: 11, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20, SessionEpoch: -1,
 		Topics: []kmsg.FetchRequestTopic{{Topic: c.name, Partitions: []kmsg.FetchRequestTopicPartition{p}}}}).(*kmsg.FetchResponse)
 	for _, t := range resp.Topics {
 		c.check(kerr.ErrorForCode(t.Partitions[0].ErrorCode))
@@ -186,9 +186,10 @@ func (c *client) fetch() (megabytes, throttle float64) {
 	return megabytes, float64(resp.ThrottleMillis) / 1000
 }
 
-// metadata asks for a topic, which the broker may create, and returns whether it exists and the throttle time in seconds.
+// metadata requests the metadata of a topic, and allows its creation if create is set. It returns whether the topic
+// exists, and the throttle time in seconds.
 func (c *client) metadata(topic string, create bool) (exists bool, throttle float64) {
 	req := &kmsg.MetadataRequest{Version: 8, AllowAutoTopicCreation: create, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
-	resp := c.ask(req).(*kmsg.MetadataResponse)
+	resp := c.request(req).(*kmsg.MetadataResponse)
 	return len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == 0, float64(resp.ThrottleMillis) / 1000
 }

@@ -1,12 +1,14 @@
 // Command quotas is the franz-go client of run.sh:
 //
-//	quotas produce BROKER NAME         writes to the topic NAME with the client id NAME, as fast as it may
+//	quotas produce BROKER NAME         writes to the topic NAME with the client id NAME, as fast as allowed
 //	quotas consume BROKER NAME         reads that topic from its start
-//	quotas steady BROKER NAME [USER]   writes a record about every 10 ms for 10 s, with the password in $PASSWORD; prints the median time of an answer in ms
-//	quotas sources BROKER TOPIC        makes ten million producers with 100,000 client ids
+//	quotas steady BROKER NAME [USER]   writes a record about every 10 ms for 10 s, and prints the median latency
+//	                                   in ms; the user's password is in $PASSWORD
+//	quotas sources BROKER TOPIC        creates ten million producers with 100,000 client ids
 //	quotas compare OTTLA KAFKA         runs the scenarios of scenarios.go against both brokers, and prints a table
 //
-// produce and consume print the MB/s of values in 30 s, after 15 s in which a broker may let more through. Rate.java and rate.py do the same.
+// produce and consume print the throughput of record values in MB/s, measured over 30 s. They skip the first 15 s, in
+// which a broker may allow a burst. Rate.java and rate.py do the same.
 package main
 
 import (
@@ -86,7 +88,8 @@ func run(args []string) error {
 
 func steady(ctx context.Context, c *kgo.Client) error {
 	var took []time.Duration
-	// The pauses are random: with a fixed beat an application would wait for the fsync of another one either always or never.
+	// The pauses are random. With a fixed interval, an application would either always or never wait for another
+	// application's fsync.
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); <-time.After(rand.N(20 * time.Millisecond)) {
 		began := time.Now()
 		if err := c.ProduceSync(ctx, kgo.StringRecord("steady")).FirstErr(); err != nil {

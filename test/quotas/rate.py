@@ -1,4 +1,4 @@
-"""librdkafka under a quota: see main.go."""
+"""Measures librdkafka's throughput under a quota. See main.go."""
 import os
 import sys
 import time
@@ -31,4 +31,4 @@ else:
     while time.monotonic() - began < 45:
         count(sum(not r.error() for r in consumer.consume(100, 0.05)))
 print(f"{records * len(value) / 1e6 / 30:.2f}", flush=True)
-os._exit(0)  # without waiting for what is queued
+os._exit(0)  # do not wait for queued records

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Quotas as the clients of others meet them. It measures times, so it is no part of CI; it wants a machine that does nothing else.
-#   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s, on Ottla and on Apache Kafka at the same time
-#   run.sh PATH/TO/ottla leak    a leak of the Java producer beside three healthy applications, with logins and without
-#   run.sh PATH/TO/ottla memory  ten million producers of 100,000 sources
-#   run.sh PATH/TO/ottla compare every quota against clients that reconnect, retry and ignore the throttle time, on Ottla and on Apache Kafka
-# Ends with code 1 if a figure is out of its range.
+# Tests quotas with third-party clients. It measures times, so it needs an idle machine and is not part of CI.
+#   run.sh PATH/TO/ottla rates   three clients write and read under quotas of 10 MB/s
+#   run.sh PATH/TO/ottla leak    one leaking and three healthy applications, with and without authentication
+#   run.sh PATH/TO/ottla memory  ten million producers from 100,000 client ids
+#   run.sh PATH/TO/ottla compare every quota against clients that reconnect, retry and ignore the throttle time
+# rates and compare run on Ottla and Apache Kafka concurrently. The exit code is 1 if a figure is out of range.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 compat=$here/../compat harness=$here/../harness/run.sh
@@ -19,7 +19,7 @@ java=(java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$compat/.cache
 export PASSWORD=a-password-of-the-test
 
 # judge prints a figure, and whether it is in its range.
-judge() { # WHAT FIGURE LEAST MOST
+judge() { # NAME FIGURE MIN MAX
   if awk "BEGIN {exit !(${2:--1} >= $3 && ${2:--1} <= $4)}"; then echo "ok    $1: $2"; else echo "FAIL  $1: $2, want $3 to $4" && failed=1; fi
 }
 
@@ -64,7 +64,7 @@ fill() { # TOPIC BROKER
   "$OTTLA" produce "$1" -b "$2" --compression none
 }
 
-# latencies prints the median time of an answer for each of the healthy applications.
+# latencies prints the median latency of each healthy application.
 latencies() { # BROKER LOGIN
   local app running=()
   for app in billing search audit; do

@@ -25,7 +25,7 @@ var scenarios = []scenario{
 	{"write", "stays connected", "producer_byte_rate", 100_000, produceConnected, []figure{{"MB in 30 s", 2.7, 3.3}}},
 	{"rewrite", "reconnects, and sends 10 MB", "producer_byte_rate", 100_000, produceReconnecting,
 		[]figure{{"longest throttle time, s", 50, 100}, {"throttle time 13 s later, s", 0, 0}}},
-	{"ask", "reconnects, and sends Metadata", "request_percentage", 0.001, askOften,
+	{"ask", "reconnects, and sends Metadata", "request_percentage", 0.001, floodMetadata,
 		[]figure{{"longest throttle time, s", 1, 1}, {"throttle time 13 s later, s", 0, 1}}},
 	{"create", "reconnects and retries; topics have 4 partitions", "controller_mutation_rate", 1, createTopics, []figure{
 		{"topics accepted of 5 in one request", 3, 3}, {"its throttle time, s", 0.5, 1}, {"further topics in 30 s", 7, 8}}},
@@ -33,8 +33,8 @@ var scenarios = []scenario{
 	{"auto", "creates topics by first use", "controller_mutation_rate", 0.1, autoCreate, []figure{{"topics created of 6", 2, 2}}},
 }
 
-// repeat calls attempt for the time of span on each of several goroutines. The attempts pass their results to record,
-// which runs one function at a time.
+// repeat calls attempt in a loop on several goroutines, until span has elapsed. An attempt stores its results through
+// record, which runs a function under a shared lock.
 func repeat(clients int, attempt func(record func(func()))) {
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -77,7 +77,7 @@ func connect(c *client) []float64 {
 func consume(c *client, clients int) []float64 {
 	c.prepare(50, 99_000)
 	if clients == 1 {
-		defer c.stay()()
+		defer c.keepConnection()()
 	}
 	var total, largest, longest float64
 	began := time.Now()
@@ -101,7 +101,7 @@ func consumeLarge(c *client) []float64 {
 
 func produceConnected(c *client) []float64 {
 	c.prepare(0, 0)
-	defer c.stay()()
+	defer c.keepConnection()()
 	total := 0.0
 	repeat(1, func(func(func())) {
 		c.produce(50_000)
@@ -110,7 +110,8 @@ func produceConnected(c *client) []float64 {
 	return []float64{total}
 }
 
-// flood sends requests without a pause, and one more when Kafka's window has passed. It returns their throttle times.
+// flood sends count requests without a pause, and one more after Kafka's quota window has passed. It returns the
+// longest throttle time of the burst, and that of the last request.
 func flood(count int, send func(last bool) (throttle float64)) []float64 {
 	longest := 0.0
 	for range count {
@@ -130,7 +131,7 @@ func produceReconnecting(c *client) []float64 {
 	})
 }
 
-func askOften(c *client) []float64 {
+func floodMetadata(c *client) []float64 {
 	c.prepare(0, 0)
 	return flood(200, func(bool) float64 {
 		_, throttle := c.metadata(c.name, false)

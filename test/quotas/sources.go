@@ -20,7 +20,8 @@ const (
 	connections                = 16
 )
 
-// manySources makes ten million producers, which write one record each. It speaks the protocol itself, as a client has only one client id.
+// manySources creates ten million producers, which write one record each. It sends raw requests, because a franz-go
+// client has only one client id.
 func manySources(broker, topic string) error {
 	errs := make([]error, connections)
 	var all sync.WaitGroup
@@ -59,17 +60,17 @@ func oneSource(c net.Conn, in io.Reader, clientID, topic string) error {
 	if err != nil {
 		return err
 	}
-	answers, err := exchange(c, in, clientID, requests)
-	for _, answer := range answers {
-		if code := answer.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
+	responses, err := exchange(c, in, clientID, requests)
+	for _, response := range responses {
+		if code := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
 			return fmt.Errorf("a batch is refused with code %d", code)
 		}
 	}
 	return err
 }
 
-// exchange sends requests at once, and reads their responses, whose headers must have no tagged fields.
-func exchange(c net.Conn, in io.Reader, clientID string, requests []kmsg.Request) (answers []kmsg.Response, err error) {
+// exchange sends all requests in one write, and reads their responses, whose headers must have no tagged fields.
+func exchange(c net.Conn, in io.Reader, clientID string, requests []kmsg.Request) (responses []kmsg.Response, err error) {
 	var out []byte
 	format := kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID))
 	for _, req := range requests {
@@ -83,17 +84,17 @@ func exchange(c net.Conn, in io.Reader, clientID string, requests []kmsg.Request
 		if _, err := io.ReadFull(in, head[:]); err != nil {
 			return nil, err
 		}
-		body, answer := make([]byte, binary.BigEndian.Uint32(head[:])-4), req.ResponseKind()
+		body, response := make([]byte, binary.BigEndian.Uint32(head[:])-4), req.ResponseKind()
 		if _, err = io.ReadFull(in, body); err == nil {
-			if answer.IsFlexible() {
+			if response.IsFlexible() {
 				body = body[1:]
 			}
-			err = answer.ReadFrom(body)
+			err = response.ReadFrom(body)
 		}
 		if err != nil {
 			return nil, err
 		}
-		answers = append(answers, answer)
+		responses = append(responses, response)
 	}
-	return answers, nil
+	return responses, nil
 }
