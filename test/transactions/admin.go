@@ -40,8 +40,9 @@ func (s *Script) deleteTopic(a *args) exchange {
 	return exchange{r, show, func(ctx context.Context) error { return s.awaitLogs(ctx, name, 1, false) }}
 }
 
-// awaitLogs returns when all partitions answer, or when they are gone: a broker may learn of it after its controller.
-func (s *Script) awaitLogs(ctx context.Context, topic string, partitions int32, there bool) error {
+// awaitLogs waits until the broker serves all partitions of a topic or, if exist is false, none of them. A broker may
+// learn of a change later than its controller.
+func (s *Script) awaitLogs(ctx context.Context, topic string, partitions int32, exist bool) error {
 	r := kmsg.NewPtrListOffsetsRequest()
 	r.Version, r.ReplicaID = 7, -1
 	var all []int32
@@ -50,11 +51,11 @@ func (s *Script) awaitLogs(ctx context.Context, topic string, partitions int32, 
 	}
 	r.Topics = append(r.Topics, listOffsetsTopic(topic, all, -1))
 	wanted := int16(0)
-	if !there {
+	if !exist {
 		wanted = kerr.UnknownTopicOrPartition.Code
 	}
 	return until(ctx, func() (bool, error) {
-		resp, err := s.conn.ask(ctx, r)
+		resp, err := s.conn.request(ctx, r)
 		if err != nil {
 			return false, err
 		}
@@ -84,7 +85,7 @@ func (s *Script) findCoordinator(a *args) exchange {
 
 const feature = "transaction.version"
 
-// level is the level of the feature in force; one that is not in force is not listed, which is level 0.
+// level returns the finalized level of transaction.version, or 0 if the response does not list the feature.
 func level(r *kmsg.ApiVersionsResponse) int16 {
 	for _, f := range r.FinalizedFeatures {
 		if f.Name == feature {
@@ -136,7 +137,7 @@ func (s *Script) updateFeatures(a *args) exchange {
 	}
 	return exchange{r, show, func(ctx context.Context) error {
 		return until(ctx, func() (bool, error) {
-			resp, err := s.conn.ask(ctx, apiVersions())
+			resp, err := s.conn.request(ctx, apiVersions())
 			return err == nil && level(resp.(*kmsg.ApiVersionsResponse)) == u.MaxVersionLevel, err
 		})
 	}}

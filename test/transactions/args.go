@@ -9,7 +9,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// args are the arguments of a command. The first that is wrong is kept in err; those that nobody asked for are wrong too.
+// args holds the arguments of a command. Its methods consume them, and store the first error in err. An argument that
+// is never consumed is an error too.
 type args struct {
 	names *names
 	left  []datadriven.CmdArg
@@ -72,10 +73,10 @@ func (a *args) number(key string, otherwise int64) int64 {
 
 func (a *args) version(otherwise int16) int16 { return int16(a.number("v", int64(otherwise))) }
 
-// name is the name of a topic, a group or a transaction as the broker knows it.
+// name consumes a topic name, group id or transactional id, and adds the script's suffix.
 func (a *args) name(key string) string { return a.names.sent(a.text(key, "")) }
 
-// optional is a name that may be null, which it is by default.
+// optional is like name, but returns nil if the argument is missing or "null".
 func (a *args) optional(key string) *string {
 	text := a.text(key, "null")
 	if text == "null" {
@@ -85,7 +86,7 @@ func (a *args) optional(key string) *string {
 	return &text
 }
 
-// word is an argument without a value, whatever it is.
+// word consumes the first argument that has no value.
 func (a *args) word() string {
 	c, found := a.take(func(c datadriven.CmdArg) bool { return len(c.Vals) == 0 })
 	if !found {
@@ -94,7 +95,7 @@ func (a *args) word() string {
 	return c.Key
 }
 
-// producer is an argument like pid1/0; without one it is -1/-1.
+// producer consumes an argument such as pid1/0. It returns -1, -1 if there is none.
 func (a *args) producer() (id int64, epoch int16) {
 	c, found := a.take(func(c datadriven.CmdArg) bool { return len(c.Vals) == 0 && strings.Contains(c.Key, "/") })
 	if !found {
@@ -116,14 +117,14 @@ func (a *args) pid(name string) int64 {
 	return id
 }
 
-// place is a partition, with an offset where one was given.
+// place is a partition with an optional offset.
 type place struct {
 	topic     string
 	partition int32
 	offset    int64
 }
 
-// places are the arguments like a:0 and a:0=17.
+// places consumes all arguments such as a:0 and a:0=17.
 func (a *args) places() (out []place) {
 	for {
 		c, found := a.take(func(c datadriven.CmdArg) bool { return strings.Contains(c.Key, ":") })
@@ -145,7 +146,7 @@ func (a *args) places() (out []place) {
 	}
 }
 
-// topic has the partitions of one topic.
+// topic holds the partition arguments of one topic.
 type topic struct {
 	name   string
 	places []place
@@ -159,7 +160,7 @@ func (t topic) partitions() []int32 {
 	return out
 }
 
-// topics are the places by topic, as requests have them.
+// topics is like places, but groups the partitions by topic.
 func (a *args) topics() (out []topic) {
 	for _, p := range a.places() {
 		i := slices.IndexFunc(out, func(t topic) bool { return t.name == p.topic })
@@ -172,7 +173,7 @@ func (a *args) topics() (out []topic) {
 	return out
 }
 
-// lines reads the lines after the command, each by itself.
+// lines calls read with the arguments on each line after the command.
 func (a *args) lines(read func(*args)) {
 	for line := range strings.Lines(a.input) {
 		_, cmdArgs, err := datadriven.ParseLine("and " + line)

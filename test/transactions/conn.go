@@ -12,9 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const answerTimeout = 30 * time.Second
+const responseTimeout = 30 * time.Second
 
-// conn sends requests as they are, one at a time: a client library would choose versions, try again and find coordinators.
+// conn sends raw requests, one at a time. A client library would interfere by choosing versions, retrying and looking
+// up coordinators.
 type conn struct {
 	addr string
 	open net.Conn
@@ -28,15 +29,16 @@ func (c *conn) close() {
 	}
 }
 
-// errClosed tells that the broker closed the connection instead of answering, as it does to what it cannot read.
+// errClosed means that the broker closed the connection instead of responding, as it does for a request that it cannot
+// parse.
 var errClosed = errors.New("connection closed")
 
-func (c *conn) ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return c.askAs(ctx, "script", req)
+func (c *conn) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return c.requestAs(ctx, "script", req)
 }
 
-// askAs sends a request with a client id of its own.
-func (c *conn) askAs(ctx context.Context, client string, req kmsg.Request) (kmsg.Response, error) {
+// requestAs sends a request with the given client id, and returns the response.
+func (c *conn) requestAs(ctx context.Context, client string, req kmsg.Request) (kmsg.Response, error) {
 	if c.open == nil {
 		open, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.addr)
 		if err != nil {
@@ -53,7 +55,7 @@ func (c *conn) askAs(ctx context.Context, client string, req kmsg.Request) (kmsg
 
 func (c *conn) exchange(client string, req kmsg.Request) (kmsg.Response, error) {
 	c.last++
-	if err := c.open.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
+	if err := c.open.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return nil, err
 	}
 	if _, err := c.open.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(client)).AppendRequest(nil, req, c.last)); err != nil {

@@ -21,7 +21,7 @@ func (s *Script) initProducer(a *args) exchange {
 	}}
 }
 
-// bump asks for the next epoch until it is the one that is wanted.
+// bump repeats InitProducerId until the producer reaches the specified epoch.
 func (s *Script) bump(ctx context.Context, a *args) (string, error) {
 	wanted := int16(a.number("epoch", 0))
 	e := s.initProducer(a)
@@ -29,7 +29,7 @@ func (s *Script) bump(ctx context.Context, a *args) (string, error) {
 		return "", err
 	}
 	for {
-		resp, err := s.conn.ask(ctx, e.req)
+		resp, err := s.conn.request(ctx, e.req)
 		if err != nil {
 			return "", err
 		}
@@ -121,12 +121,12 @@ func (s *Script) endTxn(a *args) exchange {
 	}}
 }
 
-// describeUntil asks for the state of a transaction until it is what is wanted.
+// describeUntil polls the state of a transaction until wanted accepts it.
 func (s *Script) describeUntil(ctx context.Context, id string, wanted func(state string) bool) (state string, err error) {
 	r := kmsg.NewPtrDescribeTransactionsRequest()
 	r.TransactionalIDs = []string{id}
 	err = until(ctx, func() (bool, error) {
-		resp, err := s.conn.ask(ctx, r)
+		resp, err := s.conn.request(ctx, r)
 		if err != nil {
 			return false, err
 		}
@@ -172,7 +172,8 @@ func (s *Script) describeTransactions(a *args) exchange {
 	}}
 }
 
-// partitionsText has __consumer_offsets without its partitions: they follow from names of groups, which differ in each run.
+// partitionsText formats the partitions of a transaction. It omits the partition numbers of __consumer_offsets, because
+// they depend on group names, which differ in each run.
 func (s *Script) partitionsText(topics []kmsg.DescribeTransactionsResponseTransactionStateTopic) string {
 	var out []string
 	for _, t := range topics {

@@ -94,7 +94,7 @@ func (s *Script) offsetFetch(a *args) exchange {
 
 var errJoin = errors.New("cannot join the group")
 
-// joinGroup makes a stable classic group with one member, or has that member join again.
+// joinGroup creates a stable classic group with one member, or makes that member rejoin.
 func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Version = 9
@@ -106,14 +106,14 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	if err := a.done(); err != nil {
 		return "", err
 	}
-	resp, err := s.conn.ask(ctx, r)
+	resp, err := s.conn.request(ctx, r)
 	if err != nil {
 		return "", err
 	}
 	joined := resp.(*kmsg.JoinGroupResponse)
 	if joined.ErrorCode == kerr.MemberIDRequired.Code {
 		r.MemberID = joined.MemberID
-		if resp, err = s.conn.ask(ctx, r); err != nil {
+		if resp, err = s.conn.request(ctx, r); err != nil {
 			return "", err
 		}
 		joined = resp.(*kmsg.JoinGroupResponse)
@@ -125,13 +125,13 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	sync.Version = 5
 	sync.Group, sync.Generation, sync.MemberID = r.Group, joined.Generation, joined.MemberID
 	sync.ProtocolType, sync.Protocol = joined.ProtocolType, joined.Protocol
-	if resp, err = s.conn.ask(ctx, sync); err != nil {
+	if resp, err = s.conn.request(ctx, sync); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("%s gen=%d %s", codeName(resp.(*kmsg.SyncGroupResponse).ErrorCode), joined.Generation, s.names.members.name("member", joined.MemberID)), nil
 }
 
-// joinConsumerGroup makes a group of the newer protocol with one member; its generation is the member's epoch.
+// joinConsumerGroup creates a KIP-848 group with one member. It shows the member's epoch as the generation.
 func (s *Script) joinConsumerGroup(ctx context.Context, a *args) (string, error) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Version = 0
@@ -140,7 +140,7 @@ func (s *Script) joinConsumerGroup(ctx context.Context, a *args) (string, error)
 	if err := a.done(); err != nil {
 		return "", err
 	}
-	resp, err := s.conn.ask(ctx, r)
+	resp, err := s.conn.request(ctx, r)
 	if err != nil {
 		return "", err
 	}

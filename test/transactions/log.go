@@ -42,7 +42,7 @@ func (s *Script) produce(a *args) exchange {
 	}}
 }
 
-// batchOf builds the batch that a produce command asks for.
+// batchOf builds the batch that a produce command describes.
 func (s *Script) batchOf(a *args) []byte {
 	var h batch.Header
 	h.ProducerID, h.ProducerEpoch = a.producer()
@@ -70,7 +70,7 @@ func (s *Script) batchOf(a *args) []byte {
 	return b
 }
 
-// topicName is the name in an answer that has either a name or an id.
+// topicName returns the script's name for a topic that a response identifies by name or by id.
 func (s *Script) topicName(name string, id [16]byte) string {
 	if name == "" {
 		for known, its := range s.topics {
@@ -112,7 +112,7 @@ func (s *Script) fetch(a *args) exchange {
 	}}
 }
 
-// fetched is one partition of a fetch: a line of offsets, then one for each batch.
+// fetched formats one partition of a Fetch response: a line of offsets, and then a line for each batch.
 func (s *Script) fetched(topic string, p kmsg.FetchResponseTopicPartition) (lines []string) {
 	line := fmt.Sprintf("%s:%d %s", topic, p.Partition, codeName(p.ErrorCode))
 	if p.ErrorCode != 0 {
@@ -123,7 +123,7 @@ func (s *Script) fetched(topic string, p kmsg.FetchResponseTopicPartition) (line
 		var aborted []string
 		for _, t := range p.AbortedTransactions {
 			if t.FirstOffset > lastOffset(p.RecordBatches) {
-				continue // a broker may tell more than is needed: how much is its own affair
+				continue // a broker is free to list aborted transactions past the returned batches
 			}
 			aborted = append(aborted, fmt.Sprintf("%s@%d", s.names.pid(t.ProducerID), t.FirstOffset))
 		}
@@ -141,7 +141,7 @@ func (s *Script) fetched(topic string, p kmsg.FetchResponseTopicPartition) (line
 	return lines
 }
 
-// lastOffset is that of the last batch; -1 if there is none.
+// lastOffset returns the last offset of the last complete batch, or -1 if there is none.
 func lastOffset(batches []byte) int64 {
 	last := int64(-1)
 	for len(batches) > 0 {

@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// names translates between a script and a broker.
+// names translates between the names and ids in a script and those on the wire.
 type names struct {
-	suffix  string // of topics, groups and transactions
+	suffix  string // appended to topic names, group ids and transactional ids
 	pids    ids[int64]
 	members ids[string]
 }
 
-// sent is the name as the broker knows it.
+// sent converts a name in the script to the name on the wire.
 func (n *names) sent(name string) string {
 	if name == "" || strings.HasPrefix(name, "__") {
 		return name
@@ -25,17 +25,17 @@ func (n *names) sent(name string) string {
 	return name + n.suffix
 }
 
-// ours tells whether the name is of this script.
+// ours reports whether a name on the wire belongs to this script.
 func (n *names) ours(name string) bool { return strings.HasSuffix(name, n.suffix) }
 
-// shown is the name as the script has it.
+// shown converts a name on the wire to the name in the script.
 func (n *names) shown(name string) string { return strings.TrimSuffix(name, n.suffix) }
 
 func (n *names) producer(id int64, epoch int16) string {
 	return fmt.Sprintf("%s/%d", n.pid(id), epoch)
 }
 
-// pid names an id that a broker gave out; what the script invented is shown as it is.
+// pid returns the script's name for a producer id, such as pid1. Negative and literal ids are shown as numbers.
 func (n *names) pid(id int64) string {
 	if id < 0 {
 		return strconv.FormatInt(id, 10)
@@ -43,7 +43,7 @@ func (n *names) pid(id int64) string {
 	return n.pids.name("pid", id)
 }
 
-// pidNamed is the id that a script means by a name or by digits.
+// pidNamed returns the producer id for a name such as pid1, or for a literal number.
 func (n *names) pidNamed(name string) (int64, error) {
 	if id, err := strconv.ParseInt(name, 10, 64); err == nil {
 		n.pids.invented = append(n.pids.invented, id)
@@ -52,7 +52,7 @@ func (n *names) pidNamed(name string) (int64, error) {
 	return n.pids.named("pid", name)
 }
 
-// member is the member id that a script means by a name; any other text stands for itself.
+// member returns the member id for a name such as member1. Any other text is returned unchanged.
 func (n *names) member(name string) string {
 	if id, err := n.members.named("member", name); err == nil {
 		return id
@@ -60,10 +60,10 @@ func (n *names) member(name string) string {
 	return name
 }
 
-// ids are named by a prefix and the order in which they appear.
+// ids assigns names to ids. A name is a prefix and a number that counts in order of appearance.
 type ids[T comparable] struct {
 	seen     []T
-	invented []T // by the script
+	invented []T // literal ids from the script, which get no names
 }
 
 func (l *ids[T]) name(prefix string, id T) string {
@@ -88,7 +88,7 @@ func (l *ids[T]) named(prefix, name string) (id T, err error) {
 	return id, fmt.Errorf("%s: %w", name, errUnknownName)
 }
 
-// transient are the errors that only say that something is not ready yet.
+// transient lists the errors after which a request is retried, because the broker is not ready yet.
 var transient = []*kerr.Error{
 	kerr.ConcurrentTransactions, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.NotLeaderForPartition,
 	kerr.NotEnoughReplicas,

@@ -19,18 +19,18 @@ const (
 	stateTopic = "__transaction_state"
 	// internalClient is the one client id that may write to internal topics.
 	internalClient = "__admin_client"
-	// recordsBack is how many records of a partition are searched for the last ones of a transactional id.
+	// recordsBack is how many records at the end of a partition showRecords searches.
 	recordsBack = 1000
 )
 
-// stateOf is the partition of __transaction_state that has the records of an id.
+// stateOf returns the partition of __transaction_state that stores a transactional id.
 func (s *Script) stateOf(ctx context.Context, id string) (int32, error) {
 	r := kmsg.NewPtrMetadataRequest()
 	r.Version = 12
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = kmsg.StringPtr(stateTopic)
 	r.Topics = append(r.Topics, topic)
-	resp, err := s.conn.ask(ctx, r)
+	resp, err := s.conn.request(ctx, r)
 	if err != nil {
 		return 0, err
 	}
@@ -41,7 +41,7 @@ func (s *Script) stateOf(ctx context.Context, id string) (int32, error) {
 	return partition.ForName(id, int32(n)), nil
 }
 
-// writeRecord writes a record of a transactional id past the coordinator, which reads it after a restart.
+// writeRecord writes a record directly to __transaction_state. The coordinator sees it only after a restart.
 func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	id, v := a.name("id"), kmsg.NewTxnMetadataValue()
 	v.Version = int16(a.number("format", 1))
@@ -57,7 +57,7 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	if state == txn.Empty {
 		v.StartTimestamp = -1
 	} else {
-		v.Topics = []kmsg.TxnMetadataValueTopic{} // Apache Kafka loads nothing more of a partition where this is null
+		v.Topics = []kmsg.TxnMetadataValueTopic{} // Apache Kafka stops loading the partition if this is null
 	}
 	for _, t := range a.topics() {
 		topic := kmsg.NewTxnMetadataValueTopic()
@@ -82,7 +82,7 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	p.Partition, p.Records = index, records
 	topic.Topic, topic.Partitions = stateTopic, append(topic.Partitions, p)
 	r.Topics = append(r.Topics, topic)
-	resp, err := s.conn.askAs(ctx, internalClient, r)
+	resp, err := s.conn.requestAs(ctx, internalClient, r)
 	if err != nil {
 		return "", err
 	}
@@ -102,7 +102,7 @@ func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
 	ends := kmsg.NewPtrListOffsetsRequest()
 	ends.Version, ends.ReplicaID = 7, -1
 	ends.Topics = append(ends.Topics, listOffsetsTopic(stateTopic, []int32{index}, -1))
-	resp, err := s.conn.ask(ctx, ends)
+	resp, err := s.conn.request(ctx, ends)
 	if err != nil {
 		return "", err
 	}
@@ -143,14 +143,14 @@ func (s *Script) fetchFrom(ctx context.Context, topic string, index int32, offse
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, offset, 1<<20
 	t.Topic, t.Partitions = topic, append(t.Partitions, p)
 	r.Topics = append(r.Topics, t)
-	resp, err := s.conn.ask(ctx, r)
+	resp, err := s.conn.request(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	return resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, nil
 }
 
-// recordText is what a record says of the producers that a transactional id had, has and will have.
+// recordText formats a transaction state record, including its current, previous and next producer id.
 func (s *Script) recordText(value []byte) (string, error) {
 	if value == nil {
 		return "none", nil
@@ -171,7 +171,7 @@ func (s *Script) recordText(value []byte) (string, error) {
 	return line + strings.Join(places, ""), nil
 }
 
-// restart ends the broker and starts it again with its data.
+// restart restarts the broker with its data.
 func (s *Script) restart(ctx context.Context, a *args) (string, error) {
 	if err := a.done(); err != nil {
 		return "", err

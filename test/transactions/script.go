@@ -14,24 +14,26 @@ import (
 )
 
 const (
-	patience = time.Minute // with what is only not ready yet: a broker reads its transactions at a start
+	retryMax = time.Minute // long enough for a broker to load its transactions at startup
 	pause    = 20 * time.Millisecond
 )
 
-// Script is one conversation with a broker.
+// Script holds the connection and the state of one running script.
 type Script struct {
 	conn   conn
 	names  names
-	topics map[string][16]byte // by the names that the broker knows
+	topics map[string][16]byte // topic ids by the name on the wire
 	clock  int64               // the time of the last batch
-	// Restart ends the broker, starts it again with its data, and says where it listens; the command restart needs it.
+	// Restart restarts the broker with its data, and returns its address. Only the restart command needs it.
 	Restart func(context.Context) (addr string, err error)
 }
 
-// Open begins a conversation. The suffix, which no other conversation with this broker has, is added to all names.
+// Open connects to a broker. The suffix is appended to all names, and must be unique among the scripts that use this
+// broker.
 func Open(ctx context.Context, addr, suffix string) (*Script, error) {
 	s := &Script{conn: conn{addr: addr}, names: names{suffix: suffix}, topics: map[string][16]byte{}}
-	for _, command := range []string{"find-coordinator id=any", "find-coordinator group=any"} { // a broker may make their topics only now
+	// These requests make the broker create its internal topics.
+	for _, command := range []string{"find-coordinator id=any", "find-coordinator group=any"} {
 		name, cmdArgs, err := datadriven.ParseLine(command)
 		if err != nil {
 			return nil, err
@@ -44,14 +46,14 @@ func Open(ctx context.Context, addr, suffix string) (*Script, error) {
 	return s, nil
 }
 
-// Close ends it.
+// Close closes the connection.
 func (s *Script) Close() { s.conn.close() }
 
-// exchange is a request and how its answer reads.
+// exchange is a request, with a function that formats its response.
 type exchange struct {
 	req    kmsg.Request
 	show   func(kmsg.Response) string
-	settle func(context.Context) error // waits for what follows from an answer "ok"; may be nil
+	settle func(context.Context) error // if not nil, waits for a successful request to take effect
 }
 
 var commands = map[string]func(s *Script, a *args) exchange{
@@ -64,7 +66,8 @@ var commands = map[string]func(s *Script, a *args) exchange{
 	"txn-offset-commit": (*Script).txnOffsetCommit, "offset-commit": (*Script).offsetCommit, "offset-fetch": (*Script).offsetFetch,
 }
 
-// Run sends what a command says and returns the answer as text. An error means that the script is wrong or the broker gone.
+// Run executes a command and returns the response as text. An error means that the script is invalid or the broker is
+// unreachable.
 func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error) {
 	a := &args{names: &s.names, left: d.CmdArgs, input: d.Input}
 	switch d.Cmd {
@@ -108,15 +111,15 @@ func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error
 	return text, e.settle(ctx)
 }
 
-// sorted joins lines of which the order means nothing.
+// sorted sorts and joins lines whose order is unspecified.
 func sorted(lines []string) string {
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }
 
-// once returns the first answer. A connection that the broker closes is an answer too.
+// once sends the request without retries. If the broker closes the connection, that is reported as the response.
 func (s *Script) once(ctx context.Context, e exchange) (string, error) {
-	resp, err := s.conn.ask(ctx, e.req)
+	resp, err := s.conn.request(ctx, e.req)
 	if errors.Is(err, errClosed) {
 		return errClosed.Error(), nil
 	}
@@ -126,7 +129,7 @@ func (s *Script) once(ctx context.Context, e exchange) (string, error) {
 	return e.show(resp), nil
 }
 
-// ready asks until the answer says more than that something is not ready yet.
+// ready retries the request until its response contains no transient error.
 func (s *Script) ready(ctx context.Context, e exchange) (text string, err error) {
 	err = until(ctx, func() (bool, error) {
 		text, err = s.once(ctx, e)
@@ -135,10 +138,10 @@ func (s *Script) ready(ctx context.Context, e exchange) (text string, err error)
 	return text, err
 }
 
-// until repeats it until it is done, or patience is at its end.
-func until(ctx context.Context, it func() (done bool, err error)) error {
-	for end := time.Now().Add(patience); ; {
-		done, err := it()
+// until calls try until it reports done or fails. After retryMax, it stops without an error.
+func until(ctx context.Context, try func() (done bool, err error)) error {
+	for end := time.Now().Add(retryMax); ; {
+		done, err := try()
 		if done || err != nil || time.Now().After(end) {
 			return err
 		}

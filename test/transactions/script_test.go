@@ -20,8 +20,8 @@ import (
 )
 
 var (
-	kafka   = flag.String("kafka", "", "`address` of an Apache Kafka to play the scripts against, instead of Ottla")
-	restart = flag.String("restart", "", "`command` of a shell that restarts it")
+	kafka   = flag.String("kafka", "", "`address` of an Apache Kafka to run the scripts against, instead of Ottla")
+	restart = flag.String("restart", "", "shell `command` that restarts the broker at -kafka")
 )
 
 func TestScripts(t *testing.T) {
@@ -33,7 +33,7 @@ func TestScripts(t *testing.T) {
 				t.Skip("Ottla completes such a transaction")
 			}
 			if name == "exhaustion" && !longtest.Enabled() {
-				t.Skip("asks for 130,000 epochs")
+				t.Skip("requests 130,000 epochs; set LONG_TESTS=1")
 			}
 			addr, again = startOttla(t)
 		}
@@ -63,8 +63,8 @@ func restartKafka(ctx context.Context) (addr string, err error) {
 	return *kafka, nil
 }
 
-// startOttla starts a broker with the settings with which Apache Kafka's answers were recorded. again ends it as kill -9 would, and starts
-// it again.
+// startOttla starts a broker with the settings under which Apache Kafka's responses were recorded. The returned
+// function simulates kill -9 and restarts the broker.
 func startOttla(t *testing.T) (addr string, again func(context.Context) (addr string, err error)) {
 	c, err := config.Load(config.Input{Set: []string{
 		"listeners=127.0.0.1:0", "http.listener=127.0.0.1:0", "log.dirs=data", "log.free.disk.min.bytes=0", "auto.create.topics.enable=false",

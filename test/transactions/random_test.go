@@ -18,8 +18,8 @@ import (
 )
 
 var (
-	randomCount = flag.Int("random", 0, "`count` of random conversations with Ottla and the broker of -kafka side by side; they need -restart")
-	randomSeed  = flag.Uint64("random-seed", 1, "`number` that random conversations are made from")
+	randomCount = flag.Int("random", 0, "compare Ottla with the broker at -kafka on this `number` of random request sequences; needs -restart")
+	randomSeed  = flag.Uint64("random-seed", 1, "the `seed` for -random")
 )
 
 const (
@@ -28,11 +28,12 @@ const (
 	randomTimeMax  = 10 * time.Minute
 )
 
-// TestBesideKafka asks Ottla and Apache Kafka the same at random: producers with old, current and made-up ids and epochs begin, write to and
-// end transactions, most of them with epochs that are about to run out. Both must answer the same.
-func TestBesideKafka(t *testing.T) {
+// TestRandomAgainstKafka sends the same random requests to Ottla and Apache Kafka, and expects the same responses.
+// Producers with old, current and invalid ids and epochs start, extend and end transactions. Most of their epochs are
+// close to the maximum.
+func TestRandomAgainstKafka(t *testing.T) {
 	if *randomCount == 0 {
-		t.Skip("without -random")
+		t.Skip("-random is not set")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), randomTimeMax)
 	defer cancel()
@@ -40,7 +41,7 @@ func TestBesideKafka(t *testing.T) {
 	now := time.Now().UnixMilli()
 	addrs, suffix := [2]string{ottla, *kafka}, fmt.Sprintf(".random.%x", now)
 	random := func(i int) *rand.Rand { return rand.New(rand.NewPCG(*randomSeed, uint64(i))) }
-	// No broker gives out such ids, and an earlier run has not had them.
+	// These ids collide neither with ids that a broker allocates nor with those of an earlier run.
 	producer := func(i int) string { return fmt.Sprintf("%d/%d", now*1_000_000+int64(i), firstEpoch(random(i))) }
 	first, err := openPair(ctx, addrs, suffix)
 	if err != nil {
@@ -51,7 +52,7 @@ func TestBesideKafka(t *testing.T) {
 		begin = append(begin, fmt.Sprintf("write-record id=%d %s %s", i, producer(i), firstState(random(i))))
 	}
 	for _, command := range begin {
-		if out, err := first.ask(ctx, command); err != nil || out != [2]string{"ok", "ok"} {
+		if out, err := first.request(ctx, command); err != nil || out != [2]string{"ok", "ok"} {
 			t.Fatalf("%s: %q, %v", command, out, err)
 		}
 	}
@@ -71,7 +72,7 @@ func TestBesideKafka(t *testing.T) {
 			p, err := openPair(ctx, addrs, suffix)
 			if err == nil {
 				defer p.close()
-				err = p.converse(ctx, random(i), strconv.Itoa(i), producer(i))
+				err = p.runRandom(ctx, random(i), strconv.Itoa(i), producer(i))
 				asked.Add(p.asked)
 				if p.asked < randomSteps {
 					short.Add(1)
@@ -83,7 +84,7 @@ func TestBesideKafka(t *testing.T) {
 		})
 	}
 	running.Wait()
-	t.Logf("%d random requests; %d of %d conversations ended early", asked.Load(), short.Load(), *randomCount)
+	t.Logf("%d random requests; %d of %d sequences ended early", asked.Load(), short.Load(), *randomCount)
 }
 
 func firstEpoch(r *rand.Rand) int {
@@ -97,10 +98,10 @@ func firstState(r *rand.Rand) string {
 	return "version=0 timeout=900000 state=" + []string{"Empty", "CompleteCommit", "CompleteAbort", "Ongoing"}[r.IntN(4)]
 }
 
-// pair is a conversation with two brokers, Ottla and Apache Kafka.
+// pair runs the same commands against two brokers, Ottla and Apache Kafka.
 type pair struct {
 	scripts [2]*Script
-	asked   int64 // random requests that were answered the same
+	asked   int64 // the number of random requests with matching responses
 	log     strings.Builder
 }
 
@@ -123,7 +124,7 @@ func (p *pair) close() {
 	}
 }
 
-func (p *pair) ask(ctx context.Context, command string) (out [2]string, err error) {
+func (p *pair) request(ctx context.Context, command string) (out [2]string, err error) {
 	name, args, err := datadriven.ParseLine(command)
 	for i, s := range p.scripts {
 		if err == nil {
@@ -136,26 +137,28 @@ func (p *pair) ask(ctx context.Context, command string) (out [2]string, err erro
 
 var producerPattern = regexp.MustCompile(`(pid\d+|\d{12,})/\d+`)
 
-// knownOtherwise are the answers of Ottla and Apache Kafka that differ as the package's documentation says, and change nothing.
-var knownOtherwise = regexp.MustCompile(strings.Join([]string{
+// knownDifferences matches the differences between Ottla's and Kafka's responses that the package comment lists, and
+// that do not affect later responses.
+var knownDifferences = regexp.MustCompile(strings.Join([]string{
 	`^txn-offset-commit .*: a:0 INVALID_PRODUCER_ID_MAPPING, a:0 INVALID_PRODUCER_EPOCH$`,
 	`^init-producer .*/32766: ok .*/0, PRODUCER_FENCED `,
 	`^end-txn .*/32766 .*: PRODUCER_FENCED .*, INVALID_PRODUCER_ID_MAPPING `,
 	`^end-txn .*: PRODUCER_FENCED .*, (ok|INVALID_TXN_STATE) `,
 }, "|"))
 
-// converse asks about one transactional id until the answers differ.
-func (p *pair) converse(ctx context.Context, r *rand.Rand, id, first string) error {
+// runRandom sends up to randomSteps random requests for one transactional id. It fails if the responses differ.
+func (p *pair) runRandom(ctx context.Context, r *rand.Rand, id, first string) error {
 	producers := []string{first}
 	for ; p.asked < randomSteps; p.asked++ {
 		for _, command := range []string{"describe-transactions id=" + id, randomCommand(r, id, producers)} {
-			out, err := p.ask(ctx, command)
+			out, err := p.request(ctx, command)
 			switch {
 			case err != nil:
 				return fmt.Errorf("%s%w", p.log.String(), err)
 			case strings.Contains(out[1], "UNKNOWN_SERVER_ERROR"):
-				return nil // Ottla answers otherwise, and the transactional id goes on in other ways: see the package's documentation
-			case out[0] != out[1] && !knownOtherwise.MatchString(fmt.Sprintf("%s: %s, %s", command, out[0], out[1])):
+				// Ottla responds differently on purpose, so the states diverge here. See the package comment.
+				return nil
+			case out[0] != out[1] && !knownDifferences.MatchString(fmt.Sprintf("%s: %s, %s", command, out[0], out[1])):
 				return fmt.Errorf("%sKafka:\n  %s", p.log.String(), out[1])
 			}
 			for _, who := range producerPattern.FindAllString(out[0], -1) {
@@ -166,7 +169,7 @@ func (p *pair) converse(ctx context.Context, r *rand.Rand, id, first string) err
 	return nil
 }
 
-// randomCommand is about the last of the producers most of the time.
+// randomCommand returns a random command, which usually uses the last of the producers.
 func randomCommand(r *rand.Rand, id string, producers []string) string {
 	who := producers[len(producers)-1]
 	if r.IntN(3) == 0 {
