@@ -20,7 +20,7 @@ import (
 // endMark is the last record of each partition. It belongs to no transaction.
 const endMark = "end"
 
-// client is one of the load; its sessions follow each other.
+// client is one worker of the load. It uses one session at a time.
 type client struct {
 	*load
 	name         string
@@ -29,50 +29,51 @@ type client struct {
 	ids          int
 	sessions     int
 	transactions int
-	careless     *kgo.Client // sends without idempotence, if that is asked for
+	resender     *kgo.Client // a non-idempotent producer, for -control resends
 }
 
-// session is one life of a client.
+// session is one Kafka client instance, from its creation until it crashes or is closed.
 type session struct {
 	*kgo.Client
-	transact *kgo.GroupTransactSession // of clients that copy
+	transact *kgo.GroupTransactSession // set only for clients that copy
 	id       string                    // transactional id
-	reader   string                    // "" in a group, which may take partitions away and give them again
-	lost     context.Context           // done when the session is
-	cut      context.CancelFunc
+	reader   string                    // see Operation.Reader; empty in a group, where rebalances cause gaps
+	ctx      context.Context           // cancelled when the session ends
+	cancel   context.CancelFunc
 	once     sync.Once
 }
 
-// run goes from transaction to transaction. Each returns the session for the next one, or nil if there has to be a new one.
+// run calls transaction in a loop. Each call returns the session for the next one, or nil if a new session is needed.
 func (c *client) run(ctx context.Context, transaction func(*session) *session) {
 	var s *session
 	for ctx.Err() == nil {
-		if s = transaction(s); s != nil && s.lost.Err() != nil {
+		if s = transaction(s); s != nil && s.ctx.Err() != nil {
 			s = nil
 		}
 	}
 	if s != nil {
 		s.leave()
 	}
-	if c.careless != nil {
-		c.careless.Close()
+	if c.resender != nil {
+		c.resender.Close()
 	}
 }
 
-// rename has the next session use another transactional id: nobody fences what the last one has left open.
+// rename gives the next session a new transactional id, so that it does not abort a transaction that the last session
+// left open.
 func (c *client) rename() {
 	c.ids++
 	c.id = fmt.Sprintf("%s-%s-%d", c.group, c.name, c.ids)
 }
 
-// connect begins a session with the client's transactional id.
+// connect starts a session with the client's transactional id.
 func (c *client) connect(copies bool) *session {
 	if c.id == "" {
 		c.rename()
 	}
 	c.sessions++
 	lost, cut := context.WithCancel(context.Background())
-	s := &session{id: c.id, lost: lost, cut: cut}
+	s := &session{id: c.id, ctx: lost, cancel: cut}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.brokers...), kgo.Dialer(dial), kgo.WithContext(lost), kgo.DisableClientMetrics(),
 		kgo.TransactionalID(c.id), kgo.TransactionTimeout(c.timeout),
@@ -100,7 +101,7 @@ func (c *client) connect(copies bool) *session {
 	return s
 }
 
-// whereToRead picks partitions, and for each a place shortly before its end.
+// whereToRead picks random partitions, and an offset shortly before the end of each.
 func (c *client) whereToRead() map[string]map[int32]kgo.Offset {
 	const before = 100
 	c.mu.Lock()
@@ -114,8 +115,9 @@ func (c *client) whereToRead() map[string]map[int32]kgo.Offset {
 	return from
 }
 
-// dial refuses a connection to itself. While the broker is down, a client may be given the very port that it calls, if that is one which
-// the system gives to clients; then it would be answered, and the broker could not listen there any more.
+// dial connects to a broker, and rejects a TCP self-connection. While a broker on an ephemeral port is down, the kernel
+// may give a client that same port as its source. The client would then talk to itself, and keep the broker from
+// listening.
 func dial(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, address)
 	if err != nil {
@@ -127,20 +129,21 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return c, nil
 }
 
-// crash ends a session as the death of its process would: requests are cut off, nothing is ended, no group is left.
+// crash simulates the death of the client's process. It cancels requests in flight, and neither ends the transaction
+// nor leaves the group.
 func (s *session) crash() {
-	s.cut()
+	s.cancel()
 	s.once.Do(s.Close)
 }
 
-// leave ends a session in good order, except for a transaction that is open.
+// leave closes a session cleanly, but does not end an open transaction.
 func (s *session) leave() {
-	defer time.AfterFunc(2*time.Second, s.cut).Stop()
+	defer time.AfterFunc(2*time.Second, s.cancel).Stop()
 	s.once.Do(s.Close)
-	s.cut()
+	s.cancel()
 }
 
-// begin is the head of a transaction in the history.
+// begin returns the history operation for a new transaction.
 func (c *client) begin(s *session) history.Operation {
 	c.transactions++
 	return history.Operation{Kind: history.Transaction, Name: fmt.Sprintf("%s.%d", c.name, c.transactions), Client: s.id,
@@ -158,14 +161,15 @@ func (c *client) end(o *history.Operation, err error) {
 	c.add(*o)
 }
 
-// isRefusal finds what a broker answers to producers that are fenced, whose transaction it has aborted, or that it has forgotten.
+// isRefusal reports whether err means that the broker has fenced the producer, aborted its transaction, or lost its
+// state.
 func isRefusal(err error) bool {
 	return slices.ContainsFunc([]error{kerr.OutOfOrderSequenceNumber, kerr.UnknownProducerID, kerr.InvalidProducerEpoch, kerr.ProducerFenced, kerr.InvalidTxnState,
 		kerr.InvalidProducerIDMapping}, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
-// send sends a value to each of the places, whose offsets are still open, and waits until all are acknowledged or none can be
-// any more.
+// send sends a new value to each target, and waits until all are acknowledged or have failed. It records the values and
+// their offsets in o.
 func (c *client) send(s *session, o *history.Operation, places []target) error {
 	first := len(o.Sent)
 	for _, t := range places {
@@ -177,7 +181,7 @@ func (c *client) send(s *session, o *history.Operation, places []target) error {
 	for i, t := range places {
 		answers.Add(1)
 		sent := &o.Sent[first+i]
-		s.Produce(s.lost, &kgo.Record{Topic: t.topic, Partition: t.partition, Value: []byte(sent.Value)}, func(r *kgo.Record, err error) {
+		s.Produce(s.ctx, &kgo.Record{Topic: t.topic, Partition: t.partition, Value: []byte(sent.Value)}, func(r *kgo.Record, err error) {
 			if errs[i] = err; err == nil {
 				sent.Offset = r.Offset
 			}
@@ -188,19 +192,19 @@ func (c *client) send(s *session, o *history.Operation, places []target) error {
 	return errors.Join(errs...)
 }
 
-// target is where a value goes.
+// target is the partition to which a value is sent.
 type target struct {
 	topic     string
 	partition int32
 	copyOf    *history.Place
 }
 
-// poll reads what is there, or waits a little.
+// poll returns the available records. If there are none, it blocks for at most wait.
 func (c *client) poll(s *session, wait time.Duration) []*kgo.Record {
-	ctx, cancel := context.WithTimeout(s.lost, wait)
+	ctx, cancel := context.WithTimeout(s.ctx, wait)
 	defer cancel()
-	const most = 200
-	fetches := s.PollRecords(ctx, most)
+	const limit = 200
+	fetches := s.PollRecords(ctx, limit)
 	fetches.EachError(func(_ string, _ int32, err error) {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			c.failed(err)
@@ -209,7 +213,7 @@ func (c *client) poll(s *session, wait time.Duration) []*kgo.Record {
 	return fetches.Records()
 }
 
-// seen is what the history keeps of records.
+// seen converts consumed records for the history, and drops the end marks.
 func (l *load) seen(records []*kgo.Record) (out []history.Record) {
 	for _, r := range records {
 		if value := string(r.Value); value != endMark {

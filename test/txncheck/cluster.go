@@ -17,17 +17,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// cluster is several brokers with the same data. One serves, the others stand by.
+// cluster injects faults into brokers that share a store. One broker serves, and the others stand by.
 type cluster struct {
 	*load
 	random  *rand.Rand
 	serving int
-	left    []fault  // of this round: each has its turn before one comes again
-	notes   []string // on the fault that is under way
+	left    []fault  // the faults remaining in this round, which runs each fault once
+	notes   []string // details of the current fault, for the output
 	outages map[string][]time.Duration
 }
 
-// fault befalls the brokers. What do returns is how long clients could not write.
+// fault is a failure to inject. do injects it, and returns how long clients could not write.
 type fault struct {
 	name string
 	do   func(*cluster) (time.Duration, error)
@@ -40,7 +40,7 @@ func faults() []fault {
 		{"kill", (*cluster).killServing},
 		{"kill-all", (*cluster).killAll},
 		{"kill-next", (*cluster).killNext},
-		{"stop", (*cluster).stopForAWhile},
+		{"stop", (*cluster).freeze},
 		{"terminate", (*cluster).terminate},
 		{storeFault, (*cluster).interruptStore},
 	}
@@ -53,8 +53,8 @@ func faultNames() (names []string) {
 	return names
 }
 
-// disturb has the next fault befall the brokers, and returns when clients can write.
-func (c *cluster) disturb() (err error) {
+// injectFault injects the next fault, and returns when clients can write again.
+func (c *cluster) injectFault() (err error) {
 	if len(c.left) == 0 {
 		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
 			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.name == storeFault && !c.hasStoreServer()
@@ -89,7 +89,7 @@ func (c *cluster) summarize() {
 	}
 }
 
-// killServing kills the broker that serves. In half of the cases it is started again at once, as by a supervisor.
+// killServing kills the serving broker. In half of the cases it restarts the broker immediately, as a supervisor would.
 func (c *cluster) killServing() (outage time.Duration, err error) {
 	dead := c.serving
 	began := time.Now()
@@ -107,7 +107,7 @@ func (c *cluster) killServing() (outage time.Duration, err error) {
 	return outage, errors.Join(err, c.restart(dead))
 }
 
-// killAll kills all brokers at once. What counts begins with the start of the first.
+// killAll kills all brokers together. The outage is measured from their restart.
 func (c *cluster) killAll() (time.Duration, error) {
 	all := c.random.Perm(len(c.brokers))
 	if err := c.kill(all...); err != nil {
@@ -120,7 +120,8 @@ func (c *cluster) killAll() (time.Duration, error) {
 	return c.outage(began)
 }
 
-// killNext kills the broker that serves and, about when another one takes over, one of the others. What counts begins with the second.
+// killNext kills the serving broker, and a second one at about the time of the takeover. The outage is measured from
+// the second kill.
 func (c *cluster) killNext() (outage time.Duration, err error) {
 	const takeOver = 1500 * time.Millisecond
 	first := c.serving
@@ -144,8 +145,9 @@ func (c *cluster) killNext() (outage time.Duration, err error) {
 	return c.outage(began)
 }
 
-// stopForAWhile stops the process of the broker that serves, as a machine does that hangs, until some time after another one has taken over.
-func (c *cluster) stopForAWhile() (outage time.Duration, err error) {
+// freeze suspends the serving broker to simulate a hung machine. It resumes the broker some time after another one has
+// taken over.
+func (c *cluster) freeze() (outage time.Duration, err error) {
 	const longer = 3 * time.Second
 	stopped := c.serving
 	if err := c.signal(stopped, syscall.SIGSTOP); err != nil {
@@ -156,12 +158,12 @@ func (c *cluster) stopForAWhile() (outage time.Duration, err error) {
 	return outage, errors.Join(err, c.signal(stopped, syscall.SIGCONT))
 }
 
-// terminate asks the broker that serves to end.
+// terminate shuts the serving broker down with SIGTERM, and restarts it after the takeover.
 func (c *cluster) terminate() (outage time.Duration, err error) {
 	ended, began := c.serving, time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
-	b, stopped := c.own.cluster.Brokers[ended], make(chan error, 1)
+	b, stopped := c.servers.cluster.Brokers[ended], make(chan error, 1)
 	go func() { stopped <- b.Stop(ctx) }()
 	if err := c.awaitEnd(ended); err != nil {
 		return 0, err
@@ -170,38 +172,39 @@ func (c *cluster) terminate() (outage time.Duration, err error) {
 	return outage, errors.Join(err, <-stopped, c.restart(ended))
 }
 
-// interruptStore kills the server of the store, and starts it again a little later. The outage counts from its return.
+// interruptStore kills the S3 server, and restarts it a little later. The outage is measured from the restart.
 func (c *cluster) interruptStore() (time.Duration, error) {
 	const down = 2 * time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
-	c.own.store.Kill()
+	c.servers.store.Kill()
 	wait(ctx, down)
-	if err := c.own.store.Restart(ctx); err != nil {
+	if err := c.servers.store.Restart(ctx); err != nil {
 		return 0, err
 	}
 	return c.outage(time.Now())
 }
 
-// restart starts brokers that have ended, some of them without their local data.
+// restart starts brokers that have exited. It first deletes the local data of some of them.
 func (c *cluster) restart(brokers ...int) (err error) {
 	for _, b := range brokers {
 		if c.random.IntN(3) == 0 {
 			c.notes = append(c.notes, ", "+c.brokers[b]+" has lost its local data")
-			err = errors.Join(err, os.RemoveAll(c.own.cluster.Brokers[b].Data))
+			err = errors.Join(err, os.RemoveAll(c.servers.cluster.Brokers[b].Data))
 		}
-		err = errors.Join(err, c.own.cluster.Relaunch(b))
+		err = errors.Join(err, c.servers.cluster.Relaunch(b))
 	}
 	return err
 }
 
-// outage returns the time since began when clients can write, and notes who serves them.
+// outage waits until clients can write, updates c.serving, and returns the time since began.
 func (c *cluster) outage(began time.Time) (d time.Duration, err error) {
 	c.serving, err = c.awaitWrite()
 	return time.Since(began), err
 }
 
-// awaitWrite returns when a broker acknowledges a record, and which. Clients start at all addresses at once, as one of them may be silent.
+// awaitWrite waits until a broker acknowledges a record, and returns that broker's index. It tries all addresses
+// concurrently, because one broker may be frozen.
 func (c *cluster) awaitWrite() (broker int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
@@ -229,7 +232,8 @@ func (c *cluster) awaitWrite() (broker int, err error) {
 	return 0, fmt.Errorf("no record is acknowledged: %w", err)
 }
 
-// writeFrom sends a record until it is acknowledged, and returns the address of the broker that did so. The client is new, and knows only one address.
+// writeFrom sends a record until it is acknowledged, and returns the address of the leader. It uses a new client with
+// address as its only seed.
 func (c *cluster) writeFrom(ctx context.Context, address string) (leader string, err error) {
 	const pause = 50 * time.Millisecond
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0),
@@ -253,7 +257,8 @@ func (c *cluster) writeFrom(ctx context.Context, address string) (leader string,
 	}
 }
 
-// leader returns the address of the broker that has acknowledged a record. It is asked itself: others may be silent.
+// leader returns the address of the broker that acknowledged the client's record. It queries that broker directly,
+// because another may be frozen.
 func (c *cluster) leader(ctx context.Context, client *kgo.Client) (address string, err error) {
 	id, _, err := client.PartitionLeader(c.probes, 0)
 	if err != nil {

@@ -11,16 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// startMax is long for a broker on a busy machine.
+// startMax is the timeout for a broker to start. It allows for a busy machine.
 const startMax = 5 * time.Minute
 
-// killRepeatedly disturbs the brokers at random times, until they have run for as long as the load is to last or ctx is done. It returns when one answers.
+// killRepeatedly injects faults at random times, until the time between faults adds up to l.duration or ctx is done.
+// Unless it fails, a broker is serving when it returns.
 func (l *load) killRepeatedly(ctx context.Context, random *rand.Rand) (err error) {
 	left, next := l.duration, l.killAndStart
 	if len(l.brokers) > 1 {
 		c := &cluster{load: l, random: random, outages: map[string][]time.Duration{}}
 		defer c.summarize()
-		next = c.disturb
+		next = c.injectFault
 	}
 	for {
 		life := l.killEvery/2 + time.Duration(random.Int64N(int64(l.killEvery)))
@@ -34,15 +35,15 @@ func (l *load) killRepeatedly(ctx context.Context, random *rand.Rand) (err error
 	}
 }
 
-// killAndStart is what befalls a single broker.
+// killAndStart kills and restarts the broker. It is the only fault in a run with a single broker.
 func (l *load) killAndStart() error {
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
-	if l.own.kafka != nil {
+	if l.servers.kafka != nil {
 		l.kills++
-		return l.own.restartKafka(ctx)
+		return l.servers.restartKafka(ctx)
 	}
-	if err := errors.Join(l.kill(0), l.own.cluster.Relaunch(0)); err != nil {
+	if err := errors.Join(l.kill(0), l.servers.cluster.Relaunch(0)); err != nil {
 		return err
 	}
 	return awaitBroker(ctx, l.admin)
@@ -50,7 +51,7 @@ func (l *load) killAndStart() error {
 
 // signal sends a signal to a broker.
 func (l *load) signal(broker int, s syscall.Signal) error {
-	if err := l.own.cluster.Brokers[broker].Signal(s); err != nil {
+	if err := l.servers.cluster.Brokers[broker].Signal(s); err != nil {
 		return fmt.Errorf("failed to send signal %d to the broker at %s: %w", s, l.brokers[broker], err)
 	}
 	return nil
@@ -63,12 +64,12 @@ func (l *load) kill(brokers ...int) (err error) {
 		err = errors.Join(err, l.signal(b, syscall.SIGKILL))
 	}
 	for _, b := range brokers {
-		l.own.cluster.Brokers[b].Kill()
+		l.servers.cluster.Brokers[b].Kill()
 	}
 	return err
 }
 
-// awaitEnd returns when nobody listens at the address of a broker any more.
+// awaitEnd waits until a broker no longer accepts connections.
 func (l *load) awaitEnd(broker int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()

@@ -14,35 +14,35 @@ import (
 // A single Kafka 4.3.1 that is its own controller does not pass. After a kill, it believes for a moment that it still
 // leads its partitions, resumes the transactions that it finds, and calls them complete without writing their markers.
 // Its log then has "Couldn't find leader endpoint for partitions".
-func (w *own) startKafka(ctx context.Context, version string) (addresses []string, err error) {
+func (s *servers) startKafka(ctx context.Context, version string) (addresses []string, err error) {
 	var broker, controller string
 	if err := harness.FreeAddresses(&broker, &controller); err != nil {
 		return nil, err
 	}
 	create := func(role, heap string, settings ...string) (*harness.Kafka, error) {
 		return harness.NewKafka(ctx, harness.KafkaOptions{
-			Version: version, Dir: filepath.Join(w.cluster.Dir, role), Address: broker, JVM: []string{heap},
+			Version: version, Dir: filepath.Join(s.cluster.Dir, role), Address: broker, JVM: []string{heap},
 			Settings: slices.Concat(harness.KafkaSmall, settings, []string{"process.roles=" + role,
 				"controller.quorum.voters=2@" + controller, "broker.session.timeout.ms=6000", "broker.heartbeat.interval.ms=1000"}),
 		})
 	}
-	if w.controller, err = create("controller", "-Xmx192m", "node.id=2", "listeners=CONTROLLER://"+controller); err != nil {
+	if s.controller, err = create("controller", "-Xmx192m", "node.id=2", "listeners=CONTROLLER://"+controller); err != nil {
 		return nil, err
 	}
-	if err := w.controller.Launch(ctx); err != nil {
+	if err := s.controller.Launch(ctx); err != nil {
 		return nil, err
 	}
-	if w.kafka, err = create("broker", "-Xmx512m", "listeners=PLAINTEXT://"+broker, abortSoon); err != nil {
+	if s.kafka, err = create("broker", "-Xmx512m", "listeners=PLAINTEXT://"+broker, abortSoon); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
-	return []string{broker}, w.kafka.Start(ctx)
+	return []string{broker}, s.kafka.Start(ctx)
 }
 
 // restartKafka kills the broker, and starts it when its session at the controller has expired.
-func (w *own) restartKafka(ctx context.Context) error {
-	w.kafka.Kill()
+func (s *servers) restartKafka(ctx context.Context) error {
+	s.kafka.Kill()
 	wait(ctx, 8*time.Second)
-	return w.kafka.Start(ctx)
+	return s.kafka.Start(ctx)
 }

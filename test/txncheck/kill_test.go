@@ -40,7 +40,7 @@ func serveForgetfully(args []string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	// The lock goes with the process: another one with the same directory stands by until then.
+	// The lock is held until the process exits. Other brokers on the same directory stand by until then.
 	fmt.Println("stands by")
 	lock, err := syscall.Open(filepath.Join(dir, "lock"), syscall.O_CREAT|syscall.O_RDWR, 0o600)
 	if err == nil {
@@ -56,12 +56,12 @@ func serveForgetfully(args []string) error {
 	return err
 }
 
-// TestForgetfulBroker kills brokers that keep their data and take committed transactions for aborted ones after that: a single one, and several with the
-// same data.
+// TestForgetfulBroker checks that txncheck detects brokers that keep their data across a kill, but then treat committed
+// transactions as aborted. It tests a single broker and a cluster.
 func TestForgetfulBroker(t *testing.T) {
 	for name, args := range map[string][]string{
-		"alone":      nil,
-		"of several": {"-store", "dir", "-check-store=false", "-fault", "kill", "-fault", "kill-all", "-fault", "kill-next", "-fault", "terminate"},
+		"alone":   nil,
+		"cluster": {"-store", "dir", "-check-store=false", "-fault", "kill", "-fault", "kill-all", "-fault", "kill-next", "-fault", "terminate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

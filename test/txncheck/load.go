@@ -15,31 +15,31 @@ import (
 	"ottla/test/txncheck/history"
 )
 
-// load is what the clients of one run share.
+// load is the state that the clients of one run share.
 type load struct {
 	options
 	began          time.Time
 	out            io.Writer
-	inputs, copies string // topics; every input is copied
-	probes         string // topic by which it is found out which of several brokers serves
-	group          string // of the clients that copy
+	inputs, copies string // topics; each record of the first is copied to the second
+	probes         string // the topic that is used to find the serving broker
+	group          string // the consumer group of the clients that copy
 	keys           map[string][]string
 	admin          *kgo.Client
 	kills          int
 	stopWriting    context.CancelFunc
-	settle         time.Duration // the most that anything may take for which the broker must answer
+	settle         time.Duration // the timeout of any step that waits for the broker
 
 	mu struct {
 		sync.Mutex
 		operations []history.Operation
 		values     int
-		newest     map[string]int64 // by key: the highest acknowledged offset
+		newest     map[string]int64 // the highest acknowledged offset of each partition
 		lastHang   time.Time
-		failure    error // the last one of a client
+		failure    error // the most recent error of any client
 	}
 }
 
-// record puts the load on the broker, kills it meanwhile, and returns what the clients did and saw.
+// record runs the load while it injects faults, and returns the history.
 func record(ctx context.Context, o options, out io.Writer) ([]history.Operation, error) {
 	l, err := newLoad(ctx, o, out)
 	if err != nil {
@@ -47,8 +47,8 @@ func record(ctx context.Context, o options, out io.Writer) ([]history.Operation,
 	}
 	defer l.admin.Close()
 	fmt.Fprintf(out, "topics %s and %s, seed %d\n", l.inputs, l.copies, o.seed)
-	err = l.underFire(ctx)
-	if o.own != nil {
+	err = l.runClients(ctx)
+	if o.servers != nil {
 		fmt.Fprintf(out, "the broker was killed %d times\n", l.kills)
 	}
 	l.mu.Lock()
@@ -58,7 +58,7 @@ func record(ctx context.Context, o options, out io.Writer) ([]history.Operation,
 
 func newLoad(ctx context.Context, o options, out io.Writer) (*load, error) {
 	admin, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...), kgo.Dialer(dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.AlwaysRetryEOF()) // a broker that ends cuts off requests, also the first one of a connection
+		kgo.AlwaysRetryEOF()) // A killed broker can cause an EOF even on the first request of a connection.
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +86,8 @@ func newLoad(ctx context.Context, o options, out io.Writer) (*load, error) {
 	return l, nil
 }
 
-// underFire runs the clients for as long as was asked and lets them finish; then it reads everything again.
-func (l *load) underFire(ctx context.Context) (err error) {
+// runClients runs the clients for the configured time, lets them finish, and then reads all partitions again.
+func (l *load) runClients(ctx context.Context) (err error) {
 	writing, stop := context.WithCancel(ctx)
 	defer stop()
 	l.stopWriting = stop
@@ -103,7 +103,7 @@ func (l *load) underFire(ctx context.Context) (err error) {
 		}
 	}
 	copiers.Go(func() { l.watchGroup(copying) })
-	if l.own != nil {
+	if l.servers != nil {
 		err = l.killRepeatedly(writing, rand.New(rand.NewPCG(l.seed, uint64(l.clients))))
 	} else {
 		wait(writing, l.duration)
@@ -139,7 +139,7 @@ func (l *load) add(o history.Operation) {
 	}
 }
 
-// anyCommitted returns why not, if there is no committed transaction: then there is nothing to judge.
+// anyCommitted returns an error if no transaction was committed, because such a history proves nothing.
 func (l *load) anyCommitted() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,7 +149,7 @@ func (l *load) anyCommitted() error {
 	return nil
 }
 
-// failed keeps the last error of a client.
+// failed records a client's error as the most recent one.
 func (l *load) failed(err error) {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return
@@ -159,8 +159,8 @@ func (l *load) failed(err error) {
 	l.mu.failure = err
 }
 
-// mayHang limits the transactions that stay open until they time out. While one does, no read_committed reader goes on in its
-// partitions: were there always one, nothing would be read before the end.
+// mayHang reports whether a transaction may be left open until it times out. Such transactions are rate-limited,
+// because they block read_committed readers. If one were always open, nothing would be read during the run.
 func (l *load) mayHang() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

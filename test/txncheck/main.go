@@ -1,34 +1,35 @@
-// Command txncheck tells whether a broker keeps its word about transactions while it is killed.
+// Command txncheck checks whether a broker keeps its transactional guarantees while it is killed repeatedly.
 //
-// Its clients append values that are never sent twice to several partitions in one transaction, read with read_committed on the
-// way, and copy a topic into another with the offsets in the transaction. Most commit; others abort, time out, lose their
-// transactional id to a successor or are dropped in the middle. At the end everything is read again from the beginning, and
-// package history holds the two against each other.
+// Some clients append unique values to several partitions in each transaction, and read with read_committed. Others
+// copy one topic to another, and commit their offsets in the transaction. Most transactions commit. The rest abort,
+// time out, are fenced by a successor, or are abandoned. At the end, all partitions are read again from the beginning,
+// and package history compares the result with the clients' operations.
 //
-//	go run ./test/txncheck -ottla BINARY -for 60s             one broker, which is killed again and again
+//	go run ./test/txncheck -ottla BINARY -for 60s             one broker, which is killed repeatedly
 //	go run ./test/txncheck -ottla BINARY -store s3 -others    three brokers on a store, with the faults of cluster.go
-//	go run ./test/txncheck -kafka 4.3.1                       Apache Kafka, which is killed again and again
-//	go run ./test/txncheck -b HOST:PORT                       brokers that run already, and are not disturbed
+//	go run ./test/txncheck -kafka 4.3.1                       Apache Kafka, which is killed repeatedly
+//	go run ./test/txncheck -b HOST:PORT                       running brokers, without faults
 //
 // Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
-// after a failure. A broker that exits by itself and a fault in the store count as anomalies.
+// after a failure. An unexpected exit of a broker and a corrupt store are anomalies too.
 //
-// Code 0: no anomaly; 1: anomalies, each with its values, transactions, offsets and times; 2: it could not be told, as when nothing
-// was committed.
+// The exit code is 1 if there are anomalies, which are printed with their values, transactions, offsets and times. It
+// is 2 if the run is inconclusive, for example because nothing was committed.
 //
-// Whether it would notice a mistake can be seen in several ways. The tests of package history put each fault into a history, those of
-// this package use brokers that make mistakes. -control makes the clients do what must be found out: with uncommitted-reads they read
-// with read_uncommitted, which is to be called "aborted read"; with resends a producer without idempotence sends some records again,
-// which is to be called "duplicate". And a build of Ottla with a deliberate mistake: change one rule in a copy of its source, build it,
-// and give that binary to -ottla for a minute or more. Rules worth breaking, and what that should be called:
+// There are several ways to confirm that txncheck detects bugs. The tests of package history inject each fault into a
+// history, and the tests of this package use faulty brokers. With -control uncommitted-reads, clients use
+// read_uncommitted, which must be reported as "aborted read". With -control resends, a non-idempotent producer resends
+// some records, which must be reported as "duplicate". You can also build Ottla with a deliberate bug, and run it with
+// -ottla for a minute or more. Useful bugs, with the expected anomalies:
 //
-//   - the last stable offset is before the first open transaction: always give the end of the log ("aborted read")
-//   - a commit marks every partition of the transaction: leave out the last one ("stuck" or "torn read")
-//   - offsets of the group count from the commit on: let them count at once ("not copied exactly once")
-//   - who takes over a transactional id raises its epoch: leave it as it is, in Init and in Fence ("lost write" or "fenced commit")
+//   - Return the log end offset as the last stable offset ("aborted read").
+//   - Omit the commit marker of a transaction's last partition ("stuck" or "torn read").
+//   - Apply a transaction's group offsets before it commits ("not copied exactly once").
+//   - Do not increment the epoch in Init and Fence when a transactional id is taken over ("lost write" or "fenced
+//     commit").
 //
-// That a start completes what was decided before the kill is for TestCrashAtEveryOperation of internal/transactor: a kill hardly ever
-// comes between a decision and its markers.
+// A kill rarely falls between a commit decision and its markers. TestCrashAtEveryOperation in internal/transactor tests
+// the recovery from that case.
 package main
 
 import (
@@ -49,11 +50,11 @@ import (
 )
 
 const (
-	codeAnomalies = 1
-	codeUntold    = 2
+	codeAnomalies    = 1
+	codeInconclusive = 2
 )
 
-// What -control takes.
+// The values of -control.
 const (
 	controlUncommittedReads = "uncommitted-reads"
 	controlResends          = "resends"
@@ -65,16 +66,16 @@ type options struct {
 	clients    int
 	partitions int
 	seed       uint64
-	timeout    time.Duration // of a transaction
+	timeout    time.Duration // the transaction timeout
 	valuesMax  int
 	control    string
 	killEvery  time.Duration
-	only       []string // faults of several brokers; empty: all
-	history    string   // the file to which it is written
+	only       []string // the cluster faults to inject; empty means all
+	history    string   // the file to which the history is written
 
 	ottla, kafka, storeKind string
 	others, checkStore      bool
-	own                     *own // nil with -b
+	servers                 *servers // nil with -b
 }
 
 func main() {
@@ -108,37 +109,37 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags.StringVar(&o.history, "history", "", "write the history to this `file`, as JSON lines")
 	judge := flags.String("judge", "", "judge the history in this `file` and do nothing else")
 	if err := flags.Parse(args); err != nil {
-		return codeUntold
+		return codeInconclusive
 	}
 	o.brokers = strings.FieldsFunc(*brokers, func(r rune) bool { return r == ',' })
 	if err := o.check(); err != nil && *judge == "" {
-		return untold(problems, err)
+		return inconclusive(problems, err)
 	}
 	switch {
 	case *judge != "":
 		operations, err := readHistory(*judge)
 		if err != nil {
-			return untold(problems, err)
+			return inconclusive(problems, err)
 		}
 		return verdict(operations, out, problems)
 	case len(o.brokers) == 0:
-		return runOnOwn(ctx, o, out, problems)
+		return runWithServers(ctx, o, out, problems)
 	}
-	return recordAndJudge(ctx, o, out, problems)
+	return recordAndCheck(ctx, o, out, problems)
 }
 
-func untold(problems io.Writer, err error) int {
+func inconclusive(problems io.Writer, err error) int {
 	fmt.Fprintln(problems, "txncheck:", err)
-	return codeUntold
+	return codeInconclusive
 }
 
-func recordAndJudge(ctx context.Context, o options, out, problems io.Writer) int {
+func recordAndCheck(ctx context.Context, o options, out, problems io.Writer) int {
 	operations, err := record(ctx, o, out)
 	if o.history != "" && len(operations) > 0 {
 		err = errors.Join(err, saveHistory(o.history, operations))
 	}
 	if err != nil {
-		return untold(problems, err)
+		return inconclusive(problems, err)
 	}
 	return verdict(operations, out, problems)
 }
@@ -188,17 +189,17 @@ func saveHistory(file string, operations []history.Operation) error {
 	return errors.Join(history.Write(f, operations), f.Close())
 }
 
-// verdict prints what was done and what is wrong with it.
+// verdict checks a history, prints its counts and anomalies, and returns the exit code.
 func verdict(operations []history.Operation, out, problems io.Writer) int {
 	anomalies, err := history.Check(operations)
 	if err != nil {
-		return untold(problems, err)
+		return inconclusive(problems, err)
 	}
 	fmt.Fprintln(out, history.Count(operations))
-	const most = 10 // of each fault
+	const limit = 10 // anomalies printed for each kind of fault
 	printed := map[history.Fault]int{}
 	for _, a := range anomalies {
-		if printed[a.Fault]++; printed[a.Fault] <= most {
+		if printed[a.Fault]++; printed[a.Fault] <= limit {
 			fmt.Fprintln(out, a)
 		}
 	}

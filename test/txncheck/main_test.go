@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// against runs the checker against a broker in this process, which is never killed, until the history is full. The broker makes
-// the mistake, if there is one.
+// against runs the checker against an in-process broker, which is never killed, until the limit of values is reached.
+// If mistake is not nil, it modifies each request to simulate a bug in the broker.
 func against(t *testing.T, mistake func(kmsg.Request), args ...string) (code int, out string) {
 	t.Helper()
 	fake, err := kfake.NewCluster(kfake.NumBrokers(1))
@@ -32,7 +32,7 @@ func against(t *testing.T, mistake func(kmsg.Request), args ...string) (code int
 	return code, b.String()
 }
 
-func TestSoundBroker(t *testing.T) {
+func TestCorrectBroker(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "history")
 	if code, out := against(t, nil, "-history", file); code != 0 || !strings.Contains(out, "no anomalies") {
@@ -55,20 +55,20 @@ func TestControls(t *testing.T) {
 	}
 }
 
-func TestMistakesOfTheBroker(t *testing.T) {
+func TestFaultyBroker(t *testing.T) {
 	commits := 0
 	for _, c := range []struct {
 		name    string
 		mistake func(kmsg.Request)
 		fault   string
 	}{
-		{"it aborts what it says it has committed", func(r kmsg.Request) {
+		{"an acknowledged commit is aborted", func(r kmsg.Request) {
 			if end, is := r.(*kmsg.EndTxnRequest); is && end.Commit {
 				commits++
 				end.Commit = commits%20 != 10
 			}
 		}, "lost write: "},
-		{"it serves read_committed as read_uncommitted", func(r kmsg.Request) {
+		{"read_committed is served as read_uncommitted", func(r kmsg.Request) {
 			if fetch, is := r.(*kmsg.FetchRequest); is {
 				fetch.IsolationLevel = 0
 			}
@@ -83,7 +83,7 @@ func TestMistakesOfTheBroker(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidArguments(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "empty")
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestRefusals(t *testing.T) {
 		{[]string{"-judge", empty + "x"}, "no such file"},
 	} {
 		var b bytes.Buffer
-		if code := run(t.Context(), c.args, &b, &b); code != codeUntold || !strings.Contains(b.String(), c.want) {
+		if code := run(t.Context(), c.args, &b, &b); code != codeInconclusive || !strings.Contains(b.String(), c.want) {
 			t.Errorf("%v: code %d and %q, want %q", c.args, code, b.String(), c.want)
 		}
 	}

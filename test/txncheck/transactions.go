@@ -10,39 +10,39 @@ import (
 	"ottla/test/txncheck/history"
 )
 
-// fate is how a transaction ends.
-type fate int
+// ending is the way in which a client ends a transaction.
+type ending int
 
 const (
-	commits     fate = iota
-	aborts           // on purpose
-	isCutOff         // the client is gone soon after it has asked for the commit
-	vanishes         // the client is gone before
-	isFenced         // another client takes over the transactional id before the commit is asked for
-	overstays        // the commit is asked for after the time-out
-	fateWeights = 1000
+	commits         ending = iota
+	aborts                 // the client aborts on purpose
+	crashesInCommit        // the client crashes shortly after it requests the commit
+	crashesEarly           // the client crashes before it requests the commit
+	isFenced               // another client takes over the transactional id before the commit
+	timesOut               // the client requests the commit after the timeout
+	endingWeights   = 1000
 )
 
-// pick draws a fate. Most transactions commit, or there would be little to lose.
-func (c *client) pick() fate {
-	switch n := c.random.IntN(fateWeights); {
+// pick chooses a random ending. Most transactions commit, so that there are enough writes whose loss would be detected.
+func (c *client) pick() ending {
+	switch n := c.random.IntN(endingWeights); {
 	case n < 800:
 		return commits
 	case n < 900:
 		return aborts
 	case n < 930:
-		return isCutOff
+		return crashesInCommit
 	case n < 960:
-		return vanishes
+		return crashesEarly
 	case n < 985:
 		return isFenced
 	case c.mayHang():
-		return overstays
+		return timesOut
 	}
 	return commits
 }
 
-// write appends to several partitions and reads on the way.
+// write runs one transaction that appends to several partitions, and reads between its writes.
 func (c *client) write(s *session) *session {
 	if s == nil {
 		s = c.connect(false)
@@ -73,7 +73,7 @@ func (c *client) write(s *session) *session {
 	return next
 }
 
-// places draws where a transaction writes: some values to each of at least two partitions.
+// places chooses the targets of a transaction: a few values for each of at least two partitions.
 func (c *client) places() (out []target) {
 	const valuesMax = 3
 	for _, p := range c.random.Perm(c.partitions)[:2+c.random.IntN(c.partitions-1)] {
@@ -85,34 +85,35 @@ func (c *client) places() (out []target) {
 	return out
 }
 
-// finish ends a transaction of which everything is acknowledged. The outcome is Failed unless the commit was asked for.
+// finish ends a transaction whose records are all acknowledged. The outcome remains Failed unless a commit is
+// requested.
 func (c *client) finish(s *session, o *history.Operation) (next *session) {
 	next = s
 	f := c.pick()
 	switch f {
 	case aborts:
-		err := s.EndTransaction(s.lost, kgo.TryAbort)
+		err := s.EndTransaction(s.ctx, kgo.TryAbort)
 		c.end(o, err)
-		return s.unless(err)
-	case vanishes:
+		return s.keepUnless(err)
+	case crashesEarly:
 		s.crash()
 		c.end(o, nil)
 		if c.mayHang() {
 			c.rename()
 		}
 		return nil
-	case isCutOff:
-		defer time.AfterFunc(c.moment(), s.crash).Stop()
-	case overstays:
-		wait(s.lost, c.timeout+time.Duration(c.random.Int64N(int64(c.timeout))))
+	case crashesInCommit:
+		defer time.AfterFunc(c.crashDelay(), s.crash).Stop()
+	case timesOut:
+		wait(s.ctx, c.timeout+time.Duration(c.random.Int64N(int64(c.timeout))))
 	case isFenced:
 		next = c.connect(false)
-		taking, cancel := context.WithTimeout(s.lost, c.settle/2)
+		taking, cancel := context.WithTimeout(s.ctx, c.settle/2)
 		_, _, err := next.ProducerID(taking)
 		cancel()
 		o.Fenced = err == nil
 	}
-	err := s.EndTransaction(s.lost, kgo.TryCommit)
+	err := s.EndTransaction(s.ctx, kgo.TryCommit)
 	switch {
 	case err == nil:
 		o.Outcome = history.OK
@@ -120,17 +121,18 @@ func (c *client) finish(s *session, o *history.Operation) (next *session) {
 		o.Outcome = history.Unknown
 	}
 	if f == isFenced && err != nil {
-		err = errors.New("another client asked for the transactional id: " + err.Error()) // not wrapped: any refusal is right
+		// The error is not wrapped, so that isRefusal ignores it. A rejection is expected here.
+		err = errors.New("another client asked for the transactional id: " + err.Error())
 	}
 	c.end(o, err)
 	if f == isFenced {
 		s.crash()
 		return next
 	}
-	return s.unless(err)
+	return s.keepUnless(err)
 }
 
-// copy reads inputs and writes each of them again, with the offsets of the group in the same transaction.
+// copy runs one transaction that copies input records and commits their offsets.
 func (c *client) copy(s *session) *session {
 	if s == nil {
 		s = c.connect(true)
@@ -167,9 +169,9 @@ func (c *client) finishCopies(s *session, o *history.Operation) *session {
 	switch c.pick() {
 	case aborts:
 		commit = kgo.TryAbort
-	case isCutOff:
-		defer time.AfterFunc(c.moment(), s.crash).Stop()
-	case vanishes:
+	case crashesInCommit:
+		defer time.AfterFunc(c.crashDelay(), s.crash).Stop()
+	case crashesEarly:
 		if c.mayHang() {
 			s.crash() // the group waits until the session times out
 			c.rename()
@@ -179,7 +181,7 @@ func (c *client) finishCopies(s *session, o *history.Operation) *session {
 		c.end(o, nil)
 		return nil
 	}
-	committed, err := s.transact.End(s.lost, commit)
+	committed, err := s.transact.End(s.ctx, commit)
 	switch {
 	case committed:
 		o.Outcome = history.OK
@@ -187,20 +189,20 @@ func (c *client) finishCopies(s *session, o *history.Operation) *session {
 		o.Outcome = history.Unknown
 	}
 	c.end(o, err)
-	return s.unless(err)
+	return s.keepUnless(err)
 }
 
-// unless goes on with a session if there was no error.
-func (s *session) unless(err error) *session {
-	if err == nil && s.lost.Err() == nil {
+// keepUnless returns s if err is nil and the session is still alive. Otherwise it closes s and returns nil.
+func (s *session) keepUnless(err error) *session {
+	if err == nil && s.ctx.Err() == nil {
 		return s
 	}
 	s.leave()
 	return nil
 }
 
-// moment is about as long as a commit takes.
-func (c *client) moment() time.Duration {
+// crashDelay returns a random duration of up to about the time that a commit takes.
+func (c *client) crashDelay() time.Duration {
 	return time.Duration(c.random.Int64N(int64(10 * time.Millisecond)))
 }
 
@@ -211,16 +213,16 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// resend sends a record again, as a producer without idempotence does that was not answered.
+// resend sends a record again, as a non-idempotent producer does after a lost response.
 func (c *client) resend(r history.Record, to target) {
-	if c.careless == nil {
+	if c.resender == nil {
 		var err error
-		c.careless, err = kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.Dialer(dial), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		c.resender, err = kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.Dialer(dial), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		if err != nil {
 			panic("BUG: options of the client: " + err.Error())
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.settle)
 	defer cancel()
-	c.failed(c.careless.ProduceSync(ctx, &kgo.Record{Topic: to.topic, Partition: to.partition, Value: []byte(r.Value)}).FirstErr())
+	c.failed(c.resender.ProduceSync(ctx, &kgo.Record{Topic: to.topic, Partition: to.partition, Value: []byte(r.Value)}).FirstErr())
 }

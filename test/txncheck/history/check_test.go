@@ -18,8 +18,9 @@ func copyOf(key string, offset int64, r Record) Record {
 	return r
 }
 
-// sound is what a correct broker may have caused, with an operation of every sort. Markers lie at the offsets that are left out.
-func sound() []Operation {
+// validHistory returns a history without anomalies that contains every kind of operation. The gaps in its offsets are
+// transaction markers.
+func validHistory() []Operation {
 	a1, a2, b1 := at("in-0", 0, "a1"), at("in-0", 1, "a2"), at("in-1", 0, "b1")
 	c1, c2 := at("in-0", 3, "c1"), at("in-1", 2, "c2")
 	d1, d2 := at("in-0", 5, "d1"), at("in-1", 4, "d2")
@@ -49,16 +50,16 @@ func sound() []Operation {
 	}
 }
 
-// scene is the sound history for a test to spoil.
-type scene struct{ operations []Operation }
+// fixture is a valid history into which a test injects a fault.
+type fixture struct{ operations []Operation }
 
-func (s *scene) operation(name string) *Operation {
+func (s *fixture) operation(name string) *Operation {
 	i := slices.IndexFunc(s.operations, func(o Operation) bool { return o.Name == name || string(o.Kind) == name })
 	return &s.operations[i]
 }
 
-// logs is what of the two logs is changed.
-func (s *scene) logs(change func([]Record) []Record, kinds ...Kind) {
+// logs applies change to the records of the given logs.
+func (s *fixture) logs(change func([]Record) []Record, kinds ...Kind) {
 	for _, k := range kinds {
 		o := s.operation(string(k))
 		o.Read = change(o.Read)
@@ -71,7 +72,7 @@ func without(values ...string) func([]Record) []Record {
 	}
 }
 
-// with puts a record where its offset belongs, or behind its equals.
+// with returns a change that inserts a record in offset order, after any record with the same offset.
 func with(added Record) func([]Record) []Record {
 	return func(all []Record) []Record {
 		i := slices.IndexFunc(all, func(r Record) bool { return r.Key == added.Key && r.Offset > added.Offset })
@@ -105,35 +106,35 @@ func faultsOf(t *testing.T, operations []Operation) []Fault {
 	return slices.Sorted(maps.Keys(found))
 }
 
-func TestSoundHistory(t *testing.T) {
-	if got := faultsOf(t, sound()); len(got) > 0 {
-		t.Errorf("%v in a sound history", got)
+func TestValidHistory(t *testing.T) {
+	if got := faultsOf(t, validHistory()); len(got) > 0 {
+		t.Errorf("%v in a valid history", got)
 	}
 }
 
 var bothLogs = []Kind{LogCommitted, LogUncommitted}
 
-var spoiled = []struct {
-	name  string
-	spoil func(s *scene)
-	want  []Fault
+var faultCases = []struct {
+	name   string
+	inject func(s *fixture)
+	want   []Fault
 }{
-	{"all of a confirmed transaction is gone", func(s *scene) { s.logs(without("y1", "y2"), bothLogs...) }, []Fault{LostWrite, Miscopied}},
-	{"a confirmed transaction was aborted", func(s *scene) { s.logs(without("y1", "y2"), LogCommitted) }, []Fault{LostWrite, Miscopied}},
-	{"one value of a confirmed transaction is gone", func(s *scene) { s.logs(without("y2"), bothLogs...) }, []Fault{LostWrite, Miscopied}},
-	{"one value of an unknown transaction is gone", func(s *scene) {
+	{"all of a confirmed transaction is gone", func(s *fixture) { s.logs(without("y1", "y2"), bothLogs...) }, []Fault{LostWrite, Miscopied}},
+	{"a confirmed transaction was aborted", func(s *fixture) { s.logs(without("y1", "y2"), LogCommitted) }, []Fault{LostWrite, Miscopied}},
+	{"one value of a confirmed transaction is gone", func(s *fixture) { s.logs(without("y2"), bothLogs...) }, []Fault{LostWrite, Miscopied}},
+	{"one value of an unknown transaction is gone", func(s *fixture) {
 		s.operation("e").Read, s.operation("f").Read, s.operation("y").Read = nil, nil, nil
 		s.operation("y").Sent = s.operation("y").Sent[:1]
 		s.logs(without("y2", "d1"), bothLogs...)
 	}, []Fault{LostWrite}},
-	{"a value was read and is gone with its unknown transaction", func(s *scene) {
+	{"a value was read and is gone with its unknown transaction", func(s *fixture) {
 		s.logs(without("d1", "d2", "y2", "z1"), bothLogs...)
 		s.operation("y").Sent = s.operation("y").Sent[:1]
 	}, []Fault{LostWrite}},
-	{"read_committed sees what read_uncommitted does not", func(s *scene) { s.logs(without("a1"), LogUncommitted) }, []Fault{LostWrite}},
-	{"a value is there twice", func(s *scene) { s.logs(with(at("out-0", 9, "z1")), bothLogs...) }, []Fault{Duplicate}},
-	{"an aborted value is there twice", func(s *scene) { s.logs(with(at("in-0", 11, "c1")), LogUncommitted) }, []Fault{Duplicate}},
-	{"an aborted transaction is visible at the end", func(s *scene) {
+	{"a value is visible only with read_committed", func(s *fixture) { s.logs(without("a1"), LogUncommitted) }, []Fault{LostWrite}},
+	{"a value is there twice", func(s *fixture) { s.logs(with(at("out-0", 9, "z1")), bothLogs...) }, []Fault{Duplicate}},
+	{"an aborted value is there twice", func(s *fixture) { s.logs(with(at("in-0", 11, "c1")), LogUncommitted) }, []Fault{Duplicate}},
+	{"an aborted transaction is visible at the end", func(s *fixture) {
 		s.logs(with(at("in-0", 3, "c1")), LogCommitted)
 		s.operation("h").Offsets["in-0"] = 3
 		s.operation("y").Offsets["in-0"] = 3
@@ -141,60 +142,60 @@ var spoiled = []struct {
 		s.logs(without("y2"), bothLogs...)
 		s.operation("e").Read, s.operation("f").Read, s.operation("y").Read = nil, nil, nil
 	}, []Fault{AbortedRead}},
-	{"an aborted value was read on the way", func(s *scene) {
+	{"an aborted value was read during the run", func(s *fixture) {
 		s.operation("f").Read = []Record{at("in-0", 1, "a2"), at("in-0", 3, "c1"), at("in-0", 5, "d1")}
 	}, []Fault{AbortedRead}},
-	{"a value of an unknown transaction was read, which was aborted", func(s *scene) { s.operation("y").Read = []Record{at("in-0", 7, "e1")} }, []Fault{AbortedRead}},
-	{"a fenced transaction is visible", func(s *scene) { s.logs(with(at("out-0", 8, "z2")), LogCommitted) }, []Fault{AbortedRead, Miscopied}},
-	{"one partition of a transaction stays invisible", func(s *scene) {
+	{"a value of an unknown transaction was read, which was aborted", func(s *fixture) { s.operation("y").Read = []Record{at("in-0", 7, "e1")} }, []Fault{AbortedRead}},
+	{"a fenced transaction is visible", func(s *fixture) { s.logs(with(at("out-0", 8, "z2")), LogCommitted) }, []Fault{AbortedRead, Miscopied}},
+	{"one partition of a transaction stays invisible", func(s *fixture) {
 		s.logs(without("d2", "z1"), LogCommitted)
 		s.operation("e").Read = s.operation("e").Read[:1]
 	}, []Fault{TornRead}},
-	{"a reader goes past a value", func(s *scene) { s.operation("d").Read = []Record{at("in-1", 0, "b1")} }, []Fault{SkippedRead}},
-	{"a reader gets a value again", func(s *scene) { s.operation("e").Read = []Record{at("in-0", 1, "a2")} }, []Fault{BackwardOffset}},
-	{"the committed offset goes down", func(s *scene) { s.operation("g").Offsets = map[string]int64{"in-0": 1} }, []Fault{BackwardOffset}},
-	{"a stale member commits", func(s *scene) { s.operation("zombie").Outcome = OK; s.logs(with(at("out-0", 8, "z2")), LogCommitted) }, []Fault{Miscopied, BackwardOffset}},
-	{"values of a transaction change places", func(s *scene) {
+	{"a reader goes past a value", func(s *fixture) { s.operation("d").Read = []Record{at("in-1", 0, "b1")} }, []Fault{SkippedRead}},
+	{"a reader gets a value again", func(s *fixture) { s.operation("e").Read = []Record{at("in-0", 1, "a2")} }, []Fault{BackwardOffset}},
+	{"the committed offset goes down", func(s *fixture) { s.operation("g").Offsets = map[string]int64{"in-0": 1} }, []Fault{BackwardOffset}},
+	{"a stale member commits", func(s *fixture) { s.operation("zombie").Outcome = OK; s.logs(with(at("out-0", 8, "z2")), LogCommitted) }, []Fault{Miscopied, BackwardOffset}},
+	{"values of a transaction change places", func(s *fixture) {
 		s.logs(swapped("a1", "a2"), bothLogs...)
 		s.operation("a").Sent[0].Offset, s.operation("a").Sent[2].Offset = Unacknowledged, Unacknowledged
 		for _, name := range []string{"c", "d", "f", "x"} {
 			s.operation(name).Read = nil
 		}
 	}, []Fault{Disorder}},
-	{"a later transaction lies in front", func(s *scene) { s.operation("a").Begin, s.operation("a").End = 7*time.Second, 8*time.Second }, []Fault{Disorder}},
-	{"a value is not where it was acknowledged", func(s *scene) { s.operation("a").Sent[0].Offset = 17 }, []Fault{MovedWrite}},
-	{"an input has two copies", func(s *scene) {
+	{"a later transaction comes first in the log", func(s *fixture) { s.operation("a").Begin, s.operation("a").End = 7*time.Second, 8*time.Second }, []Fault{Disorder}},
+	{"a value is not where it was acknowledged", func(s *fixture) { s.operation("a").Sent[0].Offset = 17 }, []Fault{MovedWrite}},
+	{"an input has two copies", func(s *fixture) {
 		s.operation("z").Sent = append(s.operation("z").Sent, copyOf("in-0", 0, at("out-0", 10, "z3")))
 		s.logs(with(at("out-0", 10, "z3")), bothLogs...)
 	}, []Fault{Miscopied}},
-	{"an input has no copy", func(s *scene) {
+	{"an input has no copy", func(s *fixture) {
 		s.operation("x").Sent = s.operation("x").Sent[:1]
 		s.logs(without("x2"), bothLogs...)
 	}, []Fault{Miscopied}},
-	{"a copy is committed without the offset of its input", func(s *scene) { s.operation("h").Offsets["in-1"] = 4 }, []Fault{Miscopied}},
-	{"a fenced client may commit", func(s *scene) {
+	{"a copy is committed without the offset of its input", func(s *fixture) { s.operation("h").Offsets["in-1"] = 4 }, []Fault{Miscopied}},
+	{"a fenced client may commit", func(s *fixture) {
 		s.operation("a").Fenced = true
 	}, []Fault{FencedCommit}},
-	{"a client is refused without a reason", func(s *scene) {
+	{"a client is refused without a reason", func(s *fixture) {
 		s.operation("c").Refused = true
 	}, []Fault{WrongRefusal}},
-	{"a value comes from nowhere", func(s *scene) { s.logs(with(at("out-0", 20, "?")), bothLogs...) }, []Fault{UnsentValue}},
-	{"a transaction stays open", func(s *scene) {
+	{"a value comes from nowhere", func(s *fixture) { s.logs(with(at("out-0", 20, "?")), bothLogs...) }, []Fault{UnsentValue}},
+	{"a transaction stays open", func(s *fixture) {
 		s.operation(string(LogCommitted)).Offsets = map[string]int64{"out-0": 2}
 		s.logs(without("y1", "y2", "z1"), LogCommitted)
 	}, []Fault{Stuck}},
-	{"a transaction stays open, and something is lost in front of it", func(s *scene) {
+	{"a transaction stays open, and a value before it is lost", func(s *fixture) {
 		s.operation(string(LogCommitted)).Offsets = map[string]int64{"out-0": 2}
 		s.logs(without("x2", "y1", "y2", "z1"), LogCommitted)
 	}, []Fault{Stuck, TornRead, Miscopied}},
-	{"the group does not get to the end", func(s *scene) { s.operation("h").Outcome = Unknown }, []Fault{Stuck}},
+	{"the group does not get to the end", func(s *fixture) { s.operation("h").Outcome = Unknown }, []Fault{Stuck}},
 }
 
 func TestFaults(t *testing.T) {
-	for _, c := range spoiled {
+	for _, c := range faultCases {
 		t.Run(c.name, func(t *testing.T) {
-			s := &scene{sound()}
-			c.spoil(s)
+			s := &fixture{validHistory()}
+			c.inject(s)
 			slices.Sort(c.want)
 			if got := faultsOf(t, s.operations); !slices.Equal(got, c.want) {
 				t.Errorf("found %v, want %v", got, c.want)
@@ -204,29 +205,29 @@ func TestFaults(t *testing.T) {
 }
 
 func TestHistoryWithoutLogs(t *testing.T) {
-	s := &scene{sound()}
+	s := &fixture{validHistory()}
 	s.operation(string(LogUncommitted)).Outcome = Unknown
 	if _, err := Check(s.operations); err == nil {
-		t.Error("the log has no end even for read_uncommitted, and that is no error")
+		t.Error("Check accepted an incomplete read_uncommitted log")
 	}
-	if _, err := Check(sound()[:5]); err == nil {
-		t.Error("nothing was read at the end, and that is no error")
+	if _, err := Check(validHistory()[:5]); err == nil {
+		t.Error("Check accepted a history without the final reads")
 	}
 }
 
 func TestJSONLines(t *testing.T) {
 	var b bytes.Buffer
-	if err := Write(&b, sound()); err != nil {
+	if err := Write(&b, validHistory()); err != nil {
 		t.Fatal(err)
 	}
 	got, err := Read(&b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(got, sound()) {
+	if !reflect.DeepEqual(got, validHistory()) {
 		t.Errorf("read back %+v", got)
 	}
 	if _, err := Read(bytes.NewBufferString("{\"kind\":\"transaction\"}\n{")); err == nil {
-		t.Error("half a line is no error")
+		t.Error("Read accepted a truncated line")
 	}
 }

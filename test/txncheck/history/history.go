@@ -1,5 +1,6 @@
-// Package history holds what the clients of a transactional broker did and saw, and finds in it what no correct broker can
-// have caused. It knows neither the broker nor the clients: a history can be read back from its JSON lines and judged again.
+// Package history records the operations of transactional clients, and finds anomalies in them that no correct broker
+// can cause. It depends on neither the broker nor the clients, so a history can be saved as JSON lines and checked
+// again later.
 package history
 
 import (
@@ -10,35 +11,37 @@ import (
 	"time"
 )
 
-// Kind says what an operation is.
+// Kind is the type of an operation.
 type Kind string
 
 // The kinds of operations.
 const (
-	// Transaction sends records, reads on the way, and ends in one way or another.
+	// Transaction is one transaction, with the records that its client sent and read.
 	Transaction Kind = "transaction"
-	// GroupOffsets is a look at the committed offsets of the group that copies, one that waits for open transactions.
+	// GroupOffsets is a fetch of the copying group's committed offsets. The fetch requires stable offsets.
 	GroupOffsets Kind = "group offsets"
-	// LogCommitted and LogUncommitted are all partitions from the beginning to the end, read when everything was over, with and
-	// without regard to transactions. Their outcome is Unknown if the end was not reached; Offsets then says from where on nothing
-	// came.
+	// LogCommitted and LogUncommitted are the final reads of all partitions, with read_committed and with
+	// read_uncommitted. If a read did not reach the end, its outcome is Unknown, and Offsets holds the offsets at which
+	// it stalled.
 	LogCommitted   Kind = "log read_committed"
 	LogUncommitted Kind = "log read_uncommitted"
 )
 
-// Outcome is what is certain of an operation.
+// Outcome is the result of an operation, as far as the client can determine it.
 type Outcome string
 
 // The outcomes.
 const (
 	OK Outcome = "ok"
-	// Failed is certain as well: the broker was never asked to commit the transaction, or no longer could.
+	// Failed means that the transaction was certainly not committed: the client never requested a commit, or the commit
+	// was no longer possible.
 	Failed Outcome = "failed"
-	// Unknown is a transaction whose commit was asked for and not answered: all of it is there or nothing.
+	// Unknown means that a commit was requested but not confirmed. Either all or none of the transaction must be
+	// visible.
 	Unknown Outcome = "unknown"
 )
 
-// Place is where a record lies.
+// Place is the partition and offset of a record.
 type Place struct {
 	Key    string `json:"key"` // topic and partition
 	Offset int64  `json:"offset"`
@@ -46,18 +49,18 @@ type Place struct {
 
 func (p Place) String() string { return fmt.Sprintf("%s@%d", p.Key, p.Offset) }
 
-// Record is a value at its place. No value is ever sent twice on purpose.
+// Record is a value with its partition and offset. Clients never send a value twice on purpose.
 type Record struct {
 	Place
 	Value string `json:"value"`
-	// CopyOf is the record that this one was made from, in a transaction that also commits the offset after it.
+	// CopyOf is the input record that this record copies. The same transaction commits the offset after that input.
 	CopyOf *Place `json:"copyOf,omitempty"`
 }
 
 // Unacknowledged is the offset of a sent record that was not acknowledged.
 const Unacknowledged = -1
 
-// Operation is one thing that a client did, with all that it saw. Times count from the beginning of the run.
+// Operation is one action of a client, with its results. Times are relative to the start of the run.
 type Operation struct {
 	Kind    Kind          `json:"kind"`
 	Name    string        `json:"name"`
@@ -65,17 +68,20 @@ type Operation struct {
 	Begin   time.Duration `json:"begin"`
 	End     time.Duration `json:"end"`
 	Outcome Outcome       `json:"outcome"`
-	// Fenced tells that another client had taken over the transactional id before this one asked to commit.
+	// Fenced is set if another client took over the transactional id before this one requested the commit.
 	Fenced bool `json:"fenced,omitempty"`
-	// Refused tells that a broker took this client for one that had been fenced, was too late or had lost records, though it was none of these.
+	// Refused is set if the broker rejected the client as fenced, timed out or out of sequence, although it was none of
+	// these.
 	Refused bool   `json:"refused,omitempty"`
 	Error   string `json:"error,omitempty"`
 
 	Sent []Record `json:"sent,omitempty"`
 	Read []Record `json:"read,omitempty"`
-	// Reader is who read, if it reads each partition without a gap from one operation to the next.
+	// Reader identifies the consumer, if it must read each partition without gaps across operations. Otherwise it is
+	// empty.
 	Reader string `json:"reader,omitempty"`
-	// Offsets are those of the group: committed by a transaction, or seen. Only the logs have others.
+	// Offsets holds the group offsets that the operation committed or fetched. See LogCommitted for its meaning in the
+	// final reads.
 	Offsets map[string]int64 `json:"offsets,omitempty"`
 }
 
@@ -90,7 +96,7 @@ func Write(w io.Writer, operations []Operation) error {
 	return nil
 }
 
-// Read reads what Write has written.
+// Read decodes operations from JSON lines.
 func Read(r io.Reader) (operations []Operation, err error) {
 	d := json.NewDecoder(r)
 	for {
@@ -104,14 +110,14 @@ func Read(r io.Reader) (operations []Operation, err error) {
 	}
 }
 
-// Counts says how much a history shows.
+// Counts summarizes a history.
 type Counts struct {
-	Committed, Aborted, Unknown, Fenced int // transactions; the fenced are among the others
-	Sent, Read, Copies                  int // values; those that were read as often as that happened
-	Visible                             int // at the end
+	Committed, Aborted, Unknown, Fenced int // transactions; fenced ones are also counted by their outcome
+	Sent, Read, Copies                  int // values; Read includes repeated reads
+	Visible                             int // values in the final read_committed log
 }
 
-// Count counts what is in a history.
+// Count counts the transactions and values in a history.
 func Count(operations []Operation) (c Counts) {
 	for i := range operations {
 		o := &operations[i]

@@ -13,12 +13,12 @@ import (
 	"ottla/test/txncheck/history"
 )
 
-// lookEvery is the time between two looks at the offsets of the group.
-const lookEvery = 300 * time.Millisecond
+// pollInterval is the time between two fetches of the group's offsets.
+const pollInterval = 300 * time.Millisecond
 
-// look adds the committed offsets of the group to the history. While a transaction with such offsets is open, the broker refuses
-// to tell them.
-func (l *load) look(ctx context.Context) (map[string]int64, error) {
+// fetchOffsets fetches the group's committed offsets, and adds them to the history. It requires stable offsets, so the
+// broker returns an error while an open transaction has pending ones.
+func (l *load) fetchOffsets(ctx context.Context) (map[string]int64, error) {
 	o := history.Operation{Kind: history.GroupOffsets, Name: "look", Begin: l.now(), Outcome: history.OK, Offsets: map[string]int64{}}
 	responses, err := kadm.NewClient(l.admin).FetchOffsets(kadm.RequireStable(ctx), l.group)
 	if err == nil {
@@ -37,16 +37,16 @@ func (l *load) look(ctx context.Context) (map[string]int64, error) {
 	return o.Offsets, nil
 }
 
-// watchGroup looks again and again.
+// watchGroup polls the group's offsets until ctx is done.
 func (l *load) watchGroup(ctx context.Context) {
 	for ctx.Err() == nil {
-		_, err := l.look(ctx)
+		_, err := l.fetchOffsets(ctx)
 		l.failed(err)
-		wait(ctx, lookEvery)
+		wait(ctx, pollInterval)
 	}
 }
 
-// markEnds writes the last record of each partition and returns where they lie.
+// markEnds writes an end mark to each partition of a topic, and returns their offsets.
 func (l *load) markEnds(ctx context.Context, topic string) (map[string]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.settle)
 	defer cancel()
@@ -61,7 +61,8 @@ func (l *load) markEnds(ctx context.Context, topic string) (map[string]int64, er
 	return ends, nil
 }
 
-// awaitCopies waits until the group has gone through all inputs. If it gets no further, that goes into the history.
+// awaitCopies waits until the group has consumed all inputs. If the group stops making progress, that is recorded in
+// the history.
 func (l *load) awaitCopies(ctx context.Context) error {
 	ends, err := l.markEnds(ctx, l.inputs)
 	if err != nil {
@@ -69,8 +70,8 @@ func (l *load) awaitCopies(ctx context.Context) error {
 	}
 	o := history.Operation{Kind: history.GroupOffsets, Name: "end", Begin: l.now(), Outcome: history.Unknown}
 	var before map[string]int64
-	for progress := time.Now(); time.Since(progress) < l.patience(); wait(ctx, lookEvery) {
-		offsets, err := l.look(ctx)
+	for progress := time.Now(); time.Since(progress) < l.stallMax(); wait(ctx, pollInterval) {
+		offsets, err := l.fetchOffsets(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -93,7 +94,7 @@ func (l *load) awaitCopies(ctx context.Context) error {
 	return nil
 }
 
-// reached tells that a group has gone past the ends.
+// reached reports whether the group's offsets are past all end marks.
 func reached(offsets, ends map[string]int64) bool {
 	for key, end := range ends {
 		if offsets[key] <= end {
@@ -103,10 +104,11 @@ func reached(offsets, ends map[string]int64) bool {
 	return true
 }
 
-// patience is how long the broker may leave everybody waiting for a transaction: for its time-out and what comes after it.
-func (l *load) patience() time.Duration { return 2*l.timeout + 20*time.Second }
+// stallMax returns how long an open transaction may block readers. It allows for the timeout and the abort that
+// follows.
+func (l *load) stallMax() time.Duration { return 2*l.timeout + 20*time.Second }
 
-// readAgain reads both topics from the beginning, in both ways, when no client writes any more.
+// readAgain reads both topics from the beginning at both isolation levels. All clients must have stopped writing.
 func (l *load) readAgain(ctx context.Context) error {
 	if _, err := l.markEnds(ctx, l.copies); err != nil {
 		return err
@@ -114,7 +116,7 @@ func (l *load) readAgain(ctx context.Context) error {
 	return errors.Join(l.readLog(ctx, history.LogCommitted, kgo.ReadCommitted()), l.readLog(ctx, history.LogUncommitted, kgo.ReadUncommitted()))
 }
 
-// readLog reads until every partition has come to its end or nothing comes any more.
+// readLog reads all partitions up to their end marks, or until it stalls, and adds the records to the history.
 func (l *load) readLog(ctx context.Context, kind history.Kind, isolation kgo.IsolationLevel) error {
 	from, unfinished := map[string]map[int32]kgo.Offset{}, map[string]int64{}
 	for topic, keys := range l.keys {
@@ -130,7 +132,7 @@ func (l *load) readLog(ctx context.Context, kind history.Kind, isolation kgo.Iso
 	defer client.Close()
 	o := history.Operation{Kind: kind, Name: "end", Begin: l.now(), Outcome: history.OK}
 	for len(unfinished) > 0 {
-		reading, cancel := context.WithTimeout(ctx, l.patience())
+		reading, cancel := context.WithTimeout(ctx, l.stallMax())
 		records := client.PollFetches(reading).Records()
 		idle := reading.Err() != nil
 		cancel()
