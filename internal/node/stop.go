@@ -68,7 +68,7 @@ func (n *Node) stop(drain, load context.Context) error {
 // the stop for them. What is not written is recovered by the next start.
 func (n *Node) endWaits() {
 	if n.logs != nil {
-		n.logs.EndWaits()
+		n.logs.StopRetrying()
 	}
 	for _, cold := range []*coldstate.Store{n.groupsCold, n.cold} {
 		if cold != nil {

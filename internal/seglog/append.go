@@ -90,7 +90,7 @@ func segmentBytesMax(cfg *Config) int64 {
 // fails too, the next append does it first. Until then nothing reads those bytes: size has not moved.
 func (l *Log) writeLocked(s *segment, b batch.Batch, mayWait bool) error {
 	if mayWait && !l.torn {
-		if kept, err := s.keep(b.Bytes()); kept || err != nil {
+		if kept, err := s.tryBuffer(b.Bytes()); kept || err != nil {
 			return err
 		}
 	}
@@ -220,7 +220,7 @@ func (l *Log) rollLocked(now time.Time) (*segment, *tail, error) {
 	l.mu.tail, l.mu.indexSynced, l.mu.syncAsked = fresh, 0, true
 	l.mu.Unlock()
 	l.suspect = false
-	l.store.flusher.isBehind(l, true) // for the indexes, and the recovery point
+	l.store.flusher.markPending(l, true) // for the indexes, and the recovery point
 	l.store.metrics.Rolls.Inc()
 	return s, fresh, nil
 }

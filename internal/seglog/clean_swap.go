@@ -59,10 +59,10 @@ func (l *Log) finishSwap(old []*segment, base, end int64) error {
 		return err
 	}
 	rename := func() error {
-		return markNotWritten(fsys.Rename(l.path(logfile.SwapName(base, end)), l.path(logfile.SegmentName(base, logfile.LogSuffix))))
+		return markRetriable(fsys.Rename(l.path(logfile.SwapName(base, end)), l.path(logfile.SegmentName(base, logfile.LogSuffix))))
 	}
 	err := rename()
-	for mayWriteAgain(err) && l.store.waitToWriteAgain() {
+	for isRetriable(err) && l.store.waitToRetry() {
 		err = rename()
 	}
 	if err != nil {

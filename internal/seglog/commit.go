@@ -40,7 +40,7 @@ const (
 //  4. Offsets are published before the round is closed: who was told "done" finds his batch readable.
 //  5. A failed fsync of a partition's files is never retried, whatever its error: the kernel has marked the pages clean, and a second fsync would
 //     succeed without having written them. The round fails, the store is offline, and all later rounds fail. What could not
-//     be written for want of space, or of a handle, is in memory still: that pass is put off (putoff.go).
+//     be written for want of space, or of a handle, is in memory still: that pass is put off (retry.go).
 //
 // Outline:
 //
@@ -62,7 +62,7 @@ type committer struct {
 	s     *Store
 	logs  []*Log // of this pass; reused
 	spare []*Log // the other half of the double buffer
-	// waiting are the rounds of passes that were put off: see putoff.go.
+	// waiting are the rounds of passes that were put off: see retry.go.
 	waiting []*round
 	plan    plan
 	key     []byte
@@ -120,8 +120,8 @@ func (c *committer) pass(now time.Time, last bool) {
 	if err == nil {
 		c.prepare(now, last)
 		switch err = c.makeDurable(); {
-		case mayWriteAgain(err) && !last && !c.s.waitsEnded():
-			c.putOff(r, err)
+		case isRetriable(err) && !last && !c.s.retriesStopped():
+			c.deferPass(r, err)
 			r = nil
 		case err != nil:
 			err = c.s.fail(err)
@@ -238,7 +238,7 @@ func (l *Log) syncDueLocked(now time.Time) bool {
 	return false
 }
 
-// makeDurable makes the plan durable. Its error is final, unless it is notWritten.
+// makeDurable makes the plan durable. Its error is final, unless it is a retriableWriteError.
 func (c *committer) makeDurable() error {
 	p := &c.plan
 	if len(p.dirty) == 0 {
@@ -282,7 +282,7 @@ func (c *committer) appendToJournal() (durable bool, err error) {
 		}
 	}
 	for _, l := range p.dirty {
-		c.s.flusher.isBehind(l, l.wantsFiles())
+		c.s.flusher.markPending(l, l.wantsFiles())
 	}
 	if err = c.s.journal.Append(r); errors.Is(err, journal.ErrRefused) {
 		return false, nil
@@ -371,7 +371,7 @@ func (s *Store) fail(err error) error {
 	s.mu.Unlock()
 	if first {
 		s.metrics.Offline.Set(1)
-		if s.waitsEnded() && disk.NoSpaceLeft(err) {
+		if s.retriesStopped() && disk.NoSpaceLeft(err) {
 			s.logger.Warn("the disk is full: the stop leaves to the next start what could not be written", "dir", s.dir)
 		} else {
 			if !s.ordered { // else the owner of the directory says what becomes of it

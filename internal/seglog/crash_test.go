@@ -236,7 +236,7 @@ func (w *world) step() error {
 	case 6:
 		return w.reopen()
 	case 7:
-		w.store.flusher.flushBehind()
+		w.store.flusher.flushPending()
 		return nil
 	default:
 		return w.append(w.rng.IntN(3) > 0)

@@ -14,19 +14,20 @@ import (
 )
 
 // On a local disk, bytes that fail a check may be a torn write, and ErrCorrupt leads to a truncation or a rebuild. An
-// ordered file system has no torn writes: such bytes were committed intact, and the operator can restore them. This
-// file turns ErrCorrupt into ErrDamaged there, which every caller passes on without changing a file.
+// ordered file system (a cluster's volume) has no torn writes: such bytes were committed intact, and the operator can
+// restore them. On a volume, this file therefore converts ErrCorrupt to ErrDamaged, which every caller returns without
+// changing a file.
 
-// ErrDamaged reports that committed bytes of a volume are missing or have changed. The log has logged the error.
+// ErrDamaged reports that committed bytes of a volume are missing or corrupt. The error has already been logged.
 var ErrDamaged = disk.ErrDamaged
 
 const (
-	// An operation that found damage is not repeated for damageRetryWait, or for damageRetryFactor times as long as it
-	// took. Clients retry many times a second, and each attempt reads from the store.
+	// An operation that failed with ErrDamaged is not repeated for damageRetryWait, or for damageRetryFactor times its
+	// duration if that is longer. Clients retry many times a second, and each attempt reads from the object store.
 	damageRetryWait, damageRetryFactor = 5 * time.Second, 10
-	// damageLogInterval is how often the damage of one log is logged.
+	// damageLogInterval is the minimum interval between two ErrDamaged log lines for one partition.
 	damageLogInterval = time.Minute
-	// damagesMax limits the failed operations that a store remembers. Further ones are retried without a wait.
+	// damagesMax limits the failed operations that a Store remembers. Further ones are retried without a delay.
 	damagesMax = 16384
 )
 
@@ -45,7 +46,7 @@ func (s *segment) nextBatch(sc *logfile.Scanner, verifyBytesMax int64) (batch.He
 	return h, s.batchDamage(at, sc.Pos, err)
 }
 
-// verifyAt returns ErrDamaged if the file system is ordered and the batch at pos is damaged.
+// verifyAt returns ErrDamaged if the file system is ordered and the batch at pos is corrupt.
 func (s *segment) verifyAt(pos, size int64) error {
 	if !s.log.store.ordered {
 		return nil
@@ -56,7 +57,8 @@ func (s *segment) verifyAt(pos, size int64) error {
 	return err
 }
 
-// batchDamage classifies the error of reading the batch at [from, to). If the header is unreadable, to is not after from.
+// batchDamage converts ErrCorrupt from reading the batch at [from, to) to ErrDamaged, if the file system is ordered.
+// The range may be empty if the header is unreadable.
 func (s *segment) batchDamage(from, to int64, err error) error {
 	if !s.log.store.ordered || !errors.Is(err, ErrCorrupt) {
 		return err
@@ -64,7 +66,7 @@ func (s *segment) batchDamage(from, to int64, err error) error {
 	return disk.Damaged(s.log.store.fs.FS, s.path(logfile.LogSuffix), from, max(to, from+batch.HeaderSize), err)
 }
 
-// textDamage classifies the error of reading one of the small text files of the log.
+// textDamage converts a format error in one of the log's text files to ErrDamaged, if the file system is ordered.
 func (l *Log) textDamage(name string, err error) error {
 	if !l.store.ordered || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrTopicID) {
 		return err
@@ -72,7 +74,7 @@ func (l *Log) textDamage(name string, err error) error {
 	return disk.Damaged(l.store.fs.FS, l.path(name), 0, math.MaxInt64, err)
 }
 
-// operation identifies a call that fails again for as long as the damage lasts.
+// operation identifies a call that keeps failing until the corrupt data is restored.
 type operation struct {
 	log      string
 	topicID  [16]byte
@@ -80,13 +82,13 @@ type operation struct {
 	argument int64 // an offset or a timestamp
 }
 
-// damages remembers the operations that have found damage.
+// damages remembers the operations that recently failed with ErrDamaged.
 type damages struct {
-	any atomic.Bool // failed is not empty
+	any atomic.Bool // true if the failed map has entries
 
 	mu     sync.Mutex
 	failed map[operation]damage
-	logAt  map[string]time.Time // by log: when the next line is due
+	logAt  map[string]time.Time // earliest time of the next log line, by partition
 }
 
 type damage struct {
@@ -94,7 +96,8 @@ type damage struct {
 	retryAt time.Time
 }
 
-// guard runs an operation of the log, unless it has found damage a moment ago, and logs the damage that it finds.
+// guard calls run, and logs the error if it is ErrDamaged. If the same operation recently failed with ErrDamaged, guard
+// returns that error without calling run.
 func (l *Log) guard(name string, argument int64, run func() error) error {
 	if !l.store.ordered {
 		return run()
@@ -115,8 +118,8 @@ func (l *Log) guard(name string, argument int64, run func() error) error {
 	return err
 }
 
-// guardRead is guard for an operation that can be repeated. A failure is confirmed by a second attempt, because the
-// first may have read bytes that were cached before the object was restored.
+// guardRead is like guard, for an operation that is safe to repeat. It confirms a failure with a second attempt,
+// because the first may have read bytes that were cached before the object was restored.
 func (l *Log) guardRead(name string, argument int64, run func() error) error {
 	return l.guard(name, argument, func() error {
 		err := run()
@@ -127,7 +130,7 @@ func (l *Log) guardRead(name string, argument int64, run func() error) error {
 	})
 }
 
-// recent returns the error of op if it is too early to repeat it.
+// recent returns the last error of op if it is too early to retry op, and nil otherwise.
 func (d *damages) recent(op operation, now time.Time) error {
 	if !d.any.Load() {
 		return nil

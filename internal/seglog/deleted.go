@@ -13,27 +13,30 @@ import (
 	"ottla/internal/metrics"
 )
 
-// deletion says why segments are deleted: for the operator's log, one line for all of them, and for the metric.
+// deletion describes why segments are deleted. It supplies one log line for all of them, and a metric label for each.
 type deletion struct {
 	why     []string
-	reasons []metrics.DeleteReason // of each segment, from the oldest on
+	reasons []metrics.DeleteReason // one per segment, oldest first
 	level   slog.Level
-	more    []any // attributes of the line
+	attrs   []any // additional log attributes
 }
 
-// oldWhenWrittenMillis is how far beyond retention.ms records must have been when they came for that to be told: somebody who empties a
-// topic with a small retention.ms has done nothing wrong, nor has a producer that was late.
+// oldWhenWrittenMillis is the margin by which records must already have exceeded retention.ms on arrival for their
+// deletion to be logged as a warning. It avoids warnings for late producers, and for operators who empty a topic with a
+// small retention.ms.
 const oldWhenWrittenMillis = 3_600_000
 
-// What to do about records that were old when they were written, by how they may have become that.
+// Hints for the warning about records that had already expired on arrival, one for each likely cause.
 const (
 	datedInSeconds = "are the records dated in seconds instead of milliseconds? message.timestamp.type=LogAppendTime has the broker date them"
 	copiedLate     = "old records were written, as by a copy or a replay: a larger retention.ms keeps them, and message.timestamp.type=LogAppendTime has the broker date them"
-	// secondsMax is what a date in seconds is below, in the next centuries, if it is taken for milliseconds.
+	// secondsMax is one year in milliseconds. A Unix timestamp that was mistakenly given in seconds remains below it
+	// for centuries.
 	secondsMax = 365 * 24 * 3_600_000
 )
 
-// retentionOf says why retention deletes segments, the first byTime of them for their age. It looks at their files.
+// retentionOf describes why retention deletes the segments: the first byTime because of their age, the rest because of
+// the log's size. It accesses the segments' files.
 func (l *Log) retentionOf(segments []*segment, byTime int, cfg *Config, now time.Time) (d deletion, err error) {
 	largest := int64(0)
 	for i, s := range segments[:byTime] {
@@ -53,14 +56,14 @@ func (l *Log) retentionOf(segments []*segment, byTime int, cfg *Config, now time
 	}
 	if byTime > 0 {
 		d.why = append(d.why, fmt.Sprintf("retention.ms=%d", cfg.RetentionMillis))
-		d.more = append(d.more, "largest_timestamp", time.UnixMilli(largest).UTC().Format(time.RFC3339))
+		d.attrs = append(d.attrs, "largest_timestamp", time.UnixMilli(largest).UTC().Format(time.RFC3339))
 	}
 	if d.level == slog.LevelWarn {
 		hint := copiedLate
 		if largest < secondsMax {
 			hint = datedInSeconds
 		}
-		d.more = append(d.more, "hint", hint)
+		d.attrs = append(d.attrs, "hint", hint)
 	}
 	for range segments[byTime:] {
 		d.reasons = append(d.reasons, metrics.DeletedBySize)
@@ -71,14 +74,15 @@ func (l *Log) retentionOf(segments []*segment, byTime int, cfg *Config, now time
 	return d, nil
 }
 
-// writtenMillis is when a segment was last appended to; unknown if that cannot be told, as of one that the cleaner wrote.
+// writtenMillis returns the time of the last append to s. If that cannot be determined, as for a compacted segment, it
+// returns the argument unknown.
 func (l *Log) writtenMillis(s *segment, unknown int64, now time.Time) int64 {
 	if s.base < l.cleaned.Load() {
 		return unknown
 	}
 	info, err := l.store.fs.Stat(s.path(logfile.LogSuffix))
 	switch {
-	case s.isUnwritten() || errors.Is(err, fs.ErrNotExist): // in memory yet
+	case s.isUnwritten() || errors.Is(err, fs.ErrNotExist): // still buffered in memory
 		return now.UnixMilli()
 	case err != nil:
 		return unknown
@@ -86,8 +90,8 @@ func (l *Log) writtenMillis(s *segment, unknown int64, now time.Time) int64 {
 	return info.ModTime.UnixMilli()
 }
 
-// tellDeleted tells the operator of segments that are no longer the log's.
-func (l *Log) tellDeleted(segments []*segment, d deletion) {
+// reportDeleted logs the deletion of segments and updates the metric.
+func (l *Log) reportDeleted(segments []*segment, d deletion) {
 	if len(segments) == 0 {
 		return
 	}
@@ -97,10 +101,11 @@ func (l *Log) tellDeleted(segments []*segment, d deletion) {
 		l.store.metrics.Deleted.Add(l.name, d.reasons[min(i, len(d.reasons)-1)], s.size)
 	}
 	l.store.logger.Log(context.Background(), d.level, "deleted segments", append([]any{"partition", l.name,
-		"reason", strings.Join(d.why, ", "), "segments", len(segments), "bytes", bytes, "log_start", l.start.Load()}, d.more...)...)
+		"reason", strings.Join(d.why, ", "), "segments", len(segments), "bytes", bytes, "log_start", l.start.Load()}, d.attrs...)...)
 }
 
-// countDeleted counts what a log has that goes with its topic. Of the request the broker tells, in one line for all partitions.
+// countDeleted adds the size of a log whose topic is being deleted to the metric. It logs nothing, because the broker
+// logs one line for the whole topic.
 func (l *Log) countDeleted() {
 	l.store.metrics.Deleted.Add(l.name, metrics.DeletedWithTopic, l.SizeBytes())
 }

@@ -13,8 +13,9 @@ import (
 	"ottla/internal/metrics"
 )
 
-// told is a store whose log lines, from level info on, are kept without their time.
-func told(t *testing.T, fsys disk.FS) (*Store, *metrics.Metrics, *bytes.Buffer) {
+// openLoggingStore opens a store that logs to the returned buffer, at level INFO and above, without the attributes time
+// and bytes.
+func openLoggingStore(t *testing.T, fsys disk.FS) (*Store, *metrics.Metrics, *bytes.Buffer) {
 	t.Helper()
 	var out bytes.Buffer
 	m := metrics.New()
@@ -32,7 +33,7 @@ func told(t *testing.T, fsys disk.FS) (*Store, *metrics.Metrics, *bytes.Buffer) 
 	return s, m, &out
 }
 
-// deletedFor are the topics that lost something and the reasons.
+// deletedFor returns "TOPIC by REASON" for each series of the deleted-bytes metric.
 func deletedFor(t *testing.T, m *metrics.Metrics) (out []string) {
 	t.Helper()
 	families, err := m.Registry().Gather()
@@ -49,17 +50,18 @@ func deletedFor(t *testing.T, m *metrics.Metrics) (out []string) {
 	return out
 }
 
-// TestDeletionIsTold: whatever takes segments from a log, one line says which log, how many, why, and how old they were.
-func TestDeletionIsTold(t *testing.T) {
+// TestDeletionIsLogged checks that each deletion of segments logs one line with the partition, the count, the reason
+// and the age.
+func TestDeletionIsLogged(t *testing.T) {
 	const hour = int64(time.Hour / time.Millisecond)
 	for _, c := range []struct {
 		name    string
-		age     int64 // of the records when they are written, milliseconds
+		age     int64 // age of the records on arrival, in milliseconds
 		millis  int64 // retention.ms
 		bytes   int64 // retention.bytes
 		wait    time.Duration
-		again   bool  // write as much again after that
-		deletes int64 // DeleteRecords
+		again   bool  // write the same amount again after the wait
+		deletes int64 // offset for DeleteRecords
 		want    string
 		counted string
 	}{
@@ -81,7 +83,7 @@ func TestDeletionIsTold(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, m, out := told(t, disk.NewMem())
+				s, m, out := openLoggingStore(t, disk.NewMem())
 				cfg := testConfig()
 				cfg.RetentionMillis, cfg.RetentionBytes = c.millis, c.bytes
 				l := openLog(t, s, OpenOptions{Name: "my-topic-3", Config: cfg})
@@ -100,7 +102,7 @@ func TestDeletionIsTold(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				for range 2 { // the second time there is nothing to tell
+				for range 2 { // the second call must log nothing
 					if _, err := l.Retain(time.Now()); err != nil {
 						t.Fatal(err)
 					}
@@ -121,15 +123,15 @@ func TestDeletionIsTold(t *testing.T) {
 	}
 }
 
-// keptFiles is a file system that removes nothing.
-type keptFiles struct{ disk.FS }
+// noRemoveFS is a file system on which Remove always fails.
+type noRemoveFS struct{ disk.FS }
 
-func (keptFiles) Remove(string) error { return fs.ErrPermission }
+func (noRemoveFS) Remove(string) error { return fs.ErrPermission }
 
-// TestFilesThatStayAreTold: space that is not given back has a line that names the file.
-func TestFilesThatStayAreTold(t *testing.T) {
+// TestFailedRemovalIsLogged checks that a file that cannot be removed is logged once, with its path.
+func TestFailedRemovalIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _, out := told(t, keptFiles{disk.NewMem()})
+		s, _, out := openLoggingStore(t, noRemoveFS{disk.NewMem()})
 		l := openLog(t, s, OpenOptions{Name: "my-topic-3"})
 		fill(t, l, 20)
 		if _, err := l.DeleteRecords(30); err != nil {
@@ -139,21 +141,21 @@ func TestFilesThatStayAreTold(t *testing.T) {
 		<-timer.C
 		synctest.Wait() // the janitor may be writing to out
 		if want := `file=data/my-topic-3/00000000000000000000.log error="permission denied"`; strings.Count(out.String(), want) != 1 {
-			t.Errorf("the log does not say %s once:\n%s", want, out)
+			t.Errorf("the log does not contain %s exactly once:\n%s", want, out)
 		}
-		_ = s.Close() // it cannot remove them either
+		_ = s.Close() // Close cannot remove the files either
 	})
 }
 
-// TestHealthyLogIsQuiet: partitions that are written to, rest until their files are closed and are written to again are no reason to
-// warn, and neither is a small disk.
+// TestHealthyLogIsQuiet checks that nothing is logged when an idle partition's files are closed and reopened, even on a
+// disk with few inodes.
 func TestHealthyLogIsQuiet(t *testing.T) {
 	small := &fewInodes{FS: disk.NewMem()}
-	small.free.Store(filesAheadMin / 2)
+	small.free.Store(freeInodesMin / 2)
 	for name, fsys := range map[string]disk.FS{"large disk": disk.NewMem(), "small disk": small} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, _, out := told(t, fsys)
+				s, _, out := openLoggingStore(t, fsys)
 				l := openLog(t, s, OpenOptions{})
 				for range 3 {
 					fill(t, l, 1)
@@ -162,7 +164,7 @@ func TestHealthyLogIsQuiet(t *testing.T) {
 				}
 				closeStore(t, s)
 				if out.Len() > 0 {
-					t.Errorf("the log says:\n%s", out)
+					t.Errorf("unexpected log output:\n%s", out)
 				}
 			})
 		})

@@ -6,24 +6,24 @@ import (
 )
 
 const (
-	// deletedDirsMax is how many directories of deleted logs wait to be unlinked at a time. Whoever deletes more waits: unlinking a
-	// directory may take longer than making it.
+	// deletedDirsMax limits the directories of deleted logs that are queued for removal. Further deletions block,
+	// because removing a directory may take longer than creating one.
 	deletedDirsMax = 1000
-	// unlinksMax is how many of them are unlinked at the same time. Each waits for the metadata of the file system.
+	// unlinksMax limits the directories that are removed concurrently. Each removal waits for file system metadata I/O.
 	unlinksMax = 16
 )
 
-// deletedDirs unlinks the directories of deleted logs, in the background. The janitor does not: it may be busy for long with logs of which
-// the next ones to be deleted are.
+// deletedDirs removes the directories of deleted logs in the background. This is not left to the janitor, which may be
+// busy for a long time with other logs, including those that are deleted next.
 type deletedDirs struct {
 	s       *Store
 	mu      sync.Mutex
-	changed sync.Cond // of mu; waiting or workers fell
+	changed sync.Cond // changed uses mu. It is broadcast when the queue shrinks or a worker exits.
 	waiting []string
 	workers int
 }
 
-// add has a directory unlinked. What the process does not come to is found by the next one.
+// add queues a directory for removal. If the process exits first, the next startup removes it.
 func (d *deletedDirs) add(dir string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -53,8 +53,8 @@ func (d *deletedDirs) run() {
 	d.changed.Broadcast()
 }
 
-// awaitRoom returns when there is room for one more.
-func (d *deletedDirs) awaitRoom() {
+// awaitSlot blocks while the queue is full.
+func (d *deletedDirs) awaitSlot() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for len(d.waiting) >= deletedDirsMax {
@@ -62,7 +62,7 @@ func (d *deletedDirs) awaitRoom() {
 	}
 }
 
-// awaitAll returns when all directories were tried.
+// awaitAll blocks until the removal of every queued directory has been attempted.
 func (d *deletedDirs) awaitAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,11 +11,11 @@ import (
 	"ottla/internal/disk"
 )
 
-// gateFS lets syncs of a directory, or the removal of directories, go on when it is told to.
+// gateFS blocks SyncDir and RemoveAll until they can receive from their channel.
 type gateFS struct {
 	disk.FS
-	sync, remove chan struct{} // nil: no gate
-	syncs        *atomic.Int64 // those at the gate; below 0: the gate is open
+	sync, remove chan struct{} // nil disables blocking
+	syncs        *atomic.Int64 // counts the SyncDir calls that blocked; a negative value disables blocking
 }
 
 func (g gateFS) SyncDir(dir string) error {
@@ -33,13 +33,14 @@ func (g gateFS) RemoveAll(name string) error {
 	return g.FS.RemoveAll(name)
 }
 
-// TestDeletedLogsWaitToBeUnlinked: whoever deletes logs faster than their files can be removed waits.
+// TestDeletedLogsWaitToBeUnlinked checks that DeleteLog blocks when logs are deleted faster than their files can be
+// removed.
 func TestDeletedLogsWaitToBeUnlinked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, gate := disk.NewMem(), make(chan struct{})
 		s := openStore(t, gateFS{FS: mem, remove: gate})
-		const most = deletedDirsMax + unlinksMax // those that are being unlinked do not wait
-		const logs = most + 10
+		const limit = deletedDirsMax + unlinksMax // removals in progress have left the queue
+		const logs = limit + 10
 		var deleted atomic.Int64
 		go func() {
 			for i := range logs {
@@ -54,8 +55,8 @@ func TestDeletedLogsWaitToBeUnlinked(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if n := deleted.Load(); n != most {
-			t.Errorf("%d logs are deleted while no directory can be unlinked, want %d", n, most)
+		if n := deleted.Load(); n != limit {
+			t.Errorf("%d logs are deleted while no directory can be unlinked, want %d", n, limit)
 		}
 		close(gate)
 		synctest.Wait()
@@ -75,7 +76,7 @@ func TestDeletedLogsWaitToBeUnlinked(t *testing.T) {
 	})
 }
 
-// TestNamesShareSyncs: who asks while a sync is under way shares the next one, and nobody the one that began before he asked.
+// TestNamesShareSyncs checks that callers that arrive during a directory sync all wait for the next one, and share it.
 func TestNamesShareSyncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate, syncs := make(chan struct{}), new(atomic.Int64)

@@ -9,13 +9,14 @@ import (
 	"ottla/internal/longtest"
 )
 
-// dyingLog is a log on a disk that begins to fail, and what of it was answered as durable.
+// dyingLog is a log on a failing disk. It tracks the appends that were acknowledged as durable.
 type dyingLog struct {
 	*Log
-	durable int64 // the end of the last such append
+	durable int64 // end offset of the last acknowledged append
 }
 
-// appendUntilFailure has the log take small batches one by one, which the journal makes durable.
+// appendUntilFailure appends batches one at a time, and stops at the first error. They are small enough to go through
+// the journal.
 func (l *dyingLog) appendUntilFailure(t *testing.T, mem *disk.Mem, appends int) {
 	for i := range appends {
 		base, ticket, err := l.Append(mkBatch(t, 1, testEpochTime, 20, int64(i)), AppendOptions{Hurry: true, AcksAll: i%2 == 0, Now: now()})
@@ -32,9 +33,9 @@ func (l *dyingLog) appendUntilFailure(t *testing.T, mem *disk.Mem, appends int) 
 	}
 }
 
-// TestFsyncsFailAtOnce: from some fsync on all fail, those of the committer and those of the flusher in the background. The
-// second failure comes while the store is about to go offline for the first, and must not count as a success.
-func TestFsyncsFailAtOnce(t *testing.T) {
+// TestConcurrentFsyncFailures fails all fsyncs from some point on, in both the committer and the background flusher.
+// The second failure arrives while the first is taking the store offline, and must not be mistaken for a success.
+func TestConcurrentFsyncFailures(t *testing.T) {
 	t.Parallel()
 	for at := range longtest.Or[int64](120, 2000) {
 		mem, faults := disk.NewMem(), disk.NewFaults()
@@ -50,12 +51,12 @@ func TestFsyncsFailAtOnce(t *testing.T) {
 		}
 		wg.Wait()
 		left := mem.CrashClone(0, at)
-		_ = s.Close() // what it says was told before
+		_ = s.Close() // only repeats the injected error
 
 		s = openStore(t, left)
 		for _, l := range logs {
 			if end := openLog(t, s, OpenOptions{Name: l.name}).End(); end < l.durable {
-				t.Fatalf("fsyncs fail from number %d on: %s ends at %d after a power loss, appends up to %d were answered as durable", at%40, l.name, end, l.durable)
+				t.Fatalf("fsyncs fail from number %d on: %s ends at %d after a power loss, appends up to %d were acknowledged", at%40, l.name, end, l.durable)
 			}
 		}
 		closeStore(t, s)

@@ -26,7 +26,7 @@ func newStuckWorld(t *testing.T, fault disk.Fault) *stuckWorld {
 	w.s = openStoreWith(t, disk.NewFaulty(w.mem, w.faults), 8*journalBlock)
 	w.busy = openLog(t, w.s, OpenOptions{Config: journalConfig(), Name: "busy-0", Unclean: true})
 	passes(t, w.busy, 1)
-	w.s.flusher.flushBehind()
+	w.s.flusher.flushPending()
 	w.held = openHeld(t, w.s)
 	w.other = openLog(t, w.s, OpenOptions{Name: "t-1", Config: journalConfig(), TopicID: heldID, Unclean: true})
 	fault.Path, fault.Times = "t-", disk.Forever
@@ -60,7 +60,7 @@ func TestCheckpointIsTriedAgain(t *testing.T) {
 			}
 			wantBatches(t, w.mem.CrashClone(0, 1), 1)
 			w.faults.Clear()
-			w.s.flusher.flushBehind()
+			w.s.flusher.flushPending()
 			if w.s.flusher.stuck.Load() {
 				t.Fatal("not tried again")
 			}
@@ -80,7 +80,7 @@ func TestDeletedLogFreesACheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.s.flusher.flushBehind()
+	w.s.flusher.flushPending()
 	if w.s.flusher.stuck.Load() {
 		t.Error("still stuck")
 	}
@@ -117,7 +117,7 @@ func TestPassWaitsForAHandle(t *testing.T) {
 				runtime.Gosched()
 			}
 			if c.offline {
-				s.EndWaits()
+				s.StopRetrying()
 			}
 			<-tk.Done()
 			if offline := errors.Is(tk.Err(), ErrOffline); offline != c.offline || !offline && tk.Err() != nil {
@@ -143,7 +143,7 @@ func TestFewFreeFiles(t *testing.T) {
 	for _, c := range []struct {
 		free int64
 		made bool
-	}{{filesAheadMin, false}, {filesAheadMin - 1, true}} {
+	}{{freeInodesMin, false}, {freeInodesMin - 1, true}} {
 		fsys := &fewInodes{FS: disk.NewMem()}
 		fsys.free.Store(c.free)
 		s := openStore(t, fsys)
@@ -163,7 +163,7 @@ func TestNoFlushOfPageCacheLogs(t *testing.T) {
 	cfg.FlushMessages = 1000
 	l := openLog(t, s, OpenOptions{Config: cfg, TopicID: heldID})
 	mustAppend(t, l, mkBatch(t, 1, testEpochTime, 20, 1))
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	if _, err := mem.Stat(l.path(logfile.MetadataFileName)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the topic id: %v", err)
 	}

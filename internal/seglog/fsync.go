@@ -10,30 +10,30 @@ import (
 	"ottla/internal/logfile"
 )
 
-// syncMode is how a flush makes its files durable.
+// syncMode specifies how a flush makes its files durable.
 type syncMode struct {
-	// filesMax is how many files are fsynced. More share one syncfs, which also waits for everything else that is dirty in the file system,
-	// such as the batches of the next round.
+	// filesMax is the maximum number of files to fsync individually. More files share one syncfs, which also waits for
+	// all other dirty data in the file system, such as the batches of the next round.
 	filesMax int
-	// together runs the fsyncs at the same time. Each takes a thread while it waits.
-	together bool
+	// concurrent runs the fsyncs in parallel. Each occupies a thread while it waits.
+	concurrent bool
 }
 
 const (
-	// passFilesMax is filesMax of a flush that producers wait for. Its fsyncs run together, so that one flush of the device's cache serves
-	// several. With 12 files syncfs was as fast (BenchmarkLargePass).
+	// passFilesMax is the filesMax for a flush that producers wait for. Its fsyncs run concurrently, so that several
+	// share one flush of the device's cache. With 12 files, syncfs was equally fast (BenchmarkLargePass).
 	passFilesMax = 8
-	// behindFilesMax is that of a flush in the background. Its fsyncs run one by one, so that records of the journal reach the device
-	// between them.
-	behindFilesMax = 64
+	// backgroundFilesMax is the filesMax for a background flush. Its fsyncs run sequentially, so that journal writes
+	// can reach the device between them.
+	backgroundFilesMax = 64
 )
 
-// each makes n calls and returns their results, after all have returned. The kernel reports a failed write-back only once, so no result of
-// an fsync may be dropped. The results are valid until the next call.
+// each invokes call for 0 to n-1, waits for all calls, and returns every result. The kernel reports a failed write-back
+// only once, so no fsync result may be dropped. The slice is valid until each is called again.
 func (w *flushWork) each(n int, call func(i int) error) []error {
 	w.results = slices.Grow(w.results[:0], n)[:n]
 	for i := range n {
-		if w.mode.together && i < n-1 { // the last one needs no other thread
+		if w.mode.concurrent && i < n-1 { // the last call runs on this goroutine
 			w.syncing.Go(func() { w.results[i] = call(i) })
 		} else {
 			w.results[i] = call(i)
@@ -43,10 +43,11 @@ func (w *flushWork) each(n int, call func(i int) error) []error {
 	return w.results
 }
 
-// errNeedsSyncFS says that a file was not fsynced, and that nothing has failed: syncfs has to cover it.
+// errNeedsSyncFS is not a failure. It reports that a file could not be fsynced individually, so syncfs must cover it.
 var errNeedsSyncFS = errors.New("seglog: the file needs syncfs")
 
-// syncFiles fsyncs the files of the flush; one failure fails them all. If synced is false and there is no error, syncfs has to follow.
+// syncFiles fsyncs the files of the flush, and fails if any fsync fails. If it returns false and no error, the caller
+// must use syncfs.
 func (y *flusher) syncFiles() (synced bool, err error) {
 	w := &y.work
 	names := w.closedFiles()
@@ -64,7 +65,7 @@ func (y *flusher) syncFiles() (synced bool, err error) {
 	return len(results) == files, errors.Join(results...)
 }
 
-// closedFiles names the files of the flush that are not segments.
+// closedFiles returns the paths of the index and text files to sync. Unlike segments, they are not kept open.
 func (w *flushWork) closedFiles() []string {
 	names := slices.Clone(w.indexes)
 	for _, l := range w.logs {
@@ -88,11 +89,11 @@ func (y *flusher) syncDirs(logs []*Log) error {
 	})...)
 }
 
-// syncSegment fsyncs the file of a segment. A handle that was opened after the last write might not be told of a failed write-back;
-// syncfs is.
+// syncSegment fsyncs a segment's file. It returns errNeedsSyncFS if the file was closed with unsynced data, because an
+// fsync on a reopened file might miss a failed write-back, which syncfs reports.
 func (y *flusher) syncSegment(s *segment) error {
 	if !s.acquire() {
-		return nil // the log has dropped it
+		return nil // the segment was deleted
 	}
 	defer s.release()
 	f, err := s.handle(false)
@@ -102,7 +103,7 @@ func (y *flusher) syncSegment(s *segment) error {
 	return y.fsync(f, func() string { return s.path(logfile.LogSuffix) })
 }
 
-// syncFile fsyncs a file that is not open. An index that is missing will be made again.
+// syncFile opens, fsyncs and closes a file. It ignores a missing file, because a missing index is rebuilt.
 func (y *flusher) syncFile(name string) error {
 	f, err := y.s.fs.OpenReadWrite(name, false)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -114,7 +115,7 @@ func (y *flusher) syncFile(name string) error {
 	return errors.Join(y.fsync(f, func() string { return name }), f.Close())
 }
 
-// fsync asks for the name only after a failure, because building that of a segment allocates.
+// fsync syncs f. It calls name only after a failure, because building a segment's path allocates.
 func (y *flusher) fsync(f disk.File, name func() string) error {
 	y.s.metrics.Fsyncs.Inc()
 	if err := f.Sync(); err != nil {

@@ -13,13 +13,13 @@ import (
 	"ottla/internal/logfile"
 )
 
-// gatedFS makes each fsync of a segment wait for its result, once it is armed.
+// gatedFS, once armed, blocks each fsync of a segment until the test sends its result.
 type gatedFS struct {
 	disk.FS
 	armed   atomic.Bool
 	waiting atomic.Int32
 	results chan error
-	syncFSs atomic.Int32 // calls since it was armed
+	syncFSs atomic.Int32 // SyncFS calls while armed
 }
 
 type gatedFile struct {
@@ -53,7 +53,8 @@ func (f gatedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// gatedPass starts one pass over n logs, without a journal, and returns when its fsyncs wait. Each log has 3 committed records and 1 in the pass.
+// gatedPass starts one pass over n logs, without a journal, and returns once its fsyncs are blocked. Each log has 3
+// committed records, and 1 more in the pass.
 func gatedPass(t *testing.T, n int) (*gatedFS, *Store, []*Log, Ticket) {
 	t.Helper()
 	g := &gatedFS{FS: disk.NewMem(), results: make(chan error)}
@@ -76,8 +77,8 @@ func gatedPass(t *testing.T, n int) (*gatedFS, *Store, []*Log, Ticket) {
 	return g, s, logs, ticket
 }
 
-// TestPassSyncsFilesTogether: the fsyncs of a pass run at the same time, nobody is answered before the last one has returned, and the
-// failure of any one of them fails the batches of all logs.
+// TestPassSyncsFilesTogether checks that the fsyncs of a pass run concurrently, that no append is acknowledged before
+// the last one returns, and that one failed fsync fails the batches of all logs.
 func TestPassSyncsFilesTogether(t *testing.T) {
 	const files = 5
 	for failing := -1; failing < files; failing++ {
@@ -96,7 +97,7 @@ func TestPassSyncsFilesTogether(t *testing.T) {
 					default:
 					}
 					if i == failing {
-						g.results <- syscall.ENOSPC // the error that a write may retry, and an fsync may not
+						g.results <- syscall.ENOSPC // retriable after a write, but not after an fsync
 					} else {
 						g.results <- nil
 					}
@@ -121,7 +122,8 @@ func TestPassSyncsFilesTogether(t *testing.T) {
 	}
 }
 
-// TestPassOfManyFilesUsesSyncFS: the number of threads that wait in fsync has a limit.
+// TestPassOfManyFilesUsesSyncFS checks that a pass with many files uses one syncfs instead of blocking a thread for
+// each file.
 func TestPassOfManyFilesUsesSyncFS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, s, _, ticket := gatedPass(t, passFilesMax+1)

@@ -15,9 +15,9 @@ import (
 	"ottla/internal/logfile"
 )
 
-// putOffWorld has logs with a batch each that is in memory alone, is too large for a record of the journal, and finds no space. The first
-// has one before it that is durable.
-type putOffWorld struct {
+// deferredFixture is a store with a deferred pass. Each log has a buffered batch that is too large for the journal and
+// cannot be written because the disk is full. The first log also has an earlier, durable batch.
+type deferredFixture struct {
 	mem     *disk.Mem
 	faults  *disk.Faults
 	s       *Store
@@ -25,9 +25,9 @@ type putOffWorld struct {
 	tickets []Ticket
 }
 
-func newPutOffWorld(t *testing.T, logs int) *putOffWorld {
+func newDeferredFixture(t *testing.T, logs int) *deferredFixture {
 	t.Helper()
-	w := &putOffWorld{mem: disk.NewMem(), faults: disk.NewFaults()}
+	w := &deferredFixture{mem: disk.NewMem(), faults: disk.NewFaults()}
 	w.s = openStoreWith(t, disk.NewFaulty(w.mem, w.faults), journalBytesMin)
 	for i := range logs {
 		w.logs = append(w.logs, openLog(t, w.s, OpenOptions{Name: fmt.Sprintf("t-%d", i), Config: journalConfig(), TopicID: heldID, Unclean: true}))
@@ -48,10 +48,11 @@ func newPutOffWorld(t *testing.T, logs int) *putOffWorld {
 	return w
 }
 
-// TestPassIsPutOff: while there is no space who was appended waits, nobody else is, and the rest goes on; then all is durable, once.
-func TestPassIsPutOff(t *testing.T) {
-	for _, logs := range []int{2, 3, 6} { // synced one by one, and with syncfs
-		w := newPutOffWorld(t, logs)
+// TestPassIsDeferred checks that on a full disk, accepted appends wait, new ones are rejected, and reads and deletions
+// continue. Once there is space, each accepted batch is stored exactly once.
+func TestPassIsDeferred(t *testing.T) {
+	for _, logs := range []int{2, 3, 6} { // covers both individual fsyncs and syncfs
+		w := newDeferredFixture(t, logs)
 		for i, tk := range w.tickets {
 			select {
 			case <-tk.Done():
@@ -85,9 +86,9 @@ func TestPassIsPutOff(t *testing.T) {
 	}
 }
 
-// TestStopWhileAPassIsPutOff: it waits for no space, and what was acknowledged is there at the next start.
-func TestStopWhileAPassIsPutOff(t *testing.T) {
-	w := newPutOffWorld(t, 3)
+// TestCloseWhilePassIsDeferred checks that Close does not wait for disk space, and that acknowledged batches survive.
+func TestCloseWhilePassIsDeferred(t *testing.T) {
+	w := newDeferredFixture(t, 3)
 	wantErr(t, w.s.Close(), ErrDiskFull)
 	for _, tk := range w.tickets {
 		<-tk.Done()
@@ -96,7 +97,8 @@ func TestStopWhileAPassIsPutOff(t *testing.T) {
 	wantBatches(t, w.mem.CrashClone(0, 1), 1)
 }
 
-// TestFsyncWithoutSpaceIsFinal: where the file system finds out as late as that, it may have dropped what was written.
+// TestFsyncWithoutSpaceIsFinal checks that ENOSPC from fsync takes the store offline, because the file system may have
+// dropped the written data.
 func TestFsyncWithoutSpaceIsFinal(t *testing.T) {
 	mem, faults := disk.NewMem(), disk.NewFaults()
 	s := openStoreWith(t, disk.NewFaulty(mem, faults), -1)
@@ -113,8 +115,9 @@ func TestFsyncWithoutSpaceIsFinal(t *testing.T) {
 	wantBatches(t, mem.CrashClone(0, 1), 1)
 }
 
-// TestFullDiskIsToldOnce: one line when it begins and one when it is over, whether the free space tells or the writes that fail.
-func TestFullDiskIsToldOnce(t *testing.T) {
+// TestFullDiskIsLoggedOnce checks that one line is logged when the disk fills up and one when it has space again,
+// whether this is detected from the free space or from failed writes.
+func TestFullDiskIsLoggedOnce(t *testing.T) {
 	for name, freeMin := range map[string]int64{"free space": 5000, "quota": -1} {
 		synctest.Test(t, func(t *testing.T) {
 			mem, faults, log := disk.NewMem(), disk.NewFaults(), new(bytes.Buffer)
@@ -151,13 +154,14 @@ func TestFullDiskIsToldOnce(t *testing.T) {
 			closeStore(t, s)
 			began, ended := strings.Count(log.String(), "level=ERROR"), strings.Count(log.String(), "space again")
 			if began != 1 || ended != 1 || strings.Contains(log.String(), "level=WARN") || !strings.Contains(log.String(), "key=log.free.disk.min.bytes") {
-				t.Errorf("%s: told %d times, and %d times that it is over:\n%s", name, began, ended, log)
+				t.Errorf("%s: logged the full disk %d times, and the recovery %d times:\n%s", name, began, ended, log)
 			}
 		})
 	}
 }
 
-// TestJournalThatCannotBeErased: where that takes space, as on a file system that never writes in place, it is tried again.
+// TestJournalThatCannotBeErased checks that erasing the journal is retried after ENOSPC, which a copy-on-write file
+// system can return.
 func TestJournalThatCannotBeErased(t *testing.T) {
 	faults := disk.NewFaults()
 	s := openStoreWith(t, disk.NewFaulty(disk.NewMem(), faults), 8*journalBlock)
@@ -165,14 +169,14 @@ func TestJournalThatCannotBeErased(t *testing.T) {
 	passes(t, l, 1)
 	faults.Add(disk.Fault{Kind: disk.FaultNoSpace, Ops: disk.OpWrite, Path: "journal-", Times: disk.Forever})
 	s.flusher.journalFull()
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	if !s.flusher.stuck.Load() || s.Offline() != nil {
 		t.Errorf("stuck %v, %v", s.flusher.stuck.Load(), s.Offline())
 	}
 	faults.Clear()
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	if s.flusher.stuck.Load() {
-		t.Error("not tried again")
+		t.Error("the flush was not retried")
 	}
 	passes(t, l, 1)
 	closeStore(t, s)

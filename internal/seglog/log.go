@@ -36,7 +36,7 @@ type cursor struct {
 //	Store.syncMu   one syncfs at a time. Held across it.
 //	fileCache.mu   of the store: its open files. Under it segment.open is only tried.
 //	mu             guards the fields below. Held for memory accesses only.
-//	flusher.behind of the store: logs with records in the journal that their files may lack.
+//	flusher.pending of the store: logs with records in the journal that their files may lack.
 //	Store.mu       the committer's queue, and why the store is offline.
 //
 // The store has five more for memory of their own, under which no other is taken: nameSync.mu, deletedDirs.mu, janitor.mu, fullness.mu and damages.mu.

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/logfile"
 )
 
-// heldWrites is a file system in which writes to the segments of one log wait.
+// heldWrites is a file system that blocks writes to the segments of one log.
 type heldWrites struct {
 	disk.FS
 	path             string
@@ -40,7 +40,7 @@ func (f *heldFile) WriteAt(b []byte, at int64) (int, error) {
 	return f.File.WriteAt(b, at)
 }
 
-// TestDeletedWhileFlushed: a log that is deleted while a flush is about to write to it takes nobody offline.
+// TestDeletedWhileFlushed checks that deleting a log just before a flush writes to it does not take the store offline.
 func TestDeletedWhileFlushed(t *testing.T) {
 	fsys := &heldWrites{FS: disk.NewMem(), path: "a-0/", entered: make(chan struct{}), proceed: make(chan struct{})}
 	s := openStoreWith(t, fsys, 1<<20)
@@ -72,7 +72,8 @@ func TestDeletedWhileFlushed(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestRolledWhileFlushed: what a flush has synced of an index says nothing of the next segment's.
+// TestRolledWhileFlushed checks that the index entries that a flush has synced are not credited to a newly rolled
+// segment.
 func TestRolledWhileFlushed(t *testing.T) {
 	s := openStore(t, disk.NewMem())
 	l := openLog(t, s, OpenOptions{Config: journalConfig()})
@@ -88,7 +89,8 @@ func TestRolledWhileFlushed(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestAllDeletedBeforeAPowerLoss: where only the journal had the end of a segment that is deleted, nothing is missing.
+// TestAllDeletedBeforeAPowerLoss checks that recovery reports no missing offsets if the end of a deleted segment was
+// only in the journal.
 func TestAllDeletedBeforeAPowerLoss(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStoreWith(t, mem, 1<<20)
@@ -114,7 +116,8 @@ func TestAllDeletedBeforeAPowerLoss(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestEpochsOfAnEmptyLog: a log from which all was deleted learns its epoch from a record too.
+// TestEpochsOfAnEmptyLog checks that a log whose records were all deleted still recovers a new leader epoch from the
+// journal.
 func TestEpochsOfAnEmptyLog(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStoreWith(t, mem, 1<<20)
@@ -130,7 +133,7 @@ func TestEpochsOfAnEmptyLog(t *testing.T) {
 	closeStore(t, s)
 	s = openStoreWith(t, mem, 1<<20)
 	l = open(1, OpenOptions{})
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	l.epoch = 2
 	appendHeld(t, l, 20)
 	position := l.Position()
@@ -143,7 +146,8 @@ func TestEpochsOfAnEmptyLog(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestRecordOfVersion2: it is written back, and makes good for a file of the topic id that a power loss has emptied.
+// TestRecordOfVersion2 checks that a journal record in format 2 is replayed, even if a power loss has left
+// partition.metadata empty.
 func TestRecordOfVersion2(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStore(t, mem)
@@ -162,7 +166,8 @@ func TestRecordOfVersion2(t *testing.T) {
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(names))), names...)
 	b = append(b, data...)
 	r := binary.BigEndian.AppendUint32([]byte("\x4f\x4c\x4a\x31\x00\x02\x00\x00\x00\x00\x00\x00"), uint32(44+len(b)))
-	r = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(r, 7), 1), 0) // run, generation, sequence
+	// run, generation, sequence
+	r = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(r, 7), 1), 0)
 	r = append(binary.BigEndian.AppendUint32(r, 1), b...)
 	binary.BigEndian.PutUint32(r[8:], crc32.Checksum(r[12:], crc32.MakeTable(crc32.Castagnoli)))
 
@@ -181,20 +186,21 @@ func TestRecordOfVersion2(t *testing.T) {
 	wantBatches(t, old, 2)
 }
 
-// TestDirectoryThatCannotBeWrittenTo: where only the texts of one log cannot be made, all logs go on, and it is tried again.
+// TestDirectoryThatCannotBeWrittenTo checks that a failure to create one log's text files leaves the store online, and
+// is retried.
 func TestDirectoryThatCannotBeWrittenTo(t *testing.T) {
 	mem, faults := disk.NewMem(), disk.NewFaults()
 	s := openStore(t, disk.NewFaulty(mem, faults))
 	l := openHeld(t, s)
 	faults.Add(disk.Fault{Kind: disk.FaultError, Ops: disk.OpCreate, Path: logfile.TempSuffix, Times: disk.Forever})
 	appendHeld(t, l, 20)
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	appendHeld(t, l, 20)
 	if err := s.Offline(); err != nil || faults.Fired() == 0 {
 		t.Fatalf("%d faults, %v", faults.Fired(), err)
 	}
 	faults.Clear()
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	if missing, err := logfile.CheckTopicID(mem, l.dir, heldID); missing || err != nil {
 		t.Errorf("topic id missing %v, %v", missing, err)
 	}

@@ -7,18 +7,18 @@ import (
 	"ottla/internal/batch"
 )
 
-// A search by time begins at the first segment that reaches a timestamp. So that it need not ask every segment, a log keeps in
-// Log.mu.maxima, for each closed segment but the first, the largest timestamp of the closed segments from the second up to that
-// one. These only grow, also where segments overlap in time, and so the segment is found by halving.
+// A search by time starts at the first segment whose largest timestamp is at least the target. To avoid checking every
+// segment, Log.mu.maxima holds a running maximum: for each closed segment except the first, the largest timestamp from
+// the second segment up to that one. The list is sorted even if segments overlap in time, which allows a binary search.
 //
-// The first segment is left out because the log start may be in the middle of it: its largest timestamp may be a deleted
-// record's. The active one is left out because it grows.
+// The first segment is omitted because the log start may be inside it, so its largest timestamp may belong to a deleted
+// record. The active segment is omitted because it grows.
 //
-// The list is filled as far as a search needs it, after a restart by reading one time entry of each segment. Whatever removes or
-// replaces segments empties it; it is then filled again from what the segments know.
+// The list is filled lazily, as far as a search needs it. After a restart, this reads one time index entry per segment.
+// Removing or replacing segments clears the list, which is then refilled from the timestamps cached in the segments.
 
-// extendMaximaLocked fills maxima up to the first segment that reaches ts, or to the last closed one. If the largest timestamp of a
-// segment has to be read before, it returns that segment.
+// extendMaximaLocked fills maxima up to the first segment with a timestamp of at least ts, or up to the last closed
+// segment. If it meets a segment whose largest timestamp is not loaded yet, it stops and returns that segment.
 func (l *Log) extendMaximaLocked(ts int64) (unknown *segment) {
 	largest := batch.NoTimestamp
 	if n := len(l.mu.maxima); n > 0 {
@@ -37,7 +37,7 @@ func (l *Log) extendMaximaLocked(ts int64) (unknown *segment) {
 	return nil
 }
 
-// withMaxima calls fn under mu when maxima is filled as far as ts needs it.
+// withMaxima fills maxima as far as a search for ts needs it, and then calls fn with l.mu held.
 func (l *Log) withMaxima(ts int64, fn func()) error {
 	for {
 		l.mu.Lock()
@@ -57,9 +57,9 @@ func (l *Log) withMaxima(ts int64, fn func()) error {
 	}
 }
 
-// viewReaching returns the first segment that may hold an offset not below from and a timestamp not below ts, if anything in it is
-// committed. The first segment of the log and the active one always may. Where compaction has put segments together since the last
-// call, it may hold what was looked at before too.
+// viewReaching returns a view of the first segment that may hold an offset >= from and a timestamp >= ts. The view is
+// empty if that segment has no committed data. The first and the active segment are always candidates. If compaction
+// has merged segments since the last call, the view may include batches that the caller has already scanned.
 func (l *Log) viewReaching(from, ts int64) (v view, err error) {
 	err = l.withMaxima(ts, func() {
 		i := l.findLocked(from)
@@ -74,24 +74,25 @@ func (l *Log) viewReaching(from, ts int64) (v view, err error) {
 	return v, err
 }
 
-// readableLocked is viewLocked, without a segment where nothing is committed.
+// readableLocked is like viewLocked, but returns an empty view if the segment has no committed data.
 func (l *Log) readableLocked(i int) view {
 	v := l.viewLocked(i)
 	if v.s != nil && v.limit == 0 {
-		v.s.refs.Add(-1) // in the list, so not dropped
+		v.s.refs.Add(-1) // no cleanup is needed, because the segment is still part of the log
 		return view{}
 	}
 	return v
 }
 
-// largestTimestamp returns the largest timestamp of what may be read. Of the segments in maxima only the last that has something
-// committed may have something else too, so that one and the first are looked at by themselves.
+// largestTimestamp returns the largest timestamp of the readable records. It takes most segments from maxima, and
+// examines two separately: the first, which may hold deleted records, and the last one with committed data, which may
+// also hold uncommitted records.
 func (l *Log) largestTimestamp() (int64, error) {
 	largest := batch.NoTimestamp
 	var views [2]view
 	err := l.withMaxima(math.MaxInt64, func() {
 		last := l.findLocked(l.mu.committed.SegmentBase)
-		if known := min(last-1, len(l.mu.maxima)); known > 0 { // fewer than there are if one is the largest number there is
+		if known := min(last-1, len(l.mu.maxima)); known > 0 { // maxima ends early at a timestamp of math.MaxInt64
 			largest = l.mu.maxima[known-1]
 		}
 		views[0] = l.readableLocked(last)

@@ -36,7 +36,7 @@ func readable(t *testing.T, l *Log) (out []batch.TimestampOffset) {
 			t.Fatal(err)
 		}
 		if len(data) == 0 {
-			break // what was compacted away at the end
+			break // the remaining offsets were compacted away
 		}
 		for len(data) > 0 {
 			b, err := batch.Parse(data)
@@ -57,7 +57,7 @@ func readable(t *testing.T, l *Log) (out []batch.TimestampOffset) {
 	return out
 }
 
-// checkTimes compares every kind of search by time with a walk over all records.
+// checkTimes compares every kind of search by time with a linear scan of all records.
 func checkTimes(t *testing.T, l *Log, when string) {
 	t.Helper()
 	records := readable(t, l)
@@ -87,8 +87,8 @@ func checkTimes(t *testing.T, l *Log, when string) {
 	}
 }
 
-// TestSearchByTime: the answers are those of a walk over all records, whatever the order of the timestamps, and after whatever
-// adds segments, removes or replaces them.
+// TestSearchByTime compares searches by time with a linear scan, with unordered timestamps, and after appends,
+// deletions, compactions and restarts.
 func TestSearchByTime(t *testing.T) {
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 7))
@@ -126,8 +126,8 @@ func TestSearchByTime(t *testing.T) {
 	}
 }
 
-// TestSearchByTimeOfTheLargestNumber: a timestamp that is as large as one can be.
-func TestSearchByTimeOfTheLargestNumber(t *testing.T) {
+// TestSearchByTimeOfMaxInt64 searches for the largest possible timestamp.
+func TestSearchByTimeOfMaxInt64(t *testing.T) {
 	s := openStore(t, disk.NewMem())
 	l := openLog(t, s, OpenOptions{})
 	fill(t, l, 30)
@@ -141,8 +141,8 @@ func TestSearchByTimeOfTheLargestNumber(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestSearchByTimeOpensFewFiles: after the first search, which has to learn of every segment once, one looks at the segment that
-// has the answer and at no other, also when segments have come and gone.
+// TestSearchByTimeOpensFewFiles checks that only the first search reads every segment. Later ones open only the segment
+// with the result, even after segments were added or deleted.
 func TestSearchByTimeOpensFewFiles(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStore(t, mem)
@@ -174,7 +174,7 @@ func TestSearchByTimeOpensFewFiles(t *testing.T) {
 	if _, _, err := l.MaxTimestamp(); err != nil {
 		t.Fatal(err)
 	}
-	const few = 12 // of two searches: a log and its two indexes each, and as many of the active segment
+	const few = 12 // For each of two searches: the matching segment and the active one, each with two indexes.
 	search("open", few)
 	if _, err := l.DeleteRecords(l.End() / 2); err != nil {
 		t.Fatal(err)
@@ -185,12 +185,12 @@ func TestSearchByTimeOpensFewFiles(t *testing.T) {
 	closeStore(t, s)
 }
 
-// BenchmarkSearchByTime is one search in a log of very many segments.
+// BenchmarkSearchByTime measures searches in a log with very many segments.
 func BenchmarkSearchByTime(b *testing.B) {
 	const segments = 20_000
 	s := openStore(b, disk.NewMem())
 	cfg := testConfig()
-	cfg.SegmentBytes = 100 // one batch
+	cfg.SegmentBytes = 100 // one batch per segment
 	l := openLog(b, s, OpenOptions{Config: cfg})
 	for i := range int64(segments) {
 		if _, _, err := l.Append(mkBatch(b, 1, testEpochTime+i, 20, i), AppendOptions{Now: now()}); err != nil {

@@ -6,14 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// nameSync makes the names in the data directory durable, with one fsync for all who ask while another one is under way: thousands of
-// logs that are deleted together would wait for thousands.
+// nameSync batches fsyncs of the data directory. All callers that arrive during one fsync share the next. Otherwise,
+// deleting thousands of logs would take thousands of fsyncs.
 type nameSync struct {
-	made, kept atomic.Int64 // directories of logs that this process has made, and how many of them, at least, are durable
+	// created counts the log directories that this process has created. durable counts those known to be synced.
+	created, durable atomic.Int64
 
 	mu   sync.Mutex
-	last *nameSyncRound // has begun
-	next *nameSyncRound // has not: whoever joins it is in time; nil: nobody asked
+	last *nameSyncRound // the most recently started fsync
+	next *nameSyncRound // the fsync that new callers join; nil if none is waiting
 }
 
 type nameSyncRound struct {
@@ -21,7 +22,7 @@ type nameSyncRound struct {
 	err  error
 }
 
-// syncNames returns when the names in the data directory are durable as they were when it was called.
+// syncNames makes all earlier changes to the entries of the data directory durable.
 func (s *Store) syncNames() error {
 	n := &s.naming
 	n.mu.Lock()
@@ -45,22 +46,22 @@ func (s *Store) syncNames() error {
 	return r.err
 }
 
-// keepDirs makes the names of the logs' directories durable, unless they are.
-func (s *Store) keepDirs() error {
-	made := s.naming.made.Load()
-	if made <= s.naming.kept.Load() {
+// syncNewDirs syncs the data directory if it contains log directories that may not be durable yet.
+func (s *Store) syncNewDirs() error {
+	created := s.naming.created.Load()
+	if created <= s.naming.durable.Load() {
 		return nil
 	}
 	if err := s.syncNames(); err != nil {
 		return fmt.Errorf("fsync directory %s: %w", s.dir, err)
 	}
-	s.naming.areKept(made)
+	s.naming.markDurable(created)
 	return nil
 }
 
-// areKept notes that so many are durable. Two may do it at the same time.
-func (n *nameSync) areKept(made int64) {
-	for kept := n.kept.Load(); kept < made && !n.kept.CompareAndSwap(kept, made); {
-		kept = n.kept.Load()
+// markDurable raises the number of log directories known to be durable. It is safe for concurrent use.
+func (n *nameSync) markDurable(created int64) {
+	for durable := n.durable.Load(); durable < created && !n.durable.CompareAndSwap(durable, created); {
+		durable = n.durable.Load()
 	}
 }

@@ -137,7 +137,7 @@ var namesSteps = []func(w *namesWorld) error{
 	func(w *namesWorld) error { return w.open("c", 4) },
 	func(w *namesWorld) error { return w.open("d", 5) },
 	func(w *namesWorld) error { return w.append("b", "c", "d") },
-	func(w *namesWorld) error { w.store.flusher.flushBehind(); return w.store.Offline() },
+	func(w *namesWorld) error { w.store.flusher.flushPending(); return w.store.Offline() },
 	// By the journal, but for the one that is new.
 	func(w *namesWorld) error { return w.append("a") },
 	func(w *namesWorld) error { return w.open("e", 6) },
@@ -201,7 +201,7 @@ func (w *namesWorld) start(mem *disk.Mem) {
 	if n := counterValue(w.t, w.store.metrics.MissingOffsets); n > 0 {
 		w.t.Fatalf("%v durable offsets are missing", n)
 	}
-	w.store.flusher.flushBehind()
+	w.store.flusher.flushPending()
 	w.checkIDs(mem)
 }
 
@@ -382,7 +382,7 @@ func TestTextsThatChangeBeforeACheckpoint(t *testing.T) {
 	l.assignEpochLocked(6, l.End()) // of an append that is under way
 	l.mu.Unlock()
 	s.flusher.journalFull()
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	lines, err := logfile.ReadEpochs(mem.CrashClone(0, 1), l.path(logfile.EpochFileName))
 	if err != nil || len(lines) == 0 || lines[0] != (logfile.EpochStart{Epoch: 5, Offset: 0}) {
 		t.Errorf("%v, %v", lines, err)

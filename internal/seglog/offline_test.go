@@ -6,7 +6,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestTwoFailuresAtATime: an append whose fsync fails is not answered as durable, also if another failure takes the store offline at the same moment.
+// TestTwoFailuresAtATime checks that an append whose fsync fails is not acknowledged, even if another failure is
+// concurrently taking the store offline.
 func TestTwoFailuresAtATime(t *testing.T) {
 	faults := disk.NewFaults()
 	s := openStore(t, disk.NewFaulty(disk.NewMem(), faults))
@@ -27,13 +28,13 @@ func TestTwoFailuresAtATime(t *testing.T) {
 	_ = s.Close()
 }
 
-// TestJournalStaysBesideTwoFailures: what the journal alone has is not erased after a failed flush, also if another failure takes the store
-// offline at the same moment.
-func TestJournalStaysBesideTwoFailures(t *testing.T) {
+// TestJournalSurvivesTwoFailures checks that the journal is not erased after a failed flush, even if another failure is
+// concurrently taking the store offline.
+func TestJournalSurvivesTwoFailures(t *testing.T) {
 	mem, faults := disk.NewMem(), disk.NewFaults()
 	s := openStore(t, disk.NewFaulty(mem, faults))
 	l := openLog(t, s, OpenOptions{})
-	for i := range int64(4) { // the last one is in the second generation
+	for i := range int64(4) { // the last append starts the journal's second generation
 		_, tk, err := l.Append(mkBatch(t, 1, testEpochTime, 20, i), AppendOptions{Hurry: true, AcksAll: true, Now: now()})
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +50,7 @@ func TestJournalStaysBesideTwoFailures(t *testing.T) {
 			t.Fatal(i, tk.Err())
 		}
 	}
-	s.flusher.flushBehind() // after the one that the fourth has asked for
+	s.flusher.flushPending() // waits for the flush that the fourth append triggered
 	left := mem.CrashClone(0, 1)
 	_ = s.Close()
 	s = openStore(t, left)

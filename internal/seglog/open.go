@@ -161,7 +161,7 @@ func (r *recovery) keepNames() error {
 	if r.end == 0 || r.l.store.ordered {
 		return nil // the first flush does it
 	}
-	if err := r.l.store.keepDirs(); err != nil {
+	if err := r.l.store.syncNewDirs(); err != nil {
 		return r.fsyncFailed(err)
 	}
 	return nil
@@ -328,7 +328,7 @@ func (r *recovery) publish() error {
 	l.mu.indexSynced = math.MaxInt
 	l.published.Store(true)
 	if (l.mu.epochDirty || l.mu.metaDirty) && !r.fresh {
-		l.store.flusher.isBehind(l, true)
+		l.store.flusher.markPending(l, true)
 	}
 	return nil
 }

@@ -14,7 +14,8 @@ import (
 	"ottla/internal/logfile"
 )
 
-// volumeFS makes a file system look like a volume, and counts what would be a commit or a download there.
+// volumeFS makes a file system look like a cluster's volume. It counts the operations that would cause a commit or a
+// download on a real one.
 type volumeFS struct {
 	disk.FS
 	syncs, segmentBytesRead, segmentWrites atomic.Int64
@@ -66,8 +67,8 @@ func (f *volumeFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
-// killedVolume returns what a killed broker leaves of a log of 20 batches in several segments, and the position after
-// the 18th batch.
+// killedVolume returns the disk of a killed broker, with a log of 20 batches in several segments. It also returns the
+// position after the 18th batch.
 func killedVolume(t *testing.T) (*disk.Mem, Position) {
 	t.Helper()
 	mem, left := disk.NewMem(), disk.NewMem()
@@ -76,7 +77,8 @@ func killedVolume(t *testing.T) (*disk.Mem, Position) {
 	fill(t, l, 18)
 	checkpoint := l.Position()
 	fill(t, l, 2)
-	noStart := func(path string) bool { return strings.Contains(path, logfile.StartFileName) } // the janitor lags
+	// Omit the log start file, as if the janitor had not written it yet.
+	noStart := func(path string) bool { return strings.Contains(path, logfile.StartFileName) }
 	if err := disk.CopyTree(left, "data", mem, "data", noStart); err != nil {
 		t.Fatal(err)
 	}
@@ -118,21 +120,22 @@ func TestRecoveryOnAVolumeChangesNothing(t *testing.T) {
 			if !maps.Equal(before, logFiles(t, mem)) {
 				t.Error("recovery changed the files")
 			}
-			most := l.SizeBytes()
+			limit := l.SizeBytes()
 			if hasCheckpoint {
-				most = 2 * (l.SizeBytes() / 10) // two batches, and the check of the checkpoint's position
+				limit = 2 * (l.SizeBytes() / 10) // two batches, plus the reads that verify the checkpoint's position
 			}
-			// The first append needs the batches that the index lacks, and the first header of the active segment. Each
-			// of the two reads all of so small a segment.
-			most += 2 * l.Position().Position
-			if read := v.segmentBytesRead.Load(); read > most {
-				t.Errorf("recovery read %d bytes, want at most %d", read, most)
+			// To prepare for appends, recovery reads the batches that the index lacks, and the first header of the
+			// active segment. The segment is so small that each of these reads covers all of it.
+			limit += 2 * l.Position().Position
+			if read := v.segmentBytesRead.Load(); read > limit {
+				t.Errorf("recovery read %d bytes, want at most %d", read, limit)
 			}
 		})
 	}
 }
 
-// TestRecoveryOnAVolumeNamesDamage flips a bit in each byte of the last segment that is not a leader epoch.
+// TestRecoveryOnAVolumeNamesDamage flips a bit in each byte of the last segment, except in leader epochs. Recovery must
+// fail with the name of the object, and change no file.
 func TestRecoveryOnAVolumeNamesDamage(t *testing.T) {
 	mem, _ := killedVolume(t)
 	whole, name := logFiles(t, mem), ""
@@ -206,12 +209,13 @@ func flipped(t *testing.T, at int) (mem *disk.Mem, end Position, restore func())
 
 var firstSegment = logfile.SegmentName(0, logfile.LogSuffix)
 
-// TestReadsOnAVolumeNameDamage flips each byte of a batch that its checksum covers.
+// TestReadsOnAVolumeNameDamage corrupts each checksummed byte of a batch in turn. Reads must fail with the name of the
+// object until the byte is restored.
 func TestReadsOnAVolumeNameDamage(t *testing.T) {
 	for at := 17; at < mkBatch(t, 3, 0, 20, 0).Size(); at++ {
 		synctest.Test(t, func(t *testing.T) {
 			mem, end, restore := flipped(t, at)
-			if at%2 == 0 { // the indexes must not be rebuilt from damaged batches
+			if at%2 == 0 { // the indexes must not be rebuilt from corrupt batches
 				if err := logfile.RemoveIndexes(mem, "data/t-0", 0); err != nil {
 					t.Fatal(err)
 				}

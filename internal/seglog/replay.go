@@ -15,14 +15,14 @@ import (
 	"ottla/internal/logfile"
 )
 
-// replay writes what an earlier run has in the journal into the segments again, makes that durable, and erases the journal.
-// Nothing else uses the data directory yet.
+// replay writes the journal records of an earlier run to the segments, syncs them, and erases the journal. It runs
+// before any other use of the data directory.
 func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error {
-	records, damaged, err := journal.Read(s.fs, s.dir)
+	records, corrupt, err := journal.Read(s.fs, s.dir)
 	if err != nil {
 		return logfile.JournalError(err)
 	}
-	if damaged {
+	if corrupt {
 		s.logger.Error("the journal is damaged: acknowledged records that only it had are lost; their producers may have them", "dir", s.dir, "records_left", len(records))
 	}
 	logs := map[string][]logfile.Piece{}
@@ -37,7 +37,9 @@ func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error
 				if owned && id != p.TopicID {
 					continue
 				}
-				p.Create = p.Create && owned // a directory that no topic owns may be the only copy of something, but is not made again
+				// A directory that no topic owns is still updated, because it may hold the only copy of its records.
+				// But it is not recreated.
+				p.Create = p.Create && owned
 			}
 			logs[p.Log] = append(logs[p.Log], p)
 		}
@@ -53,7 +55,7 @@ func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error
 	return nil
 }
 
-// restore brings pieces into the files of their logs.
+// restore writes the journal's data to the segments of each log, and syncs them.
 func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 	if err := journal.Sync(s.fs, s.dir); err != nil {
 		return err
@@ -63,8 +65,9 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 		dir := filepath.Join(s.dir, name)
 		start, err := logfile.ReadStart(s.fs, filepath.Join(dir, logfile.StartFileName))
 		switch {
-		case errors.Is(err, ErrCorrupt), errors.Is(err, ErrVersion): // the open of the log tells of them
-			// Nobody knows which closed segments were cleaned since.
+		case errors.Is(err, ErrCorrupt), errors.Is(err, ErrVersion): // OpenLog reports these errors
+			// Without the recovery point, any closed segment may have been compacted since, so restore only the newest
+			// segment.
 			start.Recovery = slices.MaxFunc(pieces, func(a, b logfile.Piece) int { return cmp.Compare(a.Base, b.Base) }).Base
 		case err != nil:
 			return err
@@ -72,12 +75,12 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 		segments := map[int64][]logfile.Piece{}
 		for _, p := range pieces {
 			if p.Old && p.Create {
-				if err := removeDamagedMetadata(s.fs, filepath.Join(dir, logfile.MetadataFileName)); err != nil {
+				if err := removeCorruptMetadata(s.fs, filepath.Join(dir, logfile.MetadataFileName)); err != nil {
 					return err
 				}
 			}
 			if !p.Old {
-				// The catalog may be an older copy, or the directory.
+				// Either the catalog or the directory may have been restored from an older backup.
 				if _, err := logfile.CheckTopicID(s.fs, dir, p.TopicID); errors.Is(err, ErrTopicID) {
 					continue
 				}
@@ -106,9 +109,9 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 	return nil
 }
 
-// removeDamagedMetadata removes a file of the topic id that is not whole: who wrote records of version 2 gave it its name before it was
-// durable. The open of the log makes it again.
-func removeDamagedMetadata(fsys disk.FS, name string) error {
+// removeCorruptMetadata removes partition.metadata if it is corrupt. Brokers that wrote journal format 2 gave the file
+// its final name before syncing it. OpenLog recreates the file.
+func removeCorruptMetadata(fsys disk.FS, name string) error {
 	b, err := disk.ReadFile(fsys, name, logfile.MetadataBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -122,8 +125,8 @@ func removeDamagedMetadata(fsys disk.FS, name string) error {
 	return nil
 }
 
-// writeBack writes the pieces of one segment. One that is missing is made if it may never have been durable; else it has
-// been unlinked.
+// writeBack writes the journal's data for one segment. It creates a missing segment file only if the file may never
+// have been durable. Otherwise the segment was deleted, and its data is skipped.
 func writeBack(fsys disk.FS, dir string, base int64, pieces []logfile.Piece, logger *slog.Logger) (bytes int64, err error) {
 	name := filepath.Join(dir, logfile.SegmentName(base, logfile.LogSuffix))
 	create := slices.ContainsFunc(pieces, func(p logfile.Piece) bool { return p.Create })
@@ -154,7 +157,8 @@ func writeBack(fsys disk.FS, dir string, base int64, pieces []logfile.Piece, log
 	return bytes, errors.Join(err, f.Close())
 }
 
-// restoreEpochs adds to the file of epochs what the batches say. Where there is no sound one, the open of the log makes it from all batches.
+// restoreEpochs adds the leader epochs of the replayed batches to the epoch file. It skips a missing or corrupt file,
+// which OpenLog rebuilds from all batches.
 func restoreEpochs(fsys disk.FS, name string, pieces []logfile.Piece) error {
 	epochs, err := logfile.ReadEpochs(fsys, name)
 	if err != nil {
@@ -169,7 +173,7 @@ func restoreEpochs(fsys disk.FS, name string, pieces []logfile.Piece) error {
 		for b := p.Data; len(b) >= batch.HeaderSize; {
 			h, err := batch.DecodeHeader(b)
 			if err != nil || h.Size() > int64(len(b)) {
-				break // whatever it is, the open judges it
+				break // OpenLog handles invalid batches
 			}
 			if h.LeaderEpoch > last.Epoch && h.BaseOffset >= last.Offset {
 				last = logfile.EpochStart{Epoch: h.LeaderEpoch, Offset: h.BaseOffset}

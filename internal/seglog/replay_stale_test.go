@@ -265,7 +265,7 @@ func manyLogs(t *testing.T, s *Store, n int) ([]*Log, *Config) {
 		logs[i] = openLog(t, s, OpenOptions{Name: fmt.Sprintf("t-%d", i), Config: c, Unclean: true})
 		passes(t, logs[i], 1)
 	}
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	return logs, c
 }
 

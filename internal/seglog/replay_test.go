@@ -53,7 +53,7 @@ func journalCrashLoop(t *testing.T, seed uint64, fault disk.Fault) {
 }
 
 // awaitCheckpoint returns when the journal has back the file that it wants.
-func awaitCheckpoint(s *Store) { s.flusher.flushBehind() }
+func awaitCheckpoint(s *Store) { s.flusher.flushPending() }
 
 // passes appends n small batches, each of which is a pass.
 func passes(t *testing.T, l *Log, n int) {

@@ -14,7 +14,7 @@ func TestTakeoverResumesTheIndex(t *testing.T) {
 	const before, after = 600, 5
 	grow := func(l *Log, n int) {
 		for range n {
-			// Timestamps rise and fall, so a time index that forgets its maximum differs.
+			// Timestamps rise and fall, so the time index would differ if the takeover lost the running maximum.
 			mustAppend(t, l, mkBatch(t, 1, testEpochTime+l.End()*7919%1000, 1500, l.End()))
 		}
 	}
@@ -88,7 +88,7 @@ func TestTakeoverSkipsLargeBatches(t *testing.T) {
 
 func TestTakeoverAppendsDespiteOldDamage(t *testing.T) {
 	mem, end := closedLog(t, 100, 1500)
-	flipBit(t, mem, 16) // the format of the first batch
+	flipBit(t, mem, 16) // the magic byte of the first batch
 	s, l := takeOver(t, &volumeFS{FS: mem}, end)
 	defer closeStore(t, s)
 	mustAppend(t, l, mkBatch(t, 1, testEpochTime, 10, 0))

@@ -318,7 +318,7 @@ func (l *Log) makeDir() error {
 	if err := l.store.fs.MkdirAll(l.dir); err != nil {
 		return l.ioError("create", err)
 	}
-	l.store.naming.made.Add(1)
+	l.store.naming.created.Add(1)
 	l.newNames.Store(true)
 	l.dirMade.Store(true)
 	return nil

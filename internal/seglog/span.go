@@ -15,22 +15,24 @@ import (
 const (
 	// SpanBytesMin is the size of the smallest Span. Fewer bytes are cheaper to copy.
 	SpanBytesMin = 128 << 10
-	// spanHeadersMax is how many headers cost as much to read as a search of the index.
+	// spanHeadersMax is the number of batch headers that take as long to read as one index search.
 	spanHeadersMax = 16
-	// loadsAfterMiss is how many further spans of a segment are loaded without a check, once one was not in the page
-	// cache. Loading cached bytes adds a tenth to the processor time, but a check that misses disturbs the read-ahead.
+	// loadsAfterMiss is the number of spans of a segment that are loaded unconditionally after a page cache miss.
+	// Loading cached bytes costs 10% more CPU time, but a cache probe that misses disturbs the kernel's read-ahead.
 	loadsAfterMiss = 64
-	// stopsMax is how many ends of spans one search of the index finds, within indexWindowBytes of the index.
+	// A stop is an offset index entry near the expected end of a span. One index search finds up to stopsMax stops, by
+	// reading indexWindowBytes of the index.
 	stopsMax         = 16
 	indexWindowBytes = 12 << 10
-	// stopSlackBytes is how far before the end of a span a stop may be, however small the batches are.
+	// stopSlackBytes is the distance before the end of a span within which a cached index entry is always close enough
+	// to use, even with small batches.
 	stopSlackBytes = 16 << 10
 )
 
 var indexWindows = sync.Pool{New: func() any { return new([indexWindowBytes]byte) }}
 
-// Span is a run of whole, committed batches that stays in its segment's file until it is sent. It keeps that file open
-// and unchanged until Release, also if retention, compaction or the deletion of the topic removes the segment.
+// Span is a sequence of complete, committed batches that is sent directly from its segment's file. It keeps that file
+// open and unchanged until Release, even if retention, compaction or topic deletion removes the segment.
 type Span struct {
 	Next int64 // the offset after the last batch
 
@@ -42,7 +44,7 @@ type Span struct {
 // Len returns the size of the batches in bytes.
 func (p *Span) Len() int64 { return p.size }
 
-// SendTo writes length bytes of the span, from its byte from on, to a socket.
+// SendTo writes the bytes [from, from+length) of the span to a socket.
 func (p *Span) SendTo(conn syscall.RawConn, from, length int64) (int64, error) {
 	n, err := p.file.SendTo(conn, p.pos+from, length)
 	// In the middle of a response, an error can only close the connection. The client's retry must go through Read,
@@ -53,15 +55,15 @@ func (p *Span) SendTo(conn syscall.RawConn, from, length int64) (int64, error) {
 	return n, err
 }
 
-// Release must be called exactly once.
+// Release releases the span's file. It must be called exactly once.
 func (p *Span) Release() {
 	p.s.log.store.spans.Add(-1)
 	p.s.release()
 }
 
-// Locate is like Read, but leaves the batches in the file, and takes only those that start before the offset end. Unlike
-// Read, it checks only the headers at both ends of a long run of small batches, if this process has appended them or
-// has checked them before.
+// Locate is like Read, but leaves the batches in the file, and takes only those that start before the offset end.
+// Unlike Read, it checks only the headers at both ends of a long run of small batches, if this process has appended
+// them or has checked them before.
 //
 // It returns nil if the batches are smaller than SpanBytesMin, if the file cannot send them, if too many spans exist,
 // and after any error. The caller then uses Read, which reports the error.
@@ -75,7 +77,7 @@ func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
 		return nil
 	}
 	var p *Span
-	// Slow clients hold their spans for long. They must not keep more files open than the store allows.
+	// Slow clients hold their spans for a long time, so spans may use only half of the open-file limit.
 	if int(l.store.spans.Add(1)) <= l.store.files.max/2 {
 		p = l.locate(&v, offset, end, int64(bytesMax))
 	}
@@ -91,7 +93,8 @@ func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
 
 func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	inFile := min(v.limit, v.s.inFile.Load())
-	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() { // A consumer that has caught up needs no I/O here.
+	// A consumer that has caught up needs no I/O here.
+	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() {
 		return nil
 	}
 	f, _ := v.s.handle(false)
@@ -136,16 +139,16 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	return p
 }
 
-// stopNear returns an entry of the offset index at most slack bytes before pos, or else the closest one before that.
-// Its batch ends before the offset end. Searching the index takes a tenth of the processor time of a span, so each search
-// also finds the stops of the reader's next spans, which it expects to be step bytes apart.
+// stopNear returns an offset index entry at most slack bytes before pos or, if there is none, the closest earlier
+// entry. The entry's batch ends before the offset end. An index search takes a tenth of a span's CPU time, so each
+// search also caches entries for the reader's next spans, which it expects to be step bytes apart.
 func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool) {
 	within := func(e logfile.OffsetEntry) bool { return int64(e.Pos) <= pos && v.s.base+int64(e.Rel) < end }
 	if len(v.stops) == 0 || !within(v.stops[0]) || int64(v.stops[0].Pos) < pos-slack {
 		v.stops = nil
 		buf := indexWindows.Get().(*[indexWindowBytes]byte)
 		defer indexWindows.Put(buf)
-		// After an error there are no stops, and the caller reads every header.
+		// After an error, v.stops is empty, and the caller falls back to reading every header.
 		_ = v.s.withIndex(logfile.IndexSuffix, logfile.OffsetEntryBytes, v.onFile, func(f disk.File, n int) error {
 			window, err := logfile.ReadIndexAround(f, n, logfile.OffsetEntryBytes, buf[:], func(b []byte) bool {
 				return within(logfile.DecodeOffsetEntry(b))
@@ -164,7 +167,8 @@ func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool)
 	return e, true
 }
 
-// stopsIn returns the last entry of the window that is within, followed by entries that are at most step bytes apart.
+// stopsIn returns the last index entry in window that satisfies within, followed by later entries that are at most step
+// bytes apart.
 func stopsIn(window []byte, within func(logfile.OffsetEntry) bool, step int64) []logfile.OffsetEntry {
 	var stops []logfile.OffsetEntry
 	for b := range slices.Chunk(window, logfile.OffsetEntryBytes) {
@@ -184,8 +188,8 @@ func stopsIn(window []byte, within func(logfile.OffsetEntry) bool, step int64) [
 	return stops
 }
 
-// load reads a range into the page cache unless it is there. That keeps the reads of the disk sequential, which the reads
-// of single headers would not be.
+// load reads a range into the page cache unless it is already cached. This keeps disk reads sequential, whereas reading
+// only the headers would not.
 func (s *segment) load(file disk.Sender, from, to int64) error {
 	if s.loadsLeft.Load() > 0 {
 		s.loadsLeft.Add(-1)

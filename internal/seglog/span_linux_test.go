@@ -40,7 +40,7 @@ func fillSpanLog(t *testing.T, l *Log) {
 	}
 }
 
-// sent returns the bytes of a span, which it sends in two parts, and releases it.
+// sent sends a span to a file in two parts, releases the span, and returns the bytes that arrived.
 func sent(t *testing.T, p *Span) []byte {
 	t.Helper()
 	defer p.Release()
@@ -167,11 +167,11 @@ func TestSpanOutlivesItsLog(t *testing.T) {
 	}
 }
 
-// A reader that continues needs the index only for its first span, and its spans are still as long as they can be.
+// A sequential reader searches the index only for its first span, and still gets spans of the maximum length.
 func TestSpansOfOneReaderShareASearch(t *testing.T) {
 	s, l := openSpanLog(t, t.TempDir())
 	defer closeStore(t, s)
-	for i := range int64(400) { // These close the first segment, so that its index is in its file.
+	for i := range int64(400) { // enough to roll the first segment, which writes its index to disk
 		mustAppend(t, l, mkBatch(t, 3, testEpochTime, 1000, i))
 	}
 	const bytesMax = SpanBytesMin + 10_000

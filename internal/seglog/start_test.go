@@ -9,8 +9,8 @@ import (
 	"ottla/internal/logfile"
 )
 
-// TestLostStartKeepsHoles: after a compacted log has lost the file of its start, the next such file still allows what the cleaner has
-// removed. Else a recovery would cut the log at the first hole.
+// TestLostStartKeepsHoles checks that when a compacted log loses its log-start-offset file, the replacement still
+// allows the offset gaps left by compaction. Otherwise, recovery would truncate the log at the first gap.
 func TestLostStartKeepsHoles(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStore(t, mem)

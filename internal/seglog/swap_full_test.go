@@ -12,9 +12,9 @@ import (
 	"ottla/internal/logfile"
 )
 
-// TestRetentionPassesACleaningThatWaitsForSpace: retention looks at one log after the other, and what it deletes of the next may be the space
-// that a cleaning of this one waits for.
-func TestRetentionPassesACleaningThatWaitsForSpace(t *testing.T) {
+// TestRetentionSkipsBlockedCompaction checks that retention does not wait for a compaction that is waiting for disk
+// space. Retention visits logs one at a time, and may free that space in the next log.
+func TestRetentionSkipsBlockedCompaction(t *testing.T) {
 	mem, faults := disk.NewMem(), disk.NewFaults()
 	s := openStoreWith(t, disk.NewFaulty(mem, faults), -1)
 	l := openLog(t, s, OpenOptions{Name: "t-0", Config: cleanConfig(), Unclean: true})

@@ -29,7 +29,7 @@ func (l *Log) writeStart(s logfile.StartFile) error {
 		return err
 	}
 	if !l.store.ordered { // else the directory is committed no later than the file
-		if err := l.store.keepDirs(); err != nil {
+		if err := l.store.syncNewDirs(); err != nil {
 			return l.store.fail(err)
 		}
 	}
@@ -80,7 +80,7 @@ func (l *Log) DeleteRecords(before int64) (newStart int64, err error) {
 	if err != nil {
 		return l.start.Load(), err
 	}
-	l.tellDeleted(segments[:deleted], deletion{why: []string{"a client moved the log start"}, reasons: []metrics.DeleteReason{metrics.DeletedByRequest}})
+	l.reportDeleted(segments[:deleted], deletion{why: []string{"a client moved the log start"}, reasons: []metrics.DeleteReason{metrics.DeletedByRequest}})
 	return before, nil
 }
 
@@ -172,7 +172,7 @@ func (l *Log) Retain(now time.Time) (deletedSegments int, err error) {
 		return 0, nil // not all of it is committed; the next round gets it
 	}
 	deletedSegments, err = l.trimTo(start)
-	l.tellDeleted(segments[:deletedSegments], why)
+	l.reportDeleted(segments[:deletedSegments], why)
 	return deletedSegments, err
 }
 

@@ -7,12 +7,13 @@ import (
 	"ottla/internal/logfile"
 )
 
-// A .txnindex names, in Kafka's format, the aborted transactions whose markers a segment holds. Ottla never reads one: who writes to the
-// log knows them all. They are there for Kafka's tools, and for a Kafka that is given the directory. So a segment has one, if it has such
-// markers, from the time on when it is closed; the last segment while the log is closed cleanly.
+// A .txnindex file lists, in Kafka's format, the aborted transactions whose markers are in a segment. Ottla never reads
+// these files, because the producer state tracks all aborted transactions. They exist for Kafka's tools, and for a
+// Kafka broker that takes over the directory. A segment with abort markers gets its file once it is closed. The active
+// segment has one only while the log is cleanly closed.
 
-// writeTxnIndexes writes the .txnindex of every closed segment for which that was not done; all says of the last segment too. What
-// fails is tried again with the next segment that is closed. trimMu is held.
+// writeTxnIndexes writes the outstanding .txnindex files of closed segments, and of the active segment too if all is
+// set. A failed write is retried when the next segment is closed. The caller must hold trimMu.
 func (l *Log) writeTxnIndexes(all bool) {
 	if l.abortedTxns == nil || l.deleted.Load() || l.store.isOffline.Load() {
 		return
@@ -35,15 +36,16 @@ func (l *Log) writeTxnIndexes(all bool) {
 	}
 }
 
-// writeTxnIndex makes the .txnindex of the segment that has the offsets [base, end), if there is anything to say.
+// writeTxnIndex writes the .txnindex of the segment with the offsets [base, end), if it has aborted transactions.
 func (l *Log) writeTxnIndex(base, end int64) error {
 	return logfile.WriteTxnIndex(l.store.fs, l.path(logfile.SegmentName(base, logfile.TxnIndexSuffix)), func(add func(logfile.AbortedTxn) error) error {
 		return l.abortedTxns(base, end, add)
 	})
 }
 
-// txnIndexes removes the files of an earlier run that are wrong now: after an unclean stop any, else that of the last segment, which is
-// going to grow. On an ordered file system, the file of a closed segment is complete if it exists.
+// txnIndexes removes the .txnindex files of an earlier run that may be stale: all of them after a crash, and otherwise
+// only that of the active segment, which will grow. On an ordered file system, the file of a closed segment is complete
+// if it exists, so it is kept.
 func (r *recovery) txnIndexes(names []string) error {
 	segments := r.l.mu.segments
 	for i, s := range segments {

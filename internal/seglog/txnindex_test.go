@@ -22,7 +22,8 @@ func everyFifth(from, to int64, fn func(logfile.AbortedTxn) error) error {
 	return nil
 }
 
-// wantTxnIndexes compares the .txnindex files of a log with what its segments need, as ottla dump prints them.
+// wantTxnIndexes checks that a log has exactly the .txnindex files expected for segments, using the output of ottla
+// dump.
 func wantTxnIndexes(t *testing.T, mem *disk.Mem, segments []SegmentInfo) (files int) {
 	t.Helper()
 	names, err := mem.List("data/t-0")
@@ -55,7 +56,8 @@ func wantTxnIndexes(t *testing.T, mem *disk.Mem, segments []SegmentInfo) (files 
 	return files
 }
 
-// TestTxnIndexes: each closed segment names the aborted transactions that ended in it, and all segments do after a clean stop.
+// TestTxnIndexes checks that each closed segment has an index of the transactions aborted in it, and that the active
+// segment has one after a clean shutdown.
 func TestTxnIndexes(t *testing.T) {
 	mem := disk.NewMem()
 	o := OpenOptions{Config: cleanConfig(), AbortedTxns: everyFifth}
@@ -80,7 +82,7 @@ func TestTxnIndexes(t *testing.T) {
 
 	s = openStore(t, mem)
 	l = openLog(t, s, o)
-	wantTxnIndexes(t, mem, closed) // the last one goes on
+	wantTxnIndexes(t, mem, closed) // the last segment is active again
 	write()
 	mustClean(t, l, now(), 0)
 	all = l.Segments()
@@ -95,7 +97,7 @@ func TestTxnIndexes(t *testing.T) {
 	o.Unclean = true
 	s = openStore(t, survivor)
 	l = openLog(t, s, o)
-	wantTxnIndexes(t, survivor, nil) // nobody knows which are right
+	wantTxnIndexes(t, survivor, nil) // none can be trusted after a crash
 	closeStore(t, s)
 	wantTxnIndexes(t, survivor, l.Segments())
 	if p, err := logcheck.Check(survivor, "data/t-0"); err != nil || len(p) > 0 {

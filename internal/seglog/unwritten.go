@@ -8,51 +8,53 @@ import (
 )
 
 const (
-	// unwrittenBytesMax is how many bytes the segments of a store have in memory alone, with what their buffers have to spare.
+	// unwrittenBytesMax limits the total capacity of all segments' write buffers, in bytes.
 	unwrittenBytesMax = 8 << 20
-	// unwrittenTailMax is how many a segment has that has a file: so many make one write.
+	// unwrittenTailMax limits the buffered bytes of a segment whose file exists. A full buffer is written in one call.
 	unwrittenTailMax = 64 << 10
-	// unwrittenNewMax is how many a segment has that has none yet.
+	// unwrittenNewMax limits the buffered bytes of a segment that has no file yet.
 	unwrittenNewMax = 16 << 10
-	// unwrittenBatchMax is the size in bytes of the largest batch that waits in memory.
+	// unwrittenBatchMax is the size in bytes of the largest batch that is buffered.
 	unwrittenBatchMax = unwrittenTailMax / 2
-	// unwrittenBufferMin is the size in bytes of the smallest buffer. The next ones are four times as large each: thousands of partitions
-	// can have one, and few of them large ones.
+	// unwrittenBufferMin is the size in bytes of the smallest buffer. Buffers grow by a factor of four, so that
+	// thousands of partitions can have a small one, and a few can have a large one.
 	unwrittenBufferMin = 1 << 10
 )
 
-// unwritten are the last bytes of an active segment, which its file does not have yet.
+// unwritten is the write buffer of an active segment. It holds the newest bytes, which are not in the file yet.
 //
-// A write of a small batch costs the kernel ten times as much as its bytes, and to make a file some tens of microseconds, far more where the
-// file system has to search for a free inode. Nobody need wait for either whose append is answered when it is durable (AppendOptions.AcksAll):
-// the bytes go to memory, from there to the journal, and to the file many at a time. The flusher writes them at the latest before
-// the journal forgets them, and within two seconds where there is no file.
+// For a small batch, the overhead of a write is ten times the cost of its bytes. Creating a file takes tens of
+// microseconds, and far longer if the file system must search for a free inode. An append that is acknowledged only
+// once it is durable (AppendOptions.AcksAll) avoids both costs: its bytes go to this buffer, from there to the journal,
+// and later to the file in bulk. The flusher writes them before the journal erases them, and within two seconds if the
+// file does not exist yet.
 type unwritten struct {
-	sync.RWMutex // held while they are written to the file
+	sync.RWMutex // The lock is held while data is written to the file.
 	data         []byte
 }
 
-// memoryAccount is what the unwritten bytes of all segments take.
+// memoryAccount tracks the total memory of all segments' write buffers.
 type memoryAccount struct{ taken atomic.Int64 }
 
-func (m *memoryAccount) take(bytes, most int64) bool {
-	if m.taken.Add(bytes) <= most {
+func (m *memoryAccount) take(bytes, limit int64) bool {
+	if m.taken.Add(bytes) <= limit {
 		return true
 	}
 	m.taken.Add(-bytes)
 	return false
 }
 
-// keep keeps a batch in memory behind what the segment has. Not kept: it is to be written at once. An error is that of writing what was
-// there before, to make room. appendMu is held, and no failed write has left anything behind the last batch.
-func (s *segment) keep(b []byte) (kept bool, err error) {
+// tryBuffer appends a batch to the segment's write buffer. If it returns false and no error, the caller must write the
+// batch to the file. An error comes from writing out a full buffer. The caller must hold appendMu, and must have
+// truncated any remains of a failed write.
+func (s *segment) tryBuffer(b []byte) (buffered bool, err error) {
 	store := s.log.store
 	if len(b) > unwrittenBatchMax || !store.journal.Enabled() || store.flusher.stuck.Load() {
 		return false, nil
 	}
-	most := store.unwrittenTailMax
+	limit := store.unwrittenTailMax
 	if !s.hasFile() {
-		if most = min(most, unwrittenNewMax); len(b) > most || store.filesFew.Load() {
+		if limit = min(limit, unwrittenNewMax); len(b) > limit || store.filesFew.Load() {
 			return false, nil
 		}
 		s.log.hot.Store(true)
@@ -60,7 +62,7 @@ func (s *segment) keep(b []byte) (kept bool, err error) {
 	u := &s.unwritten
 	u.Lock()
 	defer u.Unlock()
-	if len(u.data)+len(b) > most {
+	if len(u.data)+len(b) > limit {
 		if err := s.writeOutLocked(); err != nil {
 			return false, err
 		}
@@ -73,24 +75,26 @@ func (s *segment) keep(b []byte) (kept bool, err error) {
 	return true, nil
 }
 
-// growLocked gets a buffer for so many bytes, if there is the memory. Half of it is left to segments that have none.
+// growLocked grows the buffer to hold need bytes, and reports whether the memory limit allowed it. Half of the limit is
+// reserved for segments that have no buffer yet.
 func (s *segment) growLocked(need int) bool {
-	u, size, most := &s.unwritten, unwrittenBufferMin, int64(unwrittenBytesMax)
+	u, size, limit := &s.unwritten, unwrittenBufferMin, int64(unwrittenBytesMax)
 	for size < need {
 		size *= 4
 	}
 	if cap(u.data) > 0 {
-		most /= 2
+		limit /= 2
 	}
-	if !s.log.store.memory.take(int64(size-cap(u.data)), most) {
+	if !s.log.store.memory.take(int64(size-cap(u.data)), limit) {
 		return false
 	}
 	u.data = append(make([]byte, 0, size), u.data...)
 	return true
 }
 
-// writeOut writes what is in memory to the file, which it makes if need be, and gives the memory back. Nothing is durable by it. The caller
-// has a reference, and keeps DeleteLog away: the name may be another log's afterwards.
+// writeOut writes the buffer to the file, creating the file if necessary, and frees the buffer. It does not sync. The
+// caller must hold a reference to the segment and must exclude DeleteLog, after which the path may belong to another
+// log.
 func (s *segment) writeOut() error {
 	s.unwritten.Lock()
 	defer s.unwritten.Unlock()
@@ -101,7 +105,7 @@ func (s *segment) writeOut() error {
 	return nil
 }
 
-// writeOutLocked leaves the buffer.
+// writeOutLocked is like writeOut, but keeps the emptied buffer for reuse.
 func (s *segment) writeOutLocked() error {
 	u := &s.unwritten
 	if len(u.data) == 0 {
@@ -123,7 +127,7 @@ func (s *segment) writeOutLocked() error {
 	return nil
 }
 
-// forgetUnwritten drops what is in memory, of a log that is deleted.
+// forgetUnwritten discards the write buffer when the log is deleted.
 func (s *segment) forgetUnwritten() {
 	s.unwritten.Lock()
 	defer s.unwritten.Unlock()
@@ -135,14 +139,14 @@ func (s *segment) forgetLocked() {
 	s.unwritten.data = nil
 }
 
-// isUnwritten says that some of the segment is in memory alone.
+// isUnwritten reports whether the segment has buffered bytes that are not in its file.
 func (s *segment) isUnwritten() bool {
 	s.unwritten.RLock()
 	defer s.unwritten.RUnlock()
 	return len(s.unwritten.data) > 0
 }
 
-// ReadAt reads what was appended, wherever it is. The caller holds a reference.
+// ReadAt reads from the segment's file and its write buffer. The caller must hold a reference to the segment.
 func (s *segment) ReadAt(b []byte, at int64) (int, error) {
 	fromFile, inMemory := int64(math.MaxInt64), 0
 	s.unwritten.RLock()
@@ -157,7 +161,7 @@ func (s *segment) ReadAt(b []byte, at int64) (int, error) {
 	s.unwritten.RUnlock()
 	n := 0
 	if fromFile > 0 {
-		// Bytes that the file has never change.
+		// No lock is needed, because bytes in the file never change.
 		f, err := s.handle(false)
 		if err != nil {
 			return 0, err

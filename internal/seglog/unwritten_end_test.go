@@ -11,7 +11,7 @@ func openNamed(t *testing.T, s *Store) *Log {
 	t.Helper()
 	l := openHeld(t, s)
 	mustAppend(t, l, mkBatch(t, 1, testEpochTime, 20, 0))
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	appendHeld(t, l, 20)
 	if !l.mu.segments[0].isUnwritten() {
 		t.Fatal("nothing is held")

@@ -78,7 +78,7 @@ func TestHeldWithoutFile(t *testing.T) {
 	wantBatches(t, mem.CrashClone(0, 1), 2)
 	wantBatches(t, mem.KillClone(), 2)
 
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	if n := s.memory.taken.Load(); !hasFile(t, mem, 0) || n != 0 {
 		t.Errorf("file %v, %d bytes are in memory", hasFile(t, mem, 0), n)
 	}
@@ -145,7 +145,7 @@ func TestHeldIsDeleted(t *testing.T) {
 	if n := s.memory.taken.Load(); n != 0 || hasFile(t, mem, 0) {
 		t.Errorf("%d bytes are in memory, file %v", n, hasFile(t, mem, 0))
 	}
-	s.flusher.flushBehind()
+	s.flusher.flushPending()
 	if _, err := mem.Stat("data/t-0"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("directory of a deleted log: %v", err)
 	}
