@@ -1,14 +1,15 @@
-// Package logfile has the formats of the files in a log's directory: their names, what they hold, and how a reader tells what is whole.
+// Package logfile implements the formats of the files in a log's directory: their names, their encoding and their
+// validation.
 //
-// All but log-start-offset are Kafka's; docs/internals/formats/log.md describes each of them. The package knows nothing of a log that is open: it
-// reads and writes what it is given, for the engine (internal/seglog) and for the tools that look at a log while no broker does
+// All formats except log-start-offset are Kafka's; docs/internals/formats/log.md describes each of them. The package
+// keeps no state about open logs. It serves both the storage engine (internal/seglog) and the offline tools
 // (internal/logcheck).
 //
-//	names.go     segment files
-//	scan.go      .log: the batches, one after the other
+//	names.go     names of segment files
+//	scan.go      .log: a sequence of batches
 //	index.go     .index and .timeindex
 //	txnindex.go  .txnindex
 //	texts.go     leader-epoch-checkpoint, partition.metadata, log-start-offset
-//	swap.go      .log.swap: a compacted segment on its way to its place
-//	piece.go     what a record of the journal (internal/journal) says of a segment
+//	swap.go      .log.swap: a compacted segment that is about to replace its sources
+//	piece.go     segment data in the journal (internal/journal)
 package logfile

@@ -12,24 +12,25 @@ import (
 )
 
 const (
-	// OffsetEntryBytes is the size of an entry of an offset index: relative offset int32, position int32, big endian.
+	// OffsetEntryBytes is the size of an offset index entry: relative offset int32, position int32, big endian.
 	OffsetEntryBytes = 8
-	// TimeEntryBytes is that of a time index: timestamp int64, relative offset int32, big endian.
+	// TimeEntryBytes is the size of a time index entry: timestamp int64, relative offset int32, big endian.
 	TimeEntryBytes = 12
 
 	// IntervalBytesDefault and IndexBytesDefault are Kafka's defaults of index.interval.bytes and segment.index.bytes.
 	IntervalBytesDefault = 4096
 	IndexBytesDefault    = 10 << 20
 
-	// indexProbe is how many entries a lookup reads at once when its search has narrowed to them.
+	// indexProbe is the number of remaining entries at which a binary search stops and reads them all in one call.
 	indexProbe = 256
 )
 
-// OffsetEntry says that the batch at Pos ends with the offset Rel behind the segment's base.
+// OffsetEntry is an offset index entry. The batch at byte Pos has the last offset Rel, relative to the segment's base
+// offset.
 type OffsetEntry struct{ Rel, Pos uint32 }
 
-// TimeEntry says that Timestamp is the largest of the segment's records up to an offset not below base + Rel, and that the batch that ends
-// with base + Rel has it.
+// TimeEntry is a time index entry. Timestamp is the segment's largest timestamp so far. It occurs in the batch whose
+// last offset is Rel, relative to the segment's base offset.
 type TimeEntry struct {
 	Timestamp int64
 	Rel       uint32
@@ -39,7 +40,7 @@ func (e OffsetEntry) append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, e.Rel), e.Pos)
 }
 
-// DecodeOffsetEntry reads the entry that b begins with.
+// DecodeOffsetEntry decodes the entry at the start of b.
 func DecodeOffsetEntry(b []byte) OffsetEntry {
 	return OffsetEntry{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
 }
@@ -48,7 +49,7 @@ func (e TimeEntry) append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, uint64(e.Timestamp)), e.Rel)
 }
 
-// DecodeTimeEntry reads the entry that b begins with.
+// DecodeTimeEntry decodes the entry at the start of b.
 func DecodeTimeEntry(b []byte) TimeEntry {
 	return TimeEntry{int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:])}
 }
@@ -57,7 +58,7 @@ func DecodeTimeEntry(b []byte) TimeEntry {
 type IndexBuilder struct {
 	base     int64
 	interval int64                 // index.interval.bytes
-	Limit    int                   // most entries of the offset index
+	Limit    int                   // maximum number of offset index entries
 	Since    int64                 // bytes since the last entry
 	Max      batch.TimestampOffset // the largest timestamp so far, with the last offset of its batch
 	LastTime int64                 // timestamp of the last time entry
@@ -65,15 +66,15 @@ type IndexBuilder struct {
 	Times    []TimeEntry
 }
 
-// NewIndexBuilder returns one for the segment of a base offset, with index.interval.bytes.
+// NewIndexBuilder returns a builder for the segment with the given base offset and index.interval.bytes.
 func NewIndexBuilder(base, interval int64) IndexBuilder {
 	return IndexBuilder{base: base, interval: max(interval, 0), Limit: math.MaxInt, Max: NoMaximum, LastTime: batch.NoTimestamp}
 }
 
-// NoMaximum is the maximum of a segment without timestamps.
+// NoMaximum stands for the largest timestamp of a segment that has no timestamps.
 var NoMaximum = batch.TimestampOffset{Offset: -1, Timestamp: batch.NoTimestamp, LeaderEpoch: -1}
 
-// Add takes the batch at pos.
+// Add accounts for the batch at pos, and indexes it if the interval since the last entry is exceeded.
 func (b *IndexBuilder) Add(h *batch.Header, pos int64) {
 	if h.RecordCount > 0 && h.MaxTimestamp > b.Max.Timestamp {
 		b.Max = batch.TimestampOffset{Offset: h.LastOffset(), Timestamp: h.MaxTimestamp, LeaderEpoch: h.LeaderEpoch}
@@ -86,8 +87,8 @@ func (b *IndexBuilder) Add(h *batch.Header, pos int64) {
 	b.Since += h.Size()
 }
 
-// AddTime adds the largest timestamp so far, if it is new. A segment that is rolled or put aside ends with one, so that
-// its last time entry is its largest timestamp.
+// AddTime adds a time index entry if the largest timestamp has grown. It is also called when a segment is rolled or
+// goes idle, so that the last entry holds the segment's largest timestamp.
 func (b *IndexBuilder) AddTime() {
 	if b.Max.Timestamp > b.LastTime {
 		b.Times = append(b.Times, TimeEntry{b.Max.Timestamp, uint32(b.Max.Offset - b.base)})
@@ -95,7 +96,7 @@ func (b *IndexBuilder) AddTime() {
 	}
 }
 
-// BatchSource is a file that decides for itself how its batches are checked, and what a failed check means.
+// BatchSource is a file that provides its own validation of batches, and its own errors for invalid ones.
 type BatchSource interface {
 	// NextBatch is like sc.Next, for a scanner of this file.
 	NextBatch(sc *Scanner) (batch.Header, error)
@@ -155,8 +156,8 @@ func IndexSize(f disk.File, entryBytes int64) (int, error) {
 	return int(min(size/entryBytes, math.MaxInt32)), nil
 }
 
-// SearchIndex finds the last of n entries for which atMost holds; entries are ordered so that it holds for a prefix.
-// It reads a few entries of the file, never all.
+// SearchIndex returns the last of n index entries that satisfies atMost, which must be true for a prefix of the
+// entries. It uses a binary search instead of reading the whole file.
 func SearchIndex(f disk.File, n int, entryBytes int, atMost func(entry []byte) bool) (entry []byte, found bool, err error) {
 	var buf [indexProbe * TimeEntryBytes]byte
 	block, err := ReadIndexAround(f, n, entryBytes, buf[:indexProbe*entryBytes], atMost)
@@ -169,8 +170,8 @@ func SearchIndex(f disk.File, n int, entryBytes int, atMost func(entry []byte) b
 	return append([]byte(nil), entry...), found, nil
 }
 
-// ValidOffsets returns the entries of an index that lie before size, up to the first that cannot be right, at most
-// entriesMax.
+// ValidOffsets decodes up to entriesMax entries of an offset index. It stops at the first entry that is invalid, out of
+// order, or outside a segment of size bytes.
 func ValidOffsets(b []byte, size int64, entriesMax int) []OffsetEntry {
 	var out []OffsetEntry
 	for ; len(b) >= OffsetEntryBytes && len(out) < entriesMax; b = b[OffsetEntryBytes:] {
@@ -186,7 +187,8 @@ func ValidOffsets(b []byte, size int64, entriesMax int) []OffsetEntry {
 	return out
 }
 
-// ValidTimes returns the entries of a time index up to the first that cannot be right.
+// ValidTimes decodes up to entriesMax entries of a time index. It stops at the first entry that is invalid or out of
+// order.
 func ValidTimes(b []byte, entriesMax int) []TimeEntry {
 	var out []TimeEntry
 	for ; len(b) >= TimeEntryBytes && len(out) < entriesMax; b = b[TimeEntryBytes:] {
@@ -205,7 +207,7 @@ func ValidTimes(b []byte, entriesMax int) []TimeEntry {
 // ReadIndexAround fills buf with consecutive entries of an index of n entries, and returns the filled part. The last
 // entry for which atMost holds is among the first indexProbe of them, so buf must have space for that many.
 func ReadIndexAround(f disk.File, n, entryBytes int, buf []byte, atMost func(entry []byte) bool) ([]byte, error) {
-	lo, hi := 0, n // That entry is in [lo-1, hi-1].
+	lo, hi := 0, n // The last entry that satisfies atMost is in [lo-1, hi-1].
 	for hi-lo >= indexProbe {
 		mid := int(uint(lo+hi) >> 1)
 		if err := ReadFull(f, buf[:entryBytes], int64(mid)*int64(entryBytes)); err != nil {

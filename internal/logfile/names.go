@@ -11,7 +11,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// Suffixes of the files of a segment, and of a file that is not complete.
+// Suffixes of a segment's files, and of temporary files.
 const (
 	LogSuffix       = ".log"
 	IndexSuffix     = ".index"
@@ -20,7 +20,7 @@ const (
 	TempSuffix      = ".tmp"
 )
 
-// SegmentName is Kafka's file name: the first offset in twenty digits.
+// SegmentName returns the name of a segment file. As in Kafka, it is the base offset in twenty digits, plus the suffix.
 func SegmentName(base int64, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
 
 // SegmentBase returns the offset in a segment file's name.
@@ -33,7 +33,7 @@ func SegmentBase(name, suffix string) (int64, bool) {
 	return base, err == nil
 }
 
-// AnySegmentBase returns the offset in the name of any file of a segment.
+// AnySegmentBase is like SegmentBase, but accepts the suffix of a segment or of any of its indexes.
 func AnySegmentBase(name string) (int64, bool) {
 	for _, suffix := range []string{LogSuffix, IndexSuffix, TimeIndexSuffix, TxnIndexSuffix} {
 		if base, ok := SegmentBase(name, suffix); ok {
@@ -43,7 +43,7 @@ func AnySegmentBase(name string) (int64, bool) {
 	return 0, false
 }
 
-// RemoveIndexes unlinks both indexes of a segment, if they are there. It tries both, and returns the first error.
+// RemoveIndexes removes a segment's offset and time indexes, if they exist. It tries both, and returns the first error.
 func RemoveIndexes(fsys disk.FS, dir string, base int64) error {
 	var first error
 	for _, suffix := range []string{TimeIndexSuffix, IndexSuffix} {

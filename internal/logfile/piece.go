@@ -10,38 +10,42 @@ import (
 	"ottla/internal/journal"
 )
 
-// What a record of the journal says of a segment: bytes at a position. Bytes of a segment below its size never change
-// (seglog.Log, invariant 4), so they may be written again at any time, but for two cases, which the key of an entry tells:
+// A journal entry holds a range of a segment's bytes. Appended bytes never change (seglog.Log, invariant 4), so
+// replaying an entry is safe at any time, except in two cases that its key reveals:
 //
-//   - the log was deleted, and perhaps another one has its name by now: the topic id is not the one that the catalog knows;
-//   - the segment was unlinked, or a cleaned one has taken its place: it lies in front of the recovery point, which is moved
-//     before that, and only when all in front of it is durable in the files or deleted.
+//   - The log was deleted, and another may have taken its name. The topic id then differs from the catalog's.
+//   - The segment was deleted or replaced by compaction. It then lies before the recovery point, which advances first,
+//     and only when all earlier data is deleted or durable in the segment files.
 //
-// What partition.metadata and leader-epoch-checkpoint say is not in a record: the catalog has the one, the batches have the other.
+// The journal does not store partition.metadata or leader-epoch-checkpoint. They can be rebuilt from the catalog and
+// from the batches, respectively.
 //
-// The key, all numbers big endian:
+// The key has this layout, with all numbers big endian:
 //
 //	0   16 bytes topic id
 //	16  int64    base offset of the segment
 //	24  int64    position of the bytes
-//	32  uint8    1: the segment may have no file yet
+//	32  uint8    1 if the segment may have no file yet
 //	33  name of the log
 
-// PieceKeyBytes is the size in bytes of a key without the name.
+// PieceKeyBytes is the size in bytes of a journal entry's key, excluding the name of the log.
 const PieceKeyBytes = 33
 
-// Piece is what a record says of a segment: bytes at a position.
+// Piece is a decoded journal entry: a range of bytes of one segment.
 type Piece struct {
 	Log            string
 	TopicID        [16]byte
 	Base, Position int64
 	Data           []byte
-	Create         bool // the file may never have been durable; else one that is missing was unlinked
-	// Old says that the record is of a format whose writers erased it before a name in it could become another file's.
+	// Create means that the segment file may never have been durable. If it is false, a missing file was deleted on
+	// purpose.
+	Create bool
+	// Old marks an entry in journal format 1 or 2. Such entries are never stale, because brokers erased the journal
+	// before reusing a file name.
 	Old bool
 }
 
-// AppendKey appends the key of the piece's entry.
+// AppendKey appends the journal key of p to dst.
 func (p *Piece) AppendKey(dst []byte) []byte {
 	dst = append(dst, p.TopicID[:]...)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(p.Base))
@@ -53,7 +57,7 @@ func (p *Piece) AppendKey(dst []byte) []byte {
 	return append(append(dst, create), p.Log...)
 }
 
-// JournalError gives the errors of the journal the meaning that they have here.
+// JournalError wraps an error of package journal in the corresponding error of this package.
 func JournalError(err error) error {
 	switch {
 	case errors.Is(err, journal.ErrVersion):
@@ -64,7 +68,7 @@ func JournalError(err error) error {
 	return err
 }
 
-// DecodePieces returns what a record says.
+// DecodePieces decodes and validates the entries of a journal record.
 func DecodePieces(r journal.Record) (out []Piece, err error) {
 	if r.Version < journal.Version {
 		return decodeOldPieces(r)
@@ -87,8 +91,9 @@ func DecodePieces(r journal.Record) (out []Piece, err error) {
 	return out, checkPieces(out)
 }
 
-// decodeOldPieces reads records of the versions 1 and 2, whose entries were: uint16 length and name of the log, int64 base, int64 position,
-// uint32 length of the bytes, from version 2 on uint16 length and names, the bytes. Names were there where the file could be missing.
+// decodeOldPieces decodes a record in format 1 or 2. Each entry consists of: uint16 length and name of the log, int64
+// base offset, int64 position, uint32 data length, in version 2 a uint16 length and metadata, and the data. Non-empty
+// metadata means that the segment file may be missing.
 func decodeOldPieces(r journal.Record) (out []Piece, err error) {
 	b := r.Body
 	next := func(n int) []byte {
@@ -120,7 +125,8 @@ func decodeOldPieces(r journal.Record) (out []Piece, err error) {
 	return out, checkPieces(out)
 }
 
-// checkPieces refuses what no program of ours has written. A name is that of a directory in the data directory, and of nothing above or below.
+// checkPieces rejects entries that Ottla cannot have written. In particular, the log name must be a direct child of the
+// data directory.
 func checkPieces(pieces []Piece) error {
 	for _, p := range pieces {
 		if p.Log == "" || filepath.Base(p.Log) != p.Log || p.Log == "." || p.Log == ".." || p.Base < 0 || p.Position < 0 || p.Position > math.MaxInt32 {

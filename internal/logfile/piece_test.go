@@ -7,7 +7,7 @@ import (
 	"ottla/internal/journal"
 )
 
-// TestOldRecords: their entries had another form, and from version 2 on said which file may be missing.
+// TestOldRecords decodes journal records in formats 1 and 2. Format 2 also marks segments whose file may be missing.
 func TestOldRecords(t *testing.T) {
 	const place = "\x00\x03t-0" + "\x00\x00\x00\x00\x00\x00\x00\x28" + "\x00\x00\x00\x00\x00\x00\x00\x05" + "\x00\x00\x00\x04"
 	for _, c := range []struct {

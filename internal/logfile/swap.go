@@ -11,30 +11,28 @@ import (
 	"ottla/internal/disk"
 )
 
-// A cleaned segment takes the place of those that it was made from in this order:
+// A compacted segment replaces its source segments in four steps:
 //
-//	<base>.log.cleaned is written and fsynced                  until here it is removed by the next open
-//	renamed to <base>-<end>.log.swap, directory fsynced        from here on the next open goes on below
-//	the indexes of all old segments, and all old segments but
-//	the first, are unlinked; directory fsynced                 nothing old can come back once the swap file is gone
-//	renamed to <base>.log, over the first old one;
-//	directory fsynced
+//  1. Write and fsync <base>.log.cleaned. After a crash, recovery removes this file.
+//  2. Rename it to <base>-<end>.log.swap, and fsync the directory. From now on, recovery completes the swap.
+//  3. Remove all old indexes and all old segments but the first, and fsync the directory, so that
+//     no old file can reappear once the swap file is gone.
+//  4. Rename the swap file to <base>.log, replacing the first old segment, and fsync the directory.
 //
-// base and end are the offsets of the place: the first that the first old segment could hold, and the first behind the
-// last one. The name has them because what remains of the old segments, after a power loss in between, must go, and the
-// batches of the new one may end long before.
+// [base, end) is the offset range of the old segments. It is in the name because recovery must remove the remaining old
+// segments, and cannot derive the range from the new segment, whose batches may end much earlier.
 const (
 	CleanedSuffix = ".cleaned"
 	swapSuffix    = ".log.swap"
 )
 
-// CleanedName is the name of a cleaned segment that is being written.
+// CleanedName returns the name of a compacted segment while it is being written.
 func CleanedName(base int64) string { return SegmentName(base, LogSuffix+CleanedSuffix) }
 
-// SwapName is the name of a swap file, by its place.
+// SwapName returns the name of the swap file that replaces the offsets [base, end).
 func SwapName(base, end int64) string { return fmt.Sprintf("%020d-%020d%s", base, end, swapSuffix) }
 
-// parseSwapName returns the place of a swap file.
+// parseSwapName returns the offset range in the name of a swap file.
 func parseSwapName(name string) (base, end int64, ok bool) {
 	stem, ok := strings.CutSuffix(name, swapSuffix)
 	if !ok || len(stem) != 41 || stem[20] != '-' || strings.Trim(stem[:20]+stem[21:], "0123456789") != "" {
@@ -45,11 +43,11 @@ func parseSwapName(name string) (base, end int64, ok bool) {
 	return base, end, err1 == nil && err2 == nil && base < end
 }
 
-// IsSwap says whether a name is that of a swap file.
+// IsSwap reports whether name is the name of a swap file.
 func IsSwap(name string) bool { _, _, ok := parseSwapName(name); return ok }
 
-// FinishSwaps goes on with what a crash has interrupted, for every swap file among the names of a log's directory. It says
-// whether names have changed.
+// FinishSwaps completes the segment swaps that a crash interrupted. names is the listing of dir. It reports whether it
+// changed the directory.
 func FinishSwaps(fsys disk.FS, dir string, names []string) (changed bool, err error) {
 	for _, name := range names {
 		base, end, ok := parseSwapName(name)
@@ -71,7 +69,8 @@ func FinishSwaps(fsys disk.FS, dir string, names []string) (changed bool, err er
 	return changed, nil
 }
 
-// RemoveReplaced is the step between both renames: of the files among the names it unlinks, durably, those that the swap file replaces.
+// RemoveReplaced durably removes the files in names that the swap file for [base, end) replaces. It keeps the first
+// segment, which the final rename overwrites.
 func RemoveReplaced(fsys disk.FS, dir string, names []string, base, end int64) error {
 	for _, name := range names {
 		at, isSegment := AnySegmentBase(name)

@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// TxnEntryBytes: version int16, 0; producer id, first offset, last offset and last stable offset int64, big endian.
+	// TxnEntryBytes is the size of a .txnindex entry: an int16 version (0), then the producer id, first offset, last
+	// offset and last stable offset as int64, all big endian.
 	TxnEntryBytes = 2 + 4*8
-	// txnBufferBytes is how much of a .txnindex is written at once.
+	// txnBufferBytes is the size of the write buffer for a .txnindex.
 	txnBufferBytes = 1024 * TxnEntryBytes
 )
 
-// AbortedTxn is a transaction that a marker has aborted.
+// AbortedTxn describes an aborted transaction. It is an entry of a .txnindex.
 type AbortedTxn struct {
 	ProducerID  int64
-	First, Last int64 // offsets of its first batch and of its marker
+	First, Last int64 // offsets of the first batch and of the abort marker
 	Stable      int64 // the last stable offset after the marker
 }
 
@@ -29,23 +30,24 @@ func (t AbortedTxn) append(dst []byte) []byte {
 	return dst
 }
 
-// DecodeAbortedTxn reads the entry that b begins with.
+// DecodeAbortedTxn decodes the entry at the start of b.
 func DecodeAbortedTxn(b []byte) (version int16, t AbortedTxn) {
 	at := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[2+8*i:])) }
 	return int16(binary.BigEndian.Uint16(b)), AbortedTxn{ProducerID: at(0), First: at(1), Last: at(2), Stable: at(3)}
 }
 
-// WriteTxnIndex writes a .txnindex of what each adds, if it adds anything. The file gets its name when it is whole.
+// WriteTxnIndex atomically writes a .txnindex with the transactions that the callback passes to add. If there are none,
+// it creates no file.
 func WriteTxnIndex(fsys disk.FS, name string, each func(add func(AbortedTxn) error) error) error {
 	w := txnIndexWriter{fs: fsys, name: name}
 	return w.finish(each(w.add))
 }
 
-// txnIndexWriter is what WriteTxnIndex has done so far.
+// txnIndexWriter writes buffered entries to a temporary file.
 type txnIndexWriter struct {
 	fs   disk.FS
 	name string
-	f    disk.File // nil: nothing was written
+	f    disk.File // nil until the first write
 	size int64
 	buf  []byte
 }
@@ -86,7 +88,7 @@ func (w *txnIndexWriter) finish(err error) error {
 		err = w.fs.Rename(w.name+TempSuffix, w.name)
 	}
 	if err != nil {
-		_ = w.fs.Remove(w.name + TempSuffix) // else the next open does it
+		_ = w.fs.Remove(w.name + TempSuffix) // if this fails, recovery removes the file
 	}
 	return err
 }
