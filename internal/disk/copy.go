@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 )
 
-// copyBytes is how much CopyTree reads at a time.
+// copyBytes is the size of CopyTree's buffer.
 const copyBytes = 1 << 20
 
-// CopyTree copies what a directory has into another one, which is made if it is missing, of any file systems. skip says what is left out, by its path below the
-// directory. Nothing is durable before the caller syncs it.
+// CopyTree recursively copies the contents of fromDir to toDir, which it creates if necessary. It omits the entries for
+// which skip returns true, given their path relative to fromDir. It does not sync the copy.
 func CopyTree(to FS, toDir string, from FS, fromDir string, skip func(path string) bool) error {
 	return copyBelow(to, toDir, from, fromDir, "", skip)
 }

@@ -5,25 +5,27 @@ import (
 	"fmt"
 )
 
-// ErrDamaged reports that an FS cannot return bytes that it has committed. The file exists and has not changed, so the
-// caller must not truncate, replace or rebuild it: the bytes may come back.
+// ErrDamaged reports that bytes that an FS has committed are missing or corrupt in its backing store. The caller must
+// not truncate, replace or rebuild the file, because the operator may restore the bytes.
 var ErrDamaged = errors.New("stored data is damaged")
 
-// DamageLocator is an FS that keeps the bytes of its files elsewhere, and can name the place.
+// DamageLocator is implemented by an FS with a backing store, such as an object store, to identify where corrupt bytes
+// are stored.
 type DamageLocator interface {
-	// LocateDamage returns the places that hold the bytes [from, to) of a file, in words for the operator. The FS drops
-	// its cached copy of these bytes, so that the next read sees a repair.
+	// LocateDamage describes for the operator where the bytes [from, to) of a file are stored. The FS drops its cached
+	// copy of these bytes, so that the next read sees a repair.
 	LocateDamage(name string, from, to int64) string
 }
 
-// Damaged returns the error for the bytes [from, to) of a file, which have failed a check of their format. The error
-// wraps only ErrDamaged, because callers take the errors of a format for a reason to truncate or rebuild.
+// Damaged returns the error for the bytes [from, to) of a file, which have failed validation. It wraps ErrDamaged but
+// not cause, because callers react to format errors by truncating or rebuilding the file.
 func Damaged(fs FS, name string, from, to int64, cause error) error {
 	return fmt.Errorf("%w: %s from byte %d, in %s: %s", ErrDamaged, name, from, LocateDamage(fs, name, from, to),
 		cause.Error())
 }
 
-// LocateDamage calls the method of a DamageLocator. Any other FS keeps its files on the disk.
+// LocateDamage calls fs.LocateDamage if fs is a DamageLocator. Otherwise it returns a phrase that refers to the local
+// file.
 func LocateDamage(fs FS, name string, from, to int64) string {
 	if l, can := fs.(DamageLocator); can {
 		return l.LocateDamage(name, from, to)

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// MakeDir makes a directory and its missing parents, as MkdirAll does, and their names durable: after a power loss nothing is found in a directory
-// without a name. The name of a directory that was there already is made durable too: the process that made it may have been killed before that.
+// MakeDir is like MkdirAll, but also makes the directory entries durable. Otherwise a power loss could lose a directory
+// with all its files. It syncs the entry even if dir already exists, because the process that created it may have been
+// killed before the sync.
 func MakeDir(fsys FS, dir string) error {
 	dir = filepath.Clean(dir)
 	if _, err := fsys.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -18,15 +19,15 @@ func MakeDir(fsys FS, dir string) error {
 			}
 		}
 	}
-	if err := fsys.MkdirAll(dir); err != nil { // also where dir is a file
+	if err := fsys.MkdirAll(dir); err != nil { // also fails if dir is a file
 		return err
 	}
 	return syncName(fsys, dir)
 }
 
-// syncName makes the name of a directory durable by a sync of its parent. Some parents cannot be synced: those that may be passed through but not
-// read (mode 711), and those on a file system that has no sync for directories. Then all of the file system is synced that holds dir; the
-// name is on it too, unless something is mounted at dir, and then whoever mounts it makes the name.
+// syncName makes the directory entry of dir durable by syncing its parent. That is impossible if the parent is not
+// readable (mode 711), or if its file system cannot sync directories. syncName then syncs the whole file system that
+// holds dir. This covers the entry unless dir is a mount point, which Ottla did not create.
 func syncName(fsys FS, dir string) error {
 	err := fsys.SyncDir(filepath.Dir(dir))
 	for _, cannot := range []error{fs.ErrPermission, syscall.EINVAL, syscall.EROFS} {

@@ -12,21 +12,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMakeDirBelowAFolderThatCannotBeRead: it is enough to be allowed to pass through.
-func TestMakeDirBelowAFolderThatCannotBeRead(t *testing.T) {
+// TestMakeDirInUnreadableParent checks that MakeDir needs no read permission on the parent directory.
+func TestMakeDirInUnreadableParent(t *testing.T) {
 	base, user := t.TempDir(), os.Getuid()
-	check(t, os.Chmod(filepath.Dir(base), 0o711)) // t.TempDir makes it for its user alone
+	check(t, os.Chmod(filepath.Dir(base), 0o711)) // t.TempDir gives other users no access
 	outer := filepath.Join(base, "outer")
 	data := filepath.Join(outer, "data")
 	check(t, os.MkdirAll(data, 0o755))
-	if user == 0 { // may read everything
+	if user == 0 { // root ignores permissions
 		user = 65532
 		check(t, errors.Join(os.Chown(outer, user, user), os.Chown(data, user, user)))
 	}
 	check(t, os.Chmod(outer, 0o311))
 	failed := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good: the thread, which is somebody else for the file system, ends with the goroutine
+		// Never unlock the thread, so that it exits with the goroutine and its changed fsuid affects nothing else.
+		runtime.LockOSThread()
 		if err := unix.Setfsuid(user); err != nil {
 			failed <- err
 			return

@@ -11,10 +11,11 @@ import (
 	"testing"
 )
 
-// TestMakeDirSurvivesAPowerLoss: so do all directories above it that were made, and one that was made by a process that was killed.
+// TestMakeDirSurvivesAPowerLoss checks that the new directory and its parents survive a power loss, including a parent
+// that a killed process created without a sync.
 func TestMakeDirSurvivesAPowerLoss(t *testing.T) {
 	m := NewMem()
-	check(t, m.MkdirAll("/srv/kafka")) // nobody has synced that
+	check(t, m.MkdirAll("/srv/kafka")) // not synced
 	check(t, MakeDir(m, "/srv/kafka/a/b/"))
 	check(t, m.SyncDir("/"))
 	after := m.CrashClone(0, 1)
@@ -23,8 +24,8 @@ func TestMakeDirSurvivesAPowerLoss(t *testing.T) {
 	}
 }
 
-// TestMakeDirWhereAFileIs: it is no directory, and nothing can be made below it.
-func TestMakeDirWhereAFileIs(t *testing.T) {
+// TestMakeDirOnFile checks that MakeDir fails if the path or its parent is a file.
+func TestMakeDirOnFile(t *testing.T) {
 	for name, fsys := range map[string]FS{"memory": NewMem(), "disk": OS()} {
 		dir := t.TempDir()
 		check(t, fsys.MkdirAll(dir))
@@ -40,27 +41,28 @@ func TestMakeDirWhereAFileIs(t *testing.T) {
 	}
 }
 
-// refusingFS cannot sync some directories.
-type refusingFS struct {
+// syncErrorFS fails SyncDir for some directories.
+type syncErrorFS struct {
 	FS
 	errs  map[string]error
-	whole []string // directories of SyncFS
+	whole []string // the directories passed to SyncFS
 }
 
-func (y *refusingFS) SyncDir(dir string) error {
+func (y *syncErrorFS) SyncDir(dir string) error {
 	if err := y.errs[dir]; err != nil {
 		return err
 	}
 	return y.FS.SyncDir(dir)
 }
 
-func (y *refusingFS) SyncFS(dir string) error {
+func (y *syncErrorFS) SyncFS(dir string) error {
 	y.whole = append(y.whole, dir)
 	return y.FS.SyncFS(dir)
 }
 
-// TestMakeDirBelowWhatCannotBeSynced: the file system is synced instead, and a sync that has failed stays an error.
-func TestMakeDirBelowWhatCannotBeSynced(t *testing.T) {
+// TestMakeDirInUnsyncableParent checks that MakeDir falls back to SyncFS if the parent cannot be synced, but still
+// returns I/O errors.
+func TestMakeDirInUnsyncableParent(t *testing.T) {
 	for _, c := range []struct {
 		err   error
 		whole []string
@@ -73,7 +75,7 @@ func TestMakeDirBelowWhatCannotBeSynced(t *testing.T) {
 	} {
 		m := NewMem()
 		check(t, m.MkdirAll("/outer/data"))
-		y := &refusingFS{FS: m, errs: map[string]error{"/outer": c.err}}
+		y := &syncErrorFS{FS: m, errs: map[string]error{"/outer": c.err}}
 		if err := MakeDir(y, "/outer/data"); (err != nil) != c.fails || !slices.Equal(y.whole, c.whole) {
 			t.Errorf("%v: %v, synced as a whole: %q", c.err, err, y.whole)
 		}

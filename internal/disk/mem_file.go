@@ -23,7 +23,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *memFile) WriteAt(p []byte, off int64) (n int, err error) {
-	defer func() { f.fs.trace.add(tracedOp{what: "write", name: f.name, off: off, n: int64(len(p)), err: err}) }()
+	defer func() { f.fs.trace.add(tracedOp{op: "write", name: f.name, off: off, n: int64(len(p)), err: err}) }()
 	if err := f.writable(); err != nil {
 		return 0, pathError("write", f.name, err)
 	}
@@ -63,7 +63,7 @@ func (f *memFile) reserveLocked(grow int64) int64 {
 }
 
 func (f *memFile) Truncate(size int64) (err error) {
-	defer func() { f.fs.trace.add(tracedOp{what: "truncate", name: f.name, n: size, err: err}) }()
+	defer func() { f.fs.trace.add(tracedOp{op: "truncate", name: f.name, n: size, err: err}) }()
 	if err := f.writable(); err != nil {
 		return pathError("truncate", f.name, err)
 	}

@@ -14,37 +14,39 @@ import (
 	"time"
 )
 
-// overlayPage is how much of a changed file is copied into memory around each change, in bytes.
+// overlayPage is the size in bytes of the pages that are copied into memory when a file is modified.
 const overlayPage = 4096
 
-// overlay shows a directory of another file system together with changes that are in memory only.
+// overlay is a copy-on-write view of a directory in another file system. All changes are kept in memory.
 type overlay struct {
 	below    FS
 	dir      string
 	bytesMax int64
 
-	mu    sync.Mutex // guards all that follows, the nodes too
+	mu    sync.Mutex // mu guards the fields below and all nodes.
 	root  *overlayNode
-	bytes int64 // in pages
+	bytes int64 // total size of the modified pages
 	locks map[*overlayNode]struct{}
 }
 
-// overlayNode is a file or a directory that was looked up or made.
+// overlayNode is a file or a directory that was looked up or created.
 type overlayNode struct {
-	below   string // its name in the file system below; empty: it is not there
+	below   string // path in the underlying file system; empty for a new node
 	isDir   bool
 	modTime time.Time
-	// entries of a directory that were looked up or changed; nil: removed. The others are as below.
+	// entries holds the children that were looked up or changed; a nil value marks a removed child. All others come
+	// from the underlying directory.
 	entries map[string]*overlayNode
 
-	size      int64
-	belowSize int64            // up to here, what pages does not have is as below; behind it are zeros
-	pages     map[int64][]byte // by offset/overlayPage; a page may be shorter than overlayPage, where the file ends in it
+	size int64
+	// Unmodified bytes before belowSize come from the underlying file. Those after it are zeros.
+	belowSize int64
+	pages     map[int64][]byte // modified pages, by offset/overlayPage; short if the file ended inside the page
 }
 
-// NewOverlay returns a file system that has one directory of another: dir. Changes stay in memory and are gone with it, the other
-// file system is only read; dir must not change there meanwhile. What takes more than bytesMax fails with ENOSPC. A write that
-// changes nothing takes nothing.
+// NewOverlay returns a copy-on-write view of dir. Changes are kept in memory, and the underlying file system is only
+// read; dir must not change there while the overlay is in use. A write that would exceed bytesMax of memory fails with
+// ENOSPC. A write that changes no bytes uses no memory.
 func NewOverlay(below FS, dir string, bytesMax int64) FS {
 	return &overlay{
 		below: below, dir: filepath.Clean(dir), bytesMax: bytesMax,
@@ -52,17 +54,18 @@ func NewOverlay(below FS, dir string, bytesMax int64) FS {
 	}
 }
 
-// overlayPlace is a name in a directory. Without a directory it is that of the root.
+// overlayPlace identifies a directory entry. The zero value stands for the root.
 type overlayPlace struct {
 	dir  *overlayNode
 	name string
 }
 
-// findLocked returns the place of a name, whose directory must exist, and what is there, or nil.
+// findLocked resolves a path to its directory entry and its node, which is nil if the entry does not exist. The parent
+// directory must exist.
 func (o *overlay) findLocked(name string) (overlayPlace, *overlayNode, error) {
 	rel, err := filepath.Rel(o.dir, name)
 	if err != nil || rel == ".." || strings.HasPrefix(rel, ".."+string(filepath.Separator)) {
-		return overlayPlace{}, nil, fs.ErrPermission // what is outside of the directory is nobody's to see
+		return overlayPlace{}, nil, fs.ErrPermission // the path is outside the overlay
 	}
 	at, n := overlayPlace{}, o.root
 	if rel == "." {
@@ -89,7 +92,7 @@ func (o *overlay) entryLocked(at overlayPlace) (*overlayNode, error) {
 	}
 	name := filepath.Join(at.dir.below, at.name)
 	info, err := o.below.Stat(name)
-	if notThere(err) {
+	if isNotExist(err) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -99,7 +102,7 @@ func (o *overlay) entryLocked(at overlayPlace) (*overlayNode, error) {
 	return n, nil
 }
 
-func notThere(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+func isNotExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
 func (p overlayPlace) put(n *overlayNode) {
 	if p.dir.entries == nil {
@@ -108,7 +111,7 @@ func (p overlayPlace) put(n *overlayNode) {
 	p.dir.entries[p.name] = n
 }
 
-// existingLocked is findLocked of what must be there.
+// existingLocked is like findLocked, but returns fs.ErrNotExist if the entry does not exist.
 func (o *overlay) existingLocked(name string) (overlayPlace, *overlayNode, error) {
 	at, n, err := o.findLocked(name)
 	if err == nil && n == nil {
@@ -172,7 +175,7 @@ func (o *overlay) RemoveAll(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	at, n, err := o.existingLocked(name)
-	if notThere(err) {
+	if isNotExist(err) {
 		return nil
 	}
 	if err == nil {
@@ -190,7 +193,7 @@ func (o *overlay) unlinkLocked(at overlayPlace, n *overlayNode) error {
 	return nil
 }
 
-// forgetLocked no longer counts the bytes of a tree that has lost its name. Who has a file of it open goes on with it.
+// forgetLocked subtracts the pages of an unlinked tree from the memory in use. Open files remain usable.
 func (o *overlay) forgetLocked(n *overlayNode) {
 	for _, page := range n.pages {
 		o.bytes -= int64(len(page))
@@ -237,7 +240,7 @@ func (o *overlay) MkdirAll(dir string) error {
 
 func (o *overlay) makeDirLocked(dir string) error {
 	at, n, err := o.findLocked(dir)
-	if notThere(err) {
+	if isNotExist(err) {
 		if err = o.makeDirLocked(filepath.Dir(filepath.Clean(dir))); err == nil {
 			at, n, err = o.findLocked(dir)
 		}
@@ -297,7 +300,7 @@ func (o *overlay) Stat(name string) (Info, error) {
 	return Info{Size: n.size, Dir: n.isDir, ModTime: n.modTime}, nil
 }
 
-// exists is all that a sync has to say: nothing here outlives the process.
+// exists returns an error if dir does not exist. Syncs need do no more, because an overlay is never durable.
 func (o *overlay) exists(op, dir string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -311,7 +314,7 @@ func (o *overlay) KeepForSyncFS(dir string) error { return o.exists("sync", dir)
 
 func (o *overlay) SyncFS(dir string) error { return o.exists("sync", dir) }
 
-// overlayLock is a lock that is held among the users of one overlay.
+// overlayLock is a file lock that excludes only other users of the same overlay.
 type overlayLock struct {
 	o *overlay
 	n *overlayNode
@@ -349,7 +352,7 @@ type overlayFile struct {
 	o     *overlay
 	n     *overlayNode
 	name  string
-	below File // nil where there is nothing below
+	below File // nil if no bytes come from the underlying file
 }
 
 func (f *overlayFile) Close() error {
@@ -380,7 +383,7 @@ func (f *overlayFile) ReadAt(p []byte, off int64) (int, error) {
 	return int(want), nil
 }
 
-// readLocked reads what lies within the file.
+// readLocked fills p from the offset off. The range must lie within the file.
 func (f *overlayFile) readLocked(p []byte, off int64) error {
 	fromBelow := min(int64(len(p)), max(f.n.belowSize-off, 0))
 	if fromBelow > 0 {

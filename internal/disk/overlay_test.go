@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// TestOverlayBehaves: it is a file system like the others, on an empty directory and for what it has made itself.
+// TestOverlayBehaves runs the common file system checks on an overlay of an empty directory.
 func TestOverlayBehaves(t *testing.T) {
 	m := NewMem()
 	check(t, m.MkdirAll("/base"))
@@ -20,15 +20,15 @@ func TestOverlayBehaves(t *testing.T) {
 	}
 }
 
-// TestOverlayAgainstMem does the same random things to a file system and to an overlay of its copy: both show the same, and what is
-// below the overlay stays as it was.
+// TestOverlayAgainstMem applies the same random operations to a Mem and to an overlay of its copy. Both must have the
+// same contents, and the underlying copy must not change.
 func TestOverlayAgainstMem(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := NewMem()
 		check(t, m.MkdirAll("d/a"))
 		for range 30 {
-			_ = changeSomething(t, r, m) // what is refused changes nothing
+			_ = changeSomething(t, r, m) // a failed operation changes nothing
 		}
 		below := m.KillClone()
 		before := tree(t, below, "d")
@@ -45,7 +45,7 @@ func TestOverlayAgainstMem(t *testing.T) {
 			}
 		}
 		if after := tree(t, below, "d"); after != before {
-			t.Fatalf("seed %d: what is below has changed:\n%s\nbefore\n%s", seed, after, before)
+			t.Fatalf("seed %d: the underlying file system has changed:\n%s\nbefore\n%s", seed, after, before)
 		}
 	}
 }
@@ -82,7 +82,8 @@ func changeSomething(t *testing.T, r *rand.Rand, y FS) error {
 	return errors.Join(err, f.Close())
 }
 
-// TestOverlayIsBounded: what changes nothing takes no memory, what is too much is refused, and what is removed makes room.
+// TestOverlayIsBounded checks that a write of identical bytes uses no memory, that a write over the limit fails, and
+// that removing a file frees its memory.
 func TestOverlayIsBounded(t *testing.T) {
 	m := NewMem()
 	content := bytes.Repeat([]byte("content "), 10_000)
@@ -104,6 +105,6 @@ func TestOverlayIsBounded(t *testing.T) {
 	write(t, g, 0, bytes.Repeat([]byte("x"), 3*overlayPage))
 	check(t, g.Close())
 	if got, err := ReadFile(m, "d/f", 1<<20); err != nil || !slices.Equal(got, content) {
-		t.Errorf("what is below has changed: %v", err)
+		t.Errorf("the underlying file system has changed: %v", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// devNull is opened at its first use, and stays open as long as the process.
+// devNull is opened at first use, and never closed.
 var devNull atomic.Pointer[os.File]
 
 // Cached implements Sender.
@@ -55,7 +55,8 @@ func (f osFile) SendTo(conn syscall.RawConn, offset, length int64) (int64, error
 	return at - offset, err
 }
 
-// send sends the bytes from *at to end, and advances *at. It does not use the position of the file, which readers share.
+// send sends the bytes from *at to end, and advances *at. It does not use the position of the file, which readers
+// share.
 func (f osFile) send(to int, at *int64, end int64) error {
 	return control(f.File, func(from int) error {
 		for *at < end {

@@ -2,7 +2,7 @@ package disk
 
 import "testing"
 
-// TestSyncfsReports: where syncfs(2) does not tell of failed writes it is not relied on.
+// TestSyncfsReports checks that syncfs(2) is used only on kernels where it reports write errors.
 func TestSyncfsReports(t *testing.T) {
 	for release, want := range map[string]bool{
 		"": false, "unknown": false, "4.18.0-553.el8_10.x86_64": false, "5.7.19-generic": false,

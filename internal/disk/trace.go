@@ -9,31 +9,30 @@ import (
 	"sync/atomic"
 )
 
-// tracedMax is how many operations a Mem remembers.
+// tracedMax is the number of operations that a Mem's trace keeps.
 const tracedMax = 80
 
-// lastTrace is that of the Mem that was changed last.
+// lastTrace is the trace of the most recently modified Mem.
 var lastTrace atomic.Pointer[trace]
 
-// trace has the last operations of a Mem that change something or make it durable, those that a Fault has made fail, and what a
-// test noted between them.
+// trace records the most recent modifications and syncs of a Mem, along with injected faults and the test's notes.
 type trace struct {
 	mu struct {
 		sync.Mutex
 		ring [tracedMax]tracedOp
-		n    int // in all
+		n    int // total number of operations ever added
 	}
-	// before has the operations of the Mem that this one was cloned from, and why says what ended them.
+	// before holds the operations of the Mem that this one was cloned from, and why describes the simulated crash.
 	before []tracedOp
 	why    string
 }
 
-// tracedOp is made into words only when somebody reads it.
+// tracedOp is an operation or a note in a trace. It is formatted only when the trace is printed.
 type tracedOp struct {
-	what, name string
-	off, n     int64 // of a write or truncation; n is -1 for all others
-	err        error
-	note       []any // for Sprintf with the format in what; nil: an operation
+	op, name string
+	off, n   int64 // range of a write or truncation; n is -1 for other operations
+	err      error
+	note     []any // Sprintf arguments of a note, whose format is in op; nil for an operation
 }
 
 var opNames = map[OpKind]string{
@@ -43,9 +42,9 @@ var opNames = map[OpKind]string{
 
 func (o tracedOp) String() string {
 	if o.note != nil {
-		return "-- " + fmt.Sprintf(o.what, o.note...)
+		return "-- " + fmt.Sprintf(o.op, o.note...)
 	}
-	s := o.what + " " + o.name
+	s := o.op + " " + o.name
 	if o.n >= 0 {
 		s += fmt.Sprintf(": %d bytes at %d", o.n, o.off)
 	}
@@ -67,12 +66,12 @@ func (t *trace) add(o tracedOp) {
 	t.mu.n++
 }
 
-// done adds an operation that is about no range of a file.
-func (t *trace) done(what, name string, err error) {
-	t.add(tracedOp{what: what, name: name, n: -1, err: err})
+// done records an operation that has no byte range.
+func (t *trace) done(op, name string, err error) {
+	t.add(tracedOp{op: op, name: name, n: -1, err: err})
 }
 
-// list returns what is remembered, oldest first.
+// list returns the recorded operations, oldest first.
 func (t *trace) list() []tracedOp {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,13 +99,14 @@ func (t *trace) String() string {
 	return out.String()
 }
 
-// Note puts a line between the operations that Trace tells, such as what a client was answered. It is formatted when Trace is called.
-func (m *Mem) Note(format string, args ...any) { m.trace.add(tracedOp{what: format, note: args}) }
+// Note adds a line to the trace, for example a response to a client. It is formatted when Trace is called.
+func (m *Mem) Note(format string, args ...any) { m.trace.add(tracedOp{op: format, note: args}) }
 
-// Trace tells the last operations, and for a clone also those before the crash that it shows.
+// Trace returns the most recent operations as text. For a clone, it includes those before the simulated crash.
 func (m *Mem) Trace() string { return m.trace.String() }
 
-// LastTrace is Trace of the Mem of this process that was changed last, for the end of tests that print none.
+// LastTrace returns the Trace of the most recently modified Mem in this process. It is for failed tests that print no
+// trace themselves.
 func LastTrace() string {
 	if t := lastTrace.Load(); t != nil {
 		return t.String()

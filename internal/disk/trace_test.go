@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestTrace: what a failed test prints has the last operations, an injected failure and notes in their order, and for a clone those before
-// the crash.
+// TestTrace checks that a trace lists the last operations, injected faults and notes in order, and that a clone's trace
+// includes those before the crash.
 func TestTrace(t *testing.T) {
 	m, faults := NewMem(), NewFaults(Fault{Ops: OpSync})
 	f, err := NewFaulty(m, faults).Create("f")
@@ -22,8 +22,8 @@ func TestTrace(t *testing.T) {
 	if f.Sync() == nil {
 		t.Fatal("the fault did nothing")
 	}
-	m.Note("answered: %d", 7)
-	last := "\twrite f: 3 bytes at 237\n\tfsync f: FAILED, injected: " + syscall.EIO.Error() + "\n\t-- answered: 7\n"
+	m.Note("response: %d", 7)
+	last := "\twrite f: 3 bytes at 237\n\tfsync f: FAILED, injected: " + syscall.EIO.Error() + "\n\t-- response: 7\n"
 	got := m.Trace()
 	if !strings.HasSuffix(got, last) || strings.Contains(got, "create f") || strings.Count(got, "\n\t") != tracedMax {
 		t.Errorf("got %s", got)

@@ -1,7 +1,7 @@
 package disk
 
-// NewUnsynced returns fs with syncs that do nothing. What is written there survives the end of the process, but nothing promises that it
-// survives a power loss: it is for data that nobody wants back then.
+// NewUnsynced returns a view of fs in which syncs do nothing. Written data survives the exit of the process, but not
+// necessarily a power loss.
 func NewUnsynced(fs FS) FS { return unsyncedFS{fs} }
 
 type unsyncedFS struct{ FS }

@@ -2,7 +2,7 @@ package disk
 
 import "testing"
 
-// TestUnsynced: what was written is there for everybody, and nothing is durable.
+// TestUnsynced checks that written data is readable, but does not survive a power loss.
 func TestUnsynced(t *testing.T) {
 	m := NewMem()
 	y := NewUnsynced(m)
