@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// Marker is what the record of a control batch says that ends a producer's transaction.
+// Marker is the content of the control record that ends a transaction.
 type Marker struct {
-	Commit           bool // else abort
+	Commit           bool // false for an abort
 	CoordinatorEpoch int32
 }
 
@@ -36,7 +36,8 @@ func BuildMarker(dst []byte, producerID int64, producerEpoch int16, m Marker, ti
 	return Build(dst, h, CodecNone, []Record{{Timestamp: timestamp, Key: key, Value: value}})
 }
 
-// Marker returns what a control batch says; found is false if it ends no transaction, or has lost its record to compaction.
+// Marker decodes the transaction marker in b. found is false if b is another kind of batch, or if compaction has
+// removed its record.
 func (b Batch) Marker() (m Marker, found bool, err error) {
 	if !b.Header().Control() {
 		return m, false, nil
@@ -61,5 +62,5 @@ func (b Batch) Marker() (m Marker, found bool, err error) {
 	return m, found, err
 }
 
-// errOneRecord ends a walk after the first record.
+// errOneRecord stops an iteration after the first record.
 var errOneRecord = errors.New("one record is enough")

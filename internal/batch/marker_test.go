@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestMarkerBytes compares with the markers of Kafka 4.3: key and value are version 0.
+// TestMarkerBytes checks that markers are encoded as in Kafka 4.3, with version 0 in both key and value.
 func TestMarkerBytes(t *testing.T) {
 	for _, m := range []Marker{{true, 7}, {false, 0}, {true, 1<<31 - 1}} {
 		raw, err := BuildMarker(nil, 5, 3, m, 1234)

@@ -1,37 +1,40 @@
 package batch
 
-// demands are what a topic asks of each record of one batch.
-type demands struct {
-	baseTimestamp    int64 // of the batch
-	earliest, latest int64 // timestamps
+// constraints holds the topic's requirements for each record of one batch.
+type constraints struct {
+	baseTimestamp    int64 // from the batch header
+	earliest, latest int64 // range of allowed timestamps
 	key              bool
 }
 
-// timely reports whether a record may have this timestamp. As in Kafka, the limits do not apply to a record without one.
-func (d *demands) timely(timestamp int64) bool {
+// allowsTimestamp reports whether a record may have this timestamp. As in Kafka, the limits do not apply to a record
+// without one.
+func (d *constraints) allowsTimestamp(timestamp int64) bool {
 	return timestamp >= d.earliest && timestamp <= d.latest || timestamp == NoTimestamp
 }
 
-// skim advances w over ordinary records that meet the demands, starting with record first. It returns the index of the first record that
-// it cannot pass, or count, and the largest timestamp that it passed, or NoTimestamp. An ordinary record has no headers, no integer
-// longer than shortVarintMax, its index as its offset delta, and at least shortVarintMax bytes after it.
+// skim is the fast path of validation. Starting at the index first, it advances w over simple records that meet the
+// constraints. It returns the index at which it stopped, at most count, and the largest timestamp that it accepted, or
+// NoTimestamp. A simple record has no headers, no varint longer than shortVarintMax, its index as its offset delta, and
+// at least shortVarintMax bytes after it.
 //
-// With small records this loop is most of the broker's own work. So it reports no errors, and shortVarint is small enough to be inlined.
-// The caller uses next for the record that skim stops at. FuzzSkim compares the two.
-func (w *walker) skim(first, count int, d *demands) (index int, maxTimestamp int64) {
+// With small records, this loop is most of the broker's own work. It therefore reports no errors, and shortVarint is
+// small enough to be inlined. The caller decodes the record at which skim stops with walker.next. FuzzSkim compares the
+// two.
+func (w *walker) skim(first, count int, d *constraints) (index int, maxTimestamp int64) {
 	b, pos := w.b, w.pos
 	last := len(b) - shortVarintMax // the last position at which shortVarint stays inside b
 	maxTimestamp = NoTimestamp
 	for index = first; index < count && pos <= last; index++ {
 		size, at := shortVarint(b, pos)
 		end := at + size>>1
-		at++ // the attributes
+		at++ // skip the attributes
 		if size&1 != 0 || at >= end || end > last {
 			break
 		}
 		delta, at := shortVarint(b, at)
 		timestamp := d.baseTimestamp + int64(delta>>1^-(delta&1))
-		if at >= end || !d.timely(timestamp) {
+		if at >= end || !d.allowsTimestamp(timestamp) {
 			break
 		}
 		offsetDelta, at := shortVarint(b, at)
@@ -63,8 +66,9 @@ func (w *walker) skim(first, count int, d *demands) (index int, maxTimestamp int
 // shortVarintMax is the length in bytes of the longest integer that shortVarint reads.
 const shortVarintMax = 3
 
-// shortVarint reads the integer at b[at:], which must have shortVarintMax bytes. It returns the position after the integer, or len(b) for
-// an integer that is too long. The value is still in zigzag encoding: n is 2n, and negative numbers are odd.
+// shortVarint reads the integer at b[at:], which must have shortVarintMax bytes. It returns the position after the
+// integer, or len(b) for an integer that is too long. The value is still in zigzag encoding: n is 2n, and negative
+// numbers are odd.
 func shortVarint(b []byte, at int) (zigzag, next int) {
 	if zigzag = int(b[at]); zigzag < 1<<7 {
 		return zigzag, at + 1

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// anyRecord demands nothing.
-var anyRecord = demands{earliest: math.MinInt64, latest: math.MaxInt64}
+// anyRecord accepts every record.
+var anyRecord = constraints{earliest: math.MinInt64, latest: math.MaxInt64}
 
-// encodeRaw encodes records, followed by as many bytes as skim needs to pass the last one.
+// encodeRaw encodes records, followed by the padding that skim needs to accept the last one.
 func encodeRaw(records ...rawRecord) (b []byte) {
 	for i := range records {
 		b = appendRaw(b, &records[i])
@@ -17,8 +17,8 @@ func encodeRaw(records ...rawRecord) (b []byte) {
 	return append(b, make([]byte, shortVarintMax)...)
 }
 
-// checkSkim skims the records, and fails unless next accepts each that was passed. It returns their number.
-func checkSkim(t *testing.T, records []byte, first, count int, d demands) int {
+// checkSkim returns the number of records that skim accepts. It fails the test unless walker.next accepts them too.
+func checkSkim(t *testing.T, records []byte, first, count int, d constraints) int {
 	t.Helper()
 	fast, careful := walker{b: records}, walker{b: records}
 	index, got := fast.skim(first, count, &d)
@@ -26,12 +26,13 @@ func checkSkim(t *testing.T, records []byte, first, count int, d demands) int {
 	for i := first; i < index; i++ {
 		var r rawRecord
 		if !careful.next(&r) {
-			t.Fatalf("skim passed %v in %x", careful.err(i), records)
+			t.Fatalf("skim accepted %v in %x", careful.err(i), records)
 		}
 		timestamp := d.baseTimestamp + r.timestampDelta
-		outOfRange := (timestamp < d.earliest || timestamp > d.latest) && timestamp != NoTimestamp // not d.timely, which skim uses
+		// Avoid d.allowsTimestamp, so that this check is independent of skim.
+		outOfRange := (timestamp < d.earliest || timestamp > d.latest) && timestamp != NoTimestamp
 		if int(r.offsetDelta) != i || outOfRange || d.key && r.key == nil {
-			t.Fatalf("skim passed record %d, %+v, with demands %+v", i, r, d)
+			t.Fatalf("skim accepted record %d, %+v, with constraints %+v", i, r, d)
 		}
 		want = max(want, timestamp)
 	}
@@ -42,28 +43,28 @@ func checkSkim(t *testing.T, records []byte, first, count int, d demands) int {
 }
 
 func TestSkimStopsAtOtherRecords(t *testing.T) {
-	const largest = 1<<20 - 1 // of three bytes
+	const largest = 1<<20 - 1 // the largest three-byte varint
 	key := []byte("k")
-	between := demands{baseTimestamp: 100, earliest: 90, latest: 110, key: true}
+	between := constraints{baseTimestamp: 100, earliest: 90, latest: 110, key: true}
 	for name, c := range map[string]struct {
 		second rawRecord
-		d      demands
+		d      constraints
 		passes bool
 	}{
-		"null key and value":          {rawRecord{offsetDelta: 1}, anyRecord, true},
-		"integers of two bytes":       {rawRecord{offsetDelta: 1, timestampDelta: -65, key: make([]byte, 64), value: make([]byte, 64)}, anyRecord, true},
-		"integers of three bytes":     {rawRecord{offsetDelta: 1, timestampDelta: largest, key: make([]byte, 8192), value: make([]byte, 8192)}, anyRecord, true},
-		"timestamp of four bytes":     {rawRecord{offsetDelta: 1, timestampDelta: largest + 1}, anyRecord, false},
-		"size of four bytes":          {rawRecord{offsetDelta: 1, value: make([]byte, largest)}, anyRecord, false},
-		"offset delta is not the one": {rawRecord{offsetDelta: 2}, anyRecord, false},
-		"a header":                    {rawRecord{offsetDelta: 1, headerCount: 1, headers: []byte{0, 0}}, anyRecord, false},
-		"earliest timestamp":          {rawRecord{offsetDelta: 1, timestampDelta: -10, key: key}, between, true},
-		"latest timestamp":            {rawRecord{offsetDelta: 1, timestampDelta: 10, key: key}, between, true},
-		"too early":                   {rawRecord{offsetDelta: 1, timestampDelta: -11, key: key}, between, false},
-		"too late":                    {rawRecord{offsetDelta: 1, timestampDelta: 11, key: key}, between, false},
-		"no timestamp":                {rawRecord{offsetDelta: 1, timestampDelta: NoTimestamp - 100, key: key}, between, true},
-		"empty key":                   {rawRecord{offsetDelta: 1, key: []byte{}}, between, true},
-		"missing key":                 {rawRecord{offsetDelta: 1}, between, false},
+		"null key and value":      {rawRecord{offsetDelta: 1}, anyRecord, true},
+		"integers of two bytes":   {rawRecord{offsetDelta: 1, timestampDelta: -65, key: make([]byte, 64), value: make([]byte, 64)}, anyRecord, true},
+		"integers of three bytes": {rawRecord{offsetDelta: 1, timestampDelta: largest, key: make([]byte, 8192), value: make([]byte, 8192)}, anyRecord, true},
+		"timestamp of four bytes": {rawRecord{offsetDelta: 1, timestampDelta: largest + 1}, anyRecord, false},
+		"size of four bytes":      {rawRecord{offsetDelta: 1, value: make([]byte, largest)}, anyRecord, false},
+		"unexpected offset delta": {rawRecord{offsetDelta: 2}, anyRecord, false},
+		"a header":                {rawRecord{offsetDelta: 1, headerCount: 1, headers: []byte{0, 0}}, anyRecord, false},
+		"earliest timestamp":      {rawRecord{offsetDelta: 1, timestampDelta: -10, key: key}, between, true},
+		"latest timestamp":        {rawRecord{offsetDelta: 1, timestampDelta: 10, key: key}, between, true},
+		"too early":               {rawRecord{offsetDelta: 1, timestampDelta: -11, key: key}, between, false},
+		"too late":                {rawRecord{offsetDelta: 1, timestampDelta: 11, key: key}, between, false},
+		"no timestamp":            {rawRecord{offsetDelta: 1, timestampDelta: NoTimestamp - 100, key: key}, between, true},
+		"empty key":               {rawRecord{offsetDelta: 1, key: []byte{}}, between, true},
+		"missing key":             {rawRecord{offsetDelta: 1}, between, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := 1
@@ -72,22 +73,22 @@ func TestSkimStopsAtOtherRecords(t *testing.T) {
 			}
 			records := encodeRaw(rawRecord{key: key}, c.second, rawRecord{offsetDelta: 2, key: key}, rawRecord{offsetDelta: 3, key: key})
 			if got := checkSkim(t, records, 0, 3, c.d); got != want {
-				t.Fatalf("skim passed %d records, want %d", got, want)
+				t.Fatalf("skim accepted %d records, want %d", got, want)
 			}
 		})
 	}
 }
 
-// TestSkimOfDamagedRecords cuts records at each byte, and gives each byte each value.
-func TestSkimOfDamagedRecords(t *testing.T) {
+// TestSkimOfCorruptRecords truncates the records at each byte, and sets each byte to every possible value.
+func TestSkimOfCorruptRecords(t *testing.T) {
 	const first = 8191 // the next offset delta takes three bytes
-	sound := encodeRaw(rawRecord{offsetDelta: first, timestampDelta: 70, key: []byte("k"), value: make([]byte, 64)}, rawRecord{offsetDelta: first + 1})
-	if got := checkSkim(t, sound, first, first+3, anyRecord); got != 2 {
-		t.Fatalf("skim passed %d sound records, want 2", got)
+	valid := encodeRaw(rawRecord{offsetDelta: first, timestampDelta: 70, key: []byte("k"), value: make([]byte, 64)}, rawRecord{offsetDelta: first + 1})
+	if got := checkSkim(t, valid, first, first+3, anyRecord); got != 2 {
+		t.Fatalf("skim accepted %d valid records, want 2", got)
 	}
-	for i := range sound {
-		checkSkim(t, sound[:i], first, first+3, anyRecord)
-		damaged := slices.Clone(sound)
+	for i := range valid {
+		checkSkim(t, valid[:i], first, first+3, anyRecord)
+		damaged := slices.Clone(valid)
 		for value := range 256 {
 			damaged[i] = byte(value)
 			checkSkim(t, damaged, first, first+3, anyRecord)
@@ -95,23 +96,25 @@ func TestSkimOfDamagedRecords(t *testing.T) {
 	}
 }
 
-// TestSkimStaysInsideRecords ends the bytes in the middle of an integer that lies outside the size of its record.
+// TestSkimStaysInsideRecords checks that skim rejects a record whose varint runs past the record's declared size or the
+// end of the input.
 func TestSkimStaysInsideRecords(t *testing.T) {
 	for _, records := range []string{"\x00\x00\x80\x80", "\x04\x00\x80", "\x0e\x00\x00\x80\x80\x80\x00\x01\x00\x00\x00"} {
 		if checkSkim(t, []byte(records), 0, 1, anyRecord) != 0 {
-			t.Errorf("skim passed %x", records)
+			t.Errorf("skim accepted %x", records)
 		}
 	}
 }
 
-// TestSkimOfLongInteger has a record that would be sound if its timestamp ended after three bytes.
+// TestSkimOfLongInteger checks that skim rejects a record that would be valid if its timestamp varint ended after three
+// bytes.
 func TestSkimOfLongInteger(t *testing.T) {
 	if checkSkim(t, []byte("\x10\x00\x80\x80\x80\x00\x01\x01\x00\x00\x00\x00"), 0, 1, anyRecord) != 0 {
-		t.Error("skim passed the record")
+		t.Error("skim accepted the record")
 	}
 }
 
-// FuzzSkim checks that next accepts each record that skim passes.
+// FuzzSkim checks that walker.next accepts every record that skim accepts.
 func FuzzSkim(f *testing.F) {
 	seeds(f, func(raw []byte) {
 		if len(raw) > HeaderSize {
@@ -120,6 +123,6 @@ func FuzzSkim(f *testing.F) {
 	})
 	f.Add(encodeRaw(rawRecord{offsetDelta: 70, timestampDelta: -3, key: []byte("k")}, rawRecord{offsetDelta: 71}), uint16(70), uint8(2), int32(3), true)
 	f.Fuzz(func(t *testing.T, records []byte, first uint16, count uint8, deltaMax int32, key bool) {
-		checkSkim(t, records, int(first), int(first)+int(count), demands{earliest: -int64(deltaMax), latest: int64(deltaMax), key: key})
+		checkSkim(t, records, int(first), int(first)+int(count), constraints{earliest: -int64(deltaMax), latest: int64(deltaMax), key: key})
 	})
 }

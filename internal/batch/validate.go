@@ -175,7 +175,7 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 		ordered = ordered && rec.offsetDelta == int32(i)
 		if d.key && rec.key == nil {
 			rejected = rejected.add(ErrInvalidRecord, i, "a compacted topic takes no record without a key")
-		} else if !d.timely(timestamp) {
+		} else if !d.allowsTimestamp(timestamp) {
 			rejected = rejected.add(ErrInvalidTimestamp, i, fmt.Sprintf("timestamp %d is out of range, %v before to %v after %d",
 				timestamp, r.TimestampBeforeMax, r.TimestampAfterMax, now.UnixMilli()))
 		}
@@ -190,8 +190,8 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 }
 
 // demands applies the rules to a batch. A Duration is at most 2^63 ns, so nothing here overflows.
-func (r *Rules) demands(h *Header, nowMs int64) demands {
-	d := demands{baseTimestamp: h.BaseTimestamp, earliest: math.MinInt64, latest: math.MaxInt64, key: r.RequireKey}
+func (r *Rules) demands(h *Header, nowMs int64) constraints {
+	d := constraints{baseTimestamp: h.BaseTimestamp, earliest: math.MinInt64, latest: math.MaxInt64, key: r.RequireKey}
 	if r.LogAppendTime {
 		return d // the broker's clock replaces the timestamps
 	}
