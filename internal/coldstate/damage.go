@@ -23,27 +23,27 @@ import (
 )
 
 const (
-	// damageRetryWait is how long reads of a damaged file fail without another attempt.
+	// damageRetryWait is how long reads of a corrupt file return the cached error before the file is tried again.
 	damageRetryWait = 5 * time.Second
-	// damageLogInterval is how often the damage of one file is logged.
+	// damageLogInterval is the minimum interval between two log lines about the same corrupt file.
 	damageLogInterval = time.Minute
 	// manifestBlockBytes is the block size of Pebble's record format. Pebble writes a long record one block at a time.
 	manifestBlockBytes = 32 << 10
 )
 
-// damage handles damaged files on a volume, where the operator can restore them.
+// damage handles corrupt or missing data on a cluster's volume, where the operator can restore it.
 //
-// There, damage is not ErrCorrupt, because a rebuild would lose the entries that outlive their batches, and would read
-// all logs from the store. It is not fatal either, because the next owner would find the same bytes. Reads that need a
-// damaged table fail with disk.ErrDamaged, and its compaction is retried. Everything else continues.
+// Such data does not cause ErrCorrupt, because a rebuild would lose the entries that outlive their batches, and would
+// read all logs from the object store. It is not fatal either, because the next owner would find the same bytes. Reads
+// that need an affected table fail with disk.ErrDamaged, and its compaction is retried. Everything else continues.
 type damage struct {
-	enabled bool // the file system is ordered
+	enabled bool // true on a volume
 	fs      disk.FS
 	logger  *slog.Logger
 
 	mu       sync.Mutex
-	files    map[string]damagedFile // at most one for each file of the store
-	lastRead string                 // name of the file
+	files    map[string]damagedFile // by path, so bounded by the number of files
+	lastRead string                 // path of the most recently read file
 }
 
 type damagedFile struct {
@@ -55,7 +55,7 @@ func newDamage(o Options) *damage {
 	return &damage{enabled: disk.IsOrdered(o.FS), fs: o.FS, logger: o.Logger, files: map[string]damagedFile{}}
 }
 
-// read is f.ReadAt, unless the file was found damaged a moment ago.
+// read calls f.ReadAt. If the file was recently found to be corrupt, it returns that error instead.
 func (d *damage) read(name string, f disk.File, p []byte, off int64) (int, error) {
 	if !d.enabled {
 		return f.ReadAt(p, off)
@@ -74,8 +74,8 @@ func (d *damage) read(name string, f disk.File, p []byte, off int64) (int, error
 	return n, err
 }
 
-// found returns the error for a file that has failed one of Pebble's checks.
-func (d *damage) found(name string, cause error) error {
+// reportCorrupt records that a file has failed one of Pebble's checks, and returns the error to report.
+func (d *damage) reportCorrupt(name string, cause error) error {
 	d.mu.Lock()
 	last := d.files[name]
 	d.mu.Unlock()
@@ -103,7 +103,7 @@ func (d *damage) remember(name string, err error) {
 	}
 }
 
-// classify returns disk.ErrDamaged for an error of Pebble that means damage on a volume, and nil for any other.
+// classify returns disk.ErrDamaged if a Pebble error indicates corrupt or missing data on a volume, and nil otherwise.
 func (d *damage) classify(err error) error {
 	switch {
 	case !d.enabled:
@@ -114,12 +114,13 @@ func (d *damage) classify(err error) error {
 		return nil
 	}
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
-		return d.found(info.Path, err)
+		return d.reportCorrupt(info.Path, err)
 	}
 	return d.blameLastRead(err)
 }
 
-// blameLastRead is found for an error that names no file. It returns nil if nothing was read from a volume.
+// blameLastRead attributes an error without a file name to the most recently read file. It returns nil if nothing was
+// read from a volume.
 func (d *damage) blameLastRead(cause error) error {
 	d.mu.Lock()
 	name := d.lastRead
@@ -127,10 +128,10 @@ func (d *damage) blameLastRead(cause error) error {
 	if name == "" {
 		return nil
 	}
-	return d.found(name, cause)
+	return d.reportCorrupt(name, cause)
 }
 
-// checkManifest verifies the manifest on a volume. Pebble would take a damaged record for a torn write, return to an
+// checkManifest verifies the manifest on a volume. Pebble would mistake a corrupt record for a torn write, revert to an
 // older state, and delete the newer tables.
 func (d *damage) checkManifest(dir string) error {
 	if !d.enabled {
@@ -161,7 +162,7 @@ func (s *Store) RenewManifest() error {
 	return s.Flush()
 }
 
-// Verify checks every block of every table. Damage gives disk.ErrDamaged.
+// Verify checks every block of every table. It returns disk.ErrDamaged if one is corrupt.
 func (s *Store) Verify() error {
 	if err := s.enter(); err != nil {
 		return err
@@ -173,14 +174,15 @@ func (s *Store) Verify() error {
 	}
 	for _, table := range slices.Concat(levels...) {
 		err := verifyFile(s.guard.fs, filepath.Join(s.guard.dir, table.BackingSSTNum.String()+".sst"), verifyTable)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // else a compaction has read and removed it
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a missing table was read and removed by a compaction
 			return err
 		}
 	}
 	return nil
 }
 
-// verifyFile calls verify for a file. An error that does not come from a read is damage.
+// verifyFile opens a file and calls verify. It returns read errors unchanged, and converts other errors of verify to
+// disk.ErrDamaged.
 func verifyFile(fsys disk.FS, name string, verify func(*verifiedFile) error) error {
 	file, err := fsys.Open(name)
 	if err != nil {
@@ -197,7 +199,7 @@ func verifyFile(fsys disk.FS, name string, verify func(*verifiedFile) error) err
 	return disk.Damaged(fsys, name, 0, f.size, firstLine(invalid))
 }
 
-// firstLine drops the places in Pebble's code from its error.
+// firstLine strips the stack trace from a Pebble error.
 func firstLine(err error) error {
 	text, _, _ := strings.Cut(err.Error(), "\n")
 	return errors.New(text)
@@ -219,7 +221,7 @@ func (f *verifiedFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Close leaves the file to verifyFile.
+// Close does nothing, because verifyFile closes the file.
 func (f *verifiedFile) Close() error { return nil }
 
 func (f *verifiedFile) Stat() (vfs.FileInfo, error) {
@@ -235,7 +237,8 @@ func verifyManifest(f *verifiedFile) error {
 		}
 		switch {
 		case err == nil:
-		case errors.Is(err, io.EOF), f.size%manifestBlockBytes == 0: // the last commit may be between two blocks of a record
+		case errors.Is(err, io.EOF), f.size%manifestBlockBytes == 0:
+			// The volume's last commit may have happened between two blocks of a long record.
 			return nil
 		default:
 			return fmt.Errorf("invalid record: %w", err)

@@ -32,8 +32,8 @@ func writeByte(t *testing.T, fs disk.FS, name string, at int, b byte) {
 	}
 }
 
-// TestFlippedBitsOnAVolume checks that damage is named, is never fatal, never leads to an older state, and ends with the
-// repair of the file.
+// TestFlippedBitsOnAVolume checks that corruption is reported with the object's name, is never fatal, and never reverts
+// the store to an older state. Reads must succeed again once the file is restored.
 func TestFlippedBitsOnAVolume(t *testing.T) {
 	w := newWorkload(12)
 	mem := damaged(t, w)
@@ -45,7 +45,7 @@ func TestFlippedBitsOnAVolume(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(name, "MANIFEST") && !strings.HasSuffix(name, ".sst") {
-			continue // no checksum
+			continue // other files have no checksum
 		}
 		for at := 0; at < len(data); at += 1 + len(data)/longtest.Or(8, 60) {
 			synctest.Test(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestFlippedBitsOnAVolume(t *testing.T) {
 	}
 }
 
-// readAndRepair reads a store with a damaged file, calls repair if that fails, and reads again.
+// readAndRepair reads a store with a corrupt file, calls repair if that fails, and reads again.
 func (w *workload) readAndRepair(t *testing.T, fs disk.FS, name string, repair func()) (failed bool) {
 	o := Options{
 		FS: fs, Dir: "data/cold", MemoryBytes: MemoryBytesMin, Metrics: metrics.New().Cold,
@@ -86,7 +86,7 @@ func (w *workload) readAndRepair(t *testing.T, fs disk.FS, name string, repair f
 	if check(verifyErr); readErr != nil && verifyErr == nil {
 		t.Errorf("%s: Verify missed %v", name, readErr)
 	}
-	if verifyErr != nil { // Pebble may have found it in the background
+	if verifyErr != nil { // even if the read succeeded, Pebble may have hit the corruption in the background
 		repair()
 		<-time.After(damageRetryWait + 2*deadReadPause) // a paused background read shares its error with other readers
 	}

@@ -8,8 +8,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestManifestWaitsForSpace: a full disk costs the store nothing but time, also where it is Pebble's manifest that finds no room. Reads go on, who
-// flushes is told, and the next flush has it all.
+// TestManifestWaitsForSpace checks that running out of space while writing Pebble's manifest is not fatal. Reads
+// continue, Flush returns ErrDiskFull, and the next Flush persists everything.
 func TestManifestWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, faults := newTestFS(t), disk.NewFaults()
@@ -31,7 +31,8 @@ func TestManifestWaitsForSpace(t *testing.T) {
 	})
 }
 
-// TestCloseWhileTheManifestWaits: a stop does not wait for space, and the store opens again as it was.
+// TestCloseWhileTheManifestWaits checks that Close does not wait for disk space, and that the store reopens with its
+// flushed data.
 func TestCloseWhileTheManifestWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, faults := newTestFS(t), disk.NewFaults()

@@ -264,7 +264,7 @@ func (g *guard) listener(s *Store) *pebble.EventListener {
 		BackgroundError: g.backgroundError,
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			if g.damage.enabled {
-				_ = g.damage.found(info.Path, info.Details) // the reader gets it from classify
+				_ = g.damage.reportCorrupt(info.Path, info.Details) // the reader gets it from classify
 				return
 			}
 			g.fatal(fmt.Errorf("%w: %s", ErrCorrupt, info))

@@ -14,7 +14,7 @@ import (
 const (
 	widePartitions = 200
 	wideValueBytes = 240
-	// wideStep is the number of entries that fill the scaled-down store as 10 million fill a real one.
+	// wideStep is the number of entries in the scaled-down store that corresponds to 10 million in a real one.
 	wideStep = 14_000
 )
 
@@ -78,7 +78,8 @@ func TestCompactionCostStaysFlat(t *testing.T) {
 		w := openWide(t)
 		defer closeTest(t, w.Store)
 		first := w.add(wideStep)
-		// Without deferral, the later entries cost 10.7 in the short run, and more in the long one.
+		// Without deferred compactions, the later entries cost 10.7 compacted bytes per added byte in the short test,
+		// and more in the long one.
 		const costMax = 8
 		later := w.add(longtest.Or(3, 9) * wideStep)
 		t.Logf("bytes compacted per byte added: %.1f at first, %.1f later", first, later)
@@ -114,7 +115,8 @@ func TestCompactionCostStaysFlat(t *testing.T) {
 	})
 }
 
-// lateDB requests the slot just after it has reported that no compaction waits, as a flush can that ends at that time.
+// lateDB requests the compaction slot while it is reporting that no compaction is waiting. This simulates a flush that
+// finishes at that moment.
 type lateDB struct {
 	pebble.DBForCompaction
 	slot               *scheduler
