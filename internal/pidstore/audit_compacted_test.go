@@ -6,7 +6,8 @@ import (
 	"ottla/internal/producer"
 )
 
-// TestAuditOfCompactedBatch: compaction takes records from a batch, and with the youngest its timestamp; nothing else of it changes.
+// TestAuditOfCompactedBatch checks that the audit accepts a batch whose timestamp has decreased, as when compaction
+// removes its newest record, but no other change.
 func TestAuditOfCompactedBatch(t *testing.T) {
 	entryOf := func(change func(*producer.Stored)) producer.Entry {
 		stored := producer.Stored{BaseSequence: 0, LastSequence: 9, BaseOffset: 20, LastOffset: 29, Timestamp: 1000}
@@ -33,9 +34,9 @@ func TestAuditOfCompactedBatch(t *testing.T) {
 	}
 }
 
-// TestAuditBehindCheckpoint: compaction takes the header of a batch that five later ones have pushed out of what is remembered, though the
-// last of them is not in the store yet. Of any other batch it may not.
-func TestAuditBehindCheckpoint(t *testing.T) {
+// TestAuditAfterCheckpoint checks that the audit accepts a batch missing from a compacted log only if its producer has
+// five later batches. This includes batches after the checkpoint, which are not in the cold store yet.
+func TestAuditAfterCheckpoint(t *testing.T) {
 	fold := func(batches ...int32) (e producer.Entry) {
 		for _, n := range batches {
 			s := producer.Stored{BaseSequence: n, LastSequence: n, BaseOffset: int64(n), LastOffset: int64(n)}
@@ -49,11 +50,11 @@ func TestAuditBehindCheckpoint(t *testing.T) {
 		log    []int32
 		agrees bool
 	}{
-		"all":                             {[]int32{0, 1, 2, 3, 4, 5, 6, 7}, true},
-		"without the one that was pushed": {[]int32{0, 1, 3, 4, 5, 6, 7}, true},
-		"without the next":                {[]int32{0, 1, 2, 4, 5, 6, 7}, false},
-		"nothing behind the checkpoint":   {[]int32{0, 1, 3, 4, 5, 6}, false},
-		"five behind the checkpoint":      {[]int32{0, 7, 8, 9, 10, 11}, true},
+		"all":                          {[]int32{0, 1, 2, 3, 4, 5, 6, 7}, true},
+		"without the sixth newest":     {[]int32{0, 1, 3, 4, 5, 6, 7}, true},
+		"without the fifth newest":     {[]int32{0, 1, 2, 4, 5, 6, 7}, false},
+		"nothing after the checkpoint": {[]int32{0, 1, 3, 4, 5, 6}, false},
+		"five after the checkpoint":    {[]int32{0, 7, 8, 9, 10, 11}, true},
 	} {
 		if problem := log.disagreement(have, fold(c.log...)); (problem == "") != c.agrees {
 			t.Errorf("%s: %q", name, problem)
@@ -61,7 +62,8 @@ func TestAuditBehindCheckpoint(t *testing.T) {
 	}
 }
 
-// TestAuditOfRaisedEpoch: a marker behind the checkpoint raises the epoch, and a start will forget the batches before it.
+// TestAuditOfRaisedEpoch checks that the audit accepts an entry with an old epoch only if the marker that bumped the
+// epoch is after the checkpoint, where recovery will replay it.
 func TestAuditOfRaisedEpoch(t *testing.T) {
 	stored := producer.Stored{BaseOffset: 3, LastOffset: 3}
 	var have producer.Entry

@@ -2,25 +2,27 @@ package pidstore
 
 import "sync/atomic"
 
-// partPageSlots is how many partitions are forgotten together.
+// partPageSlots is the number of partitions per page. Memory is freed a page at a time.
 const partPageSlots = 64
 
-// partPages finds partitions by their index in this process, which is never used again: entries in memory may name a dropped partition. So
-// that partitions that come and go take no memory, a page is let go when all of its partitions are dropped; what stays is a quarter of a
-// byte for each at most.
+// partPages maps a process-local index to its partition. Indexes are never reused, because entries in memory may still
+// refer to a dropped partition. A page is freed when all its partitions are dropped, which leaves at most a quarter of
+// a byte for each.
 //
-// The list only grows, under Store.adding. Readers may see an old one and so a dropped partition a little longer, which does no harm.
+// The list only grows, and writers hold Store.adding. A reader may see an old list, and thus a dropped partition, for a
+// little longer. That is harmless.
 type partPages []atomic.Pointer[partPage]
 
 type partPage struct {
 	slots [partPageSlots]atomic.Pointer[Partition] // nil when dropped
-	left  int                                      // not dropped, or not used yet; guarded by Store.adding
+	// left counts the slots that are unused or hold a live partition. It is guarded by Store.adding.
+	left int
 }
 
-// end is a bound of all indexes.
+// end returns an exclusive upper bound for all indexes.
 func (x *partPages) end() int { return len(*x) * partPageSlots }
 
-// at returns a partition; nil if it was dropped.
+// at returns the partition with the given index, or nil if it was dropped.
 func (x *partPages) at(index uint32) *Partition {
 	if page := (*x)[index/partPageSlots].Load(); page != nil {
 		return page.slots[index%partPageSlots].Load()
@@ -28,7 +30,8 @@ func (x *partPages) at(index uint32) *Partition {
 	return nil
 }
 
-// dropped is how many indexes from this one on belong to a page that was let go, or not made yet.
+// dropped returns the number of indexes that an iteration can skip: the rest of the page if it is freed or not yet
+// allocated, and otherwise 0.
 func (x *partPages) dropped(index uint32) uint32 {
 	if (*x)[index/partPageSlots].Load() != nil {
 		return 0
@@ -36,7 +39,7 @@ func (x *partPages) dropped(index uint32) uint32 {
 	return partPageSlots - index%partPageSlots
 }
 
-// with returns the list with a partition more, whose index is the next one.
+// with adds p, which must have the next unused index, and returns the possibly reallocated list.
 func (x *partPages) with(p *Partition) *partPages {
 	if int(p.index) == x.end() {
 		grown := make(partPages, max(2*len(*x), 1))

@@ -2,8 +2,8 @@ package pidstore
 
 import "testing"
 
-// TestPartitionsComeAndGo: partitions are found by index while they are there, and dropped ones leave no page behind.
-func TestPartitionsComeAndGo(t *testing.T) {
+// TestPartPages checks that live partitions are found by index, and that the pages of dropped partitions are freed.
+func TestPartPages(t *testing.T) {
 	x, stays := new(partPages), uint32(100)
 	const count = 10_000
 	for i := range uint32(count) {
@@ -18,7 +18,7 @@ func TestPartitionsComeAndGo(t *testing.T) {
 			pages++
 		}
 	}
-	if pages != 2 { // that of the one that stays, and the last, which has free slots
+	if pages != 2 { // the page of the live partition, and the last page, which has unused slots
 		t.Errorf("%d pages are left", pages)
 	}
 	for i := range uint32(count) {

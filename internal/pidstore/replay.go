@@ -281,8 +281,8 @@ func (p *Partition) spill(r *replay, last *coldstate.Checkpoint) error {
 	p.s.keeper.unflushed()
 	clear(r.index)
 	r.folds = r.folds[:0]
-	if last == nil && r.txns != nil && r.txns.oldestHidden() {
-		return p.showOpen(r.txns)
+	if last == nil && r.txns != nil && r.txns.oldestEvicted() {
+		return p.restoreOpen(r.txns)
 	}
 	return nil
 }

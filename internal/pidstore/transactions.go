@@ -12,11 +12,12 @@ import (
 	"ottla/internal/producer"
 )
 
-// Under keys of bytes the cold store has of a partition's transactions, all integers big endian:
+// The cold store keeps a partition's transactions under the following byte keys. first is the offset of the first
+// batch, last is the offset of the marker, and all integers are big endian.
 //
-//	'a' last(8)                 -> producer id(8) first(8) stable(8): one that was aborted, by the offset of its marker; see Aborted
-//	'p' producer id(8) last(8)  -> first(8): the same one, for the cleaner, which asks for a producer
-//	'o' first(8)                -> empty: one that is open, by the offset of its first batch
+//	'a' last(8)                 -> producer id(8) first(8) stable(8)   an aborted transaction; see Aborted
+//	'p' producer id(8) last(8)  -> first(8)                            the same, by producer, for compaction
+//	'o' first(8)                -> empty                               an open transaction
 const (
 	spaceAborted           = 'a'
 	spaceAbortedByProducer = 'p'
@@ -24,7 +25,7 @@ const (
 
 	txnKeyBytes  = 1 + 8
 	abortedBytes = 3 * 8
-	// txnBatchBytes is about what the keys of one append take in a cold batch.
+	// txnBatchBytes estimates the bytes that the transaction keys of one append add to a cold store batch.
 	txnBatchBytes = 4 * 96
 )
 
@@ -32,12 +33,12 @@ func txnKey(space byte, offset int64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, txnKeyBytes), space), uint64(offset))
 }
 
-// Aborted is a transaction whose records consumers with read_committed leave out.
+// Aborted is an aborted transaction. Consumers with read_committed skip its records.
 type Aborted struct {
 	PID         int64
-	First, Last int64 // offsets of its first batch and of its marker
-	// Stable is where the oldest transaction began that was open when this one had ended, or the offset behind the marker: no
-	// transaction that ended later has a batch before it.
+	First, Last int64 // offsets of the first batch and of the abort marker
+	// Stable is the first offset of the oldest transaction that was still open after this marker or, if there was none,
+	// the offset after the marker. No transaction that completed later has a batch before Stable.
 	Stable int64
 }
 
@@ -47,7 +48,7 @@ func (a *Aborted) encode() []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(a.Stable))
 }
 
-// producerKey is the key by which the cleaner finds an aborted transaction of a producer.
+// producerKey returns the key under which compaction looks up a producer's aborted transaction.
 func producerKey(pid, last int64) []byte {
 	return binary.BigEndian.AppendUint64(txnKey(spaceAbortedByProducer, pid), uint64(last))
 }
@@ -58,7 +59,7 @@ func (a *Aborted) put(b *coldstate.Batch, num uint64) {
 	b.PutBytes(num, producerKey(a.PID, a.Last), binary.BigEndian.AppendUint64(nil, uint64(a.First)))
 }
 
-// remove is the opposite of put.
+// remove adds the deletion of both keys of the transaction to a batch.
 func (a *Aborted) remove(b *coldstate.Batch, num uint64) {
 	b.DeleteBytes(num, txnKey(spaceAborted, a.Last))
 	b.DeleteBytes(num, producerKey(a.PID, a.Last))
@@ -72,34 +73,37 @@ func decodeAborted(key, val []byte) (a Aborted, err error) {
 	return Aborted{PID: at(val), First: at(val[8:]), Last: at(key[1:]), Stable: at(val[16:])}, nil
 }
 
-// transactions are those of a partition that consumers with read_committed have to wait for, or to be told of.
+// transactions tracks a partition's undecided and aborted transactions for read_committed consumers.
 //
-// Of the open ones memory has the oldest, which the last stable offset needs, and those that the cold store does not have yet. The
-// others are read again from there when the oldest have ended.
+// Only some open transactions are in memory: the oldest, which determine the last stable offset, and those that are not
+// in the cold store yet. The others are evicted, and reloaded from the cold store when the oldest have completed.
 type transactions struct {
 	spans []span
-	// hidden is the offset from which on there may be open transactions that the cold store alone has; noneHidden: there are none. In
-	// front of it spans has all that are undecided, behind it also each that has ended and is open in the cold store.
-	hidden  int64
-	aborted []Aborted // those that are not in the cold store yet, by Last
+	// evictedFrom is the lowest offset at which an open transaction may exist only in the cold store, or noneEvicted.
+	// Before it, spans holds every undecided transaction. From it on, spans holds at least those that have completed
+	// but are still open in the cold store.
+	evictedFrom int64
+	aborted     []Aborted // not yet in the cold store; sorted by Last
 }
 
 const (
-	noneHidden = math.MaxInt64
-	// openKeptDefault is how many open transactions of a partition stay in memory, 16 bytes each, when there are twice as many.
+	noneEvicted = math.MaxInt64
+	// openKeptDefault is the number of a partition's open transactions that eviction leaves in memory, at 16 bytes
+	// each. Eviction starts at twice this number.
 	openKeptDefault = 64
 )
 
-// span is a transaction by the offset of its first batch. It is undecided while it is open, which end 0 says, and until the
-// marker before end is committed. Spans are in the order of first; two are equal where an append has failed.
+// span is the offset range of a transaction. first is the offset of its first batch, and end is the offset after its
+// marker, or 0 while it is open. It is undecided until the marker is committed. Spans are sorted by first; two can have
+// the same first offset after a failed append.
 type span struct{ first, end int64 }
 
-// search returns the index of the first span that began at an offset or behind it.
+// search returns the index of the first span that starts at or after the given offset.
 func (t *transactions) search(first int64) int {
 	return sort.Search(len(t.spans), func(i int) bool { return t.spans[i].first >= first })
 }
 
-// find returns the index of an open span; -1 if there is none.
+// find returns the index of the open span that starts at first, or -1.
 func (t *transactions) find(first int64) int {
 	for i := t.search(first); i < len(t.spans) && t.spans[i].first == first; i++ {
 		if t.spans[i].end == 0 {
@@ -117,14 +121,14 @@ func (t *transactions) cancel(first int64) {
 	}
 }
 
-// finish ends a transaction with a marker at offset last, and returns what Aborted.Stable is for it.
+// finish completes the transaction that starts at first with a marker at last. It returns the value for Aborted.Stable.
 func (t *transactions) finish(first, last int64) (stable int64) {
 	if i := t.find(first); i >= 0 {
 		t.spans[i].end = last + 1
-	} else if first >= t.hidden {
+	} else if first >= t.evictedFrom {
 		t.spans = slices.Insert(t.spans, t.search(first), span{first, last + 1})
 	}
-	stable = min(last+1, t.hidden)
+	stable = min(last+1, t.evictedFrom)
 	for _, s := range t.spans {
 		if s.end == 0 {
 			return min(s.first, stable)
@@ -133,10 +137,10 @@ func (t *transactions) finish(first, last int64) (stable int64) {
 	return stable
 }
 
-// stable returns the last stable offset of a log that is committed up to an offset, and forgets the spans that are decided there. While
-// the oldest are hidden it may be too low.
+// stable returns the last stable offset for the given committed offset, and drops the leading spans that are decided.
+// The result may be too low while the oldest open transactions are evicted.
 func (t *transactions) stable(committed int64) int64 {
-	for len(t.spans) > 0 && t.spans[0].first < t.hidden {
+	for len(t.spans) > 0 && t.spans[0].first < t.evictedFrom {
 		if s := t.spans[0]; s.end == 0 || s.end > committed {
 			return min(s.first, committed)
 		}
@@ -145,27 +149,27 @@ func (t *transactions) stable(committed int64) int64 {
 	if len(t.spans) == 0 {
 		t.spans = nil
 	}
-	return min(t.hidden, committed)
+	return min(t.evictedFrom, committed)
 }
 
-// oldestHidden says that the last stable offset cannot be told from what is in memory.
-func (t *transactions) oldestHidden() bool {
-	return t.hidden != noneHidden && (len(t.spans) == 0 || t.spans[0].first >= t.hidden)
+// oldestEvicted reports whether the exact last stable offset requires reading the cold store.
+func (t *transactions) oldestEvicted() bool {
+	return t.evictedFrom != noneEvicted && (len(t.spans) == 0 || t.spans[0].first >= t.evictedFrom)
 }
 
-// reachedCold follows when the cold store has all that lies before an offset. If there are many spans, those stay that are among the oldest or
-// that it does not have as they are.
+// reachedCold is called when the cold store is up to date below the offset end. If there are many spans, it evicts all
+// except the oldest and those whose current state is not in the cold store.
 func (t *transactions) reachedCold(end int64, kept int) {
-	t.stable(end) // the first span is undecided then, as oldestHidden needs it
+	t.stable(end) // oldestEvicted requires the first span to be undecided
 	if len(t.spans) < 2*kept {
 		return
 	}
 	spans := make([]span, 0, kept)
 	for _, s := range t.spans {
 		switch {
-		case s.end > 0 && s.end <= end: // decided
-		case s.end == 0 && s.first < end && (len(spans) >= kept || s.first >= t.hidden):
-			t.hidden = min(t.hidden, s.first)
+		case s.end > 0 && s.end <= end: // the transaction is decided, so drop it
+		case s.end == 0 && s.first < end && (len(spans) >= kept || s.first >= t.evictedFrom):
+			t.evictedFrom = min(t.evictedFrom, s.first)
 		default:
 			spans = append(spans, s)
 		}
@@ -173,18 +177,21 @@ func (t *transactions) reachedCold(end int64, kept int) {
 	t.spans = spans
 }
 
-// show adds open transactions of the cold store from hidden on. Those from next on stay hidden.
-func (t *transactions) show(open []int64, next int64) {
+// restore adds open transactions that were read from the cold store, starting at evictedFrom. Those at or after next
+// remain evicted.
+func (t *transactions) restore(open []int64, next int64) {
 	for _, first := range open {
-		if i := t.search(first); i == len(t.spans) || t.spans[i].first != first { // else it may have ended
+		// Keep an existing span, because it may have completed since.
+		if i := t.search(first); i == len(t.spans) || t.spans[i].first != first {
 			t.spans = slices.Insert(t.spans, i, span{first: first})
 		}
 	}
-	t.hidden = next
+	t.evictedFrom = next
 }
 
-// Stable returns the last stable offset of a log that is committed up to an offset: before it every transaction is decided. It reads
-// nothing. Where it would have to it returns an earlier offset, and the owner is told when there is a later one.
+// Stable returns the last stable offset for the given committed offset: every transaction before it is decided. It does
+// no I/O. If the exact result requires the cold store, it returns a lower offset, and the owner's StableMoved is called
+// after a background read.
 func (p *Partition) Stable(committed int64) int64 {
 	offset, _ := p.stable(committed)
 	return offset
@@ -197,14 +204,15 @@ func (p *Partition) stable(committed int64) (offset int64, exact bool) {
 		return committed, true
 	}
 	offset = p.mu.txns.stable(committed)
-	if exact = !p.mu.txns.oldestHidden(); !exact {
+	if exact = !p.mu.txns.oldestEvicted(); !exact {
 		p.mu.urgent = true
 		p.queueLocked()
 	}
 	return offset, exact
 }
 
-// AwaitStable returns when Stable counts all that was committed before the call, or when ctx ends.
+// AwaitStable waits until Stable returns the exact result for committed. It returns early if ctx is done, the partition
+// is dropped, or the store fails.
 func (p *Partition) AwaitStable(ctx context.Context, committed int64) {
 	for {
 		progress := p.s.applier.progress.wait()
@@ -221,36 +229,36 @@ func (p *Partition) AwaitStable(ctx context.Context, committed int64) {
 	}
 }
 
-// reachedCold follows when the cold store has all that lies before an offset. Only the applier calls it: what the store says of open
-// transactions does not change meanwhile.
+// reachedCold is called when the cold store is up to date below the offset end. It evicts or reloads open transactions
+// as needed. Only the applier calls it, so the open transactions in the cold store cannot change concurrently.
 func (p *Partition) reachedCold(end int64) {
 	p.mu.Lock()
 	p.mu.written = max(p.mu.written, end)
-	t, from := p.mu.txns, int64(noneHidden)
+	t, from := p.mu.txns, int64(noneEvicted)
 	if t != nil {
-		if t.reachedCold(end, p.s.openKept); t.oldestHidden() {
-			from = t.hidden
+		if t.reachedCold(end, p.s.openKept); t.oldestEvicted() {
+			from = t.evictedFrom
 		}
 	}
 	p.mu.Unlock()
-	if from == noneHidden {
+	if from == noneEvicted {
 		return
 	}
 	open, next, err := p.readOpen(from)
 	if err != nil {
 		p.s.logger.Warn("open transactions could not be read: consumers with read_committed wait until it succeeds", "partition", p.name(), "error", err)
-		return // whoever asks for the last stable offset has it tried again
+		return // the next call to Stable triggers a retry
 	}
 	p.mu.Lock()
-	t.show(open, next)
+	t.restore(open, next)
 	p.mu.Unlock()
 	if p.owner != nil {
 		p.owner.StableMoved()
 	}
 }
 
-// Begin notes that the batch that is to be appended at an offset begins a transaction. Call it between Check, which has said
-// so, and the append: nobody must see the batch committed before the transaction is known.
+// Begin records that the batch about to be appended at offset starts a transaction. Call it after Check has returned
+// producer.Begin and before the append, so that no consumer sees the batch before its transaction is tracked.
 func (p *Partition) Begin(pin *Pin, offset int64) {
 	n := p.s.slab.node(pin.node)
 	sh := p.s.shard(n.hash)
@@ -258,7 +266,7 @@ func (p *Partition) Begin(pin *Pin, offset int64) {
 	open := n.state == known && n.ahead.Txn.Open
 	sh.mu.Unlock()
 	if open {
-		return // one of an earlier epoch, which ends with the same marker
+		return // a transaction of an earlier epoch is still open, and one marker will end both
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -268,12 +276,12 @@ func (p *Partition) Begin(pin *Pin, offset int64) {
 
 func (p *Partition) txnsLocked() *transactions {
 	if p.mu.txns == nil {
-		p.mu.txns = &transactions{hidden: noneHidden}
+		p.mu.txns = &transactions{evictedFrom: noneEvicted}
 	}
 	return p.mu.txns
 }
 
-// endedLocked takes note of a marker that ends the transaction that began at first.
+// endedLocked records the marker at offset last, which ends the transaction that started at first.
 func (p *Partition) endedLocked(pid, first int64, in producer.Incoming, last int64) {
 	t := p.txnsLocked()
 	stable := t.finish(first, last)
@@ -282,7 +290,7 @@ func (p *Partition) endedLocked(pid, first int64, in producer.Incoming, last int
 	}
 }
 
-// putAborted adds the transaction that a marker at offset last has aborted to a batch, if it has ended one.
+// putAborted adds to b the transaction that the marker at offset last aborted, if there is one.
 func (p *Partition) putAborted(b *coldstate.Batch, last int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -294,12 +302,13 @@ func (p *Partition) putAborted(b *coldstate.Batch, last int64) {
 	}
 }
 
-// findAborted returns the index of the first whose marker is at an offset or behind it.
+// findAborted returns the index of the first aborted transaction whose marker is at or after last.
 func (t *transactions) findAborted(last int64) int {
 	return sort.Search(len(t.aborted), func(i int) bool { return t.aborted[i].Last >= last })
 }
 
-// abortedApplied forgets the aborted transactions up to the marker at last: the cold store has them.
+// abortedApplied drops the aborted transactions with markers up to last from memory, because they are now in the cold
+// store.
 func (p *Partition) abortedApplied(last int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -310,7 +319,8 @@ func (p *Partition) abortedApplied(last int64) {
 	}
 }
 
-// putOpen corrects which transactions the cold store has as open, where that of an entry changes. Both are of Txn.OpenAt.
+// putOpen updates the cold store's index of open transactions when a producer entry changes. before and after are the
+// entry's old and new Txn.OpenAt.
 func putOpen(b *coldstate.Batch, num uint64, before, after int64) {
 	if before == after {
 		return
@@ -323,24 +333,25 @@ func putOpen(b *coldstate.Batch, num uint64, before, after int64) {
 	}
 }
 
-// loadOpen reads which transactions are open. Call it when the entries in the cold store are those of the log's end.
+// loadOpen loads the oldest open transactions. The cold store must be up to date with the end of the log.
 func (p *Partition) loadOpen() (*transactions, error) {
-	t := new(transactions) // all are hidden
-	return t, p.showOpen(t)
+	t := new(transactions) // evictedFrom is 0, so all transactions start out evicted
+	return t, p.restoreOpen(t)
 }
 
-// showOpen has the oldest hidden transactions read. Nobody else knows t.
-func (p *Partition) showOpen(t *transactions) error {
-	open, next, err := p.readOpen(t.hidden)
+// restoreOpen loads the oldest evicted transactions into t, which must not be shared with other goroutines.
+func (p *Partition) restoreOpen(t *transactions) error {
+	open, next, err := p.readOpen(t.evictedFrom)
 	if err == nil {
-		t.show(open, next)
+		t.restore(open, next)
 	}
 	return err
 }
 
-// readOpen returns the oldest transactions that the cold store has as open, from an offset on, and where the next one begins.
+// readOpen reads from the cold store the first offsets of up to openKept open transactions, starting at from. next is
+// the first offset of the following one, or noneEvicted.
 func (p *Partition) readOpen(from int64) (open []int64, next int64, err error) {
-	next = noneHidden
+	next = noneEvicted
 	err = p.scanTxns(spaceOpen, from, func(key, _ []byte) (bool, error) {
 		if len(key) != txnKeyBytes {
 			return false, fmt.Errorf("%w: open transaction %x", producer.ErrCorruptEntry, key)
@@ -356,7 +367,7 @@ func (p *Partition) readOpen(from int64) (open []int64, next int64, err error) {
 	return open, next, err
 }
 
-// scanTxns visits keys of a space from an offset on, until fn says that it is enough.
+// scanTxns calls fn for the keys of one key space, starting at offset, until fn returns false.
 func (p *Partition) scanTxns(space byte, offset int64, fn func(key, val []byte) (more bool, err error)) error {
 	from := txnKey(space, offset)
 	for more := true; more; {
@@ -364,7 +375,7 @@ func (p *Partition) scanTxns(space byte, offset int64, fn func(key, val []byte) 
 		from, more, err = p.s.cold.ScanBytes(p.num, []byte{space}, from, sweepChunk, func(key, val []byte) ([]byte, error) {
 			more, err := fn(key, val)
 			if !more {
-				return []byte{space + 1}, err // behind all of them
+				return []byte{space + 1}, err // skip past the key space to end the scan
 			}
 			return nil, err
 		})
@@ -375,7 +386,7 @@ func (p *Partition) scanTxns(space byte, offset int64, fn func(key, val []byte) 
 	return nil
 }
 
-// Aborted returns the aborted transactions that have batches in [from, to), all of which is decided.
+// Aborted returns the aborted transactions that overlap [from, to). The range must be below the last stable offset.
 func (p *Partition) Aborted(from, to int64) (out []Aborted, err error) {
 	err = p.EachAborted(from, func(a Aborted) (bool, error) {
 		if a.First < to {
@@ -386,8 +397,8 @@ func (p *Partition) Aborted(from, to int64) (out []Aborted, err error) {
 	return out, err
 }
 
-// EachAborted calls fn for the aborted transactions whose markers are at an offset or behind it, in the order of the markers, until it says
-// that there is enough.
+// EachAborted calls fn for each aborted transaction whose marker is at or after from, in marker order, until fn returns
+// false.
 func (p *Partition) EachAborted(from int64, fn func(Aborted) (more bool, err error)) error {
 	var recent []Aborted
 	p.mu.Lock()
@@ -395,7 +406,8 @@ func (p *Partition) EachAborted(from int64, fn func(Aborted) (more bool, err err
 		recent = slices.Clone(p.mu.txns.aborted)
 	}
 	p.mu.Unlock()
-	// What has left memory since is in the cold store, and what is in both counts once.
+	// A transaction leaves memory only after it is in the cold store, so none is missed. next skips those that are in
+	// both.
 	next, more := from, true
 	err := p.scanTxns(spaceAborted, from, func(key, val []byte) (bool, error) {
 		a, err := decodeAborted(key, val)
@@ -413,9 +425,9 @@ func (p *Partition) EachAborted(from int64, fn func(Aborted) (more bool, err err
 	return err
 }
 
-// NextAborted returns the first aborted transaction of a producer whose marker is at an offset or behind it.
+// NextAborted returns the producer's first aborted transaction whose marker is at or after offset.
 func (p *Partition) NextAborted(pid, offset int64) (a Aborted, found bool, err error) {
-	p.mu.Lock() // first: what leaves memory meanwhile is in the cold store
+	p.mu.Lock() // Check memory first, so that a transaction that concurrently moves to the cold store is not missed.
 	if p.mu.txns != nil {
 		recent := p.mu.txns.aborted[p.mu.txns.findAborted(offset):]
 		if i := slices.IndexFunc(recent, func(r Aborted) bool { return r.PID == pid }); i >= 0 {
@@ -436,14 +448,17 @@ func (p *Partition) NextAborted(pid, offset int64) (a Aborted, found bool, err e
 	return a, found, nil
 }
 
-// ForgettingAborted announces ForgetAborted for transactions whose data nobody can read any more from now on.
+// ForgettingAborted increments the counter returned by Forgetting. Call it after the batches of aborted transactions
+// have become unreadable, and before ForgetAborted.
 func (p *Partition) ForgettingAborted() { p.forgetting.Add(1) }
 
-// Forgetting changes with every ForgettingAborted. Who reads data and then asks which of it was aborted has to do both again if this
-// has changed since before: the data may be gone, and what was known of it too.
+// Forgetting returns a counter that ForgettingAborted increments. A caller that reads batches and then looks up their
+// aborted transactions must repeat both steps if the counter changed in between, because those transactions may have
+// been deleted.
 func (p *Partition) Forgetting() uint32 { return p.forgetting.Load() }
 
-// ForgetAborted forgets aborted transactions of which the log has no batch. Until FlushForgotten a crash may bring them back.
+// ForgetAborted deletes aborted transactions that have no batches left in the log. The deletion is durable only after
+// FlushForgotten.
 func (p *Partition) ForgetAborted(gone []Aborted) error {
 	for chunk := range slices.Chunk(gone, p.s.applier.chunk) {
 		err := p.s.applier.do(func(b *coldstate.Batch) error {
@@ -462,7 +477,8 @@ func (p *Partition) ForgetAborted(gone []Aborted) error {
 	return nil
 }
 
-// forgetAborted forgets aborted transactions whose markers lie in [from, logStart), at most limit, and returns where to go on.
+// forgetAborted deletes up to limit aborted transactions whose markers are in [from, logStart). It returns their number
+// and the offset at which to resume.
 func (s *Store) forgetAborted(p *Partition, from, logStart int64, limit int) (n int, next int64, err error) {
 	var gone []Aborted
 	next = logStart

@@ -15,28 +15,28 @@ import (
 	"ottla/internal/producer"
 )
 
-// txnPlay runs random transactions on one partition, and looks in its log for what must be known of them.
-type txnPlay struct {
+// txnModel runs random transactions on one partition, and derives the expected state from its log.
+type txnModel struct {
 	*world
 	r     *rand.Rand
 	l     *logFile
-	next  map[int64]int32 // sequences
+	next  map[int64]int32 // next sequence number, by producer id
 	epoch map[int64]int16
 	trace []string
-	// producers is how many there are.
+	// producers is the number of producer ids to choose from.
 	producers int
-	late      int          // how often the last stable offset was not known at once
-	moved     atomic.Int64 // how often the owner was told that it is
+	late      int          // counts the times that Stable first returned too low an offset
+	moved     atomic.Int64 // counts the calls to StableMoved
 }
 
-func (p *txnPlay) String() string { return "the partition" }
+func (p *txnModel) String() string { return "the partition" }
 
-func (p *txnPlay) StableMoved() { p.moved.Add(1) }
+func (p *txnModel) StableMoved() { p.moved.Add(1) }
 
-func (p *txnPlay) pid() int64 { return int64(1<<33 + p.r.IntN(p.producers)) }
+func (p *txnModel) pid() int64 { return int64(1<<33 + p.r.IntN(p.producers)) }
 
 // write appends a batch or a marker as a partition does.
-func (p *txnPlay) write(pid int64, in producer.Incoming) error {
+func (p *txnModel) write(pid int64, in producer.Incoming) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	pin, err := p.l.p.Lookup(ctx, pid)
@@ -54,7 +54,7 @@ func (p *txnPlay) write(pid int64, in producer.Incoming) error {
 	if verdict == producer.Begin {
 		p.l.p.Begin(&pin, p.l.end)
 		if p.r.IntN(8) == 0 {
-			return nil // the append fails
+			return nil // simulate a failed append
 		}
 	}
 	s := producer.Stored{BaseSequence: in.BaseSequence, LastSequence: in.LastSequence, BaseOffset: p.l.end, LastOffset: p.l.end, Timestamp: 1}
@@ -67,7 +67,7 @@ func (p *txnPlay) write(pid int64, in producer.Incoming) error {
 	return nil
 }
 
-func (p *txnPlay) step() error {
+func (p *txnModel) step() error {
 	if st := p.s.Stats(); st.AppendsInFlight == st.AppendsInFlightMax {
 		p.commit(p.l)
 		p.settle()
@@ -98,13 +98,13 @@ func (p *txnPlay) step() error {
 		p.trace = append(p.trace, fmt.Sprintf("restart %d", how))
 		p.restart(how, p.r.Int64())
 		p.l.p.SetOwner(p)
-		p.learn()
+		p.resync()
 	}
 	return p.compare()
 }
 
-// learn takes sequences and epochs from what is left of the log.
-func (p *txnPlay) learn() {
+// resync recomputes sequences and epochs from the log that survived a restart.
+func (p *txnModel) resync() {
 	clear(p.next)
 	clear(p.epoch)
 	for _, r := range p.l.records {
@@ -117,8 +117,8 @@ func (p *txnPlay) learn() {
 	}
 }
 
-// compare looks at the log from its beginning.
-func (p *txnPlay) compare() error {
+// compare checks the last stable offset and the aborted transactions against a scan of the whole log.
+func (p *txnModel) compare() error {
 	open := map[int64]int64{}
 	var aborted []Aborted
 	stable := p.l.durable
@@ -160,15 +160,16 @@ func (p *txnPlay) compare() error {
 	return p.compareNext(from, aborted)
 }
 
-// compareStable looks at the last stable offset, which may be too low until the applier has read what is open.
-func (p *txnPlay) compareStable(want int64) error {
+// compareStable checks the last stable offset, which may be too low until the applier has reloaded the open
+// transactions.
+func (p *txnModel) compareStable(want int64) error {
 	moved := p.moved.Load()
 	got := p.l.p.Stable(p.l.durable)
 	if got < want {
 		p.late++
 		p.settle()
 		if p.moved.Load() == moved {
-			return errors.New("nobody is told that the last stable offset moves")
+			return errors.New("StableMoved was not called")
 		}
 		got = p.l.p.Stable(p.l.durable)
 	}
@@ -178,8 +179,8 @@ func (p *txnPlay) compareStable(want int64) error {
 	return nil
 }
 
-// compareNext asks for the next aborted transaction of a producer.
-func (p *txnPlay) compareNext(from int64, aborted []Aborted) error {
+// compareNext checks NextAborted for a random producer.
+func (p *txnModel) compareNext(from int64, aborted []Aborted) error {
 	pid := p.pid()
 	var want Aborted
 	i := slices.IndexFunc(aborted, func(a Aborted) bool { return a.PID == pid && a.Last >= from })
@@ -199,8 +200,8 @@ func TestTransactionsAgainstLog(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		w := newWorld(t, []int64{tinyBytes, 1 << 18}[r.IntN(2)], 1)
 		w.openKept = []int{0, 1, 3}[r.IntN(3)]
-		p := &txnPlay{world: w, r: r, l: w.logs[0], next: map[int64]int32{}, epoch: map[int64]int16{}, producers: []int{6, 40}[r.IntN(2)]}
-		w.restart(clean, 0) // for openKept
+		p := &txnModel{world: w, r: r, l: w.logs[0], next: map[int64]int32{}, epoch: map[int64]int16{}, producers: []int{6, 40}[r.IntN(2)]}
+		w.restart(clean, 0) // applies openKept
 		p.l.p.SetOwner(p)
 		for i := range 600 {
 			if err := p.step(); err != nil {
@@ -214,12 +215,13 @@ func TestTransactionsAgainstLog(t *testing.T) {
 	}
 }
 
-// TestManyOpen: of a partition with many open transactions a few are in memory, whatever is appended, recovered or ended.
+// TestManyOpen checks that only a few of a partition's many open transactions are in memory, after appends, recoveries
+// and markers.
 func TestManyOpen(t *testing.T) {
 	const transactions = 20 * openKeptDefault
 	w := newWorld(t, tinyBytes, 1)
 	l := w.logs[0]
-	p := &txnPlay{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
+	p := &txnModel{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
 	few := func() {
 		t.Helper()
 		w.settle()
@@ -233,7 +235,7 @@ func TestManyOpen(t *testing.T) {
 	firsts := make([]int64, transactions)
 	for i := range pids {
 		pids[i], firsts[i] = w.newPID(), l.end
-		for l.end == firsts[i] { // the first batch fails now and then
+		for l.end == firsts[i] { // retry, because write simulates random failures
 			w.must(p.write(pids[i], producer.Incoming{Transactional: true}))
 		}
 		w.commit(l)
@@ -256,15 +258,16 @@ func TestManyOpen(t *testing.T) {
 	few()
 }
 
-// TestStableAtRest: when all transactions have ended, and the cold store knows it, the first who asks gets the end of the log.
+// TestStableAtRest checks that once all markers have reached the cold store, the very first call to Stable returns the
+// end of the log.
 func TestStableAtRest(t *testing.T) {
 	w := newWorld(t, 1<<20, 1)
 	l := w.logs[0]
-	p := &txnPlay{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
-	pids := make([]int64, 3*openKeptDefault) // two thirds are hidden in the end
+	p := &txnModel{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
+	pids := make([]int64, 3*openKeptDefault) // two thirds of their transactions get evicted
 	for i := range pids {
 		pids[i] = w.newPID()
-		for end := l.end; l.end == end; { // the first batch fails now and then
+		for end := l.end; l.end == end; { // retry, because write simulates random failures
 			w.must(p.write(pids[i], producer.Incoming{Transactional: true}))
 		}
 		w.commit(l)
@@ -280,18 +283,18 @@ func TestStableAtRest(t *testing.T) {
 	}
 }
 
-// TestForgetAborted: what is known of an aborted transaction goes when its marker lies below the log start, from both key spaces, and
-// stays gone.
+// TestForgetAborted checks that an aborted transaction is deleted from both key spaces once its marker is below the log
+// start.
 func TestForgetAborted(t *testing.T) {
-	const transactions, kept = 700, 3 // more than one step forgets
+	const transactions, kept = 700, 3 // too many to delete in one step
 	w := newWorld(t, tinyBytes, 1)
 	l, c := w.logs[0], newClock(w)
-	p := &txnPlay{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
+	p := &txnModel{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
 	pid := w.newPID()
 	for i := range int32(transactions) {
 		batch := producer.Incoming{BaseSequence: i, LastSequence: i, Transactional: true}
 		marker := producer.Incoming{BaseSequence: producer.NoSequence, LastSequence: producer.NoSequence, Transactional: true, Marker: producer.Abort}
-		for end := l.end; l.end == end; { // the first batch fails now and then
+		for end := l.end; l.end == end; { // retry, because write simulates random failures
 			w.must(p.write(pid, batch))
 		}
 		w.must(p.write(pid, marker))
@@ -315,11 +318,11 @@ func TestForgetAborted(t *testing.T) {
 	w.trim(l, l.end-1) // between a batch and its marker
 	c.pass(20 * time.Second)
 	if got, want := count(), [2]int{1, 1}; got != want {
-		t.Fatalf("%v keys are left while a marker is, want %v", got, want)
+		t.Fatalf("%v keys remain with one marker in the log, want %v", got, want)
 	}
 }
 
-// TestManyAbortsInRecovery: a recovery that meets more aborted transactions than a batch of the cold store holds writes them in several.
+// TestManyAbortsInRecovery checks that recovery splits many aborted transactions over several cold store batches.
 func TestManyAbortsInRecovery(t *testing.T) {
 	const transactions = 2000
 	w := newWorld(t, tinyBytes, 1)
