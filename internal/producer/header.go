@@ -2,7 +2,8 @@ package producer
 
 import "ottla/internal/batch"
 
-// IncomingOf is what a batch's header says to Check. How a marker ends a transaction is not in the header.
+// IncomingOf converts a batch header to the input for Check. It leaves Marker unset, because the header does not
+// distinguish a commit from an abort.
 func IncomingOf(h batch.Header) Incoming {
 	return Incoming{
 		Epoch:         h.ProducerEpoch,
@@ -12,7 +13,7 @@ func IncomingOf(h batch.Header) Incoming {
 	}
 }
 
-// StoredOf is what is remembered of a batch that was appended with that header.
+// StoredOf returns the metadata that a producer entry keeps for the appended batch with header h.
 func StoredOf(h batch.Header) Stored {
 	return Stored{
 		BaseSequence: h.BaseSequence,

@@ -1,6 +1,6 @@
 package producer
 
-// Marker says how a batch ends its producer's transaction.
+// Marker specifies whether a batch commits or aborts its producer's transaction.
 type Marker uint8
 
 // The markers that a transaction coordinator writes.
@@ -10,19 +10,20 @@ const (
 	Abort
 )
 
-// Txn is what is known of a producer's transactions on a partition. The zero value: there was none.
+// Txn is a producer's transaction state on one partition. The zero value means that it has had no transaction.
 type Txn struct {
-	First int64 // offset of the first batch of the transaction that is open, or was last; of its marker, if it had no batch
-	// End is the offset behind the newest batch or marker of a transaction that was folded: what lies before it is known, and
-	// folding it again changes nothing.
+	// First is the offset of the first batch of the current or last transaction, or of its marker if it had no batch.
+	First int64
+	// End is the offset after the newest transactional batch or marker that was applied. Earlier batches are ignored if
+	// they are replayed.
 	End              int64
-	Timestamp        int64 // of the newest batch or marker, as in Stored; 0: not known
-	CoordinatorEpoch int32 // of the last marker
+	Timestamp        int64 // timestamp of the newest batch or marker, as in Stored; 0 if unknown
+	CoordinatorEpoch int32 // from the last marker
 	Open             bool
-	Marked           bool // there was a marker
+	Marked           bool // at least one marker was applied
 }
 
-// OpenAt returns the offset plus one of the first batch of the open transaction; 0 if none is open.
+// OpenAt returns First+1 if a transaction is open, and 0 otherwise.
 func (t *Txn) OpenAt() int64 {
 	if !t.Open {
 		return 0
@@ -30,7 +31,7 @@ func (t *Txn) OpenAt() int64 {
 	return t.First + 1
 }
 
-// fold takes a batch of a transaction or the marker that ends it, once.
+// fold applies a transactional batch or a marker, unless it was already applied.
 func (t *Txn) fold(in Incoming, s Stored) {
 	if s.LastOffset < t.End {
 		return
@@ -39,7 +40,7 @@ func (t *Txn) fold(in Incoming, s Stored) {
 	switch {
 	case in.Marker != NoMarker:
 		if !t.Open {
-			t.First = s.BaseOffset // a transaction without a batch: the one before is not this marker's
+			t.First = s.BaseOffset // an empty transaction must not inherit the previous one's first offset
 		}
 		t.Open, t.Marked, t.CoordinatorEpoch = false, true, in.CoordinatorEpoch
 	case !t.Open:
@@ -47,13 +48,14 @@ func (t *Txn) fold(in Incoming, s Stored) {
 	}
 }
 
-// Ends says whether a marker at offset ends a transaction that is open here. One that is folded again does not.
+// Ends reports whether the batch at offset is a marker that ends the open transaction. It is false for a marker that
+// was already applied.
 func (t *Txn) Ends(in Incoming, offset int64) bool {
 	return in.Marker != NoMarker && t.Open && offset >= t.End
 }
 
-// truncate takes back what the log has lost from end on. Of several transactions behind it only the last is known, which
-// then is open again, or was never there.
+// truncate rolls the state back after the log has lost the offsets from end on. Only the last transaction is tracked:
+// it is reopened if it started before end, and discarded otherwise.
 func (t *Txn) truncate(end int64) {
 	switch {
 	case t.End <= end:
