@@ -6,18 +6,19 @@ import (
 	"ottla/internal/batch"
 )
 
-// abortedProducersMax bounds of how many producers a cleaning remembers where their next aborted transaction is: about 3 MiB. For
-// the others it looks again.
+// abortedProducersMax limits the producers whose next aborted transaction a compaction caches, to about 3 MiB. A full
+// cache is cleared.
 const abortedProducersMax = 1 << 16
 
-// abortedBatches tells the cleaner which batches belong to aborted transactions, in memory that does not depend on how many there
-// are. All batches that it is asked for are in front of the last stable offset, so no answer changes.
+// abortedBatches determines for compaction whether a batch belongs to an aborted transaction, in bounded memory.
+// Compaction only reads batches below the last stable offset, so cached results never become stale.
 type abortedBatches struct {
 	p    *Partition
 	next map[int64]abortedSpan // by producer id
 }
 
-// abortedSpan says of a producer that none of its aborted transactions has a batch in [from, first), and one in [first, last).
+// abortedSpan is a cached lookup for one producer. Its batches in [from, first) are not aborted, and those in [first,
+// last) are.
 type abortedSpan struct{ from, first, last int64 }
 
 func newAbortedBatches(p *Partition) *abortedBatches {

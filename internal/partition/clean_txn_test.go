@@ -19,10 +19,10 @@ import (
 	"ottla/internal/seglog"
 )
 
-// noCoordinator lets every transaction begin.
+// noCoordinator is a Txn.Begin that always succeeds.
 func noCoordinator(context.Context) (func(), error) { return func() {}, nil }
 
-// cleanedTxns is a compacted partition with transactions, and a clock that closes segments.
+// cleanedTxns is a compacted partition with transactions. Its fake clock is advanced to roll segments.
 type cleanedTxns struct {
 	t        *testing.T
 	mem      *disk.Mem
@@ -30,7 +30,7 @@ type cleanedTxns struct {
 	p        *Partition
 	clock    time.Time
 	settings *Settings
-	next     map[int64]int32 // sequences by producer
+	next     map[int64]int32 // next sequence number, by producer id
 	sweeps   int64
 }
 
@@ -50,7 +50,8 @@ func (c *cleanedTxns) start() {
 	c.p = c.s.partition(Options{Num: 1, Settings: c.settings})
 }
 
-// restart starts again; lost says that the store of producers is gone, so that the log alone tells.
+// restart reopens the partition. If lost is set, it first deletes the cold store, so that the producer state is rebuilt
+// from the log.
 func (c *cleanedTxns) restart(lost bool) {
 	c.t.Helper()
 	c.s.close(c.t)
@@ -90,7 +91,7 @@ func (c *cleanedTxns) send(pid int64, epoch int16, sequence int32, key, value st
 	return err
 }
 
-// clean closes the active segment and compacts everything in front of the last stable offset.
+// clean rolls the active segment and compacts the log up to the last stable offset.
 func (c *cleanedTxns) clean() seglog.CleanStats {
 	c.t.Helper()
 	c.clock = c.clock.AddDate(0, 1, 0)
@@ -104,7 +105,7 @@ func (c *cleanedTxns) clean() seglog.CleanStats {
 	return stats
 }
 
-// dirty writes a record that nobody asks for, so that there is something to clean.
+// dirty writes a filler record, so that there is something to compact.
 func (c *cleanedTxns) dirty() {
 	c.t.Helper()
 	a, err := c.p.Append(c.t.Context(), keyedBatch(c.t, "dirty", []byte("v")), AppendOptions{AcksAll: true, Hurry: true, Now: c.clock})
@@ -114,7 +115,8 @@ func (c *cleanedTxns) dirty() {
 	<-a.Ticket.Done()
 }
 
-// committed reads as a consumer with read_committed does: an aborted transaction is over with the record of its marker.
+// committed returns the last value of each key, as a read_committed consumer sees it. Like such a consumer, it skips an
+// aborted producer's batches until it reads the abort marker's record.
 func (c *cleanedTxns) committed() map[string]string {
 	c.t.Helper()
 	s, err := c.p.State(c.t.Context())
@@ -168,8 +170,8 @@ func (c *cleanedTxns) expect(want map[string]string) {
 	}
 }
 
-// TestAbortedSupersedesNothing: a record of an aborted transaction leaves that of its key alone which was committed before, whatever
-// of the two is cleaned first, and goes itself.
+// TestAbortedSupersedesNothing checks that compaction removes an aborted record, and keeps the earlier committed record
+// with the same key.
 func TestAbortedSupersedesNothing(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("store lost %v", lost), func(t *testing.T) {
@@ -178,7 +180,7 @@ func TestAbortedSupersedesNothing(t *testing.T) {
 			c.put(5001, 0, "other", "old")
 			mustEnd(t, c.p, 5001, 0, true)
 			c.put(5002, 0, "key", "aborted")
-			c.put(5003, 0, "other", "new") // across the one that is aborted
+			c.put(5003, 0, "other", "new") // interleaved with the aborted transaction
 			c.put(5002, 0, "only", "aborted")
 			mustEnd(t, c.p, 5002, 0, false)
 			mustEnd(t, c.p, 5003, 0, true)
@@ -202,8 +204,8 @@ func TestAbortedSupersedesNothing(t *testing.T) {
 	}
 }
 
-// TestCleanUpToOpenTransaction: nothing behind the first batch of an open transaction is touched, and nothing in front of it is
-// superseded by what may yet be aborted.
+// TestCleanUpToOpenTransaction checks that compaction stops at the first batch of an open transaction, and that records
+// that may still be aborted do not supersede earlier ones.
 func TestCleanUpToOpenTransaction(t *testing.T) {
 	c := newCleanedTxns(t, time.Hour)
 	c.dirty()
@@ -223,7 +225,7 @@ func TestCleanUpToOpenTransaction(t *testing.T) {
 	c.expect(map[string]string{"dirty": "v"})
 }
 
-// markers returns how many control batches of a producer have a record, and how many have none.
+// markers counts a producer's control batches with and without a record.
 func (c *cleanedTxns) markers(pid int64) (full, empty int) {
 	c.t.Helper()
 	s, err := c.p.State(c.t.Context())
@@ -246,15 +248,16 @@ func (c *cleanedTxns) markers(pid int64) (full, empty int) {
 	return full, empty
 }
 
-// TestMarkersGo: a marker stays while a batch of its transaction does, then for delete.retention.ms. The last one of a producer leaves
-// the epoch, which a rebuild of the store finds. What is known of an aborted transaction goes before its marker.
-func TestMarkersGo(t *testing.T) {
+// TestMarkersAreRemoved checks that a marker is kept while its transaction has batches, and then for
+// delete.retention.ms. The header of a producer's last marker remains, so that a rebuild of the cold store finds the
+// epoch. An aborted transaction is deleted from the cold store before its marker is removed.
+func TestMarkersAreRemoved(t *testing.T) {
 	for _, commit := range []bool{true, false} {
 		t.Run(fmt.Sprintf("commit %v", commit), func(t *testing.T) {
-			c := newCleanedTxns(t, 40*24*time.Hour) // more than a cleaning's month, less than two
+			c := newCleanedTxns(t, 40*24*time.Hour) // between one and two compactions, which are a month apart
 			const pid = 5001
 			c.put(pid, 0, "key", "old")
-			mustEnd(t, c.p, pid, 1, commit) // the epoch rises with each transaction
+			mustEnd(t, c.p, pid, 1, commit) // each transaction bumps the epoch
 			c.next[pid] = 0
 			c.put(pid, 1, "key", "old too")
 			mustEnd(t, c.p, pid, 2, commit)
@@ -270,9 +273,9 @@ func TestMarkersGo(t *testing.T) {
 				}
 			}
 			for i, want := range []struct{ full, empty, aborted int }{
-				{2, 0, map[bool]int{false: 2}[commit]}, // the records go
-				{2, 0, 0},                              // the markers get their horizon
-				{2, 0, 0},                              // which is not over
+				{2, 0, map[bool]int{false: 2}[commit]}, // the records are removed
+				{2, 0, 0},                              // the markers get their delete horizon
+				{2, 0, 0},                              // the horizon has not passed yet
 				{0, 1, 0},
 				{0, 1, 0},
 			} {
@@ -302,7 +305,7 @@ func TestMarkersGo(t *testing.T) {
 	}
 }
 
-// audit compares the store of producers with the log, as ottla check does.
+// audit compares the producer entries in the cold store with the log, as ottla check does.
 func (c *cleanedTxns) audit() {
 	c.t.Helper()
 	s, err := c.p.State(c.t.Context())
@@ -340,7 +343,7 @@ func (c *cleanedTxns) audit() {
 	}
 }
 
-// idle lets the producers be idle past their expiration.
+// idle advances the time until the producers have expired.
 func (c *cleanedTxns) idle() {
 	for range 2 * 86_400 / 10 {
 		c.sweeps++
@@ -348,8 +351,8 @@ func (c *cleanedTxns) idle() {
 	}
 }
 
-// TestAuditOfCleanedTransactions: a check finds nothing wrong with producers of transactions in a compacted log, nor with those that it
-// has made the broker forget, though older batches of theirs are left.
+// TestAuditOfCleanedTransactions checks that the audit finds no problems with transactional producers in a compacted
+// log, including expired producers that still have old batches in it.
 func TestAuditOfCleanedTransactions(t *testing.T) {
 	for _, bump := range []int16{0, 1} {
 		c := newCleanedTxns(t, 0)
@@ -357,7 +360,7 @@ func TestAuditOfCleanedTransactions(t *testing.T) {
 			for i := range int16(4) {
 				pid := int64(5001 + i)
 				if i >= 2 && round > 2 {
-					continue // idle
+					continue // these producers have gone idle
 				}
 				c.put(pid, round*bump, "key", "v")
 				c.put(pid, round*bump, fmt.Sprint("of ", pid, " in ", round/7), "v")

@@ -9,9 +9,9 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestCommitsAtOnce has consumers see a record as soon as the disk has it, whether its
-// producer waits for that or not: in the bubble of synctest a timer would take time.
-func TestCommitsAtOnce(t *testing.T) {
+// TestCommitsImmediately checks that consumers see a record as soon as it is durable, with or without acks=all. Any
+// wait for a timer would advance the synctest clock.
+func TestCommitsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t, disk.NewMem())
 		defer s.close(t)

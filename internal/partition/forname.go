@@ -1,7 +1,7 @@
 package partition
 
-// ForName is Kafka's way from the name of a group or a transaction to the partition of the topic that holds it:
-// Utils.abs(String.hashCode) modulo the count, over UTF-16 units.
+// ForName maps a group id or transactional id to its partition of the internal topic. As in Kafka, this is
+// Utils.abs(String.hashCode) modulo the partition count, computed over UTF-16 code units.
 func ForName(id string, partitions int32) int32 {
 	var h int32
 	for _, r := range id {

@@ -10,15 +10,15 @@ import (
 	"ottla/internal/seglog"
 )
 
-// TestRetriesOnAFullDisk: a batch that is stored is recognised, one that is new is refused for the disk, and so is the one behind it, which
-// nobody but the disk has put out of order.
+// TestRetriesOnAFullDisk checks that duplicates are still recognised on a full disk. A new batch fails with
+// ErrDiskFull, and so does its successor, which must not be reported as out of order.
 func TestRetriesOnAFullDisk(t *testing.T) {
 	faults := disk.NewFaults()
 	s := newStack(t, disk.NewFaulty(disk.NewMem(), faults))
 	p := s.partition(Options{Num: 1})
 	mustAppend(t, p, 7, 0, 1)
 	faults.Add(disk.Fault{Kind: disk.FaultNoSpace, Ops: disk.OpWrite | disk.OpCreate, Times: disk.Forever})
-	// The journal has no room for it either, so its pass is put off.
+	// The journal cannot be written either, so the commit of this batch is deferred.
 	waits, err := p.Append(t.Context(), parsed(t, 7, 1, 1), AppendOptions{AcksAll: true, Hurry: true, Now: time.Unix(1, 0)})
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestRetriesOnAFullDisk(t *testing.T) {
 	}
 	for sequence := range int32(2) {
 		if _, err := p.Append(t.Context(), parsed(t, 7, 2+sequence, 1), AppendOptions{AcksAll: true, Hurry: true, Now: time.Unix(1, 0)}); !errors.Is(err, seglog.ErrDiskFull) {
-			t.Errorf("new, %d behind: %v", sequence, err)
+			t.Errorf("new batch %d: %v", sequence, err)
 		}
 	}
 	faults.Clear()

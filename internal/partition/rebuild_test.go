@@ -12,8 +12,9 @@ import (
 	"ottla/internal/seglog"
 )
 
-// TestRebuildFromACompactedLog: without the store of entries a compacted log still tells a producer's last five batches, though no record of
-// them is left. An older one is out of order then, where the store knew that it is a duplicate; it is never appended again.
+// TestRebuildFromACompactedLog checks that a producer's last five batches can be recovered from a compacted log without
+// the cold store, even if all their records are gone. A retry of an older batch is then rejected as out of order
+// instead of as a duplicate, but it is never appended again.
 func TestRebuildFromACompactedLog(t *testing.T) {
 	const pid, batches = 7, 8
 	mem := disk.NewMem()

@@ -10,7 +10,8 @@ import (
 	"ottla/internal/seglog"
 )
 
-// TestSettingsWhileLoading: settings that are changed while a load ends are in force afterwards, not the ones before them.
+// TestSettingsWhileLoading checks that a change of settings during the end of a load is not overwritten by the old
+// settings.
 func TestSettingsWhileLoading(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
@@ -21,7 +22,7 @@ func TestSettingsWhileLoading(t *testing.T) {
 	}
 	old := p.Settings()
 	log := *old.Log
-	// The end of runLoad, slowed down.
+	// Replicate the end of runLoad, with a pause.
 	p.load.Lock()
 	p.log.Store(l)
 	set := make(chan struct{})
@@ -30,11 +31,11 @@ func TestSettingsWhileLoading(t *testing.T) {
 		close(set)
 	}()
 	<-time.After(20 * time.Millisecond)
-	l.SetConfig(old.Log) // which runLoad has read before the change
+	l.SetConfig(old.Log) // runLoad read these settings before the change
 	p.load.Unlock()
 	<-set
-	inForce := (*atomic.Pointer[seglog.Config])(reflect.ValueOf(l).Elem().FieldByName("cfg").Addr().UnsafePointer()).Load()
-	if inForce != &log {
+	effective := (*atomic.Pointer[seglog.Config])(reflect.ValueOf(l).Elem().FieldByName("cfg").Addr().UnsafePointer()).Load()
+	if effective != &log {
 		t.Error("the log has the old settings")
 	}
 	if err := p.Close(); err != nil {

@@ -10,19 +10,22 @@ import (
 	"ottla/internal/producer"
 )
 
-// Txn goes with a batch of a transaction that a client has sent.
+// Txn holds the append options for a client's transactional batch.
 type Txn struct {
-	// FromZero says that the producer's epoch rises with each transaction (transaction.version 2).
+	// FromZero means that each transaction has a new producer epoch, so its sequences start at zero
+	// (transaction.version 2).
 	FromZero bool
-	// Begin is called before the batch if it is the first of the transaction on the partition: the coordinator has to know of
-	// it durably, and may not end the transaction before written was called. It may wait.
+	// Begin is called before the transaction's first batch on the partition is appended. It must ensure that the
+	// coordinator has durably registered the partition, and does not end the transaction until written is called. It
+	// may block.
 	Begin func(ctx context.Context) (written func(), err error)
 }
 
-// errBegins says that a batch begins a transaction on the partition, and that nobody has told the coordinator.
+// errBegins reports that a batch would start a transaction on the partition, and that Txn.Begin has not been called
+// yet.
 var errBegins = errors.New("the batch begins a transaction")
 
-// coordinated returns what a batch of a coordinator means to the producer that it is written for.
+// coordinated returns the producer.Incoming for a marker or batch that a coordinator writes on behalf of a producer.
 func coordinated(b batch.Batch) (producer.Incoming, error) {
 	in, ends, err := marker(b)
 	if err == nil && !ends {
@@ -32,7 +35,7 @@ func coordinated(b batch.Batch) (producer.Incoming, error) {
 	return in, err
 }
 
-// marker returns what a control batch means to its producer, if it ends a transaction.
+// marker returns the producer.Incoming for a transaction marker. ends is false if b is not a marker.
 func marker(b batch.Batch) (in producer.Incoming, ends bool, err error) {
 	m, ends, err := b.Marker()
 	if err != nil || !ends {
@@ -46,8 +49,8 @@ func marker(b batch.Batch) (in producer.Incoming, ends bool, err error) {
 	return in, true, nil
 }
 
-// ReadCommitted is Read for who wants no record of a transaction that is undecided: it ends at the last stable offset. Records
-// of the aborted transactions that it names are for the reader to leave out.
+// ReadCommitted is like Read, but stops at the last stable offset. It also returns the aborted transactions in the
+// range, whose records the consumer must skip.
 func (p *Partition) ReadCommitted(ctx context.Context, dst []byte, offset int64, bytesMax int, atLeastOne bool) (ReadResult, []pidstore.Aborted, error) {
 	for {
 		forgetting := p.prod.Forgetting()
@@ -73,7 +76,8 @@ func (p *Partition) readCommitted(ctx context.Context, dst []byte, offset int64,
 	return r, aborted, err
 }
 
-// stableBytes returns the size of the batches that begin before an offset, and the offset behind them.
+// stableBytes returns the total size of the batches in data that start before the offset stable, and the offset after
+// them.
 func stableBytes(data []byte, stable int64) (size int, next int64, err error) {
 	for size < len(data) {
 		h, err := batch.DecodeHeader(data[size:])
@@ -88,7 +92,8 @@ func stableBytes(data []byte, stable int64) (size int, next int64, err error) {
 	return size, next, nil
 }
 
-// abortedTxns tells the log which transactions were aborted by markers in [from, to), for files that only Kafka reads.
+// abortedTxns calls fn for each transaction with an abort marker in [from, to). The log uses it to write .txnindex
+// files, which only Kafka reads.
 func (p *Partition) abortedTxns(from, to int64, fn func(logfile.AbortedTxn) error) error {
 	return p.prod.EachAborted(from, func(a pidstore.Aborted) (bool, error) {
 		if a.Last >= to {

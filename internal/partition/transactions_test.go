@@ -12,7 +12,7 @@ import (
 	"ottla/internal/producer"
 )
 
-// txnBatch is one record of a transaction.
+// txnBatch returns a transactional batch with one record.
 func txnBatch(t testing.TB, pid int64, epoch int16, sequence int32) batch.Batch {
 	t.Helper()
 	h := batch.Header{ProducerID: pid, ProducerEpoch: epoch, BaseSequence: sequence, LeaderEpoch: -1, Attributes: batch.AttributeTransactional}
@@ -57,7 +57,7 @@ func mustEnd(t *testing.T, p *Partition, pid int64, epoch int16, commit bool) Ap
 	return a
 }
 
-// committedOffsets reads like a consumer with read_committed, which leaves out what is aborted.
+// committedOffsets returns the offsets that a read_committed consumer sees, and the last stable offset.
 func committedOffsets(t *testing.T, p *Partition) (offsets []int64, stable int64) {
 	t.Helper()
 	s, err := p.State(t.Context())
@@ -92,7 +92,8 @@ func committedOffsets(t *testing.T, p *Partition) (offsets []int64, stable int64
 	return offsets, s.Stable
 }
 
-// TestTransactions: two transactions across each other and a plain producer, before and after a restart of each kind.
+// TestTransactions interleaves two transactions and a non-transactional producer, and checks the visible records before
+// and after restarts.
 func TestTransactions(t *testing.T) {
 	mem := disk.NewMem()
 	s := newStack(t, mem)
@@ -110,12 +111,12 @@ func TestTransactions(t *testing.T) {
 			t.Fatalf("got %v, stable up to %d, want %v, %d", got, stable, want, wantStable)
 		}
 	}
-	mustAppend(t, p, pids[2], 0, 1)    // 0
-	mustAppendTxn(t, p, pids[0], 0, 0) // 1
-	mustAppendTxn(t, p, pids[1], 0, 0) // 2
-	mustAppend(t, p, pids[2], 1, 1)    // 3
+	mustAppend(t, p, pids[2], 0, 1)    // offset 0
+	mustAppendTxn(t, p, pids[0], 0, 0) // offset 1
+	mustAppendTxn(t, p, pids[1], 0, 0) // offset 2
+	mustAppend(t, p, pids[2], 1, 1)    // offset 3
 	expect([]int64{0}, 1)
-	mustEnd(t, p, pids[1], 1, false) // 4
+	mustEnd(t, p, pids[1], 1, false) // offset 4
 	expect([]int64{0}, 1)
 	restart := func() {
 		s.close(t)
@@ -124,8 +125,8 @@ func TestTransactions(t *testing.T) {
 	}
 	restart()
 	expect([]int64{0}, 1)
-	mustAppendTxn(t, p, pids[0], 0, 1) // 5
-	mustEnd(t, p, pids[0], 0, true)    // 6
+	mustAppendTxn(t, p, pids[0], 0, 1) // offset 5
+	mustEnd(t, p, pids[0], 0, true)    // offset 6
 	expect([]int64{0, 1, 3, 5}, 7)
 	restart()
 	expect([]int64{0, 1, 3, 5}, 7)
@@ -135,7 +136,8 @@ func TestTransactions(t *testing.T) {
 	s.close(t)
 }
 
-// TestStableOfManyTransactions: who asks for the end of the log after all transactions have ended gets it, however many were open.
+// TestStableOfManyTransactions checks that the last stable offset equals the log end once all transactions have
+// completed, even if many were open.
 func TestStableOfManyTransactions(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
@@ -148,7 +150,7 @@ func TestStableOfManyTransactions(t *testing.T) {
 		}
 		mustAppendTxn(t, p, pids[i], 0, 0)
 	}
-	if err := p.Settle(int64(len(pids))); err != nil { // memory has the oldest alone now
+	if err := p.Settle(int64(len(pids))); err != nil { // evicts all but the oldest transactions from memory
 		t.Fatal(err)
 	}
 	for _, pid := range slices.Backward(pids) {
@@ -159,21 +161,22 @@ func TestStableOfManyTransactions(t *testing.T) {
 	}
 }
 
-// TestTransactionBeginsWithItsCoordinator: the first batch of a transaction asks, and where the coordinator refuses nothing is written.
+// TestTransactionBeginsWithItsCoordinator checks that only a transaction's first batch calls the coordinator, and that
+// nothing is written if the coordinator rejects it.
 func TestTransactionBeginsWithItsCoordinator(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
 	p := s.partition(Options{Num: 1})
-	refused, asked, ended := errors.New("refused"), 0, 0
-	send := func(sequence int32, answer error) error {
+	rejected, calls, ended := errors.New("refused"), 0, 0
+	send := func(sequence int32, result error) error {
 		begin := func(context.Context) (func(), error) {
-			asked++
-			return func() { ended++ }, answer
+			calls++
+			return func() { ended++ }, result
 		}
 		_, err := p.Append(t.Context(), txnBatch(t, 5000, 0, sequence), AppendOptions{AcksAll: true, Hurry: true, Now: time.Unix(1, 0), Txn: Txn{Begin: begin}})
 		return err
 	}
-	if err := send(0, refused); !errors.Is(err, refused) {
+	if err := send(0, rejected); !errors.Is(err, rejected) {
 		t.Fatalf("got %v, want the coordinator's error", err)
 	}
 	if state, err := p.State(t.Context()); err != nil || state.End != 0 {
@@ -184,12 +187,13 @@ func TestTransactionBeginsWithItsCoordinator(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if asked != 2 || ended != 1 {
-		t.Fatalf("the coordinator was asked %d times and released %d times, want 2 and 1", asked, ended)
+	if calls != 2 || ended != 1 {
+		t.Fatalf("the coordinator was called %d times and released %d times, want 2 and 1", calls, ended)
 	}
 }
 
-// TestLogStartInTransaction: while a transaction is open whose first batch was deleted, the last stable offset is the log start.
+// TestLogStartInTransaction checks that the last stable offset equals the log start if the first batch of an open
+// transaction was deleted.
 func TestLogStartInTransaction(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		mem := disk.NewMem()
@@ -220,14 +224,14 @@ func TestLogStartInTransaction(t *testing.T) {
 	}
 }
 
-// TestWakeAtEndOfTransaction: where a marker is committed before its append has returned, who waits for the end of the transaction is
-// told afterwards: when the marker was committed it had not ended yet.
+// TestWakeAtEndOfTransaction checks that waiting fetches are woken after a transaction completes, even if its marker
+// was committed before Append returned. At the time of that commit, the transaction was still open.
 func TestWakeAtEndOfTransaction(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
 	p := s.partition(Options{Num: 1})
 	settings := *p.Settings()
-	settings.Log.FlushMessages = 1000 // what is written is committed
+	settings.Log.FlushMessages = 1000 // batches are committed as soon as they are written
 	p.SetSettings(&settings)
 	pid, err := s.ids.Next()
 	if err != nil {
@@ -241,11 +245,12 @@ func TestWakeAtEndOfTransaction(t *testing.T) {
 	select {
 	case <-w.C:
 	default:
-		t.Error("nobody has told that the transaction has ended")
+		t.Error("the waiter was not woken at the end of the transaction")
 	}
 }
 
-// TestTransactionOfNextEpoch: a transaction that nobody has ended ends with the next one of its producer, and both at once.
+// TestTransactionOfNextEpoch checks that one marker ends both an abandoned transaction and the transaction in the
+// producer's next epoch.
 func TestTransactionOfNextEpoch(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
@@ -265,8 +270,9 @@ func TestTransactionOfNextEpoch(t *testing.T) {
 	}
 }
 
-// TestDamagedMarker: a partition whose log has a damaged marker can be used, and nothing waits for the end of its transaction.
-func TestDamagedMarker(t *testing.T) {
+// TestCorruptMarker checks that a partition with a corrupt marker still loads, and that its transaction does not hold
+// back the last stable offset.
+func TestCorruptMarker(t *testing.T) {
 	mem := disk.NewMem()
 	s := newStack(t, mem)
 	p := s.partition(Options{Num: 1})
@@ -278,7 +284,7 @@ func TestDamagedMarker(t *testing.T) {
 	mustEnd(t, p, pid, 0, true)
 	s.close(t)
 
-	if err := mem.RemoveAll("/d/cold"); err != nil { // so that all is read again
+	if err := mem.RemoveAll("/d/cold"); err != nil { // forces a replay of the whole log
 		t.Fatal(err)
 	}
 	f, err := mem.OpenReadWrite("/d/t-0/00000000000000000000.log", false)

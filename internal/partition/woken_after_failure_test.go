@@ -7,8 +7,8 @@ import (
 	"ottla/internal/producer"
 )
 
-// TestWokenAfterFailedBegin: a consumer with read_committed is woken when an append that was to begin a transaction has failed, and another batch was
-// committed before the failed one gave up its place.
+// TestWokenAfterFailedBegin checks that a read_committed consumer is woken when a transaction is cancelled because its
+// first append failed, if another batch was committed in the meantime.
 func TestWokenAfterFailedBegin(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
@@ -18,7 +18,7 @@ func TestWokenAfterFailedBegin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// This is what appendIdempotent has done when its append fails. It gives up the lock before it releases the pin.
+	// Reproduce the state of appendIdempotent after a failed append: it has released the lock, but not yet the pin.
 	pin, err := p.prod.Lookup(t.Context(), pid)
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestWokenAfterFailedBegin(t *testing.T) {
 	p.transacts.Store(true)
 	p.prod.Begin(&pin, p.log.Load().End())
 
-	mustAppend(t, p, -1, -1, 1) // of another producer, at the same offset
+	mustAppend(t, p, -1, -1, 1) // another producer's batch takes the same offset
 	w := NewWaiter()
 	p.Watch(w)
 	before, err := p.State(t.Context())
