@@ -33,7 +33,7 @@ func (s *stack) withheld(req kmsg.Request, version int16) bool {
 func TestFormerOwnerIsSilent(t *testing.T) {
 	constant := map[string]bool{"ApiVersions": true, "SaslHandshake": true, "GetTelemetrySubscriptions": true, "PushTelemetry": true}
 	// These cases commit a record when they are allowed. That works here, where only proofs fail. A real former owner
-	// cannot commit: see TestFormerCoordinatorAnswers in internal/sim.
+	// cannot commit: see TestFormerCoordinatorDoesNotRespond in internal/sim.
 	commits := map[string]bool{"OffsetCommit 1": true, "OffsetCommit 2": true, "ConsumerGroupHeartbeat 1": true, "InitProducerId 1": true,
 		"AddPartitionsToTxn 1": true, "AddOffsetsToTxn 1": true, "TxnOffsetCommit 1": true, "EndTxn 1": true}
 	w := newRightsWorld(t)

@@ -13,32 +13,33 @@ import (
 	"ottla/internal/batch"
 )
 
-// apps are applications that write to the compacted topic and commit how far they have read another one, both in one transaction, as Kafka Streams does.
+// apps simulates applications like Kafka Streams, which write to the compacted topic and commit their input offsets in
+// the same transaction.
 type apps struct {
 	r   *walk
-	txn *txnWorld // what consumers must see
+	txn *txnWorld // model of the records that consumers must see
 	all []*app
 }
 
 type app struct {
-	id        string // of its transactions and its group
+	id        string // transactional id and group id
 	pid       int64
-	committed int64 // offset; -1: none
-	pending   int64 // in the open transaction; -1: none
+	committed int64 // committed input offset, or -1
+	pending   int64 // input offset in the open transaction, or -1
 }
 
 const (
 	appCount = 4
-	input    = "input" // what they read
+	input    = "input" // the topic that the applications consume
 )
 
 func newApps(r *walk) *apps {
 	r.t.Helper()
 	r.createCompacted(map[string]string{"delete.retention.ms": "0"})
-	delete(r.models, compacted) // txn judges it
+	delete(r.models, compacted) // apps.txn checks this topic instead
 	r.create(input)
-	for _, kind := range []int8{0, 1} { // of groups, of transactions
-		req := kmsg.NewPtrFindCoordinatorRequest() // which makes the topic
+	for _, kind := range []int8{0, 1} { // group and transaction coordinator
+		req := kmsg.NewPtrFindCoordinatorRequest() // creates the internal topic
 		req.CoordinatorKey, req.CoordinatorType = "any", kind
 		r.do(req, 3)
 	}
@@ -51,23 +52,24 @@ func newApps(r *walk) *apps {
 	return a
 }
 
-// errand is something that a client asks for until it is done.
-type errand struct {
-	what    string
-	request func() kmsg.Request // a new one each time
+// clientCall is a request that a client retries until it succeeds.
+type clientCall struct {
+	name    string
+	request func() kmsg.Request // builds a new request for each attempt
 	version int16
 	code    func(kmsg.Response) int16
-	learn   func(kmsg.Response) // tells the model
+	apply   func(kmsg.Response) // updates the model after a success
 }
 
-// triesAgain says whether a client asks again after an error. CONCURRENT_TRANSACTIONS is one of those in Kafka's client, in this library it is not.
-func triesAgain(code int16) bool {
+// isRetriable reports whether a client retries after an error code. Kafka's client retries CONCURRENT_TRANSACTIONS,
+// although kerr does not mark it as retriable.
+func isRetriable(code int16) bool {
 	err := kerr.ErrorForCode(code)
 	return kerr.IsRetriable(err) || errors.Is(err, kerr.ConcurrentTransactions)
 }
 
-// finish asks until the answer is not to try again.
-func (a *apps) finish(e errand) {
+// finish retries a call until it succeeds. It fails the test on a permanent error, or after a minute.
+func (a *apps) finish(e clientCall) {
 	a.r.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		resp, err := a.r.try(e.request(), e.version)
@@ -77,27 +79,27 @@ func (a *apps) finish(e errand) {
 		}
 		switch {
 		case err == nil && code == codeNone:
-			e.learn(resp)
+			e.apply(resp)
 			return
-		case code != codeNone && !triesAgain(code):
-			a.r.t.Fatalf("%s: %v", e.what, kerr.ErrorForCode(code))
+		case code != codeNone && !isRetriable(code):
+			a.r.t.Fatalf("%s: %v", e.name, kerr.ErrorForCode(code))
 		case time.Now().After(deadline):
-			a.r.t.Fatalf("%s: still %v, %v", e.what, kerr.ErrorForCode(code), err)
+			a.r.t.Fatalf("%s: still %v, %v", e.name, kerr.ErrorForCode(code), err)
 		}
 		<-time.After(5 * time.Millisecond)
 	}
 }
 
-func (a *apps) begin(x *app) errand {
-	return errand{
-		what: x.id + " gets a producer id", version: 5,
+func (a *apps) begin(x *app) clientCall {
+	return clientCall{
+		name: x.id + " gets a producer id", version: 5,
 		request: func() kmsg.Request {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.TransactionalID, req.TransactionTimeoutMillis = &x.id, 900_000
 			return req
 		},
 		code: func(resp kmsg.Response) int16 { return resp.(*kmsg.InitProducerIDResponse).ErrorCode },
-		learn: func(resp kmsg.Response) {
+		apply: func(resp kmsg.Response) {
 			r := resp.(*kmsg.InitProducerIDResponse)
 			x.pid = r.ProducerID
 			a.txn.producers[x.pid] = &txnProducer{epoch: r.ProducerEpoch, bumps: true}
@@ -105,7 +107,7 @@ func (a *apps) begin(x *app) errand {
 	}
 }
 
-func (a *apps) write(x *app) errand {
+func (a *apps) write(x *app) clientCall {
 	a.txn.number++
 	p, key, value := a.txn.producers[x.pid], fmt.Sprint("k", a.r.rng.IntN(8)), fmt.Sprint("value ", a.txn.number)
 	h := batch.Header{ProducerID: x.pid, ProducerEpoch: p.epoch, BaseSequence: p.sequence, LeaderEpoch: -1, Attributes: batch.AttributeTransactional}
@@ -113,15 +115,15 @@ func (a *apps) write(x *app) errand {
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
-	return errand{
-		what: fmt.Sprintf("%s writes %s, sequence %d of epoch %d", x.id, value, p.sequence, p.epoch), version: 12,
+	return clientCall{
+		name: fmt.Sprintf("%s writes %s, sequence %d of epoch %d", x.id, value, p.sequence, p.epoch), version: 12,
 		request: func() kmsg.Request {
 			req := produceRequest(compacted, -1, slices.Clone(data))
 			req.TransactionID = &x.id
 			return req
 		},
 		code: func(resp kmsg.Response) int16 { return resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode },
-		learn: func(resp kmsg.Response) {
+		apply: func(resp kmsg.Response) {
 			offset := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset
 			if len(p.open) == 0 {
 				p.first = offset
@@ -132,10 +134,10 @@ func (a *apps) write(x *app) errand {
 	}
 }
 
-// commitsOffset commits how far the group has read, in the transaction or at once.
-func (a *apps) commitsOffset(x *app, inTxn bool) errand {
+// commitOffset returns a call that commits the group's next offset, inside or outside the transaction.
+func (a *apps) commitOffset(x *app, inTxn bool) clientCall {
 	offset := max(x.committed, x.pending) + 1 + a.r.rng.Int64N(5)
-	e := errand{what: fmt.Sprintf("%s commits offset %d, in a transaction %v", x.id, offset, inTxn), version: 9}
+	e := clientCall{name: fmt.Sprintf("%s commits offset %d, in a transaction %v", x.id, offset, inTxn), version: 9}
 	if !inTxn {
 		e.request = func() kmsg.Request {
 			req := kmsg.NewPtrOffsetCommitRequest()
@@ -146,7 +148,7 @@ func (a *apps) commitsOffset(x *app, inTxn bool) errand {
 		e.code = func(resp kmsg.Response) int16 {
 			return resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 		}
-		e.learn = func(kmsg.Response) { x.committed = offset }
+		e.apply = func(kmsg.Response) { x.committed = offset }
 		return e
 	}
 	p := a.txn.producers[x.pid]
@@ -160,21 +162,21 @@ func (a *apps) commitsOffset(x *app, inTxn bool) errand {
 	e.code = func(resp kmsg.Response) int16 {
 		return resp.(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 	}
-	e.learn = func(kmsg.Response) { x.pending = offset }
+	e.apply = func(kmsg.Response) { x.pending = offset }
 	return e
 }
 
-func (a *apps) end(x *app) errand {
+func (a *apps) end(x *app) clientCall {
 	p, commit := a.txn.producers[x.pid], a.r.rng.IntN(3) > 0
-	return errand{
-		what: fmt.Sprintf("%s ends its transaction, commit %v", x.id, commit), version: 5,
+	return clientCall{
+		name: fmt.Sprintf("%s ends its transaction, commit %v", x.id, commit), version: 5,
 		request: func() kmsg.Request {
 			req := kmsg.NewPtrEndTxnRequest()
 			req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = x.id, x.pid, p.epoch, commit
 			return req
 		},
 		code: func(resp kmsg.Response) int16 { return resp.(*kmsg.EndTxnResponse).ErrorCode },
-		learn: func(resp kmsg.Response) {
+		apply: func(resp kmsg.Response) {
 			if commit {
 				a.txn.committed = append(a.txn.committed, p.open...)
 				x.committed = max(x.committed, x.pending)
@@ -187,8 +189,8 @@ func (a *apps) end(x *app) errand {
 	}
 }
 
-// next is what one of them does next.
-func (a *apps) next() errand {
+// next returns a random call for a random application.
+func (a *apps) next() clientCall {
 	x := a.all[a.r.rng.IntN(len(a.all))]
 	isOpen := x.pending >= 0 || len(a.txn.producers[x.pid].open) > 0
 	switch n := a.r.rng.IntN(20); {
@@ -197,9 +199,9 @@ func (a *apps) next() errand {
 			return a.begin(x)
 		}
 	case n < 3 && x.pending < 0:
-		return a.commitsOffset(x, false)
+		return a.commitOffset(x, false)
 	case n < 6:
-		return a.commitsOffset(x, true)
+		return a.commitOffset(x, true)
 	case n < 11 && isOpen:
 		return a.end(x)
 	}
@@ -209,17 +211,18 @@ func (a *apps) next() errand {
 func (a *apps) step() {
 	a.r.t.Helper()
 	e := a.next()
-	a.r.note("%s", e.what)
+	a.r.note("%s", e.name)
 	a.finish(e)
 }
 
-func (a *apps) compacts() {
+func (a *apps) compact() {
 	a.r.t.Helper()
 	a.r.note("compact")
 	a.txn.compact()
 }
 
-// check compares what consumers see and what groups have committed. Markers follow the answer to the end of a transaction.
+// check compares the visible records and the committed offsets with the model. It polls, because markers are written
+// after the EndTxn response.
 func (a *apps) check() {
 	a.r.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(5 * time.Millisecond) {

@@ -18,7 +18,7 @@ import (
 	"ottla/internal/txn"
 )
 
-// openCoordinators gives a broker groups and transactions, composed as internal/node composes them.
+// openCoordinators starts the group and transaction coordinators, wired as in internal/node.
 func (b *testBroker) openCoordinators() (err error) {
 	dir := filepath.Join(dataDir, "groups")
 	if err := b.fs.MkdirAll(dir); err != nil {
@@ -43,7 +43,7 @@ func (b *testBroker) openCoordinators() (err error) {
 	b.transactions = transactor.New(transactor.Options{
 		Topic: b.internalTopic(transactor.Topic),
 		Target: func(p txn.Partition) *partition.Partition {
-			found, _ := b.catalog.Partition(p.Topic, p.Index) // nil with an error
+			found, _ := b.catalog.Partition(p.Topic, p.Index) // nil on error
 			return found
 		},
 		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
@@ -77,14 +77,15 @@ func (b *testBroker) internalTopic(name string) statelog.Topic {
 
 func (b *testBroker) closeCoordinators() {
 	if b.transactions != nil {
-		b.transactions.Close() // before groups, which decide the offsets of transactions
+		b.transactions.Close() // first, because it calls the group coordinator to complete transactional offsets
 	}
 	if b.groups != nil {
 		b.groups.Close()
 	}
 }
 
-// groupTopics shows the catalog to groups. No group here has members, who alone would ask what has changed.
+// groupTopics adapts the catalog to group.Topics. Its Revision is only approximate, which suffices because only groups
+// with members use it.
 type groupTopics struct{ catalog *catalog.Catalog }
 
 func (g groupTopics) info(t *catalog.Topic, found bool) (group.TopicInfo, bool) {

@@ -29,16 +29,16 @@ type ackedBatch struct {
 	bytes  []byte
 }
 
-// acked is all that brokers have acknowledged to the client of a test.
+// acked records everything that brokers have acknowledged to the test's client.
 type acked struct {
 	batches   map[shard][]ackedBatch
 	ends      map[shard]int64
-	pid       int64 // of the idempotent producer
+	pid       int64 // id of the idempotent producer
 	sequences map[shard]int64
-	// trimmed is a batch that was deleted from its log: only the cold store can recognise its retry.
+	// trimmed is a batch that was deleted from its log, so only the cold store can recognise its retry.
 	trimmed   ackedBatch
-	aborted   []int64 // first offsets in txnShard
-	committed int64   // of the consumer group
+	aborted   []int64 // first offsets of the aborted transactions in txnShard
+	committed int64   // the consumer group's offset
 }
 
 var (
@@ -131,7 +131,7 @@ func (n *wholeNode) add(a *acked, p shard, b []byte) int16 {
 	return 0
 }
 
-// work writes records in a new segment of each partition, two transactions and a consumer group's offset.
+// work writes records to a new segment of each partition, runs two transactions, and commits a group offset.
 func (n *wholeNode) work(a *acked, round int64) {
 	n.t.Helper()
 	stamp := round * 2 * time.Hour.Milliseconds()
@@ -179,7 +179,7 @@ func (n *wholeNode) transact(a *acked, stamp int64, commit bool) {
 	}
 	ended := n.request(&kmsg.EndTxnRequest{TransactionalID: "txn", ProducerID: id.ProducerID, ProducerEpoch: id.ProducerEpoch, Commit: commit})
 	n.must("end a transaction", ended.(*kmsg.EndTxnResponse).ErrorCode)
-	<-time.After(time.Second) // for the marker
+	<-time.After(time.Second) // wait for the marker
 	a.ends[txnShard]++
 }
 
@@ -201,12 +201,12 @@ func (n *wholeNode) fetchAt(p shard, offset int64, isolation int8) kmsg.FetchRes
 // servedBy reports whether a response starts with the batch.
 func (b ackedBatch) servedBy(records []byte) bool {
 	got, err := batch.Parse(records)
-	const checksumAt = 17 // the broker sets the offset and the leader epoch before it
+	const checksumAt = 17 // skip the earlier fields, because the broker sets the offset and the leader epoch
 	return err == nil && got.Header().BaseOffset == b.offset && bytes.Equal(got.Bytes()[checksumAt:], b.bytes[checksumAt:])
 }
 
-// probe reads all that was acknowledged, and adds a record to each partition. A wrong response fails the test. It
-// returns the requests that got an error.
+// probe reads all acknowledged data, and adds a record to each partition. A wrong response fails the test. It returns
+// the requests that got an error.
 func (n *wholeNode) probe(a *acked) (failed []string) {
 	n.t.Helper()
 	ok := func(code int16, format string, args ...any) bool {
@@ -259,8 +259,8 @@ func (n *wholeNode) committedOffset() (code int16, offset int64) {
 	return code, offset
 }
 
-// wantWhole fails the test unless the broker serves all that was acknowledged.
-func (n *wholeNode) wantWhole(a *acked, when string) {
+// wantAllServed fails the test unless the broker serves all acknowledged data.
+func (n *wholeNode) wantAllServed(a *acked, when string) {
 	n.t.Helper()
 	if failed := n.probe(a); len(failed) > 0 {
 		n.t.Fatalf("%s: %q\n%s", when, failed, n.log)

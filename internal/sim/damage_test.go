@@ -52,7 +52,7 @@ func objectBytes(t *testing.T, store objects.Store, name string) []byte {
 	return b
 }
 
-// readCheckpoint returns the checkpoint that the newest object of the log names.
+// readCheckpoint returns the volume checkpoint that the newest log/ object refers to.
 func readCheckpoint(t *testing.T, store objects.Store) (c storedCheckpoint) {
 	t.Helper()
 	var head struct{ Base string }
@@ -68,7 +68,7 @@ func readCheckpoint(t *testing.T, store objects.Store) (c storedCheckpoint) {
 	return c
 }
 
-// inBubble runs a test whose clock is later than all times in the store of filledStore.
+// inBubble runs a subtest in a synctest bubble, with the clock set after all timestamps in the result of filledStore.
 func inBubble(t *testing.T, name string, test func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -78,8 +78,8 @@ func inBubble(t *testing.T, name string, test func(t *testing.T)) {
 	})
 }
 
-// filledStore returns the store of a broker that was killed. It has a checkpoint with data of two owners, and later
-// objects of the log, one of them with parts.
+// filledStore returns the object store of a killed broker. It contains a checkpoint with data from two owners, and
+// later log/ objects, one of which has part/ objects.
 func filledStore(t *testing.T) (store *objects.Mem, a *acked) {
 	synctest.Test(t, func(t *testing.T) {
 		store = objects.NewMem()
@@ -107,28 +107,28 @@ func filledStore(t *testing.T) (store *objects.Mem, a *acked) {
 	return store, a
 }
 
-// harm is one way to damage an object or a file. A nil result of change removes it.
-type harm struct {
+// corruption is one way to corrupt an object or a file. If change returns nil, the target is removed.
+type corruption struct {
 	name, target string
 	change       func([]byte) []byte
 }
 
-func removeAndShorten(target string) []harm {
-	return []harm{
+func removeAndShorten(target string) []corruption {
+	return []corruption{
 		{"remove " + target, target, func([]byte) []byte { return nil }},
 		{"shorten " + target, target, func(b []byte) []byte { return b[:len(b)/2] }},
 	}
 }
 
-func flipAt(target, what string, at int) harm {
-	return harm{fmt.Sprintf("flip %s at %d%s", target, at, what), target, func(b []byte) []byte {
+func flipAt(target, what string, at int) corruption {
+	return corruption{fmt.Sprintf("flip %s at %d%s", target, at, what), target, func(b []byte) []byte {
 		b = slices.Clone(b)
 		b[at] ^= 2
 		return b
 	}}
 }
 
-// coveredBytes returns positions in a file that a checksum covers.
+// coveredBytes returns some positions in a file that are covered by a checksum.
 func coveredBytes(name string, content []byte) (at []int) {
 	switch base := path.Base(name); {
 	case len(content) == 0:
@@ -147,15 +147,16 @@ func coveredBytes(name string, content []byte) (at []int) {
 	return at
 }
 
-// storeHarms returns the ways to damage each object of the store.
-func storeHarms(t *testing.T, store *objects.Mem) (harms []harm) {
+// storeCorruptions returns the corruptions to try for each object in the store.
+func storeCorruptions(t *testing.T, store *objects.Mem) (corruptions []corruption) {
 	newest := objectNames(t, store, "log/")[0]
 	for _, name := range objectNames(t, store, "") {
-		if harms = append(harms, removeAndShorten(name)...); name == newest {
-			harms = slices.Delete(harms, len(harms)-2, len(harms)-1) // its loss looks like an older store
+		if corruptions = append(corruptions, removeAndShorten(name)...); name == newest {
+			// Do not remove the newest object: the result would be a valid, older store.
+			corruptions = slices.Delete(corruptions, len(corruptions)-2, len(corruptions)-1)
 		}
 		if !strings.HasPrefix(name, "data/") {
-			harms = append(harms, flipAt(name, "", len(objectBytes(t, store, name))/2))
+			corruptions = append(corruptions, flipAt(name, "", len(objectBytes(t, store, name))/2))
 		}
 	}
 	files := readCheckpoint(t, store).Files
@@ -173,25 +174,25 @@ func storeHarms(t *testing.T, store *objects.Mem) (harms []harm) {
 		for _, at := range coveredBytes(f.Name, content) {
 			for _, p := range f.Pieces {
 				if at >= 0 && at < p.Bytes {
-					harms = append(harms, flipAt(p.Object, " in "+f.Name, p.At+at))
+					corruptions = append(corruptions, flipAt(p.Object, " in "+f.Name, p.At+at))
 				}
 				at -= p.Bytes
 			}
 		}
 	}
-	return harms
+	return corruptions
 }
 
-// sample returns all harms in the long run, and else about n of them.
-func sample(harms []harm, n int) (some []harm) {
-	for i := 0; i < len(harms); i += longtest.Or(len(harms)/n|1, 1) {
-		some = append(some, harms[i])
+// sample returns all corruptions in a long test run, and about n of them otherwise.
+func sample(corruptions []corruption, n int) (some []corruption) {
+	for i := 0; i < len(corruptions); i += longtest.Or(len(corruptions)/n|1, 1) {
+		some = append(some, corruptions[i])
 	}
 	return some
 }
 
-// apply damages an object, and returns a function that puts it back.
-func (h harm) apply(t *testing.T, store objects.Store) (restore func()) {
+// apply corrupts an object, and returns a function that restores it.
+func (h corruption) apply(t *testing.T, store objects.Store) (restore func()) {
 	put := func(b []byte) {
 		err := store.Delete(t.Context(), []string{h.target})
 		if err == nil && b != nil {
@@ -206,13 +207,14 @@ func (h harm) apply(t *testing.T, store objects.Store) (restore func()) {
 	return func() { put(whole) }
 }
 
-// TestDamagedStore damages each object in turn, and takes over. Each record is served or an error names the object, and
-// all is whole when the object is back: without a restart, and for the next owner.
+// TestDamagedStore corrupts each object in turn, and starts a new owner. Each record must be served, or an error must
+// identify the object. Once the object is restored, all data must be served, both without a restart and by the next
+// owner.
 func TestDamagedStore(t *testing.T) {
 	t.Parallel()
 	filled, before := filledStore(t)
 	outcomes := map[string]int{}
-	for _, h := range sample(storeHarms(t, filled), 12) {
+	for _, h := range sample(storeCorruptions(t, filled), 12) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store, a := filled.Clone(), before.clone()
 			restore := h.apply(t, store)
@@ -231,10 +233,10 @@ func TestDamagedStore(t *testing.T) {
 				n.awaitCheckpoint(store)
 				restore()
 				<-time.After(10 * time.Second)
-				n.wantWhole(a, "with the object back")
+				n.wantAllServed(a, "with the object back")
 			}
 			n.kill()
-			mustTakeOverStore(t, store).wantWhole(a, "after the next takeover")
+			mustTakeOverStore(t, store).wantAllServed(a, "after the next takeover")
 		})
 	}
 	if t.Log(outcomes); outcomes["refused"] == 0 || outcomes["partly served"] == 0 {
@@ -261,24 +263,24 @@ func localFiles(t *testing.T, fsys disk.FS, dir string) map[string][]byte {
 	return files
 }
 
-// TestDamagedLocalCopy damages each file of the local copy in turn. The broker serves the right records or names the
-// file, and the damage never reaches the store.
+// TestDamagedLocalCopy corrupts each file of the local copy in turn. The broker must serve the right records or log the
+// file's name, and the corruption must never reach the object store.
 func TestDamagedLocalCopy(t *testing.T) {
 	t.Parallel()
 	filled, before := filledStore(t)
-	// The copy has bytes that were fetched from the store, and bytes that no checkpoint has yet.
+	// The local copy holds both bytes fetched from the object store and bytes that are in no checkpoint yet.
 	serving := func(t *testing.T) (*objects.Mem, *acked, *wholeNode) {
 		store, a := filled.Clone(), before.clone()
 		n := mustTakeOverStore(t, store)
-		n.wantWhole(a, "before the damage")
+		n.wantAllServed(a, "before the damage")
 		return store, a, n
 	}
-	var harms []harm
+	var corruptions []corruption
 	inBubble(t, "list", func(t *testing.T) {
 		_, _, n := serving(t)
 		files := localFiles(t, n.local, wholeNodeDir)
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			harms = append(append(harms, removeAndShorten(name)...), harm{"flip " + name, name, func(b []byte) []byte {
+			corruptions = append(append(corruptions, removeAndShorten(name)...), corruption{"flip " + name, name, func(b []byte) []byte {
 				if len(b) > 0 {
 					b[len(b)-1] ^= 2
 				}
@@ -287,7 +289,7 @@ func TestDamagedLocalCopy(t *testing.T) {
 		}
 	})
 	gaveUp := 0
-	for _, h := range sample(harms, 6) {
+	for _, h := range sample(corruptions, 6) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store, a, n := serving(t)
 			h.applyToFile(t, n.local)
@@ -299,7 +301,7 @@ func TestDamagedLocalCopy(t *testing.T) {
 				t.Errorf("no error names the file: %q, %v\n%s", failed, n.v.Err(), n.log)
 			}
 			n.kill()
-			mustTakeOverStore(t, store).wantWhole(a, "after the next takeover")
+			mustTakeOverStore(t, store).wantAllServed(a, "after the next takeover")
 		})
 	}
 	if t.Logf("%d brokers gave up their copy", gaveUp); gaveUp == 0 {
@@ -307,11 +309,11 @@ func TestDamagedLocalCopy(t *testing.T) {
 	}
 }
 
-// applyToFile damages a file in place, so that open handles see it.
-func (h harm) applyToFile(t *testing.T, fsys disk.FS) {
+// applyToFile corrupts a file in place, so that open handles see the change.
+func (h corruption) applyToFile(t *testing.T, fsys disk.FS) {
 	whole, err := disk.ReadFile(fsys, h.target, 1<<30)
 	if err != nil {
-		t.Skipf("this run has no such file: %v", err) // Pebble numbers its files in the background
+		t.Skipf("this run has no such file: %v", err) // Pebble's file numbers vary between runs
 	}
 	if changed := h.change(append([]byte{}, whole...)); changed == nil {
 		err = fsys.Remove(h.target)

@@ -9,11 +9,11 @@ import (
 	"ottla/internal/longtest"
 )
 
-// The dying disk: many clients write at once to several partitions while the disk begins to fail for good. So several
-// parts of the broker meet an error at the same moment, each in the middle of what the other does about it. The crash
-// loops have one client at a time, and do not get there.
+// In this test, many clients write concurrently to several partitions while the disk fails permanently. Several parts
+// of the broker then get an error while others are still handling theirs. The crash loops cannot reach these states,
+// because they run one client at a time.
 
-// dyingClient is a producer that sends a few batches at a time, and each that failed once more.
+// dyingClient is a producer that sends batches in bursts, and retries each failed batch once.
 type dyingClient struct {
 	topic   string
 	pid     int64
@@ -22,10 +22,10 @@ type dyingClient struct {
 
 type dyingBatch struct {
 	base, records int64
-	offset        int64 // -1: never answered with success
+	offset        int64 // -1 if never acknowledged
 }
 
-// burst is how many requests a client has in flight, as in Kafka's clients.
+// burst is the number of requests that a client has in flight, as in Kafka's clients.
 const burst = 5
 
 func (c *dyingClient) run(w *world, bursts int) {
@@ -37,7 +37,7 @@ func (c *dyingClient) run(w *world, bursts int) {
 			next += sent[i].records
 		}
 		failed := false
-		for range 2 { // the second time only what has failed
+		for range 2 { // the second iteration retries the failed batches
 			var flights [burst]flight
 			for i, b := range sent {
 				if b.offset < 0 {
@@ -66,8 +66,8 @@ func (c *dyingClient) run(w *world, bursts int) {
 	}
 }
 
-// learn tells the model what the client was answered.
-func (c *dyingClient) learn(r *loopRun) {
+// updateModel records the client's acknowledged and unacknowledged batches in the model.
+func (c *dyingClient) updateModel(r *loopRun) {
 	for _, b := range c.batches {
 		if b.offset >= 0 {
 			r.models[c.topic].acknowledge(c.pid, 0, b.base, b.records, b.offset)
@@ -77,8 +77,9 @@ func (c *dyingClient) learn(r *loopRun) {
 	}
 }
 
-// die runs clients until the disk has failed under all of them, and judges what a crash leaves then.
-func die(t *testing.T, fault disk.Fault) error {
+// runDyingDisk runs clients until the fault has stopped them all, and then verifies the data after a kill and after a
+// power loss.
+func runDyingDisk(t *testing.T, fault disk.Fault) error {
 	t.Helper()
 	const topics, clients, bursts = 3, 6, 12
 	r := newLoopRun(t, disk.NewMem(), disk.NewFaults(), nil)
@@ -100,7 +101,7 @@ func die(t *testing.T, fault disk.Fault) error {
 	}
 	wg.Wait()
 	for _, c := range all {
-		c.learn(r)
+		c.updateModel(r)
 	}
 	killed, lost := r.mem.KillClone(), r.mem.CrashClone(0, fault.At)
 	r.b.kill(t)
@@ -112,15 +113,15 @@ func die(t *testing.T, fault disk.Fault) error {
 	return nil
 }
 
-// TestDyingDisk: what was answered with success is there after the crash, however many parts of the broker met the
-// failing disk at once.
+// TestDyingDisk checks that acknowledged batches survive a crash, even if several parts of the broker hit disk errors
+// concurrently.
 func TestDyingDisk(t *testing.T) {
 	t.Parallel()
 	for at := int64(0); at < 60; at += longtest.Or[int64](5, 1) {
 		for what, ops := range map[string]disk.OpKind{
 			"all": disk.OpMutating, "fsyncs": disk.OpSync | disk.OpSyncDir | disk.OpSyncFS, "fsyncs of files": disk.OpSync,
 		} {
-			if err := die(t, disk.Fault{At: at, Times: disk.Forever, Ops: ops}); err != nil {
+			if err := runDyingDisk(t, disk.Fault{At: at, Times: disk.Forever, Ops: ops}); err != nil {
 				t.Fatalf("%s fail from operation %d on, then %v", what, at, err)
 			}
 		}

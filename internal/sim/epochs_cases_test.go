@@ -9,25 +9,25 @@ import (
 	"ottla/internal/disk"
 )
 
-// epochEnd asks where a leader epoch ended, as a consumer does that was told of it.
-func (w *world) epochEnd(topic string, asked int32) (epoch int32, end int64) {
+// epochEnd requests the end offset of a leader epoch with OffsetForLeaderEpoch, as a consumer does.
+func (w *world) epochEnd(topic string, requested int32) (epoch int32, end int64) {
 	w.t.Helper()
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	rt := kmsg.NewOffsetForLeaderEpochRequestTopic()
 	rt.Topic = topic
 	rp := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	rp.CurrentLeaderEpoch, rp.LeaderEpoch = -1, asked
+	rp.CurrentLeaderEpoch, rp.LeaderEpoch = -1, requested
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	p := w.do(req, 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
 	if p.ErrorCode != codeNone {
-		w.t.Fatalf("end of epoch %d of %s: code %d", asked, topic, p.ErrorCode)
+		w.t.Fatalf("end of epoch %d of %s: code %d", requested, topic, p.ErrorCode)
 	}
 	return p.LeaderEpoch, p.EndOffset
 }
 
-// toldEpoch is the leader epoch that a consumer hears of when it asks for the end.
-func (w *world) toldEpoch(topic string) int32 {
+// reportedEpoch returns the leader epoch that ListOffsets reports for the end of the log.
+func (w *world) reportedEpoch(topic string) int32 {
 	w.t.Helper()
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
@@ -40,9 +40,9 @@ func (w *world) toldEpoch(topic string) int32 {
 	return w.do(req, 5).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].LeaderEpoch
 }
 
-// TestEveryEpochHasAnEnd kills the broker again and again, now and then with records in
-// between. A consumer that was told of an epoch under which nothing was written must not
-// hear that nobody knows it: it would take the log for truncated, and skip or repeat records.
+// TestEveryEpochHasAnEnd kills the broker repeatedly, sometimes with writes in between. Every leader epoch that a
+// consumer has seen must have an end offset, even if it has no records. Otherwise the consumer would assume a
+// truncation, and skip or repeat records.
 func TestEveryEpochHasAnEnd(t *testing.T) {
 	for _, survivor := range []string{"kill -9", "power loss"} {
 		t.Run(survivor, func(t *testing.T) {
@@ -52,11 +52,11 @@ func TestEveryEpochHasAnEnd(t *testing.T) {
 			w.create(topic)
 			w.create(empty)
 			pid := w.init()
-			ends := map[int32]int64{} // of each epoch that was told of
+			ends := map[int32]int64{} // end offset of each reported epoch
 			written := int64(0)
 			for run, records := range []int64{0, 3, 0, 0, 2, 0, 1, 1, 0, 0} {
-				epoch := w.toldEpoch(topic)
-				if _, told := ends[epoch]; told {
+				epoch := w.reportedEpoch(topic)
+				if _, seen := ends[epoch]; seen {
 					t.Fatalf("run %d has the epoch %d of another one", run, epoch)
 				}
 				if records > 0 {
@@ -73,7 +73,7 @@ func TestEveryEpochHasAnEnd(t *testing.T) {
 					}
 				}
 				if e, got := w.epochEnd(topic, epoch+1); e != -1 || got != -1 {
-					t.Errorf("run %d: epoch %d, which is not in force yet, ends at %d (epoch %d)", run, epoch+1, got, e)
+					t.Errorf("run %d: epoch %d, which has not started yet, ends at %d (epoch %d)", run, epoch+1, got, e)
 				}
 				if survivor == "kill -9" {
 					w.crash(w.mem.KillClone())
@@ -86,8 +86,8 @@ func TestEveryEpochHasAnEnd(t *testing.T) {
 	}
 }
 
-// TestEpochAfterCleanStop checks that each owner of a volume has a new leader epoch, and that a single broker keeps its
-// own. Neither consumers nor producers may lose their place.
+// TestEpochAfterCleanStop checks that after a clean shutdown, the next owner of a volume has a new leader epoch,
+// whereas a single broker keeps its epoch. Neither consumers nor producers may lose their position.
 func TestEpochAfterCleanStop(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		t.Run(fmt.Sprint("shared ", shared), func(t *testing.T) {
@@ -101,7 +101,7 @@ func TestEpochAfterCleanStop(t *testing.T) {
 			pid, written := w.init(), int64(0)
 			ends := map[int32]int64{}
 			for run, records := range []int64{2, 0, 3, 0, 0, 1, 0} {
-				epoch, want := w.toldEpoch(topic), int32(0)
+				epoch, want := w.reportedEpoch(topic), int32(0)
 				if shared {
 					want = int32(run)
 				}

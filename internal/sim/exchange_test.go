@@ -8,8 +8,8 @@ import (
 	"ottla/internal/batch"
 )
 
-// An exchange is a request and its answer, as a line between the operations of the disk: see disk.Mem.Note. Nobody else needs what
-// it holds, and most are never read.
+// An exchange is a request and its response, recorded in the disk's trace with disk.Mem.Note. It is formatted lazily,
+// because most traces are never printed.
 type exchange struct {
 	req  kmsg.Request
 	resp kmsg.Response
@@ -32,9 +32,9 @@ func (x exchange) String() string {
 		what, code = fmt.Sprintf("%s: %d", what, resp.ProducerID), resp.ErrorCode
 	}
 	if code != 0 {
-		return fmt.Sprintf("answered with code %d: %s", code, what)
+		return fmt.Sprintf("response with code %d: %s", code, what)
 	}
-	return "answered: " + what
+	return "response: " + what
 }
 
 func describeBatch(records []byte) string {

@@ -11,14 +11,14 @@ import (
 	"ottla/internal/disk"
 )
 
-// question is a request that changes nothing, or that a former owner refuses.
-type question struct {
+// staleQuery is a request that changes nothing, or that a former owner rejects.
+type staleQuery struct {
 	what    string
 	version int16
 	request kmsg.Request
 }
 
-// formerWorld is a broker with data, and another one that has taken it over and changed all of it.
+// formerWorld holds two brokers: a former owner, and a new owner that has taken over and changed all the data.
 type formerWorld struct {
 	former, owner *world
 
@@ -41,7 +41,7 @@ func newFormerWorld(t *testing.T, unproved bool) *formerWorld {
 	a := newApps(newWalk(w, 1))
 	x := a.all[0]
 	a.finish(a.write(x))
-	a.finish(a.commitsOffset(x, false))
+	a.finish(a.commitOffset(x, false))
 
 	next := *w
 	f.owner, w.b = &next, nil
@@ -51,7 +51,7 @@ func newFormerWorld(t *testing.T, unproved bool) *formerWorld {
 	t.Cleanup(func() { next.b.stop(t) })
 	a.r.world = &next
 	a.txn.world = &next
-	a.finish(a.commitsOffset(x, false))
+	a.finish(a.commitOffset(x, false))
 	a.finish(a.end(x))
 	a.finish(a.begin(a.all[1]))
 	next.wantAppend(next.send(topic, f.pid, 0, 2, 2))
@@ -65,8 +65,8 @@ func newFormerWorld(t *testing.T, unproved bool) *formerWorld {
 	return f
 }
 
-// questions are about what has changed.
-func (f *formerWorld) questions() []question {
+// queries returns requests for the state that the new owner has changed.
+func (f *formerWorld) queries() []staleQuery {
 	listOffsets := func(timestamp int64) kmsg.Request {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Timestamp = timestamp
@@ -77,7 +77,7 @@ func (f *formerWorld) questions() []question {
 	p.FetchOffset, p.PartitionMaxBytes = 3, 1<<20
 	fetch.MaxBytes, fetch.SessionEpoch, fetch.Topics = 1<<20, -1, []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	one, created := []int32{0}, kmsg.StringPtr("created")
-	return []question{
+	return []staleQuery{
 		{"a batch that follows", 9, produceRequest(topic, -1, batchOf(f.pid, 0, 4, 1, 0))},
 		{"records at the end", 11, fetch},
 		{"the end of a log", 5, listOffsets(-1)},
@@ -93,33 +93,34 @@ func (f *formerWorld) questions() []question {
 	}
 }
 
-// ask returns the answers; nil: there was none.
-func ask(w *world, all []question) []kmsg.Response {
-	answers := make([]kmsg.Response, len(all))
+// sendAll sends the requests concurrently. It returns their responses, with nil for a request that got none.
+func sendAll(w *world, all []staleQuery) []kmsg.Response {
+	responses := make([]kmsg.Response, len(all))
 	var wg sync.WaitGroup
 	for i, q := range all {
-		wg.Go(func() { answers[i], _ = w.try(q.request, q.version) })
+		wg.Go(func() { responses[i], _ = w.try(q.request, q.version) })
 	}
 	wg.Wait()
-	return answers
+	return responses
 }
 
-// TestFormerOwnerAnswers asks a broker that was replaced, and has not noticed, about what has changed since. Without proofs all of its answers are wrong.
-func TestFormerOwnerAnswers(t *testing.T) {
+// TestFormerOwnerDoesNotRespond queries a broker that was replaced and has not noticed. It must not respond. As a
+// control, all its responses must be stale when ownership checks are disabled.
+func TestFormerOwnerDoesNotRespond(t *testing.T) {
 	for _, unproved := range []bool{false, true} {
-		t.Run(fmt.Sprintf("without proofs %v", unproved), func(t *testing.T) {
+		t.Run(fmt.Sprintf("without ownership checks %v", unproved), func(t *testing.T) {
 			t.Parallel()
 			f := newFormerWorld(t, unproved)
-			all := f.questions()
-			said, right := ask(f.former, all), ask(f.owner, f.questions())
+			all := f.queries()
+			stale, right := sendAll(f.former, all), sendAll(f.owner, f.queries())
 			for i, q := range all {
 				switch {
 				case right[i] == nil:
-					t.Errorf("%s: the owner does not answer", q.what)
-				case unproved && (said[i] == nil || reflect.DeepEqual(said[i], right[i])):
-					t.Errorf("%s: nothing has changed, so that this proves nothing: %+v", q.what, said[i])
-				case !unproved && said[i] != nil:
-					t.Errorf("%s: a former owner answers %+v", q.what, said[i])
+					t.Errorf("%s: the owner does not respond", q.what)
+				case unproved && (stale[i] == nil || reflect.DeepEqual(stale[i], right[i])):
+					t.Errorf("%s: nothing has changed, so that this proves nothing: %+v", q.what, stale[i])
+				case !unproved && stale[i] != nil:
+					t.Errorf("%s: a former owner responds %+v", q.what, stale[i])
 				}
 			}
 		})

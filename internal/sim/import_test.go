@@ -14,8 +14,8 @@ import (
 	"ottla/internal/node"
 )
 
-// tornDirectory returns what a power loss may leave of a single broker: records that only the journal has, and torn
-// writes at the ends of a segment, the catalog, the manifests and the table of sources.
+// tornDirectory returns a single broker's data directory as a power loss may leave it. Some records are only in the
+// journal, and a segment, the catalog, the manifests and producer-sources.json end in torn writes.
 func tornDirectory(t *testing.T) (left *disk.Mem, a *acked) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startSingleNode(t, disk.NewMem())
@@ -49,7 +49,7 @@ func wantServedWhole(t *testing.T, store objects.Store, a *acked) {
 	}
 	for range 2 {
 		n := mustTakeOverStore(t, store)
-		if n.wantWhole(a, "after the import"); n.log.String() != "" {
+		if n.wantAllServed(a, "after the import"); n.log.String() != "" {
 			t.Errorf("the broker logged errors:\n%s", n.log)
 		}
 		n.kill()

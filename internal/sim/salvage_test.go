@@ -16,19 +16,20 @@ import (
 	"ottla/internal/inspect"
 )
 
-// TestAcceptLoss damages each object with data in turn, and never restores it. The check names the object. The salvage
-// keeps each batch that has no damaged byte, and no offset is used again.
+// TestAcceptLoss corrupts each data/ object in turn, and never restores it. Check must identify the object, Salvage
+// must keep every intact batch, and no offset may be reused.
 func TestAcceptLoss(t *testing.T) {
 	t.Parallel()
 	filled, before := filledStore(t)
-	harms := slices.DeleteFunc(storeHarms(t, filled), func(h harm) bool { return !strings.HasPrefix(h.target, "data/") })
-	for _, h := range sample(harms, 5) {
+	corruptions := slices.DeleteFunc(storeCorruptions(t, filled), func(h corruption) bool { return !strings.HasPrefix(h.target, "data/") })
+	for _, h := range sample(corruptions, 5) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store, a := filled.Clone(), before.clone()
 			h.apply(t, store)
 			local := exportStore(t, store)
 			exported := localFiles(t, local, "/export")
-			if !maps.EqualFunc(exported, localFiles(t, exportStore(t, filled), "/export"), bytes.Equal) { // else a later commit replaced the bytes
+			// The exports are equal if a later commit replaced the corrupt bytes.
+			if !maps.EqualFunc(exported, localFiles(t, exportStore(t, filled), "/export"), bytes.Equal) {
 				wantCheckToName(t, store, h.target)
 			}
 			salvageExport(t, filled, local)
@@ -37,8 +38,8 @@ func TestAcceptLoss(t *testing.T) {
 	}
 }
 
-// TestExportOfDamagedStore damages each object with data in turn. A plain export names the object and leaves no file,
-// unless a later commit has replaced the damaged bytes.
+// TestExportOfDamagedStore corrupts each data/ object in turn. A plain export must fail with the object's name and
+// leave no file, unless a later commit has replaced the corrupt bytes.
 func TestExportOfDamagedStore(t *testing.T) {
 	t.Parallel()
 	filled, _ := filledStore(t)
@@ -57,9 +58,9 @@ func TestExportOfDamagedStore(t *testing.T) {
 			t.Fatalf("the export has failed, or its verification has changed it: %v", err)
 		}
 	})
-	harms := slices.DeleteFunc(storeHarms(t, filled), func(h harm) bool { return !strings.HasPrefix(h.target, "data/") })
+	corruptions := slices.DeleteFunc(storeCorruptions(t, filled), func(h corruption) bool { return !strings.HasPrefix(h.target, "data/") })
 	refusedFlips := 0
-	for _, h := range sample(harms, 10) {
+	for _, h := range sample(corruptions, 10) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store := filled.Clone()
 			h.apply(t, store)
@@ -118,7 +119,7 @@ func wantCheckToName(t *testing.T, store objects.Store, object string) {
 	}
 }
 
-// salvageExport follows the manual, which takes a damaged catalog from a backup.
+// salvageExport salvages an export as the manual describes, which includes restoring a corrupt catalog from a backup.
 func salvageExport(t *testing.T, backup objects.Store, local disk.FS) {
 	report, err := inspect.Salvage(t.Context(), local, "/export")
 	if err != nil && report != nil {
@@ -129,14 +130,15 @@ func salvageExport(t *testing.T, backup objects.Store, local disk.FS) {
 		report, err = inspect.Check(t.Context(), local, "/export", true)
 	}
 	// An object may hold the indexes of intact segments. They are exported as zeros, and the repair rebuilds them. Any
-	// other repair would drop producer entries that are right.
+	// other repair would drop valid producer entries.
 	unexpected := func(p inspect.Problem) bool { return !p.Repaired || !strings.HasSuffix(p.Where, "index") }
 	if err != nil || slices.ContainsFunc(report.Problems, unexpected) {
 		t.Fatalf("salvage: %v\n%+v", err, report)
 	}
 }
 
-// wantIntact checks a broker that serves a salvaged export. exported has the files before the salvage.
+// wantIntact checks that a broker on a salvaged export serves exactly the intact batches. exported holds the files from
+// before the salvage.
 func (n *wholeNode) wantIntact(a *acked, exported map[string][]byte) {
 	for _, p := range a.shards() {
 		var segments string

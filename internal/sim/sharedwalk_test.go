@@ -19,33 +19,34 @@ import (
 	"ottla/internal/longtest"
 )
 
-// The random walk on a volume: its owner, the owner's disk and its way to the store fail at any time, and another broker goes on. Clients behave as real
-// ones do: what was not answered is sent again, and must then be answered as if nothing had happened.
+// This file runs the random walk on a volume. The owner, its disk or its connection to the object store can fail at any
+// time, and another broker then takes over. Like real clients, the test retries requests that got no response, and
+// expects the same result as without the failure.
 
-// sharedWalk is a walk of brokers that share a store.
+// sharedWalk is a random walk over brokers that share an object store.
 type sharedWalk struct {
 	*walk
 	o      *owners
 	apps   *apps
 	former []*formerOwner
-	seen   map[string]int // what has happened how often
-	taken  int            // take-overs that were not undone at once
+	seen   map[string]int // number of failures, by kind
+	taken  int            // number of takeovers after which the new owner served
 }
 
-// formerOwner is a broker after another one has taken over.
+// formerOwner is a broker that another one has replaced.
 type formerOwner struct {
 	*owner
-	w       world // with its broker
-	batches []sent
-	offsets []int64       // of the batches, as the next owner says
-	answers []outcome     // of this one
-	errs    []error       // which withheld them
-	errand  string        // another request that it has answered
-	code    int16         // its answer
-	landed  chan struct{} // closed when the answers are there
+	w         world // a copy of the world that still uses this broker
+	batches   []sent
+	offsets   []int64       // offsets of the batches, according to the next owner
+	responses []outcome     // this broker's responses to the batches
+	errs      []error       // non-nil for each batch that got no response
+	call      string        // description of the application's request, if it got a response
+	code      int16         // error code in the response to call
+	done      chan struct{} // closed when all requests have finished
 }
 
-// formersMax is how many former owners there are at a time.
+// formersMax limits the former owners that run at the same time.
 const formersMax = 3
 
 func newSharedWalk(t *testing.T, seed uint64) *sharedWalk {
@@ -61,18 +62,19 @@ func newSharedWalk(t *testing.T, seed uint64) *sharedWalk {
 	return r
 }
 
-// pass lets a short time pass, in which what is under way gets more or less far.
-func (r *sharedWalk) pass() { <-time.After(time.Duration(r.rng.Int64N(int64(10 * time.Millisecond)))) }
+// pause waits for a short random time, so that requests in flight make a varying amount of progress.
+func (r *sharedWalk) pause() { <-time.After(time.Duration(r.rng.Int64N(int64(10 * time.Millisecond)))) }
 
-// sends has a client send its batches, and wait for the answers.
-func (f *formerOwner) sends(batches []sent, e errand) {
-	f.batches, f.landed = batches, make(chan struct{})
-	f.answers, f.errs = make([]outcome, len(batches)), make([]error, len(batches))
-	request := e.request() // it reads the model, which the walk changes while this request is in flight
+// send sends the batches and the call in the background, and closes f.done when all have finished.
+func (f *formerOwner) send(batches []sent, e clientCall) {
+	f.batches, f.done = batches, make(chan struct{})
+	f.responses, f.errs = make([]outcome, len(batches)), make([]error, len(batches))
+	// Build the request now, because it reads the model, which the walk changes while the request is in flight.
+	request := e.request()
 	var both sync.WaitGroup
 	both.Go(func() {
 		if resp, err := f.w.try(request, e.version); err == nil {
-			f.errand, f.code = e.what, e.code(resp)
+			f.call, f.code = e.name, e.code(resp)
 		}
 	})
 	both.Go(func() {
@@ -81,63 +83,66 @@ func (f *formerOwner) sends(batches []sent, e errand) {
 			flights = append(flights, f.w.launch("fsynced", -1, slices.Clone(b.data)))
 		}
 		for i, x := range flights {
-			f.answers[i], f.errs[i] = x.land()
+			f.responses[i], f.errs[i] = x.land()
 		}
 	})
 	go func() {
 		both.Wait()
-		close(f.landed)
+		close(f.done)
 	}()
 }
 
-// replaced has another broker take over after harm was done to the owner, while a client waits for its answers.
-func (r *sharedWalk) replaced(what string, harm func(old *formerOwner)) {
+// replaceOwner injects a failure into the owner while requests are in flight, lets another broker take over, and
+// retries the requests.
+func (r *sharedWalk) replaceOwner(what string, inject func(old *formerOwner)) {
 	r.t.Helper()
 	r.seen[what]++
 	old := &formerOwner{owner: r.o.all[r.mem], w: *r.world}
 	batches, e := r.burst("fsynced"), r.apps.next()
-	r.note("%s; in flight: %s", what, e.what)
+	r.note("%s; in flight: %s", what, e.name)
 	if r.rng.IntN(2) == 0 {
-		harm(old)
-		old.sends(batches, e)
+		inject(old)
+		old.send(batches, e)
 	} else {
-		old.sends(batches, e)
-		r.pass()
-		harm(old)
+		old.send(batches, e)
+		r.pause()
+		inject(old)
 	}
-	r.pass()
+	r.pause()
 	r.former = append(r.former, old)
-	r.succeeds()
-	r.repeats(old)
+	r.startSuccessor()
+	r.resend(old)
 	r.apps.finish(e)
 	if len(r.former) > formersMax {
-		r.ends(0)
+		r.stopFormer(0)
 	}
 }
 
-// succeeds has another broker take over, maybe after some that die meanwhile, and maybe while one more tries to.
-func (r *sharedWalk) succeeds() {
+// startSuccessor lets another broker take over. At random, earlier candidates crash during their takeover, or a rival
+// tries concurrently.
+func (r *sharedWalk) startSuccessor() {
 	r.t.Helper()
 	r.b = nil
 	for r.rng.IntN(3) == 0 {
 		r.seen["died while it took over"]++
-		r.tries(disk.Fault{At: r.rng.Int64N(400), Kind: disk.FaultCrash})
+		r.takeOverAndExit(disk.Fault{At: r.rng.Int64N(400), Kind: disk.FaultCrash})
 	}
 	for r.b == nil {
 		var rival sync.WaitGroup
 		if r.rng.IntN(4) == 0 {
 			r.seen["two took over at once"]++
-			rival.Go(func() { r.tries() })
+			rival.Go(func() { r.takeOverAndExit() })
 		}
-		if r.rng.IntN(4) == 0 { // a machine that comes back, with its copy as a power loss has left it
+		if r.rng.IntN(4) == 0 { // the same machine restarts after a power loss, with its old local copy
 			r.mem = r.mem.CrashClone(r.rng.Float64(), r.rng.Int64())
 		} else {
 			r.mem = disk.NewMem()
 		}
-		x, b, err := r.opens(r.mem)
+		x, b, err := r.startOwner(r.mem)
 		rival.Wait()
-		if errors.Is(err, volume.ErrLost) || x != nil && x.v.ConfirmOwnership(context.Background()) != nil { // the other one came later
-			x.ends(b)
+		// The rival took over later, and won.
+		if errors.Is(err, volume.ErrLost) || x != nil && x.v.ConfirmOwnership(context.Background()) != nil {
+			x.kill(b)
 			continue
 		}
 		if err != nil {
@@ -149,7 +154,7 @@ func (r *sharedWalk) succeeds() {
 	r.note("another broker serves")
 }
 
-func (r *sharedWalk) opens(local disk.FS, faults ...disk.Fault) (*owner, *testBroker, error) {
+func (r *sharedWalk) startOwner(local disk.FS, faults ...disk.Fault) (*owner, *testBroker, error) {
 	x, err := r.o.take(local, faults...)
 	if err != nil {
 		return nil, nil, err
@@ -158,14 +163,14 @@ func (r *sharedWalk) opens(local disk.FS, faults ...disk.Fault) (*owner, *testBr
 	return x, b, err
 }
 
-// tries has a broker take over, and end.
-func (r *sharedWalk) tries(faults ...disk.Fault) {
-	x, b, _ := r.opens(disk.NewMem(), faults...)
-	x.ends(b)
+// takeOverAndExit starts a broker that attempts a takeover, and then kills it.
+func (r *sharedWalk) takeOverAndExit(faults ...disk.Fault) {
+	x, b, _ := r.startOwner(disk.NewMem(), faults...)
+	x.kill(b)
 }
 
-// ends ends the process of a broker that may not have got that far.
-func (x *owner) ends(b *testBroker) {
+// kill ends a broker's process. x and b may be nil if its startup failed.
+func (x *owner) kill(b *testBroker) {
 	if x != nil {
 		x.end()
 	}
@@ -174,21 +179,22 @@ func (x *owner) ends(b *testBroker) {
 	}
 }
 
-// repeats sends batches again that the former owner may not have answered. All are among the last of their producer, which are remembered.
-func (r *sharedWalk) repeats(old *formerOwner) {
+// resend sends the former owner's in-flight batches to the new owner. They are all recent enough to be recognised as
+// duplicates.
+func (r *sharedWalk) resend(old *formerOwner) {
 	r.t.Helper()
 	for _, b := range old.batches {
-		code, offset, err := r.raw("fsynced", slices.Clone(b.data)) // which a broker changes
+		code, offset, err := r.raw("fsynced", slices.Clone(b.data)) // cloned because the broker modifies it
 		if err != nil || code != codeNone {
-			r.t.Fatalf("producer %d sequence %d was in flight, and is answered with code %d, %v", b.pid, b.base, code, err)
+			r.t.Fatalf("producer %d sequence %d was in flight, and its retry got code %d, %v", b.pid, b.base, code, err)
 		}
 		old.offsets = append(old.offsets, offset)
 		r.models["fsynced"].acknowledge(b.pid, b.epoch, b.base, b.records, offset)
 	}
 }
 
-// wakes has a former owner reach the store again.
-func (r *sharedWalk) wakes() {
+// reconnectFormer restores a random former owner's connection to the object store, and then stops that broker.
+func (r *sharedWalk) reconnectFormer() {
 	r.t.Helper()
 	if len(r.former) == 0 {
 		return
@@ -197,46 +203,46 @@ func (r *sharedWalk) wakes() {
 	r.note("former owner %d of %d wakes up", i, len(r.former))
 	r.former[i].link.cut.Store(false)
 	select {
-	case <-r.former[i].landed:
-	case <-time.After(time.Second): // it looks at the store as rarely
+	case <-r.former[i].done:
+	case <-time.After(time.Second): // the interval at which it polls the object store
 	}
-	r.ends(i)
+	r.stopFormer(i)
 }
 
 func (f *formerOwner) stop(t testing.TB) {
 	f.end()
-	<-f.landed
+	<-f.done
 	f.w.b.kill(t)
 }
 
-// ends ends the process of a former owner, and judges what it has answered.
-func (r *sharedWalk) ends(i int) {
+// stopFormer kills former owner i, and checks the responses that it sent.
+func (r *sharedWalk) stopFormer(i int) {
 	r.t.Helper()
 	old := r.former[i]
 	r.former = slices.Delete(r.former, i, i+1)
 	old.stop(r.t)
-	if old.code != codeNone && !triesAgain(old.code) {
-		r.t.Fatalf("%s: a former owner answers %v", old.errand, kerr.ErrorForCode(old.code))
+	if old.code != codeNone && !isRetriable(old.code) {
+		r.t.Fatalf("%s: a former owner responds %v", old.call, kerr.ErrorForCode(old.code))
 	}
 	refused := false
 	for i, b := range old.batches {
-		got, err := old.answers[i], old.errs[i]
+		got, err := old.responses[i], old.errs[i]
 		switch {
 		case err != nil:
 		case got.code == codeNone && got.offset != old.offsets[i]:
 			r.t.Fatalf("producer %d sequence %d was acknowledged at %d, and is at %d", b.pid, b.base, got.offset, old.offsets[i])
 		case got.code == codeNone, got.code == codeStorage, refused && got.code == codeOutOfOrder:
 		default:
-			r.t.Fatalf("producer %d sequence %d: a former owner answers with code %d", b.pid, b.base, got.code)
+			r.t.Fatalf("producer %d sequence %d: a former owner responds with code %d", b.pid, b.base, got.code)
 		}
 		refused = refused || err != nil || got.code != codeNone
 	}
 }
 
-// failures are the ways in which an owner is replaced.
+// failures returns the walk's additional operations: failures of the owner and the object store, and application steps.
 func (r *sharedWalk) failures() []walkOp {
-	replaced := func(weight int, what string, harm func(old *formerOwner)) walkOp {
-		return walkOp{weight, func() { r.replaced(what, harm) }}
+	replaced := func(weight int, what string, inject func(old *formerOwner)) walkOp {
+		return walkOp{weight, func() { r.replaceOwner(what, inject) }}
 	}
 	badDisk := func(kind disk.FaultKind) func(old *formerOwner) {
 		return func(old *formerOwner) {
@@ -250,30 +256,30 @@ func (r *sharedWalk) failures() []walkOp {
 		replaced(4, "died, as did all former ones", func(old *formerOwner) {
 			old.link.cut.Store(true)
 			for len(r.former) > 0 {
-				r.ends(0)
+				r.stopFormer(0)
 			}
 		}),
 		replaced(8, "disk failed", badDisk(disk.FaultError)),
 		replaced(8, "disk was full", badDisk(disk.FaultNoSpace)),
-		{16, r.wakes}, {150, r.apps.step}, {10, r.apps.check}, {5, r.apps.compacts},
-		{6, r.storeFails},
+		{16, r.reconnectFormer}, {150, r.apps.step}, {10, r.apps.check}, {5, r.apps.compact},
+		{6, r.setStoreFaults},
 	}
 }
 
-// storeFails lets the store lose, delay and repeat requests from now on, or no more.
-func (r *sharedWalk) storeFails() {
+// setStoreFaults picks a new rate, possibly zero, at which the object store loses, delays and repeats requests.
+func (r *sharedWalk) setStoreFaults() {
 	every := []int{0, 12, 30, 100}[r.rng.IntN(4)]
 	r.note("one request in %d has a fault of each kind", every)
 	r.o.store.SetFaults(every, r.rng.Uint64(), time.Duration(r.rng.IntN(200))*time.Millisecond)
 }
 
-// TestSharedWalk is everything at once on a volume.
+// TestSharedWalk runs a random mix of all operations and failures on a volume.
 func TestSharedWalk(t *testing.T) {
 	t.Parallel()
 	walks, steps := longtest.Or(2, 12), longtest.Or(300, 1500)
-	var taken, faults, unanswered atomic.Int64
+	var taken, faults, noResponse atomic.Int64
 	t.Cleanup(func() {
-		t.Logf("%d faults and %d take-overs; %d requests to the store had no answer besides", faults.Load(), taken.Load(), unanswered.Load())
+		t.Logf("%d faults and %d takeovers; %d requests to the store got no response", faults.Load(), taken.Load(), noResponse.Load())
 	})
 	for i := range walks {
 		seed := uint64(i)
@@ -293,9 +299,9 @@ func TestSharedWalk(t *testing.T) {
 			if r.o.fetched.Load() == 0 {
 				t.Error("no old data was read from the store")
 			}
-			t.Logf("seed %d: %d take-overs, %v", seed, r.taken, r.seen)
+			t.Logf("seed %d: %d takeovers, %v", seed, r.taken, r.seen)
 			taken.Add(int64(r.taken))
-			unanswered.Add(r.o.unanswered.Load())
+			noResponse.Add(r.o.noResponse.Load())
 			for _, n := range r.seen {
 				faults.Add(int64(n))
 			}

@@ -17,30 +17,30 @@ import (
 	"ottla/internal/pidstore"
 )
 
-// txnWrite is a record that was acknowledged within a transaction, or outside of any.
+// txnWrite is an acknowledged record, transactional or not.
 type txnWrite struct {
 	offset     int64
 	key, value string
 }
 
-// txnProducer is what the model knows of a producer.
+// txnProducer is the model's state for one producer.
 type txnProducer struct {
 	epoch    int16
 	sequence int32
-	bumps    bool       // its epoch rises with each transaction
+	bumps    bool       // each transaction bumps the epoch
 	first    int64      // offset of the first batch of the open transaction
-	open     []txnWrite // empty: none is open
+	open     []txnWrite // records of the open transaction; empty if there is none
 }
 
-// txnWorld writes transactions to the compacted topic, and knows what consumers with read_committed must see.
+// txnWorld writes transactions to the compacted topic, and models the records that read_committed consumers must see.
 type txnWorld struct {
 	*world
-	producers map[int64]*txnProducer
-	committed []txnWrite
-	number    int
-	next      int64        // offset of the next batch
-	faults    *disk.Faults // nil: nothing fails
-	unsure    func()       // tells the model what was asked last, and not answered; nil: all was
+	producers    map[int64]*txnProducer
+	committed    []txnWrite
+	number       int
+	next         int64        // offset of the next batch
+	faults       *disk.Faults // nil if no faults are injected
+	applyPending func()       // applies the unacknowledged append to the model; nil if there is none
 }
 
 func newTxnWorld(t *testing.T) *txnWorld {
@@ -50,7 +50,7 @@ func newTxnWorld(t *testing.T) *txnWorld {
 	return &txnWorld{world: w, producers: map[int64]*txnProducer{}}
 }
 
-// must ends the test for an error, or the workload if the disk has crashed.
+// must fails the test if err is not nil. If the disk has crashed, it only aborts the workload.
 func (w *txnWorld) must(err error) {
 	w.t.Helper()
 	if err == nil {
@@ -62,20 +62,20 @@ func (w *txnWorld) must(err error) {
 	w.t.Fatal(err)
 }
 
-// stored tells the model of a batch that append has written: afterwards, or, if the disk crashes meanwhile, when it is asked whether the
-// batch may be there.
-func (w *txnWorld) stored(append func() (partition.Appended, error), learn func(offset int64)) {
+// appendAndRecord appends a batch, waits until it is durable, and updates the model with apply. If the disk crashes
+// first, the update remains in w.applyPending, because the batch may or may not have survived.
+func (w *txnWorld) appendAndRecord(append func() (partition.Appended, error), apply func(offset int64)) {
 	w.t.Helper()
-	w.unsure = func() { learn(w.next) }
+	w.applyPending = func() { apply(w.next) }
 	a, err := append()
 	w.must(err)
 	a.Ticket.Hurry()
 	<-a.Ticket.Done()
 	w.must(a.Ticket.Err())
-	if w.unsure = nil; a.Duplicate || a.BaseOffset != w.next {
+	if w.applyPending = nil; a.Duplicate || a.BaseOffset != w.next {
 		w.t.Fatalf("stored at %d, want %d; duplicate %v", a.BaseOffset, w.next, a.Duplicate)
 	}
-	learn(w.next)
+	apply(w.next)
 	w.next++
 }
 
@@ -118,7 +118,7 @@ func (w *txnWorld) write(pid int64, key string) {
 	h := batch.Header{ProducerID: pid, ProducerEpoch: p.epoch, BaseSequence: p.sequence, LeaderEpoch: -1, Attributes: batch.AttributeTransactional}
 	b := w.parse(batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: 1, Key: []byte(key), Value: []byte(value)}}))
 	begin := func(context.Context) (func(), error) { return func() {}, nil }
-	w.stored(func() (partition.Appended, error) {
+	w.appendAndRecord(func() (partition.Appended, error) {
 		return w.partition().Append(w.t.Context(), b, partition.AppendOptions{AcksAll: true, Hurry: true, Now: time.Now(), Txn: partition.Txn{FromZero: p.bumps, Begin: begin}})
 	}, func(offset int64) {
 		if len(p.open) == 0 {
@@ -137,7 +137,7 @@ func (w *txnWorld) end(pid int64, commit bool) {
 		epoch++
 	}
 	b := w.parse(batch.BuildMarker(nil, pid, epoch, batch.Marker{Commit: commit, CoordinatorEpoch: 1}, 1))
-	w.stored(func() (partition.Appended, error) {
+	w.appendAndRecord(func() (partition.Appended, error) {
 		return w.partition().Append(w.t.Context(), b, partition.AppendOptions{AcksAll: true, Now: time.Now(), Coordinated: true})
 	}, func(int64) {
 		if p.open = nil; p.bumps {
@@ -156,7 +156,7 @@ func (w *txnWorld) plain(key string) {
 	value := fmt.Sprint("value ", w.number)
 	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LeaderEpoch: -1}
 	b := w.parse(batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: 1, Key: []byte(key), Value: []byte(value)}}))
-	w.stored(func() (partition.Appended, error) {
+	w.appendAndRecord(func() (partition.Appended, error) {
 		return w.partition().Append(w.t.Context(), b, partition.AppendOptions{AcksAll: true, Hurry: true, Now: time.Now()})
 	}, func(offset int64) { w.committed = append(w.committed, txnWrite{offset, key, value}) })
 }
@@ -202,8 +202,8 @@ func (w *txnWorld) compare() error {
 	return nil
 }
 
-// readCommitted leaves out what a client does: of each producer that is named, all from the first batch of the aborted transaction up to
-// the record of its marker.
+// readCommitted returns the last value of each key. Like a client, it skips a producer's batches from the start of an
+// aborted transaction up to the abort marker's record.
 func (w *txnWorld) readCommitted(s partition.State) map[string]string {
 	w.t.Helper()
 	values := map[string]string{}
@@ -213,7 +213,7 @@ func (w *txnWorld) readCommitted(s partition.State) map[string]string {
 			w.t.Fatal(err)
 		}
 		if len(r.Data) == 0 {
-			break // compacted away up to the end
+			break // the remaining offsets were compacted away
 		}
 		slices.SortFunc(aborted, func(a, b pidstore.Aborted) int { return cmp.Compare(a.First, b.First) })
 		out := map[int64]bool{}
@@ -243,8 +243,8 @@ func (w *txnWorld) readCommitted(s partition.State) map[string]string {
 	return values
 }
 
-// TestCompactedTransactions: what an open, a committed and an aborted transaction have written is compacted as it must be, before and
-// after each way in which a broker can lose its memory.
+// TestCompactedTransactions checks the compaction of open, committed and aborted transactions, before and after each
+// way in which a broker can lose its in-memory state.
 func TestCompactedTransactions(t *testing.T) {
 	for _, way := range ways {
 		for _, bumps := range []bool{false, true} {
@@ -271,7 +271,7 @@ func TestCompactedTransactions(t *testing.T) {
 				w.end(aborted, true)
 				w.end(open, false)
 				w.check()
-				for range 4 { // the records, the horizons of the markers, the markers
+				for range 4 { // enough passes to remove the records, set the delete horizons, and remove the markers
 					w.plain("d")
 					w.compact()
 					w.check()
@@ -288,7 +288,7 @@ func TestCompactedTransactions(t *testing.T) {
 	}
 }
 
-// TestTransactionWalk does everything in any order.
+// TestTransactionWalk runs writes, markers, compactions and restarts in random order.
 func TestTransactionWalk(t *testing.T) {
 	for seed := range longtest.Or[uint64](12, 200) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -329,7 +329,7 @@ func TestTransactionWalk(t *testing.T) {
 					trace = append(trace, "restart")
 					w.restart()
 				default:
-					way := ways[2+rng.IntN(3)] // eviction takes too long
+					way := ways[2+rng.IntN(3)] // skip eviction, which takes too long
 					trace = append(trace, way.name)
 					way.disturb(w.world)
 				}
@@ -339,7 +339,7 @@ func TestTransactionWalk(t *testing.T) {
 	}
 }
 
-// txnWorkload compacts transactions of all states, up to where markers go.
+// txnWorkload writes open, committed and aborted transactions, and compacts them until markers are removed.
 func txnWorkload(w *txnWorld) {
 	kept, bumped, open := w.newProducer(false), w.newProducer(true), w.newProducer(true)
 	for i := range 6 {
@@ -361,20 +361,20 @@ func txnWorkload(w *txnWorld) {
 	}
 }
 
-// TestTransactionCrashes crashes at every operation of the workload. The consumers see what was committed, whether the store is there or
-// not, and after more cleanings too.
+// TestTransactionCrashes crashes at every disk operation of the workload. Consumers must see exactly the committed
+// records, with or without the cold store, and also after further compactions.
 func TestTransactionCrashes(t *testing.T) {
 	t.Parallel()
 	for k, crashed := int64(0), true; crashed; k += loopStride() {
 		w := newTxnWorld(t)
 		crashed = w.crashAt(k, txnWorkload)
 		before := w.model()
-		if w.unsure != nil {
-			w.unsure()
+		if w.applyPending != nil {
+			w.applyPending()
 		}
 		for kind, survivor := range map[string]*disk.Mem{"kill -9": w.mem.KillClone(), "power loss": w.mem.CrashClone(0, k), "torn": w.mem.CrashClone(0.5, k)} {
 			for _, lost := range []bool{false, true} {
-				if err := w.survives(survivor.KillClone(), lost, before); err != nil {
+				if err := w.verifySurvivor(survivor.KillClone(), lost, before); err != nil {
 					t.Fatalf("crash at operation %d, %s, store lost %v: %v", k, kind, lost, err)
 				}
 			}
@@ -385,7 +385,8 @@ func TestTransactionCrashes(t *testing.T) {
 	}
 }
 
-// crashAt starts the broker again, on a disk whose k-th operation crashes, and says whether it came to that.
+// crashAt restarts the broker on a disk that crashes at operation k, runs the workload, and reports whether the crash
+// happened.
 func (w *txnWorld) crashAt(k int64, workload func(*txnWorld)) (crashed bool) {
 	w.t.Helper()
 	w.b.stop(w.t)
@@ -407,7 +408,7 @@ func (w *txnWorld) crashAt(k int64, workload func(*txnWorld)) (crashed bool) {
 	return false
 }
 
-// model returns a copy of what the consumers must see, for another broker.
+// model returns a copy of the model, for use with another broker.
 func (w *txnWorld) model() *txnWorld {
 	v := &txnWorld{committed: slices.Clone(w.committed), producers: map[int64]*txnProducer{}, number: w.number}
 	for pid, p := range w.producers {
@@ -417,8 +418,9 @@ func (w *txnWorld) model() *txnWorld {
 	return v
 }
 
-// survives compares what a crash has left with the model, which before is without what nobody has answered; then it cleans on.
-func (w *txnWorld) survives(survivor *disk.Mem, storeLost bool, before *txnWorld) error {
+// verifySurvivor compares a crashed disk with the model, both immediately and after further compactions. The argument
+// before is the model without the unacknowledged append.
+func (w *txnWorld) verifySurvivor(survivor *disk.Mem, storeLost bool, before *txnWorld) error {
 	w.t.Helper()
 	if storeLost {
 		if err := survivor.RemoveAll(coldDir(dataDir)); err != nil {
@@ -436,7 +438,7 @@ func (w *txnWorld) survives(survivor *disk.Mem, storeLost bool, before *txnWorld
 	if err != nil {
 		return err
 	}
-	if v.next = s.End; v.next > w.next { // what was not answered is there
+	if v.next = s.End; v.next > w.next { // the unacknowledged append survived
 		v.committed, v.producers = w.model().committed, w.model().producers
 	}
 	if err := v.compare(); err != nil {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestAcknowledgedIsVisible writes with each kind of acks, and looks at once. Who was
-// answered that a record is written finds it.
+// TestAcknowledgedIsVisible checks, for each value of acks, that a record is visible to the very next request after its
+// Produce request completes.
 func TestAcknowledgedIsVisible(t *testing.T) {
 	for _, acks := range []int16{0, 1, -1} {
 		t.Run(fmt.Sprintf("acks=%d", acks), func(t *testing.T) {

@@ -26,7 +26,7 @@ import (
 const (
 	// wholeNodeDir is the data directory, or the local copy, of a wholeNode.
 	wholeNodeDir = "/copy"
-	// wholeNodeCheckpointAge is the time between the checkpoints of its volume.
+	// wholeNodeCheckpointAge is the interval between the volume checkpoints of a wholeNode.
 	wholeNodeCheckpointAge = 20 * time.Second
 )
 
@@ -63,7 +63,7 @@ func (l *errorLog) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
-// pipeListener accepts connections that are in memory.
+// pipeListener accepts in-memory connections.
 type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -90,7 +90,7 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
 
-// takeOverStore starts a broker on a store, with an empty local copy. It returns the broker also with an error.
+// takeOverStore starts a broker on an object store, with an empty local copy. It returns the broker even on error.
 func takeOverStore(t *testing.T, store objects.Store) (*wholeNode, error) {
 	n := &wholeNode{t: t, local: disk.NewMem(), link: &link{Store: store, o: &owners{}}, log: &errorLog{}}
 	t.Cleanup(n.kill)
@@ -146,7 +146,7 @@ func (n *wholeNode) start(shared *node.Shared) error {
 	return nil
 }
 
-// kill ends the broker like kill -9. It may be called again.
+// kill stops the broker like kill -9. It is idempotent.
 func (n *wholeNode) kill() {
 	if n.link != nil {
 		n.link.cut.Store(true)
@@ -200,7 +200,8 @@ func (n *wholeNode) request(req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// awaitCheckpoint commits until a checkpoint counts that was started after the call, or the volume has failed.
+// awaitCheckpoint keeps committing until a checkpoint that started after the call is in effect, or the volume has
+// failed.
 func (n *wholeNode) awaitCheckpoint(store objects.Store) {
 	n.t.Helper()
 	after := n.v.Position()

@@ -16,10 +16,10 @@ import (
 	"ottla/internal/wire"
 )
 
-// step is the virtual time that a commit or a proof takes in these tests.
+// step is the virtual time that a commit or an ownership check takes in these tests.
 const step = 100 * time.Millisecond
 
-// steppingStore makes each commit take one step while it is slow.
+// steppingStore delays each commit by one step while slow is set.
 type steppingStore struct {
 	objects.Store
 	slow atomic.Bool
@@ -36,7 +36,7 @@ func (s *steppingStore) Create(ctx context.Context, name string, data []byte) er
 type coordinating struct {
 	*world
 	store    *steppingStore
-	proofs   atomic.Int64 // while the store is slow; each takes one step too
+	checks   atomic.Int64 // counts ownership checks while the store is slow; each takes one step
 	producer *kmsg.InitProducerIDResponse
 }
 
@@ -45,12 +45,12 @@ func newCoordinating(t *testing.T, unproved bool) *coordinating {
 	v := own(t, c.store)
 	fs := sharedFS{FS: v.FS(), v: v, unproved: unproved, prove: func(ctx context.Context) error {
 		if c.store.slow.Load() {
-			c.proofs.Add(1)
+			c.checks.Add(1)
 			<-time.After(step)
 		}
 		return v.ConfirmOwnership(ctx)
 	}}
-	// Without a journal, as in a cluster: its flushes would add commits.
+	// Disable the journal, as in a cluster, because its flushes would add commits.
 	c.world = newWrappedWorld(t, map[string]string{"log.journal.bytes": "-1"}, func(disk.FS) disk.FS { return fs })
 	t.Cleanup(func() {
 		c.store.slow.Store(false)
@@ -58,16 +58,16 @@ func newCoordinating(t *testing.T, unproved bool) *coordinating {
 		c.b = nil
 	})
 	c.create(topic)
-	for _, kind := range []int8{0, 1} { // creates the topics of groups and transactions
+	for _, kind := range []int8{0, 1} { // creates the internal topics for groups and transactions
 		c.do(&kmsg.FindCoordinatorRequest{CoordinatorKey: "any", CoordinatorType: kind}, 3)
 	}
 	c.do(&kmsg.DescribeGroupsRequest{Groups: []string{"g"}}, 5) // starts to load the group's shard
-	c.rest()
+	c.quiesce()
 	c.producer = c.ok(initRequest()).(*kmsg.InitProducerIDResponse)
 	return c
 }
 
-// own takes the volume in a store over.
+// own takes over the volume in store.
 func own(t *testing.T, store objects.Store) *volume.Volume {
 	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: dataDir, Interval: -1})
 	if err != nil {
@@ -77,8 +77,8 @@ func own(t *testing.T, store objects.Store) *volume.Volume {
 	return v
 }
 
-// rest lets background work, such as the writing of markers, finish, and commits it.
-func (c *coordinating) rest() {
+// quiesce waits for background work, such as writing markers, and commits it.
+func (c *coordinating) quiesce() {
 	<-time.After(5 * step)
 	if err := c.b.fs.SyncDir(dataDir); err != nil {
 		c.t.Fatal(err)
@@ -129,7 +129,7 @@ func joinRequest() *kmsg.JoinGroupRequest {
 		ProtocolType: "test", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "p"}}}
 }
 
-// sync joins the group, and returns the leader's SyncGroup.
+// sync joins the group, and returns the SyncGroup request that the leader sends next.
 func (c *coordinating) sync() *kmsg.SyncGroupRequest {
 	joined := c.ok(joinRequest()).(*kmsg.JoinGroupResponse)
 	return &kmsg.SyncGroupRequest{Version: 3, Group: "g", Generation: joined.Generation, MemberID: joined.MemberID,
@@ -154,22 +154,22 @@ func (c *coordinating) txnCommit(version int16, partitions ...int32) kmsg.Reques
 		Group: "g", Generation: -1, Topics: []kmsg.TxnOffsetCommitRequestTopic{t}}
 }
 
-// end begins a transaction, and returns its EndTxn.
+// end starts a transaction, and returns the EndTxn request that commits it.
 func (c *coordinating) end() kmsg.Request {
 	c.ok(c.addPartition())
 	return &kmsg.EndTxnRequest{Version: 3, TransactionalID: "x", ProducerID: c.producer.ProducerID, ProducerEpoch: c.producer.ProducerEpoch, Commit: true}
 }
 
-// proofCase is a request to a coordinator, with the commits and the proofs that its response waits for.
-type proofCase struct {
+// ownershipCase is a coordinator request, with the numbers of commits and ownership checks that its response waits for.
+type ownershipCase struct {
 	name            string
-	commits, proofs int64
+	commits, checks int64
 	fails           bool
 	prepare         func(*coordinating) kmsg.Request
 }
 
-// again returns the preparation of a retry.
-func again(prepare func(*coordinating) kmsg.Request) func(*coordinating) kmsg.Request {
+// asRetry wraps prepare to send the request once beforehand, so that the tested request is a retry.
+func asRetry(prepare func(*coordinating) kmsg.Request) func(*coordinating) kmsg.Request {
 	return func(c *coordinating) kmsg.Request {
 		req := prepare(c)
 		c.ok(req)
@@ -177,14 +177,14 @@ func again(prepare func(*coordinating) kmsg.Request) func(*coordinating) kmsg.Re
 	}
 }
 
-func proofCases() []proofCase {
+func ownershipCases() []ownershipCase {
 	always := func(req kmsg.Request) func(*coordinating) kmsg.Request {
 		return func(*coordinating) kmsg.Request { return req }
 	}
 	sync := func(c *coordinating) kmsg.Request { return c.sync() }
 	stale := commitRequest(0)
 	stale.Generation, stale.MemberID = 7, "gone"
-	return []proofCase{
+	return []ownershipCase{
 		{"OffsetCommit", 1, 0, false, always(commitRequest(0))},
 		{"OffsetCommit with an unknown partition", 1, 1, true, always(commitRequest(0, 9))},
 		{"OffsetCommit of an unknown member", 0, 1, true, always(stale)},
@@ -196,7 +196,7 @@ func proofCases() []proofCase {
 			return req
 		}},
 		{"SyncGroup", 1, 0, false, sync},
-		{"SyncGroup again", 0, 1, false, again(sync)},
+		{"SyncGroup again", 0, 1, false, asRetry(sync)},
 		{"LeaveGroup of the last member", 1, 0, false, func(c *coordinating) kmsg.Request {
 			return &kmsg.LeaveGroupRequest{Version: 3, Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: c.sync().MemberID}}}
 		}},
@@ -205,13 +205,13 @@ func proofCases() []proofCase {
 		{"InitProducerId", 1, 0, false, always(initRequest())},
 		{"InitProducerId without a transactional id", 0, 1, false, always(kmsg.NewPtrInitProducerIDRequest())},
 		{"AddPartitionsToTxn", 1, 0, false, (*coordinating).addPartition},
-		{"AddPartitionsToTxn again", 0, 1, false, again((*coordinating).addPartition)},
+		{"AddPartitionsToTxn again", 0, 1, false, asRetry((*coordinating).addPartition)},
 		{"AddPartitionsToTxn of a fenced producer", 0, 1, true, func(c *coordinating) kmsg.Request {
 			c.ok(initRequest())
 			return c.addPartition()
 		}},
 		{"AddOffsetsToTxn", 1, 0, false, (*coordinating).addOffsets},
-		{"AddOffsetsToTxn again", 0, 1, false, again((*coordinating).addOffsets)},
+		{"AddOffsetsToTxn again", 0, 1, false, asRetry((*coordinating).addOffsets)},
 		{"TxnOffsetCommit", 1, 0, false, func(c *coordinating) kmsg.Request {
 			c.ok(c.addOffsets())
 			return c.txnCommit(3, 0)
@@ -220,24 +220,24 @@ func proofCases() []proofCase {
 		{"TxnOffsetCommit with an unknown partition", 2, 1, true, func(c *coordinating) kmsg.Request { return c.txnCommit(5, 0, 9) }},
 		{"TxnOffsetCommit outside a transaction", 0, 1, true, func(c *coordinating) kmsg.Request { return c.txnCommit(3, 0) }},
 		{"EndTxn", 1, 0, false, (*coordinating).end},
-		{"EndTxn again", 0, 1, false, again((*coordinating).end)},
+		{"EndTxn again", 0, 1, false, asRetry((*coordinating).end)},
 	}
 }
 
-// TestCoordinatorSteps counts the commits and proofs that a coordinator's response waits for.
+// TestCoordinatorSteps counts the commits and ownership checks that a coordinator's response waits for.
 func TestCoordinatorSteps(t *testing.T) {
-	for _, x := range proofCases() {
+	for _, x := range ownershipCases() {
 		t.Run(x.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCoordinating(t, false)
 				req := x.prepare(c)
-				c.rest()
+				c.quiesce()
 				c.store.slow.Store(true)
 				began := time.Now()
 				resp := c.do(req, req.GetVersion())
-				steps, proofs := int64(time.Since(began)/step), c.proofs.Load()
-				if steps != x.commits+x.proofs || proofs != x.proofs || hasError(reflect.ValueOf(resp)) != x.fails {
-					t.Errorf("%d steps with %d proofs, want %d commits and %d proofs: %+v", steps, proofs, x.commits, x.proofs, resp)
+				steps, checks := int64(time.Since(began)/step), c.checks.Load()
+				if steps != x.commits+x.checks || checks != x.checks || hasError(reflect.ValueOf(resp)) != x.fails {
+					t.Errorf("%d steps with %d ownership checks, want %d commits and %d ownership checks: %+v", steps, checks, x.commits, x.checks, resp)
 				}
 			})
 		})
@@ -245,12 +245,13 @@ func TestCoordinatorSteps(t *testing.T) {
 }
 
 // TestEarlierRecordIsNoProof repeats a SyncGroup while the record of the first one is being committed. Both responses
-// wait for that record, but it may have reached the store before the second request arrived.
+// wait for that record. The second also needs an ownership check, because the record may have reached the object store
+// before its request arrived.
 func TestEarlierRecordIsNoProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinating(t, false)
 		req := c.sync()
-		c.rest()
+		c.quiesce()
 		c.store.slow.Store(true)
 		var replies []wire.Reply
 		for range 2 {
@@ -259,30 +260,31 @@ func TestEarlierRecordIsNoProof(t *testing.T) {
 		}
 		for want, reply := range replies {
 			resp, err := reply.Wait(t.Context())
-			if got := c.proofs.Load(); err != nil || hasError(reflect.ValueOf(resp)) || got != int64(want) {
-				t.Errorf("response %d: %+v, %v after %d proofs, want %d", want+1, resp, err, got, want)
+			if got := c.checks.Load(); err != nil || hasError(reflect.ValueOf(resp)) || got != int64(want) {
+				t.Errorf("response %d: %+v, %v after %d ownership checks, want %d", want+1, resp, err, got, want)
 			}
 		}
 	})
 }
 
-// TestFormerCoordinatorAnswers sends each request to a broker that was replaced and has not noticed. It must not
-// respond. Without proofs it does respond, and it reports success unless the response depends on a commit.
-func TestFormerCoordinatorAnswers(t *testing.T) {
-	for _, x := range proofCases() {
+// TestFormerCoordinatorDoesNotRespond sends each request to a broker that was replaced and has not noticed. It must not
+// respond. With ownership checks disabled, it does respond, and reports success unless the response depends on a
+// commit.
+func TestFormerCoordinatorDoesNotRespond(t *testing.T) {
+	for _, x := range ownershipCases() {
 		t.Run(x.name, func(t *testing.T) {
 			for _, unproved := range []bool{false, true} {
 				synctest.Test(t, func(t *testing.T) {
 					c := newCoordinating(t, unproved)
 					req := x.prepare(c)
-					c.rest()
+					c.quiesce()
 					own(t, c.store.Store)
 					resp, err := c.try(req, req.GetVersion())
 					switch {
 					case !unproved && resp != nil:
 						t.Errorf("a former owner responds %+v", resp)
 					case unproved && (resp == nil || hasError(reflect.ValueOf(resp)) != (x.fails || x.commits > 0)):
-						t.Errorf("without proofs: %+v, %v", resp, err)
+						t.Errorf("without ownership checks: %+v, %v", resp, err)
 					}
 				})
 			}
