@@ -1,15 +1,16 @@
-// Package inspect looks at a data directory that no broker uses: Check judges it and repairs what can be made from the rest, Dump prints any
-// file of it. It only reads through disk.FS, so a copy of a directory does as well, wherever it is kept.
+// Package inspect examines a data directory that no broker is using. Check verifies it and can rebuild derived files,
+// and Dump prints any of its files. All access goes through disk.FS, so the package also works on a copy, wherever that
+// is stored.
 //
-//	check.go   the catalog, the logs, and the order in which all is checked
-//	start.go   what the next start will make of the directory after an unclean stop
-//	stores.go  the stores of producers and of groups, against the logs that they are made from
-//	export.go  verifies an export of a cluster's store
-//	salvage.go removes the damage from an export of a cluster's store
-//	volume.go  how a cluster's store differs from a local directory
-//	dump.go    any file as text
+//	check.go    the catalog, the logs, and the order of the checks
+//	recovery.go simulates the next startup's recovery after a crash
+//	stores.go   compares the cold stores of producers and groups with their logs
+//	export.go   verifies an export of a cluster's store
+//	salvage.go  removes corrupt data from such an export
+//	volume.go   the differences between a cluster's store and a local directory
+//	dump.go     prints any file as text
 //
-// What one log's files must hold is known to internal/logcheck.
+// The checks for the files of a single log are in internal/logcheck.
 package inspect
 
 import (
@@ -33,7 +34,7 @@ import (
 	"ottla/internal/producer"
 )
 
-// Report is what a check has found. It is printed as JSON.
+// Report is the result of a check. It is printed as JSON.
 type Report struct {
 	Directory  string `json:"directory"`
 	ClusterID  string `json:"cluster_id"`
@@ -42,21 +43,21 @@ type Report struct {
 	Partitions int    `json:"partitions"`
 	Batches    int64  `json:"batches"`
 	Entries    int64  `json:"producer_entries"`
-	// GroupEntries is what the store of consumer groups holds: offsets, metadata, and what it has beside them.
+	// GroupEntries counts the keys in the groups cold store: offsets, metadata and auxiliary entries.
 	GroupEntries int64     `json:"group_entries"`
 	Notes        []string  `json:"notes,omitempty"`
 	Problems     []Problem `json:"problems"`
 }
 
-// Problem is something that is wrong with a data directory.
+// Problem is a defect found in a data directory.
 type Problem struct {
-	Where      string `json:"where"` // below the directory, where it is one file's
+	Where      string `json:"where"` // for a single file, its path relative to the data directory
 	Text       string `json:"text"`
 	Repairable bool   `json:"repairable"`
 	Repaired   bool   `json:"repaired"`
 }
 
-// Left is how many problems are not repaired.
+// Left returns the number of unrepaired problems.
 func (r *Report) Left() (left int) {
 	for _, p := range r.Problems {
 		if !p.Repaired {
@@ -66,7 +67,7 @@ func (r *Report) Left() (left int) {
 	return left
 }
 
-// check is one run of Check.
+// check holds the state of one call to Check.
 type check struct {
 	fs     disk.FS
 	dir    string
@@ -74,32 +75,32 @@ type check struct {
 	report Report
 
 	view  *catalog.View
-	names []string // in the directory
-	// after is the directory as the next start finds it or, after an unclean stop, makes it. Its changes are in memory.
-	after     disk.FS
+	names []string // sorted entries of the data directory
+	// recovered is the directory as it will be after the next startup's recovery. Changes to it are kept in memory.
+	recovered disk.FS
 	logs      map[string]*logState // by directory
 	producers store
 	groups    store
-	noIndex   []string // files of indexes that are missing
-	torn      []string // files with an unfinished write at their end
+	noIndex   []string // paths of missing indexes
+	torn      []string // files that end in a torn write
 }
 
-// logState is what the stores are compared with.
+// logState holds the offsets of a log, for comparison with the cold stores.
 type logState struct {
 	pidstore.Span
 	end     int64
-	damaged bool // batches are: nothing else can be measured by them
+	corrupt bool // batches are corrupt or missing, so the cold stores cannot be checked against them
 }
 
-// Check looks for damage in a data directory and, with repair, makes damaged files again that can be derived from others. It never changes
-// records. Without repair it changes nothing.
+// Check verifies a data directory. If repair is set, it rebuilds corrupt files that can be derived from others, but
+// never changes records. Otherwise it changes nothing.
 func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report, error) {
 	if disk.IsOrdered(fsys) {
-		if torn, _ := node.IsUnrecoveredImport(fsys, dir); torn { // an error is reported with the journal
+		if torn, _ := node.IsUnrecoveredImport(fsys, dir); torn { // opening the journal later reports any error
 			fsys = struct{ disk.FS }{fsys}
 		}
 	}
-	// Before the lock, which would make its file in whatever directory was named by mistake.
+	// Read the catalog before locking, so that no lock file is created in a directory that was specified by mistake.
 	view, err := catalog.Inspect(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		if lost := node.LostCatalog(fsys, dir); lost != nil {
@@ -112,8 +113,8 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 	c := &check{
 		fs: fsys, dir: dir, repair: repair, view: view, logs: map[string]*logState{},
 		report:    Report{Directory: dir, ClusterID: view.ClusterID, Topics: len(view.Topics), Problems: []Problem{}},
-		producers: store{name: node.ProducersDir, what: "store of producer entries", madeFrom: "the logs"},
-		groups:    store{name: node.GroupsDir, what: "store of consumer groups", madeFrom: node.OffsetsTopic},
+		producers: store{name: node.ProducersDir, label: "store of producer entries", derivedFrom: "the logs"},
+		groups:    store{name: node.GroupsDir, label: "store of consumer groups", derivedFrom: node.OffsetsTopic},
 	}
 	lock, err := lockExisting(fsys, filepath.Join(dir, node.LockName))
 	switch {
@@ -121,12 +122,13 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 		return nil, inUse(dir)
 	case err != nil && repair:
 		return nil, err
-	case err != nil: // a directory that cannot be written to may be read all the same
+	case err != nil: // a read-only directory can still be checked
 		c.note("the directory cannot be locked, so what follows is right only if no broker uses it: %v", err)
 	default:
 		defer lock.Close()
 	}
-	if err := errors.Join(c.all(ctx), c.producers.close()); err != nil { // closed before the repair opens the store itself
+	// Close the cold store before repairStores reopens it.
+	if err := errors.Join(c.all(ctx), c.producers.close()); err != nil {
 		return nil, err
 	}
 	return &c.report, c.repairStores()
@@ -134,7 +136,8 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 
 func inUse(name string) error { return fmt.Errorf("%s is in use: stop the broker first", name) }
 
-// lockExisting takes the lock that every process makes before it uses a directory. Where there is none nobody does.
+// lockExisting locks a lock file without creating it. Every process creates the file before it uses the directory, so a
+// missing file means that the directory is not in use.
 func lockExisting(fsys disk.FS, name string) (io.Closer, error) {
 	if _, err := fsys.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return io.NopCloser(nil), nil
@@ -142,7 +145,7 @@ func lockExisting(fsys disk.FS, name string) (io.Closer, error) {
 	return fsys.Lock(name)
 }
 
-// partitions are those of some topics, each with its topic.
+// partitions iterates over the partitions of topics, yielding each with its topic.
 func partitions(topics []catalog.TopicView) iter.Seq2[catalog.PartitionView, catalog.TopicView] {
 	return func(yield func(catalog.PartitionView, catalog.TopicView) bool) {
 		for _, t := range topics {
@@ -155,7 +158,7 @@ func partitions(topics []catalog.TopicView) iter.Seq2[catalog.PartitionView, cat
 	}
 }
 
-// exists says whether a partition has a directory.
+// exists reports whether a partition has a directory.
 func (c *check) exists(p catalog.PartitionView) bool {
 	_, found := slices.BinarySearch(c.names, p.Dir)
 	return found
@@ -169,7 +172,7 @@ func (c *check) problem(where, format string, args ...any) {
 	c.report.Problems = append(c.report.Problems, Problem{Where: where, Text: fmt.Sprintf(format, args...)})
 }
 
-// repairable is problem for what the repair mends.
+// repairable reports a problem that the repair fixes.
 func (c *check) repairable(where, format string, args ...any) {
 	c.report.Problems = append(c.report.Problems, Problem{Where: where, Text: fmt.Sprintf(format, args...), Repairable: true, Repaired: c.repair})
 }
@@ -185,7 +188,7 @@ func (c *check) all(ctx context.Context) error {
 	if err := c.open(&c.producers); err != nil {
 		return err
 	}
-	if err := c.start(ctx); err != nil {
+	if err := c.simulateRecovery(ctx); err != nil {
 		return err
 	}
 	if err := c.checkLogs(ctx); err != nil {
@@ -194,7 +197,7 @@ func (c *check) all(ctx context.Context) error {
 	return c.checkGroups(ctx)
 }
 
-// allLogs checks the logs. audit, if there is one, sees their batches.
+// allLogs checks all logs, and passes their batches to audit unless it is nil.
 func (c *check) allLogs(ctx context.Context, audit *pidstore.Audit) error {
 	for p, t := range partitions(c.view.Topics) {
 		if err := ctx.Err(); err != nil {
@@ -215,7 +218,7 @@ func (c *check) allLogs(ctx context.Context, audit *pidstore.Audit) error {
 	return nil
 }
 
-// someOf names the first of a list and how many there are beside them.
+// someOf formats the first ten names, followed by the number of omitted ones.
 func someOf(names []string) string {
 	const shown = 10
 	text := strings.Join(names[:min(len(names), shown)], ", ")
@@ -230,17 +233,20 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	state := &logState{}
 	c.logs[p.Dir] = state
 	dir := filepath.Join(c.dir, p.Dir)
-	if _, err := c.after.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil // as of one that was never written to; of another the checkpoint of its producers tells
+	if _, err := c.recovered.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		// This is normal if the partition was never written. Otherwise, comparePartition detects the loss from the
+		// producer checkpoint.
+		return nil
 	}
-	log := logcheck.Log{FS: c.after, Dir: dir, EpochMax: c.view.Run, TopicID: t.ID} // each unclean stop begins an epoch
+	// Each crash starts a new leader epoch, so the run number is the largest valid one.
+	log := logcheck.Log{FS: c.recovered, Dir: dir, EpochMax: c.view.Run, TopicID: t.ID}
 	if audit != nil {
 		log.Visit = func(h batch.Header) error {
 			if !h.HasProducer() {
 				return nil
 			}
 			in := producer.IncomingOf(h)
-			if h.Control() { // an audit does not ask how it has ended a transaction
+			if h.Control() { // the audit does not distinguish commits from aborts
 				in.Marker = producer.Commit
 			}
 			return audit.Batch(p.Num, h.ProducerID, in, producer.StoredOf(h))
@@ -253,9 +259,9 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	state.Start, state.Compacted, state.Salvaged, state.end = checked.Start, checked.Holes, checked.Salvaged, checked.End
 	c.report.Batches += checked.Batches
 	if !c.exists(p) {
-		return nil // the next start makes it of what the journal has
+		return nil // the next startup creates the directory from the journal
 	}
-	if err := c.cut(p); err != nil {
+	if err := c.checkTruncation(p); err != nil {
 		return err
 	}
 	var left []logcheck.Problem
@@ -267,8 +273,8 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	advised := ""
 	for _, found := range checked.Problems {
 		if !found.Repairable && strings.HasSuffix(found.File, ".log") && found.File != advised {
-			advised, state.damaged = found.File, true
-			c.adviseDamaged(t, p, filepath.Join(log.Dir, found.File))
+			advised, state.corrupt = found.File, true
+			c.adviseCorrupt(t, p, filepath.Join(log.Dir, found.File))
 		}
 		c.report.Problems = append(c.report.Problems, Problem{
 			Where: filepath.Join(p.Dir, found.File), Text: found.Text, Repairable: found.Repairable && !disk.IsOrdered(c.fs),
@@ -278,14 +284,14 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	return c.missingIndexes(p)
 }
 
-// repairLog has everything made again that can be, in memory, and keeps of that the files that were wrong. It returns the problems that
-// remain.
+// repairLog repairs a log in the in-memory overlay, and copies only the files that were invalid to the disk. It returns
+// the problems that remain.
 func (c *check) repairLog(dir string, checked *logcheck.Checked) ([]logcheck.Problem, error) {
-	mended, left, err := checked.Repair()
-	for _, file := range mended {
+	repaired, left, err := checked.Repair()
+	for _, file := range repaired {
 		name := filepath.Join(dir, file)
 		var content []byte
-		if content, err = disk.ReadFile(c.after, name, math.MaxInt32); err == nil {
+		if content, err = disk.ReadFile(c.recovered, name, math.MaxInt32); err == nil {
 			err = disk.WriteFileAtomic(c.fs, name, content)
 		}
 		if err != nil {
@@ -295,8 +301,8 @@ func (c *check) repairLog(dir string, checked *logcheck.Checked) ([]logcheck.Pro
 	return left, err
 }
 
-// adviseDamaged says how to go on after records that nothing can bring back.
-func (c *check) adviseDamaged(t catalog.TopicView, p catalog.PartitionView, file string) {
+// adviseCorrupt adds a note with the operator's options for corrupt records, which cannot be repaired.
+func (c *check) adviseCorrupt(t catalog.TopicView, p catalog.PartitionView, file string) {
 	if disk.IsOrdered(c.fs) {
 		c.note("records of %s are damaged: restore the object, or accept their loss with `ottla cluster export DIR --accept-loss`", p.Dir)
 		return

@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	// textBytesMax bounds the small text files of a data directory.
+	// textBytesMax limits the size of the text files that Dump reads.
 	textBytesMax = 1 << 20
-	// groupBatchBytesMax bounds one batch of __consumer_offsets that is read into memory.
+	// groupBatchBytesMax is the size of the largest __consumer_offsets batch that is read into memory.
 	groupBatchBytesMax = 64 << 20
 )
 
-// Dump prints any file of a data directory, or one of its stores, a line for each entry. It says whether a broker uses the directory: then the
-// newest records may be missing, and the end may look damaged. Of a store in use nothing can be read.
+// Dump prints a file or a cold store of a data directory, one line per entry. running reports that a broker is using
+// the directory, in which case the newest records may be missing, and the end of a file may look corrupt. A cold store
+// cannot be dumped while it is in use.
 func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 	running = brokerRuns(fsys, name)
 	info, err := fsys.Stat(name)
@@ -60,12 +61,12 @@ func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 	return running, err
 }
 
-// brokerRuns says whether a process holds the data directory that a file or directory is in: above it, or above its partition.
+// brokerRuns reports whether a process has locked the data directory that contains name, one or two levels up.
 func brokerRuns(fsys disk.FS, name string) bool {
 	for _, up := range []string{"..", "../.."} {
 		lockFile := filepath.Join(name, up, node.LockName)
 		if _, err := fsys.Stat(lockFile); err != nil {
-			continue // locking it would make it
+			continue // Lock would create the file
 		}
 		lock, err := fsys.Lock(lockFile)
 		if err == nil {
@@ -78,7 +79,7 @@ func brokerRuns(fsys disk.FS, name string) bool {
 
 // dumpStore prints the checkpoint and the entries of every partition.
 func dumpStore(fsys disk.FS, dir string, w io.Writer, entries func(*coldstate.Store, uint64, io.Writer) error) (err error) {
-	lock, err := lockExisting(fsys, filepath.Join(dir, "LOCK")) // Pebble's
+	lock, err := lockExisting(fsys, filepath.Join(dir, "LOCK")) // Pebble's lock file
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func dumpEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 func dumpGroupEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 	_, _, err := cold.ScanBytes(num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
 		text, readable := node.GroupEntryText(key, val)
-		if !readable { // or it is of a partition of the other topic
+		if !readable { // the entry may belong to __transaction_state
 			if other, readable := node.TransactionEntryText(key, val); readable {
 				text = other
 			}
@@ -139,7 +140,7 @@ func dumpGroupEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 	return err
 }
 
-// dumpGroupRecords prints the records of a segment of __consumer_offsets in words, up to the first batch that is not whole.
+// dumpGroupRecords prints the decoded records of a __consumer_offsets segment, up to the first incomplete batch.
 func dumpGroupRecords(fsys disk.FS, name string, w io.Writer) error {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -156,7 +157,7 @@ func dumpGroupRecords(fsys disk.FS, name string, w io.Writer) error {
 		h, err := sc.Next()
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, logfile.ErrCorrupt):
-			return nil // told by the line of the batch
+			return nil // logcheck.Dump has already reported any corruption
 		case err != nil:
 			return err
 		case h.Control(), h.Size() > groupBatchBytesMax:

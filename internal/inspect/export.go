@@ -9,11 +9,10 @@ import (
 	"ottla/internal/disk"
 )
 
-// VerifyExport checks a fresh export of a cluster's store. fsys is the view that volume.Export provides. If stored bytes
-// have failed a check, the error wraps disk.ErrDamaged and names their objects.
+// VerifyExport checks a fresh export of a cluster's store. fsys is the view that volume.Export provides. If stored
+// bytes are corrupt, the error wraps disk.ErrDamaged and lists their objects.
 //
-// Other problems are only in the report. The copy has them because the cluster has them, and they must not prevent a
-// backup.
+// Other problems appear only in the report. They exist in the cluster too, and must not prevent a backup.
 func VerifyExport(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 	found := &damageRecorder{FS: fsys}
 	report, err := Check(ctx, ordered{fsys, found}, dir, false)
@@ -25,7 +24,8 @@ func VerifyExport(ctx context.Context, fsys disk.FS, dir string) (*Report, error
 	return report, err
 }
 
-// damageRecorder collects the places of damage. Each reader of a format asks for the place of bytes that it rejects.
+// damageRecorder collects the locations of corrupt data. It sees them all, because every decoder calls LocateDamage for
+// the bytes that it rejects.
 type damageRecorder struct {
 	disk.FS
 	mu     sync.Mutex

@@ -14,9 +14,8 @@ import (
 	"ottla/internal/node"
 )
 
-// Salvage removes all that is damaged from a fresh export of a cluster's store, and then checks and repairs the
-// directory. The notes of the report list the losses. If only the catalog is still damaged, it returns both a report
-// and an error.
+// Salvage removes all corrupt data from a fresh export of a cluster's store, and then checks and repairs the directory.
+// The report's notes list the losses. If only the catalog is still corrupt, it returns both a report and an error.
 func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 	s := &salvage{fs: fsys, dir: dir, known: map[string]knownPartition{}}
 	view, catalogErr := catalog.Inspect(ordered{fsys, fsys}, dir)
@@ -43,7 +42,7 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 type salvage struct {
 	fs    disk.FS
 	dir   string
-	known map[string]knownPartition // by directory; empty if the catalog is damaged
+	known map[string]knownPartition // by directory; empty if the catalog is corrupt
 	notes []string
 }
 
@@ -57,7 +56,8 @@ func (s *salvage) note(format string, args ...any) {
 }
 
 func (s *salvage) run(ctx context.Context) error {
-	// Without the marker, the next start verifies the ends of the logs, and an import recovers the directory.
+	// Remove the clean shutdown marker, so that the next startup verifies the ends of the logs, and an import recovers
+	// the directory.
 	if err := s.fs.RemoveAll(filepath.Join(s.dir, node.CleanMarker)); err != nil {
 		return err
 	}
@@ -90,7 +90,8 @@ func (s *salvage) run(ctx context.Context) error {
 	return s.fs.SyncFS(s.dir)
 }
 
-// intactStore opens a cold store to read it. It removes one that is damaged, and returns nil if there is none.
+// intactStore opens a cold store for reading, or removes it if it is corrupt. It returns nil if the store is missing or
+// was removed.
 func (s *salvage) intactStore(name, effect string) (*coldstate.Store, error) {
 	dir := filepath.Join(s.dir, name)
 	if _, err := s.fs.Stat(dir); errors.Is(err, fs.ErrNotExist) {

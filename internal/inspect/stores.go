@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	// scratchName begins the name of the directory where the logs are folded again.
+	// scratchName is the name prefix of the temporary directory in which producer entries are recomputed from the logs.
 	scratchName = ".ottla-check"
-	// storeMemoryBytes is given to each store that is open.
+	// storeMemoryBytes is the memory budget of each open cold store.
 	storeMemoryBytes = 64 << 20
 )
 
-// store is one that is made from logs: what is wrong with it can always be repaired.
+// store is a cold store under check. It is derived from logs, so it can always be rebuilt.
 type store struct {
-	name     string // of its directory
-	what     string
-	madeFrom string
-	missing  bool
-	cold     *coldstate.Store // nil: there is none that can be read
-	drop     []uint64         // partitions whose entries the repair drops
-	aside    bool             // the repair puts it aside as a whole
+	name        string // directory name
+	label       string
+	derivedFrom string
+	missing     bool
+	cold        *coldstate.Store // nil if the store is missing or unreadable
+	drop        []uint64         // partitions whose entries the repair drops
+	aside       bool             // the repair moves the whole store aside
 }
 
 func (s *store) close() error {
@@ -45,19 +45,19 @@ func (s *store) close() error {
 	return cold.Close()
 }
 
-// openToRead opens a store. What opening one writes stays in memory.
+// openToRead opens a cold store on an in-memory overlay, so that nothing is written to the disk.
 func openToRead(fsys disk.FS, dir string) (*coldstate.Store, error) {
 	return node.OpenEntries(overlay(fsys, filepath.Dir(dir), storeMemoryBytes), dir, storeMemoryBytes)
 }
 
-// openVerified is openToRead. On a volume it also verifies all tables, so that each damaged object is found.
+// openVerified is like openToRead. On a volume, it also verifies all tables to detect corrupt objects.
 func openVerified(fsys disk.FS, dir string) (*coldstate.Store, error) {
 	store, err := openToRead(fsys, dir)
 	if err != nil || !disk.IsOrdered(fsys) {
 		return store, err
 	}
 	if err := store.Verify(); err != nil {
-		_ = store.Close() // its changes are in memory
+		_ = store.Close() // only affects the overlay
 		return nil, err
 	}
 	return store, nil
@@ -71,43 +71,43 @@ func (c *check) open(s *store) error {
 	}
 	var err error
 	if s.cold, err = openVerified(c.fs, dir); err != nil {
-		err = c.unlessDamaged(s, err)
+		err = c.unlessCorrupt(s, err)
 	}
 	return err
 }
 
-// noteMissing says that a store is made again, where there is none.
+// noteMissing adds a note if a cold store is missing and will be rebuilt.
 func (c *check) noteMissing(s *store) {
 	if s.missing {
-		c.note("there is no %s: the next start makes it from %s", s.what, s.madeFrom)
+		c.note("there is no %s: the next start makes it from %s", s.label, s.derivedFrom)
 	}
 }
 
-// unlessDamaged returns the error of a store, unless that says that its content cannot be read. This is reported: the repair puts the store
-// aside, and the next start makes another from the logs.
-func (c *check) unlessDamaged(s *store, err error) error {
+// unlessCorrupt records a cold store's corruption error as a problem, and returns any other error. On a local disk, the
+// repair moves a corrupt store aside, and the next startup rebuilds it from the logs.
+func (c *check) unlessCorrupt(s *store, err error) error {
 	if errors.Is(err, disk.ErrDamaged) {
 		_ = s.close()
-		c.problem(s.name, "the %s is damaged: %v", s.what, err)
+		c.problem(s.name, "the %s is damaged: %v", s.label, err)
 		return nil
 	}
 	if !errors.Is(err, coldstate.ErrCorrupt) {
-		return fmt.Errorf("%s: %w", s.what, err)
+		return fmt.Errorf("%s: %w", s.label, err)
 	}
 	s.aside = true
-	_ = s.close() // whose error says the same
+	_ = s.close() // would only repeat err
 
-	text, _, _ := strings.Cut(err.Error(), "\n") // what follows is where in Pebble
-	c.repairable(s.name, "the %s is damaged: %s", s.what, text)
+	text, _, _ := strings.Cut(err.Error(), "\n") // drop Pebble's stack trace
+	c.repairable(s.name, "the %s is damaged: %s", s.label, text)
 	return nil
 }
 
-// checkLogs checks the logs and, with the same reading of them, the entries of producers.
+// checkLogs checks the logs and the producer entries, reading each log only once.
 func (c *check) checkLogs(ctx context.Context) error {
 	if c.producers.cold == nil {
 		err := c.allLogs(ctx, nil)
 		c.noteMissing(&c.producers)
-		c.cannotTellAbsent()
+		c.noteAbsentPartitions()
 		return err
 	}
 	scratch, dir, elsewhere, err := c.openScratch()
@@ -118,34 +118,36 @@ func (c *check) checkLogs(ctx context.Context) error {
 	if err = c.allLogs(ctx, audit); err == nil {
 		c.report.Notes = append(c.report.Notes, elsewhere...)
 		if err = c.compareProducers(ctx, audit); errors.Is(err, coldstate.ErrCorrupt) {
-			err = c.unlessDamaged(&c.producers, err)
-			c.cannotTellAbsent()
+			err = c.unlessCorrupt(&c.producers, err)
+			c.noteAbsentPartitions()
 		}
 	}
 	audit.Close()
 	return errors.Join(err, scratch.Close(), c.fs.RemoveAll(dir))
 }
 
-// openScratch makes a store for what is too large for memory, outside of the data directory if that can be; a note says if it cannot.
+// openScratch creates a temporary cold store for state that may not fit in memory. If the system's temporary directory
+// is unusable, it falls back to the data directory, and returns a note about that.
 func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []string, err error) {
 	dir = filepath.Join(os.TempDir(), scratchName+"-"+rand.Text())
 	if scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes); err == nil {
 		return scratch, dir, nil, nil
 	}
-	_ = c.fs.RemoveAll(dir) // what there is of it
+	_ = c.fs.RemoveAll(dir) // clean up after the failed attempt
 	dir = filepath.Join(c.dir, scratchName)
 	if c.fs.RemoveAll(dir) != nil {
 		return nil, "", nil, fmt.Errorf("no room for temporary files, which the environment variable TMPDIR gives: %w", err)
 	}
-	if !disk.IsOrdered(c.fs) { // the copy of a shared store has no other place, and is temporary itself
+	if !disk.IsOrdered(c.fs) { // the fallback is normal for the copy of a volume, which is temporary itself
 		note = []string{fmt.Sprintf("temporary files were in %s, because others cannot be made: %v. Another directory for them: the environment variable TMPDIR", dir, err)}
 	}
 	scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes)
 	return scratch, dir, note, err
 }
 
-// cannotTellAbsent notes which partitions have no directory where nothing says that they never had one.
-func (c *check) cannotTellAbsent() {
+// noteAbsentPartitions adds a note that lists the partitions without a directory. It is used when there are no producer
+// checkpoints to show whether they were ever written.
+func (c *check) noteAbsentPartitions() {
 	var names []string
 	for p := range partitions(c.view.Topics) {
 		if !c.exists(p) {
@@ -159,7 +161,8 @@ func (c *check) cannotTellAbsent() {
 	c.note("without it a partition that was never written to cannot be told from one whose directory is gone: %s", someOf(names))
 }
 
-// compare compares what a store has of each partition of some topics, and calls unknown for every other partition that it knows.
+// compare calls the function one for each partition of topics. It then calls unknown for every other partition in the
+// cold store, except those that are being deleted.
 func (c *check) compare(ctx context.Context, s *store, topics []catalog.TopicView, one func(catalog.PartitionView, catalog.TopicView) error, unknown func(num uint64)) error {
 	known := map[uint64]bool{}
 	for p := range partitions(c.view.Deleting) {
@@ -182,7 +185,7 @@ func (c *check) compare(ctx context.Context, s *store, topics []catalog.TopicVie
 	})
 }
 
-// compareProducers compares the stored entries of every partition with those that its log gives.
+// compareProducers compares each partition's stored producer entries with those recomputed from its log.
 func (c *check) compareProducers(ctx context.Context, audit *pidstore.Audit) error {
 	leftovers := 0
 	err := c.compare(ctx, &c.producers, c.view.Topics, func(p catalog.PartitionView, _ catalog.TopicView) error {
@@ -207,40 +210,40 @@ func (c *check) comparePartition(audit *pidstore.Audit, p catalog.PartitionView)
 		return err
 	}
 	log.Checkpoint = checkpoint.Offset
-	if checkpoint.Offset > log.end && !log.damaged {
+	if checkpoint.Offset > log.end && !log.corrupt {
 		if c.exists(p) {
 			c.problem(p.Dir, "the producer entries reach to offset %d, the log only to %d: it has lost records", checkpoint.Offset, log.end)
 		} else {
 			c.problem(p.Dir, "it was written to, up to offset %d, but its directory is gone", checkpoint.Offset)
 		}
-		log.damaged = true // the entries are right, and without their checkpoint offsets would be given out twice
+		log.corrupt = true // keep the entries: they are valid, and their checkpoint prevents the reuse of offsets
 	}
-	var wrong texts
+	var wrong problemList
 	entries, err := audit.Compare(p.Num, log.Span, func(pid int64, problem string) error {
 		wrong.add(fmt.Sprintf("producer %d: %s", pid, problem))
 		return nil
 	})
 	c.report.Entries += entries
-	if err == nil && wrong.count > 0 && !log.damaged {
+	if err == nil && wrong.count > 0 && !log.corrupt {
 		c.forget(&c.producers, p.Num, p.Dir, "producer entries: %v", wrong)
 	}
 	return err
 }
 
-// texts are the first of many problems, and their number.
-type texts struct {
+// problemList counts problems, and keeps the texts of the first few.
+type problemList struct {
 	first []string
 	count int
 }
 
-func (t *texts) add(text string) {
-	const most = 20
-	if t.count++; t.count <= most {
+func (t *problemList) add(text string) {
+	const limit = 20
+	if t.count++; t.count <= limit {
 		t.first = append(t.first, text)
 	}
 }
 
-func (t texts) String() string {
+func (t problemList) String() string {
 	text := strings.Join(t.first, "; ")
 	if more := t.count - len(t.first); more > 0 {
 		text += fmt.Sprintf("; and %d more", more)
@@ -248,20 +251,21 @@ func (t texts) String() string {
 	return text
 }
 
-// forget reports a problem with the entries of a partition. The repair drops them all: the next start reads the log instead.
+// forget reports a problem with a partition's entries. The repair drops them all, and the next startup rebuilds them
+// from the log.
 func (c *check) forget(s *store, num uint64, where, format string, args ...any) {
 	s.drop = append(s.drop, num)
 	c.repairable(where, format, args...)
 }
 
-// groupEntryTexts are the topics that the store of consumer groups is made from, and what its entries of them are.
+// groupEntryTexts maps each internal topic in the groups cold store to the function that decodes its entries.
 var groupEntryTexts = map[string]func(key, value []byte) (text string, readable bool){
 	node.OffsetsTopic:      node.GroupEntryText,
 	node.TransactionsTopic: node.TransactionEntryText,
 }
 
-// checkGroups checks the store of consumer groups: that it opens, that it is not ahead of the logs it is made from, and that its entries
-// can be read.
+// checkGroups checks that the groups cold store opens, that it is not ahead of its logs, and that its entries can be
+// decoded.
 func (c *check) checkGroups(ctx context.Context) error {
 	if err := c.open(&c.groups); err != nil || c.groups.cold == nil {
 		c.noteMissing(&c.groups)
@@ -272,7 +276,7 @@ func (c *check) checkGroups(ctx context.Context) error {
 		c.forget(&c.groups, num, node.GroupsDir, "groups of partition number %d, which does not exist", num)
 	})
 	if err = errors.Join(err, c.groups.close()); err != nil {
-		return c.unlessDamaged(&c.groups, err)
+		return c.unlessCorrupt(&c.groups, err)
 	}
 	return nil
 }
@@ -282,10 +286,10 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 	if err != nil {
 		return err
 	}
-	if log := c.logs[p.Dir]; checkpoint.Offset > log.end && !log.damaged { // the store is right
+	if log := c.logs[p.Dir]; checkpoint.Offset > log.end && !log.corrupt { // the log is at fault, not the cold store
 		c.problem(p.Dir, "the store of consumer groups reaches to offset %d, the log only to %d: it has lost records", checkpoint.Offset, log.end)
 	}
-	var wrong texts
+	var wrong problemList
 	_, _, err = c.groups.cold.ScanBytes(p.Num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
 		c.report.GroupEntries++
 		if text, readable := groupEntryTexts[t.Name](key, val); !readable {
@@ -299,11 +303,11 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 	return err
 }
 
-// repairStores does to the stores on disk what the repair has promised, and nothing to those that are right.
+// repairStores applies the reported repairs to the cold stores on disk. It does not touch intact stores.
 func (c *check) repairStores() error {
 	stores := []*store{&c.producers, &c.groups}
 	if c.producers.aside && !c.groups.aside {
-		slices.Reverse(stores) // what was dropped is told first
+		slices.Reverse(stores) // list dropped entries before a store that was moved aside
 	}
 	for _, s := range stores {
 		dir, err := filepath.Join(c.dir, s.name), error(nil)

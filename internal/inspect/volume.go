@@ -4,7 +4,7 @@ import (
 	"ottla/internal/disk"
 )
 
-// ordered is a file system without torn writes, whose bytes come from source.
+// ordered marks a file system as free of torn writes, like a volume. It forwards LocateDamage to source.
 type ordered struct {
 	disk.FS
 	source disk.FS
@@ -18,7 +18,7 @@ func (o ordered) LocateDamage(name string, from, to int64) string {
 	return disk.LocateDamage(o.source, name, from, to)
 }
 
-// overlay is disk.NewOverlay, but the overlay of a volume still is a volume for those who read it.
+// overlay is like disk.NewOverlay, but the overlay of a volume still implements disk.Ordered and disk.DamageLocator.
 func overlay(below disk.FS, dir string, bytesMax int64) disk.FS {
 	fsys := disk.NewOverlay(below, dir, bytesMax)
 	if disk.IsOrdered(below) {

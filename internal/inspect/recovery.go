@@ -14,18 +14,19 @@ import (
 )
 
 const (
-	// afterBytesMax bounds what a start may change in the logs: it writes what the journal has, and small files.
-	afterBytesMax = 1 << 30
-	// startFilesMax bounds the files that are open while the logs are recovered.
-	startFilesMax = 128
+	// recoveryBytesMax limits the memory for the simulated recovery's writes, which are the journal's data and some
+	// small files.
+	recoveryBytesMax = 1 << 30
+	// recoveryFilesMax limits the open files during the simulated recovery.
+	recoveryFilesMax = 128
 )
 
-// start makes c.after. After an unclean stop it does there, with the same code, what the next start will do to the logs: what is still
-// wrong then is no kill's doing.
-func (c *check) start(ctx context.Context) error {
-	c.after = overlay(c.fs, c.dir, afterBytesMax)
+// simulateRecovery creates the overlay c.recovered. After an unclean shutdown, it runs the broker's own log recovery
+// there, so that any remaining problem is not just an effect of the crash.
+func (c *check) simulateRecovery(ctx context.Context) error {
+	c.recovered = overlay(c.fs, c.dir, recoveryBytesMax)
 	switch {
-	case c.view.TornBytes > 0 && c.report.Clean: // nothing was under way
+	case c.view.TornBytes > 0 && c.report.Clean: // a clean shutdown leaves no torn write
 		c.problem(catalog.LogName, "the last %d bytes are damaged: the next start cuts them off, and with them the last change", c.view.TornBytes)
 	case c.view.TornBytes > 0:
 		c.note("the catalog ends in %d bytes of an unfinished step: the next start cuts them off", c.view.TornBytes)
@@ -44,7 +45,7 @@ func (c *check) start(ctx context.Context) error {
 	topicID := func(log string) (id [16]byte, owned bool) { id, owned = ids[log]; return id, owned }
 	var lost bytes.Buffer
 	logs, err := seglog.OpenStore(seglog.Options{
-		FS: c.after, Dir: c.dir, OpenFilesMax: startFilesMax, FreeBytesMin: -1, JournalBytes: -1, TopicID: topicID,
+		FS: c.recovered, Dir: c.dir, OpenFilesMax: recoveryFilesMax, FreeBytesMin: -1, JournalBytes: -1, TopicID: topicID,
 		Logger: slog.New(slog.NewTextHandler(&lost, &slog.HandlerOptions{Level: slog.LevelError, ReplaceAttr: textOnly})),
 	})
 	for line := range strings.Lines(lost.String()) {
@@ -62,7 +63,7 @@ func (c *check) start(ctx context.Context) error {
 	return logs.Close()
 }
 
-// textOnly leaves of a line of the log what does not change from one run to the next.
+// textOnly drops the time and the level from a log line, so that the output is reproducible.
 func textOnly(_ []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.TimeKey || a.Key == slog.LevelKey {
 		return slog.Attr{}
@@ -73,7 +74,7 @@ func textOnly(_ []string, a slog.Attr) slog.Attr {
 func (c *check) recoverLog(logs *seglog.Store, t catalog.TopicView, p catalog.PartitionView) {
 	o := seglog.OpenOptions{Name: p.Dir, TopicID: t.ID, Config: seglog.DefaultConfig(), Unclean: true}
 	if c.producers.cold != nil {
-		// Without one the log is checked from further in front.
+		// Without a checkpoint, recovery just starts at an earlier offset.
 		at, found, err := c.producers.cold.Checkpoint(p.Num)
 		o.HasCheckpoint = found && err == nil
 		o.Checkpoint = seglog.Position{Offset: at.Offset, SegmentBase: at.SegmentBase, Position: at.Position}
@@ -83,13 +84,13 @@ func (c *check) recoverLog(logs *seglog.Store, t catalog.TopicView, p catalog.Pa
 	}
 }
 
-// cut tells what the next start cuts off the end of a log. Behind a write that was interrupted there is nothing; where whole batches
-// follow, something has damaged the file, and the start throws away more than that.
-func (c *check) cut(p catalog.PartitionView) error {
+// checkTruncation reports the data that the next startup will truncate from a log. A torn write is only a note. If
+// intact batches follow it, the file is corrupt and recovery will discard them, which is a problem.
+func (c *check) checkTruncation(p catalog.PartitionView) error {
 	if c.report.Clean {
 		return nil
 	}
-	cut, err := logcheck.CutBetween(c.fs, c.after, filepath.Join(c.dir, p.Dir))
+	cut, err := logcheck.CutBetween(c.fs, c.recovered, filepath.Join(c.dir, p.Dir))
 	if err != nil || cut.Bytes == 0 {
 		return err
 	}
