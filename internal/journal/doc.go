@@ -1,46 +1,49 @@
-// Package journal makes small pieces of data durable with one write each, and has them read again after a crash. It knows nothing of what
-// they are: each has a key, which says where the piece belongs, and by which a replay can leave some out.
+// Package journal is a write-ahead log that makes a small record durable with a single write, and reads the records
+// back after a crash. It does not interpret the data. Each entry has a key, which the caller uses to decide where the
+// data belongs and whether to replay it.
 //
-// An append to a file that grows costs two writes that wait for each other: that of the bytes, and one of the metadata of the file
-// system. Over blocks that were written before it is one. So there are two files that were filled with zeros, and records are written in
-// place. A file takes one generation of records. When it is full, records go to the other one; the owner makes what the full one has
-// durable elsewhere and calls Release, which erases it. Until that is done, a record for which the other file has no room is refused
-// with ErrRefused: then the owner makes the data durable elsewhere at once.
+// Appending to a growing file costs two sequential writes: one for the data and one for the file system's metadata.
+// Overwriting existing blocks costs only one. The journal therefore uses two files that are prefilled with zeros, and
+// writes records in place. Each file holds one generation of records. When it is full, new records go to the other
+// file. The caller then makes the full file's data durable elsewhere and calls Release, which erases that file. If the
+// second file also fills up before that, records are rejected with ErrRejected, and the caller must make their data
+// durable by other means.
 //
 //	journal-0.log  | record | record | rest of generation 2 ... |      generation 4
 //	journal-1.log  | record | record | record | record | record |      generation 3
 //
-// A record begins at a multiple of 4 KiB, and is padded to one with zeros. All numbers are big endian:
+// A record starts at a multiple of 4 KiB, and is padded with zeros to the next. All numbers are big endian:
 //
 //	0   uint32  0x4f4c4a31
-//	4   uint16  version of the format
+//	4   uint16  format version
 //	6   uint16  0
-//	8   uint32  CRC-32C of what follows, without the padding
+//	8   uint32  CRC-32C of the rest of the record, without the padding
 //	12  uint32  size in bytes, without the padding
-//	16  uint64  a random number of the process that has written it
+//	16  uint64  random id of the writing process
 //	24  uint64  generation
 //	32  uint64  sequence number, from 0 in each process
 //	40  uint32  number of entries
 //	44  entries: uint16 length of the key, uint32 length of the data, key, data
 //
-// Up to version 2 the entries had another form. Record.Body has them as they were written.
+// Versions 1 and 2 encoded the entries differently. Record.Body provides their raw bytes.
 //
-// # What is assumed of the disk
+// # Assumptions about the disk
 //
-// An interrupted write leaves any mixture of old and new sectors where it was to write, and nothing else has changed. What was written
-// before an fsync that succeeded, or by a direct write that returned, is durable.
+// An interrupted write leaves any mixture of old and new sectors in its range, and changes nothing outside it. Data is
+// durable after a successful fsync or a successful direct write.
 //
-// # What a crash can leave
+// # Possible states after a crash
 //
-//   - a record that is not whole, at the end of a generation: its checksum is wrong, and nobody was told that it is durable;
-//   - a whole record that nobody was told of: it counts, or it does not;
-//   - behind the last record what was there before: records of an older generation or of another process. They do not follow by their
-//     numbers;
-//   - one or both files with records, or, while one is being erased, a file that begins with either its first record or zeros.
+//   - A generation may end with a torn record. Its checksum is wrong, and it was never acknowledged.
+//   - A complete record may never have been acknowledged. It is correct both to replay it and to lose it.
+//   - The last record may be followed by stale records of an older generation or another process. Their ids and numbers
+//     give them away.
+//   - One or both files may hold records. A file that was being erased starts with either its first record or zeros.
 //
 // # Recovery
 //
-// Read returns the records of both files, the older generation first, each up to the first that does not follow. The owner brings what
-// they say to where it belongs, makes that durable, and calls Erase. All this may be interrupted and done again: a record that is
-// replayed twice must do no harm, nor one of a generation that was made durable elsewhere long ago.
+// Read returns the records of both files, the older generation first. In each file, it stops at the first record that
+// is invalid or out of sequence. The caller applies the records, makes the result durable, and calls Erase. Recovery
+// may be interrupted and repeated, so it must be safe to replay a record twice, or long after its data became durable
+// elsewhere.
 package journal

@@ -15,66 +15,71 @@ import (
 )
 
 const (
-	// FileBytesDefault is the size in bytes of each file unless Options says otherwise.
+	// FileBytesDefault is the default of Options.FileBytes.
 	FileBytesDefault = 16 << 20
-	// fileBytesMin and fileBytesMax bound it; both files are read into memory at a start after a kill.
+	// fileBytesMin and fileBytesMax bound Options.FileBytes. Crash recovery reads both files into memory.
 	fileBytesMin, fileBytesMax = 8 << 10, 128 << 20
-	// firstBytes is the size of a file when it is made. Each turn doubles that of the next, so that an owner with little to do has small ones.
+	// firstBytes is the initial size of a file. The size doubles with each generation, so the files of an idle broker
+	// remain small.
 	firstBytes = 512 << 10
-	// recordsMin is for how many records of its size a file is made larger that is too small for one.
+	// If a record does not fit into a file, the file is grown to hold recordsMin records of that size.
 	recordsMin = 8
-	// zerosBytes is how many zeros are written at once.
+	// zerosBytes is the size of each write that fills a file with zeros.
 	zerosBytes = 256 << 10
 )
 
-// ErrRefused says that a record was not taken, and nothing was made durable: the owner has to do that elsewhere. The next record may be taken.
-var ErrRefused = errors.New("journal: record refused")
+// ErrRejected reports that the journal did not accept a record, so the caller must make the data durable by other
+// means. Later records may be accepted.
+var ErrRejected = errors.New("journal: record refused")
 
-// The reasons why a record is refused.
+// Reasons for rejecting a record.
 var (
-	errTooLarge   = fmt.Errorf("%w: larger than a file", ErrRefused)
-	errFull       = fmt.Errorf("%w: no room before the next Release", ErrRefused)
-	errNoFiles    = fmt.Errorf("%w: there are no files, or no space for them", ErrRefused)
-	errNotWritten = fmt.Errorf("%w: it cannot be written", ErrRefused)
+	errTooLarge   = fmt.Errorf("%w: larger than a file", ErrRejected)
+	errFull       = fmt.Errorf("%w: no room before the next Release", ErrRejected)
+	errNoFiles    = fmt.Errorf("%w: there are no files, or no space for them", ErrRejected)
+	errNotWritten = fmt.Errorf("%w: it cannot be written", ErrRejected)
 )
 
-// Options describe a log. All are wanted.
+// Options configures a Log. All fields except FileBytes are required.
 type Options struct {
 	FS  disk.FS
 	Dir string
-	// FileBytes is the largest size of each file, a constant of this package if it is 0. Below zero no record finds room.
+	// FileBytes is the maximum size of each file. Zero means FileBytesDefault, and a negative value disables the
+	// journal.
 	FileBytes int64
-	// SpaceFor says whether there is plenty of space for so many bytes more.
+	// SpaceFor reports whether the disk has ample space for the journal to grow by the given number of bytes.
 	SpaceFor func(bytes int64) bool
-	// Full says that Release is wanted. It is called with a lock held, and must not wait.
+	// Full is called when the journal needs a call to Release. It runs with a lock held, and must not block.
 	Full    func()
 	Metrics *metrics.Log
 	Logger  *slog.Logger
 }
 
-// Log writes records. One goroutine appends; another one may call Release meanwhile.
+// Log writes journal records. Only one goroutine may append. Another may call Release concurrently.
 type Log struct {
-	o      Options
-	run    uint64
-	spare  *Builder     // of an append that is done
-	direct [2]disk.File // the files again, for writes past the page cache; nil where that cannot be had; of the appending goroutine
+	o     Options
+	run   uint64
+	spare *Builder // the previous record's builder, for reuse
+	// direct holds O_DIRECT handles of the two files, or nil if unsupported. Only the appending goroutine uses it.
+	direct [2]disk.File
 
 	mu struct {
 		sync.Mutex
 		files      [2]disk.File
-		size       [2]int64 // what is written in each, zeros included, and durable
-		generation uint64   // that is written, in files[generation%2]; 0: none yet
-		at         int64    // where its next record goes
-		sequence   uint64   // of the next record
-		free       bool     // the other file is erased, and may take the next generation
-		wanted     int64    // the size of a file that has room for the records that did not fit one
-		small      bool     // the files cannot grow, though there is space: as under a quota
-		broken     bool     // they cannot be made
-		warned     bool     // that a record could not be written
+		size       [2]int64 // durable size of each file, including the prefilled zeros
+		generation uint64   // current generation, stored in files[generation%2]; 0 if no file is open
+		at         int64    // position of the next record
+		sequence   uint64   // sequence number of the next record
+		free       bool     // the other file is erased and ready for the next generation
+		wanted     int64    // file size to grow to, because of records that did not fit
+		small      bool     // growing a file failed despite free space, for example because of a quota
+		broken     bool     // the files could not be created, or are closed
+		warned     bool     // a write error was already reported
 	}
 }
 
-// New returns a log that has no files yet. What an earlier process has left there was read and erased: see Read, Erase.
+// New returns a Log that opens its files at first use. The caller must already have recovered the records of an earlier
+// process, with Read and Erase.
 func New(o Options) *Log {
 	if o.FileBytes == 0 {
 		o.FileBytes = FileBytesDefault
@@ -87,10 +92,11 @@ func New(o Options) *Log {
 	return &Log{o: o, run: binary.BigEndian.Uint64(run[:])}
 }
 
-// Enabled says whether a record can ever find room.
+// Enabled reports whether the journal is configured to accept records.
 func (w *Log) Enabled() bool { return w.o.FileBytes > 0 }
 
-// Begin returns an empty record for entries of so many bytes. Any error but ErrRefused is final.
+// Begin returns an empty record with space for entries of the given total size. Any error other than ErrRejected is
+// fatal.
 func (w *Log) Begin(bytes int64) (*Builder, error) {
 	need := padded(headBytes + bytes)
 	if need > w.o.FileBytes {
@@ -114,7 +120,7 @@ func (w *Log) Begin(bytes int64) (*Builder, error) {
 	return r, nil
 }
 
-// placeLocked finds room for a record, and begins the next generation if need be.
+// placeLocked reports whether there is space for a record of need bytes. It starts the next generation if necessary.
 func (w *Log) placeLocked(need int64) bool {
 	size, other := w.mu.size[w.mu.generation%2], w.mu.size[1-w.mu.generation%2]
 	if w.mu.at+need <= size {
@@ -127,19 +133,19 @@ func (w *Log) placeLocked(need int64) bool {
 		return false
 	}
 	if need > other && !w.mu.small && w.o.SpaceFor(w.mu.wanted-other) {
-		w.mu.free = false // Release makes it larger first
+		w.mu.free = false // Release must grow the other file first
 		w.o.Full()
 		return false
 	}
 	if need > other && need > size {
-		return false // a turn would be in vain
+		return false // the record fits neither file, so switching would not help
 	}
 	w.mu.generation, w.mu.at, w.mu.free = w.mu.generation+1, 0, false
 	w.o.Full()
-	return need <= other // else this file, which is large enough, is free again soon
+	return need <= other // if not, the larger file that was just left will be released soon
 }
 
-// createLocked makes the files, or finds those of an earlier process.
+// createLocked creates the files, or opens those of an earlier process.
 func (w *Log) createLocked() error {
 	first := min(firstBytes, w.o.FileBytes)
 	if w.mu.broken || !w.o.SpaceFor(2*first) {
@@ -176,13 +182,13 @@ func (w *Log) createLocked() error {
 	return nil
 }
 
-// grow writes zeros behind what a file has, and returns its size.
+// grow fills the bytes [from, to) of f with zeros, syncs them, and returns the usable size.
 func grow(f disk.File, from, to int64) (int64, error) {
 	zeros := make([]byte, min(to-from, zerosBytes))
 	for at := from; at < to; {
 		n, err := f.WriteAt(zeros[:min(int64(len(zeros)), to-at)], at)
 		if err != nil {
-			_ = f.Truncate(from) // others need the space
+			_ = f.Truncate(from) // give the space back
 			return from, err
 		}
 		at += int64(n)
@@ -193,7 +199,8 @@ func grow(f disk.File, from, to int64) (int64, error) {
 	return to, nil
 }
 
-// Append makes the record durable that Begin has returned last. After any error but ErrRefused nobody knows what is durable.
+// Append writes r, which must come from the latest call to Begin, and makes it durable. After any error other than
+// ErrRejected, the state on disk is unknown.
 func (w *Log) Append(r *Builder) error {
 	w.mu.Lock()
 	i := w.mu.generation % 2
@@ -214,15 +221,16 @@ func (w *Log) Append(r *Builder) error {
 	return err
 }
 
-// write writes past the page cache if that can be had: at 32 KiB that took 0.12 ms and 46 us of CPU, against 0.19 ms and 114 us for a write
-// and fdatasync. A record that is not known to be durable may be whole all the same: it says nothing wrong, and the next one takes its place.
+// write uses direct I/O if available. For 32 KiB, that took 0.12 ms and 46 us of CPU, compared with 0.19 ms and 114 us
+// for a write and fdatasync. After an error, the record may still be complete on disk. That is harmless, because its
+// data is valid, and the next record overwrites it.
 func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 	if *direct != nil {
 		_, err := (*direct).WriteAt(b, at)
 		switch {
 		case err == nil:
 			return nil
-		case disk.NoSpaceLeft(err): // of a file system that never writes in place
+		case disk.NoSpaceLeft(err): // possible on a copy-on-write file system
 			return errNotWritten
 		case !errors.Is(err, syscall.EINVAL):
 			return fmt.Errorf("write journal: %w", err)
@@ -231,19 +239,19 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 		*direct = nil
 	}
 	if _, err := f.WriteAt(b, at); err != nil {
-		w.complain(err)
+		w.warnOnce(err)
 		return errNotWritten
 	}
 	if err := f.Sync(); disk.NoSpaceLeft(err) {
-		return errNotWritten // as above: nothing but this record was not durable in the file
+		return errNotWritten // not fatal, because this record was the only unsynced data in the file
 	} else if err != nil {
 		return fmt.Errorf("fsync journal: %w", err)
 	}
 	return nil
 }
 
-// complain says once that records cannot be written. A full disk is told of elsewhere.
-func (w *Log) complain(err error) {
+// warnOnce logs the first write error, unless the disk is full, which is logged elsewhere.
+func (w *Log) warnOnce(err error) {
 	w.mu.Lock()
 	first := !w.mu.warned
 	w.mu.warned = true
@@ -257,9 +265,8 @@ func (w *Log) complain(err error) {
 	}
 }
 
-// Release erases the file that takes no records now, and makes it as large as the records want it. The caller has made everything durable
-// elsewhere that was appended before Full was last called. After an error it may be called again only where that says that space is missing;
-// any other is final.
+// Release erases the inactive file, and grows it if necessary. All data appended before the last call to Options.Full
+// must already be durable elsewhere. Release may be retried if the disk was full. Any other error is fatal.
 func (w *Log) Release() error {
 	w.mu.Lock()
 	i := 1 - w.mu.generation%2
@@ -273,7 +280,7 @@ func (w *Log) Release() error {
 	}
 	w.o.Metrics.JournalCheckpoints.Inc()
 	small := false
-	for _, to := range []int64{max(doubled, wanted), min(doubled, wanted)} { // or whatever of the two there is plenty of space for
+	for _, to := range []int64{max(doubled, wanted), min(doubled, wanted)} { // try the larger size first
 		if to = min(to, w.o.FileBytes); to > size && w.o.SpaceFor(to-size) {
 			var err error
 			size, err = grow(f, size, to)
@@ -287,8 +294,8 @@ func (w *Log) Release() error {
 	return nil
 }
 
-// Close closes the files. all says that everything that was appended is durable elsewhere: then they are erased, else they stay for the next
-// start. Nobody appends or releases any more.
+// Close closes the files. If all is true, all appended data is durable elsewhere, and Close erases the files. Otherwise
+// they are kept for the next startup. Append and Release must not be called during or after Close.
 func (w *Log) Close(all bool) (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -300,11 +307,11 @@ func (w *Log) Close(all bool) (err error) {
 	return errors.Join(err, w.closeLocked())
 }
 
-// closeLocked closes both handles of each file. No record finds room any more.
+// closeLocked closes both handles of each file. All later records are rejected.
 func (w *Log) closeLocked() (err error) {
 	for i, f := range w.mu.files {
 		if w.direct[i] != nil {
-			_ = w.direct[i].Close() // each write of it was durable
+			_ = w.direct[i].Close() // direct writes are already durable
 		}
 		if f != nil {
 			err = errors.Join(err, f.Close())

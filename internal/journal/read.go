@@ -10,26 +10,27 @@ import (
 	"ottla/internal/disk"
 )
 
-// Names are those of the files, in the directory of their owner.
+// Names holds the names of the two journal files.
 var Names = [2]string{"journal-0.log", "journal-1.log"}
 
 var (
-	// ErrVersion says that a newer program has written the records.
+	// ErrVersion reports that a newer version of Ottla wrote the records.
 	ErrVersion = errors.New("journal: unknown format version")
-	// ErrMixed says that the files are of two processes, though each erases both before it writes one: somebody has put a file back.
+	// ErrMixed reports that different processes wrote the two files. Each process erases both before it writes, so one
+	// file must have been restored from a copy.
 	ErrMixed = errors.New("journal: the files are of two runs")
 )
 
-// Read returns the records of both files in the order in which they were written. damaged says that records were lost behind which others
-// are whole. Nobody may write to the files meanwhile.
-func Read(fsys disk.FS, dir string) (records []Record, damaged bool, err error) {
+// Read returns the records of both files in the order in which they were written. corrupt reports that records are lost
+// although later ones are intact. The files must not be written concurrently.
+func Read(fsys disk.FS, dir string) (records []Record, corrupt bool, err error) {
 	var files [2][]Record
 	for i, name := range Names {
 		var bad bool
 		if files[i], bad, err = ReadFile(fsys, filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, false, err
 		}
-		damaged = damaged || bad
+		corrupt = corrupt || bad
 	}
 	a, b := files[0], files[1]
 	if len(a) > 0 && len(b) > 0 && a[0].Run != b[0].Run {
@@ -38,25 +39,25 @@ func Read(fsys disk.FS, dir string) (records []Record, damaged bool, err error) 
 	if len(a) > 0 && len(b) > 0 && a[0].Generation > b[0].Generation {
 		a, b = b, a
 	}
-	return slices.Concat(a, b), damaged, nil
+	return slices.Concat(a, b), corrupt, nil
 }
 
 // ReadFile returns the records of one file.
-func ReadFile(fsys disk.FS, name string) (records []Record, damaged bool, err error) {
+func ReadFile(fsys disk.FS, name string) (records []Record, corrupt bool, err error) {
 	b, err := disk.ReadFile(fsys, name, fileBytesMax)
 	if err != nil {
 		return nil, false, err
 	}
-	if records, damaged, err = decodeFile(b); err != nil {
+	if records, corrupt, err = decodeFile(b); err != nil {
 		return nil, false, fmt.Errorf("%s: %w", name, err)
 	}
-	return records, damaged, nil
+	return records, corrupt, nil
 }
 
-// decodeFile returns the records of one generation, up to the first that is not whole. Behind them is what older generations have left,
-// and that may be anything, a client's bytes too: another version counts at the beginning alone. damaged says that a later record of
-// the same generation is whole.
-func decodeFile(b []byte) (records []Record, damaged bool, err error) {
+// decodeFile returns the records of one generation, up to the first invalid one. The rest of the file is left over from
+// older generations and may hold anything, including a client's bytes, so an unknown version is an error only in the
+// first record. corrupt reports that an intact record of the same generation follows a gap.
+func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 	ended := false
 	for at := int64(0); at < int64(len(b)); {
 		r, size, err := decode(b[at:])
@@ -81,14 +82,15 @@ func decodeFile(b []byte) (records []Record, damaged bool, err error) {
 	return records, false, nil
 }
 
-// Sync makes both files durable as they are, before what they say is brought elsewhere: a killed process may have left a record that is
-// not durable, and half of what it says must not outlive it.
+// Sync makes both files durable. Call it before replaying them: a killed process may have left an unsynced record, and
+// a power loss must not lose that record when it is half replayed.
 func Sync(fsys disk.FS, dir string) error { return each(fsys, dir, disk.File.Sync) }
 
-// Erase erases both files, durably. It does so whatever Read has found: an erasure that was interrupted may not be durable.
+// Erase durably erases both files. Call it even if Read found no records, because an interrupted erasure may not be
+// durable.
 func Erase(fsys disk.FS, dir string) error { return each(fsys, dir, erase) }
 
-// erase erases the first record of a file, and with it all.
+// erase zeroes the first block of a file, which invalidates all its records.
 func erase(f disk.File) error {
 	if _, err := f.WriteAt(make([]byte, block), 0); err != nil {
 		return err
@@ -96,7 +98,7 @@ func erase(f disk.File) error {
 	return f.Sync()
 }
 
-// each calls do with each of the files that are there.
+// each calls do for each journal file that exists.
 func each(fsys disk.FS, dir string, do func(disk.File) error) error {
 	for _, name := range Names {
 		f, err := fsys.OpenReadWrite(filepath.Join(dir, name), false)

@@ -13,31 +13,31 @@ import (
 const (
 	magic      = 0x4f4c4a31
 	headBytes  = 44
-	entryBytes = 2 + 4 // before key and data
-	// block is what records are padded to: one that two records share would be written twice.
+	entryBytes = 2 + 4 // the lengths of key and data
+	// block is the alignment of records. If two records shared a block, it would be written twice.
 	block = disk.DirectAlignment
 
-	// Version is that of the records that are written.
+	// Version is the format version of new records.
 	Version = 3
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errRecord says that there is no record, or no whole one.
+// errRecord reports that the bytes are not a complete, valid record.
 var errRecord = errors.New("journal: not a record")
 
-// Entry is a piece of data, and the key that says where it belongs.
+// Entry is a chunk of data with a key that identifies its destination.
 type Entry struct{ Key, Data []byte }
 
-// Record is what one append has made durable.
+// Record holds the entries written by one call to Append.
 type Record struct {
 	Version                   uint16
 	Run, Generation, Sequence uint64
-	Count                     uint32 // of entries
-	Body                      []byte // the entries as they were written
+	Count                     uint32 // number of entries
+	Body                      []byte // the encoded entries
 }
 
-// Entries returns what a record of version 3 has. They point into it.
+// Entries decodes the entries of a version 3 record. They alias r.Body.
 func (r Record) Entries() ([]Entry, error) {
 	var out []Entry
 	b := r.Body
@@ -58,7 +58,7 @@ func (r Record) Entries() ([]Entry, error) {
 	return out, nil
 }
 
-// decode reads the record that b begins with; it points into b.
+// decode decodes the record at the start of b. The result aliases b.
 func decode(b []byte) (r Record, size int64, err error) {
 	if len(b) < headBytes || binary.BigEndian.Uint32(b) != magic {
 		return r, 0, errRecord
@@ -76,16 +76,16 @@ func decode(b []byte) (r Record, size int64, err error) {
 	return r, size, nil
 }
 
-// Builder is a record that is being made. Its bytes are copied once: from where they are to what is written.
+// Builder assembles a record directly in the write buffer, so that its data is copied only once.
 type Builder struct {
 	b       []byte // the address is a multiple of disk.DirectAlignment
 	entries uint32
 }
 
-// EntryBytes is how much of a record an entry takes.
+// EntryBytes returns the encoded size of an entry with the given key and data lengths.
 func EntryBytes(key, data int64) int64 { return entryBytes + key + data }
 
-// Add adds an entry and returns where its data belongs.
+// Add adds an entry, and returns the slice into which the caller must copy its data.
 func (r *Builder) Add(key []byte, data int) []byte {
 	r.b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(r.b, uint16(len(key))), uint32(data))
 	r.b = append(r.b, key...)
@@ -94,10 +94,10 @@ func (r *Builder) Add(key []byte, data int) []byte {
 	return r.b[len(r.b)-data:]
 }
 
-// bufferDoubledMax is up to how many bytes a buffer that is too small is doubled.
+// bufferDoubledMax is the size in bytes up to which the buffer grows by doubling.
 const bufferDoubledMax = 1 << 20
 
-// reset begins a record that takes so many bytes with its padding.
+// reset starts a new record of the given size, including padding.
 func (r *Builder) reset(bytes int64) {
 	if int64(cap(r.b)) < bytes {
 		r.b = aligned(max(bytes, min(2*int64(cap(r.b)), bufferDoubledMax)))
@@ -121,12 +121,13 @@ func (r *Builder) seal(run, generation, sequence uint64) []byte {
 	return b
 }
 
-// padded is the room that a record of so many bytes takes.
+// padded rounds size up to a multiple of block.
 func padded(size int64) int64 { return (size + block - 1) / block * block }
 
 // aligned returns bytes whose address is a multiple of disk.DirectAlignment.
 func aligned(n int64) []byte {
 	b := make([]byte, n+disk.DirectAlignment)
-	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (disk.DirectAlignment - 1) // what the heap holds is not moved
+	// The alignment lasts because Go does not move heap objects.
+	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (disk.DirectAlignment - 1)
 	return b[skip : int64(skip)+n : int64(skip)+n]
 }

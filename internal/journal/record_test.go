@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// record is one as it is written.
+// record returns an encoded record with one entry.
 func record(run, generation, sequence uint64, data string) []byte {
 	var r Builder
 	r.reset(block)
@@ -16,7 +16,7 @@ func record(run, generation, sequence uint64, data string) []byte {
 	return bytes.Clone(r.seal(run, generation, sequence))
 }
 
-// TestFollowingRecords: records count up to the first that does not follow.
+// TestFollowingRecords checks that decoding stops at the first record that is invalid or out of sequence.
 func TestFollowingRecords(t *testing.T) {
 	torn := record(1, 3, 8, "lost")
 	torn[55] ^= 1
@@ -57,7 +57,7 @@ func FuzzDecodeFile(f *testing.F) {
 	f.Add([]byte("\x4f\x4c\x4a\x31\x00\x01"), true)
 	f.Add(record(1, 2, 3, "data"), false)
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
-		if sealed { // else no input gets behind the checksum
+		if sealed { // otherwise no input would pass the checksum
 			b = append(bytes.Clone(b), make([]byte, headBytes)...)
 			binary.BigEndian.PutUint32(b, magic)
 			binary.BigEndian.PutUint32(b[4:], Version<<16)

@@ -15,16 +15,16 @@ import (
 	"ottla/internal/metrics"
 )
 
-// script runs the histories in testdata, on a disk in memory:
+// script runs the commands in testdata on an in-memory disk:
 //
-//	open file-bytes=n              a process begins, with files of at most so many bytes
-//	append key=k bytes=n [times=n] records with one entry each
-//	release                        what the full file has is durable elsewhere
-//	close                          without erasing
-//	power-loss keep=fraction       of what was not synced; the process is gone
-//	kill                           the process is gone
-//	space none|plenty
-//	flip file=0|1 at=n             damages a byte
+//	open file-bytes=n              starts a process with the given maximum file size
+//	append key=k bytes=n [times=n] appends records with one entry each
+//	release                        releases the full file
+//	close                          closes the files without erasing them
+//	power-loss keep=fraction       ends the process, keeping this fraction of the unsynced data
+//	kill                           ends the process, keeping all written data
+//	space none|plenty              sets the result of SpaceFor
+//	flip file=0|1 at=n             corrupts a byte
 //	read | sync | erase | files
 type script struct {
 	mem      *disk.Mem
@@ -163,7 +163,7 @@ func flip(fsys disk.FS, name string, at int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// unregistered registers nothing: nobody scrapes a test.
+// unregistered is a prometheus.Registerer that discards its collectors.
 type unregistered struct{ prometheus.Registerer }
 
 func (unregistered) MustRegister(...prometheus.Collector) {}

@@ -269,7 +269,7 @@ func (c *committer) appendToJournal() (durable bool, err error) {
 		return false, nil
 	}
 	r, err := c.s.journal.Begin(size)
-	if errors.Is(err, journal.ErrRefused) {
+	if errors.Is(err, journal.ErrRejected) {
 		return false, nil
 	} else if err != nil {
 		return false, err
@@ -284,7 +284,7 @@ func (c *committer) appendToJournal() (durable bool, err error) {
 	for _, l := range p.dirty {
 		c.s.flusher.markPending(l, l.wantsFiles())
 	}
-	if err = c.s.journal.Append(r); errors.Is(err, journal.ErrRefused) {
+	if err = c.s.journal.Append(r); errors.Is(err, journal.ErrRejected) {
 		return false, nil
 	}
 	return err == nil, err
