@@ -90,7 +90,7 @@ func (c *check) checkTruncation(p catalog.PartitionView) error {
 	if c.report.Clean {
 		return nil
 	}
-	cut, err := logcheck.CutBetween(c.fs, c.recovered, filepath.Join(c.dir, p.Dir))
+	cut, err := logcheck.FindTruncation(c.fs, c.recovered, filepath.Join(c.dir, p.Dir))
 	if err != nil || cut.Bytes == 0 {
 		return err
 	}

@@ -17,53 +17,54 @@ import (
 
 // Problem is one finding of Check.
 type Problem struct {
-	File       string // below the log's directory
+	File       string // relative to the log's directory
 	Text       string
-	Repairable bool // Repair can derive it again
+	Repairable bool // Repair can rebuild the file
 }
 
-// problemsMax bounds what a check reports of one log: a file of garbage has a problem in every byte.
+// problemsMax limits the problems reported for one log, because a file of garbage could yield one for every byte.
 const problemsMax = 1000
 
 // Log is the directory of a log that is not in use.
 type Log struct {
 	FS  disk.FS
 	Dir string
-	// EpochMax is the largest leader epoch that a batch can have; a larger one is damage.
+	// EpochMax is the largest valid leader epoch. A batch with a larger one is corrupt.
 	EpochMax int32
-	// TopicID is compared with partition.metadata; zero: it is not looked at.
+	// TopicID is compared with partition.metadata. Zero skips this check.
 	TopicID [16]byte
-	// Visit, if set, is called with the header of every batch that begins at the log start or behind it, in order, up to the first place
-	// where none can be told. The checksum may be wrong.
+	// Visit, if set, is called in order with the header of every batch at or after the log start, up to the first
+	// unreadable header. It is also called for batches with a wrong checksum.
 	Visit func(batch.Header) error
 }
 
-// Checked is what a check has found out about a log.
+// Checked is the result of checking a log.
 type Checked struct {
 	Problems []Problem
-	Batches  int64 // also of segments below the log start that wait to be unlinked
-	Start    int64 // the log start, or where the first segment begins if nothing else tells it
-	End      int64 // behind the last batch
-	Holes    int64 // below, offsets may be missing: the log was compacted
-	// Salvaged is the offset below which Salvage may have removed batches: there are holes that no finished cleaning made.
+	Batches  int64 // includes segments below the log start that await removal
+	Start    int64 // the log start, or the first segment's base offset if the log start is lost
+	End      int64 // the offset after the last batch
+	Holes    int64 // compaction may have left gaps below this offset
+	// Salvaged is the offset below which Salvage may have removed batches. It is set if the log allows gaps beyond the
+	// end of the last completed compaction.
 	Salvaged int64
 
 	log       Log
-	fsys      disk.FS // log.FS with all cleaned segments in their places
+	fsys      disk.FS // log.FS with interrupted segment swaps completed in memory
 	bases     []int64
 	runs      []epochRun
-	disorder  bool // the epochs of the batches do not ascend
-	startLost bool // the file that has the log start is damaged
-	ended     bool // no batch can be told from some place on
+	disorder  bool // the leader epochs of the batches are out of order
+	startLost bool // the log-start-offset file is unreadable
+	ended     bool // an unreadable header was found, so no further batches are visited
 }
 
-// Check returns the problems of a log of which nothing but the directory is known.
+// Check returns the problems of the log in dir. It checks neither the topic id nor an upper bound for leader epochs.
 func Check(fsys disk.FS, dir string) ([]Problem, error) {
 	c, err := Log{FS: fsys, Dir: dir, EpochMax: math.MaxInt32}.Check()
 	return c.Problems, err
 }
 
-// Repair is Check and then Checked.Repair.
+// Repair checks and repairs the log in dir, and returns the problems that remain.
 func Repair(fsys disk.FS, dir string) ([]Problem, error) {
 	c, err := Log{FS: fsys, Dir: dir, EpochMax: math.MaxInt32}.Check()
 	if err != nil {
@@ -73,9 +74,9 @@ func Repair(fsys disk.FS, dir string) ([]Problem, error) {
 	return left, err
 }
 
-// Check changes nothing and looks at names, every batch with its checksum, the order of offsets, and whether indexes, epochs and
-// the log start agree with the batches. What a crash leaves behind and the next open removes or puts in its place is no problem. The
-// error is of the file system or of Visit; what is wrong with the files is in the problems.
+// Check verifies the file names, the checksum of every batch, the order of offsets, and that the indexes, leader epochs
+// and log start agree with the batches. It changes nothing, and ignores crash leftovers that recovery cleans up.
+// Invalid files are reported in Checked.Problems; an error comes only from the file system or from Visit.
 func (l Log) Check() (*Checked, error) {
 	fsys, err := withSwaps(l.FS, l.Dir)
 	c := &Checked{log: l, fsys: fsys}
@@ -91,7 +92,8 @@ func (l Log) Check() (*Checked, error) {
 	return c, nil
 }
 
-// withSwaps shows a log's directory with all cleaned segments in their places, wherever a crash has left them.
+// withSwaps returns a view of fsys in which the interrupted segment swaps in dir are completed. It does not modify
+// fsys.
 func withSwaps(fsys disk.FS, dir string) (disk.FS, error) {
 	names, err := fsys.List(dir)
 	if err != nil || !slices.ContainsFunc(names, logfile.IsSwap) {
@@ -107,7 +109,8 @@ func (c *Checked) report(file string, repairable bool, format string, args ...an
 	c.reportAt(file, 0, math.MaxInt64, repairable, format, args...)
 }
 
-// reportAt reports a problem in the bytes [from, to) of a file. On a volume, it names the objects that hold them.
+// reportAt reports a problem in the bytes [from, to) of a file. On a volume, it adds the names of the objects that hold
+// them.
 func (c *Checked) reportAt(file string, from, to int64, repairable bool, format string, args ...any) {
 	if len(c.Problems) < problemsMax {
 		c.Problems = append(c.Problems, Problem{File: file, Text: fmt.Sprintf(format, args...) + c.place(file, from, to), Repairable: repairable})
@@ -121,7 +124,8 @@ func (c *Checked) place(file string, from, to int64) string {
 	return " (in " + disk.LocateDamage(c.log.FS, filepath.Join(c.log.Dir, file), from, to) + ")"
 }
 
-// unlessUnreadable reports the error of a file whose object is missing or short, and returns any other error.
+// unlessUnreadable records disk.ErrDamaged, which means a missing or truncated object, as a problem with file. It
+// returns any other error.
 func (c *Checked) unlessUnreadable(file string, err error) error {
 	if !errors.Is(err, disk.ErrDamaged) {
 		return err
@@ -163,7 +167,8 @@ func (c *Checked) run() error {
 	return c.unlessUnreadable(logfile.EpochFileName, c.checkEpochs())
 }
 
-// names sorts out what belongs to a log. Leftovers of a crash are harmless, and removed at the next open: see recovery.segments in internal/seglog.
+// names collects the segments and reports files that do not belong in a log's directory. It ignores temporary files
+// left by a crash, which recovery.segments in internal/seglog removes.
 func (c *Checked) names(names []string) {
 	c.bases = segmentBases(names)
 	for _, name := range names {
@@ -177,7 +182,8 @@ func (c *Checked) names(names []string) {
 	}
 }
 
-// metadata checks the topic id. One that is missing is written by the next open, one that is damaged by the repair.
+// metadata checks the topic id in partition.metadata. A missing file is not a problem, because the broker recreates it.
+// A corrupt file is repairable.
 func (c *Checked) metadata() error {
 	_, err := logfile.CheckTopicID(c.fsys, c.log.Dir, c.log.TopicID)
 	if errors.Is(err, logfile.ErrCorrupt) || errors.Is(err, logfile.ErrVersion) || errors.Is(err, logfile.ErrTopicID) || errors.Is(err, disk.ErrTooLarge) {
@@ -187,8 +193,8 @@ func (c *Checked) metadata() error {
 	return err
 }
 
-// start reads the log start. Where that is lost the log begins at its first segment, as at the next open, and nobody knows what the cleaner
-// has removed.
+// start reads the log start. If its file is unreadable, start does the same as the broker: the log starts at its first
+// segment, and any offset gap is attributed to compaction.
 func (c *Checked) start() error {
 	s, err := logfile.ReadStart(c.fsys, filepath.Join(c.log.Dir, logfile.StartFileName))
 	c.Start, c.Holes = s.Start, s.Holes
@@ -208,11 +214,11 @@ func (c *Checked) start() error {
 	return err
 }
 
-// holeAllowed says whether the cleaner may have removed what is missing.
+// holeAllowed reports whether compaction may have removed the offsets [from, to).
 func (c *Checked) holeAllowed(from, to int64) bool { return to > from && to <= c.Holes }
 
-// segment checks the batches of a segment against its name and its indexes, and returns its end, below zero if that
-// cannot be known. next is where the segment behind it begins, math.MaxInt64 for the active one.
+// segment checks a segment's batches against its name and its indexes. It returns the segment's end offset, or -1 if
+// that is unknown. next is the base offset of the following segment, or math.MaxInt64 for the active one.
 func (c *Checked) segment(base, next int64) (end int64, err error) {
 	name, active := logfile.SegmentName(base, logfile.LogSuffix), next == math.MaxInt64
 	f, size, err := openSized(c.fsys, filepath.Join(c.log.Dir, name))
@@ -223,13 +229,13 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 	sc := logfile.NewScanner(f, 0, size)
 	defer sc.Close()
 	switch {
-	case next <= c.Start: // it waits to be unlinked, and is not part of the log any more
+	case next <= c.Start: // the segment is below the log start and awaits removal
 		return -1, c.visitRest(sc)
 	case active && size == 0:
-		if base <= c.Salvaged { // the last batches were removed on purpose
+		if base <= c.Salvaged { // Salvage removed the last batches
 			c.End = max(c.End, base)
 		}
-		return base, nil // a power loss may have left its indexes: the first append makes them anew
+		return base, nil // a power loss may have left stale indexes, which the first append replaces
 	}
 	ix := indexChecker{c: c, base: base}
 	if err := ix.read(size); err != nil {
@@ -237,7 +243,8 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 	}
 	before := len(c.Problems)
 	defer func() {
-		if len(c.Problems) == before && err == nil && !ix.unreadable { // what is damaged is no measure for an index
+		// Report index mismatches only if the batches are intact.
+		if len(c.Problems) == before && err == nil && !ix.unreadable {
 			for _, p := range ix.found {
 				c.report(p.File, p.Repairable, "%s", p.Text)
 			}
@@ -267,11 +274,12 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 			h.MaxTimestamp = batch.NoTimestamp
 		}
 		ix.batch(pos, h.LastOffset(), h.MaxTimestamp)
-		end = h.LastOffset() + 1 // also of one that is out of order: the next one tells which of them is wrong
+		// Continue from this batch even if it is out of order. The next batch then shows which offset is wrong.
+		end = h.LastOffset() + 1
 	}
 }
 
-// visit counts a batch, and shows it to the one who asked for that.
+// visit counts a batch and passes it to Log.Visit.
 func (c *Checked) visit(h batch.Header) error {
 	if c.ended {
 		return nil
@@ -284,7 +292,7 @@ func (c *Checked) visit(h batch.Header) error {
 	return c.log.Visit(h)
 }
 
-// visitRest visits the batches of a segment from where nothing else of them is checked.
+// visitRest visits the remaining batches of a segment without verifying them.
 func (c *Checked) visitRest(sc *logfile.Scanner) error {
 	for {
 		h, err := sc.Next()
@@ -303,7 +311,7 @@ func (c *Checked) visitRest(sc *logfile.Scanner) error {
 	}
 }
 
-// openSized opens a file to read it.
+// openSized opens a file for reading, and returns its size too.
 func openSized(fsys disk.FS, name string) (f disk.File, size int64, err error) {
 	if f, err = fsys.Open(name); err != nil {
 		return nil, 0, err
@@ -324,7 +332,7 @@ func (c *Checked) batch(name string, h batch.Header, pos, expected, base int64) 
 	c.addEpoch(name, &h, pos)
 }
 
-// indexChecker compares index entries with the batches as they pass.
+// indexChecker compares a segment's index entries with its batches during the scan.
 type indexChecker struct {
 	c       *Checked
 	base    int64
@@ -335,11 +343,11 @@ type indexChecker struct {
 	lastTS  int64
 	lastBad bool
 	found   []Problem
-	// unreadable is set if the object of an index is missing, which was reported.
+	// unreadable is set if the object that stores an index is missing. That problem has already been reported.
 	unreadable bool
 }
 
-// read reads both index files of a segment of so many bytes.
+// read loads both indexes of a segment of the given size.
 func (x *indexChecker) read(size int64) (err error) {
 	offsets := func(b []byte) []logfile.OffsetEntry { return logfile.ValidOffsets(b, size, math.MaxInt) }
 	if x.offsets, err = readIndex(x, logfile.IndexSuffix, logfile.OffsetEntryBytes, offsets, "does not ascend or is outside of the segment"); err != nil {
@@ -350,13 +358,13 @@ func (x *indexChecker) read(size int64) (err error) {
 	return err
 }
 
-// readIndex returns the entries of an index up to the first that is wrong.
+// readIndex returns the entries of an index up to the first invalid one.
 func readIndex[E any](x *indexChecker, suffix string, entryBytes int, valid func([]byte) []E, wrong string) ([]E, error) {
 	name := logfile.SegmentName(x.base, suffix)
 	b, err := disk.ReadFile(x.c.fsys, filepath.Join(x.c.log.Dir, name), math.MaxInt32)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil // it is derived at need
+		return nil, nil // the broker rebuilds a missing index on demand
 	case errors.Is(err, disk.ErrTooLarge):
 		x.c.report(name, true, "%v", err)
 		return nil, nil
@@ -401,7 +409,8 @@ func (x *indexChecker) batch(pos, last, maxTimestamp int64) {
 	}
 }
 
-// finish checks what must hold at the end of a segment: a closed one's last time entry is its largest timestamp.
+// finish checks that no index entries remain after the last batch, and that the last time entry of a closed segment
+// holds its largest timestamp.
 func (x *indexChecker) finish(active bool) {
 	if len(x.offsets) > 0 {
 		x.report(logfile.IndexSuffix, "%d entries behind the last batch", len(x.offsets))
@@ -415,11 +424,11 @@ func (x *indexChecker) finish(active bool) {
 	}
 }
 
-// Repair makes indexes, epochs and the topic id again that are wrong, and no other file. It never touches a batch. It returns the files that
-// were wrong and the problems that remain.
-func (c *Checked) Repair() (mended []string, left []Problem, err error) {
+// Repair rebuilds invalid indexes, epoch files and partition.metadata. It changes no other file, and never a batch. It
+// returns the repaired files and the problems that remain.
+func (c *Checked) Repair() (repaired []string, left []Problem, err error) {
 	for _, p := range c.Problems {
-		if !p.Repairable || slices.Contains(mended, p.File) {
+		if !p.Repairable || slices.Contains(repaired, p.File) {
 			continue
 		}
 		if base, ofSegment := logfile.AnySegmentBase(p.File); ofSegment {
@@ -432,18 +441,18 @@ func (c *Checked) Repair() (mended []string, left []Problem, err error) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("repair %s: %w", c.log.Dir, err)
 		}
-		mended = append(mended, p.File)
+		repaired = append(repaired, p.File)
 	}
-	if mended == nil {
+	if repaired == nil {
 		return nil, c.Problems, nil
 	}
 	again := c.log
 	again.Visit = nil
 	now, err := again.Check()
-	return mended, now.Problems, err
+	return repaired, now.Problems, err
 }
 
-// repairIndex makes both indexes of a segment anew.
+// repairIndex rebuilds both indexes of a segment.
 func repairIndex(fsys disk.FS, dir string, base int64) error {
 	f, size, err := openSized(fsys, filepath.Join(dir, logfile.SegmentName(base, logfile.LogSuffix)))
 	if err != nil {
@@ -459,7 +468,7 @@ func repairIndex(fsys disk.FS, dir string, base int64) error {
 		return err
 	}
 	b.AddTime()
-	// The time index first: where it is missing the segment counts as not indexed.
+	// Write the time index first. A segment without one is treated as not indexed.
 	if err := disk.WriteFileAtomic(fsys, filepath.Join(dir, logfile.SegmentName(base, logfile.TimeIndexSuffix)), logfile.EncodeTimes(b.Times)); err != nil {
 		return fmt.Errorf("%w: write time index %s: %w", logfile.ErrIO, filepath.Base(dir), err)
 	}

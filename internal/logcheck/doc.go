@@ -1,6 +1,7 @@
-// Package logcheck looks at logs that are not open: it checks a log's directory and makes again what can be derived (check.go, epochs.go),
-// says what a recovery has cut off (cut.go), and prints any file (dump.go). A whole data directory is internal/inspect's.
+// Package logcheck inspects logs that are not open. It checks a log's directory and rebuilds derived files (check.go,
+// epochs.go), reports the data that recovery truncates (truncation.go), removes corrupt batches (salvage.go), and
+// prints any file (dump.go). Package inspect does the same for a whole data directory.
 //
-// It reads the formats (internal/logfile) and has nothing of the engine that writes them (internal/seglog), so that one cannot hide a
-// mistake of the other.
+// It uses the file formats (internal/logfile) but not the engine that writes them (internal/seglog), so that a bug in
+// one cannot hide a bug in the other.
 package logcheck

@@ -12,13 +12,13 @@ import (
 	"ottla/internal/logfile"
 )
 
-// epochRun is what the batches of one leader epoch say: the offsets of the first and the last record.
+// epochRun holds the first and last offsets of the batches with one leader epoch.
 type epochRun struct {
 	epoch       int32
 	first, last int64
 }
 
-// addEpoch adds a batch to the runs, unless its epoch cannot be right.
+// addEpoch adds a batch to c.runs, or reports a problem if its leader epoch is too large or out of order.
 func (c *Checked) addEpoch(name string, h *batch.Header, pos int64) {
 	n := len(c.runs)
 	switch {
@@ -34,9 +34,9 @@ func (c *Checked) addEpoch(name string, h *batch.Header, pos int64) {
 	}
 }
 
-// checkEpochs compares the file of epochs with the batches: it must say of every batch that is left which epoch it has. An epoch may
-// have no batch, or begin before its first one: nothing was written under it, or that was compacted, trimmed or damaged since. A
-// missing file is made again by the next open.
+// checkEpochs checks that the epoch file gives the right leader epoch for every remaining batch. An epoch may have no
+// batches, or start before its first batch, because none were written or because they were compacted, deleted or
+// corrupted. A missing file is not a problem, because the broker rebuilds it.
 func (c *Checked) checkEpochs() error {
 	found, err := logfile.ReadEpochs(c.fsys, filepath.Join(c.log.Dir, logfile.EpochFileName))
 	switch {
@@ -51,7 +51,7 @@ func (c *Checked) checkEpochs() error {
 	case err != nil:
 		return err
 	case c.disorder:
-		return nil // the batches are no measure for it
+		return nil // the batches are too unreliable to check the file against
 	}
 	for _, r := range c.keptRuns(found) {
 		for _, offset := range []int64{r.first, r.last} {
@@ -64,8 +64,8 @@ func (c *Checked) checkEpochs() error {
 	return nil
 }
 
-// keptRuns are the runs without what lies below the log start: the file need not know of that. Where the log start is lost, nobody
-// can tell more than the file itself does.
+// keptRuns returns c.runs without the offsets below the log start, which the epoch file need not cover. If the log
+// start is lost, it uses the file's first offset instead.
 func (c *Checked) keptRuns(found []logfile.EpochStart) []epochRun {
 	start := c.Start
 	if c.startLost && len(found) > 0 {
@@ -78,7 +78,7 @@ func (c *Checked) keptRuns(found []logfile.EpochStart) []epochRun {
 	return runs
 }
 
-// epochAt is the epoch that the list has for an offset, -1 for none.
+// epochAt returns the leader epoch that contains offset, or -1 if there is none.
 func epochAt(epochs []logfile.EpochStart, offset int64) int32 {
 	i, _ := slices.BinarySearchFunc(epochs, offset, func(e logfile.EpochStart, offset int64) int {
 		if e.Offset <= offset {
@@ -92,18 +92,19 @@ func epochAt(epochs []logfile.EpochStart, offset int64) int32 {
 	return epochs[i-1].Epoch
 }
 
-// repairEpochs replaces the file of epochs by one that agrees with the batches and keeps what they do not contradict.
+// repairEpochs rewrites the epoch file to agree with the batches. It keeps the entries that they do not contradict.
 func (c *Checked) repairEpochs() error {
 	name := filepath.Join(c.log.Dir, logfile.EpochFileName)
 	found, err := logfile.ReadEpochs(c.log.FS, name)
 	if err != nil && !errors.Is(err, logfile.ErrCorrupt) {
 		return err
 	}
-	return disk.WriteFileAtomic(c.log.FS, name, logfile.EncodeEpochs(mendEpochs(found, c.keptRuns(found))))
+	return disk.WriteFileAtomic(c.log.FS, name, logfile.EncodeEpochs(reconcileEpochs(found, c.keptRuns(found))))
 }
 
-// mendEpochs keeps the entries that agree with the batches and adds the epochs of batches that are missing then.
-func mendEpochs(found []logfile.EpochStart, runs []epochRun) []logfile.EpochStart {
+// reconcileEpochs keeps the entries that agree with the batches, and adds one for each epoch that has batches but no
+// entry.
+func reconcileEpochs(found []logfile.EpochStart, runs []epochRun) []logfile.EpochStart {
 	byEpoch := func(r epochRun, epoch int32) int { return cmp.Compare(r.epoch, epoch) }
 	out := slices.DeleteFunc(slices.Clone(found), func(e logfile.EpochStart) bool {
 		i, _ := slices.BinarySearchFunc(runs, e.Epoch, byEpoch)

@@ -10,7 +10,8 @@ import (
 	"ottla/internal/seglog"
 )
 
-// epochLog writes a log of epochs 0, 1 and 3, four batches of three records each, and returns where each epoch begins.
+// epochLog writes a log with the leader epochs 0, 1 and 3, each with four batches of three records. It returns the disk
+// and the start of each epoch.
 func epochLog(t *testing.T) (*disk.Mem, []logfile.EpochStart) {
 	t.Helper()
 	mem := disk.NewMem()
@@ -25,20 +26,20 @@ func epochLog(t *testing.T) (*disk.Mem, []logfile.EpochStart) {
 	return mem, starts
 }
 
-// TestEpochFileIsComparedWithBatches: an epoch without a batch is as good as none, and so is no file at all; what the batches deny is
-// found, and the repair changes that alone.
+// TestEpochFileIsComparedWithBatches checks that epochs without batches and a missing file are accepted. Entries that
+// contradict the batches are reported, and Repair changes only those.
 func TestEpochFileIsComparedWithBatches(t *testing.T) {
 	for name, c := range map[string]struct {
-		file, repaired []logfile.EpochStart // nil: the file is right
+		file, repaired []logfile.EpochStart // repaired is nil if the file is valid
 	}{
-		"as written":              {file: epochs(0, 0, 1, 12, 3, 24)},
-		"epoch without a batch":   {file: epochs(0, 0, 1, 12, 2, 24, 3, 24, 9, 36)},
-		"begins late":             {epochs(0, 0, 1, 13, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
-		"begins early":            {epochs(0, 0, 1, 11, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
-		"another epoch":           {epochs(0, 0, 2, 12, 3, 24, 9, 36), epochs(0, 0, 1, 12, 3, 24, 9, 36)},
-		"the newest is missing":   {epochs(0, 0, 1, 12), epochs(0, 0, 1, 12, 3, 24)},
-		"the oldest is missing":   {epochs(1, 12, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
-		"an unused one is denied": {epochs(0, 0, 1, 12, 2, 20, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
+		"as written":            {file: epochs(0, 0, 1, 12, 3, 24)},
+		"epoch without a batch": {file: epochs(0, 0, 1, 12, 2, 24, 3, 24, 9, 36)},
+		"begins late":           {epochs(0, 0, 1, 13, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
+		"begins early":          {epochs(0, 0, 1, 11, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
+		"another epoch":         {epochs(0, 0, 2, 12, 3, 24, 9, 36), epochs(0, 0, 1, 12, 3, 24, 9, 36)},
+		"the newest is missing": {epochs(0, 0, 1, 12), epochs(0, 0, 1, 12, 3, 24)},
+		"the oldest is missing": {epochs(1, 12, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
+		"unused epoch overlaps": {epochs(0, 0, 1, 12, 2, 20, 3, 24), epochs(0, 0, 1, 12, 3, 24)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem, starts := epochLog(t)
@@ -71,8 +72,9 @@ func TestEpochFileIsComparedWithBatches(t *testing.T) {
 	}
 }
 
-// TestDamagedBatchProvesNothing: whatever byte of a closed segment changes, the repair leaves the files alone that are made from it.
-func TestDamagedBatchProvesNothing(t *testing.T) {
+// TestCorruptBatchKeepsDerivedFiles corrupts each byte of the closed segments in turn, and checks that Repair does not
+// rebuild other files from the corrupt data.
+func TestCorruptBatchKeepsDerivedFiles(t *testing.T) {
 	mem, _ := epochLog(t)
 	names, err := mem.List("data/t-0")
 	if err != nil {
@@ -115,7 +117,7 @@ func TestDamagedBatchProvesNothing(t *testing.T) {
 	}
 }
 
-// epochs makes a list of pairs: an epoch, and where it begins.
+// epochs builds an epoch list from pairs of epoch and start offset.
 func epochs(pairs ...int64) (out []logfile.EpochStart) {
 	for ; len(pairs) > 0; pairs = pairs[2:] {
 		out = append(out, logfile.EpochStart{Epoch: int32(pairs[0]), Offset: pairs[1]})

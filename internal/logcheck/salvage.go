@@ -13,28 +13,29 @@ import (
 	"ottla/internal/logfile"
 )
 
-// unknownEnd is where a log continues if nothing shows its old end. A million records a second reach it in 140 years.
+// unknownEnd is the offset at which a salvaged log continues if its old end is unknown. It cannot have been used
+// before: reaching it takes 140 years at a million records per second.
 const unknownEnd = 1 << 52
 
 // Loss is a range of offsets that Salvage has removed from a log.
 type Loss struct {
-	From, To int64 // without To
-	// AtEnd reports that the last records are lost. To is then only a bound that their offsets cannot have reached.
+	From, To int64 // To is exclusive
+	// AtEnd reports that the log's last records are lost. To is then only an upper bound for their offsets.
 	AtEnd bool
 }
 
 // Salvaged is the result of Salvage.
 type Salvaged struct {
 	Losses []Loss
-	// StartLost reports that the log start was damaged, so that deleted records may be visible again.
+	// StartLost reports that the log start file was corrupt, so deleted records may be visible again.
 	StartLost bool
 }
 
-// Salvage removes the damaged bytes from a log that has no torn writes. Every intact batch keeps its offsets, and the
-// log continues after all offsets that it can have used. checkpoint is an offset that is not below the log start, or -1.
+// Salvage removes the corrupt bytes from a log that has no torn writes. Every intact batch keeps its offsets, and the
+// log continues after all offsets that it may have used. checkpoint is an offset at or after the log start, or -1.
 //
-// A segment is split at each damaged range, so that a remembered position is either still right or outside its segment.
-// An interrupted Salvage leaves an unusable directory: use it on a copy.
+// A segment is split at each corrupt range, so that a saved file position is either still valid or outside its segment.
+// An interrupted Salvage leaves an unusable directory, so use it on a copy.
 func (l Log) Salvage(checkpoint int64) (Salvaged, error) {
 	s := &salvage{Log: l}
 	names, err := l.FS.List(l.Dir)
@@ -69,7 +70,7 @@ func invalid(err error) bool {
 	return errors.Is(err, logfile.ErrCorrupt) || errors.Is(err, logfile.ErrVersion) || errors.Is(err, logfile.ErrTopicID)
 }
 
-// texts reads the log start, and removes the other text files if they are damaged: the next open derives them.
+// texts reads the log start. It removes the other text files if they are corrupt, so that the broker rebuilds them.
 func (s *salvage) texts() (err error) {
 	if s.start, err = logfile.ReadStart(s.FS, s.path(logfile.StartFileName)); invalid(err) {
 		s.StartLost, s.start.Holes = true, math.MaxInt64
@@ -84,7 +85,7 @@ func (s *salvage) texts() (err error) {
 	}
 	known := s.TopicID != [16]byte{}
 	if _, err = logfile.CheckTopicID(s.FS, s.Dir, cmp.Or(s.TopicID, [16]byte{1})); errors.Is(err, logfile.ErrTopicID) && !known {
-		return nil // the file is readable, and any id may be right
+		return nil // the file is valid, and there is no topic id to compare it with
 	} else if invalid(err) {
 		err = s.FS.Remove(s.path(logfile.MetadataFileName))
 	}
@@ -103,7 +104,7 @@ func (s *salvage) segments(checkpoint int64) error {
 			limit = bases[i+1]
 		}
 		if limit <= s.start.Start {
-			continue // it waits to be removed
+			continue // the segment is below the log start and awaits removal
 		}
 		next, err := s.segment(base, limit, last)
 		if err != nil {
@@ -140,7 +141,8 @@ func (s *salvage) continueAt(end int64, bases []int64) error {
 	return errors.Join(f.Close(), disk.WriteFileAtomic(s.FS, s.path(logfile.StartFileName), logfile.EncodeStart(s.start)))
 }
 
-// segment salvages the segment whose offsets are in [base, limit), and returns the first offset that it cannot have used.
+// segment salvages the segment whose offsets are in [base, limit). It returns an offset above all that the segment may
+// have used.
 func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 	f, err := s.FS.OpenReadWrite(s.segmentPath(base), false)
 	if err != nil {
@@ -157,7 +159,7 @@ func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 	}
 	kept := r.to
 	for r.to < size {
-		lost := r.end // the damaged batch had at least this offset
+		lost := r.end // the lowest offset that the corrupt batch can have had
 		at, h, err := findBatch(f, r.to+1, size, math.MaxInt, func(h batch.Header) bool { return h.BaseOffset > lost && h.LastOffset() < limit })
 		if err != nil {
 			return 0, err
@@ -177,7 +179,8 @@ func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 	return r.end, errors.Join(f.Truncate(kept), logfile.RemoveIndexes(s.FS, s.Dir, base))
 }
 
-// intact returns the run that starts at a position, where the offset first is expected. It may be empty.
+// intact returns the sequence of intact batches that starts at the position from, with the expected offset first. It
+// may be empty.
 func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, error) {
 	sc := logfile.NewScanner(f, from, size)
 	defer sc.Close()
@@ -198,7 +201,7 @@ func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, erro
 	}
 }
 
-// copyRun makes a segment of a run.
+// copyRun copies the batches of r to a new segment.
 func (s *salvage) copyRun(from disk.File, r run) error {
 	to, err := s.FS.Create(s.segmentPath(r.first))
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 	"ottla/internal/logfile"
 )
 
-// TestVisitSeesEveryBatchOnce: whoever asks for the batches of a log gets them from the one reading that also checks them: from the log start on,
-// and behind a wrong checksum too, as long as headers tell where the next batch begins.
+// TestVisitSeesEveryBatchOnce checks that Visit gets each batch at or after the log start exactly once. A wrong
+// checksum does not end the scan, but an unreadable header does.
 func TestVisitSeesEveryBatchOnce(t *testing.T) {
-	const behindFirstSegment = 30
+	const afterFirstSegment = 30
 	offsets := func(from, to int64) (out []int64) {
 		for ; from < to; from += 3 {
 			out = append(out, from)
@@ -39,8 +39,8 @@ func TestVisitSeesEveryBatchOnce(t *testing.T) {
 	}{
 		"as written": {func(*testing.T, *disk.Mem) {}, offsets(0, 36), 12, true},
 		"a log start": {func(t *testing.T, mem *disk.Mem) {
-			put(t, mem, logfile.StartFileName, logfile.EncodeStart(logfile.StartFile{Start: behindFirstSegment}))
-		}, offsets(behindFirstSegment, 36), 12, true},
+			put(t, mem, logfile.StartFileName, logfile.EncodeStart(logfile.StartFile{Start: afterFirstSegment}))
+		}, offsets(afterFirstSegment, 36), 12, true},
 		"a wrong checksum": {damage(0, batch.HeaderSize+1), offsets(0, 36), 12, false},
 		"a wrong header":   {damage(0, magicAt), nil, 0, false},
 		"a lost log start": {func(t *testing.T, mem *disk.Mem) { put(t, mem, logfile.StartFileName, []byte("x")) }, offsets(0, 36), 12, false},

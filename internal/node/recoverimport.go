@@ -38,7 +38,7 @@ func recoveredView(ctx context.Context, fsys disk.FS, dir string, logger *slog.L
 		return nil, fmt.Errorf("failed to recover %s after an unclean stop: %w", dir, err)
 	}
 	for _, name := range logs {
-		cut, err := logcheck.CutBetween(fsys, view, filepath.Join(dir, name))
+		cut, err := logcheck.FindTruncation(fsys, view, filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}

@@ -13,19 +13,19 @@ import (
 	"ottla/internal/logfile"
 )
 
-// Cut is what the recovery of a log has removed of its end.
-type Cut struct {
-	File     string // below the log's directory, with the first byte that is gone
+// Truncation describes the bytes that recovery removed from the end of a log.
+type Truncation struct {
+	File     string // the segment with the first removed byte, relative to the log's directory
 	Position int64
-	Bytes    int64 // in all files together
-	// Readable is the offset of a whole batch that has followed what is damaged, below zero if there was none: a write that was under
-	// way when the broker was killed has none behind it.
+	Bytes    int64 // total over all segments
+	// Readable is the offset of the first intact batch in the removed bytes, or -1 if there is none. A write that was
+	// torn by killing the broker is never followed by an intact batch.
 	Readable int64
 }
 
-// CutBetween compares a log's directory before and after its recovery. Bytes is 0 where nothing was cut.
-func CutBetween(before, after disk.FS, dir string) (Cut, error) {
-	cut := Cut{Readable: -1}
+// FindTruncation compares a log's directory before and after its recovery. Bytes is 0 if nothing was truncated.
+func FindTruncation(before, after disk.FS, dir string) (Truncation, error) {
+	cut := Truncation{Readable: -1}
 	names, err := after.List(dir)
 	if err != nil {
 		return cut, err
@@ -60,7 +60,7 @@ func CutBetween(before, after disk.FS, dir string) (Cut, error) {
 	return cut, nil
 }
 
-// segmentBases returns where the segments among the names of a directory begin, in order.
+// segmentBases returns the sorted base offsets of the segments in a directory listing.
 func segmentBases(names []string) (bases []int64) {
 	for _, name := range names {
 		if base, ok := logfile.SegmentBase(name, logfile.LogSuffix); ok {
@@ -71,8 +71,8 @@ func segmentBases(names []string) (bases []int64) {
 	return bases
 }
 
-// add adds what a file has from a position on.
-func (c *Cut) add(fsys disk.FS, dir, name string, from int64) error {
+// add records that a file was truncated at the position from.
+func (c *Truncation) add(fsys disk.FS, dir, name string, from int64) error {
 	f, size, err := openSized(fsys, filepath.Join(dir, name))
 	if err != nil {
 		return err
@@ -96,14 +96,14 @@ func (c *Cut) add(fsys disk.FS, dir, name string, from int64) error {
 }
 
 const (
-	// findTriesMax bounds how many places of a file are taken for a batch and read to its end.
+	// findTriesMax limits the candidate positions in a file that are read and verified as batches.
 	findTriesMax = 1000
-	// findBufferBytes is how much of a file is looked at at once.
+	// findBufferBytes is the size of findBatch's read buffer.
 	findBufferBytes = 64 << 10
 )
 
-// findBatch looks at every byte from a position on for the beginning of a whole batch that fits. It returns its position, -1 for
-// none, and its header.
+// findBatch searches byte by byte, starting at from, for an intact batch whose header satisfies fits. It returns the
+// batch's position and header, or -1 if there is none.
 func findBatch(f disk.File, from, size int64, triesMax int, fits func(batch.Header) bool) (at int64, h batch.Header, err error) {
 	const magicAt = 16
 	buf := make([]byte, findBufferBytes)
@@ -114,7 +114,7 @@ func findBatch(f disk.File, from, size int64, triesMax int, fits func(batch.Head
 		}
 		n := len(b) - batch.HeaderSize + 1
 		for i := range n {
-			// A quick look, that nearly all bytes fail.
+			// This cheap test rules out nearly all positions.
 			length := int64(binary.BigEndian.Uint32(b[i+8:]))
 			if b[i+magicAt] != 2 || b[i] != 0 || length > math.MaxInt32 || length > size-from-int64(i) {
 				continue
@@ -142,9 +142,9 @@ func wholeBatch(f disk.File, pos, size int64) (batch.Header, error) {
 	return h, err
 }
 
-// JournalRecords is how many records the next start of a data directory will write into the segments, before anything else. The
-// directory must not be in use. The error wraps logfile.ErrVersion where a newer program has written them, logfile.ErrCorrupt
-// where they cannot be believed.
+// JournalRecords returns the number of journal records that the next startup will replay. The data directory must not
+// be in use. The error wraps logfile.ErrVersion if a newer version wrote the journal, and logfile.ErrCorrupt if its
+// files are inconsistent.
 func JournalRecords(fsys disk.FS, dir string) (int, error) {
 	records, _, err := journal.Read(fsys, dir)
 	return len(records), logfile.JournalError(err)
