@@ -1,11 +1,11 @@
-// Package compact decides what stays of a log that is compacted, as Kafka's Cleaner does: of the records of each key the latest, and of what
-// has no value, of empty batches and of the markers of transactions what somebody may still need.
+// Package compact decides which records log compaction keeps, as Kafka's Cleaner does. It keeps the latest record of
+// each key, and it keeps tombstones, empty batches and transaction markers for as long as clients may need them.
 //
-// A Pass gets batches from a Reader and gives what stays to a Writer. The package knows nothing of segments, files in use or locks:
-// internal/seglog says which part of a log is compacted, and puts the result in its place.
+// A Pass takes batches from a Reader and writes the retained ones to a Writer. The package does not deal with segments,
+// open files or locks: internal/seglog selects the range to compact, and installs the result.
 //
 //	offsetmap.go  the last offset of each key, in bounded memory
-//	pass.go       what becomes of a batch
-//	sieve.go      what becomes of a record
-//	markers.go    what becomes of a marker
+//	pass.go       the rules for batches
+//	selector.go   the rules for records
+//	markers.go    the rules for transaction markers
 package compact

@@ -7,41 +7,42 @@ import (
 	"ottla/internal/logfile"
 )
 
-// A marker says of the batches before it how their transaction has ended, so it stays while one of them does, be it without
-// records. Then it stays for delete.retention.ms more, for consumers that have read the batches before they went.
+// A marker records the outcome of its transaction, so it is kept as long as any batch of that transaction remains, even
+// an empty one. After that, it is kept for another delete.retention.ms, for consumers that read the batches before
+// their removal.
 
-// metTxnsMax bounds how many transactions a cleaning follows at a time: about 1 MiB. While more are open at one place of the log
-// no marker goes.
-const metTxnsMax = 1 << 16
+// openTxnsMax limits the transactions that a compaction tracks at a time, to about 1 MiB. If more are open at some
+// offset, the pass keeps all markers from there on.
+const openTxnsMax = 1 << 16
 
-// metTxns are the transactions of which a cleaning has met a batch and not the marker yet, by producer id.
-type metTxns struct {
-	pids map[int64]struct{}
-	lost bool // there were too many: nobody knows of which
+// openTxns tracks, by producer id, the transactions for which compaction has seen a batch but no marker yet.
+type openTxns struct {
+	pids     map[int64]struct{}
+	overflow bool // the limit was exceeded, so pids is incomplete
 }
 
-func (m *metTxns) batch(pid int64) {
+func (m *openTxns) batch(pid int64) {
 	if m.pids == nil {
 		m.pids = map[int64]struct{}{}
 	}
-	if _, met := m.pids[pid]; met || len(m.pids) < metTxnsMax {
+	if _, seen := m.pids[pid]; seen || len(m.pids) < openTxnsMax {
 		m.pids[pid] = struct{}{}
 	} else {
-		m.lost = true
+		m.overflow = true
 	}
 }
 
-// marker says whether the transaction that a marker ends may have a batch.
-func (m *metTxns) marker(pid int64) bool {
-	_, met := m.pids[pid]
+// marker ends the transaction of pid, and reports whether it may still have a batch in the log.
+func (m *openTxns) marker(pid int64) bool {
+	_, seen := m.pids[pid]
 	delete(m.pids, pid)
-	return met || m.lost
+	return seen || m.overflow
 }
 
-// copyMarker is Copy for a control batch.
+// copyMarker implements Copy for a control batch.
 func (p *Pass) copyMarker(b batch.Batch, w Writer) (same bool, err error) {
 	h := b.Header()
-	if p.met.marker(h.ProducerID) || !h.Transactional() || p.o.Emptied == nil || h.BaseOffset > p.o.Map.latest {
+	if p.open.marker(h.ProducerID) || !h.Transactional() || p.o.Emptied == nil || h.BaseOffset > p.o.Map.latest {
 		return true, p.keep(b, w)
 	}
 	if h.RecordCount == 0 {
@@ -50,19 +51,19 @@ func (p *Pass) copyMarker(b batch.Batch, w Writer) (same bool, err error) {
 	if err := p.o.Emptied(h); err != nil {
 		return false, err
 	}
-	if horizon, set := h.DeleteHorizon(); set && p.sieve.now >= horizon {
+	if horizon, set := h.DeleteHorizon(); set && p.selector.now >= horizon {
 		p.stats.Markers++
 		return p.addEmpty(b, w)
 	}
 	filter := batch.Filter{
 		Keep:    func(int64, []byte, bool) bool { return true },
-		Horizon: deleteHorizon(p.sieve.now, p.o.RetentionMillis),
+		Horizon: deleteHorizon(p.selector.now, p.o.RetentionMillis),
 	}
-	out, result, err := filter.Apply(p.sieve.buf[:0], b)
+	out, result, err := filter.Apply(p.selector.buf[:0], b)
 	if err != nil {
 		return false, fmt.Errorf("%w: marker of offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
-	p.sieve.buf = out
+	p.selector.buf = out
 	p.stats.Kept += int64(result.Kept)
 	if h, err = batch.DecodeHeader(out); err != nil {
 		return false, err

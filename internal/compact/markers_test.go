@@ -2,25 +2,26 @@ package compact
 
 import "testing"
 
-// TestMetTxns: a marker may go only if no batch of its transaction was met, and none if there were too many to tell.
-func TestMetTxns(t *testing.T) {
-	var m metTxns
-	for pid := range int64(metTxnsMax) {
+// TestOpenTxns checks that a marker is removable only if no batch of its transaction was seen, and never after the
+// tracking limit was exceeded.
+func TestOpenTxns(t *testing.T) {
+	var m openTxns
+	for pid := range int64(openTxnsMax) {
 		m.batch(pid)
 		m.batch(pid)
 	}
-	if m.marker(metTxnsMax) {
-		t.Error("a batch was met of a producer that wrote none")
+	if m.marker(openTxnsMax) {
+		t.Error("a batch is reported for a producer that wrote none")
 	}
 	if !m.marker(3) || m.marker(3) {
 		t.Error("a transaction has not ended with its marker")
 	}
-	m.batch(metTxnsMax)
-	m.batch(metTxnsMax + 1)
-	if len(m.pids) > metTxnsMax {
-		t.Errorf("%d producers are remembered, at most %d", len(m.pids), metTxnsMax)
+	m.batch(openTxnsMax)
+	m.batch(openTxnsMax + 1)
+	if len(m.pids) > openTxnsMax {
+		t.Errorf("%d producers are remembered, at most %d", len(m.pids), openTxnsMax)
 	}
-	if !m.marker(metTxnsMax + 1) {
-		t.Error("the marker of a transaction goes that was one too many")
+	if !m.marker(openTxnsMax + 1) {
+		t.Error("the marker of a transaction over the limit is removable")
 	}
 }

@@ -25,7 +25,7 @@ func TestOffsetMap(t *testing.T) {
 			t.Fatalf("round %d: %d used, %d keys, %d slots, %d bytes", round, m.used, len(want), m.full, m.Bytes())
 		}
 		if !m.put([]byte("7"), n) {
-			t.Fatal("a known key is refused by a full map")
+			t.Fatal("a full map rejected an existing key")
 		}
 		want["7"] = n
 		for k, offset := range want {
@@ -34,7 +34,7 @@ func TestOffsetMap(t *testing.T) {
 			}
 		}
 		if _, found := m.get([]byte("another")); found {
-			t.Fatal("found what was never put")
+			t.Fatal("found a key that was never added")
 		}
 		m.clear()
 		if _, found := m.get([]byte("7")); found || m.used != 0 || m.Utilization() != 0 {

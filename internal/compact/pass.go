@@ -9,76 +9,79 @@ import (
 	"ottla/internal/logfile"
 )
 
-// Rules are what the owner of a log says of it.
+// Rules holds the inputs to a compaction that the log's partition provides.
 type Rules struct {
-	Now time.Time // for lags and delete horizons
+	Now time.Time // the reference time for compaction lags and delete horizons
 	Map *OffsetMap
-	// TombstonesBelow is an offset at or behind which records without a value stay, whatever their horizon.
+	// TombstonesBelow limits the removal of tombstones. Those at or after this offset are kept, regardless of their
+	// delete horizon.
 	TombstonesBelow int64
-	// KeepEmpty says whether the header of a producer's batch, or marker, must stay of which no record does. live says whether a
-	// record stays of the batch that begins at an offset. Nil: none must.
+	// KeepEmpty reports whether to keep the header of a producer's batch or marker that has no records left. It may
+	// call live to learn whether another batch keeps any record. If it is nil, no such header is required.
 	KeepEmpty func(h batch.Header, live func(baseOffset int64) (bool, error)) (bool, error)
-	// Aborted says whether a batch belongs to a transaction that was aborted: its records supersede none, and go. It is asked
-	// for batches whose transactions have all ended. Nil: none was aborted.
+	// Aborted reports whether a batch belongs to an aborted transaction. Such records are removed, and do not supersede
+	// earlier ones. It is called only for completed transactions. If it is nil, none was aborted.
 	Aborted func(h batch.Header) (bool, error)
-	// Emptied is told of the marker of a transaction of which the log has no batch any more. Such a marker goes when
-	// delete.retention.ms have passed since. Nil: markers stay for ever.
+	// Emptied is called for each marker whose transaction has no batches left in the log. The marker is removed
+	// delete.retention.ms later. If it is nil, markers are kept forever.
 	Emptied func(marker batch.Header) error
 }
 
-// Options describe one pass.
+// Options configures one compaction pass.
 type Options struct {
 	Rules
 	RetentionMillis int64 // delete.retention.ms
-	// FirstDirty is where the last pass ended: the keys of what lies before it are not noted.
+	// FirstDirty is the offset at which the previous pass ended. Keys before it are not added to the offset map.
 	FirstDirty int64
-	// End is the offset behind all that is copied. The header of the batch that ends there stays: it says where the log ends if nothing
-	// follows.
+	// End is the offset after the last batch to copy. That batch's header is always kept, because it marks the end of
+	// the log if nothing follows.
 	End int64
-	// Read returns the batch that holds an offset, and perhaps others behind it; nothing where the log has none.
+	// Read returns the batch that contains offset, possibly followed by others. It returns no bytes if there is no such
+	// batch.
 	Read func(offset int64) ([]byte, error)
 }
 
-// Stats say what has become of the records.
+// Stats counts the records that compaction kept and removed.
 type Stats struct {
-	Kept         int64 // records
-	Superseded   int64 // records left out because of a later one
-	Tombstones   int64 // records without a value left out
-	KeyLess      int64 // records without a key left out
-	Aborted      int64 // records of aborted transactions left out
-	Markers      int64 // of transactions, left out
-	EmptyBatches int64 // batches kept without a record
+	Kept         int64 // records kept
+	Superseded   int64 // records removed because a later one has the same key
+	Tombstones   int64 // tombstones removed
+	KeyLess      int64 // records removed because they have no key
+	Aborted      int64 // records removed because their transaction was aborted
+	Markers      int64 // transaction markers removed
+	EmptyBatches int64 // batches kept as a header without records
 }
 
-// Writer takes the batches that stay, in their order.
+// Writer receives the retained batches, in log order.
 type Writer interface {
-	// Add adds a batch and its header. The bytes are valid during the call.
+	// Add writes the batch b, whose decoded header is h. b is valid only during the call.
 	Add(h batch.Header, b []byte) error
 }
 
-// ErrMapFull says that a key did not fit into the map: there is nothing more to note.
+// ErrMapFull reports that a key did not fit into the offset map, which ends the indexing phase.
 var ErrMapFull = errors.New("compact: offset map is full")
 
-// Pass compacts a log once. It is given the batches of the dirty part first, to note their keys, and then those of the whole log up to
-// Noted, to copy what stays.
+// Pass compacts a log once, in two phases. First, the caller passes the dirty batches to Index, which builds the offset
+// map. Then it passes all batches up to IndexedEnd to Copy.
 type Pass struct {
-	o     Options
-	stats *Stats
-	notes batch.Filter
-	sieve sieve
-	met   metTxns
+	o        Options
+	stats    *Stats
+	indexer  batch.Filter
+	selector selector
+	open     openTxns
 }
 
-// NewPass returns a pass that adds to stats what it does. It empties the map.
+// NewPass clears the offset map, and returns a pass that adds its counts to stats.
 func NewPass(o Options, stats *Stats) *Pass {
 	o.Map.clear()
-	p := &Pass{o: o, stats: stats, sieve: newSieve(o.Rules)}
-	p.notes.Keep = p.noteRecord
+	p := &Pass{o: o, stats: stats, selector: newSelector(o.Rules)}
+	p.indexer.Keep = p.indexRecord
 	return p
 }
 
-// Note notes the last offset of each key of a batch. Not all of it is noted where it returns ErrMapFull.
-func (p *Pass) Note(b batch.Batch) error {
+// Index records the last offset of each key of b in the offset map. If it returns ErrMapFull, only a part of b was
+// indexed.
+func (p *Pass) Index(b batch.Batch) error {
 	m, h := p.o.Map, b.Header()
 	skip, err := h.LastOffset() < p.o.FirstDirty || h.Control(), error(nil)
 	if !skip {
@@ -88,7 +91,7 @@ func (p *Pass) Note(b batch.Batch) error {
 		m.latest = max(m.latest, h.LastOffset())
 		return err
 	}
-	if err := p.notes.Walk(b); err != nil {
+	if err := p.indexer.Walk(b); err != nil {
 		return fmt.Errorf("%w: batch of offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
 	if m.overflow {
@@ -98,7 +101,7 @@ func (p *Pass) Note(b batch.Batch) error {
 	return nil
 }
 
-func (p *Pass) noteRecord(offset int64, key []byte, _ bool) bool {
+func (p *Pass) indexRecord(offset int64, key []byte, _ bool) bool {
 	m := p.o.Map
 	if m.overflow {
 		return true
@@ -110,13 +113,13 @@ func (p *Pass) noteRecord(offset int64, key []byte, _ bool) bool {
 	return true
 }
 
-// NoteEnd notes that all in front of an offset was noted, also where the last offsets are missing.
-func (p *Pass) NoteEnd(end int64) { p.o.Map.latest = max(p.o.Map.latest, end-1) }
+// MarkIndexed records that all offsets before end are indexed, including any gap after the last batch.
+func (p *Pass) MarkIndexed(end int64) { p.o.Map.latest = max(p.o.Map.latest, end-1) }
 
-// Noted is the offset behind all that was noted.
-func (p *Pass) Noted() int64 { return p.o.Map.latest + 1 }
+// IndexedEnd returns the first offset that the offset map does not cover.
+func (p *Pass) IndexedEnd() int64 { return p.o.Map.latest + 1 }
 
-// aborted says whether the records of a batch are those of an aborted transaction.
+// aborted reports whether a batch holds records of an aborted transaction.
 func (p *Pass) aborted(h batch.Header) (bool, error) {
 	if !h.Transactional() || h.Control() || p.o.Aborted == nil {
 		return false, nil
@@ -124,14 +127,14 @@ func (p *Pass) aborted(h batch.Header) (bool, error) {
 	return p.o.Aborted(h)
 }
 
-// Copy writes what stays of a batch, and says whether that is all of it.
+// Copy writes the retained records of b to w, and reports whether the batch is unchanged.
 func (p *Pass) Copy(b batch.Batch, w Writer) (same bool, err error) {
 	h := b.Header()
 	if h.Control() {
 		return p.copyMarker(b, w)
 	}
 	if h.Transactional() {
-		p.met.batch(h.ProducerID)
+		p.open.batch(h.ProducerID)
 	}
 	if h.BaseOffset > p.o.Map.latest {
 		return true, p.keep(b, w)
@@ -144,14 +147,14 @@ func (p *Pass) Copy(b batch.Batch, w Writer) (same bool, err error) {
 		p.stats.Aborted += int64(h.RecordCount)
 		return p.addEmpty(b, w)
 	}
-	p.sieve.begin(h, p.o.RetentionMillis)
-	p.sieve.counts = p.stats
-	out, result, err := p.sieve.filter.Apply(p.sieve.buf[:0], b)
-	p.sieve.counts = nil
+	p.selector.begin(h, p.o.RetentionMillis)
+	p.selector.counts = p.stats
+	out, result, err := p.selector.filter.Apply(p.selector.buf[:0], b)
+	p.selector.counts = nil
 	if err != nil {
 		return false, fmt.Errorf("%w: batch of offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
-	p.sieve.buf = out
+	p.selector.buf = out
 	p.stats.Kept += int64(result.Kept)
 	if result.Kept > 0 {
 		g, err := batch.DecodeHeader(out)
@@ -163,14 +166,14 @@ func (p *Pass) Copy(b batch.Batch, w Writer) (same bool, err error) {
 	return p.addEmpty(b, w)
 }
 
-// keep writes a batch as it is.
+// keep writes a batch unchanged.
 func (p *Pass) keep(b batch.Batch, w Writer) error {
 	h := b.Header()
 	p.stats.Kept += int64(h.RecordCount)
 	return w.Add(h, b.Bytes())
 }
 
-// addEmpty writes a batch without its records, if it has to stay.
+// addEmpty writes a batch without its records if its header must be kept, and otherwise drops it.
 func (p *Pass) addEmpty(b batch.Batch, w Writer) (same bool, err error) {
 	h := b.Header()
 	keep, err := p.keepEmpty(h)
@@ -181,16 +184,16 @@ func (p *Pass) addEmpty(b batch.Batch, w Writer) (same bool, err error) {
 	if h.RecordCount == 0 {
 		return true, w.Add(h, b.Bytes())
 	}
-	p.sieve.buf = batch.AppendEmpty(p.sieve.buf[:0], h)
-	g, err := batch.DecodeHeader(p.sieve.buf)
+	p.selector.buf = batch.AppendEmpty(p.selector.buf[:0], h)
+	g, err := batch.DecodeHeader(p.selector.buf)
 	if err != nil {
 		return false, err
 	}
-	return false, w.Add(g, p.sieve.buf)
+	return false, w.Add(g, p.selector.buf)
 }
 
-// keepEmpty says whether the header of a batch without records stays: the last one says where the log ends if nothing
-// follows, and those of a producer whose batches are remembered say what its sequences were.
+// keepEmpty reports whether to keep the header of a batch without records. The last header marks the end of the log,
+// and the headers of a producer's most recent batches preserve its sequence numbers.
 func (p *Pass) keepEmpty(h batch.Header) (bool, error) {
 	switch {
 	case h.LastOffset()+1 == p.o.End:
@@ -201,7 +204,7 @@ func (p *Pass) keepEmpty(h batch.Header) (bool, error) {
 	return p.o.KeepEmpty(h, p.live)
 }
 
-// live says whether a record stays of the batch that begins at an offset, by the map of this pass.
+// live reports whether this pass keeps any record of the batch at baseOffset.
 func (p *Pass) live(baseOffset int64) (bool, error) {
 	if baseOffset > p.o.Map.latest {
 		return true, nil
@@ -221,12 +224,12 @@ func (p *Pass) live(baseOffset int64) (bool, error) {
 	if aborted, err := p.aborted(h); aborted || err != nil {
 		return false, err
 	}
-	s := newSieve(p.o.Rules)
+	s := newSelector(p.o.Rules)
 	s.begin(h, p.o.RetentionMillis)
 	found := false
-	judge := s.filter.Keep
+	keep := s.filter.Keep
 	s.filter.Keep = func(offset int64, key []byte, hasValue bool) bool {
-		found = found || judge(offset, key, hasValue)
+		found = found || keep(offset, key, hasValue)
 		return true
 	}
 	if err := s.filter.Walk(v); err != nil {

@@ -8,31 +8,32 @@ import (
 	"ottla/internal/logfile"
 )
 
-// bufferBytes is how much of a segment is read at once.
+// bufferBytes is the size of the read buffer. It grows for larger batches.
 const bufferBytes = 1 << 20
 
-// Reader reads a segment from begin to end, whole batches at a time.
+// Reader reads the batches of a segment sequentially.
 type Reader struct {
-	Pos   int64 // of the next batch; only to be read
+	Pos   int64 // position of the next batch; callers must not modify it
 	f     io.ReaderAt
 	end   int64
 	read  func(bytes int) error
-	buf   []byte // what was read from Pos on
+	buf   []byte // buffered bytes, starting at Pos
 	space []byte
 }
 
-// NewReader returns one for the first size bytes of f. It calls read before it reads so many.
+// NewReader returns a Reader for the first size bytes of f. Before each read from f, it calls read with the number of
+// bytes.
 func NewReader(f io.ReaderAt, size int64, read func(bytes int) error) *Reader {
 	return &Reader{f: f, end: size, read: read}
 }
 
-// Next returns the next batch, valid until the one after it, and io.EOF behind the last one. Anything that is no whole batch is
-// logfile.ErrCorrupt.
+// Next returns the next batch, which is valid until the following call. It returns io.EOF after the last batch, and
+// logfile.ErrCorrupt for an invalid or incomplete one.
 func (r *Reader) Next() (batch.Batch, error) {
 	if r.Pos >= r.end {
 		return batch.Batch{}, io.EOF
 	}
-	if err := r.have(batch.HeaderSize); err != nil {
+	if err := r.fill(batch.HeaderSize); err != nil {
 		return batch.Batch{}, err
 	}
 	h, err := batch.DecodeHeader(r.buf)
@@ -46,7 +47,7 @@ func (r *Reader) Next() (batch.Batch, error) {
 		return batch.Batch{}, fmt.Errorf("%w: %w", logfile.ErrCorrupt, err)
 	}
 	if h.Size() > bufferBytes {
-		// Before so much memory is taken: do the bytes deserve it?
+		// Verify the checksum first, so that a corrupt length cannot cause a huge allocation.
 		sc := logfile.NewScanner(r.f, r.Pos, r.end)
 		defer sc.Close()
 		if h, err = sc.Next(); err == nil {
@@ -56,7 +57,7 @@ func (r *Reader) Next() (batch.Batch, error) {
 			return batch.Batch{}, err
 		}
 	}
-	if err := r.have(h.Size()); err != nil {
+	if err := r.fill(h.Size()); err != nil {
 		return batch.Batch{}, err
 	}
 	b, err := batch.Parse(r.buf[:h.Size()])
@@ -68,8 +69,8 @@ func (r *Reader) Next() (batch.Batch, error) {
 	return b, nil
 }
 
-// have makes sure that n bytes are in memory.
-func (r *Reader) have(n int64) error {
+// fill ensures that at least n bytes are buffered.
+func (r *Reader) fill(n int64) error {
 	if n > r.end-r.Pos {
 		return fmt.Errorf("%w: %d bytes behind the last batch", logfile.ErrCorrupt, r.end-r.Pos)
 	}
@@ -83,7 +84,7 @@ func (r *Reader) have(n int64) error {
 		space = make([]byte, want)
 	}
 	space = space[:want]
-	copy(space, r.buf) // forward, perhaps within itself
+	copy(space, r.buf) // move the unread bytes to the front; the slices may overlap
 	if err := r.read(int(want) - rest); err != nil {
 		return err
 	}

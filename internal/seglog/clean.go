@@ -241,7 +241,7 @@ func (c *cleaning) run() error {
 	if err := c.fillMap(todo.FirstDirty); err != nil {
 		return err
 	}
-	end := c.pass.Noted()
+	end := c.pass.IndexedEnd()
 	if end <= todo.FirstDirty {
 		return fmt.Errorf("%w: %d bytes", ErrMapTooSmall, c.o.Map.Bytes())
 	}

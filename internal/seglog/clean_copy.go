@@ -23,7 +23,7 @@ func (c *cleaning) fillMap(firstDirty int64) error {
 		}
 		err := c.eachBatch(s, func(b batch.Batch) error {
 			c.stats.MapBytes += int64(b.Size())
-			return c.pass.Note(b)
+			return c.pass.Index(b)
 		})
 		if errors.Is(err, compact.ErrMapFull) {
 			c.stats.MapFull = true
@@ -31,7 +31,7 @@ func (c *cleaning) fillMap(firstDirty int64) error {
 		} else if err != nil {
 			return err
 		}
-		c.pass.NoteEnd(ends[i])
+		c.pass.MarkIndexed(ends[i])
 	}
 	c.stats.Keys = int64(c.o.Map.Keys())
 	return nil

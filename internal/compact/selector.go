@@ -2,35 +2,37 @@ package compact
 
 import "ottla/internal/batch"
 
-// sieve decides which records stay, as Kafka's Cleaner.shouldRetainRecord does.
-type sieve struct {
+// selector decides which records to keep, as Kafka's Cleaner.shouldRetainRecord does.
+type selector struct {
 	m               *OffsetMap
 	now             int64
 	tombstonesBelow int64
 	filter          batch.Filter
-	counts          *Stats // nil: nothing is counted
-	tombstonesGo    bool   // the batch's delete horizon is over
+	counts          *Stats // nil disables counting
+	horizonPassed   bool   // the batch's delete horizon has passed
 	buf             []byte
 }
 
-func newSieve(o Rules) sieve {
-	return sieve{m: o.Map, now: o.Now.UnixMilli(), tombstonesBelow: o.TombstonesBelow}
+func newSelector(o Rules) selector {
+	return selector{m: o.Map, now: o.Now.UnixMilli(), tombstonesBelow: o.TombstonesBelow}
 }
 
-// begin is called before the records of a batch. A batch that is clean from now on gets its delete horizon.
-func (s *sieve) begin(h batch.Header, retentionMillis int64) {
+// begin prepares the filter for the records of a batch. Only a batch that the offset map fully covers gets a delete
+// horizon.
+func (s *selector) begin(h batch.Header, retentionMillis int64) {
 	if s.filter.Keep == nil {
 		s.filter.Keep = s.keep
 	}
 	horizon, set := h.DeleteHorizon()
-	s.tombstonesGo = set && s.now >= horizon
+	s.horizonPassed = set && s.now >= horizon
 	s.filter.Horizon = batch.NoTimestamp
 	if h.LastOffset() <= s.m.latest {
 		s.filter.Horizon = deleteHorizon(s.now, retentionMillis)
 	}
 }
 
-// deleteHorizon is when a record may go that is clean from now on, in milliseconds.
+// deleteHorizon returns the time, in milliseconds, from which a tombstone or marker that is first compacted now may be
+// removed.
 func deleteHorizon(now, retentionMillis int64) int64 {
 	return now + min(max(retentionMillis, 0), maxHorizonMillis)
 }
@@ -38,7 +40,7 @@ func deleteHorizon(now, retentionMillis int64) int64 {
 // maxHorizonMillis keeps now + delete.retention.ms within 64 bits.
 const maxHorizonMillis = 1 << 61
 
-func (s *sieve) keep(offset int64, key []byte, hasValue bool) bool {
+func (s *selector) keep(offset int64, key []byte, hasValue bool) bool {
 	if offset > s.m.latest {
 		return true
 	}
@@ -50,14 +52,14 @@ func (s *sieve) keep(offset int64, key []byte, hasValue bool) bool {
 		s.count(func(c *Stats) *int64 { return &c.Superseded })
 		return false
 	}
-	if !hasValue && s.tombstonesGo && offset < s.tombstonesBelow {
+	if !hasValue && s.horizonPassed && offset < s.tombstonesBelow {
 		s.count(func(c *Stats) *int64 { return &c.Tombstones })
 		return false
 	}
 	return true
 }
 
-func (s *sieve) count(of func(*Stats) *int64) {
+func (s *selector) count(of func(*Stats) *int64) {
 	if s.counts != nil {
 		*of(s.counts)++
 	}
