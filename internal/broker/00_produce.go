@@ -66,7 +66,7 @@ func (b *Broker) handleProduce(ctx context.Context, r *wire.Request) wire.Reply 
 	load := loadBound{parent: ctx}
 	defer load.end()
 	now := time.Now()
-	how := partition.AppendOptions{AcksAll: req.Acks == acksAll, Hurry: !many(req), Now: now} // several partitions share one pass: reply.hurry
+	how := partition.AppendOptions{AcksAll: req.Acks == acksAll, Hurry: !isMultiPartition(req), Now: now} // several partitions share one pass: reply.hurry
 	next, mayTxn := 0, b.mayProduceInTxn(r, req)
 	for i := range req.Topics {
 		rt := &req.Topics[i]
@@ -148,7 +148,7 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	}
 	if err != nil {
 		b.produceFailed(load, p, out, err)
-		b.logRefusedProducer(r, out.code, err)
+		b.logRejectedBatch(r, out.code, err)
 		if how.AcksAll && out.code == codeDuplicateSequence {
 			out.ticket, out.waits = a.Ticket, true // clients take it for stored
 		}
@@ -168,7 +168,7 @@ func produceRefusal(r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic,
 		return noTopic, ""
 	case p == nil:
 		return codeUnknownTopicOrPartition, ""
-	case passedOn(r):
+	case isForwarded(r):
 		return codeNotLeaderOrFollower, ""
 	case req.Acks != acksAll && req.Acks != acksNone && req.Acks != acksLeader:
 		return codeInvalidRequiredAcks, ""

@@ -171,7 +171,7 @@ func (f *fetch) resolve(r *wire.Request, replica int32) {
 		switch {
 		case p == nil:
 			part.code = codeUnknownTopicOrPartition
-		case replica >= 0 || passedOn(r):
+		case replica >= 0 || isForwarded(r):
 			part.code, part.leaderEpoch = codeNotLeaderOrFollower, p.LeaderEpoch()
 		default:
 			part.p = p

@@ -21,13 +21,13 @@ import (
 // client saves up, so it does not lower the rate.
 const fetchJitterMax = 500 * time.Millisecond
 
-// fetchQuota is the quota of one fetch.
+// fetchQuota identifies the client whose quota a fetch is charged to.
 type fetchQuota struct {
 	r      *wire.Request
 	client quota.Client
 }
 
-// limit applies the client's quota to the size of the response, if it has one.
+// limit caps the size of the response if the client has a consumer_byte_rate quota.
 func (f *fetch) limit(r *wire.Request) {
 	if f.b.o.Quotas.Empty() {
 		return
@@ -40,8 +40,9 @@ func (f *fetch) limit(r *wire.Request) {
 	}
 }
 
-// charge charges the records that the response holds, or drops them if the client is over its quota. Wait calls it
-// before reading, which saves the read, and again afterwards, because another connection may have been faster.
+// charge charges the records in the response to the client's quota, or drops them if the client is over it. Wait calls
+// it before reading, to avoid a useless read, and again afterwards, because another connection may have used up the
+// quota in between.
 func (f *fetch) charge() {
 	if f.quota == nil || f.withheld {
 		return

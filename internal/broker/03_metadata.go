@@ -109,7 +109,7 @@ func (b *Broker) metadata(r *wire.Request, req *kmsg.MetadataRequest) *kmsg.Meta
 	sets := b.replicaSets(r.Session)
 	if allTopics(req) {
 		for _, t := range b.o.Catalog.Topics() {
-			if b.sees(r, opDescribe, ofTopic, t.Name) {
+			if b.allowed(r, opDescribe, ofTopic, t.Name) {
 				resp.Topics = append(resp.Topics, b.metadataTopic(r, req, sets, t))
 			}
 		}

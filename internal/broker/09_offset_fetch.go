@@ -181,7 +181,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, r *wire.Request, g *kmsg.Offs
 	}
 	out.Group = g.Group
 	if g.Topics == nil {
-		out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool { return !b.sees(r, opDescribe, ofTopic, t.Topic) })
+		out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool { return !b.allowed(r, opDescribe, ofTopic, t.Topic) })
 		if byID {
 			out.Topics = b.identifyTopics(out.Topics)
 		}

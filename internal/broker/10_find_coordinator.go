@@ -84,7 +84,7 @@ type coordinatorAt struct {
 func (b *Broker) coordinatorFor(r *wire.Request, req *kmsg.FindCoordinatorRequest, key string, f *coordinatorAt) *coordinatorAt {
 	switch {
 	case req.CoordinatorType == coordinatorGroup && !b.may(r, opDescribe, ofGroup, key):
-		f = &coordinatorAt{code: codeGroupAuth, message: errGroupRight.Error()}
+		f = &coordinatorAt{code: codeGroupAuth, message: errGroupAuth.Error()}
 	case req.CoordinatorType == coordinatorTransaction && !b.may(r, opDescribe, ofTxn, key):
 		f = &coordinatorAt{code: codeTransactionalIDAuth, message: "Transactional Id authorization failed."}
 	}

@@ -16,7 +16,7 @@ import (
 
 func (b *Broker) handleJoinGroup(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.JoinGroupRequest)
-	if code := b.memberRefusal(r, req.Group); code != codeNone {
+	if code := b.checkMemberRequest(r, req.Group); code != codeNone {
 		return wire.Ready(joinRefused(req, code))
 	}
 	return b.parked(r, req.Group, func() kmsg.Response { return joinRefused(req, codeCoordinatorNotAvailable) })

@@ -12,7 +12,7 @@ import (
 
 func (b *Broker) handleHeartbeat(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.HeartbeatRequest)
-	code := b.memberRefusal(r, req.Group)
+	code := b.checkMemberRequest(r, req.Group)
 	if code == codeNone {
 		return coordinated{b.o.Groups.Group(req, req.Group, b.clientOf(r))}
 	}

@@ -15,7 +15,7 @@ import (
 
 func (b *Broker) handleLeaveGroup(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.LeaveGroupRequest)
-	code := b.memberRefusal(r, req.Group)
+	code := b.checkMemberRequest(r, req.Group)
 	if code == codeNone {
 		return coordinated{b.o.Groups.Group(req, req.Group, b.clientOf(r))}
 	}

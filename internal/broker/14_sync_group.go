@@ -23,7 +23,7 @@ func (b *Broker) handleSyncGroup(_ context.Context, r *wire.Request) wire.Reply 
 	if req.Version >= syncProtocolMin && (req.ProtocolType == nil || req.Protocol == nil) {
 		return wire.Ready(syncRefused(req, codeInconsistentGroupProtocol))
 	}
-	if code := b.memberRefusal(r, req.Group); code != codeNone {
+	if code := b.checkMemberRequest(r, req.Group); code != codeNone {
 		return wire.Ready(syncRefused(req, code))
 	}
 	return b.parked(r, req.Group, func() kmsg.Response { return syncRefused(req, codeCoordinatorNotAvailable) })

@@ -47,13 +47,13 @@ func (b *Broker) handleListGroups(_ context.Context, r *wire.Request) wire.Reply
 var errTooManyGroups = errors.New("too many groups for the memory that answers have")
 
 func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.ListGroupsRequest, held *allowance) (wire.Response, error) {
-	if passedOn(r) {
+	if isForwarded(r) {
 		return &listedGroups{version: req.Version}, nil
 	}
 	list := encoder{flexible: req.Version >= listGroupsFlexibleMin}
-	n, all := 0, b.seesCluster(r, opDescribe)
+	n, all := 0, b.allowedOnCluster(r, opDescribe)
 	err := b.o.Groups.List(ctx, req.StatesFilter, req.TypesFilter, func(g group.Listing) error {
-		if !all && !b.sees(r, opDescribe, ofGroup, g.ID) {
+		if !all && !b.allowed(r, opDescribe, ofGroup, g.ID) {
 			return nil
 		}
 		for int64(len(list.b)) >= held.bytes && held.budget != nil || len(list.b) > listGroupsBytesMax {

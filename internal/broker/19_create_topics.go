@@ -51,7 +51,7 @@ func (b *Broker) createTopics(r *wire.Request, req *kmsg.CreateTopicsRequest) *k
 		out := b.createdTopic(specs[i].Name, c)
 		switch {
 		case c.Err != nil:
-		case b.sees(r, opDescribeConfigs, ofTopic, out.Topic):
+		case b.allowed(r, opDescribeConfigs, ofTopic, out.Topic):
 			out.Configs = createdConfig(shared, c.Config)
 		default:
 			out.NumPartitions, out.ReplicationFactor, out.ConfigErrorCode = -1, -1, codeTopicAuthorizationFailed

@@ -146,10 +146,10 @@ func (d *topicDeletion) refuseAll(req *kmsg.DeleteTopicsRequest) {
 
 // may says whether somebody may delete a topic, and whether he may know of it.
 func (d *topicDeletion) may(name string) (deletes, sees bool) {
-	if d.b.seesCluster(d.r, opDelete) {
+	if d.b.allowedOnCluster(d.r, opDelete) {
 		return true, true
 	}
-	return d.b.may(d.r, opDelete, ofTopic, name), d.b.sees(d.r, opDescribe, ofTopic, name)
+	return d.b.may(d.r, opDelete, ofTopic, name), d.b.allowed(d.r, opDescribe, ofTopic, name)
 }
 
 func (d *topicDeletion) addIDs(ids [][16]byte) {
@@ -167,9 +167,9 @@ func (d *topicDeletion) addIDs(ids [][16]byte) {
 		} else if t, found := d.b.o.Catalog.TopicByID(id); !found {
 			d.answer(nil, id, errNoSuchID)
 		} else if deletes, sees := d.may(t.Name); !deletes && sees {
-			d.answer(&t.Name, id, errTopicRight)
+			d.answer(&t.Name, id, errTopicAuth)
 		} else if !deletes {
-			d.answer(nil, id, errTopicRight)
+			d.answer(nil, id, errTopicAuth)
 		} else {
 			d.name[id] = t.Name
 			kept = append(kept, id)
@@ -189,7 +189,7 @@ func (d *topicDeletion) addNames(names []string) {
 		}
 		t, found := d.b.o.Catalog.Topic(names[i])
 		if deletes, sees := d.may(names[i]); !sees || found && !deletes {
-			d.answer(&names[i], [16]byte{}, errTopicRight)
+			d.answer(&names[i], [16]byte{}, errTopicAuth)
 			continue
 		}
 		if !found {

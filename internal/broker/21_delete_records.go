@@ -36,7 +36,7 @@ func (b *Broker) deleteRecords(ctx context.Context, r *wire.Request, req *kmsg.D
 		for _, rp := range rt.Partitions {
 			p := kmsg.NewDeleteRecordsResponseTopicPartition()
 			p.Partition, p.LowWatermark = rp.Partition, -1
-			low, moved, err := int64(-1), false, errTopicRight
+			low, moved, err := int64(-1), false, errTopicAuth
 			if may {
 				low, moved, err = b.deletePartitionRecords(&bound, topic, rp.Partition, rp.Offset)
 			}

@@ -38,7 +38,7 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 	switch {
 	case req.TransactionalID != nil && !b.may(r, opWrite, ofTxn, *req.TransactionalID):
 		resp.ErrorCode = codeTransactionalIDAuth
-	case req.TransactionalID == nil && !b.seesCluster(r, opIdempotentWrite) && !b.maySomeTopic(r, opWrite):
+	case req.TransactionalID == nil && !b.allowedOnCluster(r, opIdempotentWrite) && !b.maySomeTopic(r, opWrite):
 		resp.ErrorCode = codeClusterAuth
 	case (req.ProducerID == noProducerID) != (req.ProducerEpoch == noProducerEpoch):
 		resp.ErrorCode = codeInvalidRequest

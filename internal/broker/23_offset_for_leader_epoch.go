@@ -27,7 +27,7 @@ func (b *Broker) offsetForLeaderEpoch(ctx context.Context, r *wire.Request, req 
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
 	load := loadBound{parent: ctx}
 	defer load.end()
-	all := b.seesCluster(r, opClusterAction)
+	all := b.allowedOnCluster(r, opClusterAction)
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		t := kmsg.NewOffsetForLeaderEpochResponseTopic()

@@ -12,18 +12,19 @@ import (
 
 // AddPartitionsToTxn, versions 0 to 5 (KIP-98, KIP-890).
 //
-// A transaction gets all partitions that are named, or, if one of them does not exist or is internal, none: the others are
-// OPERATION_NOT_ATTEMPTED then. It may get none at all and begins all the same. Up to version 3 a request is about one
-// transaction; from 4 on about several, which may also ask whether a transaction has partitions (verify_only). Before version 2
-// PRODUCER_FENCED is INVALID_PRODUCER_EPOCH. Clients of version 2 of transactions do without this request; where transaction.version
-// is 0, version 5 is UNSUPPORTED_VERSION.
+// Either all listed partitions are added to the transaction, or none. If one does not exist or is internal, the others
+// get OPERATION_NOT_ATTEMPTED. An empty list still starts the transaction. Up to version 3 a request covers one
+// transaction. From version 4 it covers several, and can check whether partitions were added without adding them
+// (verify_only). Before version 2, PRODUCER_FENCED is reported as INVALID_PRODUCER_EPOCH. Clients that use transaction
+// version 2 do not send this request. If transaction.version is 0, version 5 gets UNSUPPORTED_VERSION.
 //
-// Rights: WRITE on the transactional id and on each topic; from version 4 on, which is for other brokers, CLUSTER_ACTION on the cluster.
+// Permissions: WRITE on the transactional id and on each topic. Versions 4 and later are meant for other brokers, and
+// require CLUSTER_ACTION on the cluster instead.
 
 const (
 	addPartitionsFencedMin = 2
 	addPartitionsBatchMin  = 4
-	addPartitionsBumpsMin  = 5 // of those who speak version 2 of transactions
+	addPartitionsBumpsMin  = 5 // first request version that implies transaction version 2
 )
 
 func (b *Broker) handleAddPartitionsToTxn(_ context.Context, r *wire.Request) wire.Reply {
@@ -34,8 +35,9 @@ func (b *Broker) handleAddPartitionsToTxn(_ context.Context, r *wire.Request) wi
 	}}
 }
 
-// addPartitionsToTxn never reports a request about several transactions as recorded: one's record proves nothing about
-// what was read of the next.
+// addPartitionsToTxn builds the response; see recorder for the meaning of recorded. A request with a list of
+// transactions is never reported as recorded, because the record written for one transaction does not confirm the state
+// that was read for the next.
 func (b *Broker) addPartitionsToTxn(ctx context.Context, r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) (resp *kmsg.AddPartitionsToTxnResponse, recorded bool) {
 	resp = req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if f, _ := b.feature(TransactionFeature); f.level == 0 && req.Version >= addPartitionsBumpsMin {
@@ -70,7 +72,7 @@ func (b *Broker) addPartitionsToTxn(ctx context.Context, r *wire.Request, req *k
 
 // addPartitions handles one transaction of a request.
 func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.AddPartitionsToTxnRequestTransaction) (_ kmsg.AddPartitionsToTxnResponseTransaction, recorded bool) {
-	who := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
+	producer := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
 	byBroker := r.Version >= addPartitionsBatchMin
 	all, codes := b.txnPartitions(r, byBroker, x.Topics)
 	code := func(p txn.Partition) int16 { return codes[p] }
@@ -85,7 +87,7 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 			return codeOperationNotAttempted
 		}
 	case x.VerifyOnly:
-		for i, err := range b.o.Transactions.VerifyAll(ctx, x.TransactionalID, who, all) {
+		for i, err := range b.o.Transactions.VerifyAll(ctx, x.TransactionalID, producer, all) {
 			codes[all[i]] = codeOf(err)
 		}
 	default:
@@ -94,9 +96,9 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 			version = txn.VersionBumps
 		}
 		var err error
-		recorded, err = b.o.Transactions.Add(ctx, x.TransactionalID, who, version, all)
-		answer := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
-		code = func(txn.Partition) int16 { return answer }
+		recorded, err = b.o.Transactions.Add(ctx, x.TransactionalID, producer, version, all)
+		result := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
+		code = func(txn.Partition) int16 { return result }
 	}
 	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: x.TransactionalID}
 	for i := range x.Topics {
@@ -111,7 +113,7 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 	return out, recorded
 }
 
-// txnPartitions lists what a request names, and why some of it cannot be part of a transaction.
+// txnPartitions returns all partitions in topics, and the error codes of those that cannot join a transaction.
 func (b *Broker) txnPartitions(r *wire.Request, byBroker bool, topics []kmsg.AddPartitionsToTxnRequestTransactionTopic) (all []txn.Partition, refused map[txn.Partition]int16) {
 	refused = map[txn.Partition]int16{}
 	for i := range topics {

@@ -11,10 +11,11 @@ import (
 
 // AddOffsetsToTxn, versions 0 to 4 (KIP-98).
 //
-// The transaction gets the partition of __consumer_offsets that holds the group, whatever the group's name. Before version 2
-// PRODUCER_FENCED is INVALID_PRODUCER_EPOCH. Clients of version 2 of transactions do without this request.
+// The request adds the group's partition of __consumer_offsets to the transaction. The group name is not validated.
+// Before version 2, PRODUCER_FENCED is reported as INVALID_PRODUCER_EPOCH. Clients that use transaction version 2 do
+// not send this request.
 //
-// Rights: WRITE on the transactional id, READ on the group.
+// Permissions: WRITE on the transactional id, READ on the group.
 
 const addOffsetsFencedMin = 2
 
@@ -34,8 +35,8 @@ func (b *Broker) handleAddOffsetsToTxn(_ context.Context, r *wire.Request) wire.
 		if p, resp.ErrorCode = b.offsetsPartition(req.Group); resp.ErrorCode != codeNone {
 			return resp, false, nil
 		}
-		who := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
-		recorded, err := b.o.Transactions.Add(ctx, req.TransactionalID, who, 0, []txn.Partition{p})
+		producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+		recorded, err := b.o.Transactions.Add(ctx, req.TransactionalID, producer, 0, []txn.Partition{p})
 		resp.ErrorCode = fencedBefore(req.Version, addOffsetsFencedMin, codeOf(err))
 		return resp, recorded, nil
 	}}

@@ -11,9 +11,10 @@ import (
 
 // EndTxn, versions 0 to 5 (KIP-98, KIP-890).
 //
-// Answered when the decision is durable; the markers that tell consumers are written behind the answer, and what the producer asks
-// next waits for them. From version 5 on each transaction raises the producer's epoch, which the answer has, with another id where
-// epochs have run out. Before version 2 PRODUCER_FENCED is INVALID_PRODUCER_EPOCH.
+// The broker responds once the decision to commit or abort is durable. It writes the transaction markers afterwards,
+// and the producer's next request waits for them. From version 5, each transaction bumps the producer's epoch. The
+// response contains the new epoch, with a new producer id if the epochs are exhausted. Before version 2,
+// PRODUCER_FENCED is reported as INVALID_PRODUCER_EPOCH.
 
 const (
 	endTxnFencedMin = 2
@@ -33,8 +34,8 @@ func (b *Broker) handleEndTxn(_ context.Context, r *wire.Request) wire.Reply {
 		if req.Version >= endTxnBumpsMin {
 			version = txn.VersionBumps
 		}
-		who := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
-		ended, err := b.o.Transactions.End(ctx, req.TransactionalID, who, version, req.Commit)
+		producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+		ended, err := b.o.Transactions.End(ctx, req.TransactionalID, producer, version, req.Commit)
 		resp.ErrorCode = fencedBefore(req.Version, endTxnFencedMin, codeOf(err))
 		if err == nil {
 			resp.ProducerID, resp.ProducerEpoch = ended.Next.ID, ended.Next.Epoch

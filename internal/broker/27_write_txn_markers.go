@@ -13,13 +13,14 @@ import (
 
 // WriteTxnMarkers, versions 1 and 2 (KIP-98, KIP-664, KIP-1228).
 //
-// Administrators end with it what no coordinator knows of (kafka-transactions.sh abort); the coordinator of this broker needs no
-// request. It ends the transaction on the partitions that are named, and nowhere else. From version 2 on the marker says which version
-// of transactions it belongs to: from 2 on its epoch has to be higher than that of the transaction.
+// Administrators use this request to abort a hanging transaction that no coordinator tracks (kafka-transactions.sh
+// abort). The broker's own coordinator writes its markers directly. The transaction is completed only on the listed
+// partitions. From request version 2, each marker specifies its transaction version. With transaction version 2 or
+// later, the marker's epoch must be higher than the transaction's.
 //
-// Rights: ALTER or CLUSTER_ACTION on the cluster.
+// Permissions: ALTER or CLUSTER_ACTION on the cluster.
 
-// writeMarker is what the log calls it when it fails.
+// writeMarker describes the operation in the log message for a failure.
 const writeMarker = "write a transaction marker"
 
 func (b *Broker) handleWriteTxnMarkers(_ context.Context, r *wire.Request) wire.Reply {
@@ -29,15 +30,15 @@ func (b *Broker) handleWriteTxnMarkers(_ context.Context, r *wire.Request) wire.
 
 func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg.WriteTxnMarkersRequest) *kmsg.WriteTxnMarkersResponse {
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
-	may := b.seesCluster(r, opAlter) || b.mayCluster(r, opClusterAction)
+	may := b.allowedOnCluster(r, opAlter) || b.mayCluster(r, opClusterAction)
 	type written struct {
 		ticket seglog.Ticket
 		code   *int16
 	}
-	var all []written // they share one pass over the disk
+	var all []written // awaited together, so that the markers share one commit pass
 	for i := range req.Markers {
 		m := &req.Markers[i]
-		who := txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}
+		producer := txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}
 		marker := batch.Marker{Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch}
 		out := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 		for _, rt := range m.Topics {
@@ -47,9 +48,9 @@ func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg
 			for i, index := range rt.Partitions {
 				p := &t.Partitions[i]
 				p.Partition = index
-				ticket, err := seglog.Ticket{}, errClusterRight
+				ticket, err := seglog.Ticket{}, errClusterAuth
 				if may {
-					ticket, err = b.o.Transactions.WriteMarker(ctx, txn.Partition{Topic: rt.Topic, Index: index}, who, marker, int16(m.TransactionVersion))
+					ticket, err = b.o.Transactions.WriteMarker(ctx, txn.Partition{Topic: rt.Topic, Index: index}, producer, marker, int16(m.TransactionVersion))
 				}
 				if p.ErrorCode = b.code(writeMarker, err); err == nil {
 					all = append(all, written{ticket, &p.ErrorCode})

@@ -13,11 +13,12 @@ import (
 
 // TxnOffsetCommit, versions 0 to 5 (KIP-98, KIP-447, KIP-890).
 //
-// The offsets count when the transaction is committed. Up to version 4 the transaction has got the group by AddOffsetsToTxn before;
-// from 5 on it gets it here. Partitions that do not exist are refused, the others committed. What is wrong with the transaction is
-// told for all partitions: a fenced producer is INVALID_PRODUCER_EPOCH in every version.
+// The offsets take effect when the transaction commits. Up to version 4, the client must first add the group to the
+// transaction with AddOffsetsToTxn. From version 5, this request adds it. Offsets for unknown partitions are rejected,
+// and the rest are committed. A transaction error is reported on every partition. A fenced producer gets
+// INVALID_PRODUCER_EPOCH in all versions.
 //
-// Rights: WRITE on the transactional id, READ on the group and on each topic.
+// Permissions: WRITE on the transactional id, READ on the group and on each topic.
 
 const (
 	txnCommitAbortableMin = 4
@@ -48,18 +49,19 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 	}}
 }
 
-// beginOffsets makes sure that the transaction has the group, and cannot end before written was called.
+// beginOffsets ensures that the group's offsets partition is part of the transaction. The transaction cannot complete
+// until the caller calls written.
 func (b *Broker) beginOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest) (written func(), code int16) {
 	p, code := b.offsetsPartition(req.Group)
 	if code != codeNone {
 		return nil, code
 	}
-	who := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	var err error
 	if req.Version >= txnCommitBeginsMin {
-		written, err = b.o.Transactions.Begin(ctx, req.TransactionalID, who, txn.VersionBumps, []txn.Partition{p})
+		written, err = b.o.Transactions.Begin(ctx, req.TransactionalID, producer, txn.VersionBumps, []txn.Partition{p})
 	} else {
-		written, err = b.o.Transactions.Verify(ctx, req.TransactionalID, who, p)
+		written, err = b.o.Transactions.Verify(ctx, req.TransactionalID, producer, p)
 	}
 	switch code = codeOf(err); {
 	case code == codeProducerFenced:
@@ -70,7 +72,8 @@ func (b *Broker) beginOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequ
 	return written, code
 }
 
-// txnOffsetCommit answers what cannot be committed and names the rest.
+// txnOffsetCommit prepares the response with error codes for the offsets that cannot be committed, and collects the
+// remaining offsets for the coordinator.
 func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitRequest) coordinator.TxnCommit {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	commit := coordinator.TxnCommit{Request: req, Response: resp}

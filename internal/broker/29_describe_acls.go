@@ -20,7 +20,7 @@ import (
 func (b *Broker) handleDescribeACLs(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.DescribeACLsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
-	if resp.ErrorCode, resp.ErrorMessage = b.refusesRules(r, opDescribe, "No Authorizer is configured on the broker"); resp.ErrorCode != codeNone {
+	if resp.ErrorCode, resp.ErrorMessage = b.checkACLRequest(r, opDescribe, "No Authorizer is configured on the broker"); resp.ErrorCode != codeNone {
 		return wire.Ready(resp)
 	}
 	f := acl.Filter{Resource: req.ResourceType, Pattern: req.ResourcePatternType, Name: req.ResourceName, Principal: req.Principal, Host: req.Host,

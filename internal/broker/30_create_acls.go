@@ -19,7 +19,7 @@ func (b *Broker) handleCreateACLs(_ context.Context, r *wire.Request) wire.Reply
 	req := r.Body.(*kmsg.CreateACLsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	resp.Results = make([]kmsg.CreateACLsResponseResult, len(req.Creations))
-	if code, why := b.refusesRules(r, opAlter, noAuthorizer); code != codeNone {
+	if code, why := b.checkACLRequest(r, opAlter, noAuthorizer); code != codeNone {
 		for i := range resp.Results {
 			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = code, why
 		}
@@ -47,7 +47,7 @@ func (b *Broker) createRules(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsR
 			add = append(add, rule)
 		}
 	}
-	err := b.keepRules(add, nil)
+	err := b.storeRules(add, nil)
 	if err == nil {
 		b.logRules("access rules added", add, r)
 		for i := range add {

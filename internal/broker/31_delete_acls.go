@@ -19,7 +19,7 @@ func (b *Broker) handleDeleteACLs(_ context.Context, r *wire.Request) wire.Reply
 	req := r.Body.(*kmsg.DeleteACLsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteACLsResponse)
 	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
-	if code, why := b.refusesRules(r, opAlter, noAuthorizer); code != codeNone {
+	if code, why := b.checkACLRequest(r, opAlter, noAuthorizer); code != codeNone {
 		for i := range resp.Results {
 			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = code, why
 		}
@@ -43,7 +43,7 @@ func (b *Broker) deleteRules(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsR
 		}
 		resp.Results[i].MatchingACLs = matchingRules(found)
 	}
-	err := b.keepRules(nil, d.remove)
+	err := b.storeRules(nil, d.remove)
 	if err == nil {
 		b.logRules("access rules removed", d.remove, r)
 		return
@@ -80,7 +80,7 @@ func (d *deletion) choose(from *acl.Book, x *kmsg.DeleteACLsRequestFilter) ([]ac
 			more = append(more, rule)
 		}
 	}
-	if d.filters > ruleChangesMax || len(d.remove)+len(more) > ruleChangesMax || d.told+len(found) > rulesToldMax {
+	if d.filters > ruleChangesMax || len(d.remove)+len(more) > ruleChangesMax || d.told+len(found) > rulesListedMax {
 		return nil, catalog.Refuse(catalog.ErrPolicyViolation, "Cannot remove more than %d acls in a single delete operation.", ruleChangesMax)
 	}
 	for _, rule := range more {

@@ -43,7 +43,7 @@ func (b *Broker) describeConfigs(r *wire.Request, req *kmsg.DescribeConfigsReque
 		out.ResourceType, out.ResourceName = rr.ResourceType, rr.ResourceName
 		var entries []catalog.ConfigEntry
 		typ := catalog.ResourceType(rr.ResourceType)
-		err := b.configRight(r, opDescribeConfigs, typ, rr.ResourceName)
+		err := b.authorizeConfig(r, opDescribeConfigs, typ, rr.ResourceName)
 		if err == nil {
 			entries, err = b.configOf(typ, rr.ResourceName)
 		}

@@ -33,7 +33,7 @@ func (b *Broker) describeLogDirs(ctx context.Context, r *wire.Request, req *kmsg
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = b.o.DataDir
 	dir.TotalBytes, dir.UsableBytes = b.o.Catalog.DiskBytes()
-	if passedOn(r) {
+	if isForwarded(r) {
 		dir.Dir = cmp.Or(r.Session.StandbyDir, dir.Dir)
 		dir.TotalBytes, dir.UsableBytes = -1, -1 // the standby's disk is unknown here
 		resp.Dirs = append(resp.Dirs, dir)

@@ -41,7 +41,7 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 			continue
 		}
 		if !b.may(r, opAlter, ofTopic, t.Topic) {
-			b.addedPartitions(resp, t.Topic, errTopicRight)
+			b.addedPartitions(resp, t.Topic, errTopicAuth)
 			continue
 		}
 		if t.Topic == coordinator.Topic || t.Topic == transactor.Topic {

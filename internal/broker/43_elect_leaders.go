@@ -26,7 +26,7 @@ func (b *Broker) handleElectLeaders(_ context.Context, r *wire.Request) wire.Rep
 	refusal, whyRefused := codeNone, ""
 	switch {
 	case !b.mayCluster(r, opAlter):
-		refusal, whyRefused = codeClusterAuth, errClusterRight.Error()
+		refusal, whyRefused = codeClusterAuth, errClusterAuth.Error()
 	case req.ElectionType < 0 || req.ElectionType > electionTypeMax:
 		refusal, whyRefused = codeInvalidRequest, fmt.Sprintf("Unknown election type %d", req.ElectionType)
 	}

@@ -23,7 +23,7 @@ func (b *Broker) reassignAll(r *wire.Request) wire.Response {
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	if !b.mayCluster(r, opAlter) {
-		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterRight.Error())
+		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterAuth.Error())
 	}
 	for i := range req.Topics {
 		rt := &req.Topics[i]
@@ -32,7 +32,7 @@ func (b *Broker) reassignAll(r *wire.Request) wire.Response {
 		for j := range rt.Partitions {
 			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			p.Partition = rt.Partitions[j].Partition
-			code, why := codeClusterAuth, errClusterRight.Error()
+			code, why := codeClusterAuth, errClusterAuth.Error()
 			if resp.ErrorCode == codeNone {
 				code, why = b.reassign(rt.Topic, p.Partition, rt.Partitions[j].Replicas)
 			}

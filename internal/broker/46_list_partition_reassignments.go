@@ -14,7 +14,7 @@ import (
 func (b *Broker) handleListPartitionReassignments(_ context.Context, r *wire.Request) wire.Reply {
 	resp := r.Body.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	if !b.mayCluster(r, opDescribe) {
-		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterRight.Error())
+		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterAuth.Error())
 	}
 	return wire.Ready(resp)
 }

@@ -21,7 +21,7 @@ import (
 func (b *Broker) handleDescribeClientQuotas(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.DescribeClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
-	code, why := codeClusterAuth, errClusterRight.Error()
+	code, why := codeClusterAuth, errClusterAuth.Error()
 	if b.mayCluster(r, opDescribeConfigs) {
 		code, why = quotaFilterRefusal(req.Components)
 	}

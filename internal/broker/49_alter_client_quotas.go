@@ -39,7 +39,7 @@ func (b *Broker) alterQuotas(r *wire.Request) wire.Response {
 			x.Type, x.Name = part.Type, part.Name
 			out.Entity = append(out.Entity, x)
 		}
-		code, why := codeClusterAuth, errClusterRight.Error()
+		code, why := codeClusterAuth, errClusterAuth.Error()
 		if may {
 			code, why = quotaRefusal(e)
 		}

@@ -22,7 +22,7 @@ func (b *Broker) handleDescribeUserScramCredentials(_ context.Context, r *wire.R
 	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
 	resp.ErrorMessage = new(string)
 	if !b.mayCluster(r, opDescribe) {
-		code, words := codeClusterAuth, errClusterRight.Error()
+		code, words := codeClusterAuth, errClusterAuth.Error()
 		resp.ErrorCode, resp.ErrorMessage = code, &words
 		for range req.Users { // Kafka does not name them
 			x := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()

@@ -64,7 +64,7 @@ func (b *Broker) handleAlterUserScramCredentials(_ context.Context, r *wire.Requ
 	}
 	if !b.mayCluster(r, opAlter) {
 		for _, x := range changes.all {
-			x.code, x.why = codeClusterAuth, errClusterRight.Error()
+			x.code, x.why = codeClusterAuth, errClusterAuth.Error()
 		}
 		slices.SortFunc(changes.all, func(x, y *userChange) int { return strings.Compare(x.name, y.name) })
 	}

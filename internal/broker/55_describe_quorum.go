@@ -30,7 +30,7 @@ func (b *Broker) handleDescribeQuorum(_ context.Context, r *wire.Request) wire.R
 	req := r.Body.(*kmsg.DescribeQuorumRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
 	if !b.mayCluster(r, opDescribe) {
-		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterRight.Error())
+		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterAuth.Error())
 		return wire.Ready(resp)
 	}
 	resp.ErrorMessage = new(string)

@@ -28,7 +28,7 @@ func (b *Broker) handleUpdateFeatures(_ context.Context, r *wire.Request) wire.R
 	req := r.Body.(*kmsg.UpdateFeaturesRequest)
 	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
 	if !b.mayCluster(r, opAlter) {
-		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterRight.Error())
+		resp.ErrorCode, resp.ErrorMessage = codeClusterAuth, kmsg.StringPtr(errClusterAuth.Error())
 		return wire.Ready(resp)
 	}
 	return replyFunc(func(context.Context) (wire.Response, error) {

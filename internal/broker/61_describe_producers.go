@@ -54,7 +54,7 @@ func (b *Broker) describeProducers(ctx context.Context, r *wire.Request, req *km
 		e.arrayLen(len(rt.Partitions))
 		refusal := catalog.ValidateTopicName(rt.Topic)
 		if refusal == nil && !b.may(r, opRead, ofTopic, rt.Topic) {
-			refusal = errTopicRight
+			refusal = errTopicAuth
 		}
 		for _, index := range rt.Partitions {
 			if err := context.Cause(ctx); err != nil {

@@ -65,7 +65,7 @@ func (b *Broker) describeTransaction(ctx context.Context, r *wire.Request, id st
 		last.Partitions = append(last.Partitions, p.Index)
 	}
 	x.Topics = slices.DeleteFunc(x.Topics, func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool {
-		return !b.sees(r, opDescribe, ofTopic, t.Topic)
+		return !b.allowed(r, opDescribe, ofTopic, t.Topic)
 	})
 	return x
 }

@@ -50,12 +50,12 @@ func (b *Broker) listTransactions(ctx context.Context, r *wire.Request, req *kms
 		resp.ErrorCode = codeInvalidRegularExpression
 		return resp, nil
 	}
-	if b.o.Transactions == nil || passedOn(r) {
+	if b.o.Transactions == nil || isForwarded(r) {
 		return resp, nil
 	}
 	bytes := int64(0)
 	err = b.o.Transactions.List(ctx, func(id string, t *txn.Txn) error {
-		if !passes(id, t) || !b.sees(r, opDescribe, ofTxn, id) {
+		if !passes(id, t) || !b.allowed(r, opDescribe, ofTxn, id) {
 			return nil
 		}
 		x := kmsg.NewListTransactionsResponseTransactionState()

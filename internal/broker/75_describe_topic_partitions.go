@@ -36,7 +36,7 @@ func (b *Broker) handleDescribeTopicPartitions(_ context.Context, r *wire.Reques
 	var hidden []string
 	names = slices.DeleteFunc(names, func(name string) bool {
 		if len(req.Topics) == 0 {
-			return !b.sees(r, opDescribe, ofTopic, name)
+			return !b.allowed(r, opDescribe, ofTopic, name)
 		}
 		may := b.may(r, opDescribe, ofTopic, name)
 		if !may {

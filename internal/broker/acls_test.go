@@ -24,8 +24,8 @@ const (
 	deny    = kmsg.ACLPermissionTypeDeny
 )
 
-// newGuarded is a broker with rules, asked by User:admin, who is a super user.
-func newGuarded(t *testing.T, rules ...acl.Rule) *stack {
+// newStackWithACLs returns a broker with the given ACLs. Requests are sent as the super user User:admin.
+func newStackWithACLs(t *testing.T, rules ...acl.Rule) *stack {
 	t.Helper()
 	s := newStack(t)
 	s.b.o.Rules = acl.NewBook(acl.Options{SuperUsers: []string{"User:admin"}}, rules)
@@ -48,12 +48,12 @@ func createACLs(rules ...acl.Rule) *kmsg.CreateACLsRequest {
 	return req
 }
 
-// exactly is a filter that names a rule in full.
+// exactly returns a filter that matches only r.
 func exactly(r acl.Rule) acl.Filter {
 	return acl.Filter{Resource: r.Resource, Pattern: r.Pattern, Name: &r.Name, Principal: &r.Principal, Host: &r.Host, Operation: r.Operation, Permission: r.Permission}
 }
 
-// anyRule is a filter that chooses all.
+// anyRule returns a filter that matches every ACL.
 func anyRule() acl.Filter { return acl.Filter{Resource: 1, Pattern: 1, Operation: 1, Permission: 1} }
 
 func deleteACLs(filters ...acl.Filter) *kmsg.DeleteACLsRequest {
@@ -74,22 +74,22 @@ func describeACLs(f acl.Filter) *kmsg.DescribeACLsRequest {
 	return req
 }
 
-// checkKept compares the rules in force with those that a start would find.
-func (s *stack) checkKept(want int) {
+// checkStoredACLs checks that the ACLs in effect equal those stored in the catalog, and checks their number.
+func (s *stack) checkStoredACLs(want int) {
 	s.tb.Helper()
-	var inForce []string
+	var effective []string
 	for _, r := range s.b.o.Rules.Find(&acl.Filter{}) {
-		inForce = append(inForce, r.Key())
+		effective = append(effective, r.Key())
 	}
-	slices.Sort(inForce)
-	if kept := slices.Sorted(maps.Keys(s.catalog.Entries(catalog.TableACLs))); !slices.Equal(inForce, kept) || len(kept) != want {
-		s.tb.Fatalf("in force %q\nkept %q\nwant %d", inForce, kept, want)
+	slices.Sort(effective)
+	if kept := slices.Sorted(maps.Keys(s.catalog.Entries(catalog.TableACLs))); !slices.Equal(effective, kept) || len(kept) != want {
+		s.tb.Fatalf("in effect %q\nstored %q\nwant %d", effective, kept, want)
 	}
 }
 
 func TestACLs(t *testing.T) {
 	for version := int16(1); version <= 3; version++ {
-		s := newGuarded(t)
+		s := newStackWithACLs(t)
 		orders := rule(ofTopic, "orders", "User:alice", opRead)
 		begin := orders
 		begin.Pattern, begin.Name, begin.Permission = prefix, "ord", deny
@@ -112,7 +112,7 @@ func TestACLs(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Fatalf("version %d: got %q\nwant %q", version, got, want)
 		}
-		s.checkKept(2)
+		s.checkStoredACLs(2)
 
 		name := "orders"
 		described := s.do(describeACLs(acl.Filter{Resource: ofTopic, Pattern: 2, Name: &name, Operation: 1, Permission: 1}), version).(*kmsg.DescribeACLsResponse)
@@ -129,13 +129,14 @@ func TestACLs(t *testing.T) {
 			deleted[2].ErrorCode != codeInvalidRequest {
 			t.Errorf("version %d: %+v", version, deleted)
 		}
-		s.checkKept(0)
+		s.checkStoredACLs(0)
 	}
 }
 
-// TestRightsOnACLs: who may not see or change the rules is told which right that needs, and changes nothing.
-func TestRightsOnACLs(t *testing.T) {
-	s := newGuarded(t, rule(ofCluster, acl.ClusterName, "User:seer", opDescribe), rule(ofCluster, acl.ClusterName, "User:changer", opAlter))
+// TestACLRequestPermissions checks that unauthorized ACL requests fail with a message that states the missing
+// permission.
+func TestACLRequestPermissions(t *testing.T) {
+	s := newStackWithACLs(t, rule(ofCluster, acl.ClusterName, "User:seer", opDescribe), rule(ofCluster, acl.ClusterName, "User:changer", opAlter))
 	for principal, want := range map[string][2]int16{"User:nobody": {31, 31}, "User:seer": {0, 31}, "User:changer": {0, 0}} {
 		s.session.Principal = principal
 		described := s.do(describeACLs(anyRule()), 3).(*kmsg.DescribeACLsResponse)
@@ -151,9 +152,9 @@ func TestRightsOnACLs(t *testing.T) {
 	}
 }
 
-// TestManyACLs: a request changes a bounded number of rules, and one that is refused changes none.
+// TestManyACLs checks the limit on ACL changes per request, and that a rejected request changes nothing.
 func TestManyACLs(t *testing.T) {
-	s := newGuarded(t)
+	s := newStackWithACLs(t)
 	many := make([]acl.Rule, ruleChangesMax+1)
 	for i := range many {
 		many[i] = rule(ofTopic, fmt.Sprint(i), "User:a", opRead)
@@ -161,7 +162,7 @@ func TestManyACLs(t *testing.T) {
 	if r := s.do(createACLs(many...), 3).(*kmsg.CreateACLsResponse).Results; r[0].ErrorCode != codePolicyViolation || r[ruleChangesMax].ErrorCode != codePolicyViolation {
 		t.Errorf("got %+v", r[0])
 	}
-	s.checkKept(0)
+	s.checkStoredACLs(0)
 	for _, some := range [][]acl.Rule{many[:ruleChangesMax], many[ruleChangesMax:]} {
 		if r := s.do(createACLs(some...), 3).(*kmsg.CreateACLsResponse).Results; r[0].ErrorCode != codeNone {
 			t.Fatalf("got %+v", r[0])
@@ -172,12 +173,12 @@ func TestManyACLs(t *testing.T) {
 	if r[0].ErrorCode != codePolicyViolation || len(r[0].MatchingACLs) != 0 || r[1].ErrorCode != codeNone || len(r[1].MatchingACLs) != 1 {
 		t.Errorf("got %d with %d rules, %d with %d", r[0].ErrorCode, len(r[0].MatchingACLs), r[1].ErrorCode, len(r[1].MatchingACLs))
 	}
-	s.checkKept(ruleChangesMax)
+	s.checkStoredACLs(ruleChangesMax)
 }
 
-// TestConcurrentACLs: whoever changes rules at the same time, those in force are those that are kept.
+// TestConcurrentACLs checks that the ACLs in effect equal the stored ones after concurrent changes.
 func TestConcurrentACLs(t *testing.T) {
-	s := newGuarded(t)
+	s := newStackWithACLs(t)
 	var all sync.WaitGroup
 	for i := range 4 {
 		requests := make([]*wire.Request, 0, 40)
@@ -198,10 +199,10 @@ func TestConcurrentACLs(t *testing.T) {
 		})
 	}
 	all.Wait()
-	s.checkKept(len(s.b.o.Rules.Find(&acl.Filter{})))
+	s.checkStoredACLs(len(s.b.o.Rules.Find(&acl.Filter{})))
 }
 
-// TestACLsThatAreNotDurable: a rule that a crash could take away is not in force, and not said to be.
+// TestACLsThatAreNotDurable checks that an ACL which cannot be stored gets an error and does not take effect.
 func TestACLsThatAreNotDurable(t *testing.T) {
 	fs := disk.NewMem()
 	s := newStackOn(t, fs)
@@ -218,7 +219,7 @@ func TestACLsThatAreNotDurable(t *testing.T) {
 }
 
 func TestChangedACLsAreLogged(t *testing.T) {
-	s := newGuarded(t)
+	s := newStackWithACLs(t)
 	s.topic("orders", 1)
 	deletion := kmsg.NewPtrDeleteTopicsRequest()
 	deletion.TopicNames = []string{"orders"}
@@ -242,11 +243,11 @@ func TestChangedACLsAreLogged(t *testing.T) {
 	}
 }
 
-// TestRefusalsAreLogged: a refusal says what would allow it, and the same one is there once a minute.
-func TestRefusalsAreLogged(t *testing.T) {
+// TestDenialsAreLogged checks that a denial is logged with the command that would grant access, at most once a minute.
+func TestDenialsAreLogged(t *testing.T) {
 	forbids := rule(ofTopic, "orders", "User:bob", opRead)
 	forbids.Permission = deny
-	s := newGuarded(t, forbids)
+	s := newStackWithACLs(t, forbids)
 	now := time.Now()
 	refusal := func(principal string, ask func(r *wire.Request) bool) string {
 		t.Helper()
@@ -254,7 +255,7 @@ func TestRefusalsAreLogged(t *testing.T) {
 		r.Session.Principal, r.Received = principal, now
 		return s.loggedBy(func() {
 			if ask(r) {
-				t.Errorf("%s may", principal)
+				t.Errorf("%s was allowed, want a denial", principal)
 			}
 		})
 	}
@@ -278,19 +279,19 @@ func TestRefusalsAreLogged(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, first+c.want)
 		}
 		if again := refusal(c.principal, c.ask); again != "" {
-			t.Errorf("again: %s", again)
+			t.Errorf("a repeated denial was logged: %s", again)
 		}
 	}
-	for i := range 2 * refusalsMax {
+	for i := range 2 * denialsMax {
 		refusal("User:alice", func(r *wire.Request) bool { return s.b.may(r, opRead, ofTopic, fmt.Sprint(i)) })
 	}
-	if n := len(s.b.refusals.logged); n != refusalsMax {
-		t.Errorf("%d refusals are remembered", n)
+	if n := len(s.b.refusals.logged); n != denialsMax {
+		t.Errorf("%d denials are tracked", n)
 	}
 	if got := refusal("User:carol", reads); got != "" {
-		t.Errorf("more than there can be: %s", got)
+		t.Errorf("a denial beyond the limit was logged: %s", got)
 	}
-	now = now.Add(refusalInterval)
+	now = now.Add(denialInterval)
 	if got := refusal("User:alice", reads); got == "" {
 		t.Error("a minute later nothing is logged")
 	}

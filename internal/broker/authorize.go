@@ -12,7 +12,7 @@ import (
 	"ottla/internal/wire"
 )
 
-// Operations and resources as rules name them.
+// Short names for ACL operations and resource types.
 const (
 	opRead            = kmsg.ACLOperationRead
 	opWrite           = kmsg.ACLOperationWrite
@@ -31,103 +31,108 @@ const (
 	ofTxn     = kmsg.ACLResourceTypeTransactionalId
 )
 
-// may says whether whoever sends a request may do something to a resource. A refusal is logged, with the command that would allow it: call
-// sees where nothing is refused, but left out.
+// may reports whether the client may perform op on a resource. It logs a denial together with the command that would
+// grant access. To filter a list without logging, use allowed.
 func (b *Broker) may(r *wire.Request, op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
-	if b.sees(r, op, t, name) {
+	if b.allowed(r, op, t, name) {
 		return true
 	}
-	b.refused(r, refusal{r.Session.Principal, op, t, name}, acl.Rule{Resource: t, Name: name, Operation: op})
+	b.logDenial(r, denial{r.Session.Principal, op, t, name}, acl.Rule{Resource: t, Name: name, Operation: op})
 	return false
 }
 
-// sees is may without a line in the log, for lists that leave out what somebody may not know of.
-func (b *Broker) sees(r *wire.Request, op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
-	return b.o.Rules == nil || b.o.Rules.Allowed(who(r), op, t, name)
+// allowed is like may, but does not log a denial. It is used to omit resources that the client may not see from a list.
+func (b *Broker) allowed(r *wire.Request, op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
+	return b.o.Rules == nil || b.o.Rules.Allowed(requesterOf(r), op, t, name)
 }
 
-// mayCluster is may for the cluster.
+// mayCluster reports whether the client may perform op on the cluster, and logs a denial.
 func (b *Broker) mayCluster(r *wire.Request, op kmsg.ACLOperation) bool {
 	return b.may(r, op, ofCluster, acl.ClusterName)
 }
 
-// maySomeTopic says whether there is some topic, by whatever name, to which whoever sends a request may do something. Who may write to one
-// gets a producer id (KIP-679). A refusal is logged with the right to such an id, which needs no topic to be named.
+// maySomeTopic reports whether the client may perform op on at least one topic. A client that may write to some topic
+// may obtain a producer id (KIP-679). The log message for a denial suggests granting IDEMPOTENT_WRITE, which needs no
+// topic name.
 func (b *Broker) maySomeTopic(r *wire.Request, op kmsg.ACLOperation) bool {
-	if b.o.Rules == nil || b.o.Rules.AllowedSome(who(r), op, ofTopic) {
+	if b.o.Rules == nil || b.o.Rules.AllowedSome(requesterOf(r), op, ofTopic) {
 		return true
 	}
-	b.refused(r, refusal{r.Session.Principal, op, ofTopic, ""}, acl.Rule{Resource: ofCluster, Name: acl.ClusterName, Operation: opIdempotentWrite})
+	b.logDenial(r, denial{r.Session.Principal, op, ofTopic, ""}, acl.Rule{Resource: ofCluster, Name: acl.ClusterName, Operation: opIdempotentWrite})
 	return false
 }
 
-// operations are those that whoever sends a request may do to a resource, as a bit field by number (KIP-430).
+// operations returns the operations that the client may perform on a resource, as a bit field indexed by operation code
+// (KIP-430).
 func (b *Broker) operations(r *wire.Request, t kmsg.ACLResourceType, name string) int32 {
 	var out int32
 	for _, op := range acl.Operations(t) {
-		if b.sees(r, op, t, name) {
+		if b.allowed(r, op, t, name) {
 			out |= 1 << op
 		}
 	}
 	return out
 }
 
-func who(r *wire.Request) acl.Who {
+func requesterOf(r *wire.Request) acl.Who {
 	return acl.Who{Principal: r.Session.Principal, Host: r.Session.RemoteAddr.Addr()}
 }
 
-// Limits of the log of refusals: a client that tries again and again, or asks for thousands of names, does not fill it. The metric counts all.
+// These limits keep a client that retries constantly, or requests thousands of names, from flooding the log with
+// denials. The metric still counts every denial.
 const (
-	refusalInterval = time.Minute // in which a refusal is logged once
-	refusalsMax     = 1000        // different ones that are logged in that time
+	denialInterval = time.Minute // identical denials are logged once per interval
+	denialsMax     = 1000        // distinct denials logged per interval
 )
 
-// refusal is what makes two refusals the same. name is empty if it is about any.
-type refusal struct {
+// denial is the key by which repeated ACL denials are deduplicated. name is empty if no specific resource was
+// requested.
+type denial struct {
 	principal string
 	operation kmsg.ACLOperation
 	resource  kmsg.ACLResourceType
 	name      string
 }
 
-// refusalLog remembers what was logged, by hash: names can be long.
-type refusalLog struct {
+// denialLog tracks the denials that were logged in the current interval. It stores hashes, because names can be long.
+type denialLog struct {
 	sync.Mutex
 	begin  time.Time
 	seed   maphash.Seed
-	logged map[uint64]struct{} // since begin
+	logged map[uint64]struct{} // hashes of the denials logged in this interval
 }
 
-// next says whether to log a refusal.
-func (l *refusalLog) next(what refusal, now time.Time) bool {
+// next records a denial and reports whether it should be logged.
+func (l *denialLog) next(d denial, now time.Time) bool {
 	l.Lock()
 	defer l.Unlock()
-	if age := now.Sub(l.begin); l.logged == nil || age < 0 || age >= refusalInterval {
+	if age := now.Sub(l.begin); l.logged == nil || age < 0 || age >= denialInterval {
 		l.begin, l.seed, l.logged = now, maphash.MakeSeed(), map[uint64]struct{}{}
 	}
-	key := maphash.Comparable(l.seed, what)
-	if _, again := l.logged[key]; again || len(l.logged) == refusalsMax {
+	key := maphash.Comparable(l.seed, d)
+	if _, again := l.logged[key]; again || len(l.logged) == denialsMax {
 		return false
 	}
 	l.logged[key] = struct{}{}
 	return true
 }
 
-// refused counts and logs a refusal. allow is what would allow it, but for who asks; a rule that forbids it has to go first.
-func (b *Broker) refused(r *wire.Request, what refusal, allow acl.Rule) {
+// logDenial counts a denial and logs it with the command that would grant access. allow holds the resource and
+// operation of the ACL to suggest. If a deny ACL matches, the command removes that ACL instead.
+func (b *Broker) logDenial(r *wire.Request, d denial, allow acl.Rule) {
 	b.o.Metrics.Access.Refused.Inc()
-	if !b.refusals.next(what, r.Received) {
+	if !b.refusals.next(d, r.Received) {
 		return
 	}
-	allow.Principal, allow.Host = what.principal, acl.AnyHost
+	allow.Principal, allow.Host = d.principal, acl.AnyHost
 	allow.Pattern, allow.Permission = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLPermissionTypeAllow
 	command := ""
-	if denying, found := b.o.Rules.Denying(who(r), allow.Operation, allow.Resource, allow.Name); found {
+	if denying, found := b.o.Rules.Denying(requesterOf(r), allow.Operation, allow.Resource, allow.Name); found {
 		command = denying.RemoveCommand()
 	} else if allow.Name != acl.AnyName && allow.Principal != acl.AnyPrincipal && allow.Check() == nil {
-		// A group without a name, for example, or one that a client calls *, is only allowed by what allows all.
+		// The condition excludes cases such as a group named "" or "*", which only a wildcard ACL could allow.
 		command = allow.AddCommand()
 	}
-	b.log.Info("access refused: no rule allows it, or one forbids it", "principal", what.principal, "address", r.Session.RemoteAddr.String(), "client", r.ClientID,
-		"operation", acl.OperationName(what.operation), "resource", strings.TrimSpace(acl.ResourceFlag(what.resource)+" "+quoted(what.name)), "to_allow", command)
+	b.log.Info("access refused: no rule allows it, or one forbids it", "principal", d.principal, "address", r.Session.RemoteAddr.String(), "client", r.ClientID,
+		"operation", acl.OperationName(d.operation), "resource", strings.TrimSpace(acl.ResourceFlag(d.resource)+" "+quoted(d.name)), "to_allow", command)
 }

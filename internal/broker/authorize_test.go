@@ -8,7 +8,8 @@ import (
 	"ottla/internal/acl"
 )
 
-// TestOperations: without rules everybody may do all that Kafka has for a resource, and with them what they allow.
+// TestOperations checks the authorized operations: all that Kafka defines if authorization is disabled, and otherwise
+// those that the ACLs allow.
 func TestOperations(t *testing.T) {
 	s := newStack(t)
 	r := s.request(kmsg.NewPtrMetadataRequest(), 12)

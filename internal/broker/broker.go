@@ -96,11 +96,11 @@ type Broker struct {
 	sessions   *sessionCache
 	telemetry  *telemetry
 	failures   failureLog
-	refusals   refusalLog
+	refusals   denialLog
 	userLog    userLog
 	userChange sync.Mutex // held by changeUser
 	rules      ruleChanges
-	provedAt   atomic.Pointer[time.Time] // when the last proof was begun; see prove.go
+	provedAt   atomic.Pointer[time.Time] // start of the last successful check; see ownership.go
 
 	featureChange sync.Mutex // held by updateFeatures
 	quotaChange   sync.Mutex // held by alterQuotas
@@ -170,7 +170,7 @@ func (b *Broker) Handle(ctx context.Context, r *wire.Request) wire.Reply {
 	if b.o.Logins != nil && !b.admits(r) {
 		return wire.Close()
 	}
-	reply := b.loggingChanges(r, b.proved(a.handle(b, ctx, r)))
+	reply := b.loggingChanges(r, b.withOwnershipCheck(a.handle(b, ctx, r)))
 	return b.throttled(r, reply, time.Since(r.Received))
 }
 

@@ -17,7 +17,7 @@ import (
 func (b *Broker) clientOf(r *wire.Request) group.Client {
 	c := group.Client{ID: r.ClientID}
 	if b.o.Rules != nil {
-		from := who(r) // not the request, which a group may outlive
+		from := requesterOf(r) // not the request, which a group may outlive
 		c.Sees = func(topic string) bool { return b.o.Rules.Allowed(from, opDescribe, ofTopic, topic) }
 	}
 	if r.Session != nil && r.Session.RemoteAddr.IsValid() {

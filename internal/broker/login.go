@@ -12,26 +12,27 @@ import (
 const (
 	keySaslHandshake    int16 = 17
 	keySaslAuthenticate int16 = 36
-	// loginAgainMin is how soon a client may log in again on its connection, as in Kafka.
-	loginAgainMin = time.Second
+	// reauthIntervalMin is the minimum time between two reauthentications on a connection, as in Kafka.
+	reauthIntervalMin = time.Second
 )
 
-// connectionLogin is what a connection keeps of its logins, in Session.Login.
+// connectionLogin is the SASL state of a connection. It is stored in Session.Login.
 type connectionLogin struct {
-	mechanism string          // of the exchange, or of the last login
-	exchange  *login.Exchange // under way; nil: there is none
-	refused   *login.Refusal  // the login has failed, which the client learns when he sends his next token
-	failed    bool            // nothing more is served
-	again     time.Time       // when the last login began on a connection that had one
+	mechanism  string          // SASL mechanism of the current or most recent exchange
+	exchange   *login.Exchange // the exchange in progress, or nil
+	refused    *login.Refusal  // a failure to report when the client sends its next token
+	failed     bool            // authentication failed, so no more requests are served
+	lastReauth time.Time       // start time of the last reauthentication
 }
 
-// admits says whether a request may be served now, on a broker where clients log in (SaslServerAuthenticator.authenticate). Before that there are
-// ApiVersions and SaslHandshake, and while it is under way SaslAuthenticate alone, also if the client logs in again.
+// admits reports whether the connection's SASL state allows a request (see Kafka's
+// SaslServerAuthenticator.authenticate). Before authentication, only ApiVersions and SaslHandshake are allowed. During
+// an exchange, including a reauthentication, only SaslAuthenticate is allowed.
 func (b *Broker) admits(r *wire.Request) bool {
 	l, _ := r.Session.Login.(*connectionLogin)
 	switch {
 	case l != nil && l.failed:
-		return false // told already
+		return false // the failure is already logged
 	case l != nil && l.exchange != nil:
 		if r.Key == keySaslAuthenticate {
 			return true
@@ -44,7 +45,7 @@ func (b *Broker) admits(r *wire.Request) bool {
 	return false
 }
 
-// loginOf returns what a connection keeps of its logins.
+// loginOf returns the SASL state of a connection, and creates it on first use.
 func loginOf(s *wire.Session) *connectionLogin {
 	l, _ := s.Login.(*connectionLogin)
 	if l == nil {
@@ -54,7 +55,8 @@ func loginOf(s *wire.Session) *connectionLogin {
 	return l
 }
 
-// mayLogIn says whether a client may begin a login: if he has not, or if his login ends and he is not too early (KIP-368).
+// mayLogIn reports whether the client may start a SASL exchange. An authenticated client may do so only if its session
+// has an expiry time, and at most once per reauthIntervalMin (KIP-368).
 func (b *Broker) mayLogIn(r *wire.Request) bool {
 	if b.o.Logins == nil || len(b.o.Logins.Mechanisms(r.Session.Listener)) == 0 {
 		return false
@@ -63,25 +65,26 @@ func (b *Broker) mayLogIn(r *wire.Request) bool {
 		return true
 	}
 	l, now := loginOf(r.Session), time.Now()
-	if r.Session.Expires.IsZero() || !l.again.IsZero() && now.Sub(l.again) < loginAgainMin {
+	if r.Session.Expires.IsZero() || !l.lastReauth.IsZero() && now.Sub(l.lastReauth) < reauthIntervalMin {
 		return false
 	}
-	l.again = now
+	l.lastReauth = now
 	return true
 }
 
-// loginSucceeded counts a login, and ends its exchange.
+// loginSucceeded completes the SASL exchange and counts the success.
 func (b *Broker) loginSucceeded(r *wire.Request, who *login.Identity) {
 	l := loginOf(r.Session)
 	l.exchange = nil
-	if r.Session.Principal == "" { // answers that wait may read it; a later login is the same principal's
+	// Set the principal only once, because pending replies may read it concurrently. Reauthentication cannot change it.
+	if r.Session.Principal == "" {
 		r.Session.Principal = who.Principal
 	}
 	r.Session.Expires, r.Session.BareTokens = who.Expires, false
 	b.countLogin(l.mechanism, true)
 }
 
-// loginRefused tells the operator why somebody could not log in. The client learns less.
+// loginRefused counts a failed authentication and logs its reason. The client receives less detail than the log.
 func (b *Broker) loginRefused(r *wire.Request, mechanism string, why *login.Refusal) {
 	b.countLogin(mechanism, false)
 	b.o.Logins.Failed(login.Failure{Why: why, Mechanism: mechanism, Listener: r.Session.Listener, Address: r.Session.RemoteAddr, Client: r.ClientID})
@@ -93,27 +96,30 @@ func (b *Broker) countLogin(mechanism string, succeeded bool) {
 	}
 }
 
-// otherPrincipal refuses a client who logs in again as somebody else: what is under way on the connection is the first one's.
+// otherPrincipal returns the error for a client that reauthenticates as a different principal. This is not allowed,
+// because the requests in flight on the connection belong to the original principal.
 func otherPrincipal(before, now string) *login.Refusal {
 	dotted := func(principal string) string { return strings.Replace(principal, ":", ".", 1) }
 	return &login.Refusal{User: strings.TrimPrefix(now, "User:"), Reason: "the client had logged in as " + before,
 		Told: "Cannot change principals during re-authentication from " + dotted(before) + ": " + dotted(now)}
 }
 
-// loginFailure is the answer to a failed login: late, so that trying passwords takes time, and the last one of its connection.
+// loginFailure is the reply to a failed authentication. It is delayed to slow down password guessing, and then closes
+// the connection.
 type loginFailure struct {
-	response wire.Response // nil: none
+	response wire.Response // nil closes the connection without a response
 	delay    time.Duration
 }
 
-// failLogin ends a connection with an answer. Nothing that the client sends meanwhile is served.
+// failLogin returns a reply that sends response after a delay and closes the connection. Requests that arrive during
+// the delay are not served.
 func (b *Broker) failLogin(r *wire.Request, response wire.Response) wire.Reply {
 	l := loginOf(r.Session)
 	l.failed, l.exchange = true, nil
 	return loginFailure{response, b.o.Logins.FailedDelay()}
 }
 
-// Wait holds the answer back.
+// Wait implements wire.Reply. It returns the response after the delay.
 func (f loginFailure) Wait(ctx context.Context) (wire.Response, error) {
 	t := time.NewTimer(f.delay)
 	defer t.Stop()

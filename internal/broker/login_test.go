@@ -35,7 +35,8 @@ func (s userStore) Entries() map[string]string  { return maps.Clone(s) }
 func (s userStore) Set(key, value string) error { s[key] = value; return nil }
 func (s userStore) Remove(key string) error     { delete(s, key); return nil }
 
-// secured is a broker where clients log in on one listener and not on another. Root may do everything, alice nothing.
+// secured is a broker with one SASL listener and one unauthenticated listener. The user root is a super user, and alice
+// has no permissions.
 type secured struct {
 	t   *testing.T
 	b   *Broker
@@ -44,7 +45,7 @@ type secured struct {
 
 const failedDelay = 100 * time.Millisecond
 
-// newSecured has a listener whose logins with PLAIN last as long as plainMax says.
+// newSecured returns a broker whose PLAIN sessions expire after plainMax.
 func newSecured(t *testing.T, plainMax time.Duration) *secured {
 	t.Helper()
 	s := &secured{t: t}
@@ -64,7 +65,7 @@ func newSecured(t *testing.T, plainMax time.Duration) *secured {
 	return s
 }
 
-// connection is one of a client, without a socket.
+// connection simulates a client connection without a socket.
 type connection struct {
 	*secured
 	session *wire.Session
@@ -73,12 +74,12 @@ type connection struct {
 func (s *secured) connect(listener string) *connection {
 	c := &connection{s, &wire.Session{Listener: listener, RemoteAddr: netip.MustParseAddrPort("127.0.0.1:5000")}}
 	if listener != "SASL" {
-		c.session.Principal = wire.Anonymous // the server knows that nobody logs in there
+		c.session.Principal = wire.Anonymous // as the server does on a listener without SASL
 	}
 	return c
 }
 
-// send gives a request to the broker; closed says that its connection ends with the answer, if there is one.
+// send passes a request to the broker. It returns the response, if any, and whether the broker closed the connection.
 func (c *connection) send(req kmsg.Request, version int16) (resp kmsg.Response, closed bool) {
 	c.t.Helper()
 	r := &wire.Request{Session: c.session, Received: time.Now()}
@@ -115,7 +116,7 @@ func (c *connection) token(token []byte, version int16) (*kmsg.SASLAuthenticateR
 	return a, closed
 }
 
-// logIn is the whole login of a client, who speaks one version of both requests. It returns the last answer.
+// logIn runs a complete SASL exchange with the given request version, and returns the last response.
 func (c *connection) logIn(client sasl.Mechanism, version int16) (last *kmsg.SASLAuthenticateResponse, closed bool) {
 	c.t.Helper()
 	if resp, closed := c.handshake(client.Name(), min(version, 1)); closed || resp.ErrorCode != 0 || fmt.Sprint(resp.SupportedMechanisms) != "[SCRAM-SHA-256 PLAIN]" {
@@ -154,7 +155,8 @@ func TestLogIn(t *testing.T) {
 			if _, closed := c.send(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest(), 0); closed {
 				t.Error("nothing is served after the login")
 			}
-			// A login that never ends is not renewed: Kafka answers, and goes on.
+			// A session without an expiry cannot be reauthenticated. Kafka returns an error and keeps the connection
+			// open.
 			again, closed := c.handshake(client.Name(), 1)
 			token, closed2 := c.token([]byte("x"), 1)
 			if closed || closed2 || again.ErrorCode != codeIllegalSASLState || len(again.SupportedMechanisms) != 0 || token.ErrorCode != codeIllegalSASLState {
@@ -167,7 +169,7 @@ func TestLogIn(t *testing.T) {
 	}
 }
 
-// Until a client has logged in only what belongs to that is served, and in its order.
+// Until a client has authenticated, the broker serves only the requests of the SASL exchange, in their proper order.
 func TestNothingIsServedBeforeTheLogin(t *testing.T) {
 	s := newSecured(t, 0)
 	for _, a := range apiTable {
@@ -192,7 +194,7 @@ func TestNothingIsServedBeforeTheLogin(t *testing.T) {
 		t.Errorf("got %q", got[:min(len(got), 1000)])
 	}
 	c := s.connect("SASL")
-	for _, version := range []int16{0, 1} { // one after the other
+	for _, version := range []int16{0, 1} { // a second handshake closes the connection
 		if _, closed := c.handshake("PLAIN", version); closed != (version == 1) {
 			t.Errorf("handshake %d: closed %v", version, closed)
 		}
@@ -200,7 +202,8 @@ func TestNothingIsServedBeforeTheLogin(t *testing.T) {
 	}
 }
 
-// Who fails learns it late, in words that do not tell whether there is such a user, and is not listened to any more.
+// A failed authentication gets a delayed response that does not reveal whether the user exists. Later requests on the
+// connection are not served.
 func TestLoginFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSecured(t, 0)
@@ -208,7 +211,7 @@ func TestLoginFails(t *testing.T) {
 			"wrong password": password("alice", "guess"), "unknown\nuser": password("un\nknown", "secret"), "SCRAM": scram.Auth{User: "root", Pass: "guess"}.AsSha256Mechanism(),
 		} {
 			for version := range int16(2) {
-				s = newSecured(t, 0) // whose log has no failure like this one
+				s = newSecured(t, 0) // a new broker, because repeated failures are logged only once
 				c, began := s.connect("SASL"), time.Now()
 				last, closed := c.logIn(client, version)
 				if !closed || time.Since(began) != failedDelay || c.session.Principal != "" {
@@ -232,7 +235,7 @@ func TestLoginFails(t *testing.T) {
 		if resp, closed := s.connect("SASL").handshake("GSSAPI", 1); !closed || time.Since(began) != failedDelay || resp.ErrorCode != codeUnsupportedSASLMechanism || len(resp.SupportedMechanisms) != 2 {
 			t.Errorf("closed %v, %+v", closed, resp)
 		}
-		// Whoever leaves does not keep his connection for the delay.
+		// The delay is cut short if the client disconnects.
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		began = time.Now()
@@ -242,8 +245,8 @@ func TestLoginFails(t *testing.T) {
 	})
 }
 
-// RFC 7628: a client whose token is refused is told why, and his next token ends it.
-func TestRefusedTokenIsAnsweredTwice(t *testing.T) {
+// As RFC 7628 requires, a rejected token gets an error challenge, and the exchange fails at the client's next message.
+func TestRejectedTokenGetsErrorChallenge(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys.json")
 	const key = `{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}` // RFC 8037
 	if err := os.WriteFile(path, []byte(key), 0o600); err != nil {
@@ -267,7 +270,8 @@ func TestRefusedTokenIsAnsweredTwice(t *testing.T) {
 			t.Errorf("version %d: closed %v, %+v", version, closed, resp)
 		}
 		if kept := c.session.Login.(*connectionLogin).refused; kept == nil || kept.Reason != "" {
-			t.Errorf("kept %+v until the client goes on", kept) // a reason can be as long as the token
+			// the reason is dropped because it can be as large as the token
+			t.Errorf("the pending failure is %+v, want one without a reason", kept)
 		}
 		if resp, closed := c.token([]byte("\x01"), version); !closed || (resp == nil) != (version == 0) || resp != nil && (resp.ErrorCode != 58 || text(resp.ErrorMessage) != told) {
 			t.Errorf("version %d: closed %v, %+v", version, closed, resp)
@@ -279,14 +283,14 @@ func TestRefusedTokenIsAnsweredTwice(t *testing.T) {
 	}
 }
 
-// KIP-368: a login that ends can be renewed on its connection, by the same user in the same way.
-func TestLogInAgain(t *testing.T) {
+// An expiring session can be reauthenticated on its connection, but only with the same user and mechanism (KIP-368).
+func TestReauthentication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSecured(t, time.Hour)
 		other := s.connect("SASL")
 		last, closed := other.logIn(scram.Auth{User: "root", Pass: "secret"}.AsSha256Mechanism(), 1)
 		if closed || last.SessionLifetimeMillis != 0 || !other.session.Expires.IsZero() {
-			t.Errorf("the limit of PLAIN counts for SCRAM: %+v, %+v", last, other.session)
+			t.Errorf("the session lifetime of PLAIN was applied to SCRAM: %+v, %+v", last, other.session)
 		}
 		for want, client := range map[string]sasl.Mechanism{
 			"": password("alice", "secret"),
@@ -309,7 +313,8 @@ func TestLogInAgain(t *testing.T) {
 			if _, closed := c.send(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest(), 0); closed != (want != "") {
 				t.Errorf("closed %v after %q", closed, want)
 			}
-			if want == "" { // once a second at most, and nothing else meanwhile
+			// Reauthentication is allowed at most once a second, and no other request is served during it.
+			if want == "" {
 				if resp, closed := c.handshake("PLAIN", 1); closed || resp.ErrorCode != codeIllegalSASLState {
 					t.Errorf("%+v", resp)
 				}
@@ -349,7 +354,7 @@ func TestLoginsAreCounted(t *testing.T) {
 	}
 }
 
-// upsertion is what kafka-configs.sh sends: the password salted.
+// upsertion returns a credential with a salted password, as kafka-configs.sh sends it.
 func upsertion(t *testing.T, name, pass string, iterations int32) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
 	t.Helper()
 	u := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: name, Mechanism: 1, Iterations: iterations, Salt: []byte("salt")}
@@ -360,7 +365,8 @@ func upsertion(t *testing.T, name, pass string, iterations int32) kmsg.AlterUser
 	return u
 }
 
-// TestUserLog: the requests for the mechanisms of one new password make one line; what the same client does to the user later makes another.
+// TestUserLog checks that setting one password for several mechanisms logs one line, and that a later change by the
+// same client logs another.
 func TestUserLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l userLog
@@ -394,7 +400,7 @@ func TestUsersByRequest(t *testing.T) {
 			upsertion(t, "twice", "secret", 4096), upsertion(t, "twice", "secret", 16384), upsertion(t, "both", "secret", 4096), upsertion(t, "ev\nil", "secret", 16384)},
 	}
 	if got := fmt.Sprint(alter(alice, req)); got != "[both 31 carol 31 ev\nil 31 few 31 many 31 none 31 root 31 twice 31]" {
-		t.Errorf("without the right: %q", got)
+		t.Errorf("without permission: %q", got)
 	}
 	if got := fmt.Sprint(alter(root, req)); got != "[root 0 both 33 none 91 carol 0 few 93 many 93 twice 92 ev\nil 0]" {
 		t.Errorf("got %q", got)
@@ -431,14 +437,14 @@ func TestUsersByRequest(t *testing.T) {
 	if _, closed := s.connect("SASL").logIn(scram.Auth{User: "carol", Pass: "secret"}.AsSha256Mechanism(), 1); closed {
 		t.Error("a new user cannot log in")
 	}
-	// Nobody is thrown out because his password is gone, but he is no super user any more.
+	// Deleting a user's last password does not close the user's connections, but revokes super user status.
 	req = &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "root", Mechanism: 1}}}
 	if got := fmt.Sprint(alter(root, req), describe(root, "root")); got != "[root 0] [31  31]" {
 		t.Errorf("got %s", got)
 	}
 }
 
-// `ottla user add` needs a request for each mechanism. People made one change.
+// `ottla user add` sends one request per mechanism. To the operator that is one change, so it is logged once.
 func TestPasswordsForSeveralMechanismsAreLoggedOnce(t *testing.T) {
 	s := newSecured(t, 0)
 	root := s.connect("SASL")

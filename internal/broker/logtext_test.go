@@ -11,7 +11,7 @@ import (
 	"ottla/internal/batch"
 )
 
-// What a client has named cannot be taken for something else in a list of names.
+// Names chosen by clients are quoted where necessary, so that a list of names in the log is unambiguous.
 func TestNamesOfClientsAreQuoted(t *testing.T) {
 	for name, want := range map[string]string{
 		"my-group_1.x": "my-group_1.x", "compact,delete": "compact,delete", "": "", "größe": "größe",
@@ -23,8 +23,9 @@ func TestNamesOfClientsAreQuoted(t *testing.T) {
 	}
 }
 
-// A client that is told nothing else than the end of its connection is named, with the partition and the reason.
-func TestUnansweredProduceIsLogged(t *testing.T) {
+// When a Produce request with acks=0 fails, the client sees only a closed connection. So the log must identify the
+// client, the partition and the error.
+func TestFailedProduceWithoutAcksIsLogged(t *testing.T) {
 	s := newStack(t)
 	topic := s.topic("events", 1)
 	var out bytes.Buffer
@@ -51,7 +52,7 @@ func TestUnansweredProduceIsLogged(t *testing.T) {
 	}
 }
 
-// Who made a topic by asking for it is told.
+// The log identifies the client whose request created a topic automatically.
 func TestTopicOnFirstUseIsLogged(t *testing.T) {
 	s := newStack(t)
 	s.b.o.AutoCreate = func() bool { return true }

@@ -9,10 +9,11 @@ import (
 	"ottla/internal/wire"
 )
 
-// TestMemoryAfterLoad: a fetch whose partition was loaded for it waits for memory as long as any other, and does not end its connection.
+// TestMemoryAfterLoad checks that a fetch which had to load its partition can then wait for response memory for longer
+// than LoadWaitMax, without losing its connection.
 func TestMemoryAfterLoad(t *testing.T) {
 	fs := disk.NewMem()
-	t.Run("a run before", func(t *testing.T) {
+	t.Run("previous run", func(t *testing.T) {
 		s := newStackOn(t, fs)
 		s.fill(s.topic("t", 1), 0, 1, "v")
 	})
@@ -24,7 +25,7 @@ func TestMemoryAfterLoad(t *testing.T) {
 		}
 		time.AfterFunc(2*LoadWaitMax, func() { s.session.Responses.Release(1) })
 		req := fetchRequest(s.b.topicByName("t"), 0, 0)
-		req.MaxWaitMillis = hourMillis // one that does not wait has its partitions loaded before
+		req.MaxWaitMillis = hourMillis // without a wait time, the partitions would be loaded before the read
 		if got := s.fetchOne(req, 12); len(got.RecordBatches) == 0 {
 			t.Errorf("%+v", got)
 		}

@@ -11,16 +11,17 @@ import (
 	"ottla/internal/wire"
 )
 
-// controller_mutation_rate decides for each topic (KIP-599). A valid change is accepted and charged if the earlier ones
-// are paid for. Otherwise it is rejected without charge, and the response has a throttle time.
+// The controller_mutation_rate quota is applied to each topic of a request separately (KIP-599). A valid change is
+// accepted and charged unless the client is already over its quota. In that case it is rejected without charge, and the
+// response contains a throttle time.
 
 // limitsMutations reports whether the client has a controller_mutation_rate.
 func (b *Broker) limitsMutations(r *wire.Request) bool {
 	return b.o.Quotas.Limited(quotaClient(r), quota.Mutations)
 }
 
-// knowsMutationError reports whether the version of a request allows THROTTLING_QUOTA_EXCEEDED.
-func knowsMutationError(r *wire.Request) bool {
+// supportsMutationError reports whether the request's version supports the error THROTTLING_QUOTA_EXCEEDED.
+func supportsMutationError(r *wire.Request) bool {
 	switch kmsg.Key(r.Key) {
 	case kmsg.CreateTopics:
 		return r.Version >= 6
@@ -35,7 +36,7 @@ func knowsMutationError(r *wire.Request) bool {
 // admitMutation charges the creation or deletion of partitions of one topic, or returns THROTTLING_QUOTA_EXCEEDED. A
 // client that is too old for this error is only throttled.
 func (b *Broker) admitMutation(r *wire.Request, partitions int) error {
-	if !knowsMutationError(r) {
+	if !supportsMutationError(r) {
 		r.Throttle = b.o.Quotas.Count(quotaClient(r), quota.Mutations, float64(partitions), time.Now())
 		return nil
 	}
@@ -43,7 +44,8 @@ func (b *Broker) admitMutation(r *wire.Request, partitions int) error {
 	if admitted {
 		return nil
 	}
-	if r.Key != int16(kmsg.Metadata) { // Its client needs the other topics, and asks for the missing one again.
+	// Metadata is not throttled: the client needs the other topics in the response, and will retry the missing one.
+	if r.Key != int16(kmsg.Metadata) {
 		r.Throttle = wait
 	}
 	return kerr.ThrottlingQuotaExceeded

@@ -6,20 +6,21 @@ import (
 	"ottla/internal/wire"
 )
 
-// Brokers that share a store look like a cluster of Kafka: all of them are in Metadata, one leads all partitions, and the others are its replicas. A client may
-// connect to any of them, since those that stand by pass connections on. Such a client is sent to the leader with its records and fetches, and where an
-// administrator asks each broker for what it hosts, the others host nothing.
+// Brokers that share a store present themselves as a Kafka cluster. Metadata lists all of them, with the serving broker
+// as the leader of every partition and the standbys as replicas. A client may connect to any broker, because standbys
+// forward connections. Produce and Fetch requests on a forwarded connection are redirected to the leader. If an admin
+// client queries each broker for the resources that it hosts, the standbys report none.
 
-// Node is another broker that shares the data.
+// Node describes another broker that shares the store.
 type Node struct {
 	ID      int32
 	Rack    string
-	Host    string // and Port: as told to the clients of one listener
+	Host    string // Host and Port are the advertised address for one listener.
 	Port    int32
-	Offline bool // nothing was heard of it of late
+	Offline bool // the broker has not been seen recently
 }
 
-// others are the other brokers, by their ids.
+// others returns the other brokers of the cluster, ordered by id.
 func (b *Broker) others(s *wire.Session) []Node {
 	if b.o.Others == nil {
 		return nil
@@ -31,7 +32,7 @@ func (b *Broker) others(s *wire.Session) []Node {
 	return b.o.Others(listener)
 }
 
-// nodes are all brokers that a client of the session's listener can connect to.
+// nodes returns all brokers that a client of the session's listener can connect to.
 func (b *Broker) nodes(s *wire.Session) []node {
 	out := []node{b.node(s)}
 	for _, o := range b.others(s) {
@@ -48,9 +49,9 @@ func (b *Broker) nodes(s *wire.Session) []node {
 	return out
 }
 
-// replicaSets tells the replicas of topics by their replication factor, for one answer.
+// replicaSets derives a topic's replica lists from its replication factor. It is built once per response.
 type replicaSets struct {
-	all    []int32 // this broker, then those online, then the others
+	all    []int32 // broker ids: this broker first, then online brokers, then offline ones
 	online int
 }
 
@@ -68,17 +69,18 @@ func (b *Broker) replicaSets(s *wire.Session) replicaSets {
 	return out
 }
 
-// of returns the replicas of a topic, which of them are in sync, and which are offline. All partitions share them: they are only ever read.
+// of returns the replicas, in-sync replicas and offline replicas for a replication factor. The slices are shared by all
+// partitions and must not be modified.
 func (r replicaSets) of(factor int) (replicas, inSync, offline []int32) {
 	n := min(factor, len(r.all))
 	online := min(n, r.online)
 	return r.all[:n:n], r.all[:online:online], r.all[online:n:n]
 }
 
-// passedOn says that the client has connected to a broker that does not serve.
-func passedOn(r *wire.Request) bool { return r.Session != nil && r.Session.PassedOn }
+// isForwarded reports whether the request arrived on a connection that a standby broker forwarded.
+func isForwarded(r *wire.Request) bool { return r.Session != nil && r.Session.PassedOn }
 
-// isBroker says whether a broker is one of those that share the data.
+// isBroker reports whether id belongs to a broker of this cluster.
 func (b *Broker) isBroker(id int32) bool {
 	return id == b.o.NodeID || slices.ContainsFunc(b.others(nil), func(o Node) bool { return o.ID == id })
 }

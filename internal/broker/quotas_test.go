@@ -24,7 +24,7 @@ func recordBytes(resp *kmsg.FetchResponse) (n int) {
 	return n
 }
 
-// TestFetchQuota checks the size of a response, and that a session survives the responses without records.
+// TestFetchQuota checks that the quota limits the response size, and that a fetch session survives throttled responses.
 func TestFetchQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -65,7 +65,8 @@ func TestFetchQuota(t *testing.T) {
 	})
 }
 
-// TestFetchQuotaOfWaiters checks that of the fetches which one batch wakes, only as many get it as the quota allows.
+// TestFetchQuotaOfWaiters checks that when one batch wakes several fetches, only as many receive it as the quota
+// allows.
 func TestFetchQuotaOfWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -116,7 +117,8 @@ func TestFetchQuotaIsShared(t *testing.T) {
 	})
 }
 
-// TestMutationQuota checks that the quota decides for each topic, and charges only those that it accepts.
+// TestMutationQuota checks that the quota is applied to each topic separately, and that only accepted changes are
+// charged.
 func TestMutationQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)

@@ -14,13 +14,14 @@ import (
 	"ottla/internal/wire"
 )
 
-// sessionSource is the source of a connection's requests, for as long as they have the same names.
+// sessionSource caches a connection's sources.Key until its client id, principal or client library changes.
 type sessionSource struct {
 	clientID, principal, library, version string
 	key                                   sources.Key
 }
 
-// sourceOf returns who sends a request. It is called in Handle; the result may be kept.
+// sourceOf returns the key that identifies the client of a request. It must be called within Handle. The caller may
+// retain the result.
 func sourceOf(r *wire.Request) *sources.Key {
 	c := r.Session
 	s, _ := c.Source.(*sessionSource)
@@ -34,15 +35,16 @@ func sourceOf(r *wire.Request) *sources.Key {
 	return &s.key
 }
 
-// issued notes who has got a producer id.
+// issued records which client received a producer id.
 func (b *Broker) issued(to *sources.Key, resp *kmsg.InitProducerIDResponse, now time.Time) {
 	if b.o.Sources != nil && resp.ErrorCode == codeNone {
 		b.o.Sources.Issued(to, resp.ProducerID, resp.ProducerEpoch, now)
 	}
 }
 
-// countBatch counts a producer's batch for its source. If it is the first on its partition, the result is how long its answer is held back: to mute the
-// connection would do nothing to a producer that writes once and closes.
+// countBatch attributes a batch to the client that sent it. For a producer's first batch on a partition, it charges the
+// producer_birth_rate quota and returns how long to delay the response. Muting the connection instead would not slow
+// down a producer that writes once and disconnects.
 func (b *Broker) countBatch(r *wire.Request, topic string, seen pidstore.Seen, now time.Time) (hold time.Duration) {
 	if b.o.Sources == nil || seen == (pidstore.Seen{}) {
 		return 0
@@ -70,15 +72,17 @@ func (b *Broker) countBirth(c quota.Client, key string, now time.Time) time.Dura
 	return wait
 }
 
-// logRefusedProducer says who has sent a batch that does not fit its producer's state. The logger limits how often.
-func (b *Broker) logRefusedProducer(r *wire.Request, code int16, err error) {
+// logRejectedBatch logs which client sent a batch that conflicts with its producer's state. The logger rate-limits the
+// message.
+func (b *Broker) logRejectedBatch(r *wire.Request, code int16, err error) {
 	switch code {
 	case codeOutOfOrderSequence, codeInvalidProducerEpoch, codeInvalidTxnState, codeProducerFenced:
 		b.log.Info("a producer's batch is refused", "answer", kerr.TypedErrorForCode(code).Message, "why", err, "source", sourceOf(r).String())
 	}
 }
 
-// sourcesQuestion returns the question in the tagged fields of a DescribeCluster request; nil if it has none. Tags refer to the frame, so Handle reads it.
+// sourcesQuestion decodes the query for producer sources from the tagged fields of a DescribeCluster request. It
+// returns nil if there is none. It must be called within Handle, because the tags alias the request frame.
 func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 	text, asked := sources.Field(tags)
 	if !asked || b.o.Sources == nil {
@@ -94,26 +98,26 @@ func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 	return q, nil
 }
 
-// sourcesReport answers a question. Topics that the client may not describe are left out.
+// sourcesReport builds the report on producer sources for q. It omits topics that the client may not describe.
 func (b *Broker) sourcesReport(r *wire.Request, q *sources.Question) (report sources.Report, err error) {
 	report = b.o.Sources.Top(q.Top, time.Now())
 	if b.o.Describe != nil {
 		b.o.Describe(&report)
 	}
-	report.HideTopics(func(topic string) bool { return !b.sees(r, opDescribe, ofTopic, topic) })
+	report.HideTopics(func(topic string) bool { return !b.allowed(r, opDescribe, ofTopic, topic) })
 	if len(q.IDs) > 0 {
 		report.OfIDs, err = b.o.Sources.Find(q.IDs)
 	}
 	return report, err
 }
 
-// sourceList numbers the sources that an answer to DescribeProducers names.
+// sourceList assigns an index to each distinct producer source in a DescribeProducers response.
 type sourceList struct {
 	all     []*sources.Source
 	indexes map[*sources.Source]uint32
 }
 
-// encodeTags ends a producer with the index of its source, if that is known.
+// encodeTags writes the tagged fields of one producer. They contain the index of its source, if that is known.
 func (l *sourceList) encodeTags(e *encoder, s *sources.Source) {
 	if s == nil {
 		e.noTags()

@@ -27,14 +27,14 @@ func newStackWithSources(t *testing.T) *stack {
 	return s
 }
 
-// from sends a request with a client id.
+// from sends a request with the given client id.
 func (s *stack) from(clientID string, req kmsg.Request, version int16) kmsg.Response {
 	r := s.request(req, version)
 	r.ClientID = clientID
 	return s.finish(s.b.Handle(context.Background(), r), req.ResponseKind(), version)
 }
 
-// push sends one batch, of a new producer if id is -1, and returns the id and how long the answer took.
+// push sends one batch, from a new producer if id is -1. It returns the producer id and the response time.
 func (s *stack) push(clientID string, topic *catalog.Topic, index int32, id int64, sequence int32) (int64, time.Duration) {
 	s.tb.Helper()
 	if id < 0 {
@@ -48,17 +48,17 @@ func (s *stack) push(clientID string, topic *catalog.Topic, index int32, id int6
 	return id, time.Since(began)
 }
 
-// asker is a kmsg.Requestor with some rights; nil: all.
-type asker struct {
-	s      *stack
-	rights []right
+// requestor is a kmsg.Requestor with the given permissions. If they are nil, everything is allowed.
+type requestor struct {
+	s     *stack
+	perms []permission
 }
 
-func (a asker) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if a.rights == nil {
+func (a requestor) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if a.perms == nil {
 		return a.s.do(req, 0), nil
 	}
-	return a.s.as(a.rights, req, 0), nil
+	return a.s.as(a.perms, req, 0), nil
 }
 
 func quotaEntry(kind, name, key string, value float64) kmsg.AlterClientQuotasRequestEntry {
@@ -73,7 +73,8 @@ func (s *stack) alterQuotas(entries ...kmsg.AlterClientQuotasRequestEntry) []kms
 	return s.do(req, 1).(*kmsg.AlterClientQuotasResponse).Entries
 }
 
-// TestSources: both tagged fields name who made a producer, to those who have the rights.
+// TestSources checks that the tagged fields of DescribeCluster and DescribeProducers identify the client that created a
+// producer, and that only authorized clients receive them.
 func TestSources(t *testing.T) {
 	s := newStackWithSources(t)
 	a, secret := s.topic("a", 2), s.topic("secret", 1)
@@ -84,13 +85,13 @@ func TestSources(t *testing.T) {
 	}
 	s.push("producer-5", secret, 0, -1, 0)
 	steady, _ := s.push("billing", a, 0, -1, 0)
-	s.push("billing", a, 0, steady, 0) // again
+	s.push("billing", a, 0, steady, 0) // a retry of the same batch
 	s.push("billing", a, 0, steady, 1)
 	s.push("billing", a, 1, steady, 0)
 	leak := sources.Source{User: "ANONYMOUS", ClientID: "producer-*", Address: "127.0.0.1", Library: "apache-kafka-java", Version: "4.3.1"}
 
 	q := sources.Question{Top: 10, IDs: []int64{leaked, steady, steady + 1}}
-	r, err := sources.Ask(t.Context(), asker{s, []right{{opDescribe, ofCluster, "kafka-cluster"}, {opDescribe, ofTopic, "a"}}}, q)
+	r, err := sources.Ask(t.Context(), requestor{s, []permission{{opDescribe, ofCluster, "kafka-cluster"}, {opDescribe, ofTopic, "a"}}}, q)
 	if err != nil || len(r.Top) != 2 || r.Living != 8 {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -106,10 +107,10 @@ func TestSources(t *testing.T) {
 	if *r.OfIDs[0] != leak || r.OfIDs[1].ClientID != "billing" || r.OfIDs[2] != nil {
 		t.Errorf("the ids belong to %v", r.OfIDs)
 	}
-	if _, err := sources.Ask(t.Context(), asker{s, []right{{opRead, ofTopic, "a"}}}, q); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Errorf("without a right on the cluster: %v", err)
+	if _, err := sources.Ask(t.Context(), requestor{s, []permission{{opRead, ofTopic, "a"}}}, q); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		t.Errorf("without permission on the cluster: %v", err)
 	}
-	if _, err := sources.Ask(t.Context(), asker{s: s}, sources.Question{IDs: make([]int64, sources.QuestionIDsMax+1)}); !errors.Is(err, kerr.InvalidRequest) {
+	if _, err := sources.Ask(t.Context(), requestor{s: s}, sources.Question{IDs: make([]int64, sources.QuestionIDsMax+1)}); !errors.Is(err, kerr.InvalidRequest) {
 		t.Errorf("too many ids: %v", err)
 	}
 
@@ -119,7 +120,7 @@ func TestSources(t *testing.T) {
 		t.Errorf("a client that has not asked gets %v", got)
 	}
 	req.UnknownTags.Set(sources.Tag, nil)
-	got := sources.Described(s.as([]right{{opRead, ofTopic, "a"}}, req, 0).(*kmsg.DescribeProducersResponse))
+	got := sources.Described(s.as([]permission{{opRead, ofTopic, "a"}}, req, 0).(*kmsg.DescribeProducersResponse))
 	if len(got) != 6 || *got[leaked] != leak || got[steady].ClientID != "billing" {
 		t.Errorf("a reader of one topic gets %v", got)
 	}
@@ -132,7 +133,8 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// TestBirthQuota: answers to new producers are held back, those to known producers and to other clients are not, and a trial only counts.
+// TestBirthQuota checks that producer_birth_rate delays responses to new producers, but not to known producers or other
+// clients. The trial quota must count without delaying.
 func TestBirthQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStackWithSources(t)
@@ -149,7 +151,7 @@ func TestBirthQuota(t *testing.T) {
 			}
 		}
 		if took := time.Since(began); took != 10*time.Second {
-			t.Errorf("22 producers at 2 a second, and 2 at once, took %s", took)
+			t.Errorf("22 producers at 2 a second, with a burst of 2, took %s", took)
 		}
 		for i, want := range []time.Duration{0, quota.HoldMax, quota.HoldMax} {
 			if _, took := s.push("rare", a, 0, -1, 0); took != want {
@@ -159,7 +161,7 @@ func TestBirthQuota(t *testing.T) {
 		for i, id := int32(0), int64(-1); i < 12; i++ { // one producer, many partitions
 			var took time.Duration
 			if id, took = s.push("tried", a, i, id, 0); took > 0 {
-				t.Errorf("a trial holds an answer back for %s", took)
+				t.Errorf("the trial quota delayed a response by %s", took)
 			}
 		}
 		counts := map[string][2]int64{}
@@ -172,7 +174,7 @@ func TestBirthQuota(t *testing.T) {
 	})
 }
 
-// TestBirthQuotaFolding checks that a quota which an older version stored matches the clients that it matched then, until
+// TestBirthQuotaFolding checks that a quota stored by an older Ottla version keeps matching the same client ids until
 // it is set again.
 func TestBirthQuotaFolding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -213,8 +215,9 @@ func TestBirthQuotaFolding(t *testing.T) {
 	})
 }
 
-// TestHeldBatchCounts: a batch whose answer is held back counts against the quota of bytes before that, as its client may never wait for it.
-func TestHeldBatchCounts(t *testing.T) {
+// TestDelayedBatchIsCharged checks that a batch is charged to the byte quota before its response is delayed, because
+// the client may not wait for the response.
+func TestDelayedBatchIsCharged(t *testing.T) {
 	s, m := newStackWithSources(t), &muted{}
 	a := s.topic("a", 1)
 	s.session.Muter = m
@@ -227,11 +230,12 @@ func TestHeldBatchCounts(t *testing.T) {
 		t.Errorf("100 kB at 1 kB/s: the connection is muted for %s", m)
 	}
 	if _, err := reply.Wait(ctx); err == nil {
-		t.Error("the answer was not held back")
+		t.Error("the response was not delayed")
 	}
 }
 
-// TestBadQuotas: each entry that makes no sense is refused with its reason, and the others of the request count.
+// TestBadQuotas checks that each invalid entry is rejected with a reason, and that the other entries of the request
+// take effect.
 func TestBadQuotas(t *testing.T) {
 	s := newStack(t)
 	for why, e := range map[string]kmsg.AlterClientQuotasRequestEntry{

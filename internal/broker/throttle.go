@@ -12,12 +12,12 @@ import (
 	"ottla/internal/wire"
 )
 
-// quotaClient is for whom a request counts.
+// quotaClient returns the user and client id whose quotas a request is charged to.
 func quotaClient(r *wire.Request) quota.Client {
 	return quota.Client{User: strings.TrimPrefix(r.Session.Principal, "User:"), ClientID: r.ClientID}
 }
 
-// quotaOf is the limit that counts what an API does; empty: only its time counts.
+// quotaOf returns the quota key that applies to an API, or "" if only request_percentage applies.
 func quotaOf(key int16) string {
 	switch key {
 	case 0:
@@ -38,12 +38,14 @@ func isTimeExempt(r *wire.Request) bool {
 	case *kmsg.WriteTxnMarkersRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
 		return true
 	}
-	return r.Session.Principal == "" // All clients that have yet to authenticate would share one meter.
+	return r.Session.Principal == "" // Otherwise all unauthenticated clients would share one quota.
 }
 
-// throttled returns the reply, or one that counts against a limit. took is how long the request was handled until now.
+// throttled charges a request to the client's quotas and wraps its reply to report the throttle time. If no quota
+// applies, it returns the reply unchanged. took is the handling time so far.
 //
-// As in Kafka the answer leaves at once, and names for how long the client should wait; the server does not read its next request before (KIP-219).
+// As in Kafka, the response is sent immediately, and the server does not read the next request until the throttle time
+// has passed (KIP-219).
 func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration) wire.Reply {
 	if b.o.Quotas.Empty() {
 		return reply
@@ -53,12 +55,13 @@ func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration
 	if !timed && !b.o.Quotas.Limited(client, key) {
 		return reply
 	}
-	// These two are charged before the reply is waited for: a response may be delayed, and its client may leave.
+	// Charge produced bytes and request time now, not in Wait, because the client may disconnect while its response is
+	// delayed.
 	t, now := &throttledReply{Reply: reply, b: b, r: r}, time.Now()
 	if key == quota.ProducerBytes {
 		t.throttle(key, b.o.Quotas.Count(client, key, float64(r.Bytes), now))
 	}
-	if timed { // request_percentage is in hundredths of a second that one thread has in a second.
+	if timed { // request_percentage is a percentage of one thread's time, so a second costs 100.
 		t.throttle(quota.RequestTime, b.o.Quotas.Count(client, quota.RequestTime, 100*took.Seconds(), now))
 	}
 	return t
@@ -69,7 +72,7 @@ type throttledReply struct {
 	b    *Broker
 	r    *wire.Request
 	key  string        // the quota with the longest wait
-	wait time.Duration // that the client is told
+	wait time.Duration // throttle time reported to the client
 }
 
 // Done implements wire.Poller.
@@ -80,15 +83,15 @@ func (t *throttledReply) Done() bool {
 
 // Wait implements wire.Reply.
 func (t *throttledReply) Wait(ctx context.Context) (wire.Response, error) {
-	answer, err := t.Reply.Wait(ctx)
+	resp, err := t.Reply.Wait(ctx)
 	if t.throttle(quotaOf(t.r.Key), t.r.Throttle); t.wait == 0 {
-		return answer, err
+		return resp, err
 	}
 	t.b.o.Metrics.Quota.Throttled(t.key, t.wait)
-	if x, can := answer.(kmsg.SetThrottleResponse); can {
+	if x, can := resp.(kmsg.SetThrottleResponse); can {
 		x.SetThrottle(int32(min(t.wait.Milliseconds(), math.MaxInt32)))
 	}
-	return answer, err
+	return resp, err
 }
 
 // throttle mutes the connection, unless another quota has already muted it for longer.

@@ -12,7 +12,7 @@ import (
 	"ottla/internal/quota"
 )
 
-// muted is how long a connection was told to wait.
+// muted is a wire.Muter that records the last mute duration.
 type muted struct{ time.Duration }
 
 func (m *muted) Mute(wait time.Duration) { m.Duration = wait }
@@ -29,7 +29,8 @@ func setQuota(t *testing.T, s *stack, user *string, key string, value float64) {
 	}
 }
 
-// TestThrottled: whoever is above a quota gets the answer at once, is told for how long to wait, and is made to.
+// TestThrottled checks that a client over its quota gets an immediate response with a throttle time, and that its
+// connection is muted for that time.
 func TestThrottled(t *testing.T) {
 	s := newStack(t)
 	topic, m, anonymous := s.topic("a", 1), &muted{}, "ANONYMOUS"
@@ -51,30 +52,30 @@ func TestThrottled(t *testing.T) {
 	}
 	setQuota(t, s, nil, quota.ProducerBytes, 10_000)
 	if wait := send(); wait < 8_000 || wait > 11_000 || m.Milliseconds() != int64(wait) {
-		t.Errorf("100 kB at 10 kB/s: a producer is told to wait for %d ms, and waits for %s", wait, m)
+		t.Errorf("100 kB at 10 kB/s: a producer got a throttle time of %d ms, and was muted for %s", wait, m)
 	}
 	if wait := fetch(); wait != 0 {
 		t.Errorf("a consumer waits for %d ms because of a quota of producers", wait)
 	}
 	setQuota(t, s, &anonymous, quota.ConsumerBytes, 100_000)
 	if wait := fetch(); wait < 500 || wait > 2_500 || m.Milliseconds() != int64(wait) {
-		t.Errorf("200 kB at 100 kB/s: a consumer is told to wait for %d ms, and waits for %s", wait, m)
+		t.Errorf("200 kB at 100 kB/s: a consumer got a throttle time of %d ms, and was muted for %s", wait, m)
 	}
-	setQuota(t, s, &anonymous, quota.ProducerBytes, 1e9) // counts before the default
+	setQuota(t, s, &anonymous, quota.ProducerBytes, 1e9) // takes precedence over the default quota
 	if wait := send(); wait != 0 {
 		t.Errorf("with a quota of its own a user waits for %d ms", wait)
 	}
 	if stored := s.catalog.Entries(catalog.TableQuotas); len(stored) != 2 {
-		t.Errorf("stored are %v", stored)
+		t.Errorf("stored quotas: %v", stored)
 	}
 	described := s.do(kmsg.NewPtrDescribeClientQuotasRequest(), 1).(*kmsg.DescribeClientQuotasResponse).Entries
 	if len(described) != 2 || len(described[0].Values) != 2 || *described[0].Entity[0].Name != anonymous || described[1].Entity[0].Name != nil {
-		t.Errorf("described are %+v", described)
+		t.Errorf("described quotas: %+v", described)
 	}
 	setQuota(t, s, nil, quota.ProducerBytes, 0)
 	setQuota(t, s, &anonymous, quota.ProducerBytes, 0)
 	setQuota(t, s, &anonymous, quota.ConsumerBytes, 0)
 	if stored := s.catalog.Entries(catalog.TableQuotas); len(stored) != 0 || !s.b.o.Quotas.Empty() {
-		t.Errorf("what was taken away is still stored: %v", stored)
+		t.Errorf("removed quotas are still stored: %v", stored)
 	}
 }

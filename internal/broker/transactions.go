@@ -15,7 +15,7 @@ import (
 	"ottla/internal/wire"
 )
 
-// fencedBefore is Kafka's older name for a fenced producer, for versions of a request whose clients do not know PRODUCER_FENCED.
+// fencedBefore maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for request versions that predate PRODUCER_FENCED.
 func fencedBefore(version, since, code int16) int16 {
 	if code == codeProducerFenced && version < since {
 		return codeInvalidProducerEpoch
@@ -23,7 +23,8 @@ func fencedBefore(version, since, code int16) int16 {
 	return code
 }
 
-// offsetsPartition is the partition of __consumer_offsets that a transaction gets for a group. It waits for the topic to be made.
+// offsetsPartition returns the partition of __consumer_offsets that holds a group. It creates the topic if necessary,
+// and waits for that.
 func (b *Broker) offsetsPartition(group string) (txn.Partition, int16) {
 	if err := b.o.Groups.EnsureTopic(); err != nil {
 		b.code("make the topic of consumer groups", err)
@@ -32,8 +33,9 @@ func (b *Broker) offsetsPartition(group string) (txn.Partition, int16) {
 	return txn.Partition{Topic: coordinator.Topic, Index: b.o.Groups.PartitionFor(group)}, codeNone
 }
 
-// produceTxn says how the batches of a produce request become part of their transaction. Clients of version 2 of transactions (Produce
-// 12) begin it with the first batch on each partition; others have added their partitions before.
+// produceTxn joins the batches of a Produce request to their transaction. With transaction version 2 (Produce version
+// 12 and later), the first batch on a partition adds that partition to the transaction. Older clients must have added
+// their partitions beforehand.
 type produceTxn struct {
 	b    *Broker
 	load *loadBound
@@ -43,11 +45,12 @@ type produceTxn struct {
 
 const produceBeginsMin = 12 // KIP-890
 
-// begin is partition.Txn.Begin for a batch on p. A request waits for the turn of its transaction once, not for each partition.
+// begin returns the partition.Txn.Begin callback for a batch on p. All partitions of a request share one deadline for
+// acquiring the lock of the transactional id.
 func (x *produceTxn) begin(p *partition.Partition, h batch.Header) func(context.Context) (func(), error) {
-	who := txn.Producer{ID: h.ProducerID, Epoch: h.ProducerEpoch}
+	producer := txn.Producer{ID: h.ProducerID, Epoch: h.ProducerEpoch}
 	return func(context.Context) (written func(), err error) {
-		written, err = x.enter(x.load.limited(), who, txn.Partition{Topic: p.Topic(), Index: p.Index()})
+		written, err = x.enter(x.load.limited(), producer, txn.Partition{Topic: p.Topic(), Index: p.Index()})
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = kerr.ConcurrentTransactions
 		}
@@ -55,20 +58,21 @@ func (x *produceTxn) begin(p *partition.Partition, h batch.Header) func(context.
 	}
 }
 
-func (x *produceTxn) enter(ctx context.Context, who txn.Producer, p txn.Partition) (written func(), err error) {
+func (x *produceTxn) enter(ctx context.Context, producer txn.Producer, p txn.Partition) (written func(), err error) {
 	c, id := x.b.o.Transactions, *x.req.TransactionID
 	if x.r.Version < produceBeginsMin {
-		return c.Verify(ctx, id, who, p)
+		return c.Verify(ctx, id, producer, p)
 	}
-	if many(x.req) {
-		if written, err = c.Verify(ctx, id, who, p); err == nil {
-			return written, nil // an earlier batch of the request has named all
+	if isMultiPartition(x.req) {
+		if written, err = c.Verify(ctx, id, producer, p); err == nil {
+			return written, nil // an earlier batch has already added all partitions of the request
 		}
 	}
-	return c.Begin(ctx, id, who, txn.VersionBumps, x.partitions())
+	return c.Begin(ctx, id, producer, txn.VersionBumps, x.partitions())
 }
 
-// partitions are all that the request writes to in the transaction: one record of the coordinator names them.
+// partitions returns all partitions to which the request writes transactional batches, so that the coordinator can add
+// them with a single record.
 func (x *produceTxn) partitions() []txn.Partition {
 	var out []txn.Partition
 	for i := range x.req.Topics {
@@ -85,19 +89,20 @@ func (x *produceTxn) partitions() []txn.Partition {
 	return out
 }
 
-// topic is nil for one that does not exist, or that the client may not write to.
+// topic resolves rt. It returns nil if the topic does not exist or the client may not write to it.
 func (x *produceTxn) topic(rt *kmsg.ProduceRequestTopic) *catalog.Topic {
 	t := x.b.topicByName(rt.Topic)
 	if x.r.Version >= produceTopicIDMin {
 		t, _ = x.b.o.Catalog.TopicByID(rt.TopicID)
 	}
-	if t == nil || !x.b.sees(x.r, opWrite, ofTopic, t.Name) {
+	if t == nil || !x.b.allowed(x.r, opWrite, ofTopic, t.Name) {
 		return nil
 	}
 	return t
 }
 
-// mayProduceInTxn says whether whoever sends a request may use its transactional id, if any batch needs one.
+// mayProduceInTxn reports whether the client may use the request's transactional id. It returns true if no batch is
+// transactional.
 func (b *Broker) mayProduceInTxn(r *wire.Request, req *kmsg.ProduceRequest) bool {
 	if b.o.Rules == nil || req.TransactionID == nil {
 		return true
@@ -112,7 +117,8 @@ func (b *Broker) mayProduceInTxn(r *wire.Request, req *kmsg.ProduceRequest) bool
 	return true
 }
 
-// code is what a client is told of an error of its transaction (AddPartitionsToTxnManager, ReplicaManager).
+// code maps an error code of the transaction coordinator to the code for a Produce response, as Kafka does
+// (AddPartitionsToTxnManager, ReplicaManager).
 func (x *produceTxn) code(code int16) int16 {
 	switch {
 	case code == codeProducerFenced:
@@ -121,26 +127,26 @@ func (x *produceTxn) code(code int16) int16 {
 		return codeInvalidTxnState
 	case code == codeConcurrentTransactions && x.r.Version < produceBeginsMin,
 		code == codeCoordinatorLoadInProgress, code == codeCoordinatorNotAvailable, code == codeNotCoordinator:
-		return codeNotEnoughReplicas // which all producers try again
+		return codeNotEnoughReplicas // all producers retry after this error
 	}
 	return code
 }
 
 const produceAbortableMin = 11
 
-// produceInTxn appends a batch of a transaction.
+// produceInTxn appends a transactional batch.
 func (b *Broker) produceInTxn(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, p *partition.Partition, bt batch.Batch, how partition.AppendOptions) (partition.Appended, error) {
 	x := &produceTxn{b: b, load: load, r: r, req: req}
 	how.Txn = partition.Txn{FromZero: r.Version >= produceBeginsMin, Begin: x.begin(p, bt.Header())}
 	a, err := p.Append(load.of(p), bt, how)
-	var told *kerr.Error
-	if errors.As(err, &told) {
-		err = kerr.ErrorForCode(x.code(told.Code))
+	var kafkaErr *kerr.Error
+	if errors.As(err, &kafkaErr) {
+		err = kerr.ErrorForCode(x.code(kafkaErr.Code))
 	}
 	return a, err
 }
 
-// many says whether a request is about several partitions.
-func many(req *kmsg.ProduceRequest) bool {
+// isMultiPartition reports whether a request writes to more than one partition.
+func isMultiPartition(req *kmsg.ProduceRequest) bool {
 	return len(req.Topics) > 1 || len(req.Topics) == 1 && len(req.Topics[0].Partitions) > 1
 }

@@ -19,7 +19,7 @@ import (
 	"ottla/internal/wire"
 )
 
-// withTransactions gives the broker of a stack a coordinator of transactions.
+// withTransactions adds a transaction coordinator to the stack's broker.
 func (s *stack) withTransactions() *transactor.Coordinator {
 	s.tb.Helper()
 	m := metrics.New()
@@ -37,7 +37,7 @@ func (s *stack) withTransactions() *transactor.Coordinator {
 			},
 		},
 		Target: func(p txn.Partition) *partition.Partition {
-			found, _ := s.catalog.Partition(p.Topic, p.Index) // nil with an error
+			found, _ := s.catalog.Partition(p.Topic, p.Index) // found is nil on error
 			return found
 		},
 		EndOffsets: s.groups.EndTransaction, NewID: s.b.o.IDs.Next, Level: func() int16 { return txn.VersionBumps },
@@ -58,7 +58,7 @@ func (s *stack) withTransactions() *transactor.Coordinator {
 	return c
 }
 
-// produceInTxn is a request with a batch of a transaction for each partition of a topic.
+// produceInTxn returns a request with one transactional batch for each partition of a topic.
 func (s *stack) produceInTxn(id string, who txn.Producer, topic *catalog.Topic) *kmsg.ProduceRequest {
 	h := idempotent(who.ID, who.Epoch, 0, 1)
 	h.Attributes = batch.AttributeTransactional
@@ -72,8 +72,9 @@ func (s *stack) produceInTxn(id string, who txn.Producer, topic *catalog.Topic) 
 	return req
 }
 
-// TestProduceBeginsOnMany: a request begins a transaction on all of its partitions, and the end reaches all.
-func TestProduceBeginsOnMany(t *testing.T) {
+// TestProduceAddsAllPartitions checks that a Produce request adds all its partitions to the transaction, and that the
+// commit reaches each of them.
+func TestProduceAddsAllPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
 		c, topic := s.withTransactions(), s.topic("a", 20)
@@ -101,7 +102,8 @@ func TestProduceBeginsOnMany(t *testing.T) {
 	})
 }
 
-// TestProduceWaitsOnce: however many partitions a request begins a transaction on, it waits for the end of the one before only once.
+// TestProduceWaitsOnce checks that a request waits only once for the previous transaction to complete, however many
+// partitions it writes to.
 func TestProduceWaitsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -111,7 +113,8 @@ func TestProduceWaitsOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		end, err := c.Begin(t.Context(), id, who, txn.VersionBumps, nil) // as long as markers are being written
+		// Hold the lock of the transactional id, as the coordinator does while it writes markers.
+		end, err := c.Begin(t.Context(), id, who, txn.VersionBumps, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +135,8 @@ func TestProduceWaitsOnce(t *testing.T) {
 	})
 }
 
-// TestProduceCodesOfCoordinator: what the coordinator of transactions answers is told as Kafka tells it to producers.
+// TestProduceCodesOfCoordinator checks that errors of the transaction coordinator map to the same Produce error codes
+// as in Kafka.
 func TestProduceCodesOfCoordinator(t *testing.T) {
 	for _, c := range []struct{ version, code, want int16 }{
 		{9, codeProducerFenced, codeInvalidProducerEpoch},
@@ -150,7 +154,8 @@ func TestProduceCodesOfCoordinator(t *testing.T) {
 	}
 }
 
-// TestDescribeTransactionsMemory: a request that names a large transaction many times gets no larger answer than there is memory for.
+// TestDescribeTransactionsMemory checks that the response remains within the memory budget if a request lists a large
+// transaction many times.
 func TestDescribeTransactionsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -182,12 +187,13 @@ func TestDescribeTransactionsMemory(t *testing.T) {
 			t.Errorf("%d transactions are described", described)
 		}
 		if used := s.session.Responses.Used(); used != 0 {
-			t.Errorf("%d bytes are not given back", used)
+			t.Errorf("%d bytes were not released", used)
 		}
 	})
 }
 
-// TestVerifyWaitsOnce: a request that asks for many partitions waits once for the turn of the transaction.
+// TestVerifyWaitsOnce checks that a request which verifies many partitions waits only once for the lock of the
+// transactional id.
 func TestVerifyWaitsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -232,8 +238,8 @@ func TestVerifyWaitsOnce(t *testing.T) {
 	})
 }
 
-// TestDeleteTransactionState: the topic of transactions cannot be deleted while one is under way, nor grow. Other topics of the request are
-// deleted.
+// TestDeleteTransactionState checks that __transaction_state cannot be deleted during a transaction, and cannot get
+// more partitions. Other topics in the same request are still deleted.
 func TestDeleteTransactionState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -268,7 +274,7 @@ func TestDeleteTransactionState(t *testing.T) {
 		}
 		synctest.Wait()
 		if got := codes(transactor.Topic); got[transactor.Topic] != codeNone {
-			t.Errorf("deleted when it has ended: %v", got)
+			t.Errorf("deletion after the commit: %v", got)
 		}
 	})
 }

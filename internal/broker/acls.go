@@ -10,34 +10,37 @@ import (
 	"ottla/internal/wire"
 )
 
-// What the three requests about access rules share.
+// This file holds the code that DescribeAcls, CreateAcls and DeleteAcls share.
 
 const (
-	// ruleChangesMax is how many rules one request can make or remove (QuorumController.MAX_RECORDS_PER_USER_OP).
+	// ruleChangesMax is the maximum number of ACLs that one request can create or delete (Kafka's
+	// QuorumController.MAX_RECORDS_PER_USER_OP).
 	ruleChangesMax = 10_000
-	// rulesToldMax is how many rules one answer names: each filter of a deletion can choose all there are.
-	rulesToldMax = 2 * catalog.TableEntriesMax
-	// noAuthorizer is what Kafka's AclApis says of a change where nothing is restricted.
+	// rulesListedMax is the maximum number of ACLs in one response. It is needed because each filter of a DeleteAcls
+	// request can match every ACL.
+	rulesListedMax = 2 * catalog.TableEntriesMax
+	// noAuthorizer is Kafka's error message (AclApis) for an ACL change while authorization is disabled.
 	noAuthorizer = "No Authorizer is configured."
 )
 
-// ruleChanges lets one change of the rules follow the other, so that those in force are always those that are durable.
+// ruleChanges serializes ACL changes, so that the ACLs in effect always match the durable ones.
 type ruleChanges struct{ sync.Mutex }
 
-// refusesRules says why a request about access rules is refused as a whole, or codeNone. without is what is said where there are no rules.
-func (b *Broker) refusesRules(r *wire.Request, needs kmsg.ACLOperation, without string) (code int16, why *string) {
+// checkACLRequest returns the error that rejects an ACL request as a whole, or codeNone. disabledMessage is the message
+// to return if authorization is disabled.
+func (b *Broker) checkACLRequest(r *wire.Request, needs kmsg.ACLOperation, disabledMessage string) (code int16, why *string) {
 	switch {
 	case !b.mayCluster(r, needs):
 		why := "Cluster authorization failed: " + acl.OperationName(needs) + " on the cluster is needed."
 		return codeClusterAuth, &why
 	case b.o.Rules == nil:
-		return codeSecurityDisabled, &without
+		return codeSecurityDisabled, &disabledMessage
 	}
 	return codeNone, nil
 }
 
-// keepRules makes a change of the rules durable and then puts it in force. The caller holds b.rules.
-func (b *Broker) keepRules(add, remove []acl.Rule) error {
+// storeRules makes an ACL change durable and then applies it. The caller must hold b.rules.
+func (b *Broker) storeRules(add, remove []acl.Rule) error {
 	switch n := len(add) + len(remove); {
 	case n == 0:
 		return nil
@@ -58,7 +61,7 @@ func (b *Broker) keepRules(add, remove []acl.Rule) error {
 	return nil
 }
 
-// logRules logs a change of the rules, as changeReply does with all that clients change for good.
+// logRules logs an ACL change in the format that changeReply uses for other persistent changes.
 func (b *Broker) logRules(what string, rules []acl.Rule, r *wire.Request) {
 	var c changed
 	for i := range rules {

@@ -17,13 +17,13 @@ import (
 	"ottla/internal/partition"
 )
 
-// Tests of two requests that meet: each brings about the order in which one comes between two steps of the other.
+// These tests cover races between two requests. Each forces one request to run between two steps of the other.
 
-// gatedFS holds back what the catalog makes durable.
+// gatedFS is a file system that can block the syncs of the catalog.
 type gatedFS struct {
 	disk.FS
-	gate sync.RWMutex  // locked: closed
-	held chan struct{} // gets one for each sync that comes, if there is room
+	gate sync.RWMutex  // Syncs block while gate is locked for writing.
+	held chan struct{} // signalled, without blocking, at the start of each sync
 }
 
 type gatedFile struct {
@@ -60,7 +60,7 @@ func (f *gatedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// during runs second while first waits for the disk, and lets both end.
+// during runs second while first is blocked in a sync, and then waits for both to finish.
 func (g *gatedFS) during(first, second func()) {
 	for len(g.held) > 0 {
 		<-g.held
@@ -71,7 +71,8 @@ func (g *gatedFS) during(first, second func()) {
 	<-g.held
 	done := make(chan struct{})
 	both.Go(func() { second(); close(done) })
-	for stacks, waits := make([]byte, 1<<20), false; !waits; { // until second has seen the catalog as it was, and waits for the change or has ended
+	// Spin until second has read the old catalog, and has either returned or blocked on its own change.
+	for stacks, waits := make([]byte, 1<<20), false; !waits; {
 		waits = bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("catalog.(*committer).propose(")) > 1
 		select {
 		case <-done:
@@ -83,8 +84,9 @@ func (g *gatedFS) during(first, second func()) {
 	both.Wait()
 }
 
-// TestOffsetsTopicCannotGrowWhileItIsMade: the number of partitions of __consumer_offsets says where each group is kept.
-func TestOffsetsTopicCannotGrowWhileItIsMade(t *testing.T) {
+// TestOffsetsTopicCannotGrowDuringCreation checks that CreatePartitions cannot race with the creation of
+// __consumer_offsets, whose partition count determines where each group is stored.
+func TestOffsetsTopicCannotGrowDuringCreation(t *testing.T) {
 	fs := newGatedFS()
 	s := newStackOn(t, fs)
 	req := kmsg.NewPtrCreatePartitionsRequest()
@@ -96,11 +98,11 @@ func TestOffsetsTopicCannotGrowWhileItIsMade(t *testing.T) {
 		}
 	}, func() { resp = s.do(req, 3) })
 	if n := len(s.b.topicByName(coordinator.Topic).Partitions); n != 2 {
-		t.Errorf("%s was made with 2 partitions and has %d; %+v", coordinator.Topic, n, resp)
+		t.Errorf("%s was created with 2 partitions and has %d; %+v", coordinator.Topic, n, resp)
 	}
 }
 
-// TestTopicIsCreatedOnce: of two clients that use a new topic at the same moment the log names the one that has created it.
+// TestTopicIsCreatedOnce checks that only one creation is logged when two clients use a new topic concurrently.
 func TestTopicIsCreatedOnce(t *testing.T) {
 	fs := newGatedFS()
 	s := newStackOn(t, fs)
@@ -118,7 +120,8 @@ func TestTopicIsCreatedOnce(t *testing.T) {
 	}
 }
 
-// TestUpgradesDoNotLower: an update that may only raise the level of a feature does not lower it, whatever another one does meanwhile.
+// TestUpgradesDoNotLower checks that an upgrade-only update never lowers a feature level, even if a concurrent update
+// has raised it.
 func TestUpgradesDoNotLower(t *testing.T) {
 	s := newStack(t)
 	s.withTransactions()
@@ -133,14 +136,14 @@ func TestUpgradesDoNotLower(t *testing.T) {
 	if code := update(0, upgradeSafeDowngrade)(); code != codeNone {
 		t.Fatal(code)
 	}
-	toTwo, toOne := update(2, upgradeOnly), update(1, upgradeOnly) // both have come while the level is 0
+	toTwo, toOne := update(2, upgradeOnly), update(1, upgradeOnly) // both arrive while the level is 0
 	first, second := toTwo(), toOne()
 	if f, _ := s.b.feature(TransactionFeature); f.level != 2 || first != codeNone || second != codeFeatureUpdateFailed {
-		t.Errorf("the level is %d, the answers are %d and %d", f.level, first, second)
+		t.Errorf("the level is %d, the error codes are %d and %d", f.level, first, second)
 	}
 }
 
-// TestPasswordIsDeletedOnce: of two requests that delete the same password one is told that there is none.
+// TestPasswordIsDeletedOnce checks that if two requests delete the same password, one gets RESOURCE_NOT_FOUND.
 func TestPasswordIsDeletedOnce(t *testing.T) {
 	s := newStack(t)
 	c := login.NewCredential(login.ScramSHA256, []byte("password"), []byte("salt"), scramIterationsMin)
@@ -161,22 +164,23 @@ func TestPasswordIsDeletedOnce(t *testing.T) {
 	}
 }
 
-// TestLargestTimestampWhileRecordsCome: a partition that has records has one with the largest timestamp, also if a later one is committed while
-// it is looked for.
-func TestLargestTimestampWhileRecordsCome(t *testing.T) {
+// TestMaxTimestampDuringAppend checks that the search for the largest timestamp finds a record, even if a newer one is
+// committed during the search.
+func TestMaxTimestampDuringAppend(t *testing.T) {
 	s := newStack(t)
 	topic := s.topic("t", 1)
 	s.fill(topic, 0, 1, "old")
 	load := loadBound{parent: t.Context()}
 	defer load.end()
 	meanwhile := sync.OnceFunc(func() {
-		for began := time.Now().UnixMilli(); time.Now().UnixMilli() == began; { // the timestamp has to be larger
+		// Wait for the clock to advance, so that the new record has a larger timestamp.
+		for began := time.Now().UnixMilli(); time.Now().UnixMilli() == began; {
 			runtime.Gosched()
 		}
 		s.fill(topic, 0, 1, "new")
 	})
 	at, found, err := findOffset(&load, topic.Partitions[0], timestampMax, func(now partition.State) int64 {
-		meanwhile() // findOffset has the offsets of before
+		meanwhile() // findOffset has already read the old offsets
 		return now.HighWatermark
 	})
 	if err != nil || !found {

@@ -1,0 +1,215 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/wire"
+)
+
+// Only one of the brokers that share a store owns the data at a time, and a former owner may not have noticed the
+// takeover yet. It can safely return records, because committed records never change and it cannot commit new ones. Any
+// other response may be stale: a rejected batch, a log end offset, a group's committed offsets, a partition's leader.
+// Such a response waits for an ownership check (Options.Prove), which confirms that this broker was still the owner
+// after the response was computed. The check plays the role of a read index in Raft.
+//
+// A former owner that cannot reach the store would never notice the takeover, and its clients would never leave it. So
+// responses that are harmless individually, such as an empty fetch or a successful heartbeat, also need a periodic
+// check.
+//
+// A commit confirms ownership too, because only the owner can commit. A coordinator's response therefore needs no check
+// if it reports success and has waited for a record that was appended after the response was computed (see recorder). A
+// retry whose work is already done appends nothing, so it needs a check like any read.
+
+const (
+	// ownershipCheckTimeout is how long a response waits for an ownership check. After that the connection is closed,
+	// and the client retries with the current owner.
+	ownershipCheckTimeout = 10 * time.Second
+	// ownershipCheckAgeMax is how long a successful ownership check is valid for responses that need only recentCheck.
+	ownershipCheckAgeMax = 3 * time.Second
+)
+
+// ownershipCheck specifies how recently the broker must have confirmed that it owns the data before it sends a
+// response.
+type ownershipCheck uint8
+
+const (
+	freshCheck  ownershipCheck = iota // a check that started after the response was computed
+	recentCheck                       // a check that started within ownershipCheckAgeMax
+	noCheck
+)
+
+// checkRequirer is implemented by responses that determine their own ownership check.
+type checkRequirer interface{ requiredCheck() ownershipCheck }
+
+// requiredCheckFor returns the ownership check that a response needs. An error that depends on the data always needs a
+// fresh check, because it may be fatal to the client.
+func requiredCheckFor(resp wire.Response) ownershipCheck {
+	code, otherwise := codeNone, freshCheck
+	switch x := resp.(type) {
+	case checkRequirer:
+		return x.requiredCheck()
+	case *kmsg.HeartbeatResponse:
+		code, otherwise = x.ErrorCode, recentCheck
+	case *kmsg.ConsumerGroupHeartbeatResponse: // a new assignment is committed before it is sent
+		code, otherwise = x.ErrorCode, recentCheck
+	case *kmsg.SASLAuthenticateResponse:
+		// A stale success is harmless, because open connections also survive a change to their user.
+		code, otherwise = x.ErrorCode, noCheck
+	case *kmsg.ApiVersionsResponse, *kmsg.SASLHandshakeResponse, *kmsg.GetTelemetrySubscriptionsResponse, *kmsg.PushTelemetryResponse:
+		return noCheck // these responses depend only on the binary and its configuration
+	}
+	if code != codeNone {
+		return freshCheck
+	}
+	return otherwise
+}
+
+// recorder is implemented by replies that may wait for a coordinator to commit a record to its log.
+type recorder interface {
+	// recorded reports whether the response has waited for a record that was appended after all state in the response
+	// was read. It is called after Wait.
+	recorded() bool
+}
+
+// recordingReply is like replyFunc, but also implements recorder.
+type recordingReply struct {
+	wait func(ctx context.Context) (resp wire.Response, recorded bool, err error)
+	did  bool
+}
+
+// Wait implements wire.Reply.
+func (r *recordingReply) Wait(ctx context.Context) (resp wire.Response, err error) {
+	resp, r.did, err = r.wait(ctx)
+	return resp, err
+}
+
+func (r *recordingReply) recorded() bool { return r.did }
+
+// succeeded reports whether a coordinator's response holds no error code. It is false for all other responses.
+func succeeded(resp wire.Response) bool {
+	var codes int16 // bitwise OR of all error codes
+	switch x := resp.(type) {
+	case *kmsg.JoinGroupResponse:
+		codes = x.ErrorCode
+	case *kmsg.SyncGroupResponse:
+		codes = x.ErrorCode
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		codes = x.ErrorCode
+	case *kmsg.InitProducerIDResponse:
+		codes = x.ErrorCode
+	case *kmsg.AddOffsetsToTxnResponse:
+		codes = x.ErrorCode
+	case *kmsg.EndTxnResponse:
+		codes = x.ErrorCode
+	case *kmsg.LeaveGroupResponse:
+		codes = x.ErrorCode
+		for _, m := range x.Members {
+			codes |= m.ErrorCode
+		}
+	case *kmsg.OffsetCommitResponse:
+		for _, t := range x.Topics {
+			for _, p := range t.Partitions {
+				codes |= p.ErrorCode
+			}
+		}
+	case *kmsg.TxnOffsetCommitResponse:
+		for _, t := range x.Topics {
+			for _, p := range t.Partitions {
+				codes |= p.ErrorCode
+			}
+		}
+	case *kmsg.AddPartitionsToTxnResponse:
+		// Versions with a list of transactions never count as recorded, so that list needs no inspection.
+		codes = x.ErrorCode
+		for _, t := range x.Topics {
+			for _, p := range t.Partitions {
+				codes |= p.ErrorCode
+			}
+		}
+	default:
+		return false
+	}
+	return codes == codeNone
+}
+
+// withOwnershipCheck wraps a reply so that it waits for an ownership check. On a single broker it returns the reply
+// unchanged.
+func (b *Broker) withOwnershipCheck(reply wire.Reply) wire.Reply {
+	if b.o.Prove == nil {
+		return reply
+	}
+	return checkedReply{reply, b}
+}
+
+type checkedReply struct {
+	wire.Reply
+	b *Broker
+}
+
+// Done implements wire.Poller, so that the server can send several Produce responses in one write.
+func (p checkedReply) Done() bool {
+	x, can := p.Reply.(*produceReply)
+	return can && x.Done() && x.requiredCheck() == noCheck
+}
+
+// Wait implements wire.Reply.
+func (p checkedReply) Wait(ctx context.Context) (wire.Response, error) {
+	resp, err := p.Reply.Wait(ctx)
+	// A response that comes with an error is sent before the connection closes, so it is checked too.
+	if resp == nil || p.b.confirmOwnership(ctx, p.needs(resp)) {
+		return resp, err
+	}
+	if x, holds := resp.(wire.Releaser); holds {
+		x.Release()
+	}
+	return nil, wire.ErrCloseConnection
+}
+
+// needs returns the ownership check that resp needs. It is noCheck if a commit has already confirmed ownership.
+func (p checkedReply) needs(resp wire.Response) ownershipCheck {
+	if r, ok := p.Reply.(recorder); ok && r.recorded() && succeeded(resp) {
+		return noCheck
+	}
+	return requiredCheckFor(resp)
+}
+
+// confirmOwnership reports whether this broker still owns its data. It runs a new check if p requires one.
+func (b *Broker) confirmOwnership(ctx context.Context, p ownershipCheck) bool {
+	now := time.Now()
+	last := b.provedAt.Load()
+	if p == noCheck || p == recentCheck && last != nil && now.Sub(*last) < ownershipCheckAgeMax {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownershipCheckTimeout)
+	defer cancel()
+	if b.o.Prove(ctx) != nil {
+		return false
+	}
+	b.provedAt.Store(&now)
+	return true
+}
+
+func (p *produceReply) requiredCheck() ownershipCheck {
+	for i := range p.parts {
+		if p.parts[i].code != codeNone {
+			return freshCheck
+		}
+	}
+	return noCheck
+}
+
+func (f *fetch) requiredCheck() ownershipCheck {
+	needed := recentCheck
+	for i := range f.parts {
+		switch part := &f.parts[i]; {
+		case part.code != codeNone || part.diverges:
+			return freshCheck
+		case len(part.data) > 0:
+			needed = noCheck
+		}
+	}
+	return needed
+}

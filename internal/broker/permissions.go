@@ -1,0 +1,112 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/acl"
+	"ottla/internal/catalog"
+	"ottla/internal/wire"
+)
+
+// This file holds the permission checks that several handlers share. Each handler performs its other checks itself, at
+// the same point as Kafka.
+
+// Authorization errors, with Kafka's messages.
+var (
+	errTopicAuth   = catalog.Refuse(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
+	errGroupAuth   = catalog.Refuse(kerr.GroupAuthorizationFailed, "Group authorization failed.")
+	errClusterAuth = catalog.Refuse(kerr.ClusterAuthorizationFailed, "Cluster authorization failed.")
+)
+
+// topicFor looks up a topic by id or by name, and checks that the client may perform op on it. Only an authorized
+// client learns whether a name exists. An unknown id reveals nothing, so it is reported to any client.
+func (b *Broker) topicFor(r *wire.Request, op kmsg.ACLOperation, byID bool, name string, id [16]byte) (*catalog.Topic, int16) {
+	var t *catalog.Topic
+	if byID {
+		if t, _ = b.o.Catalog.TopicByID(id); t == nil {
+			return nil, codeUnknownTopicID
+		}
+		name = t.Name
+	} else {
+		t = b.topicByName(name)
+	}
+	switch {
+	case !b.may(r, op, ofTopic, name):
+		return nil, codeTopicAuthorizationFailed
+	case t == nil:
+		return nil, codeUnknownTopicOrPartition
+	}
+	return t, codeNone
+}
+
+// checkMemberRequest returns the error code for a group member's request that must not reach the coordinator, or
+// codeNone.
+func (b *Broker) checkMemberRequest(r *wire.Request, group string) int16 {
+	switch {
+	case !b.may(r, opRead, ofGroup, group):
+		return codeGroupAuth
+	case group == "":
+		return codeInvalidGroupID
+	}
+	return codeNone
+}
+
+// allowedOnCluster is like mayCluster, but does not log a denial. It is for callers that then check an alternative
+// permission.
+func (b *Broker) allowedOnCluster(r *wire.Request, op kmsg.ACLOperation) bool {
+	return b.allowed(r, op, ofCluster, acl.ClusterName)
+}
+
+// mayCreateTopic reports whether the client has the CREATE permission on the cluster or on the named topic.
+func (b *Broker) mayCreateTopic(r *wire.Request, name string) bool {
+	return b.allowedOnCluster(r, opCreate) || b.may(r, opCreate, ofTopic, name)
+}
+
+// clusterOperations returns the operations that the client may perform on the cluster, or 0 if it lacks DESCRIBE.
+func (b *Broker) clusterOperations(r *wire.Request) int32 {
+	if !b.mayCluster(r, opDescribe) {
+		return 0
+	}
+	return b.operations(r, ofCluster, acl.ClusterName)
+}
+
+// authorizeConfig returns an error if the client may not perform op on the configuration of a resource. The caller must
+// reject unknown resource types.
+func (b *Broker) authorizeConfig(r *wire.Request, op kmsg.ACLOperation, t catalog.ResourceType, name string) error {
+	switch t {
+	case catalog.ResourceTopic:
+		if !b.may(r, op, ofTopic, name) {
+			return errTopicAuth
+		}
+	case catalog.ResourceGroup:
+		if !b.may(r, op, ofGroup, name) {
+			return errGroupAuth
+		}
+	case catalog.ResourceBroker, catalog.ResourceBrokerLogger, catalog.ResourceClientMetrics:
+		if !b.mayCluster(r, op) {
+			return errClusterAuth
+		}
+	}
+	return nil
+}
+
+// alterAllowed calls alter with the changes that the client is authorized to make. It returns an error or nil for each
+// element of changes, in order.
+func (b *Broker) alterAllowed(r *wire.Request, changes []catalog.ResourceChange, alter func([]catalog.ResourceChange) []error) []error {
+	out := make([]error, len(changes))
+	allowed := make([]catalog.ResourceChange, 0, len(changes))
+	for i := range changes {
+		if out[i] = b.authorizeConfig(r, opAlterConfigs, changes[i].Type, changes[i].Name); out[i] == nil {
+			allowed = append(allowed, changes[i])
+		}
+	}
+	made := alter(allowed)
+	for i := range out {
+		if out[i] == nil {
+			out[i], made = made[0], made[1:]
+			changes[i].Changed, allowed = out[i] == nil && allowed[0].Changed, allowed[1:]
+		}
+	}
+	return out
+}
