@@ -9,16 +9,18 @@ import (
 	"ottla/internal/wire"
 )
 
-// Clients that have yet to log in get little of anything, so that those who never do take nothing from the others for long. A login takes
-// three to ten small requests.
+// Unauthenticated clients have tight limits, so that they cannot hold shared resources for long. Authentication needs
+// only three to ten small requests.
 const (
-	// loginMax is the time from the beginning of a connection to the end of its login.
+	// loginMax is the time that a client has to authenticate after it connects.
 	loginMax = time.Minute
-	// loginRequestsMax is how many requests there may be before the end of a login.
+	// loginRequestsMax is the maximum number of requests before authentication completes.
 	loginRequestsMax = 100
-	// loginFrameTimeMax is how long a frame above a read buffer may take to arrive: others wait for its memory.
+	// loginFrameTimeMax is the time that an unauthenticated client has to send a frame larger than the read buffer.
+	// Other connections may be waiting for the frame's memory.
 	loginFrameTimeMax = 5 * time.Second
-	// loginFramesBytesMax bounds the frames above a read buffer of all connections before their login.
+	// loginFramesBytesMax limits the total memory that unauthenticated connections use for frames larger than the read
+	// buffer.
 	loginFramesBytesMax = 8 << 20
 )
 
@@ -27,10 +29,10 @@ var (
 	errLoginExpired = errors.New("server: the login has expired")
 )
 
-// beforeLogin is what a connection has until its client has logged in. It is of the reader.
+// beforeLogin is the state of a connection whose client has not authenticated yet. The reader goroutine owns it.
 type beforeLogin struct {
 	requests int
-	timer    *time.Timer // ends the connection, whatever it waits for
+	timer    *time.Timer // closes the connection after loginMax, even if it is blocked
 }
 
 func (c *conn) awaitLogin() {
@@ -42,7 +44,7 @@ func (c *conn) awaitLogin() {
 	})}
 }
 
-// loginEnded lifts the limits.
+// loginEnded lifts the limits that apply to unauthenticated clients.
 func (c *conn) loginEnded() {
 	if c.login != nil {
 		c.login.timer.Stop()
@@ -50,18 +52,18 @@ func (c *conn) loginEnded() {
 	}
 }
 
-// checkLoginFrame limits the size of a frame before a login.
+// checkLoginFrame returns an error if a frame is too large for an unauthenticated client.
 func (c *conn) checkLoginFrame(size int) error {
-	if most := c.server.options.LoginFrameBytesMax; c.login != nil && size > int(most) {
-		return fmt.Errorf("%w: until then a request holds at most %d bytes (sasl.server.max.receive.size), got %d", errBeforeLogin, most, size)
+	if limit := c.server.options.LoginFrameBytesMax; c.login != nil && size > int(limit) {
+		return fmt.Errorf("%w: until then a request holds at most %d bytes (sasl.server.max.receive.size), got %d", errBeforeLogin, limit, size)
 	}
 	return nil
 }
 
-// checkLogin says whether a request may be handled as far as its connection's login is concerned.
+// checkLogin returns an error if the session has expired, or if an unauthenticated client exceeds its limits.
 func (c *conn) checkLogin(r *wire.Request, decoded int64) error {
 	if c.login == nil {
-		if until := c.session.Expires; !until.IsZero() && r.Received.After(until) && !r.ForLogin() && !c.logInAgain() {
+		if until := c.session.Expires; !until.IsZero() && r.Received.After(until) && !r.ForLogin() && !c.reauthenticate() {
 			return errLoginExpired
 		}
 		return nil
@@ -69,7 +71,7 @@ func (c *conn) checkLogin(r *wire.Request, decoded int64) error {
 	if c.login.requests++; c.login.requests > loginRequestsMax {
 		return fmt.Errorf("%w with %d requests", errBeforeLogin, loginRequestsMax)
 	}
-	if decoded >= decodedBytesLarge { // so it takes nothing of what all share
+	if decoded >= decodedBytesLarge { // a request of this size would use the server's shared budget
 		return fmt.Errorf("%w: until then a request holds less than %d bytes in memory, this one %d", errBeforeLogin, decodedBytesLarge, decoded)
 	}
 	return nil

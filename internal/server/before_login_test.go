@@ -17,7 +17,8 @@ import (
 	"ottla/internal/wire"
 )
 
-// logins is a handler that takes every token for a login but "more", and refuses "wrong". SaslHandshake 0 has bare tokens follow.
+// logins is a fake SASL handler. The token "wrong" fails, "more" and "" continue the exchange, and any other token
+// authenticates the client. After SaslHandshake version 0, tokens are sent without request headers.
 func logins(ctx context.Context, r *wire.Request) wire.Reply {
 	switch body := r.Body.(type) {
 	case *kmsg.SASLHandshakeRequest:
@@ -62,7 +63,7 @@ func topics(n int) kmsg.Request {
 	return r
 }
 
-// TestLimitsBeforeALogin: what they stop before is allowed after.
+// TestLimitsBeforeALogin checks that each limit applies before authentication, and no longer applies afterwards.
 func TestLimitsBeforeALogin(t *testing.T) {
 	ask := func(r kmsg.Request, times int) func(*client) {
 		return func(c *client) {
@@ -80,9 +81,9 @@ func TestLimitsBeforeALogin(t *testing.T) {
 		act  func(c *client)
 		want string
 	}{
-		"large":    {ask(produce(65<<10), 1), "at most 65536 bytes (sasl.server.max.receive.size)"},
-		"unfolded": {ask(topics(200), 1), "in memory"},
-		"many":     {ask(cluster(), loginRequestsMax+1), "with 100 requests"},
+		"large":   {ask(produce(65<<10), 1), "at most 65536 bytes (sasl.server.max.receive.size)"},
+		"decoded": {ask(topics(200), 1), "in memory"},
+		"many":    {ask(cluster(), loginRequestsMax+1), "with 100 requests"},
 		"long": {func(c *client) {
 			timer := time.NewTimer(loginMax)
 			<-timer.C
@@ -114,7 +115,8 @@ func TestLimitsBeforeALogin(t *testing.T) {
 	}
 }
 
-// TestOneRequestAtATimeBeforeALogin, and none of them keeps a place for longer than the others.
+// TestOneRequestAtATimeBeforeALogin checks that an unauthenticated client cannot pipeline requests, and that a pending
+// request does not keep its connection open past loginMax.
 func TestOneRequestAtATimeBeforeALogin(t *testing.T) {
 	var handled atomic.Int32
 	handler := func(_ context.Context, r *wire.Request) wire.Reply {
@@ -136,7 +138,7 @@ func TestOneRequestAtATimeBeforeALogin(t *testing.T) {
 	})
 }
 
-// TestLargeFramesBeforeALogin take nothing from those who have logged in.
+// TestLargeFramesBeforeALogin checks that unauthenticated clients cannot use the frame memory of authenticated ones.
 func TestLargeFramesBeforeALogin(t *testing.T) {
 	withLogin(t, logins, Options{}, func(t *testing.T, f *fixture) {
 		in := f.pipes.dial(t)
@@ -148,12 +150,12 @@ func TestLargeFramesBeforeALogin(t *testing.T) {
 			go func() { _, _ = c.Write(frame[:len(frame)-1]) }()
 		}
 		synctest.Wait()
-		if !f.loginFrames.short() || f.frames.used() != 0 {
-			t.Errorf("%d bytes of the others' memory are used; somebody waits: %v", f.frames.used(), f.loginFrames.short())
+		if !f.loginFrames.hasWaiters() || f.frames.used() != 0 {
+			t.Errorf("%d bytes of the authenticated clients' memory are used; has waiters: %v", f.frames.used(), f.loginFrames.hasWaiters())
 		}
 		in.send(produce(1 << 20))
 		in.expect(2)
-		timer := time.NewTimer(2*loginFrameTimeMax + time.Second) // some had to wait for the others
+		timer := time.NewTimer(2*loginFrameTimeMax + time.Second) // some frames had to wait for memory first
 		<-timer.C
 		synctest.Wait()
 		f.expectOpen(t, 1)
@@ -179,7 +181,7 @@ func TestBareTokens(t *testing.T) {
 		return string(b)
 	}
 	long := strings.Repeat("long ", 2000)
-	for _, together := range []bool{false, true} { // a request may be there before the one ahead of it is handled
+	for _, together := range []bool{false, true} { // a request may arrive before the previous one is handled
 		withLogin(t, logins, Options{}, func(t *testing.T, f *fixture) {
 			c := f.pipes.dial(t)
 			pieces := [][]byte{c.frame(handshake), bare("more"), bare(""), bare(long), c.frame(cluster())}

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// authority signs certificates.
+// authority is a certificate authority for tests.
 type authority struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
@@ -29,7 +29,8 @@ func newAuthority(t testing.TB) *authority {
 	return a
 }
 
-// sign makes a certificate that is valid for a time from now, which may be over. Without a certificate of its own the authority makes that.
+// sign issues a certificate that expires after the given duration, which may be negative. If the authority has no
+// certificate yet, the result is self-signed.
 func (a *authority) sign(t testing.TB, template *x509.Certificate, valid time.Duration) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -61,7 +62,7 @@ func (a *authority) client(t testing.TB, name string, valid time.Duration) tls.C
 	return a.sign(t, &x509.Certificate{Subject: pkix.Name{CommonName: name}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}, valid)
 }
 
-// withTLS are the configurations of a server and of a client that trusts it.
+// withTLS returns the configurations of a server and of a client that trusts it.
 func withTLS(t testing.TB) (server, client *tls.Config) {
 	a := newAuthority(t)
 	return &tls.Config{Certificates: []tls.Certificate{a.broker(t, time.Hour)}, ClientCAs: a.pool}, &tls.Config{RootCAs: a.pool, ServerName: "127.0.0.1"}

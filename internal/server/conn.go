@@ -56,7 +56,7 @@ type conn struct {
 	served   bool         // of the writer: it has an answer for a client that does more than get started
 	answered atomic.Bool  // such an answer was sent
 
-	// For attend. Of the reader: it waits for something else than the client; and since when a frame that holds memory has got no
+	// For the watchdog. Of the reader: it waits for something else than the client; and since when a frame that holds memory has got no
 	// further. Of the writer: since when an answer has. Zero: there is none.
 	apart            atomic.Bool
 	reading, writing atomic.Int64
@@ -95,7 +95,7 @@ type inFlight struct {
 
 func newConn(s *Server, nc net.Conn, l *Listener) *conn {
 	if l.TLS != nil {
-		nc = newSecure(nc, l.TLS, &s.buffers)
+		nc = newTLSConn(nc, l.TLS, &s.buffers)
 	}
 	c := &conn{server: s, nc: nc, decoded: wire.NewBudget(connectionDecodedBytesMax)}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
@@ -195,7 +195,7 @@ func (c *conn) end(reason metrics.CloseReason) bool {
 
 // reset closes a connection without a farewell, neither of TCP nor of TLS.
 func reset(nc net.Conn) {
-	if s, ok := nc.(*secure); ok {
+	if s, ok := nc.(*tlsConn); ok {
 		nc = s.socket.Conn
 	}
 	if tcp, ok := nc.(*net.TCPConn); ok {
@@ -499,7 +499,7 @@ func (c *conn) enqueue(f *inFlight) {
 	select {
 	case w.queue <- f:
 	default:
-		defer c.waitApart()()
+		defer c.markBlocked()()
 		w.queue <- f
 	}
 }
@@ -544,11 +544,11 @@ func (c *conn) acquireFrom(b *wire.Budget, bytes int64) error {
 	return b.Acquire(ctx, bytes)
 }
 
-// contextApart is waitApart with a context that ends with the connection, and when the server begins to stop.
+// contextApart is markBlocked with a context that ends with the connection, and when the server begins to stop.
 func (c *conn) contextApart() (ctx context.Context, end func()) {
 	ctx, cancel := context.WithCancel(c.ctx)
 	stop := context.AfterFunc(c.server.drainCtx, cancel)
-	apart := c.waitApart()
+	apart := c.markBlocked()
 	return ctx, func() {
 		apart()
 		stop()

@@ -10,8 +10,8 @@ import (
 
 var errNoMemory = errors.New("server: no memory became free for a request")
 
-// readLargeRequest reads and handles a frame that does not fit the read buffer. A client that only announces one has nothing but
-// that buffer: memory is taken when it is full.
+// readLargeRequest reads and handles a frame that does not fit in the read buffer. It reserves memory only once that
+// buffer is full, so a client cannot hold memory by just announcing a large size.
 func (c *conn) readLargeRequest(size int) error {
 	until := time.Now().Add(transferTimeout(size))
 	if err := c.need(readBufferBytes, readBufferBytes); err != nil {
@@ -21,9 +21,9 @@ func (c *conn) readLargeRequest(size int) error {
 		return err
 	}
 	c.input.discard(wire.SizeBytes)
-	c.frame = frame{size: int64(size), of: c.server.frames}
+	c.frame = frame{size: int64(size), pool: c.server.frames}
 	if c.login != nil {
-		c.frame.of, until = c.server.loginFrames, time.Now().Add(loginFrameTimeMax)
+		c.frame.pool, until = c.server.loginFrames, time.Now().Add(loginFrameTimeMax)
 	}
 	f, err := c.receive(size, until)
 	c.releaseFrame()
@@ -34,7 +34,7 @@ func (c *conn) readLargeRequest(size int) error {
 	return nil
 }
 
-// receive reads the frame into memory of its own, and handles it.
+// receive reads the frame into a dedicated buffer and handles it.
 func (c *conn) receive(size int, until time.Time) (*inFlight, error) {
 	if c.frame.large() {
 		b, unmap := mapFrame(size)
@@ -56,41 +56,42 @@ func (c *conn) receive(size int, until time.Time) (*inFlight, error) {
 	return c.handle(*b)
 }
 
-// fill reads a frame in pieces, each within its own time and all of them until a time, which moves on while there is no memory
-// for the next.
+// fill reads a frame into b in chunks. Each chunk has its own deadline, and until is the deadline for the whole frame.
+// Time spent waiting for memory extends it.
 func (c *conn) fill(b []byte, until time.Time) error {
 	c.armed = armedFrame
 	for read := int64(0); len(b) > 0; {
-		piece := b[:min(framePieceBytes, len(b))]
-		b = b[len(piece):]
-		if err := c.armPiece(len(piece), until); err != nil {
+		chunk := b[:min(framePieceBytes, len(b))]
+		b = b[len(chunk):]
+		if err := c.armChunk(len(chunk), until); err != nil {
 			return err
 		}
-		if read += int64(len(piece)); read > c.frame.held {
-			// Not before the client goes on: it would wait for memory that it does not need, and keep the rest from others.
+		if read += int64(len(chunk)); read > c.frame.held {
+			// Reserve more memory only once the client sends more. Otherwise a stalled client would queue for memory
+			// that it does not need, while holding memory that others do.
 			if _, err := c.input.peek(1); err != nil {
 				return err
 			}
-			waited, err := c.takeFrame(int64(len(piece)))
+			waited, err := c.takeFrame(int64(len(chunk)))
 			if err != nil {
 				return err
 			}
 			if waited > 0 {
 				until = until.Add(waited)
-				if err := c.armPiece(len(piece), until); err != nil {
+				if err := c.armChunk(len(chunk), until); err != nil {
 					return err
 				}
 			}
 		}
-		if err := c.input.readFull(piece); err != nil {
+		if err := c.input.readFull(chunk); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// armPiece begins the time that the client has for n bytes.
-func (c *conn) armPiece(n int, until time.Time) error {
+// armChunk sets the read deadline for the next n bytes, and records the progress for the watchdog.
+func (c *conn) armChunk(n int, until time.Time) error {
 	now := time.Now()
 	c.reading.Store(int64(now.Sub(c.server.started)) + 1)
 	deadline := now.Add(transferTimeout(n))
@@ -100,19 +101,19 @@ func (c *conn) armPiece(n int, until time.Time) error {
 	return c.setReadDeadline(deadline)
 }
 
-// takeFrame takes n bytes of memory for the frame, and returns how long it waited. While there is none the connection is not read:
-// that is the back-pressure. It does not last for longer than the request might have taken: what a client that has left sent before
-// can hide that it has.
+// takeFrame reserves n bytes for the frame, and returns how long it waited for them. The connection is not read during
+// the wait, which provides back-pressure. The wait is limited to the frame's transfer timeout, because unread data can
+// hide that the client has disconnected.
 func (c *conn) takeFrame(n int64) (waited time.Duration, err error) {
-	frames := c.frame.of
-	if given := frames.take(&c.frame, n); given != nil {
+	frames := c.frame.pool
+	if granted := frames.take(&c.frame, n); granted != nil {
 		began := time.Now()
-		c.reading.Store(0) // it is not the client that is waited for
+		c.reading.Store(0) // the watchdog must not blame the client for this wait
 		ctx, end := c.contextApart()
 		defer end()
 		ctx, cancel := context.WithTimeoutCause(ctx, transferTimeout(int(c.frame.size)), errNoMemory)
 		defer cancel()
-		if err := frames.wait(ctx, &c.frame, given); err != nil {
+		if err := frames.wait(ctx, &c.frame, granted); err != nil {
 			return 0, err
 		}
 		waited = max(time.Since(began), 1)
@@ -124,5 +125,5 @@ func (c *conn) takeFrame(n int64) (waited time.Duration, err error) {
 func (c *conn) releaseFrame() {
 	c.reading.Store(0)
 	c.server.options.Metrics.InFlightBytes.Sub(float64(c.frame.held))
-	c.frame.of.release(&c.frame)
+	c.frame.pool.release(&c.frame)
 }

@@ -9,36 +9,40 @@ import (
 )
 
 const (
-	// wholeFrameBytes is the largest frame that takes its memory at once. Larger ones take it as their bytes arrive.
+	// wholeFrameBytes is the size of the largest frame that reserves all its memory up front. Larger frames reserve it
+	// as their bytes arrive.
 	wholeFrameBytes = 4 << 20
-	// framePieceBytes is how much of a frame is read at a time, and how much memory a large one takes for it.
+	// framePieceBytes is the size of the chunks in which a frame is read, and in which a large frame reserves memory.
 	framePieceBytes = 256 << 10
 )
 
-// frameMemory shares InFlightBytesMax among the frames that do not fit a read buffer. Who finds it used up waits.
+// frameMemory shares InFlightBytesMax among the frames that do not fit in a read buffer. A frame waits if the memory is
+// exhausted.
 //
-// Large frames, those above wholeFrameBytes, wait for more while they hold a part. So that they never all wait for each other, one is given a
-// piece only if afterwards all of them can still be read to their ends, one after the other in some order (the banker's algorithm).
-// What other frames hold comes back without that: they are being handled, or wait for nothing but their clients.
+// Large frames, those above wholeFrameBytes, wait for more memory while they already hold some. To prevent deadlock, a
+// large frame is granted a chunk only if all partly read frames can still complete afterwards, in some order (the
+// banker's algorithm). Other frames cannot cause a deadlock, because they are being handled or wait only for their
+// clients.
 type frameMemory struct {
 	bytesMax int64
-	largeMax int64 // of the frames that are read in part; what is above it is left to the others
+	largeMax int64 // limit for partly read large frames; the rest is left for other frames
 	mu       struct {
 		sync.Mutex
-		used    int64
-		parts   []*frame // large ones that hold a part of what they need; those that need the least come first
-		inParts int64    // what these hold
-		waiting []*frame // those that hold a part first, then in order of arrival
+		used         int64
+		partial      []*frame // partly read large frames, by ascending remaining size
+		partialBytes int64    // bytes held by the partly read frames
+		waiting      []*frame // partly read frames first, then the others in order of arrival
 	}
 }
 
-// frame is the share of one frame. It is of its connection's reader, and guarded by frameMemory.mu while it waits.
+// frame is the memory reservation of one request frame. The connection's reader owns it. While it waits for memory, it
+// is guarded by frameMemory.mu.
 type frame struct {
-	size  int64         // of the whole frame
-	held  int64         // taken so far
-	wants int64         // what it waits for
-	given chan struct{} // closed when it has that; nil if it never waited
-	of    *frameMemory
+	size    int64         // total size of the frame
+	held    int64         // bytes reserved so far
+	wants   int64         // bytes that the frame is waiting for
+	granted chan struct{} // closed when the memory is granted; nil if the frame never waited
+	pool    *frameMemory
 }
 
 func newFrameMemory(bytesMax, frameBytesMax int64) *frameMemory {
@@ -47,12 +51,12 @@ func newFrameMemory(bytesMax, frameBytesMax int64) *frameMemory {
 
 func (f *frame) large() bool { return f.size > wholeFrameBytes }
 
-// rest is what the frame still needs.
-func (f *frame) rest() int64 { return f.size - f.held }
+// remaining returns the number of bytes that the frame has yet to reserve.
+func (f *frame) remaining() int64 { return f.size - f.held }
 
-// take takes n bytes. If somebody has to wait for that, it returns a channel that is closed when the frame has them, and wait must
-// follow.
-func (m *frameMemory) take(f *frame, n int64) (given <-chan struct{}) {
+// take reserves n bytes for f, and returns nil if that succeeds immediately. Otherwise it returns a channel that is
+// closed when the bytes are granted, and the caller must call wait.
+func (m *frameMemory) take(f *frame, n int64) (granted <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f.wants = n
@@ -60,8 +64,8 @@ func (m *frameMemory) take(f *frame, n int64) (given <-chan struct{}) {
 		m.giveLocked(f)
 		return nil
 	}
-	f.given = make(chan struct{})
-	given = f.given
+	f.granted = make(chan struct{})
+	granted = f.granted
 	at := len(m.mu.waiting)
 	if f.held > 0 {
 		if i := slices.IndexFunc(m.mu.waiting, func(o *frame) bool { return o.held == 0 }); i >= 0 {
@@ -70,13 +74,13 @@ func (m *frameMemory) take(f *frame, n int64) (given <-chan struct{}) {
 	}
 	m.mu.waiting = slices.Insert(m.mu.waiting, at, f)
 	m.grantLocked()
-	return given
+	return granted
 }
 
-// wait returns when the frame has what it asked for, or with an error when ctx ends before.
-func (m *frameMemory) wait(ctx context.Context, f *frame, given <-chan struct{}) error {
+// wait blocks until the frame is granted its memory. It returns an error if ctx is cancelled first.
+func (m *frameMemory) wait(ctx context.Context, f *frame, granted <-chan struct{}) error {
 	select {
-	case <-given:
+	case <-granted:
 		return nil
 	case <-ctx.Done():
 	}
@@ -84,59 +88,62 @@ func (m *frameMemory) wait(ctx context.Context, f *frame, given <-chan struct{})
 	defer m.mu.Unlock()
 	i := slices.Index(m.mu.waiting, f)
 	if i < 0 {
-		return nil // at the same moment
+		return nil // the memory was granted just as ctx was cancelled
 	}
 	m.mu.waiting = slices.Delete(m.mu.waiting, i, i+1)
-	m.grantLocked() // those behind may fit
+	m.grantLocked() // later waiters may fit now
 	return context.Cause(ctx)
 }
 
-// release gives back everything that the frame holds.
+// release frees all memory that the frame holds.
 func (m *frameMemory) release(f *frame) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.used -= f.held
 	if f.large() {
-		m.leavePartsLocked(f)
+		m.removePartialLocked(f)
 	}
 	*f = frame{}
 	m.grantLocked()
 }
 
-// used is the number of bytes that are out.
+// used returns the number of reserved bytes.
 func (m *frameMemory) used() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.used
 }
 
-// short says whether somebody waits.
-func (m *frameMemory) short() bool {
+// hasWaiters reports whether any frame is waiting for memory.
+func (m *frameMemory) hasWaiters() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.mu.waiting) > 0
 }
 
-// grantLocked gives to those who wait, in their order. Nobody overtakes one that waits for room. A large frame that cannot be begun
-// is overtaken by smaller ones, and of those that hold a part any may be the one that can be read to its end.
+// grantLocked grants memory to the waiting frames in queue order, with two exceptions. Small frames may overtake a
+// large frame that cannot start yet. Partly read frames may overtake each other, because any of them may be the one
+// that can complete.
 func (m *frameMemory) grantLocked() {
 	if len(m.mu.waiting) == 0 {
 		return
 	}
 	left, full, fullForLarge := m.mu.waiting[:0], false, false
-	refused := int64(math.MaxInt64) // the least that one with a part needs that got nothing: none that needs more gets anything
+	// refused is the smallest remaining size among the partly read frames that did not fit. Partly read frames that
+	// need more are skipped.
+	refused := int64(math.MaxInt64)
 	for _, f := range m.mu.waiting {
-		hopeless := full || fullForLarge && f.large()
+		skip := full || fullForLarge && f.large()
 		if f.held > 0 {
-			hopeless = f.rest() > refused
+			skip = f.remaining() > refused
 		}
-		if !hopeless && m.fitsLocked(f) {
+		if !skip && m.fitsLocked(f) {
 			m.giveLocked(f)
-			close(f.given)
+			close(f.granted)
 			continue
 		}
 		if f.held > 0 {
-			refused = min(refused, f.rest())
+			refused = min(refused, f.remaining())
 		} else {
 			full, fullForLarge = full || !f.large(), true
 		}
@@ -146,49 +153,50 @@ func (m *frameMemory) grantLocked() {
 	m.mu.waiting = left
 }
 
-// fitsLocked says whether a frame may have what it wants.
+// fitsLocked reports whether f.wants bytes can be granted now.
 func (m *frameMemory) fitsLocked(f *frame) bool {
 	return f.wants <= m.bytesMax-m.mu.used && (!f.large() || f.wants <= m.spareLocked(f))
 }
 
-// spareLocked returns how much a large frame may take so that all that hold a part can still be read to their ends, the one that needs
-// the least first. Those that need more than f are not concerned: f ends before them and gives back what it took.
+// spareLocked returns how many bytes the large frame f may reserve so that all partly read frames can still complete,
+// in order of remaining size. Frames that need more than f are unaffected, because f completes and frees its memory
+// before them.
 func (m *frameMemory) spareLocked(f *frame) int64 {
-	free := m.largeMax - m.mu.inParts
+	free := m.largeMax - m.mu.partialBytes
 	spare := free
-	for _, o := range m.mu.parts {
+	for _, o := range m.mu.partial {
 		if o == f {
 			return spare
 		}
-		if o.rest() > f.rest() {
+		if o.remaining() > f.remaining() {
 			break
 		}
-		spare = min(spare, free-o.rest())
-		free += o.held // when it is read
+		spare = min(spare, free-o.remaining())
+		free += o.held // o frees its memory when it completes
 	}
 	if f.held == 0 && f.size > free {
-		return 0 // it could not end itself
+		return 0 // f itself could not complete
 	}
 	return spare
 }
 
 func (m *frameMemory) giveLocked(f *frame) {
 	if f.large() {
-		m.leavePartsLocked(f)
+		m.removePartialLocked(f)
 	}
 	m.mu.used += f.wants
 	f.held += f.wants
 	f.wants = 0
-	if f.large() && f.rest() > 0 {
-		at, _ := slices.BinarySearchFunc(m.mu.parts, f, func(o, f *frame) int { return cmp.Compare(o.rest(), f.rest()) })
-		m.mu.parts = slices.Insert(m.mu.parts, at, f)
-		m.mu.inParts += f.held
+	if f.large() && f.remaining() > 0 {
+		at, _ := slices.BinarySearchFunc(m.mu.partial, f, func(o, f *frame) int { return cmp.Compare(o.remaining(), f.remaining()) })
+		m.mu.partial = slices.Insert(m.mu.partial, at, f)
+		m.mu.partialBytes += f.held
 	}
 }
 
-func (m *frameMemory) leavePartsLocked(f *frame) {
-	if i := slices.Index(m.mu.parts, f); i >= 0 {
-		m.mu.parts = slices.Delete(m.mu.parts, i, i+1)
-		m.mu.inParts -= f.held
+func (m *frameMemory) removePartialLocked(f *frame) {
+	if i := slices.Index(m.mu.partial, f); i >= 0 {
+		m.mu.partial = slices.Delete(m.mu.partial, i, i+1)
+		m.mu.partialBytes -= f.held
 	}
 }

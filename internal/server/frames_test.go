@@ -16,9 +16,9 @@ import (
 	"ottla/internal/wire"
 )
 
-// TestFramesNeverWaitForEachOther: many large frames that together need far more than there is all get it, a piece at a time, beside
-// smaller ones, and there is never more out than there may be.
-func TestFramesNeverWaitForEachOther(t *testing.T) {
+// TestFramesDoNotDeadlock reads many large and small frames that together far exceed the memory limit. All must
+// complete, and the limit must never be exceeded.
+func TestFramesDoNotDeadlock(t *testing.T) {
 	const bytesMax, largest = 64 << 20, 50 << 20
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestFramesNeverWaitForEachOther(t *testing.T) {
 							_ = m.wait(t.Context(), f, given)
 						}
 						if used := m.used(); used > bytesMax {
-							t.Errorf("%d bytes are out", used)
+							t.Errorf("%d bytes are reserved", used)
 						}
 						pause(pace)
 					}
@@ -53,8 +53,8 @@ func TestFramesNeverWaitForEachOther(t *testing.T) {
 				}()
 			}
 			pause(time.Hour)
-			if done.Load() != frames || m.used() != 0 || m.short() {
-				t.Errorf("seed %d: %d of %d frames were read, %d bytes are out", seed, done.Load(), frames, m.used())
+			if done.Load() != frames || m.used() != 0 || m.hasWaiters() {
+				t.Errorf("seed %d: %d of %d frames were read, %d bytes are reserved", seed, done.Load(), frames, m.used())
 			}
 		})
 	}
@@ -65,8 +65,8 @@ func pause(d time.Duration) {
 	<-timer.C
 }
 
-// TestFrameGivesUpWaiting: who gives up leaves the line, and the ones behind go on.
-func TestFrameGivesUpWaiting(t *testing.T) {
+// TestCancelledFrameLeavesQueue checks that a cancelled waiter leaves the queue and unblocks the waiters after it.
+func TestCancelledFrameLeavesQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFrameMemory(10, 10)
 		first, second, third := &frame{size: 8}, &frame{size: 9}, &frame{size: 2}
@@ -77,18 +77,18 @@ func TestFrameGivesUpWaiting(t *testing.T) {
 		var gaveUp error
 		secondGiven, thirdGiven := m.take(second, 9), m.take(third, 2)
 		if secondGiven == nil || thirdGiven == nil {
-			t.Fatal("somebody does not wait: the third may not overtake the second")
+			t.Fatal("both frames must wait: the third must not overtake the second")
 		}
 		go func() { gaveUp = m.wait(ctx, second, secondGiven) }()
 		cancel()
 		synctest.Wait()
 		if err := m.wait(t.Context(), third, thirdGiven); err != nil || gaveUp == nil || second.held != 0 || m.used() != 10 {
-			t.Errorf("the second: %v, holds %d; the third: %v; %d bytes are out", gaveUp, second.held, err, m.used())
+			t.Errorf("the second: %v, holds %d; the third: %v; %d bytes are reserved", gaveUp, second.held, err, m.used())
 		}
 	})
 }
 
-// sendPart sends the beginning of a large request and no more. The pipe takes it as it is read.
+// sendPart sends only the start of a large request. It writes in the background, because the pipe is unbuffered.
 func (c *client) sendPart(size, part int) {
 	frame := c.frame(produce(size))
 	go func() { _, _ = c.Write(frame[:part]) }()
@@ -102,7 +102,7 @@ func TestAnnouncedRequestsTakeNoMemory(t *testing.T) {
 		}
 		synctest.Wait()
 		if used := f.frames.used(); used != 0 {
-			t.Errorf("%d bytes are taken for nothing", used)
+			t.Errorf("%d bytes are reserved for data that has not arrived", used)
 		}
 		begin := time.Now()
 		c := f.pipes.dial(t)
@@ -114,9 +114,9 @@ func TestAnnouncedRequestsTakeNoMemory(t *testing.T) {
 	})
 }
 
-// TestStalledRequestsGiveWay: clients that have sent most of their requests, and nothing since, hold nearly all the memory. They stay
-// while nobody else needs it, and go when somebody does.
-func TestStalledRequestsGiveWay(t *testing.T) {
+// TestStalledRequestsAreEvicted lets clients that stall in mid-request hold nearly all the memory. They must be
+// disconnected only when another request needs it.
+func TestStalledRequestsAreEvicted(t *testing.T) {
 	const bytesMax = 32 << 20
 	for _, c := range []struct {
 		name              string
@@ -133,13 +133,13 @@ func TestStalledRequestsGiveWay(t *testing.T) {
 				pause(2 * stuckAfter)
 				f.expectOpen(t, c.clients)
 				if text := f.logs.text(); text != "" {
-					t.Errorf("log before anybody waits: %s", text)
+					t.Errorf("log before any request waits for memory: %s", text)
 				}
 				begin := time.Now()
 				other := f.pipes.dial(t)
 				go other.send(produce(20 << 20))
 				other.expect(1)
-				if d := time.Since(begin); d > attendEvery {
+				if d := time.Since(begin); d > watchdogInterval {
 					t.Errorf("another request waited %s for clients that had stopped long before", d)
 				}
 				f.expectOpen(t, 1)
@@ -151,7 +151,8 @@ func TestStalledRequestsGiveWay(t *testing.T) {
 	}
 }
 
-// TestSlowRequestsSucceed: large requests over slow links are read, beside each other and beside ones that stop.
+// TestSlowRequestsSucceed checks that concurrent large requests over slow links complete, even while other clients
+// stall.
 func TestSlowRequestsSucceed(t *testing.T) {
 	bubble(t, echo, Options{InFlightBytesMax: 32 << 20}, func(t *testing.T, f *fixture) {
 		for range 5 {
@@ -169,7 +170,7 @@ func TestSlowRequestsSucceed(t *testing.T) {
 			})
 			wg.Go(func() {
 				if n, _, err := c.receive(); n != 1 || err != nil {
-					t.Errorf("request %d: got answer %d, %v", i, n, err)
+					t.Errorf("request %d: got response %d, %v", i, n, err)
 				}
 			})
 		}
@@ -177,10 +178,11 @@ func TestSlowRequestsSucceed(t *testing.T) {
 	})
 }
 
-// TestClientThatLeavesWhileWaiting: a reader that waits for memory, or for room in its queue, gives up soon after its client has left.
-func TestClientThatLeavesWhileWaiting(t *testing.T) {
+// TestDisconnectWhileBlocked checks that a reader which is blocked on memory or on a full queue exits soon after its
+// client disconnects.
+func TestDisconnectWhileBlocked(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("not noticed here")
+		t.Skip("only Linux detects a disconnect without reading")
 	}
 	for _, what := range []string{"memory", "queue"} {
 		t.Run(what, func(t *testing.T) {
@@ -225,8 +227,9 @@ func TestClientThatLeavesWhileWaiting(t *testing.T) {
 	}
 }
 
-// TestUnreadAnswersGiveWay: clients that do not read large answers hold all the memory for answers, until others need it.
-func TestUnreadAnswersGiveWay(t *testing.T) {
+// TestSlowReadersAreEvicted lets clients that do not read their responses hold all the response memory. They must be
+// disconnected only when another response needs it.
+func TestSlowReadersAreEvicted(t *testing.T) {
 	const size = 8 << 20
 	handler := func(_ context.Context, r *wire.Request) wire.Reply {
 		return waitFunc(func(ctx context.Context) (wire.Response, error) {
@@ -246,8 +249,8 @@ func TestUnreadAnswersGiveWay(t *testing.T) {
 		c := f.pipes.dial(t)
 		c.send(cluster())
 		c.expect(1)
-		if d := time.Since(begin); d > attendEvery {
-			t.Errorf("another answer waited %s", d)
+		if d := time.Since(begin); d > watchdogInterval {
+			t.Errorf("another response waited %s", d)
 		}
 		synctest.Wait()
 		f.expectOpen(t, 1)
@@ -257,7 +260,7 @@ func TestUnreadAnswersGiveWay(t *testing.T) {
 	})
 }
 
-// budgeted is an answer that gives its memory back when it is sent or dropped.
+// budgeted is a response that releases its memory when it is sent or dropped.
 type budgeted struct {
 	pieces
 	budget *wire.Budget
@@ -265,8 +268,8 @@ type budgeted struct {
 
 func (b *budgeted) Release() { b.budget.Release(int64(b.bytes)) }
 
-// TestWaitForMemoryHasAnEnd: where the memory never comes, a client is told so by the end of its connection.
-func TestWaitForMemoryHasAnEnd(t *testing.T) {
+// TestWaitForMemoryTimesOut checks that a connection is closed if memory for its request never becomes available.
+func TestWaitForMemoryTimesOut(t *testing.T) {
 	var release chan struct{}
 	handler := func(_ context.Context, r *wire.Request) wire.Reply { <-release; return wire.Ready(answer(r)) }
 	synctest.Test(t, func(t *testing.T) {
@@ -289,7 +292,7 @@ func TestWaitForMemoryHasAnEnd(t *testing.T) {
 	})
 }
 
-// BenchmarkLarge is a large request and its answer over loopback, client and server together.
+// BenchmarkLarge measures the round trip of a large request over loopback, including the client's work.
 func BenchmarkLarge(b *testing.B) {
 	for _, c := range []struct {
 		name string
@@ -314,9 +317,9 @@ func BenchmarkLarge(b *testing.B) {
 	}
 }
 
-// TestRequestThatWaitsForAnswersIsNotStalled: a client has sent all of its request, which waits for the answers to those before. That others
-// wait for its memory is not its fault.
-func TestRequestThatWaitsForAnswersIsNotStalled(t *testing.T) {
+// TestQueuedRequestIsNotStalled checks that a fully received request does not count as stalled while it waits for
+// earlier responses, even if other requests need its memory.
+func TestQueuedRequestIsNotStalled(t *testing.T) {
 	var gate chan struct{}
 	handler := func(_ context.Context, r *wire.Request) wire.Reply { return later{Response: answer(r), gate: gate} }
 	request := func() kmsg.Request {
@@ -335,7 +338,7 @@ func TestRequestThatWaitsForAnswersIsNotStalled(t *testing.T) {
 		}
 		other := f.pipes.dial(t)
 		go other.send(produce(600 << 10))
-		pause(2 * stuckAfter) // the disk is slow
+		pause(2 * stuckAfter) // simulate a slow disk
 		close(gate)
 		c.expect(1)
 		c.expect(2)
@@ -343,8 +346,9 @@ func TestRequestThatWaitsForAnswersIsNotStalled(t *testing.T) {
 	})
 }
 
-// TestSlowReaderOfALargeAnswerIsServed: also of an answer that is not in segments it is seen that the client reads it.
-func TestSlowReaderOfALargeAnswerIsServed(t *testing.T) {
+// TestSlowReaderOfLargeResponse checks that the watchdog sees a slow client's progress even if the response is a single
+// buffer.
+func TestSlowReaderOfLargeResponse(t *testing.T) {
 	const size = 16 << 20
 	handler := func(ctx context.Context, r *wire.Request) wire.Reply {
 		if r.Key == 60 {

@@ -18,7 +18,7 @@ import (
 // handshakeMax is how long a TLS handshake may take.
 const handshakeMax = 10 * time.Second
 
-// handshakeFault is what went wrong in a handshake.
+// handshakeFault classifies the cause of a failed TLS handshake.
 type handshakeFault uint8
 
 const (
@@ -27,20 +27,21 @@ const (
 	faultVersion
 	faultSuite
 	faultRefused
-	faultRefusedUntimely
+	faultRefusedExpired
 	faultRefusedName
 	faultRefusedSigner
 	faultNoCertificate
 	faultCertificate
-	faultUntimely
+	faultExpired
 	faultSigner
 	faultPrincipal
 	faultSlow
-	faultLeft
+	faultDisconnected
 	handshakeFaults
 )
 
-// handshakeFaultText says it, and what to do if that is always the same. The error that follows in the log has the rest.
+// handshakeFaultText describes each fault for the log, with the remedy if there is a general one. The error attribute
+// of the log line provides the details.
 var handshakeFaultText = [handshakeFaults]string{
 	"the TLS handshake failed",
 	"the client speaks plain text, and the listener TLS: the client needs security.protocol=SSL or SASL_SSL, or another port",
@@ -59,7 +60,8 @@ var handshakeFaultText = [handshakeFaults]string{
 	"the client left in the middle of the TLS handshake: it may refuse the certificate of the broker",
 }
 
-// faultsByText are errors of crypto/tls that have no type, by what their text has. If another Go says it otherwise they are faultOther.
+// faultsByText recognizes untyped crypto/tls errors by a substring. If a Go release rewords one, it is classified as
+// faultOther.
 var faultsByText = []struct {
 	text  string
 	fault handshakeFault
@@ -69,13 +71,14 @@ var faultsByText = []struct {
 	{"no cipher suite supported", faultSuite},
 }
 
-// identify learns who the client is, as far as it need not log in for that. With an error the connection is to end.
+// identify performs the TLS handshake, if any, and sets the session's principal unless the listener uses SASL. If it
+// returns an error, the caller must close the connection.
 func (c *conn) identify(l *Listener) (reason metrics.CloseReason, err error) {
-	if known, is := c.nc.(inner); is {
+	if known, is := c.nc.(inProcessConn); is {
 		c.session.Principal, c.session.Expires = known.principal, known.expires
 		return 0, nil
 	}
-	s, ok := c.nc.(*secure)
+	s, ok := c.nc.(*tlsConn)
 	if !ok {
 		if !l.Login {
 			c.session.Principal = wire.Anonymous
@@ -103,14 +106,14 @@ func (c *conn) identify(l *Listener) (reason metrics.CloseReason, err error) {
 	c.session.Principal = wire.Anonymous
 	if shown := s.ConnectionState().PeerCertificates; len(shown) > 0 && l.Principal != nil {
 		if c.session.Principal, err = l.Principal(shown[0]); err != nil {
-			c.complain(faultPrincipal, err, "certificate", shown[0].Subject.String())
+			c.logHandshakeFault(faultPrincipal, err, "certificate", shown[0].Subject.String())
 			return metrics.CloseHandshake, err
 		}
 	}
 	return 0, nil
 }
 
-func (c *conn) handshake(s *secure) error {
+func (c *conn) handshake(s *tlsConn) error {
 	c.writeDeadline = time.Now().Add(handshakeMax)
 	if err := c.setReadDeadline(c.writeDeadline); err != nil {
 		return err
@@ -118,27 +121,27 @@ func (c *conn) handshake(s *secure) error {
 	if err := s.SetWriteDeadline(c.writeDeadline); err != nil {
 		return err
 	}
-	s.socket.patient.Store(true)
-	defer s.socket.patient.Store(false)
-	s.socket.heard = make([]byte, 0, alertRecordBytes)
-	defer func() { s.socket.heard = nil }()
+	s.socket.mayBlock.Store(true)
+	defer s.socket.mayBlock.Store(false)
+	s.socket.lastRead = make([]byte, 0, alertRecordBytes)
+	defer func() { s.socket.lastRead = nil }()
 	err := s.Handshake()
-	if alert, ok := alertInClear(s.socket.heard); ok && err != nil {
+	if alert, ok := plaintextAlert(s.socket.lastRead); ok && err != nil {
 		return &net.OpError{Op: remoteError, Err: alert}
 	}
 	return err
 }
 
 const (
-	// alertRecordBytes is the length of a record with an alert that is not encrypted.
+	// alertRecordBytes is the length of an unencrypted TLS alert record.
 	alertRecordBytes = 7
-	// remoteError is how crypto/tls calls an alert of the other side.
+	// remoteError is the net.OpError.Op that crypto/tls uses for an alert from the peer.
 	remoteError = "remote error"
 )
 
-// alertInClear reads the alert that a client sent last. OpenSSL does not encrypt it yet when it refuses a certificate in TLS 1.3, where
-// crypto/tls expects nothing else, and takes it for a damaged record.
-func alertInClear(record []byte) (alert tls.AlertError, ok bool) {
+// plaintextAlert parses record as an unencrypted fatal alert. OpenSSL sends one when it rejects a certificate in TLS
+// 1.3. crypto/tls expects encrypted records at that point, and would report a corrupt record.
+func plaintextAlert(record []byte) (alert tls.AlertError, ok bool) {
 	const typeAlert, fatal = 21, 2
 	if len(record) != alertRecordBytes || record[0] != typeAlert || record[3] != 0 || record[4] != 2 || record[5] != fatal {
 		return 0, false
@@ -146,8 +149,9 @@ func alertInClear(record []byte) (alert tls.AlertError, ok bool) {
 	return tls.AlertError(record[6]), true
 }
 
-// handshakeFailed tells the log why, unless nobody has to know.
-func (c *conn) handshakeFailed(l *Listener, s *secure, err error) metrics.CloseReason {
+// handshakeFailed logs the cause of a failed handshake and returns the close reason. Shutdowns and port probes are not
+// logged.
+func (c *conn) handshakeFailed(l *Listener, s *tlsConn, err error) metrics.CloseReason {
 	var header tls.RecordHeaderError
 	var certificate *tls.CertificateVerificationError
 	var network *net.OpError
@@ -155,19 +159,19 @@ func (c *conn) handshakeFailed(l *Listener, s *secure, err error) metrics.CloseR
 	case c.server.drainCtx.Err() != nil:
 		return metrics.CloseShutdown
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.complain(faultSlow, err)
-	case errors.As(err, &header) && header.Conn != nil: // the first bytes were not of TLS
-		c.complain(faultPlainText, err, "first", string(header.RecordHeader[:]))
+		c.logHandshakeFault(faultSlow, err)
+	case errors.As(err, &header) && header.Conn != nil: // the first bytes were not TLS
+		c.logHandshakeFault(faultPlainText, err, "first", string(header.RecordHeader[:]))
 	case errors.As(err, &certificate):
-		c.complain(faultOfClient(certificate.Err), err, "certificate", certificate.UnverifiedCertificates[0].Subject.String())
+		c.logHandshakeFault(faultOfClient(certificate.Err), err, "certificate", certificate.UnverifiedCertificates[0].Subject.String())
 	case errors.As(err, &network) && network.Op == remoteError:
 		name := s.ConnectionState().ServerName
-		c.complain(faultOfAlert(network.Err, shownBy(l.TLS), name, time.Now()), err, "connects_to", name)
+		c.logHandshakeFault(faultOfAlert(network.Err, serverCertificate(l.TLS), name, time.Now()), err, "connects_to", name)
 	case network != nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		if s.ConnectionState().Version == 0 {
-			return metrics.CloseByClient // before it had said hello, as those do who look whether somebody listens
+			return metrics.CloseByClient // closed before the ClientHello, as port probes do
 		}
-		c.complain(faultLeft, err)
+		c.logHandshakeFault(faultDisconnected, err)
 	default:
 		fault := faultOther
 		for _, f := range faultsByText {
@@ -175,25 +179,25 @@ func (c *conn) handshakeFailed(l *Listener, s *secure, err error) metrics.CloseR
 				fault = f.fault
 			}
 		}
-		c.complain(fault, err)
+		c.logHandshakeFault(fault, err)
 	}
 	return metrics.CloseHandshake
 }
 
-// faultOfClient says what is wrong with the certificate of a client.
+// faultOfClient classifies the error from verifying a client certificate.
 func faultOfClient(err error) handshakeFault {
 	var invalid x509.CertificateInvalidError
 	var signer x509.UnknownAuthorityError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return faultUntimely
+		return faultExpired
 	case errors.As(err, &signer):
 		return faultSigner
 	}
 	return faultCertificate
 }
 
-// Alerts by which a client ends a handshake (RFC 8446, section 6).
+// Alerts with which a client aborts a handshake (RFC 8446, section 6).
 const (
 	alertBadCertificate     tls.AlertError = 42
 	alertUnsupported        tls.AlertError = 43
@@ -204,30 +208,32 @@ const (
 	alertProtocolVersion    tls.AlertError = 70
 )
 
-// faultOfAlert says what a client means by an alert. Many have the same one for all that can be wrong with a certificate, so what was shown to it
-// is looked at too. name is what the client connects to, if it says so.
+// faultOfAlert classifies an alert from a client. Many clients send the same alert for every certificate problem, so it
+// also inspects the certificate that the broker presented. name is the server name that the client requested (SNI), if
+// any.
 func faultOfAlert(alert error, shown *x509.Certificate, name string, now time.Time) handshakeFault {
-	is := func(a tls.AlertError) bool { return alert.Error() == a.Error() } // its type is not exported, but says the same
+	// Compare the texts, because crypto/tls does not export the type of a received alert.
+	is := func(a tls.AlertError) bool { return alert.Error() == a.Error() }
 	switch {
 	case is(alertProtocolVersion):
 		return faultVersion
 	case is(alertExpired):
-		return faultRefusedUntimely
+		return faultRefusedExpired
 	case is(alertUnknownCA):
 		return faultRefusedSigner
 	case !is(alertBadCertificate) && !is(alertUnsupported) && !is(alertRevoked) && !is(alertCertificateUnknown):
 		return faultOther
 	case shown == nil:
 	case now.Before(shown.NotBefore) || now.After(shown.NotAfter):
-		return faultRefusedUntimely
+		return faultRefusedExpired
 	case name != "" && shown.VerifyHostname(name) != nil && (len(shown.DNSNames) > 0 || !strings.EqualFold(shown.Subject.CommonName, name)):
 		return faultRefusedName
 	}
 	return faultRefused
 }
 
-// shownBy is the certificate that clients are shown; nil: it is not known.
-func shownBy(config *tls.Config) *x509.Certificate {
+// serverCertificate returns the certificate that is presented to clients, or nil if it is unknown.
+func serverCertificate(config *tls.Config) *x509.Certificate {
 	if config.GetConfigForClient != nil {
 		if current, err := config.GetConfigForClient(&tls.ClientHelloInfo{}); err == nil && current != nil {
 			config = current
@@ -239,7 +245,7 @@ func shownBy(config *tls.Config) *x509.Certificate {
 	return config.Certificates[0].Leaf
 }
 
-func (c *conn) complain(f handshakeFault, err error, args ...any) {
+func (c *conn) logHandshakeFault(f handshakeFault, err error, args ...any) {
 	args = append(args, "from", c.session.RemoteAddr, "listener", c.session.Listener, "error", err)
 	c.server.handshakeFaults[f].warn(c.server.options.Logger, "connection closed: "+handshakeFaultText[f], args...)
 }

@@ -15,7 +15,7 @@ import (
 	"ottla/internal/wire"
 )
 
-// dialRaw connects a client that does as it likes.
+// dialRaw returns a raw connection, on which the test can send arbitrary bytes.
 func (p *pipes) dialRaw(t testing.TB) net.Conn { return p.dial(t).Conn }
 
 // inTLS runs a server with TLS on pipes, in virtual time.
@@ -31,99 +31,100 @@ func inTLS(t *testing.T, handler script, test func(t *testing.T, f *fixture, l *
 	})
 }
 
-// leaver reads the answer to its hello and leaves.
-type leaver struct{ net.Conn }
+// closingConn reads the response to its ClientHello and disconnects.
+type closingConn struct{ net.Conn }
 
-func (l leaver) Read([]byte) (int, error) {
+func (l closingConn) Read([]byte) (int, error) {
 	_, _ = l.Conn.Read(make([]byte, 64<<10))
 	_ = l.Close()
 	return 0, io.EOF
 }
 
-// refuser reads the answer to its hello and refuses it without encryption, as OpenSSL does.
-type refuser struct{ net.Conn }
+// alertingConn reads the response to its ClientHello and rejects it with an unencrypted alert, as OpenSSL does.
+type alertingConn struct{ net.Conn }
 
-func (r refuser) Read([]byte) (int, error) {
+func (r alertingConn) Read([]byte) (int, error) {
 	_, _ = r.Conn.Read(make([]byte, 64<<10))
 	_, _ = r.Conn.Write([]byte{21, 3, 3, 0, 2, 2, byte(alertUnknownCA)})
 	_, _ = io.Copy(io.Discard, r.Conn)
 	return 0, io.EOF
 }
 
-// setting is what a wrong client of a test can change.
-type setting struct {
+// tlsSetup holds the configurations that a test case can change to make the handshake fail.
+type tlsSetup struct {
 	server, client *tls.Config
 	a, stranger    *authority
 }
 
-// shake does a handshake and reads on: with TLS 1.3, what the broker thinks of a certificate comes later.
-func shake(c net.Conn, s setting) {
+// handshakeAndDrain performs a handshake and keeps reading, because in TLS 1.3 the rejection of a client certificate
+// arrives afterwards.
+func handshakeAndDrain(c net.Conn, s tlsSetup) {
 	_, _ = io.Copy(io.Discard, tls.Client(c, s.client))
 	_, _ = io.Copy(io.Discard, c)
 }
 
-func write(text string) func(net.Conn, setting) {
-	return func(c net.Conn, _ setting) {
+func write(text string) func(net.Conn, tlsSetup) {
+	return func(c net.Conn, _ tlsSetup) {
 		_, _ = io.WriteString(c, text)
 		_, _ = io.Copy(io.Discard, c)
 	}
 }
 
 var wrongClients = map[string]struct {
-	prepare func(t *testing.T, s setting)
-	act     func(net.Conn, setting)
+	prepare func(t *testing.T, s tlsSetup)
+	act     func(net.Conn, tlsSetup)
 	lines   int
 	want    []string
 }{
 	"Kafka in plain text": {nil, write(string((&client{}).frame(cluster()))), 1, []string{"speaks plain text", "SASL_SSL"}},
 	"HTTP":                {nil, write("GET / HTTP/1.1\r\n\r\n"), 1, []string{"speaks plain text", `first="GET /"`}},
-	"the client does not know who signed": {func(_ *testing.T, s setting) { s.client.RootCAs = s.stranger.pool }, shake, 1,
+	"the client does not trust the CA": {func(_ *testing.T, s tlsSetup) { s.client.RootCAs = s.stranger.pool }, handshakeAndDrain, 1,
 		[]string{"the client refuses the certificate of the broker: the client must know who signed it", "bad certificate"}},
-	"another name": {func(_ *testing.T, s setting) { s.client.ServerName = "elsewhere" }, shake, 1,
+	"another name": {func(_ *testing.T, s tlsSetup) { s.client.ServerName = "elsewhere" }, handshakeAndDrain, 1,
 		[]string{"the name that it connects to is not in it", "connects_to=elsewhere"}},
-	"the broker's certificate is expired": {func(t *testing.T, s setting) { s.server.Certificates = []tls.Certificate{s.a.broker(t, -time.Hour)} }, shake, 1,
+	"the broker's certificate is expired": {func(t *testing.T, s tlsSetup) { s.server.Certificates = []tls.Certificate{s.a.broker(t, -time.Hour)} }, handshakeAndDrain, 1,
 		[]string{"the client refuses the certificate of the broker: it has expired"}},
-	"no certificate": {func(_ *testing.T, s setting) { s.server.ClientAuth = tls.RequireAndVerifyClientCert }, shake, 1,
+	"no certificate": {func(_ *testing.T, s tlsSetup) { s.server.ClientAuth = tls.RequireAndVerifyClientCert }, handshakeAndDrain, 1,
 		[]string{"the client shows no certificate", "ssl.client.auth"}},
-	"no certificate, TLS 1.2": {func(_ *testing.T, s setting) {
+	"no certificate, TLS 1.2": {func(_ *testing.T, s tlsSetup) {
 		s.server.ClientAuth, s.client.MaxVersion = tls.RequireAndVerifyClientCert, tls.VersionTLS12
-	}, shake, 1, []string{"the client shows no certificate"}},
-	"a certificate for servers": {func(t *testing.T, s setting) {
+	}, handshakeAndDrain, 1, []string{"the client shows no certificate"}},
+	"a certificate for servers": {func(t *testing.T, s tlsSetup) {
 		s.server.ClientAuth = tls.RequireAndVerifyClientCert
 		s.client.Certificates = []tls.Certificate{s.a.sign(t, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, time.Hour)}
-	}, shake, 1, []string{"the certificate of the client is refused\"", "incompatible key usage"}},
-	"expired certificate": {func(t *testing.T, s setting) {
+	}, handshakeAndDrain, 1, []string{"the certificate of the client is refused\"", "incompatible key usage"}},
+	"expired certificate": {func(t *testing.T, s tlsSetup) {
 		s.server.ClientAuth = tls.VerifyClientCertIfGiven
 		s.client.Certificates = []tls.Certificate{s.a.client(t, "bob", -time.Hour)}
-	}, shake, 1, []string{"the certificate of the client is refused: it has expired", "CN=bob"}},
-	"unknown certificate": {func(t *testing.T, s setting) {
+	}, handshakeAndDrain, 1, []string{"the certificate of the client is refused: it has expired", "CN=bob"}},
+	"unknown certificate": {func(t *testing.T, s tlsSetup) {
 		s.server.ClientAuth = tls.RequireAndVerifyClientCert
 		mallory := s.stranger.client(t, "mal\nlory", time.Hour)
 		s.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &mallory, nil }
-	}, shake, 1, []string{"the certificate of the client is refused: who signed it is not in ssl.truststore.location", "mal"}},
-	"old TLS": {func(_ *testing.T, s setting) {
+	}, handshakeAndDrain, 1, []string{"the certificate of the client is refused: who signed it is not in ssl.truststore.location", "mal"}},
+	"old TLS": {func(_ *testing.T, s tlsSetup) {
 		s.client.MinVersion, s.client.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
-	}, shake, 1,
+	}, handshakeAndDrain, 1,
 		[]string{"no version of TLS in common", "unsupported versions"}},
-	"another cipher suite": {func(_ *testing.T, s setting) {
+	"another cipher suite": {func(_ *testing.T, s tlsSetup) {
 		s.client.MaxVersion, s.client.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}
 		s.server.CipherSuites = []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384}
-	}, shake, 1, []string{"no cipher suite in common"}},
-	"silence":     {nil, write(""), 1, []string{"took too long"}},
-	"half a word": {nil, write("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"), 1, []string{"took too long"}},
-	"left after the answer": {nil, func(c net.Conn, s setting) { _ = tls.Client(leaver{c}, s.client).Handshake() }, 1,
+	}, handshakeAndDrain, 1, []string{"no cipher suite in common"}},
+	"silence":       {nil, write(""), 1, []string{"took too long"}},
+	"partial hello": {nil, write("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"), 1, []string{"took too long"}},
+	"disconnect after the ServerHello": {nil, func(c net.Conn, s tlsSetup) { _ = tls.Client(closingConn{c}, s.client).Handshake() }, 1,
 		[]string{"the client left in the middle"}},
-	"OpenSSL does not know who signed": {nil, func(c net.Conn, s setting) { _ = tls.Client(refuser{c}, s.client).Handshake() }, 1,
+	"OpenSSL does not trust the CA": {nil, func(c net.Conn, s tlsSetup) { _ = tls.Client(alertingConn{c}, s.client).Handshake() }, 1,
 		[]string{"it does not know who signed it", "unknown certificate authority"}},
-	"left without a word": {nil, func(c net.Conn, _ setting) { synctest.Wait(); _ = c.Close() }, 0, nil},
+	"port probe": {nil, func(c net.Conn, _ tlsSetup) { synctest.Wait(); _ = c.Close() }, 0, nil},
 }
 
-// TestFailedHandshakesAreNamed: each kind of wrong client ends with one line that says what it was.
-func TestFailedHandshakesAreNamed(t *testing.T) {
+// TestFailedHandshakesAreLogged checks that each kind of failed handshake logs one line with its cause.
+func TestFailedHandshakesAreLogged(t *testing.T) {
 	for name, c := range wrongClients {
 		t.Run(name, func(t *testing.T) {
 			inTLS(t, echo, func(t *testing.T, f *fixture, l *Listener, config *tls.Config, a *authority) {
-				s := setting{l.TLS, config, a, newAuthority(t)}
+				s := tlsSetup{l.TLS, config, a, newAuthority(t)}
 				if c.prepare != nil {
 					c.prepare(t, s)
 				}
@@ -131,7 +132,7 @@ func TestFailedHandshakesAreNamed(t *testing.T) {
 				c.act(f.pipes.dialRaw(t), s)
 				synctest.Wait()
 				if took := time.Since(begin); took > handshakeMax {
-					t.Errorf("it took %s", took)
+					t.Errorf("the handshake took %s", took)
 				}
 				f.expectOpen(t, 0)
 				text := f.logs.text()
@@ -148,7 +149,7 @@ func TestFailedHandshakesAreNamed(t *testing.T) {
 	}
 }
 
-// TestFaultOfAlert: clients other than Go's have more than one alert for a certificate that they refuse.
+// TestFaultOfAlert covers the various alerts with which clients other than Go's reject a certificate.
 func TestFaultOfAlert(t *testing.T) {
 	shown := newAuthority(t).sign(t, &x509.Certificate{DNSNames: []string{"broker"}}, time.Hour).Leaf
 	for _, c := range []struct {
@@ -157,28 +158,28 @@ func TestFaultOfAlert(t *testing.T) {
 		after time.Duration
 		want  handshakeFault
 	}{
-		{alertUnknownCA, "elsewhere", 0, faultRefusedSigner}, {alertExpired, "broker", 0, faultRefusedUntimely}, {alertProtocolVersion, "", 0, faultVersion},
+		{alertUnknownCA, "elsewhere", 0, faultRefusedSigner}, {alertExpired, "broker", 0, faultRefusedExpired}, {alertProtocolVersion, "", 0, faultVersion},
 		{alertCertificateUnknown, "broker", 0, faultRefused}, {alertCertificateUnknown, "", 0, faultRefused}, {alertCertificateUnknown, "elsewhere", 0, faultRefusedName},
-		{alertCertificateUnknown, "broker", 2 * time.Hour, faultRefusedUntimely}, {40, "elsewhere", 2 * time.Hour, faultOther},
+		{alertCertificateUnknown, "broker", 2 * time.Hour, faultRefusedExpired}, {40, "elsewhere", 2 * time.Hour, faultOther},
 	} {
 		if got := faultOfAlert(c.alert, shown, c.name, time.Now().Add(c.after)); got != c.want {
 			t.Errorf("%+v: %q", c, handshakeFaultText[got])
 		}
 	}
 	current := &tls.Config{Certificates: []tls.Certificate{{Leaf: shown}}}
-	if got := shownBy(&tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }}); got != shown {
+	if got := serverCertificate(&tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current, nil }}); got != shown {
 		t.Errorf("clients are shown %+v", got)
 	}
 }
 
-// TestSlowHandshakesStopNobody: others are served while one says nothing.
-func TestSlowHandshakesStopNobody(t *testing.T) {
+// TestSlowHandshakesDoNotBlock checks that clients which stall in the handshake do not delay other clients.
+func TestSlowHandshakesDoNotBlock(t *testing.T) {
 	inTLS(t, echo, func(t *testing.T, f *fixture, _ *Listener, config *tls.Config, _ *authority) {
 		for range 5 {
 			f.pipes.dialRaw(t)
 		}
 		synctest.Wait()
-		f.expectOpen(t, 5) // they count from the start
+		f.expectOpen(t, 5) // connections count as open before their handshake
 		begin := time.Now()
 		c := newClient(t, tls.Client(f.pipes.dialRaw(t), config))
 		c.send(cluster())
@@ -200,13 +201,13 @@ func TestPrincipals(t *testing.T) {
 		name, certificate string
 		login, plain      bool
 		principal         func(*x509.Certificate) (string, error)
-		want              string // closed: none
+		want              string // the principal, or "closed" if the connection is rejected
 	}{
 		{name: "plain text", plain: true, want: wire.Anonymous},
 		{name: "plain text with a login", plain: true, login: true, want: ""},
 		{name: "no certificate", principal: named, want: wire.Anonymous},
 		{name: "a certificate", certificate: "alice", principal: named, want: "User:alice"},
-		{name: "a certificate that nobody looks at", certificate: "alice", want: wire.Anonymous},
+		{name: "a certificate without principal mapping", certificate: "alice", want: wire.Anonymous},
 		{name: "a certificate and a login", certificate: "alice", principal: named, login: true, want: ""},
 		{name: "a name without a user", certificate: "nobody", principal: named, want: "closed"},
 	} {
@@ -245,11 +246,11 @@ func TestPrincipals(t *testing.T) {
 	}
 }
 
-// TestTLSToPlainText is a client with TLS at a listener without.
+// TestTLSToPlainText checks the log message for a TLS client on a plaintext listener.
 func TestTLSToPlainText(t *testing.T) {
 	bubble(t, echo, Options{}, func(t *testing.T, f *fixture) {
 		if err := tls.Client(f.pipes.dialRaw(t), &tls.Config{ServerName: "x"}).Handshake(); err == nil {
-			t.Error("a handshake with nobody")
+			t.Error("a TLS handshake succeeded on a plaintext listener")
 		}
 		synctest.Wait()
 		if text := f.logs.text(); !strings.Contains(text, "looks like TLS") || !strings.Contains(text, "SASL_PLAINTEXT") {

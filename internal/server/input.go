@@ -48,7 +48,7 @@ func (in *input) fill() error {
 
 // rest is fill for whoever waits long: it takes little of the stack before there is something.
 func (in *input) rest() error {
-	if s, ok := in.nc.(*secure); ok && in.raw != nil && s.empty {
+	if s, ok := in.nc.(*tlsConn); ok && in.raw != nil && s.empty {
 		if err := in.raw.Read(readable); err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func TestInputIsTheStream(t *testing.T) {
 	serverConfig, clientConfig := withTLS(t)
 	kinds["TLS"] = func() (near, far net.Conn) {
 		near, far = kinds["socket"]()
-		s := newSecure(far, serverConfig, &buffers{})
+		s := newTLSConn(far, serverConfig, &buffers{})
 		done := make(chan error)
 		go func() { done <- s.Handshake() }()
 		c := tls.Client(near, clientConfig)

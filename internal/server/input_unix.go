@@ -19,7 +19,7 @@ func (in *input) tryRead(fd uintptr) bool {
 	room := in.room()
 	var n int
 	var err error
-	if s, ok := in.nc.(*secure); ok {
+	if s, ok := in.nc.(*tlsConn); ok {
 		n, err = s.tryRead(fd, room)
 	} else {
 		n, err = readNow(fd, room)

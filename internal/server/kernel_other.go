@@ -2,8 +2,8 @@
 
 package server
 
-// gone is not known here before what the client has sent is read.
-func (in *input) gone() bool { return false }
+// peerClosed always returns false on this platform, where a disconnect is noticed only after the pending data is read.
+func (in *input) peerClosed() bool { return false }
 
-// mapFrame returns memory for a large frame, which takes it all at once here.
+// mapFrame returns a buffer for a large frame. On this platform it is allocated in full up front.
 func mapFrame(n int) (b []byte, unmap func()) { return make([]byte, n), func() {} }

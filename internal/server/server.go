@@ -125,7 +125,7 @@ type Server struct {
 	delayed atomic.Int32 // connections that were refused, and are closed later
 
 	apart atomic.Int32  // readers that wait for something else than their client
-	waits chan struct{} // wakes attend
+	waits chan struct{} // wakes the watchdog
 
 	rejections, acceptFailures, badConnections, failedRequests, slowReaders, stuckClients, expiredLogins quietLog
 	handshakeFaults                                                                                      [handshakeFaults]quietLog
@@ -138,7 +138,7 @@ type Server struct {
 
 	started  time.Time // what connections count their time from
 	sessions atomic.Uint64
-	running  sync.WaitGroup // accept loops, connections and attend
+	running  sync.WaitGroup // accept loops, connections and the watchdog
 	mu       struct {
 		sync.Mutex
 		draining    bool
@@ -164,7 +164,7 @@ func Start(o Options) (*Server, error) {
 		responses:   wire.NewBudget(o.ResponseBytesMax),
 		waits:       make(chan struct{}, 1),
 	}
-	s.responses.OnWait(s.waiting)
+	s.responses.OnWait(s.wakeWatchdog)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.drainCtx, s.drain = context.WithCancel(s.ctx)
 	s.mu.connections = map[*conn]struct{}{}
@@ -178,7 +178,7 @@ func Start(o Options) (*Server, error) {
 		}
 		s.listeners = append(s.listeners, bound)
 	}
-	s.running.Go(s.attend)
+	s.running.Go(s.watchdog)
 	for i, l := range s.listeners {
 		s.running.Go(func() { s.accept(l, &s.options.Listeners[i]) })
 	}

@@ -307,7 +307,7 @@ func (w *writer) sendPieces(until time.Time) (sent int64, err error) {
 
 // writeBuffers writes all of v, and uses it up.
 func (w *writer) writeBuffers(v net.Buffers) (int64, error) {
-	if s, ok := w.conn.nc.(*secure); ok {
+	if s, ok := w.conn.nc.(*tlsConn); ok {
 		return s.writeBuffers(v)
 	}
 	return v.WriteTo(w.conn.nc)

@@ -14,13 +14,13 @@ import (
 	"ottla/internal/wire"
 )
 
-// TestPiecesAreTheStream: whatever the sizes of an answer's pieces, it arrives as it is, in few writes.
-func TestPiecesAreTheStream(t *testing.T) {
+// TestWriteBuffers checks that a response arrives intact and in few writes, whatever the sizes of its buffers.
+func TestWriteBuffers(t *testing.T) {
 	serverConfig, clientConfig := withTLS(t)
-	serverConfig.SessionTicketsDisabled = true // they would wait in the pipe
+	serverConfig.SessionTicketsDisabled = true // unread tickets would block the pipe
 	near, far := net.Pipe()
 	counted := &counting{Conn: far}
-	s, c := newSecure(counted, serverConfig, &buffers{}), tls.Client(near, clientConfig)
+	s, c := newTLSConn(counted, serverConfig, &buffers{}), tls.Client(near, clientConfig)
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.Handshake() })
 	if err := c.Handshake(); err != nil {
@@ -57,28 +57,29 @@ func TestPiecesAreTheStream(t *testing.T) {
 	}
 }
 
-// records keeps the type of the last record that came.
-type records struct {
+// recordingConn records the raw bytes that are read from it.
+type recordingConn struct {
 	net.Conn
 	got []byte
 }
 
-func (r *records) Read(b []byte) (int, error) {
+func (r *recordingConn) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
 	r.got = append(r.got, b[:n]...)
 	return n, err
 }
 
-// TestFarewell: the end of a connection is said, so that clients can tell it from one that was cut.
-func TestFarewell(t *testing.T) {
+// TestCloseNotify checks that the server sends a close_notify alert, so that clients can distinguish a shutdown from a
+// broken connection.
+func TestCloseNotify(t *testing.T) {
 	f := startTCP(t, echo, true)
 	config := f.client.Clone()
-	config.MaxVersion = tls.VersionTLS12 // where the type of a record can be seen
+	config.MaxVersion = tls.VersionTLS12 // TLS 1.2 does not encrypt the record type
 	nc, err := net.Dial("tcp", f.Addrs()[0].String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &records{Conn: nc}
+	r := &recordingConn{Conn: nc}
 	c := newClient(t, tls.Client(r, config))
 	c.send(cluster())
 	c.expect(1)
@@ -92,14 +93,14 @@ func TestFarewell(t *testing.T) {
 	}
 }
 
-// together is a connection whose writes leave at once when it is told so.
-type together struct {
+// bufferingConn can buffer its writes, so that a test can send them together.
+type bufferingConn struct {
 	net.Conn
 	holds bool
 	held  []byte
 }
 
-func (w *together) Write(b []byte) (int, error) {
+func (w *bufferingConn) Write(b []byte) (int, error) {
 	if !w.holds {
 		return w.Conn.Write(b)
 	}
@@ -107,13 +108,14 @@ func (w *together) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestWhatTLSHasReadIsServed: a request that came with the one before is not in the socket any more when the connection goes to rest.
-func TestWhatTLSHasReadIsServed(t *testing.T) {
+// TestRequestBufferedByTLSIsServed checks that a pipelined request is served if it is in the buffer of crypto/tls, and
+// no longer in the socket, when the connection becomes idle.
+func TestRequestBufferedByTLSIsServed(t *testing.T) {
 	third := make(chan struct{})
 	f := startTCP(t, func(_ context.Context, r *wire.Request) wire.Reply {
 		switch r.CorrelationID {
 		case 2:
-			<-time.After(3 * quietSoon) // for the deadline to pass
+			<-time.After(3 * quietSoon) // let the read deadline pass
 			return later{Response: answer(r), gate: third}
 		case 3:
 			close(third)
@@ -124,7 +126,7 @@ func TestWhatTLSHasReadIsServed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &together{Conn: nc}
+	w := &bufferingConn{Conn: nc}
 	c := newClient(t, tls.Client(w, f.client))
 	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
