@@ -14,14 +14,15 @@ import (
 	"strings"
 )
 
-// Client is the side of a client in handshakes. Other than the standard library it takes a certificate whose only name is its common name, as
-// clients of Java and OpenSSL do.
+// Client dials TLS connections. Like Java and OpenSSL, and unlike the standard library, it accepts a certificate that
+// has its host name only in the common name.
 type Client struct {
-	TLS     *tls.Config // with InsecureSkipVerify nothing is checked
-	AnyName bool        // the certificate may be of another host; who has signed it is checked
+	TLS     *tls.Config // InsecureSkipVerify disables all checks
+	AnyName bool        // skip the host name check, but still verify the chain
 }
 
-// Dialer opens connections through d. The certificate must be for TLS.ServerName, or where that is empty for the host of the address.
+// Dialer returns a function that opens TLS connections through d. The certificate must be valid for TLS.ServerName or,
+// if that is empty, for the dialed host.
 func (c *Client) Dialer(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		config := c.TLS.Clone()
@@ -33,14 +34,15 @@ func (c *Client) Dialer(d *net.Dialer) func(ctx context.Context, network, addres
 			config.ServerName = host
 		}
 		if !config.InsecureSkipVerify {
-			config.InsecureSkipVerify = true // verify takes its place
+			config.InsecureSkipVerify = true // c.verify replaces the standard verification
 			config.VerifyConnection = func(state tls.ConnectionState) error { return c.verify(state.PeerCertificates, config.ServerName) }
 		}
 		return (&tls.Dialer{NetDialer: d, Config: config}).DialContext(ctx, network, address)
 	}
 }
 
-// Transport is http.DefaultTransport with the checks of a Client. Where there is a proxy they are the standard library's.
+// Transport returns a copy of http.DefaultTransport that verifies certificates as a Client does. Connections through a
+// proxy use the standard library's verification.
 func Transport() *http.Transport {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -53,34 +55,34 @@ func Transport() *http.Transport {
 	return t
 }
 
-// verify checks what a server shows: its own certificate, and behind it those between that and an authority.
-func (c *Client) verify(shown []*x509.Certificate, host string) error {
-	if len(shown) == 0 {
+// verify checks the chain that a server presented: its own certificate, followed by any intermediates.
+func (c *Client) verify(presented []*x509.Certificate, host string) error {
+	if len(presented) == 0 {
 		return errors.New("the server shows no certificate")
 	}
-	between := x509.NewCertPool()
-	for _, other := range shown[1:] {
-		between.AddCert(other)
+	intermediates := x509.NewCertPool()
+	for _, other := range presented[1:] {
+		intermediates.AddCert(other)
 	}
 	byCommonName, err := false, error(nil)
 	if !c.AnyName {
-		byCommonName, err = verifyHost(shown[0], host)
+		byCommonName, err = verifyHost(presented[0], host)
 	}
 	var chains [][]*x509.Certificate
 	if err == nil {
-		chains, err = shown[0].Verify(x509.VerifyOptions{Roots: c.TLS.RootCAs, Intermediates: between})
+		chains, err = presented[0].Verify(x509.VerifyOptions{Roots: c.TLS.RootCAs, Intermediates: intermediates})
 	}
-	if err == nil && byCommonName && !slices.ContainsFunc(chains, mayNameAnyHost) {
+	if err == nil && byCommonName && !slices.ContainsFunc(chains, isUnconstrained) {
 		err = errors.New("x509: the common name does not count, because an authority may sign for certain names only")
 	}
 	if err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: shown, Err: err}
+		return &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: err}
 	}
 	return nil
 }
 
-// verifyHost goes by the rules of Java's HostnameChecker: an address must be among the alternative names. A host name must match one of them,
-// or the common name if none of them is of the type DNS.
+// verifyHost follows the rules of Java's HostnameChecker. An IP address must be among the subject alternative names. A
+// host name must match an alternative DNS name or, if there is none, the common name.
 func verifyHost(c *x509.Certificate, host string) (byCommonName bool, err error) {
 	err = c.VerifyHostname(host)
 	if err == nil || net.ParseIP(strings.Trim(host, "[]")) != nil {
@@ -101,12 +103,14 @@ func verifyHost(c *x509.Certificate, host string) (byCommonName bool, err error)
 	return true, nil
 }
 
-// mayNameAnyHost says whether no authority is restricted to certain names. Such restrictions were checked for alternative names alone.
-func mayNameAnyHost(chain []*x509.Certificate) bool {
+// isUnconstrained reports whether no certificate in the chain has DNS name constraints. crypto/x509 applies such
+// constraints only to alternative names, not to the common name.
+func isUnconstrained(chain []*x509.Certificate) bool {
 	return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return len(c.PermittedDNSDomains)+len(c.ExcludedDNSDomains) > 0 })
 }
 
-// hostPattern is a host name, or several: * stands for any part of a label, but not in the last one.
+// hostPattern matches a host name with optional wildcards. A * stands for any part of a label, and is not allowed in
+// the last label.
 var hostPattern = regexp.MustCompile(`^([a-z0-9_*-]+\.)*[a-z0-9_-]+$`)
 
 func matches(pattern, host string) bool {

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// What is wanted of names is what Java's HostnameChecker answers.
+// The expected results are those of Java's HostnameChecker.
 func TestNamesOfServers(t *testing.T) {
 	for _, c := range []struct {
 		common, alternative, host string
@@ -22,8 +22,8 @@ func TestNamesOfServers(t *testing.T) {
 		{"localhost", "", "localhost", true},
 		{"Localhost", "", "LOCALHOST", true},
 		{"elsewhere", "", "localhost", false},
-		{"localhost", "elsewhere", "localhost", false}, // with an alternative name the common name means nothing
-		{"localhost", "10.0.0.1", "localhost", true},   // unless it is only an address
+		{"localhost", "elsewhere", "localhost", false}, // an alternative DNS name overrides the common name
+		{"localhost", "10.0.0.1", "localhost", true},   // an alternative IP address does not override it
 		{"any", "localhost", "localhost", true},
 		{"*.example.com", "", "kafka1.example.com", true},
 		{"*.example.com", "", "example.com", false},
@@ -41,7 +41,7 @@ func TestNamesOfServers(t *testing.T) {
 		{"::1", "", "::1", false},
 		{"", "", "localhost", false},
 	} {
-		cert := (*holder)(nil).issue(t, c.common, func(x *x509.Certificate) {
+		cert := (*keyPair)(nil).issue(t, c.common, func(x *x509.Certificate) {
 			x.DNSNames = nil
 			if ip := net.ParseIP(c.alternative); ip != nil {
 				x.IPAddresses = []net.IP{ip}
@@ -55,18 +55,18 @@ func TestNamesOfServers(t *testing.T) {
 	}
 }
 
-// withoutNames leaves a certificate its common name.
+// withoutNames removes the alternative names, which leaves only the common name.
 func withoutNames(c *x509.Certificate) { c.DNSNames = nil }
 
-// serve answers with TLS until the test ends.
-func (h *holder) serve(chain ...*holder) (port string) {
+// serve runs an HTTPS server with h's certificate until the test finishes.
+func (h *keyPair) serve(chain ...*keyPair) (port string) {
 	h.t.Helper()
 	own := tls.Certificate{Certificate: [][]byte{h.cert.Raw}, PrivateKey: h.key}
 	for _, c := range chain {
 		own.Certificate = append(own.Certificate, c.cert.Raw)
 	}
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }))
-	s.Config.ErrorLog = log.New(io.Discard, "", 0) // of clients that refuse the certificate
+	s.Config.ErrorLog = log.New(io.Discard, "", 0) // silence the expected handshake errors
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{own}}
 	s.StartTLS()
 	h.t.Cleanup(s.Close)
@@ -75,7 +75,7 @@ func (h *holder) serve(chain ...*holder) (port string) {
 }
 
 func TestClient(t *testing.T) {
-	root := (*holder)(nil).issue(t, "root")
+	root := (*keyPair)(nil).issue(t, "root")
 	middle := root.issue(t, "middle")
 	restricted := root.issue(t, "restricted", func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} })
 	pool := x509.NewCertPool()
@@ -87,7 +87,7 @@ func TestClient(t *testing.T) {
 	for _, c := range []struct {
 		name, port string
 		client     Client
-		want       string // what the error says; empty: none
+		want       string // substring of the error; empty if none is expected
 	}{
 		{"its common name", here, trusting, ""},
 		{"another common name", elsewhere, trusting, `certificate is valid for "elsewhere", not localhost`},
@@ -95,7 +95,7 @@ func TestClient(t *testing.T) {
 		{"any name", elsewhere, anyName, ""},
 		{"an unknown authority", here, Client{TLS: &tls.Config{}}, "unknown authority"},
 		{"any name of an unknown authority", here, Client{TLS: &tls.Config{}, AnyName: true}, "unknown authority"},
-		{"an authority between is missing", middle.issue(t, "localhost", withoutNames).serve(), trusting, "unknown authority"},
+		{"a missing intermediate", middle.issue(t, "localhost", withoutNames).serve(), trusting, "unknown authority"},
 		{"anything", elsewhere, anything, ""},
 		{"an authority for other names", restricted.issue(t, "localhost", withoutNames).serve(restricted), trusting, "the common name does not count"},
 	} {

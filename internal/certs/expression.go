@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// Rules are written for java.util.regex. What Go's expressions do not know is an error of regexp.Compile; here is what they take for something
-// else, and the text by which Java replaces a match.
+// Principal mapping rules are written for java.util.regex. regexp.Compile already rejects syntax that Go does not
+// support. This file rejects syntax that Go would interpret differently, and parses Java's replacement strings.
 
-// isBroken says whether an error is about a pattern that is none in Java either.
-func isBroken(err error) bool {
+// isInvalidInJava reports whether err is a syntax error that Java would report too.
+func isInvalidInJava(err error) bool {
 	var e *syntax.Error
 	return errors.As(err, &e) && slices.Contains([]syntax.ErrorCode{syntax.ErrMissingParen, syntax.ErrUnexpectedParen, syntax.ErrMissingBracket,
 		syntax.ErrTrailingBackslash, syntax.ErrMissingRepeatArgument}, e.Code)
 }
 
-// checkPattern refuses what means something else in Java than in Go.
+// checkPattern rejects constructs that have different meanings in Java and Go.
 func checkPattern(pattern string) error {
 	inSet := false
 	for i := 0; i < len(pattern); i++ {
@@ -42,7 +42,7 @@ func checkPattern(pattern string) error {
 			if strings.HasPrefix(rest, "[^") {
 				i++
 			}
-			if strings.HasPrefix(pattern[i+1:], "]") { // the first one is a character
+			if strings.HasPrefix(pattern[i+1:], "]") { // a ] at the start of a character class is a literal
 				i++
 			}
 		case strings.HasPrefix(rest, "(?"):
@@ -58,7 +58,8 @@ func checkPattern(pattern string) error {
 	return checkLoops(tree)
 }
 
-// checkLoops refuses groups that are repeated and can be empty: of these Go and Java remember different texts.
+// checkLoops rejects repeated groups that can match the empty string, because Go and Java capture different text for
+// them.
 func checkLoops(e *syntax.Regexp) error {
 	if loops := e.Op == syntax.OpStar || e.Op == syntax.OpPlus || e.Op == syntax.OpRepeat && e.Max != 1; loops && e.MaxCap() > 0 {
 		if empty, err := regexp.MatchString(`\A(?:`+e.Sub[0].String()+`)\z`, ""); err != nil || empty {
@@ -73,19 +74,22 @@ func checkLoops(e *syntax.Regexp) error {
 	return nil
 }
 
-// piece is a text of a replacement, and the group of the match that follows it.
-type piece struct {
+// replacementPart is one part of a replacement string: literal text, followed by a capture group.
+type replacementPart struct {
 	text  string
-	group int // -1: none; 0: the whole match
+	group int // index of the capture group; 0 for the whole match, -1 for none
 }
 
-// parseReplacement reads a replacement as Java does: $1 is a group by its number, ${name} by its name, and \x is x. A number takes as many
-// digits as there are groups for. One number that no group has stays as it is if there are groups, as in Kafka, and that is worth a note; with
-// two of them, or without any group, Kafka refuses each client. Names are those of the groups, the first of the whole match.
-func parseReplacement(text string, names []string) (out []piece, note string, err error) {
+// parseReplacement parses a replacement string as Java does. $1 refers to a group by number, ${name} by name, and \x is
+// a literal x. A number uses as many digits as still form a valid group number. names is the result of
+// Regexp.SubexpNames.
+//
+// As in Kafka, a single reference to a missing group is kept as literal text, and note then warns about it. A second
+// one is an error, as is one in a rule without groups, because Kafka would reject every client.
+func parseReplacement(text string, names []string) (out []replacementPart, note string, err error) {
 	var literal strings.Builder
 	group := func(n int) {
-		out = append(out, piece{literal.String(), n})
+		out = append(out, replacementPart{literal.String(), n})
 		literal.Reset()
 	}
 	for i := 0; i < len(text); i++ {
@@ -133,7 +137,8 @@ func indexOfGroup(names []string, name string) int {
 	return -1
 }
 
-// groupOf returns the group of the longest number that there is one for, and how many digits that has; 0: there is none.
+// groupOf returns the longest prefix of digits that is a valid group number, and its length. The length is 0 if there
+// is none.
 func groupOf(digits string, last int) (group, used int) {
 	for i := 1; i <= len(digits); i++ {
 		n, err := strconv.Atoi(digits[:i])

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// keywords are the names of attributes that Java writes in the form of RFC 2253. Others have their numbers.
+// keywords maps OIDs to the attribute names that Java uses in RFC 2253 format. Other attributes are written as numeric
+// OIDs.
 var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
 	"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
@@ -19,10 +20,10 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-type attributeSET []attribute // encoding/asn1 wants this end of the name
+type attributeSET []attribute // encoding/asn1 treats a type as a SET if its name ends in SET
 
-// distinguishedName writes the name in a certificate as X500Principal.getName() of Java does, since existing access rules name it so. That is
-// RFC 2253 with its own choice of what to escape, and of what has no text.
+// distinguishedName formats a certificate subject like Java's X500Principal.getName(), because existing ACLs use that
+// form. It is RFC 2253, with Java's choice of which characters to escape and which values to write in hex.
 func distinguishedName(raw []byte) (string, error) {
 	var sets []attributeSET
 	if rest, err := asn1.Unmarshal(raw, &sets); err != nil || len(rest) > 0 {
@@ -52,7 +53,7 @@ func (a *attribute) text() string {
 	return word + "=" + escape(value)
 }
 
-// textOf returns the text of a value, if it is one. Java takes the bytes of each for UTF-8, those of a BMPString too.
+// textOf returns the text of v if it has a string type. Java decodes all of them as UTF-8, even BMPString.
 func textOf(v asn1.RawValue) (string, bool) {
 	switch v.Tag {
 	case asn1.TagUTF8String, asn1.TagPrintableString, asn1.TagIA5String, asn1.TagGeneralString, asn1.TagT61String, asn1.TagBMPString:
@@ -61,7 +62,7 @@ func textOf(v asn1.RawValue) (string, bool) {
 	return "", false
 }
 
-// escape puts a backslash before what would mean something, and before blanks at both ends.
+// escape puts a backslash before special characters, and before leading and trailing spaces.
 func escape(text string) string {
 	var b strings.Builder
 	first := len(text) - len(strings.TrimLeft(text, " \r"))

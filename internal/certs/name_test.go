@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// nameOf encodes a distinguished name: one relative name after another, each with attributes NUMBER=TAG:TEXT, separated by |.
+// nameOf encodes a distinguished name. Each argument is one relative name: a list of OID=TAG:TEXT attributes, separated
+// by |.
 func nameOf(t *testing.T, relative ...string) []byte {
 	t.Helper()
 	var sets []attributeSET
@@ -39,7 +40,7 @@ func nameOf(t *testing.T, relative ...string) []byte {
 	return raw
 }
 
-// javaNames are names with what X500Principal.getName() of Java 17 answers.
+// javaNames pairs subjects with the output of X500Principal.getName() in Java 17.
 var javaNames = []struct {
 	relative []string
 	want     string

@@ -11,15 +11,15 @@ import (
 	"strings"
 )
 
-// block is a part of a PEM text: -----BEGIN KIND-----, headers, data in base64, -----END KIND-----.
+// block is one PEM block: -----BEGIN KIND-----, headers, base64 data, -----END KIND-----.
 type block struct {
 	kind, body string
-	line       int  // of the text, from 1, where it begins
-	ended      bool // else the end is missing, and some of the data may be
+	line       int  // line number of the BEGIN marker, starting at 1
+	ended      bool // false if the END marker is missing, so that the data may be truncated
 }
 
-// blocks yields the parts of a PEM text. encoding/pem wants each line where it belongs. People indent the text, or keep it in a setting: then
-// there are blanks in place of line ends, \n in two characters, or nothing.
+// blocks yields the blocks of a PEM text. It is more lenient than encoding/pem, because users indent the text or paste
+// it into a setting. Line breaks may then be missing, or replaced by spaces or by a literal \n.
 func blocks(text []byte) iter.Seq[block] {
 	return func(yield func(block) bool) {
 		const begin, end, dashes = "-----BEGIN ", "-----END ", "-----"
@@ -41,11 +41,11 @@ func blocks(text []byte) iter.Seq[block] {
 	}
 }
 
-// bytes decodes the data.
+// bytes decodes the block's base64 data.
 func (b *block) bytes() ([]byte, error) {
 	var data strings.Builder
 	for line := range strings.Lines(b.body) {
-		if !strings.Contains(line, ":") { // of a header
+		if !strings.Contains(line, ":") { // skip header lines
 			data.WriteString(strings.Join(strings.Fields(line), ""))
 		}
 	}
@@ -58,7 +58,7 @@ func (b *block) bytes() ([]byte, error) {
 
 var errNoCertificate = errors.New("no certificate in it")
 
-// certificates returns those of a PEM text, at least one.
+// certificates parses the certificates in a PEM text. It returns an error if there are none.
 func certificates(text []byte) (out []*x509.Certificate, err error) {
 	for b := range blocks(text) {
 		if !strings.HasSuffix(b.kind, "CERTIFICATE") {
@@ -68,7 +68,7 @@ func certificates(text []byte) (out []*x509.Certificate, err error) {
 		if err != nil {
 			return nil, err
 		}
-		var first asn1.RawValue // a TRUSTED CERTIFICATE says behind it for what it is trusted
+		var first asn1.RawValue // in a TRUSTED CERTIFICATE block, trust settings follow the certificate
 		if _, err := asn1.Unmarshal(der, &first); err != nil {
 			return nil, fmt.Errorf("line %d: %w", b.line, err)
 		}
@@ -84,13 +84,14 @@ func certificates(text []byte) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// privateKey returns the first one of a PEM text.
-func privateKey(text []byte, password string, beside *x509.Certificate) (crypto.PrivateKey, error) {
+// privateKey parses the first private key in a PEM text.
+func privateKey(text []byte, password string, cert *x509.Certificate) (crypto.PrivateKey, error) {
 	for b := range blocks(text) {
 		if !strings.HasSuffix(b.kind, "PRIVATE KEY") {
 			continue
 		}
-		if strings.Contains(b.body, "4,ENCRYPTED") { // of OpenSSL before 1.0; Kafka takes none of them
+		// legacy encryption from OpenSSL before 1.0, which Kafka rejects too
+		if strings.Contains(b.body, "4,ENCRYPTED") {
 			return nil, errors.New("the private key is encrypted in a way that is not safe: write it anew with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`")
 		}
 		der, err := b.bytes()
@@ -98,7 +99,7 @@ func privateKey(text []byte, password string, beside *x509.Certificate) (crypto.
 		case err != nil:
 			return nil, err
 		case b.kind == "ENCRYPTED PRIVATE KEY":
-			return decrypt(der, password, beside)
+			return decrypt(der, password, cert)
 		case b.kind == "RSA PRIVATE KEY":
 			return x509.ParsePKCS1PrivateKey(der)
 		case b.kind == "EC PRIVATE KEY":

@@ -22,19 +22,21 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// The library for PKCS #12 knows the ways in which Java and OpenSSL encrypt, but reads only stores with one key and its certificates, or with
-// nothing but trusted certificates. Of other stores, and of a key that is in none, stores are made that it reads.
+// The PKCS #12 library supports the encryption schemes of Java and OpenSSL. However, it reads only key stores that
+// contain either one key with its chain, or only trusted certificates. This file repackages other key stores, and
+// standalone encrypted keys, into that form.
 
-// decrypt opens an encrypted private key (PKCS #8).
-func decrypt(key []byte, password string, beside *x509.Certificate) (crypto.PrivateKey, error) {
+// decrypt decrypts a PKCS #8 private key, by wrapping it in a key store together with cert.
+func decrypt(key []byte, password string, cert *x509.Certificate) (crypto.PrivateKey, error) {
 	inStore := part{Type: oidEncryptedKey, Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: key}}
-	store, err := storeOf(password, nil, []any{inStore, item{oidCertificate, item{oidX509, beside.Raw}}})
+	store, err := storeOf(password, nil, []any{inStore, item{oidCertificate, item{oidX509, cert.Raw}}})
 	if err != nil {
 		return nil, fmt.Errorf("the encrypted private key cannot be read: %w", err)
 	}
 	out, _, _, err := pkcs12.DecodeChain(store, password)
 	switch {
-	case err != nil && strings.Contains(err.Error(), "not supported"): // the library does not wrap its own errors
+	case err != nil && strings.Contains(err.Error(), "not supported"):
+		// Match the text, because the library does not wrap its errors.
 		return nil, fmt.Errorf("the private key is encrypted in a way that is not supported: write it anew with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("the private key cannot be decrypted, probably the password is wrong: %w", err)
@@ -42,7 +44,7 @@ func decrypt(key []byte, password string, beside *x509.Certificate) (crypto.Priv
 	return out, nil
 }
 
-// keysIn returns the keys of a store, each with its certificates.
+// keysIn returns the private keys in a PKCS #12 store, each with its certificate chain.
 func keysIn(b []byte, password string) (out []tls.Certificate, err error) {
 	one := func(store []byte) error {
 		key, leaf, chain, err := pkcs12.DecodeChain(store, password)
@@ -85,8 +87,8 @@ func keysIn(b []byte, password string) (out []tls.Certificate, err error) {
 	return out, nil
 }
 
-// trustedIn returns the certificates that Java trusts with a store: those that are marked so, and that of each key. Who has signed for a key is
-// not trusted for that.
+// trustedIn returns the certificates that Java would trust in a PKCS #12 store: those marked as trusted, and the leaf
+// certificate of each key. The rest of a key's chain is not implicitly trusted.
 func trustedIn(b []byte, password string) (out []*x509.Certificate, err error) {
 	if out, err = pkcs12.DecodeTrustStore(b, password); err == nil || errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return out, err
@@ -130,7 +132,7 @@ func trustedIn(b []byte, password string) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// What stands in a store (RFC 7292), how it is encrypted (RFC 8018), and how its password is checked (RFC 9579).
+// Object identifiers for the contents of a PKCS #12 store (RFC 7292), its encryption (RFC 8018) and its MAC (RFC 9579).
 var (
 	oidData          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 1}
 	oidEncryptedData = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 6}
@@ -138,27 +140,28 @@ var (
 	oidEncryptedKey  = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 2}
 	oidCertificate   = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
 	oidX509          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 22, 1}
-	oidTrusted       = asn1.ObjectIdentifier{2, 16, 840, 1, 113894, 746875, 1, 1} // Java's mark
-	oidPBMAC1        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 14}
-	oidPBKDF2        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 12}
-	oidPBES2         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 13}
-	oidHMACSHA256    = asn1.ObjectIdentifier{1, 2, 840, 113549, 2, 9}
+	// marks a certificate as trusted in Java
+	oidTrusted    = asn1.ObjectIdentifier{2, 16, 840, 1, 113894, 746875, 1, 1}
+	oidPBMAC1     = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 14}
+	oidPBKDF2     = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 12}
+	oidPBES2      = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 5, 13}
+	oidHMACSHA256 = asn1.ObjectIdentifier{1, 2, 840, 113549, 2, 9}
 )
 
-// part is a value of a store with its type: all of the store, data, encrypted data, a key, a certificate.
+// part is a typed value in a PKCS #12 store (a ContentInfo or SafeBag): data, encrypted data, a key or a certificate.
 type part struct {
 	Type       asn1.ObjectIdentifier
-	Value      asn1.RawValue // around it is a tag
+	Value      asn1.RawValue // wrapped in an explicit tag
 	Attributes asn1.RawValue `asn1:"optional"`
 }
 
-// into decodes the value.
+// into decodes the value into out.
 func (p part) into(out any) error {
 	_, err := asn1.Unmarshal(p.Value.Bytes, out)
 	return err
 }
 
-// parts decodes a value that is data with others in it.
+// parts decodes the nested parts of a value of type oidData.
 func (p part) parts() (out []part, err error) {
 	var data []byte
 	if err := p.into(&data); err != nil {
@@ -184,13 +187,13 @@ func (p part) isTrusted() bool {
 	return false
 }
 
-// opened is what can be seen of a store without its password.
-type opened struct {
-	encrypted []any // of type part
+// storeContents is a PKCS #12 store, parsed as far as possible without its password.
+type storeContents struct {
+	encrypted []any // each element has the type part
 	plain     []part
 }
 
-func open(b []byte) (*opened, error) {
+func open(b []byte) (*storeContents, error) {
 	var store struct {
 		Version int
 		Content part
@@ -203,7 +206,7 @@ func open(b []byte) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &opened{}
+	out := &storeContents{}
 	for _, p := range items {
 		if p.Type.Equal(oidEncryptedData) {
 			out.encrypted = append(out.encrypted, p)
@@ -218,7 +221,8 @@ func open(b []byte) (*opened, error) {
 	return out, nil
 }
 
-// decrypt returns the parts in encrypted data. It knows the one way in which Java encrypts certificates since 2021.
+// decrypt decrypts p and returns its nested parts. It supports only PBES2 with AES, which Java has used for
+// certificates since 2021.
 func (p part) decrypt(password string) ([]part, error) {
 	var outer struct {
 		Version int
@@ -248,7 +252,8 @@ func (p part) decrypt(password string) ([]part, error) {
 		return nil, err
 	}
 	hashes := map[string]func() hash.Hash{"": sha1.New, "1.2.840.113549.2.7": sha1.New, "1.2.840.113549.2.9": sha256.New, "1.2.840.113549.2.11": sha512.New}
-	lengths := map[string]int{"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32} // of AES in CBC mode
+	// lengths maps the OIDs of AES-CBC to their key lengths.
+	lengths := map[string]int{"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32}
 	sum, length := hashes[d.Hash.Algorithm.String()], lengths[how.Cipher.Algorithm.String()]
 	data, iv := slices.Clone(outer.Content.Data.Bytes), how.Cipher.Parameters.Bytes
 	if sum == nil || length == 0 {
@@ -267,35 +272,36 @@ func (p part) decrypt(password string) ([]part, error) {
 	}
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(data, data)
 	var out []part
-	if _, err := asn1.Unmarshal(data, &out); err != nil { // what fills the last block stands behind it
+	if _, err := asn1.Unmarshal(data, &out); err != nil { // the trailing bytes are padding
 		return nil, pkcs12.ErrIncorrectPassword
 	}
 	return out, nil
 }
 
-// errOldCipher is about a store with keys, or one that some other tool has made, of before 2021.
+// errOldCipher reports legacy (pre-2021) encryption in a trust store that the library cannot read directly, because it
+// contains keys or was not written by Java.
 var errOldCipher = errors.New("its certificates are encrypted in an old way: write it anew with `keytool -importkeystore -srckeystore STORE -destkeystore NEW_STORE -deststoretype PKCS12` of Java 17 or later")
 
-// item is a part that is made here.
+// item is like part, but is used for encoding.
 type item struct {
 	Type  asn1.ObjectIdentifier
 	Value any `asn1:"explicit,tag:0"`
 }
 
-// algorithm is one with parameters.
+// algorithm is an ASN.1 AlgorithmIdentifier with arbitrary parameters.
 type algorithm struct {
 	Name       asn1.ObjectIdentifier
 	Parameters any
 }
 
-// derivation are the parameters of PBKDF2.
+// derivation holds the parameters of PBKDF2.
 type derivation struct {
 	Salt               []byte
 	Iterations, Length int
 	Hash               pkix.AlgorithmIdentifier
 }
 
-// storeOf makes a store of encrypted data, and of parts that are in the clear.
+// storeOf builds a PKCS #12 store from already encrypted parts and unencrypted parts.
 func storeOf(password string, encrypted, plain []any) ([]byte, error) {
 	clear, err := asn1.Marshal(plain)
 	if err != nil {
@@ -305,7 +311,7 @@ func storeOf(password string, encrypted, plain []any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The sum tells the library that the password is that of the store. It protects nothing, so one iteration will do.
+	// The MAC exists only to pass the library's password check. It protects nothing, so one iteration is enough.
 	hash := pkix.AlgorithmIdentifier{Algorithm: oidHMACSHA256}
 	d := derivation{Salt: []byte("salt"), Iterations: 1, Length: sha256.Size, Hash: hash}
 	macKey, err := pbkdf2.Key(sha256.New, password, d.Salt, d.Iterations, d.Length)

@@ -13,15 +13,17 @@ import (
 )
 
 var (
-	// ErrNoRule says that no rule is about the name in a certificate.
+	// ErrNoRule indicates that no mapping rule matches a certificate's subject.
 	ErrNoRule = errors.New("no rule of ssl.principal.mapping.rules matches the name in the certificate")
-	// ErrExpression says that a rule has an expression that Kafka may understand. It does no harm where nobody shows a certificate.
+	// ErrExpression indicates that a rule uses an unsupported expression that may be valid in Kafka. It is harmless if
+	// no client presents a certificate.
 	ErrExpression = errors.New("the expression is not understood")
 )
 
-// Principals reads rules as ssl.principal.mapping.rules has them, separated by commas: RULE:PATTERN/REPLACEMENT/ with L or U behind it for
-// small or capital letters, or DEFAULT. The function that it returns names whoever shows a certificate, TYPE:NAME. Notes say what is taken as
-// Kafka takes it, and hardly meant so.
+// Principals parses the value of ssl.principal.mapping.rules, a comma-separated list of rules. Each is DEFAULT or
+// RULE:PATTERN/REPLACEMENT/, optionally followed by L or U for lower or upper case. The returned function maps a
+// certificate to a principal, TYPE:NAME. notes contains warnings about rules that Kafka accepts, but that are probably
+// mistakes.
 func Principals(text string) (name func(*x509.Certificate) (string, error), notes []string, err error) {
 	rules, notes, err := parseRules(text)
 	if err != nil {
@@ -37,12 +39,12 @@ func Principals(text string) (name func(*x509.Certificate) (string, error), note
 	}, notes, nil
 }
 
-// rules are asked in order. The first that matches a name changes it.
+// rules is a list of mapping rules. The first one that matches a subject applies.
 type rules []rule
 
-// strange are characters that Java's expressions read in their own way: ends of lines, which a dot does not match, and two that are an s and a k
-// to (?i) in Go alone.
-const strange = "\n\r\u0085\u2028\u2029\u017f\u212a"
+// unportableChars lists characters that Java and Go match differently: line terminators, which a dot does not match in
+// Java, and two letters that only Go's (?i) treats as s and k.
+const unportableChars = "\n\r\u0085\u2028\u2029\u017f\u212a"
 
 func (all rules) apply(name string) (string, error) {
 	for _, r := range all {
@@ -53,20 +55,20 @@ func (all rules) apply(name string) (string, error) {
 	return "", fmt.Errorf("%w: %q", ErrNoRule, name)
 }
 
-// rule changes the names that it matches.
+// rule maps the certificate subjects that it matches to user names.
 type rule struct {
-	whole       *regexp.Regexp // matches the whole name; nil: any name, which stays as it is
-	first       *regexp.Regexp // finds the pattern in a name
-	next        *regexp.Regexp // finds it as its first group, behind the first character of what is searched
-	replacement []piece
-	letters     func(string) string // nil: as they are
+	whole       *regexp.Regexp // matches the whole subject; nil for DEFAULT, which keeps any subject unchanged
+	first       *regexp.Regexp // finds the first match in a subject
+	next        *regexp.Regexp // skips one character, then captures the next match as group 1
+	replacement []replacementPart
+	convertCase func(string) string // converts the case of the result; may be nil
 }
 
 func parseRules(text string) (out rules, notes []string, err error) {
 	for rest := strings.TrimSpace(text); rest != ""; {
 		var r rule
 		var note string
-		if after, ok := strings.CutPrefix(rest, ","); ok { // an empty rule, which Kafka passes over
+		if after, ok := strings.CutPrefix(rest, ","); ok { // Kafka skips empty rules
 			rest = strings.TrimSpace(after)
 			continue
 		} else if after, ok := strings.CutPrefix(rest, "DEFAULT"); ok {
@@ -91,7 +93,7 @@ func parseRules(text string) (out rules, notes []string, err error) {
 	return out, notes, nil
 }
 
-// parseRule reads what stands behind RULE: and returns what follows the rule.
+// parseRule parses the text after "RULE:", and returns the rule and the remaining input.
 func parseRule(text string) (r rule, note, rest string, err error) {
 	pattern, after, ok := cutSlash(text)
 	replacement, rest, closed := cutSlash(after)
@@ -101,7 +103,7 @@ func parseRule(text string) (r rule, note, rest string, err error) {
 	if r.first, err = regexp.Compile(pattern); err == nil {
 		err = checkPattern(pattern)
 	}
-	if isBroken(err) {
+	if isInvalidInJava(err) {
 		return r, "", "", fmt.Errorf("RULE:%s/%s/: %w", pattern, replacement, err)
 	}
 	if err != nil {
@@ -117,14 +119,15 @@ func parseRule(text string) (r rule, note, rest string, err error) {
 	}
 	switch {
 	case strings.HasPrefix(rest, "L"):
-		r.letters, rest = func(s string) string { return cases.Lower(language.English).String(s) }, rest[1:] // a Caser has a state
+		// Create a Caser for each call, because it is stateful.
+		r.convertCase, rest = func(s string) string { return cases.Lower(language.English).String(s) }, rest[1:]
 	case strings.HasPrefix(rest, "U"):
-		r.letters, rest = func(s string) string { return cases.Upper(language.English).String(s) }, rest[1:]
+		r.convertCase, rest = func(s string) string { return cases.Upper(language.English).String(s) }, rest[1:]
 	}
 	return r, note, rest, nil
 }
 
-// cutSlash cuts at the first slash without a backslash before it.
+// cutSlash splits text at the first unescaped slash.
 func cutSlash(text string) (before, after string, found bool) {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
@@ -137,13 +140,13 @@ func cutSlash(text string) (before, after string, found bool) {
 	return text, "", false
 }
 
-// apply changes a name if the rule matches all of it. Each match of the pattern in it is replaced, as replaceAll of Java does: an empty one
-// behind another counts too. No rule matches a name with strange characters.
+// apply maps a name if the pattern matches all of it. Like Java's replaceAll, it replaces every match, including an
+// empty match directly after another. A pattern never matches a name that contains unportableChars.
 func (r *rule) apply(name string) (string, bool) {
 	if r.whole == nil {
 		return name, true
 	}
-	if strings.ContainsAny(name, strange) || !r.whole.MatchString(name) {
+	if strings.ContainsAny(name, unportableChars) || !r.whole.MatchString(name) {
 		return "", false
 	}
 	var out strings.Builder
@@ -159,13 +162,14 @@ func (r *rule) apply(name string) (string, bool) {
 		end = match[1]
 	}
 	out.WriteString(name[end:])
-	if r.letters != nil {
-		return r.letters(out.String()), true
+	if r.convertCase != nil {
+		return r.convertCase(out.String()), true
 	}
 	return out.String(), true
 }
 
-// after finds the next match behind another one. What is searched begins a character earlier, so that the pattern sees what lies before it.
+// after returns the next match after last. The search starts one character early, so that assertions such as ^ and \b
+// see the preceding character.
 func (r *rule) after(name string, last []int) []int {
 	from := last[1]
 	if last[0] == last[1] {
@@ -180,7 +184,7 @@ func (r *rule) after(name string, last []int) []int {
 	if match == nil {
 		return nil
 	}
-	match = match[2:] // without what was passed over
+	match = match[2:] // drop the outer match, which includes the skipped text
 	for i := range match {
 		if match[i] >= 0 {
 			match[i] += from - width

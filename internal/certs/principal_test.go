@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What is wanted is what Kafka's SslPrincipalMapper makes of the same rules and names.
+// The expected results are those of Kafka's SslPrincipalMapper for the same rules and subject.
 func TestPrincipals(t *testing.T) {
 	const dn = "CN=kafka1.example.com,OU=Ops,O=Example,C=DE"
 	subject := nameOf(t, "2.5.4.6=19:DE", "2.5.4.10=12:Example", "2.5.4.11=12:Ops", "2.5.4.3=12:kafka1.example.com")
@@ -18,7 +18,7 @@ func TestPrincipals(t *testing.T) {
 		{"RULE:^CN=(.*?),OU=(.*?),.*$/$1@$2/U , DEFAULT", "KAFKA1.EXAMPLE.COM@OPS"},
 		{"RULE:^CN=other,.*$/x/,\n RULE:^.*OU=(\\w+),.*$/$1/L,DEFAULT", "ops"},
 		{"RULE:^CN=other.*$/x/", ""},
-		{"RULE:CN=kafka/x/, DEFAULT", dn}, // a rule is about the whole name
+		{"RULE:CN=kafka/x/, DEFAULT", dn}, // a rule must match the whole subject
 		{"RULE:^CN=(.*?)\\..*$/$1\\/$3\\$/", "kafka1/$3$"},
 		{"RULE:^CN=(.)(.).*$/$12$0/", "k2" + dn},
 		{"RULE:^.*$//", ""},
@@ -45,7 +45,7 @@ func TestPrincipals(t *testing.T) {
 	}
 }
 
-// TestMapping has what SslPrincipalMapper of Kafka 4.3.1 answers on Java 17.
+// TestMapping compares the mapping with results from Kafka 4.3.1's SslPrincipalMapper on Java 17.
 func TestMapping(t *testing.T) {
 	for _, c := range []struct{ rules, name, want string }{
 		{`DEFAULT`, `CN=app,OU=Ops,O=Example`, `CN=app,OU=Ops,O=Example`},
@@ -84,8 +84,9 @@ func TestMapping(t *testing.T) {
 	}
 }
 
-// Expressions that mean something else in Java are refused, and replacements with which Kafka refuses each client.
-func TestExpressionsThatAreNotUnderstood(t *testing.T) {
+// Patterns that have a different meaning in Java are rejected, as are replacements with which Kafka would reject every
+// client.
+func TestUnsupportedExpressions(t *testing.T) {
 	for rules, want := range map[string]string{
 		`RULE:^CN=(?=a).*$/x/`: "(?=", `RULE:^CN=(?!a).*$/x/`: "(?!", `RULE:^(?<=a).*$/x/`: "(?<=", `RULE:(a)\1/x/`: `\1`, `RULE:(a)\12/x/`: `no \1`, `RULE:.*+/x/`: "*+",
 		`RULE:[a-z&&[^b]]*/x/`: "no sets of characters within others: &&[^b]", `RULE:[a[bc]]/x/`: "[bc]", `RULE:[[:alpha:]]/x/`: "[:alpha:]", `RULE:\v/x/`: `no \v`,
@@ -99,7 +100,7 @@ func TestExpressionsThatAreNotUnderstood(t *testing.T) {
 	}
 	for _, c := range []struct{ rule, name string }{
 		{`RULE:^CN=(.*?),.*$/$1/`, "CN=a\rb,O=c"},
-		{`RULE:(?i)^CN=ops,.*$/admin/`, "CN=op\u017f,O=c"}, // a long s is none of Java's
+		{`RULE:(?i)^CN=ops,.*$/admin/`, "CN=op\u017f,O=c"}, // Java does not treat the long s (U+017F) as an s
 		{`RULE:(?i)^CN=kafka,.*$/admin/`, "CN=\u212aafka,O=c"},
 	} {
 		rules, _, err := parseRules(c.rule)

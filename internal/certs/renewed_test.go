@@ -9,21 +9,22 @@ import (
 	"time"
 )
 
-// TestRenewedForAll: when an expired certificate was renewed and several clients come at once, none of them is shown the expired one.
+// TestRenewedForAll checks that after an expired certificate is renewed, none of several concurrent handshakes receives
+// the expired one.
 func TestRenewedForAll(t *testing.T) {
-	old := (*holder)(nil).issue(t, "old", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
-	renewed := (*holder)(nil).issue(t, "renewed")
+	old := (*keyPair)(nil).issue(t, "old", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
+	renewed := (*keyPair)(nil).issue(t, "renewed")
 	path := file(t, old.keyPEM()+old.certPEM())
 	s, _, err := serverWith(map[string]string{"ssl.keystore.location": path})
 	if err != nil {
 		t.Fatal(err)
 	}
 	write(t, path, renewed.keyPEM()+renewed.certPEM())
-	s.look.Lock() // the handshake of the first client is about to look at the files
-	s.look.last = time.Time{}
+	s.reload.Lock() // simulate a first handshake that is about to reload the files
+	s.reload.last = time.Time{}
 	shown := make(chan string, 1)
 	go func() {
-		name, _, err := shake(s, &tls.Config{InsecureSkipVerify: true})
+		name, _, err := handshake(s, &tls.Config{InsecureSkipVerify: true})
 		if err != nil {
 			t.Error(err)
 		}
@@ -32,7 +33,7 @@ func TestRenewedForAll(t *testing.T) {
 	for stacks := make([]byte, 1<<20); len(shown) == 0 && !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("certs.(*Server).follow(")); {
 		runtime.Gosched()
 	}
-	s.look.Unlock()
+	s.reload.Unlock()
 	if name := <-shown; name != "renewed" {
 		t.Errorf("the second client was shown %q", name)
 	}

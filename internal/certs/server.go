@@ -13,35 +13,36 @@ import (
 	"time"
 )
 
-// lookInterval is the shortest time between two looks at the files, each of which a handshake starts.
-const lookInterval = time.Second
+// reloadInterval is the minimum time between two checks for changed files. Handshakes trigger these checks.
+const reloadInterval = time.Second
 
-// Options say what a server shows to its clients, and whom of them it trusts.
+// Options configures a Server's certificate and the client certificates that it trusts.
 type Options struct {
-	// Text is the value of one of Kafka's keys that begin with "ssl."; empty: it is not set.
+	// Text returns the value of one of Kafka's "ssl." keys, or "" if it is not set.
 	Text   func(key string) string
 	Logger *slog.Logger
 }
 
-// Server is the side of a server in handshakes. It is safe for concurrent use.
+// Server provides the TLS configuration of a listener, and reloads it when its files change. It is safe for concurrent
+// use.
 type Server struct {
 	o       Options
 	auth    tls.ClientAuthType
 	current atomic.Pointer[tls.Config]
 
-	look struct { // of whoever looks at the files
+	reload struct { // The goroutine that checks the files holds this lock.
 		sync.Mutex
 		last    time.Time
-		seen    sources           // what was judged last
-		failed  string            // why it could not be read
-		expired *x509.Certificate // of which the log has said so
+		seen    sources           // file contents at the last check, whether usable or not
+		failed  string            // the last read error, so that it is logged only once
+		expired *x509.Certificate // the last certificate that was logged as not valid
 	}
 }
 
-// sources is the content of the files, or of the settings that stand for them.
+// sources holds the contents of the key store and the trust store, read from files or from inline settings.
 type sources struct{ keys, trusted string }
 
-// NewServer reads what the options name. Errors begin with the key that they are about.
+// NewServer loads the configured certificates and keys. An error starts with the configuration key that caused it.
 func NewServer(o Options) (*Server, error) {
 	s := &Server{o: o}
 	switch auth := o.Text("ssl.client.auth"); strings.ToLower(auth) {
@@ -57,20 +58,20 @@ func NewServer(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.judge(src)
+	c, err := s.buildConfig(src)
 	if err != nil {
 		return nil, err
 	}
 	s.current.Store(c)
-	s.look.seen, s.look.last = src, time.Now()
-	s.tellExpired(s.look.last)
+	s.reload.seen, s.reload.last = src, time.Now()
+	s.warnIfInvalid(s.reload.last)
 	return s, nil
 }
 
-// TLS is for connections of clients. What it shows them follows the files.
+// TLS returns the configuration for accepting connections. It picks up changes to the certificate files automatically.
 func (s *Server) TLS() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		s.follow(time.Now())
+		s.maybeReload(time.Now())
 		return s.current.Load(), nil
 	}}
 }
@@ -81,7 +82,7 @@ func (s *Server) Trusts(chain []*x509.Certificate) bool {
 	if len(chain) == 0 || s.auth == tls.NoClientCert {
 		return false
 	}
-	s.follow(time.Now())
+	s.maybeReload(time.Now())
 	o := x509.VerifyOptions{Roots: s.current.Load().ClientCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
@@ -90,43 +91,44 @@ func (s *Server) Trusts(chain []*x509.Certificate) bool {
 	return err == nil
 }
 
-// Validity is from when until when the certificate is valid that clients are shown; of several, the one that ends first. Changed files are taken
-// over before: there may be no client.
+// Validity returns the validity period of the server's certificate or, if there are several, of the one that expires
+// first. It first reloads changed files, because there may have been no handshake to do so.
 func (s *Server) Validity(now time.Time) (from, until time.Time) {
-	s.follow(now)
+	s.maybeReload(now)
 	first := slices.MinFunc(s.current.Load().Certificates, func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) })
 	return first.Leaf.NotBefore, first.Leaf.NotAfter
 }
 
-// follow takes changed files over, if it is time to look at them. What cannot be used changes nothing. While another handshake looks, this one
-// goes on with what is in force, unless clients refuse that: the files may have changed long ago.
-func (s *Server) follow(now time.Time) {
-	if !s.look.TryLock() {
-		if s.untimely(now) == nil {
+// maybeReload reloads changed files, at most once per reloadInterval. If they are unusable, it keeps the current
+// configuration. It does not wait for a concurrent reload, unless the current certificate is outside its validity
+// period, because a replacement may have been on disk for a long time.
+func (s *Server) maybeReload(now time.Time) {
+	if !s.reload.TryLock() {
+		if s.invalidAt(now) == nil {
 			return
 		}
-		s.look.Lock()
+		s.reload.Lock()
 	}
-	defer s.look.Unlock()
-	if now.Sub(s.look.last) < lookInterval {
+	defer s.reload.Unlock()
+	if now.Sub(s.reload.last) < reloadInterval {
 		return
 	}
-	s.look.last = now
-	defer s.tellExpired(now)
+	s.reload.last = now
+	defer s.warnIfInvalid(now)
 	src, err := s.read()
 	if err != nil {
-		if s.look.failed != err.Error() {
-			s.look.failed = err.Error()
+		if s.reload.failed != err.Error() {
+			s.reload.failed = err.Error()
 			s.o.Logger.Warn("certificate files cannot be read: what was in force stays so", "error", err)
 		}
 		return
 	}
-	s.look.failed = ""
-	if src == s.look.seen {
+	s.reload.failed = ""
+	if src == s.reload.seen {
 		return
 	}
-	s.look.seen = src
-	c, err := s.judge(src)
+	s.reload.seen = src
+	c, err := s.buildConfig(src)
 	if err != nil {
 		s.o.Logger.Warn("changed certificate files cannot be used: what was in force stays so", "error", err)
 		return
@@ -136,19 +138,19 @@ func (s *Server) follow(now time.Time) {
 	s.o.Logger.Info("changed certificate files are in force", "certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
 }
 
-// tellExpired warns once of a certificate that clients refuse.
-func (s *Server) tellExpired(now time.Time) {
-	leaf := s.untimely(now)
-	if leaf == nil || leaf == s.look.expired {
+// warnIfInvalid logs one warning for a certificate that has expired or is not valid yet.
+func (s *Server) warnIfInvalid(now time.Time) {
+	leaf := s.invalidAt(now)
+	if leaf == nil || leaf == s.reload.expired {
 		return
 	}
-	s.look.expired = leaf
+	s.reload.expired = leaf
 	s.o.Logger.Warn("the certificate is not valid at this time: clients refuse it", "key", s.keySource(), "certificate", leaf.Subject.String(),
 		"from", leaf.NotBefore, "until", leaf.NotAfter)
 }
 
-// untimely returns a certificate in force that is not valid at a time; nil: there is none.
-func (s *Server) untimely(now time.Time) *x509.Certificate {
+// invalidAt returns a current certificate that is not valid at the given time, or nil if there is none.
+func (s *Server) invalidAt(now time.Time) *x509.Certificate {
 	for _, c := range s.current.Load().Certificates {
 		if now.After(c.Leaf.NotAfter) || now.Before(c.Leaf.NotBefore) {
 			return c.Leaf
@@ -157,7 +159,7 @@ func (s *Server) untimely(now time.Time) *x509.Certificate {
 	return nil
 }
 
-// keySource is the key that says where the certificate of the server is.
+// keySource returns the configuration key that supplies the server's private key.
 func (s *Server) keySource() string {
 	if s.o.Text("ssl.keystore.key") != "" {
 		return "ssl.keystore.key"
@@ -199,7 +201,8 @@ func (s *Server) read() (src sources, err error) {
 	return src, nil
 }
 
-// readAll reads a file, or several files of PEM text, separated by commas: a certificate and its key are often kept apart.
+// readAll reads one file, or concatenates a comma-separated list of PEM files. A certificate and its key are often in
+// separate files.
 func readAll(location string) (string, error) {
 	var out strings.Builder
 	paths := strings.Split(location, ",")
@@ -216,28 +219,28 @@ func readAll(location string) (string, error) {
 	return out.String(), nil
 }
 
-// judge makes the configuration of a handshake, if everything fits together.
-func (s *Server) judge(src sources) (*tls.Config, error) {
+// buildConfig validates the certificates, keys and settings, and builds the TLS configuration.
+func (s *Server) buildConfig(src sources) (*tls.Config, error) {
 	text := s.o.Text
-	what := s.keySource()
+	label := s.keySource()
 	if location := text("ssl.keystore.location"); location != "" {
-		what += ": " + location
+		label += ": " + location
 	}
 	password := text("ssl.keystore.password")
 	if keyPassword := text("ssl.key.password"); keyPassword != "" && kindOf([]byte(src.keys)) == kindPEM {
 		password = keyPassword
 	}
-	keys, err := KeyStore([]byte(src.keys), password, what)
+	keys, err := KeyStore([]byte(src.keys), password, label)
 	if err != nil {
 		return nil, err
 	}
 	c := &tls.Config{Certificates: keys, ClientAuth: s.auth, MinVersion: tls.VersionTLS12}
 	if s.auth != tls.NoClientCert {
-		what, location := "ssl.truststore.certificates", text("ssl.truststore.location")
+		label, location := "ssl.truststore.certificates", text("ssl.truststore.location")
 		if location != "" {
-			what = "ssl.truststore.location: " + location
+			label = "ssl.truststore.location: " + location
 		}
-		trusted, err := Trusted([]byte(src.trusted), text("ssl.truststore.password"), what)
+		trusted, err := Trusted([]byte(src.trusted), text("ssl.truststore.password"), label)
 		if err != nil {
 			return nil, err
 		}
@@ -246,14 +249,14 @@ func (s *Server) judge(src sources) (*tls.Config, error) {
 			c.ClientCAs.AddCert(t)
 		}
 	}
-	if err := versions(c, text("ssl.enabled.protocols")); err != nil {
+	if err := setVersions(c, text("ssl.enabled.protocols")); err != nil {
 		return nil, err
 	}
-	return c, suites(c, text("ssl.cipher.suites"))
+	return c, setCipherSuites(c, text("ssl.cipher.suites"))
 }
 
-// versions follows ssl.enabled.protocols, as far as its versions are safe.
-func versions(c *tls.Config, text string) error {
+// setVersions applies ssl.enabled.protocols to c, ignoring insecure versions.
+func setVersions(c *tls.Config, text string) error {
 	list := words(text)
 	older, newer := slices.Contains(list, "TLSV1.2"), slices.Contains(list, "TLSV1.3")
 	switch {
@@ -268,8 +271,8 @@ func versions(c *tls.Config, text string) error {
 	return nil
 }
 
-// suites follows ssl.cipher.suites. Those of TLS 1.3 are all as good: one of them allows all.
-func suites(c *tls.Config, text string) error {
+// setCipherSuites applies ssl.cipher.suites to c. All TLS 1.3 suites are secure, so listing one enables them all.
+func setCipherSuites(c *tls.Config, text string) error {
 	list := words(text)
 	if len(list) == 0 {
 		return nil

@@ -24,8 +24,9 @@ func serverWith(settings map[string]string) (*Server, *bytes.Buffer, error) {
 	return s, &log, err
 }
 
-// shake connects with a client of that configuration, and returns the name in the certificate that each side has seen.
-func shake(s *Server, client *tls.Config) (server, shown string, err error) {
+// handshake connects to s with the given client configuration. It returns the common names of the server's and the
+// client's certificates.
+func handshake(s *Server, client *tls.Config) (server, shown string, err error) {
 	near, far := net.Pipe()
 	defer near.Close()
 	accepted := make(chan error, 1)
@@ -51,7 +52,7 @@ func shake(s *Server, client *tls.Config) (server, shown string, err error) {
 	return server, shown, errors.Join(err, <-accepted)
 }
 
-func pool(of ...*holder) *x509.CertPool {
+func pool(of ...*keyPair) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, h := range of {
 		p.AddCert(h.cert)
@@ -60,21 +61,22 @@ func pool(of ...*holder) *x509.CertPool {
 }
 
 func TestClientCertificates(t *testing.T) {
-	ca, other := (*holder)(nil).issue(t, "ca"), (*holder)(nil).issue(t, "other")
+	ca, other := (*keyPair)(nil).issue(t, "ca"), (*keyPair)(nil).issue(t, "other")
 	broker := ca.issue(t, "broker")
 	known, unknown := ca.issue(t, "known"), other.issue(t, "unknown")
 	old := ca.issue(t, "old", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
-	show := func(h *holder) *tls.Config {
+	show := func(h *keyPair) *tls.Config {
 		c := &tls.Config{RootCAs: pool(ca)}
 		if h != nil {
-			// Whatever authorities the server names.
+			// Send the certificate regardless of which CAs the server requests.
 			c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 				return &tls.Certificate{Certificate: [][]byte{h.cert.Raw}, PrivateKey: h.key}, nil
 			}
 		}
 		return c
 	}
-	for auth, want := range map[string][4]bool{ // without one, a known one, an unknown one, one that has expired
+	// success with no certificate, and with a trusted, untrusted, expired one
+	for auth, want := range map[string][4]bool{
 		"none": {true, true, true, true}, "requested": {true, true, false, false}, "required": {false, true, false, false}, "REQUIRED": {false, true, false, false},
 	} {
 		s, _, err := serverWith(map[string]string{
@@ -83,8 +85,8 @@ func TestClientCertificates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, h := range []*holder{nil, known, unknown, old} {
-			server, shown, err := shake(s, show(h))
+		for i, h := range []*keyPair{nil, known, unknown, old} {
+			server, shown, err := handshake(s, show(h))
 			if (err == nil) != want[i] || err == nil && server != "broker" {
 				t.Errorf("%s, client %d: %q, %v", auth, i, server, err)
 			}
@@ -95,8 +97,8 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-func TestWhatCannotServe(t *testing.T) {
-	h, other := (*holder)(nil).issue(t, "h"), (*holder)(nil).issue(t, "other")
+func TestInvalidServerSettings(t *testing.T) {
+	h, other := (*keyPair)(nil).issue(t, "h"), (*keyPair)(nil).issue(t, "other")
 	p12, err := pkcs12.Modern.Encode(h.key, h.cert, nil, "changeit")
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +106,7 @@ func TestWhatCannotServe(t *testing.T) {
 	good := file(t, h.keyPEM()+h.certPEM())
 	for _, c := range []struct {
 		settings map[string]string
-		want     string // empty: it can
+		want     string // substring of the error; empty if none is expected
 	}{
 		{map[string]string{}, "ssl.keystore.location is not set"},
 		{map[string]string{"ssl.keystore.location": good}, ""},
@@ -131,11 +133,11 @@ func TestWhatCannotServe(t *testing.T) {
 }
 
 func TestVersionsAndSuites(t *testing.T) {
-	h := (*holder)(nil).issue(t, "h")
+	h := (*keyPair)(nil).issue(t, "h")
 	location := file(t, h.keyPEM()+h.certPEM())
 	for _, c := range []struct {
 		protocols, suites string
-		client            uint16 // the one version that it speaks
+		client            uint16 // the only TLS version that the client supports
 		ok                bool
 	}{
 		{"", "", tls.VersionTLS12, true}, {"", "", tls.VersionTLS13, true}, {"", "", tls.VersionTLS11, false},
@@ -147,16 +149,16 @@ func TestVersionsAndSuites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := shake(s, &tls.Config{RootCAs: pool(h), MinVersion: c.client, MaxVersion: c.client}); (err == nil) != c.ok {
+		if _, _, err := handshake(s, &tls.Config{RootCAs: pool(h), MinVersion: c.client, MaxVersion: c.client}); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
 
-// Files change by being written, or as Kubernetes changes them, by a symbolic link.
+// Certificates are reloaded both when a file is rewritten and when a symbolic link is swapped, as Kubernetes does.
 func TestChangedFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first, second, third := (*holder)(nil).issue(t, "first"), (*holder)(nil).issue(t, "second"), (*holder)(nil).issue(t, "third")
+		first, second, third := (*keyPair)(nil).issue(t, "first"), (*keyPair)(nil).issue(t, "second"), (*keyPair)(nil).issue(t, "third")
 		client := &tls.Config{RootCAs: pool(first, second, third)}
 		dir := t.TempDir()
 		write(t, filepath.Join(dir, "1"), first.keyPEM()+first.certPEM())
@@ -177,12 +179,12 @@ func TestChangedFiles(t *testing.T) {
 		}
 		expect := func(want, said string) {
 			t.Helper()
-			<-time.After(lookInterval)
-			for range 2 { // a line for each change, not for each look
-				if got, _, err := shake(s, client); err != nil || got != want {
+			<-time.After(reloadInterval)
+			for range 2 { // each change is logged once, not at every check
+				if got, _, err := handshake(s, client); err != nil || got != want {
 					t.Errorf("got %q, %v, want %q", got, err, want)
 				}
-				<-time.After(lookInterval)
+				<-time.After(reloadInterval)
 			}
 			if strings.Count(log.String(), "\n") > 1 || !strings.Contains(log.String(), said) || (said == "") != (log.Len() == 0) {
 				t.Errorf("the log says %q, want %q", log, said)
@@ -203,22 +205,22 @@ func TestChangedFiles(t *testing.T) {
 	})
 }
 
-// TestValidity: a renewed certificate counts before a client has come.
+// TestValidity checks that Validity reports a renewed certificate before any client has connected.
 func TestValidity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := (*holder)(nil).issue(t, "h")
+		first := (*keyPair)(nil).issue(t, "h")
 		path := file(t, first.keyPEM()+first.certPEM())
 		s, _, err := serverWith(map[string]string{"ssl.keystore.location": path})
 		if err != nil {
 			t.Fatal(err)
 		}
-		second := (*holder)(nil).issue(t, "h", func(c *x509.Certificate) { c.NotAfter = c.NotAfter.Add(24 * time.Hour) })
+		second := (*keyPair)(nil).issue(t, "h", func(c *x509.Certificate) { c.NotAfter = c.NotAfter.Add(24 * time.Hour) })
 		write(t, path, second.keyPEM()+second.certPEM())
-		<-time.After(lookInterval)
+		<-time.After(reloadInterval)
 		if from, until := s.Validity(time.Now()); !from.Equal(second.cert.NotBefore) || !until.Equal(second.cert.NotAfter) {
 			t.Errorf("valid from %v until %v, want until %v", from, until, second.cert.NotAfter)
 		}
-		// A store with several keys is no better than the certificate that ends first.
+		// With several certificates, Validity reports the one that expires first.
 		s.current.Store(&tls.Config{Certificates: []tls.Certificate{{Leaf: second.cert}, {Leaf: first.cert}}})
 		if _, until := s.Validity(time.Now()); !until.Equal(first.cert.NotAfter) {
 			t.Errorf("of two valid until %v, want %v", until, first.cert.NotAfter)
@@ -228,7 +230,7 @@ func TestValidity(t *testing.T) {
 
 func TestExpiredCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := (*holder)(nil).issue(t, "h")
+		h := (*keyPair)(nil).issue(t, "h")
 		settings := map[string]string{"ssl.keystore.location": file(t, h.keyPEM()+h.certPEM())}
 		s, log, err := serverWith(settings)
 		if err != nil || log.Len() > 0 {
@@ -236,8 +238,8 @@ func TestExpiredCertificate(t *testing.T) {
 		}
 		<-time.After(2 * time.Hour)
 		for range 3 {
-			_, _, _ = shake(s, &tls.Config{InsecureSkipVerify: true})
-			<-time.After(lookInterval)
+			_, _, _ = handshake(s, &tls.Config{InsecureSkipVerify: true})
+			<-time.After(reloadInterval)
 		}
 		if strings.Count(log.String(), "not valid at this time") != 1 {
 			t.Errorf("the log says %q", log)

@@ -1,5 +1,6 @@
-// Package certs owns certificates and private keys: it reads them from files and settings as people have them, keeps those of a server up to
-// date while their files change, and names whoever shows one. It does not know who is served.
+// Package certs loads certificates and private keys from files and settings in the common formats. It reloads a
+// server's certificates when their files change, and maps client certificates to principals. It is independent of
+// requests.
 package certs
 
 import (
@@ -17,13 +18,14 @@ import (
 	"ottla/internal/userfile"
 )
 
-// fileBytesMax is the size of the largest file that is read, in bytes. Stores with the authorities of a whole system have some 300 KiB.
+// fileBytesMax is the maximum size of a certificate or key file. The CA bundle of an operating system takes about 300
+// KiB.
 const fileBytesMax = 4 << 20
 
-// Read returns the content of a file with certificates or a key, of whatever kind.
+// Read returns the contents of a certificate or key file in any format.
 func Read(path string) ([]byte, error) {
 	if path == "-" {
-		path = "./-" // standard input could be read but once
+		path = "./-" // not standard input, which could not be read again for a reload
 	}
 	b, err := userfile.Bytes(path, fileBytesMax)
 	if err == nil && kindOf(b) == kindPEM {
@@ -34,62 +36,65 @@ func Read(path string) ([]byte, error) {
 	return b, err
 }
 
-// KeyStore reads private keys, each with its certificates, from the content of one file, PEM or PKCS #12. Errors begin with what.
-func KeyStore(b []byte, password, what string) ([]tls.Certificate, error) {
+// KeyStore parses the private keys and their certificate chains from a PEM or PKCS #12 file. Errors are prefixed with
+// label.
+func KeyStore(b []byte, password, label string) ([]tls.Certificate, error) {
 	switch kindOf(b) {
 	case kindPEM:
-		return Pair(b, b, password, what)
+		return Pair(b, b, password, label)
 	case kindJKS:
-		return nil, errJKS(what)
+		return nil, errJKS(label)
 	}
 	out, err := keysIn(b, password)
 	if err != nil {
-		return nil, storeError(err, password, what)
+		return nil, storeError(err, password, label)
 	}
 	return out, nil
 }
 
-// storeError says why a store cannot be read.
-func storeError(err error, password, what string) error {
-	wrong := errors.Is(err, pkcs12.ErrIncorrectPassword) || strings.Contains(err.Error(), pkcs12.ErrDecryption.Error()) // the second is not always wrapped
+// storeError turns an error of the PKCS #12 library into a message for the user.
+func storeError(err error, password, label string) error {
+	// Match ErrDecryption by its text, because the library does not always wrap it.
+	wrong := errors.Is(err, pkcs12.ErrIncorrectPassword) || strings.Contains(err.Error(), pkcs12.ErrDecryption.Error())
 	switch {
 	case wrong && password == "":
-		return fmt.Errorf("%s (PKCS #12): it has a password: set ssl.keystore.password, or ssl.truststore.password", what)
+		return fmt.Errorf("%s (PKCS #12): it has a password: set ssl.keystore.password, or ssl.truststore.password", label)
 	case wrong:
-		return fmt.Errorf("%s (PKCS #12): the password is wrong: %w", what, err)
+		return fmt.Errorf("%s (PKCS #12): the password is wrong: %w", label, err)
 	}
-	return fmt.Errorf("%s (PKCS #12): %w", what, err)
+	return fmt.Errorf("%s (PKCS #12): %w", label, err)
 }
 
-// Pair reads certificates and a private key from PEM text. The password is that of an encrypted key. Errors begin with what.
-func Pair(chain, key []byte, password, what string) ([]tls.Certificate, error) {
+// Pair parses a certificate chain and a private key from PEM text. The password is used if the key is encrypted. Errors
+// are prefixed with label.
+func Pair(chain, key []byte, password, label string) ([]tls.Certificate, error) {
 	if password == "" && (bytes.Contains(key, []byte("ENCRYPTED PRIVATE KEY")) || bytes.Contains(key, []byte("Proc-Type: 4,ENCRYPTED"))) {
-		return nil, fmt.Errorf("%s: the private key is encrypted: give its password (ssl.key.password), or take it off with `openssl pkey -in KEY -out PLAIN_KEY`", what)
+		return nil, fmt.Errorf("%s: the private key is encrypted: give its password (ssl.key.password), or take it off with `openssl pkey -in KEY -out PLAIN_KEY`", label)
 	}
 	certs, err := certificates(chain)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return nil, fmt.Errorf("%s: %w", label, err)
 	}
 	private, err := privateKey(key, password, certs[0])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return nil, fmt.Errorf("%s: %w", label, err)
 	}
 	pair, err := assemble(private, certs)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return nil, fmt.Errorf("%s: %w", label, err)
 	}
 	return []tls.Certificate{*pair}, nil
 }
 
-// Trusted reads the certificates of authorities from PEM text, a PKCS #12 store or a single certificate. Errors begin with what.
-func Trusted(b []byte, password, what string) ([]*x509.Certificate, error) {
+// Trusted parses CA certificates from PEM text, a PKCS #12 store or a DER file. Errors are prefixed with label.
+func Trusted(b []byte, password, label string) ([]*x509.Certificate, error) {
 	switch kindOf(b) {
 	case kindJKS:
-		return nil, errJKS(what)
+		return nil, errJKS(label)
 	case kindPEM:
 		certs, err := certificates(b)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", what, err)
+			return nil, fmt.Errorf("%s: %w", label, err)
 		}
 		return certs, nil
 	}
@@ -101,13 +106,13 @@ func Trusted(b []byte, password, what string) ([]*x509.Certificate, error) {
 		err = errors.New("no certificate in it is marked as trusted: wanted is PEM, or a store that `keytool -importcert` has made")
 	}
 	if err != nil {
-		return nil, storeError(err, password, what)
+		return nil, storeError(err, password, label)
 	}
 	return certs, nil
 }
 
-// assemble puts the certificate that a key belongs to first, and behind it who has signed it, and so on. In what order they were, and what
-// else there was, does not matter: stores that were made as Kafka's documentation shows have the authority first.
+// assemble builds the chain for key: its certificate first, then each issuer in turn. certs may be in any order and may
+// contain unrelated certificates. Key stores created according to Kafka's documentation have the CA first.
 func assemble(key crypto.PrivateKey, certs []*x509.Certificate) (*tls.Certificate, error) {
 	type public interface{ Equal(crypto.PublicKey) bool }
 	signer, ok := key.(crypto.Signer)
@@ -141,20 +146,21 @@ const (
 	kindJKS
 )
 
-// kindOf goes by the first bytes: what ssl.truststore.type says is wrong where keytool of Java 9 and later wrote a "JKS".
+// kindOf detects the file format from the first bytes. ssl.truststore.type is unreliable, because since Java 9 keytool
+// writes PKCS #12 even to files named .jks.
 func kindOf(b []byte) kind {
 	switch {
 	case bytes.HasPrefix(b, []byte{0xfe, 0xed, 0xfe, 0xed}), bytes.HasPrefix(b, []byte{0xce, 0xce, 0xce, 0xce}):
 		return kindJKS
-	case len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80: // a text may begin with the digit 0
+	case len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80: // 0x30 alone could be text that starts with the digit 0
 		return kindPKCS12
 	}
 	return kindPEM
 }
 
-// errJKS names the command that converts a store. What was read is a file, behind the key that names it if it is a broker's.
-func errJKS(what string) error {
-	path := what[strings.LastIndex(what, ": ")+1:]
+// errJKS returns an error with the command that converts a JKS key store. label is "PATH" or "KEY: PATH".
+func errJKS(label string) error {
+	path := label[strings.LastIndex(label, ": ")+1:]
 	path = strings.TrimSpace(path)
-	return fmt.Errorf("%s is a JKS key store, which only Java reads. Convert it: `keytool -importkeystore -srckeystore %s -destkeystore %s.p12 -deststoretype PKCS12`", what, path, path)
+	return fmt.Errorf("%s is a JKS key store, which only Java reads. Convert it: `keytool -importkeystore -srckeystore %s -destkeystore %s.p12 -deststoretype PKCS12`", label, path, path)
 }

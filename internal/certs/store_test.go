@@ -20,15 +20,16 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// holder is a certificate with its key.
-type holder struct {
+// keyPair is a certificate with its private key.
+type keyPair struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// issue makes a certificate that h signs, or itself if h is nil. change may change it before.
-func (h *holder) issue(t *testing.T, name string, change ...func(*x509.Certificate)) *holder {
+// issue creates a certificate signed by h, or a self-signed one if h is nil. The change functions modify the template
+// first.
+func (h *keyPair) issue(t *testing.T, name string, change ...func(*x509.Certificate)) *keyPair {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -54,14 +55,14 @@ func (h *holder) issue(t *testing.T, name string, change ...func(*x509.Certifica
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &holder{t, cert, key}
+	return &keyPair{t, cert, key}
 }
 
-func (h *holder) certPEM() string {
+func (h *keyPair) certPEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: h.cert.Raw}))
 }
 
-func (h *holder) keyPEM() string {
+func (h *keyPair) keyPEM() string {
 	h.t.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(h.key)
 	if err != nil {
@@ -83,7 +84,7 @@ func file(t *testing.T, content string) string {
 	return write(t, filepath.Join(t.TempDir(), "file"), content)
 }
 
-// encryptedKeys are one key, as OpenSSL 3 encrypts it with the password "changeit".
+// encryptedKeys holds one key, encrypted by OpenSSL 3 with several schemes and the password "changeit".
 var encryptedKeys = map[string]string{
 	"PBE-SHA1-3DES, which Kafka's documentation asks for": `
 MIGxMBwGCiqGSIb3DQEMAQMwDgQIvagBkagrMrsCAggABIGQ3yuvNQ/1jcA/u77Q
@@ -104,7 +105,7 @@ LlYq+h8dvCrembPLkqINa8Zsdgl4rTtl2USoEZqvYkG74IB1JV/7qKH4zRNrr7P4
 JRCZOJqsE/woUOlAvlGVdLOZBQ8Up7+NdpuJ7i88yUcjvEAOsMD7Whw8924iuD0=`,
 }
 
-// plainKey is that key.
+// plainKey is the unencrypted form of encryptedKeys.
 const plainKey = `-----BEGIN PRIVATE KEY-----
 MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgjxivDaHXGkCgWmpY
 Gf7R6Mvxa8bHp4wFMQ9KrxRMaIWhRANCAASYBtwD/R6JVUKmXpZ/ftY6oPG7PEC5
@@ -113,7 +114,7 @@ NSxDO+yaiNF/32S+0Dv/S9iNlBYtH/6yKAr1so4t7x+buWlyPlGnusKU
 `
 
 func TestEncryptedKeys(t *testing.T) {
-	beside := (*holder)(nil).issue(t, "any").cert
+	beside := (*keyPair)(nil).issue(t, "any").cert
 	want, err := privateKey([]byte(plainKey), "", beside)
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +128,7 @@ func TestEncryptedKeys(t *testing.T) {
 		if _, err := privateKey(text, "hunter2", beside); err == nil || !strings.Contains(err.Error(), "password is wrong") || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s, wrong password: %v", name, err)
 		}
-		if _, err := Pair([]byte((&holder{cert: beside}).certPEM()), text, "", "f"); err == nil || !strings.Contains(err.Error(), "ssl.key.password") {
+		if _, err := Pair([]byte((&keyPair{cert: beside}).certPEM()), text, "", "f"); err == nil || !strings.Contains(err.Error(), "ssl.key.password") {
 			t.Errorf("%s, no password: %v", name, err)
 		}
 	}
@@ -142,11 +143,11 @@ zDFFVAclzsmzi2hy00L7QWgQ08AYJBk7rDKJGAGYPJ4A6EzFolWTAsnPx5YFcMUV
 	}
 }
 
-// A store has what belongs together in any order, and more.
+// A key store may contain its key and chain in any order, along with unrelated certificates.
 func TestKeyStores(t *testing.T) {
-	root := (*holder)(nil).issue(t, "root")
+	root := (*keyPair)(nil).issue(t, "root")
 	middle := root.issue(t, "middle")
-	leaf, stranger := middle.issue(t, "leaf"), (*holder)(nil).issue(t, "stranger")
+	leaf, stranger := middle.issue(t, "leaf"), (*keyPair)(nil).issue(t, "stranger")
 	encode := func(first *x509.Certificate, others ...*x509.Certificate) string {
 		b, err := pkcs12.Modern.Encode(leaf.key, first, others, "changeit")
 		if err != nil {
@@ -159,7 +160,7 @@ func TestKeyStores(t *testing.T) {
 		"PEM in another order":         {root.certPEM() + middle.certPEM() + stranger.certPEM() + leaf.certPEM() + leaf.keyPEM(), "leaf middle root"},
 		"PKCS 12":                      {encode(leaf.cert, middle.cert), "leaf middle"},
 		"PKCS 12, the authority first": {encode(root.cert, leaf.cert, stranger.cert, middle.cert), "leaf middle root"},
-		"of two":                       {leaf.keyPEM() + stranger.certPEM(), "belongs to none"},
+		"mismatched key":               {leaf.keyPEM() + stranger.certPEM(), "belongs to none"},
 		"no key":                       {leaf.certPEM(), "no private key"},
 		"no certificate":               {leaf.keyPEM(), "no certificate"},
 		"JKS":                          {"\xfe\xed\xfe\xed\x00\x00\x00\x02", "keytool -importkeystore"},
@@ -198,7 +199,7 @@ func TestKeyStores(t *testing.T) {
 }
 
 func TestTrustStores(t *testing.T) {
-	a, b := (*holder)(nil).issue(t, "a"), (*holder)(nil).issue(t, "b")
+	a, b := (*keyPair)(nil).issue(t, "a"), (*keyPair)(nil).issue(t, "b")
 	java, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{a.cert, b.cert}, "changeit")
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +218,7 @@ func TestTrustStores(t *testing.T) {
 	}
 }
 
-// names are the common names of certificates.
+// names returns the common names of the certificates.
 func names(certs []*x509.Certificate) (out []string) {
 	for _, c := range certs {
 		out = append(out, c.Subject.CommonName)
@@ -225,9 +226,9 @@ func names(certs []*x509.Certificate) (out []string) {
 	return out
 }
 
-// TestStoresOfTools reads what was written with the password changeit. keytool.p12 is as Kafka's documentation makes a store, with two keys that
-// "Example CA" has signed for, and that authority as a trusted certificate. nomac.p12 is of `openssl pkcs12 -export -nomac` with one key, that
-// authority and a password that nothing checks.
+// TestStoresOfTools reads key stores that real tools wrote with the password "changeit". keytool.p12 follows Kafka's
+// documentation: it contains two keys signed by "Example CA", and that CA as a trusted certificate. nomac.p12 comes
+// from `openssl pkcs12 -export -nomac`: it contains one key and that CA, and has no MAC to verify the password.
 func TestStoresOfTools(t *testing.T) {
 	for _, c := range []struct{ file, keys, trusted string }{
 		{"keytool.p12", "broker<Example CA client<Example CA", "Example CA broker client"},
@@ -250,7 +251,7 @@ func TestStoresOfTools(t *testing.T) {
 			t.Errorf("%s: keys %q, %v, want %s", c.file, got, err, c.keys)
 		}
 		if trusted, err := Trusted(b, "changeit", c.file); strings.Join(names(trusted), " ") != c.trusted {
-			t.Errorf("%s: trusted are %q, %v, want %s", c.file, names(trusted), err, c.trusted)
+			t.Errorf("%s: trusted certificates %q, %v, want %s", c.file, names(trusted), err, c.trusted)
 		}
 		for password, want := range map[string]string{"": "it has a password", "hunter2": "the password is wrong"} {
 			_, err := KeyStore(b, password, c.file)
@@ -260,7 +261,7 @@ func TestStoresOfTools(t *testing.T) {
 			}
 		}
 	}
-	signed := (*holder)(nil).issue(t, "root")
+	signed := (*keyPair)(nil).issue(t, "root")
 	unmarked, err := pkcs12.LegacyRC2.Encode(signed.key, signed.cert, nil, "changeit")
 	if err != nil {
 		t.Fatal(err)
@@ -270,9 +271,9 @@ func TestStoresOfTools(t *testing.T) {
 	}
 }
 
-// TestTextsOfPEM: the same certificates and key, as files and settings have them.
-func TestTextsOfPEM(t *testing.T) {
-	root := (*holder)(nil).issue(t, "root")
+// TestPEMVariants parses the same key and certificates in the various layouts that occur in files and settings.
+func TestPEMVariants(t *testing.T) {
+	root := (*keyPair)(nil).issue(t, "root")
 	leaf := root.issue(t, "leaf")
 	text := leaf.keyPEM() + leaf.certPEM() + root.certPEM()
 	trusted := pem.EncodeToMemory(&pem.Block{Type: "TRUSTED CERTIFICATE", Bytes: append(slices.Clone(leaf.cert.Raw), 0x30, 0)})
@@ -298,7 +299,7 @@ func TestTextsOfPEM(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if got, err := Trusted([]byte(text), "", "f"); len(got) != 2 {
-			t.Errorf("%s: trusted are %q, %v", name, names(got), err)
+			t.Errorf("%s: trusted certificates %q, %v", name, names(got), err)
 		}
 	}
 	for name, c := range map[string]struct{ text, want string }{
@@ -310,7 +311,7 @@ func TestTextsOfPEM(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %s", name, names(got), err, c.want)
 		}
 	}
-	// The end of a key is cut: that is what is wrong, and not the certificate behind it.
+	// If the key is truncated, the error must blame the key, not the certificate that follows it.
 	if _, err := KeyStore([]byte(leaf.keyPEM()[:100]+"\n"+leaf.certPEM()), "", "f"); err == nil || !strings.Contains(err.Error(), "line 1: the text of the PRIVATE KEY is damaged or not whole") {
 		t.Errorf("a cut key: %v", err)
 	}
