@@ -5,7 +5,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Access counts what access rules do.
+// Access holds the authorization metrics.
 type Access struct {
 	Refused prometheus.Counter
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Certificates tells how long the certificates are still valid that listeners show.
+// Certificates holds the metrics for the expiry of the listeners' certificates.
 type Certificates struct{ remaining, lifetime *prometheus.GaugeVec }
 
 func newCertificates(f promauto.Factory) *Certificates {
@@ -18,7 +18,8 @@ func newCertificates(f promauto.Factory) *Certificates {
 	}
 }
 
-// Set takes the times of the certificate that is in use on a listener. There are as many listeners as the settings name.
+// Set records the validity period of a listener's current certificate. The label values are bounded, because listeners
+// come from the configuration.
 func (c *Certificates) Set(listener string, now, from, until time.Time) {
 	c.remaining.WithLabelValues(listener).Set(until.Sub(now).Seconds())
 	c.lifetime.WithLabelValues(listener).Set(until.Sub(from).Seconds())

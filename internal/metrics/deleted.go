@@ -8,21 +8,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// deletedTopicsMax is how many topics have series of what they lost: those that lost something last. Clients name topics, and can make
-// and delete them for ever.
+// deletedTopicsMax is the number of topics that have deletion series. Only the topics with the most recent deletions
+// are kept, because clients can create and delete any number of topics.
 const deletedTopicsMax = 1000
 
-// DeleteReason says why records were deleted; the names are the label values.
+// DeleteReason specifies why records were deleted.
 type DeleteReason uint8
 
-// The reasons.
+// The reasons for deleting records.
 const (
 	DeletedByTime         DeleteReason = iota // older than retention.ms
 	DeletedOldWhenWritten                     // far older than retention.ms when they were written
 	DeletedBySize                             // the log was larger than retention.bytes
-	DeletedByRequest                          // a client moved the log start
-	DeletedWithTopic                          // or its partition
-	DeletedByCompaction                       // superseded
+	DeletedByRequest                          // a client sent DeleteRecords
+	DeletedWithTopic                          // the topic or partition was deleted
+	DeletedByCompaction                       // superseded by a later record with the same key
 	deleteReasons
 )
 
@@ -30,16 +30,16 @@ var deleteReasonNames = [deleteReasons]string{
 	"retention_time", "old_when_written", "retention_size", "delete_records", "topic_deletion", "compaction",
 }
 
-// String gives the label value.
+// String returns the label value.
 func (r DeleteReason) String() string { return deleteReasonNames[r] }
 
-// Deleted counts the bytes that topics lost for good.
+// Deleted counts the bytes that were permanently deleted from each topic.
 type Deleted struct {
 	bytes *prometheus.CounterVec
 	mu    struct {
 		sync.Mutex
 		byTopic map[string]*list.Element
-		topics  list.List // of names, the last to lose something in front
+		topics  list.List // topic names, most recent deletion first
 	}
 }
 
@@ -51,7 +51,7 @@ func newDeleted(reg prometheus.Registerer) *Deleted {
 	return d
 }
 
-// Add counts what a partition lost. It is named as its directory is, TOPIC-NUMBER.
+// Add counts bytes deleted from a partition. partition is its directory name, TOPIC-NUMBER.
 func (d *Deleted) Add(partition string, reason DeleteReason, bytes int64) {
 	if bytes <= 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// deletedSeries are the counters by topic and reason.
+// deletedSeries returns the counter values, keyed by topic and reason.
 func deletedSeries(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := reg.Gather()
@@ -30,7 +30,8 @@ func deletedSeries(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	return out
 }
 
-// Clients that make and delete topics for ever make no series for ever; the topics that lost something last have theirs.
+// The number of series is bounded however many topics are deleted, and the topics with the most recent deletions keep
+// their series.
 func TestDeletedTopicsAreBounded(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	d := newDeleted(reg)

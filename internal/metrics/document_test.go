@@ -16,7 +16,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-var update = flag.Bool("update", false, "write docs/metrics.md anew")
+var update = flag.Bool("update", false, "regenerate docs/metrics.md")
 
 const documentHead = `<!-- Generated from internal/metrics: go generate ./internal/metrics -->
 # Metrics
@@ -30,7 +30,7 @@ This page lists every metric that a broker exports at ~/metrics~, for people who
 - A broker that stands by reports 0 for all ~ottla_~ metrics outside [Cluster](#cluster), or omits them.
 `
 
-// sections are the parts of the page. A metric belongs to the one with the longest prefix of its name.
+// sections lists the sections of docs/metrics.md. A metric belongs to the section with the longest matching prefix.
 var sections = []struct{ title, prefixes, about string }{
 	{"Requests and connections", "request server_", ""},
 	{"Topics and partitions", "topics partition", "A partition is loaded at its first use, or in the background after a start."},
@@ -47,11 +47,12 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Cluster", "cluster_ store_", "Only brokers that [share a store](cluster.md) export these."},
 }
 
-// anyValue is the value of a label that has no fixed ones.
+// anyValue is the placeholder for a label that has no fixed set of values.
 const anyValue = "any"
 
-// everything returns the metrics of a broker in a cluster, with a series in each: a vector without one is not gathered, and only that tells its type.
-func everything() *Metrics {
+// allMetrics returns the metrics of a broker in a cluster, each with at least one series. An empty vector is not
+// gathered, so its type would be unknown.
+func allMetrics() *Metrics {
 	m := New()
 	NewStore().AddTo(m)
 	NewVolume(m).SetSweep(time.Unix(1, 0), 0)
@@ -64,7 +65,7 @@ func everything() *Metrics {
 	return m
 }
 
-// registered returns the names of all metrics, with series or without, sorted.
+// registered returns the sorted names of all metrics, including those without series.
 func registered(m *Metrics) (names []string) {
 	descs := make(chan *prometheus.Desc)
 	go func() {
@@ -114,7 +115,7 @@ func documentRow(f *dto.MetricFamily) string {
 	values := labelValues(f)
 	for _, label := range slices.Sorted(maps.Keys(values)) {
 		switch {
-		case label == "api": // too many for a cell
+		case label == "api": // too many values for a table cell
 			cells = append(cells, "[~api~](#values-of-the-label-api)")
 		case values[label][0] == anyValue:
 			cells = append(cells, "~"+label+"~")
@@ -125,9 +126,10 @@ func documentRow(f *dto.MetricFamily) string {
 	return fmt.Sprintf("| ~%s~ | %s | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(cells, "; "), f.GetHelp())
 }
 
-// document returns docs/metrics.md. Until its last line ~ stands for a backtick, which a raw string cannot hold.
+// document returns the contents of docs/metrics.md. The templates use ~ for a backtick, which a raw string cannot
+// contain.
 func document(t *testing.T) string {
-	m := everything()
+	m := allMetrics()
 	families, rows := gather(t, m), make([]string, len(sections))
 	var standard []string
 	for _, name := range registered(m) {
@@ -135,7 +137,7 @@ func document(t *testing.T) string {
 		case !strings.HasPrefix(name, namespace):
 			standard = append(standard, name)
 		case families[name] == nil:
-			t.Fatalf("%s has no series: give it one in everything", name)
+			t.Fatalf("%s has no series: give it one in allMetrics", name)
 		case at < 0:
 			t.Fatalf("%s belongs to none of the sections", name)
 		default:

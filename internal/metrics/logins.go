@@ -5,14 +5,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Logins counts who has logged in, and who could not.
+// Logins counts successful and failed authentications.
 type Logins struct {
 	by map[string]loginOutcomes // by mechanism
 }
 
 type loginOutcomes struct{ succeeded, failed prometheus.Counter }
 
-// loginOther stands for mechanisms that clients ask for and nobody has.
+// loginOther is the label value for all unsupported mechanisms.
 const loginOther = "other"
 
 func newLogins(f promauto.Factory) *Logins {
@@ -24,7 +24,7 @@ func newLogins(f promauto.Factory) *Logins {
 	return l
 }
 
-// Count counts the end of a login.
+// Count records the outcome of an authentication attempt.
 func (l *Logins) Count(mechanism string, succeeded bool) {
 	of, found := l.by[mechanism]
 	if !found {

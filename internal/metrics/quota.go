@@ -7,10 +7,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Quota counts what limits of clients do.
+// Quota holds the metrics for client quotas.
 type Quota struct{ throttled *prometheus.CounterVec }
 
-// Throttled counts for how long a client was told to wait. There are few quotas, and clients do not name them.
+// Throttled adds to the total throttle time of a quota key. The label values are bounded, because the set of keys is
+// fixed.
 func (q *Quota) Throttled(quota string, wait time.Duration) {
 	q.throttled.WithLabelValues(quota).Add(wait.Seconds())
 }

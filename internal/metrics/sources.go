@@ -6,17 +6,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// SourceSeriesMax is how many sources of producers have series. Their names are the clients' choice, so only the largest do.
+// SourceSeriesMax is the number of producer sources (user and client id) that get their own series. Clients choose
+// these names, so only the largest sources are exported.
 const SourceSeriesMax = 10
 
-// SourceUse is what one user does with one folded client id. Names are printable and short.
+// SourceUse holds the producer statistics for one user and client id pattern. Both names are short and printable.
 type SourceUse struct {
 	User, ClientID          string
 	BirthsPerSecond, Living float64
-	Leaked                  float64 // producers created in the last 5 minutes if it leaks, else 0
+	Leaked                  float64 // producers created in the last 5 minutes if the application leaks, else 0
 }
 
-// Sources shows who makes producers, as of the last call of Set.
+// Sources exports which clients create producers, as of the last call to Set.
 type Sources struct {
 	births, living, sourceBirths, sourceLiving, sourceLeaked *prometheus.Desc
 	mu                                                       struct {
@@ -41,7 +42,8 @@ func newSources(r prometheus.Registerer) *Sources {
 	return s
 }
 
-// Set replaces the totals and the sources, of which the first SourceSeriesMax are shown. No two have the same names.
+// Set replaces the totals and the per-source values. Only the first SourceSeriesMax sources are exported. Each must
+// have a distinct pair of user and client id.
 func (s *Sources) Set(births, living float64, largest []SourceUse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

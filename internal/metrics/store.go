@@ -7,10 +7,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// StoreRequest is a kind of request to the store that brokers share.
+// StoreRequest is a kind of request to a cluster's object store.
 type StoreRequest uint8
 
-// The kinds.
+// The kinds of requests to the object store.
 const (
 	StoreCreate StoreRequest = iota
 	StorePut
@@ -20,15 +20,15 @@ const (
 	storeRequests
 )
 
-// String is the label.
+// String returns the label value.
 func (r StoreRequest) String() string {
 	return [...]string{"create", "put", "get", "list", "delete"}[r]
 }
 
-// servesFailingMax is how long the store may fail before its owner no longer counts as serving.
+// servesFailingMax is how long the object store may keep failing before the broker no longer reports itself as serving.
 const servesFailingMax = time.Minute
 
-// Store counts the requests to the store that brokers share, which are what it costs.
+// Store holds the metrics for requests to a cluster's object store. Providers charge for these requests.
 type Store struct {
 	seconds  [storeRequests]prometheus.Observer
 	failures [storeRequests]prometheus.Counter
@@ -37,10 +37,11 @@ type Store struct {
 	serves   atomic.Bool
 	all      []prometheus.Collector
 	counts   [storeRequests]atomic.Int64
-	failing  atomic.Int64 // since when, in nanoseconds of the Unix time; 0: it works
+	failing  atomic.Int64 // start of the current outage in Unix nanoseconds, or 0
 }
 
-// NewStore makes the metrics of a store. They outlive those of a broker that stands by, serves and stands by again: see AddTo.
+// NewStore creates the metrics of an object store. They outlive a broker's Metrics, which are recreated when it
+// switches between standby and serving; see AddTo.
 func NewStore() *Store {
 	requests := prometheus.NewHistogramVec(latencyOpts("store", "request_seconds", "Duration of a request to the shared store, by kind."), []string{"request"})
 	failures := prometheus.NewCounterVec(counterOpts("store", "request_failures_total", "Failed requests to the shared store. They are retried."), []string{"request"})
@@ -62,13 +63,13 @@ func NewStore() *Store {
 	return s
 }
 
-// SetServes says whether this broker serves.
+// SetServes records whether this broker is the serving one.
 func (s *Store) SetServes(serves bool) { s.serves.Store(serves) }
 
-// AddTo shows them on the page of a broker.
+// AddTo registers the store's metrics with m.
 func (s *Store) AddTo(m *Metrics) { m.registry.MustRegister(s.all...) }
 
-// Requests returns how many there were of each kind.
+// Requests returns the number of requests of each kind so far.
 func (s *Store) Requests() map[string]int64 {
 	out := map[string]int64{}
 	for r := range storeRequests {
@@ -77,7 +78,7 @@ func (s *Store) Requests() map[string]int64 {
 	return out
 }
 
-// SetFailing says since when the store fails; zero: it works.
+// SetFailing records when the object store started to fail. The zero time means that it is healthy.
 func (s *Store) SetFailing(since time.Time) {
 	if since.IsZero() {
 		s.failing.Store(0)
@@ -86,7 +87,7 @@ func (s *Store) SetFailing(since time.Time) {
 	}
 }
 
-// Failing is for how long the store has failed.
+// Failing returns how long the object store has been failing, or 0 if it is healthy.
 func (s *Store) Failing() time.Duration {
 	if since := s.failing.Load(); since != 0 {
 		return time.Since(time.Unix(0, since))
@@ -94,16 +95,16 @@ func (s *Store) Failing() time.Duration {
 	return 0
 }
 
-// Count counts one request.
-func (s *Store) Count(r StoreRequest, took time.Duration, sent, received int, answered bool) {
+// Count records the duration, size and outcome of one request.
+func (s *Store) Count(r StoreRequest, took time.Duration, sent, received int, succeeded bool) {
 	s.counts[r].Add(1)
 	s.seconds[r].Observe(took.Seconds())
 	s.sent.Add(float64(sent))
 	s.received.Add(float64(received))
-	if !answered {
+	if !succeeded {
 		s.failures[r].Inc()
 	}
 }
 
-// CountFailure counts the failure of a request that Count has counted as a success.
+// CountFailure records a late failure of a request that Count has already recorded as successful.
 func (s *Store) CountFailure(r StoreRequest) { s.failures[r].Inc() }

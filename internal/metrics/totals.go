@@ -5,12 +5,12 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Totals are a few counters, for those who ask through Kafka's protocol.
+// Totals is a snapshot of the counters that the broker also reports over the Kafka protocol.
 type Totals struct {
 	ReceivedBytes, SentBytes, Requests, LoginsRefused, AccessRefused int64
 }
 
-// Totals reads the counters.
+// Totals returns the current values of the counters.
 func (m *Metrics) Totals() Totals {
 	t := Totals{ReceivedBytes: count(m.Server.BytesIn), SentBytes: count(m.Server.BytesOut), AccessRefused: count(m.Access.Refused)}
 	for i := range m.Server.api {

@@ -5,18 +5,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Transactions counts what the transaction coordinator does.
+// Transactions holds the metrics of the transaction coordinator.
 type Transactions struct {
 	Committed     prometheus.Counter
 	Aborted       prometheus.Counter
-	TimedOut      prometheus.Counter // of those aborted
-	Expired       prometheus.Counter // transactional ids that nobody has used
+	TimedOut      prometheus.Counter // a subset of Aborted
+	Expired       prometheus.Counter // transactional ids removed for inactivity
 	LoadErrors    prometheus.Counter
 	BadRecords    prometheus.Counter
 	Open          prometheus.Gauge
-	OldestSeconds prometheus.Gauge // since the oldest open transaction began
-	StableLagMax  prometheus.Gauge // of all partitions: offsets from the last stable offset to the high watermark
-	StuckSeconds  prometheus.Gauge // of all partitions: since the last stable offset has not moved, with records behind it
+	OldestSeconds prometheus.Gauge // age of the oldest open transaction
+	StableLagMax  prometheus.Gauge // largest gap between a partition's last stable offset and its high watermark
+	StuckSeconds  prometheus.Gauge // longest time that a last stable offset has been stuck below the high watermark
 	TimeoutMax    prometheus.Gauge // transaction.max.timeout.ms, in seconds
 }
 
@@ -37,7 +37,7 @@ func newTransactions(f promauto.Factory) *Transactions {
 	}
 }
 
-// Ended counts a transaction that is complete.
+// Ended counts a committed or aborted transaction.
 func (t *Transactions) Ended(commit bool) {
 	if commit {
 		t.Committed.Inc()
