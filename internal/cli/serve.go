@@ -96,7 +96,7 @@ func printConfig(w io.Writer, c *config.Config, all bool) {
 		listeners = append(slices.Clone(listeners), l)
 	}
 	for _, l := range listeners {
-		fmt.Fprintf(w, "listener %s, %s: %s\n", l.Name, l.Addr(), c.Asks(l))
+		fmt.Fprintf(w, "listener %s, %s: %s\n", l.Name, l.Addr(), c.SecuritySummary(l))
 		for _, warning := range c.Warnings(l) {
 			fmt.Fprintf(w, "warning: listener %s, %s: %s\n", l.Name, l.Addr(), warning)
 		}

@@ -76,10 +76,10 @@ type Input struct {
 
 // Config is a checked configuration. It is immutable.
 type Config struct {
-	values        map[string]Value // by the name in the table, or see ownkeys.go
+	values        map[string]Value // by the name in the table, or see listener_keys.go
 	listeners     []Listener
 	http          Listener // none: the zero value
-	faults        []fault
+	faults        []deferredError
 	advertised    []Listener
 	notApplicable []string
 	addresses     map[string]string // the keys that oldAddresses are about
@@ -221,7 +221,7 @@ func (c *Config) applyEnv(in Input) {
 		}
 		key, ok := keyOfEnv(name)
 		if !ok {
-			c.refuse(key, "", fmt.Errorf("environment variable %s: %w%s", name, ErrUnknownKey, suggest(strings.ToLower(strings.ReplaceAll(name[len(envPrefix):], "_", ".")))))
+			c.reject(key, "", fmt.Errorf("environment variable %s: %w%s", name, ErrUnknownKey, suggest(strings.ToLower(strings.ReplaceAll(name[len(envPrefix):], "_", ".")))))
 		} else {
 			c.put("environment variable "+name, key, value, FromEnv)
 		}
@@ -260,7 +260,7 @@ func (c *Config) applyFlags(in Input) {
 // put sets a key, and notes where that was wrong.
 func (c *Config) put(place, name, text string, from Origin) (right bool) {
 	err := c.set(place, name, text, from)
-	c.refuse(name, place, err)
+	c.reject(name, place, err)
 	return err == nil
 }
 

@@ -64,7 +64,7 @@ func describe(c *Config) string {
 	for _, l := range c.Listeners() {
 		fmt.Fprintf(&b, "listen %s %s loopback=%t", l.Name, l.Addr(), l.Loopback())
 		if l.TLS || l.Login {
-			fmt.Fprintf(&b, " %s: %s", l.Protocol(), c.Asks(l))
+			fmt.Fprintf(&b, " %s: %s", l.Protocol(), c.SecuritySummary(l))
 		}
 		b.WriteByte('\n')
 		for _, warning := range c.Warnings(l) {

@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// The values of the key console.
+// The values of the configuration key "console".
 const (
 	ConsoleOff   = "off"
 	ConsoleRead  = "read"
 	ConsoleWrite = "write"
 )
 
-// Console says what the console may do. A port that was opened to other machines for Prometheus does not begin to show messages by itself.
+// Console returns the mode of the web console. It defaults to off unless http.listener is a loopback address, so that a
+// port opened for Prometheus does not expose records by accident.
 func (c *Config) Console() string {
 	l, on := c.HTTP()
 	switch mode := c.Text("console"); {
@@ -26,7 +27,8 @@ func (c *Config) Console() string {
 	return ConsoleOff
 }
 
-// CheckRegistry says whether a text is the address of a schema registry. Its error does not repeat the text, which may have a password.
+// CheckRegistry returns an error if address is not a valid schema registry URL. The error omits the address, which may
+// contain a password.
 func CheckRegistry(address string) error {
 	if u, err := url.Parse(address); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
 		return errors.New("want http://HOST:PORT or https://HOST:PORT, with USER:PASSWORD@ before the host for a login")

@@ -156,7 +156,7 @@ func (k *Key) doubt(text string, from Origin) error {
 	case k.Section == SectionSecurity && k.Type == String && len(k.Choices) == 0: // paths, names and patterns
 		fix = mistypedText(text, from)
 	case k.Name == "log.dirs":
-		fix = noDirectory(text, from)
+		fix = checkDataDir(text, from)
 	case k.Name == "broker.rack":
 		fix = mistypedText(text, from)
 	default:

@@ -2,8 +2,8 @@ package config
 
 import "math"
 
-// securityKeys are the rows of table about who may do what. Some can be given for one listener alone (ownkeys.go), and mean something only
-// where a listener encrypts or asks for a login (security.go).
+// securityKeys defines the keys for TLS, authentication and authorization. Some can be set per listener
+// (listener_keys.go), and take effect only on listeners that use TLS or SASL (security.go).
 var securityKeys = []Key{
 	// TLS.
 	{Name: "ssl.keystore.location", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
@@ -37,7 +37,7 @@ var securityKeys = []Key{
 	{Name: "ssl.engine.factory.class", Type: String, Nullable: true, Choices: []string{"org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"}, Kafka: true, Section: SectionSecurity,
 		Doc: "Accepted for compatibility with Kafka. Only Kafka's default class is allowed, and it changes nothing."},
 
-	// Logins.
+	// Authentication.
 	{Name: "sasl.enabled.mechanisms", Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512", Choices: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER"}, Kafka: true,
 		KafkaDefault: "GSSAPI", Why: "Ottla does not support Kerberos", Section: SectionSecurity,
 		Doc: "The login mechanisms of SASL_SSL and SASL_PLAINTEXT listeners."},
@@ -75,7 +75,7 @@ var securityKeys = []Key{
 	{Name: "bootstrap.user.file", Type: String, Nullable: true, Section: SectionSecurity,
 		Doc: "A file that contains the value of bootstrap.user, such as a secret mounted by Docker or Kubernetes. It is read only while no user exists."},
 
-	// Rights.
+	// Authorization.
 	{Name: "authorizer.class.name", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
 		Choices: []string{"org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"},
 		Doc:     "Enables access rules (`ottla acl`). The three allowed values have the same effect. If not set, every client that can connect, and log in if the listener requires it, may do everything."},

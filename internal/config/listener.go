@@ -236,7 +236,7 @@ func (c *Config) setProtocols(listen []Listener) error {
 // wantsSecurity says whether somebody has changed how listeners encrypt, or how their clients log in.
 func (c *Config) wantsSecurity() bool {
 	for name, v := range c.values {
-		if tls, login := meantFor(name); v.Origin >= FromFile && v.Text != v.Key.Default && (tls || login) {
+		if tls, login := appliesTo(name); v.Origin >= FromFile && v.Text != v.Key.Default && (tls || login) {
 			return true
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-// trace shows that a value was written for a shell, a template or another format of files.
-type trace struct {
+// mistake detects a value that was written in the syntax of a shell, a template or another file format.
+type mistake struct {
 	pattern *regexp.Regexp
-	fix     string // what to do; %s is what was found
+	fix     string // advice for the user; %s is replaced by the matched text
 }
 
 const (
@@ -21,8 +21,8 @@ const (
 	fixComment  = "a comment behind a value counts as a part of it: give it a line of its own"
 )
 
-// notMeant are in no value of a key that takes numbers, addresses or one of several words.
-var notMeant = []trace{
+// valueMistakes lists patterns that never occur in a valid number, address or enum value.
+var valueMistakes = []mistake{
 	{regexp.MustCompile("[\"“”„«»]|^['`‘’]|['`‘’]$"), fixQuotes},
 	{regexp.MustCompile(`\$\{[^}]*\}?|\$\([^)]*\)?|\$[A-Za-z_]\w*|%[A-Za-z_]\w*%|\{\{.*|<[^<>]*>|@[A-Za-z_.]+@`), fixVariable},
 	{regexp.MustCompile(`^~`), fixHome},
@@ -31,28 +31,30 @@ var notMeant = []trace{
 	{regexp.MustCompile(`^=`), "there is one = too many before the value"},
 }
 
-// notMeantInText are in no text that somebody chose, such as the name of a directory. Whatever else a name has may be meant.
-var notMeantInText = []trace{
+// textMistakes lists patterns that are mistakes even in free text, such as a directory name. Anything else in such text
+// may be intentional.
+var textMistakes = []mistake{
 	{regexp.MustCompile(`^("[^"]*"|'[^']*'|“[^”]*”|„[^“”]*[“”]|«[^»]*»|‘[^’]*’)$`), fixQuotes},
 	{regexp.MustCompile(`^(\$\{[^{}]+\}|\$[A-Za-z_]\w*)(/|$)`), fixVariable},
 	{regexp.MustCompile(`^~(/|$)`), fixHome},
 }
 
-// commentInFile is what looks like a comment behind a value of a file; "rack #3" has none.
+// commentInFile matches a trailing comment after a value. It does not match "rack #3".
 var commentInFile = regexp.MustCompile(`\s#(\D|$)`)
 
-// Mistyped says what to change in a value that cannot be meant as it is; "" where it can.
-func Mistyped(text string) (fix string) { return mistyped(text, notMeant) }
+// Mistyped returns advice on how to fix a value that contains an obvious mistake, or "" if it finds none.
+func Mistyped(text string) (fix string) { return mistyped(text, valueMistakes) }
 
-// mistypedText is Mistyped for a text that somebody chose.
+// mistypedText is like Mistyped, but for free text.
 func mistypedText(text string, from Origin) (fix string) {
 	if from == FromFile && commentInFile.MatchString(text) {
 		return fixComment
 	}
-	return mistyped(text, notMeantInText)
+	return mistyped(text, textMistakes)
 }
 
-// mistypedSecret is Mistyped for a secret, in which any character may be meant. What it says shows nothing of it.
+// mistypedSecret is like Mistyped, but for secrets, in which any character may be intentional. The advice never quotes
+// the secret.
 func mistypedSecret(text string) (fix string) {
 	switch {
 	case len(text) > 1 && strings.Count(text, `"`) == 2 && text[0] == '"' && text[len(text)-1] == '"':
@@ -63,8 +65,8 @@ func mistypedSecret(text string) (fix string) {
 	return ""
 }
 
-func mistyped(text string, traces []trace) (fix string) {
-	for _, n := range traces {
+func mistyped(text string, mistakes []mistake) (fix string) {
+	for _, n := range mistakes {
 		if found := n.pattern.FindString(text); found != "" {
 			if strings.Contains(n.fix, "%s") {
 				return fmt.Sprintf(n.fix, shorten(strings.TrimSuffix(found, "/")))
@@ -73,7 +75,7 @@ func mistyped(text string, traces []trace) (fix string) {
 		}
 	}
 	for _, r := range text {
-		joiner := r == '\u200c' || r == '\u200d' // some scripts need them
+		joiner := r == '\u200c' || r == '\u200d' // some writing systems need zero-width joiners
 		if !joiner && r != '\t' && !unicode.IsPrint(r) && !unicode.IsSpace(r) || r == '\n' || r == '\r' {
 			return fmt.Sprintf("it has a character that cannot be seen, %U: type it again", r)
 		}
@@ -83,18 +85,19 @@ func mistyped(text string, traces []trace) (fix string) {
 
 var (
 	windowsPath = regexp.MustCompile(`^[A-Za-z]:[\\/]|^\\\\`)
-	// windowsPathInFile is C:\data after a properties file was read, where a backslash is no character of its own.
+	// windowsPathInFile matches a path such as C:\data after the properties parser has consumed the backslash as an
+	// escape.
 	windowsPathInFile = regexp.MustCompile(`^[A-Za-z]:`)
 )
 
-// noDirectory says why a path cannot be meant as a data directory here; "" if it can. A folder of such a name would be made, and the
-// broker would start with no data in it.
-func noDirectory(path string, from Origin) (why string) {
+// checkDataDir explains why path is an obvious mistake for a data directory, or returns "". Without this check, the
+// broker would create a directory with that name and start empty.
+func checkDataDir(path string, from Origin) (why string) {
 	if fix := mistypedText(path, from); fix != "" {
 		return fix
 	}
 	switch {
-	case from == FromFile && !utf8.ValidString(path): // one of many encodings
+	case from == FromFile && !utf8.ValidString(path): // the actual encoding cannot be determined
 		return "the line is not in UTF-8: save the file in UTF-8"
 	case windowsPath.MatchString(path), from == FromFile && windowsPathInFile.MatchString(path):
 		return "a path of Windows; allowed: one of this system, such as /var/lib/ottla"
@@ -106,7 +109,7 @@ func noDirectory(path string, from Origin) (why string) {
 	return ""
 }
 
-// shownMax is how many characters of a name or a value a message holds.
+// shownMax is the maximum number of characters of a name or value that a message quotes.
 const shownMax = 80
 
 func shorten(text string) string {

@@ -88,7 +88,7 @@ func envName(key string) string {
 
 func keyOfEnv(env string) (key string, ok bool) {
 	if rest, own := strings.CutPrefix(env, envName(listenerPrefix)); own {
-		return ownKeyOfEnv(rest), true
+		return listenerKeyOfEnv(rest), true
 	}
 	for name := range byName {
 		if envName(name) == env {

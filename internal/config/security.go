@@ -12,12 +12,12 @@ import (
 	"ottla/internal/userfile"
 )
 
-// protocols are Kafka's, with what they ask of clients.
+// protocols maps Kafka's security protocols to whether they use TLS and SASL.
 var protocols = map[string]Listener{
 	"PLAINTEXT": {}, "SSL": {TLS: true}, "SASL_PLAINTEXT": {Login: true}, "SASL_SSL": {TLS: true, Login: true},
 }
 
-// Protocol is the name that Kafka has for what a listener asks of its clients.
+// Protocol returns Kafka's name for the listener's security protocol.
 func (l Listener) Protocol() string {
 	for name, p := range protocols {
 		if p.TLS == l.TLS && p.Login == l.Login {
@@ -27,14 +27,15 @@ func (l Listener) Protocol() string {
 	panic("BUG: a protocol without a name")
 }
 
-// meantFor says what a listener has to do for a key to mean something: encrypt, or ask for a login. Keys with neither always do.
-func meantFor(name string) (tls, login bool) {
+// appliesTo reports whether a key configures TLS listeners, SASL listeners or both. If both results are false, the key
+// applies regardless of the listeners.
+func appliesTo(name string) (tls, login bool) {
 	if _, key, ok := cutListener(name); ok {
 		_, key = withoutMechanism(key)
-		if tls, login = meantFor(key); tls || login {
+		if tls, login = appliesTo(key); tls || login {
 			return tls, login
 		}
-		return true, true // it may be a mistyped one
+		return true, true // the key may be a misspelled TLS or SASL key
 	}
 	switch {
 	case name == "principal.builder.class":
@@ -45,29 +46,31 @@ func meantFor(name string) (tls, login bool) {
 	return strings.HasPrefix(name, "ssl."), strings.HasPrefix(name, "sasl.")
 }
 
-// fault is a setting that is wrong, but perhaps for nothing that any listener does. A file of Kafka's may have many of those.
-type fault struct {
+// deferredError is an error in a security setting that matters only if a listener uses the setting. A configuration
+// file from Kafka may contain many unused settings.
+type deferredError struct {
 	name, place string
 	err         error
 }
 
-// refuse notes an error in a setting, or remembers it until it is known whether the setting is used.
-func (c *Config) refuse(name, place string, err error) {
-	if tls, login := meantFor(name); err != nil && (tls || login) {
-		c.faults = append(c.faults, fault{name, place, err})
+// reject records an error in a setting. For a TLS or SASL setting, it defers the error until it is known whether a
+// listener uses the setting.
+func (c *Config) reject(name, place string, err error) {
+	if tls, login := appliesTo(name); err != nil && (tls || login) {
+		c.faults = append(c.faults, deferredError{name, place, err})
 		return
 	}
 	c.problemOf(place, err)
 }
 
-// secured are the listeners that encrypt or ask for a login, that for metrics and health too.
+// secured returns the listeners that use TLS or SASL, including the HTTP listener.
 func (c *Config) secured() []Listener {
 	return slices.DeleteFunc(append(slices.Clone(c.listeners), c.http), func(l Listener) bool { return !l.TLS && !l.Login })
 }
 
-// used says whether a listener goes by the value of a key.
+// used reports whether any listener uses the value of a key.
 func (c *Config) used(name string) bool {
-	tls, login := meantFor(name)
+	tls, login := appliesTo(name)
 	if !tls && !login {
 		return true
 	}
@@ -76,25 +79,25 @@ func (c *Config) used(name string) bool {
 		switch {
 		case !(tls && l.TLS || login && l.Login) || name == handlerKey:
 			return false
-		case own: // in the environment a mechanism may follow the name of the listener
+		case own: // in an environment variable, a mechanism may follow the listener name
 			return strings.HasPrefix(envName(owner)+"_", envName(l.Name)+"_") && c.hasMechanismOf(l, name)
 		}
 		return c.For(l.Name, name) == name
 	})
 }
 
-// idleMax is how many keys one note names that no listener uses.
-const idleMax = 100
+// unusedKeysMax is the maximum number of unused keys that one warning lists.
+const unusedKeysMax = 100
 
-// resolveSecurity looks at the settings of TLS and logins when it is known which listeners have them.
+// resolveSecurity validates the TLS and SASL settings. It runs once the protocols of the listeners are known.
 func (c *Config) resolveSecurity() {
-	var idle []string
+	var unused []string
 	for _, f := range c.faults {
 		switch k, _ := find(f.name); {
 		case c.used(f.name):
 			c.problemOf(f.place, f.err)
 		case k != nil:
-			idle = append(idle, f.name)
+			unused = append(unused, f.name)
 		default:
 			c.notApplicable = append(c.notApplicable, f.name)
 		}
@@ -102,15 +105,15 @@ func (c *Config) resolveSecurity() {
 	known := c.listenerNames()
 	for _, v := range c.Values() {
 		if v.Origin >= FromFile && v.Text != "" && !c.used(v.Key.Name) {
-			idle = append(idle, v.Key.Name)
+			unused = append(unused, v.Key.Name)
 		}
 		if v.Key.row != nil {
 			c.problemOf(v.place, c.checkOwner(v.Key.Name, known))
 		}
 	}
-	if idle = sortedUnique(idle); len(idle) > 0 {
-		note := "no listener uses " + strings.Join(idle[:min(len(idle), idleMax)], " ")
-		if more := len(idle) - idleMax; more > 0 {
+	if unused = sortedUnique(unused); len(unused) > 0 {
+		note := "no listener uses " + strings.Join(unused[:min(len(unused), unusedKeysMax)], " ")
+		if more := len(unused) - unusedKeysMax; more > 0 {
 			note += fmt.Sprintf(" and %d more", more)
 		}
 		if len(c.secured()) == 0 {
@@ -121,10 +124,10 @@ func (c *Config) resolveSecurity() {
 	for _, l := range c.secured() {
 		c.problem(c.checkSecured(l))
 	}
-	c.checkRights()
+	c.checkAuthorization()
 }
 
-// listenerNames are those of all listeners that the settings name somewhere, as environment variables have them.
+// listenerNames returns every listener name that occurs in the configuration, spelled as in environment variables.
 func (c *Config) listenerNames() []string {
 	known := slices.Collect(maps.Keys(c.protocolMap()))
 	for _, list := range [][]string{c.List("listeners"), splitList(c.overruled["listeners"].Text)} {
@@ -141,8 +144,8 @@ func (c *Config) listenerNames() []string {
 	return known
 }
 
-// checkOwner refuses a setting for a listener that does not exist, if any other does more than PLAINTEXT: the one that was meant might be
-// open without it.
+// checkOwner rejects a per-listener setting whose listener does not exist, unless all listeners are PLAINTEXT. A
+// misspelled name could leave the intended listener unprotected.
 func (c *Config) checkOwner(name string, known []string) error {
 	owner, _, _ := cutListener(name)
 	prefix := envName(owner) + "_"
@@ -152,7 +155,7 @@ func (c *Config) checkOwner(name string, known []string) error {
 	return fmt.Errorf("%w: %s: no listener is called %s", ErrInvalid, name, strings.ToUpper(owner))
 }
 
-// checkSecured refuses a listener that lacks what its protocol needs.
+// checkSecured returns an error if a listener lacks a setting that its security protocol requires.
 func (c *Config) checkSecured(l Listener) error {
 	given := func(key string) bool { return c.ListenerText(l.Name, key) != "" }
 	wrong := func(text string) error {
@@ -186,12 +189,13 @@ func (c *Config) checkSecured(l Listener) error {
 	return err
 }
 
-// Mechanisms are the ways to log in on a listener.
+// Mechanisms returns the SASL mechanisms that are enabled on a listener.
 func (c *Config) Mechanisms(listener string) []string {
 	return c.List(c.For(listener, "sasl.enabled.mechanisms"))
 }
 
-// Passwords are the users of PLAIN that sasl.jaas.config has for a listener. That for metrics has no other way to log in.
+// Passwords returns the static PLAIN users that sasl.jaas.config defines for a listener. They apply to the HTTP
+// listener even if PLAIN is not enabled, because it always authenticates by name and password.
 func (c *Config) Passwords(l Listener) (map[string]string, error) {
 	key := c.For(l.Name, "sasl.jaas.config")
 	if c.Text(key) == "" || l != c.http && !slices.Contains(c.Mechanisms(l.Name), "PLAIN") {
@@ -202,7 +206,8 @@ func (c *Config) Passwords(l Listener) (map[string]string, error) {
 	switch {
 	case err != nil:
 		return nil, c.at(key, fmt.Errorf("%w: %s: %w", ErrInvalid, name, err))
-	case module.Module != "PlainLoginModule" && key == "sasl.jaas.config": // Kafka does not look at it without a mechanism in its name
+	case module.Module != "PlainLoginModule" && key == "sasl.jaas.config":
+		// Kafka ignores sasl.jaas.config without a mechanism prefix, so another module is not an error.
 		return nil, nil
 	case module.Module != "PlainLoginModule":
 		return nil, c.at(key, fmt.Errorf("%w: %s: allowed: org.apache.kafka.common.security.plain.PlainLoginModule", ErrInvalid, name))
@@ -216,17 +221,17 @@ func (c *Config) Passwords(l Listener) (map[string]string, error) {
 	return out, nil
 }
 
-// LoginMax is how long a login with a mechanism lasts on a listener; 0: for ever. A value for one mechanism says nothing about the others:
-// not all clients can log in again on their connection.
+// LoginMax returns the session lifetime for a mechanism on a listener, or 0 if it is unlimited. A value for one
+// mechanism does not affect the others, because not all clients can reauthenticate.
 func (c *Config) LoginMax(listener, mechanism string) time.Duration {
 	key := "connections.max.reauth.ms"
-	if own := c.own(listener, strings.ToLower(mechanism), key); own != "" {
+	if own := c.override(listener, strings.ToLower(mechanism), key); own != "" {
 		key = own
 	}
 	return max(c.Millis(key), 0)
 }
 
-// SuperUsers are the principals of super.users.
+// SuperUsers returns the principals listed in super.users.
 func (c *Config) SuperUsers() (out []string) {
 	for name := range strings.SplitSeq(c.Text("super.users"), ";") {
 		if name = strings.TrimSpace(name); name != "" {
@@ -236,14 +241,15 @@ func (c *Config) SuperUsers() (out []string) {
 	return out
 }
 
-// Authorizes says whether access rules are in force.
+// Authorizes reports whether ACLs are enforced.
 func (c *Config) Authorizes() bool { return c.Text("authorizer.class.name") != "" }
 
-// policyKeys name classes by which Kafka refuses what users may do by the rules: topics with too many partitions, or without a replica.
+// policyKeys lists the keys for Kafka's policy classes. A policy rejects requests that the ACLs allow, such as creating
+// a topic with too many partitions or too few replicas.
 var policyKeys = []string{"create.topic.policy.class.name", "alter.config.policy.class.name"}
 
-// checkPolicies refuses to start without a guard that somebody relies on. Where no rules are in force everybody may delete the topic that a
-// policy would have refused: there it protects nobody.
+// checkPolicies rejects a policy class if ACLs are enabled, because the operator relies on a check that Ottla cannot
+// run. Without ACLs it only warns: any client can delete topics then, so the policy would protect nothing.
 func (c *Config) checkPolicies() {
 	for _, name := range policyKeys {
 		place, given := c.policies[name]
@@ -257,8 +263,8 @@ func (c *Config) checkPolicies() {
 	}
 }
 
-// checkRights looks at the names of users.
-func (c *Config) checkRights() {
+// checkAuthorization validates the policy classes, super.users and bootstrap.user.
+func (c *Config) checkAuthorization() {
 	c.checkPolicies()
 	c.checkSuperUsers()
 	if text := c.Text("bootstrap.user"); text != "" {
@@ -271,7 +277,8 @@ func (c *Config) checkRights() {
 	}
 }
 
-// checkSuperUsers refuses what Kafka refuses too. It takes principals that nobody can have, and so they are only worth a note.
+// checkSuperUsers rejects the values of super.users that Kafka rejects. Kafka accepts principals that can match no
+// client, so those cause only a warning.
 func (c *Config) checkSuperUsers() {
 	if !c.Authorizes() {
 		if c.Text("super.users") != "" {
@@ -296,7 +303,7 @@ func (c *Config) checkSuperUsers() {
 	}
 }
 
-// ParseUser splits NAME:PASSWORD. Its error shows neither.
+// ParseUser splits NAME:PASSWORD. Its error reveals neither part.
 func ParseUser(text string) (name, password string, err error) {
 	name, password, _ = strings.Cut(strings.TrimSpace(text), ":")
 	if name == "" || password == "" {
@@ -305,8 +312,8 @@ func ParseUser(text string) (name, password string, err error) {
 	return name, password, nil
 }
 
-// Asks says in words what a listener asks of its clients.
-func (c *Config) Asks(l Listener) string {
+// SecuritySummary describes a listener's encryption and authentication in words.
+func (c *Config) SecuritySummary(l Listener) string {
 	out := "no encryption"
 	if l.TLS {
 		out = "TLS"
@@ -323,10 +330,10 @@ func (c *Config) Asks(l Listener) string {
 	return out + ", login by " + strings.Join(c.Mechanisms(l.Name), " or ")
 }
 
-// NoAuthentication is the warning of a listener that others than this machine can reach.
+// NoAuthentication is the warning for an unauthenticated listener that other machines can reach.
 const NoAuthentication = "NO AUTHENTICATION: everybody who can reach this listener can read, write and delete everything; restrict it by a firewall or listen on 127.0.0.1"
 
-// Warnings are what an operator should know of a listener that others than this machine can reach.
+// Warnings returns the security warnings for a listener. A loopback listener has none.
 func (c *Config) Warnings(l Listener) (out []string) {
 	known := l.Login || l.TLS && c.ListenerText(l.Name, "ssl.client.auth") == "required"
 	switch {

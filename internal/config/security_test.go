@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A listener goes by its own settings first, then by those of all.
+// Per-listener settings take precedence over global ones.
 func TestSettingsOfOneListener(t *testing.T) {
 	c, err := Load(Input{
 		Set: []string{
@@ -52,11 +52,12 @@ func TestSettingsOfOneListener(t *testing.T) {
 	}
 }
 
-// A listener whose name is no protocol is in the clear, but not if anything says that it should not be.
+// A listener that is not named after a protocol defaults to PLAINTEXT. That is an error if its name or other settings
+// suggest that it should be secured.
 func TestNamesOfListenersThatMayBeMistyped(t *testing.T) {
 	for _, c := range []struct {
 		set  []string
-		want string // in the error; empty: there is none
+		want string // substring of the error; empty if none is expected
 	}{
 		{[]string{"listeners=EXTERNAL://:1"}, ""},
 		{[]string{"listeners=SALS_SSL://:1"}, "what does SALS_SSL ask of its clients?"},
@@ -72,7 +73,7 @@ func TestNamesOfListenersThatMayBeMistyped(t *testing.T) {
 	}
 }
 
-// Rules keep nobody out whose clients are super users without a login.
+// ACLs do not protect an unauthenticated listener if User:ANONYMOUS is a super user.
 func TestWarningOfAnonymousSuperUsers(t *testing.T) {
 	for super, want := range map[string]bool{"User:ANONYMOUS": true, "User:admin": false} {
 		c, err := Load(Input{Set: []string{"listeners=PLAINTEXT://:1", "authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "super.users=" + super}})
@@ -85,7 +86,7 @@ func TestWarningOfAnonymousSuperUsers(t *testing.T) {
 	}
 }
 
-// A class that would refuse requests of users is not there, so the start is refused where users have rights of their own.
+// Ottla cannot run Kafka's policy classes, so configuring one is an error if ACLs are enabled.
 func TestPolicies(t *testing.T) {
 	const rules, policy = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "create.topic.policy.class.name=com.example.Policy"
 	for name, c := range map[string]struct {
@@ -95,8 +96,8 @@ func TestPolicies(t *testing.T) {
 	}{
 		"with rules":                       {in: Input{Set: []string{rules}, FileName: "f", File: []byte("alter.config.policy.class.name=com.example.Policy")}, fails: true, want: "f:1: invalid configuration value: alter.config.policy.class.name"},
 		"in the environment":               {in: Input{Set: []string{rules}, Environ: []string{"OTTLA_CREATE_TOPIC_POLICY_CLASS_NAME=com.example.Policy"}}, fails: true, want: "create.topic.policy.class.name"},
-		"where everybody may do all":       {in: Input{Set: []string{policy}}, note: "create.topic.policy.class.name"},
-		"taken back":                       {in: Input{Set: []string{rules, "create.topic.policy.class.name="}, File: []byte(policy)}},
+		"without rules":                    {in: Input{Set: []string{policy}}, note: "create.topic.policy.class.name"},
+		"unset again":                      {in: Input{Set: []string{rules, "create.topic.policy.class.name="}, File: []byte(policy)}},
 		"with rules, but without a policy": {in: Input{Set: []string{rules}}},
 	} {
 		got, err := Load(c.in)

@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// Kubernetes puts variables into every container for each Service of its namespace, named after the Service: those of ottla-watch
-// begin with OTTLA_WATCH_. Nobody typed them, so they are no reason to refuse to start.
+// Kubernetes sets environment variables in every container for each Service in its namespace. For a Service named
+// ottla-watch, they start with OTTLA_WATCH_. The operator did not set them, so they must not be rejected as unknown
+// keys.
 
-// serviceHost ends the variable that every Service has; its value is an address.
+// serviceHost is the suffix of the variable that holds a Service's IP address. Every Service has one.
 const serviceHost = "_SERVICE_HOST"
 
-// serviceVariable is what follows the name of the Service in its variables, with their values.
+// serviceVariable matches the part of a Service's NAME=VALUE entry that follows the Service name.
 var serviceVariable = regexp.MustCompile(`^_(SERVICE_HOST=|SERVICE_PORT(_[A-Z0-9_]+)?=\d+$|PORT(_\d+_[A-Z]+)?=[a-z]+://|PORT_\d+_[A-Z]+_(PROTO|PORT|ADDR)=)`)
 
-// servicesIn lists the names of Services, as variables begin with them, that may be taken for keys.
+// servicesIn returns the variable prefixes of the Services whose variables could be mistaken for configuration keys.
 func servicesIn(environ []string) (out []string) {
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")

@@ -52,7 +52,7 @@ func (n *Node) banner() string {
 	fmt.Fprintf(&b, "ottla %s, cluster %s, node %d\n", n.version, n.catalog.ClusterID(), n.config.Int("node.id"))
 	for i, l := range n.config.Listeners() {
 		advertised := config.Listener{Host: n.advertised[l.Name].Host, Port: n.advertised[l.Name].Port}.Addr()
-		text := fmt.Sprintf("%s  %s: %s", n.bound[i].Addr(), l.Name, n.config.Asks(l))
+		text := fmt.Sprintf("%s  %s: %s", n.bound[i].Addr(), l.Name, n.config.SecuritySummary(l))
 		if advertised != n.bound[i].Addr().String() {
 			text += "; clients are told " + advertised
 		}
@@ -68,7 +68,7 @@ func (n *Node) banner() string {
 		if l.TLS {
 			scheme = "https"
 		}
-		line("metrics", "%s://%s/metrics  %s", scheme, n.httpBound.Addr(), n.config.Asks(l))
+		line("metrics", "%s://%s/metrics  %s", scheme, n.httpBound.Addr(), n.config.SecuritySummary(l))
 		if mode := n.config.Console(); mode != config.ConsoleOff {
 			about := map[string]string{config.ConsoleRead: "read-only", config.ConsoleWrite: "allows changes"}[mode]
 			if n.consoleRequiresLogin() {

@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// Kafka takes settings for one listener, listener.name.NAME.KEY with the name in small letters, and for one mechanism of its logins,
-// listener.name.NAME.MECHANISM.KEY. They count more than KEY. A value of this kind is kept under the name that its environment variable has,
-// where nobody can tell SASL_PLAIN, the listener, from PLAIN on the listener SASL.
+// Kafka accepts settings for one listener as listener.name.NAME.KEY, with NAME in lower case, and for one of its SASL
+// mechanisms as listener.name.NAME.MECHANISM.KEY. Both override KEY. Such a value is stored under the name of its
+// environment variable, because a variable name is ambiguous: SASL_PLAIN may be a listener, or the mechanism PLAIN on
+// the listener SASL.
 
-// listenerPrefix begins such keys.
+// listenerPrefix is the prefix of per-listener keys.
 const listenerPrefix = "listener.name."
 
-// mechanismOf is the mechanism for which alone a key means something; empty: for all, or the key has nothing to do with logins.
+// mechanismOf returns the only SASL mechanism that a key applies to, or "" if the key is not specific to one.
 func mechanismOf(key string) string {
 	switch {
-	case key == "sasl.jaas.config": // the passwords of other mechanisms are kept by the broker
+	case key == "sasl.jaas.config": // for other mechanisms, the broker stores the passwords itself
 		return "plain"
 	case strings.HasPrefix(key, "sasl.oauthbearer."):
 		return "oauthbearer"
@@ -32,7 +33,7 @@ func cutListener(name string) (listener, key string, ok bool) {
 	return strings.Cut(rest, ".")
 }
 
-// withoutMechanism takes the mechanism off, if a key begins with one.
+// withoutMechanism splits off a leading SASL mechanism from key, if there is one.
 func withoutMechanism(key string) (mechanism, rest string) {
 	mechanism, rest, _ = strings.Cut(key, ".")
 	if slices.Contains(mechanisms, mechanism) {
@@ -41,11 +42,11 @@ func withoutMechanism(key string) (mechanism, rest string) {
 	return "", key
 }
 
-// mechanisms are those of Kafka, as keys name them.
+// mechanisms lists Kafka's SASL mechanisms as they are spelled in configuration keys.
 var mechanisms = []string{"plain", "scram-sha-256", "scram-sha-512", "oauthbearer", "gssapi"}
 
-// find returns the row of a name, and under which its value is kept. A key for one listener gets a row of its own. It is nil if the name
-// means nothing here.
+// find returns the definition of a key, and the name under which its value is stored. A per-listener key gets a copy of
+// the general definition. The result is nil for an unsupported key.
 func find(name string) (k *Key, slot string) {
 	if k = byName[name]; k != nil {
 		return k, k.Name
@@ -64,20 +65,22 @@ func find(name string) (k *Key, slot string) {
 	return &own, envName(own.Name)
 }
 
-// perListener says whether a key can be given for one listener.
+// perListener reports whether the key can be set for a single listener.
 func (k *Key) perListener() bool {
 	return strings.HasPrefix(k.Name, "ssl.") || strings.HasPrefix(k.Name, "sasl.") || k.Name == "connections.max.reauth.ms" || k.Name == "principal.builder.class"
 }
 
-// perMechanism says whether a key can be given for that mechanism of a listener.
+// perMechanism reports whether the key can be set for the given SASL mechanism of a listener.
 func (k *Key) perMechanism(mechanism string) bool {
 	return mechanismOf(k.Name) == mechanism || k.Name == "connections.max.reauth.ms" || k.Name == handlerKey
 }
 
-// handlerKey names a class that checks passwords or tokens. Kafka reads it with a mechanism before it, and passes over it without one.
+// handlerKey specifies a Java class that validates passwords or tokens. Kafka ignores it unless it is prefixed with a
+// mechanism.
 const handlerKey = "sasl.server.callback.handler.class"
 
-// hasMechanismOf says whether a listener has the mechanism for which alone its own key name is meant, if there is one.
+// hasMechanismOf reports whether l enables the SASL mechanism that is part of the given per-listener key. For a key
+// without a mechanism it returns true, except for handlerKey.
 func (c *Config) hasMechanismOf(l Listener, name string) bool {
 	rest := strings.TrimPrefix(envName(name), envName(listenerPrefix+l.Name)+"_")
 	for _, m := range mechanisms {
@@ -88,8 +91,9 @@ func (c *Config) hasMechanismOf(l Listener, name string) bool {
 	return !strings.HasSuffix(name, handlerKey)
 }
 
-// ownKeyOfEnv is the key for one listener that an environment variable sets; rest is what follows the prefix.
-func ownKeyOfEnv(rest string) string {
+// listenerKeyOfEnv returns the per-listener key that an environment variable sets. rest is the part of the variable's
+// name after OTTLA_LISTENER_NAME_.
+func listenerKeyOfEnv(rest string) string {
 	key := ""
 	try := func(name string) {
 		if len(name) > len(key) && strings.HasSuffix(rest, "_"+strings.TrimPrefix(envName(name), envPrefix)) {
@@ -108,16 +112,18 @@ func ownKeyOfEnv(rest string) string {
 	return listenerPrefix + strings.ToLower(rest[:len(rest)-len(key)-1]) + "." + key
 }
 
-// For is the key whose value counts for a listener, to be read with Text, Int and the like: one of its own, if there is one, or else key.
+// For returns the name to pass to Text, Int and similar methods to read key for a listener. That is the per-listener
+// override if one is set, and key otherwise.
 func (c *Config) For(listener, key string) string {
-	if own := c.own(listener, mechanismOf(key), key); own != "" {
+	if own := c.override(listener, mechanismOf(key), key); own != "" {
 		return own
 	}
 	return key
 }
 
-// own is under which name the value is kept that a key has for one listener, and perhaps one mechanism; empty: it has none.
-func (c *Config) own(listener, mechanism, key string) string {
+// override returns the name under which a per-mechanism or per-listener override of key is stored, or "" if there is
+// none.
+func (c *Config) override(listener, mechanism, key string) string {
 	for _, name := range [...]string{listenerPrefix + listener + "." + mechanism + "." + key, listenerPrefix + listener + "." + key} {
 		if _, given := c.values[envName(name)]; given {
 			return envName(name)
@@ -126,11 +132,11 @@ func (c *Config) own(listener, mechanism, key string) string {
 	return ""
 }
 
-// ListenerText is the value of a key for one listener: that of listener.name.NAME.KEY, the name in lower case, or else of the key itself.
+// ListenerText returns the value of listener.name.NAME.KEY if it is set, and otherwise the value of key itself.
 func (c *Config) ListenerText(listener, key string) string {
 	name := c.For(listener, key)
 	if name == "ssl.client.auth" && slices.ContainsFunc(c.secured(), func(l Listener) bool { return l.Name == listener && l.Login }) {
-		return byName[name].Default // as in Kafka: see the row
+		return byName[name].Default // as in Kafka, SASL listeners ignore the global ssl.client.auth
 	}
 	return c.Text(name)
 }
