@@ -34,7 +34,7 @@ func (b *Broker) handleSaslHandshake(_ context.Context, r *wire.Request) wire.Re
 	}
 	l := loginOf(r.Session)
 	if l.mechanism != "" && l.mechanism != req.Mechanism {
-		l.refused = &login.Refusal{Reason: "the client had logged in with " + l.mechanism, Told: "SASL mechanism '" + req.Mechanism +
+		l.refused = &login.Refusal{Reason: "the client had logged in with " + l.mechanism, ClientMessage: "SASL mechanism '" + req.Mechanism +
 			"' requested by client is not supported for re-authentication of mechanism '" + l.mechanism + "'"}
 		b.loginRefused(r, req.Mechanism, l.refused)
 	}

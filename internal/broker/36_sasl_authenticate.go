@@ -38,7 +38,7 @@ func (b *Broker) handleSaslAuthenticate(ctx context.Context, r *wire.Request) wi
 		if answer == nil {
 			return b.loginFailed(r, resp, refused)
 		}
-		l.refused = &login.Refusal{Told: refused.Told} // the rest may be long, and the client take his time
+		l.refused = &login.Refusal{ClientMessage: refused.ClientMessage} // the rest may be long, and the client take his time
 	}
 	if who != nil {
 		b.loginSucceeded(r, who)
@@ -51,10 +51,10 @@ func (b *Broker) handleSaslAuthenticate(ctx context.Context, r *wire.Request) wi
 // loginFailed answers the last token of a login that has failed. A client without headers could not read it, and one whose login could not
 // be judged must not take it for wrong: their connections just end.
 func (b *Broker) loginFailed(r *wire.Request, resp *kmsg.SASLAuthenticateResponse, why *login.Refusal) wire.Reply {
-	if r.Bare || why.Later {
+	if r.Bare || why.Temporary {
 		return b.failLogin(r, nil)
 	}
-	words := why.Told
+	words := why.ClientMessage
 	if words == "" {
 		doing := "authentication"
 		if r.Session.Principal != "" {

@@ -101,7 +101,7 @@ func (b *Broker) countLogin(mechanism string, succeeded bool) {
 func otherPrincipal(before, now string) *login.Refusal {
 	dotted := func(principal string) string { return strings.Replace(principal, ":", ".", 1) }
 	return &login.Refusal{User: strings.TrimPrefix(now, "User:"), Reason: "the client had logged in as " + before,
-		Told: "Cannot change principals during re-authentication from " + dotted(before) + ": " + dotted(now)}
+		ClientMessage: "Cannot change principals during re-authentication from " + dotted(before) + ": " + dotted(now)}
 }
 
 // loginFailure is the reply to a failed authentication. It is delayed to slow down password guessing, and then closes

@@ -13,11 +13,12 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// bearer is the server's side of OAUTHBEARER (RFC 7628) as Kafka speaks it (OAuthBearerSaslServer): one token of the mechanism holds the signed
-// one. A client whose token is refused is told so in JSON, and answers that before the login fails.
-type bearer struct{ tokens *tokens }
+// bearer implements the server side of OAUTHBEARER (RFC 7628), like Kafka's OAuthBearerSaslServer. The client sends one
+// SASL message that contains a signed token. If the token is rejected, the client receives a JSON error, and must
+// acknowledge it before the exchange fails.
+type bearer struct{ tokens *tokenValidator }
 
-// invalidToken is what the client is told; the operator reads more in the log.
+// invalidToken is the error that the client receives for a rejected token. The details go only to the log.
 const invalidToken = `{"status":"invalid_token"}`
 
 func (b *bearer) step(_ context.Context, message string) (string, *subject, *Refusal) {
@@ -25,19 +26,20 @@ func (b *bearer) step(_ context.Context, message string) (string, *subject, *Ref
 	if err != nil {
 		return "", nil, &Refusal{Reason: err.Error()}
 	}
-	who, err := b.tokens.judge(token, time.Now())
+	who, err := b.tokens.validate(token, time.Now())
 	switch {
 	case errors.Is(err, errNoKeys):
-		return "", nil, &Refusal{Reason: err.Error(), Later: true}
+		return "", nil, &Refusal{Reason: err.Error(), Temporary: true}
 	case err != nil:
-		return invalidToken, nil, &Refusal{Reason: "the token is refused: " + err.Error(), Told: invalidToken}
+		return invalidToken, nil, &Refusal{Reason: "the token is refused: " + err.Error(), ClientMessage: invalidToken}
 	case as != "" && as != who.name:
 		return "", nil, otherIdentity(who.name)
 	}
 	return "", who, nil
 }
 
-// readBearer reads "n,[a=NAME],^Aauth=Bearer TOKEN^A[KEY=VALUE^A...]^A". Other keys than auth are extensions that nobody here asks for.
+// readBearer parses "n,[a=NAME],^Aauth=Bearer TOKEN^A[KEY=VALUE^A...]^A". Keys other than auth are extensions, which
+// are ignored.
 func readBearer(message string) (as, token string, err error) {
 	header, rest, _ := strings.Cut(message, "\x01")
 	header, found := strings.CutPrefix(header, "n,")
@@ -69,16 +71,17 @@ func notLetter(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z'
 
 func notVisible(r rune) bool { return (r < ' ' || r > '~') && r != '\t' && r != '\r' && r != '\n' }
 
-// algorithms are those with a public key. With any other whoever can check a token could also make one.
+// algorithms lists the accepted signature algorithms. All use public keys, because with a shared secret any party that
+// can verify a token could also forge one.
 var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 
-// tokens judges signed tokens, as Kafka does (BrokerJwtValidator).
-type tokens struct {
+// tokenValidator validates signed tokens, like Kafka's BrokerJwtValidator.
+type tokenValidator struct {
 	o    OAuth
 	keys *keySet
 }
 
-func (t *tokens) judge(token string, now time.Time) (*subject, error) {
+func (t *tokenValidator) validate(token string, now time.Time) (*subject, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return nil, err
@@ -106,7 +109,7 @@ func (t *tokens) judge(token string, now time.Time) (*subject, error) {
 	return &subject{name: name, until: claims.Expiry.Time()}, nil
 }
 
-func (t *tokens) check(c *jwt.Claims, now time.Time) error {
+func (t *tokenValidator) check(c *jwt.Claims, now time.Time) error {
 	switch {
 	case c.Expiry == nil || c.IssuedAt == nil:
 		return errors.New("it does not say when it was issued and when it ends")

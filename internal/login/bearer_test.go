@@ -19,7 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 )
 
-// testKeys are who signs tokens, and somebody who wants to. RSA keys take long to make.
+// testKeys returns the issuer's signing keys and one untrusted key. They are generated once, because RSA key generation
+// is slow.
 var testKeys = sync.OnceValue(func() (k struct {
 	ec, stranger *ecdsa.PrivateKey
 	rsa, weak    *rsa.PrivateKey
@@ -54,7 +55,7 @@ func signed(tb testing.TB, alg jose.SignatureAlgorithm, key any, kid string, c a
 	return text
 }
 
-// keySetOf is a JSON Web Key Set with the public halves, by id, and with things that are no key for us.
+// keySetOf returns a JSON Web Key Set with the given public keys, plus unusable entries that must be skipped.
 func keySetOf(tb testing.TB, keys map[string]crypto.Signer) []byte {
 	tb.Helper()
 	list := []any{map[string]string{"kty": "new", "kid": "ec"}, map[string]string{"kty": "RSA", "kid": "ec"}, jose.JSONWebKey{Key: []byte(strings.Repeat("k", 64)), KeyID: "shared"}}
@@ -100,17 +101,17 @@ func TestTokens(t *testing.T) {
 	unsigned := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + strings.Split(signed(t, jose.ES256, k.ec, "ec", good()), ".")[1] + "."
 	for name, c := range map[string]struct {
 		token  string
-		reason string // empty: alice logs in
+		reason string // substring of the failure reason; empty if the token is valid
 	}{
 		"EC":                       {signed(t, jose.ES256, k.ec, "ec", good()), ""},
 		"RSA":                      {signed(t, jose.PS256, k.rsa, "rsa", good("aud", "kafka")), ""},
 		"no key id":                {signed(t, jose.RS256, k.rsa, "", good()), ""},
-		"over, but within skew":    {signed(t, jose.ES256, k.ec, "ec", good("exp", now.Unix()-2)), ""},
+		"expired, but within skew": {signed(t, jose.ES256, k.ec, "ec", good("exp", now.Unix()-2)), ""},
 		"early, but within skew":   {signed(t, jose.ES256, k.ec, "ec", good("nbf", now.Unix()+20)), ""},
-		"over":                     {signed(t, jose.ES256, k.ec, "ec", good("iat", now.Unix()-99, "exp", now.Unix()-31)), "it ended at"},
+		"expired":                  {signed(t, jose.ES256, k.ec, "ec", good("iat", now.Unix()-99, "exp", now.Unix()-31)), "it ended at"},
 		"early":                    {signed(t, jose.ES256, k.ec, "ec", good("nbf", now.Unix()+60)), "it begins at"},
 		"ends before it begins":    {signed(t, jose.ES256, k.ec, "ec", good("iat", now.Unix()+9999)), "ends before it begins"},
-		"no end":                   {signed(t, jose.ES256, k.ec, "ec", good("exp", nil)), "does not say when"},
+		"no expiry":                {signed(t, jose.ES256, k.ec, "ec", good("exp", nil)), "does not say when"},
 		"no time of issue":         {signed(t, jose.ES256, k.ec, "ec", good("iat", nil)), "does not say when"},
 		"time is text":             {signed(t, jose.ES256, k.ec, "ec", good("exp", "tomorrow")), "cannot be read"},
 		"other issuer":             {signed(t, jose.ES256, k.ec, "ec", good("iss", "evil")), `its issuer is "evil"`},
@@ -132,16 +133,16 @@ func TestTokens(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, who, refused := x.Step(t.Context(), first)
-		done, _, _ := session.Challenge(answer)
+		response, who, refused := x.Step(t.Context(), first)
+		done, _, _ := session.Challenge(response)
 		switch {
 		case c.reason == "" && (refused != nil || who == nil || who.Principal != "User:alice" || who.Expires.IsZero() || !done):
 			t.Errorf("%s: %+v, %+v", name, who, refused)
-		case c.reason != "" && (who != nil || refused == nil || !strings.Contains(refused.Reason, c.reason) || string(answer) != `{"status":"invalid_token"}` || done || refused.Told != string(answer)):
-			t.Errorf("%s: %q, %+v, %+v", name, answer, who, refused)
+		case c.reason != "" && (who != nil || refused == nil || !strings.Contains(refused.Reason, c.reason) || string(response) != `{"status":"invalid_token"}` || done || refused.ClientMessage != string(response)):
+			t.Errorf("%s: %q, %+v, %+v", name, response, who, refused)
 		}
 		if refused != nil && strings.Contains(refused.Reason, c.token) {
-			t.Errorf("%s: the token is told", name)
+			t.Errorf("%s: the reason reveals the token", name)
 		}
 	}
 }
@@ -151,14 +152,15 @@ func TestTokensOfAnyIssuer(t *testing.T) {
 	now := time.Now().Unix()
 	for want, c := range map[string]claims{
 		"User:a@b.c": {"sub": "x", "email": "a@b.c", "iat": now, "exp": now + 9},
-		"":           {"email": "a@b.c", "aud": "bank", "iat": now, "exp": now + 9}, // as Kafka: nobody said that the broker is meant
+		// As in Kafka, a token with an audience is rejected if none is configured.
+		"": {"email": "a@b.c", "aud": "bank", "iat": now, "exp": now + 9},
 	} {
 		message := "n,a=a@b.c,\x01auth=Bearer " + signed(t, jose.ES256, testKeys().ec, "ec", c) + "\x01\x01"
 		if _, who, refused := s.Begin(testListener, OAuthBearer, testAddress).Step(t.Context(), []byte(message)); (who == nil) != (want == "") || who != nil && who.Principal != want {
 			t.Errorf("%v: %+v, %+v", c, who, refused)
 		}
 		if _, who, refused := s.Begin(testListener, OAuthBearer, testAddress).Step(t.Context(), []byte(strings.Replace(message, "a=a@", "a=z@", 1))); who != nil || refused == nil {
-			t.Errorf("%v as somebody else: %+v", c, who)
+			t.Errorf("%v with another authorization id: %+v", c, who)
 		}
 	}
 }
@@ -176,7 +178,7 @@ func TestBearerMessages(t *testing.T) {
 	}
 }
 
-// FuzzExchange sends two tokens to each mechanism: nobody logs in who does not know a secret, and nothing breaks.
+// FuzzExchange sends two arbitrary messages to each mechanism. Authentication must fail, without a panic.
 func FuzzExchange(f *testing.F) {
 	for i, seed := range [][2]string{
 		{"n,,n=alice,r=abc", "c=biws,r=NONCE,p=eA=="}, {"n,a=alice,m=1,n=a=2Cb,r=abc,x=y", "c=biws,r=NONCE,x=y,p=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="},
@@ -194,9 +196,9 @@ func FuzzExchange(f *testing.F) {
 			s = bearer
 		}
 		x := s.Begin(testListener, mechanism, testAddress)
-		answer, who, refused := x.Step(t.Context(), first)
+		response, who, refused := x.Step(t.Context(), first)
 		if refused == nil && who == nil {
-			nonce, _, _ := strings.Cut(strings.TrimPrefix(string(answer), "r="), ",")
+			nonce, _, _ := strings.Cut(strings.TrimPrefix(string(response), "r="), ",")
 			_, who, refused = x.Step(t.Context(), []byte(strings.ReplaceAll(string(second), "NONCE", nonce)))
 		}
 		if who != nil || refused == nil || refused.Reason == "" {

@@ -11,50 +11,53 @@ import (
 )
 
 const (
-	// failuresWindow is how long failures are counted before the log has their number.
+	// failuresWindow is how long repeated failures are counted before their number is logged.
 	failuresWindow = time.Minute
-	// failureKindsMax is how many different ones are counted in that time, and of how many addresses the others. It keeps what is logged
-	// below what the log takes of one message.
+	// failureKindsMax is the number of distinct failures that are counted per window. Further failures are counted by
+	// address, for the same number of addresses. The value keeps the output below the logger's rate limit for one
+	// message.
 	failureKindsMax = 45
 )
 
-// Failure is a login that has failed.
+// Failure describes a failed authentication.
 type Failure struct {
 	Why                 *Refusal
 	Mechanism, Listener string
 	Address             netip.AddrPort
-	Client              string // how the client calls itself
+	Client              string // client id
 }
 
-// failureKind is what failures have in common that are counted together. Without a listener it is any failure from an address, and without an
-// address too it is any at all.
+// failureKind is the key by which failures are counted. A key with only an address collects the overflow from that
+// address, and the zero key collects all remaining failures.
 type failureKind struct {
 	user, mechanism, listener string
 	address                   netip.Addr
 }
 
-// failures keeps the log readable while clients fail again and again: it has the first failure of a kind at once, and the number of the others
-// when a minute is over. Of whoever tries more names than are counted it has the address.
+// failures keeps repeated authentication failures from flooding the log. It logs the first failure of each kind
+// immediately, and the number of repetitions when the window closes. If a client tries more user names than can be
+// tracked, only its address is logged.
 type failures struct {
 	log *slog.Logger
 	mu  struct {
 		sync.Mutex
-		times map[failureKind]int // of the window; nil: none has begun
+		times map[failureKind]int // counts for the current window; nil if no window is open
 		end   *time.Timer
 	}
 }
 
-// Failed tells the log of a failure.
+// Failed logs a failed authentication.
 func (s *Service) Failed(f Failure) { s.failures.add(f) }
 
-func (f *failures) add(what Failure) {
-	address := what.Address.Addr()
-	kind := failureKind{strings.Clone(what.Why.User), what.Mechanism, what.Listener, address} // the name may be a piece of a long token
+func (f *failures) add(failure Failure) {
+	address := failure.Address.Addr()
+	// Clone the user name, because it may be a substring that would keep a large token in memory.
+	kind := failureKind{strings.Clone(failure.Why.User), failure.Mechanism, failure.Listener, address}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mu.times == nil {
 		f.mu.times = map[failureKind]int{}
-		f.mu.end = time.AfterFunc(failuresWindow, f.tell)
+		f.mu.end = time.AfterFunc(failuresWindow, f.flush)
 	}
 	for i, k := range []failureKind{kind, {address: address}, {}} {
 		if f.mu.times[k] == 0 && len(f.mu.times) >= (i+1)*failureKindsMax {
@@ -62,15 +65,16 @@ func (f *failures) add(what Failure) {
 		}
 		f.mu.times[k]++
 		if k.listener != "" && f.mu.times[k] == 1 {
-			f.log.Warn("login failed", "user", what.Why.User, "mechanism", what.Mechanism, "reason", what.Why.Reason, "listener", what.Listener,
-				"address", what.Address.String(), "client", what.Client)
+			f.log.Warn("login failed", "user", failure.Why.User, "mechanism", failure.Mechanism, "reason", failure.Why.Reason, "listener", failure.Listener,
+				"address", failure.Address.String(), "client", failure.Client)
 		}
 		return
 	}
 }
 
-// tell ends a window. Whatever fails meanwhile waits, so that it belongs to the next one in the log too.
-func (f *failures) tell() {
+// flush logs the counts and closes the window. It holds the lock while logging, so that failures of the next window
+// appear after these lines.
+func (f *failures) flush() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mu.times == nil {

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// logged are the lines of the log b of f, without their time and level.
+// logged returns the lines that f has logged to b, without time and level, and resets b.
 func logged(f *failures, b *bytes.Buffer) (out []string) {
-	f.mu.Lock() // as whoever writes to it
+	f.mu.Lock() // f writes to b under this lock.
 	defer f.mu.Unlock()
 	for line := range strings.Lines(regexp.MustCompile(`(?m)^time=\S+ level=WARN `).ReplaceAllString(b.String(), "")) {
 		out = append(out, strings.TrimSpace(line))
@@ -24,7 +24,7 @@ func logged(f *failures, b *bytes.Buffer) (out []string) {
 	return out
 }
 
-// TestFailuresAreCounted: the log has few lines of many failures, and still says who failed how often.
+// TestFailuresAreCounted checks that many failures produce few log lines, which still show how often each user failed.
 func TestFailuresAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b bytes.Buffer
@@ -48,7 +48,7 @@ func TestFailuresAreCounted(t *testing.T) {
 		if got := logged(&f, &b); !slices.Equal(got, []string{`msg="login failed again" times=999 within=1m0s user=alice mechanism=PLAIN listener=SASL address=192.0.2.1`}) {
 			t.Errorf("after a minute: %q", got)
 		}
-		// Names, and then addresses, beyond what is counted.
+		// Exceed the limit on tracked user names, and then the limit on tracked addresses.
 		for i := range 10_000 {
 			fail(fmt.Sprint("user ", i), "192.0.2.1:1")
 		}
@@ -58,13 +58,13 @@ func TestFailuresAreCounted(t *testing.T) {
 		if got := logged(&f, &b); len(got) != failureKindsMax || len(f.mu.times) != 2*failureKindsMax+1 {
 			t.Errorf("%d lines, %d are counted", len(got), len(f.mu.times))
 		}
-		f.tell()
+		f.flush()
 		got := logged(&f, &b)
 		if len(got) != failureKindsMax+1 || got[0] != fmt.Sprintf(`msg="logins with other names failed" times=%d within=1m0s address=192.0.2.1`, 10_000-failureKindsMax) ||
 			got[1] != fmt.Sprintf(`msg="logins from other addresses failed" times=%d within=1m0s`, 200-failureKindsMax+1) {
 			t.Errorf("%q", got)
 		}
-		f.tell()
+		f.flush()
 		if got := logged(&f, &b); len(got) > 0 {
 			t.Errorf("without failures: %q", got)
 		}

@@ -21,53 +21,55 @@ import (
 )
 
 const (
-	// keySetBytesMax bounds a set of keys; one key takes half a KiB, with its certificates some KiB.
+	// keySetBytesMax limits the size of a key set. One key takes half a KiB, or a few KiB with its certificates.
 	keySetBytesMax = 1 << 20
-	// keySetTimeMax bounds the reading, also at the start.
+	// keySetTimeMax is the timeout for fetching a key set, including the first fetch at startup.
 	keySetTimeMax = 10 * time.Second
-	// keySetPause is the least time between two readings, whatever keys the tokens of clients name.
+	// keySetPause is the minimum time between two fetches, even if clients keep sending tokens with unknown key ids.
 	keySetPause = 10 * time.Second
-	// keySetRetry is when the keys are read again after that has failed.
+	// keySetRetry is the delay before a failed fetch is retried.
 	keySetRetry = 30 * time.Second
-	// keysTriedMax bounds the work for one token that does not name its key, or one that many have.
+	// keysTriedMax limits the number of keys tried for a token whose key id is missing or matches many keys.
 	keysTriedMax = 16
 	rsaBitsMin   = 2048
 	redirectsMax = 3
 )
 
-// errNoKeys says that no token can be judged yet.
+// errNoKeys indicates that tokens cannot be validated, because the key set has not been loaded yet.
 var errNoKeys = errors.New("the keys that sign tokens could not be read yet")
 
-// keySource says where keys are, and how old they may be.
+// keySource holds the URL of a key set and its refresh interval.
 type keySource struct {
 	address string
 	refresh time.Duration
 }
 
-// keySet has the public keys of who signs tokens, and reads them again: when they are old, and when a token names another one. Nobody waits for
-// that, as in Kafka: issuers tell a new key before they sign with it.
+// keySet holds the public keys of a token issuer. It reloads them periodically, and when a token has an unknown key id.
+// As in Kafka, clients do not wait for the reload, because issuers publish a new key before they sign with it.
 type keySet struct {
-	from   keySource
-	shown  string // the address without a password
-	client *http.Client
-	log    *slog.Logger
-	keys   atomic.Pointer[[]jose.JSONWebKey] // nil: never read
-	missed chan struct{}                     // a token had a key that is not here
-	end    context.CancelFunc
-	ended  chan struct{}
+	from     keySource
+	redacted string // the URL with its password redacted
+	client   *http.Client
+	log      *slog.Logger
+	keys     atomic.Pointer[[]jose.JSONWebKey] // nil until the first successful fetch
+	missed   chan struct{}                     // signalled when a token has an unknown key id
+	end      context.CancelFunc
+	ended    chan struct{}
 }
 
-// newKeySet reads the keys and goes on to do so. A file must be there; an address that does not answer is asked again.
+// newKeySet loads the keys and starts refreshing them in the background. An unreadable file is an error, but an
+// unreachable server is retried.
 func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, error) {
 	at, err := url.Parse(from.address)
 	if err != nil {
-		return nil, errors.New("the address of the keys that sign tokens is no URL") // the error would show a password in it
+		// Do not wrap err, because it would reveal a password in the URL.
+		return nil, errors.New("the address of the keys that sign tokens is no URL")
 	}
 	file := at.Scheme == "file" && at.Host == "" && at.Path != ""
 	if !file && (at.Scheme != "https" || at.Host == "") {
 		return nil, fmt.Errorf("the keys that sign tokens are read from https://... or file:///..., not from %q", at.Redacted())
 	}
-	k := &keySet{from: from, shown: at.Redacted(), client: client, log: log, missed: make(chan struct{}, 1), ended: make(chan struct{})}
+	k := &keySet{from: from, redacted: at.Redacted(), client: client, log: log, missed: make(chan struct{}, 1), ended: make(chan struct{})}
 	ctx, end := context.WithCancel(context.Background())
 	k.end = end
 	if err = k.read(ctx); err != nil && file {
@@ -78,10 +80,11 @@ func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, 
 	return k, nil
 }
 
-// keyClient reads files as it reads addresses, so that the same limits hold. What came by https is not looked for elsewhere.
+// keyClient returns an HTTP client that also reads file URLs, so that the same limits apply to both. It follows
+// redirects only to https.
 func keyClient() *http.Client {
 	t := certs.Transport()
-	t.DisableKeepAlives = true // the next reading is an hour away
+	t.DisableKeepAlives = true // by default the next fetch is an hour later
 	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 	return &http.Client{Transport: t, Timeout: keySetTimeMax, CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if r.URL.Scheme != "https" || len(via) > redirectsMax {
@@ -96,13 +99,13 @@ func (k *keySet) close() {
 	<-k.ended
 }
 
-// run reads the keys again until ctx ends; err is what came of the first time.
+// run refreshes the keys until ctx is cancelled. err is the result of the first fetch.
 func (k *keySet) run(ctx context.Context, err error) {
 	defer close(k.ended)
 	for {
 		wait := max(k.from.refresh, time.Second)
 		if err != nil {
-			k.log.Warn("the keys that sign tokens cannot be read; those that were read before stay in force", "from", k.shown, "err", err)
+			k.log.Warn("the keys that sign tokens cannot be read; those that were read before stay in force", "from", k.redacted, "err", err)
 			wait = min(wait, keySetRetry)
 		}
 		pause := min(wait, keySetPause)
@@ -113,7 +116,7 @@ func (k *keySet) run(ctx context.Context, err error) {
 	}
 }
 
-// sleep waits for a time, or until it is woken. It reports false when ctx has ended.
+// sleep waits for d or for a signal on wake. It returns false if ctx is cancelled.
 func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -136,24 +139,25 @@ func (k *keySet) read(ctx context.Context) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", k.shown, resp.Status)
+		return fmt.Errorf("%s answers %s", k.redacted, resp.Status)
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, keySetBytesMax+1))
 	if err != nil {
 		return err
 	}
 	if len(b) > keySetBytesMax {
-		return fmt.Errorf("%s has more than %d bytes", k.shown, keySetBytesMax)
+		return fmt.Errorf("%s has more than %d bytes", k.redacted, keySetBytesMax)
 	}
 	keys, err := parseKeys(b)
 	if err != nil {
-		return fmt.Errorf("%s: %w", k.shown, err)
+		return fmt.Errorf("%s: %w", k.redacted, err)
 	}
 	k.keys.Store(&keys)
 	return nil
 }
 
-// parseKeys returns the keys of a JSON Web Key Set that can check a signature. What is no such key is left out (RFC 7517, 5).
+// parseKeys returns the keys of a JSON Web Key Set that can verify a signature. It skips all other entries (RFC 7517,
+// section 5).
 func parseKeys(b []byte) ([]jose.JSONWebKey, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -185,11 +189,11 @@ func parseKeys(b []byte) ([]jose.JSONWebKey, error) {
 	return out, nil
 }
 
-// verify returns what was signed, if one of the keys has done it.
+// verify returns the token's payload if one of the keys verifies its signature.
 func (k *keySet) verify(signed *jose.JSONWebSignature) ([]byte, error) {
 	keys := k.keys.Load()
 	if keys == nil {
-		k.miss()
+		k.requestRefresh()
 		return nil, errNoKeys
 	}
 	header := signed.Signatures[0].Header
@@ -206,12 +210,12 @@ func (k *keySet) verify(signed *jose.JSONWebSignature) ([]byte, error) {
 	if tried > 0 {
 		return nil, errors.New("its signature is wrong")
 	}
-	k.miss()
+	k.requestRefresh()
 	return nil, fmt.Errorf("there is no key %q for %s", header.KeyID, header.Algorithm)
 }
 
-// miss has the keys read again soon.
-func (k *keySet) miss() {
+// requestRefresh schedules an early reload of the keys.
+func (k *keySet) requestRefresh() {
 	select {
 	case k.missed <- struct{}{}:
 	default:

@@ -21,24 +21,24 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// Keys come by https, within bounds, and from nowhere else than where they were looked for.
-func TestKeysOfAnAddress(t *testing.T) {
+// Keys are fetched only over https from a trusted server, with limits on size and redirects.
+func TestFetchKeys(t *testing.T) {
 	keys := keySetOf(t, map[string]crypto.Signer{"ec": testKeys().ec})
 	plain := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(keys) }))
 	defer plain.Close()
 	mux := http.NewServeMux()
-	answer := func(b []byte) http.HandlerFunc {
+	respond := func(b []byte) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(b) }
 	}
-	mux.Handle("/keys", answer(keys))
+	mux.Handle("/keys", respond(keys))
 	mux.Handle("/moved", http.RedirectHandler("/keys", http.StatusFound))
 	mux.Handle("/plain", http.RedirectHandler(plain.URL, http.StatusFound))
 	mux.Handle("/round", http.RedirectHandler("/round", http.StatusFound))
-	mux.Handle("/large", answer(append(keys, bytes.Repeat([]byte(" "), keySetBytesMax)...)))
-	mux.Handle("/text", answer([]byte("<html>")))
-	mux.Handle("/empty", answer([]byte(`{"keys":[]}`)))
+	mux.Handle("/large", respond(append(keys, bytes.Repeat([]byte(" "), keySetBytesMax)...)))
+	mux.Handle("/text", respond([]byte("<html>")))
+	mux.Handle("/empty", respond([]byte(`{"keys":[]}`)))
 	server := httptest.NewUnstartedServer(mux)
-	server.Config.ErrorLog = log.New(io.Discard, "", 0) // of a client that does not trust it
+	server.Config.ErrorLog = log.New(io.Discard, "", 0) // silence the expected handshake error
 	server.StartTLS()
 	defer server.Close()
 	roots := x509.NewCertPool()
@@ -58,33 +58,33 @@ func TestKeysOfAnAddress(t *testing.T) {
 			t.Errorf("%s: %v, %q", path, k.keys.Load(), out.String())
 		}
 	}
-	strange := keyClient() // knows nothing of the server's certificate
+	strange := keyClient() // does not trust the server's certificate
 	k, err := newKeySet(keySource{server.URL + "/keys", time.Hour}, strange, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer k.close()
 	if k.keys.Load() != nil {
-		t.Error("keys of an unknown server count")
+		t.Error("keys from an untrusted server were accepted")
 	}
 }
 
-// issuer answers with one key, another one each time, or with an error.
+// issuer is a fake key server whose response depends on the number of fetches so far.
 type issuer struct {
-	reads  atomic.Int32
-	answer func(read int32) ([]byte, error)
+	reads   atomic.Int32
+	respond func(read int32) ([]byte, error)
 }
 
 func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
-	b, err := i.answer(i.reads.Add(1))
+	b, err := i.respond(i.reads.Add(1))
 	if err != nil {
 		return nil, err
 	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(b)), Request: r}, nil
 }
 
-// Keys are read again when they are old and when one is missing, which no flood of tokens makes more often.
-func TestKeysAreReadAgain(t *testing.T) {
+// Keys are reloaded periodically and when a key is unknown, but a flood of tokens does not increase the reload rate.
+func TestKeysAreReloaded(t *testing.T) {
 	old := keySetOf(t, map[string]crypto.Signer{"old": testKeys().ec})
 	both := keySetOf(t, map[string]crypto.Signer{"old": testKeys().ec, "new": testKeys().stranger})
 	text := signed(t, jose.ES256, testKeys().stranger, "new", claims{"sub": "alice"})
@@ -93,7 +93,7 @@ func TestKeysAreReadAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		i := &issuer{answer: func(read int32) ([]byte, error) {
+		i := &issuer{respond: func(read int32) ([]byte, error) {
 			switch {
 			case read == 1 || read == 4:
 				return nil, errors.New("down")
@@ -113,33 +113,33 @@ func TestKeysAreReadAgain(t *testing.T) {
 			<-ctx.Done()
 			synctest.Wait()
 		}
-		look := func(reads int32, want error) {
+		check := func(reads int32, want error) {
 			t.Helper()
 			if _, err := k.verify(token); i.reads.Load() != reads || (err == nil) != (want == nil) || errors.Is(want, errNoKeys) && !errors.Is(err, errNoKeys) {
 				t.Fatalf("after %d reads, want %d: %v", i.reads.Load(), reads, err)
 			}
 		}
 		missing := errors.New("there is no such key")
-		look(1, errNoKeys)
+		check(1, errNoKeys)
 		wait(keySetPause)
-		look(2, missing) // the issuer was asked again because somebody wanted to log in
+		check(2, missing) // the failed verification triggered an early reload
 		for range 1000 {
-			look(2, missing)
+			check(2, missing)
 			wait(keySetPause / 1001)
 		}
-		look(2, missing)
+		check(2, missing)
 		wait(keySetPause)
-		look(3, missing)
+		check(3, missing)
 		wait(keySetPause)
-		look(4, missing) // it is down, and the keys of before count
+		check(4, missing) // the issuer is down, so the previous keys remain in use
 		if keys := *k.keys.Load(); len(keys) != 1 || keys[0].KeyID != "old" {
 			t.Fatalf("got %+v", keys)
 		}
 		wait(keySetPause)
-		look(5, nil)
+		check(5, nil)
 		wait(time.Hour - 2*keySetPause)
-		look(5, nil)
+		check(5, nil)
 		wait(2 * keySetPause)
-		look(6, nil)
+		check(6, nil)
 	})
 }

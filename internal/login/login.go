@@ -1,8 +1,8 @@
-// Package login owns who may log in, and how: the server's side of SASL, and the users with their passwords. It does not know connections
-// or requests, and keeps what must be durable through a Store.
+// Package login authenticates clients. It implements the server side of SASL, and manages users and their credentials,
+// which it persists in a Store. It is independent of connections and requests.
 //
-// Neither an answer nor its time tells whether a user exists: who is unknown has a salt too, which stays the same, and a wrong password
-// costs the same work whatever the name.
+// Neither a response nor its timing reveals whether a user exists. An unknown user gets a stable fake salt, and a wrong
+// password costs the same work for every name.
 package login
 
 import (
@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// The mechanisms, as SASL names them.
+// The names of the supported SASL mechanisms.
 const (
 	ScramSHA256 = "SCRAM-SHA-256"
 	ScramSHA512 = "SCRAM-SHA-512"
@@ -24,69 +24,72 @@ const (
 	OAuthBearer = "OAUTHBEARER"
 )
 
-// Store keeps users durably, by key. Its values are secrets.
+// Store is a durable key-value store for users. Its values are secret.
 type Store interface {
 	Entries() map[string]string
-	Set(key, value string) error // durable when it returns
+	Set(key, value string) error // the entry is durable when Set returns
 	Remove(key string) error
 }
 
-// OAuth says which tokens are good.
+// OAuth configures the validation of OAUTHBEARER tokens.
 type OAuth struct {
-	JWKS      string        // where the keys are that sign them: https://... or file:///...
-	Refresh   time.Duration // at this age the keys are read again
-	Audiences []string      // of which a token has to name one; without any it must name none, as in Kafka
-	Issuer    string        // that a token must have; empty: any
-	Skew      time.Duration // how far the clock of the issuer may be off
-	UserClaim string        // the claim that names the user; empty: sub
+	JWKS      string        // URL of the issuer's key set: https://... or file:///...
+	Refresh   time.Duration // interval between reloads of the key set
+	Audiences []string      // a token needs one of these audiences; if empty, it must have none, as in Kafka
+	Issuer    string        // required issuer; empty accepts any
+	Skew      time.Duration // allowed clock skew between the issuer and the broker
+	UserClaim string        // claim that holds the user name; empty means "sub"
 }
 
-// Listener says how clients of a listener log in.
+// Listener configures authentication for one listener.
 type Listener struct {
-	Mechanisms []string          // as enabled, in order
-	Passwords  map[string]string // users of PLAIN, beside those of the store
+	Mechanisms []string          // enabled SASL mechanisms, in configured order
+	Passwords  map[string]string // static PLAIN users, in addition to those in the Store
 	OAuth      OAuth
-	LoginMax   map[string]time.Duration // by mechanism: after which a client has to log in again; 0: never
+	LoginMax   map[string]time.Duration // session lifetime by mechanism; 0 means unlimited
 }
 
 // Options configure a Service.
 type Options struct {
 	Store       Store
-	Listeners   map[string]Listener // by name; clients of others do not log in. Without any the service only keeps users
-	FailedDelay time.Duration       // how long the answer to a failed login is held back
+	Listeners   map[string]Listener // the SASL listeners by name; if empty, the service only manages users
+	FailedDelay time.Duration       // delay of the response to a failed authentication
 	Logger      *slog.Logger
 }
 
-// Service judges logins, and keeps the users. It is safe for concurrent use.
+// Service authenticates clients and manages users. It is safe for concurrent use.
 type Service struct {
 	o       Options
 	users   *users
-	tokens  map[string]*tokens // by listener
+	tokens  map[string]*tokenValidator // by listener
 	keySets map[keySource]*keySet
-	// checks are of passwords. One costs milliseconds of CPU, and whoever reaches a listener can ask for it: half of the CPUs are left to
-	// those who have logged in.
-	checks   *turns
+	// checks limits concurrent password checks to half of the CPUs, which leaves the rest for authenticated clients.
+	// Each check costs milliseconds of CPU time, and any client that reaches a listener can trigger one.
+	checks   *fairSemaphore
 	failures failures
-	derive   func(mechanism, password string, salt []byte, iterations int) ([]byte, error) // salted, but for tests
+	// derive is saltPassword, unless a test replaces it.
+	derive func(mechanism, password string, salt []byte, iterations int) ([]byte, error)
 }
 
-// Identity is who has logged in.
+// Identity describes an authenticated client.
 type Identity struct {
 	Principal string        // TYPE:NAME
-	Expires   time.Time     // when the login ends; zero: never
-	Lifetime  time.Duration // until then; 0 if it has passed within the skew of a token, or never comes
+	Expires   time.Time     // when the session expires; zero means never
+	Lifetime  time.Duration // time until Expires; 0 if there is no expiry, or if the token has just expired
 }
 
-// Refusal says why a login has failed. It holds no secret.
+// Refusal describes why authentication failed. It contains no secrets.
 type Refusal struct {
-	User   string // whom the client named, if it came to that: any text
-	Reason string // for the operator
-	Told   string // what the client may read; empty: no more than that it has failed
-	// Later says that the login could not be judged. The client must not take it for wrong: most never try again then.
-	Later bool
+	User          string // user name that the client sent, if any; untrusted text
+	Reason        string // explanation for the broker's log
+	ClientMessage string // explanation for the client; if empty, a generic message is sent
+	// Temporary is set if the credentials could not be checked. The client must not receive an authentication error
+	// then, because most clients never retry after one.
+	Temporary bool
 }
 
-// New returns a service with the users of its store. If tokens are checked it reads the keys first, and goes on to read them.
+// New returns a service with the users in o.Store. If OAUTHBEARER is enabled, it loads the issuer's keys and keeps
+// refreshing them in the background.
 func New(o Options) (*Service, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -96,8 +99,8 @@ func New(o Options) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{
-		o: o, users: u, tokens: map[string]*tokens{}, keySets: map[keySource]*keySet{},
-		checks: newTurns(max(runtime.GOMAXPROCS(0)/2, 1)), derive: salted, failures: failures{log: o.Logger},
+		o: o, users: u, tokens: map[string]*tokenValidator{}, keySets: map[keySource]*keySet{},
+		checks: newFairSemaphore(max(runtime.GOMAXPROCS(0)/2, 1)), derive: saltPassword, failures: failures{log: o.Logger},
 	}
 	for name, l := range o.Listeners {
 		if err := s.add(name, l); err != nil {
@@ -128,44 +131,45 @@ func (s *Service) add(name string, l Listener) error {
 		}
 		s.keySets[from] = k
 	}
-	s.tokens[name] = &tokens{o: l.OAuth, keys: s.keySets[from]}
+	s.tokens[name] = &tokenValidator{o: l.OAuth, keys: s.keySets[from]}
 	return nil
 }
 
-// Close ends what runs.
+// Close logs the pending failure counts and stops the background goroutines.
 func (s *Service) Close() {
-	s.failures.tell()
+	s.failures.flush()
 	for _, k := range s.keySets {
 		k.close()
 	}
 }
 
-// FailedDelay is how long the answer to a failed login is held back.
+// FailedDelay returns how long the response to a failed authentication is delayed.
 func (s *Service) FailedDelay() time.Duration { return s.o.FailedDelay }
 
-// Mechanisms returns those of a listener, or none if its clients do not log in.
+// Mechanisms returns the SASL mechanisms of a listener, or nil if it does not use SASL.
 func (s *Service) Mechanisms(listener string) []string { return s.o.Listeners[listener].Mechanisms }
 
-// Exchange is a login under way. One goroutine at a time may use it.
+// Exchange is a SASL exchange in progress. It is not safe for concurrent use.
 type Exchange struct {
 	machine  machine
-	tokenMax int // bytes that the client may send at a time
+	tokenMax int // maximum size of one client message, in bytes
 	loginMax time.Duration
 }
 
-// machine is the server's side of a mechanism. It takes what the client sent and returns what to answer, and who has logged in when that is
-// clear. After a refusal it is not asked again.
+// machine is the server side of a SASL mechanism. step takes a client message and returns the response, plus the user
+// once authentication succeeds. It is not called again after a failure.
 type machine interface {
-	step(ctx context.Context, token string) (answer string, who *subject, refused *Refusal)
+	step(ctx context.Context, token string) (response string, who *subject, refused *Refusal)
 }
 
-// subject is a user who has proved who he is, and until when that counts; zero: for ever.
+// subject is an authenticated user. until is the expiry time of the credential, or zero if it does not expire.
 type subject struct {
 	name  string
 	until time.Time
 }
 
-// Begin starts a login of whoever connects from an address; nil: the listener does not have the mechanism.
+// Begin starts a SASL exchange with the client at the given address. It returns nil if the mechanism is not enabled on
+// the listener.
 func (s *Service) Begin(listener, mechanism string, from netip.Addr) *Exchange {
 	l := s.o.Listeners[listener]
 	if !slices.Contains(l.Mechanisms, mechanism) {
@@ -184,15 +188,17 @@ func (s *Service) Begin(listener, mechanism string, from netip.Addr) *Exchange {
 }
 
 const (
-	// tokenBytesMax bounds a signed token; one with many claims takes some KiB.
+	// tokenBytesMax limits the size of an OAUTHBEARER message. A token with many claims takes a few KiB.
 	tokenBytesMax = 64 << 10
-	// passwordTokenBytesMax bounds what a client sends at a time who has a password: SCRAM keeps it until the client goes on, if he does.
+	// passwordTokenBytesMax limits the size of a PLAIN or SCRAM message. SCRAM keeps the first message in memory until
+	// the client continues, which it may never do.
 	passwordTokenBytesMax = 4 << 10
 )
 
-// Step takes what the client has sent, and returns what to answer. Who is nil until the client has logged in. After a refusal the exchange is
-// over; an answer beside it is for the client, who sends one more token before he takes it for failed (RFC 7628).
-func (x *Exchange) Step(ctx context.Context, token []byte) (answer []byte, who *Identity, refused *Refusal) {
+// Step processes one client message and returns the response. The Identity is nil until authentication succeeds. A
+// Refusal terminates the exchange. If a response accompanies the Refusal, it must be sent, and the client sends one
+// more message before it treats the exchange as failed (RFC 7628).
+func (x *Exchange) Step(ctx context.Context, token []byte) (response []byte, who *Identity, refused *Refusal) {
 	if len(token) > x.tokenMax {
 		return nil, nil, &Refusal{Reason: fmt.Sprintf("a token of %d bytes; at most %d are read", len(token), x.tokenMax)}
 	}
@@ -201,12 +207,13 @@ func (x *Exchange) Step(ctx context.Context, token []byte) (answer []byte, who *
 		who = x.identity(subject, time.Now())
 	}
 	if text != "" || refused == nil {
-		answer = []byte(text)
+		response = []byte(text)
 	}
-	return answer, who, refused
+	return response, who, refused
 }
 
-// identity says when a login ends: with what proved it, or when the operator wants another one.
+// identity returns the Identity for s. The session expires with the credential or after the configured lifetime,
+// whichever comes first.
 func (x *Exchange) identity(s *subject, now time.Time) *Identity {
 	who := &Identity{Principal: "User:" + s.name}
 	if x.loginMax <= 0 && s.until.IsZero() {
@@ -216,6 +223,6 @@ func (x *Exchange) identity(s *subject, now time.Time) *Identity {
 	if left := s.until.Sub(now); !s.until.IsZero() && (x.loginMax <= 0 || left < x.loginMax) {
 		who.Lifetime = max(left, 0)
 	}
-	who.Expires = now.Add(who.Lifetime) // not s.until: so a jump of the clock changes nothing
+	who.Expires = now.Add(who.Lifetime) // unlike s.until, this uses the monotonic clock, which does not jump
 	return who
 }

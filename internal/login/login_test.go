@@ -20,7 +20,7 @@ import (
 	scramclient "github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// memory is a Store.
+// memory is an in-memory Store.
 type memory struct {
 	sync.Mutex
 	entries map[string]string
@@ -60,7 +60,7 @@ const (
 	aliceSecret  = "alice's secret"
 )
 
-// newTestService has one listener with all mechanisms that take a password, and the user bob in its settings.
+// newTestService returns a service with one listener that has all password-based mechanisms and the static user bob.
 func newTestService(tb testing.TB, store Store) *Service {
 	tb.Helper()
 	s, err := New(Options{Store: store, Listeners: map[string]Listener{
@@ -73,10 +73,10 @@ func newTestService(tb testing.TB, store Store) *Service {
 	return s
 }
 
-// addUser gives a user a password as clients do.
+// addUser sets a user's password in the way that admin clients do.
 func addUser(tb testing.TB, s *Service, name, mechanism, password string, salt []byte, iterations int) {
 	tb.Helper()
-	key, err := salted(mechanism, password, salt, iterations)
+	key, err := saltPassword(mechanism, password, salt, iterations)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func addUser(tb testing.TB, s *Service, name, mechanism, password string, salt [
 	}
 }
 
-// logIn lets a client talk to the service until one of them has enough.
+// logIn runs a SASL exchange between client and s until it succeeds or fails.
 func logIn(tb testing.TB, s *Service, client sasl.Mechanism) (who *Identity, refused *Refusal, err error) {
 	tb.Helper()
 	x := s.Begin(testListener, client.Name(), testAddress)
@@ -97,11 +97,11 @@ func logIn(tb testing.TB, s *Service, client sasl.Mechanism) (who *Identity, ref
 		if err != nil {
 			return nil, nil, err
 		}
-		var answer []byte
-		if answer, who, refused = x.Step(tb.Context(), token); refused != nil {
+		var response []byte
+		if response, who, refused = x.Step(tb.Context(), token); refused != nil {
 			return nil, refused, nil
 		}
-		done, token, err = session.Challenge(answer)
+		done, token, err = session.Challenge(response)
 	}
 	return who, nil, err
 }
@@ -146,22 +146,22 @@ func TestPasswords(t *testing.T) {
 		}
 	}
 	if s.CheckPassword(t.Context(), "OTHER", testAddress, "bob", "bob's secret") == nil {
-		t.Error("the user of a listener is one of another")
+		t.Error("a static user was accepted on another listener")
 	}
 }
 
-// firstOfScram returns what the server tells a user who wants to log in.
+// firstOfScram returns the fields of the server's first SCRAM message for a user.
 func firstOfScram(t *testing.T, s *Service, mechanism, name string) (nonce, salt, iterations string) {
 	t.Helper()
-	answer, _, refused := s.Begin(testListener, mechanism, testAddress).Step(t.Context(), []byte("n,,n="+name+",r=abc"))
-	fields := strings.Split(string(answer), ",")
+	response, _, refused := s.Begin(testListener, mechanism, testAddress).Step(t.Context(), []byte("n,,n="+name+",r=abc"))
+	fields := strings.Split(string(response), ",")
 	if refused != nil || len(fields) != 3 {
-		t.Fatalf("%s: %q, %+v", name, answer, refused)
+		t.Fatalf("%s: %q, %+v", name, response, refused)
 	}
 	return fields[0], fields[1], fields[2]
 }
 
-// Nobody can tell by asking whether a user exists.
+// A SCRAM exchange must not reveal whether a user exists.
 func TestUnknownUsersLookLikeOthers(t *testing.T) {
 	store := newMemory()
 	s := newTestService(t, store)
@@ -177,7 +177,8 @@ func TestUnknownUsersLookLikeOthers(t *testing.T) {
 		if _, same, _ := firstOfScram(t, again, mechanism, "nobody"); same != salt || other == salt || iterations != want {
 			t.Errorf("%s: %s and %s after a restart, %s of another, %s; known users have %s, %s", mechanism, salt, same, other, iterations, known, want)
 		}
-		// Kafka's salt is a number without leading zeros: one in 60 has fewer than 25 digits, whether the user exists or not.
+		// Kafka's salt is a number without leading zeros: one in 60 has fewer than 25 digits, whether the user exists
+		// or not.
 		longest := 0
 		for i := range 10 {
 			_, invented, _ := firstOfScram(t, s, mechanism, fmt.Sprint("nobody", i))
@@ -194,15 +195,15 @@ func TestUnknownUsersLookLikeOthers(t *testing.T) {
 			if refused == nil {
 				t.Fatal(err)
 			}
-			told[refused.Told] = true
+			told[refused.ClientMessage] = true
 		}
 	}
 	if len(told) != 1 {
-		t.Errorf("clients are told %v", told)
+		t.Errorf("clients get different messages: %v", told)
 	}
 }
 
-// A wrong password costs the same whoever it is said to be of.
+// A wrong password costs the same number of iterations for every user name.
 func TestWrongPasswordsCostTheSame(t *testing.T) {
 	s := newTestService(t, newMemory())
 	addUser(t, s, "few", ScramSHA256, "x", []byte("salt"), 4096)
@@ -215,7 +216,7 @@ func TestWrongPasswordsCostTheSame(t *testing.T) {
 	}
 	for _, name := range []string{"few", "many", "other", "bob", "nobody"} {
 		clear(cost)
-		if _, refused, err := logIn(t, s, plainclient.Auth{User: name, Pass: "wrong"}.AsMechanism()); refused == nil || refused.Told != "Authentication failed: Invalid username or password" {
+		if _, refused, err := logIn(t, s, plainclient.Auth{User: name, Pass: "wrong"}.AsMechanism()); refused == nil || refused.ClientMessage != "Authentication failed: Invalid username or password" {
 			t.Errorf("%s: %+v, %v", name, refused, err)
 		}
 		if cost[ScramSHA256] != 9000 || cost[ScramSHA512] != 5000 {
@@ -224,18 +225,19 @@ func TestWrongPasswordsCostTheSame(t *testing.T) {
 	}
 }
 
-// A password that cannot be checked now is not said to be wrong.
-func TestPasswordsWaitForTheirTurn(t *testing.T) {
+// A cancelled password check is reported as a temporary failure, not as a wrong password.
+func TestCancelledCheckIsTemporary(t *testing.T) {
 	s := newTestService(t, newMemory())
-	s.checks = newTurns(0)
+	s.checks = newFairSemaphore(0)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, who, refused := s.Begin(testListener, Plain, testAddress).Step(ctx, []byte("\x00alice\x00x")); who != nil || refused == nil || !refused.Later {
+	if _, who, refused := s.Begin(testListener, Plain, testAddress).Step(ctx, []byte("\x00alice\x00x")); who != nil || refused == nil || !refused.Temporary {
 		t.Errorf("%+v, %+v", who, refused)
 	}
 }
 
-// TestKnownPasswordsDoNotWait: applications log in while nobody gets his turn, once their password was right, and as long as it is.
+// TestKnownPasswordsDoNotWait checks that a previously verified password is accepted while all check slots are busy,
+// until the password changes.
 func TestKnownPasswordsDoNotWait(t *testing.T) {
 	s := newTestService(t, newMemory())
 	addUser(t, s, "alice", ScramSHA256, aliceSecret, []byte("salt"), 4096)
@@ -244,7 +246,7 @@ func TestKnownPasswordsDoNotWait(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	now := func(name, password string) bool {
-		s.checks = newTurns(0)
+		s.checks = newFairSemaphore(0)
 		defer func() { s.checks = all }()
 		return s.CheckPassword(ctx, testListener, testAddress, name, password) == nil
 	}
@@ -255,29 +257,30 @@ func TestKnownPasswordsDoNotWait(t *testing.T) {
 		t.Error("a password that was right has to wait")
 	}
 	if slowly("alice", "wrong") || !now("alice", aliceSecret) || now("alice", "wrong") || now("alice", "") || now("carol", aliceSecret) || now("nobody", "") || now("nobody", aliceSecret) {
-		t.Error("a password that was not right gets in")
+		t.Error("an unverified password was accepted")
 	}
 	addUser(t, s, "alice", ScramSHA256, "new", []byte("salt"), 4096)
 	if now("alice", aliceSecret) || slowly("alice", aliceSecret) || !slowly("alice", "new") || !now("alice", "new") {
-		t.Error("an old password counts, or the new one does not")
+		t.Error("the old password was accepted, or the new one rejected")
 	}
 	if err := s.RemoveCredential("alice", ScramSHA256); err != nil || now("alice", "new") || slowly("alice", "new") {
-		t.Errorf("a user who is gone gets in, %v", err)
+		t.Errorf("a deleted user was accepted, %v", err)
 	}
 }
 
-// TestOldPasswordIsForgotten: a password that is changed while it is checked is not remembered for the new one.
+// TestOldPasswordIsForgotten checks that the old password is not cached if it changes during its check.
 func TestOldPasswordIsForgotten(t *testing.T) {
 	s := newTestService(t, newMemory())
 	addUser(t, s, "alice", ScramSHA256, aliceSecret, []byte("salt"), 4096)
 	s.derive = func(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
-		s.derive = salted
+		s.derive = saltPassword
 		addUser(t, s, "alice", ScramSHA256, "new", []byte("salt"), 4096)
-		return salted(mechanism, password, salt, iterations)
+		return saltPassword(mechanism, password, salt, iterations)
 	}
-	s.CheckPassword(t.Context(), testListener, testAddress, "alice", aliceSecret) // at the moment of the change either answer is right
+	// This check races with the password change, so either result is valid.
+	s.CheckPassword(t.Context(), testListener, testAddress, "alice", aliceSecret)
 	if s.CheckPassword(t.Context(), testListener, testAddress, "alice", aliceSecret) == nil {
-		t.Error("the old password counts")
+		t.Error("the old password was accepted")
 	}
 }
 
@@ -288,20 +291,20 @@ func TestGarbage(t *testing.T) {
 	for mechanism, tokens := range map[string][]string{
 		ScramSHA256: {"", "n", "n,", "n,,", "n,,n=alice", "n,,n=alice,", "n,,n=alice,r=", "n,,r=abc,n=alice", "n,,n=,r=abc", "n,,n=al=ice,r=abc", "n,,n=a=2c,r=abc",
 			"n,,n=alice,r=a\x00b", "n,,n=alice,r=größe", "y,,n=alice,r=abc", "p=tls-unique,,n=alice,r=abc", "n,alice,n=alice,r=abc", "n,,m=1", "c=biws,r=abc,p=eA==", "\x00alice\x00x", long, "n,,n=" + long,
-			"n,,n=alice,r=" + long[:passwordTokenBytesMax]}, // the nonce would be kept
+			"n,,n=alice,r=" + long[:passwordTokenBytesMax]}, // a long nonce, which the server would have to retain
 
 		Plain: {"", "alice", "\x00alice", "\x00alice\x00", "\x00\x00x", "\x00alice\x00" + aliceSecret + "\x00", "\x00\x00\x00\x00", "n,,n=alice,r=abc", long},
 	} {
 		for _, token := range tokens {
-			if answer, who, refused := s.Begin(testListener, mechanism, testAddress).Step(t.Context(), []byte(token)); who != nil || refused == nil || answer != nil {
-				t.Errorf("%s, %.50q: %q, %+v", mechanism, token, answer, who)
+			if response, who, refused := s.Begin(testListener, mechanism, testAddress).Step(t.Context(), []byte(token)); who != nil || refused == nil || response != nil {
+				t.Errorf("%s, %.50q: %q, %+v", mechanism, token, response, who)
 			}
 		}
 	}
 	for _, token := range []string{"", "p=", ",p=", "c=biws,p=eA==", "c=biws,r=NONCE", "c=biws,r=NONCE,p=", "c=biws,r=NONCE,p=eA==", "c=biws,r=NONCE,p=???", "r=NONCE,c=biws,p=eA==", "c=biws,r=abc,p=eA==", "n,,n=alice,r=abc"} {
 		x := s.Begin(testListener, ScramSHA256, testAddress)
-		answer, _, _ := x.Step(t.Context(), []byte("n,,m=any,n=alice,r=abc,x=y"))
-		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(answer), "r="), ",")
+		response, _, _ := x.Step(t.Context(), []byte("n,,m=any,n=alice,r=abc,x=y"))
+		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(response), "r="), ",")
 		if _, who, refused := x.Step(t.Context(), []byte(strings.ReplaceAll(token, "NONCE", nonce))); who != nil || refused == nil || refused.User != "alice" {
 			t.Errorf("%q after a good start: %+v, %+v", token, who, refused)
 		}
@@ -313,7 +316,7 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// Whoever tries names and passwords leaves nothing behind.
+// Failed authentications must not leak memory.
 func TestWrongLoginsKeepNoMemory(t *testing.T) {
 	s := newTestService(t, newMemory())
 	addUser(t, s, "alice", ScramSHA256, aliceSecret, []byte("salt"), 4096)
@@ -328,8 +331,8 @@ func TestWrongLoginsKeepNoMemory(t *testing.T) {
 	for i := range 5000 {
 		name := fmt.Sprint(strings.Repeat("user", 100), i)
 		x := s.Begin(testListener, ScramSHA256, testAddress)
-		answer, _, _ := x.Step(t.Context(), []byte("n,,n="+name+",r=abc"))
-		nonce, _, _ := strings.Cut(string(answer), ",")
+		response, _, _ := x.Step(t.Context(), []byte("n,,n="+name+",r=abc"))
+		nonce, _, _ := strings.Cut(string(response), ",")
 		_, a, _ := x.Step(t.Context(), []byte("c=biws,"+nonce+",p="+strings.Repeat("A", 43)+"="))
 		_, b, _ := s.Begin(testListener, Plain, testAddress).Step(t.Context(), []byte("\x00"+name+"\x00guess"))
 		if a != nil || b != nil {
@@ -364,7 +367,8 @@ func TestUsersAreDurable(t *testing.T) {
 			t.Error("a password is stored")
 		}
 	}
-	// Another password leaves him what he is; without any he is nobody, and whoever comes by that name is somebody else.
+	// A super user keeps that status when the password changes. Removing the last password deletes the user, and a new
+	// user with the same name is not a super user.
 	addUser(t, s, "root", ScramSHA256, "new", []byte("salt"), 4096)
 	if err := s.RemoveCredential("root", ScramSHA256); err != nil || len(s.SuperUsers()) != 1 {
 		t.Errorf("%v, %v", err, s.SuperUsers())
@@ -380,7 +384,7 @@ func TestUsersAreDurable(t *testing.T) {
 	if err := s.RemoveCredential("alice", ScramSHA512); !errors.Is(err, store.broken) || !slices.Contains(s.Users(), "alice") {
 		t.Errorf("%v, %v", err, s.Users())
 	}
-	for _, asks := range []bool{false, true} { // a store that no login needs is only read
+	for _, asks := range []bool{false, true} { // without a SASL listener, the Store is not written to
 		o := Options{Store: &memory{entries: map[string]string{}, broken: store.broken}}
 		if asks {
 			o.Listeners = map[string]Listener{testListener: {Mechanisms: []string{Plain}}}
@@ -394,7 +398,7 @@ func TestUsersAreDurable(t *testing.T) {
 	}
 }
 
-func TestNewRefuses(t *testing.T) {
+func TestNewRejectsInvalidOptions(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	for name, l := range map[string]Listener{
@@ -414,10 +418,10 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-func TestIdentityEndsWithWhatComesFirst(t *testing.T) {
+func TestSessionExpiry(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
-		max, token, want time.Duration // token 0: there is none
+		max, token, want time.Duration // a token lifetime of 0 means that there is no token
 		ends             bool
 	}{
 		{0, 0, 0, false}, {time.Hour, 0, time.Hour, true}, {0, time.Minute, time.Minute, true}, {time.Hour, time.Minute, time.Minute, true},

@@ -10,14 +10,14 @@ import (
 // scramMechanisms are the mechanisms for which a user can have a credential.
 var scramMechanisms = []string{ScramSHA256, ScramSHA512}
 
-// TakesPasswords reports whether a listener has a mechanism with a name and a password.
+// TakesPasswords reports whether a listener has a password-based mechanism enabled.
 func (s *Service) TakesPasswords(listener string) bool {
 	return slices.ContainsFunc(s.Mechanisms(listener), func(m string) bool { return m != OAuthBearer })
 }
 
-// LogIn accepts a name and a password if a client could log in with them on one of the listeners, with a mechanism that
-// is enabled there. The session is the shortest that the password mechanisms of these listeners allow. A check may have
-// to wait for its turn, which it does as long as ctx lasts.
+// LogIn accepts a name and a password if they would be valid on one of the listeners, with a mechanism that is enabled
+// there. The session gets the shortest lifetime of those listeners' password mechanisms. LogIn may wait for other
+// password checks, until ctx is cancelled.
 func (s *Service) LogIn(ctx context.Context, listeners []string, from netip.Addr, name, password string) (*Identity, *Refusal) {
 	var configured []map[string]string
 	var mechanisms []string

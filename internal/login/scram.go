@@ -13,9 +13,10 @@ import (
 	"strings"
 )
 
-// scram is the server's side of SCRAM (RFC 5802) as Kafka speaks it (ScramSaslServer): names are compared as they come, without SASLprep;
-// there is no channel binding, and what a client says of it is only signed, not compared; extensions are ignored. The libraries for it do
-// compare, and so refuse clients of Kafka that ask for an authorization id.
+// scram implements the server side of SCRAM (RFC 5802), like Kafka's ScramSaslServer. Names are compared without
+// SASLprep, and extensions are ignored. Channel binding is not supported: the client's channel binding field is signed,
+// but not validated. SCRAM libraries do validate it, and therefore reject Kafka clients that request an authorization
+// id.
 type scram struct {
 	users     *users
 	mechanism string
@@ -23,13 +24,13 @@ type scram struct {
 	user              string
 	credential        Credential
 	known             bool
-	clientFirst       string // without its header
+	clientFirst       string // the client's first message, without the GS2 header
 	serverFirst       string
-	nonce             string // the client's and ours
+	nonce             string // client nonce followed by server nonce
 	waitsForLastToken bool
 }
 
-// hashOf is the hash function of a mechanism.
+// hashOf returns the hash function of a SCRAM mechanism.
 func hashOf(mechanism string) func() hash.Hash {
 	if mechanism == ScramSHA512 {
 		return sha512.New
@@ -40,17 +41,18 @@ func hashOf(mechanism string) func() hash.Hash {
 func (s *scram) step(_ context.Context, token string) (string, *subject, *Refusal) {
 	if !s.waitsForLastToken {
 		s.waitsForLastToken = true
-		answer, refused := s.first(token)
-		return answer, nil, refused
+		response, refused := s.first(token)
+		return response, nil, refused
 	}
-	answer, why := s.last(token)
+	response, why := s.last(token)
 	if why != "" {
 		return "", nil, &Refusal{User: s.user, Reason: why}
 	}
-	return answer, &subject{name: s.user}, nil
+	return response, &subject{name: s.user}, nil
 }
 
-// first reads "n,[a=NAME],[m=...,]n=NAME,r=NONCE[,extensions]" and answers with the salt.
+// first parses the client's first message, "n,[a=NAME],[m=...,]n=NAME,r=NONCE[,extensions]", and returns the response
+// with the salt.
 func (s *scram) first(token string) (string, *Refusal) {
 	header, found := strings.CutPrefix(token, "n,")
 	as, bare, more := strings.Cut(header, ",")
@@ -81,8 +83,9 @@ func (s *scram) first(token string) (string, *Refusal) {
 	return s.serverFirst, nil
 }
 
-// last reads "c=...,r=NONCE[,extensions],p=PROOF" and answers with the proof that the server knows the user too.
-func (s *scram) last(token string) (answer, why string) {
+// last verifies the client's final message, "c=...,r=NONCE[,extensions],p=PROOF". It returns the server's signature, or
+// the reason for the failure.
+func (s *scram) last(token string) (response, why string) {
 	at := strings.LastIndex(token, ",p=")
 	if at < 0 {
 		return "", "the last token has no proof"
@@ -103,17 +106,17 @@ func (s *scram) last(token string) (answer, why string) {
 		key[i] ^= proof[i]
 	}
 	right := hmac.Equal(digest(newHash, key), s.credential.StoredKey)
-	answer = "v=" + base64.StdEncoding.EncodeToString(sign(newHash, s.credential.ServerKey, signed))
+	response = "v=" + base64.StdEncoding.EncodeToString(sign(newHash, s.credential.ServerKey, signed))
 	switch {
 	case !s.known:
 		return "", "there is no such user with this mechanism"
 	case !right:
 		return "", "wrong password"
 	}
-	return answer, ""
+	return response, ""
 }
 
-// saslName decodes a name: =2C is a comma, =3D an equals sign, and no other has a meaning.
+// saslName decodes a SASL name, in which =2C is a comma and =3D an equals sign. Any other escape is invalid.
 func saslName(s string) (name string, good bool) {
 	if strings.Contains(strings.NewReplacer("=2C", "", "=3D", "").Replace(s), "=") || s == "" || strings.Contains(s, "\x00") {
 		return "", false
@@ -121,7 +124,7 @@ func saslName(s string) (name string, good bool) {
 	return strings.NewReplacer("=2C", ",", "=3D", "=").Replace(s), true
 }
 
-// authorizationID reads whom the client wants to be: the field is empty, or a=NAME.
+// authorizationID parses the identity that the client wants to act as. The field is empty or a=NAME.
 func authorizationID(field string) (name string, good bool) {
 	if field == "" {
 		return "", true
@@ -131,10 +134,10 @@ func authorizationID(field string) (name string, good bool) {
 	return name, found && good
 }
 
-// otherIdentity refuses whoever logs in as one user and wants to be another.
+// otherIdentity returns the Refusal for a client whose authorization id differs from its user name.
 func otherIdentity(user string) *Refusal {
 	return &Refusal{User: user, Reason: "the client wants to be another user than the one who logs in",
-		Told: "Authentication failed: Client requested an authorization id that is different from username"}
+		ClientMessage: "Authentication failed: Client requested an authorization id that is different from username"}
 }
 
 func sign(newHash func() hash.Hash, key []byte, text string) []byte {
@@ -149,8 +152,8 @@ func digest(newHash func() hash.Hash, b []byte) []byte {
 	return h.Sum(nil)
 }
 
-// salted is a password as clients of SCRAM use it.
-func salted(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
+// saltPassword derives SCRAM's SaltedPassword with PBKDF2.
+func saltPassword(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
 	newHash := hashOf(mechanism)
 	return pbkdf2.Key(newHash, password, salt, iterations, newHash().Size())
 }

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// IterationsDefault is how often a password is hashed if nobody says it: as often as `ottla user add` has it, so that the first user's
-	// password is as hard to guess as others, and his login looks like theirs.
+	// IterationsDefault is the default SCRAM iteration count. It equals that of `ottla user add`, so that the bootstrap
+	// user's password is as hard to guess as any other, and its SCRAM exchange does not stand out.
 	IterationsDefault = 16384
 	saltBytesDefault  = 24
-	saltBytesMax      = 128 // of who is unknown
+	saltBytesMax      = 128 // limit for the fake salts of unknown users
 )
 
-// Keys of the store.
+// Keys in the Store.
 const (
-	keyOfUser   = "user " // and his name
-	keyOfSecret = "salts" // of who is unknown
+	keyOfUser   = "user " // followed by the user name
+	keyOfSecret = "salts" // the secret from which the fake salts of unknown users are derived
 )
 
-// Credential is what is known of a password: enough to check it, not enough to log in with.
+// Credential is a stored SCRAM credential. It suffices to verify a password, but not to authenticate.
 type Credential struct {
 	Salt       []byte `json:"salt"`
 	Iterations int    `json:"iterations"`
@@ -36,51 +36,53 @@ type Credential struct {
 	ServerKey  []byte `json:"server_key"`
 }
 
-// NewCredential makes one from a salted password, as clients send it. It keeps neither slice.
+// NewCredential derives a Credential from a salted password, as admin clients send it. It retains neither slice.
 func NewCredential(mechanism string, saltedPassword, salt []byte, iterations int) Credential {
 	newHash := hashOf(mechanism)
 	return Credential{Salt: slices.Clone(salt), Iterations: iterations,
 		StoredKey: digest(newHash, sign(newHash, saltedPassword, "Client Key")), ServerKey: sign(newHash, saltedPassword, "Server Key")}
 }
 
-// user is an entry of the store. It is not changed but replaced.
+// user is one user's entry in the Store. It is immutable, so a change replaces it.
 type user struct {
 	Super       bool                  `json:"super,omitempty"`
 	Credentials map[string]Credential `json:"credentials"` // by mechanism
-	proved      *provedPassword       // with these credentials
+	cache       *passwordCache        // valid only for these credentials
 }
 
-// users are those of a store, in memory.
+// users is the in-memory copy of the users in a Store.
 type users struct {
 	store  Store
-	secret []byte     // makes the salts of who is unknown
-	change sync.Mutex // held while one change becomes durable
+	secret []byte     // key for deriving the fake salts of unknown users
+	change sync.Mutex // change serializes changes, and is held until a change is durable.
 	mu     struct {
 		sync.RWMutex
-		by    map[string]user
-		forms map[string]map[form]int // by mechanism: how many credentials look so
+		by     map[string]user
+		params map[string]map[scramParams]int // number of credentials by mechanism and parameters
 	}
 }
 
-// form is what everybody can see of a credential. Who is unknown gets one that looks like most, and so another one when most look otherwise.
-type form struct {
+// scramParams holds the properties of a credential that any client can observe. Unknown users get fake credentials with
+// the most common parameters, so their salts can change when other parameters become the most common.
+type scramParams struct {
 	iterations int
-	saltBytes  int // saltText: a text as Kafka's tools make it
+	saltBytes  int // salt length, or saltText for a base-36 salt as Kafka's tools generate it
 }
 
 const saltText = 0
 
-func formOf(c Credential) form {
+func paramsOf(c Credential) scramParams {
 	if len(c.Salt) > 0 && !slices.ContainsFunc(c.Salt, func(b byte) bool { return !strings.ContainsRune("0123456789abcdefghijklmnopqrstuvwxyz", rune(b)) }) {
-		return form{c.Iterations, saltText}
+		return scramParams{c.Iterations, saltText}
 	}
-	return form{c.Iterations, len(c.Salt)}
+	return scramParams{c.Iterations, len(c.Salt)}
 }
 
-// loadUsers reads the users of a store. The secret of salts is only kept where somebody logs in: so a store that nobody uses stays as it is.
-func loadUsers(s Store, asked bool) (*users, error) {
+// loadUsers reads the users from s. It creates the secret for fake salts only if SASL is enabled, so that an unused
+// Store is not written to.
+func loadUsers(s Store, saslEnabled bool) (*users, error) {
 	u := &users{store: s}
-	u.mu.by, u.mu.forms = map[string]user{}, map[string]map[form]int{}
+	u.mu.by, u.mu.params = map[string]user{}, map[string]map[scramParams]int{}
 	entries := s.Entries()
 	for key, value := range entries {
 		name, found := strings.CutPrefix(key, keyOfUser)
@@ -94,7 +96,7 @@ func loadUsers(s Store, asked bool) (*users, error) {
 		u.put(name, x)
 	}
 	secret := entries[keyOfSecret]
-	if secret == "" && asked {
+	if secret == "" && saslEnabled {
 		secret = rand.Text() + rand.Text()
 		if err := s.Set(keyOfSecret, secret); err != nil {
 			return nil, fmt.Errorf("login: keeping the secret of salts: %w", err)
@@ -104,27 +106,27 @@ func loadUsers(s Store, asked bool) (*users, error) {
 	return u, nil
 }
 
-// put replaces a user, in memory alone. One without credentials is none.
+// put replaces a user in memory only. A user without credentials is deleted.
 func (u *users) put(name string, x user) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for mechanism, c := range u.mu.by[name].Credentials {
-		forms := u.mu.forms[mechanism]
-		if forms[formOf(c)]--; forms[formOf(c)] == 0 {
-			delete(forms, formOf(c))
+		params := u.mu.params[mechanism]
+		if params[paramsOf(c)]--; params[paramsOf(c)] == 0 {
+			delete(params, paramsOf(c))
 		}
 	}
 	delete(u.mu.by, name)
 	if len(x.Credentials) == 0 {
 		return
 	}
-	x.proved = &provedPassword{}
+	x.cache = &passwordCache{}
 	u.mu.by[name] = x
 	for mechanism, c := range x.Credentials {
-		if u.mu.forms[mechanism] == nil {
-			u.mu.forms[mechanism] = map[form]int{}
+		if u.mu.params[mechanism] == nil {
+			u.mu.params[mechanism] = map[scramParams]int{}
 		}
-		u.mu.forms[mechanism][formOf(c)]++
+		u.mu.params[mechanism][paramsOf(c)]++
 	}
 }
 
@@ -134,12 +136,13 @@ func (u *users) get(name string) user {
 	return u.mu.by[name]
 }
 
-// usual returns the form that most credentials of a mechanism have, and the most iterations of any.
-func (u *users) usual(mechanism string) (f form, iterationsMax int) {
+// commonParams returns the most common parameters among the credentials of a mechanism, and the highest iteration
+// count.
+func (u *users) commonParams(mechanism string) (f scramParams, iterationsMax int) {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	f, most := form{IterationsDefault, saltBytesDefault}, 0
-	for x, n := range u.mu.forms[mechanism] {
+	f, most := scramParams{IterationsDefault, saltBytesDefault}, 0
+	for x, n := range u.mu.params[mechanism] {
 		iterationsMax = max(iterationsMax, x.iterations)
 		if n > most || n == most && (x.iterations < f.iterations || x.iterations == f.iterations && x.saltBytes < f.saltBytes) {
 			f, most = x, n
@@ -148,30 +151,32 @@ func (u *users) usual(mechanism string) (f form, iterationsMax int) {
 	return f, max(iterationsMax, f.iterations)
 }
 
-// find returns the credential of a user. Who is unknown has one too, always the same, that no password fits.
+// find returns a user's credential. For an unknown user it returns a deterministic fake credential that matches no
+// password.
 func (u *users) find(name, mechanism string) (c Credential, known bool) {
-	c = u.invent(name, mechanism)
+	c = u.fakeCredential(name, mechanism)
 	if found, known := u.get(name).Credentials[mechanism]; known {
 		return found, true
 	}
 	return c, false
 }
 
-func (u *users) invent(name, mechanism string) Credential {
-	f, _ := u.usual(mechanism)
+func (u *users) fakeCredential(name, mechanism string) Credential {
+	f, _ := u.commonParams(mechanism)
 	size := hashOf(mechanism)().Size()
-	// The lengths are far below what is possible, and so there is no error.
+	// Expand cannot fail, because the lengths are far below HKDF's limit.
 	keys, _ := hkdf.Expand(sha256.New, u.secret, "keys of "+mechanism+" "+name, 2*size)
 	salt, _ := hkdf.Expand(sha256.New, u.secret, "salt of "+mechanism+" "+name, max(min(f.saltBytes, saltBytesMax), saltBytesDefault))
 	if f.saltBytes == saltText {
-		salt = []byte(new(big.Int).Rsh(new(big.Int).SetBytes(salt[:17]), 17*8-130).Text(36)) // 130 bits, ScramFormatter.secureRandomString
+		// Use 130 bits, like Kafka's ScramFormatter.secureRandomString.
+		salt = []byte(new(big.Int).Rsh(new(big.Int).SetBytes(salt[:17]), 17*8-130).Text(36))
 	} else {
 		salt = salt[:min(f.saltBytes, len(salt))]
 	}
 	return Credential{Salt: salt, Iterations: f.iterations, StoredKey: keys[:size], ServerKey: keys[size:]}
 }
 
-// edit changes a user, durably.
+// edit applies a change to a user and makes it durable.
 func (u *users) edit(name string, to func(*user)) error {
 	u.change.Lock()
 	defer u.change.Unlock()
@@ -202,19 +207,19 @@ func (u *users) editLocked(name string, to func(*user)) error {
 	return nil
 }
 
-// SetCredential gives a user another password for a mechanism of SCRAM, durably. There need not be such a user before. His connections go on,
-// as in Kafka: a password is asked for when somebody logs in, and never again.
+// SetCredential durably sets a user's credential for a SCRAM mechanism, and creates the user if necessary. As in Kafka,
+// open connections are unaffected, because passwords are checked only during authentication.
 func (s *Service) SetCredential(name, mechanism string, c Credential) error {
 	return s.users.edit(name, func(u *user) { u.Credentials[mechanism] = c })
 }
 
-// RemoveCredential takes a password away, durably. A user who has no other is gone, and so is what made him a super user. His connections go on,
-// as in Kafka.
+// RemoveCredential durably removes a credential. Removing the last one deletes the user, including any super user
+// status. As in Kafka, open connections are not closed.
 func (s *Service) RemoveCredential(name, mechanism string) error {
 	return s.users.edit(name, func(u *user) { delete(u.Credentials, mechanism) })
 }
 
-// Iterations returns, by mechanism, how often the passwords of a user are hashed. Nobody: none.
+// Iterations returns a user's SCRAM iteration counts by mechanism. The map is empty for an unknown user.
 func (s *Service) Iterations(name string) map[string]int {
 	out := map[string]int{}
 	for mechanism, c := range s.users.get(name).Credentials {
@@ -223,15 +228,15 @@ func (s *Service) Iterations(name string) map[string]int {
 	return out
 }
 
-// Users returns the names of all, in order.
+// Users returns all user names, sorted.
 func (s *Service) Users() []string {
 	s.users.mu.RLock()
 	defer s.users.mu.RUnlock()
 	return slices.Sorted(maps.Keys(s.users.mu.by))
 }
 
-// Bootstrap makes a user who may do everything, if there is no user yet. He can log in with each mechanism that takes a password.
-func (s *Service) Bootstrap(name, password string) (made bool, err error) {
+// Bootstrap creates a super user if no user exists yet. The user can authenticate with every password-based mechanism.
+func (s *Service) Bootstrap(name, password string) (created bool, err error) {
 	if name == "" || password == "" {
 		return false, errors.New("login: the first user needs a name and a password")
 	}
@@ -254,10 +259,10 @@ func (s *Service) Bootstrap(name, password string) (made bool, err error) {
 	return err == nil, err
 }
 
-// IsSuperUser says whether SuperUsers has the principal of a user.
+// IsSuperUser reports whether the named user is a stored super user.
 func (s *Service) IsSuperUser(name string) bool { return s.users.get(name).Super }
 
-// SuperUsers returns the principals of those who may do everything, whatever the access rules say.
+// SuperUsers returns the principals of the stored super users, which may do everything regardless of ACLs.
 func (s *Service) SuperUsers() []string {
 	s.users.mu.RLock()
 	defer s.users.mu.RUnlock()

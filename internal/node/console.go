@@ -75,7 +75,7 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 		switch {
 		case refused == nil && now.Principal == who.Principal:
 			return now.Principal, now.Expires, nil
-		case refused != nil && refused.Later:
+		case refused != nil && refused.Temporary:
 			return "", time.Time{}, errors.New(refused.Reason)
 		case refused != nil:
 			n.loginFailed(&c, consoleLogins, refused)

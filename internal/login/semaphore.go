@@ -7,30 +7,32 @@ import (
 	"sync"
 )
 
-// turns bounds how many checks of passwords run at a time. Those that wait get their turn by network, one after the other: whoever has
-// thousands waiting delays others by one.
-type turns struct {
+// fairSemaphore limits the number of concurrent password checks. It serves client networks round-robin, so a network
+// with thousands of waiters delays the others by only one check per round.
+type fairSemaphore struct {
 	mu      sync.Mutex
 	free    int
-	waiting map[netip.Prefix][]chan struct{} // in the order of arrival; closed when it is their turn
-	next    []netip.Prefix                   // the keys of waiting, in the order of their turns
+	waiting map[netip.Prefix][]chan struct{} // waiters in order of arrival; closing a channel grants a slot
+	next    []netip.Prefix                   // networks that have waiters, in round-robin order
 }
 
-func newTurns(n int) *turns { return &turns{free: n, waiting: map[netip.Prefix][]chan struct{}{}} }
+func newFairSemaphore(n int) *fairSemaphore {
+	return &fairSemaphore{free: n, waiting: map[netip.Prefix][]chan struct{}{}}
+}
 
-// networkOf is what one client can have for himself: an address, or a subnet where it is IPv6.
+// networkOf returns the address range that a single client may control: one IPv4 address, or an IPv6 /64.
 func networkOf(a netip.Addr) netip.Prefix {
 	a = a.Unmap()
 	bits := a.BitLen()
 	if a.Is6() {
 		bits = 64
 	}
-	p, _ := a.Prefix(bits) // without an address the zero value
+	p, _ := a.Prefix(bits) // the zero Addr yields the zero Prefix
 	return p
 }
 
-// take waits for a turn as long as ctx lasts. Whoever got it gives it back.
-func (t *turns) take(ctx context.Context, from netip.Addr) error {
+// acquire waits for a slot until ctx is cancelled. If it returns nil, the caller must call release.
+func (t *fairSemaphore) acquire(ctx context.Context, from netip.Addr) error {
 	network := networkOf(from)
 	t.mu.Lock()
 	if t.free > 0 {
@@ -53,12 +55,12 @@ func (t *turns) take(ctx context.Context, from netip.Addr) error {
 	}
 }
 
-// leave takes out one who does not wait any more.
-func (t *turns) leave(network netip.Prefix, mine chan struct{}) {
+// leave removes a cancelled waiter from the queue.
+func (t *fairSemaphore) leave(network netip.Prefix, mine chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	select {
-	case <-mine: // his turn has come all the same
+	case <-mine: // the waiter was already granted a slot, so pass it on
 		t.passLocked()
 		return
 	default:
@@ -71,14 +73,14 @@ func (t *turns) leave(network netip.Prefix, mine chan struct{}) {
 	}
 }
 
-func (t *turns) giveBack() {
+func (t *fairSemaphore) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.passLocked()
 }
 
-// passLocked gives a turn to whoever is next.
-func (t *turns) passLocked() {
+// passLocked hands a slot to the next waiter, or frees it if there is none.
+func (t *fairSemaphore) passLocked() {
 	if len(t.next) == 0 {
 		t.free++
 		return

@@ -10,22 +10,22 @@ import (
 	"testing/synctest"
 )
 
-// TestTurns: whoever has many waiting delays others by one, and who does not wait any more takes no turn.
-func TestTurns(t *testing.T) {
+// TestFairSemaphore checks that networks are served round-robin, and that a cancelled waiter uses no slot.
+func TestFairSemaphore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := newTurns(1)
-		if err := turns.take(t.Context(), netip.Addr{}); err != nil {
+		sem := newFairSemaphore(1)
+		if err := sem.acquire(t.Context(), netip.Addr{}); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
 		wait := func(ctx context.Context, name, from string) {
 			go func() {
-				if err := turns.take(ctx, netip.MustParseAddr(from)); err != nil {
+				if err := sem.acquire(ctx, netip.MustParseAddr(from)); err != nil {
 					got = append(got, fmt.Sprint(name, " ", errors.Is(err, context.Canceled)))
 					return
 				}
 				got = append(got, name)
-				turns.giveBack()
+				sem.release()
 			}()
 			synctest.Wait()
 		}
@@ -40,24 +40,24 @@ func TestTurns(t *testing.T) {
 		wait(t.Context(), "subnet 2", "2001:db8::2")
 		cancel()
 		synctest.Wait()
-		turns.giveBack()
+		sem.release()
 		synctest.Wait()
 		if want := []string{"gone true", "attacker 0", "app", "subnet", "attacker 1", "app 2", "subnet 2", "attacker 2"}; !slices.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
-		if turns.free != 1 || len(turns.waiting)+len(turns.next) != 0 {
-			t.Errorf("left: %+v", turns.waiting)
+		if sem.free != 1 || len(sem.waiting)+len(sem.next) != 0 {
+			t.Errorf("left: %+v", sem.waiting)
 		}
 	})
 }
 
-// TestTurnOfWhoLeaves: a turn that comes when its owner has gone is passed on.
-func TestTurnOfWhoLeaves(t *testing.T) {
-	turns := newTurns(0)
+// TestCancelledWaiterReleasesSlot checks that a slot is not lost if it is granted to a waiter that was just cancelled.
+func TestCancelledWaiterReleasesSlot(t *testing.T) {
+	sem := newFairSemaphore(0)
 	mine := make(chan struct{})
 	close(mine)
-	turns.leave(netip.Prefix{}, mine)
-	if turns.free != 1 {
-		t.Error("the turn is lost")
+	sem.leave(netip.Prefix{}, mine)
+	if sem.free != 1 {
+		t.Error("the slot was lost")
 	}
 }
