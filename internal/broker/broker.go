@@ -69,7 +69,7 @@ type Options struct {
 	// AutoCreate says whether auto.create.topics.enable is in force now. Nil: never.
 	AutoCreate func() bool
 	// Quotas are the limits of clients; nil: there are none yet.
-	Quotas *quota.Book
+	Quotas *quota.Manager
 	// Sources knows who has made which producer; nil: that is not counted, and new producers have no quota.
 	Sources *sources.Registry
 	// Describe adds to a report on sources what only the whole process knows: memory and counters. Nil: they are not told.
@@ -121,7 +121,7 @@ func New(o Options) *Broker {
 		o.AutoCreate = func() bool { return false }
 	}
 	if o.Quotas == nil {
-		o.Quotas = quota.NewBook(nil)
+		o.Quotas = quota.NewManager(nil)
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

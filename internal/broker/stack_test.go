@@ -81,7 +81,7 @@ func newStackWith(tb testing.TB, fs disk.FS, sizes stackSizes) *stack {
 	logins, err := login.New(login.Options{Store: userStore{}})
 	must(err)
 	s.b = New(Options{Catalog: cat, Logins: logins, Producers: pids, IDs: ids, Groups: s.groups, NodeID: 1, ClusterID: cat.ClusterID(), DataDir: stackDir, Metrics: m,
-		Quotas:     quota.NewBook(nil),
+		Quotas:     quota.NewManager(nil),
 		AutoCreate: func() bool { return s.auto },
 		Advertised: func(string) (string, int32) { return "localhost", 9092 }})
 	tb.Cleanup(func() {

@@ -91,7 +91,7 @@ type Node struct {
 	certificates map[string]*certs.Server // by listener name, of those that encrypt
 	logins       *login.Service           // nil: nobody logs in
 	rules        *acl.Book                // nil: everybody may do everything
-	quotas       *quota.Book
+	quotas       *quota.Manager
 
 	advertised map[string]config.Listener // by listener name, complete
 	recovered  recovery

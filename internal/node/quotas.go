@@ -21,7 +21,7 @@ func (n *Node) openQuotas() error {
 			return fmt.Errorf("a quota in the catalog cannot be read: %w", err)
 		}
 	}
-	n.quotas = quota.NewBook(all)
+	n.quotas = quota.NewManager(all)
 	return nil
 }
 

@@ -6,39 +6,40 @@ import (
 	"fmt"
 )
 
-// The kinds of names that an entity is made of.
+// The entity types of Kafka's quota APIs.
 const (
 	User     = "user"
 	ClientID = "client-id"
 	IP       = "ip"
 )
 
-// The keys of limits.
+// The quota keys.
 const (
 	ProducerBytes = "producer_byte_rate"
 	ConsumerBytes = "consumer_byte_rate"
 	RequestTime   = "request_percentage"
 	Mutations     = "controller_mutation_rate"
 	Connections   = "connection_creation_rate"
-	// Births limits the first batches of producers on partitions, a second. Client ids are folded for it. Kafka does not have it.
+	// Births limits new producers per second, counting a producer once for each partition that it writes to. Client ids
+	// that differ only in a generated part share the quota. It is an Ottla extension.
 	Births = "producer_birth_rate"
-	// BirthsTrial is counted in the same way, and slows nobody down.
+	// BirthsTrial is a dry run of Births: it is measured in the same way, but delays no client.
 	BirthsTrial = "producer_birth_rate_trial"
 )
 
-// Name is one part of an entity.
+// Name is one component of an Entity: a user, a client id or an address.
 type Name struct {
 	Text    string
-	Default bool // all that have no entity of their own
+	Default bool // matches every name that has no more specific entity
 }
 
-// Given says that the entity has this part.
+// Given reports whether the name is set, either to a text or to the default.
 func (n Name) Given() bool { return n != Name{} }
 
-// Entity is whom limits are for. It has a user, a client id, both, or an address.
+// Entity specifies the clients that limits apply to: by user, by client id, by both, or by address.
 type Entity struct{ User, ClientID, IP Name }
 
-// Name returns the part of a kind.
+// Name returns the component for an entity type, or nil if the type is unknown.
 func (e *Entity) Name(kind string) *Name {
 	switch kind {
 	case User:
@@ -51,10 +52,10 @@ func (e *Entity) Name(kind string) *Name {
 	return nil
 }
 
-// Kinds are the kinds of names, in the order of answers.
+// Kinds lists the entity types in the order in which responses contain them.
 var Kinds = []string{User, ClientID, IP}
 
-// Key is the entity as text, from which ParseKey makes it again: JSON, with null for a default.
+// Key encodes the entity as JSON, with null for a default name. ParseKey decodes it.
 func (e *Entity) Key() string {
 	parts := map[string]*string{}
 	for _, kind := range Kinds {
@@ -74,7 +75,7 @@ func (e *Entity) Key() string {
 
 var errEntity = errors.New("quota: not an entity")
 
-// ParseKey reads what Key has written.
+// ParseKey is the inverse of Entity.Key.
 func ParseKey(text string) (e Entity, err error) {
 	parts := map[string]*string{}
 	if err := json.Unmarshal([]byte(text), &parts); err != nil {
@@ -97,17 +98,17 @@ func ParseKey(text string) (e Entity, err error) {
 	return e, nil
 }
 
-// Limits are those of one entity, by their keys.
+// Limits holds the limits of one entity by quota key.
 type Limits map[string]float64
 
-// ParseLimits reads what Limits.Text has written.
+// ParseLimits is the inverse of Limits.Text.
 func ParseLimits(text string) (l Limits, err error) { return l, json.Unmarshal([]byte(text), &l) }
 
-// Text is the limits as JSON.
+// Text encodes the limits as JSON.
 func (l Limits) Text() string {
 	text, err := json.Marshal(l)
 	if err != nil {
-		panic("BUG: " + err.Error()) // infinite ones are refused before
+		panic("BUG: " + err.Error()) // JSON cannot encode infinite limits, but they are rejected earlier
 	}
 	return string(text)
 }

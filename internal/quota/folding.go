@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// Client ids used to be folded less, and a limit on births that was stored then must match the same clients as before:
-// "mailer-*" must not start to delay the pod "mailer-x2k4q". So a limit that is set now is stored with a second key, which
-// ends in wideSuffix. Without that key, a limit matches only by Client.NarrowID.
+// Folding replaces the generated parts of a client id with "*". Older versions folded only numbers, and a Births limit
+// that they stored must keep matching the same clients: "mailer-*" must not start to delay the pod "mailer-x2k4q". So a
+// newly set limit is stored with a second key that ends in wideSuffix. Without that key, a limit matches only by
+// Client.NarrowID.
 const wideSuffix = ".wide"
 
 // Set sets a limit of the entity e.
@@ -30,12 +31,14 @@ func (l Limits) Keys() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(l)), func(key string) bool { return strings.HasSuffix(key, wideSuffix) })
 }
 
-// findFolded is Book.find for one entity that has the folded id of c. The result's User is left to the caller.
+// findFolded looks up the limit for an entity whose client id is a pattern such as "app-*". It tries c.NarrowID first,
+// and then c.ClientID. The caller sets the User of the result.
 func findFolded(all map[Entity]Limits, e Entity, c Client, key string) (limit float64, who Client, found bool) {
 	wide := all[e]
 	e.ClientID.Text = c.NarrowID
 	if limit, found = all[e][key]; found {
-		if all[e][key+wideSuffix] == 0 { // its meter must differ from that of the clients which it does not match
+		// A limit stored by an older version needs a separate meter, which clients that it does not match cannot share.
+		if all[e][key+wideSuffix] == 0 {
 			return limit, Client{NarrowID: c.NarrowID}, true
 		}
 		return limit, Client{ClientID: c.NarrowID}, true

@@ -8,26 +8,29 @@ const (
 	// HoldMax is the longest delay of a response by the quota on new producers. Clients wait 30 s for a response.
 	HoldMax = 10 * time.Second
 
-	// burst is the allowance that an idle client saves up, unless its quota has another rule.
+	// burst is the default allowance that an idle client saves up. ruleOf overrides it for some quotas.
 	burst = time.Second
-	// aheadMax is the largest debt, so that a gigabyte at a byte a second is not paid for in years.
+	// aheadMax caps the debt, so that sending a gigabyte under a limit of one byte a second does not block a client for
+	// years.
 	aheadMax = time.Hour
 	// requestWaitMax is the longest throttle time of request_percentage, as in Kafka. A longer one would make a
 	// consumer miss its heartbeats.
 	requestWaitMax = time.Second
-	// waitMin is the shortest wait that counts, because responses report whole milliseconds.
+	// waitMin is the shortest throttle time. Shorter waits are ignored, because responses report whole milliseconds.
 	waitMin = time.Millisecond
 	// samples is the number of seconds in which a meter records usage: the Window, and the current second.
 	samples = int64(Window/time.Second) + 1
 )
 
-// rule describes how a quota is enforced. All amounts are expressed as the time that they take at the limit.
+// rule describes how a quota is enforced. An amount of usage is expressed as a duration: the amount divided by the
+// allowed rate.
 type rule struct {
 	burst   time.Duration // the allowance that an idle client saves up
 	debtMax time.Duration
 	waitMax time.Duration
 	// forgets limits the debt to the usage of the last Window. It is for usage that cannot be rejected: a client that
-	// ignores its throttle time would otherwise run up a debt that blocks all clients of the quota long after it has left.
+	// ignores its throttle time would otherwise run up a debt that blocks all clients of the quota long after it has
+	// left.
 	forgets bool
 }
 
@@ -43,21 +46,22 @@ func ruleOf(key string, limit float64) rule {
 	case Mutations:
 		r.burst = Window + time.Second // the size of Kafka's token bucket
 	case Births, BirthsTrial:
-		r.burst, r.debtMax = max(burst, cost(1, limit)), HoldMax // At a rate below 1, the first birth is free too.
+		// The burst covers at least one new producer, even at a rate below one a second.
+		r.burst, r.debtMax = max(burst, cost(1, limit)), HoldMax
 	}
 	return r
 }
 
-// cost returns the time that an amount takes at a limit.
+// cost converts an amount of usage to the time that it takes at the allowed rate.
 func cost(amount, limit float64) time.Duration {
 	return time.Duration(min(amount/limit*float64(time.Second), float64(aheadMax)))
 }
 
 // usage is the state of one meter: a token bucket that can be in debt.
 type usage struct {
-	paid   time.Time        // when all usage so far is paid for
-	second int64            // of the last entry in recent, as Unix time
-	recent [samples]float32 // the cost in seconds, by second modulo samples; only for a rule that forgets
+	paid   time.Time        // when the debt reaches zero
+	second int64            // Unix time of the newest sample in recent
+	recent [samples]float32 // ring buffer of each second's cost, in seconds; used only if rule.forgets is set
 }
 
 // debt returns how long it takes until the usage is within the limit again. It is negative if allowance is left.

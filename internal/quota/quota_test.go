@@ -9,7 +9,7 @@ func name(text string) Name { return Name{Text: text} }
 
 var every = Name{Default: true}
 
-// TestPrecedence is Kafka's order, from the most to the least special.
+// TestPrecedence checks that more specific entities take precedence, in Kafka's order.
 func TestPrecedence(t *testing.T) {
 	order := []Entity{
 		{User: name("u"), ClientID: name("c")}, {User: name("u"), ClientID: every}, {User: name("u")},
@@ -18,19 +18,20 @@ func TestPrecedence(t *testing.T) {
 	all := map[Entity]Limits{}
 	for i := len(order) - 1; i >= 0; i-- {
 		all[order[i]] = Limits{ProducerBytes: float64(i + 1)}
-		b := NewBook(all)
+		b := NewManager(all)
 		if limit, _, found := b.find(Client{User: "u", ClientID: "c"}, ProducerBytes); limit != float64(i+1) || !found {
 			t.Errorf("with %+v and those below it the limit is %v, %v", order[i], limit, found)
 		}
 		if b.Limited(Client{User: "u", ClientID: "c"}, ConsumerBytes) {
-			t.Error("a limit of one key is one of another")
+			t.Error("a limit for one key applies to another")
 		}
 	}
 }
 
-// TestCount: over a minute a client gets what its limit says, and a second more; others have meters of their own.
+// TestCount checks that over a minute a client gets its rate plus one second of burst, and that other clients are
+// metered separately.
 func TestCount(t *testing.T) {
-	b := NewBook(map[Entity]Limits{{User: every}: {ProducerBytes: 1000}})
+	b := NewManager(map[Entity]Limits{{User: every}: {ProducerBytes: 1000}})
 	start := time.Unix(1_000_000, 0)
 	now, sent := start, 0.0
 	for now.Sub(start) < time.Minute {
@@ -52,9 +53,9 @@ func TestCount(t *testing.T) {
 	}
 }
 
-// TestMeters: as many clients as there can be take bounded memory.
+// TestMeters checks that the number of meters is bounded, however many clients there are.
 func TestMeters(t *testing.T) {
-	b := NewBook(map[Entity]Limits{{IP: every}: {Connections: 1}})
+	b := NewManager(map[Entity]Limits{{IP: every}: {Connections: 1}})
 	now := time.Unix(1_000_000, 0)
 	for i := range 2 * metersMax {
 		b.Count(Client{IP: string(rune(i + 1_000))}, Connections, 100, now)
@@ -65,13 +66,13 @@ func TestMeters(t *testing.T) {
 	now = now.Add(aheadMax + 2*Window)
 	b.Count(Client{IP: "new"}, Connections, 1, now)
 	if n := len(b.mu.meters); n > 2 {
-		t.Errorf("%d meters that say nothing are kept", n)
+		t.Errorf("%d idle meters remain", n)
 	}
 }
 
 // TestRetriesAreFree checks that clients which retry all the time get the rate of their quota, and leave no debt.
 func TestRetriesAreFree(t *testing.T) {
-	b, c := NewBook(map[Entity]Limits{{IP: every}: {Connections: 2}}), Client{IP: "10.0.0.1"}
+	b, c := NewManager(map[Entity]Limits{{IP: every}: {Connections: 2}}), Client{IP: "10.0.0.1"}
 	start, admitted := time.Unix(1_000_000, 0), 0
 	for now := start; now.Sub(start) < time.Minute; now = now.Add(10 * time.Millisecond) {
 		if _, ok := b.Admit(c, Connections, 1, now); ok {
@@ -89,7 +90,7 @@ func TestRetriesAreFree(t *testing.T) {
 // TestDebtIsForgotten checks that a client which ignores its throttle time blocks the others only for a Window.
 func TestDebtIsForgotten(t *testing.T) {
 	for key, want := range map[string]time.Duration{ProducerBytes: 999 * time.Second, RequestTime: requestWaitMax} {
-		b, now := NewBook(map[Entity]Limits{{User: every}: {key: 1}}), time.Unix(1_000_000, 0)
+		b, now := NewManager(map[Entity]Limits{{User: every}: {key: 1}}), time.Unix(1_000_000, 0)
 		for range 100 {
 			b.Count(Client{User: "u"}, key, 10, now)
 		}
@@ -105,7 +106,7 @@ func TestDebtIsForgotten(t *testing.T) {
 	}
 }
 
-// TestKeys: what is stored is read again.
+// TestKeys checks that entities survive a round trip through Key and ParseKey.
 func TestKeys(t *testing.T) {
 	for _, e := range []Entity{{User: name("a\"b\n"), ClientID: every}, {IP: name("::1")}, {ClientID: name("\xff")}} {
 		got, err := ParseKey(e.Key())
@@ -120,9 +121,9 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestOtherKeysStay: a change of one quota forgives nothing of another.
-func TestOtherKeysStay(t *testing.T) {
-	b, now := NewBook(map[Entity]Limits{{User: every}: {ProducerBytes: 1}}), time.Unix(1_000_000, 0)
+// TestChangeKeepsOtherUsage checks that changing one quota does not reset the usage of another.
+func TestChangeKeepsOtherUsage(t *testing.T) {
+	b, now := NewManager(map[Entity]Limits{{User: every}: {ProducerBytes: 1}}), time.Unix(1_000_000, 0)
 	b.Count(Client{User: "u"}, ProducerBytes, 11, now)
 	b.Replace(map[Entity]Limits{{User: every}: {ProducerBytes: 1, Births: 1}})
 	if d := b.Count(Client{User: "u"}, ProducerBytes, 0, now); d != 10*time.Second {
