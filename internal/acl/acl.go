@@ -1,8 +1,9 @@
-// Package acl owns access rules: what a rule is, which rules match a request, and which of them counts. It does no I/O: who changes
-// rules makes that durable first.
+// Package acl defines access rules (Kafka ACLs) and decides whether they allow a request. It does no I/O, so the caller
+// must make a change durable before applying it.
 //
-// A rule has Kafka's meaning (StandardAuthorizer): a principal, perhaps at one address, may or may not do an operation to the resources of
-// a name, of any name, or of all names that begin alike. What forbids counts more than what allows, and what no rule allows is forbidden.
+// Rules have the semantics of Kafka's StandardAuthorizer. A rule allows or denies an operation to a principal,
+// optionally only from one address. It applies to one resource name, to all names, or to all names with a prefix. Deny
+// rules take precedence over allow rules, and an operation that no rule allows is denied.
 package acl
 
 import (
@@ -15,35 +16,36 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What stands for all of a kind.
+// Wildcards and well-known names.
 const (
 	AnyName      = "*"
 	AnyHost      = "*"
 	AnyPrincipal = "User:*"
-	// UserType begins the principals of those who log in.
+	// UserType is the prefix of a user's principal.
 	UserType = "User:"
 	// ClusterName is the name of the one resource of type cluster.
 	ClusterName = "kafka-cluster"
 )
 
-// namesBytesMax bounds the names of a rule together: escaped, each byte can take four in Key, and that has to fit where rules are kept (64 KiB).
+// namesBytesMax limits the total length of a rule's resource name, principal and host. Key escapes each byte to at most
+// four, and the result must fit in a catalog entry (64 KiB).
 const namesBytesMax = 16_000
 
-// ErrRule says that something is no rule.
+// ErrRule indicates an invalid rule.
 var ErrRule = errors.New("invalid access rule")
 
-// Rule says what a principal may or may not do.
+// Rule is one ACL. It allows or denies a principal an operation on the matching resources.
 type Rule struct {
 	Resource   kmsg.ACLResourceType
 	Pattern    kmsg.ACLResourcePatternType // literal or prefixed
-	Name       string                      // AnyName where the pattern is literal: all resources of the type
+	Name       string                      // with a literal pattern, AnyName matches every resource of the type
 	Principal  string                      // TYPE:NAME
 	Host       string                      // an address, or AnyHost
 	Operation  kmsg.ACLOperation
 	Permission kmsg.ACLPermissionType
 }
 
-// resourceOperations are those that Kafka has for each type of resource (AclEntry.supportedOperations).
+// resourceOperations lists the operations that Kafka defines for each resource type (AclEntry.supportedOperations).
 var resourceOperations = map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 	kmsg.ACLResourceTypeTopic: {
 		kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationCreate, kmsg.ACLOperationDescribe, kmsg.ACLOperationDelete,
@@ -64,20 +66,21 @@ var resourceOperations = map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 // operationTwoPhaseCommit is Kafka's TWO_PHASE_COMMIT (KIP-939).
 const operationTwoPhaseCommit kmsg.ACLOperation = 15
 
-// Operations returns what can be done to resources of a type. A rule may name others: no request ever asks for them.
+// Operations returns the operations that apply to a resource type. A rule may specify another operation, but it then
+// matches no request.
 func Operations(t kmsg.ACLResourceType) []kmsg.ACLOperation { return resourceOperations[t] }
 
-// invalid says why something is no rule. It is ErrRule.
+// invalid is an error that describes why a rule is invalid. It matches ErrRule.
 type invalid string
 
 // Error implements error.
 func (i invalid) Error() string { return string(i) }
 
-// Is implements what errors.Is asks for.
+// Is makes errors.Is match ErrRule.
 func (i invalid) Is(target error) bool { return target == ErrRule }
 
-// Check says why a rule is none. What Kafka refuses too is refused in its order and words (AclApis, AclControlManager.validateNewAcl);
-// beyond that a principal has to be one, because a rule without is about nobody.
+// Check returns an error if the rule is invalid. It runs Kafka's checks in Kafka's order and with its messages
+// (AclApis, AclControlManager.validateNewAcl). It also rejects a malformed principal, which could match no client.
 func (r *Rule) Check() error {
 	kind, name, found := strings.Cut(r.Principal, ":")
 	switch {
@@ -103,8 +106,8 @@ func (r *Rule) Check() error {
 	return nil
 }
 
-// Key is the rule as one text, by which it can be kept. It must never change: what a later version removes is found by it. So all that is not
-// ASCII is escaped; which of the other characters %q would escape changes with Go's tables of Unicode.
+// Key encodes the rule as a storage key. The encoding must never change, because later versions delete stored rules by
+// their key. All non-ASCII characters are escaped, because the set that %q escapes depends on Go's Unicode tables.
 func (r *Rule) Key() string {
 	return fmt.Sprintf("%d %d %d %d %+q %+q %+q", r.Resource, r.Pattern, r.Operation, r.Permission, r.Name, r.Principal, r.Host)
 }
@@ -118,19 +121,19 @@ func ParseKey(key string) (r Rule, err error) {
 	return r, r.Check()
 }
 
-// Filter chooses rules. Its zero value chooses all; see the fields for what else means any.
+// Filter selects rules. The zero value matches every rule, and a nil field matches any value.
 type Filter struct {
-	Resource   kmsg.ACLResourceType        // any: 0 or 1
-	Pattern    kmsg.ACLResourcePatternType // any: 0 or 1; match: all that concern the resource of that name
+	Resource   kmsg.ACLResourceType        // 0 or ANY matches every resource type
+	Pattern    kmsg.ACLResourcePatternType // 0 or ANY matches every pattern; MATCH, the rules that apply to Name
 	Name       *string
 	Principal  *string
 	Host       *string
-	Operation  kmsg.ACLOperation      // any: 0 or 1
-	Permission kmsg.ACLPermissionType // any: 0 or 1
+	Operation  kmsg.ACLOperation      // 0 or ANY matches every operation
+	Permission kmsg.ACLPermissionType // 0 or ANY matches both allow and deny rules
 }
 
-// Check refuses the filter of a request that has an element nobody knows. 0 is one too, although it means any to Matches: it is what a client
-// sends that has set nothing.
+// Check returns an error if a filter from a request contains an unknown enum value. That includes 0, although Matches
+// treats it as a wildcard, because clients send 0 for a field that they have not set.
 func (f *Filter) Check() error {
 	switch {
 	case f.Resource != kmsg.ACLResourceTypeAny && resourceOperations[f.Resource] == nil,
@@ -142,7 +145,7 @@ func (f *Filter) Check() error {
 	return nil
 }
 
-// Rule returns the only rule that the filter can choose, if it says all that a rule does.
+// Rule returns the only rule that the filter can match, if the filter specifies every field.
 func (f *Filter) Rule() (r Rule, only bool) {
 	if f.Name == nil || f.Principal == nil || f.Host == nil {
 		return Rule{}, false
@@ -151,14 +154,14 @@ func (f *Filter) Rule() (r Rule, only bool) {
 	return r, r.Check() == nil
 }
 
-// Compare orders rules by what they are about, then by whom.
+// Compare orders rules by resource, then by principal, host, operation and permission.
 func (r *Rule) Compare(other *Rule) int {
 	return cmp.Or(cmp.Compare(r.Resource, other.Resource), strings.Compare(r.Name, other.Name), cmp.Compare(r.Pattern, other.Pattern),
 		strings.Compare(r.Principal, other.Principal), strings.Compare(r.Host, other.Host), cmp.Compare(r.Operation, other.Operation),
 		cmp.Compare(r.Permission, other.Permission))
 }
 
-// Matches says whether the filter chooses a rule (AclBindingFilter).
+// Matches reports whether the filter matches a rule, like Kafka's AclBindingFilter.
 func (f *Filter) Matches(r *Rule) bool {
 	is := func(want *string, got string) bool { return want == nil || *want == got }
 	return (f.Resource <= kmsg.ACLResourceTypeAny || f.Resource == r.Resource) &&
@@ -170,29 +173,29 @@ func (f *Filter) Matches(r *Rule) bool {
 func (f *Filter) matchesName(r *Rule) bool {
 	switch {
 	case f.Pattern == kmsg.ACLResourcePatternTypeMatch:
-		return f.Name == nil || r.concerns(*f.Name)
+		return f.Name == nil || r.appliesTo(*f.Name)
 	case f.Pattern > kmsg.ACLResourcePatternTypeAny && f.Pattern != r.Pattern:
 		return false
 	}
 	return f.Name == nil || *f.Name == r.Name
 }
 
-// concerns says whether the rule is about the resource of that name.
-func (r *Rule) concerns(name string) bool {
+// appliesTo reports whether the rule's pattern matches a resource name.
+func (r *Rule) appliesTo(name string) bool {
 	if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 		return strings.HasPrefix(name, r.Name)
 	}
 	return r.Name == name || r.Name == AnyName
 }
 
-// implied are operations that another one allows too.
+// implied maps an operation to the operations that implicitly allow it. For example, READ implies DESCRIBE.
 var implied = map[kmsg.ACLOperation][]kmsg.ACLOperation{
 	kmsg.ACLOperationDescribe:        {kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter},
 	kmsg.ACLOperationDescribeConfigs: {kmsg.ACLOperationAlterConfigs},
 }
 
-// Who is a principal at an address.
-type Who struct {
+// Requester identifies a client by its principal and address.
+type Requester struct {
 	Principal string // TYPE:NAME
 	Host      netip.Addr
 }

@@ -27,14 +27,14 @@ const (
 
 var here = netip.MustParseAddr("10.0.0.1")
 
-// allowedPlainly is the rule of StandardAuthorizer without an index.
-func allowedPlainly(o Options, rules []Rule, who Who, op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
+// allowedByScan is a reference implementation of Kafka's StandardAuthorizer that scans all rules.
+func allowedByScan(o Options, rules []Rule, who Requester, op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
 	if slices.Contains(o.SuperUsers, who.Principal) {
 		return true
 	}
 	found, allowed := false, false
 	for _, r := range rules {
-		if r.Resource != t || !r.concerns(name) {
+		if r.Resource != t || !r.appliesTo(name) {
 			continue
 		}
 		found = true
@@ -60,13 +60,13 @@ func randomRule(r *rand.Rand) Rule {
 	}
 }
 
-// TestAgainstPlainRules: the index finds what a look at every rule finds, while rules come and go.
-func TestAgainstPlainRules(t *testing.T) {
+// TestIndexMatchesScan compares the index with a scan of all rules, while rules are added and removed.
+func TestIndexMatchesScan(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		o := Options{SuperUsers: []string{"User:root"}, AllowIfNoRule: seed%2 == 0}
 		var rules []Rule
-		b := NewBook(o, nil)
+		b := NewAuthorizer(o, nil)
 		for range 12 {
 			var add, remove []Rule
 			if x := randomRule(r); slices.Contains(rules, x) {
@@ -77,9 +77,9 @@ func TestAgainstPlainRules(t *testing.T) {
 			}
 			b.Change(add, remove)
 			for range 40 {
-				who := Who{pick(r, "User:alice", "User:bob", "User:carol", "User:root"), here}
+				who := Requester{pick(r, "User:alice", "User:bob", "User:carol", "User:root"), here}
 				op, name := pick(r, read, write, see), pick(r, "a", "ab", "abc", "abcd", "b", "bab", "c", "")
-				if got, want := b.Allowed(who, op, topic, name), allowedPlainly(o, rules, who, op, topic, name); got != want {
+				if got, want := b.Allowed(who, op, topic, name), allowedByScan(o, rules, who, op, topic, name); got != want {
 					t.Fatalf("seed %d: %s %v %q: got %v, want %v; rules %v", seed, who.Principal, op, name, got, want, rules)
 				}
 			}
@@ -113,16 +113,16 @@ func TestAllowedSome(t *testing.T) {
 		{[]Rule{{topic, literal, "a", AnyPrincipal, "10.0.0.1", kmsg.ACLOperationAll, allow}}, true},
 		{[]Rule{{topic, literal, "a", AnyPrincipal, "10.0.0.2", kmsg.ACLOperationAll, allow}}, false},
 	} {
-		if got := NewBook(Options{}, c.rules).AllowedSome(Who{"User:alice", here}, write, topic); got != c.want {
+		if got := NewAuthorizer(Options{}, c.rules).AllowedSome(Requester{"User:alice", here}, write, topic); got != c.want {
 			t.Errorf("%v: got %v", c.rules, got)
 		}
 	}
-	b := NewBook(Options{SuperUsers: []string{"User:root"}}, nil)
+	b := NewAuthorizer(Options{SuperUsers: []string{"User:root"}}, nil)
 	for _, super := range []bool{true, false} {
 		b.SetSuperUser("User:alice", super)
 		b.SetSuperUser("User:root", super)
-		if b.AllowedSome(Who{"User:alice", here}, write, topic) != super || !b.AllowedSome(Who{"User:root", here}, write, topic) {
-			t.Errorf("alice is a super user: %v, but not by her rights; or root is none", super)
+		if b.AllowedSome(Requester{"User:alice", here}, write, topic) != super || !b.AllowedSome(Requester{"User:root", here}, write, topic) {
+			t.Errorf("after SetSuperUser(%v), alice has the wrong access or root is denied", super)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestFilter(t *testing.T) {
 		{topic, prefix, "a", "User:bob", "10.0.0.1", write, allow},
 		{group, literal, "ab", "User:alice", AnyHost, read, allow},
 	}
-	b := NewBook(Options{}, rules)
+	b := NewAuthorizer(Options{}, rules)
 	for _, c := range []struct {
 		f    Filter
 		want int
@@ -177,16 +177,16 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// TestDenying: what a refusal is blamed on is in the way, and without it there is no other.
+// TestDenying checks that Denying finds a rule exactly as long as a deny rule blocks the access.
 func TestDenying(t *testing.T) {
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		b := NewBook(Options{AllowIfNoRule: true}, nil)
+		b := NewAuthorizer(Options{AllowIfNoRule: true}, nil)
 		for range 12 {
 			b.Change([]Rule{randomRule(r)}, nil)
 		}
 		b.Change([]Rule{{topic, literal, AnyName, "User:alice", AnyHost, read, allow}}, nil)
-		who, name := Who{"User:alice", here}, pick(r, "a", "ab", "abc", "c")
+		who, name := Requester{"User:alice", here}, pick(r, "a", "ab", "abc", "c")
 		for {
 			rule, found := b.Denying(who, read, topic, name)
 			if allowed := b.Allowed(who, read, topic, name); allowed == found {
@@ -200,15 +200,15 @@ func TestDenying(t *testing.T) {
 	}
 }
 
-// exactly is a filter that names a rule in full.
+// exactly returns a filter that matches only r.
 func exactly(r Rule) Filter {
 	return Filter{Resource: r.Resource, Pattern: r.Pattern, Name: &r.Name, Principal: &r.Principal, Host: &r.Host, Operation: r.Operation, Permission: r.Permission}
 }
 
-// TestExactFilter: a filter that names a rule in full finds it, and no other.
+// TestExactFilter checks that a filter which specifies every field of a rule finds only that rule.
 func TestExactFilter(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 3))
-	b := NewBook(Options{}, nil)
+	b := NewAuthorizer(Options{}, nil)
 	for range 30 {
 		b.Change([]Rule{randomRule(r)}, nil)
 	}
@@ -223,16 +223,16 @@ func TestExactFilter(t *testing.T) {
 		}
 		f.Host = nil
 		if _, exact := f.Rule(); exact {
-			t.Fatal("a filter for any host is about one rule")
+			t.Fatal("a filter for any host was treated as exact")
 		}
 	}
 }
 
-// TestSmallChanges: what finds rules is the same, whether they came and went one by one or all at once.
+// TestSmallChanges checks that an incrementally updated index gives the same results as one built from scratch.
 func TestSmallChanges(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 4))
-		steps := NewBook(Options{}, nil)
+		steps := NewAuthorizer(Options{}, nil)
 		for range 100 {
 			rule := randomRule(r)
 			rule.Host = pick(r, AnyHost, "10.0.0.1", "::ffff:10.0.0.1", "no address")
@@ -242,9 +242,9 @@ func TestSmallChanges(t *testing.T) {
 				steps.Change(nil, []Rule{rule})
 			}
 		}
-		atOnce := NewBook(Options{}, steps.Find(&Filter{}))
+		atOnce := NewAuthorizer(Options{}, steps.Find(&Filter{}))
 		for range 100 {
-			who, op, name := Who{pick(r, "User:alice", "User:bob", "User:carol"), here}, pick(r, read, write, see), pick(r, "a", "ab", "abc", "abcd", "b", "c")
+			who, op, name := Requester{pick(r, "User:alice", "User:bob", "User:carol"), here}, pick(r, read, write, see), pick(r, "a", "ab", "abc", "abcd", "b", "c")
 			if steps.Allowed(who, op, topic, name) != atOnce.Allowed(who, op, topic, name) || steps.AllowedSome(who, op, group) != atOnce.AllowedSome(who, op, group) {
 				t.Fatalf("seed %d: %s %v %s", seed, who.Principal, op, name)
 			}
@@ -258,7 +258,7 @@ func TestSmallChanges(t *testing.T) {
 		x := atOnce.index.Load()
 		for i := range shards {
 			if len(x.literal[i])+len(x.allowing[i])+len(x.prefixed[topic])+len(x.prefixed[group]) > 0 {
-				t.Fatal("something is left where no rule is")
+				t.Fatal("the index is not empty after all rules were removed")
 			}
 		}
 	}
@@ -266,14 +266,14 @@ func TestSmallChanges(t *testing.T) {
 
 // BenchmarkChange adds a rule to 10,000 others, and removes it.
 func BenchmarkChange(b *testing.B) {
-	book, one := NewBook(Options{}, manyRules()), []Rule{{topic, prefix, "one", "User:one", AnyHost, read, allow}}
+	authorizer, one := NewAuthorizer(Options{}, manyRules()), []Rule{{topic, prefix, "one", "User:one", AnyHost, read, allow}}
 	for b.Loop() {
-		book.Change(one, nil)
-		book.Change(nil, one)
+		authorizer.Change(one, nil)
+		authorizer.Change(nil, one)
 	}
 }
 
-// manyRules are 10,000 rules of 1,000 principals.
+// manyRules returns 10,000 rules for 1,000 principals.
 func manyRules() (rules []Rule) {
 	for i := range 10_000 {
 		p := literal
@@ -285,11 +285,11 @@ func manyRules() (rules []Rule) {
 	return rules
 }
 
-// BenchmarkAllowed is a check among 10,000 rules.
+// BenchmarkAllowed measures one check against 10,000 rules.
 func BenchmarkAllowed(b *testing.B) {
-	book, who := NewBook(Options{}, manyRules()), Who{"User:app-1", here}
+	authorizer, who := NewAuthorizer(Options{}, manyRules()), Requester{"User:app-1", here}
 	for b.Loop() {
-		if !book.Allowed(who, read, topic, "team-1-01") {
+		if !authorizer.Allowed(who, read, topic, "team-1-01") {
 			b.Fatal("not allowed")
 		}
 	}

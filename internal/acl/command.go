@@ -10,22 +10,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// resourceFlags are the flags of `ottla acl` that name resources.
+// resourceFlags maps each resource type to its flag of `ottla acl`.
 var resourceFlags = map[kmsg.ACLResourceType]string{
 	kmsg.ACLResourceTypeTopic: "topic", kmsg.ACLResourceTypeGroup: "group", kmsg.ACLResourceTypeCluster: "cluster",
 	kmsg.ACLResourceTypeTransactionalId: "transactional-id", kmsg.ACLResourceTypeDelegationToken: "delegation-token",
 	kmsg.ACLResourceTypeUser: "user-principal",
 }
 
-// ResourceFlag is the flag of `ottla acl` that names resources of a type.
+// ResourceFlag returns the flag of `ottla acl` that selects resources of type t.
 func ResourceFlag(t kmsg.ACLResourceType) string { return resourceFlags[t] }
 
-// EncodedFlag is the flag of `ottla acl` that says that names are written as in an address of the web.
+// EncodedFlag is the flag of `ottla acl` that marks names as URL-encoded.
 const EncodedFlag = "url-encoded"
 
-const twoPhaseCommit = "TWO_PHASE_COMMIT" // kmsg has no name for it yet
+const twoPhaseCommit = "TWO_PHASE_COMMIT" // kmsg does not define this operation yet
 
-// OperationName is Kafka's name of an operation.
+// OperationName returns Kafka's name for an operation.
 func OperationName(op kmsg.ACLOperation) string {
 	if op == operationTwoPhaseCommit {
 		return twoPhaseCommit
@@ -33,7 +33,7 @@ func OperationName(op kmsg.ACLOperation) string {
 	return op.String()
 }
 
-// ParseOperation finds an operation by its name, however that is written: DESCRIBE_CONFIGS, describe-configs, DescribeConfigs.
+// ParseOperation parses an operation name in any common spelling: DESCRIBE_CONFIGS, describe-configs, DescribeConfigs.
 func ParseOperation(name string) (kmsg.ACLOperation, error) {
 	if strings.EqualFold(strings.NewReplacer("-", "", "_", "").Replace(name), strings.ReplaceAll(twoPhaseCommit, "_", "")) {
 		return operationTwoPhaseCommit, nil
@@ -41,12 +41,13 @@ func ParseOperation(name string) (kmsg.ACLOperation, error) {
 	return kmsg.ParseACLOperation(name)
 }
 
-// String is the rule as `ottla acl` takes it, on one line, whatever the names hold. See Command.
+// String formats the rule as arguments for `ottla acl`. The result is always a single line. See AddCommand for how
+// names are escaped.
 func (r *Rule) String() string {
-	name := word
-	encoded := !pasted(r.Name) || !pasted(r.Principal) || !pasted(r.Host)
+	name := shellQuote
+	encoded := !isPasteSafe(r.Name) || !isPasteSafe(r.Principal) || !isPasteSafe(r.Host)
 	if encoded {
-		name = func(s string) string { return word(url.QueryEscape(s)) }
+		name = func(s string) string { return shellQuote(url.QueryEscape(s)) }
 	}
 	var b strings.Builder
 	if user, isUser := strings.CutPrefix(r.Principal, UserType); isUser {
@@ -73,23 +74,23 @@ func (r *Rule) String() string {
 	return b.String()
 }
 
-// AddCommand is the command line that makes the rule.
+// AddCommand returns the command line that creates the rule.
 //
-// Commands are copied out of logs, which write a quotation mark and a backslash with a backslash before it. A shell would read that as something
-// else, and the name of a topic that anybody may ask for could end a quotation and begin a command. So neither character is ever in a
-// command: names that have one are encoded.
+// Operators copy these commands from the log, which escapes quotation marks and backslashes. A shell would interpret
+// those escapes differently, so a topic name chosen by any client could close a quote and inject a command. Names that
+// contain these characters are therefore URL-encoded.
 func (r *Rule) AddCommand() string { return "ottla acl add " + r.String() }
 
-// RemoveCommand is the command line that removes the rule.
+// RemoveCommand returns the command line that removes the rule.
 func (r *Rule) RemoveCommand() string { return "ottla acl remove " + r.String() }
 
-// pasted says whether a name stays the same in a log and between single quotes in a shell.
-func pasted(name string) bool {
+// isPasteSafe reports whether a name needs no escaping, either in the log or within single quotes in a shell.
+func isPasteSafe(name string) bool {
 	return utf8.ValidString(name) && !strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune(`'"\`, r) })
 }
 
-// word writes a name that is pasted as one word of a shell.
-func word(name string) string {
+// shellQuote quotes a name as one shell word if necessary. The name must satisfy isPasteSafe.
+func shellQuote(name string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/@,+-%"
 	if name != "" && strings.Trim(name, plain) == "" {
 		return name

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestCommands: a command can be copied out of a log, which escapes quotation marks and backslashes.
+// TestCommands checks that a command can be copied from the log, which escapes quotation marks and backslashes.
 func TestCommands(t *testing.T) {
 	for _, c := range []struct {
 		rule Rule
@@ -39,6 +39,6 @@ func TestOperationNames(t *testing.T) {
 		}
 	}
 	if _, err := ParseOperation("UNKNOWN"); err == nil {
-		t.Error("UNKNOWN is no operation")
+		t.Error("UNKNOWN was accepted as an operation")
 	}
 }

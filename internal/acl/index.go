@@ -11,18 +11,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shards is how many parts the maps of an index have. A change copies one part of each.
+// shards is the number of shards in each map of an index. A change copies only one shard of each map.
 const shards = 256
 
 var shardSeed = maphash.MakeSeed()
 
 func shardOf(name string) uint64 { return maphash.String(shardSeed, name) % shards }
 
-// index finds the rules about a resource. It is immutable: a change makes another one, which shares with it what stays.
+// index finds the rules that apply to a resource. It is immutable. A change creates a new index, which shares the
+// unchanged parts with the old one.
 type index struct {
-	literal  [shards]map[resource]*resourceRules    // by name
-	prefixed map[kmsg.ACLResourceType][]prefixRules // by prefix
-	allowing [shards]map[string][]resource          // by principal, a name for each rule that allows him something
+	literal  [shards]map[resource]*resourceRules    // sharded by resource name
+	prefixed map[kmsg.ACLResourceType][]prefixRules // sorted by prefix
+	allowing [shards]map[string][]resource          // by principal: one example resource for each allow rule
 }
 
 type resource struct {
@@ -30,13 +31,14 @@ type resource struct {
 	name     string
 }
 
-// resourceRules are the rules of one pattern.
+// resourceRules holds the rules for one resource pattern.
 type resourceRules struct {
 	count int
-	by    map[string][]entry // by principal; without those that can be about nobody
+	by    map[string][]entry // by principal; omits rules with an invalid host
 }
 
-// prefixRules also know the longest other prefix that theirs begins with, or -1: what begins with a prefix begins with all of that chain.
+// prefixRules holds the rules for one prefix. parent is the index of the longest other prefix that this one starts
+// with, or -1. A name that matches a prefix also matches all its ancestors.
 type prefixRules struct {
 	*resourceRules
 	prefix string
@@ -44,12 +46,13 @@ type prefixRules struct {
 }
 
 type entry struct {
-	host      netip.Addr // not valid: any
+	host      netip.Addr // the zero value matches any host
 	operation kmsg.ACLOperation
 	deny      bool
 }
 
-// entryOf fails for an address that nobody can have. Kafka takes any text too.
+// entryOf converts a rule to an index entry. It returns false if the host is neither AnyHost nor an IP address. As in
+// Kafka, such a rule is accepted but matches no client.
 func entryOf(r *Rule) (e entry, ok bool) {
 	e = entry{operation: r.Operation, deny: r.Permission == kmsg.ACLPermissionTypeDeny}
 	if r.Host != AnyHost {
@@ -62,7 +65,8 @@ func entryOf(r *Rule) (e entry, ok bool) {
 	return e, true
 }
 
-// example is a name that the rule is about. No rule about a single name is about that of a prefix.
+// example returns a resource that the rule applies to. For a prefixed rule it appends a NUL byte, so that a literal
+// rule with the same name does not apply too.
 func example(r *Rule) resource {
 	if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 		return resource{r.Resource, r.Name + "\x00"}
@@ -105,7 +109,7 @@ func newIndex(rules map[Rule]struct{}) *index {
 	return x
 }
 
-// link finds the parents of prefixes, which are in order.
+// link sets the parent of each prefix. The prefixes must be sorted.
 func link(all []prefixRules) {
 	for i := range all {
 		p := i - 1
@@ -116,7 +120,7 @@ func link(all []prefixRules) {
 	}
 }
 
-// changed returns an index with one rule more, or with one less that it has.
+// changed returns a copy of the index with r added or removed. A rule to remove must be present.
 func (x *index) changed(r *Rule, add bool) *index {
 	out := *x
 	if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
@@ -152,7 +156,8 @@ func changedPrefixes(all []prefixRules, r *Rule, add bool) []prefixRules {
 	return all
 }
 
-// changed returns nil if no rule is left. Nil has none.
+// changed returns a copy of r with the rule added or removed, or nil if no rule remains. A nil receiver counts as
+// empty.
 func (r *resourceRules) changed(rule *Rule, add bool) *resourceRules {
 	out := &resourceRules{by: map[string][]entry{}}
 	if r != nil {
@@ -169,7 +174,8 @@ func (r *resourceRules) changed(rule *Rule, add bool) *resourceRules {
 	return out
 }
 
-// change adds one element to a list of a map, or removes it once. The list itself stays as it is: an older index has it, too.
+// change adds an element to the list stored under key, or removes one occurrence. It copies the list, because an older
+// index may share it.
 func change[T comparable](of map[string][]T, key string, element T, add bool) {
 	list := of[key]
 	if add {
@@ -182,8 +188,8 @@ func change[T comparable](of map[string][]T, key string, element T, add bool) {
 	}
 }
 
-// of yields the rules of each pattern that the name of a resource matches.
-func (x *index) of(t kmsg.ACLResourceType, name string) func(yield func(*resourceRules) bool) {
+// matching yields the rules of each pattern that matches a resource name.
+func (x *index) matching(t kmsg.ACLResourceType, name string) func(yield func(*resourceRules) bool) {
 	return func(yield func(*resourceRules) bool) {
 		if of := x.literal[shardOf(name)][resource{t, name}]; of != nil && !yield(of) {
 			return
@@ -192,7 +198,7 @@ func (x *index) of(t kmsg.ACLResourceType, name string) func(yield func(*resourc
 			return
 		}
 		all := x.prefixed[t]
-		// All prefixes of the name are in the chain of the last one that does not come after it.
+		// Find the last prefix that sorts at or before name. Every matching prefix is that one or one of its ancestors.
 		i := sort.Search(len(all), func(i int) bool { return all[i].prefix > name }) - 1
 		for ; i >= 0; i = all[i].parent {
 			if strings.HasPrefix(name, all[i].prefix) && !yield(all[i].resourceRules) {
@@ -202,8 +208,8 @@ func (x *index) of(t kmsg.ACLResourceType, name string) func(yield func(*resourc
 	}
 }
 
-// judge says what these rules say: deny, allow, or unknown if none is about it.
-func (r *resourceRules) judge(who Who, op kmsg.ACLOperation) kmsg.ACLPermissionType {
+// evaluate returns whether these rules deny or allow op to the requester, or ACLPermissionTypeUnknown if none matches.
+func (r *resourceRules) evaluate(who Requester, op kmsg.ACLOperation) kmsg.ACLPermissionType {
 	out := kmsg.ACLPermissionTypeUnknown
 	for _, principal := range [2]string{who.Principal, AnyPrincipal} {
 		for _, e := range r.by[principal] {

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// TestReplacedRule: somebody who has a right to some topic at every moment is never refused while one rule takes the place of another.
+// TestReplacedRule checks that AllowedSome never denies access while one allow rule is being replaced by another.
 func TestReplacedRule(t *testing.T) {
 	rules := [2]Rule{{topic, literal, "a", "User:alice", AnyHost, write, allow}, {topic, literal, "b", "User:alice", AnyHost, write, allow}}
-	// What is forbidden all the same takes time to look at, in which the rules change.
+	// Many overridden allow rules slow down the check, so that the rules can change during it.
 	others := []Rule{{topic, prefix, "x", "User:alice", AnyHost, write, deny}}
 	for i := range 500 {
 		others = append(others, Rule{topic, literal, fmt.Sprint("x", i), "User:alice", AnyHost, write, allow})
 	}
-	b := NewBook(Options{}, others)
+	b := NewAuthorizer(Options{}, others)
 	b.Change(rules[:1], nil)
 	end := make(chan struct{})
 	changed := make(chan struct{})
@@ -31,7 +31,7 @@ func TestReplacedRule(t *testing.T) {
 		}
 	}()
 	for began := time.Now(); time.Since(began) < 300*time.Millisecond; {
-		if !b.AllowedSome(Who{"User:alice", here}, write, topic) {
+		if !b.AllowedSome(Requester{"User:alice", here}, write, topic) {
 			t.Error("alice may write to no topic")
 			break
 		}

@@ -51,7 +51,7 @@ func (b *Broker) createRules(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsR
 	if err == nil {
 		b.logRules("access rules added", add, r)
 		for i := range add {
-			if why, _ := add[i].Doubt(); why != "" {
+			if why, _ := add[i].Lint(); why != "" {
 				b.log.Warn("an access rule hardly counts as it is meant", "rule", add[i].String(), "why", why)
 			}
 		}

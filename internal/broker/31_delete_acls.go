@@ -65,7 +65,7 @@ type deletion struct {
 }
 
 // choose returns all rules of a filter, or none.
-func (d *deletion) choose(from *acl.Book, x *kmsg.DeleteACLsRequestFilter) ([]acl.Rule, error) {
+func (d *deletion) choose(from *acl.Authorizer, x *kmsg.DeleteACLsRequestFilter) ([]acl.Rule, error) {
 	f := acl.Filter{Resource: x.ResourceType, Pattern: x.ResourcePatternType, Name: x.ResourceName, Principal: x.Principal, Host: x.Host,
 		Operation: x.Operation, Permission: x.PermissionType}
 	if err := f.Check(); err != nil {

@@ -28,7 +28,7 @@ const (
 func newStackWithACLs(t *testing.T, rules ...acl.Rule) *stack {
 	t.Helper()
 	s := newStack(t)
-	s.b.o.Rules = acl.NewBook(acl.Options{SuperUsers: []string{"User:admin"}}, rules)
+	s.b.o.Rules = acl.NewAuthorizer(acl.Options{SuperUsers: []string{"User:admin"}}, rules)
 	s.session.Principal = "User:admin"
 	return s
 }
@@ -207,7 +207,7 @@ func TestACLsThatAreNotDurable(t *testing.T) {
 	fs := disk.NewMem()
 	s := newStackOn(t, fs)
 	s.broken = true
-	s.b.o.Rules = acl.NewBook(acl.Options{SuperUsers: []string{"User:admin"}}, nil)
+	s.b.o.Rules = acl.NewAuthorizer(acl.Options{SuperUsers: []string{"User:admin"}}, nil)
 	s.session.Principal = "User:admin"
 	if err := s.catalog.Close(); err != nil {
 		t.Fatal(err)

@@ -74,8 +74,8 @@ func (b *Broker) operations(r *wire.Request, t kmsg.ACLResourceType, name string
 	return out
 }
 
-func requesterOf(r *wire.Request) acl.Who {
-	return acl.Who{Principal: r.Session.Principal, Host: r.Session.RemoteAddr.Addr()}
+func requesterOf(r *wire.Request) acl.Requester {
+	return acl.Requester{Principal: r.Session.Principal, Host: r.Session.RemoteAddr.Addr()}
 }
 
 // These limits keep a client that retries constantly, or requests thousands of names, from flooding the log with

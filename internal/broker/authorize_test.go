@@ -19,7 +19,7 @@ func TestOperations(t *testing.T) {
 			t.Errorf("%v: got %b, want %b", of, got, want)
 		}
 	}
-	s.b.o.Rules = acl.NewBook(acl.Options{}, []acl.Rule{{Resource: ofTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "a", Principal: "User:alice",
+	s.b.o.Rules = acl.NewAuthorizer(acl.Options{}, []acl.Rule{{Resource: ofTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "a", Principal: "User:alice",
 		Host: acl.AnyHost, Operation: opWrite, Permission: kmsg.ACLPermissionTypeAllow}})
 	if got, want := s.b.operations(r, ofTopic, "a"), int32(1<<opWrite|1<<opDescribe); got != want {
 		t.Errorf("got %b, want %b", got, want)

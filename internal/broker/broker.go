@@ -58,7 +58,7 @@ type Options struct {
 	// Transactions hosts transactions, and needs Groups; nil: their APIs are not served.
 	Transactions *transactor.Coordinator
 	// Rules say who may do what; nil: everybody may do everything.
-	Rules *acl.Book
+	Rules *acl.Authorizer
 	// Logins judges who logs in, and keeps the users, also where no listener asks for a login yet; nil: the APIs of users are not served.
 	Logins    *login.Service
 	NodeID    int32

@@ -59,7 +59,7 @@ func newSecured(t *testing.T, plainMax time.Duration) *secured {
 	if made, err := logins.Bootstrap("root", "secret"); !made || err != nil {
 		t.Fatal(made, err)
 	}
-	rules := acl.NewBook(acl.Options{}, nil)
+	rules := acl.NewAuthorizer(acl.Options{}, nil)
 	rules.SetSuperUser("User:root", true)
 	s.b = New(Options{Logins: logins, Rules: rules, Metrics: metrics.New(), Logger: logger})
 	return s

@@ -37,13 +37,13 @@ type permission struct {
 
 func onCluster(op kmsg.ACLOperation) permission { return permission{op, ofCluster, acl.ClusterName} }
 
-func rulesOf(perms ...permission) *acl.Book {
+func rulesOf(perms ...permission) *acl.Authorizer {
 	rules := make([]acl.Rule, len(perms))
 	for i, r := range perms {
 		rules[i] = acl.Rule{Resource: r.of, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: r.name, Principal: "User:alice", Host: acl.AnyHost,
 			Operation: r.op, Permission: kmsg.ACLPermissionTypeAllow}
 	}
-	return acl.NewBook(acl.Options{}, rules)
+	return acl.NewAuthorizer(acl.Options{}, rules)
 }
 
 // others returns permissions that must not substitute for r in case c: unrelated operations on the same resource, and
@@ -52,7 +52,7 @@ func (r permission) others(c *permissionCase) []permission {
 	var out []permission
 	for _, op := range acl.Operations(r.of) {
 		x := permission{op, r.of, r.name}
-		if !slices.Contains(c.or, x) && !rulesOf(x).Allowed(acl.Who{Principal: "User:alice"}, r.op, r.of, r.name) {
+		if !slices.Contains(c.or, x) && !rulesOf(x).Allowed(acl.Requester{Principal: "User:alice"}, r.op, r.of, r.name) {
 			out = append(out, x)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func TestRecreatedSuperUser(t *testing.T) {
 	s := newSecured(t, 0)
 	may := func() bool {
-		return s.b.o.Rules.Allowed(acl.Who{Principal: "User:root"}, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, acl.ClusterName)
+		return s.b.o.Rules.Allowed(acl.Requester{Principal: "User:root"}, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, acl.ClusterName)
 	}
 	if !may() {
 		t.Fatal("root is not a super user")

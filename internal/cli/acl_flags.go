@@ -183,7 +183,7 @@ func checkNewRule(r *acl.Rule) error {
 	if err := r.Check(); err != nil {
 		return err
 	}
-	if why, never := r.Doubt(); never {
+	if why, never := r.Lint(); never {
 		return errors.New(why)
 	}
 	return nil

@@ -246,7 +246,7 @@ func (f *scriptFlags) alterPasswords(cmd *cobra.Command, user string, set []scri
 	if err != nil {
 		return usageError{err}
 	}
-	if why, _ := acl.DoubtPrincipal(acl.UserType + user); len(upserts) > 0 && why != "" {
+	if why, _ := acl.LintPrincipal(acl.UserType + user); len(upserts) > 0 && why != "" {
 		f.warn(why)
 	}
 	return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {

@@ -288,7 +288,7 @@ func (c *Config) checkSuperUsers() {
 	}
 	const several = ", with semicolons between several: User:alice;User:bob"
 	for _, name := range c.SuperUsers() {
-		why, _ := acl.DoubtPrincipal(name)
+		why, _ := acl.LintPrincipal(name)
 		switch {
 		case !strings.Contains(name, ":"):
 			c.problem(c.at("super.users", fmt.Errorf("%w: super.users: %q: allowed: User:NAME%s", ErrInvalid, shorten(name), several)))

@@ -90,7 +90,7 @@ type Node struct {
 
 	certificates map[string]*certs.Server // by listener name, of those that encrypt
 	logins       *login.Service           // nil: nobody logs in
-	rules        *acl.Book                // nil: everybody may do everything
+	rules        *acl.Authorizer          // nil: everybody may do everything
 	quotas       *quota.Manager
 
 	advertised map[string]config.Listener // by listener name, complete

@@ -223,7 +223,7 @@ func (n *Node) openACLs() error {
 		rules = append(rules, r)
 	}
 	supers, anyIfNone := n.config.SuperUsers(), n.config.Bool("allow.everyone.if.no.acl.found")
-	n.rules = acl.NewBook(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
+	n.rules = acl.NewAuthorizer(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
 	for _, principal := range n.logins.SuperUsers() { // these are super users only while the user exists
 		n.rules.SetSuperUser(principal, true)
 		supers = append(supers, principal)

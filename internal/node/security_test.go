@@ -145,14 +145,14 @@ func TestFirstUser(t *testing.T) {
 	if err != nil || strings.Contains(log, "level=ERROR") || strings.Contains(log, "hunter2") || !strings.Contains(log, "user=admin key=bootstrap.user.file") {
 		t.Fatalf("%v, %s", err, log)
 	}
-	if n.logins.CheckPassword(t.Context(), "PLAINTEXT", netip.Addr{}, "admin", "hunter2:3") != nil || !n.rules.Allowed(acl.Who{Principal: "User:admin"}, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, acl.ClusterName) {
+	if n.logins.CheckPassword(t.Context(), "PLAINTEXT", netip.Addr{}, "admin", "hunter2:3") != nil || !n.rules.Allowed(acl.Requester{Principal: "User:admin"}, kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, acl.ClusterName) {
 		t.Error("the first user is not a super user")
 	}
 	stop(t, n)
 	// After a restart the first user is still a super user, and bootstrap.user.file may be missing.
 	n, log, err = startLogged(t, mem, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "bootstrap.user.file=/no/such", rules)
-	if err != nil || strings.Contains(log, "level=ERROR") || n.rules.Allowed(acl.Who{Principal: "User:b"}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t") ||
-		!n.rules.Allowed(acl.Who{Principal: "User:admin"}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t") {
+	if err != nil || strings.Contains(log, "level=ERROR") || n.rules.Allowed(acl.Requester{Principal: "User:b"}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t") ||
+		!n.rules.Allowed(acl.Requester{Principal: "User:admin"}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t") {
 		t.Fatalf("%v, %s", err, log)
 	}
 	stop(t, n)
@@ -231,7 +231,7 @@ func TestStoredACLsAreEnforced(t *testing.T) {
 	stop(t, n)
 	n = start(t, mem, "authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "super.users=User:CN=ops,O=Example; User:root")
 	for who, want := range map[string]bool{"User:a": true, "User:b": false, "User:root": true, "User:CN=ops,O=Example": true} {
-		if got := n.rules.Allowed(acl.Who{Principal: who}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t"); got != want {
+		if got := n.rules.Allowed(acl.Requester{Principal: who}, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "t"); got != want {
 			t.Errorf("%s: %t", who, got)
 		}
 	}

@@ -10,18 +10,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kafka takes rules that can never count, and so does a broker here: the tools for them rely on it. Whoever gives such a right is told so.
+// Kafka accepts rules that can never match a request. Ottla does too, because ACL tools rely on that, but it warns
+// about them.
 
-// topicNameMax is how long the name of a topic can be, in bytes.
+// topicNameMax is the maximum length of a topic name in bytes.
 const topicNameMax = 249
 
-// topicNameCharacters are those that names of topics can have.
+// topicNameCharacters lists the characters that are valid in a topic name.
 const topicNameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
-// Doubt says why a rule does not do what it seems to, and what to write instead; "" if it does. If never is true it counts for no request at
-// any broker, else there can be one: at a Kafka that names its clients in its own way, or for a strange name.
-func (r *Rule) Doubt() (why string, never bool) {
-	if why, never := r.doubtResource(); why != "" {
+// Lint explains why a rule probably does not do what was intended, and how to fix it. It returns "" for a plausible
+// rule. never is true if the rule cannot match any request on any broker. Otherwise it could still match an unusual
+// name, or a custom principal on a Kafka broker.
+func (r *Rule) Lint() (why string, never bool) {
+	if why, never := r.lintResource(); why != "" {
 		return why, never
 	}
 	if all := Operations(r.Resource); r.Operation != kmsg.ACLOperationAll && !slices.Contains(all, r.Operation) {
@@ -35,19 +37,19 @@ func (r *Rule) Doubt() (why string, never bool) {
 		host, err := netip.ParseAddr(r.Host)
 		switch {
 		case err != nil:
-			return fmt.Sprintf("--host %s: want an IP address: rules know neither names nor networks", shown(r.Host)), true
+			return fmt.Sprintf("--host %s: want an IP address: rules know neither names nor networks", displayName(r.Host)), true
 		case host.IsUnspecified():
-			return fmt.Sprintf("--host %s: no request comes from it; any address is --host '*'", shown(r.Host)), true
+			return fmt.Sprintf("--host %s: no request comes from it; any address is --host '*'", displayName(r.Host)), true
 		}
 	}
 	if r.Principal == AnyPrincipal {
 		return "", false
 	}
-	return DoubtPrincipal(r.Principal)
+	return LintPrincipal(r.Principal)
 }
 
-// doubtResource is Doubt for the names of resources.
-func (r *Rule) doubtResource() (why string, never bool) {
+// lintResource is the part of Lint that checks the resource name.
+func (r *Rule) lintResource() (why string, never bool) {
 	prefixed, flag := r.Pattern == kmsg.ACLResourcePatternTypePrefixed, "--"+ResourceFlag(r.Resource)
 	begin := strings.TrimRight(r.Name, AnyName)
 	switch {
@@ -56,37 +58,38 @@ func (r *Rule) doubtResource() (why string, never bool) {
 	case begin == "":
 		return fmt.Sprintf("%s '%s': these are names that have the character *. For all: %s '*', without --prefix", flag, r.Name, flag), r.Resource == kmsg.ACLResourceTypeTopic
 	case r.Resource == kmsg.ACLResourceTypeTopic && strings.Contains(r.Name, AnyName) && strings.Trim(begin, topicNameCharacters) == "":
-		return fmt.Sprintf("%s %s: no topic has * in its name. For all that begin alike: %s %s --prefix", flag, shown(r.Name), flag, begin), true
+		return fmt.Sprintf("%s %s: no topic has * in its name. For all that begin alike: %s %s --prefix", flag, displayName(r.Name), flag, begin), true
 	case r.Resource == kmsg.ACLResourceTypeTopic && (strings.Trim(r.Name, topicNameCharacters) != "" || len(r.Name) > topicNameMax):
-		return fmt.Sprintf("%s %s: no topic can be called so: names have up to %d letters, digits, '.', '_' and '-'. For several topics repeat the flag", flag, shown(r.Name), topicNameMax), true
+		return fmt.Sprintf("%s %s: no topic can be called so: names have up to %d letters, digits, '.', '_' and '-'. For several topics repeat the flag", flag, displayName(r.Name), topicNameMax), true
 	case r.Resource == kmsg.ACLResourceTypeUser && !prefixed:
 		if !strings.Contains(r.Name, ":") {
-			return fmt.Sprintf("%s %s: want TYPE:NAME, for example User:alice", flag, shown(r.Name)), true
+			return fmt.Sprintf("%s %s: want TYPE:NAME, for example User:alice", flag, displayName(r.Name)), true
 		}
-		return DoubtPrincipal(r.Name)
+		return LintPrincipal(r.Name)
 	case strings.HasSuffix(r.Name, AnyName):
-		return fmt.Sprintf("%s %s: * is a character of the name there. For all that begin alike: %s %s --prefix", flag, shown(r.Name), flag, shown(begin)), false
+		return fmt.Sprintf("%s %s: * is a character of the name there. For all that begin alike: %s %s --prefix", flag, displayName(r.Name), flag, displayName(begin)), false
 	}
 	return "", false
 }
 
 var (
-	// severalPrincipals is one text in which somebody has listed several.
+	// severalPrincipals matches a list of principals that was given as a single one.
 	severalPrincipals = regexp.MustCompile(`(?i)[,\s]user:`)
-	// blankInName is in the name of a certificate as OpenSSL prints it. Kafka writes it without blanks behind commas.
+	// blankInName matches a certificate subject as OpenSSL prints it. Kafka's form has no spaces after the commas.
 	blankInName = regexp.MustCompile(`^\w+ ?=.*[^\\], +\w+ ?=`)
 )
 
-// DoubtPrincipal says why no client is called so, and what was probably meant; "" if one can be. Clients are called User:NAME, by their login or
-// their certificate. See Doubt for never.
-func DoubtPrincipal(principal string) (why string, never bool) {
+// LintPrincipal explains why a principal probably matches no client, and how to fix it. It returns "" for a plausible
+// principal. A client's principal is User:NAME, with the name taken from SASL or from its certificate. See Rule.Lint
+// for the result never.
+func LintPrincipal(principal string) (why string, never bool) {
 	kind, name, _ := strings.Cut(principal, ":")
-	about := "principal " + shown(principal) + ": "
+	about := "principal " + displayName(principal) + ": "
 	switch {
 	case name == "":
 		return about + "it has no name: want User:NAME", true
 	case kind+":" != UserType && strings.EqualFold(strings.TrimSpace(kind)+":", UserType):
-		return about + "want " + UserType + shown(name) + ": small and capital letters count", true
+		return about + "want " + UserType + displayName(name) + ": small and capital letters count", true
 	case kind+":" != UserType:
 		return about + "clients are called User:NAME, and belong to no groups or roles, unless a Kafka has its own principal.builder.class: name each user", false
 	case severalPrincipals.MatchString(principal):
@@ -103,9 +106,9 @@ func DoubtPrincipal(principal string) (why string, never bool) {
 	return "", false
 }
 
-// shown is a name in a message.
-func shown(name string) string {
-	if pasted(name) {
+// displayName formats a name for a message, and quotes it if it contains special characters.
+func displayName(name string) string {
+	if isPasteSafe(name) {
 		return name
 	}
 	return fmt.Sprintf("%q", name)

@@ -7,16 +7,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestDoubt: each rule differs in one thing from one that counts.
-func TestDoubt(t *testing.T) {
+// TestLint applies one change at a time to a plausible rule, and checks the warning.
+func TestLint(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*Rule)
-		want   string // in the answer; empty: there is none
+		want   string // substring of the warning; empty if none is expected
 		never  bool
 	}{
-		"a rule that counts":           {change: func(*Rule) {}},
+		"a plausible rule":             {change: func(*Rule) {}},
 		"all topics":                   {change: func(r *Rule) { r.Name = AnyName }},
-		"everybody":                    {change: func(r *Rule) { r.Principal = AnyPrincipal }},
+		"all users":                    {change: func(r *Rule) { r.Principal = AnyPrincipal }},
 		"a certificate":                {change: func(r *Rule) { r.Principal = `User:CN=a\, b,O=Example` }},
 		"a certificate for many names": {change: func(r *Rule) { r.Principal = "User:CN=*.example.com,O=Example" }},
 		"an address of IPv6":           {change: func(r *Rule) { r.Host = "::1" }},
@@ -29,12 +29,12 @@ func TestDoubt(t *testing.T) {
 		"a pattern in the middle":        {func(r *Rule) { r.Name = "a-*-b" }, "no topic can be called so", true},
 		"two topics":                     {func(r *Rule) { r.Name = "a,b" }, "repeat the flag", true},
 		"too long":                       {func(r *Rule) { r.Name = strings.Repeat("a", topicNameMax+1) }, "up to 249", true},
-		"an operation of others":         {func(r *Rule) { r.Operation = kmsg.ACLOperationIdempotentWrite }, "there is none on --topic: allowed: ALL, READ", true},
+		"an inapplicable operation":      {func(r *Rule) { r.Operation = kmsg.ACLOperationIdempotentWrite }, "there is none on --topic: allowed: ALL, READ", true},
 		"the name of a machine":          {func(r *Rule) { r.Host = "example.com" }, "want an IP address", true},
 		"a network":                      {func(r *Rule) { r.Host = "10.0.0.0/8" }, "want an IP address", true},
 		"no address":                     {func(r *Rule) { r.Host = "::" }, "--host '*'", true},
 		"another type":                   {func(r *Rule) { r.Principal = "Group:admins" }, "name each user", false},
-		"small letters":                  {func(r *Rule) { r.Principal = "user:a" }, "want User:a", true},
+		"lower case":                     {func(r *Rule) { r.Principal = "user:a" }, "want User:a", true},
 		"two users":                      {func(r *Rule) { r.Principal = "User:a, User:b" }, "name each by itself", false},
 		"the type twice":                 {func(r *Rule) { r.Principal = "User:User:a" }, "twice", false},
 		"a blank":                        {func(r *Rule) { r.Principal = "User: a" }, "blank", false},
@@ -47,9 +47,9 @@ func TestDoubt(t *testing.T) {
 			Operation: kmsg.ACLOperationRead, Permission: kmsg.ACLPermissionTypeAllow}
 		c.change(&r)
 		if err := r.Check(); err != nil {
-			t.Errorf("%s: no rule: %v", name, err)
+			t.Errorf("%s: invalid rule: %v", name, err)
 		}
-		if why, never := r.Doubt(); (why == "") != (c.want == "") || !strings.Contains(why, c.want) || never != c.never {
+		if why, never := r.Lint(); (why == "") != (c.want == "") || !strings.Contains(why, c.want) || never != c.never {
 			t.Errorf("%s: got %q, %v, want %q, %v", name, why, never, c.want, c.never)
 		}
 	}
