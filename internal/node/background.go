@@ -45,7 +45,7 @@ func (n *Node) recoverAll(ctx context.Context) {
 		case errors.Is(err, partition.ErrDeleted) || n.background.load.Err() != nil:
 		default:
 			failed.Add(1)
-			n.logger.Error("a partition could not be recovered; its next use tries again", "partition", p.Dir(), "error", err)
+			n.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
 		}
 	})
 	if ctx.Err() != nil {
@@ -69,10 +69,10 @@ func (n *Node) dropOrphans() {
 	known = nil
 	groups, err2 := statelog.DropOrphans(n.groupsCold, live)
 	if err = errors.Join(err, err2); err != nil {
-		n.logger.Warn("what is known of deleted partitions was not dropped; the next start tries again", "error", err)
+		n.logger.Warn("failed to remove the state of deleted partitions; will retry at the next startup", "error", err)
 	}
 	if producers+groups > 0 {
-		n.logger.Info("what was known of deleted partitions is dropped", "producers_of", producers, "groups_of", groups)
+		n.logger.Info("removed the state of deleted partitions", "producers_of", producers, "groups_of", groups)
 	}
 }
 
@@ -123,7 +123,7 @@ func (n *Node) retainLoop(ctx context.Context) {
 		n.eachPartitionInParallel(ctx, func(p *partition.Partition) {
 			_, err := p.Retain(n.background.load, time.Now())
 			if err != nil && ctx.Err() == nil && !errors.Is(err, partition.ErrDeleted) && !errors.Is(err, seglog.ErrOffline) && !disk.NoSpaceLeft(err) {
-				n.logger.Warn("retention failed; the next check tries again", "partition", p.Dir(), "error", err)
+				n.logger.Warn("failed to apply retention; will retry at the next check", "partition", p.Dir(), "error", err)
 			}
 		})
 	})
@@ -151,7 +151,7 @@ func (n *Node) watchOffline(ctx context.Context) {
 		} else if full.IsZero() {
 			full = now
 		} else if now.Sub(full) >= fullMax {
-			n.logger.Error("the disk has been full for some time: this broker gives the data up, and another one can take it over", "error", err)
+			n.logger.Error("the local disk is still full; this broker is stepping down so that another one can take over", "error", err)
 			n.goOffline(err)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 // announce says what is served and warns of what an operator should know.
 func (n *Node) announce(banner io.Writer) {
 	if names := n.config.NotApplicable(); len(names) > 0 {
-		n.logger.Info("keys of Kafka's that have no meaning here were ignored", "keys", strings.Join(names, " "))
+		n.logger.Info("ignored Kafka configuration keys that do not apply to Ottla", "keys", strings.Join(names, " "))
 	}
 	for _, note := range n.config.Adjusted() {
 		n.logger.Warn(note)
@@ -25,10 +25,10 @@ func (n *Node) announce(banner io.Writer) {
 		}
 	}
 	if l, _ := n.config.HTTP(); n.console != nil && !l.Loopback() && (!l.TLS || !n.consoleRequiresLogin()) {
-		n.logger.Warn("other machines can reach the console, and it has no TLS or no login: use http.listener=SASL_SSL://HOST:PORT, or console=off", "address", n.HTTPAddr())
+		n.logger.Warn("the console is reachable from other machines but lacks TLS or authentication; set http.listener=SASL_SSL://HOST:PORT or console=off", "address", n.HTTPAddr())
 	}
 	if !n.directory.clean {
-		n.logger.Info("the last run did not stop cleanly: partitions are recovered at their first use and in the background")
+		n.logger.Info("the last run did not stop cleanly; partitions will be recovered in the background or when first used")
 	}
 	if banner != nil {
 		fmt.Fprint(banner, n.banner())
@@ -54,7 +54,7 @@ func (n *Node) banner() string {
 		advertised := config.Listener{Host: n.advertised[l.Name].Host, Port: n.advertised[l.Name].Port}.Addr()
 		text := fmt.Sprintf("%s  %s: %s", n.bound[i].Addr(), l.Name, n.config.SecuritySummary(l))
 		if advertised != n.bound[i].Addr().String() {
-			text += "; clients are told " + advertised
+			text += "; advertised as " + advertised
 		}
 		line("listening", "%s", text)
 	}
@@ -72,19 +72,19 @@ func (n *Node) banner() string {
 		if mode := n.config.Console(); mode != config.ConsoleOff {
 			about := map[string]string{config.ConsoleRead: "read-only", config.ConsoleWrite: "allows changes"}[mode]
 			if n.consoleRequiresLogin() {
-				about += ", asks for a login"
+				about += ", requires a login"
 			}
 			line("console", "%s://%s/  %s", scheme, n.httpBound.Addr(), about)
 		}
 	}
 	if n.config.Authorizes() {
-		line("rights", "access rules are in force")
+		line("access", "ACLs are enforced")
 	}
 	shares := n.shares()
-	line("producers", "%s for their state: %s in use, %s not yet on disk, %s for the store of all others",
+	line("producers", "%s of memory: %s for active producers, %s for pending writes, %s for the on-disk store",
 		size(n.config.Int("producer.state.memory.bytes")), size(shares.HotBytes), size(shares.OverlayBytes), size(shares.ColdBytes))
-	line("", "remembered while their data is retained, and at least %s", millis(n.config.Int("producer.id.expiration.ms")))
-	line("limits", "%d connections, %d of one address; requests of %s, %s of them in memory",
+	line("", "producer state is kept while its records are retained, and for at least %s", millis(n.config.Int("producer.id.expiration.ms")))
+	line("limits", "%d connections, %d per address; %s per request, %s for all requests in memory",
 		n.config.Int("max.connections"), n.config.Int("max.connections.per.ip"),
 		size(n.config.Int("socket.request.max.bytes")), size(n.config.Int("queued.max.request.bytes")))
 	return b.String()

@@ -166,17 +166,17 @@ func (c *cleaner) failedLocked(ctx context.Context, p *partition.Partition, err 
 	}
 	c.n.metrics.Cleaner.Errors.Inc()
 	if errors.Is(err, seglog.ErrCorrupt) || errors.Is(err, seglog.ErrMapTooSmall) {
-		remedy := "ottla check shows what is damaged"
+		remedy := "run `ottla check` to find the corrupt data"
 		if errors.Is(err, seglog.ErrMapTooSmall) {
 			remedy = "raise log.cleaner.dedupe.buffer.size"
 		}
 		c.mu.uncleanable[p] = true
 		c.n.metrics.Cleaner.Uncleanable.Set(float64(len(c.mu.uncleanable)))
-		c.n.logger.Error("a partition is not compacted any more until the next start; it grows meanwhile", "partition", p.Dir(), "error", err, "hint", remedy)
+		c.n.logger.Error("failed to compact a partition; it will grow without compaction until the broker restarts", "partition", p.Dir(), "error", err, "hint", remedy)
 		return
 	}
 	c.mu.resting[p] = time.Now().Add(c.backoff())
-	c.n.logger.Warn("compaction failed; it is tried again", "partition", p.Dir(), "error", err)
+	c.n.logger.Warn("failed to compact a partition; will retry", "partition", p.Dir(), "error", err)
 }
 
 // throttle returns how long to wait so that no more bytes a second are read and written than log.cleaner.io.max.bytes.per.second.

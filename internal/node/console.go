@@ -32,7 +32,7 @@ func (n *Node) openConsole() error {
 	first := n.advertised[n.config.Listeners()[0].Name]
 	n.console = console.New(console.Options{
 		User: n.consoleUser, Bootstrap: []string{first.Addr()}, Hosts: hosts, SchemaRegistry: n.config.Text("console.schema.registry.url"), Tool: "ottla " + n.version, Metrics: true,
-		Writable: mode == config.ConsoleWrite, Otherwise: "The broker's key console=write allows changes.",
+		Writable: mode == config.ConsoleWrite, Otherwise: "To allow changes, start the broker with console=write.",
 	})
 	return nil
 }
@@ -104,7 +104,7 @@ func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Iden
 	who := &login.Identity{Principal: wire.Anonymous}
 	if n.authenticatesClients() {
 		if who.Principal = n.certifiedPrincipal(c.chain); who.Principal == "" {
-			return nil, &login.Refusal{User: c.name, Reason: "each Kafka listener with authentication needs a token, or a client certificate that it trusts"}
+			return nil, &login.Refusal{User: c.name, Reason: "the Kafka listeners require a token or a trusted client certificate"}
 		}
 	}
 	if own, _ := n.config.HTTP(); own.Login {

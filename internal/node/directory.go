@@ -56,12 +56,12 @@ func checkDirectory(fsys disk.FS, dir string) error {
 		return nil // what cannot be looked at fails later, with its reason
 	}
 	if member.IsCopy(fsys, dir) {
-		return fmt.Errorf("%s has a broker's copy of the data in a store: say which, with --store, or choose another directory with --data DIR", dir)
+		return fmt.Errorf("%s holds a local copy of a cluster's data; specify the cluster's store with --store, or choose another directory with --data DIR", dir)
 	}
 	if lost := LostCatalog(fsys, dir); lost != nil {
-		return fmt.Errorf("%w (a new, empty directory: --data DIR)", lost)
+		return fmt.Errorf("%w (to start without this data, choose an empty directory with --data DIR)", lost)
 	}
-	return fmt.Errorf("%w (data of Kafka, or of something else? another directory: --data DIR)", err)
+	return fmt.Errorf("%w (it may belong to Kafka or another program; choose another directory with --data DIR)", err)
 }
 
 // LostCatalog is an error for a data directory without its catalog, which says what to do. It is nil for one that has it, and for any other directory.
@@ -71,8 +71,8 @@ func LostCatalog(fsys disk.FS, dir string) error {
 	}
 	for _, own := range []string{cleanName, producersDir, groupsDir} {
 		if _, err := fsys.Stat(filepath.Join(dir, own)); err == nil {
-			return fmt.Errorf("the data directory %s has lost its %s, which knows its topics, settings, users and access rules; the records are still there: "+
-				"put the file back from a copy, an older one if need be", dir, catalog.LogName)
+			return fmt.Errorf("the data directory %s has lost its %s, which stores its topics, settings, users and ACLs; the records still exist, so "+
+				"restore the file from a backup, even an older one", dir, catalog.LogName)
 		}
 	}
 	return nil
@@ -90,13 +90,13 @@ func openDirectory(fsys disk.FS, dir string) (*directory, error) {
 	}
 	if err := disk.MakeDir(fsys, dir); err != nil {
 		removeEmpty(fsys, missing)
-		return d, fmt.Errorf("cannot make the data directory %s: %w (another one: --data DIR)", dir, err)
+		return d, fmt.Errorf("cannot create the data directory %s: %w (choose another with --data DIR)", dir, err)
 	}
 	var err error
 	d.lock, err = fsys.Lock(filepath.Join(dir, lockName))
 	switch {
 	case errors.Is(err, disk.ErrLocked):
-		return d, fmt.Errorf("%w: %s belongs to another running process; stop that one, or choose another directory with --data DIR", ErrInUse, dir)
+		return d, fmt.Errorf("%w: %s is locked by another process; stop that process, or choose another directory with --data DIR", ErrInUse, dir)
 	case err != nil:
 		removeEmpty(fsys, missing)
 		return d, fmt.Errorf("cannot lock the data directory %s: %w", dir, err)
@@ -130,7 +130,7 @@ func StoppedCleanly(fsys disk.FS, dir string) (bool, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	case errors.Is(err, disk.ErrTooLarge) || err == nil && string(content) != cleanContent:
-		err = fmt.Errorf("%s is not a marker of this version: a newer one may have written the directory", marker)
+		err = fmt.Errorf("the shutdown marker %s has an unknown format; a newer version of Ottla may have written this directory", marker)
 		if disk.IsOrdered(fsys) {
 			err = disk.Damaged(fsys, marker, 0, int64(len(cleanContent)), err)
 		}

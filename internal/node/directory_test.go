@@ -188,7 +188,7 @@ func TestLostCatalog(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Start(t.Context(), Options{Config: testConfig(t), FS: mem})
-	if err == nil || !strings.Contains(err.Error(), "data has lost its catalog.log") || !strings.Contains(err.Error(), "from a copy") || strings.Contains(err.Error(), "Kafka") {
+	if err == nil || !strings.Contains(err.Error(), "data has lost its catalog.log") || !strings.Contains(err.Error(), "from a backup") || strings.Contains(err.Error(), "Kafka") {
 		t.Errorf("got %v", err)
 	}
 	if _, err := mem.Stat(name); !errors.Is(err, fs.ErrNotExist) {

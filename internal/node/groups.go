@@ -33,7 +33,7 @@ func (n *Node) openGroups() error {
 
 func (n *Node) openGroupsStore() (err error) {
 	n.groupsCold, err = n.openStore(groupsDir, n.config.Int("group.state.memory.bytes"), n.metrics.Groups.Cold,
-		"the store of consumer groups is damaged: it was moved aside and is rebuilt from "+coordinator.Topic)
+		"the consumer group state on disk is corrupt; it was moved aside and will be rebuilt from "+coordinator.Topic)
 	return err
 }
 

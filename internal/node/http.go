@@ -47,7 +47,7 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 	switch {
 	case l.Login && n.logins == nil:
 		rest = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			http.Error(w, "this broker stands by, and knows no users: ask the one that serves", http.StatusServiceUnavailable)
+			http.Error(w, "this broker is a standby and cannot authenticate users; send the request to the serving broker", http.StatusServiceUnavailable)
 		})
 	case l.Login:
 		rest = n.forUsers(mux)
@@ -71,7 +71,7 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 	}
 	n.background.Go(func() {
 		if err := serve(n.httpBound); !errors.Is(err, http.ErrServerClosed) {
-			n.logger.Error("metrics and health are not served any more until a restart", "address", n.HTTPAddr(), "error", err)
+			n.logger.Error("the HTTP listener failed; metrics and health checks are unavailable until the broker restarts", "address", n.HTTPAddr(), "error", err)
 		}
 	})
 }
@@ -82,7 +82,7 @@ func (n *Node) forUsers(next http.Handler) http.Handler {
 		c := credentialsOf(r)
 		if refused := n.logins.CheckPassword(r.Context(), httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
 			n.loginFailed(&c, httpLogins, refused)
-			n.askForLogin(w, r, &c, "log in with the name and password of a user")
+			n.askForLogin(w, r, &c, "log in with a user name and password")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -134,9 +134,9 @@ func (n *Node) askForLogin(w http.ResponseWriter, r *http.Request, c *credential
 func (n *Node) index(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, "ottla\n\n/metrics\n/healthz\n/readyz\n\n")
 	if n.config.Console() == config.ConsoleOff {
-		fmt.Fprintln(w, "The console is off here. The key console turns it on, and ottla console serves it on your own machine.")
+		fmt.Fprintln(w, "The console is off. To use it, start the broker with console=read, or run `ottla console` on your own machine.")
 	} else {
-		fmt.Fprintln(w, "This broker stands by. The one that serves has the console, and ottla console works with any of them.")
+		fmt.Fprintln(w, "This broker is a standby. Open the console on the serving broker, or run `ottla console`, which works with any broker.")
 	}
 }
 
@@ -149,12 +149,12 @@ func (n *Node) ready(w http.ResponseWriter, _ *http.Request) {
 	}
 	if err := n.refusing(); err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "nothing is appended for now, reads go on: %v\n", err)
+		fmt.Fprintf(w, "writes are temporarily rejected, but reads still work: %v\n", err)
 		return
 	}
 	if n.shared != nil && n.shared.Requests.Failing() >= storeFailsMax {
 		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "the store has not answered for %s: nothing is acknowledged\n", n.shared.Requests.Failing().Round(time.Second))
+		fmt.Fprintf(w, "requests to the object store have been failing for %s; writes cannot be acknowledged\n", n.shared.Requests.Failing().Round(time.Second))
 		return
 	}
 	fmt.Fprintln(w, "ready")

@@ -29,7 +29,7 @@ const (
 func NewLogger(w io.Writer, c *config.Config) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(c.Text("logging.level"))); err != nil {
-		panic("BUG: the configuration let a log level pass: " + err.Error())
+		panic("BUG: invalid log level passed validation: " + err.Error())
 	}
 	o := &slog.HandlerOptions{Level: level}
 	if c.Text("logging.format") == "json" {
@@ -141,7 +141,7 @@ func (l *logLimit) flush(message string, c *logCount) {
 	c.end.Stop()
 	delete(l.messages, message)
 	if c.suppressed > 0 && !l.silent.Load() {
-		r := slog.NewRecord(time.Now(), c.level, "more lines of one message were left out", 0)
+		r := slog.NewRecord(time.Now(), c.level, "suppressed repeated log lines", 0)
 		r.AddAttrs(slog.String("message", message), slog.Int("lines", c.suppressed), slog.Duration("within", logWindow))
 		_ = l.to.Handle(context.Background(), r) // slog.Logger ignores handler errors too
 	}

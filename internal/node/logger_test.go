@@ -91,7 +91,7 @@ func TestLogIsLimited(t *testing.T) {
 		}
 		timer := time.NewTimer(logWindow + time.Second)
 		<-timer.C
-		if want := fmt.Sprintf(`level=WARN msg="more lines of one message were left out" message="connection closed" lines=%d within=1m0s`, 5000-logWarningsMax); lines(want) != 1 {
+		if want := fmt.Sprintf(`level=WARN msg="suppressed repeated log lines" message="connection closed" lines=%d within=1m0s`, 5000-logWarningsMax); lines(want) != 1 {
 			t.Errorf("the log does not contain %s:\n%s", want, out.String()[max(0, len(out.String())-500):])
 		}
 		for range logWarningsMax + 2 {

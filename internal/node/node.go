@@ -149,7 +149,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		if disk.NoSpaceLeft(err) {
 			_ = n.Stop(context.Background()) // for the same reason
 			free, _ := n.fs.FreeBytes(n.dir)
-			return nil, fmt.Errorf("the disk is full, %d bytes are free in %s: a start needs space to recover what the last run has left: %w", free, n.dir, err)
+			return nil, fmt.Errorf("the disk is full (%d bytes free in %s); free some space so that startup can recover the data: %w", free, n.dir, err)
 		}
 		if err != nil {
 			return nil, errors.Join(err, n.Stop(context.Background()))
@@ -184,7 +184,7 @@ func (n *Node) bind() error {
 	for _, l := range n.config.Listeners() {
 		bound, err := n.listenOn(l)
 		if err != nil {
-			return fmt.Errorf("cannot listen on %s: %w (another one: --listen HOST:PORT)", l.Addr(), err)
+			return fmt.Errorf("cannot listen on %s: %w (choose another address with --listen HOST:PORT)", l.Addr(), err)
 		}
 		n.bound = append(n.bound, bound)
 	}
@@ -197,7 +197,7 @@ func (n *Node) bindHTTP() (err error) {
 		return nil
 	}
 	if n.httpBound, err = n.listenOn(l); err != nil {
-		return fmt.Errorf("cannot serve metrics on %s: %w (another address: --http HOST:PORT; none: --http off)", l.Addr(), err)
+		return fmt.Errorf("cannot serve metrics on %s: %w (choose another address with --http HOST:PORT, or use --http off)", l.Addr(), err)
 	}
 	return nil
 }
@@ -228,7 +228,7 @@ func (n *Node) openState() error {
 // openCold opens the store of producer entries.
 func (n *Node) openCold() (err error) {
 	n.cold, err = n.openStore(producersDir, n.shares().ColdBytes, n.metrics.Cold,
-		"the store of producer entries is damaged: it was moved aside and is rebuilt from the logs; partitions are slow to answer until then")
+		"the producer state on disk is corrupt; it was moved aside, and partitions will respond slowly until it is rebuilt from their logs")
 	return err
 }
 
@@ -377,7 +377,7 @@ func (n *Node) EnsureTopic(name string, partitions int32) error {
 		if there == partitions {
 			return nil
 		}
-		err = fmt.Errorf("it exists with %d partitions, not %d", there, partitions)
+		err = fmt.Errorf("already exists with %d partitions, not %d", there, partitions)
 	}
 	if err != nil {
 		return fmt.Errorf("topic %s: %w", name, err)
@@ -395,7 +395,7 @@ func (n *Node) goOffline(err error) {
 	n.offline.err = err
 	close(n.offline.since)
 	if n.shared == nil { // of a shared one package member says what becomes of it
-		n.logger.Error("the data directory is offline: nothing is written or acknowledged any more; look at the disk, then restart", "dir", n.dir, "error", err)
+		n.logger.Error("the data directory is offline and accepts no more writes; check the disk, then restart the broker", "dir", n.dir, "error", err)
 	}
 	for _, tell := range n.offline.parts {
 		tell(err)

@@ -94,7 +94,7 @@ func Status(ctx context.Context, location string, logger *slog.Logger) (s Cluste
 		return s, err
 	}
 	if s.Objects == 0 {
-		return s, fmt.Errorf("%s: %w: it has no data of Ottla", location, fs.ErrNotExist)
+		return s, fmt.Errorf("%s: %w: the store contains no Ottla data", location, fs.ErrNotExist)
 	}
 	if err := s.pollBrokers(ctx, store); err != nil {
 		return s, err
@@ -168,7 +168,7 @@ func Drain(ctx context.Context, location string, id int32, undo bool, logger *sl
 		}
 		ids = append(ids, strconv.Itoa(int(e.ID)))
 	}
-	return fmt.Errorf("there is no broker %d: there are %s", id, strings.Join(ids, ", "))
+	return fmt.Errorf("there is no broker %d; the cluster's brokers are: %s", id, strings.Join(ids, ", "))
 }
 
 // InspectStore calls do with a file system that presents the store's data directory at dir. Data that is read is cached

@@ -18,7 +18,7 @@ func (n *Node) openQuotas() error {
 			all[entity], err = quota.ParseLimits(text)
 		}
 		if err != nil {
-			return fmt.Errorf("a quota in the catalog cannot be read: %w", err)
+			return fmt.Errorf("failed to parse a quota in the catalog: %w", err)
 		}
 	}
 	n.quotas = quota.NewManager(all)

@@ -111,7 +111,7 @@ func (n *Node) recoverPartitions(ctx context.Context) (names []string, err error
 			case disk.NoSpaceLeft(err):
 				return nil, err
 			case err != nil:
-				n.logger.Error("a partition could not be recovered; its next use tries again", "partition", p.Dir(), "error", err)
+				n.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
 			}
 			names = append(names, p.Dir())
 		}

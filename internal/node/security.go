@@ -66,7 +66,7 @@ func loadCertificates(c *config.Config, logger *slog.Logger) (map[string]*certs.
 			return nil, err
 		}
 		for _, note := range notes {
-			logger.Warn("a rule of ssl.principal.mapping.rules cannot be meant so", "listener", l.Name, "rule", note)
+			logger.Warn("a rule in ssl.principal.mapping.rules probably gives the wrong user name", "listener", l.Name, "rule", note)
 		}
 		if !l.TLS {
 			continue
@@ -187,11 +187,11 @@ func (n *Node) createFirstUser() error {
 	}
 	switch {
 	case made:
-		n.logger.Info("the first user was made, as a super user", "user", name, "key", key)
+		n.logger.Info("created the first user as a super user", "user", name, "key", key)
 	case len(users) == 0:
-		return fmt.Errorf("%s: the first user cannot be made: %w", key, err)
+		return fmt.Errorf("%s: failed to create the first user: %w", key, err)
 	case err == nil && !slices.Contains(users, name):
-		n.logger.Warn("the first user was not made: there are users already; make it with `ottla user add`, and name it in super.users if it may do everything", "user", name, "key", key)
+		n.logger.Warn("the bootstrap user was not created because other users exist; create it with `ottla user add`, and list it in super.users if it needs full access", "user", name, "key", key)
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (n *Node) warnOfNoUsers(asking map[string]login.Listener) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(asking)) {
 		if l := asking[name]; len(l.Passwords) == 0 && !slices.Contains(l.Mechanisms, login.OAuthBearer) {
-			n.logger.Error("nobody can log in: there is no user yet; make the first one, who may do everything, by a restart with OTTLA_BOOTSTRAP_USER=NAME:PASSWORD in the environment", "listener", name)
+			n.logger.Error("clients cannot authenticate because no user exists; to create a super user, restart with OTTLA_BOOTSTRAP_USER=NAME:PASSWORD in the environment", "listener", name)
 		}
 	}
 }
@@ -218,7 +218,7 @@ func (n *Node) openACLs() error {
 		r, err := acl.ParseKey(key)
 		if err != nil {
 			// Skipping the ACL could allow an operation that it denies.
-			return fmt.Errorf("an access rule in the catalog cannot be read: %w", err)
+			return fmt.Errorf("failed to parse an ACL in the catalog: %w", err)
 		}
 		rules = append(rules, r)
 	}
@@ -234,9 +234,9 @@ func (n *Node) openACLs() error {
 	switch {
 	case len(supers) > 0 || anyIfNone:
 	case len(rules) == 0:
-		n.logger.Error("nobody may do anything: access rules are in force, and there are neither rules nor super users; name one: super.users=User:NAME")
+		n.logger.Error("all access is denied because authorization is enabled without ACLs or super users; set super.users=User:NAME and restart")
 	case !slices.ContainsFunc(rules, changes):
-		n.logger.Warn("nobody may change users or access rules: there is no super user, and no rule allows it; name one: super.users=User:NAME")
+		n.logger.Warn("users and ACLs cannot be changed because there is no super user and no ACL allows it; set super.users=User:NAME and restart")
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func TestStartReportsCertificateErrors(t *testing.T) {
 	}
 	// A mapping rule that only Kafka supports causes just a warning if the listener requests no client certificates.
 	n, log, err := startLogged(t, disk.NewMem(), "listeners=SSL://127.0.0.1:0", "ssl.keystore.location="+good, "ssl.principal.mapping.rules=RULE:(?=a).*/x/")
-	if err != nil || !strings.Contains(log, "level=WARN msg=\"a rule of ssl.principal.mapping.rules cannot be meant so") {
+	if err != nil || !strings.Contains(log, "level=WARN msg=\"a rule in ssl.principal.mapping.rules probably gives the wrong user name") {
 		t.Fatalf("%v, %s", err, log)
 	}
 	stop(t, n)
@@ -135,7 +135,7 @@ func TestStartReportsCertificateErrors(t *testing.T) {
 func TestFirstUser(t *testing.T) {
 	mem := disk.NewMem()
 	n, log, err := startLogged(t, mem, "listeners=SASL_PLAINTEXT://127.0.0.1:0")
-	if err != nil || !strings.Contains(log, "level=ERROR msg=\"nobody can log in") || !strings.Contains(log, "OTTLA_BOOTSTRAP_USER=") {
+	if err != nil || !strings.Contains(log, "level=ERROR msg=\"clients cannot authenticate") || !strings.Contains(log, "OTTLA_BOOTSTRAP_USER=") {
 		t.Fatalf("%v, %s", err, log)
 	}
 	stop(t, n)
@@ -205,7 +205,7 @@ func TestUsersBeforeLogins(t *testing.T) {
 	}
 	stop(t, n)
 	n, log, err := startLogged(t, mem, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "connection.failed.authentication.delay.ms=0", "bootstrap.user=admin:hunter2")
-	if err != nil || !strings.Contains(log, `level=WARN msg="the first user was not made`) {
+	if err != nil || !strings.Contains(log, `level=WARN msg="the bootstrap user was not created`) {
 		t.Fatalf("%v, %s", err, log)
 	}
 	for password, want := range map[string]bool{"secret": true, "guess": false} {
@@ -237,7 +237,7 @@ func TestStoredACLsAreEnforced(t *testing.T) {
 	}
 	stop(t, n)
 	n, log, err := startLogged(t, mem, "authorizer.class.name=kafka.security.authorizer.AclAuthorizer")
-	if err != nil || !strings.Contains(log, "nobody may change users or access rules") {
+	if err != nil || !strings.Contains(log, "users and ACLs cannot be changed") {
 		t.Errorf("with that rule and no super user: %v, %s", err, log)
 	}
 	stop(t, n)

@@ -82,7 +82,7 @@ func configType(t config.Type) catalog.ConfigType {
 	case config.Password:
 		return catalog.TypePassword
 	}
-	panic("BUG: a configuration type that clients cannot be told")
+	panic("BUG: configuration type has no equivalent in DescribeConfigs")
 }
 
 // openFilesMax is log.open.files.max, or else what the process may open beside its connections.

@@ -108,7 +108,7 @@ func ServeShared(ctx context.Context, o Options) error {
 	reached := peerListener(o.Config, advertised)
 	s.host, s.store, s.clients = advertised[reached.Name].Host, store, advertised
 	if s.port, err = peers.Listen(net.JoinHostPort(reached.Host, o.Config.Text("store.peer.port")), s.secret, s.logger); err != nil {
-		return fmt.Errorf("cannot listen for other brokers: %w (another port: store.peer.port)", err)
+		return fmt.Errorf("cannot listen for other brokers: %w (choose another port with store.peer.port)", err)
 	}
 	defer s.port.Close()
 	m := member.Options{
@@ -161,10 +161,10 @@ func (s *clusterProcess) runMember(ctx context.Context, m member.Options, c *con
 		switch {
 		case errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax:
 		case errors.Is(err, disk.ErrLocked):
-			return fmt.Errorf("%w: %s belongs to another running process; choose another directory with --data DIR", ErrInUse, m.Path)
+			return fmt.Errorf("%w: %s is locked by another process; choose another directory with --data DIR", ErrInUse, m.Path)
 		case errors.Is(err, member.ErrForeign):
-			return fmt.Errorf("%w: choose a new one with --data DIR. With store=%s it only gets a copy, which may be removed. "+
-				"Is it the data of a single broker, and the store has none yet? ottla cluster import %s --store %s", err, c.Text("store"), m.Path, c.Text("store"))
+			return fmt.Errorf("%w; choose an empty directory with --data DIR. With store=%s, the directory holds only a disposable copy. "+
+				"To copy a single broker's data into an empty store, run: ottla cluster import %s --store %s", err, c.Text("store"), m.Path, c.Text("store"))
 		default:
 			return err
 		}
@@ -226,6 +226,6 @@ func checkReachable(c *config.Config, advertised map[string]config.Listener, loc
 	if local || !advertised[peerListener(c, advertised).Name].Loopback() {
 		return nil
 	}
-	return fmt.Errorf("clients would be told to connect to %s, which is this machine only for itself, and after a take-over they could not find this broker: "+
-		"add --listen :%d, and --advertise HOST:%d if clients know this machine by another name", l.Addr(), l.Port, l.Port)
+	return fmt.Errorf("the advertised address %s is a loopback address, so clients on other machines could not reach this broker after a takeover; "+
+		"add --listen :%d, and also --advertise HOST:%d if clients use another name for this machine", l.Addr(), l.Port, l.Port)
 }

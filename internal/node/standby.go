@@ -28,12 +28,12 @@ func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
 	}
 	relay, err := s.relay(n, view)
 	if errors.Is(err, syscall.EADDRINUSE) && s.sharesAddress() {
-		n.logger.Info("another process has the address of this broker: clients reach it when it has taken over", "reason", err)
+		n.logger.Info("this broker's address is in use by another process; it will accept clients only after it takes over", "reason", err)
 	} else if err != nil {
 		return nil, err
 	}
 	if err := n.bindHTTP(); err != nil {
-		n.logger.Info("no metrics are served while this broker stands by", "reason", err)
+		n.logger.Info("cannot serve metrics while this broker stands by", "reason", err)
 	} else if n.httpBound != nil {
 		n.servePages(n.metrics.Handler(), func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ready: stands by") })
 	}
@@ -85,7 +85,7 @@ func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error)
 			for _, bound := range o.Endpoints {
 				_ = bound.Listener.Close()
 			}
-			return nil, fmt.Errorf("cannot listen on %s: %w (another one: --listen HOST:PORT)", l.Addr(), err)
+			return nil, fmt.Errorf("cannot listen on %s: %w (choose another address with --listen HOST:PORT)", l.Addr(), err)
 		}
 		o.Endpoints = append(o.Endpoints, e)
 	}

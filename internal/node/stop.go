@@ -103,7 +103,7 @@ func (n *Node) closeState() error {
 		// Every part has an error of its own for the one reason.
 		free, _ := n.fs.FreeBytes(n.dir)
 		first := errs[slices.IndexFunc(errs, disk.NoSpaceLeft)]
-		return fmt.Errorf("the disk is full, %d bytes are free in %s: what could not be written was not acknowledged, or the next start recovers it: %w", free, n.dir, first)
+		return fmt.Errorf("the disk is full (%d bytes free in %s); the next startup will recover all acknowledged records: %w", free, n.dir, first)
 	}
 	return err
 }

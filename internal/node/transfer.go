@@ -23,7 +23,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 		return err
 	}
 	if _, err := fsys.Stat(filepath.Join(dir, catalog.LogName)); err != nil {
-		return fmt.Errorf("%s is no data directory of Ottla: %w", dir, err)
+		return fmt.Errorf("%s is not an Ottla data directory: %w", dir, err)
 	}
 	lock, err := fsys.Lock(filepath.Join(dir, lockName))
 	if errors.Is(err, disk.ErrLocked) {
@@ -50,7 +50,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	}
 	err = volume.Import(ctx, o, recovered, dir, func(path string) bool { return path == lockName })
 	if errors.Is(err, volume.ErrNotEmpty) {
-		return fmt.Errorf("%s has data already: import into another bucket, or below another prefix", location)
+		return fmt.Errorf("%s already contains data; import into another bucket or prefix", location)
 	}
 	return err
 }
