@@ -55,12 +55,12 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 		}
 		if !listened && now.Sub(seen) > 2*heartbeatInterval && errors.Is(m.o.Listens(ctx, last.Address), syscall.ECONNREFUSED) && last.State == Serves && !m.isDrained(ctx) {
 			// This happens, for example, when the cluster restarts after all brokers were killed.
-			m.reason = "nothing listens any more where the one that served did, and it tells nothing"
+			m.reason = "the serving broker refuses connections and sends no heartbeats"
 			return last, nil
 		}
 		if m.watch(ctx, last, &listened) {
 			if now, err := read(ctx, m.o.Store, entryName(last.ID)); err == nil && now.Process == last.Process && now.State != StandsBy && now.State != Left && !m.isDrained(ctx) {
-				m.reason = "the process of the one that served has ended"
+				m.reason = "the serving broker's process has exited"
 				m.markOffline(now)
 				return last, nil
 			}
@@ -75,7 +75,7 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 
 func (m *member) logOwner(e Entry) {
 	if e.Process != 0 && e.State != Left && e.State != StandsBy && e.Process != m.dir.last.Process && e.Process != m.process {
-		m.o.Logger.Info("another broker serves: this one stands by", "broker", e.ID, "address", e.Address)
+		m.o.Logger.Info("another broker is serving, so this one stands by", "broker", e.ID, "address", e.Address)
 	}
 }
 
@@ -107,15 +107,15 @@ func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
 func (m *member) takeoverReason(e Entry, silent time.Duration) string {
 	switch {
 	case e.Epoch == 0:
-		return "nobody has served yet"
+		return "no broker has served yet"
 	case e.State == Left, e.State == StandsBy, e.Process == m.process:
-		return "the one that served last does so no more"
+		return "the previous owner has stopped serving"
 	case e.Process != 0 && e.Process == m.dir.last.Process:
-		return "it served until its last end"
+		return "this broker was serving before it restarted"
 	case e.Process == 0 && (silent >= unnamedMax || m.alone && silent >= aloneMax):
-		return "no broker says that it serves"
+		return "no broker reports that it is serving"
 	case silent >= silenceMax:
-		return "nothing was heard of the one that served for " + silenceMax.String()
+		return "no heartbeat from the serving broker for " + silenceMax.String()
 	}
 	return ""
 }

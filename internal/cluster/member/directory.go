@@ -29,10 +29,10 @@ const (
 )
 
 // ErrRestored is returned if the store is in an older state than this broker last saw.
-var ErrRestored = errors.New("the store was restored from a copy, or is another one")
+var ErrRestored = errors.New("the store was replaced or restored from an older backup")
 
 // ErrForeign is returned if the local directory contains anything other than a broker's copy of a store.
-var ErrForeign = errors.New("the directory has data that is no copy of a store")
+var ErrForeign = errors.New("the directory contains data that is not a local copy of a store")
 
 // identity is the state that a broker persists in its local directory.
 type identity struct {
@@ -67,10 +67,10 @@ func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 	known := slices.Contains(names, identityName)
 	for _, name := range names {
 		if name == volumeDir && !known && !volume.IsCopy(fsys, filepath.Join(path, name)) {
-			return nil, fmt.Errorf("%w: %s, which may be removed if it was a broker's copy", ErrForeign, filepath.Join(path, name))
+			return nil, fmt.Errorf("%w: %s (if this was a broker's local copy, you can delete it)", ErrForeign, filepath.Join(path, name))
 		}
 		if name != volumeDir && !strings.HasPrefix(name, identityName) && name != "lost+found" {
-			return nil, fmt.Errorf("%w: %s has %s", ErrForeign, path, name)
+			return nil, fmt.Errorf("%w: %s contains %s", ErrForeign, path, name)
 		}
 	}
 	if err := disk.MakeDir(fsys, path); err != nil {
@@ -86,7 +86,7 @@ func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 		err = json.Unmarshal(text, &d.last)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.Join(fmt.Errorf("%s: %w (it may be removed: then this broker gets another number)", name, err), d.lock.Close())
+		return nil, errors.Join(fmt.Errorf("%s: %w (you can delete this file; the broker then gets a new id unless node.id is set)", name, err), d.lock.Close())
 	}
 	return d, nil
 }
@@ -113,7 +113,7 @@ func (d *directory) discardCopy() error {
 func (d *directory) checkStore(ctx context.Context, s objects.Store, seen identity) error {
 	now, err := volume.Last(ctx, s)
 	if err == nil && (now.Epoch < seen.Epoch || now.Position < seen.Position) {
-		err = fmt.Errorf("%w: its log ends at position %d in epoch %d, and this broker has written position %d in epoch %d; records that were acknowledged since are not there. To go on with it remove %s",
+		err = fmt.Errorf("%w: its log ends at position %d in epoch %d, but this broker wrote position %d in epoch %d; records acknowledged in between are missing. To use the store anyway, delete %s",
 			ErrRestored, now.Position, now.Epoch, seen.Position, seen.Epoch, filepath.Join(d.path, identityName))
 	}
 	return err

@@ -72,7 +72,7 @@ type Options struct {
 }
 
 // errStandBy sends this broker back to standby, because another broker owns the volume or serving has failed.
-var errStandBy = errors.New("member: stand by")
+var errStandBy = errors.New("member: return to standby")
 
 type member struct {
 	o       Options
@@ -131,7 +131,7 @@ func (m *member) run(ctx context.Context) (err error) {
 	if m.id = m.o.ID; !m.o.HasID {
 		if given == 0 {
 			if given, err = allocateID(ctx, m.o.Store, m.process); err != nil {
-				return fmt.Errorf("get a number for this broker: %w", err)
+				return fmt.Errorf("allocate a broker id: %w", err)
 			}
 		}
 		m.id = given
@@ -190,7 +190,7 @@ func (m *member) isAlive(ctx context.Context, e *Entry) bool {
 }
 
 func duplicateIDError(id int32, other *Entry) error {
-	return fmt.Errorf("two brokers have the number %d, this one and that at %s: give each a node.id of its own, or leave it out", id, other.Address)
+	return fmt.Errorf("broker id %d is also used by the broker at %s; give each broker a unique node.id, or leave it unset", id, other.Address)
 }
 
 // runCycle waits as a standby, takes over, and serves for as long as possible. It returns nil only if ctx was
@@ -230,7 +230,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	o.Replace = m.replaceOnly(owner)
 	o.Taken = func(taken int32) {
 		epoch, m.known, m.owned = taken, taken, taken
-		m.o.Logger.Info("this broker takes over", "reason", m.reason, "epoch", taken)
+		m.o.Logger.Info("this broker is taking over", "reason", m.reason, "epoch", taken)
 		m.setState(TakesOver, taken)
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning) }) })
 	}
@@ -307,9 +307,9 @@ func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epo
 		case err = <-m.failed:
 			return errors.Join(err, m.handOver(server, v, epoch))
 		case <-drained:
-			m.o.Logger.Info("this broker is drained: another one takes over")
+			m.o.Logger.Info("this broker was drained; handing over to another broker")
 			if err := m.handOver(server, v, epoch); err != nil {
-				m.o.Logger.Warn("the data was not handed over in order", "error", err)
+				m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 			}
 			return errStandBy
 		case <-v.Lost():
@@ -328,7 +328,7 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
 		return m.handleFailure(ctx, epoch, failure)
 	}
-	m.o.Logger.Error("this broker cannot go on: its data is opened again from the store, here or by another broker")
+	m.o.Logger.Error("this broker stopped serving after a failure; it or another broker will reopen the data from the store")
 	return m.stepDown(ctx, epoch, reopenPause)
 }
 
@@ -336,7 +336,7 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 func (m *member) savePosition(v *volume.Volume, epoch int32) {
 	m.self.Epoch, m.self.Position = epoch, v.Position()
 	if err := m.dir.saveIdentity(m.self); err != nil {
-		m.o.Logger.Warn("it was not noted how far the data is: a store that is restored to an older state would not be noticed", "error", err)
+		m.o.Logger.Warn("failed to save the store position locally; a rollback of the store would go undetected", "error", err)
 	}
 }
 
@@ -357,7 +357,7 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, syscall.EADDRINUSE): // the previous owner may be frozen and still hold the port
-		m.o.Logger.Error("this broker cannot serve yet", "error", err)
+		m.o.Logger.Error("this broker cannot serve because its address is in use; will retry", "error", err)
 		return m.stepDown(ctx, epoch, portPause)
 	}
 	return err
@@ -384,7 +384,7 @@ func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 	last, cancelLast := context.WithTimeout(context.Background(), closeMax)
 	defer cancelLast()
 	if closeErr := v.Close(last); closeErr != nil {
-		err = errors.Join(err, fmt.Errorf("hand the data over: %w", closeErr))
+		err = errors.Join(err, fmt.Errorf("commit the last changes before the handover: %w", closeErr))
 	}
 	m.setState(Left, epoch)
 	return err
@@ -400,7 +400,7 @@ func (m *member) deleteLeftEntries(ctx context.Context) {
 		}
 	}
 	if err != nil {
-		m.o.Logger.Debug("what brokers have told that have left was not removed", "error", err)
+		m.o.Logger.Debug("failed to delete the status objects of brokers that have left", "error", err)
 	}
 }
 

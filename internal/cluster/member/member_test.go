@@ -405,7 +405,7 @@ func testDuplicateID(t *testing.T, putAt map[string]time.Duration) {
 		case <-time.After(5 * heartbeatInterval):
 			t.Fatal("both brokers are still running")
 		}
-		if err == nil || !strings.Contains(err.Error(), "two brokers have the number 7") {
+		if err == nil || !strings.Contains(err.Error(), "broker id 7 is also used by") {
 			t.Errorf("Run returned %v", err)
 		}
 		c.owner(silenceMax + 2*heartbeatInterval)
