@@ -139,7 +139,7 @@ func (p *Port) receive(nc net.Conn) {
 		_ = nc.Close()
 		// liveness probes disconnect without sending data
 		if err != nil && !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
-			p.logger.Debug("a connection of another broker was refused", "from", nc.RemoteAddr(), "error", err)
+			p.logger.Debug("rejected a connection on the port for other brokers", "from", nc.RemoteAddr(), "error", err)
 		}
 		return
 	}
@@ -147,7 +147,7 @@ func (p *Port) receive(nc net.Conn) {
 	l, hasServed := p.mu.listeners[client.Listener], len(p.mu.listeners) > 0
 	p.mu.Unlock()
 	if l == nil && hasServed {
-		p.logger.Warn("connection closed: a standby broker forwards a client of a listener that this broker does not have",
+		p.logger.Warn("connection closed: a standby broker forwarded a client for a listener that this broker does not have",
 			"listener", client.Listener, "from", client.Address, "standby", nc.RemoteAddr())
 	}
 	if l == nil || !l.deliver(&Conn{secure, client, net.TCPAddrFromAddrPort(from)}) {

@@ -144,12 +144,12 @@ func (r *Relay) proxy(e *Endpoint, nc net.Conn) {
 		return
 	}
 	if err != nil {
-		r.o.Logger.Debug("a client was not passed on", "from", nc.RemoteAddr(), "listener", e.Name, "error", err)
+		r.o.Logger.Debug("client disconnected or timed out during the TLS handshake", "from", nc.RemoteAddr(), "listener", e.Name, "error", err)
 		return
 	}
 	owner, ownerCtx, err := r.dial(ctx, &client)
 	if err != nil {
-		r.o.Logger.Debug("a client found no broker that serves", "from", nc.RemoteAddr(), "error", err)
+		r.o.Logger.Debug("failed to forward a client: no serving broker is reachable", "from", nc.RemoteAddr(), "error", err)
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = owner.NetConn().Close() })
@@ -223,7 +223,7 @@ func (r *Relay) dial(ctx context.Context, c *Client) (owner *tls.Conn, ownerCtx 
 
 func (r *Relay) dialOwner(ctx, ownerCtx context.Context, address string, c *Client) (*tls.Conn, error) {
 	if address == "" {
-		return nil, errors.New("no broker serves")
+		return nil, errors.New("no broker is serving")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -23,7 +23,7 @@ const secretName = "secret"
 const secretBytes = 32
 
 // errUnknownPeer is returned if the peer fails to prove that it has the cluster's secret.
-var errUnknownPeer = errors.New("peers: not a broker of this store")
+var errUnknownPeer = errors.New("peers: the peer is not a broker of this cluster")
 
 // Secret returns the cluster's secret, and creates it in the store if it does not exist.
 func Secret(ctx context.Context, s objects.Store) ([]byte, error) {
@@ -37,10 +37,10 @@ func Secret(ctx context.Context, s objects.Store) ([]byte, error) {
 		}
 	}
 	if err == nil && len(found) != secretBytes {
-		err = fmt.Errorf("the object %q does not have %d bytes", secretName, secretBytes)
+		err = fmt.Errorf("the object %q is not %d bytes long", secretName, secretBytes)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the secret of the store: %w", err)
+		return nil, fmt.Errorf("load the cluster's secret from the store: %w", err)
 	}
 	return found, nil
 }
