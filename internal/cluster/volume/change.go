@@ -130,7 +130,7 @@ func eachChange(b []byte, do func(*change) error) error {
 		case kindRemove, kindTree, kindMkdir:
 			c.name = string(r.bytes())
 		default:
-			return fmt.Errorf("%w: a change of kind %d", ErrCorrupt, c.kind)
+			return fmt.Errorf("%w: unknown change kind %d", ErrCorrupt, c.kind)
 		}
 		if r.err != nil {
 			return r.err

@@ -17,7 +17,7 @@ const blockBytes = 16 << 10
 
 // errLocalCopy reports that the local copy differs from the data written to it. The volume then fails. No committed
 // data is lost, because the next owner starts from the store.
-var errLocalCopy = errors.New("the local copy is damaged")
+var errLocalCopy = errors.New("the local copy is corrupt")
 
 var (
 	zeros        [blockBytes]byte

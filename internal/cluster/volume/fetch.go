@@ -134,7 +134,7 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 		}
 	}
 	if int64(len(data)) != s.bytes() {
-		return data, fmt.Errorf("%w: the checkpoint has %d of %d bytes of a file", ErrCorrupt, len(data), s.bytes())
+		return data, fmt.Errorf("%w: the checkpoint contains only %d of the %d bytes requested from a file", ErrCorrupt, len(data), s.bytes())
 	}
 	return data, nil
 }
@@ -186,7 +186,7 @@ func (v *Volume) markDamagedLocked(object, file, problem string) {
 		return
 	}
 	v.mu.damaged[object] = true
-	v.o.Logger.Error("an object of the store is damaged; data in it cannot be read until the object is restored",
+	v.o.Logger.Error("an object in the store is missing or corrupt; its data cannot be read until the object is restored",
 		"object", object, "problem", problem, "file", file)
 }
 

@@ -37,7 +37,7 @@ func slicePieces(pieces []piece, s span) (cut []piece) {
 type objectError struct{ object, problem string }
 
 func (e *objectError) Error() string {
-	return fmt.Sprintf("the object %s of the store %s", e.object, e.problem)
+	return fmt.Sprintf("the object %s in the store %s", e.object, e.problem)
 }
 
 func (e *objectError) Unwrap() error { return ErrCorrupt }

@@ -64,7 +64,7 @@ func newest(ctx context.Context, o objects.Store) (n uint64, h head, err error) 
 		case errors.Is(err, fs.ErrNotExist) && misses < missesMax:
 			continue // the object was probably superseded and deleted after it was listed
 		case errors.Is(err, fs.ErrNotExist):
-			err = fmt.Errorf("%w: it is listed, but cannot be read", ErrCorrupt)
+			err = fmt.Errorf("%w: the object is listed but cannot be read", ErrCorrupt)
 		}
 		if err != nil {
 			return n, h, fmt.Errorf("%s: %w", logName(n), err)

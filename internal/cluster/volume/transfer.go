@@ -11,9 +11,9 @@ import (
 )
 
 // ErrNotEmpty is returned by Import if the store already contains data.
-var ErrNotEmpty = errors.New("volume: there is data already")
+var ErrNotEmpty = errors.New("volume: the store already contains data")
 
-var errUnfinished = errors.New("volume: the import of this data was not finished: do it again")
+var errUnfinished = errors.New("volume: the store contains an unfinished import; run `ottla cluster import` again")
 
 // unfinishedName is the marker file that a volume contains until its import has finished.
 const unfinishedName = "import-unfinished"
