@@ -53,7 +53,7 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	})
 	env, err := config.NewEnvConfig()
 	if err != nil {
-		return aws.Config{}, fmt.Errorf("the settings of the AWS tools: %w", asFailure(err))
+		return aws.Config{}, fmt.Errorf("load the AWS configuration: %w", asFailure(err))
 	}
 	c, err := loadWithSDK(ctx, client, env)
 	name := cmp.Or(env.SharedConfigProfile, "default")
@@ -70,13 +70,13 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	case env.Credentials.HasKeys() && (!noProfile || missing.Profile != name):
 		return loadForKeys(client, env, name)
 	case noProfile:
-		return c, fmt.Errorf("the files of the AWS tools have no profile %q: correct AWS_PROFILE or source_profile", missing.Profile)
+		return c, fmt.Errorf("the AWS configuration has no profile %q; correct AWS_PROFILE or source_profile", missing.Profile)
 	}
 	// The error may come from an unusable CA bundle. The SDK cannot ignore a bundle, so retry with a placeholder. If
 	// that succeeds, the bundle was the cause.
 	c, otherErr := loadWithSDK(ctx, client, env, config.WithCustomCABundle(bytes.NewReader(placeholderCA())))
 	if otherErr != nil {
-		return c, fmt.Errorf("the settings of the AWS tools: %w", asFailure(otherErr))
+		return c, fmt.Errorf("load the AWS configuration: %w", asFailure(otherErr))
 	}
 	return c, bundleError(c, err)
 }
@@ -138,7 +138,7 @@ func bundleError(c aws.Config, cause error) error {
 	if s, err := settingsOf(c); err != nil || strings.HasPrefix(s.endpoint, "http://") {
 		return err
 	}
-	return fmt.Errorf("the file of AWS_CA_BUNDLE or ca_bundle has no certificate: %w", asFailure(cause))
+	return fmt.Errorf("failed to load a certificate from the file in AWS_CA_BUNDLE or ca_bundle: %w", asFailure(cause))
 }
 
 // placeholderCA returns a PEM certificate that is harmless to trust, because it has expired and its key is discarded.
@@ -160,7 +160,7 @@ func awsFile(variable, name string) (path string, text []byte, err error) {
 		path = filepath.Join(home, ".aws", name)
 	}
 	if text, err = userfile.Read(path, settingsBytesMax); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return path, nil, fmt.Errorf("the settings of the AWS tools: %w", err)
+		return path, nil, fmt.Errorf("load the AWS configuration: %w", err)
 	}
 	return path, text, nil
 }
@@ -184,7 +184,7 @@ func settingsOf(c aws.Config) (s awsSettings, err error) {
 		}
 	}
 	if name := profile.ServicesSectionName; name != "" && profile.Services.ServiceValues == nil {
-		return s, fmt.Errorf("the configuration of the AWS tools has no section [services %s], which profile %q names", name, profile.Profile)
+		return s, fmt.Errorf("the AWS configuration has no section [services %s], which profile %q refers to", name, profile.Profile)
 	}
 	if ignore := cmp.Or(env.IgnoreConfiguredEndpoints, profile.IgnoreConfiguredEndpoints); ignore == nil || !*ignore {
 		s.endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), env.BaseEndpoint, profile.Services.ServiceValues["s3"]["endpoint_url"], profile.BaseEndpoint)
@@ -220,7 +220,7 @@ func readProfile(profile string) (*profileText, error) {
 	}
 	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, text)
 	if err != nil { // omit err, because it quotes a line that may hold a secret
-		return nil, fmt.Errorf("%s is not in the format of the AWS tools: \"aws configure list\" tells more", path)
+		return nil, fmt.Errorf("%s is not a valid AWS config file; run \"aws configure list\" for details", path)
 	}
 	section := "profile " + profile
 	if profile == "default" && !file.HasSection(section) {

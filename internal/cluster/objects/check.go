@@ -18,7 +18,7 @@ import (
 var ErrUnfit = errors.New("the store cannot be shared by brokers")
 
 // fitStores lists the stores that are known to work, for error messages.
-const fitStores = "stores that can: AWS S3, Cloudflare R2, SeaweedFS from March 2026 on, versitygw, or a directory for brokers of one machine; for MinIO, see the manual"
+const fitStores = "use a supported store: AWS S3, Cloudflare R2, SeaweedFS (March 2026 or later), versitygw, or a directory if all brokers run on one machine; for MinIO, see the manual"
 
 const (
 	// Check creates checkRounds objects concurrently, each with checkCreates racing requests.
@@ -131,8 +131,8 @@ func (c *checker) run(ctx context.Context) error {
 }
 
 const (
-	ignoresCondition = "it ignores the condition If-None-Match, by which brokers decide who owns the data"
-	unordered        = "it does not list objects in the order of their names, by which brokers find the newest data"
+	ignoresCondition = "the store ignores the If-None-Match header, which brokers need to agree on the owner of the data"
+	unordered        = "the store does not list objects in name order, which brokers need to find the newest data"
 )
 
 // race sends concurrent creates for one name, and returns the content of the one that succeeded. It returns nil if the
@@ -148,7 +148,7 @@ func (c *checker) race(ctx context.Context, name string) (winner []byte, err err
 		}
 	}
 	if winners > 1 {
-		return nil, unfit("%d of %d requests created the same name: %s", winners, checkCreates, ignoresCondition)
+		return nil, unfit("%d of %d concurrent requests succeeded in creating the same object: %s", winners, checkCreates, ignoresCondition)
 	}
 	return winner, nil
 }
@@ -156,7 +156,7 @@ func (c *checker) race(ctx context.Context, name string) (winner []byte, err err
 func (c *checker) createTaken(ctx context.Context, name string) error {
 	switch err := c.s.Create(ctx, name, []byte("too late")); {
 	case err == nil:
-		return unfit("a request created a name that was taken: %s", ignoresCondition)
+		return unfit("a request to create an existing object succeeded: %s", ignoresCondition)
 	case !errors.Is(err, fs.ErrExist):
 		return err
 	}
@@ -190,7 +190,7 @@ func (c *checker) list(ctx context.Context, after string, limit int, want []stri
 	case err != nil:
 		return err
 	case len(got) < len(want):
-		return unfit("a list lacks objects that were just written")
+		return unfit("a listing omits objects that were just written")
 	case !slices.EqualFunc(got, want, func(o Object, name string) bool { return o.Name == name }):
 		return unfit(unordered)
 	}

@@ -115,7 +115,7 @@ func loadCredentials(ctx context.Context) (aws.Credentials, error) {
 	}
 	cause := err.Error()
 	if strings.Contains(cause, "parse failed of process output") { // the SDK quotes the output, with its secrets
-		cause = "the output of credential_process is not the JSON that the AWS tools expect"
+		cause = "the output of credential_process is not in the expected JSON format"
 	}
 	missing := errors.New("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile that has them " +
 		"(after \"aws sso login\" if it uses SSO), or give the machine a role: " + cause)

@@ -38,7 +38,7 @@ const (
 func NewDir(fsys disk.FS, path string) (*Dir, error) {
 	link, can := fsys.(disk.Linker)
 	if !can {
-		return nil, fmt.Errorf("%s: %w: a file cannot get a second name", path, errors.ErrUnsupported)
+		return nil, fmt.Errorf("%s: %w: the file system does not support hard links", path, errors.ErrUnsupported)
 	}
 	d := &Dir{fsys, link, filepath.Clean(path)}
 	if err := disk.MakeDir(fsys, path); err != nil {
@@ -96,7 +96,7 @@ func (d *Dir) write(name string, data []byte, place func(temp, path string) erro
 		err = place(temp, path)
 	}
 	if errors.Is(err, fs.ErrNotExist) { // callers would take this error to be about the object
-		err = fmt.Errorf("%s was removed while it was written", temp)
+		err = fmt.Errorf("%s was removed while it was being written", temp)
 	}
 	_ = d.fs.Remove(temp) // fails harmlessly if the file was renamed
 	if err != nil && !errors.Is(err, fs.ErrExist) {

@@ -20,16 +20,16 @@ var errBusy = errors.New("the store is busy")
 var nextSteps = map[string]string{
 	"NoSuchBucket":          "create the bucket, or correct its name",
 	"InvalidBucketName":     "correct the name of the bucket",
-	"InvalidAccessKeyId":    "correct AWS_ACCESS_KEY_ID or the profile, or AWS_ENDPOINT_URL if they are for another server",
+	"InvalidAccessKeyId":    "correct AWS_ACCESS_KEY_ID or the profile, or AWS_ENDPOINT_URL if the key is for another server",
 	"XAdminUserNotFound":    "correct AWS_ACCESS_KEY_ID or the profile", // versitygw's code for InvalidAccessKeyId
-	"SignatureDoesNotMatch": "AWS_SECRET_ACCESS_KEY, or that of the profile, does not belong to the access key",
-	"AccessDenied": "the credentials need s3:ListBucket for the bucket and s3:GetObject for its objects, and to write also s3:PutObject and s3:DeleteObject; " +
-		"with SSE-KMS they need kms:Decrypt, and to write also kms:GenerateDataKey",
-	"InvalidObjectState":   "the object is in an archive class: restore it, and remove the lifecycle rule that moved it",
-	"RequestTimeTooSkewed": "set the clock of this machine",
+	"SignatureDoesNotMatch": "the secret key does not match the access key; correct AWS_SECRET_ACCESS_KEY or the profile",
+	"AccessDenied": "grant s3:ListBucket on the bucket and s3:GetObject on its objects, plus s3:PutObject and s3:DeleteObject for writing; " +
+		"with SSE-KMS, also grant kms:Decrypt, plus kms:GenerateDataKey for writing",
+	"InvalidObjectState":   "the object is in an archive storage class; restore it, and remove the lifecycle rule that moved it",
+	"RequestTimeTooSkewed": "correct this machine's clock",
 	"NotImplemented":       fitStores,
 	"ExpiredToken":         "get new credentials",
-	"InvalidToken":         "AWS_SESSION_TOKEN does not belong to the access key: correct or unset it",
+	"InvalidToken":         "AWS_SESSION_TOKEN does not match the access key; correct or unset it",
 }
 
 // serverError is an unexpected response from the server. It never matches fs.ErrExist or fs.ErrNotExist, because only
@@ -87,7 +87,7 @@ func (e *serverError) nextStep() string {
 func (e *serverError) Error() string {
 	text := fmt.Sprintf("bucket %s at %s: %s (status %d, %s)", e.bucket, e.at, e.Message, e.status, e.Code)
 	if e.Code == "" {
-		text = fmt.Sprintf("%s does not respond as an S3 server does: unexpected response with status %d", e.at, e.status)
+		text = fmt.Sprintf("%s sent a response that is not valid for S3 (status %d)", e.at, e.status)
 	}
 	if step := e.nextStep(); step != "" {
 		return fmt.Sprintf("%s: %s: %s", ErrRefused, text, step)
@@ -106,7 +106,7 @@ func (e *serverError) Unwrap() error {
 }
 
 func (s *S3) incomplete(err error) error {
-	return fmt.Errorf("the response of %s is incomplete: %w", s.addresses.current(), err)
+	return fmt.Errorf("the response from %s is incomplete: %w", s.addresses.current(), err)
 }
 
 // noResponse adds the endpoint to a connection error. It wraps ErrRefused if the cause is a wrong TLS setting, which
@@ -116,7 +116,7 @@ func noResponse(at address, err error) error {
 		return fmt.Errorf("%w: %s does not use TLS; AWS_ENDPOINT_URL must begin with http://", ErrRefused, at)
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w: %s: %w; if the authority is a private one, AWS_CA_BUNDLE names the file with its certificate", ErrRefused, at, err)
+		return fmt.Errorf("%w: %s: %w; to trust a private CA, set AWS_CA_BUNDLE to its certificate file", ErrRefused, at, err)
 	}
 	return fmt.Errorf("%s: %w", at, asFailure(err))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoResponse is returned when Mem simulates a lost request or response.
-var ErrNoResponse = errors.New("objects: no answer")
+var ErrNoResponse = errors.New("objects: no response")
 
 // Mem is an in-memory Store. After SetFaults, it loses requests and responses, and applies requests late or twice, as
 // networks and proxies do.

@@ -177,7 +177,7 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 	}
 	if !isResult(err) && !o.mu.warned && (!errors.Is(err, errBusy) || time.Since(o.mu.since) >= busyMax) {
 		o.mu.warned = true
-		o.logger.Warn("the store fails: what needs it waits, and is tried again until it works", "request", kind.String(), "object", name, "error", err)
+		o.logger.Warn("requests to the store are failing; operations that need it will wait and retry", "request", kind.String(), "object", name, "error", err)
 	}
 }
 

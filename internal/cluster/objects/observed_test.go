@@ -56,11 +56,11 @@ func TestObservedLogs(t *testing.T) {
 			{nil, ""},
 			{errBusy, ""},
 			{nil, ""},
-			{errors.New("disk full"), "the store fails"},
+			{errors.New("disk full"), "requests to the store are failing"},
 			{errors.New("disk full"), ""},
 			{nil, "the store works again\" after=1s"},
 			{nil, ""}, // the name is taken
-			{ErrRefused, "the store fails"},
+			{ErrRefused, "requests to the store are failing"},
 		} {
 			log.Reset()
 			if s.SetPatience(Patience{}); i == 0 {

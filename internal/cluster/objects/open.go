@@ -11,7 +11,7 @@ import (
 
 // ErrRefused marks a request that the store will keep rejecting until an operator corrects permissions, names or
 // settings.
-var ErrRefused = errors.New("the store refuses")
+var ErrRefused = errors.New("the store rejected the request")
 
 // CheckLocation validates a location as Open does, without sending requests or creating a directory.
 func CheckLocation(location string) error {
@@ -26,7 +26,7 @@ func CheckLocation(location string) error {
 		if strings.HasPrefix(rest, "/") {
 			typed += "/"
 		}
-		return fmt.Errorf("want s3://BUCKET/PREFIX or a directory, not %s", typed)
+		return fmt.Errorf("the location must be s3://BUCKET/PREFIX or a directory, not %s", typed)
 	}
 	return nil
 }

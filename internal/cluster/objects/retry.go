@@ -123,7 +123,7 @@ func (r retrying) List(ctx context.Context, prefix, after string, limit int) (al
 			break
 		}
 		if page[want-1].Name == after { // the listing does not advance, so paging would never finish
-			return nil, fmt.Errorf("%w: a list that starts after %q returns that name", ErrUnfit, after)
+			return nil, fmt.Errorf("%w: a listing that should start after %q includes that object", ErrUnfit, after)
 		}
 		after = page[want-1].Name
 	}
@@ -170,7 +170,7 @@ func Claim(ctx context.Context, s Store, name string, data []byte) (ours bool, e
 		}
 		there, err := s.Get(ctx, name, 0, -1)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s was deleted again", name) // The outcome is still unknown, so retry.
+			return fmt.Errorf("%s already existed, but was deleted before it could be read", name) // The outcome is still unknown, so retry.
 		}
 		ours = err == nil && bytes.Equal(there, data)
 		return err

@@ -48,11 +48,11 @@ type S3 struct {
 func NewS3(location string) (*S3, error) {
 	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(location, S3Prefix), "/")
 	if !bucketName.MatchString(bucket) || strings.Contains(bucket, "..") {
-		return nil, errors.New("want s3://BUCKET or s3://BUCKET/PREFIX, where BUCKET has 3 to 63 letters, digits, dots and hyphens; " +
-			"the server is AWS_ENDPOINT_URL, the credentials are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		return nil, errors.New("the location must be s3://BUCKET or s3://BUCKET/PREFIX, where BUCKET is 3 to 63 letters, digits, dots and hyphens; " +
+			"set the server in AWS_ENDPOINT_URL, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
 	if strings.HasSuffix(bucket, "--x-s3") {
-		return nil, fmt.Errorf("%w: a directory bucket of S3 Express lists its objects without order; use a general purpose bucket", ErrUnfit)
+		return nil, fmt.Errorf("%w: S3 Express directory buckets do not list objects in order; use a general purpose bucket", ErrUnfit)
 	}
 	config, err := loadAWSConfig(context.Background())
 	if err != nil {
@@ -262,7 +262,7 @@ func (s *S3) readObject(ctx context.Context, resp *http.Response, name string, o
 		got := int64(len(data))
 		complete := parsed == 3 && last == size-1 || n >= 0 && got >= n
 		if parsed < 2 || first != off || last-first+1 != got || !complete {
-			return nil, fmt.Errorf("%s sent %d bytes as the range %q, for %d bytes from %d on", s.addresses.current(), got, contentRange, n, off)
+			return nil, fmt.Errorf("%s sent %d bytes with Content-Range %q in response to a request for %d bytes at offset %d", s.addresses.current(), got, contentRange, n, off)
 		}
 		if err := s.rejectHTML(ctx, resp, name, nil, size); err != nil {
 			return nil, err
@@ -273,7 +273,7 @@ func (s *S3) readObject(ctx context.Context, resp *http.Response, name string, o
 		return nil, s.serverError(resp.StatusCode, data)
 	}
 	if resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 {
-		return nil, s.incomplete(errors.New("it has no length"))
+		return nil, s.incomplete(errors.New("missing Content-Length header"))
 	}
 	if err := s.rejectHTML(ctx, resp, name, data, int64(len(data))); err != nil {
 		return nil, err
@@ -333,7 +333,7 @@ func (s *S3) List(ctx context.Context, prefix, after string, limit int) (out []O
 			break
 		}
 		if page.NextContinuationToken == "" || page.NextContinuationToken == query.Get("continuation-token") {
-			return nil, s.incomplete(errors.New("a list has no token for its next page"))
+			return nil, s.incomplete(errors.New("a truncated listing has no new continuation token"))
 		}
 		query.Set("continuation-token", page.NextContinuationToken)
 	}
