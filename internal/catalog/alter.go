@@ -144,7 +144,7 @@ func checkGroupName(name string) error {
 	case name == "":
 		return Refuse(ErrInvalidRequest, "Default group resources are not allowed.")
 	case len(name) > groupNameBytesMax:
-		return Refuse(ErrInvalidRequest, "The name of a group can have %d bytes, not %d.", groupNameBytesMax, len(name))
+		return Refuse(ErrInvalidRequest, "A group name can be at most %d bytes long, but this one has %d.", groupNameBytesMax, len(name))
 	}
 	return nil
 }

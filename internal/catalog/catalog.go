@@ -130,7 +130,7 @@ func Open(o Options) (*Catalog, error) {
 	}
 	c.committer.write.log, c.committer.write.staged = j, s
 	c.committer.publish = c.publish
-	c.committer.compactFailed = func(err error) { o.Logger.Warn("catalog: compaction failed, trying later", "err", err) }
+	c.committer.compactFailed = func(err error) { o.Logger.Warn("failed to compact catalog.log; will retry", "err", err) }
 	c.clusterID = formatID(s.clusterID)
 	c.run.Store(s.run)
 	c.storeMarks(s.marks)

@@ -91,10 +91,10 @@ func encodeHeader(revision uint64) []byte {
 
 func decodeHeader(b []byte) (revision uint64, err error) {
 	if len(b) < headerBytes || !bytes.Equal(b[:8], fileMagic) {
-		return 0, fmt.Errorf("%w: not a log of the catalog", ErrCorrupt)
+		return 0, fmt.Errorf("%w: the file does not start with a catalog header", ErrCorrupt)
 	}
 	if crc := binary.BigEndian.Uint32(b[20:]); crc != crc32.Checksum(b[:20], crcTable) {
-		return 0, fmt.Errorf("%w: checksum of the header", ErrCorrupt)
+		return 0, fmt.Errorf("%w: header checksum mismatch", ErrCorrupt)
 	}
 	if v := binary.BigEndian.Uint32(b[8:]); v > formatVersion {
 		return 0, fmt.Errorf("%w: got %d, expected at most %d", ErrNewerFormat, v, formatVersion)
@@ -188,13 +188,13 @@ func (l *loaded) checkOrder(base uint64, f frame) error {
 	case f.flag == flagAppend && f.revision == l.revision+1:
 		return nil
 	}
-	return fmt.Errorf("%w: frame of revision %d, flag %d after revision %d", ErrCorrupt, f.revision, f.flag, l.revision)
+	return fmt.Errorf("%w: unexpected frame with revision %d and flag %d after revision %d", ErrCorrupt, f.revision, f.flag, l.revision)
 }
 
 // checkTail tells a torn tail from damage: behind a torn frame there is nothing valid (invariant 1).
 func checkTail(b []byte, l loaded) error {
 	if l.size == headerBytes {
-		return fmt.Errorf("%w: no snapshot behind the header", ErrCorrupt)
+		return fmt.Errorf("%w: no snapshot after the header", ErrCorrupt)
 	}
 	tail := b[l.size:]
 	for from := 0; ; {
@@ -204,7 +204,7 @@ func checkTail(b []byte, l loaded) error {
 		}
 		from += i
 		if f, whole := nextFrame(tail[from:]); whole && f.revision > l.revision && from > 0 {
-			return fmt.Errorf("%w: bytes %d to %d are damaged, revision %d follows", ErrCorrupt,
+			return fmt.Errorf("%w: bytes %d to %d are invalid, but are followed by the intact revision %d", ErrCorrupt,
 				l.size, l.size+int64(from), f.revision)
 		}
 		from++
@@ -326,7 +326,7 @@ func (j *changeLog) cut() error {
 		return nil
 	}
 	if err := j.f.Truncate(j.size); err != nil {
-		return fmt.Errorf("cut %s: %w", LogName, err)
+		return fmt.Errorf("truncate %s: %w", LogName, err)
 	}
 	j.dirty = false
 	return nil

@@ -64,7 +64,7 @@ func (t *tx) add(c change) {
 }
 
 // errPanicked is the answer to proposals that would have been written together with one that has panicked.
-var errPanicked = errors.New("catalog: another change in the same step has failed")
+var errPanicked = errors.New("catalog: another change in the same commit failed")
 
 // propose returns when the changes are durable and published.
 func (c *committer) propose(evaluate func(*tx) error) error {
@@ -93,7 +93,7 @@ func (c *committer) leadLocked() {
 		if p := recover(); p != nil { // the others of the group must not wait for ever
 			c.write.reload = true
 			c.failLocked(group, errPanicked)
-			panic(fmt.Sprintf("BUG: a change of the catalog has panicked: %v", p))
+			panic(fmt.Sprintf("BUG: a catalog change panicked: %v", p))
 		}
 	}()
 	for p := c.take(t); p != nil; p = c.take(t) {
@@ -102,7 +102,7 @@ func (c *committer) leadLocked() {
 			before := len(t.changes)
 			p.onStaged = before > 0
 			if p.err = p.evaluate(t); p.err != nil && len(t.changes) != before {
-				panic("BUG: a refused proposal changed the catalog: " + p.err.Error())
+				panic("BUG: a rejected proposal changed the catalog: " + p.err.Error())
 			}
 		}
 	}

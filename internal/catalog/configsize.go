@@ -35,7 +35,7 @@ func longValueBytes(configs map[string]string) (total int) {
 // checkLongValues rejects new settings of a topic that would exceed longValuesBytesMax. Shrinking is always allowed.
 func checkLongValues(s *state, current, next map[string]string) error {
 	if more := longValueBytes(next) - longValueBytes(current); more > 0 && s.longValueBytes+more > longValuesBytesMax {
-		return Refuse(ErrPolicyViolation, "Topic configuration values of more than %d bytes can take %d bytes in total.", shortValueBytes, longValuesBytesMax)
+		return Refuse(ErrPolicyViolation, "Topic configuration values longer than %d bytes are limited to %d bytes in total across all topics.", shortValueBytes, longValuesBytesMax)
 	}
 	return nil
 }

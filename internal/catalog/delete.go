@@ -97,7 +97,7 @@ func (c *Catalog) setStraysAsideLocked(names []string) error {
 		if err := c.o.FS.Rename(filepath.Join(c.o.Dir, name), filepath.Join(c.o.Dir, aside)); err != nil {
 			return err
 		}
-		c.o.Logger.Warn("catalog: a directory of no known topic was renamed and stays; delete it if nobody misses its records",
+		c.o.Logger.Warn("renamed a partition directory that belongs to no known topic; delete it if you do not need its records",
 			"dir", filepath.Join(c.o.Dir, name), "now", filepath.Join(c.o.Dir, aside))
 		moved = true
 	}

@@ -38,7 +38,7 @@ var (
 	// lost what it had acknowledged.
 	ErrCorrupt = errors.New("catalog: corrupt")
 	// ErrForeignDirectory says that a directory holds something but no catalog: it is not ours to write to, or the catalog was lost.
-	ErrForeignDirectory = errors.New("not an empty directory, and not one of Ottla's")
+	ErrForeignDirectory = errors.New("the directory is neither empty nor an Ottla data directory")
 	// ErrStale says that somebody else changed the catalog first (compare-and-swap of the revision).
 	ErrStale = errors.New("catalog: revision is stale")
 	// ErrBroken says that an earlier fsync of the change log failed: nothing is written until the next start.

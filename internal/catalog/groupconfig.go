@@ -46,8 +46,8 @@ const (
 	groupSession   = "session.timeout.ms"
 	groupHeartbeat = "heartbeat.interval.ms"
 
-	noShareGroups   = " This broker has no share groups."
-	noStreamsGroups = " This broker has no streams groups."
+	noShareGroups   = " Has no effect: share groups are not supported."
+	noStreamsGroups = " Has no effect: streams groups are not supported."
 )
 
 // groupKinds are what the keys of a group begin with, in the order in which Kafka checks them.
@@ -69,29 +69,29 @@ func groupNumber(name string, def, min, low, high int64, doc string) groupKey {
 // have no effect, as at a Kafka whose features share.version and streams.version are 0: it takes them too.
 var groupKeys = []groupKey{
 	groupNumber("consumer.heartbeat.interval.ms", 5000, 1, 5000, 15000,
-		"Time from one heartbeat to the next, as members of the group are told. Consumer protocol."),
+		"Heartbeat interval for the group's members. Applies to the consumer group protocol."),
 	groupNumber("consumer.session.timeout.ms", 45000, 1, 45000, 60000,
-		"Time without a heartbeat after which a member of the group is given up. Consumer protocol."),
+		"Time without a heartbeat after which a member is removed from the group. Applies to the consumer group protocol."),
 	assignmentInterval("consumer.assignment.interval.ms", "0",
-		"Time from one assignment of the group to the next, at least. A large group waits up to a second anyway. Consumer protocol."),
-	groupNumber("share.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Time from one heartbeat to the next."+noShareGroups),
-	groupNumber("share.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is given up."+noShareGroups),
-	groupNumber("share.record.lock.duration.ms", 30000, 1000, 15000, 60000, "Time for which a record is given to a consumer."+noShareGroups),
-	groupNumber("share.delivery.count.limit", 5, 2, 2, 10, "How often a record is given to a consumer at most."+noShareGroups),
-	groupNumber("share.partition.max.record.locks", 2000, 100, 100, 4000, "Records of a partition that are given to consumers at the same time."+noShareGroups),
-	assignmentInterval("share.assignment.interval.ms", "1000", "Time from one assignment to the next, at least."+noShareGroups),
-	groupNumber("streams.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Time from one heartbeat to the next."+noStreamsGroups),
-	groupNumber("streams.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is given up."+noStreamsGroups),
+		"Minimum time between two partition assignments. A large group may wait up to a second regardless. Applies to the consumer group protocol."),
+	groupNumber("share.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Heartbeat interval for the group's members."+noShareGroups),
+	groupNumber("share.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is removed."+noShareGroups),
+	groupNumber("share.record.lock.duration.ms", 30000, 1000, 15000, 60000, "How long a consumer holds the lock on a record."+noShareGroups),
+	groupNumber("share.delivery.count.limit", 5, 2, 2, 10, "Maximum number of delivery attempts for a record."+noShareGroups),
+	groupNumber("share.partition.max.record.locks", 2000, 100, 100, 4000, "Maximum number of locked records per partition."+noShareGroups),
+	assignmentInterval("share.assignment.interval.ms", "1000", "Minimum time between two assignments."+noShareGroups),
+	groupNumber("streams.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Heartbeat interval for the group's members."+noStreamsGroups),
+	groupNumber("streams.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is removed."+noStreamsGroups),
 	{name: "streams.num.standby.replicas", typ: TypeInt, def: "0", synonym: "group.streams.num.standby.replicas",
-		high: bound{"group.streams.max.standby.replicas", 2}, doc: "Standby copies of each task." + noStreamsGroups},
-	assignmentInterval("streams.assignment.interval.ms", "1000", "Time from one assignment to the next, at least."+noStreamsGroups),
+		high: bound{"group.streams.max.standby.replicas", 2}, doc: "Number of standby replicas for each task." + noStreamsGroups},
+	assignmentInterval("streams.assignment.interval.ms", "1000", "Minimum time between two assignments."+noStreamsGroups),
 	{name: "streams.initial.rebalance.delay.ms", typ: TypeInt, def: "3000", synonym: "group.streams.initial.rebalance.delay.ms",
 		doc: "Time that the first rebalance of a new group waits for more members." + noStreamsGroups},
 	{name: "share.auto.offset.reset", typ: TypeString, def: "latest", check: checkShareReset,
-		doc: "Where a partition begins for the group: earliest, latest, or by_duration: and an ISO 8601 duration before now." + noShareGroups},
+		doc: "Where the group starts to read a partition: earliest, latest, or by_duration: followed by an ISO 8601 duration." + noShareGroups},
 	{name: "share.isolation.level", typ: TypeString, def: "read_uncommitted", choices: []string{"read_committed", "read_uncommitted"},
-		doc: "Whether records of open and aborted transactions are given to consumers." + noShareGroups},
-	{name: "share.renew.acknowledge.enable", typ: TypeBoolean, def: "true", doc: "Whether consumers may ask for more time." + noShareGroups},
+		doc: "Whether consumers receive records of open and aborted transactions." + noShareGroups},
+	{name: "share.renew.acknowledge.enable", typ: TypeBoolean, def: "true", doc: "Whether consumers may renew the lock on a record." + noShareGroups},
 }
 
 func assignmentInterval(name, def, doc string) groupKey {
@@ -219,9 +219,9 @@ func (c *Catalog) groupAlteration(s *state, r *ResourceChange, replace bool) (ch
 func checkGroupRoom(s *state, name string, current, next map[string]string) error {
 	switch bytes := s.groupBytes - groupConfigBytes(name, current) + groupConfigBytes(name, next); {
 	case current == nil && len(next) > 0 && len(s.groups) >= GroupConfigsMax:
-		return Refuse(ErrPolicyViolation, "At most %d groups can have a configuration of their own.", GroupConfigsMax)
+		return Refuse(ErrPolicyViolation, "At most %d groups can have configuration overrides.", GroupConfigsMax)
 	case bytes > GroupConfigBytesMax && bytes > s.groupBytes:
-		return Refuse(ErrPolicyViolation, "The configurations of groups can take %d bytes at most.", GroupConfigBytesMax)
+		return Refuse(ErrPolicyViolation, "Group configurations are limited to %d bytes in total.", GroupConfigBytesMax)
 	}
 	return nil
 }

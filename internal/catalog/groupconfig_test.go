@@ -156,7 +156,7 @@ func TestGroupConfigRefusals(t *testing.T) {
 		{"g", ConfigChange{"cleanup.policy", OpSubtract, &value}, ErrInvalidConfig, "Can't SUBTRACT to key cleanup.policy because its type is not LIST."},
 		{"g", ConfigChange{session, OpSet, nil}, ErrInvalidRequest, "Null value not supported for : consumer.session.timeout.ms"},
 		{"g", ConfigChange{"foo", OpDelete, nil}, nil, ""},
-		{strings.Repeat("g", 32768), ConfigChange{session, OpSet, &value}, ErrInvalidRequest, "The name of a group can have 32767 bytes, not 32768."},
+		{strings.Repeat("g", 32768), ConfigChange{session, OpSet, &value}, ErrInvalidRequest, "A group name can be at most 32767 bytes long, but this one has 32768."},
 	} {
 		if err := one(x.name, x.change)[0]; (x.kind == nil) != (err == nil) || err != nil && (!errors.Is(err, x.kind) || err.Error() != x.message) {
 			t.Errorf("%.9s: got %v", x.name, err)

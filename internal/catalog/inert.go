@@ -22,7 +22,7 @@ var inertBrokerKeys = func() map[string]StaticConfig {
 	add(TypeLong, 0, noReplication,
 		"leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second")
 	add(TypeInt, 1, noReplication, "num.replica.fetchers")
-	add(TypeInt, 1, "Has no effect: the broker has no pools of threads.",
+	add(TypeInt, 1, "Has no effect: the broker does not use thread pools.",
 		"background.threads", "num.io.threads", "num.network.threads", "num.recovery.threads.per.data.dir")
 	add(TypeBoolean, 0, oneFormat, "log.message.downconversion.enable")
 	return keys

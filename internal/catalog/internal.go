@@ -8,7 +8,7 @@ import "errors"
 // concurrent use; the topic exists, durably, when it returns nil.
 func (c *Catalog) EnsureInternalTopic(spec TopicSpec) error {
 	if !IsInternal(spec.Name) {
-		panic("BUG: " + spec.Name + " is no internal topic")
+		panic("BUG: " + spec.Name + " is not an internal topic")
 	}
 	if _, found := c.Topic(spec.Name); found {
 		return nil

@@ -157,7 +157,7 @@ func (c *Catalog) endAttemptLocked(d *deletion) {
 		})
 	}
 	if err != nil && !errors.Is(err, ErrClosed) {
-		c.o.Logger.Warn("catalog: removing a deleted topic failed, trying again later", "topic", d.topic.Name, "err", err)
+		c.o.Logger.Warn("failed to remove the data of a deleted topic; will retry", "topic", d.topic.Name, "err", err)
 	}
 	c.live.Lock()
 	if d.err = err; err != nil {

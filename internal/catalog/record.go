@@ -177,7 +177,7 @@ func (d *decoder) settings() []setting {
 		case flag[0] == 1:
 			s.value = d.string()
 		default:
-			d.fail("flag of a setting")
+			d.fail("invalid flag in a setting")
 		}
 		out = append(out, s)
 	}

@@ -115,7 +115,7 @@ func (s *state) apply(c *change) error {
 	case kindTopicConfig:
 		t := s.topics[c.id]
 		if t == nil {
-			return fmt.Errorf("%w: configuration of unknown topic %s", ErrCorrupt, formatID(c.id))
+			return fmt.Errorf("%w: configuration change for unknown topic %s", ErrCorrupt, formatID(c.id))
 		}
 		s.longValueBytes -= longValueBytes(t.configs)
 		t.configs = applySettings(t.configs, c.settings)
@@ -172,7 +172,7 @@ func (s *state) createTopic(c *change) error {
 func (s *state) addPartitions(c *change) error {
 	t := s.topics[c.id]
 	if t == nil {
-		return fmt.Errorf("%w: partitions of unknown topic %s", ErrCorrupt, formatID(c.id))
+		return fmt.Errorf("%w: partitions added to unknown topic %s", ErrCorrupt, formatID(c.id))
 	}
 	if err := s.useNumbers(c); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (s *state) addPartitions(c *change) error {
 // deleted topics, after a compaction), but never repeat; topics are written in the order of their numbers.
 func (s *state) useNumbers(c *change) error {
 	if c.count <= 0 || c.num < 1 || c.num > math.MaxInt64-uint64(c.count) || s.count+int(c.count) > partitionsHardMax {
-		return fmt.Errorf("%w: %d partitions from number %d", ErrCorrupt, c.count, c.num)
+		return fmt.Errorf("%w: invalid range of %d partitions starting at internal number %d", ErrCorrupt, c.count, c.num)
 	}
 	if c.num < s.nextNum {
 		return fmt.Errorf("%w: internal number %d used twice", ErrCorrupt, c.num)
@@ -214,7 +214,7 @@ func (s *state) deleteTopic(c *change) error {
 
 func (s *state) reserve(c *change) error {
 	if c.end <= c.pid || c.pid < s.pidEnd {
-		return fmt.Errorf("%w: producer ids [%d, %d) after %d", ErrCorrupt, c.pid, c.end, s.pidEnd)
+		return fmt.Errorf("%w: producer id block [%d, %d) is empty or starts before the previous block's end, %d", ErrCorrupt, c.pid, c.end, s.pidEnd)
 	}
 	s.pidEnd = c.end
 	// A clone: readers may hold the old slice.
@@ -225,7 +225,7 @@ func (s *state) reserve(c *change) error {
 func (s *state) checkMarks(marks []pidstore.IssueMark) error {
 	ascending := slices.IsSortedFunc(marks, func(a, b pidstore.IssueMark) int { return cmp.Compare(a.PID, b.PID) })
 	if len(marks) == 0 || !ascending || marks[len(marks)-1].PID >= s.pidEnd {
-		return fmt.Errorf("%w: %d issue marks below producer id %d", ErrCorrupt, len(marks), s.pidEnd)
+		return fmt.Errorf("%w: the list of %d producer id allocation times is empty, unsorted or not below the next free id, %d", ErrCorrupt, len(marks), s.pidEnd)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (c *Catalog) SetEntries(t Table, entries []Entry) error {
 	step := 0
 	for _, e := range entries {
 		if len(e.Key) > stringBytesMax || len(e.Value) > stringBytesMax {
-			return Refuse(ErrInvalidRequest, "An entry can take %d bytes at most.", stringBytesMax)
+			return Refuse(ErrInvalidRequest, "The key and value of a stored user, ACL or quota are each limited to %d bytes.", stringBytesMax)
 		}
 		step += len(e.Key) + len(e.Value)
 	}
@@ -77,9 +77,9 @@ func (c *Catalog) SetEntries(t Table, entries []Entry) error {
 		}
 		switch {
 		case added > 0 && len(x.tables[t])+added > TableEntriesMax:
-			return Refuse(ErrPolicyViolation, "There can be %d entries at most.", TableEntriesMax)
+			return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d entries.", TableEntriesMax)
 		case bytes > 0 && x.tableBytes[t]+bytes > TableBytesMax:
-			return Refuse(ErrPolicyViolation, "All entries together can take %d bytes at most.", TableBytesMax)
+			return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d bytes in total.", TableBytesMax)
 		}
 		for some := range slices.Chunk(entries, tableChangeMax) {
 			settings := make([]setting, len(some))

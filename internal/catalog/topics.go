@@ -127,7 +127,7 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 		return change{}, Refuse(ErrInvalidTopicName, "Topic '%s' collides with existing topic: %s", spec.Name, other)
 	}
 	if s.deletingNames[spec.Name] > 0 {
-		return change{}, fmt.Errorf("topic %s of the same name is still being deleted", spec.Name)
+		return change{}, fmt.Errorf("an earlier topic named %s is still being deleted", spec.Name)
 	}
 	if err := checkNullConfigs(spec.Configs); err != nil {
 		return change{}, err
@@ -161,11 +161,11 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 
 func checkTotal(s *state, more int32) error {
 	if s.dying > DeletedPartitionsMax {
-		return Refuse(ErrDeletionsPending, "%d partitions of deleted topics are still being removed, more than %d: try again later.",
+		return Refuse(ErrDeletionsPending, "%d partitions of deleted topics are still being removed, which exceeds the limit of %d. Try again later.",
 			s.dying, DeletedPartitionsMax)
 	}
 	if s.count+int(more) > PartitionsMax {
-		return Refuse(ErrPolicyViolation, "The broker has %d partitions and takes at most %d: %d more are too many.",
+		return Refuse(ErrPolicyViolation, "The broker has %d partitions and allows at most %d, so it cannot add %d more.",
 			s.count, PartitionsMax, more)
 	}
 	return nil
