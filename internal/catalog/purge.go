@@ -174,7 +174,7 @@ func (c *Catalog) ResumeDeletions() {
 	failed := c.live.deletions.failed
 	c.live.deletions.failed = nil
 	for _, d := range failed {
-		if c.live.deletions.byID[d.topic.ID] == d { // otherwise a retry by awaitDeletions has completed it
+		if c.live.deletions.byID[d.topic.ID] == d { // skip deletions that an earlier retry has completed
 			c.resumeLocked(d)
 		}
 	}

@@ -224,7 +224,7 @@ func (n *Node) openACLs() error {
 	}
 	supers, anyIfNone := n.config.SuperUsers(), n.config.Bool("allow.everyone.if.no.acl.found")
 	n.rules = acl.NewAuthorizer(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
-	for _, principal := range n.logins.SuperUsers() { // these are super users only while the user exists
+	for _, principal := range n.logins.SuperUsers() { // unlike super.users, this is revoked if the user is deleted
 		n.rules.SetSuperUser(principal, true)
 		supers = append(supers, principal)
 	}

@@ -54,7 +54,7 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 			m.started()
 		}
 		if !listened && now.Sub(seen) > 2*heartbeatInterval && errors.Is(m.o.Listens(ctx, last.Address), syscall.ECONNREFUSED) && last.State == Serves && !m.isDrained(ctx) {
-			// This happens, for example, when the cluster restarts after all brokers were killed.
+			// The owner died before this broker could probe it, as when the whole cluster was killed.
 			m.reason = "the serving broker refuses connections and sends no heartbeats"
 			return last, nil
 		}

@@ -49,11 +49,11 @@ func (m *member) startHeartbeats(ctx context.Context) (stop func()) {
 // heartbeatLoop writes this broker's entry periodically and after each state change. It never waits long for any other
 // request, because a broker whose heartbeats stop is replaced.
 func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
-	var overwritten time.Time // when the entry was last found overwritten by a duplicate that must exit
+	var overwritten time.Time // when findDuplicate last returned otherExits
 	for ctx.Err() == nil {
 		pause := heartbeatInterval
-		// The duplicate exits only after it has seen two heartbeats of this process, so write more often. If both wrote
-		// in lockstep and the duplicate wrote last, it would only ever read its own entry.
+		// A process with the same broker id exits only after it has seen two heartbeats of this process, so write more
+		// often. If both wrote in lockstep and the duplicate wrote last, it would only ever read its own entry.
 		if time.Since(overwritten) < 2*heartbeatInterval {
 			pause /= 2
 		}

@@ -235,7 +235,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning) }) })
 	}
 	v, err := volume.Open(ctx, o)
-	if errors.Is(err, volume.ErrNoCache) { // the directory was a valid copy at startup, so its marker was deleted since
+	if errors.Is(err, volume.ErrNoCache) { // the copy lost its marker file after startup, so it is safe to remove
 		if err = o.Local.RemoveAll(o.Dir); err == nil {
 			v, err = volume.Open(ctx, o)
 		}
@@ -281,7 +281,7 @@ func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 			asked = true
 			return nil
 		}
-		if epoch < owner.Epoch && owner.Process != 0 { // for example, only the log was restored from a backup
+		if epoch < owner.Epoch && owner.Process != 0 { // the entry is ahead of the log, as after a partial restore
 			m.stale[owner.ID] = owner
 		}
 		if m.known = epoch; m.owned > epoch {

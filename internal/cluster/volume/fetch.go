@@ -73,7 +73,7 @@ func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool
 	if cache {
 		f.lastFetch = span{off, off + int64(len(data))}
 		f.mu.Lock()
-		if f.drops == drops { // Otherwise data may be stale: the range may have been rewritten and evicted.
+		if f.drops == drops { // Do not cache after an eviction, because the range may have been rewritten.
 			f.fillLocked(local, data, off)
 		}
 		f.mu.Unlock()

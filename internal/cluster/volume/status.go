@@ -13,7 +13,7 @@ type Status struct {
 	Position uint64 `json:"position"` // the log position of the latest commit
 	Objects  int64  `json:"objects"`
 	Bytes    int64  `json:"bytes"`
-	LogBytes int64  `json:"log_bytes"` // the size of the log after the last checkpoint, which a takeover reads
+	LogBytes int64  `json:"log_bytes"` // the size of the objects in log/ that a takeover must read
 }
 
 // Last returns a Status with only Epoch and Position set. Both are 0 if the volume has never had an owner.
