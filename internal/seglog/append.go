@@ -73,7 +73,7 @@ func (l *Log) checkAppend(h *batch.Header, cfg *Config) error {
 		return fmt.Errorf("%w: %w", batch.ErrInvalidRecord, err)
 	}
 	if h.BaseOffset > math.MaxInt64-int64(h.LastOffsetDelta)-1 {
-		return fmt.Errorf("%w: offset %d cannot grow", ErrOffsetOutOfRange, h.BaseOffset)
+		return fmt.Errorf("%w: offset %d would overflow", ErrOffsetOutOfRange, h.BaseOffset)
 	}
 	return nil
 }

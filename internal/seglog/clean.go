@@ -39,7 +39,7 @@ const (
 )
 
 // errStale says that the log has dropped a segment that was being cleaned.
-var errStale = errors.New("seglog: segment is gone")
+var errStale = errors.New("seglog: segment was deleted during compaction")
 
 // ErrMapTooSmall says that not one record fits into the offset map.
 var ErrMapTooSmall = errors.New("seglog: offset map is too small")
@@ -189,7 +189,7 @@ func (l *Log) endCleaning() {
 
 func (l *Log) cleanStopped() error {
 	if l.stopClean.Load() || l.closed.Load() {
-		return fmt.Errorf("%w: clean %s", ErrClosed, l.name)
+		return fmt.Errorf("%w: compact %s", ErrClosed, l.name)
 	}
 	return l.store.Offline()
 }
@@ -206,7 +206,7 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanStats, error) {
 		err = nil // retention was faster; the next cleaning sees what is left
 	}
 	if err != nil {
-		err = fmt.Errorf("clean %s: %w", l.name, err)
+		err = fmt.Errorf("compact %s: %w", l.name, err)
 	}
 	return c.stats, err
 }

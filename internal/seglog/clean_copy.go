@@ -49,7 +49,7 @@ func (c *cleaning) eachBatch(s *segment, fn func(batch.Batch) error) error {
 			if errors.Is(err, ErrCorrupt) {
 				err = cmp.Or(s.verifyAt(at, s.size), err)
 			}
-			return fmt.Errorf("segment %d at %d: %w", s.base, at, err)
+			return fmt.Errorf("segment %d at byte %d: %w", s.base, at, err)
 		}
 		if err := fn(b); err != nil {
 			return err
@@ -131,7 +131,7 @@ func (c *cleaning) roomFor(group []*segment) error {
 	}
 	free, err := s.fs.FreeBytes(s.dir)
 	if err == nil && free < bytes {
-		return fmt.Errorf("%w: %d bytes free in %s, cleaning needs %d", ErrDiskFull, free, s.dir, bytes)
+		return fmt.Errorf("%w: %d bytes free in %s, compaction needs %d", ErrDiskFull, free, s.dir, bytes)
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ type cleanWriter struct {
 func (w *cleanWriter) Add(h batch.Header, b []byte) error {
 	pos := w.size + int64(len(w.buf))
 	if pos+int64(len(b)) > cleanedBytesMax {
-		return fmt.Errorf("%w: the cleaned segment would have more than %d bytes", ErrIO, cleanedBytesMax)
+		return fmt.Errorf("%w: the compacted segment would exceed %d bytes", ErrIO, cleanedBytesMax)
 	}
 	w.index.Add(&h, pos)
 	if w.buf == nil {
@@ -224,7 +224,7 @@ func (w *cleanWriter) flush() error {
 		err = io.ErrShortWrite
 	}
 	if err != nil {
-		return w.l.ioError("write a cleaned segment", err)
+		return w.l.ioError("write compacted segment", err)
 	}
 	w.size += int64(len(w.buf))
 	w.buf = w.buf[:0]
@@ -238,7 +238,7 @@ func (w *cleanWriter) finish() error {
 		return err
 	}
 	if err := w.f.Sync(); err != nil {
-		return w.l.ioError("fsync a cleaned segment", err)
+		return w.l.ioError("fsync compacted segment", err)
 	}
 	return nil
 }

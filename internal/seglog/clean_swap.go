@@ -34,7 +34,7 @@ func (l *Log) swap(c *cleanedSegment) error {
 	swapPath := l.path(logfile.SwapName(base, end))
 	if err := fsys.Rename(l.path(logfile.CleanedName(base)), swapPath); err != nil {
 		_ = fsys.Remove(swapPath) // in case: what is refused must not be finished later
-		return l.ioError("rename a cleaned segment", err)
+		return l.ioError("rename compacted segment", err)
 	}
 	if err := fsys.SyncDir(l.dir); err != nil {
 		return l.store.fail(fmt.Errorf("fsync directory %s: %w", l.dir, err))
@@ -45,7 +45,7 @@ func (l *Log) swap(c *cleanedSegment) error {
 		s.freeze()
 	}
 	if err := l.finishSwap(c.old, base, end); err != nil {
-		return l.store.fail(fmt.Errorf("put a cleaned segment of %s in its place: %w", l.name, err))
+		return l.store.fail(fmt.Errorf("install compacted segment of %s: %w", l.name, err))
 	}
 	l.publishCleaned(c, end)
 	l.writeTxnIndexes(false)
@@ -152,7 +152,7 @@ func (l *Log) createCleaned(base int64) (disk.File, error) {
 	}
 	f, err := l.store.fs.Create(l.path(logfile.CleanedName(base)))
 	if err != nil {
-		return nil, l.ioError("create a cleaned segment", err)
+		return nil, l.ioError("create compacted segment", err)
 	}
 	return f, nil
 }

@@ -372,7 +372,7 @@ func (s *Store) fail(err error) error {
 	if first {
 		s.metrics.Offline.Set(1)
 		if s.retriesStopped() && disk.NoSpaceLeft(err) {
-			s.logger.Warn("the disk is full: the stop leaves to the next start what could not be written", "dir", s.dir)
+			s.logger.Warn("disk full during shutdown; the next startup recovers acknowledged records", "dir", s.dir)
 		} else {
 			if !s.ordered { // else the owner of the directory says what becomes of it
 				s.logger.Error("data directory is offline until restart", "dir", s.dir, "error", err)

@@ -112,7 +112,7 @@ func (l *Log) guard(name string, argument int64, run func() error) error {
 	}
 	l.store.metrics.DamageErrors.Inc()
 	if d.add(op, err, began, time.Now()) {
-		l.store.logger.Error("a partition is damaged in the store; requests that need the damaged data fail until the object is restored",
+		l.store.logger.Error("partition data in the store is corrupt or missing; requests that need it fail until the object is restored",
 			"partition", l.name, "operation", name, "error", err)
 	}
 	return err

@@ -28,8 +28,8 @@ const oldWhenWrittenMillis = 3_600_000
 
 // Hints for the warning about records that had already expired on arrival, one for each likely cause.
 const (
-	datedInSeconds = "are the records dated in seconds instead of milliseconds? message.timestamp.type=LogAppendTime has the broker date them"
-	copiedLate     = "old records were written, as by a copy or a replay: a larger retention.ms keeps them, and message.timestamp.type=LogAppendTime has the broker date them"
+	datedInSeconds = "the record timestamps appear to be in seconds instead of milliseconds; fix the producer, or set message.timestamp.type=LogAppendTime"
+	copiedLate     = "the records had already expired on arrival, as in a copy or a replay; to keep such records, raise retention.ms or set message.timestamp.type=LogAppendTime"
 	// secondsMax is one year in milliseconds. A Unix timestamp that was mistakenly given in seconds remains below it
 	// for centuries.
 	secondsMax = 365 * 24 * 3_600_000

@@ -34,7 +34,7 @@ func (s *segment) withIndex(suffix string, entryBytes int64, n int, fn func(f di
 	switch {
 	case s.replaced.Load(): // looked at after the open: the name is another segment's only after the mark
 		if f, n, err = s.frozen[suffix], -1, nil; f == nil {
-			return fmt.Errorf("%w: %s is another segment's by now", ErrCorrupt, s.path(suffix))
+			return fmt.Errorf("%w: %s was replaced by compaction", ErrCorrupt, s.path(suffix))
 		}
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: %s is missing", ErrCorrupt, s.path(suffix))

@@ -196,7 +196,7 @@ func (j *janitor) do(job unlinkJob) error {
 // removed tells the operator of what could not be removed.
 func (j *janitor) removed(name string, err error) error {
 	if err != nil {
-		j.s.logger.Warn("what was deleted cannot be removed and takes up space; it is tried again", "file", name, "error", err)
+		j.s.logger.Warn("failed to remove deleted data, which still uses disk space; will retry", "file", name, "error", err)
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func (s *Store) register(l *Log) error {
 		return fmt.Errorf("%w: store", ErrClosed)
 	}
 	if s.mu.logs[l.name] != nil {
-		return fmt.Errorf("%w: %s is open already", ErrClosed, l.name)
+		return fmt.Errorf("%w: %s is already open", ErrClosed, l.name)
 	}
 	s.mu.logs[l.name] = l
 	s.opening.Add(1)
@@ -67,7 +67,7 @@ func (s *Store) register(l *Log) error {
 // interrupted ends a recovery whose store is being closed: the next start finds the log as after a crash.
 func (r *recovery) interrupted() error {
 	if r.l.store.closed.Load() {
-		return fmt.Errorf("%w: store, while %s was being recovered", ErrClosed, r.l.name)
+		return fmt.Errorf("%w: recovery of %s interrupted by shutdown", ErrClosed, r.l.name)
 	}
 	return nil
 }
@@ -198,12 +198,12 @@ func (r *recovery) names() ([]string, error) {
 		}
 		again, err := logfile.FinishSwaps(r.l.store.lazyFS(), l.dir, names)
 		if err != nil {
-			return nil, l.ioError("put a cleaned segment in its place", err)
+			return nil, l.ioError("install compacted segment", err)
 		}
 		if !again {
 			return names, nil
 		}
-		l.store.logger.Info("put a cleaned segment in its place", "partition", l.name)
+		l.store.logger.Info("completed an interrupted compaction", "partition", l.name)
 	}
 }
 
@@ -214,7 +214,7 @@ func (r *recovery) startAndTrust() error {
 	s, err := logfile.ReadStart(l.store.fs, l.path(logfile.StartFileName))
 	if err = l.textDamage(logfile.StartFileName, err); errors.Is(err, ErrCorrupt) {
 		r.startLost = true
-		l.store.logger.Error("the log start is lost: the log starts at its first segment, and consumers may see deleted records again",
+		l.store.logger.Error("the log start offset is lost because its file is corrupt; the log now starts at its first segment, and consumers may see deleted records again",
 			"partition", l.name, "file", l.path(logfile.StartFileName), "error", err)
 	} else if err != nil {
 		return err
@@ -262,7 +262,7 @@ func (r *recovery) segments(names []string) error {
 			return l.ioError("stat", err)
 		}
 		if info.Size > math.MaxInt32 {
-			return fmt.Errorf("%w: segment %d has %d bytes", ErrCorrupt, base, info.Size)
+			return fmt.Errorf("%w: segment %d is too large (%d bytes)", ErrCorrupt, base, info.Size)
 		}
 		l.mu.segments = append(l.mu.segments, newSegment(l, base, info.Size, true))
 	}

@@ -157,7 +157,7 @@ func (l *Log) readView(dst []byte, v view, offset int64, bytesMax int, atLeastOn
 	}
 	whole, last, err := wholeBatches(dst[n:], l.store.ordered)
 	if err != nil && whole == 0 {
-		return dst[:n], fmt.Errorf("%s: segment %d at %d: %w", l.name, v.s.base, pos, v.s.batchDamage(pos, pos+h.Size(), err))
+		return dst[:n], fmt.Errorf("%s: segment %d at byte %d: %w", l.name, v.s.base, pos, v.s.batchDamage(pos, pos+h.Size(), err))
 	} else if err != nil {
 		_ = v.s.verifyAt(pos+int64(whole), v.limit) // a volume must not keep or copy the damaged bytes
 	}
@@ -174,7 +174,7 @@ func wholeBatches(b []byte, verify bool) (n int, last int64, err error) {
 		}
 		if err == nil && n > 0 && h.BaseOffset <= last {
 			// No checksum covers the base offset: a damaged one must not send a consumer back.
-			err = fmt.Errorf("offset %d after %d", h.BaseOffset, last)
+			err = fmt.Errorf("offset %d is out of order after %d", h.BaseOffset, last)
 		}
 		if err != nil {
 			return n, last, fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -304,7 +304,7 @@ func (l *Log) reindexClosed(s *segment) error {
 		return fmt.Errorf("%w: %s", ErrClosed, l.name)
 	}
 	if s.replaced.Load() {
-		return fmt.Errorf("%w: the index of segment %d of %s is another's by now", ErrCorrupt, s.base, l.name)
+		return fmt.Errorf("%w: the index of segment %d of %s was replaced by compaction", ErrCorrupt, s.base, l.name)
 	}
 	l.mu.Lock()
 	size := s.size

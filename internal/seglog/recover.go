@@ -24,7 +24,7 @@ func (r *recovery) repairTail() error {
 	if first := l.mu.segments[0]; first.base > max(r.fileStart, r.trust.Offset) && !r.startLost {
 		// The log start file is durable before a segment is unlinked, so what is missing here is the unsynced data of a
 		// power loss, and what was written after it goes too.
-		if err := r.removeFrom(0, "the segments before it are missing"); err != nil {
+		if err := r.removeFrom(0, "earlier segments are missing"); err != nil {
 			return err
 		}
 		r.start = r.fileStart
@@ -38,7 +38,7 @@ func (r *recovery) repairTail() error {
 	for ; i < len(l.mu.segments); i++ {
 		s := l.mu.segments[i]
 		if s.base != expected && pos == 0 && !r.holeAllowed(expected, s.base) {
-			return r.removeFrom(i, fmt.Sprintf("segment %d does not follow offset %d", s.base, expected))
+			return r.removeFrom(i, fmt.Sprintf("segment %d does not start at the expected offset %d", s.base, expected))
 		}
 		valid, next, err := r.checkSegment(s, pos, expected)
 		if err != nil {
@@ -50,7 +50,7 @@ func (r *recovery) repairTail() error {
 		torn := s.size > valid
 		s.resize(valid)
 		if torn {
-			return r.removeFrom(i+1, fmt.Sprintf("segment %d is torn at %d", s.base, valid))
+			return r.removeFrom(i+1, fmt.Sprintf("segment %d has a torn write at byte %d", s.base, valid))
 		}
 		expected, pos = next, 0
 	}
@@ -224,7 +224,7 @@ func (r *recovery) makeDurable(s *segment, from, valid int64) error {
 			return r.l.ioError("cut", err)
 		}
 		r.l.store.metrics.TruncatedBytes.Add(float64(s.size - valid))
-		r.l.store.logger.Info("cut off the end of a log that an unclean stop left in pieces", "partition", r.l.name, "segment", s.base, "position", valid, "bytes", s.size-valid)
+		r.l.store.logger.Info("truncated an incomplete write at the end of a log after an unclean shutdown", "partition", r.l.name, "segment", s.base, "position", valid, "bytes", s.size-valid)
 	}
 	if err := rewrite(f, from, valid); err != nil {
 		return r.l.ioError("rewrite", err)
@@ -259,7 +259,7 @@ func rewrite(f disk.File, from, to int64) error {
 func (r *recovery) removeFrom(i int, why string) error {
 	l := r.l
 	for _, s := range l.mu.segments[i:] {
-		l.store.logger.Info("removing a segment that an unclean stop left without what was before it", "partition", l.name, "segment", s.base, "bytes", s.size, "reason", why)
+		l.store.logger.Info("removing a segment during recovery from an unclean shutdown", "partition", l.name, "segment", s.base, "bytes", s.size, "reason", why)
 		l.store.metrics.TruncatedBytes.Add(float64(s.size))
 		l.store.files.closeFile(s)
 		if err := r.remove(logfile.SegmentName(s.base, logfile.LogSuffix)); err != nil {
@@ -314,7 +314,7 @@ func (r *recovery) holdOffsets() error {
 	next := max(r.trust.Offset, r.start)
 	r.tellMissing(r.end, next)
 	if n := len(l.mu.segments) - 1; l.mu.segments[n].size == 0 {
-		if err := r.removeFrom(n, "it is empty"); err != nil {
+		if err := r.removeFrom(n, "the segment is empty"); err != nil {
 			return err
 		}
 	} else if l.store.ordered { // the segment is closed now, and its indexes may lack entries or have too many
@@ -336,7 +336,7 @@ func (r *recovery) tellMissing(from, to int64, where ...any) {
 		return
 	}
 	r.l.store.metrics.MissingOffsets.Add(float64(to - from))
-	r.l.store.logger.Error("acknowledged records are missing: the disk has lost them; a backup or their producers may have them",
+	r.l.store.logger.Error("acknowledged records are missing from the disk; restore a backup, or have the producers resend them",
 		append([]any{"partition", r.l.name, "from", from, "to", to}, where...)...)
 }
 
@@ -383,7 +383,7 @@ func (r *recovery) replaySegment(i int, from int64, epochsKnown bool) error {
 		at := sc.Pos
 		h, err := sc.Next()
 		if err == nil && h.BaseOffset < r.end {
-			err = fmt.Errorf("%w: batch of offset %d at %d, expected %d", ErrCorrupt, h.BaseOffset, at, r.end)
+			err = fmt.Errorf("%w: batch with offset %d at byte %d, expected offset %d", ErrCorrupt, h.BaseOffset, at, r.end)
 		}
 		if err == nil && l.store.ordered {
 			err = r.verify(sc, h)
@@ -432,7 +432,7 @@ func (r *recovery) replayBatch(sc *logfile.Scanner, h batch.Header, from int64) 
 		if !errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		r.l.store.logger.Error("a batch is damaged on the disk: consumers cannot read it; ottla check shows what else is damaged",
+		r.l.store.logger.Error("a batch on disk is corrupt, and consumers cannot read it; run ottla check to find all corrupt data",
 			"partition", r.l.name, "error", err)
 	}
 	if r.o.Replay == nil {
@@ -447,7 +447,7 @@ func (r *recovery) replayBatch(sc *logfile.Scanner, h batch.Header, from int64) 
 func (r *recovery) damaged(i int, pos int64, cause error) int64 {
 	l := r.l
 	s := l.mu.segments[i]
-	l.store.logger.Error("a batch is damaged on the disk: consumers cannot read it; ottla check shows what else is damaged",
+	l.store.logger.Error("a batch on disk is corrupt, and consumers cannot read it; run ottla check to find all corrupt data",
 		"partition", l.name, "file", s.path(logfile.LogSuffix), "position", pos, "error", cause)
 	if s.base == r.trust.SegmentBase && pos < r.trust.Position && r.trust.Position <= s.size {
 		l.store.metrics.MissingOffsets.Add(float64(max(0, r.trust.Offset-r.end)))

@@ -23,7 +23,7 @@ func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error
 		return logfile.JournalError(err)
 	}
 	if corrupt {
-		s.logger.Error("the journal is damaged: acknowledged records that only it had are lost; their producers may have them", "dir", s.dir, "records_left", len(records))
+		s.logger.Error("the journal is corrupt; some acknowledged records that were not yet in the segments are lost, and their producers must resend them", "dir", s.dir, "records_left", len(records))
 	}
 	logs := map[string][]logfile.Piece{}
 	for _, r := range records {
@@ -46,7 +46,7 @@ func (s *Store) replay(topicID func(log string) (id [16]byte, owned bool)) error
 	}
 	if len(records) > 0 {
 		if err := s.restore(logs, len(records)); err != nil {
-			return fmt.Errorf("%w: write the journal back: %w", ErrIO, err)
+			return fmt.Errorf("%w: replay the journal: %w", ErrIO, err)
 		}
 	}
 	if err := journal.Erase(s.fs, s.dir); err != nil {
@@ -105,7 +105,7 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 		return err
 	}
 	s.metrics.RecoveredBytes.Add(float64(bytes))
-	s.logger.Info("wrote the journal back", "dir", s.dir, "records", records, "files", files, "bytes", bytes)
+	s.logger.Info("replayed the journal", "dir", s.dir, "records", records, "files", files, "bytes", bytes)
 	return nil
 }
 
@@ -146,7 +146,7 @@ func writeBack(fsys disk.FS, dir string, base int64, pieces []logfile.Piece, log
 	for i := 0; i < len(pieces) && err == nil; i++ {
 		p := pieces[i]
 		if p.Position > size {
-			logger.Error("a record of the journal does not follow what its segment has: is the file an older copy?", "file", name, "bytes", size, "position", p.Position)
+			logger.Error("a segment is shorter than the journal expects, so its newest records cannot be recovered; the file may be from an older backup", "file", name, "bytes", size, "position", p.Position)
 			break
 		}
 		if _, err = f.WriteAt(p.Data, p.Position); err == nil {

@@ -76,9 +76,9 @@ func (s *Store) refreshFree() {
 		if !low { // a quota, or no room for names
 			says = append(says, "error", why)
 		}
-		s.logger.Error("the disk is full: nothing is appended until there is space; reads go on", says...)
+		s.logger.Error("the disk is full; appends are rejected until space is freed, but reads continue", says...)
 	default:
-		s.logger.Info("the disk has space again: appends go on", "dir", s.dir, "free_bytes", free)
+		s.logger.Info("the disk has space again; appends have resumed", "dir", s.dir, "free_bytes", free)
 	}
 }
 

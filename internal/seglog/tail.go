@@ -116,7 +116,7 @@ func (s *segment) lastEntries(t *tail, size int64) error {
 		}
 		e := logfile.DecodeTimeEntry(buf[:])
 		if e.Timestamp < 0 || s.base+int64(e.Rel) >= s.log.end.Load() {
-			return fmt.Errorf("%w: last entry (%d, %d) of %s", ErrCorrupt, e.Timestamp, e.Rel, s.path(logfile.TimeIndexSuffix))
+			return fmt.Errorf("%w: invalid last entry (%d, %d) in %s", ErrCorrupt, e.Timestamp, e.Rel, s.path(logfile.TimeIndexSuffix))
 		}
 		t.Max = batch.TimestampOffset{Timestamp: e.Timestamp, Offset: s.base + int64(e.Rel), LeaderEpoch: -1}
 		t.LastTime = e.Timestamp

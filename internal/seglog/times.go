@@ -110,7 +110,7 @@ func (l *Log) closedMax(s *segment) (batch.TimestampOffset, error) {
 			return logfile.NoMaximum, err
 		}
 		if e.Timestamp < 0 || int64(e.Rel) > int64(^uint32(0)>>1) {
-			return logfile.NoMaximum, fmt.Errorf("%w: time entry (%d, %d)", ErrCorrupt, e.Timestamp, e.Rel)
+			return logfile.NoMaximum, fmt.Errorf("%w: invalid time index entry (%d, %d)", ErrCorrupt, e.Timestamp, e.Rel)
 		}
 		return batch.TimestampOffset{Offset: s.base + int64(e.Rel), Timestamp: e.Timestamp, LeaderEpoch: -1}, nil
 	}
@@ -206,10 +206,10 @@ func eachRecord(f io.ReaderAt, at int64, h batch.Header, fn func(batch.Record) e
 	}
 	v, err := batch.ParseTrusted(b)
 	if err != nil {
-		return fmt.Errorf("%w: batch at %d: %w", ErrCorrupt, at, err)
+		return fmt.Errorf("%w: batch at byte %d: %w", ErrCorrupt, at, err)
 	}
 	if err := v.Records(fn); err != nil && !errors.Is(err, errFound) {
-		return fmt.Errorf("%w: batch at %d: %w", ErrCorrupt, at, err)
+		return fmt.Errorf("%w: batch at byte %d: %w", ErrCorrupt, at, err)
 	} else if err != nil {
 		return errFound
 	}

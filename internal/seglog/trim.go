@@ -70,7 +70,7 @@ func (l *Log) DeleteRecords(before int64) (newStart int64, err error) {
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
 	if committed := l.committed.Load(); before < 0 || before > committed {
-		return l.start.Load(), fmt.Errorf("%w: %d, committed %d", ErrOffsetOutOfRange, before, committed)
+		return l.start.Load(), fmt.Errorf("%w: %d, the high watermark is %d", ErrOffsetOutOfRange, before, committed)
 	}
 	if before <= l.start.Load() {
 		return l.start.Load(), nil
@@ -144,7 +144,7 @@ func (l *Log) Retain(now time.Time) (deletedSegments int, err error) {
 	}
 	defer l.trimMu.Unlock()
 	if l.closed.Load() {
-		return 0, fmt.Errorf("%w: retain %s", ErrClosed, l.name)
+		return 0, fmt.Errorf("%w: apply retention to %s", ErrClosed, l.name)
 	}
 	cfg, segments := l.config(), l.listed()
 	byTime, err := l.expired(segments, cfg, now)
