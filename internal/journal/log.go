@@ -30,14 +30,14 @@ const (
 
 // ErrRejected reports that the journal did not accept a record, so the caller must make the data durable by other
 // means. Later records may be accepted.
-var ErrRejected = errors.New("journal: record refused")
+var ErrRejected = errors.New("journal: record rejected")
 
 // Reasons for rejecting a record.
 var (
-	errTooLarge   = fmt.Errorf("%w: larger than a file", ErrRejected)
-	errFull       = fmt.Errorf("%w: no room before the next Release", ErrRejected)
-	errNoFiles    = fmt.Errorf("%w: there are no files, or no space for them", ErrRejected)
-	errNotWritten = fmt.Errorf("%w: it cannot be written", ErrRejected)
+	errTooLarge   = fmt.Errorf("%w: larger than a journal file", ErrRejected)
+	errFull       = fmt.Errorf("%w: no space until the next Release", ErrRejected)
+	errNoFiles    = fmt.Errorf("%w: the journal files are unavailable", ErrRejected)
+	errNotWritten = fmt.Errorf("%w: write failed", ErrRejected)
 )
 
 // Options configures a Log. All fields except FileBytes are required.
@@ -165,7 +165,7 @@ func (w *Log) createLocked() error {
 			w.mu.broken = true
 			_ = w.closeLocked()
 			w.o.Metrics.BackgroundErrors.Inc()
-			w.o.Logger.Warn("no journal until the next start: each commit syncs the files of its partitions and takes longer; look at the disk", "dir", w.o.Dir, "error", err)
+			w.o.Logger.Warn("failed to create the journal; writes remain durable but are slower; check the disk, then restart", "dir", w.o.Dir, "error", err)
 			return errNoFiles
 		}
 		w.mu.size[i] = min(w.mu.size[i]/block*block, w.o.FileBytes)
@@ -261,7 +261,7 @@ func (w *Log) warnOnce(err error) {
 	}
 	w.o.Metrics.BackgroundErrors.Inc()
 	if !disk.NoSpaceLeft(err) {
-		w.o.Logger.Warn("the journal cannot be written: each commit syncs the files of its partitions and takes longer; look at the disk", "dir", w.o.Dir, "error", err)
+		w.o.Logger.Warn("failed to write to the journal; writes remain durable but are slower; check the disk", "dir", w.o.Dir, "error", err)
 	}
 }
 

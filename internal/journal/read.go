@@ -18,7 +18,7 @@ var (
 	ErrVersion = errors.New("journal: unknown format version")
 	// ErrMixed reports that different processes wrote the two files. Each process erases both before it writes, so one
 	// file must have been restored from a copy.
-	ErrMixed = errors.New("journal: the files are of two runs")
+	ErrMixed = errors.New("journal: the two files are from different runs of the broker")
 )
 
 // Read returns the records of both files in the order in which they were written. corrupt reports that records are lost

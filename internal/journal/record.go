@@ -24,7 +24,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errRecord reports that the bytes are not a complete, valid record.
-var errRecord = errors.New("journal: not a record")
+var errRecord = errors.New("journal: invalid record")
 
 // Entry is a chunk of data with a key that identifies its destination.
 type Entry struct{ Key, Data []byte }
