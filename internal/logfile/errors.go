@@ -11,5 +11,5 @@ var (
 	// ErrVersion reports that a file has a newer format than this version supports.
 	ErrVersion = errors.New("seglog: unknown format version")
 	// ErrTopicID reports that a directory belongs to another topic of the same name.
-	ErrTopicID = errors.New("seglog: directory of another topic")
+	ErrTopicID = errors.New("seglog: directory belongs to another topic")
 )

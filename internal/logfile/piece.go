@@ -79,7 +79,7 @@ func DecodePieces(r journal.Record) (out []Piece, err error) {
 	}
 	for _, e := range entries {
 		if len(e.Key) < PieceKeyBytes {
-			return nil, fmt.Errorf("%w: key of %d bytes in the journal", ErrCorrupt, len(e.Key))
+			return nil, fmt.Errorf("%w: journal key is too short (%d bytes)", ErrCorrupt, len(e.Key))
 		}
 		p := Piece{
 			Log: string(e.Key[PieceKeyBytes:]), Base: int64(binary.BigEndian.Uint64(e.Key[16:])), Position: int64(binary.BigEndian.Uint64(e.Key[24:])),
@@ -98,7 +98,7 @@ func decodeOldPieces(r journal.Record) (out []Piece, err error) {
 	b := r.Body
 	next := func(n int) []byte {
 		if n > len(b) {
-			err, n = fmt.Errorf("%w: a record of the journal has %d bytes less than it needs", ErrCorrupt, n-len(b)), len(b)
+			err, n = fmt.Errorf("%w: journal record is %d bytes too short", ErrCorrupt, n-len(b)), len(b)
 		}
 		part := b[:n]
 		b = b[n:]
@@ -130,7 +130,7 @@ func decodeOldPieces(r journal.Record) (out []Piece, err error) {
 func checkPieces(pieces []Piece) error {
 	for _, p := range pieces {
 		if p.Log == "" || filepath.Base(p.Log) != p.Log || p.Log == "." || p.Log == ".." || p.Base < 0 || p.Position < 0 || p.Position > math.MaxInt32 {
-			return fmt.Errorf("%w: the journal speaks of %q, segment %d, position %d", ErrCorrupt, p.Log, p.Base, p.Position)
+			return fmt.Errorf("%w: invalid journal entry for log %q, segment %d, position %d", ErrCorrupt, p.Log, p.Base, p.Position)
 		}
 	}
 	return nil

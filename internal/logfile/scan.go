@@ -53,7 +53,7 @@ func (s *Scanner) Next() (batch.Header, error) {
 		return batch.Header{}, io.EOF
 	}
 	if s.end-s.Pos < batch.HeaderSize {
-		return batch.Header{}, fmt.Errorf("%w: %d bytes at %d, a batch header has %d", ErrCorrupt, s.end-s.Pos, s.Pos, batch.HeaderSize)
+		return batch.Header{}, fmt.Errorf("%w: only %d bytes remain at byte %d, a batch header needs %d", ErrCorrupt, s.end-s.Pos, s.Pos, batch.HeaderSize)
 	}
 	b, err := s.window(batch.HeaderSize)
 	if err != nil {
@@ -64,10 +64,10 @@ func (s *Scanner) Next() (batch.Header, error) {
 		err = CheckHeader(h)
 	}
 	if err != nil {
-		return h, fmt.Errorf("%w: at %d: %w", ErrCorrupt, s.Pos, err)
+		return h, fmt.Errorf("%w: at byte %d: %w", ErrCorrupt, s.Pos, err)
 	}
 	if h.Size() > s.end-s.Pos {
-		return h, fmt.Errorf("%w: batch of %d bytes at %d, only %d are there", ErrCorrupt, h.Size(), s.Pos, s.end-s.Pos)
+		return h, fmt.Errorf("%w: batch of %d bytes at byte %d is truncated to %d", ErrCorrupt, h.Size(), s.Pos, s.end-s.Pos)
 	}
 	s.last = h.Size()
 	s.Pos += h.Size()
@@ -77,7 +77,7 @@ func (s *Scanner) Next() (batch.Header, error) {
 // CheckHeader refuses what no batch of ours has.
 func CheckHeader(h batch.Header) error {
 	if h.BaseOffset < 0 || h.LastOffsetDelta < 0 || h.RecordCount < 0 || h.BaseOffset > math.MaxInt64-int64(h.LastOffsetDelta)-1 {
-		return fmt.Errorf("base offset %d, last offset delta %d, %d records", h.BaseOffset, h.LastOffsetDelta, h.RecordCount)
+		return fmt.Errorf("invalid batch header: base offset %d, last offset delta %d, %d records", h.BaseOffset, h.LastOffsetDelta, h.RecordCount)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ const controlBytesMax = 4 << 10
 func (s *Scanner) Whole(h batch.Header) (batch.Batch, error) {
 	start := s.Pos - h.Size()
 	if h.Size() > controlBytesMax {
-		return batch.Batch{}, fmt.Errorf("%w: control batch of %d bytes at %d, at most %d", ErrCorrupt, h.Size(), start, controlBytesMax)
+		return batch.Batch{}, fmt.Errorf("%w: control batch of %d bytes at byte %d exceeds the limit of %d", ErrCorrupt, h.Size(), start, controlBytesMax)
 	}
 	if start < s.at || s.Pos > s.at+int64(s.n) {
 		if err := ReadFull(s.f, (*s.buf)[:h.Size()], start); err != nil {
@@ -120,7 +120,7 @@ func (s *Scanner) Whole(h batch.Header) (batch.Batch, error) {
 	}
 	b, err := batch.Parse((*s.buf)[start-s.at : s.Pos-s.at])
 	if err != nil {
-		return batch.Batch{}, fmt.Errorf("%w: control batch at %d: %w", ErrCorrupt, start, err)
+		return batch.Batch{}, fmt.Errorf("%w: control batch at byte %d: %w", ErrCorrupt, start, err)
 	}
 	return b, nil
 }
@@ -143,7 +143,7 @@ func (s *Scanner) Verify(h batch.Header) error {
 		at += int64(len(chunk))
 	}
 	if sum != h.CRC {
-		return fmt.Errorf("%w: batch at %d: checksum %08x, stored %08x", ErrCorrupt, start, sum, h.CRC)
+		return fmt.Errorf("%w: batch at byte %d: checksum %08x, stored %08x", ErrCorrupt, start, sum, h.CRC)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func ReadFull(f io.ReaderAt, p []byte, at int64) error {
 	case n == len(p):
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
-		return fmt.Errorf("%w: %d of %d bytes at %d", ErrCorrupt, n, len(p), at)
+		return fmt.Errorf("%w: read only %d of %d bytes at byte %d", ErrCorrupt, n, len(p), at)
 	default:
 		return fmt.Errorf("%w: read: %w", ErrIO, err)
 	}

@@ -50,17 +50,17 @@ func EncodeEpochs(epochs []EpochStart) []byte {
 func DecodeEpochs(b []byte) ([]EpochStart, error) {
 	lines := strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
 	if len(lines) < 2 {
-		return nil, fmt.Errorf("%w: epoch file of %d lines", ErrCorrupt, len(lines))
+		return nil, fmt.Errorf("%w: epoch file has only %d lines", ErrCorrupt, len(lines))
 	}
 	version, err := strconv.Atoi(lines[0])
 	if err != nil {
-		return nil, fmt.Errorf("%w: epoch file version %.20q", ErrCorrupt, lines[0])
+		return nil, fmt.Errorf("%w: invalid epoch file version %.20q", ErrCorrupt, lines[0])
 	}
 	if version != 0 {
 		return nil, fmt.Errorf("%w: epoch file version %d, expected 0", ErrVersion, version)
 	}
 	if count, err := strconv.Atoi(lines[1]); err != nil || count != len(lines)-2 {
-		return nil, fmt.Errorf("%w: epoch file says %.20q entries, has %d", ErrCorrupt, lines[1], len(lines)-2)
+		return nil, fmt.Errorf("%w: epoch file declares %.20q entries, but contains %d", ErrCorrupt, lines[1], len(lines)-2)
 	}
 	var out []EpochStart
 	for _, line := range lines[2:] {
@@ -68,10 +68,10 @@ func DecodeEpochs(b []byte) ([]EpochStart, error) {
 		e, err1 := strconv.ParseInt(epoch, 10, 32)
 		o, err2 := strconv.ParseInt(offset, 10, 64)
 		if !ok || err1 != nil || err2 != nil || e < 0 || o < 0 {
-			return nil, fmt.Errorf("%w: epoch line %.60q", ErrCorrupt, line)
+			return nil, fmt.Errorf("%w: invalid epoch line %.60q", ErrCorrupt, line)
 		}
 		if n := len(out); n > 0 && (int32(e) <= out[n-1].Epoch || o < out[n-1].Offset) {
-			return nil, fmt.Errorf("%w: epoch line %.60q after (%d, %d)", ErrCorrupt, line, out[n-1].Epoch, out[n-1].Offset)
+			return nil, fmt.Errorf("%w: epoch line %.60q is out of order after (%d, %d)", ErrCorrupt, line, out[n-1].Epoch, out[n-1].Offset)
 		}
 		out = append(out, EpochStart{int32(e), o})
 	}
@@ -112,12 +112,12 @@ func DecodeMetadata(b []byte) (topicID [16]byte, err error) {
 		case ok && key == "topic_id":
 			id, err := base64.RawURLEncoding.DecodeString(value)
 			if err != nil || len(id) != len(topicID) {
-				return topicID, fmt.Errorf("%w: topic id %.40q", ErrCorrupt, value)
+				return topicID, fmt.Errorf("%w: invalid topic id %.40q", ErrCorrupt, value)
 			}
 			seenID = true
 			copy(topicID[:], id)
 		default:
-			return topicID, fmt.Errorf("%w: metadata line %.60q", ErrCorrupt, line)
+			return topicID, fmt.Errorf("%w: invalid metadata line %.60q", ErrCorrupt, line)
 		}
 	}
 	if !seenVersion || !seenID {
@@ -151,23 +151,23 @@ func EncodeStart(s StartFile) []byte {
 func DecodeStart(b []byte) (StartFile, error) {
 	var version int
 	if _, err := fmt.Fscanf(bytes.NewReader(b), "log-start-offset %d\n", &version); err != nil {
-		return StartFile{}, fmt.Errorf("%w: log start file does not begin as one", ErrCorrupt)
+		return StartFile{}, fmt.Errorf("%w: log start file has an invalid header", ErrCorrupt)
 	}
 	if version != startFileVersion && version != startFileVersionCleaned {
 		return StartFile{}, fmt.Errorf("%w: log start file version %d, expected at most %d", ErrVersion, version, startFileVersionCleaned)
 	}
 	i := bytes.LastIndex(b, []byte("crc32c "))
 	if i < 0 || string(b[i:]) != fmt.Sprintf("crc32c %08x\n", crc32.Checksum(b[:i], castagnoli)) {
-		return StartFile{}, fmt.Errorf("%w: log start file checksum", ErrCorrupt)
+		return StartFile{}, fmt.Errorf("%w: log start file checksum mismatch", ErrCorrupt)
 	}
 	var s StartFile
 	rest := bytes.NewReader(b[bytes.IndexByte(b, '\n')+1 : i])
 	if _, err := fmt.Fscanf(rest, "start %d\nrecovery %d\n", &s.Start, &s.Recovery); err != nil || s.Start < 0 || s.Recovery < 0 {
-		return StartFile{}, fmt.Errorf("%w: log start file offsets", ErrCorrupt)
+		return StartFile{}, fmt.Errorf("%w: log start file has invalid offsets", ErrCorrupt)
 	}
 	if version == startFileVersionCleaned {
 		if _, err := fmt.Fscanf(rest, "cleaned %d\nholes %d\n", &s.Cleaned, &s.Holes); err != nil || s.Cleaned < 0 || s.Holes < s.Cleaned {
-			return StartFile{}, fmt.Errorf("%w: log start file offsets of the cleaner", ErrCorrupt)
+			return StartFile{}, fmt.Errorf("%w: log start file has invalid compaction offsets", ErrCorrupt)
 		}
 	}
 	return s, nil
@@ -205,7 +205,7 @@ func CheckTopicID(fsys disk.FS, dir string, topicID [16]byte) (missing bool, err
 		return false, fmt.Errorf("%s: %w", name, err)
 	}
 	if found != topicID {
-		return false, fmt.Errorf("%w: %s is of topic %s, expected %s", ErrTopicID, dir, TopicIDString(found), TopicIDString(topicID))
+		return false, fmt.Errorf("%w: %s has topic id %s, expected %s", ErrTopicID, dir, TopicIDString(found), TopicIDString(topicID))
 	}
 	return false, nil
 }
