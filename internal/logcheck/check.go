@@ -148,7 +148,7 @@ func (c *Checked) run() error {
 	end := int64(-1)
 	for i, base := range c.bases {
 		if end >= 0 && base != end && !c.holeAllowed(end, base) {
-			c.report(logfile.SegmentName(base, logfile.LogSuffix), false, "segment starts at offset %d, the one before ends at %d", base, end)
+			c.report(logfile.SegmentName(base, logfile.LogSuffix), false, "segment starts at offset %d, but the previous one ends at %d", base, end)
 		}
 		next := int64(math.MaxInt64)
 		if i+1 < len(c.bases) {
@@ -162,7 +162,7 @@ func (c *Checked) run() error {
 		}
 	}
 	if end >= 0 && c.Start > end {
-		c.report(logfile.StartFileName, false, "log start %d is behind the log end %d", c.Start, end)
+		c.report(logfile.StartFileName, false, "log start %d is past the log end %d", c.Start, end)
 	}
 	return c.unlessUnreadable(logfile.EpochFileName, c.checkEpochs())
 }
@@ -177,7 +177,7 @@ func (c *Checked) names(names []string) {
 		case isSegment, name == logfile.EpochFileName, name == logfile.MetadataFileName, name == logfile.StartFileName:
 		case strings.HasSuffix(name, logfile.TempSuffix), strings.HasSuffix(name, logfile.CleanedSuffix):
 		default:
-			c.report(name, false, "not a file of a log")
+			c.report(name, false, "unexpected file in a partition directory")
 		}
 	}
 }
@@ -264,7 +264,7 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 			ix.finish(active)
 			return end, nil
 		case errors.Is(err, logfile.ErrCorrupt):
-			c.reportAt(name, pos, max(sc.Pos, pos+batch.HeaderSize), false, "%v; the %d bytes from there on cannot be checked", err, size-pos)
+			c.reportAt(name, pos, max(sc.Pos, pos+batch.HeaderSize), false, "%v; the remaining %d bytes cannot be checked", err, size-pos)
 			return -1, c.visitRest(sc)
 		case err != nil:
 			return 0, err
@@ -324,10 +324,10 @@ func openSized(fsys disk.FS, name string) (f disk.File, size int64, err error) {
 
 func (c *Checked) batch(name string, h batch.Header, pos, expected, base int64) {
 	if h.BaseOffset != expected && !c.holeAllowed(expected, h.BaseOffset) {
-		c.reportAt(name, pos, pos+batch.HeaderSize, false, "batch at %d has offset %d, expected %d", pos, h.BaseOffset, expected)
+		c.reportAt(name, pos, pos+batch.HeaderSize, false, "batch at byte %d has offset %d, expected %d", pos, h.BaseOffset, expected)
 	}
 	if h.LastOffset()-base > math.MaxInt32 {
-		c.report(name, false, "batch at %d ends at offset %d, too far from the segment's %d", pos, h.LastOffset(), base)
+		c.report(name, false, "batch at byte %d ends at offset %d, too far from the segment's base offset %d", pos, h.LastOffset(), base)
 	}
 	c.addEpoch(name, &h, pos)
 }
@@ -350,11 +350,11 @@ type indexChecker struct {
 // read loads both indexes of a segment of the given size.
 func (x *indexChecker) read(size int64) (err error) {
 	offsets := func(b []byte) []logfile.OffsetEntry { return logfile.ValidOffsets(b, size, math.MaxInt) }
-	if x.offsets, err = readIndex(x, logfile.IndexSuffix, logfile.OffsetEntryBytes, offsets, "does not ascend or is outside of the segment"); err != nil {
+	if x.offsets, err = readIndex(x, logfile.IndexSuffix, logfile.OffsetEntryBytes, offsets, "is out of order or points outside the segment"); err != nil {
 		return err
 	}
 	times := func(b []byte) []logfile.TimeEntry { return logfile.ValidTimes(b, math.MaxInt) }
-	x.times, err = readIndex(x, logfile.TimeIndexSuffix, logfile.TimeEntryBytes, times, "does not ascend")
+	x.times, err = readIndex(x, logfile.TimeIndexSuffix, logfile.TimeEntryBytes, times, "is out of order")
 	return err
 }
 
@@ -373,7 +373,7 @@ func readIndex[E any](x *indexChecker, suffix string, entryBytes int, valid func
 		return nil, x.c.unlessUnreadable(name, err)
 	}
 	if len(b)%entryBytes != 0 {
-		x.c.report(name, true, "%d bytes, not a multiple of %d", len(b), entryBytes)
+		x.c.report(name, true, "index size is %d bytes, not a multiple of %d", len(b), entryBytes)
 	}
 	entries := valid(b)
 	if n := len(b) / entryBytes; len(entries) < n {
@@ -394,14 +394,14 @@ func (x *indexChecker) batch(pos, last, maxTimestamp int64) {
 	}
 	for len(x.offsets) > 0 && int64(x.offsets[0].Pos) <= pos {
 		if e := x.offsets[0]; int64(e.Pos) != pos || x.base+int64(e.Rel) != last {
-			x.report(logfile.IndexSuffix, "entry (%d, %d) is no batch's", x.base+int64(e.Rel), e.Pos)
+			x.report(logfile.IndexSuffix, "index entry (offset %d, position %d) does not match any batch", x.base+int64(e.Rel), e.Pos)
 		}
 		x.offsets = x.offsets[1:]
 	}
 	x.max = max(x.max, maxTimestamp)
 	for len(x.times) > 0 && x.base+int64(x.times[0].Rel) <= last {
 		if e := x.times[0]; x.base+int64(e.Rel) != last || e.Timestamp != maxTimestamp || e.Timestamp != x.max {
-			x.report(logfile.TimeIndexSuffix, "entry (%d, %d) is no batch's largest timestamp", e.Timestamp, x.base+int64(e.Rel))
+			x.report(logfile.TimeIndexSuffix, "time index entry (timestamp %d, offset %d) does not match the largest timestamp at that offset", e.Timestamp, x.base+int64(e.Rel))
 			x.lastBad = true
 		}
 		x.lastTS = x.times[0].Timestamp
@@ -413,14 +413,14 @@ func (x *indexChecker) batch(pos, last, maxTimestamp int64) {
 // holds its largest timestamp.
 func (x *indexChecker) finish(active bool) {
 	if len(x.offsets) > 0 {
-		x.report(logfile.IndexSuffix, "%d entries behind the last batch", len(x.offsets))
+		x.report(logfile.IndexSuffix, "%d index entries point past the last batch", len(x.offsets))
 	}
 	if len(x.times) > 0 {
-		x.report(logfile.TimeIndexSuffix, "%d entries behind the last batch", len(x.times))
+		x.report(logfile.TimeIndexSuffix, "%d index entries point past the last batch", len(x.times))
 	}
 	_, err := x.c.fsys.Stat(filepath.Join(x.c.log.Dir, logfile.SegmentName(x.base, logfile.TimeIndexSuffix)))
 	if x.any && !active && err == nil && x.lastTS != x.max && !x.lastBad {
-		x.report(logfile.TimeIndexSuffix, "ends with timestamp %d, the largest is %d", x.lastTS, x.max)
+		x.report(logfile.TimeIndexSuffix, "time index ends with timestamp %d, but the segment's largest is %d", x.lastTS, x.max)
 	}
 }
 
@@ -460,7 +460,7 @@ func repairIndex(fsys disk.FS, dir string, base int64) error {
 	}
 	defer f.Close()
 	if size > math.MaxInt32 {
-		return fmt.Errorf("%w: segment %d has %d bytes", logfile.ErrCorrupt, base, size)
+		return fmt.Errorf("%w: segment %d is too large (%d bytes)", logfile.ErrCorrupt, base, size)
 	}
 	b := logfile.NewIndexBuilder(base, logfile.IntervalBytesDefault)
 	b.Limit = logfile.IndexBytesDefault / logfile.OffsetEntryBytes

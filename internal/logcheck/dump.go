@@ -84,7 +84,7 @@ func dumpJournal(fsys disk.FS, name string, out *printer) error {
 	}
 	out.f("%d records\n", len(records))
 	if damaged {
-		out.f("damaged records follow\n")
+		out.f("corrupt records follow\n")
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func dumpText(fsys disk.FS, name, file string, out *printer) error {
 		}
 		return out.content(err)
 	}
-	return fmt.Errorf("%s is not a file of a log", name)
+	return fmt.Errorf("%s is not a recognised partition file", name)
 }
 
 // content prints an error of the content; others are the caller's.
@@ -192,7 +192,7 @@ func dumpIndex(fsys disk.FS, name string, entryBytes int64, out *printer, entry 
 		}
 	}
 	if size%entryBytes != 0 {
-		out.f("invalid: %d bytes behind the last entry\n", size%entryBytes)
+		out.f("invalid: %d bytes after the last entry\n", size%entryBytes)
 	}
 	return nil
 }
