@@ -61,7 +61,7 @@ func (p *Pass) copyMarker(b batch.Batch, w Writer) (same bool, err error) {
 	}
 	out, result, err := filter.Apply(p.selector.buf[:0], b)
 	if err != nil {
-		return false, fmt.Errorf("%w: marker of offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
+		return false, fmt.Errorf("%w: marker at offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
 	p.selector.buf = out
 	p.stats.Kept += int64(result.Kept)

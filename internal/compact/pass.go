@@ -92,7 +92,7 @@ func (p *Pass) Index(b batch.Batch) error {
 		return err
 	}
 	if err := p.indexer.Walk(b); err != nil {
-		return fmt.Errorf("%w: batch of offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
+		return fmt.Errorf("%w: batch at offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
 	if m.overflow {
 		return ErrMapFull
@@ -152,7 +152,7 @@ func (p *Pass) Copy(b batch.Batch, w Writer) (same bool, err error) {
 	out, result, err := p.selector.filter.Apply(p.selector.buf[:0], b)
 	p.selector.counts = nil
 	if err != nil {
-		return false, fmt.Errorf("%w: batch of offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
+		return false, fmt.Errorf("%w: batch at offset %d: %w", logfile.ErrCorrupt, h.BaseOffset, err)
 	}
 	p.selector.buf = out
 	p.stats.Kept += int64(result.Kept)
@@ -215,7 +215,7 @@ func (p *Pass) live(baseOffset int64) (bool, error) {
 	}
 	v, err := batch.Parse(b)
 	if err != nil {
-		return false, fmt.Errorf("%w: batch of offset %d: %w", logfile.ErrCorrupt, baseOffset, err)
+		return false, fmt.Errorf("%w: batch at offset %d: %w", logfile.ErrCorrupt, baseOffset, err)
 	}
 	h := v.Header()
 	if h.BaseOffset != baseOffset || h.RecordCount == 0 || h.Control() {
@@ -233,7 +233,7 @@ func (p *Pass) live(baseOffset int64) (bool, error) {
 		return true
 	}
 	if err := s.filter.Walk(v); err != nil {
-		return false, fmt.Errorf("%w: batch of offset %d: %w", logfile.ErrCorrupt, baseOffset, err)
+		return false, fmt.Errorf("%w: batch at offset %d: %w", logfile.ErrCorrupt, baseOffset, err)
 	}
 	return found, nil
 }

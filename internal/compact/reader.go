@@ -41,7 +41,7 @@ func (r *Reader) Next() (batch.Batch, error) {
 		err = logfile.CheckHeader(h)
 	}
 	if err == nil && h.Size() > r.end-r.Pos {
-		err = fmt.Errorf("batch of %d bytes, only %d are there", h.Size(), r.end-r.Pos)
+		err = fmt.Errorf("batch of %d bytes is truncated to %d", h.Size(), r.end-r.Pos)
 	}
 	if err != nil {
 		return batch.Batch{}, fmt.Errorf("%w: %w", logfile.ErrCorrupt, err)
@@ -72,7 +72,7 @@ func (r *Reader) Next() (batch.Batch, error) {
 // fill ensures that at least n bytes are buffered.
 func (r *Reader) fill(n int64) error {
 	if n > r.end-r.Pos {
-		return fmt.Errorf("%w: %d bytes behind the last batch", logfile.ErrCorrupt, r.end-r.Pos)
+		return fmt.Errorf("%w: %d extra bytes after the last batch", logfile.ErrCorrupt, r.end-r.Pos)
 	}
 	if int64(len(r.buf)) >= n {
 		return nil
