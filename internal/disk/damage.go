@@ -7,7 +7,7 @@ import (
 
 // ErrDamaged reports that bytes that an FS has committed are missing or corrupt in its backing store. The caller must
 // not truncate, replace or rebuild the file, because the operator may restore the bytes.
-var ErrDamaged = errors.New("stored data is damaged")
+var ErrDamaged = errors.New("stored data is corrupt or missing")
 
 // DamageLocator is implemented by an FS with a backing store, such as an object store, to identify where corrupt bytes
 // are stored.
@@ -30,5 +30,5 @@ func LocateDamage(fs FS, name string, from, to int64) string {
 	if l, can := fs.(DamageLocator); can {
 		return l.LocateDamage(name, from, to)
 	}
-	return "the file on the disk"
+	return "the local file"
 }

@@ -29,7 +29,7 @@ var (
 	ErrTooLarge = errors.New("disk: file too large")
 	// ErrNotOpened says that SyncDir has tried nothing: no handle of the directory could be had. Any other error of it is
 	// final.
-	ErrNotOpened = errors.New("disk: not opened")
+	ErrNotOpened = errors.New("disk: cannot open directory")
 )
 
 // FS is a file system. Names use the separator of the operating system; all methods are safe for concurrent use.

@@ -303,7 +303,7 @@ func (m *Mem) MkdirAll(dir string) error {
 		if next == nil {
 			next = newDir(m.newIDLocked())
 			m.linkLocked(entryKey{n, part}, next)
-			m.trace.done("make directory", dir, nil)
+			m.trace.done("create directory", dir, nil)
 		}
 		if !next.dir() {
 			return pathError("mkdir", dir, syscall.ENOTDIR)

@@ -145,7 +145,7 @@ func (m *Mem) CrashClone(keepUnsynced float64, seed int64) *Mem {
 		}
 	}
 
-	c := m.emptyCloneLocked(fmt.Sprintf("a power loss that keeps %v of what was not synced, seed %d", keepUnsynced, seed))
+	c := m.emptyCloneLocked(fmt.Sprintf("a power loss that keeps %v of the unsynced data, seed %d", keepUnsynced, seed))
 	c.usedBytes.Store(0)
 	copies := map[*inode]*inode{}
 	var clone func(n *inode) *inode
