@@ -143,11 +143,11 @@ func DecodeHeader(b []byte) (Header, error) {
 		}
 	}
 	if len(b) < HeaderSize {
-		return Header{}, fmt.Errorf("%d bytes, a header has %d: %w", len(b), HeaderSize, ErrTruncated)
+		return Header{}, fmt.Errorf("got %d bytes, a batch header needs %d: %w", len(b), HeaderSize, ErrTruncated)
 	}
 	h := decodeHeader(b)
 	if h.BatchLength < HeaderSize-LengthPrefixSize {
-		return Header{}, fmt.Errorf("length field %d, at least %d: %w", h.BatchLength, HeaderSize-LengthPrefixSize, ErrCorrupt)
+		return Header{}, fmt.Errorf("length field is %d, must be at least %d: %w", h.BatchLength, HeaderSize-LengthPrefixSize, ErrCorrupt)
 	}
 	return h, nil
 }
@@ -209,7 +209,7 @@ func ParseTrusted(b []byte) (Batch, error) {
 		return Batch{}, err
 	}
 	if h.Size() > int64(len(b)) {
-		return Batch{}, fmt.Errorf("%d bytes of a batch of %d: %w", len(b), h.Size(), ErrTruncated)
+		return Batch{}, fmt.Errorf("got only %d of the batch's %d bytes: %w", len(b), h.Size(), ErrTruncated)
 	}
 	if err := h.checkCounts(); err != nil {
 		return Batch{}, err
@@ -222,11 +222,11 @@ func ParseTrusted(b []byte) (Batch, error) {
 // and what is not compressed cannot hold more records than bytes for them.
 func (h Header) checkCounts() error {
 	if h.LastOffsetDelta < 0 || h.RecordCount < 0 || int64(h.RecordCount) > int64(h.LastOffsetDelta)+1 {
-		return fmt.Errorf("record count %d, last offset delta %d: %w", h.RecordCount, h.LastOffsetDelta, ErrInvalidRecord)
+		return fmt.Errorf("record count %d does not match last offset delta %d: %w", h.RecordCount, h.LastOffsetDelta, ErrInvalidRecord)
 	}
 	payload := h.Size() - HeaderSize
 	if h.Codec() == CodecNone && int64(h.RecordCount)*recordBytesMin > payload {
-		return fmt.Errorf("%d records in %d bytes: %w", h.RecordCount, payload, ErrInvalidRecord)
+		return fmt.Errorf("%d records cannot fit in %d bytes: %w", h.RecordCount, payload, ErrInvalidRecord)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func Build(dst []byte, h Header, codec int8, recs []Record) ([]byte, error) {
 			delta = r.Offset - h.BaseOffset
 		}
 		if delta <= last || delta > math.MaxInt32 {
-			return dst, fmt.Errorf("record %d has offset %d in a batch at %d: %w", i, r.Offset, h.BaseOffset, ErrInvalidRecord)
+			return dst, fmt.Errorf("record %d has invalid offset %d for a batch with base offset %d: %w", i, r.Offset, h.BaseOffset, ErrInvalidRecord)
 		}
 		last = delta
 		headers = headers[:0]

@@ -111,7 +111,7 @@ func Decompress(codec int8, dst, src []byte, maxBytes int64) ([]byte, error) {
 }
 
 func tooLarge(codec int8, maxBytes int64) error {
-	return fmt.Errorf("%s data unfolds to more than %d bytes: %w", CodecName(codec), maxBytes, ErrTooLarge)
+	return fmt.Errorf("%s data decompresses to more than %d bytes: %w", CodecName(codec), maxBytes, ErrTooLarge)
 }
 
 func corrupt(codec int8, format string, args ...any) error {

@@ -46,7 +46,7 @@ func parseLZ4Frame(src []byte) (f lz4Frame, why string) {
 	case flags&lz4FlagVersionMask != lz4FlagVersion:
 		return f, "unknown frame version"
 	case flags&lz4FlagIndependent == 0:
-		return f, "blocks depend on each other"
+		return f, "dependent blocks are not supported"
 	case flags&lz4FlagReserved != 0 || descriptor&0x8F != 0:
 		return f, "reserved bits set"
 	case descriptor>>4 < lz4BlockCode:
@@ -59,7 +59,7 @@ func parseLZ4Frame(src []byte) (f lz4Frame, why string) {
 		at += 8
 	}
 	if at >= len(src) {
-		return f, "cut header"
+		return f, "truncated header"
 	}
 	if src[at] != byte(xxHash32(src[4:at])>>8) {
 		return f, "wrong header checksum"
@@ -90,7 +90,7 @@ func decompressLZ4(dst, src []byte, maxBytes int64) ([]byte, error) {
 			n += 4
 		}
 		if block > f.blockBytes || n > len(src) {
-			return dst[:start], corrupt(CodecLZ4, "block of %d bytes, %d left, at most %d", n, len(src), f.blockBytes)
+			return dst[:start], corrupt(CodecLZ4, "block of %d bytes exceeds the remaining %d bytes or the limit of %d", n, len(src), f.blockBytes)
 		}
 		if f.blockSum && binary.LittleEndian.Uint32(src[block:]) != xxHash32(src[:block]) {
 			return dst[:start], corrupt(CodecLZ4, "wrong block checksum")
@@ -133,7 +133,7 @@ var (
 
 func compressLZ4(level int, dst, src []byte) ([]byte, error) {
 	if level < 0 || level > lz4LevelMax {
-		return dst, fmt.Errorf("lz4 level %d, 1 to %d: %w", level, lz4LevelMax, ErrUnsupportedCompression)
+		return dst, fmt.Errorf("lz4 level %d is not between 1 and %d: %w", level, lz4LevelMax, ErrUnsupportedCompression)
 	}
 	var compress func(src, dst []byte) (int, error)
 	if level == LevelDefault || level == lz4LevelFast {

@@ -53,7 +53,7 @@ func decompressSnappy(dst, src []byte, maxBytes int64) ([]byte, error) {
 		n := binary.BigEndian.Uint32(src)
 		src = src[4:]
 		if uint64(n) > uint64(len(src)) {
-			return dst[:start], corrupt(CodecSnappy, "block of %d bytes, %d left", n, len(src))
+			return dst[:start], corrupt(CodecSnappy, "block of %d bytes exceeds the remaining %d bytes", n, len(src))
 		}
 		var err error
 		if dst, err = decompressSnappyBlock(dst, src[:n], start, maxBytes); err != nil {
@@ -75,7 +75,7 @@ func decompressSnappyBlock(dst, src []byte, start int, maxBytes int64) ([]byte, 
 	}
 	// A two-byte copy yields 64 bytes at most: more is a lie, not worth the memory.
 	if int64(n) > 32*int64(len(src)) {
-		return dst[:start], corrupt(CodecSnappy, "%d bytes cannot unfold to %d", len(src), n)
+		return dst[:start], corrupt(CodecSnappy, "%d bytes cannot decompress to the declared %d", len(src), n)
 	}
 	dst = slices.Grow(dst, n)
 	at := len(dst)

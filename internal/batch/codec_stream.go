@@ -64,7 +64,7 @@ var gzipEncoders [gzipLevelMax + 1]sync.Pool // by level; 0 is the default
 
 func compressGzip(level int, dst, src []byte) ([]byte, error) {
 	if level < -1 || level > gzipLevelMax {
-		return dst, fmt.Errorf("gzip level %d, 1 to %d: %w", level, gzipLevelMax, ErrUnsupportedCompression)
+		return dst, fmt.Errorf("gzip level %d is not between 1 and %d: %w", level, gzipLevelMax, ErrUnsupportedCompression)
 	}
 	level = max(level, LevelDefault)
 	out := bytes.NewBuffer(dst)

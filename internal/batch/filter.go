@@ -99,7 +99,7 @@ func (f *Filter) judge(h *Header, payload []byte) (out Filtered, tombstones bool
 			return out, false, w.err(i)
 		}
 		if r.offsetDelta <= last || r.offsetDelta > h.LastOffsetDelta {
-			return out, false, fmt.Errorf("record %d has offset delta %d after %d, last of the batch %d: %w",
+			return out, false, fmt.Errorf("record %d has offset delta %d, must be above %d and at most %d: %w",
 				i, r.offsetDelta, last, h.LastOffsetDelta, ErrInvalidRecord)
 		}
 		last = r.offsetDelta

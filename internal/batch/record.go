@@ -80,7 +80,7 @@ func (w *walker) varlong() (int64, bool) {
 		u, n = binary.Uvarint(b)
 	}
 	if n <= 0 {
-		return 0, w.fail("bad or cut integer")
+		return 0, w.fail("invalid or truncated varint")
 	}
 	w.pos += n
 	return int64(u>>1) ^ -int64(u&1), true
@@ -97,7 +97,7 @@ func (w *walker) bytes() ([]byte, bool) {
 		return nil, true
 	}
 	if int(n) > len(w.b)-w.pos {
-		return nil, w.fail("field longer than what is left")
+		return nil, w.fail("field length exceeds the remaining bytes")
 	}
 	v := w.b[w.pos : w.pos+int(n) : w.pos+int(n)]
 	w.pos += int(n)
@@ -112,7 +112,7 @@ func (w *walker) next(r *rawRecord) bool {
 		return false
 	}
 	if size < recordBytesMin-1 || int(size) > len(w.b)-w.pos {
-		return w.fail("impossible record length")
+		return w.fail("invalid record length")
 	}
 	in := walker{b: w.b[:w.pos+int(size)], pos: w.pos + 1} // the attributes byte means nothing in v2
 	ok = in.fields(r)
@@ -121,7 +121,7 @@ func (w *walker) next(r *rawRecord) bool {
 		return w.fail(in.bad)
 	}
 	if in.pos != len(in.b) {
-		return w.fail("record shorter than its length")
+		return w.fail("record shorter than its declared length")
 	}
 	return true
 }
@@ -143,7 +143,7 @@ func (w *walker) fields(r *rawRecord) (ok bool) {
 		return false
 	}
 	if r.headerCount < 0 || int(r.headerCount) > (len(w.b)-w.pos)/2 {
-		return w.fail("impossible header count")
+		return w.fail("invalid header count")
 	}
 	start := w.pos
 	for range r.headerCount {

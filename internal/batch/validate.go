@@ -70,7 +70,7 @@ func (e *RejectedError) add(kind error, index int, message string) *RejectedErro
 // may have been patched even when an error is returned.
 func Validate(b Batch, r Rules, now time.Time) (Batch, error) {
 	if r.MaxBytes > 0 && len(b.b) > int(r.MaxBytes) {
-		return Batch{}, fmt.Errorf("%d bytes, at most %d: %w", len(b.b), r.MaxBytes, ErrTooLarge)
+		return Batch{}, fmt.Errorf("%d bytes exceed the limit of %d: %w", len(b.b), r.MaxBytes, ErrTooLarge)
 	}
 	h := b.Header()
 	if err := checkHeader(&h, r.LogAppendTime); err != nil {
@@ -100,11 +100,11 @@ func checkHeader(h *Header, logAppendTime bool) error {
 	case h.RecordCount <= 0:
 		return fmt.Errorf("record count %d: %w", h.RecordCount, ErrInvalidRecord)
 	case int64(h.RecordCount) != int64(h.LastOffsetDelta)+1:
-		return fmt.Errorf("record count %d, last offset delta %d: %w", h.RecordCount, h.LastOffsetDelta, ErrInvalidRecord)
+		return fmt.Errorf("record count %d does not match last offset delta %d: %w", h.RecordCount, h.LastOffsetDelta, ErrInvalidRecord)
 	case h.Control():
 		return fmt.Errorf("clients may not write control records: %w", ErrInvalidRecord)
 	case h.HasProducer() && h.BaseSequence < 0:
-		return fmt.Errorf("sequence %d of producer %d: %w", h.BaseSequence, h.ProducerID, ErrInvalidRecord)
+		return fmt.Errorf("negative sequence %d from producer %d: %w", h.BaseSequence, h.ProducerID, ErrInvalidRecord)
 	case logAppendTime && h.LogAppendTime():
 		return fmt.Errorf("a producer may not set the timestamp type LogAppendTime: %w", ErrInvalidTimestamp)
 	}
@@ -174,9 +174,9 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 		maxTimestamp = max(maxTimestamp, timestamp)
 		ordered = ordered && rec.offsetDelta == int32(i)
 		if d.key && rec.key == nil {
-			rejected = rejected.add(ErrInvalidRecord, i, "a compacted topic takes no record without a key")
+			rejected = rejected.add(ErrInvalidRecord, i, "a compacted topic cannot accept a record without a key")
 		} else if !d.allowsTimestamp(timestamp) {
-			rejected = rejected.add(ErrInvalidTimestamp, i, fmt.Sprintf("timestamp %d is out of range, %v before to %v after %d",
+			rejected = rejected.add(ErrInvalidTimestamp, i, fmt.Sprintf("timestamp %d is out of range: the limits are %v before and %v after the broker's time %d",
 				timestamp, r.TimestampBeforeMax, r.TimestampAfterMax, now.UnixMilli()))
 		}
 	}
@@ -220,7 +220,7 @@ func (r *Rules) rebuild(h *Header, target int8, level int, records []byte, order
 		return Batch{}, err
 	}
 	if r.MaxBytes > 0 && len(bytes) > int(r.MaxBytes) {
-		return Batch{}, fmt.Errorf("%d bytes after compression with %s, at most %d: %w", len(bytes), CodecName(target), r.MaxBytes, ErrTooLarge)
+		return Batch{}, fmt.Errorf("%d bytes after compression with %s exceed the limit of %d: %w", len(bytes), CodecName(target), r.MaxBytes, ErrTooLarge)
 	}
 	return Batch{bytes}, nil
 }
@@ -232,7 +232,7 @@ func renumber(records []byte, count int32) []byte {
 	var rec rawRecord
 	for i := range count {
 		if !w.next(&rec) {
-			panic("BUG: renumber of records that were not walked: " + w.bad)
+			panic("BUG: renumbering records that were not validated: " + w.bad)
 		}
 		rec.offsetDelta = i
 		out = appendRaw(out, &rec)
