@@ -30,7 +30,7 @@ const (
 // checkFormat makes sure that dir is a store of this version or an older one, and makes an empty one if there is none.
 func checkFormat(fsys disk.FS, dir string) error {
 	if _, err := fsys.Stat(filepath.Join(dir, corruptFile)); err == nil {
-		return fmt.Errorf("%w: damage was found in an earlier run", ErrCorrupt)
+		return fmt.Errorf("%w: corruption was detected in an earlier run", ErrCorrupt)
 	}
 	data, err := disk.ReadFile(fsys, filepath.Join(dir, formatFile), formatFileBytesMax)
 	switch {
@@ -52,9 +52,9 @@ func parseFormat(data []byte) error {
 	version, err := strconv.ParseUint(strings.TrimSuffix(string(rest), "\n"), 10, 31)
 	switch {
 	case !ok || err != nil || version == 0:
-		return fmt.Errorf("%w: %s holds %q", ErrCorrupt, formatFile, data)
+		return fmt.Errorf("%w: %s has invalid content %q", ErrCorrupt, formatFile, data)
 	case version > formatVersion:
-		return fmt.Errorf("%w: format %d, this version knows %d", ErrNewerFormat, version, formatVersion)
+		return fmt.Errorf("%w: format %d, this version supports up to %d", ErrNewerFormat, version, formatVersion)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func createFormat(fsys disk.FS, dir string) error {
 	}
 	for _, name := range names {
 		if !strings.HasPrefix(name, formatFile) {
-			return fmt.Errorf("%w: %s is missing, %s is there", ErrCorrupt, formatFile, name)
+			return fmt.Errorf("%w: %s is missing, although %s exists", ErrCorrupt, formatFile, name)
 		}
 	}
 	if err := fsys.SyncDir(filepath.Dir(filepath.Clean(dir))); err != nil {

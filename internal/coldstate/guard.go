@@ -112,7 +112,7 @@ func (g *guard) report(err error) {
 // markCorrupt has the next Open refuse the store, because damage deep in a table would not show then.
 func (g *guard) markCorrupt() {
 	if err := disk.WriteFileAtomic(g.fs, filepath.Join(g.dir, corruptFile), nil); err != nil {
-		g.logger.Error("cold store is damaged and could not be marked so", "dir", g.dir, "error", err)
+		g.logger.Error("failed to mark a cold store as corrupt; the next startup may not detect the corruption, so run ottla check first", "dir", g.dir, "error", err)
 	}
 }
 
@@ -191,7 +191,7 @@ func (g *guard) noteFailure(err error) {
 	g.mu.failed = make(chan struct{})
 	g.mu.Unlock()
 	if first && !disk.NoSpaceLeft(err) {
-		g.logger.Warn("cold store: cannot write for now, will try again", "dir", g.dir, "error", err.Error()) // its %+v has a stack
+		g.logger.Warn("cold store: write failed; will retry", "dir", g.dir, "error", err.Error()) // its %+v has a stack
 	}
 }
 

@@ -35,7 +35,7 @@ func makeEntryKey(part uint64, key int64) (k entryKey) {
 
 func decodeEntryKey(b []byte) (part uint64, key int64, err error) {
 	if len(b) != entryKeyBytes || b[0] != spaceEntry {
-		return 0, 0, fmt.Errorf("%w: entry key %x", ErrCorrupt, b)
+		return 0, 0, fmt.Errorf("%w: invalid entry key %x", ErrCorrupt, b)
 	}
 	return binary.BigEndian.Uint64(b[1:]), int64(binary.BigEndian.Uint64(b[partKeyBytes:]) ^ signBit), nil
 }
@@ -50,7 +50,7 @@ func makePartKey(space byte, part uint64) (k partKey) {
 
 func decodePart(b []byte) (uint64, error) {
 	if len(b) < partKeyBytes {
-		return 0, fmt.Errorf("%w: key %x", ErrCorrupt, b)
+		return 0, fmt.Errorf("%w: invalid key %x", ErrCorrupt, b)
 	}
 	return binary.BigEndian.Uint64(b[1:]), nil
 }
