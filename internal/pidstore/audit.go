@@ -127,7 +127,7 @@ func (a *Audit) Compare(num uint64, log Span, report func(pid int64, problem str
 		case !inStore:
 			pid = want.pid
 			if last := log.lastApplied(&want.entry); last >= log.Compacted {
-				problem = fmt.Sprintf("the log has batches up to offset %d, the store no entry", last)
+				problem = fmt.Sprintf("the log has batches up to offset %d, but the cold store has no entry", last)
 			}
 		case !inLog:
 			problem = log.disagreement(have, producer.Entry{})
@@ -192,18 +192,18 @@ func (s Span) disagreement(have auditEntry, want producer.Entry) string {
 		}
 	}
 	if !ahead && len(window) > 0 && have.entry.Epoch != want.Epoch {
-		return fmt.Sprintf("the entry has epoch %d, the log %d", have.entry.Epoch, want.Epoch)
+		return fmt.Sprintf("the entry has epoch %d, but the log has epoch %d", have.entry.Epoch, want.Epoch)
 	}
 	if len(inLog) > len(window) {
-		return fmt.Sprintf("the entry remembers a batch at offset %d that the log does not hold", inLog[0].BaseOffset)
+		return fmt.Sprintf("the entry lists a batch at offset %d that is not in the log", inLog[0].BaseOffset)
 	}
 	if !ahead && len(inLog) < len(window) {
 		if missing := window[len(window)-len(inLog)-1]; missing.BaseOffset >= s.Compacted {
-			return fmt.Sprintf("the entry does not remember the batch at offset %d", missing.BaseOffset)
+			return fmt.Sprintf("the entry lacks the batch at offset %d", missing.BaseOffset)
 		}
 	}
 	if tail := window[len(window)-len(inLog):]; !slices.EqualFunc(tail, inLog, sameBatch) {
-		return fmt.Sprintf("the entry remembers %+v, the log holds %+v", inLog, tail)
+		return fmt.Sprintf("the entry lists %+v, but the log contains %+v", inLog, tail)
 	}
 	return ""
 }

@@ -63,7 +63,7 @@ func (p *Partition) FlushForgotten() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.mu.flushErr != nil {
-		return fmt.Errorf("%s: flush what was forgotten: %w", p.name(), k.mu.flushErr)
+		return fmt.Errorf("%s: flush deletions of producer state: %w", p.name(), k.mu.flushErr)
 	}
 	return nil
 }

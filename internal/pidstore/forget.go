@@ -46,7 +46,7 @@ func (s *Store) Sweep(now time.Time) {
 		s.metrics.EntriesCold.Set(float64(n))
 	}
 	if err := s.forgetStepLocked(sweepKeysMax); err != nil && s.failed() == nil {
-		s.logger.Warn("forgetting expired producers failed", "error", err)
+		s.logger.Warn("failed to delete expired producers; will retry", "error", err)
 	}
 }
 

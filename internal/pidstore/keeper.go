@@ -192,7 +192,7 @@ func (k *keeper) flushDue() {
 		err := k.flush()
 		if err != nil && k.s.failed() == nil && !errors.Is(err, coldstate.ErrDiskFull) {
 			// Nothing is lost: the log holds it, and the next flush includes it. Of a full disk the log of the partitions tells.
-			k.s.logger.Warn("producer state could not be flushed", "error", err)
+			k.s.logger.Warn("failed to flush producer state; will retry", "error", err)
 		}
 		k.mu.Lock()
 		k.mu.flushErr = err
@@ -274,7 +274,7 @@ func (p *Partition) flushBeforeTrim(newStart int64, deadline <-chan time.Time) e
 			return fmt.Errorf("%s: flush before trim: %w", p.name(), err)
 		}
 	}
-	return fmt.Errorf("%s: a checkpoint at or behind %d was flushed and is not there: %w", p.name(), newStart, coldstate.ErrCorrupt)
+	return fmt.Errorf("%s: the checkpoint at or after offset %d is missing after a flush: %w", p.name(), newStart, coldstate.ErrCorrupt)
 }
 
 func (p *Partition) flushedTo(offset int64) (bool, error) {

@@ -98,7 +98,7 @@ func (p *Partition) loadReplay(r *replay) error {
 	}
 	if marked {
 		if len(mark) != markBytes || mark[0] != markVersion {
-			return fmt.Errorf("%w: recovery mark %x", producer.ErrCorruptEntry, mark)
+			return fmt.Errorf("%w: invalid recovery mark %x", producer.ErrCorruptEntry, mark)
 		}
 		r.marked = int64(binary.BigEndian.Uint64(mark[1:]))
 	}
@@ -137,7 +137,7 @@ func (p *Partition) LogStartsAt(start int64) {
 		return
 	}
 	p.s.metrics.StateLostOffsets.Add(float64(start - r.checkpoint.Offset))
-	p.s.logger.Error("the producers of deleted records are not known any more: the store was lost or is an older copy; retries of theirs are taken for new",
+	p.s.logger.Error("producer state for deleted records is lost because the cold store is missing or outdated; retries of these records will be stored as duplicates",
 		"partition", p.name(), "from", r.checkpoint.Offset, "to", start)
 }
 
@@ -329,12 +329,12 @@ func (p *Partition) endReplay(r *replay, c coldstate.Checkpoint, shorter bool) e
 	defer r.batch.Close()
 	if shorter {
 		if err := p.takeBack(r, c.Offset); err != nil {
-			return fmt.Errorf("%s: take back what the log lost: %w", p.name(), err)
+			return fmt.Errorf("%s: roll producer state back to the log end: %w", p.name(), err)
 		}
 	}
 	if r.marked >= 0 {
 		if err := p.deleteSaved(); err != nil {
-			return fmt.Errorf("%s: end the recovery: %w", p.name(), err)
+			return fmt.Errorf("%s: finish recovery: %w", p.name(), err)
 		}
 	}
 	if err := p.spill(r, &c); err != nil || !shorter {
@@ -394,7 +394,7 @@ func (p *Partition) takeBack(r *replay, end int64) error {
 		return err
 	}
 	if changed > 0 {
-		p.s.logger.Warn("the log is shorter than the state of its producers: took back what it lost",
+		p.s.logger.Warn("producer state was ahead of the log; rolled it back",
 			"partition", p.name(), "end", end, "producers", changed)
 	}
 	return nil

@@ -18,7 +18,7 @@ import (
 
 var (
 	// ErrRetryLookup says that a Pin was used for an append already: the next one needs another.
-	ErrRetryLookup = errors.New("look the producer up again")
+	ErrRetryLookup = errors.New("producer lookup must be repeated for each append")
 	// ErrColdRead says that an entry could not be read, so that nothing is known of
 	// the producer. It must never be taken for "unknown".
 	ErrColdRead = errors.New("producer entry not readable")

@@ -246,7 +246,7 @@ func (p *Partition) reachedCold(end int64) {
 	}
 	open, next, err := p.readOpen(from)
 	if err != nil {
-		p.s.logger.Warn("open transactions could not be read: consumers with read_committed wait until it succeeds", "partition", p.name(), "error", err)
+		p.s.logger.Warn("failed to read open transactions; read_committed consumers wait until a retry succeeds", "partition", p.name(), "error", err)
 		return // the next call to Stable triggers a retry
 	}
 	p.mu.Lock()
