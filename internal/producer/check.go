@@ -11,12 +11,12 @@ var (
 	ErrOutOfOrderSequence = errors.New("out of order sequence")
 	// ErrDuplicateSequence says that the batch is older than those remembered and
 	// provably stored; its offset is not known any more (Kafka: 46).
-	ErrDuplicateSequence = errors.New("duplicate sequence, older than the remembered batches")
+	ErrDuplicateSequence = errors.New("duplicate sequence, older than the producer's last five batches")
 	// ErrInvalidProducerEpoch says that a newer producer of the same id has written
 	// to this partition (Kafka: 47).
 	ErrInvalidProducerEpoch = errors.New("invalid producer epoch")
 	// ErrInvalidTxnState says that a batch outside of a transaction came while its producer's was open (Kafka: 48).
-	ErrInvalidTxnState = errors.New("the producer has a transaction open, and this batch is not part of one")
+	ErrInvalidTxnState = errors.New("non-transactional batch from a producer with an open transaction")
 	// ErrCoordinatorFenced says that a newer coordinator has ended a transaction of the producer here (Kafka: 52).
 	ErrCoordinatorFenced = errors.New("transaction coordinator is fenced")
 )
@@ -107,7 +107,7 @@ func checkEpochs(e *Entry, in Incoming) error {
 	case in.Epoch < e.Epoch:
 		return fmt.Errorf("%w: got %d, current is %d", ErrInvalidProducerEpoch, in.Epoch, e.Epoch)
 	case in.Marker != NoMarker && in.FromZero && e.Txn.Open && in.Epoch == e.Epoch:
-		return fmt.Errorf("%w: got %d, a marker raises it", ErrInvalidProducerEpoch, in.Epoch)
+		return fmt.Errorf("%w: got %d, but a transaction marker must bump the epoch", ErrInvalidProducerEpoch, in.Epoch)
 	case in.Marker != NoMarker && e.Txn.Marked && in.CoordinatorEpoch < e.Txn.CoordinatorEpoch:
 		return fmt.Errorf("%w: got epoch %d, current is %d", ErrCoordinatorFenced, in.CoordinatorEpoch, e.Txn.CoordinatorEpoch)
 	}
@@ -116,7 +116,7 @@ func checkEpochs(e *Entry, in Incoming) error {
 
 func checkUnknown(in Incoming, recentlyIssued bool) (Verdict, Stored, error) {
 	if in.BaseSequence != 0 && (in.FromZero || recentlyIssued) {
-		return Append, Stored{}, fmt.Errorf("%w: got sequence %d of a producer that has stored nothing here, want 0", ErrOutOfOrderSequence, in.BaseSequence)
+		return Append, Stored{}, fmt.Errorf("%w: got sequence %d for the producer's first batch on this partition, want 0", ErrOutOfOrderSequence, in.BaseSequence)
 	}
 	return Append, Stored{}, nil
 }
@@ -135,7 +135,7 @@ func checkSequence(e *Entry, in Incoming) (Verdict, Stored, error) {
 		return Append, Stored{}, nil
 	}
 	if e.Count > 0 && e.provenStored(in) {
-		return Append, Stored{}, fmt.Errorf("%w: got sequences %d to %d, remembered from %d", ErrDuplicateSequence, in.BaseSequence, in.LastSequence, e.Batches[0].BaseSequence)
+		return Append, Stored{}, fmt.Errorf("%w: got sequences %d to %d, the oldest tracked sequence is %d", ErrDuplicateSequence, in.BaseSequence, in.LastSequence, e.Batches[0].BaseSequence)
 	}
 	return Append, Stored{}, fmt.Errorf("%w: got sequence %d, want %d", ErrOutOfOrderSequence, in.BaseSequence, want)
 }

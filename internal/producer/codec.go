@@ -120,7 +120,7 @@ func Decode(b []byte, e *Entry) error {
 		e.Count++
 	}
 	if d.bad || (e.Count == 0 && e.RunLength != 0) {
-		return fmt.Errorf("%w: %d bytes", ErrCorruptEntry, len(b))
+		return fmt.Errorf("%w: cannot decode its %d bytes", ErrCorruptEntry, len(b))
 	}
 	return nil
 }
