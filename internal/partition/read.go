@@ -253,7 +253,7 @@ func (p *Partition) MoveLogStart(ctx context.Context, before int64) (low int64, 
 		before = hw
 	}
 	if before < 0 || before > hw {
-		return -1, false, fmt.Errorf("delete records before %d of [%d, %d]: %w", before, l.Start(), hw, seglog.ErrOffsetOutOfRange)
+		return -1, false, fmt.Errorf("delete records before offset %d, valid range is [%d, %d]: %w", before, l.Start(), hw, seglog.ErrOffsetOutOfRange)
 	}
 	start := l.Start()
 	low, err = l.DeleteRecords(before)
