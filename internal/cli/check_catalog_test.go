@@ -11,7 +11,7 @@ import (
 // TestCheckWithoutCatalog checks that a data directory without its catalog is distinguished from an unrelated
 // directory.
 func TestCheckWithoutCatalog(t *testing.T) {
-	for made, want := range map[string]string{"d/producers": "has lost its catalog.log", "d/photos": "is no data directory"} {
+	for made, want := range map[string]string{"d/producers": "has lost its catalog.log", "d/photos": "is not a data directory"} {
 		mem := disk.NewMem()
 		if err := mem.MkdirAll(made); err != nil {
 			t.Fatal(err)

@@ -106,7 +106,7 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 		if lost := node.LostCatalog(fsys, dir); lost != nil {
 			return nil, lost
 		}
-		return nil, fmt.Errorf("%s is no data directory: it has no %s", dir, catalog.LogName)
+		return nil, fmt.Errorf("%s is not a data directory: it has no %s", dir, catalog.LogName)
 	} else if err != nil {
 		return nil, fmt.Errorf("the catalog of %s cannot be read: %w", dir, err)
 	}
@@ -123,7 +123,7 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 	case err != nil && repair:
 		return nil, err
 	case err != nil: // a read-only directory can still be checked
-		c.note("the directory cannot be locked, so what follows is right only if no broker uses it: %v", err)
+		c.note("failed to lock the directory; the results are valid only if no broker is using it: %v", err)
 	default:
 		defer lock.Close()
 	}
@@ -180,7 +180,7 @@ func (c *check) repairable(where, format string, args ...any) {
 func (c *check) all(ctx context.Context) error {
 	var err error
 	if c.report.Clean, err = node.StoppedCleanly(c.fs, c.dir); err != nil {
-		c.problem(node.CleanMarker, "the next start refuses the directory: %v", err)
+		c.problem(node.CleanMarker, "the broker will not start on this directory: %v", err)
 	}
 	if c.names, err = c.fs.List(c.dir); err != nil {
 		return err
@@ -209,10 +209,10 @@ func (c *check) allLogs(ctx context.Context, audit *pidstore.Audit) error {
 		}
 	}
 	if len(c.torn) > 0 {
-		c.note("a write that was under way when the broker ended is at the end of %s: the next start cuts it off", someOf(c.torn))
+		c.note("the next startup will truncate an incomplete write at the end of %s", someOf(c.torn))
 	}
 	if len(c.noIndex) > 0 {
-		c.note("missing: %s. Indexes are made again from the log when the broker needs them", someOf(c.noIndex))
+		c.note("missing: %s. The broker rebuilds indexes from the log when it needs them", someOf(c.noIndex))
 	}
 	c.strays()
 	return nil
@@ -304,12 +304,12 @@ func (c *check) repairLog(dir string, checked *logcheck.Checked) ([]logcheck.Pro
 // adviseCorrupt adds a note with the operator's options for corrupt records, which cannot be repaired.
 func (c *check) adviseCorrupt(t catalog.TopicView, p catalog.PartitionView, file string) {
 	if disk.IsOrdered(c.fs) {
-		c.note("records of %s are damaged: restore the object, or accept their loss with `ottla cluster export DIR --accept-loss`", p.Dir)
+		c.note("records of %s are corrupt or missing: restore the object, or accept their loss with `ottla cluster export DIR --accept-loss`", p.Dir)
 		return
 	}
 	partition := strings.TrimPrefix(p.Dir, t.Name+"-")
-	c.note("records of %s are damaged, and no repair touches them: copy the file back from a backup, or have consumers go on behind them; "+
-		"`ottla dump %s` shows the offsets of the last batch that can be told, "+
+	c.note("records of %s are corrupt and cannot be repaired: restore the file from a backup, or move consumers past them; "+
+		"`ottla dump %s` shows the offsets of the last readable batch, and "+
 		"`ottla group reset-offsets GROUP --topic %s:%s --to-offset OFFSET --execute` moves a group", p.Dir, file, t.Name, partition)
 }
 
@@ -338,7 +338,7 @@ func (c *check) strays() {
 			continue
 		}
 		if _, err := c.fs.Stat(filepath.Join(c.dir, name, "partition.metadata")); err == nil {
-			c.problem(name, "a partition's directory that belongs to no topic; the next start sets it aside")
+			c.problem(name, "this partition directory belongs to no topic; the next startup will move it aside")
 		}
 	}
 }

@@ -41,7 +41,7 @@ func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 	case info.Dir && base == node.GroupsDir:
 		err = dumpStore(fsys, name, w, dumpGroupEntries)
 	case info.Dir:
-		err = fmt.Errorf("%s is a directory: name a file in it, or its %q or %q", name, node.ProducersDir, node.GroupsDir)
+		err = fmt.Errorf("%s is a directory: specify a file, or the subdirectory %q or %q of a data directory", name, node.ProducersDir, node.GroupsDir)
 	case base == catalog.LogName:
 		err = catalog.Dump(fsys, name, w)
 	case base == node.CleanMarker || base == "meta.properties":

@@ -19,7 +19,7 @@ func VerifyExport(ctx context.Context, fsys disk.FS, dir string) (*Report, error
 	found.mu.Lock()
 	defer found.mu.Unlock()
 	if len(found.places) > 0 {
-		return report, fmt.Errorf("%w: bytes have failed a check in %s", disk.ErrDamaged, someOf(found.places))
+		return report, fmt.Errorf("%w: verification failed for %s", disk.ErrDamaged, someOf(found.places))
 	}
 	return report, err
 }

@@ -27,16 +27,16 @@ func (c *check) simulateRecovery(ctx context.Context) error {
 	c.recovered = overlay(c.fs, c.dir, recoveryBytesMax)
 	switch {
 	case c.view.TornBytes > 0 && c.report.Clean: // a clean shutdown leaves no torn write
-		c.problem(catalog.LogName, "the last %d bytes are damaged: the next start cuts them off, and with them the last change", c.view.TornBytes)
+		c.problem(catalog.LogName, "the last %d bytes are corrupt; the next startup will truncate them, which loses the last change", c.view.TornBytes)
 	case c.view.TornBytes > 0:
-		c.note("the catalog ends in %d bytes of an unfinished step: the next start cuts them off", c.view.TornBytes)
+		c.note("the catalog ends in an incomplete write of %d bytes; the next startup will truncate it", c.view.TornBytes)
 	}
 	if c.report.Clean {
 		return nil
 	}
-	c.note("the last run did not stop cleanly: what lies behind the checkpoints is recovered by the next start")
+	c.note("the last run did not stop cleanly; the next startup will recover the logs from their checkpoints")
 	if n, err := logcheck.JournalRecords(c.fs, c.dir); err == nil && n > 0 {
-		c.note("the journal holds %d commits that the next start writes into the partitions. That is normal after a kill or a power loss", n)
+		c.note("the journal holds %d commits that the next startup will replay into the partitions. That is normal after a kill or a power loss", n)
 	}
 	ids := map[string][16]byte{}
 	for p, t := range partitions(c.view.Topics) {
@@ -52,7 +52,7 @@ func (c *check) simulateRecovery(ctx context.Context) error {
 		c.problem(c.dir, "%s", strings.TrimSpace(line))
 	}
 	if err != nil {
-		c.problem(c.dir, "the next start cannot open the logs: %v", err)
+		c.problem(c.dir, "the next startup will fail to open the logs: %v", err)
 		return nil
 	}
 	for p, t := range partitions(c.view.Topics) {
@@ -80,7 +80,7 @@ func (c *check) recoverLog(logs *seglog.Store, t catalog.TopicView, p catalog.Pa
 		o.Checkpoint = seglog.Position{Offset: at.Offset, SegmentBase: at.SegmentBase, Position: at.Position}
 	}
 	if _, err := logs.OpenLog(o); err != nil {
-		c.problem(p.Dir, "the next start cannot open it: %v", err)
+		c.problem(p.Dir, "the next startup will fail to open this partition: %v", err)
 	}
 }
 
@@ -99,7 +99,7 @@ func (c *check) checkTruncation(p catalog.PartitionView) error {
 		c.torn = append(c.torn, fmt.Sprintf("%s (%d bytes)", name, cut.Bytes))
 		return nil
 	}
-	c.problem(name, "damaged at position %d: the next start cuts the log there, %d bytes, "+
-		"and with them records that can still be read, the first at offset %d. Keep a copy of %s before it", cut.Position, cut.Bytes, cut.Readable, p.Dir)
+	c.problem(name, "corrupt at position %d; the next startup will truncate the log there and discard %d bytes, "+
+		"including intact records from offset %d on. Back up %s before you start the broker", cut.Position, cut.Bytes, cut.Readable, p.Dir)
 	return nil
 }

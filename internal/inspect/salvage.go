@@ -28,7 +28,7 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 		return nil, err
 	}
 	if catalogErr != nil {
-		return &Report{Directory: dir, Notes: s.notes}, fmt.Errorf("all else is salvaged, but the catalog cannot be rebuilt: %w. "+
+		return &Report{Directory: dir, Notes: s.notes}, fmt.Errorf("everything else was salvaged, but the catalog cannot be rebuilt: %w. "+
 			"Copy %s from an earlier export into %s, and run: ottla check --repair %[3]s", catalogErr, catalog.LogName, dir)
 	}
 	report, err := Check(ctx, fsys, dir, true)
@@ -61,14 +61,14 @@ func (s *salvage) run(ctx context.Context) error {
 	if err := s.fs.RemoveAll(filepath.Join(s.dir, node.CleanMarker)); err != nil {
 		return err
 	}
-	groups, err := s.intactStore(node.GroupsDir, "It is rebuilt from the internal topics")
+	groups, err := s.intactStore(node.GroupsDir, "The next startup rebuilds it from the internal topics")
 	if groups != nil {
 		err = groups.Close()
 	}
 	if err != nil {
 		return err
 	}
-	producers, err := s.intactStore(node.ProducersDir, "It is rebuilt from the logs; a retry of a batch that was deleted since is then stored again")
+	producers, err := s.intactStore(node.ProducersDir, "The next startup rebuilds it from the logs; a retry of an already deleted batch will be stored again")
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (s *salvage) intactStore(name, effect string) (*coldstate.Store, error) {
 	if !errors.Is(err, disk.ErrDamaged) && !errors.Is(err, coldstate.ErrCorrupt) {
 		return store, err
 	}
-	s.note("LOST: the store in %s is damaged. %s", name, effect)
+	s.note("LOST: the store in %s is corrupt. %s", name, effect)
 	return nil, s.fs.RemoveAll(dir)
 }
 

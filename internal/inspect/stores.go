@@ -79,7 +79,7 @@ func (c *check) open(s *store) error {
 // noteMissing adds a note if a cold store is missing and will be rebuilt.
 func (c *check) noteMissing(s *store) {
 	if s.missing {
-		c.note("there is no %s: the next start makes it from %s", s.label, s.derivedFrom)
+		c.note("there is no %s; the next startup will rebuild it from %s", s.label, s.derivedFrom)
 	}
 }
 
@@ -88,7 +88,7 @@ func (c *check) noteMissing(s *store) {
 func (c *check) unlessCorrupt(s *store, err error) error {
 	if errors.Is(err, disk.ErrDamaged) {
 		_ = s.close()
-		c.problem(s.name, "the %s is damaged: %v", s.label, err)
+		c.problem(s.name, "the %s is corrupt: %v", s.label, err)
 		return nil
 	}
 	if !errors.Is(err, coldstate.ErrCorrupt) {
@@ -98,7 +98,7 @@ func (c *check) unlessCorrupt(s *store, err error) error {
 	_ = s.close() // would only repeat err
 
 	text, _, _ := strings.Cut(err.Error(), "\n") // drop Pebble's stack trace
-	c.repairable(s.name, "the %s is damaged: %s", s.label, text)
+	c.repairable(s.name, "the %s is corrupt: %s", s.label, text)
 	return nil
 }
 
@@ -136,10 +136,10 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	_ = c.fs.RemoveAll(dir) // clean up after the failed attempt
 	dir = filepath.Join(c.dir, scratchName)
 	if c.fs.RemoveAll(dir) != nil {
-		return nil, "", nil, fmt.Errorf("no room for temporary files, which the environment variable TMPDIR gives: %w", err)
+		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
 	if !disk.IsOrdered(c.fs) { // the fallback is normal for the copy of a volume, which is temporary itself
-		note = []string{fmt.Sprintf("temporary files were in %s, because others cannot be made: %v. Another directory for them: the environment variable TMPDIR", dir, err)}
+		note = []string{fmt.Sprintf("used %s for temporary files, because the temporary directory is unusable: %v. Set TMPDIR to use another directory", dir, err)}
 	}
 	scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes)
 	return scratch, dir, note, err
@@ -158,7 +158,7 @@ func (c *check) noteAbsentPartitions() {
 		return
 	}
 	slices.Sort(names)
-	c.note("without it a partition that was never written to cannot be told from one whose directory is gone: %s", someOf(names))
+	c.note("these partitions have no directory; without the producer entries, it is unknown whether they were never written or were lost: %s", someOf(names))
 }
 
 // compare calls the function one for each partition of topics. It then calls unknown for every other partition in the
@@ -192,13 +192,13 @@ func (c *check) compareProducers(ctx context.Context, audit *pidstore.Audit) err
 		return c.comparePartition(audit, p)
 	}, func(num uint64) {
 		if c.report.Clean {
-			c.forget(&c.producers, num, node.ProducersDir, "entries of a partition that was deleted (its number was %d)", num)
+			c.forget(&c.producers, num, node.ProducersDir, "leftover entries of a deleted partition (internal number %d)", num)
 		} else {
 			leftovers++
 		}
 	})
 	if leftovers > 0 {
-		c.note("%s still has entries of %d deleted partitions, as a broker that was killed leaves them: the next start drops them", node.ProducersDir, leftovers)
+		c.note("%s still has entries of %d deleted partitions, which is normal after a crash; the next startup will drop them", node.ProducersDir, leftovers)
 	}
 	return err
 }
@@ -212,9 +212,9 @@ func (c *check) comparePartition(audit *pidstore.Audit, p catalog.PartitionView)
 	log.Checkpoint = checkpoint.Offset
 	if checkpoint.Offset > log.end && !log.corrupt {
 		if c.exists(p) {
-			c.problem(p.Dir, "the producer entries reach to offset %d, the log only to %d: it has lost records", checkpoint.Offset, log.end)
+			c.problem(p.Dir, "the log has lost records: the producer entries reach offset %d, but the log ends at %d", checkpoint.Offset, log.end)
 		} else {
-			c.problem(p.Dir, "it was written to, up to offset %d, but its directory is gone", checkpoint.Offset)
+			c.problem(p.Dir, "the partition's directory is missing, although it had records up to offset %d", checkpoint.Offset)
 		}
 		log.corrupt = true // keep the entries: they are valid, and their checkpoint prevents the reuse of offsets
 	}
@@ -273,7 +273,7 @@ func (c *check) checkGroups(ctx context.Context) error {
 	}
 	topics := slices.DeleteFunc(slices.Clone(c.view.Topics), func(t catalog.TopicView) bool { return groupEntryTexts[t.Name] == nil })
 	err := c.compare(ctx, &c.groups, topics, c.compareGroups, func(num uint64) {
-		c.forget(&c.groups, num, node.GroupsDir, "groups of partition number %d, which does not exist", num)
+		c.forget(&c.groups, num, node.GroupsDir, "group entries for a partition that does not exist (internal number %d)", num)
 	})
 	if err = errors.Join(err, c.groups.close()); err != nil {
 		return c.unlessCorrupt(&c.groups, err)
@@ -287,7 +287,7 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 		return err
 	}
 	if log := c.logs[p.Dir]; checkpoint.Offset > log.end && !log.corrupt { // the log is at fault, not the cold store
-		c.problem(p.Dir, "the store of consumer groups reaches to offset %d, the log only to %d: it has lost records", checkpoint.Offset, log.end)
+		c.problem(p.Dir, "the log has lost records: the store of consumer groups reaches offset %d, but the log ends at %d", checkpoint.Offset, log.end)
 	}
 	var wrong problemList
 	_, _, err = c.groups.cold.ScanBytes(p.Num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
@@ -316,10 +316,10 @@ func (c *check) repairStores() error {
 		case s.aside:
 			var name string
 			name, err = coldstate.MoveAside(c.fs, dir)
-			c.note("%s was renamed to %s. The next start makes it again from the logs; what no log holds any more is forgotten", s.name, filepath.Base(name))
+			c.note("%s was renamed to %s. The next startup will rebuild it from the logs; state that is no longer in any log is lost", s.name, filepath.Base(name))
 		case len(s.drop) > 0:
 			err = dropPartitions(c.fs, dir, s.drop)
-			c.note("%s: all entries of %d partitions were dropped. The next start reads them from the logs; what no log holds any more is forgotten", s.name, len(s.drop))
+			c.note("%s: all entries of %d partitions were dropped. The next startup will rebuild them from the logs; state that is no longer in any log is lost", s.name, len(s.drop))
 		}
 		if err != nil {
 			return fmt.Errorf("repair of %s: %w", s.name, err)

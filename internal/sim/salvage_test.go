@@ -114,7 +114,7 @@ func wantCheckToName(t *testing.T, store objects.Store, object string) {
 	if err == nil {
 		said = fmt.Sprint(report.Problems)
 	}
-	if !strings.Contains(said, object) || strings.Contains(fmt.Sprint(report), "cuts") {
+	if !strings.Contains(said, object) || strings.Contains(fmt.Sprint(report), "will truncate") {
 		t.Errorf("the check does not name the object, or takes it for a torn write: %v, %+v", err, report)
 	}
 }
