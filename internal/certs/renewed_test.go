@@ -30,7 +30,7 @@ func TestRenewedForAll(t *testing.T) {
 		}
 		shown <- name
 	}()
-	for stacks := make([]byte, 1<<20); len(shown) == 0 && !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("certs.(*Server).follow(")); {
+	for stacks := make([]byte, 1<<20); len(shown) == 0 && !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("certs.(*Server).maybeReload(")); {
 		runtime.Gosched()
 	}
 	s.reload.Unlock()
