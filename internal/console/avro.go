@@ -54,11 +54,11 @@ func isFramed(b []byte) bool { return len(b) >= frameBytes && b[0] == 0 }
 func (r *registry) decode(b []byte, whole bool) ([]byte, error) {
 	switch {
 	case r == nil:
-		return nil, errors.New("the console has no schema registry (the key console.schema.registry.url, or --schema-registry)")
+		return nil, errors.New("the console has no schema registry; set console.schema.registry.url or pass --schema-registry")
 	case !isFramed(b):
-		return nil, errors.New("it does not begin with a zero byte and the id of a schema")
+		return nil, errors.New("the data does not start with a zero byte and a schema id")
 	case !whole:
-		return nil, errors.New("it is too large to be decoded here")
+		return nil, errors.New("the data is too large to decode on this page")
 	}
 	id := binary.BigEndian.Uint32(b[1:])
 	f, known := r.schemas[id]
@@ -73,7 +73,7 @@ func (r *registry) decode(b []byte, whole bool) ([]byte, error) {
 	}
 	var value any
 	if rest, err := f.schema.Decode(b[frameBytes:], &value); err != nil || len(rest) > 0 {
-		return nil, fmt.Errorf("it does not fit schema %d", id)
+		return nil, fmt.Errorf("the data does not match schema %d", id)
 	}
 	return f.schema.EncodeJSON(value)
 }
@@ -96,12 +96,12 @@ func (r *registry) parse(cache *avro.SchemaCache, path string, seen map[string]b
 		return nil, err
 	}
 	if s.Type != "" && s.Type != "AVRO" {
-		return nil, fmt.Errorf("its type is %.20q", s.Type)
+		return nil, fmt.Errorf("unsupported schema type %.20q", s.Type)
 	}
 	for _, ref := range s.References {
 		if path := fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(ref.Subject), ref.Version); !seen[path] {
 			if _, err := r.parse(cache, path, seen); err != nil {
-				return nil, fmt.Errorf("%.100q, which it refers to: %w", ref.Subject, err)
+				return nil, fmt.Errorf("referenced subject %.100q: %w", ref.Subject, err)
 			}
 		}
 	}
@@ -112,29 +112,29 @@ func (r *registry) get(path string) (s schemaResponse, err error) {
 	if r.requests++; r.down != nil {
 		return s, r.down
 	} else if r.requests > schemasMax {
-		return s, fmt.Errorf("a page asks for %d schemas at most", schemasMax)
+		return s, fmt.Errorf("the limit of %d schemas per page was reached", schemasMax)
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, registryTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.address+path, nil)
 	if err != nil {
-		return s, errors.New("the address of the schema registry is wrong")
+		return s, errors.New("the schema registry URL is invalid")
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		// Unwrap drops the URL, which may contain credentials.
-		r.down = fmt.Errorf("the schema registry does not answer: %w", errors.Unwrap(err))
+		r.down = fmt.Errorf("failed to reach the schema registry: %w", errors.Unwrap(err))
 		return s, r.down
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
 		if err := json.NewDecoder(io.LimitReader(resp.Body, schemaBytesMax)).Decode(&s); err != nil {
-			return s, fmt.Errorf("the answer of the schema registry cannot be read: %w", err)
+			return s, fmt.Errorf("invalid response from the schema registry: %w", err)
 		}
 		return s, nil
 	case http.StatusNotFound:
-		return s, errors.New("the schema registry does not have it")
+		return s, errors.New("not found in the schema registry")
 	}
-	return s, fmt.Errorf("the schema registry answers with status %d", resp.StatusCode)
+	return s, fmt.Errorf("the schema registry returned HTTP status %d", resp.StatusCode)
 }

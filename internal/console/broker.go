@@ -92,14 +92,14 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 	}
 	for _, d := range p.Disks {
 		if d.Err != nil {
-			out = append(out, step{Text: fmt.Sprintf("Look at broker %d and its disk: %v.", d.Broker, d.Err)})
+			out = append(out, step{Text: fmt.Sprintf("Check broker %d and its disk: %v.", d.Broker, d.Err)})
 		} else if used := 1 - float64(d.Free)/float64(d.Total); d.Total > 0 && used >= diskFullShare {
-			out = append(out, step{Text: fmt.Sprintf("The disk of broker %d is %s full. Give it more room, or shorten the retention of large topics.", d.Broker, phrase.Percent(used)), Link: "/topics"})
+			out = append(out, step{Text: fmt.Sprintf("The disk of broker %d is %s full. Add disk space, or shorten the retention of large topics.", d.Broker, phrase.Percent(used)), Link: "/topics"})
 		}
 	}
 	for _, t := range p.Hanging[:min(len(p.Hanging), readersShown)] {
 		out = append(out, step{
-			Text:    fmt.Sprintf("A transaction hangs on %s, partition %d: consumers with read_committed cannot get past it. Abort it:", t.Topic, t.Partition),
+			Text:    fmt.Sprintf("A hanging transaction blocks read_committed consumers of %s, partition %d. Abort it:", t.Topic, t.Partition),
 			Command: r.command("txn abort --topic %s --partition %d --start-offset %d", phrase.ShellWord(t.Topic), t.Partition, t.StartOffset),
 		})
 	}
@@ -110,7 +110,7 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 		out = append(out, step{Text: leak.Finding, Link: "/"})
 	}
 	if p.Counters != nil && p.Counters.Refusals.Known && p.Counters.Refusals.PerSecond > 0 {
-		out = append(out, step{Text: "Logins are being refused. The log of the broker names the users and their addresses."})
+		out = append(out, step{Text: "Clients are failing to authenticate. The broker's log lists the users and their addresses."})
 	}
 	return out
 }

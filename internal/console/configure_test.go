@@ -80,10 +80,10 @@ func TestUnknownLossIsNotZero(t *testing.T) {
 	s.user = "owner"
 	s.want(http.StatusOK, configureT, form("key", "retention.ms", "value", "1"), "an unknown number of records", "may be all of them")
 	allow(kadm.OpDescribe)
-	s.want(http.StatusOK, configureT, form("key", "retention.bytes", "value", "1"), "an unknown size", "How much that is now is unknown")
+	s.want(http.StatusOK, configureT, form("key", "retention.bytes", "value", "1"), "an unknown size", "The amount of affected data is unknown")
 	s.want(http.StatusOK, configureT, form("key", "retention.ms", "value", "-1"), "was changed")
 	unset := form("key", "retention.ms", "unset", "1")
-	s.want(http.StatusOK, configureT, unset, "the default of the brokers, which is unknown", "may be all of them")
+	s.want(http.StatusOK, configureT, unset, "the broker default, which is unknown", "may be all of them")
 	s.user = "admin"
 	s.want(http.StatusOK, configureT, unset, "to 604800000", "No record is that old yet")
 }

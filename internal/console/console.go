@@ -44,7 +44,7 @@ type User struct {
 }
 
 // ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
-var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Load the page again to log in."}
+var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Reload the page to log in."}
 
 // Options configure a Console. User and Bootstrap are required.
 type Options struct {
@@ -155,10 +155,10 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	site := r.Header.Get("Sec-Fetch-Site")
 	switch {
 	case !c.isOwnHost(r.Host):
-		http.Error(w, "The console is not known by this host name. Use its IP address; on a broker, the key console.hosts adds names.", http.StatusMisdirectedRequest)
+		http.Error(w, "The console does not accept this host name. Use its IP address or, on a broker, add the name to console.hosts.", http.StatusMisdirectedRequest)
 	case c.origins.Check(r) != nil, (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document":
 		// Other sites may link to a page, but not embed or fetch it.
-		http.Error(w, "Requests from other sites are refused.", http.StatusForbidden)
+		http.Error(w, "Cross-site requests are not allowed.", http.StatusForbidden)
 	default:
 		c.mux.ServeHTTP(w, r)
 	}
@@ -206,9 +206,9 @@ func (r *request) admit() error {
 	}
 	r.Body = http.MaxBytesReader(r.w, r.Body, formBytesMax)
 	if err := r.ParseForm(); errors.As(err, new(*http.MaxBytesError)) {
-		return &problem{http.StatusRequestEntityTooLarge, "A form can have 4 MiB. Send larger records with ottla produce."}
+		return &problem{http.StatusRequestEntityTooLarge, "The form exceeds the limit of 4 MiB. Send larger records with ottla produce."}
 	} else if err != nil {
-		return invalid("The form cannot be read: %v", err)
+		return invalid("Failed to parse the form: %v", err)
 	}
 	return nil
 }

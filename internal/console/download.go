@@ -41,9 +41,9 @@ func (r *request) download() error {
 	case err != nil:
 		return err
 	case q.From == query.FromLive:
-		return invalid("A live view has no end. Download the newest records instead.")
+		return invalid("A live view cannot be downloaded. Download the newest records instead.")
 	case q.Sorts() && q.Limit > limitMax:
-		return invalid("A download has %d records at most, unless it is a search without a limit. ottla consume -o json has no limit.", limitMax)
+		return invalid("A download is limited to %d records, except for all matches of a search. To get more, use ottla consume -o json.", limitMax)
 	}
 	f, err := r.formatter(wholeBytes)
 	if err != nil {
@@ -56,7 +56,9 @@ func (r *request) download() error {
 		return err
 	}
 	var skipped error
-	_, err = r.cluster.Read(r.ctx, q, query.Sink{Problem: func(err error) { skipped = invalid("The download would lack records: %v", err) }, Record: func(record *query.Record) (err error) {
+	_, err = r.cluster.Read(r.ctx, q, query.Sink{Problem: func(err error) {
+		skipped = invalid("The download was cancelled because it would be incomplete: %v", err)
+	}, Record: func(record *query.Record) (err error) {
 		if record.Clipped {
 			record, err = r.cluster.Record(r.ctx, query.TopicPartition{Topic: record.Topic, Partition: record.Partition}, record.Offset)
 		}
@@ -121,7 +123,7 @@ func (r *request) encoder(out io.Writer, f *formatter, q *query.Read) (func(*que
 				f.cell(record.Key), f.cell(record.Value), headersCell(record), string(record.Outcome))
 		}, write("partition", "offset", "timestamp", "key", "value", "headers", "transaction")
 	default:
-		return nil, invalid("Records are downloaded as jsonl or csv, not as %.50q.", as)
+		return nil, invalid("Unknown download format %.50q. Use jsonl or csv.", as)
 	}
 }
 

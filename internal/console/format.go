@@ -44,7 +44,7 @@ type formatter struct {
 func (r *request) formatter(maxBytes int) (*formatter, error) {
 	f := &formatter{format: cmp.Or(r.get("format"), formatAuto), maxBytes: maxBytes}
 	if !slices.Contains([]string{formatAuto, formatJSON, formatText, formatHex, formatAvro}, f.format) {
-		return nil, invalid("Records are shown as auto, json, text, hex or avro, not as %.50q.", f.format)
+		return nil, invalid("Unknown display format %.50q. Use auto, json, text, hex or avro.", f.format)
 	}
 	if r.c.o.SchemaRegistry != "" {
 		f.registry = newRegistry(r.ctx, r.c.o.SchemaRegistry)

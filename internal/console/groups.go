@@ -151,10 +151,10 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 			minValue, reset.To = math.MinInt64, query.ShiftBy
 		}
 		if reset.Number, err = r.integer("number", 0, minValue, math.MaxInt64); r.get("number") == "" {
-			err = invalid("A reset to an offset, or by a number of offsets, needs that number.")
+			err = invalid("Enter a number: the new offset, or the amount to shift by.")
 		}
 	default:
-		err = invalid("A reset goes to start, end, time, offset or shift, not to %.50q.", to)
+		err = invalid("Unknown reset target %.50q. Use start, end, time, offset or shift.", to)
 	}
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 		}
 	}
 	if len(reset.Topics) == 0 {
-		return nil, invalid("The group has no offsets there that could be reset.")
+		return nil, invalid("The group has no offsets to reset in the selected topics.")
 	}
 	return r.cluster.PlanReset(r.ctx, positions, reset)
 }

@@ -111,16 +111,16 @@ func TestPermissions(t *testing.T) {
 	s.get("/topics", "open", "not secret")
 	s.get("/groups", "not spies")
 	s.get("/messages?topic=open", "for readers")
-	s.get("/broker", "You lack the right", "not Logins refused")
-	s.want(http.StatusForbidden, "/messages?topic=secret", nil, "You lack the right")
+	s.get("/broker", "Permission denied", "not Failed logins")
+	s.want(http.StatusForbidden, "/messages?topic=secret", nil, "Permission denied")
 	for _, path := range console.Changes() {
 		if path != "/group/reset" {
 			f := changeForm()
 			f.Set("confirm", "open")
-			s.want(http.StatusForbidden, path+"?name=open&topic=open", f, "You lack the right")
+			s.want(http.StatusForbidden, path+"?name=open&topic=open", f, "Permission denied")
 		}
 	}
-	s.want(http.StatusForbidden, "/group/reset?name=spies&to=end", form(), "You lack the right")
+	s.want(http.StatusForbidden, "/group/reset?name=spies&to=end", form(), "Permission denied")
 
 	s.user = "writer"
 	s.want(http.StatusOK, "/messages?topic=open", form("value", "from the writer"), "The record was sent")
@@ -129,7 +129,7 @@ func TestPermissions(t *testing.T) {
 	s.user = "admin"
 	s.get("/messages?topic=open", "from the writer")
 	s.get("/topics", "secret", "spies 1")
-	s.get("/broker", "Logins refused 1 ")
+	s.get("/broker", "Failed logins 1 ")
 	s.want(http.StatusOK, "/topic/delete?name=secret", form("confirm", "secret"), "was deleted", "not secret")
 }
 

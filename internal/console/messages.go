@@ -47,10 +47,10 @@ func (r *request) read(maxLimit int64) (q query.Read, err error) {
 	case query.FromTime:
 		q.Time, err = r.timeField("time")
 	default:
-		err = invalid("Messages are read from newest, start, offset, time or live, not from %.50q.", q.From)
+		err = invalid("Unknown starting point %.50q. Use newest, start, offset, time or live.", q.From)
 	}
 	if !q.InKey && !q.InValue && !q.InHeaders {
-		err = invalid("A search looks in key, value or headers, not in %.50q.", in)
+		err = invalid("Cannot search in %.50q. Use key, value or headers.", in)
 	}
 	return q, err
 }
@@ -118,19 +118,19 @@ func summary(q *query.Read, at query.Progress, shown int) string {
 	text := fmt.Sprintf("Records shown: %d.", shown)
 	switch {
 	case q.From == query.FromLive && at.Skipped > 0:
-		return fmt.Sprintf("New records: %s read, %s skipped because they came too fast.", number(at.Scanned), number(at.Skipped))
+		return fmt.Sprintf("New records: %s read, %s skipped to keep up.", number(at.Scanned), number(at.Skipped))
 	case q.From == query.FromLive:
 		return fmt.Sprintf("New records: %s read, %s found.", number(at.Scanned), number(at.Found))
 	case len(q.Search) > 0:
 		text = fmt.Sprintf("Searched %s and found %s.", recordCount(at.Scanned), number(at.Found))
 		if at.Found > int64(q.Limit) {
-			text += fmt.Sprintf(" The page shows the newest %d; a download has all.", q.Limit)
+			text += fmt.Sprintf(" The page shows the newest %d; a download includes all matches.", q.Limit)
 		}
 		if at.Partial {
-			text += " A limit has left records out: raise it, or choose where to begin."
+			text += " A limit excluded some records from the search. Raise it under Limits, or choose another starting point."
 		}
 	case at.Partial:
-		text += " Only some records of each partition were read: choose a partition to see all."
+		text += " Only part of each partition was read. Select one partition to see more."
 	}
 	if at.Pending > 0 {
 		text += fmt.Sprintf(" Hidden until their transactions are known to be committed: %s. Include them under Limits.", recordCount(at.Pending))
@@ -189,7 +189,7 @@ func (r *request) streamMessages() error {
 		},
 	})
 	if q.From == query.FromLive && r.ctx.Err() != nil {
-		err = invalid("A live view ends after an hour. Load the page again to go on.")
+		err = invalid("The live view has reached its limit of one hour. Reload the page to continue.")
 	}
 	// the browser may have disconnected
 	_ = out.Encode(event{Summary: summary(&q, at, 0), Problem: r.errorText(err), End: true})
@@ -236,7 +236,7 @@ func (r *request) send() error {
 	}
 	if r.PostFormValue("null") != "" {
 		if len(record.Value) > 0 {
-			return invalid("A tombstone has no value. Remove the value, or clear the box for a tombstone.")
+			return invalid("A tombstone has no value. Remove the value, or clear the tombstone checkbox.")
 		}
 		record.Value = nil
 	}

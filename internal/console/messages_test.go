@@ -55,7 +55,7 @@ func TestRecordSelection(t *testing.T) {
 			t.Errorf("%s: %s, want %s", query, got, want)
 		}
 	}
-	s.get("/messages/stream?topic=t&search=none&from=start&scan=120", "Searched 120 records and found 0. A limit has left records out")
+	s.get("/messages/stream?topic=t&search=none&from=start&scan=120", "Searched 120 records and found 0. A limit excluded some records")
 	s.get("/messages/stream?topic=t&search=none&from=start&scan=300", "Searched 300 records", "not A limit")
 	for _, query := range []string{"limit=0", "limit=501", "from=time", "from=offset&offset=-1", "format=xml", "in=all", "partition=x"} {
 		s.body(http.StatusBadRequest, "/messages?topic=t&"+query, nil)
@@ -201,7 +201,7 @@ func TestBadBatches(t *testing.T) {
 		return resp, nil, true
 	})
 	s.get("/messages?topic=t", "v-0", "offsets 1 to 1 cannot be unpacked", "offsets 2 to 2 cannot be unpacked", "v-3", "offsets 4 to 4 cannot be unpacked", "v-4")
-	s.want(http.StatusBadRequest, "/messages/download?topic=t&as=csv", nil, "would lack records")
+	s.want(http.StatusBadRequest, "/messages/download?topic=t&as=csv", nil, "would be incomplete")
 }
 
 // TestBrokenDownload checks that the client sees an error if a download fails midway.
@@ -242,11 +242,11 @@ func TestAvro(t *testing.T) {
 		return kgo.SliceRecord(append([]byte{0, 0, 0, 0, id}, body...))
 	}
 	s.topic("t", 1, framed(1, "\x54\x02\x08Oslo"), framed(9, "x"), framed(2, "x"), framed(1, "\x54\x02\x7e"), framed(3, "\xfe\xff\xff\xff\xff\xff\xff\x7f\x00"), kgo.StringRecord("plain"))
-	s.get("/messages?topic=t", `{"id":42,"to":{"name":"Oslo"}}`, "schema 9: the schema registry does not have it", `its type is "PROTOBUF"`, "does not fit schema 1", "does not fit schema 3", "plain")
+	s.get("/messages?topic=t", `{"id":42,"to":{"name":"Oslo"}}`, "schema 9: not found in the schema registry", `unsupported schema type "PROTOBUF"`, "does not match schema 1", "does not match schema 3", "plain")
 	s.get("/messages/stream?topic=t&search=Oslo", "found 1")
 	s.get("/messages/download?topic=t&as=jsonl&from=start&limit=1", `"value_avro":{"id":42,`)
 	registry.Close()
-	s.get("/messages?topic=t", "the schema registry does not answer", "not hunter2", "plain")
+	s.get("/messages?topic=t", "failed to reach the schema registry", "not hunter2", "plain")
 	brokers, err := s.admin.DescribeBrokerConfigs(t.Context(), 1)
 	s.must(err)
 	for _, c := range brokers[0].Configs {

@@ -143,7 +143,7 @@ func (r *request) show(name, section, title string, data any) error {
 func (r *request) render(status int, name string, p *page) error {
 	var b bytes.Buffer
 	if err := templates()[name].ExecuteTemplate(&b, "layout", p); err != nil {
-		return &problem{http.StatusInternalServerError, "The page cannot be made: " + err.Error()}
+		return &problem{http.StatusInternalServerError, "Failed to render the page: " + err.Error()}
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(status)
@@ -172,9 +172,9 @@ func (r *request) explain(err error) *problem {
 	code, hasCode := errors.AsType[*kerr.Error](err)
 	switch {
 	case query.IsDenied(err) && hasCode:
-		return &problem{http.StatusForbidden, "You lack the right for this (" + code.Message + "). An administrator can give it with ottla acl add."}
+		return &problem{http.StatusForbidden, "Permission denied (" + code.Message + "). An administrator can grant access with ottla acl add."}
 	case errors.Is(err, query.ErrNoRecord):
-		return &problem{http.StatusNotFound, "There is no record at this offset: it is not written yet, was deleted or compacted, or is the marker of a transaction."}
+		return &problem{http.StatusNotFound, "There is no record at this offset. The offset is not written yet, was deleted or compacted, or holds a transaction marker."}
 	case code == kerr.GroupIDNotFound:
 		return &problem{http.StatusNotFound, "There is no such group."}
 	case code == kerr.UnknownTopicOrPartition, code == kerr.UnknownTopicID:
@@ -182,13 +182,13 @@ func (r *request) explain(err error) *problem {
 	case code == kerr.UnknownMemberID:
 		return &problem{http.StatusConflict, "The group has members. Stop its consumers first."}
 	case hasCode:
-		return &problem{http.StatusBadRequest, "The broker refuses: " + err.Error()}
+		return &problem{http.StatusBadRequest, "The broker rejected the request: " + err.Error()}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(r.ctx.Err(), context.DeadlineExceeded):
-		return &problem{http.StatusGatewayTimeout, "The cluster at " + r.bootstrap() + " has not answered in time. If you asked for a change, it may still be made."}
+		return &problem{http.StatusGatewayTimeout, "The cluster at " + r.bootstrap() + " did not respond in time. If you requested a change, it may still take effect."}
 	case errors.As(err, new(*net.OpError)):
 		return &problem{http.StatusBadGateway, "The cluster at " + r.bootstrap() + " cannot be reached: " + err.Error()}
 	}
-	return &problem{http.StatusBadGateway, "The cluster at " + r.bootstrap() + " cannot be asked: " + err.Error()}
+	return &problem{http.StatusBadGateway, "The request to the cluster at " + r.bootstrap() + " failed: " + err.Error()}
 }
 
 // errorText returns the message to show in place of a section that failed to load, or "" if err is nil.
@@ -225,7 +225,7 @@ func (r *request) integer(key string, fallback, minValue, maxValue int64) (int64
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < minValue || n > maxValue {
-		return 0, invalid("The field %s has %.50q: want a whole number from %d to %d.", key, text, minValue, maxValue)
+		return 0, invalid("The field %s has the invalid value %.50q. Enter a whole number from %d to %d.", key, text, minValue, maxValue)
 	}
 	return n, nil
 }
@@ -239,7 +239,7 @@ func (r *request) timeField(key string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, invalid("The field %s has %.50q: want a time in UTC, such as 2026-01-31T14:00.", key, text)
+	return time.Time{}, invalid("The field %s has the invalid value %.50q. Enter a time in UTC, such as 2026-01-31T14:00.", key, text)
 }
 
 // rowsMax is the number of list rows per page.

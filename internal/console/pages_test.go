@@ -16,7 +16,7 @@ func TestTopics(t *testing.T) {
 	s := newSite(t)
 	s.want(http.StatusOK, "/topics", form("name", "orders", "partitions", "2", "configuration", "retention.ms = 5000000\r\n"), "was created", "orders 0 B")
 	s.want(http.StatusBadRequest, "/topics", form("name", "orders"), "already exists")
-	s.want(http.StatusBadRequest, "/topics", form("name", "a b"), "refuses")
+	s.want(http.StatusBadRequest, "/topics", form("name", "a b"), "rejected the request")
 	s.want(http.StatusBadRequest, "/topics", form("name", "x", "partitions", "many"), "whole number")
 	s.want(http.StatusBadRequest, "/topics", form("name", "x", "configuration", "compact"), "KEY=VALUE")
 	s.produce("orders", kgo.StringRecord("a"), kgo.StringRecord("b"), &kgo.Record{Partition: 1})
@@ -66,12 +66,12 @@ func TestGroups(t *testing.T) {
 		"to=start": "50 records again and skip 0", "to=end": "0 records again and skip 50", "to=offset&number=20": "20 records again and skip 10",
 		"to=shift&number=-15": "25 records again and skip 0", "to=shift&number=9223372036854775807": "0 records again and skip 50",
 		"to=time&time=" + day.Add(time.Hour).Format("2006-01-02T15:04"): "10 records again and skip 20", "to=time&time=2999-01-01T00:00": "0 records again and skip 50",
-		"to=time&time=noon": "want a time in UTC", "to=offset": "needs that number", "to=start&topic=other": "no offsets there",
+		"to=time&time=noon": "Enter a time in UTC", "to=offset": "Enter a number", "to=start&topic=other": "no offsets to reset",
 	} {
 		s.get("/group?name=g&"+query, want, "Lag 50 ")
 	}
 	s.want(http.StatusOK, "/group/reset?name=g&to=offset&number=45", form(), "were reset", "Lag 10 ")
-	s.await("/group?name=g", `Lag 10 shrinks by [0-9.]+/s, gone in `)
+	s.await("/group?name=g", `Lag 10 shrinking by [0-9.]+/s, catches up in `)
 	s.want(http.StatusNotFound, "/group?name=none", nil, "no such group")
 
 	s.commit("half", "t", 10)
@@ -92,7 +92,7 @@ func TestGroups(t *testing.T) {
 func TestProducers(t *testing.T) {
 	s := newSite(t)
 	s.topic("mails", 1)
-	s.get("/", "No source makes producers all the time")
+	s.get("/", "No source makes producers continuously")
 	push := func(i int) {
 		c, err := kgo.NewClient(kgo.SeedBrokers(s.node.Addr()), kgo.ClientID(fmt.Sprint("mailer-", i)), kgo.ProducerLinger(0))
 		s.must(err)
@@ -142,7 +142,7 @@ func TestOtherKafka(t *testing.T) {
 	s.must(open.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("undecided")}).FirstErr())
 	s.get("/messages?topic=t", "not undecided")
 	s.get("/messages?topic=t&uncommitted=1", "undecided")
-	s.get("/broker", "Transactions that hang None", "Nothing that this page can see needs attention")
+	s.get("/broker", "Hanging transactions None", "No problems were found")
 	cluster.ControlKey(int16(kmsg.ListTransactions), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		return req.ResponseKind(), nil, true

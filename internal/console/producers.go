@@ -22,7 +22,7 @@ func (r *request) producers() error {
 	case err == nil:
 		p.Report, p.Leaks = &report, r.leaksOf(&report)
 	case query.IsDenied(err):
-		p.Missing = "Who makes producers is shown to users with DESCRIBE on the cluster."
+		p.Missing = "The clients that create producers are only shown to users with DESCRIBE on the cluster."
 	case !errors.Is(err, sources.ErrUnsupported):
 		return err
 	}

@@ -92,7 +92,7 @@ func (r *request) pairs(field string) (out [][2]string, err error) {
 		}
 		key, value, found := strings.Cut(line, "=")
 		if !found || strings.TrimSpace(key) == "" {
-			return nil, invalid("The field %s has the line %.50q: want KEY=VALUE.", field, line)
+			return nil, invalid("The field %s contains the invalid line %.50q. Use KEY=VALUE.", field, line)
 		}
 		out = append(out, [2]string{strings.TrimSpace(key), value})
 	}
@@ -133,7 +133,7 @@ func (r *request) growTopic() error {
 func (r *request) deleteTopic() error {
 	name := r.get("name")
 	if r.PostFormValue("confirm") != name {
-		return invalid("Nothing was deleted: the name that you typed is not that of the topic.")
+		return invalid("Nothing was deleted, because the name that you typed does not match the topic.")
 	}
 	deleted, err := r.cluster.DeleteTopics(r.ctx, name)
 	if err = cmp.Or(err, deleted[name]); err != nil {

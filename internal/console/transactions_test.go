@@ -75,7 +75,7 @@ func TestDownloadHasAllMatches(t *testing.T) {
 		records = append(records, &kgo.Record{Partition: int32(i % 2), Value: []byte("FAILED")})
 	}
 	s.topic("t", 2, records...)
-	s.get("/messages/stream?topic=t&search=FAILED", "found 700. The page shows the newest 50; a download has all.")
+	s.get("/messages/stream?topic=t&search=FAILED", "found 700. The page shows the newest 50; a download includes all matches.")
 	for _, query := range []string{"", "&limit=10", "&from=start"} {
 		page := s.body(http.StatusOK, "/messages?topic=t&search=FAILED"+query, nil)
 		links := regexp.MustCompile(`href="(/messages/download[^"]*)"`).FindAllStringSubmatch(page, -1)

@@ -115,9 +115,9 @@ func outlook(lag int64, t Trend) string {
 	case !t.Known:
 		return "…"
 	case math.Abs(t.PerSecond) < 0.05:
-		return "stays"
+		return "steady"
 	case t.PerSecond > 0:
-		return "grows by " + rate(t.PerSecond) + "/s"
+		return "growing by " + rate(t.PerSecond) + "/s"
 	}
-	return "shrinks by " + rate(-t.PerSecond) + "/s, gone in " + phrase.Span(float64(lag)/-t.PerSecond)
+	return "shrinking by " + rate(-t.PerSecond) + "/s, catches up in " + phrase.Span(float64(lag)/-t.PerSecond)
 }

@@ -18,7 +18,7 @@ func TestTrends(t *testing.T) {
 			value += map[bool]float64{true: 10, false: -2}[second < 60]
 			<-time.After(time.Second)
 		}
-		if text := outlook(600, got); text != "shrinks by 2.0/s, gone in 5 min" {
+		if text := outlook(600, got); text != "shrinking by 2.0/s, catches up in 5 min" {
 			t.Error(text)
 		}
 		<-time.After(2 * trendKeep)

@@ -142,7 +142,7 @@ async function resetByKeyboard(page) {
   await reach("Groups");
   await says(page, "billing");
   await reach("billing");
-  await says(page, "stays"); // after a refresh
+  await says(page, "steady"); // after a refresh
   await reach("Preview");
   await says(page, "would read 900 records again and skip 0");
   await reach("Reset");
@@ -179,7 +179,7 @@ for (const [user, seesAll, sends] of [["reader", false, false], ["writer", false
     await says(page, "first of orders");
     await unfold(page, "Send a record");
     await press(page, "Send");
-    await says(page, sends ? "The record was sent." : "You lack the right");
+    await says(page, sends ? "The record was sent." : "Permission denied");
   });
 }
 await browser.close();

@@ -33,7 +33,7 @@ async function pageOf(response) {
  * @param {unknown} error
  * @returns {string}
  */
-const errorText = (error) => (error instanceof Error && !(error instanceof TypeError) ? error.message : "The console does not answer.");
+const errorText = (error) => (error instanceof Error && !(error instanceof TypeError) ? error.message : "The console is not responding.");
 
 /**
  * Patches shown to match fresh. Applying only the differences preserves focus, selection, scrolling and open details.
@@ -125,7 +125,7 @@ async function follow(list) {
       if (event.total) progress.value = (event.done ?? 0) / event.total;
       ended = event.end ?? false;
     }
-    if (!ended) addProblem("The console has stopped answering.");
+    if (!ended) addProblem("The console has stopped responding.");
   } catch (error) {
     if (control.signal.aborted) summary.textContent = `Stopped. ${summary.textContent}`;
     else addProblem(errorText(error));
