@@ -141,7 +141,7 @@ func TestTxnHangingNeedsPermission(t *testing.T) {
 	c, _ := txnCluster(t, kversion.Stable())
 	hideTransactions(c, kerr.TransactionalIDAuthorizationFailed.Code)
 	for _, args := range []string{"hanging", "abort --topic orders --partition 0 --start-offset 2"} {
-		if code, text := ottla(t, c, append([]string{"txn"}, strings.Fields(args)...)...); code != exitFailed || !strings.Contains(text, "DESCRIBE on all of them") {
+		if code, text := ottla(t, c, append([]string{"txn"}, strings.Fields(args)...)...); code != exitFailed || !strings.Contains(text, "DESCRIBE on all transactional ids") {
 			t.Errorf("%s: exit code %d\n%s", args, code, text)
 		}
 	}

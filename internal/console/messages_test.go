@@ -200,7 +200,7 @@ func TestBadBatches(t *testing.T) {
 		resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 6, RecordBatches: slices.Concat(log[from:]...)}}}}
 		return resp, nil, true
 	})
-	s.get("/messages?topic=t", "v-0", "offsets 1 to 1 cannot be unpacked", "offsets 2 to 2 cannot be unpacked", "v-3", "offsets 4 to 4 cannot be unpacked", "v-4")
+	s.get("/messages?topic=t", "v-0", "offsets 1 to 1 cannot be decoded", "offsets 2 to 2 cannot be decoded", "v-3", "offsets 4 to 4 cannot be decoded", "v-4")
 	s.want(http.StatusBadRequest, "/messages/download?topic=t&as=csv", nil, "would be incomplete")
 }
 

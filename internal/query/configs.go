@@ -134,7 +134,7 @@ func (c *Client) replace(ctx context.Context, r Resource, changes []kadm.AlterCo
 		switch {
 		case !s.Own || slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return change.Name == s.Name }):
 		case s.Value == nil:
-			return fmt.Errorf("%s is set and secret. Apache Kafka before 2.3 replaces all values at once, so it has to be set again in the same command", s.Name)
+			return fmt.Errorf("%s has a secret value that this change would erase, because Apache Kafka before 2.3 replaces the whole configuration; set it again in the same command", s.Name)
 		default:
 			one.Configs = append(one.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: s.Name, Value: s.Value})
 		}

@@ -118,7 +118,7 @@ func (r *reader) findLeaders(ctx context.Context, why error) error {
 		return err
 	}
 	if t.ID != r.topic.ID {
-		return errors.New("the topic was deleted and created again")
+		return errors.New("the topic was deleted and recreated")
 	}
 	for _, c := range r.cursors {
 		if int(c.partition) < len(t.Partitions) {
@@ -223,7 +223,7 @@ func (r *reader) deliver(ctx context.Context, c *cursor, p *kmsg.FetchResponseTo
 	// and will come first in the next response.
 	if read.Err != nil && next == c.next {
 		next = offsetAfter(p.RecordBatches, c.next)
-		r.problem(fmt.Errorf("partition %d, offsets %d to %d cannot be unpacked and are skipped: %w", c.partition, c.next, next-1, read.Err))
+		r.problem(fmt.Errorf("partition %d, offsets %d to %d cannot be decoded and were skipped: %w", c.partition, c.next, next-1, read.Err))
 	}
 	c.next = next
 	return nil
@@ -261,7 +261,7 @@ func (u *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([
 	}
 	out, err := batch.Decompress(int8(codec), nil, src, max(u.left, 1))
 	if u.left -= int64(len(out)) + decodedBytes(out); err == nil && u.left < 0 {
-		return nil, fmt.Errorf("its records and headers take more than %d MiB", decompressedBytesMax>>20)
+		return nil, fmt.Errorf("the decompressed records and headers exceed %d MiB", decompressedBytesMax>>20)
 	}
 	return out, err
 }

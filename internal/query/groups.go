@@ -101,7 +101,7 @@ type GroupDetail struct {
 }
 
 // ErrGroupType is the Err of a group that is not Describable. Its Group and its committed offsets are still reported.
-var ErrGroupType = errors.New("only groups of consumers can be described and reset here")
+var ErrGroupType = errors.New("only consumer groups can be described or reset")
 
 // Member is a member of a group.
 type Member struct {

@@ -212,5 +212,5 @@ func kindOf(target any) string {
 	case *string, **string:
 		return "a string or null"
 	}
-	return "a whole number in its range"
+	return "a whole number within the valid range"
 }

@@ -53,7 +53,7 @@ func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n
 			c.next, c.seen = c.from, c.seen-n
 			r.cursors = append(r.cursors, c)
 		case c.seen < n && c.partial:
-			return nil, fmt.Errorf("partition %d has only %d records from offset %d on; stopped after %d markers and aborted records",
+			return nil, fmt.Errorf("partition %d: found only %d records after searching back to offset %d; stopped after skipping %d markers and aborted records",
 				c.partition, c.seen, c.from, r.skipped)
 		case c.seen > 0:
 			out[c.partition] = c.from

@@ -246,7 +246,7 @@ func (r *reading) run(ctx context.Context) error {
 		case moved:
 			last = time.Now()
 		case r.From != FromLive && time.Since(last) > stallMax:
-			return errors.New("the broker sends no more records, although the partition has not reached its end")
+			return errors.New("the broker stopped returning records before the end of the partition")
 		case !pause(ctx, livePause):
 			return ctx.Err()
 		}

@@ -38,7 +38,7 @@ type Reset struct {
 // Errors of PlanReset.
 var (
 	ErrNoOffsets      = errors.New("the group has no committed offsets")
-	ErrNothingToShift = errors.New("nothing is committed, so there is nothing to shift")
+	ErrNothingToShift = errors.New("there is no committed offset to shift")
 )
 
 // Move is the change that a reset makes to the committed offset of one partition.

@@ -128,7 +128,7 @@ func (c *Client) DescribeOpen(ctx context.Context, partitions []TopicPartition) 
 			for _, t := range shard.Resp.(*kmsg.DescribeProducersResponse).Topics {
 				for i := range t.Partitions {
 					if err := kerr.ErrorForCode(t.Partitions[i].ErrorCode); err != nil {
-						errs = append(errs, fmt.Errorf("topic %s partition %d: its producers are not to be had: %w", t.Topic, t.Partitions[i].Partition, err))
+						errs = append(errs, fmt.Errorf("topic %s partition %d: failed to describe producers: %w", t.Topic, t.Partitions[i].Partition, err))
 						continue
 					}
 					out = append(out, openOf(t.Topic, &t.Partitions[i])...)
@@ -207,7 +207,7 @@ func (c *Client) mayDescribeAll(ctx context.Context) error {
 	const probeID = "ottla-txn-hanging"
 	found, err := c.admin.DescribeTransactions(ctx, probeID)
 	if errors.Is(cmp.Or(firstShardError(err), found[probeID].Err), kerr.TransactionalIDAuthorizationFailed) {
-		return errors.New("there are open transactions whose coordinator is not known, and this user may not see all transactional ids: whether they hang can only be told with DESCRIBE on all of them (TransactionalId *)")
+		return errors.New("cannot determine whether the open transactions are hanging: this user needs DESCRIBE on all transactional ids (TransactionalId *)")
 	}
 	if err != nil {
 		return &RequestError{"describing transactions", "DescribeTransactions", "3.0", err}
