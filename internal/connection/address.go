@@ -89,9 +89,9 @@ func (s *Settings) checkAddresses() error {
 				place = origin + ": "
 			}
 			if strings.ContainsAny(b, "\"'") {
-				return fmt.Errorf("%sbroker %d of the list: leave out the quotes", place, i+1)
+				return fmt.Errorf("%sbroker %d of the list: remove the quotes", place, i+1)
 			}
-			return fmt.Errorf("%sbroker %d of the list: want HOST:PORT, with a port from 1 to 65535, several separated by commas", place, i+1)
+			return fmt.Errorf("%sbroker %d of the list: want HOST:PORT, with a port from 1 to 65535; separate brokers with commas", place, i+1)
 		}
 	}
 	return nil
@@ -107,13 +107,13 @@ func (s *Settings) protocol() (protocolSetting, error) {
 	case isGiven && given == "":
 		return protocolSetting{}, errEmpty(s.origin(key))
 	case slices.Contains(protocols, strings.Trim(given, "\"'")) && !slices.Contains(protocols, given):
-		return protocolSetting{}, fmt.Errorf("%s: leave out the quotes", s.origin(key))
+		return protocolSetting{}, fmt.Errorf("%s: remove the quotes", s.origin(key))
 	case isGiven && !slices.Contains(protocols, given):
-		return protocolSetting{}, fmt.Errorf("%s: %s: allowed: %s", s.origin(key), shown(value), strings.Join(protocols, ", "))
+		return protocolSetting{}, fmt.Errorf("%s: invalid value %s; allowed: %s", s.origin(key), shown(value), strings.Join(protocols, ", "))
 	}
 	var out protocolSetting
 	if isGiven {
-		out = protocolSetting{given, s.origin(key) + " says " + given, s.sources[key]}
+		out = protocolSetting{given, s.origin(key) + " is " + given, s.sources[key]}
 		if s.listenersInherited && s.listenersFrom < out.from {
 			return out, nil
 		}
@@ -125,15 +125,15 @@ func (s *Settings) protocol() (protocolSetting, error) {
 	for _, listener := range s.listeners {
 		switch {
 		case slices.Contains(protocols, listener) && out.protocol != "" && out.protocol != listener:
-			return protocolSetting{}, fmt.Errorf("%san address begins with %s://, but %s: leave out one of them", place, listener, out.description)
+			return protocolSetting{}, fmt.Errorf("%san address starts with %s://, but %s; remove one of them", place, listener, out.description)
 		case slices.Contains(protocols, listener) && !isGiven:
-			out = protocolSetting{listener, "another address says " + listener, s.listenersFrom}
+			out = protocolSetting{listener, "another address uses " + listener, s.listenersFrom}
 		case !isGiven && (strings.Contains(listener, "SSL") || strings.Contains(listener, "TLS") || strings.Contains(listener, "SASL") || strings.HasPrefix(listener, "HTTP")):
-			return protocolSetting{}, fmt.Errorf("%san address begins with %s://: allowed: %s; or say how to connect with security.protocol", place, shown(listener), strings.Join(protocols, ", "))
+			return protocolSetting{}, fmt.Errorf("%san address starts with %s://, which is not a security protocol; use one of %s, or set security.protocol", place, shown(listener), strings.Join(protocols, ", "))
 		}
 	}
 	if !isGiven && out.protocol != "" {
-		out.description = place + "an address begins with " + out.protocol + "://"
+		out.description = place + "an address starts with " + out.protocol + "://"
 	}
 	return out, nil
 }

@@ -89,9 +89,9 @@ func (s *Settings) Flag(keyValue string) error {
 		if near := suggestKey(key); near != "" {
 			return fmt.Errorf("unknown key %q: did you mean %s?", printable(key), near)
 		}
-		return fmt.Errorf("unknown key %q: there are %s", printable(key), strings.Join(Keys(), ", "))
+		return fmt.Errorf("unknown key %q; valid keys: %s", printable(key), strings.Join(Keys(), ", "))
 	case len(s.Brokers) == 0 && name == "bootstrap.servers":
-		return fmt.Errorf("%s is empty: is a variable not set?", key)
+		return fmt.Errorf("%s is empty; check for an unset shell variable", key)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func Keys() []string {
 // Options returns the Kafka client options for the seed brokers, TLS and SASL.
 func (s *Settings) Options() ([]kgo.Opt, error) {
 	if len(s.Brokers) == 0 {
-		return nil, errors.New("no broker to connect to: name one with --bootstrap HOST:PORT")
+		return nil, errors.New("no broker to connect to; specify one with --bootstrap HOST:PORT")
 	}
 	if err := s.check(); err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func (s *Settings) check() error {
 		if alternatives[key] != "" {
 			instead += "; " + alternatives[key]
 		}
-		return fmt.Errorf("%s is not supported, and changes how to connect: %s", s.origin(key), instead)
+		return fmt.Errorf("%s is not supported, and cannot be ignored because it affects the connection: %s", s.origin(key), instead)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ type misspelt struct {
 }
 
 func (m misspelt) Error() string {
-	return fmt.Sprintf("environment variable %s: unknown: did you mean %s? If it is not meant for this command, unset it", m.name, m.instead)
+	return fmt.Sprintf("unknown environment variable %s: did you mean %s? If it is not meant for this command, unset it", m.name, m.instead)
 }
 
 // Environ applies environment variables, given as NAME=VALUE. It supports names such as KAFKA_BOOTSTRAP_SERVERS and
@@ -37,7 +37,7 @@ func (s *Settings) Environ(environ []string) error {
 		case isUnsupported:
 			s.Unused = append(s.Unused, v.name+" (not supported)")
 		case near == "security.protocol":
-			return fmt.Errorf("environment variable %s: unknown: did you mean %s?", v.name, instead)
+			return fmt.Errorf("unknown environment variable %s: did you mean %s?", v.name, instead)
 		case near != "":
 			s.Unused = append(s.Unused, v.name+" (did you mean "+instead+"?)")
 			// KAFKA_SASL_USERS is not a misspelling: it lists a broker's users and their passwords.

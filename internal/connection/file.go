@@ -51,14 +51,14 @@ func (s *Settings) Properties(text []byte) error { return s.properties(text, "")
 // properties implements Properties. place is the prefix, such as the file name, for later errors about these settings.
 func (s *Settings) properties(text []byte, place string) error {
 	if len(text) > fileBytesMax {
-		return fmt.Errorf("more than %d bytes", fileBytesMax)
+		return fmt.Errorf("the file has more than %d bytes", fileBytesMax)
 	}
 	all, err := userfile.Properties(text)
 	switch {
 	case err != nil:
 		return err
 	case len(all) > valuesMax:
-		return fmt.Errorf("more than %d keys", valuesMax)
+		return fmt.Errorf("the file has more than %d keys", valuesMax)
 	}
 	values := map[string]userfile.Property{} // if a key occurs twice, the last value wins
 	given := map[string]bool{}               // by canonical key
@@ -82,7 +82,7 @@ func (s *Settings) properties(text []byte, place string) error {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		p := values[key]
 		if _, ok := canonical(key); ok && isReference(p.Value, has("config.providers")) {
-			return fmt.Errorf("line %d: %s is, or holds, a reference that a config provider would resolve: put its value here, or give it with -X", p.Line, key)
+			return fmt.Errorf("line %d: %s refers to a config provider, which is not supported; put the value in the file, or pass it with -X", p.Line, key)
 		}
 		if !s.set(fromFile, key, p.Value, fmt.Sprintf("%sline %d: %s", place, p.Line, key)) || key == "client.dns.lookup" {
 			s.Ignored = append(s.Ignored, ignoredLabel(p))
@@ -126,7 +126,7 @@ func readFile(path string) ([]byte, error) {
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
 	if err == nil && len(b) > fileBytesMax {
-		err = fmt.Errorf("%s: more than %d bytes", path, fileBytesMax)
+		err = fmt.Errorf("%s: the file has more than %d bytes", path, fileBytesMax)
 	}
 	return b, err
 }

@@ -69,8 +69,8 @@ var unsupported = map[string][]string{
 
 // alternatives holds advice for the unsupported keys that have a replacement.
 var alternatives = map[string]string{
-	"enable.ssl.certificate.verification": "to trust any certificate, give " + ownInsecure + "=true",
-	"bootstrap.controllers":               "name brokers with bootstrap.servers",
+	"enable.ssl.certificate.verification": "to trust any certificate, set " + ownInsecure + "=true",
+	"bootstrap.controllers":               "specify brokers with bootstrap.servers",
 }
 
 // unneeded matches security-related keys of the Java client and librdkafka that are safe to ignore. If they supply
@@ -163,13 +163,13 @@ func checkUnknownKey(p userfile.Property, has func(key string) bool) error {
 		// The file is probably JSON, XML or CSV.
 		return errors.New("want KEY=VALUE, as in a client.properties")
 	case near != "" && strings.EqualFold(printable(key), near):
-		return fmt.Errorf("want %s=VALUE, without quotes around the key, and with = behind it", near)
+		return fmt.Errorf("want %s=VALUE, with an unquoted key followed by =", near)
 	case near != "":
 		return fmt.Errorf("unknown key %q: did you mean %s?", printable(key), near)
 	case prefixedKey.MatchString(dotted) && !foreign.MatchString(dotted) && !strings.EqualFold(p.Value, "false"):
 		return checkPrefixedKey(key, prefixedKey.FindStringSubmatch(dotted)[1], has)
 	case connectionKey.MatchString(strings.ToLower(key)) && !unneeded.MatchString(strings.ToLower(key)):
-		return fmt.Errorf("unknown key %q: it may change how to connect; remove it, or correct it", printable(key))
+		return fmt.Errorf("unknown key %q may affect the connection; correct or remove it", printable(key))
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func checkPrefixedKey(key, rest string, has func(key string) bool) error {
 	if has(rest) {
 		return nil
 	}
-	return fmt.Errorf("%q is not followed: write it as %s", printable(key), rest)
+	return fmt.Errorf("%q has no effect with this prefix; write it as %s", printable(key), rest)
 }
 
 // printable returns the leading part of a key that is safe to print. A line without a separator is parsed as one long

@@ -64,16 +64,16 @@ func (s *Settings) profile(text []byte, name, place string) error {
 			return fault
 		}
 		if line := yamlLine.FindString(err.Error()); line != "" {
-			return fmt.Errorf("%s: not what rpk writes into a profile", line)
+			return fmt.Errorf("%s: invalid rpk profile", line)
 		}
-		return errors.New("not YAML, or not what rpk writes")
+		return errors.New("not YAML, or not a valid rpk configuration")
 	}
 	if err := file.Other.rejectMisplaced(); err != nil {
 		return err
 	}
 	if len(file.Profiles) == 0 {
 		if len(file.RPK.Kafka.Brokers) == 0 {
-			return errors.New("no profile of rpk in it")
+			return errors.New("the file contains no rpk profile")
 		}
 		return s.applyProfile(&file.RPK, place)
 	}
@@ -88,16 +88,16 @@ func (s *Settings) profile(text []byte, name, place string) error {
 		return s.applyProfile(p, place)
 	}
 	if name == "" {
-		return errors.New("it has several profiles, and no current_profile: name one, as in rpk.yaml#NAME")
+		return errors.New("the file has several profiles and no current_profile; select one, as in rpk.yaml#NAME")
 	}
-	return fmt.Errorf("no profile %q in it", name)
+	return fmt.Errorf("the file contains no profile %q", name)
 }
 
 // rejectUnknown returns an error if o contains any key. It is used inside kafka_api, where every key affects the
 // connection.
 func (o rpkOther) rejectUnknown(in, allowed string) error {
 	for key, value := range o {
-		return fmt.Errorf("line %d: unknown key %q in %s: there are %s", value.Line, printable(key), in, allowed)
+		return fmt.Errorf("line %d: unknown key %q in %s; valid keys: %s", value.Line, printable(key), in, allowed)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (o rpkOther) rejectMisplaced() error {
 		case userfile.Distance(name, "kafkaapi") <= 2:
 			return fmt.Errorf("line %d: unknown key %q: did you mean kafka_api?", value.Line, printable(key))
 		case value.Tag != "!!null" && slices.Contains([]string{"tls", "ssl", "sasl", "scram", "brokers"}, name):
-			return fmt.Errorf("line %d: %q is not followed here: it belongs into kafka_api, which has brokers, tls, sasl", value.Line, printable(key))
+			return fmt.Errorf("line %d: %q has no effect here; move it under kafka_api, which accepts brokers, tls and sasl", value.Line, printable(key))
 		}
 	}
 	return nil

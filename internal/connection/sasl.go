@@ -41,7 +41,7 @@ func (s *Settings) SASL() (sasl.Mechanism, error) {
 	switch mechanism {
 	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
 		if user == "" || pass == "" {
-			return nil, fmt.Errorf("%s wants a user and a password: sasl.jaas.config, or -X user=NAME -X pass=PASSWORD", mechanism)
+			return nil, fmt.Errorf("%s requires a user and a password; set sasl.jaas.config, or pass -X user=NAME -X pass=PASSWORD", mechanism)
 		}
 	}
 	switch mechanism {
@@ -56,9 +56,9 @@ func (s *Settings) SASL() (sasl.Mechanism, error) {
 	case "AWS_MSK_IAM":
 		return s.aws(login)
 	case "":
-		return nil, errors.New("sasl.mechanism is missing: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM")
+		return nil, errors.New("sasl.mechanism is missing; set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM")
 	}
-	return nil, fmt.Errorf("%s: %s is not supported: there are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, AWS_MSK_IAM", s.origin("sasl.mechanism"), shown(mechanism))
+	return nil, fmt.Errorf("%s: %s is not supported; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM", s.origin("sasl.mechanism"), shown(mechanism))
 }
 
 // mechanismOf is the mechanism that only one login module has.
@@ -87,7 +87,7 @@ func (s *Settings) bearer(pass string, login userfile.JAAS) (sasl.Mechanism, err
 	if endpoint := s.values["sasl.oauthbearer.token.endpoint.url"]; endpoint != "" && token == "" {
 		u, err := url.Parse(endpoint)
 		if err != nil || u.Scheme != "file" {
-			return nil, errors.New("OAUTHBEARER: token endpoints are not asked: fetch a token and give it with -X token=TOKEN, or a file: URL of it")
+			return nil, errors.New("OAUTHBEARER: remote token endpoints are not supported; fetch a token and pass it with -X token=TOKEN, or use the file: URL of a token file")
 		}
 		b, err := readText(u.Path)
 		if err != nil {
@@ -96,7 +96,7 @@ func (s *Settings) bearer(pass string, login userfile.JAAS) (sasl.Mechanism, err
 		token = strings.TrimSpace(string(b))
 	}
 	if token == "" {
-		return nil, errors.New("OAUTHBEARER wants a token: -X token=TOKEN")
+		return nil, errors.New("OAUTHBEARER requires a token; pass -X token=TOKEN")
 	}
 	extensions := map[string]string{}
 	for option, value := range login.Options {
@@ -111,12 +111,12 @@ func (s *Settings) bearer(pass string, login userfile.JAAS) (sasl.Mechanism, err
 func (s *Settings) aws(login userfile.JAAS) (sasl.Mechanism, error) {
 	for _, option := range []string{"awsProfileName", "awsRoleArn"} {
 		if login.Options[option] != "" {
-			return nil, fmt.Errorf("%s: %s is not supported: put that profile's or role's credentials into the environment, and remove it", s.origin("sasl.jaas.config"), option)
+			return nil, fmt.Errorf("%s: %s is not supported; remove the option, and put the credentials of that profile or role in the environment", s.origin("sasl.jaas.config"), option)
 		}
 	}
 	a := aws.Auth{AccessKey: s.values[ownAWSKey], SecretKey: s.values[ownAWSSecret], SessionToken: s.values[ownAWSToken], UserAgent: "ottla"}
 	if a.AccessKey == "" || a.SecretKey == "" {
-		return nil, errors.New("AWS_MSK_IAM wants AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment")
+		return nil, errors.New("AWS_MSK_IAM requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment")
 	}
 	return a.AsManagedStreamingIAMMechanism(), nil
 }

@@ -63,7 +63,7 @@ func (s *Settings) security() (tls, sasl bool, err error) {
 	case !on && tls && (p.from > from || s.enabledBy(impliesTLS, from) || s.enabledBy(impliesSASL, from)):
 		// Ignore a tls.enabled=false that settings of higher precedence override.
 	case on != tls && p.protocol != "":
-		return false, false, fmt.Errorf("%s, but %s says %t: leave out one of them", p.description, s.origin(ownTLS), on)
+		return false, false, fmt.Errorf("%s, but %s is %t; remove one of them", p.description, s.origin(ownTLS), on)
 	default:
 		tls = on
 	}
@@ -115,7 +115,9 @@ func (s *Settings) isAmbiguous(key string) bool {
 	return false
 }
 
-func errEmpty(origin string) error { return fmt.Errorf("%s is empty: is a variable not set?", origin) }
+func errEmpty(origin string) error {
+	return fmt.Errorf("%s is empty; check for an unset shell variable", origin)
+}
 
 func boolean(key, value string) (bool, error) {
 	switch strings.ToLower(value) {

@@ -74,12 +74,12 @@ func TestNoSecurityDowngrade(t *testing.T) {
 		want string
 	}{
 		// An empty value never disables security.
-		{sources{file: properties, text: secured, flags: []string{"security.protocol="}}, "-X security.protocol is empty: is a variable not set?"},
-		{sources{file: properties, text: secured, flags: []string{"tls.enabled="}}, "-X tls.enabled is empty: is a variable not set?"},
+		{sources{file: properties, text: secured, flags: []string{"security.protocol="}}, "-X security.protocol is empty; check for an unset shell variable"},
+		{sources{file: properties, text: secured, flags: []string{"tls.enabled="}}, "-X tls.enabled is empty; check for an unset shell variable"},
 		{sources{file: properties, text: "security.protocol=\n" + loginKeys}, "line 1: security.protocol is empty"},
 		{sources{environ: []string{"KAFKA_SECURITY_PROTOCOL=", "KAFKA_TLS_ENABLED= "}}, "clear"},
-		{sources{flags: append([]string{"tls.ca="}, login...)}, "-X tls.ca is empty: is a variable not set?"},
-		{sources{environ: plain, flags: []string{"user=", "pass="}}, "-X user is empty: is a variable not set?"},
+		{sources{flags: append([]string{"tls.ca="}, login...)}, "-X tls.ca is empty; check for an unset shell variable"},
+		{sources{environ: plain, flags: []string{"user=", "pass="}}, "-X user is empty; check for an unset shell variable"},
 		{sources{file: properties, text: secured, flags: []string{"tls.ca="}}, "TLS, login"},
 		{sources{file: properties, text: "ssl.truststore.location=\nsasl.jaas.config="}, "clear"},
 		// Overriding the addresses keeps the protocol.
@@ -88,7 +88,7 @@ func TestNoSecurityDowngrade(t *testing.T) {
 		{sources{file: properties, text: "bootstrap.servers=SASL_SSL://a:1\n" + loginKeys, bootstrap: "SASL_PLAINTEXT://b:1"}, "login"},
 		{sources{environ: []string{"KAFKA_BOOTSTRAP_SERVERS=PLAINTEXT://b:1"}, file: properties, text: secured}, "TLS, login"},
 		{sources{file: properties, text: "bootstrap.servers=SSL://a:1", flags: []string{"tls.enabled=false"}, bootstrap: "b:1"},
-			"line 1: bootstrap.servers: an address begins with SSL://, but -X tls.enabled says false"},
+			"line 1: bootstrap.servers: an address starts with SSL://, but -X tls.enabled is false"},
 		// A stale environment variable does not disable security.
 		{sources{environ: plain, file: "rpk.yaml", text: rpkLogin}, "login"},
 		{sources{environ: plain, file: "rpk.yaml", text: rpkBoth}, "TLS, login"},
@@ -106,13 +106,13 @@ func TestNoSecurityDowngrade(t *testing.T) {
 		{sources{environ: append([]string{"KAFKA_SASL_MECHANISM=PLAIN"}, plain...)}, "clear"},
 		{sources{file: properties, text: secured, flags: []string{"security.protocol=PLAINTEXT"}}, "clear"},
 		// A contradiction is an error.
-		{sources{file: properties, text: secured + "tls.enabled=false"}, "line 2: security.protocol says SASL_SSL, but "},
-		{sources{file: properties, text: "security.protocol=PLAINTEXT\ntls.enabled=true"}, "line 2: tls.enabled says true"},
-		{sources{flags: []string{"tls.enabled=false", "security.protocol=SSL"}}, "-X security.protocol says SSL, but -X tls.enabled says false"},
-		{sources{environ: []string{"KAFKA_SECURITY_PROTOCOL=SSL"}, flags: []string{"tls.enabled=false"}}, "KAFKA_SECURITY_PROTOCOL says SSL, but -X tls.enabled says false"},
+		{sources{file: properties, text: secured + "tls.enabled=false"}, "line 2: security.protocol is SASL_SSL, but "},
+		{sources{file: properties, text: "security.protocol=PLAINTEXT\ntls.enabled=true"}, "line 2: tls.enabled is true"},
+		{sources{flags: []string{"tls.enabled=false", "security.protocol=SSL"}}, "-X security.protocol is SSL, but -X tls.enabled is false"},
+		{sources{environ: []string{"KAFKA_SECURITY_PROTOCOL=SSL"}, flags: []string{"tls.enabled=false"}}, "KAFKA_SECURITY_PROTOCOL is SSL, but -X tls.enabled is false"},
 	} {
 		got := c.connect(t)
-		if words := strings.Contains(c.want, " is ") || strings.Contains(c.want, " says "); got != c.want && (!words || !strings.Contains(got, c.want)) || strings.Contains(got, "hunter2") {
+		if words := strings.Contains(c.want, " is "); got != c.want && (!words || !strings.Contains(got, c.want)) || strings.Contains(got, "hunter2") {
 			t.Errorf("%+v: %s, want %s", c.sources, got, c.want)
 		}
 	}
@@ -196,12 +196,12 @@ func TestErrorsRevealNoSecret(t *testing.T) {
 	}{
 		{sources{bootstrap: "SASL_SSL://u:SEC,RETPW@127.0.0.1:9092"}, "broker 1 of the list: want HOST:PORT"},
 		{sources{bootstrap: "SASL_SSL://u:12,RETPW@127.0.0.1:9092"}, "broker 2 of the list: want HOST:PORT"},
-		{sources{bootstrap: `a:1,"b:1"`}, "broker 2 of the list: leave out the quotes"},
+		{sources{bootstrap: `a:1,"b:1"`}, "broker 2 of the list: remove the quotes"},
 		{sources{bootstrap: "u:SECRETPW/x"}, "broker 1 of the list: want HOST:PORT"},
-		{sources{bootstrap: "u:SSL-RETPW://x"}, "an address begins with (not shown)://"},
-		{sources{file: "client.properties", text: "security.protocol=SASL_SSL SECRETPW"}, "line 1: security.protocol: (not shown): allowed"},
+		{sources{bootstrap: "u:SSL-RETPW://x"}, "an address starts with (not shown)://"},
+		{sources{file: "client.properties", text: "security.protocol=SASL_SSL SECRETPW"}, "line 1: security.protocol: invalid value (not shown); allowed"},
 		{sources{flags: []string{"sasl.mechanism=PLAIN SECRETPW"}}, "-X sasl.mechanism: (not shown) is not supported"},
-		{sources{flags: []string{"security.protocol=SSL", "ssl.endpoint.identification.algorithm=https SECRETPW"}}, "(not shown): allowed: https"},
+		{sources{flags: []string{"security.protocol=SSL", "ssl.endpoint.identification.algorithm=https SECRETPW"}}, "invalid value (not shown); allowed: https"},
 	} {
 		if got := c.connect(t); !strings.Contains(got, c.want) || strings.Contains(got, "SEC") || strings.Contains(got, "RETPW") {
 			t.Errorf("%+v: %s", c.sources, got)
@@ -213,7 +213,7 @@ func TestErrorsRevealNoSecret(t *testing.T) {
 func TestMisplacedKeys(t *testing.T) {
 	const properties = "client.properties"
 	for _, c := range []struct{ file, text, want string }{
-		{properties, "spring.kafka.ssl.trust-store-location=x", "line 1: \"spring.kafka.ssl.trust-store-location\" is not followed: write it as ssl.truststore.location"},
+		{properties, "spring.kafka.ssl.trust-store-location=x", "line 1: \"spring.kafka.ssl.trust-store-location\" has no effect with this prefix; write it as ssl.truststore.location"},
 		{properties, "kafka.ssl.enabled=true", "write it as security.protocol"},
 		{properties, "kafka.ssl.enabled=false", "clear"},
 		{properties, "producer.ssl.truststore.location=x", "write it as ssl.truststore.location"},
@@ -222,11 +222,11 @@ func TestMisplacedKeys(t *testing.T) {
 		{properties, "value.converter.schema.registry.ssl.truststore.location=x\nlisteners.https.ssl.keystore.location=x", "clear"},
 		{properties, "ssl.keystore.location=/no/such", "line 1: ssl.keystore.location: open /no/such"},
 		{properties, "client.dns.lookup=resolve_canonical_bootstrap_servers_only\nuser.name=u", "clear"},
-		{"rpk.yaml", "profiles: [{kafka_api: {brokers: ['a:1']}, tls: {}}]", `line 1: "tls" is not followed here`},
-		{"rpk.yaml", "profiles:\n- kafka_api: {brokers: ['a:1']}\n  sasl: {password: hunter2}", `line 3: "sasl" is not followed here`},
-		{"rpk.yaml", "tls: {}\nprofiles: [{kafka_api: {brokers: ['a:1']}}]", `line 1: "tls" is not followed here`},
-		{"redpanda.yaml", "redpanda: {kafka_api: []}\nrpk: {kafka_api: {brokers: ['a:1']}, tls: {truststore_file: x}}", `line 2: "tls" is not followed here`},
-		{"redpanda.yaml", "rpk: {kafka_api: {brokers: ['a:1']}, scram: {user: u, password: hunter2}}", `line 1: "scram" is not followed here`},
+		{"rpk.yaml", "profiles: [{kafka_api: {brokers: ['a:1']}, tls: {}}]", `line 1: "tls" has no effect here`},
+		{"rpk.yaml", "profiles:\n- kafka_api: {brokers: ['a:1']}\n  sasl: {password: hunter2}", `line 3: "sasl" has no effect here`},
+		{"rpk.yaml", "tls: {}\nprofiles: [{kafka_api: {brokers: ['a:1']}}]", `line 1: "tls" has no effect here`},
+		{"redpanda.yaml", "redpanda: {kafka_api: []}\nrpk: {kafka_api: {brokers: ['a:1']}, tls: {truststore_file: x}}", `line 2: "tls" has no effect here`},
+		{"redpanda.yaml", "rpk: {kafka_api: {brokers: ['a:1']}, scram: {user: u, password: hunter2}}", `line 1: "scram" has no effect here`},
 		{"redpanda.yaml", "rpk: {kafka_api: {brokers: ['a:1']}, tls: , tune_network: true, admin_api: {tls: {}}}", "clear"},
 	} {
 		if got := (sources{file: c.file, text: c.text}).connect(t); !strings.Contains(got, c.want) || strings.Contains(got, "hunter2") {
@@ -252,7 +252,7 @@ func TestUnreadableStores(t *testing.T) {
 		{sources{flags: []string{"tls.cert=" + empty, "tls.key=/no/such"}}, "-X tls.key: open /no/such"},
 		{sources{flags: []string{"tls.cert=/no/such", "tls.key=" + empty}}, "-X tls.cert: open /no/such"},
 		{sources{file: "client.properties", text: "\nssl.truststore.location=C:\\certs\\kafka.jks"}, "client.properties: line 2: ssl.truststore.location: open C:certskafka.jks"},
-		{sources{file: "client.properties", text: "ssl.keystore.location=C:\\certs\\kafka.jks"}, `swallows single backslashes: write / or \\`},
+		{sources{file: "client.properties", text: "ssl.keystore.location=C:\\certs\\kafka.jks"}, `escape character in a .properties file, so write / or \\`},
 		{sources{file: "rpk.yaml", text: "profiles: [{kafka_api: {brokers: ['a:1'], tls: {ca_file: /no/such}}}]"}, "rpk.yaml: tls.ca: open /no/such"},
 	} {
 		if got := c.connect(t); !strings.Contains(got, c.want) {

@@ -42,7 +42,7 @@ func (s *Settings) TLS() (*certs.Client, error) {
 	algorithm, given := s.values["ssl.endpoint.identification.algorithm"]
 	anyName := given && (algorithm == "" || strings.EqualFold(algorithm, "none")) // librdkafka uses "none"
 	if given && !anyName && !out.InsecureSkipVerify && !strings.EqualFold(algorithm, "https") {
-		return nil, fmt.Errorf("%s: %s: allowed: https, or nothing", s.origin("ssl.endpoint.identification.algorithm"), shown(algorithm))
+		return nil, fmt.Errorf("%s: invalid value %s; allowed: https, or an empty value", s.origin("ssl.endpoint.identification.algorithm"), shown(algorithm))
 	}
 	return &certs.Client{TLS: out, AnyName: anyName}, nil
 }
@@ -57,7 +57,7 @@ func (s *Settings) versions(c *tls.Config) error {
 	older, newer := slices.Contains(list, "TLSV1.2"), slices.Contains(list, "TLSV1.3")
 	switch {
 	case !older && !newer:
-		return fmt.Errorf("%s: neither TLSv1.2 nor TLSv1.3 is among them, and no other version is supported", s.origin("ssl.enabled.protocols"))
+		return fmt.Errorf("%s must include TLSv1.2 or TLSv1.3; no other version is supported", s.origin("ssl.enabled.protocols"))
 	case !newer:
 		c.MaxVersion = tls.VersionTLS12
 	case !older:
@@ -124,7 +124,7 @@ var lostBackslash = regexp.MustCompile(`^[A-Za-z]:[^/\\]`)
 func (s *Settings) loadError(key string, err error) error {
 	hint := ""
 	if lostBackslash.MatchString(s.values[key]) {
-		hint = `; a .properties file swallows single backslashes: write / or \\`
+		hint = `; a backslash is an escape character in a .properties file, so write / or \\`
 	}
 	return fmt.Errorf("%s: %w%s", s.origin(key), err, hint)
 }
@@ -144,7 +144,7 @@ func (s *Settings) certificates() ([]tls.Certificate, error) {
 			out, err = certs.Pair(chain, text, password, v[ownKey])
 		}
 	case v[ownCert] != "" || v[ownKey] != "":
-		return nil, fmt.Errorf("%s and %s belong together", ownCert, ownKey)
+		return nil, fmt.Errorf("%s and %s must be set together", ownCert, ownKey)
 	case v["ssl.keystore.key"] != "":
 		key = "ssl.keystore.key"
 		out, err = certs.Pair([]byte(v["ssl.keystore.certificate.chain"]), []byte(v[key]), password, "key")

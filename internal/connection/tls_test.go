@@ -178,7 +178,7 @@ func TestTLS(t *testing.T) {
 			"\nssl.keystore.certificate.chain=" + inProperties(certPEM(clientCert)), local(mutual), ""},
 		{"mutual, PKCS 12", "security.protocol=SSL\nssl.truststore.location=" + trust + "\nssl.keystore.location=" + store + "\nssl.keystore.password=changeit", local(mutual), ""},
 		{"mutual, PKCS 12, wrong password", "security.protocol=SSL\nssl.keystore.location=" + store + "\nssl.keystore.password=hunter2", local(mutual), "PKCS #12"},
-		{"key without certificate", "tls.key=" + key, local(mutual), "belong together"},
+		{"key without certificate", "tls.key=" + key, local(mutual), "must be set together"},
 		{"JKS", "security.protocol=SSL\nssl.truststore.location=" + jks, local(known), "keytool -importkeystore"},
 		{"JKS keys", "security.protocol=SSL\nssl.keystore.location=" + jks, local(known), "keytool -importkeystore"},
 		{"an encrypted key", "security.protocol=SSL\nssl.keystore.key=-----BEGIN ENCRYPTED PRIVATE KEY-----", local(known), "openssl pkey"},
