@@ -39,7 +39,7 @@ func Members(kind string, in io.Reader, visit func(Member) error) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("the archive is damaged: %w", err)
+			return fmt.Errorf("the archive is corrupt: %w", err)
 		}
 		if h.Typeflag != tar.TypeReg {
 			continue
@@ -57,7 +57,7 @@ func zipMembers(in io.Reader, visit func(Member) error) error {
 	}
 	z, err := zip.NewReader(at, size)
 	if err != nil {
-		return fmt.Errorf("the archive is damaged: %w", err)
+		return fmt.Errorf("the archive is corrupt: %w", err)
 	}
 	for _, f := range z.File {
 		if !f.Mode().IsRegular() {
@@ -78,9 +78,9 @@ func visitZipped(f *zip.File, visit func(Member) error) error {
 	content, err := f.Open()
 	switch {
 	case f.Flags&encrypted != 0:
-		err = errors.New("it is encrypted")
+		err = errors.New("the file is encrypted")
 	case errors.Is(err, zip.ErrAlgorithm):
-		err = fmt.Errorf("it is compressed by method %d: %w", f.Method, ErrPacked)
+		err = fmt.Errorf("the file uses the unsupported zip compression method %d: %w", f.Method, ErrPacked)
 	}
 	if err != nil {
 		m.Reader = errReader{err}
@@ -107,7 +107,7 @@ func randomAccess(in io.Reader) (io.ReaderAt, int64, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(in, zipBytesMax+1))
 	if err == nil && len(b) > zipBytesMax {
-		err = fmt.Errorf("a zip of more than %d MiB that is no file by itself: %w", zipBytesMax>>20, ErrPacked)
+		err = fmt.Errorf("a nested or piped zip archive cannot be larger than %d MiB: %w", zipBytesMax>>20, ErrPacked)
 	}
 	return bytes.NewReader(b), int64(len(b)), err
 }

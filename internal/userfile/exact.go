@@ -14,7 +14,7 @@ import (
 
 // ErrInvalidEncoding is returned if a text starts as UTF-16 or UTF-32, but contains bytes that are invalid in that
 // encoding.
-var ErrInvalidEncoding = errors.New("it begins in UTF-16 or UTF-32, and has bytes that are no character there")
+var ErrInvalidEncoding = errors.New("the text starts as UTF-16 or UTF-32, but contains bytes that are invalid in that encoding")
 
 // ExactReader is like TextReader, but reads fail with ErrInvalidEncoding instead of replacing invalid characters.
 // decodes reports whether the input is converted from UTF-16 or UTF-32. Otherwise it is unchanged, except that a UTF-8

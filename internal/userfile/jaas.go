@@ -40,7 +40,7 @@ func ParseJAAS(s string) (JAAS, error) {
 		}
 		out.Options[tokens[i].text] = tokens[i+2].text
 	}
-	return out, errors.New("it does not end in ;")
+	return out, errors.New("the final semicolon is missing")
 }
 
 type jaasToken struct {
@@ -73,13 +73,13 @@ func jaasTokens(s string) ([]jaasToken, error) {
 				end++
 			}
 			if strings.ContainsAny(s[i:end], "\u00a0“”„‘’") {
-				return nil, errors.New("it has non-breaking spaces or curly quotes, as word processors make them: type plain ones")
+				return nil, errors.New("the value contains non-breaking spaces or curly quotes, probably from a word processor; replace them with plain ones")
 			}
 			out = append(out, jaasToken{text: s[i:end]})
 			i = end
 		}
 		if len(out) > jaasTokensMax {
-			return nil, errors.New("too long")
+			return nil, errors.New("the value is too long")
 		}
 	}
 	return out, nil

@@ -19,9 +19,9 @@ func Secret(text []byte) (string, error) {
 	}
 	switch {
 	case strings.TrimSpace(rest) != "":
-		return "", errors.New("it has more than one line")
+		return "", errors.New("the input has more than one line")
 	case !utf8.ValidString(line):
-		return "", errors.New("it is not in UTF-8: save it in UTF-8")
+		return "", errors.New("the input is not valid UTF-8; save it in UTF-8")
 	}
 	return line, nil
 }

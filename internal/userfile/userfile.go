@@ -52,7 +52,7 @@ func Bytes(path string, bytesMax int64) ([]byte, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(f, bytesMax+1))
 	if err == nil && int64(len(b)) > bytesMax {
-		err = fmt.Errorf("more than %d bytes", bytesMax)
+		err = fmt.Errorf("the file has more than %d bytes", bytesMax)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -219,7 +219,7 @@ var packings = []struct {
 func UnpackFirst(kind, path string) error {
 	for _, p := range packings {
 		if p.kind == kind {
-			return fmt.Errorf("this is packed with %s: %w, with: %s %s", kind, ErrPacked, p.unpack, path)
+			return fmt.Errorf("the file is packed with %s: %w, with: %s %s", kind, ErrPacked, p.unpack, path)
 		}
 	}
 	return ErrPacked

@@ -20,9 +20,9 @@ func YAMLFault(text []byte) error {
 			return fmt.Errorf("line %d is not in UTF-8: save the file in UTF-8", number)
 		case len(bytes.TrimSpace(content)) == 0, content[0] == '#':
 		case bytes.ContainsRune(indentation, '\t'):
-			return fmt.Errorf("line %d begins with a tab: YAML wants blanks there", number)
+			return fmt.Errorf("line %d is indented with a tab; YAML requires spaces", number)
 		case bytes.ContainsRune(indentation, '\u00a0'), bytes.Contains(line, []byte(":\u00a0")):
-			return fmt.Errorf("line %d has a non-breaking space, as web pages and word processors make them: type a plain one", number)
+			return fmt.Errorf("line %d has a non-breaking space, probably from a web page or word processor; replace it with a plain space", number)
 		}
 	}
 	return nil
