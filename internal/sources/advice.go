@@ -44,7 +44,7 @@ func (a *Application) advice() Advice {
 	if a.Source == (Source{}) {
 		return Advice{
 			Finding:  created + " came from more users and client ids than the broker can list.",
-			Affected: "A default quota applies to every user. Clients that do not log in share one limit.",
+			Affected: "A default quota applies to every user. Unauthenticated clients share one limit.",
 			Trial:    "quota set --default user producer_birth_rate_trial=1",
 		}
 	}
@@ -75,7 +75,7 @@ func (a *Application) advice() Advice {
 
 func (a *Application) bystanderText() string {
 	if a.BystanderCount == 0 {
-		return "The broker lists no other such client now."
+		return "No other client is currently known to be affected."
 	}
 	var names []string
 	for i := range a.Bystanders {

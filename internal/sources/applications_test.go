@@ -113,7 +113,7 @@ func TestLeakCannotEvictItself(t *testing.T) {
 func TestAdviceNamesBystanders(t *testing.T) {
 	for _, c := range []struct{ user, clientID, entity, warning, bystanders string }{
 		{anonymous, "producer-7", "--client-id 'producer-*'", "every other application", "user shop, at 10.0.0.201, writing to orders; user ANONYMOUS, at 10.0.0.200, writing to secret."},
-		{anonymous, "mailer", "--client-id mailer", "all clients with this client id", "no other such client"},
+		{anonymous, "mailer", "--client-id mailer", "all clients with this client id", "No other client"},
 		{anonymous, "", "--user ANONYMOUS", "every client that does not log in", "client id producer-*, at 10.0.0.200, writing to secret."},
 		{"shop", "mailer", "--user shop", "all clients of this user", "user shop, client id producer-*, at 10.0.0.201, writing to orders."},
 	} {

@@ -66,10 +66,10 @@ func (r *Registry) load() error {
 	}
 	r.files.frozen = errors.Is(err, disk.ErrDamaged)
 	if err == nil && s.Format != formatVersion {
-		err = fmt.Errorf("it has format %d, this program knows %d", s.Format, formatVersion)
+		err = fmt.Errorf("unsupported format %d; this version supports format %d", s.Format, formatVersion)
 	}
 	if err == nil && (s.Ring.End < 0 || len(s.Sources) > TableMax+1) {
-		err = errors.New("it is damaged")
+		err = errors.New("the file is corrupt")
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", TableName, err)
@@ -125,7 +125,7 @@ func (r *Registry) Run(ctx context.Context) {
 // report logs the first of a series of failures. It ignores a full disk, which package seglog already reports.
 func (r *Registry) report(err error) {
 	if err != nil && !r.files.failing && !disk.NoSpaceLeft(err) {
-		r.o.Logger.Warn("the sources of new producers cannot be written: they are unknown after a restart", "error", err)
+		r.o.Logger.Warn("failed to save which clients created new producers; this information will be lost at a restart", "error", err)
 	}
 	r.files.failing = err != nil
 }

@@ -25,7 +25,7 @@ const Tag = 0x6f74 // "ot" in ASCII
 const QuestionIDsMax = 1000
 
 // ErrUnsupported is returned if the broker ignored the request for producer sources.
-var ErrUnsupported = errors.New("this broker does not know who made its producers: only Ottla does")
+var ErrUnsupported = errors.New("this broker does not track which clients create producers; only Ottla does")
 
 // Question is a client's request for a Report.
 type Question struct {
@@ -148,7 +148,7 @@ func Ask(ctx context.Context, to kmsg.Requestor, q Question) (r Report, err erro
 		return r, ErrUnsupported
 	}
 	if err := json.Unmarshal(text, &r); err != nil || len(r.OfIDs) != len(q.IDs) {
-		return r, fmt.Errorf("the answer about the sources of producers cannot be read: %.100q", text)
+		return r, fmt.Errorf("the broker returned an invalid report on producer sources: %.100q", text)
 	}
 	return r, nil
 }

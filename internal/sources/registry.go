@@ -83,9 +83,9 @@ func Open(o Options) *Registry {
 	r.stepSeconds = uint32(min(max((o.Expiration/time.Second+windowSteps-1)/windowSteps, 1), 1<<31))
 	r.mu.table = map[uint32]*entry{}
 	if err := r.load(); r.files.frozen {
-		o.Logger.Error("the sources of producers are damaged in the store; they are not saved until the object is restored and the broker restarts", "error", err)
+		o.Logger.Error("the producer statistics in the object store are corrupt; they will not be saved until the object is restored and the broker restarts", "error", err)
 	} else if err != nil {
-		o.Logger.Warn("the sources of older producers cannot be read: counting begins again", "error", err)
+		o.Logger.Warn("failed to load the saved producer statistics; the counts restart from zero", "error", err)
 	}
 	r.mu.ring.startRun(o.NextID)
 	return r
