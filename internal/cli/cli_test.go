@@ -144,7 +144,7 @@ var anonymous = []struct {
 	{regexp.MustCompile(`created-pid=\d+|pids=\[\d+,\d+\)`), "<pids>"},
 	// Where a record begins depends on the ids before it: they begin at random, and small ones take less room.
 	{regexp.MustCompile(`(?m)^\d+( revision=\d+ step topic-)`), "<at>$1"},
-	{regexp.MustCompile(`(committed at|looked at at) \d+`), "$1 <ms>"},
+	{regexp.MustCompile(`(committed at|expiry check at|deadline at) \d+`), "$1 <ms>"},
 	{regexp.MustCompile(`last seen: \d+`), "last seen: <age>"},
 	{regexp.MustCompile(`(CreateTime|baseTimestamp|maxTimestamp|timestamp)(: ?| )\d+`), "$1$2<ms>"},
 	{regexp.MustCompile(`(producerId:? )\d+`), "$1<pid>"},

@@ -131,7 +131,7 @@ func (c *Coordinator) replayCold(g *group.Group, id string, rest, val []byte) er
 	}
 	if err := g.Replay(group.Record{Key: record, Value: slices.Clone(val)}); err != nil {
 		c.o.Metrics.BadRecords.Inc()
-		c.log.Warn("a record of a consumer group cannot be read and is passed over", "group", id, "error", err)
+		c.log.Warn("skipped an unreadable record of a consumer group", "group", id, "error", err)
 	}
 	return nil
 }

@@ -164,7 +164,7 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 		offsets, err = s.c.uncommitted(num, offsets)
 	}
 	if err != nil {
-		s.c.warn("committed offsets could not be read", "error", err)
+		s.c.warn("failed to read committed offsets", "error", err)
 		return sweptChunk{end: sweepCut}
 	}
 	chunk.next = next

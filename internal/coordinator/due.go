@@ -126,7 +126,7 @@ func (s *shard) dueGroups(from []byte, now time.Time) (groups []dueGroup, next [
 	}
 	due, next, err := statelog.DueUntil(s.c.o.Store, s.mu.P.Num(), spaceDue, from, now.UnixMilli())
 	if err != nil {
-		s.c.warn("it could not be read which consumer groups are due", "error", err)
+		s.c.warn("failed to read the expiry index of consumer groups; expiry is delayed", "error", err)
 		return nil, nil, false
 	}
 	index := map[string]int{}
@@ -225,7 +225,7 @@ func (s *shard) expireChunk(k *look, from []byte) (chunk sweptChunk) {
 		pending, err = hasEntry(s.c.o.Store, s.mu.P.Num(), groupPrefix(spacePending, k.id))
 	}
 	if err != nil {
-		s.c.warn("committed offsets could not be read", "group", k.id, "error", err)
+		s.c.warn("failed to read committed offsets", "group", k.id, "error", err)
 		return sweptChunk{end: sweepCut}
 	}
 	if chunk.next = next; len(offsets) == 0 {
@@ -278,7 +278,7 @@ func (s *shard) endLook(k *look) (*Future, bool) {
 	}
 	s.mu.looking = ""
 	if err := b.Commit(); err != nil {
-		s.c.warn("it could not be noted when a consumer group expires", "group", k.id, "error", err)
+		s.c.warn("failed to save the expiry time of a consumer group", "group", k.id, "error", err)
 		return nil, false
 	}
 	return f, true
@@ -302,7 +302,7 @@ func (s *shard) indexDue() bool {
 		err = s.makeDuesLocked(&d, basis)
 	}
 	if err != nil {
-		s.c.warn("it could not be noted when consumer groups expire; it is tried again", "error", err)
+		s.c.warn("failed to rebuild the expiry index of consumer groups; will retry", "error", err)
 		return false
 	}
 	s.mu.indexed = p

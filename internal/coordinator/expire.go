@@ -18,7 +18,7 @@ func (c *Coordinator) flushLoop() {
 			return
 		}
 		if err := c.o.Store.Flush(); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("the store of consumer groups was not flushed; it is tried again", "error", err)
+			c.log.Warn("failed to flush the consumer group store; will retry", "error", err)
 		}
 	})
 }
@@ -109,7 +109,7 @@ func (s *shard) sweepGroupLocked(offsets []coldOffset, remove func(*live, string
 		return
 	}
 	if err := s.removeOffsetsLocked(l, keys, now); err != nil {
-		s.c.warn("committed offsets could not be removed; it is tried again", "error", err)
+		s.c.warn("failed to remove committed offsets; will retry", "error", err)
 		chunk.end = sweepSkipped
 		return
 	}

@@ -63,7 +63,7 @@ func coldKey(record []byte) (key []byte, kind group.Kind, id string, err error) 
 func splitCold(key []byte) (id string, rest []byte, err error) {
 	const head = 1 + lengthBytes
 	if len(key) < head || len(key) < head+int(binary.BigEndian.Uint16(key[1:])) {
-		return "", nil, fmt.Errorf("coordinator: key %x in the cold store", key)
+		return "", nil, fmt.Errorf("coordinator: invalid key %x in the cold store", key)
 	}
 	end := head + int(binary.BigEndian.Uint16(key[1:]))
 	return string(key[head:end]), key[end:], nil
@@ -72,7 +72,7 @@ func splitCold(key []byte) (id string, rest []byte, err error) {
 // metadataRecordKey is the inverse of coldKey for metadata; rest is what splitCold returned.
 func metadataRecordKey(id string, rest []byte) ([]byte, error) {
 	if len(rest) < versionBytes {
-		return nil, fmt.Errorf("coordinator: key of group %q in the cold store ends in %x", id, rest)
+		return nil, fmt.Errorf("coordinator: a key of group %q in the cold store has the invalid suffix %x", id, rest)
 	}
 	k := make([]byte, 0, versionBytes+lengthBytes+len(id)+len(rest))
 	k = append(k, rest[:versionBytes]...)
@@ -123,7 +123,7 @@ func pendingKey(key []byte, producer int64) []byte {
 func splitPending(pending []byte) (key []byte, producer int64, err error) {
 	split := len(pending) - producerBytes
 	if split < 1 {
-		return nil, 0, fmt.Errorf("coordinator: key %x in the cold store", pending)
+		return nil, 0, fmt.Errorf("coordinator: invalid key %x in the cold store", pending)
 	}
 	key = append([]byte(nil), pending[:split]...)
 	key[0] = spaceOffset
@@ -161,7 +161,7 @@ func topicInKey(key []byte) (topic []byte, ok bool) {
 // splitOffsetKey reads what follows the group in the key of an offset.
 func splitOffsetKey(rest []byte) (topic string, partition int32, err error) {
 	if len(rest) < lengthBytes || len(rest) != lengthBytes+int(binary.BigEndian.Uint16(rest))+4 {
-		return "", 0, fmt.Errorf("%w: an offset's key ends in %x", group.ErrRecord, rest)
+		return "", 0, fmt.Errorf("%w: offset key has the invalid suffix %x", group.ErrRecord, rest)
 	}
 	end := len(rest) - 4
 	return string(rest[lengthBytes:end]), int32(binary.BigEndian.Uint32(rest[end:])), nil

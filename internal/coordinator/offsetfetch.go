@@ -24,7 +24,7 @@ const (
 )
 
 // errNoRoom: there is no memory for the rest of an answer.
-var errNoRoom = errors.New("coordinator: no memory for the answer")
+var errNoRoom = errors.New("coordinator: not enough memory for the response")
 
 // answerRoom asks for the memory of an answer in parts, so that an entry costs no lock.
 type answerRoom struct {

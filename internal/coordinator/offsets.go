@@ -186,7 +186,7 @@ func (s *shard) hasOffsetsLocked(l *live) (some bool, err error) {
 }
 
 // errEnough ends a walk.
-var errEnough = errors.New("enough is known")
+var errEnough = errors.New("scan stopped early")
 
 // eachOffsetLocked calls fn for the keys of the group's offsets in the cold store, chunk of them at a time: first for those of undecided
 // transactions, then for those that count. In between the queue may make the first ones the second, but not the other way round: so none
@@ -338,7 +338,7 @@ func (c *Coordinator) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchReq
 	case errors.Is(err, errNoRoom):
 		code = codeLoading
 	case err != nil:
-		c.warn("committed offsets could not be read", "group", req.Group, "error", err)
+		c.warn("failed to read committed offsets", "group", req.Group, "error", err)
 		code = codeNotAvailable
 	}
 	if code != 0 {

@@ -103,7 +103,7 @@ func (s *shard) groupLocked(id string, now time.Time) (*live, int16) {
 	}
 	l, err := s.reviveLocked(id, now)
 	if err != nil {
-		s.c.warn("a consumer group could not be read", "group", id, "error", err)
+		s.c.warn("failed to load a consumer group; the next request will retry", "group", id, "error", err)
 		return nil, codeNotAvailable
 	}
 	return l, 0
@@ -273,7 +273,7 @@ func (s *shard) appendByLocked(by writer, l *live, records []group.Record, now t
 func (s *shard) breakLocked(l *live, now time.Time, cause error) {
 	code := codeOf(cause)
 	if !errors.Is(cause, seglog.ErrDiskFull) { // of which the log has told
-		s.c.warn("a consumer group is read again from the log because its records could not be appended", "group", l.g.ID(), "error", cause)
+		s.c.warn("failed to append the records of a consumer group; reloading its last saved state", "group", l.g.ID(), "error", cause)
 	}
 	s.giveUpLocked(l, code)
 	l.broken = true
@@ -309,7 +309,7 @@ func (s *shard) mendLocked(l *live, now time.Time) {
 	again, err := s.reviveLocked(l.g.ID(), now)
 	if err != nil {
 		// The next request that names it tries again. Nobody's session is watched until then.
-		s.c.warn("a consumer group could not be read", "group", l.g.ID(), "error", err)
+		s.c.warn("failed to load a consumer group; the next request will retry", "group", l.g.ID(), "error", err)
 		return
 	}
 	s.forgetLocked(again)

@@ -33,7 +33,7 @@ func recordText(key, value []byte) (text string, readable bool) {
 	case err != nil:
 		return notReadable("", err)
 	case kind == group.KindUnknown:
-		return fmt.Sprintf("of a kind that is not known: key %x", key), true
+		return fmt.Sprintf("unknown record type: key %x", key), true
 	}
 	text, readable = fmt.Sprintf("group %q ", id), true
 	rest := key[versionBytes+lengthBytes+len(id):]
@@ -106,10 +106,10 @@ func classicText(of string, value []byte) (text string, readable bool) {
 // EntryText says in words what an entry of the cold store of groups is, and whether it can be read.
 func EntryText(key, value []byte) (text string, readable bool) {
 	if len(key) == 1 && key[0] == keyDueBasis {
-		return fmt.Sprintf("entries of what is due are made for a retention of %d ms", numberOf(value)), true
+		return fmt.Sprintf("the expiry index was built for a retention of %d ms", numberOf(value)), true
 	}
 	if d, err := statelog.ParseDue(key); err == nil && key[0] == spaceDue {
-		return fmt.Sprintf("group %q is looked at at %d", d.ID, d.At), true
+		return fmt.Sprintf("group %q has its next expiry check at %d", d.ID, d.At), true
 	}
 	unknown := fmt.Errorf("key %x", key)
 	if text, readable, known := pendingText(key, value); known {
@@ -151,7 +151,7 @@ func pendingText(key, value []byte) (text string, readable, known bool) {
 	if err != nil {
 		return "", false, false
 	}
-	text, readable = offsetText(fmt.Sprintf("undecided, of a transaction of producer %d: group %q ", producer, id), rest, value)
+	text, readable = offsetText(fmt.Sprintf("pending in a transaction of producer %d: group %q ", producer, id), rest, value)
 	return text, readable, true
 }
 

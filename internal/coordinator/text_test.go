@@ -30,7 +30,7 @@ func TestEntryText(t *testing.T) {
 		for _, want := range []string{
 			`group "joined" classic group of type "consumer" generation `, "1 members, ", `of client "client" at /127.0.0.1 with 10 bytes assigned`,
 			`group "simple" topic t0 partition 3 offset 7 leader epoch 7 committed at `, ` metadata "note: not readable: at night"`, `group "joined" may have members`,
-			`undecided, of a transaction of producer 77: group "simple" topic t0 partition 2 offset 8 `, `group "simple" is looked at at `, "a retention of 3600000 ms",
+			`pending in a transaction of producer 77: group "simple" topic t0 partition 2 offset 8 `, `group "simple" has its next expiry check at `, "a retention of 3600000 ms",
 		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("nothing says %q in\n%s", want, text)
@@ -47,7 +47,7 @@ func TestEntryText(t *testing.T) {
 		{[]byte{0, 5, 0, 1, 'g', 0, 1, 'm'}, []byte{1, 2}, `group "g" member "m": 2 bytes`},
 		{[]byte{0, 2, 0, 1, 'g'}, []byte{0}, `group "g" classic group: not readable: `},
 		{[]byte{0}, nil, "not readable: "},
-		{[]byte{0, 99}, nil, "of a kind that is not known"},
+		{[]byte{0, 99}, nil, "unknown record type"},
 	} {
 		if got := RecordText(c.key, c.value); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%x: %s, want %s", c.key, got, c.want)

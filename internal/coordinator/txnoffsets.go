@@ -94,7 +94,7 @@ func (w writer) options(now time.Time) partition.AppendOptions {
 func (c *Coordinator) EndTransaction(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
 	m, ends, err := marker.Marker()
 	if err != nil || !ends {
-		return seglog.Ticket{}, fmt.Errorf("a batch that ends no transaction: %w", errors.Join(err, batch.ErrInvalidRecord))
+		return seglog.Ticket{}, fmt.Errorf("the batch is not a transaction marker: %w", errors.Join(err, batch.ErrInvalidRecord))
 	}
 	shards := c.host.All()
 	if index < 0 || int(index) >= len(shards) {

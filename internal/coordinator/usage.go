@@ -33,7 +33,7 @@ var limitNames = [limitsCount]string{"groups in memory", "members of all groups"
 func (u *usage) refused(l limit, at int64) {
 	u.metrics.Refused.Inc()
 	if !u.said[l].Swap(true) {
-		u.log.Warn("consumer groups: a limit is reached and requests are refused; this is said once", "limit", limitNames[l], "at", at)
+		u.log.Warn("rejecting consumer group requests because a limit was reached; logged only once per limit", "limit", limitNames[l], "at", at)
 	}
 }
 

@@ -66,7 +66,7 @@ func decodeOffset(b []byte) (*offsetValue, error) {
 	r := kbin.Reader{Src: b}
 	version := r.Int16()
 	if version < 0 || version > valueVersion {
-		return nil, fmt.Errorf("%w: version %d of an offset", group.ErrRecord, version)
+		return nil, fmt.Errorf("%w: unsupported version %d of a committed offset", group.ErrRecord, version)
 	}
 	v := &offsetValue{offset: r.Int64(), epoch: -1, expires: -1}
 	if version >= valueEpochVersion {
@@ -95,7 +95,7 @@ func decodeOffset(b []byte) (*offsetValue, error) {
 		}
 	}
 	if !r.Ok() || len(r.Src) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes of an offset", group.ErrRecord, len(b))
+		return nil, fmt.Errorf("%w: malformed committed offset of %d bytes", group.ErrRecord, len(b))
 	}
 	return v, nil
 }
