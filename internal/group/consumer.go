@@ -327,7 +327,7 @@ func (c *consumerGroup) full(id string, adds int) *refusal {
 	case m == nil && len(c.members) >= limit:
 		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The consumer group has reached its maximum of %d members.", limit)}
 	case adds > 0 && c.bytes+adds > groupBytesMax:
-		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The members of the consumer group hold %d bytes, the most is %d.", c.bytes, groupBytesMax)}
+		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The members of the consumer group already use %d bytes; this request would exceed the limit of %d.", c.bytes, groupBytesMax)}
 	}
 	return nil
 }

@@ -71,9 +71,9 @@ func (cfg *Config) checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) *refu
 	case req.MemberEpoch == epochJoin && req.RebalanceTimeoutMillis == -1:
 		return invalid("The first heartbeat must have RebalanceTimeoutMs.")
 	case req.MemberEpoch == epochJoin && (req.Topics == nil || len(req.Topics) > 0):
-		return invalid("TopicPartitions must be empty in a heartbeat that joins.")
+		return invalid("TopicPartitions must be empty when joining.")
 	case req.MemberEpoch == epochJoin && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
-		return invalid("A heartbeat that joins must have SubscribedTopicNames or SubscribedTopicRegex.")
+		return invalid("SubscribedTopicNames or SubscribedTopicRegex must be set when joining.")
 	case req.MemberEpoch == epochLeaveStatic && req.InstanceID == nil:
 		return invalid("InstanceId can't be null.")
 	case req.MemberEpoch < epochLeaveStatic:
@@ -83,11 +83,11 @@ func (cfg *Config) checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) *refu
 		return &refusal{kerr.UnsupportedAssignor.Code, fmt.Sprintf("ServerAssignor %.100s is not supported, only %s.", *req.ServerAssignor, strings.Join(cfg.assignors(), ", "))}
 	}
 	if len(req.MemberID) > stringMax || len(req.Group) > stringMax {
-		return invalid(fmt.Sprintf("Ids have at most %d bytes.", stringMax))
+		return invalid(fmt.Sprintf("GroupId and MemberId must not exceed %d bytes.", stringMax))
 	}
 	size := metadataSize(req)
 	if cfg.MetadataBytesMax > 0 && size > cfg.MetadataBytesMax {
-		return invalid(fmt.Sprintf("The member's metadata has %d bytes, more than %d.", size, cfg.MetadataBytesMax))
+		return invalid(fmt.Sprintf("The member's metadata has %d bytes, which exceeds the limit of %d.", size, cfg.MetadataBytesMax))
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (h *heartbeat) check() *refusal {
 		current = h.member
 	}
 	if current != nil && current.state == unknownState && !(h.req.Topics != nil && len(h.req.Topics) == 0) {
-		return &refusal{kerr.FencedMemberEpoch.Code, "The member is in an unknown state. It must give up all its partitions and join again."}
+		return &refusal{kerr.FencedMemberEpoch.Code, "The member is in an unknown state. It must abandon all its partitions and rejoin."}
 	}
 	if h.req.SubscribedTopicRegex != nil {
 		return h.checkRegex(*h.req.SubscribedTopicRegex)
@@ -222,7 +222,7 @@ func (m *consumerMember) checkEpoch(epoch int32, owned ownedTopics) *refusal {
 	case epoch < m.epoch && epoch == m.previous && owned.within(m.owned):
 		return nil
 	}
-	return &refusal{kerr.FencedMemberEpoch.Code, fmt.Sprintf("The member's epoch is %d, not %d. It must give up all its partitions and join again.", m.epoch, epoch)}
+	return &refusal{kerr.FencedMemberEpoch.Code, fmt.Sprintf("The member's epoch is %d, not %d. It must abandon all its partitions and rejoin.", m.epoch, epoch)}
 }
 
 // run is the heartbeat once nothing can refuse it any more: subscription, group epoch, target, assignment, in this order

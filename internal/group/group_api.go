@@ -307,13 +307,13 @@ func (g *Group) Replay(r Record) error {
 	case err != nil:
 		return err
 	case name != g.id:
-		return fmt.Errorf("%w: of group %q, not %q", ErrRecord, name, g.id)
+		return fmt.Errorf("%w: the record belongs to group %q, not %q", ErrRecord, name, g.id)
 	case kindOf(version) == KindClassic:
 		return g.replayClassic(r)
 	case kindOf(version) == KindConsumer:
 		return g.replayConsumer(version, r)
 	}
-	return fmt.Errorf("%w: key version %d", ErrRecord, version)
+	return fmt.Errorf("%w: unknown key version %d", ErrRecord, version)
 }
 
 // Loaded ends a load: the sessions of all members start now, as after Kafka's onLoaded.
@@ -361,12 +361,12 @@ func RecordGroup(key []byte) (Kind, string, error) {
 
 func recordKey(key []byte) (version int16, group string, err error) {
 	if len(key) < 4 {
-		return -1, "", fmt.Errorf("%w: a key of %d bytes", ErrRecord, len(key))
+		return -1, "", fmt.Errorf("%w: a key of %d bytes is too short", ErrRecord, len(key))
 	}
 	version = int16(binary.BigEndian.Uint16(key))
 	n := int(int16(binary.BigEndian.Uint16(key[2:])))
 	if n < 0 || n > len(key)-4 {
-		return -1, "", fmt.Errorf("%w: a group id of %d bytes in a key of %d", ErrRecord, n, len(key))
+		return -1, "", fmt.Errorf("%w: invalid group id length %d in a key of %d bytes", ErrRecord, n, len(key))
 	}
 	return version, string(key[4 : 4+n]), nil
 }

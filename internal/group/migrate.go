@@ -51,7 +51,7 @@ func (g *Group) upgrade(topics Topics) (*consumerGroup, *refusal) {
 	case !old.usesConsumerProtocol():
 		return no("its members are not consumers")
 	case limit > 0 && len(old.members) > limit:
-		return no("it has too many members")
+		return no("the group has too many members")
 	}
 	c := newConsumerGroup(g)
 	c.epoch, c.assignmentEpoch = old.generation, old.generation
@@ -85,7 +85,7 @@ func (c *consumerGroup) takeOver(m *classicMember, protocol *string, topics Topi
 		}
 	}
 	if len(assignment.UserData) > 0 {
-		return "its assignor keeps data of its own in assignments, which would be lost"
+		return "its assignor stores user data in assignments, and that data would be lost"
 	}
 	target := c.unowned(assignment.Topics, topics)
 	c.put(&consumerMember{id: m.id}, memberData{

@@ -102,7 +102,7 @@ func decodeClassicValue(b []byte) (kmsg.GroupMetadataValue, error) {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version = r.Int16()
 	if v.Version < 0 || v.Version > classicValueNewest {
-		return v, fmt.Errorf("version %d", v.Version)
+		return v, fmt.Errorf("unsupported version %d", v.Version)
 	}
 	r.flexible = v.Version >= classicValueFlexible
 	v.ProtocolType, v.Generation = r.text(), r.Int32()

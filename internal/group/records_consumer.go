@@ -44,10 +44,10 @@ func splitConsumerKey(kind int16, key []byte) (second string, err error) {
 		second = b.String()
 	}
 	if err := b.Complete(); err != nil {
-		return "", fmt.Errorf("%w: a key of type %d: %w", ErrRecord, kind, err)
+		return "", fmt.Errorf("%w: malformed key of type %d: %w", ErrRecord, kind, err)
 	}
 	if len(b.Src) > 0 {
-		return "", fmt.Errorf("%w: a key of type %d has %d bytes too many", ErrRecord, kind, len(b.Src))
+		return "", fmt.Errorf("%w: a key of type %d has %d trailing bytes", ErrRecord, kind, len(b.Src))
 	}
 	return second, nil
 }
@@ -153,10 +153,10 @@ type valueReader struct{ kbin.Reader }
 // openValue checks the version of a value. A later version than is known cannot be read: Kafka changes the layout with it.
 func openValue(kind int16, value []byte) (*valueReader, error) {
 	if len(value) < 2 {
-		return nil, fmt.Errorf("%w: a value of %d bytes under a key of type %d", ErrRecord, len(value), kind)
+		return nil, fmt.Errorf("%w: a value of %d bytes is too short for record type %d", ErrRecord, len(value), kind)
 	}
 	if v := int16(binary.BigEndian.Uint16(value)); v != consumerValueVersion {
-		return nil, fmt.Errorf("%w: version %d of a value of type %d, only 0 is known", ErrRecord, v, kind)
+		return nil, fmt.Errorf("%w: unsupported value version %d for record type %d; only version 0 is supported", ErrRecord, v, kind)
 	}
 	return &valueReader{kbin.Reader{Src: value[2:]}}, nil
 }
@@ -181,10 +181,10 @@ func (b *valueReader) fail() { b.Span(-1) }
 // done closes the value: everything was there, and nothing follows.
 func (b *valueReader) done(kind int16) error {
 	if err := b.Complete(); err != nil {
-		return fmt.Errorf("%w: a value of type %d: %w", ErrRecord, kind, err)
+		return fmt.Errorf("%w: malformed value of type %d: %w", ErrRecord, kind, err)
 	}
 	if len(b.Src) > 0 {
-		return fmt.Errorf("%w: a value of type %d has %d bytes too many", ErrRecord, kind, len(b.Src))
+		return fmt.Errorf("%w: a value of type %d has %d trailing bytes", ErrRecord, kind, len(b.Src))
 	}
 	return nil
 }

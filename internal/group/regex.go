@@ -141,7 +141,7 @@ func (c *consumerGroup) checkRegex(pattern string) *refusal {
 		return nil
 	}
 	if len(c.regexes) >= regexesMax {
-		return &refusal{kerr.InvalidRegularExpression.Code, fmt.Sprintf("The group subscribes with %d regular expressions already.", regexesMax)}
+		return &refusal{kerr.InvalidRegularExpression.Code, fmt.Sprintf("The group has reached its limit of %d subscribed regular expressions.", regexesMax)}
 	}
 	if _, err := compileRegex(pattern); err != nil {
 		return &refusal{kerr.InvalidRegularExpression.Code, fmt.Sprintf("SubscribedTopicRegex `%.100s` is not valid: %v.", pattern, err)}
