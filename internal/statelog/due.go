@@ -33,7 +33,7 @@ func (d Due) Key(space byte) []byte {
 // ParseDue is the inverse of Due.Key.
 func ParseDue(key []byte) (Due, error) {
 	if len(key) < dueHeadBytes {
-		return Due{}, fmt.Errorf("%w: key %x of what is due", coldstate.ErrCorrupt, key)
+		return Due{}, fmt.Errorf("%w: invalid key %x in the deadline index", coldstate.ErrCorrupt, key)
 	}
 	return Due{int64(binary.BigEndian.Uint64(key[1:])), string(key[dueHeadBytes:])}, nil
 }

@@ -13,7 +13,7 @@ import (
 
 // Errors for a shard that is not ready for use.
 var (
-	ErrGone    = errors.New("the topic does not exist, or is another one than before")
+	ErrGone    = errors.New("the topic does not exist or was recreated")
 	ErrLoading = errors.New("the partition is still loading")
 )
 
@@ -179,7 +179,7 @@ func (h *Host[S]) CheckLocked(s S) (lost bool, err error) {
 // called with a lock held or from a request handler.
 func (h *Host[S]) drop(gone uint64) {
 	if err := dropViews(h.o.Store, gone); err != nil {
-		h.o.Logger.Warn(h.o.What+" of a deleted topic were not dropped; the next start tries again", "error", err)
+		h.o.Logger.Warn("failed to remove the stored "+h.o.What+" of a deleted internal topic; the next startup will retry", "error", err)
 	}
 }
 
@@ -235,7 +235,7 @@ func (h *Host[S]) load(s S) {
 		use()
 	case p != nil && !errors.Is(err, partition.ErrDeleted) && h.ctx.Err() == nil:
 		h.o.LoadErrors.Inc()
-		h.o.Logger.Warn(h.o.What+" could not be loaded; the next request tries again", "partition", p.Dir(), "error", err)
+		h.o.Logger.Warn("failed to load "+h.o.What+"; the next request will retry", "partition", p.Dir(), "error", err)
 	}
 }
 

@@ -32,7 +32,7 @@ func (h *Host[S]) Replay(ctx context.Context, p *partition.Partition, b *coldsta
 	end := state.HighWatermark
 	from, ahead := max(check.Offset, state.LogStart), max(check.Offset, flushed.Offset) > end
 	if from > end {
-		h.o.Logger.Warn("the log of "+h.o.What+" ends before what is known of it; all of it is read again", "partition", p.Dir(), "end", end, "known", check.Offset)
+		h.o.Logger.Warn("the log of "+h.o.What+" has lost its newest records; replaying the whole log", "partition", p.Dir(), "end", end, "known", check.Offset)
 		if err := forget(end); err != nil {
 			return err
 		}
