@@ -92,7 +92,7 @@ func (l *live) mark(m batch.Marker) (left []txn.Partition, err error) {
 			continue
 		}
 		if c.ctx.Err() == nil && !errors.Is(why, seglog.ErrDiskFull) {
-			c.log.Warn("partitions cannot take the end of a transaction now; it is tried again", "id", l.id, "partitions", len(left),
+			c.log.Warn("failed to write transaction markers to some partitions; will retry", "id", l.id, "partitions", len(left),
 				"topic", left[len(left)-1].Topic, "partition", left[len(left)-1].Index, "error", why)
 		}
 		break
@@ -132,7 +132,7 @@ func (l *live) markPartition(ctx context.Context, to txn.Partition, m batch.Mark
 	case errors.Is(err, partition.ErrDeleted), errors.Is(err, pidstore.ErrDropped):
 		return seglog.Ticket{}, nil
 	case errors.Is(err, producer.ErrInvalidProducerEpoch):
-		c.log.Info("a partition has the end of a transaction already, from an administrator", "id", l.id, "topic", to.Topic, "partition", to.Index, "answer", err)
+		c.log.Info("skipped a transaction marker because an administrator already ended the transaction on this partition", "id", l.id, "topic", to.Topic, "partition", to.Index, "answer", err)
 		return seglog.Ticket{}, nil
 	}
 	return ticket, err

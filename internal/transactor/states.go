@@ -61,7 +61,7 @@ func (s *shard) recent(id string) (t *txn.Txn, found bool) {
 }
 
 // ErrInProgress is returned by WhileIdle if a transaction has not completed.
-var ErrInProgress = errors.New("transactions are under way")
+var ErrInProgress = errors.New("transactions are in progress")
 
 // WhileIdle calls do if all transactions have completed on all their partitions, and blocks new ones until do returns.
 // Otherwise it returns ErrInProgress. It protects the deletion of __transaction_state, which would leave unfinished

@@ -276,7 +276,7 @@ func (c *Coordinator) lockAndLoad(ctx context.Context, id string) (*live, error)
 		if l.state, err = c.read(p, id); err != nil {
 			l.lock.release()
 			l.unref()
-			c.log.Warn("a transaction could not be read", "id", id, "error", err)
+			c.log.Warn("failed to read the state of a transaction; the client must retry", "id", id, "error", err)
 			return nil, kerr.CoordinatorNotAvailable
 		}
 		l.p = p
@@ -328,7 +328,7 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	}
 	if err != nil {
 		if !errors.Is(err, seglog.ErrDiskFull) && c.ctx.Err() == nil { // seglog already reports a full disk
-			c.log.Warn("the state of a transaction could not be appended", "id", l.id, "error", err)
+			c.log.Warn("failed to append the state of a transaction to the log", "id", l.id, "error", err)
 		}
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}

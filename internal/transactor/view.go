@@ -45,7 +45,7 @@ func coldValue(t *txn.Txn) []byte {
 
 func parseCold(value []byte) (*txn.Txn, error) {
 	if len(value) < epochBytes {
-		return nil, fmt.Errorf("%w: %d bytes in the cold store", txn.ErrRecord, len(value))
+		return nil, fmt.Errorf("%w: a cold store value of %d bytes is too short", txn.ErrRecord, len(value))
 	}
 	t, err := txn.ParseValue(value[epochBytes:])
 	if err == nil && t.LastEpoch < 0 {

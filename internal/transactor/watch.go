@@ -48,7 +48,7 @@ func (c *Coordinator) handleDeadlines(p *partition.Partition, now time.Time) {
 	for more := true; more && c.ctx.Err() == nil; more = from != nil {
 		ids, next, err := statelog.DueUntil(c.o.Store, p.Num(), spaceDue, from, now.UnixMilli())
 		if err != nil {
-			c.log.Warn("transactions that are due could not be read", "partition", p.Dir(), "error", err)
+			c.log.Warn("failed to read transaction deadlines; will retry", "partition", p.Dir(), "error", err)
 			return
 		}
 		from = next
@@ -81,7 +81,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 	case t.Decided():
 		_ = l.complete()
 	case t.State == txn.Ongoing:
-		c.log.Info("aborting a transaction that takes longer than its timeout", "id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis,
+		c.log.Info("aborting a transaction that exceeded its timeout", "id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis,
 			"source", c.o.Sources.Describe(t.ProducerID))
 		if _ = l.fence(); l.state != t { // if the state is unchanged, the next check retries
 			c.o.Metrics.TimedOut.Inc()
@@ -103,7 +103,7 @@ func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int
 		b.PutBytes(p.Num(), statelog.Due{At: due, ID: d.ID}.Key(spaceDue), nil)
 	}
 	if err := b.Commit(); err != nil {
-		c.log.Warn("what is due of transactions was not written; it is tried again", "error", err)
+		c.log.Warn("failed to save transaction deadlines; will retry", "error", err)
 	}
 }
 
