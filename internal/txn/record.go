@@ -11,7 +11,7 @@ import (
 )
 
 // ErrRecord is returned for bytes that are not a valid __transaction_state record.
-var ErrRecord = errors.New("invalid record of a transaction")
+var ErrRecord = errors.New("invalid transaction state record")
 
 // Key returns the record key for a transactional id.
 func Key(id string) []byte {
@@ -22,7 +22,7 @@ func Key(id string) []byte {
 // ParseKey is the inverse of Key; known is false for kinds of records that a newer version may write.
 func ParseKey(key []byte) (id string, known bool, err error) {
 	if len(key) < 2 {
-		return "", false, fmt.Errorf("%w: key of %d bytes", ErrRecord, len(key))
+		return "", false, fmt.Errorf("%w: a key of %d bytes is too short", ErrRecord, len(key))
 	}
 	if version := binary.BigEndian.Uint16(key); version != 0 {
 		return "", false, nil
@@ -61,10 +61,10 @@ func ParseValue(value []byte) (*Txn, error) {
 	r := &reader{Reader: kbin.Reader{Src: value}}
 	v := r.value()
 	if !r.Ok() {
-		return nil, fmt.Errorf("%w: %d bytes, and some are missing", ErrRecord, len(value))
+		return nil, fmt.Errorf("%w: the value is truncated after %d bytes", ErrRecord, len(value))
 	}
 	if v.Version > VersionFlexible || v.State < 0 || int(v.State) >= len(stateNames) {
-		return nil, fmt.Errorf("%w: version %d, state %d", ErrRecord, v.Version, v.State)
+		return nil, fmt.Errorf("%w: unsupported version %d or state %d", ErrRecord, v.Version, v.State)
 	}
 	t := &Txn{
 		ProducerID: v.ProducerID, PreviousID: v.PreviousProducerID, NextID: v.NextProducerID, Epoch: v.ProducerEpoch, LastEpoch: noEpoch,
