@@ -100,7 +100,8 @@ type GroupDetail struct {
 	Err error `json:"-"`
 }
 
-// ErrGroupType is the Err of a group that is not Describable. Its Group and its committed offsets are still reported.
+// ErrGroupType is the value of GroupDetail.Err for share and streams groups. Their type, state and committed offsets
+// are still reported.
 var ErrGroupType = errors.New("only consumer groups can be described or reset")
 
 // Member is a member of a group.
@@ -176,7 +177,7 @@ func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDe
 func describeEach[M ~map[string]G, G any](ctx context.Context, names []string, describe func(context.Context, ...string) (M, error)) (M, map[string]error) {
 	found, errs := M{}, map[string]error{}
 	if len(names) == 0 {
-		return found, errs // kadm would describe all groups
+		return found, errs // with no names, kadm would describe all groups
 	}
 	some, err := describe(ctx, names...)
 	maps.Copy(found, some)

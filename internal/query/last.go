@@ -78,7 +78,7 @@ func (r *reading) track(each, window int64) {
 	}
 }
 
-// sweep reads the cursors, and then earlier windows for as long as records are missing.
+// sweep reads each cursor's range of offsets, and then continues with earlier ranges until it has found enough records.
 func (r *reading) sweep(ctx context.Context) error {
 	err := r.run(ctx)
 	for err == nil && r.widen() {
@@ -96,7 +96,8 @@ func (r *reading) widen() bool {
 			continue
 		}
 		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)
-		if found := c.seen - c.seenBefore; found > 0 { // Assume that the earlier offsets are about as dense.
+		// Size the next window assuming that earlier offsets have a similar density of records.
+		if found := c.seen - c.seenBefore; found > 0 {
 			width = int64(min(float64(width), 2*float64(missing)*float64(c.end-c.from)/float64(found)))
 		}
 		c.from, c.end = c.from-min(c.from-c.start, max(width, missing)), c.from
@@ -106,7 +107,8 @@ func (r *reading) widen() bool {
 	return len(r.cursors) > 0
 }
 
-// rewind finds the windows without reporting records, and then sets the cursors to read them all in offset order.
+// rewind first scans backwards, without reporting records, to find the start offset of each partition. It then resets
+// the cursors to read forward from there.
 func (r *reading) rewind(ctx context.Context) error {
 	r.cursors, r.counting = nil, true
 	for _, c := range r.all {

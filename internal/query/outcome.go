@@ -25,7 +25,7 @@ const (
 // lookAheadBytesMax limits how far to read ahead to find the transaction markers for the records of one response.
 const lookAheadBytesMax = 64 << 20
 
-// unmarked is a range of offsets in which a producer has no marker.
+// unmarked caches a range of offsets that is known to contain no transaction marker of a given producer.
 type unmarked struct {
 	from, to int64
 	outcome  Outcome
@@ -112,7 +112,7 @@ func (r *reader) unstableOutcomes(ctx context.Context, c *cursor, records []*kgo
 	}
 	for producerID := range waiting {
 		decide(producerID, outcome)
-		if !r.live { // A live read must notice when the transaction completes.
+		if !r.live { // Do not cache the result in a live read, which must notice when the transaction completes.
 			if c.unmarked == nil {
 				c.unmarked = map[int64]unmarked{}
 			}

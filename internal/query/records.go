@@ -291,7 +291,7 @@ func (r *reading) visit(record *kgo.Record, outcome Outcome) bool {
 	return r.err == nil
 }
 
-// examine reports or keeps a record if it matches.
+// examine passes a matching record to the sink, or buffers it if the results are sorted.
 func (r *reading) examine(record *kgo.Record, outcome Outcome) {
 	if r.at.Scanned++; !r.matches(record) {
 		return
