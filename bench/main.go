@@ -53,11 +53,11 @@ func serveNull(ctx context.Context, args []string) error {
 	return null.Serve(ctx, listener, strings.Join(args[2:], ""))
 }
 
-const usage = `Measures Ottla beside Apache Kafka, and writes docs/benchmarks.md.
+const usage = `Compares Ottla with Apache Kafka, and writes docs/benchmarks.md.
 
   go run ./bench                                       the first two tables: 15 minutes
   go run ./bench --sections rest                       all others but 100m: 45 minutes
-  go run ./bench --profile "100 B"                     where the processor time of Ottla goes, in the first table's rows with this name
+  go run ./bench --profile "100 B"                     a CPU profile of Ottla for the matching rows of the first table
   go run ./bench --sections first --before bin/ottla   another build of Ottla as well
   go run ./bench --render                              only write the page again
   go run ./bench --render --out old.md FILE            a page of one run, however old
@@ -71,13 +71,13 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		fmt.Fprint(os.Stderr, usage)
 		flags.PrintDefaults()
 	}
-	names := flags.String("sections", "", "what to measure, with commas; \"rest\"; \"list\" lists all (default "+strings.Join(headSections, ",")+"; with --profile, "+firstSection+")")
+	names := flags.String("sections", "", "comma-separated sections to measure; \"rest\" selects all but the default ones and 100m, and \"list\" prints all names (default "+strings.Join(headSections, ",")+"; with --profile, "+firstSection+")")
 	page := flags.String("out", "docs/benchmarks.md", "the `page`; results go to the directory of the same name. With --quick it is bin/bench-quick/benchmarks.md")
-	before := flags.String("before", "", "another `binary` of Ottla, to measure beside this one")
+	before := flags.String("before", "", "another `binary` of Ottla, to compare with this one")
 	profile := flags.String("profile", "", "profile Ottla without fsync under the loads whose names contain this `text`; nothing is written to the page")
-	render := flags.Bool("render", false, "measure nothing, write the page again: from all results, or from the files that are named")
-	flags.IntVar(&b.rounds, "rounds", 2, "rounds that count; 3 take half as long again")
-	flags.BoolVar(&b.quick, "quick", false, "small loads and one round, to see whether all works: the numbers are worth nothing")
+	render := flags.Bool("render", false, "only regenerate the page, from all stored results or from the files given as arguments")
+	flags.IntVar(&b.rounds, "rounds", 2, "the number of measured rounds; 3 take 50% longer than 2")
+	flags.BoolVar(&b.quick, "quick", false, "run a smoke test with small loads and one round; its numbers are meaningless")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 		return nil
 	}
 	if flags.NArg() > 0 || b.rounds < 1 {
-		return fmt.Errorf("%q, %d rounds: see --help", flags.Args(), b.rounds)
+		return fmt.Errorf("want no arguments and at least one round, got %q and %d rounds; see --help", flags.Args(), b.rounds)
 	}
 	if b.quick {
 		b.rounds = 1

@@ -48,7 +48,7 @@ func (b *bench) untilOnDisk(ctx context.Context, k *bed.Broker, w workload, topi
 		return results.Sample{}, err
 	}
 	if n := last.records - first.records; n < count {
-		return results.Sample{}, fmt.Errorf("the tool ended after %d of %d records", n, count)
+		return results.Sample{}, fmt.Errorf("the tool exited after %d of %d records", n, count)
 	}
 	if err := b.bed.Sync(ctx); err != nil {
 		return results.Sample{}, err

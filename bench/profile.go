@@ -30,7 +30,7 @@ func (b *bench) profileOnly(all []section, text string) (out []section, err erro
 		}
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("--profile: no row has %q in its name; --sections says where to look, by default in %q", text, firstSection)
+		return nil, fmt.Errorf("--profile: no row name contains %q; use --sections to search other sections than %q", text, firstSection)
 	}
 	return out, nil
 }

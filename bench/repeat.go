@@ -66,7 +66,7 @@ func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client
 		return results.Sample{}, err
 	}
 	if all.Count == 0 {
-		return results.Sample{}, errors.New("nothing was done in time")
+		return results.Sample{}, errors.New("no operation completed during the measurement")
 	}
 	return after.withCores(before, map[string]float64{
 		"rate": float64(all.Count) / seconds, "p99": all.Quantile(0.99).Seconds() * 1000, "cpu-each": float64((after.cpu - before.cpu).Microseconds()) / float64(all.Count),

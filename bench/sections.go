@@ -101,7 +101,7 @@ func (b *bench) firstSections() []section {
 			Section: results.Section{
 				Name: "limits", Title: "The limits of the client and the disk", Metrics: []results.Metric{throughput, ackMedian, ackP99, rate},
 				About: "The same loads run on two servers that are not brokers. The first does nothing, and shows the limit of the client and of loopback. " +
-					"The second writes all waiting requests to one file and answers when they are durable, which adds the limit of the disk. It overwrites existing blocks; a log has to grow, which costs more. " +
+					"The second writes all waiting requests to one file and responds when they are durable, which adds the limit of the disk. It overwrites existing blocks; a log has to grow, which costs more. " +
 					"Each row is a single run, so noise can put a broker above it.",
 			},
 			brokers: limits,
@@ -196,7 +196,7 @@ func (b *bench) coordinatorSections() []section {
 		},
 		{
 			Section: results.Section{Name: "storm", Title: "Producers that write once, and others", Metrics: []results.Metric{rate, p99, cpuEach},
-				About: "Each producer of `ottla storm` gets an id, writes one record of 100 bytes, and ends. Meanwhile, a steady producer writes a record every 5 ms. Its 99th percentile shows the effect on other clients."},
+				About: "Each producer of `ottla storm` gets an id, writes one record of 100 bytes, and is never used again. Meanwhile, a steady producer writes a record every 5 ms. Its 99th percentile shows the effect on other clients."},
 			brokers: asShipped,
 			rows: []row{
 				{name: "Each writes to 100 partitions", load: b.storm(100, storm.Wide)},

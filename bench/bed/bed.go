@@ -38,7 +38,7 @@ func Prepare(ctx context.Context) (*Bed, error) {
 	gomod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 	root := filepath.Dir(strings.TrimSpace(string(gomod)))
 	if err != nil || root == "." || root == os.DevNull {
-		return nil, errors.Join(errors.New("the benchmark is run within Ottla's module"), err)
+		return nil, errors.Join(errors.New("run the benchmark inside Ottla's module"), err)
 	}
 	cache := filepath.Join(root, "test", "compat", ".cache")
 	runs := filepath.Join(cache, "bench") // not in the directory for temporary files, which may be kept in memory

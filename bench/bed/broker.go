@@ -154,7 +154,7 @@ func (k *Broker) Start(ctx context.Context) (err error) {
 		return err
 	}
 	if err := k.process.AwaitMetadata(ctx, k.Addr); err != nil {
-		return fmt.Errorf("%s does not start: %w", k.Kind, err)
+		return fmt.Errorf("failed to start %s: %w", k.Kind, err)
 	}
 	k.Ready = time.Since(k.process.Started)
 	return nil

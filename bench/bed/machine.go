@@ -24,7 +24,7 @@ func (b *Bed) Commit(ctx context.Context) (string, error) {
 func (b *Bed) Versions(ctx context.Context) (map[string]string, error) {
 	jars, _ := filepath.Glob(filepath.Join(b.libs, "kafka-clients-*.jar")) // the pattern is sound
 	if len(jars) != 1 {
-		return nil, fmt.Errorf("%s does not have the jars of one Kafka", b.libs)
+		return nil, fmt.Errorf("%s must contain the jars of exactly one Kafka version", b.libs)
 	}
 	java, err := b.Output(ctx, "java", "--version")
 	if err != nil {

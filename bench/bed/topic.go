@@ -42,14 +42,14 @@ func (k *Broker) CreateTopic(ctx context.Context, topic string, partitions int) 
 			more := min(partitions-made, partitionsPerRequest)
 			if made == 0 {
 				if _, err := admin.CreateTopic(ctx, int32(more), 1, nil, topic); err != nil {
-					return fmt.Errorf("topic %s: %w", topic, err)
+					return fmt.Errorf("failed to create topic %s: %w", topic, err)
 				}
 			} else if responses, err := admin.CreatePartitions(ctx, more, topic); err != nil || responses.Error() != nil {
-				return fmt.Errorf("partitions of topic %s: %w, %w", topic, err, responses.Error())
+				return fmt.Errorf("failed to add partitions to topic %s: %w, %w", topic, err, responses.Error())
 			}
 			made += more
 			if err := k.Await(ctx, topicMax, func() bool { return leaders(ctx, admin, topic) == made }); err != nil {
-				return fmt.Errorf("leaders of topic %s: %w", topic, err)
+				return fmt.Errorf("waiting for the leaders of topic %s: %w", topic, err)
 			}
 		}
 		return nil

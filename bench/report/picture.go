@@ -54,10 +54,10 @@ func picture(t *Table) []byte {
 	text := func(x, y float64, class, format string, args ...any) {
 		fmt.Fprintf(&out, "<text x=\"%.0f\" y=\"%.0f\" class=\"%s\">%s</text>\n", x, y, class, fmt.Sprintf(format, args...))
 	}
-	fmt.Fprintf(&out, "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 %d %d\" role=\"img\" aria-labelledby=\"t\">\n<title id=\"t\">Memory of Apache Kafka and of Ottla while producers come that write once. Kafka: %s. Ottla: %s.</title>\n%s",
+	fmt.Fprintf(&out, "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 %d %d\" role=\"img\" aria-labelledby=\"t\">\n<title id=\"t\">Memory of Apache Kafka and of Ottla under a storm of single-use producers. Kafka: %s. Ottla: %s.</title>\n%s",
 		width, height, ends[results.Kafka], ends[results.Ottla], style)
 	fmt.Fprintf(&out, "<rect class=\"ground\" x=\"0.5\" y=\"0.5\" width=\"%d\" height=\"%d\" rx=\"8\"/>\n", width-1, height-1)
-	text(20, 30, "title", "Memory while producers come that write once")
+	text(20, 30, "title", "Memory under a storm of single-use producers")
 	text(20, 52, "mute", "resident memory in MiB; Kafka has a heap of 256 MiB")
 	for v := 0.0; v <= highest; v += 100 {
 		fmt.Fprintf(&out, "<path class=\"grid\" d=\"M%d %.1fH%d\"/>\n", left, y(v), right)
@@ -70,7 +70,7 @@ func picture(t *Table) []byte {
 	for v := 0.0; v <= xMax; v += step {
 		text(x(v), bottom+20, "mute mid", "%s", number(v))
 	}
-	text((left+right)/2, bottom+42, "mute mid", "producers of partitions that the broker has to remember")
+	text((left+right)/2, bottom+42, "mute mid", "producer entries (one per producer and partition)")
 	for _, c := range []struct {
 		class  results.Broker
 		points [][2]float64
