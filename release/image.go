@@ -61,7 +61,7 @@ func lastStage(path string) ([]instructions.Command, error) {
 	}
 	last := stages[len(stages)-1]
 	if last.BaseName != "scratch" {
-		return nil, fmt.Errorf("%s: the image begins with %s, not empty", path, last.BaseName)
+		return nil, fmt.Errorf("%s: the final stage is based on %s, want scratch", path, last.BaseName)
 	}
 	return last.Commands, nil
 }
@@ -133,7 +133,7 @@ func (r *release) copyInto(files *archive, c *instructions.CopyCommand) error {
 	case "/etc/ssl/certs/ca-certificates.crt":
 		return files.add(c.DestPath, mode&^0o111, by, certificates())
 	default:
-		return fmt.Errorf("COPY to %s: the release does not know what that is", c.DestPath)
+		return fmt.Errorf("COPY to %s is not supported; add it to copyInto in release/image.go", c.DestPath)
 	}
 }
 
@@ -179,7 +179,7 @@ func set(settings *v1.Config, command instructions.Command) error {
 	case *instructions.CmdCommand:
 		settings.Cmd = c.CmdLine
 	default:
-		return fmt.Errorf("the release does not know what the Dockerfile's %s does to the image", command.Name())
+		return fmt.Errorf("the Dockerfile command %s is not supported; add it to release/image.go", command.Name())
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ type release struct {
 
 func main() {
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage: SOURCE_DATE_EPOCH=SECONDS release -version VERSION -manual DIR BINARY\n\nRun it in the directory of Ottla's sources. The files are written beside BINARY.")
+		fmt.Fprintln(os.Stderr, "usage: SOURCE_DATE_EPOCH=SECONDS release -version VERSION -manual DIR BINARY\n\nRun it in the directory of Ottla's sources. The files are written next to BINARY.")
 		flag.PrintDefaults()
 	}
 	version := flag.String("version", "", "version of the binary, as git describe prints it")

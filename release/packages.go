@@ -72,7 +72,7 @@ func packagedUnit(path string) ([]byte, error) {
 		unit = strings.ReplaceAll(unit, edit[0], edit[1])
 	}
 	if !found {
-		return nil, fmt.Errorf("%s is not as expected: packagedUnit does not know where its paths and its user are", path)
+		return nil, fmt.Errorf("failed to adapt %s for the packages: [Unit], /usr/local/bin/ottla or DynamicUser=yes is missing", path)
 	}
 	return []byte(unit), nil
 }
