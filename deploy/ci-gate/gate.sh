@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# A gate for the build of an application: does its test run leak producers?
-#   gate.sh BOOTSTRAP COMMAND...     runs the command, an integration test that writes through BOOTSTRAP, and then judges
-# Ends with the command's own exit code if that failed; with 1 or 2 if producers leak; with 3, 4 or 64 if nothing could be judged.
-# Two judgements, on a test cluster of one broker that nobody else uses:
-#   - the cluster's counter of producer ids, before and after: the run may make GATE_PRODUCERS (default 20) of them
+# Fails an application's build if its tests leak producers.
+#   gate.sh BOOTSTRAP COMMAND...     runs COMMAND, an integration test that writes to BOOTSTRAP, and checks for leaks
+# Exits with the command's code if it failed, with 1 or 2 if producers leak, and with 3, 4 or 64 if it could not check.
+# It needs a dedicated test cluster with one broker, and runs two checks:
+#   - the test may create at most GATE_PRODUCERS (default 20) producers, by the cluster's producer id counter
 #   - ottla investigate --fail-on armed, with a report in GATE_OUT (default .): investigate.html, and investigate.json.gz to replay
-# OTTLA names the program (default ottla); GATE_CONFIG a client.properties, where the cluster wants a login.
+# OTTLA is the binary (default ottla). GATE_CONFIG is a client.properties, if the cluster requires authentication.
 set -euo pipefail
 [ $# -ge 2 ] || { sed -n '2,8s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" >&2; exit 64; }
 bootstrap=$1 out=${GATE_OUT:-.} ottla=${OTTLA:-ottla} most=${GATE_PRODUCERS:-20}
@@ -30,16 +30,16 @@ code=0
 case $code in
   0)
     if [ -z "$before" ] || [ -z "$after" ]; then
-      echo "The counter of producer ids could not be read: IDEMPOTENT_WRITE on Cluster would allow it." >&2
+      echo "Failed to read the producer id counter. Check that the user has IDEMPOTENT_WRITE on the cluster." >&2
       exit 3
     fi
     made=$((after - before - 1))
-    echo "The test run made $made producers; $most are allowed." >&2
+    echo "The test run created $made producers; $most are allowed." >&2
     [ "$made" -le "$most" ] || code=1
     ;;
-  4) echo "The test cluster at $bootstrap does not answer: nothing was judged." >&2 ;;
+  4) echo "The test cluster at $bootstrap does not respond, so the leak check did not run." >&2 ;;
   1 | 2) ;;
-  *) echo "ottla investigate ended with $code: nothing was judged." >&2 ;;
+  *) echo "ottla investigate exited with code $code, so the leak check has no result." >&2 ;;
 esac
-case $code in 1 | 2) echo "It leaks producers: make one at the start of the process. ottla investigate explain H1" >&2 ;; esac
+case $code in 1 | 2) echo "The application leaks producers. Create one producer at startup, and reuse it. For details, run: ottla investigate explain H1" >&2 ;; esac
 exit $code

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Grants a principal what ottla investigate uses, and no more. It never writes a record and never changes the cluster.
+# Grants a principal only the ACLs that ottla investigate needs. They allow neither writing records nor changing the cluster.
 #   acls.sh BOOTSTRAP PRINCIPAL [--command-config FILE]             grants
 #   acls.sh --print BOOTSTRAP PRINCIPAL [--command-config FILE]     prints the commands instead
-#   acls.sh --remove BOOTSTRAP PRINCIPAL [--command-config FILE]    takes them back
+#   acls.sh --remove BOOTSTRAP PRINCIPAL [--command-config FILE]    removes the ACLs
 # PRINCIPAL as in User:investigate. TOPICS (environment, default all) names one topic, or a prefix with a star: 'payments.*'.
-# MINIMAL=1 leaves out what the verdict can do without: no counter, no transactional ids, no access rules.
+# MINIMAL=1 omits the optional permissions: for the producer id counter, transactional ids and ACLs.
 set -euo pipefail
 action=--add verb=run
 case ${1:-} in

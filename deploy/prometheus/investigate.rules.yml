@@ -7,15 +7,15 @@ groups:
         for: 10m
         labels: {severity: critical, horseman: H1}
         annotations:
-          summary: "cluster {{ $labels.cluster }}: producers are recreated, and the heap is in danger"
-          description: "Run: ottla investigate --bootstrap BROKER:9092, and do number 1 of what it prints"
+          summary: "cluster {{ $labels.cluster }}: a producer leak threatens to fill a broker's heap"
+          description: "Run: ottla investigate --bootstrap BROKER:9092, and apply the first remedy in its report"
           runbook: docs/runbooks/H1.md
       - alert: KafkaProducerLeakArmed
         expr: ottla_investigate_level == 1
         for: 6h
         labels: {severity: warning, horseman: H1}
         annotations:
-          summary: "cluster {{ $labels.cluster }}: some of what a storm takes is there"
+          summary: "cluster {{ $labels.cluster }}: some of the conditions for a producer storm are present"
           description: "Run: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
       - alert: KafkaTopicHasNewbornProducers
@@ -23,7 +23,7 @@ groups:
         for: 1h
         labels: {severity: warning, horseman: H1}
         annotations:
-          summary: "topic {{ $labels.topic }} of {{ $labels.cluster }}: {{ $value | humanizePercentage }} of its producers were made a moment before they wrote"
+          summary: "topic {{ $labels.topic }} of {{ $labels.cluster }}: {{ $value | humanizePercentage }} of its producers were created just before they wrote"
           description: "Run: ottla investigate --bootstrap BROKER:9092 --topic {{ $labels.topic }}"
           runbook: docs/runbooks/H1.md
       - alert: KafkaInitProducerIdPerProduce
@@ -40,15 +40,15 @@ groups:
         for: 1h
         labels: {severity: warning, horseman: H3}
         annotations:
-          summary: "broker {{ $labels.broker }} of {{ $labels.cluster }}: producers will take {{ $value | humanizePercentage }} of the heap if births go on"
-          description: "Lower how long an entry lives: ottla investigate explain H3"
+          summary: "broker {{ $labels.broker }} of {{ $labels.cluster }}: producers will take {{ $value | humanizePercentage }} of the heap at the current rate of new producers"
+          description: "Shorten the expiration of producer state. For details, run: ottla investigate explain H3"
           runbook: docs/runbooks/H3.md
       - alert: KafkaHeapFullOfProducersThisWeek
         expr: ottla_investigate_time_to_oom_seconds < 7 * 86400 and on (cluster, broker) ottla_investigate_heap_max_bytes{known="true"}
         for: 1h
         labels: {severity: warning, horseman: H3}
         annotations:
-          summary: "broker {{ $labels.broker }} of {{ $labels.cluster }} is out of memory in {{ $value | humanizeDuration }}"
+          summary: "broker {{ $labels.broker }} of {{ $labels.cluster }} will run out of memory in {{ $value | humanizeDuration }}"
           description: "Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
           runbook: docs/runbooks/H3.md
       - alert: KafkaHeapFullOfProducersToday
@@ -56,8 +56,8 @@ groups:
         for: 10m
         labels: {severity: critical, horseman: H3}
         annotations:
-          summary: "broker {{ $labels.broker }} of {{ $labels.cluster }} is out of memory in {{ $value | humanizeDuration }}"
-          description: "Do number 1 of what this prints, now: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
+          summary: "broker {{ $labels.broker }} of {{ $labels.cluster }} will run out of memory in {{ $value | humanizeDuration }}"
+          description: "Run this now, and apply the first remedy in its report: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
           runbook: docs/runbooks/H3.md
       # The guard itself.
       - alert: KafkaInvestigationBlind
@@ -65,14 +65,14 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "nobody looks at cluster {{ $labels.cluster }}: it did not answer, or the last full scan is over a day old"
-          description: "Look at the log of ottla investigate watch"
+          summary: "monitoring has stopped for cluster {{ $labels.cluster }}: the cluster did not respond, or the last full scan is over a day old"
+          description: "Check the log of ottla investigate watch"
           runbook: docs/runbooks/investigation-blind.md
       - alert: KafkaInvestigationDenied
         expr: sum by (cluster) (ottla_investigate_source_state{state="denied", source=~"counter|tails|offsets"}) > 0
         for: 6h
         labels: {severity: info}
         annotations:
-          summary: "cluster {{ $labels.cluster }}: {{ $value }} of the sources that a verdict needs are forbidden"
-          description: "deploy/kubernetes/acls.sh grants what is used, and no more"
+          summary: "cluster {{ $labels.cluster }}: {{ $value }} of the data sources that a verdict needs are denied by ACLs"
+          description: "Run deploy/kubernetes/acls.sh to grant only the permissions that the investigation needs."
           runbook: docs/runbooks/investigation-blind.md

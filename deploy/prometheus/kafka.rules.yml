@@ -18,16 +18,16 @@ groups:
         for: 30m
         labels: {severity: warning, horseman: H1}
         annotations:
-          summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests: an application makes a new producer again and again"
-          description: "Each leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
+          summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests: an application keeps creating new producers"
+          description: "Each producer leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
       - alert: KafkaProducerStorm
         expr: kafka:init_producer_id:rate15m / (kafka:produce:rate15m > 0) > 0.3 and kafka:init_producer_id:rate15m > 1
         for: 10m
         labels: {severity: critical, horseman: H1}
         annotations:
-          summary: "a new producer for every third produce request or more"
-          description: "One a second on one partition is 22 MiB of heap a day on each replica. Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
+          summary: "producer storm: clients create more than 3 new producers for every 10 produce requests"
+          description: "One new producer per second on one partition adds 22 MiB of heap a day on each replica. Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
           runbook: docs/runbooks/H1.md
 
   - name: kafka-producer-state
@@ -42,7 +42,7 @@ groups:
         for: 15m
         labels: {severity: warning, horseman: H3}
         annotations:
-          summary: "remembered producers take {{ $value | humanizePercentage }} of the heap of {{ $labels.instance }}"
+          summary: "producer state takes {{ $value | humanizePercentage }} of the heap of {{ $labels.instance }}"
           description: "Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
           runbook: docs/runbooks/H3.md
       - alert: KafkaProducerStateHuge
@@ -50,7 +50,7 @@ groups:
         for: 15m
         labels: {severity: critical, horseman: H3}
         annotations:
-          summary: "remembered producers take {{ $value | humanizePercentage }} of the heap of {{ $labels.instance }}"
+          summary: "producer state takes {{ $value | humanizePercentage }} of the heap of {{ $labels.instance }}"
           description: "Lower producer.id.expiration.ms now (Kafka 3.4 and later), then find the application: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H3.md
       # Ten times the number of a week ago; healthy clusters grow with their applications, not tenfold.
@@ -73,14 +73,14 @@ groups:
         for: 3h
         labels: {severity: warning}
         annotations:
-          summary: "the heap of {{ $labels.instance }} is full within a week"
-          description: "What stays after collections grows. Is it producers? ottla investigate --bootstrap BROKER:9092 --heap SIZE; what else: ottla autopsy HISTOGRAM"
+          summary: "the heap of {{ $labels.instance }} will be full within a week"
+          description: "Heap usage after garbage collection is growing. To check for a producer leak, run: ottla investigate --bootstrap BROKER:9092 --heap SIZE; for other causes, run: ottla autopsy HISTOGRAM"
           runbook: docs/runbooks/H3.md
       - alert: KafkaHeapFullToday
         expr: predict_linear(kafka:heap_after_gc_bytes[2h], 86400) > 0.9 * kafka:heap_max_bytes and kafka:heap_after_gc_bytes > 0.5 * kafka:heap_max_bytes
         for: 30m
         labels: {severity: critical}
         annotations:
-          summary: "the heap of {{ $labels.instance }} is full within a day"
-          description: "Keep a histogram before it dies: jcmd PID GC.class_histogram > histogram.txt; ottla autopsy histogram.txt"
+          summary: "the heap of {{ $labels.instance }} will be full within a day"
+          description: "Save a class histogram before the broker runs out of memory: jcmd PID GC.class_histogram > histogram.txt; ottla autopsy histogram.txt"
           runbook: docs/runbooks/H3.md

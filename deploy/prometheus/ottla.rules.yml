@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning, horseman: H1}
         annotations:
           summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests on {{ $labels.instance }}"
-          description: "Memory is bounded. Find the application before it writes to another cluster: ottla investigate --bootstrap BROKER:9092"
+          description: "Ottla's memory is not at risk. Find the leaking application before it writes to another cluster: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
       # The broker decides what a leak is, as for `ottla producers top` and the console. The range bridges pauses of a leak.
       - alert: OttlaProducerSourceLeaks
@@ -27,15 +27,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "producers take more memory than producer.state.memory.bytes on {{ $labels.instance }}"
-          description: "Report it, with the output of /metrics."
+          description: "Report this as a bug, and include the output of /metrics."
           runbook: docs/runbooks/producer-memory.md
       - alert: OttlaProducerCheckpointOld
         expr: ottla_producer_checkpoint_age_seconds > 900
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "a producer checkpoint on {{ $labels.instance }} is {{ $value | humanizeDuration }} old: the next start replays that much"
-          description: "The disk may be slow: look at its latency."
+          summary: "a producer checkpoint on {{ $labels.instance }} is {{ $value | humanizeDuration }} old; the next startup must replay the log from that point"
+          description: "The disk may be slow. Check its latency."
           runbook: docs/runbooks/checkpoint-old.md
   - name: ottla-retention
     rules:
@@ -44,8 +44,8 @@ groups:
         expr: increase(ottla_log_deleted_bytes_total{reason="old_when_written"}[1h]) > 0 or (ottla_log_deleted_bytes_total{reason="old_when_written"} unless ottla_log_deleted_bytes_total{reason="old_when_written"} offset 1h)
         labels: {severity: warning}
         annotations:
-          summary: "retention deletes new records of {{ $labels.topic }} on {{ $labels.instance }}: they are dated further back than retention.ms"
-          description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+          summary: "retention deletes new records of {{ $labels.topic }} on {{ $labels.instance }}: their timestamps are older than retention.ms"
+          description: "Check whether the producer sets timestamps in seconds instead of milliseconds. To use the broker's clock, set message.timestamp.type=LogAppendTime."
           runbook: docs/runbooks/old-records.md
   - name: ottla-disk
     rules:
@@ -54,8 +54,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "nothing is appended on {{ $labels.instance }}: most often the disk is full; /readyz says why"
-          description: "Reads go on, producers try again. Appends go on by themselves when there is space."
+          summary: "writes are rejected on {{ $labels.instance }}, usually because the disk is full; see /readyz for the cause"
+          description: "Reads continue, and producers retry. Writes resume automatically when disk space is free."
           runbook: docs/runbooks/disk-full.md
       # Below log.free.disk.min.bytes nothing is appended.
       - alert: OttlaDiskFillsUp
@@ -63,15 +63,15 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} will soon be full: then nothing is appended"
-          description: "Free space is near log.free.disk.min.bytes, or will be within 4 hours if it shrinks as in the last one."
+          summary: "the disk of {{ $labels.instance }} will soon be full, and writes will then be rejected"
+          description: "Free space is near log.free.disk.min.bytes, or will be within 4 hours at the rate of the last hour."
           runbook: docs/runbooks/disk-full.md
       - alert: OttlaDataDirectoryOffline
         expr: ottla_log_offline == 1
         labels: {severity: critical}
         annotations:
           summary: "the data directory of {{ $labels.instance }} is offline: nothing is written or acknowledged until a restart"
-          description: "The disk has refused a write or a sync. Look at the disk first, then restart."
+          description: "A write or an fsync failed. Check the disk, and then restart the broker."
           runbook: docs/runbooks/offline.md
   - name: ottla-transactions
     rules:
@@ -81,8 +81,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "consumers with read_committed have not got on for {{ $value | humanizeDuration }} on {{ $labels.instance }}: a transaction hangs"
-          description: "Find it, and get the command that ends it: ottla txn hanging --bootstrap BROKER:9092"
+          summary: "consumers with read_committed have been blocked for {{ $value | humanizeDuration }} on {{ $labels.instance }}: a transaction hangs"
+          description: "To find the transaction and the command that ends it, run: ottla txn hanging --bootstrap BROKER:9092"
           runbook: docs/runbooks/transaction-hangs.md
   - name: ottla-certificates
     rules:
@@ -92,15 +92,15 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Replace its file: the broker takes it over without a restart."
+          summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Replace the certificate file. The broker reloads it without a restart."
           runbook: docs/runbooks/certificate.md
       - alert: OttlaCertificateEnded
         expr: ottla_certificate_remaining_seconds <= 0
         labels: {severity: critical}
         annotations:
-          summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} has ended: clients refuse it"
-          description: "Replace its file: the broker takes it over without a restart."
+          summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} has expired, so clients reject it"
+          description: "Replace the certificate file. The broker reloads it without a restart."
           runbook: docs/runbooks/certificate.md
   # Brokers count as one cluster if they have the same labels job, namespace and cluster; any of these may be missing.
   # Single brokers export none of these series.

@@ -12,7 +12,7 @@ groups:
         for: 30m
         labels: {severity: warning, horseman: H1}
         annotations:
-          summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests: an application makes a new producer again and again"
+          summary: "{{ $value | humanizePercentage }} as many producer ids as produce requests: an application keeps creating new producers"
           description: "Run: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H1.md
       # Counts those that were idle for transactional_id_expiration_ms, and the longest idle beyond max_concurrent_producer_ids, if that is set
@@ -22,8 +22,8 @@ groups:
         for: 30m
         labels: {severity: warning, horseman: H3}
         annotations:
-          summary: "{{ $labels.instance }} forgets {{ $value | humanize }} producers a second"
-          description: "Their number is at max_concurrent_producer_ids, or many were idle for transactional_id_expiration_ms. With births this high it is a leak: ottla investigate --bootstrap BROKER:9092"
+          summary: "{{ $labels.instance }} evicts {{ $value | humanize }} producers a second"
+          description: "The number of producers has reached max_concurrent_producer_ids, or many were idle for transactional_id_expiration_ms. This rate indicates a leak. Run: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H3.md
       - alert: RedpandaProducersGrow
         expr: sum without (shard) (vectorized_cluster_producer_state_manager_producer_manager_total_active_producers) > 100000
@@ -31,5 +31,5 @@ groups:
         labels: {severity: warning, horseman: H3}
         annotations:
           summary: "{{ $labels.instance }} remembers {{ $value | humanize }} producers"
-          description: "Before 26.1.3 nothing limits them unless it is set: rpk cluster config set max_concurrent_producer_ids NUMBER; find who makes them: ottla investigate --bootstrap BROKER:9092"
+          description: "Before Redpanda 26.1.3, the number of producers is unlimited by default. Set a limit: rpk cluster config set max_concurrent_producer_ids NUMBER; then find the application: ottla investigate --bootstrap BROKER:9092"
           runbook: docs/runbooks/H3.md

@@ -36,15 +36,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, horseman: H1, cluster: canary}
             exp_annotations:
-              summary: "cluster canary: producers are recreated, and the heap is in danger"
-              description: "Run: ottla investigate --bootstrap BROKER:9092, and do number 1 of what it prints"
+              summary: "cluster canary: a producer leak threatens to fill a broker's heap"
+              description: "Run: ottla investigate --bootstrap BROKER:9092, and apply the first remedy in its report"
               runbook: docs/runbooks/H1.md
       - eval_time: 90m
         alertname: KafkaTopicHasNewbornProducers
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H1, cluster: canary, topic: payments.audit}
             exp_annotations:
-              summary: "topic payments.audit of canary: 97% of its producers were made a moment before they wrote"
+              summary: "topic payments.audit of canary: 97% of its producers were created just before they wrote"
               description: "Run: ottla investigate --bootstrap BROKER:9092 --topic payments.audit"
               runbook: docs/runbooks/H1.md
       - eval_time: 60m
@@ -60,15 +60,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H3, cluster: canary, broker: "2"}
             exp_annotations:
-              summary: "broker 2 of canary: producers will take 282.8% of the heap if births go on"
-              description: "Lower how long an entry lives: ottla investigate explain H3"
+              summary: "broker 2 of canary: producers will take 282.8% of the heap at the current rate of new producers"
+              description: "Shorten the expiration of producer state. For details, run: ottla investigate explain H3"
               runbook: docs/runbooks/H3.md
       - eval_time: 90m
         alertname: KafkaHeapFullOfProducersThisWeek
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H3, cluster: canary, broker: "2"}
             exp_annotations:
-              summary: "broker 2 of canary is out of memory in 1d 6h 0m 0s"
+              summary: "broker 2 of canary will run out of memory in 1d 6h 0m 0s"
               description: "Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H3.md
       - {eval_time: 90m, alertname: KafkaHeapFullOfProducersToday, exp_alerts: []}
@@ -77,8 +77,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, horseman: H3, cluster: canary, broker: "2"}
             exp_annotations:
-              summary: "broker 2 of canary is out of memory in 20h 0m 0s"
-              description: "Do number 1 of what this prints, now: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
+              summary: "broker 2 of canary will run out of memory in 20h 0m 0s"
+              description: "Run this now, and apply the first remedy in its report: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H3.md
   - name: armed for half a day
     interval: 1m
@@ -92,7 +92,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H1, cluster: canary}
             exp_annotations:
-              summary: "cluster canary: some of what a storm takes is there"
+              summary: "cluster canary: some of the conditions for a producer storm are present"
               description: "Run: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H1.md
       - {eval_time: 400m, alertname: KafkaProducerStormFound, exp_alerts: []}
@@ -117,24 +117,24 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: away}
             exp_annotations:
-              summary: "nobody looks at cluster away: it did not answer, or the last full scan is over a day old"
-              description: "Look at the log of ottla investigate watch"
+              summary: "monitoring has stopped for cluster away: the cluster did not respond, or the last full scan is over a day old"
+              description: "Check the log of ottla investigate watch"
               runbook: docs/runbooks/investigation-blind.md
       - eval_time: 1500m
         alertname: KafkaInvestigationBlind
         exp_alerts:
           - exp_labels: {severity: warning, cluster: stuck}
             exp_annotations:
-              summary: "nobody looks at cluster stuck: it did not answer, or the last full scan is over a day old"
-              description: "Look at the log of ottla investigate watch"
+              summary: "monitoring has stopped for cluster stuck: the cluster did not respond, or the last full scan is over a day old"
+              description: "Check the log of ottla investigate watch"
               runbook: docs/runbooks/investigation-blind.md
       - eval_time: 400m
         alertname: KafkaInvestigationDenied
         exp_alerts:
           - exp_labels: {severity: info, cluster: stuck}
             exp_annotations:
-              summary: "cluster stuck: 1 of the sources that a verdict needs are forbidden"
-              description: "deploy/kubernetes/acls.sh grants what is used, and no more"
+              summary: "cluster stuck: 1 of the data sources that a verdict needs are denied by ACLs"
+              description: "Run deploy/kubernetes/acls.sh to grant only the permissions that the investigation needs."
               runbook: docs/runbooks/investigation-blind.md
   - name: a healthy cluster is silent, with a burst of new producers, too
     interval: 1m

@@ -24,21 +24,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H1, job: kafka, cluster: leak}
             exp_annotations:
-              summary: "10% as many producer ids as produce requests: an application makes a new producer again and again"
-              description: "Each leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
+              summary: "10% as many producer ids as produce requests: an application keeps creating new producers"
+              description: "Each producer leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H1.md
           - exp_labels: {severity: warning, horseman: H1, job: kafka, cluster: storm}
             exp_annotations:
-              summary: "100% as many producer ids as produce requests: an application makes a new producer again and again"
-              description: "Each leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
+              summary: "100% as many producer ids as produce requests: an application keeps creating new producers"
+              description: "Each producer leaves an entry on the heap of every replica for hours or days. Run: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H1.md
       - eval_time: 30m
         alertname: KafkaProducerStorm
         exp_alerts:
           - exp_labels: {severity: critical, horseman: H1, job: kafka, cluster: storm}
             exp_annotations:
-              summary: "a new producer for every third produce request or more"
-              description: "One a second on one partition is 22 MiB of heap a day on each replica. Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
+              summary: "producer storm: clients create more than 3 new producers for every 10 produce requests"
+              description: "One new producer per second on one partition adds 22 MiB of heap a day on each replica. Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H1.md
 
   - name: healthy clusters are silent, also while 500 processes restart, while few processes of a quiet cluster restart, and while nothing is written
@@ -107,7 +107,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H3, instance: b3}
             exp_annotations:
-              summary: "remembered producers take 12.29% of the heap of b3"
+              summary: "producer state takes 12.29% of the heap of b3"
               description: "Run: ottla investigate --bootstrap BROKER:9092 --heap SIZE"
               runbook: docs/runbooks/H3.md
       - eval_time: 24h
@@ -121,15 +121,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: b2}
             exp_annotations:
-              summary: "the heap of b2 is full within a week"
-              description: "What stays after collections grows. Is it producers? ottla investigate --bootstrap BROKER:9092 --heap SIZE; what else: ottla autopsy HISTOGRAM"
+              summary: "the heap of b2 will be full within a week"
+              description: "Heap usage after garbage collection is growing. To check for a producer leak, run: ottla investigate --bootstrap BROKER:9092 --heap SIZE; for other causes, run: ottla autopsy HISTOGRAM"
               runbook: docs/runbooks/H3.md
       - eval_time: 47h
         alertname: KafkaProducerStateHuge
         exp_alerts:
           - exp_labels: {severity: critical, horseman: H3, instance: b2}
             exp_annotations:
-              summary: "remembered producers take 38.55% of the heap of b2"
+              summary: "producer state takes 38.55% of the heap of b2"
               description: "Lower producer.id.expiration.ms now (Kafka 3.4 and later), then find the application: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H3.md
       - eval_time: 47h
@@ -137,6 +137,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: b2}
             exp_annotations:
-              summary: "the heap of b2 is full within a day"
-              description: "Keep a histogram before it dies: jcmd PID GC.class_histogram > histogram.txt; ottla autopsy histogram.txt"
+              summary: "the heap of b2 will be full within a day"
+              description: "Save a class histogram before the broker runs out of memory: jcmd PID GC.class_histogram > histogram.txt; ottla autopsy histogram.txt"
               runbook: docs/runbooks/H3.md

@@ -48,7 +48,7 @@ tests:
           - exp_labels: {severity: warning, horseman: H1, instance: o1}
             exp_annotations:
               summary: "50% as many producer ids as produce requests on o1"
-              description: "Memory is bounded. Find the application before it writes to another cluster: ottla investigate --bootstrap BROKER:9092"
+              description: "Ottla's memory is not at risk. Find the leaking application before it writes to another cluster: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H1.md
       - eval_time: 60m
         alertname: OttlaProducerMemoryOverBudget
@@ -56,15 +56,15 @@ tests:
           - exp_labels: {severity: critical, instance: o1}
             exp_annotations:
               summary: "producers take more memory than producer.state.memory.bytes on o1"
-              description: "Report it, with the output of /metrics."
+              description: "Report this as a bug, and include the output of /metrics."
               runbook: docs/runbooks/producer-memory.md
       - eval_time: 60m
         alertname: OttlaProducerCheckpointOld
         exp_alerts:
           - exp_labels: {severity: warning, instance: o1}
             exp_annotations:
-              summary: "a producer checkpoint on o1 is 1h 0m 0s old: the next start replays that much"
-              description: "The disk may be slow: look at its latency."
+              summary: "a producer checkpoint on o1 is 1h 0m 0s old; the next startup must replay the log from that point"
+              description: "The disk may be slow. Check its latency."
               runbook: docs/runbooks/checkpoint-old.md
   - name: a producer dates its records in seconds; another topic is trimmed in the ordinary way
     interval: 1m
@@ -81,13 +81,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: o1, topic: events, reason: old_when_written}
             exp_annotations:
-              summary: "retention deletes new records of events on o1: they are dated further back than retention.ms"
-              description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+              summary: "retention deletes new records of events on o1: their timestamps are older than retention.ms"
+              description: "Check whether the producer sets timestamps in seconds instead of milliseconds. To use the broker's clock, set message.timestamp.type=LogAppendTime."
               runbook: docs/runbooks/old-records.md
           - exp_labels: {severity: warning, instance: o1, topic: more, reason: old_when_written}
             exp_annotations:
-              summary: "retention deletes new records of more on o1: they are dated further back than retention.ms"
-              description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+              summary: "retention deletes new records of more on o1: their timestamps are older than retention.ms"
+              description: "Check whether the producer sets timestamps in seconds instead of milliseconds. To use the broker's clock, set message.timestamp.type=LogAppendTime."
               runbook: docs/runbooks/old-records.md
       - {eval_time: 90m, alertname: OttlaRecordsOldWhenWritten, exp_alerts: []}
       - eval_time: 130m
@@ -95,8 +95,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: o1, topic: more, reason: old_when_written}
             exp_annotations:
-              summary: "retention deletes new records of more on o1: they are dated further back than retention.ms"
-              description: "Does their producer date them in seconds instead of milliseconds? With message.timestamp.type=LogAppendTime the broker dates them."
+              summary: "retention deletes new records of more on o1: their timestamps are older than retention.ms"
+              description: "Check whether the producer sets timestamps in seconds instead of milliseconds. To use the broker's clock, set message.timestamp.type=LogAppendTime."
               runbook: docs/runbooks/old-records.md
   - name: a healthy broker is silent
     interval: 1m
@@ -136,8 +136,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: o1}
             exp_annotations:
-              summary: "the disk of o1 will soon be full: then nothing is appended"
-              description: "Free space is near log.free.disk.min.bytes, or will be within 4 hours if it shrinks as in the last one."
+              summary: "the disk of o1 will soon be full, and writes will then be rejected"
+              description: "Free space is near log.free.disk.min.bytes, or will be within 4 hours at the rate of the last hour."
               runbook: docs/runbooks/disk-full.md
       - {eval_time: 199m, alertname: OttlaAppendsRefused, exp_alerts: []}
       - eval_time: 205m
@@ -145,8 +145,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: o1}
             exp_annotations:
-              summary: "nothing is appended on o1: most often the disk is full; /readyz says why"
-              description: "Reads go on, producers try again. Appends go on by themselves when there is space."
+              summary: "writes are rejected on o1, usually because the disk is full; see /readyz for the cause"
+              description: "Reads continue, and producers retry. Writes resume automatically when disk space is free."
               runbook: docs/runbooks/disk-full.md
       - {eval_time: 230m, alertname: OttlaAppendsRefused, exp_alerts: []}
       - {eval_time: 310m, alertname: OttlaDiskFillsUp, exp_alerts: []}
@@ -167,8 +167,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: o1}
             exp_annotations:
-              summary: "the disk of o1 will soon be full: then nothing is appended"
-              description: "Free space is near log.free.disk.min.bytes, or will be within 4 hours if it shrinks as in the last one."
+              summary: "the disk of o1 will soon be full, and writes will then be rejected"
+              description: "Free space is near log.free.disk.min.bytes, or will be within 4 hours at the rate of the last hour."
               runbook: docs/runbooks/disk-full.md
   - name: a data directory goes offline, which is no full disk
     interval: 1m
@@ -185,7 +185,7 @@ tests:
           - exp_labels: {severity: critical, instance: o1}
             exp_annotations:
               summary: "the data directory of o1 is offline: nothing is written or acknowledged until a restart"
-              description: "The disk has refused a write or a sync. Look at the disk first, then restart."
+              description: "A write or an fsync failed. Check the disk, and then restart the broker."
               runbook: docs/runbooks/offline.md
       - {eval_time: 20m, alertname: OttlaAppendsRefused, exp_alerts: []}
   - name: a transaction hangs; another takes its whole timeout
@@ -206,8 +206,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: o1}
             exp_annotations:
-              summary: "consumers with read_committed have not got on for 30m 0s on o1: a transaction hangs"
-              description: "Find it, and get the command that ends it: ottla txn hanging --bootstrap BROKER:9092"
+              summary: "consumers with read_committed have been blocked for 30m 0s on o1: a transaction hangs"
+              description: "To find the transaction and the command that ends it, run: ottla txn hanging --bootstrap BROKER:9092"
               runbook: docs/runbooks/transaction-hangs.md
   - name: certificates of a year, which nobody renews, and one of a day, which is renewed every 12 hours
     interval: 1m
@@ -230,8 +230,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: o2, listener: SSL}
             exp_annotations:
-              summary: "the certificate of listener SSL on o2 ends in 10m 0s"
-              description: "Replace its file: the broker takes it over without a restart."
+              summary: "the certificate of listener SSL on o2 expires in 10m 0s"
+              description: "Replace the certificate file. The broker reloads it without a restart."
               runbook: docs/runbooks/certificate.md
       - {eval_time: 50m, alertname: OttlaCertificateEnded, exp_alerts: []}
       - eval_time: 60m
@@ -239,8 +239,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: o2, listener: SSL}
             exp_annotations:
-              summary: "the certificate of listener SSL on o2 has ended: clients refuse it"
-              description: "Replace its file: the broker takes it over without a restart."
+              summary: "the certificate of listener SSL on o2 has expired, so clients reject it"
+              description: "Replace the certificate file. The broker reloads it without a restart."
               runbook: docs/runbooks/certificate.md
       - {eval_time: 70m, alertname: OttlaCertificateEndsSoon, exp_alerts: []}
       - eval_time: 1430m
@@ -248,6 +248,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: o1, listener: SSL}
             exp_annotations:
-              summary: "the certificate of listener SSL on o1 ends in 13d 1h 10m 0s"
-              description: "Replace its file: the broker takes it over without a restart."
+              summary: "the certificate of listener SSL on o1 expires in 13d 1h 10m 0s"
+              description: "Replace the certificate file. The broker reloads it without a restart."
               runbook: docs/runbooks/certificate.md

@@ -22,7 +22,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H1}
             exp_annotations:
-              summary: "20% as many producer ids as produce requests: an application makes a new producer again and again"
+              summary: "20% as many producer ids as produce requests: an application keeps creating new producers"
               description: "Run: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H1.md
       - eval_time: 90m
@@ -31,15 +31,15 @@ tests:
           - exp_labels: {severity: warning, horseman: H3, instance: r1}
             exp_annotations:
               summary: "r1 remembers 130k producers"
-              description: "Before 26.1.3 nothing limits them unless it is set: rpk cluster config set max_concurrent_producer_ids NUMBER; find who makes them: ottla investigate --bootstrap BROKER:9092"
+              description: "Before Redpanda 26.1.3, the number of producers is unlimited by default. Set a limit: rpk cluster config set max_concurrent_producer_ids NUMBER; then find the application: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H3.md
       - eval_time: 60m
         alertname: RedpandaProducersEvicted
         exp_alerts:
           - exp_labels: {severity: warning, horseman: H3, instance: r1}
             exp_annotations:
-              summary: "r1 forgets 1 producers a second"
-              description: "Their number is at max_concurrent_producer_ids, or many were idle for transactional_id_expiration_ms. With births this high it is a leak: ottla investigate --bootstrap BROKER:9092"
+              summary: "r1 evicts 1 producers a second"
+              description: "The number of producers has reached max_concurrent_producer_ids, or many were idle for transactional_id_expiration_ms. This rate indicates a leak. Run: ottla investigate --bootstrap BROKER:9092"
               runbook: docs/runbooks/H3.md
   - name: a healthy cluster is silent, also while 300 processes restart
     interval: 1m
