@@ -29,12 +29,12 @@ start() {
   done
   for _ in {1..300}; do
     if "$ottla" topic list -b "127.0.0.1:${ports[0]}" --timeout 5s >/dev/null 2>&1; then
-      echo "three brokers run: clients connect to 127.0.0.1:${ports[0]}, ${ports[1]} or ${ports[2]}; the logs are $dir/*.log"
+      echo "three brokers are running; clients connect to 127.0.0.1:${ports[0]}, ${ports[1]} or ${ports[2]}; the logs are $dir/*.log"
       return
     fi
     sleep 0.1
   done
-  echo "the brokers do not answer:" >&2
+  echo "the brokers do not respond; their logs end with:" >&2
   tail -n 3 "$dir"/*.log >&2
   return 1
 }
@@ -42,7 +42,7 @@ start() {
 kill_serving() {
   local port
   port=$(serving)
-  [ -n "$port" ] || { echo "no broker serves" >&2; return 1; }
+  [ -n "$port" ] || { echo "no broker is serving" >&2; return 1; }
   kill -9 "$(running "$port")"
   echo "the broker at 127.0.0.1:$port was killed while it served"
 }

@@ -46,7 +46,7 @@ go build -o "$work/ottla" ./cmd/ottla
 start
 memory
 
-say "2. $producers applications push one batch each, every one with a new idempotent producer, every batch fsynced"
+say "2. $producers applications each send one batch with a new idempotent producer; every batch is fsynced"
 (while sleep 3; do memory "$(metric ottla_producer_ids_issued_total) producers so far"; done) &
 watcher=$!
 storm -n "$producers" --retry-sample 10000 --sample-out "$work/sample" --keep --max-bytes 1000000000000 --max-seconds 3600
@@ -54,19 +54,19 @@ kill "$watcher" && wait "$watcher" 2>/dev/null || true
 watcher=
 memory
 
-say "3. kill -9, and a new start"
+say "3. Kill the broker with kill -9, and restart it"
 kill -9 "$broker"
 wait "$broker" 2>/dev/null || true
 begun=$(date +%s%N)
 start
 echo "   ready after $((($(date +%s%N) - begun) / 1000000)) ms"
 
-say "4. 10000 of those producers, from the first to the last, retry their batch: was it stored?"
+say "4. 10000 of those producers, from the first to the last, retry their batch; the broker must detect the duplicates"
 storm --retry "$work/sample" --require-exact
 printf '   recognised as already stored: %s\n' "$(metric ottla_producer_duplicates_total)"
 memory
 
-say "5. A stop, and a check of every producer that the broker remembers against the log"
+say "5. Stop the broker, and check the state of every producer against the log"
 kill "$broker"
 wait "$broker" || { cat "$work/log"; exit 1; }
 broker=

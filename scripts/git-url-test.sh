@@ -28,4 +28,4 @@ go mod edit -require ottla@v0.0.0 -replace "ottla=git.example.com/team/ottla.git
 go mod tidy
 grep -F "git.example.com/team/ottla.git v0.0.0-" go.mod
 go test .
-! grep -E 'nfpm|go-containerregistry|md2man' go.mod || { echo "git-url-test.sh: the tools of a release come with Ottla" >&2; exit 1; }
+! grep -E 'nfpm|go-containerregistry|md2man' go.mod || { echo "git-url-test.sh: importing Ottla pulls in the dependencies of the release tools" >&2; exit 1; }

@@ -70,7 +70,7 @@ start() {
 
 stop() {
   kill "$broker"
-  wait "$broker" || { cat "$work/log"; fail "the broker did not stop in good order"; }
+  wait "$broker" || { cat "$work/log"; fail "the broker did not stop cleanly"; }
   broker=
 }
 
@@ -78,7 +78,7 @@ ottla() { chroot "$root" /usr/bin/ottla "$@" -b "$address"; }
 
 # Installs, upgrades and removes the package. The arguments are functions that call the package manager.
 lifecycle() { # install, remove
-  grep -q '^ottla:' "$root/etc/passwd" && fail "this Debian is not fresh"
+  grep -q '^ottla:' "$root/etc/passwd" && fail "the chroot already has the user ottla"
   "$1" "$old"
   echo 'listeners=PLAINTEXT://127.0.0.1:0' >>"$root/etc/ottla/server.properties"
   echo 'http.listener=off' >>"$root/etc/ottla/server.properties"
@@ -96,7 +96,7 @@ lifecycle() { # install, remove
   start
   seq 1001 1100 | ottla produce orders
   ottla consume orders --from start -n 1100 | sort -n | cmp - <(seq 1100) || fail "records are missing after the upgrade"
-  ottla consume orders --group billing -n 700 | sort -n - "$work/billed" | cmp - <(seq 1100) || fail "the group did not go on where it was"
+  ottla consume orders --group billing -n 700 | sort -n - "$work/billed" | cmp - <(seq 1100) || fail "the group did not resume at its committed offsets"
   stop
 
   "$2"
@@ -109,11 +109,11 @@ remove_deb() {
   chroot "$root" dpkg -r ottla
   cmp "$work/settings" "$root/etc/ottla/server.properties" || fail "the removal changed the settings"
   chroot "$root" dpkg -P ottla | tee "$work/purge"
-  grep -q 'stay in /var/lib/ottla' "$work/purge" || fail "the purge does not say what it leaves"
+  grep -q 'stay in /var/lib/ottla' "$work/purge" || fail "the purge did not report the remaining data"
   [ ! -e "$root/etc/ottla" ] || fail "the purge left settings"
 }
 # --nodeps is needed because rpm's database on Debian has no package that provides useradd.
-install_rpm() { rpm --root "$root" --nodeps -U "$root/packages/${1##*/}.rpm"; rpm --root "$root" --nodeps -V ottla | grep -v ' c /etc/ottla/server.properties$' && fail "the files are not as the package says"; true; }
+install_rpm() { rpm --root "$root" --nodeps -U "$root/packages/${1##*/}.rpm"; rpm --root "$root" --nodeps -V ottla | grep -v ' c /etc/ottla/server.properties$' && fail "the installed files differ from the package"; true; }
 remove_rpm() { rpm --root "$root" --nodeps -e ottla; }
 
 mkdir -p "$cache"

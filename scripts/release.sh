@@ -13,10 +13,10 @@ if [ "${1:-}" = --verify ]; then verify=yes; shift; fi
 platforms=("$@")
 [ $# -gt 0 ] || platforms=("${all[@]}")
 for platform in "${platforms[@]}"; do
-  case " ${all[*]} " in *" $platform "*) ;; *) echo "release.sh: no platform $platform; there are: ${all[*]}" >&2; exit 2 ;; esac
+  case " ${all[*]} " in *" $platform "*) ;; *) echo "release.sh: unknown platform $platform; choose from: ${all[*]}" >&2; exit 2 ;; esac
 done
 if [ -n "$verify" ] && [ -n "$(git status --porcelain)" ]; then
-  echo "release.sh: the work tree has changes: a clone cannot be the same" >&2
+  echo "release.sh: the work tree has uncommitted changes, so a clone cannot reproduce the build; commit them first" >&2
   exit 1
 fi
 
@@ -30,7 +30,7 @@ go version
 
 # Nothing is loaded beside a linux binary, and it has no symbols. A darwin binary cannot be static: there the system's library is the interface.
 check() { # binary
-  command -v readelf >/dev/null || { echo "no readelf: whether $1 is static and stripped is not looked at" >&2; return 0; }
+  command -v readelf >/dev/null || { echo "readelf is not installed; skipping the check that $1 is static and stripped" >&2; return 0; }
   local headers
   headers=$(readelf --wide --program-headers --sections "$1")
   if grep -qE 'INTERP|DYNAMIC|\.symtab|\.debug_' <<<"$headers"; then
@@ -73,4 +73,4 @@ GOCACHE=$elsewhere/cache build "$elsewhere/source" "$elsewhere/dist"
 for file in "$elsewhere"/dist/ottla-*; do
   cmp "$out/${file##*/}" "$file"
 done
-echo "built twice, in two places, with two caches: the same bytes (${platforms[*]})"
+echo "reproducible: two builds with separate directories and caches are identical (${platforms[*]})"
