@@ -20,7 +20,7 @@ func (c *checker) checkBase(ctx context.Context) error {
 		err = decodeJSON(text, &c.base, &c.base.Format)
 	}
 	if err == nil && c.base.Covered != c.newest.Covered {
-		err = faultf("it was made at position %d, and the log says %d", c.base.Covered, c.newest.Covered)
+		err = faultf("the checkpoint covers position %d, but the log expects %d", c.base.Covered, c.newest.Covered)
 	}
 	if err != nil {
 		c.broken = true
@@ -57,14 +57,14 @@ func (c *checker) checkFile(ctx context.Context, f savedFile) error {
 	for _, p := range f.Pieces {
 		n, err := parseName(p.Object)
 		if err != nil || n.kind != "data" {
-			return faultf("a piece is in %q", p.Object)
+			return faultf("a piece refers to %q, which is not a data object", p.Object)
 		}
 		size, err := c.need(ctx, p.Object)
 		if err != nil {
 			return err
 		}
 		if p.At < 0 || p.Bytes <= 0 || p.At > size-p.Bytes {
-			return faultf("a piece is %d bytes at %d of %s, which has %d", p.Bytes, p.At, p.Object, size)
+			return faultf("a piece is out of range: %d bytes at offset %d of %s, which has %d bytes", p.Bytes, p.At, p.Object, size)
 		}
 		if err := c.copyPiece(ctx, f.Name, p, at); err != nil {
 			return err
@@ -87,7 +87,7 @@ func (c *checker) copyPiece(ctx context.Context, file string, p piece, to int64)
 			return err
 		}
 		if len(data) == 0 {
-			return faultf("%s ends early", p.Object)
+			return faultf("%s is truncated", p.Object)
 		}
 		if err := c.out.write(file, data, to+done); err != nil {
 			return err

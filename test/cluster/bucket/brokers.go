@@ -32,11 +32,11 @@ func (c *checker) readBrokers(ctx context.Context) error {
 		switch {
 		case err != nil:
 		case b.ID != n.n:
-			err = faultf("it is about broker %d", b.ID)
+			err = faultf("the object describes broker %d", b.ID)
 		case !slices.Contains(states, b.State):
-			err = faultf("%q is no state", b.State)
+			err = faultf("unknown state %q", b.State)
 		case b.Process == 0 || b.Beat == 0:
-			err = faultf("it lacks the process or the beat")
+			err = faultf("the process or beat field is missing")
 		default:
 			c.brokers = append(c.brokers, b)
 		}
@@ -55,7 +55,7 @@ func (c *checker) checkBrokers() {
 			_ = c.note("b", faultf("brokers %d and %d both had epoch %d", c.brokers[i-1].ID, b.ID, b.Epoch))
 		}
 		if b.Epoch > c.newest.Epoch {
-			_ = c.note("b", faultf("broker %d had epoch %d, and the log ends with epoch %d", b.ID, b.Epoch, c.newest.Epoch))
+			_ = c.note("b", faultf("broker %d had epoch %d, but the log ends with epoch %d", b.ID, b.Epoch, c.newest.Epoch))
 		}
 	}
 }
@@ -67,7 +67,7 @@ const secretBytes = 32
 // checks the length of the secret.
 func (c *checker) checkIDs(ctx context.Context) error {
 	if size, there := c.objects["secret"]; there && size != secretBytes {
-		_ = c.note("secret", faultf("it has %d bytes, want %d", size, secretBytes))
+		_ = c.note("secret", faultf("the secret has %d bytes, want %d", size, secretBytes))
 	}
 	var given []uint64
 	for object := range c.objects {
@@ -79,7 +79,7 @@ func (c *checker) checkIDs(ctx context.Context) error {
 		text, err := c.get(ctx, object, 0, -1)
 		if err == nil {
 			if _, parseErr := strconv.ParseUint(string(text), 16, 64); parseErr != nil {
-				err = faultf("%q is no number of a process", text)
+				err = faultf("invalid process id %q", text)
 			}
 		}
 		if err := c.note(object, err); err != nil {
@@ -89,7 +89,7 @@ func (c *checker) checkIDs(ctx context.Context) error {
 	slices.Sort(given)
 	for i, n := range given {
 		if want := firstAssignedID + uint64(i); n != want {
-			return c.note("id", faultf("broker %d got its number here, and %d is missing", n, want))
+			return c.note("id", faultf("broker id %d is allocated, but %d is missing", n, want))
 		}
 	}
 	return nil

@@ -52,7 +52,7 @@ func (c *checker) note(where string, err error) error {
 	return err
 }
 
-const errMissing = fault("it is missing")
+const errMissing = fault("the object is missing")
 
 // get reads an object; a missing one is a fault.
 func (c *checker) get(ctx context.Context, object string, at, n int64) ([]byte, error) {

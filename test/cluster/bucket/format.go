@@ -72,7 +72,7 @@ func parseName(text string) (n name, err error) {
 		n.suffix = rest
 	}
 	if err != nil || n.String() != text {
-		return n, faultf("%s: no object has such a name", text)
+		return n, faultf("%s: invalid object name", text)
 	}
 	return n, nil
 }
@@ -92,7 +92,7 @@ type head struct {
 func unseal(object []byte) ([]byte, error) {
 	end := max(len(object)-crc32.Size, 0)
 	if sum := crc32.Checksum(object[:end], crc32.MakeTable(crc32.Castagnoli)); end == 0 || sum != binary.BigEndian.Uint32(object[end:]) {
-		return nil, faultf("its checksum is wrong")
+		return nil, faultf("checksum mismatch")
 	}
 	return object[:end], nil
 }
@@ -139,14 +139,14 @@ func decodeJSON(text []byte, into any, format *int) error {
 	err := d.Decode(into)
 	if err == nil {
 		if _, end := d.Token(); !errors.Is(end, io.EOF) {
-			err = errors.New("something follows the JSON")
+			err = errors.New("unexpected data after the JSON")
 		}
 	}
 	if err != nil {
 		return faultf("%v", err)
 	}
 	if *format != formatVersion {
-		return faultf("format %d, and this program knows %d", *format, formatVersion)
+		return faultf("unsupported format %d, want %d", *format, formatVersion)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func decodeJSON(text []byte, into any, format *int) error {
 func headEnd(object []byte) (from, to int64, err error) {
 	length, size := binary.Uvarint(object)
 	if size <= 0 || length > 1<<30 {
-		return 0, 0, faultf("it has no head")
+		return 0, 0, faultf("invalid header length")
 	}
 	return int64(size), int64(size) + int64(length), nil
 }
@@ -167,7 +167,7 @@ func decodeHead(object []byte) (h head, changes []byte, err error) {
 		return h, nil, err
 	}
 	if to > int64(len(object)) {
-		return h, nil, faultf("it ends within the head")
+		return h, nil, faultf("truncated header")
 	}
 	return h, object[to:], decodeJSON(object[from:to], &h, &h.Format)
 }
@@ -195,7 +195,7 @@ const (
 func (c change) String() string {
 	switch c.kind {
 	case makeFile:
-		return fmt.Sprintf("make the file %s, number %d", c.name, c.id)
+		return fmt.Sprintf("create file %s, number %d", c.name, c.id)
 	case write:
 		return fmt.Sprintf("write %d bytes at %d to file number %d", len(c.data), c.at, c.id)
 	case setSize:
@@ -203,11 +203,11 @@ func (c change) String() string {
 	case remove:
 		return "remove " + c.name
 	case removeTree:
-		return fmt.Sprintf("remove %s and all that is in it", c.name)
+		return fmt.Sprintf("remove %s recursively", c.name)
 	case rename:
 		return fmt.Sprintf("rename %s to %s", c.name, c.to)
 	case makeDir:
-		return "make the directory " + c.name
+		return "create directory " + c.name
 	}
 	return fmt.Sprintf("a change of kind %d", c.kind)
 }
@@ -262,10 +262,10 @@ func (f *fields) decodeChange() (c change, err error) {
 	case rename:
 		c.name, c.to = string(f.data()), string(f.data())
 	default:
-		return c, faultf("a change of kind %d", c.kind)
+		return c, faultf("unknown kind of change %d", c.kind)
 	}
 	if !f.ok {
-		return c, faultf("the changes end within one of kind %d", c.kind)
+		return c, faultf("truncated change of kind %d", c.kind)
 	}
 	return c, nil
 }

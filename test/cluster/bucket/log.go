@@ -43,7 +43,7 @@ func (c *checker) readObject(ctx context.Context, n uint64) (h head, changes []b
 func (c *checker) checkLog(ctx context.Context) error {
 	for _, n := range c.base.Fences {
 		if _, there := slices.BinarySearch(c.positions, n); !there {
-			_ = c.note(position(n), faultf("it was a fence, and is missing"))
+			_ = c.note(position(n), faultf("a fence that the checkpoint lists is missing"))
 		}
 	}
 	before, next := entry{}, c.newest.Covered+1
@@ -92,7 +92,7 @@ func (c *checker) readEntry(ctx context.Context, n uint64) (e entry, changes []b
 		c.broken = c.broken || !covered
 		return entry{}, nil, err
 	case known && !h.Fence:
-		return entry{}, nil, faultf("the checkpoint knows a fence here, and this is none")
+		return entry{}, nil, faultf("the checkpoint lists a fence here, but the object is not a fence")
 	case covered && h.Fence && !known && c.base.Format != 0:
 		// a stale fence, written to a position that was already deleted
 		return entry{}, nil, nil
@@ -115,17 +115,17 @@ func (e entry) follows(before entry) error {
 	case e.Fence && len(e.Parts) > 0:
 		return faultf("a fence has changes")
 	case e.Covered >= e.n:
-		return faultf("the checkpoint was made at position %d, which is not before it", e.Covered)
+		return faultf("the checkpoint covers position %d, which is not before this object", e.Covered)
 	case (e.Covered == before.Covered) != (e.Base == before.Base), e.Covered < before.Covered:
 		return faultf("checkpoint %q of position %d comes after %q of position %d", e.Base, e.Covered, before.Base, before.Covered)
 	case e.Base == before.Base:
 		return nil
 	case e.Fence && e.n == before.n+1:
-		return faultf("a fence names checkpoint %q, and the object before it %q", e.Base, before.Base)
+		return faultf("a fence refers to checkpoint %q, but the previous object refers to %q", e.Base, before.Base)
 	}
 	now, err := parseName(e.Base)
 	if err != nil || now.kind != "base" {
-		return faultf("%q is no checkpoint", e.Base)
+		return faultf("%q is not a checkpoint name", e.Base)
 	}
 	last, _ := parseName(before.Base)
 	// The checkpoint must come from the owner that wrote the previous object.

@@ -30,7 +30,7 @@ func main() {
 func run(ctx context.Context, args []string, out, problems io.Writer) (code int) {
 	flags := flag.NewFlagSet("bucket", flag.ContinueOnError)
 	flags.SetOutput(problems)
-	dir := flags.String("out", "", "write the data directory to `DIR`, which is made, or empty")
+	dir := flags.String("out", "", "export the data directory to `DIR`, which must be new or empty")
 	list := flags.Bool("unneeded", false, "list the objects that nothing refers to")
 	if err := flags.Parse(args); err != nil {
 		return 2
@@ -82,14 +82,14 @@ func (c *checker) summarize(out io.Writer) {
 	for _, object := range c.unneeded {
 		unneeded += c.objects[object]
 	}
-	fmt.Fprintf(out, "store: %d objects, %s; %d of them, %s, are not needed, or not yet\n", len(c.objects), megabytes(total), len(c.unneeded), megabytes(unneeded))
+	fmt.Fprintf(out, "store: %d objects, %s; unreferenced: %d objects, %s\n", len(c.objects), megabytes(total), len(c.unneeded), megabytes(unneeded))
 	fmt.Fprintf(out, "log: epoch %d, position %d, checkpoint at %d\n", c.newest.Epoch, c.last, c.newest.Covered)
 	fmt.Fprintf(out, "directory: %d files, %s\n", len(c.tree.files), megabytes(c.tree.bytes()))
 	for _, b := range c.brokers {
 		fmt.Fprintf(out, "broker %d: %s, epoch %d, %s\n", b.ID, b.State, b.Epoch, b.Address)
 	}
 	if c.broken {
-		fmt.Fprintln(out, "the directory ends before the first fault of a change: what was changed later is not in it")
+		fmt.Fprintln(out, "the directory is incomplete: changes after the first fault were not applied")
 	}
 }
 

@@ -28,7 +28,7 @@ func newOutput(dir string) (*output, error) {
 		return &output{root}, nil
 	}
 	if err == nil {
-		err = fmt.Errorf("%s is not empty: the data directory is written to a new one", dir)
+		err = fmt.Errorf("%s is not empty; -out needs a new or empty directory", dir)
 	}
 	return nil, errors.Join(err, root.Close())
 }

@@ -43,7 +43,7 @@ const cacheMarker = "volume-cache"
 // find returns the node with the given path, or nil if there is none, and its parent directory.
 func (t *tree) find(name string) (n, dir *node, err error) {
 	if !fs.ValidPath(name) || name == "." || name == cacheMarker || strings.ContainsAny(name, "\\\x00") {
-		return nil, nil, faultf("%q is no name for a file", name)
+		return nil, nil, faultf("%q is not a valid file name", name)
 	}
 	n = t.root
 	for part := range strings.SplitSeq(name, "/") {
@@ -61,7 +61,7 @@ func (t *tree) makeFile(name string, id uint64, size int64) error {
 	case err != nil:
 		return err
 	case there != nil:
-		return faultf("%s is there already", name)
+		return faultf("%s already exists", name)
 	case id == 0 || t.files[id] != nil:
 		return faultf("%s: another file has the number %d", name, id)
 	}
@@ -114,7 +114,7 @@ func (t *tree) rename(from, to string) error {
 	case strings.HasPrefix(to, from+"/"):
 		return faultf("%s is within %s", to, from)
 	case there != nil && (len(there.children) > 0 || (there.children == nil) != (n.children == nil)):
-		return faultf("%s is in the way", to)
+		return faultf("%s exists and cannot be replaced", to)
 	case there != nil:
 		t.forget(there)
 	}

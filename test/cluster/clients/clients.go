@@ -92,7 +92,7 @@ func Start(ctx context.Context, brokers []string, dir string) (*Group, error) {
 		err := g.processes[name].Poll(starting, func() error {
 			info, err := os.Stat(filepath.Join(dir, name))
 			if err == nil && info.Size() == 0 {
-				err = errors.New("it has no results yet")
+				err = errors.New("the client has written no results yet")
 			}
 			return err
 		})
@@ -207,7 +207,7 @@ func check(brokers []string, dir string, out io.Writer) (wrong int, err error) {
 			return wrong, fmt.Errorf("%s: %w", topic, err)
 		}
 		faults := verify(deliveries, log)
-		fmt.Fprintf(out, "%s: %d records, %d faults; at most %.2f s without an answer\n", topic, len(deliveries), len(faults), longestPause(deliveries).Seconds())
+		fmt.Fprintf(out, "%s: %d records, %d faults; at most %.2f s without a response\n", topic, len(deliveries), len(faults), longestPause(deliveries).Seconds())
 		for _, f := range faults[:min(len(faults), 10)] {
 			fmt.Fprintf(out, "  %s\n", f)
 		}
@@ -229,7 +229,7 @@ func checkCopies(brokers []string, out io.Writer) (wrong int, err error) {
 		for p := range from {
 			records += len(to[p])
 			if !slices.EqualFunc(from[p], to[p], func(a, b *kgo.Record) bool { return bytes.Equal(a.Value, b.Value) }) {
-				fmt.Fprintf(out, "  partition %d has %d records, its copy %d, or others\n", p, len(from[p]), len(to[p]))
+				fmt.Fprintf(out, "  partition %d (%d records) differs from its copy (%d records)\n", p, len(from[p]), len(to[p]))
 				differ++
 			}
 		}

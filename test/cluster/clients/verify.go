@@ -22,7 +22,7 @@ func parse(results string) (out []delivery, err error) {
 	for line := range strings.Lines(results) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		if len(f) != 4 {
-			return nil, fmt.Errorf("%q is no answer", line)
+			return nil, fmt.Errorf("invalid result line %q", line)
 		}
 		a := delivery{}
 		millis, e1 := strconv.ParseInt(f[3], 10, 64)
@@ -34,7 +34,7 @@ func parse(results string) (out []delivery, err error) {
 			return nil, err
 		}
 		if e1 != nil || e2 != nil || e3 != nil || partition < 0 || partition >= partitions {
-			return nil, fmt.Errorf("%q is no answer", line)
+			return nil, fmt.Errorf("invalid result line %q", line)
 		}
 		a.partition, a.number, a.at = partition, number, time.UnixMilli(millis)
 		out = append(out, a)
@@ -65,7 +65,7 @@ func verify(deliveries []delivery, log [partitions][]*kgo.Record) (faults []stri
 		case len(offsets) == 0:
 			faults = append(faults, fmt.Sprintf("lost: %s was acknowledged at %d", subject, a.offset))
 		case len(offsets) > 1:
-			faults = append(faults, fmt.Sprintf("doubled: %s is at %v", subject, offsets))
+			faults = append(faults, fmt.Sprintf("duplicated: %s is at offsets %v", subject, offsets))
 		case offsets[0] != a.offset && a.offset >= 0:
 			// A client may report no offset for a record that the broker recognized as a duplicate.
 			faults = append(faults, fmt.Sprintf("moved: %s was acknowledged at %d and is at %d", subject, a.offset, offsets[0]))
@@ -73,7 +73,7 @@ func verify(deliveries []delivery, log [partitions][]*kgo.Record) (faults []stri
 	}
 	for p := range found {
 		for value, offsets := range found[p] {
-			faults = append(faults, fmt.Sprintf("not answered: partition %d has %s at %v, of which the producer was told nothing", p, value, offsets))
+			faults = append(faults, fmt.Sprintf("not acknowledged: partition %d has %s at %v, but the producer got no response for it", p, value, offsets))
 		}
 	}
 	slices.Sort(faults)

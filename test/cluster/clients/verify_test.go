@@ -16,7 +16,7 @@ func TestVerify(t *testing.T) {
 	}{
 		{deliveries, "0 1 2", ""},
 		{deliveries, "0 1", "lost"},
-		{deliveries, "0 1 2 1", "doubled"},
+		{deliveries, "0 1 2 1", "duplicated"},
 		{deliveries, "0 2 1", "moved moved out"},
 		{deliveries, "0 1 2 3", "not"},
 		{deliveries + "0\t3\trefused OUT_OF_ORDER_SEQUENCE_NUMBER\t1\n", "0 1 2", "refused"},

@@ -80,7 +80,7 @@ func parseFlags() (o options) {
 	})
 	flag.IntVar(&o.partitions, "partitions", 0, "the number of partitions; 0 uses the section's default")
 	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, upload: the MiB to produce; 0 uses the section's default")
-	flag.IntVar(&o.producers, "producers", 16, "the most producers; each has five requests in flight")
+	flag.IntVar(&o.producers, "producers", 16, "the maximum number of producers; each has five requests in flight")
 	flag.IntVar(&o.requestKiB, "request-kib", 1000, "the size of a produce request, if that is at least 1 KiB for each partition")
 	flag.Int64Var(&o.cacheMiB, "cache-mib", 64, "cache: store.cache.bytes in MiB")
 	flag.IntVar(&o.samples, "samples", 200, "latency: the samples for each figure")

@@ -62,7 +62,7 @@ func takeover(ctx context.Context, r *run) error {
 		return err
 	}
 	fmt.Printf("from the kill until all partitions are loaded: %.2f s\n", loaded.At.Sub(killedAt).Seconds())
-	r.limitReads("read until both", before)
+	r.limitReads("read until all partitions are writable and loaded", before)
 	if !strings.Contains(loaded.Text, " failed=0 ") {
 		return fmt.Errorf("some partitions were not loaded: %s", loaded.Text)
 	}

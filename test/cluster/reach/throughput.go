@@ -78,7 +78,7 @@ func measureThroughput(ctx context.Context, location, broker string, duration ti
 	if err != nil {
 		return err
 	}
-	fmt.Printf("one at a time: a record with acks=all takes %s in the median, %s of 99 %%; an object of 300 bytes %s, %s\n", record[0], record[1], object[0], object[1])
+	fmt.Printf("one at a time: a record with acks=all takes %s (median), %s (p99); an object of 300 bytes takes %s, %s\n", record[0], record[1], object[0], object[1])
 	written, err := measureRecords(ctx, connect, duration)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func compare(ctx context.Context, location string, store objects.Store, written 
 		if err != nil {
 			return err
 		}
-		fmt.Printf("the store alone, %s, for %s: %.0f MB/s; the broker has %.2f of that\n", way.name, duration, stored/1e6, written/stored)
+		fmt.Printf("the store alone, %s, for %s: %.0f MB/s; the broker reaches %.2f of that\n", way.name, duration, stored/1e6, written/stored)
 	}
 	return nil
 }

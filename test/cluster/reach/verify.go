@@ -47,7 +47,7 @@ func (p *producer) verifyResponse(resp *kmsg.FetchResponse, offsets map[int32]in
 		for _, got := range topic.Partitions {
 			err := kerr.ErrorForCode(got.ErrorCode)
 			if err == nil && got.HighWatermark != int64(p.acked) {
-				err = fmt.Errorf("it has %d records, but %d were acknowledged", got.HighWatermark, p.acked)
+				err = fmt.Errorf("the partition has %d records, but %d were acknowledged", got.HighWatermark, p.acked)
 			}
 			if err == nil {
 				offsets[got.Partition], err = p.verifyBatches(got.Partition, offsets[got.Partition], got.RecordBatches)
