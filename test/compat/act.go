@@ -30,7 +30,7 @@ func (a *act) until(ctx context.Context, holds func() bool, otherwise func() str
 	for !holds() {
 		for _, p := range a.members {
 			if !p.running() && !p.asked {
-				return fmt.Errorf("the %s member ended by itself: %v: %s", p.name, p.err, p.stderr.String())
+				return fmt.Errorf("the %s member exited unexpectedly: %v: %s", p.name, p.err, p.stderr.String())
 			}
 		}
 		select {
@@ -45,7 +45,7 @@ func (a *act) until(ctx context.Context, holds func() bool, otherwise func() str
 func (a *act) lastWords() (out string) {
 	for _, p := range a.members {
 		if text := p.stderr.String(); text != "" && !p.asked {
-			out += fmt.Sprintf("; the %s member says: %.300s", p.name, text)
+			out += fmt.Sprintf("; the %s member printed: %.300s", p.name, text)
 		}
 	}
 	return out
@@ -64,7 +64,7 @@ func (a *act) firstMembers(ctx context.Context) error {
 func (a *act) allSeen(ctx context.Context, t *trickle) error {
 	if t != nil {
 		before := t.rounds(a)
-		err := a.until(ctx, func() bool { return t.rounds(a) >= before+2 }, func() string { return "nothing is written any more" })
+		err := a.until(ctx, func() bool { return t.rounds(a) >= before+2 }, func() string { return "no more records are being written" })
 		if err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (a *act) join(ctx context.Context, name string) error {
 	if _, err := a.member(name, countless); err != nil {
 		return err
 	}
-	return a.until(ctx, func() bool { return a.ledger.printedBy(name) > 0 }, func() string { return "it reads nothing" })
+	return a.until(ctx, func() bool { return a.ledger.printedBy(name) > 0 }, func() string { return "the member reads no records" })
 }
 
 func (a *act) leave(ctx context.Context) error {

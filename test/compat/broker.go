@@ -58,7 +58,7 @@ func newBroker(ctx context.Context, o options, dir string) (*broker, error) {
 	case o.ottla != "":
 		b.launch = launchOttla(harness.Options{Binary: o.ottla, Address: b.bootstrap, Data: b.data, Log: b.log})
 	default:
-		return b, errors.New("no broker: -ottla, -reference or -bootstrap")
+		return b, errors.New("specify a broker with -ottla, -reference or -bootstrap")
 	}
 	return b, b.start(ctx)
 }

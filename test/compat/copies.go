@@ -138,13 +138,13 @@ func (c *copier) transactions() int {
 // awaitProgress waits until the client has committed copyStepMin more transactions.
 func (c *copier) awaitProgress(ctx context.Context) error {
 	before := c.transactions()
-	return c.until(ctx, func() bool { return c.transactions() >= before+copyStepMin }, func() string { return "it copies nothing" })
+	return c.until(ctx, func() bool { return c.transactions() >= before+copyStepMin }, func() string { return "the client commits no more transactions" })
 }
 
 // resume is like awaitProgress, but first restarts the client if it exited while the broker was down.
 func (c *copier) resume(ctx context.Context) error {
 	if last := c.members[len(c.members)-1]; !last.running() {
-		fmt.Printf("      %s ended while the broker was away: %s\n", c.d.name(), last.stderr.String())
+		fmt.Printf("      %s exited while the broker was down: %s\n", c.d.name(), last.stderr.String())
 		last.asked = true
 		return c.start(ctx)
 	}
@@ -187,7 +187,7 @@ func (c *copier) level(ctx context.Context) error {
 			spoken = "2"
 		}
 		if spoken != c.d.transactions {
-			return fmt.Errorf("level %s, not %s: epoch %d after %d transactions and %d starts", spoken, c.d.transactions, t.ProducerEpoch, c.copied+c.aborted, c.starts)
+			return fmt.Errorf("the client uses transaction.version %s, want %s: epoch %d after %d transactions and %d starts", spoken, c.d.transactions, t.ProducerEpoch, c.copied+c.aborted, c.starts)
 		}
 		return nil
 	})

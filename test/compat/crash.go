@@ -139,7 +139,7 @@ func (s *suite) follow(ctx context.Context, progress <-chan answer, interruption
 			if err := s.broker.start(ctx); err != nil {
 				return fmt.Errorf("restart: %w", err)
 			}
-			fmt.Printf("      %s; answers again %v after the next start\n", interruptions[0].name, time.Since(start).Round(time.Millisecond))
+			fmt.Printf("      %s; responds %v after the restart\n", interruptions[0].name, time.Since(start).Round(time.Millisecond))
 			interruptions = interruptions[1:]
 		}
 	}

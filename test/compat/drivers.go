@@ -171,7 +171,7 @@ func (s *suite) install(ctx context.Context, dir string) (version string, err er
 	lines := strings.Split(strings.TrimSpace(stdout.String()), "\n")
 	version, found := strings.CutPrefix(lines[len(lines)-1], "version: ")
 	if !found || version == "" {
-		return "", fmt.Errorf("install.sh tells no version: %.200q", stdout.String())
+		return "", fmt.Errorf("install.sh printed no version: %.200q", stdout.String())
 	}
 	return version, nil
 }

@@ -137,7 +137,7 @@ func (j *jvm) call(ctx context.Context, command map[string]any) (answer, error) 
 		}
 		return a, nil
 	case <-ctx.Done():
-		return answer{}, fmt.Errorf("no answer from the JVM: %w", ctx.Err())
+		return answer{}, fmt.Errorf("no response from the JVM: %w", ctx.Err())
 	}
 }
 

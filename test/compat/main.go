@@ -70,7 +70,7 @@ func (s *suite) check(ctx context.Context, name string, f func(ctx context.Conte
 	defer s.mu.Unlock()
 	known := s.knownFailure(name)
 	if err == nil && known != "" {
-		err = fmt.Errorf("passes, though known-failures.txt says: %s", known)
+		err = fmt.Errorf("the check passed, but known-failures.txt lists it: %s", known)
 		known = ""
 	}
 	res := result{subject: s.subjectOf(ctx, name), What: name, OK: err == nil, Skip: errors.Is(err, errSkip)}
@@ -81,7 +81,7 @@ func (s *suite) check(ctx context.Context, name string, f func(ctx context.Conte
 	switch {
 	case err != nil && known != "":
 		s.mu.known++
-		fmt.Printf("known %s: fails, for %s\n", name, known)
+		fmt.Printf("known %s: expected failure: %s\n", name, known)
 	case err == nil:
 		s.mu.passed++
 		fmt.Printf("ok    %-58s %8v\n", name, took)
@@ -117,10 +117,10 @@ func main() { os.Exit(run()) }
 func run() int {
 	var o options
 	only := flag.String("run", "", "run only the checks whose name matches this `regexp`; many need the topics of others")
-	clients := flag.String("clients", "", "play only the drivers whose client matches this `regexp`")
+	clients := flag.String("clients", "", "run only the drivers whose client matches this `regexp`")
 	parts := flag.String("parts", "", "run only the parts whose name matches this `regexp`: "+strings.Join(partNames(), ", "))
 	flag.StringVar(&o.drivers, "drivers", "test/compat/clients", "directory of the drivers")
-	flag.BoolVar(&o.slow, "slow", false, "play the drivers too whose installation takes minutes")
+	flag.BoolVar(&o.slow, "slow", false, "also run the drivers that take minutes to install")
 	flag.StringVar(&o.results, "results", "", "append the results to this `file`, in JSON lines")
 	flag.StringVar(&o.cache, "cache", "test/compat/.cache", "where run.sh put jars and classes")
 	flag.StringVar(&o.ottla, "ottla", "", "the broker's binary")
@@ -128,7 +128,7 @@ func run() int {
 	flag.StringVar(&o.bootstrap, "bootstrap", "", "test a broker that runs already, at HOST:PORT")
 	flag.StringVar(&o.data, "data", "", "data directory of that broker")
 	flag.BoolVar(&o.keep, "keep", false, "keep the data directory and the broker's log")
-	flag.BoolVar(&o.verbose, "v", false, "print what the tools print")
+	flag.BoolVar(&o.verbose, "v", false, "print the output of the tools")
 	flag.Parse()
 	for text, to := range map[*string]**regexp.Regexp{only: &o.only, clients: &o.clients, parts: &o.parts} {
 		if *text != "" {
@@ -285,7 +285,7 @@ func (s *suite) summary() int {
 	if s.mu.failed > 0 {
 		s.broker.printLog()
 	}
-	fmt.Printf("%d skipped, %d fail as is known, %v, broker: %s\n", s.mu.skipped, s.mu.known, time.Since(s.started).Round(time.Second), s.broker.name)
+	fmt.Printf("%d skipped, %d known failures, %v, broker: %s\n", s.mu.skipped, s.mu.known, time.Since(s.started).Round(time.Second), s.broker.name)
 	fmt.Printf("%d passed, %d failed\n", s.mu.passed, s.mu.failed)
 	if s.mu.failed > 0 || s.mu.passed == 0 {
 		return 1

@@ -279,11 +279,11 @@ func (a *act) refused(ctx context.Context, why *regexp.Regexp) error {
 	}
 	switch err := p.end(ctx); {
 	case err == nil:
-		return errors.New("the broker allows it")
+		return errors.New("the write succeeded, but should have been rejected")
 	case p.asked:
 		return err
 	case !why.MatchString(p.stderr.String()):
-		return fmt.Errorf("it does not say why: %w", err)
+		return fmt.Errorf("the client failed without the expected error: %w", err)
 	}
 	return nil
 }
@@ -297,9 +297,9 @@ func (a *act) refusedToRead(ctx context.Context) error {
 	}
 	p.asked = true
 	says := func() bool { return deniedPattern.MatchString(p.stderr.String()) }
-	err = a.until(ctx, func() bool { return says() || !p.running() }, func() string { return "it says nothing: " + p.stderr.String() })
+	err = a.until(ctx, func() bool { return says() || !p.running() }, func() string { return "the client reports no authorization error: " + p.stderr.String() })
 	if err == nil && !says() {
-		err = errors.Join(errors.New("it ends and does not say why: "+p.stderr.String()), p.err)
+		err = errors.Join(errors.New("the client exited without an authorization error: "+p.stderr.String()), p.err)
 	}
 	return err
 }
@@ -317,10 +317,10 @@ func (v *securedEnv) noCertificate(ctx context.Context) error {
 	}
 	_, err = conn.Read(make([]byte, 1))
 	if err == nil {
-		return errors.New("the broker says something else")
+		return errors.New("the broker sent data instead of a TLS alert")
 	}
 	if !strings.Contains(err.Error(), "certificate required") {
-		return fmt.Errorf("the broker does not say why: %w", err)
+		return fmt.Errorf("the connection failed without the alert \"certificate required\": %w", err)
 	}
 	return nil
 }
@@ -333,7 +333,7 @@ func (v *securedEnv) checkNoSecrets(file string) error {
 	}
 	for name, secret := range map[string]string{"the password of the administrator": adminPassword, "the password of the clients": appPassword, "the token": v.token} {
 		if quoted := strconv.Quote(secret); bytes.Contains(text, []byte(secret)) || bytes.Contains(text, []byte(quoted[1:len(quoted)-1])) {
-			return fmt.Errorf("%s is there", name)
+			return fmt.Errorf("the log contains %s", name)
 		}
 	}
 	return nil

@@ -77,7 +77,7 @@ func (s *suite) judge(r toolResult, args []string, exit int, patterns ...string)
 	for _, p := range patterns {
 		pattern, not := strings.CutPrefix(p, "!")
 		if regexp.MustCompile("(?m)"+pattern).MatchString(all) == not {
-			return fmt.Errorf("%q printed, against %q: %.2000s", args, p, all)
+			return fmt.Errorf("the output of %q does not satisfy %q: %.2000s", args, p, all)
 		}
 	}
 	return nil

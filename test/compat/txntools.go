@@ -58,7 +58,7 @@ func (s *suite) transactionTools(ctx context.Context) {
 	})
 	s.check(ctx, "kafka-transactions: the producer of what was terminated is refused", func(ctx context.Context) error {
 		if err := open.EndTransaction(ctx, kgo.TryCommit); err == nil {
-			return fmt.Errorf("it commits")
+			return fmt.Errorf("the commit of a terminated transaction succeeded")
 		}
 		return nil
 	})
@@ -66,7 +66,7 @@ func (s *suite) transactionTools(ctx context.Context) {
 		s.check(ctx, c.name()+" reads no aborted record", func(ctx context.Context) error {
 			got, err := c.consume(ctx, topic)
 			if err == nil && (len(got) != 1 || string(got[0].value) != "tool-done") {
-				err = fmt.Errorf("it reads %d records: %v", len(got), got)
+				err = fmt.Errorf("want only the committed record, got %d records: %v", len(got), got)
 			}
 			return err
 		})

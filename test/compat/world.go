@@ -164,7 +164,7 @@ func (a *act) produce(ctx context.Context, count int64) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepMax)
 	defer cancel()
-	err := a.until(ctx, func() bool { _, err := a.s.ends(ctx, a.topic); return err == nil }, func() string { return "the topic does not come" })
+	err := a.until(ctx, func() bool { _, err := a.s.ends(ctx, a.topic); return err == nil }, func() string { return "the topic has not appeared" })
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (a *act) produce(ctx context.Context, count int64) error {
 	err = a.until(ctx, func() bool {
 		ends, err := a.s.ends(ctx, a.topic)
 		return err == nil && sum(ends) >= a.next
-	}, func() string { return "what was written never came" })
+	}, func() string { return "the written records never arrived" })
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func allNumbered(log []record, count int64) error {
 		found[i] = true
 	}
 	if lost := slices.Index(found, false); lost >= 0 {
-		return fmt.Errorf("record %d was acknowledged and is not there, %d of %d are", lost, len(log), count)
+		return fmt.Errorf("acknowledged record %d is missing; %d of %d records are present", lost, len(log), count)
 	}
 	return nil
 }

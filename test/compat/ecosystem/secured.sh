@@ -29,6 +29,6 @@ denied_without() {
   from=$(($(stat -c %s "$log") + 1))
   says() { "$@" && tail -c "+$from" "$log" | grep -iE 'not authorized|authorization ?(failed|exception)' >"$work/said"; }
   typed "${command/ acl add / acl remove }" || return
-  await 60 says "${@:-true}" || { echo "nothing in its log speaks of it"; code=1; }
+  await 60 says "${@:-true}" || { echo "the application logged no authorization error"; code=1; }
   typed "$command" && return $code
 }

@@ -69,7 +69,7 @@ func read(r io.Reader) ([]*subject, error) {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
 		if res.Group == "" || res.Client == "" || res.What == "" {
-			return nil, fmt.Errorf("line %d: no group, client or what", n)
+			return nil, fmt.Errorf("line %d: the fields \"group\", \"client\" and \"what\" are required", n)
 		}
 		key := [2]string{res.Group, res.Client}
 		if byName[key] == nil {

@@ -16,9 +16,9 @@ import (
 
 func main() {
 	results := flag.String("results", "", "`file` with the JSON lines of a run; without it the page is rendered from the data file")
-	out := flag.String("out", "docs/compatibility.md", "`file` of the page; the data file is beside it and ends in .json")
+	out := flag.String("out", "docs/compatibility.md", "the page's `file`; the data file has the same name with the extension .json")
 	broker := flag.String("broker", "", "the broker's `name` and version")
-	strict := flag.Bool("strict", false, "end with code 1 if a check failed")
+	strict := flag.Bool("strict", false, "exit with code 1 if a check failed")
 	flag.Parse()
 	failed, err := run(*results, *out, *broker)
 	if err != nil {

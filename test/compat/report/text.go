@@ -21,13 +21,13 @@ var sections = []section{
   Every record must arrive, and no record before an acknowledged commit may arrive again.
 - **KIP-848**: the group scenario with the newer consumer group protocol.
 - **transactions**: it copies a topic in transactions, with its offsets, while it and the broker are killed. Each record must be copied exactly once.
-- **login**: it logs in to a secured broker with passwords, tokens or certificates. The broker must refuse requests that no access rule allows.
+- **login**: it logs in to a secured broker with passwords, tokens or certificates. The broker must deny requests that no ACL allows.
 - **codecs**: it writes with every compression codec, and the other clients with this scenario read the records.`, clientTable},
 	{"tools", "Apache Kafka's command-line tools", "The tests run the Java class behind each script, and check its output and exit code.", toolTable},
 	{"ecosystem", "Frameworks and connectors", `Most of these scenarios kill and restart the application and the broker, then check that every record arrived. In the rows marked "least rights",
-the application has only the access rules that the security guide gives it.`, plainTable("Software")},
+the application has only the ACLs that the security guide gives it.`, plainTable("Software")},
 	{"suites", "Test suites of client libraries", "These are the libraries' own tests, as their source packages ship them.", plainTable("Suite")},
-	{"investigation", "Leak investigation", `These rows test Ottla's diagnostic commands, mostly against Apache Kafka. The tests cause a producer leak with the storm command, find it with the
+	{"investigation", "Leak investigation", `These rows test Ottla's diagnostic commands, mostly against Apache Kafka. The tests cause a producer leak with the storm command, and find it with the
 investigate and autopsy commands. The steps ` + "`remedies` and `crash`" + ` also run the suggested commands, and revive a broker that ran out of memory.`, plainTable("Subject")},
 	{"broker", "The broker itself", `The row "suite" counts the checks of the test harness, such as restarts and a clean shutdown. The row "txncheck" verifies transactions while the
 broker is killed repeatedly.`, plainTable("Test")},

@@ -18,7 +18,7 @@ log "the job fails"
 touch "$work/fail"
 wait "$feeder"
 written=$((written + 2000)) # the background job could not update this variable
-failed() { grep -q 'fails as asked' "$work/flink.log" || { echo "it has not failed"; return 1; }; }
+failed() { grep -q 'fails as asked' "$work/flink.log" || { echo "the job has not failed"; return 1; }; }
 verdict "$client" "$version" "job failed and recovered: each record is there once" eval 'once && failed'
 more &
 feeder=$!
