@@ -91,7 +91,7 @@ func (b *block) mark(words []string) error {
 		case word == "output" && b.language == "text":
 			b.output = true
 		case b.language != "sh" || !b.markShell(name, value):
-			return fmt.Errorf("%q is not a mark of a block of %s", word, b.language)
+			return fmt.Errorf("%q is not a valid mark for a %s block", word, b.language)
 		}
 	}
 	return nil

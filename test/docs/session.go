@@ -138,7 +138,7 @@ func (s *session) stop() error {
 	}
 	select {
 	case <-p.ended:
-		return p.failure(errors.New("the serve block ended by itself"))
+		return p.failure(errors.New("the serve block exited unexpectedly"))
 	default:
 	}
 	p.signal(syscall.SIGINT)
