@@ -46,7 +46,7 @@ full() {
   timeout -s INT -k 10 100 "$ottla" "${wide[@]}" -b "$1" -n 150 --reuse-topic --max-seconds 60 --stall 15s -q >"$work/again.json" 2>"$work/again.err" || code=$?
   tail -n 1 "$work/again.err"
   case $code in
-    0) echo "it bears 150 more producers"; return 1 ;;
+    0) echo "the broker accepted 150 more producers"; return 1 ;;
     124) ;; # timed out; the healthy broker accepted more producers in half the time
     1 | 3) grep -qE 'answer|timeout|EOF|refused|reset' "$work/again.err" ;;
     *) echo "exit code $code"; return 1 ;;
@@ -63,7 +63,7 @@ dead_again() { # DIR
   if gone "$pid"; then
     grep -h OutOfMemoryError "$1/stdout.log" "$1/logs/server.log" | tail -n 1 | grep .
   else
-    jstat -gcutil "$pid" | awk 'NR == 2 {print "it does not come up, " $4 " % of its old generation are taken"; exit !($4 > 95)}'
+    jstat -gcutil "$pid" | awk 'NR == 2 {print "the broker does not start; " $4 " % of its old generation is used"; exit !($4 > 95)}'
   fi
 }
 # dropped succeeds if most of the several hundred thousand producer entries have expired.

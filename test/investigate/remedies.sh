@@ -122,7 +122,7 @@ pasted() {
     *)
       paste "$(part "$1" undo)" || return 1
       check=$(part "$1" check)
-      if [[ $check == *kafka-* ]]; then ! paste "${check%%$'\n'*}" >/dev/null || { echo "the undo takes nothing back"; return 1; }; fi
+      if [[ $check == *kafka-* ]]; then ! paste "${check%%$'\n'*}" >/dev/null || { echo "the check still passes after the undo"; return 1; }; fi
       ;;
   esac
 }

@@ -6,7 +6,7 @@ request_log() { # LEVEL
 
 who() {
   local d=$work/broker address client="Apache Kafka 4.3.1, finding the application" version=4.3.1
-  log "the question which application it is begins"
+  log "starting the checks that identify the application"
   kafka_start 4.3.1 "$d" 256m log.index.size.max.bytes=65536
   begin healthy "$all/bin/healthy" -bootstrap "$address" -duration 15m -pods 5 -transactions=false
   # Create more producers than a restart of applications could explain.

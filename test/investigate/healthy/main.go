@@ -44,11 +44,11 @@ type settings struct {
 func main() {
 	var s settings
 	flag.StringVar(&s.bootstrap, "bootstrap", "127.0.0.1:9092", "`HOST:PORT` of a broker")
-	flag.DurationVar(&s.duration, "duration", 5*time.Minute, "when to end")
+	flag.DurationVar(&s.duration, "duration", 5*time.Minute, "how long to run")
 	flag.IntVar(&s.pods, "pods", 40, "pods of the deployment that is restarted")
-	flag.DurationVar(&s.rolloutAfter, "rollout-after", 15*time.Second, "when the rolling restart begins")
-	flag.DurationVar(&s.rolloutEvery, "rollout-every", 500*time.Millisecond, "from one pod's restart to the next")
-	flag.BoolVar(&s.transactions, "transactions", true, "also transactional producers")
+	flag.DurationVar(&s.rolloutAfter, "rollout-after", 15*time.Second, "the delay before the rolling restart")
+	flag.DurationVar(&s.rolloutEvery, "rollout-every", 500*time.Millisecond, "the time between two pod restarts")
+	flag.BoolVar(&s.transactions, "transactions", true, "also run transactional producers")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -108,7 +108,7 @@ func (c *cluster) makeTopics(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		answer, err := admin.CreateTopic(ctx, topics[name], 1, nil, name)
 		if err = errors.Join(err, answer.Err); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("making topic %s: %w", name, err)
+			return fmt.Errorf("creating topic %s: %w", name, err)
 		}
 	}
 	return nil
