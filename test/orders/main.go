@@ -35,15 +35,15 @@ const (
 
 func main() {
 	r := &runner{out: os.Stdout}
-	duration := flag.Duration("for", longtest.Or(time.Minute, 45*time.Minute), "how long new runs begin; the last ones may end later")
-	jobs := flag.Int("jobs", runtime.NumCPU(), "runs at a time")
-	packages := flag.String("package", ".", "packages whose tests run, a regular expression")
-	tests := flag.String("run", "", "tests that run, a regular expression; by default those in files that crash a disk or have it fail")
+	duration := flag.Duration("for", longtest.Or(time.Minute, 45*time.Minute), "how long to keep starting runs; the last ones may finish later")
+	jobs := flag.Int("jobs", runtime.NumCPU(), "the number of concurrent runs")
+	packages := flag.String("package", ".", "test only the packages that match this regular expression")
+	tests := flag.String("run", "", "run only the tests that match this regular expression; by default, those in files that inject disk crashes or faults")
 	flag.Uint64Var(&r.seed, "seed", 0, "the seed of all runs; with 0, the nth run of a test has the seed n")
 	flag.BoolVar(&r.newSeeds, "new", longtest.Enabled(), "give each run a random seed, unless -seed is set")
-	flag.IntVar(&r.failuresMax, "failures", longtest.Or(1, 100), "after how many failures no new run begins")
-	flag.DurationVar(&r.timeout, "timeout", 5*time.Minute, "how long a run may take before it counts as one that hangs")
-	flag.BoolVar(&r.verbose, "v", false, "tell each run")
+	flag.IntVar(&r.failuresMax, "failures", longtest.Or(1, 100), "stop after this many failures")
+	flag.DurationVar(&r.timeout, "timeout", 5*time.Minute, "the timeout of each run")
+	flag.BoolVar(&r.verbose, "v", false, "print a line for each run")
 	flag.Parse()
 	if err := r.prepare(*packages, *tests); err != nil {
 		fmt.Fprintln(os.Stderr, "orders:", err)
@@ -95,6 +95,6 @@ func (r *runner) prepare(packages, tests string) error {
 	r.b = b
 	start := time.Now()
 	places, err := b.build(packageNames)
-	fmt.Fprintf(r.out, "%d places between statements, built in %.0f s\n", places, time.Since(start).Seconds())
+	fmt.Fprintf(r.out, "%d yield points, built in %.0f s\n", places, time.Since(start).Seconds())
 	return err
 }
