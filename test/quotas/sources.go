@@ -63,7 +63,7 @@ func oneSource(c net.Conn, in io.Reader, clientID, topic string) error {
 	responses, err := exchange(c, in, clientID, requests)
 	for _, response := range responses {
 		if code := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
-			return fmt.Errorf("a batch is refused with code %d", code)
+			return fmt.Errorf("a batch was rejected with error code %d", code)
 		}
 	}
 	return err
