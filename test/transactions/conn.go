@@ -76,7 +76,7 @@ func (c *conn) exchange(client string, req kmsg.Request) (kmsg.Response, error) 
 		header++ // no tagged fields
 	}
 	if len(body) < header || int32(binary.BigEndian.Uint32(body)) != c.last {
-		return nil, fmt.Errorf("the answer to %s has a wrong header", kmsg.NameForKey(req.Key()))
+		return nil, fmt.Errorf("the response to %s has an invalid header", kmsg.NameForKey(req.Key()))
 	}
 	resp := req.ResponseKind()
 	return resp, resp.ReadFrom(body[header:])

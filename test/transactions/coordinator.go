@@ -106,7 +106,7 @@ func (s *Script) endTxn(a *args) exchange {
 	r.TransactionalID = a.name("id")
 	r.ProducerID, r.ProducerEpoch = a.producer()
 	if r.Commit = a.flag("commit"); !r.Commit && !a.flag("abort") {
-		a.fail("neither commit nor abort")
+		a.fail("specify commit or abort")
 	}
 	show := func(resp kmsg.Response) string {
 		r := resp.(*kmsg.EndTxnResponse)

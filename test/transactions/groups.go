@@ -65,7 +65,7 @@ func (s *Script) offsetCommit(a *args) exchange {
 func (s *Script) offsetFetch(a *args) exchange {
 	r := kmsg.NewPtrOffsetFetchRequest()
 	if r.Version = a.version(9); r.Version < 8 {
-		a.fail("the versions below 8 are for one group and are not made here")
+		a.fail("offset-fetch supports only version 8 and later")
 	}
 	r.RequireStable = a.flag("stable")
 	group := kmsg.NewOffsetFetchRequestGroup()

@@ -194,7 +194,7 @@ func (s *Script) listOffsets(a *args) exchange {
 	r.ReplicaID, r.IsolationLevel = -1, isolation(a)
 	at, found := map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3}[a.text("at", "latest")]
 	if !found {
-		a.fail("at is latest, earliest or max-timestamp")
+		a.fail("at= must be latest, earliest or max-timestamp")
 	}
 	for _, t := range a.topics() {
 		r.Topics = append(r.Topics, listOffsetsTopic(t.name, t.partitions(), at))
@@ -228,7 +228,7 @@ func (s *Script) writeTxnMarkers(a *args) exchange {
 	m.ProducerID, m.ProducerEpoch = a.producer()
 	m.CoordinatorEpoch, m.TransactionVersion = int32(a.number("coordinator", 0)), int8(a.number("txn-version", 0))
 	if m.Committed = a.flag("commit"); !m.Committed && !a.flag("abort") {
-		a.fail("neither commit nor abort")
+		a.fail("specify commit or abort")
 	}
 	for _, t := range a.topics() {
 		topic := kmsg.NewWriteTxnMarkersRequestMarkerTopic()

@@ -78,7 +78,7 @@ func (l *ids[T]) name(prefix string, id T) string {
 	return prefix + strconv.Itoa(i+1)
 }
 
-var errUnknownName = errors.New("no answer had this id so far")
+var errUnknownName = errors.New("no response has contained this id yet")
 
 func (l *ids[T]) named(prefix, name string) (id T, err error) {
 	number, found := strings.CutPrefix(name, prefix)

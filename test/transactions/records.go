@@ -111,7 +111,7 @@ func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
 	for next := max(end-recordsBack, 0); next < end; {
 		records, err := s.fetchFrom(ctx, stateTopic, index, next)
 		if err != nil || len(records) == 0 {
-			return "", fmt.Errorf("%d bytes at %d, %w", len(records), next, err)
+			return "", fmt.Errorf("fetch returned %d bytes at offset %d: %w", len(records), next, err)
 		}
 		for len(records) > 0 {
 			b, err := batch.Parse(records)
@@ -177,7 +177,7 @@ func (s *Script) restart(ctx context.Context, a *args) (string, error) {
 		return "", err
 	}
 	if s.Restart == nil {
-		return "", errors.New("it is not known how to restart this broker")
+		return "", errors.New("cannot restart the broker: Script.Restart is not set")
 	}
 	s.conn.close()
 	addr, err := s.Restart(ctx)

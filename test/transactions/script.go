@@ -94,7 +94,7 @@ func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error
 	}
 	build, found := commands[d.Cmd]
 	if !found {
-		return "", fmt.Errorf("no command %q", d.Cmd)
+		return "", fmt.Errorf("unknown command %q", d.Cmd)
 	}
 	first := a.flag("first")
 	e := build(s, a)
