@@ -124,7 +124,7 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 		return nil, err
 	}
 	if c.LocalAddr().String() == c.RemoteAddr().String() {
-		return nil, errors.Join(fmt.Errorf("nobody listens at %s: %w", address, syscall.ECONNREFUSED), c.Close())
+		return nil, errors.Join(fmt.Errorf("no broker listens at %s: %w", address, syscall.ECONNREFUSED), c.Close())
 	}
 	return c, nil
 }

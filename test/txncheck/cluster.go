@@ -97,7 +97,7 @@ func (c *cluster) killServing() (outage time.Duration, err error) {
 		return 0, err
 	}
 	if c.random.IntN(2) == 0 {
-		c.notes = append(c.notes, ", started again at once")
+		c.notes = append(c.notes, ", restarted immediately")
 		if err := c.restart(dead); err != nil {
 			return 0, err
 		}
@@ -273,5 +273,5 @@ func (c *cluster) leader(ctx context.Context, client *kgo.Client) (address strin
 			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
 		}
 	}
-	return "", fmt.Errorf("broker %d leads and is not among the brokers", id)
+	return "", fmt.Errorf("the leader, broker %d, is missing from the metadata", id)
 }

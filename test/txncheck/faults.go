@@ -81,7 +81,7 @@ func (l *load) awaitEnd(broker int) error {
 		c.Close()
 		wait(ctx, 10*time.Millisecond)
 	}
-	return fmt.Errorf("the broker was to end, and %s is still served", l.brokers[broker])
+	return fmt.Errorf("the broker at %s still accepts connections after SIGTERM", l.brokers[broker])
 }
 
 func awaitBroker(ctx context.Context, client *kgo.Client) error {
@@ -91,7 +91,7 @@ func awaitBroker(ctx context.Context, client *kgo.Client) error {
 			return nil
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("the broker does not answer: %w", err)
+			return fmt.Errorf("the broker does not respond: %w", err)
 		}
 		wait(ctx, 50*time.Millisecond)
 	}

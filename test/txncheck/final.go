@@ -54,7 +54,7 @@ func (l *load) markEnds(ctx context.Context, topic string) (map[string]int64, er
 	for p, key := range l.keys[topic] {
 		r, err := l.admin.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: int32(p), Value: []byte(endMark)}).First()
 		if err != nil {
-			return nil, fmt.Errorf("end of %s: %w", key, err)
+			return nil, fmt.Errorf("failed to write the end mark of %s: %w", key, err)
 		}
 		ends[key] = r.Offset
 	}

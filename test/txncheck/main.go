@@ -88,26 +88,26 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	o := options{}
 	flags := flag.NewFlagSet("txncheck", flag.ContinueOnError)
 	flags.SetOutput(problems)
-	brokers := flags.String("b", "", "the broker, as `host:port`; of several that take over from each other all, with commas")
-	flags.DurationVar(&o.duration, "for", time.Minute, "how long the load lasts, without the time that the broker takes to start; what follows takes up to some minutes")
-	flags.IntVar(&o.clients, "clients", 8, "how many clients, at least 2; every third copies")
+	brokers := flags.String("b", "", "use the running brokers at these comma-separated `host:port` addresses")
+	flags.DurationVar(&o.duration, "for", time.Minute, "the duration of the load, excluding broker restarts; the final checks can take a few more minutes")
+	flags.IntVar(&o.clients, "clients", 8, "the number of clients, at least 2; every third one copies records")
 	flags.IntVar(&o.partitions, "partitions", 4, "partitions of each of the two topics")
-	flags.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "decides what clients do and when the broker is killed, though not how both meet")
-	flags.DurationVar(&o.timeout, "transaction-timeout", 5*time.Second, "after which the broker is to abort")
-	flags.IntVar(&o.valuesMax, "values", 200_000, "the load ends early after so many `values`, which bounds the memory: 2 to 3 KB for each with 8 clients")
-	flags.StringVar(&o.control, "control", "", "a mistake of the clients that must be found: "+controlUncommittedReads+" or "+controlResends)
+	flags.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "the seed for the clients' actions and the faults; their interleaving still varies")
+	flags.DurationVar(&o.timeout, "transaction-timeout", 5*time.Second, "the time after which the broker must abort a transaction")
+	flags.IntVar(&o.valuesMax, "values", 200_000, "stop the load after this many `values`, to bound memory; each takes 2 to 3 KB with 8 clients")
+	flags.StringVar(&o.control, "control", "", "inject a client bug that the check must detect: "+controlUncommittedReads+" or "+controlResends)
 	flags.StringVar(&o.ottla, "ottla", "", "start and kill brokers of this `binary`")
 	flags.StringVar(&o.kafka, "kafka", "", "start and kill Apache Kafka of this `version`, 3.3 or later")
 	flags.StringVar(&o.storeKind, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
 	flags.BoolVar(&o.checkStore, "check-store", true, "with -store: check its objects at the end, with test/cluster/bucket")
 	flags.BoolVar(&o.others, "others", false, "with -store: also run the producers and copiers of test/cluster/clients")
-	flags.Func("fault", "only this `fault` of several brokers; may be given several times: "+strings.Join(faultNames(), ", "), func(name string) error {
+	flags.Func("fault", "with -store: inject only this `fault`; may be repeated: "+strings.Join(faultNames(), ", "), func(name string) error {
 		o.only = append(o.only, name)
 		return nil
 	})
-	flags.DurationVar(&o.killEvery, "kill-every", 10*time.Second, "how long the broker lives on average")
+	flags.DurationVar(&o.killEvery, "kill-every", 10*time.Second, "the average time between two faults")
 	flags.StringVar(&o.history, "history", "", "write the history to this `file`, as JSON lines")
-	judge := flags.String("judge", "", "judge the history in this `file` and do nothing else")
+	judge := flags.String("judge", "", "only check the saved history in this `file`")
 	if err := flags.Parse(args); err != nil {
 		return codeInconclusive
 	}
@@ -158,7 +158,7 @@ func (o options) check() error {
 	case len(slices.DeleteFunc([]bool{len(o.brokers) > 0, o.ottla != "", o.kafka != ""}, func(set bool) bool { return !set })) != 1:
 		return errors.New("exactly one of -b, -ottla and -kafka is needed")
 	case o.clients < 2 || o.partitions < 2:
-		return errors.New("less than 2 clients or partitions show nothing")
+		return errors.New("-clients and -partitions must be at least 2")
 	case o.storeKind != "" && o.ottla == "":
 		return errors.New("-store needs -ottla")
 	case slices.Contains(o.only, storeFault) && !o.hasStoreServer():

@@ -93,7 +93,7 @@ func TestInvalidArguments(t *testing.T) {
 		want string
 	}{
 		{nil, "exactly one of"},
-		{[]string{"-b", "x", "-clients", "1"}, "less than 2"},
+		{[]string{"-b", "x", "-clients", "1"}, "must be at least 2"},
 		{[]string{"-b", "x", "-ottla", "x"}, "exactly one of"},
 		{[]string{"-b", "x", "-store", "dir"}, "-store needs -ottla"},
 		{[]string{"-ottla", "x", "-store", "dir", "-fault", "store"}, "needs -store s3"},

@@ -147,7 +147,7 @@ func (c contents) find(p Place) (index int, found bool) {
 func (ck *checker) sender(value string) string {
 	s, found := ck.sent[value]
 	if !found {
-		return "sent by nobody"
+		return "sent by no client"
 	}
 	return s.by.describe()
 }
@@ -161,12 +161,12 @@ func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 // checkEnds reports the transactions that block read_committed readers.
 func (ck *checker) checkEnds() {
 	for key, from := range ck.committed.stuck {
-		next := "nothing else lies there"
+		next := "no records follow"
 		if i, _ := ck.uncommitted.find(Place{key, from}); i < len(ck.uncommitted.records[key]) {
 			r := ck.uncommitted.records[key][i]
 			next = fmt.Sprintf("%s at %v (%s) stays invisible", r.Value, r.Place, ck.sender(r.Value))
 		}
-		ck.report(Stuck, key, "a read_committed reader gets nothing from offset %d of %s on: %s", from, key, next)
+		ck.report(Stuck, key, "a read_committed reader is stuck at offset %d of %s: %s", from, key, next)
 	}
 }
 
@@ -177,13 +177,13 @@ func (ck *checker) checkLogs() {
 			last := int64(-1)
 			for _, r := range records {
 				if first := c.places[r.Value]; first != r.Place {
-					ck.report(Duplicate, r.Value, "%s lies at %v and at %v (%s)", r.Value, first, r.Place, ck.sender(r.Value))
+					ck.report(Duplicate, r.Value, "%s is at both %v and %v (%s)", r.Value, first, r.Place, ck.sender(r.Value))
 				}
 				if _, found := ck.sent[r.Value]; !found {
 					ck.report(UnsentValue, r.Value, "%.100q at %v", r.Value, r.Place)
 				}
 				if r.Offset <= last {
-					ck.report(BackwardOffset, r.Key, "whoever reads %s from its beginning gets %d after %d", r.Key, r.Offset, last)
+					ck.report(BackwardOffset, r.Key, "reading %s from the beginning returns offset %d after %d", r.Key, r.Offset, last)
 				}
 				last = r.Offset
 			}
@@ -216,7 +216,7 @@ func (ck *checker) checkTransaction(o *Operation) {
 		case found:
 			visible = append(visible, fmt.Sprintf("%s at %v", r.Value, place))
 			if r.Offset != Unacknowledged && r.Place != place {
-				ck.report(MovedWrite, r.Value, "%s was acknowledged at %v and lies at %v (%s)", r.Value, r.Place, place, o.describe())
+				ck.report(MovedWrite, r.Value, "%s was acknowledged at %v but is at %v (%s)", r.Value, r.Place, place, o.describe())
 			}
 		case written:
 			hidden = append(hidden, fmt.Sprintf("%s at %v", r.Value, there))
@@ -235,7 +235,7 @@ func (ck *checker) checkTransaction(o *Operation) {
 			ck.report(TornRead, o.Name, "%s stays invisible, %s can be seen (%s)", list(hidden), list(visible), o.describe())
 		}
 		if len(gone) > 0 {
-			ck.report(LostWrite, o.Name, "%s is gone, %s is there (%s)", list(gone), list(visible), o.describe())
+			ck.report(LostWrite, o.Name, "%s is missing, but %s is visible (%s)", list(gone), list(visible), o.describe())
 		}
 	}
 }

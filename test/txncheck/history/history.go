@@ -150,6 +150,6 @@ func Count(operations []Operation) (c Counts) {
 }
 
 func (c Counts) String() string {
-	return fmt.Sprintf("%d transactions committed, %d aborted, %d unknown, %d of them fenced; %d values sent, %d of them copies that were committed; %d read on the way, %d visible at the end",
+	return fmt.Sprintf("%d transactions committed, %d aborted, %d unknown, %d of them fenced; %d values sent, %d of them copies that were committed; %d read during the run, %d visible at the end",
 		c.Committed, c.Aborted, c.Unknown, c.Fenced, c.Sent, c.Copies, c.Read, c.Visible)
 }

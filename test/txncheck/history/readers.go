@@ -56,7 +56,7 @@ func (ck *checker) reportPhantom(o *Operation, r Record) {
 	case !sent:
 		ck.report(UnsentValue, r.Value, "%.100q at %v, read in %s", r.Value, r.Place, o.describe())
 	case moved:
-		ck.report(MovedWrite, r.Value, "%s was read at %v in %s and lies at %v (%s)", r.Value, r.Place, o.describe(), now, s.by.describe())
+		ck.report(MovedWrite, r.Value, "%s was read at %v in %s but is now at %v (%s)", r.Value, r.Place, o.describe(), now, s.by.describe())
 	case s.by.Outcome == OK, s.by.Outcome == Unknown && !written:
 		ck.report(LostWrite, r.Value, "%s was read at %v in %s and is gone (%s)", r.Value, r.Place, o.describe(), s.by.describe())
 	default:
@@ -75,7 +75,7 @@ func (ck *checker) checkOrder() {
 				continue // checkLogs reports unsent values and duplicates
 			}
 			if before, any := last[s.by]; any && before.index > s.index {
-				ck.report(Disorder, s.by.Name, "%s at %v was sent before %s, which lies before it (%s)", r.Value, r.Place, before.record.Value, s.by.describe())
+				ck.report(Disorder, s.by.Name, "%s at %v was sent before %s, but follows it in the log (%s)", r.Value, r.Place, before.record.Value, s.by.describe())
 			}
 			last[s.by] = s
 		}
@@ -88,7 +88,7 @@ func (ck *checker) checkOrder() {
 				continue
 			}
 			if youngest != nil && s.by.End < youngest.Begin {
-				ck.report(Disorder, s.by.Name, "%s at %v (%s) lies behind %s", r.Value, r.Place, s.by.describe(), youngest.describe())
+				ck.report(Disorder, s.by.Name, "%s at %v (%s) follows the later %s", r.Value, r.Place, s.by.describe(), youngest.describe())
 			}
 			if youngest == nil || s.by.Begin > youngest.Begin {
 				youngest = s.by
