@@ -24,9 +24,9 @@ const (
 )
 
 var (
-	errValueLarge = errors.New("one of its values is too large")
-	errInside     = fmt.Errorf("more than %d replicas, configurations and the like", insideMax)
-	errNoObject   = errors.New("it does not begin with {")
+	errValueLarge = errors.New("a JSON value is too large")
+	errInside     = fmt.Errorf("more than %d nested items, such as replicas and settings", insideMax)
+	errNoObject   = errors.New("not a JSON object")
 )
 
 // Decode reads a recorded scan from JSON. It ends with an error as soon as a list is longer than scans have them, before the rest is read.
@@ -149,12 +149,12 @@ func list[T any](d *decoder, into *[]T, most int, inside func(*T) int) func() er
 			*into = nil
 			return nil
 		case t != json.Delim('['):
-			return fmt.Errorf("%v in the place of a list", t)
+			return fmt.Errorf("expected a list, found %v", t)
 		}
 		*into = []T{}
 		for d.json.More() {
 			if len(*into) == most {
-				return fmt.Errorf("a list of more than %d", most)
+				return fmt.Errorf("a list has more than %d elements", most)
 			}
 			var v T
 			d.in.next()

@@ -71,7 +71,7 @@ func TestDecodeEverything(t *testing.T) {
 func TestDecodeRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		``: io.EOF.Error(), ` `: io.EOF.Error(), `{`: io.ErrUnexpectedEOF.Error(), `{"tails":[`: io.ErrUnexpectedEOF.Error(), `{"tails":[{"topic":"a"`: io.ErrUnexpectedEOF.Error(),
-		`{"new":[`: io.ErrUnexpectedEOF.Error(), `{"tails":{}}`: "in the place of a list", `{"tails":[0]}`: "cannot unmarshal", `[]`: "does not begin", `7`: "does not begin", `{"schema":"x"}`: "cannot unmarshal", `{]`: "invalid",
+		`{"new":[`: io.ErrUnexpectedEOF.Error(), `{"tails":{}}`: "expected a list", `{"tails":[0]}`: "cannot unmarshal", `[]`: "not a JSON object", `7`: "not a JSON object", `{"schema":"x"}`: "cannot unmarshal", `{]`: "invalid",
 	} {
 		if s, err := Decode(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %+v, %v; want %s", text, s, err, want)
