@@ -52,7 +52,7 @@ var libraries = []struct {
 	{"Ruby", []string{"ruby", "karafka", "waterdrop"}, "off by default"},
 	{"Sarama", []string{"sarama"}, "off by default"},
 	{"franz-go", []string{"kgo", "franz"}, "on by default"},
-	{"AWS Lambda and other functions", []string{"lambda", "faas"}, "that of the library"},
+	{"AWS Lambda and other functions", []string{"lambda", "faas"}, "determined by the client library"},
 	{"Java", []string{"apache-kafka-java", "java"}, "on by default since 3.0.1, 3.1.1 and 3.2"},
 	{"librdkafka", []string{"librdkafka", "rdkafka"}, "off by default"},
 }
