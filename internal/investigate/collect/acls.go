@@ -25,7 +25,7 @@ const permissionACLs = "DESCRIBE on Cluster"
 
 var sourceACLs = source{
 	name:        evidence.SourceACLs,
-	what:        "who may write to the topics under suspicion",
+	what:        "the principals that may write to the suspect topics",
 	permissions: permissionACLs,
 	run:         runACLs,
 	most:        func(*step) (int64, int64) { return aclTopicsMax, aclTopicsMax * aclAnswerBytes / 16 },
@@ -54,7 +54,7 @@ func runACLs(ctx context.Context, s *step) error {
 		s.ok()
 		out.Topics = append(out.Topics, topic)
 		if left := addACLs(out, resp); left > 0 {
-			s.leftOut(fmt.Sprintf("%d access rules of %s were not kept", left, topic))
+			s.leftOut(fmt.Sprintf("%d ACLs of %s were omitted", left, topic))
 		}
 	}
 	if len(out.Topics) > 0 {

@@ -17,7 +17,7 @@ const (
 
 var sourceAPIVersions = source{
 	name: evidence.SourceAPIVersions, always: true, level0: true,
-	what: "which APIs each broker offers: vendor and version", permissions: "none",
+	what: "the APIs that each broker supports, to detect its vendor and version", permissions: "none",
 	run: askAPIVersions,
 	most: func(s *step) (int64, int64) {
 		n := int64(len(s.scan.Brokers))

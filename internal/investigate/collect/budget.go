@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	errBytes    = errors.New("the budget of bytes is used up")
-	errRequests = errors.New("the budget of requests is used up")
+	errBytes    = errors.New("the scan's byte budget is used up")
+	errRequests = errors.New("the scan's request budget is used up")
 )
 
 // budget is what a scan may still read and ask. A request reserves the most that its answer can be before it is sent; what was

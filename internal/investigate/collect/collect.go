@@ -227,7 +227,7 @@ func (o *Options) complete() error {
 	for _, list := range [][]string{o.Only, o.Skip} {
 		for _, name := range list {
 			if !isSource(name) {
-				return fmt.Errorf("no source is called %q: there are %v", name, SourceNames())
+				return fmt.Errorf("unknown source %q; valid sources are %v", name, SourceNames())
 			}
 		}
 	}

@@ -395,7 +395,7 @@ func TestGarbage(t *testing.T) {
 			}()
 			_, err = Scan(context.Background(), Options{Bootstrap: []string{l.Addr().String()}, Timeout: time.Second})
 			var connect *ErrConnect
-			if !errors.As(err, &connect) || !strings.Contains(err.Error(), "KRaft controller's, a TLS or an HTTP port?") {
+			if !errors.As(err, &connect) || !strings.Contains(err.Error(), "KRaft controller, TLS or HTTP port?") {
 				t.Errorf("got %v", err)
 			}
 		})

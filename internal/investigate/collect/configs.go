@@ -149,7 +149,7 @@ func (s *step) keepTopicConfig(topics map[string]*evidence.Topic, r *kmsg.Descri
 	t := topics[r.ResourceName]
 	switch {
 	case err == nil && t == nil:
-		err = errors.New("an answer about a topic that was not asked for")
+		err = errors.New("the response contains a topic that was not requested")
 	case err == nil:
 		s.write(func(*evidence.Scan) { t.Configs = configValues(r.Configs, topicKeys) })
 		s.ok()

@@ -30,7 +30,7 @@ var sourceCounter = source{
 	name:        evidence.SourceCounter,
 	level0:      true,
 	twice:       true,
-	what:        "the producer-id counter of each broker; each probe burns one id and leaves no state",
+	what:        "the producer id counter of each broker; each probe uses up one id and leaves no state",
 	permissions: "IDEMPOTENT_WRITE on Cluster, or WRITE on any topic",
 	run:         askCounter,
 	most: func(s *step) (int64, int64) {
@@ -85,7 +85,7 @@ func (s *step) probe(ctx context.Context, broker int32, calibration bool) bool {
 			err = coded(resp.ErrorCode)
 		}
 		if err == nil && resp.ProducerID < 0 {
-			err = errors.New("a producer id below 0")
+			err = errors.New("the broker returned a negative producer id")
 		}
 		if err == nil {
 			out.PID, out.Epoch = resp.ProducerID, resp.ProducerEpoch
@@ -128,13 +128,13 @@ func idModel(vendor evidence.Vendor, probes []evidence.CounterProbe) (evidence.I
 		ids := byBroker[id]
 		for i := 1; i < len(ids); i++ {
 			if step := ids[i] - ids[i-1]; step <= 0 || step > idsLeap {
-				return evidence.IDsRandom, fmt.Sprintf("broker %d gave %d, then %d", id, ids[i-1], ids[i])
+				return evidence.IDsRandom, fmt.Sprintf("broker %d returned id %d, then %d", id, ids[i-1], ids[i])
 			}
 		}
 	}
 	switch {
 	case len(order) == 0 || len(byBroker[order[0]]) < 2:
-		return evidence.IDsUnknown, "too few ids were given to tell"
+		return evidence.IDsUnknown, "too few producer ids were returned to detect a pattern"
 	case len(order) == 1:
 		return idModelOfOne(vendor, order[0])
 	}
@@ -142,25 +142,25 @@ func idModel(vendor evidence.Vendor, probes []evidence.CounterProbe) (evidence.I
 	for _, a := range first {
 		for _, b := range second {
 			if a/idsBlock == b/idsBlock {
-				return evidence.IDsGlobal, fmt.Sprintf("brokers %d and %d gave %d and %d, out of one block", order[0], order[1], a, b)
+				return evidence.IDsGlobal, fmt.Sprintf("brokers %d and %d returned ids %d and %d, from the same block", order[0], order[1], a, b)
 			}
 		}
 	}
 	last := first[len(first)-1]
 	if len(first) > calibrationProbes && last > second[len(second)-1] && first[calibrationProbes-1] < second[0] && vendor != evidence.VendorKafka {
-		return evidence.IDsGlobal, fmt.Sprintf("ids rose from broker to broker, and back on broker %d rose on", order[0])
+		return evidence.IDsGlobal, fmt.Sprintf("ids increased from broker to broker, and again on returning to broker %d", order[0])
 	}
-	return evidence.IDsInBlocks, fmt.Sprintf("broker %d gives from the block of %d, broker %d from that of %d", order[0], last/idsBlock*idsBlock, order[1], second[0]/idsBlock*idsBlock)
+	return evidence.IDsInBlocks, fmt.Sprintf("broker %d assigns ids from the block at %d, and broker %d from the block at %d", order[0], last/idsBlock*idsBlock, order[1], second[0]/idsBlock*idsBlock)
 }
 
 // idModelOfOne decides by vendor where a single broker answers: one broker's ids look alike in both models.
 func idModelOfOne(vendor evidence.Vendor, broker int32) (evidence.IDModel, string) {
-	why := fmt.Sprintf("ids of broker %d ascend, and that is how %s does it", broker, vendor)
+	why := fmt.Sprintf("the ids of broker %d increase, as expected for %s", broker, vendor)
 	switch vendor {
 	case evidence.VendorRedpanda, evidence.VendorWarpStream:
 		return evidence.IDsGlobal, why
 	case evidence.VendorKafka, evidence.VendorAutoMQ, evidence.VendorOttla:
 		return evidence.IDsInBlocks, why
 	}
-	return evidence.IDsInBlocks, fmt.Sprintf("ids of broker %d ascend; taken for Kafka's blocks", broker)
+	return evidence.IDsInBlocks, fmt.Sprintf("the ids of broker %d increase; assuming that they come in blocks, as in Kafka", broker)
 }

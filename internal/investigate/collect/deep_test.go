@@ -349,7 +349,7 @@ func TestSetsOfWhatGrows(t *testing.T) {
 	write(t, c, "leak", 0, leak(1000, 60, now-100_000, 1000)...)
 	sets := s.step(&sourceSets)
 	sets.runRound(t.Context(), 0)
-	if line := sets.ledger(); !slices.Equal(asked(), []string{"leak-1"}) || line.State != evidence.Partly || !strings.Contains(line.Why, "1 partitions have grown") {
+	if line := sets.ledger(); !slices.Equal(asked(), []string{"leak-1"}) || line.State != evidence.Partly || !strings.Contains(line.Why, "1 partitions may have grown") {
 		t.Errorf("asked %v, %+v", asked(), line)
 	}
 }

@@ -31,7 +31,7 @@ const (
 
 var sourceFingerprint = source{
 	name:        evidence.SourceFingerprint,
-	what:        "some batches of each topic under suspicion: header keys, shape of keys and values, schema id; values only of headers that name who sent the record",
+	what:        "a few batches of each suspect topic: header keys, the format of keys and values, the schema id, and the values of headers that identify the sender",
 	permissions: permissionRead,
 	run:         runFingerprint,
 	most:        func(*step) (int64, int64) { return fingerprintTopics * 2, fingerprintTopics * 2 * wholeBatch },
@@ -114,7 +114,7 @@ func fingerprintOf(records []byte, samples bool) (*evidence.Fingerprint, error) 
 		rest = rest[b.Size():]
 	}
 	if chosen == nil {
-		return nil, errors.New("no whole batch of an idempotent producer in what was fetched")
+		return nil, errors.New("the fetched data contains no complete batch from an idempotent producer")
 	}
 	if _, err := batch.Parse(chosen); err != nil {
 		return nil, err

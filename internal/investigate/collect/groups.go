@@ -31,7 +31,7 @@ const permissionGroups = "DESCRIBE on Group"
 
 var sourceGroups = source{
 	name:        evidence.SourceGroups,
-	what:        "who reads: client ids and addresses of the members of consumer groups",
+	what:        "the client ids and addresses of the members of consumer groups",
 	permissions: permissionGroups,
 	run:         runGroups,
 	most: func(s *step) (int64, int64) {
@@ -91,7 +91,7 @@ func runGroups(ctx context.Context, s *step) error {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Address, b.Address))
 	})
 	if out.LeftOut > 0 {
-		s.leftOut(fmt.Sprintf("%d groups, or members of groups", out.LeftOut))
+		s.leftOut(fmt.Sprintf("%d groups or group members were omitted", out.LeftOut))
 	}
 	s.write(func(scan *evidence.Scan) { scan.Groups = out })
 	return nil

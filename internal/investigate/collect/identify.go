@@ -137,11 +137,11 @@ func nameVersion(scan *evidence.Scan, r versionRange) {
 	c := &scan.Cluster
 	c.VersionLeast, c.VersionMost = "", ""
 	if r.met < 0 {
-		c.VersionMost, c.VersionWhy = "0.10", "no InitProducerId"
+		c.VersionMost, c.VersionWhy = "0.10", "does not support InitProducerId"
 		return
 	}
 	shown := releases[r.met]
-	why := fmt.Sprintf("offers %s version %d", shown.key.Name(), shown.version)
+	why := fmt.Sprintf("supports %s version %d", shown.key.Name(), shown.version)
 	if r.most+1 < len(releases) {
 		next := releases[r.most+1]
 		why += fmt.Sprintf(", not %s version %d of Kafka %s", next.key.Name(), next.version, next.name)
@@ -151,10 +151,10 @@ func nameVersion(scan *evidence.Scan, r versionRange) {
 		switch {
 		case known && r.least < border && r.most >= border:
 			r.least = border
-			why += "; knows producer.id.expiration.ms"
+			why += "; has the setting producer.id.expiration.ms"
 		case !known && r.most >= border && r.least < border:
 			r.most = border - 1
-			why += "; does not know producer.id.expiration.ms"
+			why += "; lacks the setting producer.id.expiration.ms"
 		}
 	}
 	if r.least >= 0 {
@@ -165,9 +165,9 @@ func nameVersion(scan *evidence.Scan, r versionRange) {
 	}
 	switch {
 	case r.odd != "":
-		why += "; offers " + r.odd
+		why += "; supports " + r.odd
 	case r.least < r.most-1:
-		why += "; the brokers are of different versions"
+		why += "; the brokers run different versions"
 	}
 	c.VersionWhy = why
 }
@@ -195,24 +195,24 @@ func vendorOf(scan *evidence.Scan, apis map[int16]int16, odd string) (evidence.V
 	}
 	for k := range apis {
 		if k >= automqLeast && k <= automqMost {
-			return evidence.VendorAutoMQ, fmt.Sprintf("offers API %d, which AutoMQ added", k)
+			return evidence.VendorAutoMQ, fmt.Sprintf("supports API %d, which AutoMQ added", k)
 		}
 	}
 	switch {
 	case offers(kmsg.DescribeProducers) && offers(kmsg.ListTransactions) && !offers(kmsg.AddPartitionsToTxn):
-		return evidence.VendorOttla, "describes producers but has no transactions"
+		return evidence.VendorOttla, "supports DescribeProducers but not transactions"
 	case offers(kmsg.AddPartitionsToTxn) && !offers(kmsg.ElectLeaders) && !offers(kmsg.AlterReplicaLogDirs) &&
 		offers(kmsg.IncrementalAlterConfigs) && offers(kmsg.DescribeLogDirs):
-		return evidence.VendorRedpanda, "has transactions but neither ElectLeaders nor AlterReplicaLogDirs"
+		return evidence.VendorRedpanda, "supports transactions but neither ElectLeaders nor AlterReplicaLogDirs"
 	case id == "kfake":
 		return evidence.VendorKfake, "the cluster id is kfake"
 	case offers(kmsg.IncrementalAlterConfigs) && (!offers(kmsg.AlterReplicaLogDirs) || !offers(kmsg.ElectLeaders) || !offers(kmsg.AddPartitionsToTxn)),
 		apis[int16(kmsg.Metadata)] >= metadataKRaft && (!offers(kmsg.DescribeQuorum) || !offers(kmsg.CreateDelegationToken)):
-		return evidence.VendorUnknown, "lacks APIs that every Apache Kafka of its age offers"
+		return evidence.VendorUnknown, "lacks APIs that the corresponding version of Apache Kafka supports"
 	case odd != "":
-		return evidence.VendorUnknown, "offers " + odd
+		return evidence.VendorUnknown, "supports " + odd
 	}
-	return evidence.VendorKafka, "offers all that Apache Kafka of its age does, and nothing that others added"
+	return evidence.VendorKafka, "supports the APIs of Apache Kafka, and no vendor extensions"
 }
 
 // metadataKRaft is the version of Metadata that came with Kafka 4.0, of which all brokers have KRaft.

@@ -30,8 +30,8 @@ const (
 
 var sourceLogs = source{
 	name:        evidence.SourceLogs,
-	what:        "which clients asked for producer ids, by the request and authorizer logs that were given",
-	permissions: "none of Kafka's: read access to the files",
+	what:        "the clients that requested producer ids, from the given request and authorizer logs",
+	permissions: "no ACL, only read access to the files",
 	run:         runLogs,
 }
 
@@ -51,7 +51,7 @@ func runLogs(ctx context.Context, s *step) error {
 		case err != nil:
 			s.trouble(err, "")
 		case lines == 0:
-			s.trouble(fmt.Errorf("%s: none of its lines is of a request or an authorizer", filepath.Base(name)), "")
+			s.trouble(fmt.Errorf("%s: not a request log or an authorizer log", filepath.Base(name)), "")
 		default:
 			s.ok()
 		}
@@ -60,14 +60,14 @@ func runLogs(ctx context.Context, s *step) error {
 		}
 	}
 	if c.long > 0 {
-		s.leftOut(fmt.Sprintf("%d lines longer than %d bytes", c.long, logLineMax))
+		s.leftOut(fmt.Sprintf("%d lines longer than %d bytes were skipped", c.long, logLineMax))
 	}
 	if c.unclear > 0 {
-		s.leftOut(fmt.Sprintf("the times of %d lines whose dates have two meanings, as 01/02/2026 has", c.unclear))
+		s.leftOut(fmt.Sprintf("the times of %d lines are unknown, because dates such as 01/02/2026 are ambiguous", c.unclear))
 	}
 	found, left := c.attributions()
 	if left > 0 {
-		s.leftOut(fmt.Sprintf("%d clients with few requests", left))
+		s.leftOut(fmt.Sprintf("%d clients with few requests were omitted", left))
 	}
 	s.write(func(scan *evidence.Scan) { scan.Attributions = append(scan.Attributions, found...) })
 	return nil

@@ -17,7 +17,7 @@ import (
 
 var sourceMetadata = source{
 	name: evidence.SourceMetadata, always: true,
-	what: "all topics and partitions, their leaders and replicas; once more before the second readings", permissions: "DESCRIBE on the topics; others are not listed",
+	what: "all topics and partitions, with their leaders and replicas; refreshed before the second reading", permissions: "DESCRIBE on the topics; others are not listed",
 	run:  askMetadata,
 	most: func(s *step) (int64, int64) { return 2, 2 * (1<<10 + 64*int64(len(s.scan.Partitions))) },
 }
@@ -53,7 +53,7 @@ func (s *step) readTopics(ctx context.Context, names []string) (*kmsg.MetadataRe
 			req.Topics = append(req.Topics, t)
 		}
 	}
-	err := errors.New("no broker answers")
+	err := errors.New("no broker responds")
 	for _, broker := range s.answering() {
 		var resp *kmsg.MetadataResponse
 		if resp, err = req.RequestWith(ctx, s.at(broker, min(answerMax, s.budget.left()))); err == nil {
@@ -173,7 +173,7 @@ func (s *step) renewTopics(resp *kmsg.MetadataResponse, only ...string) {
 		}
 	})
 	if appeared > 0 {
-		s.leftOut(fmt.Sprintf("%d topics appeared during the scan and were not looked at", appeared))
+		s.leftOut(fmt.Sprintf("%d topics appeared during the scan and were skipped", appeared))
 	}
 }
 
@@ -207,10 +207,10 @@ func (s *step) keepTopics(resp *kmsg.MetadataResponse) {
 		}
 	})
 	if topicsLeftOut > 0 {
-		s.leftOut(fmt.Sprintf("%d topics above the limit of %d", topicsLeftOut, evidence.TopicsMax))
+		s.leftOut(fmt.Sprintf("%d topics above the limit of %d were skipped", topicsLeftOut, evidence.TopicsMax))
 	}
 	if n := s.scan.PartitionsLeftOut; n > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions above the limits", n))
+		s.leftOut(fmt.Sprintf("%d partitions above the limits were skipped", n))
 	}
 	if offline > 0 {
 		s.leftOut(fmt.Sprintf("%d partitions have no leader", offline))

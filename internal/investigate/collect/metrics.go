@@ -30,7 +30,7 @@ const (
 var sourceMetrics = source{
 	name:        evidence.SourceMetrics,
 	what:        "heap and producer counts from the metrics endpoints that were given",
-	permissions: "none of Kafka's: HTTP GET on the endpoints",
+	permissions: "no ACL, only HTTP GET on the endpoints",
 	run:         runMetrics,
 	most: func(s *step) (int64, int64) {
 		n := int64(len(s.o.MetricsURLs))
@@ -39,7 +39,7 @@ var sourceMetrics = source{
 }
 
 func runMetrics(ctx context.Context, s *step) error {
-	urls := s.given(s.o.MetricsURLs, metricsURLsMax, "no URL of a metrics endpoint was given", "%d endpoints were not asked")
+	urls := s.given(s.o.MetricsURLs, metricsURLsMax, "no URL of a metrics endpoint was given", "%d endpoints were skipped")
 	if len(urls) == 0 {
 		return nil
 	}
@@ -73,7 +73,7 @@ func runMetrics(ctx context.Context, s *step) error {
 	}
 	found, left := named.Attributions(metricClientsMax)
 	if left > 0 {
-		s.leftOut(fmt.Sprintf("%d clients that metrics name", left))
+		s.leftOut(fmt.Sprintf("%d clients in the metrics were omitted", left))
 	}
 	s.write(func(scan *evidence.Scan) { scan.Attributions = append(scan.Attributions, found...) })
 	return nil
@@ -102,7 +102,7 @@ func (s *step) scrape(ctx context.Context, client *http.Client, address string, 
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return evidence.BrokerMetrics{}, fmt.Errorf("%s: answered %s", shown, resp.Status)
+		return evidence.BrokerMetrics{}, fmt.Errorf("%s: HTTP status %s", shown, resp.Status)
 	}
 	body := &io.LimitedReader{R: resp.Body, N: min(metricsBodyMax, s.budget.left())}
 	m := evidence.BrokerMetrics{Broker: s.brokerAt(address), URL: shown, At: s.now().UTC()}
@@ -114,9 +114,9 @@ func (s *step) scrape(ctx context.Context, client *http.Client, address string, 
 	case err != nil:
 		return m, fmt.Errorf("%s: %w", shown, err)
 	case len(m.Values) == 0 && who.seen == 0:
-		return m, fmt.Errorf("%s: none of its series is about heap, producers or clients", shown)
+		return m, fmt.Errorf("%s: found no metrics about the heap, producers or clients", shown)
 	case body.N == 0:
-		s.leftOut(shown + " was not read to its end")
+		s.leftOut(shown + " was only partly read")
 	}
 	return m, nil
 }

@@ -94,7 +94,7 @@ func (s *step) askFirstTimes(ctx context.Context, full []*evidence.Partition) {
 		}
 	}
 	if len(leftOut) > 0 {
-		s.leftOut(fmt.Sprintf("%d topics were not asked for their oldest record", len(leftOut)))
+		s.leftOut(fmt.Sprintf("the oldest record of %d topics was not looked up", len(leftOut)))
 	}
 	s.askAt(ctx, work, 1, func(p *evidence.Partition, offset, timestamp int64) {
 		if t := topics[p.Topic]; offset >= 0 && timestamp > 0 && (t.FirstTime == 0 || timestamp < t.FirstTime) {

@@ -61,7 +61,7 @@ func (s *step) openOn(ctx context.Context, broker int32) ([]evidence.OpenTransac
 		describe.TransactionalIDs = append(describe.TransactionalIDs, t.TransactionalID)
 	}
 	if left := len(listed.TransactionStates) - openDescribedMax; left > 0 {
-		s.leftOut(fmt.Sprintf("%d running transactions of broker %d were not looked at", left, broker))
+		s.leftOut(fmt.Sprintf("%d open transactions of broker %d were not inspected", left, broker))
 	}
 	described, err := describe.RequestWith(ctx, s.at(broker, int64(len(describe.TransactionalIDs))*openBytes))
 	if err != nil {

@@ -21,7 +21,7 @@ const (
 
 var sourceRegistry = source{
 	name:        evidence.SourceRegistry,
-	what:        "who makes producers, if the broker is Ottla",
+	what:        "the clients that create producers, if the broker is Ottla",
 	permissions: permissionRegistry,
 	twice:       true,
 	run:         runRegistry,
@@ -34,12 +34,12 @@ var sourceRegistry = source{
 func runRegistry(ctx context.Context, s *step) error {
 	brokers := s.answering()
 	if s.scan.Cluster.Vendor != evidence.VendorOttla || len(brokers) == 0 {
-		s.skip("only Ottla knows who made its producers")
+		s.skip("only Ottla tracks which clients create producers")
 		return nil
 	}
 	report, err := registry.Ask(ctx, s.at(brokers[0], registryResponseBytes), registry.Question{Top: registryClientsMax})
 	if errors.Is(err, registry.ErrUnsupported) {
-		s.skip("this version of Ottla does not know who made its producers")
+		s.skip("this version of Ottla does not track which clients create producers")
 		return nil
 	} else if err != nil {
 		s.trouble(err, permissionRegistry)

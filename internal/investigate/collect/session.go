@@ -49,14 +49,14 @@ const (
 )
 
 var (
-	errTimeMax = errors.New("the time for the whole scan is over")
-	errSilent  = errors.New("the broker did not answer before, so it was not asked again")
+	errTimeMax = errors.New("the scan reached its time limit")
+	errSilent  = errors.New("skipped, because the broker did not respond to an earlier request")
 )
 
 // errUnsupported: the broker does not offer the API.
 type errUnsupported struct{ api string }
 
-func (e errUnsupported) Error() string { return "the broker does not offer " + e.api }
+func (e errUnsupported) Error() string { return "the broker does not support " + e.api }
 
 // session is one scan's way to the cluster: the client, the budget, and what is known of each broker's manners.
 type session struct {
@@ -182,7 +182,7 @@ func firstAnswer(err error) string {
 	if !strange {
 		return plain(err)
 	}
-	return plain(err) + " (or is this a KRaft controller's, a TLS or an HTTP port?)"
+	return plain(err) + " (is this a KRaft controller, TLS or HTTP port?)"
 }
 
 // notKafka are words of kgo's errors on answers that are not Kafka's; kgo exports no names for them.
@@ -206,7 +206,7 @@ func (s *session) learnBrokers(ctx context.Context) error {
 		return err
 	}
 	if len(resp.Brokers) == 0 {
-		return errors.New("the cluster names no brokers")
+		return errors.New("the cluster metadata lists no brokers")
 	}
 	for i := range resp.Brokers {
 		b := &resp.Brokers[i]
@@ -381,9 +381,9 @@ func (s *session) unreachable() error {
 		why = b.Error
 	}
 	if slices.Contains(names, s.seed) {
-		return fmt.Errorf("%s answers, but not what it is asked: %s", s.seed, why)
+		return fmt.Errorf("%s is reachable, but requests to it fail: %s", s.seed, why)
 	}
-	return fmt.Errorf("%s answers, but the cluster advertises %s, which cannot be reached from here: %s: set the brokers' advertised.listeners to addresses that clients can reach",
+	return fmt.Errorf("%s responds, but the cluster advertises %s, which cannot be reached from here: %s; set the brokers' advertised.listeners to addresses that clients can reach",
 		s.seed, strings.Join(names, ", "), why)
 }
 
@@ -445,7 +445,7 @@ func perBroker[T any](ctx context.Context, s *step, work map[int32][]T, f func(c
 			defer func() { <-room }()
 			for i, item := range items {
 				if ctx.Err() != nil {
-					s.trouble(fmt.Errorf("broker %d: %d not asked: %w", broker, len(items)-i, context.Cause(ctx)), "")
+					s.trouble(fmt.Errorf("broker %d: %d requests were not sent: %w", broker, len(items)-i, context.Cause(ctx)), "")
 					return
 				}
 				f(ctx, broker, item)
@@ -492,7 +492,7 @@ const tooOld = "the broker has already indicated it will not know how to handle 
 const Interrupted = "interrupted"
 
 // noAnswer is the reason of requests that a broker did not answer within their time.
-const noAnswer = "no answer in time"
+const noAnswer = "no response in time"
 
 // plain is an error in few words, without what says nothing to an administrator.
 func plain(err error) string {
@@ -504,9 +504,9 @@ func plain(err error) string {
 	}
 	text := err.Error()
 	if cut, ok := strings.CutSuffix(text, io.ErrUnexpectedEOF.Error()); ok {
-		text = cut + "it ended in the middle"
+		text = cut + "the data ended unexpectedly"
 	} else if cut, ok := strings.CutSuffix(text, io.EOF.Error()); ok {
-		text = cut + "it was closed"
+		text = cut + "the connection was closed"
 	}
 	const most = 300
 	if len(text) > most {

@@ -27,7 +27,7 @@ const (
 
 var sourceSets = source{
 	name:        evidence.SourceSets,
-	what:        "the live producers of partitions that cannot have many, counted: the exact state",
+	what:        "the exact number of producer entries, in partitions that cannot have many",
 	permissions: permissionRead,
 	run:         runSets,
 	most: func(s *step) (int64, int64) {
@@ -82,13 +82,13 @@ func (s *step) setsWanted() []*evidence.Partition {
 		}
 	}
 	if tooLarge > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions may have more than %d producers and were not asked", tooLarge, s.o.SetMax))
+		s.leftOut(fmt.Sprintf("%d partitions may have more than %d producers and were skipped", tooLarge, s.o.SetMax))
 	}
 	if unknown > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions whose offsets are not known were not asked", unknown))
+		s.leftOut(fmt.Sprintf("%d partitions were skipped because their offsets are unknown", unknown))
 	}
 	if n := len(parts) - len(out); n > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions were not asked: at most %d are, with %d producers together", n, setsMax, setsTotalMax))
+		s.leftOut(fmt.Sprintf("%d partitions were skipped; the limit is %d partitions with %d producers in total", n, setsMax, setsTotalMax))
 	}
 	return out
 }
@@ -112,7 +112,7 @@ func (s *step) stillSmall(ctx context.Context, parts []*evidence.Partition) []*e
 		}
 	})
 	if grown > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions have grown above %d producers during the scan and were not asked", grown, s.o.SetMax))
+		s.leftOut(fmt.Sprintf("%d partitions may have grown above %d producers during the scan and were skipped", grown, s.o.SetMax))
 	}
 	return out
 }

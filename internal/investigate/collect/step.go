@@ -233,7 +233,7 @@ func (s *step) ledger() evidence.Source {
 	default: // nothing was asked: there was nothing to ask for, or the budget said no
 		line.State = evidence.Skipped
 		if len(why) == 0 {
-			why = []string{"there was nothing to ask"}
+			why = []string{"there was nothing to request"}
 		}
 	}
 	if len(line.Errors) > 0 && len(why) > 0 {
@@ -244,7 +244,7 @@ func (s *step) ledger() evidence.Source {
 }
 
 var stateWords = map[evidence.State]string{
-	evidence.Denied: "denied", evidence.Failed: "not answered", evidence.Unsupported: "not supported", evidence.Skipped: "not asked",
+	evidence.Denied: "denied", evidence.Failed: "failed", evidence.Unsupported: "not supported", evidence.Skipped: "skipped",
 }
 
-var errNothing = errors.New("an answer without what was asked for")
+var errNothing = errors.New("the response lacks the requested data")

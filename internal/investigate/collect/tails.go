@@ -178,7 +178,7 @@ func (r *tailsRun) second(ctx context.Context) {
 		}
 	}
 	if left > 0 {
-		r.leftOut(fmt.Sprintf("%d partitions were not read a second time, because of the limit of bytes", left))
+		r.leftOut(fmt.Sprintf("%d partitions were not read a second time, because of the byte limit", left))
 	}
 }
 
@@ -225,7 +225,7 @@ func (r *tailsRun) secondChoice(ends map[*evidence.Partition]mark) []*evidence.P
 	}
 	ofSuspects, left := choose(ofSuspects, tailsOfSuspectMax)
 	if left > 0 {
-		r.leftOut(fmt.Sprintf("%d partitions of the suspects were not sampled again", left))
+		r.leftOut(fmt.Sprintf("%d partitions of the suspect topics were not sampled again", left))
 	}
 	others, _ = choose(others, tailsOfTopicMax)
 	return append(ofSuspects, others...)
@@ -338,7 +338,7 @@ func (r *tailsRun) keep() {
 	r.write(func(scan *evidence.Scan) {
 		if left := len(scan.Tails) + len(parts) - evidence.TailsMax; left > 0 {
 			parts = parts[:len(parts)-left]
-			r.leftOut(fmt.Sprintf("%d partitions that were read are above the limit of %d", left, evidence.TailsMax))
+			r.leftOut(fmt.Sprintf("the samples of %d partitions were dropped, because the limit is %d", left, evidence.TailsMax))
 		}
 		for _, p := range parts {
 			t := r.mu.got[p].take(min(r.mu.room, tailProducersMax))

@@ -90,7 +90,7 @@ func runTransactions(ctx context.Context, s *step) error {
 	}
 	if out.Listed == 0 && len(transactional) > 0 {
 		s.lacks(permissionTransactions)
-		s.leftOut(fmt.Sprintf("no broker named a transactional id of %d transactional producers: brokers leave out, without a word, those that may not be described", len(transactional)))
+		s.leftOut(fmt.Sprintf("no transactional id was listed for %d transactional producers; brokers silently omit ids without the DESCRIBE permission", len(transactional)))
 	}
 	if len(transactional) > 0 {
 		out.Open = s.openTransactions(ctx)
