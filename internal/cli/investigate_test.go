@@ -389,9 +389,9 @@ func TestReplayWithALog(t *testing.T) {
 		}
 	}
 	file := write(t, "kafka-request.log", log.String())
-	want := "CONFIRMED  client id invoice-mailer: asked for 50 producer ids "
+	want := "CONFIRMED  client id invoice-mailer: requested 50 producer ids "
 	_, out, errs := command(t, nil, "investigate", "--replay", recorded, "--logs", file, "--width", "1000", "-v")
-	if !strings.Contains(out, want) || strings.Contains(out, "client ids and addresses of the producers are not known") {
+	if !strings.Contains(out, want) || strings.Contains(out, "client ids and addresses of the producers are unknown") {
 		t.Errorf("%d ids, no %q in %s%s", n, want, out, errs)
 	}
 }

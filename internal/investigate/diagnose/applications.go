@@ -149,16 +149,16 @@ func (b *application) leaks(part float64) bool {
 func (b *application) why(part float64) string {
 	var did []string
 	if b.inits > 0 {
-		did = append(did, "asked for "+phrase.Plural(float64(b.inits), "producer id", "producer ids"))
+		did = append(did, "requested "+phrase.Plural(float64(b.inits), "producer id", "producer ids"))
 	}
 	if b.produces > 0 {
 		did = append(did, "produced "+phrase.Plural(float64(b.produces), "time", "times"))
 	}
 	if b.early > 0 {
-		did = append(did, "sent "+phrase.Plural(float64(b.early), "request", "requests")+" right after it had connected")
+		did = append(did, "sent "+phrase.Plural(float64(b.early), "request", "requests")+" right after connecting")
 	}
 	if b.clientIDs >= idsMany || b.clientIDs > 1 && b.library != "" {
-		did = append(did, fmt.Sprintf("went by %s client ids", phrase.Exact(float64(b.clientIDs))))
+		did = append(did, fmt.Sprintf("used %s client ids", phrase.Exact(float64(b.clientIDs))))
 	}
 	if b.connections > 0 {
 		did = append(did, "held "+phrase.Plural(float64(b.connections), "connection", "connections"))
@@ -169,9 +169,9 @@ func (b *application) why(part float64) string {
 	}
 	switch {
 	case b.waiting > 0:
-		s += fmt.Sprintf(" (%s of all such requests there, and no client got as far as to write)", phrase.Percent(part))
+		s += fmt.Sprintf(" (%s of all such requests; no client managed to write)", phrase.Percent(part))
 	case b.births() > 0:
-		s += fmt.Sprintf(" (%s of all new producers there)", phrase.Percent(part))
+		s += fmt.Sprintf(" (%s of all new producers seen)", phrase.Percent(part))
 	}
 	for _, w := range []struct {
 		before, what string
@@ -181,9 +181,9 @@ func (b *application) why(part float64) string {
 			s += ", " + w.before + " " + shortList(w.names)
 		}
 	}
-	s += "; by " + shortList(b.from)
+	s += "; found in " + shortList(b.from)
 	if b.library != "" {
-		s += fmt.Sprintf(". Its client id %s is the default of the %s and names nobody: no quota can hold it by that", b.ids, b.library)
+		s += fmt.Sprintf(". Its client id %s is the default of the %s, so a quota on that id would also affect other applications", b.ids, b.library)
 	}
 	return s
 }
@@ -282,7 +282,7 @@ func (f *findings) logsShowLeak(h *Horseman) bool {
 			continue
 		}
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("%s %s asked for %s producer ids", b.what, b.name, phrase.Exact(float64(b.inits)))
+		h.Sentence = fmt.Sprintf("%s %s requested %s producer ids", b.what, b.name, phrase.Exact(float64(b.inits)))
 		if b.usesOnce() {
 			h.Sentence += fmt.Sprintf(" and wrote %s", phrase.Plural(float64(b.produces), "time", "times"))
 		}

@@ -21,17 +21,17 @@ func TestApplications(t *testing.T) {
 		{"one client id at three brokers and many addresses", []evidence.Attribution{
 			orders, {From: healthy, ClientID: "invoice-mailer", Address: "10.0.0.7", Inits: 900, Produces: 900, Software: "librdkafka 2.16.0"},
 			{From: "log broker2.log", ClientID: "invoice-mailer", Address: "10.0.0.9", Inits: 80, Produces: 85}, {From: "log broker3.log", ClientID: "invoice-mailer", Address: "10.0.0.10", Inits: 20, Produces: 15},
-		}, "client id invoice-mailer LIKELY", "asked for 1,000 producer ids and produced 1,000 times (100 % of all new producers there), from 10.0.0.7, 10.0.0.9 and 1 more, with librdkafka 2.16.0; by log broker1.log, log broker2.log and 1 more"},
+		}, "client id invoice-mailer LIKELY", "requested 1,000 producer ids and produced 1,000 times (100 % of all new producers seen), from 10.0.0.7, 10.0.0.9 and 1 more, with librdkafka 2.16.0; found in log broker1.log, log broker2.log and 1 more"},
 		{"the default name of a library", []evidence.Attribution{
 			orders, {From: healthy, ClientID: "producer-*", ClientIDs: 3100, Principal: "User:ANONYMOUS", Address: "10.0.0.7", Topic: "audit", Inits: 3100, Produces: 3100},
-		}, "address 10.0.0.7 CONFIRMED", "Its client id producer-* is the default of the Java client and names nobody: no quota can hold it by that"},
+		}, "address 10.0.0.7 CONFIRMED", "Its client id producer-* is the default of the Java client, so a quota on that id would also affect other applications"},
 		{"the default name, and a login", []evidence.Attribution{{From: healthy, ClientID: "rdkafka", Principal: "User:mailer", Address: "10.0.0.7", Inits: 10, Produces: 10}}, "principal User:mailer LIKELY", "rdkafka"},
 		{"instances of one application that started once", []evidence.Attribution{{From: healthy, ClientID: "pod-*", ClientIDs: 12, Inits: 12, Produces: 9000}}, "", ""},
-		{"metrics with a client id for each producer", []evidence.Attribution{{From: "metrics of x", ClientID: "job-*", ClientIDs: 800}, {From: "metrics of x", ClientID: "order-service"}}, "client id job-* LIKELY", "went by 800 client ids"},
-		{"a few requests of a heap dump", []evidence.Attribution{{From: "heap dump x", ClientID: "a", Early: 2, Produces: 2}}, "client id a POSSIBLE", "right after it had connected"},
+		{"metrics with a client id for each producer", []evidence.Attribution{{From: "metrics of x", ClientID: "job-*", ClientIDs: 800}, {From: "metrics of x", ClientID: "order-service"}}, "client id job-* LIKELY", "used 800 client ids"},
+		{"a few requests of a heap dump", []evidence.Attribution{{From: "heap dump x", ClientID: "a", Early: 2, Produces: 2}}, "client id a POSSIBLE", "right after connecting"},
 		{"a full broker that does not respond", []evidence.Attribution{
 			{From: "heap dump x", ClientID: "invoice-mailer", Early: 38}, {From: "heap dump x", ClientID: "order-service", Early: 1}, {From: "heap dump x", ClientID: "1", Early: 3},
-		}, "client id invoice-mailer POSSIBLE", "sent 38 requests right after it had connected (90 % of all such requests there"},
+		}, "client id invoice-mailer POSSIBLE", "sent 38 requests right after connecting (90 % of all such requests;"},
 		{"a consumer that keeps reconnecting", []evidence.Attribution{{From: "heap dump x", ClientID: "probe", Early: 38}, {From: "heap dump x", ClientID: "order-service", Produces: 900}}, "", ""},
 		{"connections that are never closed", []evidence.Attribution{{From: "heap dump x", Address: "10.0.0.7", Connections: 400}, {From: "heap dump x", Address: "10.0.0.8", Connections: 9}}, "address 10.0.0.7 POSSIBLE", "held 400 connections"},
 		{"two that leak, seen in requests alone", []evidence.Attribution{
@@ -122,7 +122,7 @@ func TestARequestLogAloneNamesTheApplication(t *testing.T) {
 		s := &evidence.Scan{Remains: true, Attributions: []evidence.Attribution{
 			{From: "log a", ClientID: "invoice-mailer", Inits: inits, Produces: inits}, {From: "log a", ClientID: "orders", Inits: 1, Produces: 90_000},
 		}}
-		if v := Diagnose(s); v.Level != want || (want == Armed) != slices.Contains(v.Details, "Client id invoice-mailer asked for 20,000 producer ids.") {
+		if v := Diagnose(s); v.Level != want || (want == Armed) != slices.Contains(v.Details, "Client id invoice-mailer requested 20,000 producer ids.") {
 			t.Errorf("%d producer ids: %s: %s", inits, v.Level, v.Sentence)
 		}
 	}

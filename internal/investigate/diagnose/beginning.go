@@ -131,7 +131,7 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 		return nil
 	}
 	o := &Onset{Earliest: momentOf(begun), After: finite(t.births)}
-	o.Why = fmt.Sprintf("it is not older than %s, the first record of %s", moment(o.Earliest, f.scan.Ended), t.name)
+	o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s", moment(o.Earliest, f.scan.Ended), t.name)
 	return o
 }
 
@@ -166,7 +166,7 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 	out.After = finite(t.births)
 	switch begun := f.begun(t); {
 	case !out.Known:
-		out.Why = fmt.Sprintf("it is older than %s, the oldest record of %s that was read", moment(out.Latest, f.scan.Ended), t.name)
+		out.Why = fmt.Sprintf("the leak started before %s, the time of the oldest record read from %s", moment(out.Latest, f.scan.Ended), t.name)
 	case begun > 0 && out.At.Sub(momentOf(begun)) < time.Minute:
 		out.NewTopics = []string{t.name}
 	}

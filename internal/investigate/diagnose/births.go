@@ -148,7 +148,7 @@ func (b *birthFacts) global(probes []evidence.CounterProbe, failed float64) {
 	}
 	b.known, b.exact = true, true
 	b.set(moved, failed)
-	b.how = fmt.Sprintf("one counter: %s - %s, minus %d own probes, in %s", phrase.Exact(float64(last.PID)), phrase.Exact(float64(first.PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
+	b.how = fmt.Sprintf("shared id counter: %s - %s, minus %d probes by the scan, in %s", phrase.Exact(float64(last.PID)), phrase.Exact(float64(first.PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
 }
 
 func (b *birthFacts) set(births, off float64) {
@@ -180,7 +180,7 @@ func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed 
 		// All blocks are this broker's: what lies between two probes was handed out, or dropped by a restart.
 		b.set(float64(probes[len(probes)-1].PID-probes[0].PID)-float64(len(probes)-1), w.off)
 		b.exact = w.off == float64(len(failed))
-		b.how = fmt.Sprintf("one broker: %s - %s, minus %d own probes, in %s", phrase.Exact(float64(probes[len(probes)-1].PID)),
+		b.how = fmt.Sprintf("the broker's id counter: %s - %s, minus %d probes by the scan, in %s", phrase.Exact(float64(probes[len(probes)-1].PID)),
 			phrase.Exact(float64(probes[0].PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
 		return
 	}
@@ -196,7 +196,7 @@ func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed 
 	w.off += 2 * blockSize * missing
 	b.exact, b.partial = w.crossed == 0 && missing == 0, missing > 0
 	b.set(w.births, w.off)
-	b.how = fmt.Sprintf("%d of %d brokers probed over %s, without own probes", w.probed, brokers, phrase.SpanInWords(b.seconds))
+	b.how = fmt.Sprintf("id counters of %d of %d brokers over %s, excluding the scan's probes", w.probed, brokers, phrase.SpanInWords(b.seconds))
 }
 
 // walk adds up brokers.
@@ -265,7 +265,7 @@ func (f *findings) birthRate() Births {
 	}
 	c := &f.counter
 	if rate, off, ok := f.clockSlope(); ok && f.scan.Remains {
-		return withRate(b, rate, off, evidence.SourceClock, "slope of the ids over time, a mean since then")
+		return withRate(b, rate, off, evidence.SourceClock, "mean growth of the producer ids over time")
 	}
 	sum, sampled := f.topicsRate()
 	switch g := f.remembered.growth; {
@@ -274,10 +274,10 @@ func (f *findings) birthRate() Births {
 		return withRate(b, c.perSecond, c.error, evidence.SourceCounter, c.how)
 	case sampled > 0:
 		f.birthsOfTopics, b.AtLeast = true, true
-		return withRate(b, sum, sum/math.Sqrt(float64(sampled)), evidence.SourceTails, "new producers of the sampled topics: at least")
+		return withRate(b, sum, sum/math.Sqrt(float64(sampled)), evidence.SourceTails, "new producers in the sampled topics (a lower bound)")
 	case g != nil && !g.Guessed && g.PerSecond > 0:
 		b.AtLeast = true
-		return withRate(b, g.PerSecond, 0, g.Source, "growth of entries, without those that went: at least")
+		return withRate(b, g.PerSecond, 0, g.Source, "net growth of the entries (a lower bound, since some expired)")
 	}
 	return b
 }

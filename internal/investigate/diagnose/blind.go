@@ -4,20 +4,20 @@ import "ottla/internal/investigate/evidence"
 
 // sourceFacts says of each source what the verdict lacks without it, and what would usually allow it.
 var sourceFacts = []struct{ name, matters, permission string }{
-	{evidence.SourceAPIVersions, "the version is not known: remedies and the state's life are those of the newest", ""},
-	{evidence.SourceMetadata, "topics and replicas are not known", "DESCRIBE on the topics"},
-	{evidence.SourceConfigs, "the state's life is the version's default, not what is configured", "DESCRIBE_CONFIGS on Cluster"},
-	{evidence.SourceOffsets, "there is no upper bound of live producers, and the costly sources cannot be gated", "DESCRIBE on the topics"},
-	{evidence.SourceCounter, "how many producers the whole cluster makes is not known: what the suspects explain of it cannot be said", "IDEMPOTENT_WRITE on Cluster"},
-	{evidence.SourceTails, "which topic gets new producers, and how many, cannot be seen", "READ on the topics"},
-	{evidence.SourceClock, "when it began cannot be dated", "READ on the topics"},
-	{evidence.SourceSets, "live entries are computed from rates, not counted", "READ on the topics"},
-	{evidence.SourceTransactions, "whether producers have a transactional id was not looked up", "DESCRIBE on the transactional ids"},
+	{evidence.SourceAPIVersions, "the Kafka version is unknown, so the remedies and the producer expiration assume the newest", ""},
+	{evidence.SourceMetadata, "the topics and replicas are unknown", "DESCRIBE on the topics"},
+	{evidence.SourceConfigs, "the producer expiration is assumed to be the default", "DESCRIBE_CONFIGS on Cluster"},
+	{evidence.SourceOffsets, "the number of producers has no known upper bound, so expensive requests are skipped", "DESCRIBE on the topics"},
+	{evidence.SourceCounter, "the cluster's rate of new producers is unknown, and so is the share that the suspect topics explain", "IDEMPOTENT_WRITE on Cluster"},
+	{evidence.SourceTails, "the rate of new producers in each topic is unknown", "READ on the topics"},
+	{evidence.SourceClock, "the start of the leak is unknown", "READ on the topics"},
+	{evidence.SourceSets, "producer entries are estimated from rates, not counted", "READ on the topics"},
+	{evidence.SourceTransactions, "the producers' transactional ids are unknown", "DESCRIBE on the transactional ids"},
 	{evidence.SourceCoordinators, "the transactional ids and consumer groups are not counted", "DESCRIBE and READ on __transaction_state and __consumer_offsets"},
-	{evidence.SourceACLs, "who may write to the suspect topics is not known", "DESCRIBE on Cluster"},
-	{evidence.SourceFingerprint, "what the suspect application writes was not looked at", "READ on the topics"},
-	{evidence.SourceGroups, "the members of consumer groups do not help to find an application", "DESCRIBE on the groups"},
-	{evidence.SourceMetrics, "the heap's size and its live bytes are not known", "a metrics URL (--metrics) or --heap"},
+	{evidence.SourceACLs, "the principals that may write to the suspect topics are unknown", "DESCRIBE on Cluster"},
+	{evidence.SourceFingerprint, "record headers and schemas cannot be used to identify the application", "READ on the topics"},
+	{evidence.SourceGroups, "consumer group members cannot be used to locate the application", "DESCRIBE on the groups"},
+	{evidence.SourceMetrics, "the size and usage of the heap are unknown", "a metrics URL (--metrics) or --heap"},
 	{evidence.SourceLogs, "", // see clientsLacked
 		"request logs of the brokers (--logs)"},
 }
@@ -28,7 +28,7 @@ func (f *findings) blind() []Blind {
 	needed := len(f.ranked) > 0
 	for _, facts := range sourceFacts {
 		s := f.scan.Source(facts.name)
-		b := Blind{Source: facts.name, State: evidence.Skipped, Why: "not asked", Permission: facts.permission, Matters: facts.matters}
+		b := Blind{Source: facts.name, State: evidence.Skipped, Why: "not requested", Permission: facts.permission, Matters: facts.matters}
 		optional := false
 		switch facts.name {
 		case evidence.SourceSets, evidence.SourceTransactions, evidence.SourceACLs, evidence.SourceFingerprint, evidence.SourceGroups, evidence.SourceMetrics, evidence.SourceLogs, evidence.SourceClock:
@@ -63,7 +63,7 @@ func (f *findings) blind() []Blind {
 		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "is", "are") + " down", Matters: "the figures for such a broker come from the other replicas"})
 	}
 	if ids := f.missingIDs(false); len(ids) > 0 {
-		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "did", "did") + " not answer", Matters: "partitions that they lead were not read"})
+		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "did", "did") + " not respond", Matters: "the partitions that such a broker leads were not read"})
 	}
 	return out
 }
@@ -72,13 +72,13 @@ func (f *findings) blind() []Blind {
 func (f *findings) lacks(source string, state evidence.State, matters string) string {
 	switch {
 	case source == evidence.SourceTails && state == evidence.Partly && len(f.ranked) > 0:
-		return "whether topics that were not read get new producers too is not known"
+		return "the topics that were not read may leak too"
 	case source == evidence.SourceClock && state == evidence.Partly && len(f.scan.Past)+len(f.scan.Clock) > 0:
-		return "when it began is dated less exactly"
+		return "the start of the leak is less precise"
 	case source == evidence.SourceSets && state == evidence.Partly:
-		return "some live entries are computed from rates, not counted"
+		return "some producer entries are estimated from rates, not counted"
 	case source == evidence.SourceMetrics && f.scan.Given.HeapBytes > 0:
-		return "what else is on the heap is estimated"
+		return "the rest of the heap is estimated"
 	}
 	return matters
 }

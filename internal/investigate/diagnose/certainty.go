@@ -58,7 +58,7 @@ func (f *findings) diskWords() string {
 	}
 	s := fmt.Sprintf("Their entries take about %s of disk a day, and stay as long as the records", phrase.Bytes(perSecond*day.Seconds()*ottlaEntryBytes))
 	if longest > 0 {
-		return fmt.Sprintf("%s: %s, which makes %s.", s, phrase.SpanInWords(longest), phrase.Bytes(perSecond*max(longest, f.life.Seconds)*ottlaEntryBytes))
+		return fmt.Sprintf("%s: %s, for a total of %s.", s, phrase.SpanInWords(longest), phrase.Bytes(perSecond*max(longest, f.life.Seconds)*ottlaEntryBytes))
 	}
 	return s + "."
 }

@@ -108,7 +108,7 @@ func fitClock(points []evidence.ClockPoint, idsOff int64) kink {
 	k := kink{curve: runningMax(points)}
 	n := len(k.curve)
 	if n < 2 || k.curve[0].Time == k.curve[n-1].Time {
-		k.why = "fewer than two readings of the clock: no batch of a newborn producer is old enough"
+		k.why = "fewer than two past producer ids were sampled, because no older first batches of producers were found"
 		return k
 	}
 	x, y := make([]float64, n), make([]float64, n)
@@ -119,11 +119,11 @@ func fitClock(points []evidence.ClockPoint, idsOff int64) kink {
 	k.last = k.whole
 	rise := y[n-1]
 	if n < clockPointsMin {
-		k.why = fmt.Sprintf("%d readings of the clock are too few for a kink", n)
+		k.why = fmt.Sprintf("%d samples of past producer ids are too few to find a change in their rate", n)
 		return k
 	}
 	if rise <= 2*float64(idsOff) {
-		k.why = fmt.Sprintf("the ids rose by %.0f over all that is retained, which is within the error of %d", rise, idsOff)
+		k.why = fmt.Sprintf("producer ids rose by %.0f over all retained records, which is within the error of %d", rise, idsOff)
 		return k
 	}
 	h := bestHinge(x, y)
@@ -138,9 +138,9 @@ func fitClock(points []evidence.ClockPoint, idsOff int64) kink {
 
 func steady(slope float64, since int64) string {
 	if slope < birthsPerSecondMin {
-		return "the ids rise by less than one a minute over all that is retained: no leak is dated"
+		return "producer ids rose by less than one a minute over all retained records, so there is no leak to date"
 	}
-	return fmt.Sprintf("the ids have risen by %s since the oldest data that is retained (%s): the leak is older, or there is none that began",
+	return fmt.Sprintf("producer ids have risen by %s since the oldest retained record (%s), so any leak started before that",
 		phrase.RateInWords(slope, ""), time.UnixMilli(since).UTC().Format("2 Jan 2006"))
 }
 

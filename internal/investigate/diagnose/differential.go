@@ -80,7 +80,7 @@ func (f *findings) otherPartitions() Other {
 	if most == 0 {
 		return o
 	}
-	o.Status, o.Why = Absent, fmt.Sprintf("at most %s replicas on a broker (%d)", phrase.Exact(float64(most)), broker)
+	o.Status, o.Why = Absent, fmt.Sprintf("the most replicas on one broker is %s (broker %d)", phrase.Exact(float64(most)), broker)
 	if most >= tooMany {
 		o.Status = Found
 	} else if most >= manyPartitions {
@@ -90,5 +90,5 @@ func (f *findings) otherPartitions() Other {
 }
 
 func (f *findings) otherConnections() Other {
-	return Other{Name: "connections and client ids", Status: NotChecked, Why: "a scan does not ask for them: a class histogram with many KafkaChannel or Sensor tells (ottla autopsy)"}
+	return Other{Name: "connections and client ids", Status: NotChecked, Why: "a scan does not check them; ottla autopsy counts their KafkaChannel and Sensor objects in a class histogram"}
 }

@@ -83,7 +83,7 @@ func TestAFrozenBrokerStopsNoLeak(t *testing.T) {
 	if mail := v.Suspects[0]; v.Level != Storm || mail.Pace.Activity != Unmeasured || math.Abs(mail.BirthsPerSecond/70-1) > 0.1 || mail.Confidence == Confirmed {
 		t.Errorf("%s %+v", v.Sentence, mail)
 	}
-	if !strings.HasPrefix(v.Details[0], "Broker 2 did not answer") {
+	if !strings.HasPrefix(v.Details[0], "Broker 2 did not respond") {
 		t.Errorf("%q", v.Details)
 	}
 }

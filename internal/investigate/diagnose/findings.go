@@ -94,14 +94,14 @@ func examine(s *evidence.Scan) *findings {
 func (f *findings) clock(most, off int64) kink {
 	switch f.counter.model {
 	case evidence.IDsRandom:
-		return kink{why: "this cluster gives random ids: they tell no time"}
+		return kink{why: "this cluster assigns random producer ids, which cannot date a leak"}
 	case evidence.IDsUnknown:
 		if len(f.scan.Clock) == 0 {
-			return kink{why: "how this cluster gives ids is not known"}
+			return kink{why: "the way this cluster assigns producer ids is unknown"}
 		}
 	}
 	if len(f.scan.Clock) == 0 {
-		return kink{why: "no first batch of a producer was read from earlier records"}
+		return kink{why: "no new producer was found in earlier records"}
 	}
 	until := int64(0)
 	if !f.scan.Ended.IsZero() {

@@ -90,11 +90,11 @@ func VerifyFix(scans []*evidence.Scan) *Fix {
 
 func mismatch(scans []*evidence.Scan) string {
 	if len(scans) < 2 {
-		return "it takes a scan from before the remedy and one from after it"
+		return "two scans are needed, one from before the remedy and one from after it"
 	}
 	for i, s := range scans[1:] {
 		if a, b := scans[0].Cluster.ID, s.Cluster.ID; a != "" && b != "" && a != b {
-			return fmt.Sprintf("scan %d is of another cluster (%s, not %s)", i+2, b, a)
+			return fmt.Sprintf("scan %d is from another cluster (%s, not %s)", i+2, b, a)
 		}
 		if !s.Ended.After(scans[i].Ended) {
 			return fmt.Sprintf("scan %d is not later than the one before it", i+2)
@@ -295,7 +295,7 @@ func (r *reading) count(topics []*topicFacts, prev *reading) {
 			counted, known, r.source = false, known && live.bound >= 0, live.source
 		default:
 			counted, known, live.count = false, known && live.bound >= 0, live.bound
-			r.source = evidence.SourceOffsets + ": the records that are young enough to have an entry"
+			r.source = evidence.SourceOffsets + ": the number of records written within an entry's lifetime"
 		}
 		n, ok := r.grown(prev, was.name)
 		r.entries, grown, grownKnown = r.entries+max(live.count, 0), grown+n, grownKnown && ok
@@ -303,7 +303,7 @@ func (r *reading) count(topics []*topicFacts, prev *reading) {
 	if !counted && r.stay > r.expiration+checkInterval.Seconds() {
 		// The offsets were read for the new expiration, which the brokers may not have applied yet.
 		r.entries, known = max(r.entries, prev.entries+grown), grownKnown
-		r.source = evidence.SourceOffsets + ": the entries of the scan before, and the records since"
+		r.source = evidence.SourceOffsets + ": the entries of the previous scan, plus the records written since"
 	}
 	switch total := r.metered(); {
 	case total == 0:

@@ -140,8 +140,8 @@ func TestVerifyFix(t *testing.T) {
 		{"goes on", []*evidence.Scan{sick.scan(t0), sick.scan(t0.Add(3 * time.Hour))}, 2, false, false, "does not work"},
 		{"shorter life, births go on", []*evidence.Scan{sick.scan(t0), shorter.scan(t0.Add(time.Hour))}, 1, false, true, "entries now expire after 1 hour, but t still leaks"},
 		{"too early", []*evidence.Scan{young(sick, t0).scan(t0), young(cured, t0).scan(t0.Add(time.Hour))}, 1, true, false, "have not expired yet"},
-		{"one scan", []*evidence.Scan{sick.scan(t0)}, 3, false, false, "it takes a scan from before"},
-		{"nothing", nil, 3, false, false, "it takes a scan from before"},
+		{"one scan", []*evidence.Scan{sick.scan(t0)}, 3, false, false, "two scans are needed"},
+		{"nothing", nil, 3, false, false, "two scans are needed"},
 		{"another cluster", []*evidence.Scan{sick.scan(t0), other.scan(t0.Add(time.Hour))}, 3, false, false, "another cluster"},
 		{"wrong order", []*evidence.Scan{sick.scan(t0), cured.scan(t0)}, 3, false, false, "not later"},
 		{"never sick", []*evidence.Scan{traps["plain"](1), traps["plain"](1)}, 3, false, false, "Cannot tell"},
@@ -311,7 +311,7 @@ func TestVerifyFixNeedsEvidence(t *testing.T) {
 		{"no tallies", func(s *evidence.Scan) { s.Tallies = nil }, 0, "cannot rule out a full heap"},
 		{"a lower bound", func(s *evidence.Scan) { s.Tallies[0].RateBasis = evidence.AtLeast }, 0, "lacks a count of the transactional ids."},
 		{"groups leak", func(s *evidence.Scan) { s.Tallies[1].Count, s.Tallies[1].PerSecond = 5000, 20 }, 2, "but now consumer groups leak"},
-		{"a frozen broker", func(s *evidence.Scan) { s.Brokers = append(s.Brokers, evidence.Broker{ID: 1}) }, 1, "Broker 1 did not answer"},
+		{"a frozen broker", func(s *evidence.Scan) { s.Brokers = append(s.Brokers, evidence.Broker{ID: 1}) }, 1, "Broker 1 did not respond"},
 	} {
 		after := cured.scan(t0.Add(30 * time.Minute))
 		for _, kind := range kinds[1:] {

@@ -167,9 +167,9 @@ func (f *findings) heapOf(id int32, l *load, metrics map[int32]brokerMetric) Hea
 		per = e.byteRate / e.rate
 	}
 	h := Heap{Broker: id, EntryBytes: finite(per), EntryBytesBound: l.most, UntilFull: -1, UntilFullMost: -1}
-	h.Source = "computed: rate x (life + 10 min) x bytes an entry"
+	h.Source = "computed: rate x (expiration + 10 min) x bytes per entry"
 	if l.most {
-		h.Source += "; bytes an entry: at most, of topics that do not leak"
+		h.Source += "; assumes the largest entry size for topics that do not leak"
 	}
 	m, metered := metrics[id]
 	basis := f.entriesBasis(id)

@@ -70,7 +70,7 @@ func TestRecordsCountLiveEntries(t *testing.T) {
 	for i := range s.Topics {
 		s.Topics[i].FirstTime = s.Ended.Add(-1000 * time.Hour).UnixMilli()
 	}
-	if v = Diagnose(s); !v.Onset.Known || v.Suspects[0].LiveSource != "computed: rate x min(age, life)" {
+	if v = Diagnose(s); !v.Onset.Known || v.Suspects[0].LiveSource != "computed: rate x min(age of the leak, entry lifetime)" {
 		t.Errorf("onset known: %v; %d live by %s, want by rate", v.Onset.Known, v.Suspects[0].Live, v.Suspects[0].LiveSource)
 	}
 }
@@ -169,7 +169,7 @@ func TestBytesOfCountedEntries(t *testing.T) {
 		s.Tails, s.Counter, s.Clock = nil, nil, nil
 		s.Sets = []evidence.ProducerSet{{Topic: s.Partitions[0].Topic, Partition: s.Partitions[0].Index, At: s.Ended, Producers: 1000, EpochZero: zero, SequenceZero: zero}}
 		v := Diagnose(s)
-		marked := slices.ContainsFunc(v.Ledger, func(n Number) bool { return n.Name == "bytes an entry" && strings.Contains(n.How, "at most") })
+		marked := slices.ContainsFunc(v.Ledger, func(n Number) bool { return n.Name == "bytes per entry" && strings.Contains(n.How, "an upper bound") })
 		if want := zero == 0; v.Worst.EntryBytesBound != want || marked != want {
 			t.Errorf("%d of 1000 with one record: %+v, marked %v", zero, v.Worst, marked)
 		}
@@ -233,7 +233,7 @@ func TestAFullHeapSlowsTheBroker(t *testing.T) {
 	if h.UntilFull != 0 || h.UntilFullMost != 0 || h.PerSecond < before.Worst.PerSecond {
 		t.Errorf("%+v, want a heap that is full now", h)
 	}
-	const now = "a second now that the broker hardly answers;"
+	const now = "a second now that the broker barely responds;"
 	if h.Slowed != strings.Contains(v.Horsemen[0].Sentence, now) || !h.Slowed || strings.Contains(before.Horsemen[0].Sentence, now) {
 		t.Errorf("slowed down: %v; %s", h.Slowed, v.Horsemen[0].Sentence)
 	}
@@ -294,7 +294,7 @@ func TestABrokerThatHardlyAnswersIsNotHealthy(t *testing.T) {
 	}
 	s.Brokers = s.Brokers[1:2]
 	s.Source(evidence.SourceTails).State = evidence.Failed
-	if v := Diagnose(s); v.Level != Inconclusive || !strings.Contains(v.Sentence, "did not answer") {
+	if v := Diagnose(s); v.Level != Inconclusive || !strings.Contains(v.Sentence, "did not respond") {
 		t.Errorf("%s: %s", v.Level, v.Sentence)
 	}
 }

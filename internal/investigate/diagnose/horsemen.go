@@ -79,8 +79,8 @@ func (f *findings) recreatedAbsent(h *Horseman) {
 	switch {
 	case len(f.topics) == 0 && tails != nil && tails.State == evidence.Failed && f.life.Bounded == "":
 		// A broker that does nothing hands out no producer ids either.
-		h.Sentence = "the brokers did not answer when the topics were to be read"
-		h.Why = "a full heap can do that; on a broker's machine, run: jcmd PID GC.class_histogram | ottla autopsy -"
+		h.Sentence = "the brokers did not respond to the requests to read the topics"
+		h.Why = "a full heap can cause that; on a broker's machine, run: jcmd PID GC.class_histogram | ottla autopsy -"
 	case len(f.topics) > 0 && (f.covered >= 1 || f.scan.Remains || f.counterClears()):
 		total := int64(0)
 		for _, t := range f.topics {
@@ -93,13 +93,13 @@ func (f *findings) recreatedAbsent(h *Horseman) {
 		h.Status = Absent
 		h.Sentence = fmt.Sprintf("%s producer ids were handed out in %s", phrase.Count(f.counter.count), phrase.SpanInWords(f.counter.seconds))
 	case f.scan.Remains:
-		h.Sentence, h.Why = "no producer entry was seen", "the log directory, a whole class histogram, a heap dump or server.log has them"
+		h.Sentence, h.Why = "no producer entry was seen", "add the log directory, a complete class histogram, a heap dump or server.log"
 	case len(f.topics) > 0:
 		h.Sentence = "some topics could not be read, and the counter of producer ids does not rule out a leak in them"
-		h.Why = "READ on all topics, or IDEMPOTENT_WRITE for the counter, would decide it"
+		h.Why = "READ on all topics, or IDEMPOTENT_WRITE for the id counter, is needed for a verdict"
 	default:
 		h.Sentence = "neither records nor the counter of producer ids could be read"
-		h.Why = "READ on the topics, or IDEMPOTENT_WRITE for the counter, would decide it"
+		h.Why = "READ on the topics, or IDEMPOTENT_WRITE for the id counter, is needed for a verdict"
 	}
 }
 
@@ -117,12 +117,12 @@ func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 	}
 	if ratio, known := initsPerProduce(metricsOf(f.scan)); known && ratio >= initsFound {
 		indirect++
-		h.Evidence = append(h.Evidence, Number{Name: "InitProducerId per Produce request", Value: ratio, Source: evidence.SourceMetrics, How: "totals since the brokers' start; a healthy cluster is at about 0"})
+		h.Evidence = append(h.Evidence, Number{Name: "InitProducerId per Produce request", Value: ratio, Source: evidence.SourceMetrics, How: "totals since broker startup; near 0 in a healthy cluster"})
 	}
 	h.Status, h.Confidence = Found, confidence(direct, indirect)
 	now := ""
 	if slices.ContainsFunc(f.heap, func(h Heap) bool { return h.Slowed }) {
-		now = " now that the broker hardly answers"
+		now = " now that the broker barely responds"
 	}
 	h.Sentence = fmt.Sprintf("%s gets %s%s; each writes %s (median)", t.name, phrase.RateInWords(t.births, "new producers"), now, phrase.Plural(t.batchesMedian, "batch", "batches"))
 	for _, other := range leaks[1:min(len(leaks), leaksNamed+1)] {
@@ -132,13 +132,13 @@ func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 		h.Sentence += fmt.Sprintf("; %d more topics leak", more)
 	}
 	if t.foreign*2 > t.newborn {
-		h.Why = "their ids were not handed out by this cluster: batches are copied here from another one, where these producers are made"
+		h.Why = "this cluster did not assign their ids, so the batches are copied from another cluster where the producers are created"
 	}
 	h.Evidence = append(h.Evidence,
 		Number{Name: "share of new producers in " + t.name, Value: t.share, Unit: "share", Source: evidence.SourceTails, How: fmt.Sprintf("%d of %d producer ids", t.newborn, t.total)},
 		Number{Name: "new producers in " + t.name, Value: t.births * 60, Unit: "/min", Source: evidence.SourceTails, How: t.how},
 		Number{Name: "batches per producer, median", Value: t.batchesMedian, Source: evidence.SourceTails},
-		Number{Name: "life of a producer, median, at least", Value: t.lifeMedian, Unit: "s", Source: evidence.SourceTails})
+		Number{Name: "median producer lifetime (lower bound)", Value: t.lifeMedian, Unit: "s", Source: evidence.SourceTails})
 	if t.survival >= 0 {
 		h.Evidence = append(h.Evidence, Number{Name: "new producers that wrote again in the second reading", Value: t.survival, Unit: "share", Source: evidence.SourceTails})
 	}
@@ -182,7 +182,7 @@ func (f *findings) idempotence() Horseman {
 	if f.idempotent.whole <= 0 {
 		if h.Why = f.wouldTell("READ on the topics"); f.remembered.entries > 0 {
 			h.Status, h.Confidence, h.Why = Found, Likely, ""
-			h.Sentence = fmt.Sprintf("%s entries of producers are remembered: each producer was idempotent", phrase.Count(f.remembered.entries))
+			h.Sentence = fmt.Sprintf("the broker holds %s producer entries, which only idempotent producers create", phrase.Count(f.remembered.entries))
 		}
 		return h
 	}
@@ -199,7 +199,7 @@ func (f *findings) idempotence() Horseman {
 	case len(f.leakTopics()) > 0:
 		// What others write to these topics without ids makes the leak no smaller.
 		h.Status, h.Confidence = Found, Likely
-		h.Sentence += ", those of the short-lived producers among them"
+		h.Sentence += ", including those of the short-lived producers"
 	case part > 0:
 		h.Status, h.Confidence = Half, Likely
 	default:
@@ -219,23 +219,23 @@ func (f *findings) longLife() Horseman {
 		lives += " or as long as its records, whichever is longer"
 	}
 	if f.life.Longest > 0 {
-		lives += fmt.Sprintf(", before Kafka 3.4 %s", phrase.SpanInWords(f.life.Longest))
+		lives += fmt.Sprintf(", or %s before Kafka 3.4", phrase.SpanInWords(f.life.Longest))
 	}
-	h.Evidence = []Number{{Name: "state life", Value: f.life.Seconds, Unit: "s", Source: f.life.Source, How: f.life.Rule}}
+	h.Evidence = []Number{{Name: "entry lifetime", Value: f.life.Seconds, Unit: "s", Source: f.life.Source, How: f.life.Rule}}
 	switch {
 	case f.life.Bounded != "":
 		h.Status, h.Sentence, h.Why = Absent, lives, f.life.Bounded
 		return h
 	case len(f.heap) == 0 || len(f.topics) == 0 && f.heap[0].Bytes == 0 || f.unexplained() && len(f.ranked) == 0:
-		h.Sentence, h.Why = lives, "without the rate of new producers their peak cannot be computed"
+		h.Sentence, h.Why = lives, "the peak size of the entries cannot be computed without the rate of new producers"
 		return h
 	}
 	worst := &f.heap[0]
 	heapMax, guessed := f.judgedHeap(worst)
 	part := shareOf(math.Max(worst.Plateau, worst.Bytes), heapMax)
-	h.Sentence = fmt.Sprintf("%s; entries come to %s on %s, %s a heap of %s", lives, phrase.Bytes(math.Max(worst.Plateau, worst.Bytes)), brokerName(worst.Broker), partWords(part), phrase.Bytes(heapMax))
+	h.Sentence = fmt.Sprintf("%s; entries reach %s on %s, %s a heap of %s", lives, phrase.Bytes(math.Max(worst.Plateau, worst.Bytes)), brokerName(worst.Broker), partWords(part), phrase.Bytes(heapMax))
 	if guessed {
-		h.Sentence += " (its size is a guess: --heap tells)"
+		h.Sentence += " (an assumed size; set it with --heap)"
 	}
 	h.Evidence = append(h.Evidence, Number{Name: "peak on the fullest broker", Value: worst.Plateau, Unit: "bytes", Source: "computed", How: worst.Source})
 	switch {
@@ -293,7 +293,7 @@ func (f *findings) noStableID() Horseman {
 	}
 	// A newborn id that turns out to belong to a transactional id has a stable one after all.
 	part := share{math.Max(float64(newborn-rose-f.transactionsKnown()), 0), float64(newborn + stable)}.of()
-	h.Sentence = fmt.Sprintf("%s of the suspect topics' %s short-lived producers have no transactional id and an epoch of 0: nothing ties them to those before", phrase.Percent(part), phrase.Exact(float64(newborn+stable)))
+	h.Sentence = fmt.Sprintf("%s of the suspect topics' %s short-lived producers have epoch 0 and no transactional id, so the broker cannot reuse an earlier entry", phrase.Percent(part), phrase.Exact(float64(newborn+stable)))
 	h.Evidence = []Number{{Name: "new producers without a stable id", Value: part, Unit: "share", Source: evidence.SourceTails}}
 	switch {
 	case part >= noStableFound:
@@ -304,7 +304,7 @@ func (f *findings) noStableID() Horseman {
 			h.Confidence = Likely
 		}
 	case float64(rose) >= 0.5*float64(newborn):
-		h.Status, h.Sentence = Absent, "producers come back under the same id with a risen epoch"
+		h.Status, h.Sentence = Absent, "producers return with the same id and a higher epoch"
 	default:
 		h.Status, h.Confidence = Half, Likely
 	}
@@ -314,9 +314,9 @@ func (f *findings) noStableID() Horseman {
 // wouldTell is what would have shown more: a permission on a live cluster, files of a dead broker.
 func (f *findings) wouldTell(permission string) string {
 	if f.scan.Remains {
-		return "snapshots, segments or a heap dump would tell"
+		return "this check needs snapshots, segments or a heap dump"
 	}
-	return permission + " would tell"
+	return permission + " is needed for this check"
 }
 
 // transactionsKnown counts newborn ids that turned out to have a transactional id.
@@ -390,11 +390,11 @@ func (f *findings) immortal() Horseman {
 	switch {
 	case batches > 0 || held > 0:
 		h.Status, h.Confidence = Found, confidence(min(int(batches), 1)+min(int(held), 1), 0)
-		h.Sentence = fmt.Sprintf("%s: records are dated up to %s; their producers are not forgotten before that", topic, momentOf(float64(latest)).Format("2 Jan 2006"))
+		h.Sentence = fmt.Sprintf("%s: records are dated up to %s; their producers do not expire before then", topic, momentOf(float64(latest)).Format("2 Jan 2006"))
 		if held > 0 {
 			h.Sentence += fmt.Sprintf(" (%s entries in memory)", phrase.Exact(float64(held)))
 		}
-		h.Evidence = []Number{{Name: "batches dated over an hour ahead", Value: float64(batches), Source: evidence.SourceTails}, {Name: "live entries with such a date", Value: float64(held), Source: evidence.SourceSets}}
+		h.Evidence = []Number{{Name: "batches dated over an hour ahead", Value: float64(batches), Source: evidence.SourceTails}, {Name: "entries dated over an hour ahead", Value: float64(held), Source: evidence.SourceSets}}
 	case len(f.topics) > 0 || len(f.sets) > 0 && !f.scan.Remains: // of a dead broker's partitions there may be numbers alone
 		h.Status, h.Sentence = Absent, "no record that was read is dated in the future"
 	}

@@ -47,18 +47,18 @@ func lifeOf(c *evidence.Cluster, brokers []evidence.Broker, given evidence.Given
 		kafka := *c
 		kafka.Vendor = evidence.VendorKafka
 		l := lifeOf(&kafka, brokers, given)
-		l.Rule += "; AutoMQ keeps producers as the Kafka that it is made from"
+		l.Rule += "; AutoMQ keeps producers like the Kafka version that it is based on"
 		return l
 	case evidence.VendorOttla:
 		l := kafkaLife(releases{least: newest, most: newest}, brokers, keyProducerExpiration, day)
-		l.Bounded = "Ottla keeps what it remembers of producers in one memory budget and the rest on disk: memory does not grow with producers"
-		l.Rule = "idle for " + keyProducerExpiration + " and its data gone; idle is measured by the broker's clock"
+		l.Bounded = "Ottla caches producer state in a fixed memory budget and keeps the rest on disk, so memory does not grow with producers"
+		l.Rule = "removed when idle for " + keyProducerExpiration + " (by the broker's clock) and its records are deleted"
 		l.keptWithRecords = true
 		return l
 	case evidence.VendorWarpStream:
 		return life{StateLife: StateLife{
-			Seconds: day.Seconds(), Key: keyProducerExpiration, Source: "assumed: WarpStream does not say",
-			Rule: "not known for WarpStream; taken as Kafka's default of 1 d",
+			Seconds: day.Seconds(), Key: keyProducerExpiration, Source: "assumed, because WarpStream does not report it",
+			Rule: "unknown for WarpStream; Kafka's default of 1 day is assumed",
 		}}
 	}
 	v := releasesOf(c, given)
@@ -83,19 +83,19 @@ func kafkaLife(v releases, brokers []evidence.Broker, key string, byDefault time
 	}
 	switch {
 	case l.Dynamic:
-		l.Rule = "3.4 and later: idle for " + key + ", looked for every 10 minutes; trimming the log frees nothing"
+		l.Rule = "Kafka 3.4 and later: removed when idle for " + key + ", checked every 10 minutes; deleting records frees nothing"
 		if !l.read && (v.someBelow(3, 4) || !v.least.known()) {
 			l.Longest = week.Seconds()
-			l.Rule += "; before 3.4: " + phrase.SpanInWords(l.Longest) + " by " + keyTransactionalExpiration
+			l.Rule += "; before 3.4: " + phrase.SpanInWords(l.Longest) + ", set by " + keyTransactionalExpiration
 		}
 	case v.allBelow(2, 4):
 		l.TrimmingHelps = true
-		l.Rule = "0.11 to 2.3: until the log's start passes the producer's last offset, or idle for " + key
+		l.Rule = "Kafka 0.11 to 2.3: removed when the producer's last record is deleted, or when idle for " + key
 	default:
-		l.Rule = "2.4 to 3.3: idle for " + key + ", looked for every 10 minutes; trimming the log frees nothing (KAFKA-7190)"
+		l.Rule = "Kafka 2.4 to 3.3: removed when idle for " + key + ", checked every 10 minutes; deleting records frees nothing (KAFKA-7190)"
 	}
 	if place := placeOf(brokers).name; place == placeConfluent || place == placeEventHubs { // brokers of their own
-		l.Rule += "; " + place + " is taken for Kafka: not checked"
+		l.Rule += "; " + place + " is assumed to behave like Kafka (not checked)"
 	}
 	return l
 }
@@ -105,7 +105,7 @@ func kafkaLife(v releases, brokers []evidence.Broker, key string, byDefault time
 func redpandaLife(brokers []evidence.Broker) life {
 	l := life{StateLife: StateLife{
 		Seconds: week.Seconds(), Key: keyRedpandaExpiration, Dynamic: true,
-		Rule:   "Redpanda: idle for " + keyRedpandaExpiration + ", or the longest idle beyond " + keyRedpandaProducers,
+		Rule:   "Redpanda: removed when idle for " + keyRedpandaExpiration + ", or when the number of producers exceeds " + keyRedpandaProducers,
 		Source: "default of " + keyRedpandaExpiration + "; the configuration was not read",
 	}}
 	for _, key := range []string{keyRedpandaExpiration, keyTransactionalExpiration} {
@@ -121,18 +121,18 @@ func redpandaLife(brokers []evidence.Broker) life {
 	switch v := valueOf(brokers, keyRedpandaProducers); {
 	case v.found && v.number < 1e15:
 		l.entriesMax = int64(v.number)
-		l.Bounded = "Redpanda forgets the longest idle producers beyond " + keyRedpandaProducers + ": memory is bounded, but " + redpandaForgets
+		l.Bounded = "Redpanda evicts the longest idle producers above the limit " + keyRedpandaProducers + ". Memory is bounded, but " + redpandaForgets
 	case v.found:
 		l.Rule += ", which is not set" // its default was the largest number
 	default:
-		l.Rule += "; whether there is such a limit is not known: by default none before 26.1.3 (rpk cluster config get " + keyRedpandaProducers + ")"
+		l.Rule += "; that limit is unknown, and unset by default before 26.1.3 (rpk cluster config get " + keyRedpandaProducers + ")"
 	}
-	l.Rule += "; what an entry costs Redpanda was not measured: memory is computed as Kafka's"
+	l.Rule += "; Redpanda's entry size was not measured, so Kafka's is assumed"
 	return l
 }
 
 // redpandaForgets is what a producer meets that was forgotten to make room.
-const redpandaForgets = "an idle producer that writes again is not recognised: what it sends twice may be stored twice, and before 24.2 its next batch was refused as out of order"
+const redpandaForgets = "an evicted producer's retry may be stored twice, and before 24.2 its next batch is rejected as out of order"
 
 type configured struct {
 	found  bool

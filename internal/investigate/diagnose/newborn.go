@@ -194,22 +194,22 @@ func (f *findings) judge(t *topicFacts) {
 	unproven := t.newborn < newbornEnough && (few || t.share < newbornShareFound && live.source != evidence.SourceSets)
 	switch {
 	case t.mayBeRestart(fills):
-		t.why = "its new producers are few and came within an hour, as in a rolling restart"
+		t.why = "its few new producers appeared within an hour, as in a rolling restart"
 	case t.livesOn() && sustained && t.newborn >= newbornEnough:
-		t.leak, t.why = maybeLeak, "its new producers live longer than the sample shows, but they have been created for longer than a restart takes"
+		t.leak, t.why = maybeLeak, "its new producers outlive the sample, but they have kept appearing for longer than a restart takes"
 	case t.livesOn():
 		t.why = "its new producers are reused"
 	case float64(t.rose) >= survivalHealthy*float64(t.newborn):
 		t.why = "its producers come back with a higher epoch"
 	case t.over && live.count/t.fanOut() < youngBirths && !fills:
-		t.why = "it no longer gets new producers, and few of them are left"
+		t.why = "the topic no longer gets new producers, and few of their entries remain"
 		if t.pace.Activity != Stopped && t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !f.scan.Remains {
-			t.leak, t.why = maybeLeak, "the scan could not tell whether they still come"
+			t.leak, t.why = maybeLeak, "the scan could not determine whether new producers still appear"
 		}
 	case t.batchesMedian > batchesRemembered && f.harmless(t.whileActive/t.fanOut(), f.topicLoads(t)):
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
 	case unproven, f.age(t, true) < youngAge && few && !sustained && !fills:
-		t.why = "it is too early to tell a leak from a rolling restart"
+		t.why = "the scan came too early to distinguish a leak from a rolling restart"
 		// The producers of a restart would write again, so a few that do not are reason enough for another scan.
 		if !few || t.newborn >= newbornEnough || t.survival >= 0 && t.between >= newbornFew {
 			t.leak = maybeLeak

@@ -64,7 +64,7 @@ func (f *findings) undated(o *Onset) {
 		t := leaking[0]
 		if begun := f.begun(t); begun > 0 && now.Sub(momentOf(begun)) < day && len(leaking) == 1 {
 			o.Earliest = momentOf(begun)
-			o.Why = fmt.Sprintf("it is not older than %s, the first record of %s; %s", moment(o.Earliest, now), t.name, o.Why)
+			o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s; %s", moment(o.Earliest, now), t.name, o.Why)
 		}
 		return
 	}
@@ -81,7 +81,7 @@ func (f *findings) undated(o *Onset) {
 		}
 	}
 	if last > 0 && last <= now.UnixMilli() {
-		o.Why = "no leak goes on: the last new producer was seen at " + moment(momentOf(float64(last)), now)
+		o.Why = "no leak is active; the last new producer was seen at " + moment(momentOf(float64(last)), now)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestOnsetOfWhatIsOver(t *testing.T) {
 	events := slices.DeleteFunc(h.leak("t", 2, h.now.Add(-3*time.Hour), 1, 1), func(e event) bool { return !e.at.Before(over) })
 	h.run(append(events, h.singletons("steady", 1, h.now.Add(-2*time.Hour), time.Second, 10*time.Hour)...))
 	v := Diagnose(h.scan())
-	if v.Onset.Known || v.Onset.Why != "no leak goes on: the last new producer was seen at 10:59 UTC" {
+	if v.Onset.Known || v.Onset.Why != "no leak is active; the last new producer was seen at 10:59 UTC" {
 		t.Errorf("%s: known %t: %s", v.Sentence, v.Onset.Known, v.Onset.Why)
 	}
 }
@@ -29,7 +29,7 @@ func TestOnsetOfAYoungLeak(t *testing.T) {
 	s := p.scan(simulatedNow)
 	s.Past = nil
 	v := Diagnose(s)
-	if v.Onset.Known || !v.Onset.Earliest.Equal(p.onset) || !strings.HasPrefix(v.Onset.Why, "it is not older than 11:55 UTC, the first record of t; ") || !v.Suspects[0].Onset.Earliest.Equal(p.onset) {
+	if v.Onset.Known || !v.Onset.Earliest.Equal(p.onset) || !strings.HasPrefix(v.Onset.Why, "the leak started no earlier than 11:55 UTC, the time of the first record in t; ") || !v.Suspects[0].Onset.Earliest.Equal(p.onset) {
 		t.Errorf("%s: %+v", v.Sentence, v.Onset)
 	}
 	s.Partitions[0].Start = 10 // what was there before is not known
@@ -54,7 +54,7 @@ func TestEntrySizeAfterTheLeak(t *testing.T) {
 		s := over.scan(simulatedNow)
 		c.change(s)
 		v := Diagnose(s)
-		if v.Worst == nil || v.Worst.EntryBytes != c.want || strings.Contains(v.Worst.Source, "at most") != (c.want == five) {
+		if v.Worst == nil || v.Worst.EntryBytes != c.want || strings.Contains(v.Worst.Source, "assumes the largest entry size") != (c.want == five) {
 			t.Errorf("%s: want %v, got %+v", c.name, c.want, v.Worst)
 		}
 	}

@@ -89,7 +89,7 @@ func (f *topicFacts) measure(intact bool) {
 	f.pace.Activity, f.how = Running, "new producers in the sampled records, confirmed by the second reading"
 	switch {
 	case f.over && (f.quiet() > longQuiet || seconds > 0 && intact):
-		f.pace.Activity, f.pace.Last, f.how = Stopped, momentOf(float64(f.lastBirth)), "no new producers any longer"
+		f.pace.Activity, f.pace.Last, f.how = Stopped, momentOf(float64(f.lastBirth)), "new producers no longer appear"
 		rate = func(*partitionRate) float64 { return 0 }
 	case f.over || seconds <= 0 || change < -changeSigmas && (!intact || f.between == 0):
 		f.pace = Pace{Activity: Unmeasured, From: momentOf(float64(f.firstBirth)), To: momentOf(float64(f.lastBirth))}

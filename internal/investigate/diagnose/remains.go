@@ -191,25 +191,25 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	}
 	entries, once := phrase.Count(r.entries), r.usedOnce()
 	source := "entries on the heap"
-	h.Evidence = []Number{{Name: "entries of producers", Value: r.entries, Source: source}}
+	h.Evidence = []Number{{Name: "producer entries", Value: r.entries, Source: source}}
 	if once >= 0 {
-		h.Evidence = append(h.Evidence, Number{Name: "remembered batches of an entry", Value: r.batches, Source: source})
+		h.Evidence = append(h.Evidence, Number{Name: "batches per entry", Value: r.batches, Source: source})
 	}
 	h.Sentence = "the broker holds " + entries + " producer entries"
 	switch {
 	case f.manyUsedOnce():
 		h.Status, h.Confidence = Found, Possible
-		h.Sentence = fmt.Sprintf("%s entries are of producers that were used once", phrase.Count(r.entries*once))
-		h.Why = fmt.Sprintf("%.2f remembered batches for each entry", r.batches)
+		h.Sentence = fmt.Sprintf("%s entries belong to producers that were used once", phrase.Count(r.entries*once))
+		h.Why = fmt.Sprintf("%.2f batches per entry", r.batches)
 	case f.growing():
 		h.Status, h.Confidence, h.Sentence = Half, Possible, r.growth.words()
-		h.Why = "many applications that start together look the same"
+		h.Why = "many applications starting together could also cause this"
 		if r.growth.Seconds >= restartSpan && !r.growth.Guessed {
-			h.Confidence, h.Why = Likely, "a restart does not take so long"
+			h.Confidence, h.Why = Likely, "the growth lasted too long for a restart"
 		}
 	case r.entries >= manyEntries && once >= newbornShareNone, once >= newbornShareFound && r.entries >= fewEntries && f.entriesShare() >= shareAbsent:
 		h.Status, h.Confidence = Half, Possible
-		h.Sentence = fmt.Sprintf("at least %s of %s entries are of producers that were used once", phrase.Percent(once), entries)
+		h.Sentence = fmt.Sprintf("at least %s of %s entries belong to producers that were used once", phrase.Percent(once), entries)
 	case r.atLeast:
 		h.Sentence, h.Why = "the broker holds at least "+entries+" producer entries", whyPartial
 	case r.entries < fewEntries:
@@ -221,10 +221,10 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		h.Sentence = fmt.Sprintf("at least %s of %s entries have one batch", phrase.Percent(once), entries)
 		h.Why = "a restart of the broker also causes that; add snapshots, or a second histogram from an hour later"
 	case once < 0:
-		h.Why = "add snapshots, segments or a heap dump to see how often each was used"
+		h.Why = "add snapshots, segments or a heap dump to see how often each producer was used"
 	default:
 		h.Status = Absent
-		h.Why = fmt.Sprintf("%.2f remembered batches for each entry", r.batches)
+		h.Why = fmt.Sprintf("%.2f batches per entry", r.batches)
 	}
 	return true
 }
@@ -233,7 +233,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 func (g *Growth) words() string {
 	s := fmt.Sprintf("producer entries grew from %s to %s in %s, or %s", phrase.Count(float64(g.From)), phrase.Count(float64(g.To)), phrase.SpanInWords(g.Seconds), phrase.RateInWords(g.PerSecond, ""))
 	if g.Guessed {
-		s += ", by the times of the files"
+		s += ", based on the files' modification times"
 	}
 	return s
 }

@@ -136,7 +136,7 @@ func (f *findings) takenWords(v *Verdict) string {
 	case f.life.Bounded != "":
 		return "Ottla keeps producer entries on disk."
 	case len(parts) == 0:
-		return "The files have no count of producer entries."
+		return "The files contain no count of producer entries."
 	}
 	var counts []string
 	bytes, least := 0.0, ""
@@ -148,7 +148,7 @@ func (f *findings) takenWords(v *Verdict) string {
 	}
 	switch {
 	case bytes == 0 && least != "":
-		return "The files have no producer entries, but their count is incomplete."
+		return "The files show no producer entries, but their count is incomplete."
 	case bytes == 0:
 		return "The broker holds no producer entries."
 	}
@@ -236,7 +236,7 @@ func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 		return nil
 	}
 	if g.Guessed {
-		out = append(out, "The times are those of the files, which may be when they were copied.")
+		out = append(out, "This is based on the files' modification times, which copying may have changed.")
 	}
 	heapMax, _ := f.judgedHeap(v.Worst)
 	again := 10 * time.Minute.Seconds()
@@ -245,5 +245,5 @@ func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 		again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds())) // early enough to leave time to act
 		out = append(out, fmt.Sprintf("If that continues, a heap of %s is full in %s.", phrase.Bytes(heapMax), phrase.SpanInWords(seconds)))
 	}
-	return append(out, fmt.Sprintf("Many applications that start together look the same. Check again in %s.", phrase.SpanInWords(again)))
+	return append(out, fmt.Sprintf("Many applications starting together could also cause this. Check again in %s.", phrase.SpanInWords(again)))
 }

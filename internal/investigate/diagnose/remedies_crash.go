@@ -29,7 +29,7 @@ func (t *treatment) crashLoop() []Remedy {
 	all := len(t.s.Brokers) > 0 && !slices.ContainsFunc(t.s.Brokers, func(b evidence.Broker) bool { return !t.missing(b.ID) })
 	r := Remedy{
 		ID: "R1-crash-loop", Kind: kindFree, Priority: nextIf(all),
-		Why: "Such a broker accepts no commands. Do not delete its .snapshot files, or it replays every producer in its logs.",
+		Why: "A broker that keeps dying accepts no commands. Do not delete its .snapshot files, or it replays every producer in its logs.",
 	}
 	if t.place.managed() {
 		r.Title = "Ask " + t.place.name + " for a larger type of broker, if one dies at every start."
@@ -82,7 +82,7 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 		r.Command, r.Undo = lines(r.Command, addProperty(assignment)), lines(r.Undo, dropProperty(assignment))
 	}
 	r.Command = lines(r.Command, "KAFKA_HEAP_OPTS=-Xmx"+heap+" kafka-server-start.sh -daemon "+propertiesFile, later)
-	r.Undo = lines(r.Undo, laterUndo, "sh -c "+unknown("RESTART", "the command that ends this broker, waits for that, and starts its service again"))
+	r.Undo = lines(r.Undo, laterUndo, "sh -c "+unknown("RESTART", "the command that stops this broker, waits for it to exit, and starts its service again"))
 }
 
 // shortenAtStart reports whether server.properties determines a key's value on a dead broker. A dynamic value overrides
@@ -110,7 +110,7 @@ func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bo
 	if show != "" {
 		undo = comments(printedBefore) + undo
 	}
-	return static, lines(comments("As soon as it answers, set the dynamic value, which overrides server.properties:"), show, do), undo
+	return static, lines(comments("As soon as the broker responds, set the dynamic value, which overrides server.properties:"), show, do), undo
 }
 
 // recoveryStartStrimzi applies the remedy through Strimzi's operator, which starts the brokers itself. usual is the
@@ -121,7 +121,7 @@ func (t *treatment) recoveryStartStrimzi(r *Remedy, heap, usual string, file []s
 		heap = "'" + heap + "'" // close the enclosing single quotes, so that the shell expands the variable
 		r.Undo = comments("If the resource had an -Xmx before, use that instead of null:") + r.Undo
 	}
-	r.Command = comments("The pods' memory limit must allow it. With node pools, set jvmOptions there.") +
+	r.Command = comments("The pods' memory limit must allow the larger heap. With node pools, set jvmOptions there.") +
 		strings.Replace(t.place.patchKafka("jvmOptions", "-Xmx", "HEAP"), "HEAP", heap, 1)
 	for _, assignment := range file {
 		key, number, _ := strings.Cut(assignment, "=")

@@ -33,7 +33,7 @@ func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 		out = slices.Concat(t.block(l), t.trim(l), t.deleteTopic(l))
 		for i := range out {
 			if out[i].LosesRecords = true; l.kind == evidence.TransactionalIDs {
-				out[i].Effect = prose(out[i].Effect, "It does not stop the leak.", keepsIDs)
+				out[i].Effect = prose(out[i].Effect, "This does not stop the leak.", keepsIDs)
 			}
 		}
 	} else {
@@ -50,7 +50,7 @@ func (t *treatment) whyWithheld(topic string) string {
 	i := slices.IndexFunc(t.v.Suspects, func(c Topic) bool { return c.Name == topic })
 	switch {
 	case i < 0 && !slices.ContainsFunc(t.s.Partitions, func(p evidence.Partition) bool { return p.Topic == topic }):
-		return "The evidence has no topic of that name. Check its spelling."
+		return "No topic with that name was found. Check its spelling."
 	case i < 0:
 		return "The evidence does not confirm a leak in this topic."
 	case t.topicNamed(topic).Internal:
@@ -66,7 +66,7 @@ func (t *treatment) whyWithheld(topic string) string {
 	case t.v.Suspects[i].Pace.Activity == Stopped:
 		return "Its leak has stopped. A shorter expiration frees its entries without losing records."
 	}
-	return "Its leak is not confirmed. That takes two readings in which it runs, and a broker's count of its entries."
+	return "Its leak is not confirmed. That requires two readings that show it running, and a broker's count of its entries."
 }
 
 // block returns a remedy that denies the application's principal if that affects no other client, and otherwise one

@@ -17,9 +17,9 @@ func (t *treatment) prevent() []Remedy {
 	}
 	return append(t.rejectFuture(), Remedy{
 		ID: "R4-alerts", Kind: kindPrevent, Title: "Watch the cluster, to get an alert next time.",
-		Command: "ottla investigate watch" + t.connection(), Undo: comments("Ctrl-C ends it."),
+		Command: "ottla investigate watch" + t.connection(), Undo: comments("Press Ctrl-C to stop watching."),
 		Check: "curl -s http://127.0.0.1:9465/metrics | grep ottla_investigate",
-		Why:   "It exports Prometheus metrics. Rules for the brokers' own metrics are in deploy/prometheus/" + rules + ".rules.yml.",
+		Why:   "This command exports Prometheus metrics. Rules for the brokers' own metrics are in deploy/prometheus/" + rules + ".rules.yml.",
 	}, Remedy{
 		ID: "R4-gate", Kind: kindPrevent, Title: "Fail an application's build if its tests leak producers.",
 		Command: "bash deploy/ci-gate/gate.sh " + unknown("TEST_BROKER", "HOST:9092 of a test cluster") +
@@ -78,7 +78,7 @@ func (t *treatment) useless() (out []Remedy) {
 	} else if entries {
 		add("R0-move", true, "moving partitions", "A new replica replays the whole log, and loads even expired producers for up to 10 minutes.")
 	}
-	add("R0-heap", false, "only adding heap", "It buys time, but the leak fills that heap too.")
+	add("R0-heap", false, "only adding heap", "A larger heap buys time, but the leak fills it too.")
 	for i := range t.leaks {
 		if l := &t.leaks[i]; l.topic != nil && l.kind == evidence.TransactionalIDs {
 			add("R0-block", false, "blocking or deleting "+l.name, keepsIDs)
@@ -86,9 +86,9 @@ func (t *treatment) useless() (out []Remedy) {
 	}
 	for _, x := range t.expiries() {
 		if x.least >= x.now {
-			add("R0-expiration", false, "a shorter expiration", fmt.Sprintf("%s is already %s. Less is not safe.", x.key, inWords(x.now)))
+			add("R0-expiration", false, "a shorter expiration", fmt.Sprintf("%s is already %s. A lower value is not safe.", x.key, inWords(x.now)))
 		}
 	}
-	add("R0-client", false, "the repair alone", "It ends the growth, but the existing state stays until it expires.")
+	add("R0-client", false, "the repair alone", "The repair stops the growth, but the existing state remains until it expires.")
 	return out
 }

@@ -116,7 +116,7 @@ func (sh *shell) alterBrokers(key, number string, where []setting) (do, undo str
 	for _, s := range where {
 		set, back := sh.alter(s.entity(), key, number, s.was)
 		if s.dead {
-			set = comments(fmt.Sprintf("When broker %d answers again:", s.broker)) + set
+			set = comments(fmt.Sprintf("When broker %d responds again:", s.broker)) + set
 		}
 		do, undo = lines(do, set), lines(undo, back)
 	}

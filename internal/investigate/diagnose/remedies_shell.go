@@ -92,7 +92,7 @@ type shell struct {
 }
 
 func newShell(s *evidence.Scan) shell {
-	sh := shell{bootstrap: " " + unknown("BROKER", "HOST:9092 of a broker that answers"), given: s.Given}
+	sh := shell{bootstrap: " " + unknown("BROKER", "HOST:9092 of a running broker"), given: s.Given}
 	if servers := strings.Join(s.Bootstrap, ","); servers != "" {
 		sh.bootstrap = value(servers)
 	}

@@ -27,7 +27,7 @@ func (t *treatment) throttle() (out []Remedy) {
 		return []Remedy{t.setRedpanda("kafka_connection_rate_limit", 20, t.look(), Remedy{
 			ID: "R2-connections", Kind: kindThrottle, Title: "Slow down new connections to each broker.",
 			Effect: "How much that slows a leak on Redpanda was not measured.",
-			Risk:   "It affects every client. List the addresses that must not wait in kafka_connection_rate_limit_overrides.",
+			Risk:   "The limit affects every client. List the addresses that must not wait in kafka_connection_rate_limit_overrides.",
 		})}
 	case !t.isKafka(), t.place.provided():
 		return nil // only the provider sets quotas
@@ -87,9 +87,9 @@ func (t *treatment) limitConnections(leaks []leaker) []Remedy {
 	r := Remedy{
 		ID: "R2-connections", Kind: kindThrottle, Effect: t.spares(growth),
 		Title: "Slow the leak of " + names + " to one new connection a second for each address.",
-		Risk: "Every client at that address waits when it connects, also ottla. Behind a NAT, those are many." +
+		Risk: "Every client at that address is delayed when it connects, including ottla. Behind a NAT, that can be many clients." +
 			t.bystanders(leaks, func(l *leaker, c *suspectApp) bool { return l.address != "" && c.address == l.address }),
-		Why: "On Kafka 4.3.1, this left 0.4 of 18 new producers a second. It does not slow a client that keeps its connections.",
+		Why: "On Kafka 4.3.1, this reduced 18 new producers a second to 0.4. It does not slow a client that keeps its connections.",
 	}
 	if !t.versions.known() || t.versions.someBelow(2, 8) {
 		r.Title += " This needs Kafka 2.8."
@@ -116,11 +116,11 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 	return t.quotas(configs, entities, "request_percentage", Remedy{
 		ID: "R2-requests", Kind: kindThrottle, Effect: t.spares(0.85 * growth),
 		Title: "Slow the leak of " + names + " with a request quota of 1 % of a broker thread.",
-		Risk: "It slows everything that this user or client id sends." + t.bystanders(leaks, func(l *leaker, c *suspectApp) bool {
+		Risk: "The quota slows every request of this user or client id." + t.bystanders(leaks, func(l *leaker, c *suspectApp) bool {
 			exact := clients.Exact(l.client)
 			return (exact || l.principal != "") && (!exact || c.client == l.client) && (l.principal == "" || c.principal == l.principal)
 		}),
-		Why: "On Kafka 4.3.1, this left 4 of 27 new producers a second, and 12 of 40 with a client that creates many at a time.",
+		Why: "On Kafka 4.3.1, this reduced 27 new producers a second to 4, and 40 to 12 for a client that creates them concurrently.",
 	})
 }
 
@@ -145,7 +145,7 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 		}
 		return r
 	}
-	tried, affected := entities, "Each first write to a partition by any client of this user or client id may wait for up to 10 seconds."+
+	tried, affected := entities, "Every client with this user or client id may wait up to 10 seconds on its first write to a partition."+
 		t.bystanders(leaks, func(l *leaker, c *suspectApp) bool {
 			if l.principal != "" {
 				return c.principal == l.principal
@@ -155,12 +155,12 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	enforce := "To enforce it, set producer_birth_rate instead."
 	if tried == nil {
 		tried = []string{" --default client-id"}
-		enforce = "Enforce it only for a user or client id that the leak alone has: " +
+		enforce = "Enforce it only for a user or client id that no other application shares: " +
 			"a quota on a default id, such as rdkafka or producer-*, also delays every other application that sets none."
 	}
 	trial := quota(tried, "producer_birth_rate_trial", Remedy{
 		ID: "R2-quota-trial", Priority: Next, Title: "Try a quota of one new producer a second. A trial delays no client.",
-		Effect: "The column TRIAL shows whom it would delay. " + enforce,
+		Effect: "The TRIAL column shows which clients the quota would delay. " + enforce,
 	})
 	trial.Command = lines(trial.Command, top)
 	if entities == nil {

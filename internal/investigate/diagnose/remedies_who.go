@@ -28,7 +28,7 @@ func (t *treatment) who() []Remedy {
 	}
 	r := Remedy{
 		ID: "R0-who", Kind: KindWho, Priority: Next, Leak: l.name, Title: "Find out who creates the producers.",
-		Why: "Kafka's protocol does not reveal who created a producer. A request has the client id, principal and address.",
+		Why: "Kafka's protocol does not reveal who created a producer. The client's requests reveal its client id, principal and address.",
 	}
 	if l.topic != nil {
 		r.Title = "Find out who writes to " + l.name + "."
@@ -46,7 +46,7 @@ func (t *treatment) who() []Remedy {
 		return nil
 	case t.place.name == placeMSK:
 		r.Title += " Have Amazon MSK deliver the authorizer log."
-		r.Command, r.Why = t.look()+" --logs authorizer.log", "MSK delivers no request log. Whether its authorizer log has allowed requests was not checked."
+		r.Command, r.Why = t.look()+" --logs authorizer.log", "MSK provides no request log. Whether its authorizer log includes allowed requests is untested."
 	case t.place.provided():
 		r.Title += " Ask " + t.place.name + " for a minute of the request log."
 		r.Command = t.look() + " --logs kafka-request.log"
@@ -74,7 +74,7 @@ func (t *treatment) logRequests(r *Remedy, broker int32) {
 	}
 	entity := fmt.Sprintf("--entity-type broker-loggers --entity-name %d", broker)
 	on, off := t.alter(entity, "kafka.request.logger", "DEBUG", "WARN")
-	r.Title += " It takes two minutes."
+	r.Title += " This takes two minutes."
 	r.Command, r.Undo = lines(on, "sleep 60", off, read), off
 }
 

@@ -41,13 +41,13 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
 	if m.afterGC > entries && m.afterGC <= heapMax {
 		r.least = math.Max(m.afterGC-entries, math.Min(r.least, idleHeap))
-		r.most, r.source = r.least, evidence.SourceMetrics+": live after a collection, less the entries"
+		r.most, r.source = r.least, evidence.SourceMetrics+": heap in use after garbage collection, minus the entries"
 		return r
 	}
 	// Assume that a busy broker uses at most half of the space that an idle one leaves free. Otherwise its operator
 	// would have enlarged the heap.
 	r.most = r.least + math.Min(busyShare*heapMax, math.Max(Fillable*heapMax-r.least, 0)/2)
-	r.source = fmt.Sprintf("not measured: an idle broker holds %s, of it %s for the log cleaner (%s); connections, requests and groups come on top",
+	r.source = fmt.Sprintf("estimated: an idle broker uses %s, including %s for the log cleaner (%s); connections, requests and groups add to that",
 		phrase.Bytes(r.least), phrase.Bytes(math.Min(cleaner, r.least)), keyCleanerBuffer)
 	if !f.life.read { // The settings are unknown, so the cleaner's buffer may be small.
 		r.least = math.Min(r.least, idleHeap+float64(l.partitions)*partitionHeap)
@@ -55,7 +55,7 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	if used := m.used - entries; m.used > 0 && used < r.most { // an upper bound, since it includes garbage
 		r.most = math.Max(used, idleHeap)
 		r.least = math.Min(r.least, r.most)
-		r.source += "; at most what is in use: " + evidence.SourceMetrics
+		r.source += "; capped at the heap in use according to " + evidence.SourceMetrics
 	}
 	return r
 }

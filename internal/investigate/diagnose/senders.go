@@ -50,15 +50,15 @@ func (f *findings) bySender(t *topicFacts, r *consumerIndex, rules []Suspect) []
 	var out []Suspect
 	for _, s := range f.senders(t.name) {
 		w := Suspect{What: string(s.Kind), Name: s.Name, Confidence: Possible, Source: evidence.SourceFingerprint}
-		w.Why = fmt.Sprintf("header %s in the records of %s of %s that were read", shortList(s.headers), phrase.Exact(float64(s.Producers)), phrase.Plural(float64(s.newborn), "new producer", "new producers"))
+		w.Why = fmt.Sprintf("named in the header %s by %s of %s sampled", shortList(s.headers), phrase.Exact(float64(s.Producers)), phrase.Plural(float64(s.newborn), "new producer", "new producers"))
 		switch s.Kind {
 		case evidence.SenderClass:
-			w.Why += "; the package of the class is the application's, or a library's that it shares"
+			w.Why += "; the class's package belongs to the application or to a shared library"
 			out = append(out, w)
 			continue
 		case evidence.SenderUpstream:
 			w.What = string(evidence.SenderApplication)
-			w.Why += "; it is passed on from service to service, so this may be one that the application was called by"
+			w.Why += "; this header is passed on between services, so it may identify an upstream caller"
 		default:
 			if float64(s.Producers) >= senderPart*float64(s.newborn) {
 				w.Confidence = Likely
@@ -90,7 +90,7 @@ func (f *findings) alsoWrites(t *topicFacts, name string, rules []Suspect) strin
 		}
 		for _, known := range [][2]string{{clientID, a.ClientID}, {"principal", a.Principal}} {
 			if clients.DefaultOf(known[1]) == "" && clients.SameApplication(known[1], name) {
-				return fmt.Sprintf("; a client with the %s %s writes (%s)", known[0], known[1], a.From)
+				return fmt.Sprintf("; a client with the %s %s was seen writing (%s)", known[0], known[1], a.From)
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func (r *consumerIndex) ofStreams(topic string) []Suspect {
 	}
 	return []Suspect{{
 		What: string(evidence.SenderGroup), Name: group, Confidence: Likely, Source: evidence.SourceGroups,
-		Why: "an application of Kafka Streams with this id, by whose name it calls topics of its own" + r.locate(group),
+		Why: "the topic is an internal topic of the Kafka Streams application with this id" + r.locate(group),
 	}}
 }
 
@@ -227,13 +227,13 @@ func (f *findings) clientsLacked(logs evidence.State) string {
 	}
 	switch all := len(f.ranked); {
 	case all == 0 || named == 0:
-		return "client ids and addresses of the producers are not known"
+		return "the client ids and addresses of the producers are unknown"
 	case clientsKnown == all && logs == evidence.Skipped:
 		return ""
 	case clientsKnown == all:
-		return "clients that only the rest of the logs names are not known"
+		return "clients that appear only in the unread part of the logs are unknown"
 	case named == all:
-		return "applications are named, but not the client ids and addresses of their producers"
+		return "the applications are known, but not the client ids and addresses of their producers"
 	}
-	return "client ids and addresses of some producers are not known"
+	return "the client ids and addresses of some producers are unknown"
 }

@@ -71,9 +71,9 @@ func TestNoteOnMissingLogs(t *testing.T) {
 		state  evidence.State
 		want   string
 	}{
-		{[]string{"mails"}, evidence.Skipped, ""}, {[]string{"mails"}, evidence.Partly, "only the rest of the logs"},
-		{[]string{"audit"}, evidence.Skipped, "applications are named, but not the client ids"}, {[]string{"mails", "other"}, evidence.Skipped, "of some producers"},
-		{[]string{"other"}, evidence.Skipped, "client ids and addresses of the producers are not known"}, {nil, evidence.Skipped, "not known"},
+		{[]string{"mails"}, evidence.Skipped, ""}, {[]string{"mails"}, evidence.Partly, "only in the unread part of the logs"},
+		{[]string{"audit"}, evidence.Skipped, "applications are known, but not the client ids"}, {[]string{"mails", "other"}, evidence.Skipped, "of some producers"},
+		{[]string{"other"}, evidence.Skipped, "client ids and addresses of the producers are unknown"}, {nil, evidence.Skipped, "unknown"},
 	} {
 		f.ranked = nil
 		for _, name := range c.topics {

@@ -82,7 +82,7 @@ func (f *findings) forecast() string {
 	case vendor == evidence.VendorRedpanda && f.life.Bounded != "":
 		return "Redpanda forgets the longest idle producers to make room, and may then store a retry twice."
 	case vendor == evidence.VendorWarpStream:
-		return "The cost of that to WarpStream is unknown."
+		return "The effect on WarpStream's memory is unknown."
 	case len(f.heap) == 0:
 		return "The brokers' heaps are unknown."
 	}
@@ -240,7 +240,7 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 		out = append(out, s)
 	}
 	if ids := f.missingIDs(false); len(ids) > 0 {
-		out = append(out, sentenceFrom(brokersWords(ids, "did", "did")+" not answer, so some figures are estimates"))
+		out = append(out, sentenceFrom(brokersWords(ids, "did", "did")+" not respond, so some figures are estimates"))
 	}
 	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured }); i >= 0 {
 		t := f.ranked[i]
@@ -252,10 +252,10 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	if f.groupsUnchecked() && f.groupsSwitchedOff() {
 		out = append(out, "The consumer groups were excluded from the scan. They can also fill a heap.")
 	} else if f.groupsUnchecked() {
-		out = append(out, "The consumer groups could not be checked. -v shows why, and --skip groups does without them.")
+		out = append(out, "The consumer groups could not be checked. -v shows why, and --skip groups omits this check.")
 	}
 	if w := v.Worst; w != nil && w.HeapMax == 0 && f.leaks() && w.peak() > 0 {
-		out = append(out, fmt.Sprintf("This assumes heaps of %s. Give the brokers' -Xmx with --heap.", phrase.Bytes(w.JudgedMax)))
+		out = append(out, fmt.Sprintf("This assumes heaps of %s. Specify the brokers' -Xmx with --heap.", phrase.Bytes(w.JudgedMax)))
 	}
 	if w := v.Worst; w != nil && len(f.ranked) > 0 && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {
 		out = append(out, fmt.Sprintf("Do not move %s. A new replica would need %s of heap at once.", w.BombTopic, phrase.Bytes(w.BombBytes)))

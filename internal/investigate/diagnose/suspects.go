@@ -181,9 +181,9 @@ func (f *findings) byACL(t *topicFacts) []Suspect {
 	sort.Strings(names)
 	var out []Suspect
 	for _, name := range names {
-		s := Suspect{What: "principal", Name: name, Confidence: Possible, Source: evidence.SourceACLs, Why: fmt.Sprintf("one of %d that may write to %s", len(names), t.name)}
+		s := Suspect{What: "principal", Name: name, Confidence: Possible, Source: evidence.SourceACLs, Why: fmt.Sprintf("one of %d principals that may write to %s", len(names), t.name)}
 		if len(names) == 1 && !slices.Contains(sharedPrincipals, name) {
-			s.Confidence, s.Why = Likely, "nobody else may write to "+t.name+", superusers aside"
+			s.Confidence, s.Why = Likely, "the only principal that may write to "+t.name+", apart from superusers"
 		}
 		out = append(out, s)
 	}
@@ -215,7 +215,7 @@ func (f *findings) byTransaction(t *topicFacts, r *consumerIndex) []Suspect {
 			continue
 		}
 		id, _, _ := strings.Cut(known.ID, "#") // the rest is masked
-		out = append(out, Suspect{"transactional id", known.ID, Likely, evidence.SourceTransactions, fmt.Sprintf("holds producer id %d, which wrote here", known.PID) + r.locate(id)})
+		out = append(out, Suspect{"transactional id", known.ID, Likely, evidence.SourceTransactions, fmt.Sprintf("holds producer id %d, which wrote to this topic", known.PID) + r.locate(id)})
 		if len(out) == 3 {
 			break
 		}
@@ -242,12 +242,12 @@ func (f *findings) byFingerprint(t *topicFacts) []Suspect {
 			sort.Strings(keys)
 			why := "headers of the records that new producers write"
 			if header := f.traceHeader(t.name); header != "" {
-				why += "; a tracing system finds the service by the trace id in " + header + " (--show-ids prints one)"
+				why += "; to find the service, search your tracing system for the trace id in " + header + " (--show-ids prints one)"
 			}
 			out = append(out, Suspect{"header keys", strings.Join(keys[:min(len(keys), 8)], ", "), Possible, evidence.SourceFingerprint, why})
 		}
 		if p.SchemaID > 0 {
-			out = append(out, Suspect{"schema", fmt.Sprint(p.SchemaID), Possible, evidence.SourceFingerprint, "schema id of the records: the schema registry knows its subject and owner"})
+			out = append(out, Suspect{"schema", fmt.Sprint(p.SchemaID), Possible, evidence.SourceFingerprint, "schema id of the records; look up its subject and owner in the schema registry"})
 		}
 		if len(out) >= 4 {
 			break

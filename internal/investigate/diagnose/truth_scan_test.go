@@ -110,8 +110,8 @@ func (s *scanner) metadata() {
 		case s.answers(b):
 			s.scan.Brokers = append(s.scan.Brokers, evidence.Broker{ID: b, Answered: true})
 		case !s.down:
-			s.scan.Brokers = append(s.scan.Brokers, evidence.Broker{ID: b, Error: "no answer within 15s"})
-			s.partly[evidence.SourceAPIVersions] = "1 not answered"
+			s.scan.Brokers = append(s.scan.Brokers, evidence.Broker{ID: b, Error: "no response within 15s"})
+			s.partly[evidence.SourceAPIVersions] = "1 failed"
 		}
 	}
 	add := func(name string, internal bool, all [][]int32) {
@@ -159,7 +159,7 @@ func (s *scanner) each(source string, except float64, read func(t *topic, p *evi
 		switch {
 		case j < 0 || p.Leader < 0:
 		case !s.answers(p.Leader), source != evidence.SourceOffsets && p.Topic == s.topic, noise(s.seed+uint64(s.now), int64(i)) < except:
-			s.partly[source] = "not answered"
+			s.partly[source] = "failed"
 		default:
 			read(s.topics[j], p, int64(p.Index))
 		}
@@ -176,7 +176,7 @@ func (s *scanner) offsets() {
 	})
 	for i := range s.scan.Partitions {
 		if p := &s.scan.Partitions[i]; p.Leader >= 0 && !s.answers(p.Leader) {
-			p.Error = "the broker did not answer"
+			p.Error = "the broker did not respond"
 		}
 	}
 }
@@ -375,7 +375,7 @@ func (s *scanner) datePast(t *topic, p *evidence.Partition) {
 func (s *scanner) producerSets() {
 	s.each(evidence.SourceSets, s.sets, func(t *topic, p *evidence.Partition, index int64) {
 		if p.Bound() < 0 || p.Bound() > setMax {
-			s.partly[evidence.SourceSets] = "partitions may have too many producers and were not asked"
+			s.partly[evidence.SourceSets] = "partitions may have too many producers and were skipped"
 		}
 		if p.Bound() <= 0 || p.Bound() > setMax {
 			return

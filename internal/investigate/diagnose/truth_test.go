@@ -139,7 +139,7 @@ func (tr *trial) judge(v *diagnose.Verdict) {
 
 func (tr *trial) namesMissing() {
 	for _, b := range tr.missing {
-		if !regexp.MustCompile(fmt.Sprintf(`(?i)broker %d (is down|do(es)? not answer|did not answer)`, b)).MatchString(tr.said) {
+		if !regexp.MustCompile(fmt.Sprintf(`(?i)broker %d (is down|do(es)? not respond|did not respond)`, b)).MatchString(tr.said) {
 			tr.wrong("broker %d is missing, but the verdict does not mention it", b)
 		}
 	}

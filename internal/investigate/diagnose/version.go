@@ -45,17 +45,17 @@ func ParseVersion(s string) (string, error) {
 	}
 	m := pasted.FindStringSubmatch(strings.TrimSpace(s))
 	if m == nil {
-		return "", fmt.Errorf("%q is no version of Kafka: write it as in 3.6 or 3.6.1", s)
+		return "", fmt.Errorf("%q is not a Kafka version; use a form such as 3.6 or 3.6.1", s)
 	}
 	r := parseRelease(m[1])
 	if own, ok := r.ofConfluent(); ok {
 		if !strings.Contains(m[1], "-cc") && !strings.Contains(m[1], "-ce") {
-			return "", fmt.Errorf("there is no Kafka %s; if it is the version of Confluent Platform, write %s, which is the Kafka in it", r, own)
+			return "", fmt.Errorf("there is no Kafka %s; for that version of Confluent Platform, specify %s, the Kafka version that it contains", r, own)
 		}
 		return own.String(), nil
 	}
 	if !r.known() || r.major > newest.major || r.major < len(minorsMax) && r.minor > minorsMax[r.major] {
-		return "", fmt.Errorf("there is no Kafka %s: write its version as in 3.6 or 3.6.1", r)
+		return "", fmt.Errorf("there is no Kafka %s; specify a version such as 3.6 or 3.6.1", r)
 	}
 	return m[1], nil
 }

@@ -16,8 +16,8 @@ func TestParseVersion(t *testing.T) {
 		}
 	}
 	for given, want := range map[string]string{
-		"abc": `"abc" is no version of Kafka: write it as in 3.6`, "3,6": "write it as in 3.6", "latest": "write it as in 3.6", "-1": "write it as in 3.6", "3.6 or so": "write it as in 3.6",
-		"7.5.0": "write 3.5, which is the Kafka in it", "6.2": "write 2.8,", "2.13": "there is no Kafka 2.13", "3.10": "there is no Kafka 3.10", "9.1": "there is no Kafka 9.1", "0": "no Kafka 0",
+		"abc": `"abc" is not a Kafka version; use a form such as 3.6`, "3,6": "use a form such as 3.6", "latest": "use a form such as 3.6", "-1": "use a form such as 3.6", "3.6 or so": "use a form such as 3.6",
+		"7.5.0": "specify 3.5, the Kafka version that it contains", "6.2": "specify 2.8,", "2.13": "there is no Kafka 2.13", "3.10": "there is no Kafka 3.10", "9.1": "there is no Kafka 9.1", "0": "no Kafka 0",
 	} {
 		if got, err := ParseVersion(given); got != "" || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %q, %v, want %q", given, got, err, want)

@@ -76,7 +76,7 @@ func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 			continue
 		}
 		w.Confidence = Possible
-		w.Why += "; which of the topics that leak it writes to was not seen"
+		w.Why += "; the topic that it writes to was not seen"
 	}
 	slices.SortStableFunc(who, func(a, b Suspect) int { return order(b.Confidence != Possible) - order(a.Confidence != Possible) })
 	return who
