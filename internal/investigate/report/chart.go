@@ -240,7 +240,7 @@ func lifeChart(topics []diagnose.Topic) template.HTML {
 	if sum == 0 {
 		return ""
 	}
-	return bars("Lives of the producers of "+topics[0].Name, lifeClasses, values, phrase.Count)
+	return bars("Producer lifetimes in "+topics[0].Name, lifeClasses, values, phrase.Count)
 }
 
 func bars(title string, names []string, values []float64, label func(float64) string) template.HTML {

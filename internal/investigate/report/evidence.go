@@ -26,7 +26,7 @@ func evidenceTables(v *diagnose.Verdict, files Files) []Table {
 		{"New producers", birthsText(&v.Births)}, {"Start", startText(v)}, {"Expiry", lifeText(&v.Life)},
 		{"Rest of the heap", restText(v)}, {"Moving", moveText(v.Worst)},
 	}, func(row []string) bool { return row[1] == "" })
-	other := Table{Title: "What else it could be"}
+	other := Table{Title: "Other possible causes"}
 	for _, o := range v.Others {
 		state := map[diagnose.Status]string{diagnose.Absent: "Ruled out", diagnose.Half: "Possible", diagnose.Found: "Found"}[o.Status]
 		other.Rows = append(other.Rows, []string{cmp.Or(state, "Not checked"), o.Name, o.Why})
@@ -44,7 +44,7 @@ func birthsText(b *diagnose.Births) string {
 	}
 	s := fmt.Sprintf("%s in the whole cluster (%s).", phrase.RateWithin(b.PerSecond, b.Error), b.Source)
 	if b.Ever >= 0 {
-		s += fmt.Sprintf(" About %s were ever created.", count(b.Ever))
+		s += fmt.Sprintf(" About %s have been created in total.", count(b.Ever))
 	}
 	return s
 }
@@ -59,7 +59,7 @@ func startText(v *diagnose.Verdict) string {
 	s := fmt.Sprintf("New producers rose from %s to %s between %s and %s.",
 		phrase.RateInWords(o.Before, ""), phrase.RateInWords(o.After, ""), phrase.ClockSeconds(o.Earliest), phrase.ClockSeconds(o.Latest))
 	if len(o.NewTopics) > 0 {
-		s += " New since then: " + phrase.List(o.NewTopics) + "."
+		s += " Topics created since then: " + phrase.List(o.NewTopics) + "."
 	}
 	return s
 }
@@ -125,7 +125,7 @@ func findingTable(v *diagnose.Verdict) Table {
 
 // sampleTable lists all suspect topics, including those that are too small to be called a leak.
 func sampleTable(v *diagnose.Verdict) Table {
-	t := Table{Title: "What the records show", Head: []string{"Topic", "New producers", "Producers seen", "Batches each", "Entries", "Leak"}}
+	t := Table{Title: "Sampled records", Head: []string{"Topic", "New producers", "Producers seen", "Batches each", "Entries", "Leak"}}
 	for i := range v.Suspects {
 		s := &v.Suspects[i]
 		entries, leak := count(s.Live), strings.ToLower(string(s.Confidence))
@@ -142,7 +142,7 @@ func sampleTable(v *diagnose.Verdict) Table {
 }
 
 func whoTable(v *diagnose.Verdict) Table {
-	t := Table{Title: "Who may write there"}
+	t := Table{Title: "Suspected applications"}
 	for i := range v.Suspects {
 		for _, w := range v.Suspects[i].Who {
 			t.Rows = append(t.Rows, []string{v.Suspects[i].Name, string(w.Confidence), fmt.Sprintf("%s %s: %s (%s)", w.What, w.Name, w.Why, w.Source)})
@@ -152,7 +152,7 @@ func whoTable(v *diagnose.Verdict) Table {
 }
 
 func leftoverTable(v *diagnose.Verdict) Table {
-	t := Table{Title: "What the coordinators keep"}
+	t := Table{Title: "Coordinator state"}
 	for _, l := range v.Leftovers {
 		text := "The number is unknown."
 		if l.Basis != evidence.Unchecked {
@@ -172,7 +172,7 @@ func leftoverTable(v *diagnose.Verdict) Table {
 
 // heapTable returns a row for each broker, the fullest first. The sizes include entries, transactional ids and groups.
 func heapTable(v *diagnose.Verdict) Table {
-	t := Table{Title: "Heap", Head: []string{"Broker", "Entries", "Leaked", "An hour", "Levels off at", "Heap", "Full in"}}
+	t := Table{Title: "Heap", Head: []string{"Broker", "Entries", "Leaked", "Per hour", "Levels off at", "Heap", "Full in"}}
 	if v.Life.Bounded != "" {
 		return t
 	}
@@ -227,14 +227,14 @@ func sizeTable(v *diagnose.Verdict) Table {
 }
 
 func blindTable(v *diagnose.Verdict) Table {
-	t := Table{Title: "Could not be seen"}
+	t := Table{Title: "Missing evidence"}
 	for _, b := range v.Blind {
 		text := strings.TrimSuffix(b.Why, ".") + "."
 		if b.Permission != "" {
-			text += " It needs " + b.Permission + "."
+			text += " Requires " + b.Permission + "."
 		}
 		if b.Matters != "" {
-			text += " Without it: " + strings.TrimSuffix(b.Matters, ".") + "."
+			text += " As a result, " + strings.TrimSuffix(b.Matters, ".") + "."
 		}
 		t.Rows = append(t.Rows, []string{b.Source, string(b.State), text})
 	}

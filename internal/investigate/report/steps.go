@@ -29,7 +29,7 @@ type Note struct {
 func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 	finds, repairs := map[string]int{}, -1
 	var useless []string
-	out.NoHelp.Title = "What does not help"
+	out.NoHelp.Title = "Measures that do not help"
 	for i := range v.Remedies {
 		switch r := &v.Remedies[i]; {
 		case r.Kind == diagnose.KindUseless:

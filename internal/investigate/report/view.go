@@ -136,7 +136,7 @@ func footer(v *diagnose.Verdict, files Files) string {
 			answered--
 		}
 	}
-	return fmt.Sprintf("%s, %d of %s answered, %s. Scanned %s.", product, answered, plural(all, "broker"), plural(v.Topics, "topic"), phrase.Clock(v.At))
+	return fmt.Sprintf("%s, %d of %s responded, %s. Scanned %s.", product, answered, plural(all, "broker"), plural(v.Topics, "topic"), phrase.Clock(v.At))
 }
 
 // fixLevels maps each exit code of --verify-fix to the level that determines its colour.
