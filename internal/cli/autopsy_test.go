@@ -80,16 +80,16 @@ func TestAutopsyUnread(t *testing.T) {
 	}
 	for _, args := range [][]string{{empty, cut}, {"-", empty, cut}, {dir, empty}} {
 		code, out, errs := runAutopsy(t, "", args...)
-		if code != exitUsage64 || out != "" || !strings.Contains(errs, "ottla: "+empty+": it is empty\n") || !strings.Contains(errs, "ottla: "+cut+": the compressed file is cut\n") || strings.Contains(errs, "--help") {
+		if code != exitUsage64 || out != "" || !strings.Contains(errs, "ottla: "+empty+": the file is empty\n") || !strings.Contains(errs, "ottla: "+cut+": the compressed file is truncated\n") || strings.Contains(errs, "--help") {
 			t.Errorf("%v: exit %d, %q, %q", args, code, out, errs)
 		}
 	}
-	if code, _, errs := runAutopsy(t, "", t.TempDir()); code != exitUsage64 || !strings.Contains(errs, "no file with anything in it") {
+	if code, _, errs := runAutopsy(t, "", t.TempDir()); code != exitUsage64 || !strings.Contains(errs, "contains no files with data") {
 		t.Errorf("exit %d, %q", code, errs)
 	}
 	code, out, errs := runAutopsy(t, stormHistogram, "--heap", "2g", "--width", "1000", "-", empty)
 	lines := strings.Split(out, "\n")
-	if code != 2 || errs != "" || !strings.Contains(lines[1], "Not read: "+empty+": it is empty.") {
+	if code != 2 || errs != "" || !strings.Contains(lines[1], "Not read: "+empty+": the file is empty.") {
 		t.Errorf("exit %d, %q, %q", code, lines, errs)
 	}
 	if _, out, _ = runAutopsy(t, stormHistogram, "--width", "1000", "-", empty, cut); !strings.Contains(strings.Split(out, "\n")[1], "2 inputs were not read") {

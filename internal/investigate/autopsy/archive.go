@@ -16,7 +16,7 @@ const (
 	unpackedBudget = 8 << 30
 )
 
-var errUnpacked = fmt.Errorf("it was read until %d GiB were unpacked; unpack it, and name the files that matter", unpackedBudget>>30)
+var errUnpacked = fmt.Errorf("stopped reading after unpacking %d GiB; unpack the archive and specify only the relevant files", unpackedBudget>>30)
 
 // unpacking wraps in so that its bytes count against unpackedBudget, if packed is true.
 func (r *reader) unpacking(in io.Reader, packed bool) io.Reader {
@@ -67,7 +67,7 @@ func (r *reader) packed(f *file, kind string) error {
 			return r.ctx.Err()
 		}
 		if m.Name == "[Content_Types].xml" {
-			return errors.New("this is a document of an office program: save it as text, or a spreadsheet as CSV")
+			return errors.New("office documents are not supported; save it as text, or a spreadsheet as CSV")
 		}
 		m.Reader = r.unpacking(m.Reader, kind == "zip")
 		return r.member(f, m)
@@ -81,7 +81,7 @@ func (r *reader) packed(f *file, kind string) error {
 	} else if err != nil {
 		r.unread(f.path, err)
 	} else if len(f.files) == 0 {
-		r.unread(f.path, errors.New("an archive with no file in it"))
+		r.unread(f.path, errors.New("the archive contains no files"))
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (r *reader) keep(f *file) error {
 	f.data, f.rest = append(f.data, more...), nil
 	if r.kept+int64(len(f.data)) > spoolBytesMax {
 		f.data = nil
-		return fmt.Errorf("%w: of archives only %d MiB are read that are no text", userfile.ErrPacked, spoolBytesMax>>20)
+		return fmt.Errorf("%w: at most %d MiB of binary files are read from archives", userfile.ErrPacked, spoolBytesMax>>20)
 	}
 	if f.kind != KindDump {
 		r.kept += int64(len(f.data))

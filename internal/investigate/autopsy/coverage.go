@@ -137,7 +137,7 @@ func (r *remains) partitionGap() string {
 	case read == 0 && logged != "":
 		return logged
 	case read == 0:
-		return "The files have no complete count of the entries."
+		return "The files contain no complete count of the entries."
 	case len(e.DataDirs) == 0:
 		return fmt.Sprintf("The files cover only %s, not the whole data directory.", count(read))
 	case missing > 0:
@@ -170,7 +170,7 @@ func (r *remains) loggedGap() string {
 	}
 	s := "The logs count the entries of only " + phrase.Plural(float64(n), "partition", "partitions")
 	if age := r.scan.Ended.Sub(oldest); !oldest.IsZero() && age >= time.Minute {
-		s += fmt.Sprintf(", up to %s before they end", phrase.SpanInWords(age.Seconds()))
+		s += fmt.Sprintf(", up to %s before the logs end", phrase.SpanInWords(age.Seconds()))
 	}
 	return s + "."
 }

@@ -152,7 +152,7 @@ func TestLoggedCountsRuleNothingOut(t *testing.T) {
 	log := logLine(40*time.Minute, snapshotLine, "mail-0", 4000, 4000) + logLine(40*time.Minute, snapshotLine, "shop-1", 9000, 3) + logLine(0, "INFO idle")
 	for _, end := range []string{"", logLine(0, crashLine)} {
 		r := judgeFiles(t, map[string][]byte{"server.log": []byte(log + end)})
-		wantLowerBound(t, r, "only 2 partitions, up to 40 minutes before they end")
+		wantLowerBound(t, r, "only 2 partitions, up to 40 minutes before the logs end")
 		if !strings.Contains(r.text(), "At least 4,003") || !strings.Contains(r.text(), "mail-0 had 4,000 producers for 4,000 records") {
 			t.Error(r.text())
 		}

@@ -113,7 +113,7 @@ func (e *Evidence) NothingRead() (lines []string) {
 	}
 	for _, in := range e.Inputs {
 		if in.Kind == KindDirectory && in.Files[KindUnreadable] == 0 {
-			lines = append(lines, in.Path+": no file with anything in it")
+			lines = append(lines, in.Path+": the directory contains no files with data")
 		}
 	}
 	return lines

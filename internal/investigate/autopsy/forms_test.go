@@ -62,7 +62,7 @@ func TestUnclearDate(t *testing.T) {
 			t.Errorf("%s: %d histograms", c.first, len(e.Histograms))
 		case c.month != 0 && (e.Histograms[0].At.Month() != c.month || len(e.Problems) != 0):
 			t.Errorf("%s, %s: %s, %v", c.first, c.second, e.Histograms[0].At, e.Problems)
-		case c.month == 0 && (!e.Histograms[0].At.Equal(unknown) || len(e.Problems) == 0 || !strings.Contains(e.Problems[0].Text, fmt.Sprintf("the date %q before it cannot be read for certain", c.first))):
+		case c.month == 0 && (!e.Histograms[0].At.Equal(unknown) || len(e.Problems) == 0 || !strings.Contains(e.Problems[0].Text, fmt.Sprintf("the date %q before it is ambiguous or invalid", c.first))):
 			t.Errorf("%s, %s: %s, %v", c.first, c.second, e.Histograms[0].At, e.Problems)
 		}
 	}
@@ -76,7 +76,7 @@ func TestLogsOfOtherCountries(t *testing.T) {
 		problem string
 	}{
 		{"[2006-01-02 15:04:05,000] INFO ", 1, ""}, {"2006-01-02 03:04:05 PM INFO ", 1, ""}, {"01/02/2006 03:04:05 PM INFO ", 11, ""}, {"02/01/2006 15:04:05,000 INFO ", 11, ""}, {"06/01/02 15:04:05 INFO ", 11, ""},
-		{"02/01/2006 15:04:05,000 INFO ", 1, "3 lines have a date with two meanings"}, {"03:04:05,000 PM INFO ", 1, `no date that can be read, so no rate is known; the first begins with "02:15:03,000 PM INFO [ProducerState`},
+		{"02/01/2006 15:04:05,000 INFO ", 1, "3 lines have an ambiguous date"}, {"03:04:05,000 PM INFO ", 1, `no recognisable date, so the rate is unknown; the first begins with "02:15:03,000 PM INFO [ProducerState`},
 	} {
 		first := time.Date(2026, 12, c.day, 14, 15, 3, 0, time.UTC)
 		var text strings.Builder
@@ -276,7 +276,7 @@ func TestArchivesThatCannotBeRead(t *testing.T) {
 	}{
 		"a.log.xz": {[]byte("\xfd7zXZ\x00\x00\x04"), "xz -d "}, "a.log.zst": {[]byte("\x28\xb5\x2f\xfd\x04\x00"), "zstd -d "}, "a.7z": {[]byte("7z\xbc\xaf\x27\x1c\x00\x04"), "7z x "},
 		"hist.xlsx": {zipArchive(t, map[string][]byte{"[Content_Types].xml": []byte("<xml/>")}), "as CSV"},
-		"cut.zip":   {whole[:len(whole)/2], "damaged"}, "encrypted.zip": {encrypted, "encrypted"}, "empty.zip": {zipArchive(t, nil), "no file in it"}, "empty.tar.gz": {zip(t, tarred(t, map[string][]byte{"x.xz": []byte("\xfd7zXZ\x00")})), "xz -d "},
+		"cut.zip":   {whole[:len(whole)/2], "damaged"}, "encrypted.zip": {encrypted, "encrypted"}, "empty.zip": {zipArchive(t, nil), "contains no files"}, "empty.tar.gz": {zip(t, tarred(t, map[string][]byte{"x.xz": []byte("\xfd7zXZ\x00")})), "xz -d "},
 	} {
 		e := readAll(t, writeFile(t, c.b, dir, name))
 		if len(e.Problems) != 1 || !e.Problems[0].Unread || !strings.Contains(e.Problems[0].Text, c.want) || len(e.NothingRead()) != 1 {

@@ -233,9 +233,9 @@ func (p *histogramParser) begin(l logline.Line) {
 	}
 	switch {
 	case !p.printed.IsZero():
-		p.cur.At, p.cur.AtHow = p.printed, "printed before it"
+		p.cur.At, p.cur.AtHow = p.printed, "date before the histogram"
 	case !l.At.IsZero():
-		p.cur.At, p.cur.AtHow = l.At, "printed with it"
+		p.cur.At, p.cur.AtHow = l.At, "timestamp on the histogram's lines"
 	case !p.fallback.IsZero():
 		p.cur.At, p.cur.AtHow, p.cur.unclear = p.fallback, fileTime, p.unclear
 	}
@@ -247,7 +247,7 @@ func (p *histogramParser) add(c ClassCount) {
 	p.sum.Bytes += c.Bytes
 	p.cur.keep(c)
 	if cutName(c.Class) {
-		p.cur.Cut, p.cur.why = true, "names of classes are cut, as where lines are wrapped"
+		p.cur.Cut, p.cur.why = true, "class names are truncated, perhaps by line wrapping"
 	}
 }
 
@@ -285,9 +285,9 @@ func (p *histogramParser) end() {
 	p.cur.excerpt = p.sum.Objects < p.cur.Total.Objects/10*9 // people keep the first lines, and spreadsheets round
 	switch {
 	case !p.total:
-		p.cur.Total, p.cur.Cut, p.cur.why = p.sum, true, "it has no Total line"
+		p.cur.Total, p.cur.Cut, p.cur.why = p.sum, true, "the Total line is missing"
 	case p.cur.Entries().Objects == 0 && p.cur.excerpt:
-		p.cur.Cut, p.cur.why = true, "its lines do not add up to its Total, and none of them is of producers"
+		p.cur.Cut, p.cur.why = true, "its rows do not add up to the Total, and the row for producer entries is missing"
 	}
 	uptime := time.Duration(0)
 	if p.uptime > 0 && p.cur.AtHow == fileTime {
@@ -306,7 +306,7 @@ func (p *histogramParser) done() []Histogram {
 	p.end()
 	for i, uptime := range p.uptimes {
 		if uptime > 0 {
-			p.out[i].At, p.out[i].AtHow = p.fallback.Add(uptime-p.earlier-p.newest), "time of the file, and times since the start of the virtual machine"
+			p.out[i].At, p.out[i].AtHow = p.fallback.Add(uptime-p.earlier-p.newest), "time of the file, adjusted by the JVM's uptime"
 		}
 	}
 	for i, dated := len(p.out)-1, false; i >= 0; i-- {

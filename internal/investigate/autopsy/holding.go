@@ -44,7 +44,7 @@ func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int
 			p := &e.Dumps[i].Partitions[j]
 			name := fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 			if p.Topic == "" {
-				name = fmt.Sprintf("(a partition whose name the dump lacks, number %d)", j+1)
+				name = fmt.Sprintf("(unnamed partition %d of the dump)", j+1)
 			}
 			get(name).fromDump(&e.Dumps[i], p)
 		}
@@ -204,7 +204,7 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	h.sampled = p.Entries
 	how := "all its entries in the heap dump"
 	if p.Sample != nil && p.Sample.Entries < p.Entries {
-		how = fmt.Sprintf("%d entries of the heap dump, picked evenly", p.Sample.Entries)
+		how = fmt.Sprintf("a uniform sample of %d entries of the heap dump", p.Sample.Entries)
 	}
 	h.pids(p.Sample, how)
 	if p.Sample != nil && p.Sample.OneBatch >= 0 && p.Sample.Entries > 0 {
@@ -262,7 +262,7 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 	h.pids(c, "snapshot "+last.Path)
 	h.SingleUse, h.SingleOf, h.SingleHow = once, c.Entries, "entries of the snapshot with one batch or one transaction"
 	if span := c.TimeMax - c.TimeMin; span >= 1000 && c.Entries >= singleLeast && h.SingleUse >= 0.5 {
-		h.PerSecond, h.PerSecondHow = float64(c.Entries-c.Future)/(float64(span)/1000), "single-use entries over the time of their writes"
+		h.PerSecond, h.PerSecondHow = float64(c.Entries-c.Future)/(float64(span)/1000), "single-use entries divided by the time span of their writes"
 	}
 }
 
@@ -277,7 +277,7 @@ func (h *holding) fromSegments(g *Segments) {
 		h.SingleUse, h.SingleOf, h.SingleHow = float64(g.began())/float64(max(1, g.Producers)), g.Producers, "producers whose first batch is in the segments"
 	}
 	if span := g.TimeMax - g.TimeMin; span >= 1000 && g.began() > 0 {
-		h.PerSecond, h.PerSecondHow = float64(g.began())/(float64(span)/1000), "new producers in the segments over their time"
+		h.PerSecond, h.PerSecondHow = float64(g.began())/(float64(span)/1000), "new producers in the segments divided by the segments' time span"
 	}
 }
 
@@ -291,7 +291,7 @@ func (h *holding) fromLog(path string, p *LoggedPartition) {
 	}
 	if !last.At.Before(h.last.At) { // keep the newest count of all logs
 		if h.last = last; h.Entries < 0 || h.Source == "" || h.logged {
-			h.Entries, h.Source, h.logged = last.Entries, "snapshot line of "+path, true
+			h.Entries, h.Source, h.logged = last.Entries, "snapshot message in "+path, true
 			h.LowerBound, h.loggedOffset = true, p.Offset
 		}
 	}
@@ -299,6 +299,6 @@ func (h *holding) fromLog(path string, p *LoggedPartition) {
 		h.First, h.Last = h.first.At, h.last.At
 	}
 	if seconds := h.last.At.Sub(h.first.At).Seconds(); (h.PerSecond < 0 || h.logged) && seconds > 0 && h.last.Entries > h.first.Entries {
-		h.PerSecond, h.PerSecondHow = float64(h.last.Entries-h.first.Entries)/seconds, "growth from snapshot line to snapshot line"
+		h.PerSecond, h.PerSecondHow = float64(h.last.Entries-h.first.Entries)/seconds, "growth between snapshot messages in the log"
 	}
 }

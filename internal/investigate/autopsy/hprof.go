@@ -60,7 +60,7 @@ var (
 	// errStop ends a pass that has found all it looked for.
 	errStop = errors.New("found everything")
 	// errCut says that a dump ends in the middle.
-	errCut = errors.New("the dump is cut")
+	errCut = errors.New("the dump is truncated")
 	// errNoDump says that a file is not a heap dump.
 	errNoDump = errors.New("not a heap dump")
 )
@@ -138,7 +138,7 @@ func readDump(in io.Reader, v dumpVisitor, begin func(*dumpReader), progress fun
 		}
 		if !d.need(1) {
 			if d.open {
-				return d, d.cut("the end, whose mark is missing")
+				return d, d.cut("place of the end marker")
 			}
 			return d, nil
 		}
@@ -173,7 +173,7 @@ func (d *dumpReader) header() error {
 	}
 	d.ids = int(binary.BigEndian.Uint32(d.buf[d.lo:]))
 	if d.ids != 4 && d.ids != 8 {
-		return fmt.Errorf("ids of %d bytes: %w", d.ids, errNoDump)
+		return fmt.Errorf("invalid object id size of %d bytes: %w", d.ids, errNoDump)
 	}
 	if ms := int64(binary.BigEndian.Uint64(d.buf[d.lo+4:])); ms > 0 && ms < 1<<43 {
 		d.time = time.UnixMilli(ms).UTC()
@@ -315,7 +315,7 @@ func (d *dumpReader) segment(length int64) error {
 			return d.cut("a heap dump segment without a length")
 		}
 		if len(d.damage) < damageMax {
-			d.damage = append(d.damage, fmt.Sprintf("damaged at byte %d: %d bytes left out", d.at, end-d.at))
+			d.damage = append(d.damage, fmt.Sprintf("corrupt at byte %d: skipped %d bytes", d.at, end-d.at))
 		}
 		if d.at < end && !d.skip(end-d.at) {
 			return d.cut("a heap dump segment")

@@ -375,7 +375,7 @@ func TestDamagedDump(t *testing.T) {
 	w.flush()
 	w.partition("b", 1, 1000, 50, 1)
 	d, _ := readDumpBytes(t, w.end())
-	if !strings.Contains(d.Cut, "damaged at byte") || strings.Count(d.Cut, "left out") != 2 || len(d.Partitions) != 2 || d.All.Entries != 150 {
+	if !strings.Contains(d.Cut, "corrupt at byte") || strings.Count(d.Cut, "skipped") != 2 || len(d.Partitions) != 2 || d.All.Entries != 150 {
 		t.Errorf("cut %q, %d partitions, %d entries", d.Cut, len(d.Partitions), d.All.Entries)
 	}
 }

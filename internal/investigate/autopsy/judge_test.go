@@ -161,7 +161,7 @@ func TestGrowthWithinAMinute(t *testing.T) {
 		says              string
 	}{
 		"leak":              {300, 33_000, 34_000, "test", diagnose.Armed, "33,000 producer entries take 8.35 MiB, 0.1 % of the 6 GiB heap. At least 1,308 new entries a second. If that continues, a heap of 6 GiB is full in"},
-		"times of files":    {2000, 6800, 10_000, fileTime, diagnose.Armed, "The times are those of the files"},
+		"times of files":    {2000, 6800, 10_000, fileTime, diagnose.Armed, "This is based on the files' modification times"},
 		"many batches each": {2000, 6800, 34_000, "test", diagnose.Armed, "grew from 2,000 to 6,800"},
 		"some applications": {300, 900, 900, "test", diagnose.Healthy, ""},
 		"few of many":       {90_000, 91_500, 400_000, "test", diagnose.Healthy, ""},
@@ -194,7 +194,7 @@ func TestRotatedLogs(t *testing.T) {
 		r.finish()
 		got := checkReport(t, r.out)
 		s := got.Suspects[0]
-		if s.Entries != 3000 || s.Source != "snapshot line of three" || s.PerSecond != 2000.0/(2*86400) || got.Version.Least != "3.9" {
+		if s.Entries != 3000 || s.Source != "snapshot message in three" || s.PerSecond != 2000.0/(2*86400) || got.Version.Least != "3.9" {
 			t.Errorf("%v: %+v, Kafka %s", order, s, got.Version.Text())
 		}
 	}

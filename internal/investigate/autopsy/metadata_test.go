@@ -33,10 +33,10 @@ func TestMetadataLogsOfVersions(t *testing.T) {
 		if m.Level < levels[v] || len(m.Topics) != 3 {
 			t.Errorf("%s: level %d, topics %v", v, m.Level, m.Topics)
 		}
-		if _, err := readMetadata(b[:len(b)-10], math.MaxInt64); err == nil || !strings.Contains(err.Error(), "cut") {
+		if _, err := readMetadata(b[:len(b)-10], math.MaxInt64); err == nil || !strings.Contains(err.Error(), "truncated") {
 			t.Errorf("%s: cut: %v", v, err)
 		}
-		if _, err := readMetadata(b, 1000); err == nil || !strings.Contains(err.Error(), "not read beyond") {
+		if _, err := readMetadata(b, 1000); err == nil || !strings.Contains(err.Error(), "stopped reading at byte") {
 			t.Errorf("%s: over its budget: %v", v, err)
 		}
 		bad := bytes.Clone(b)

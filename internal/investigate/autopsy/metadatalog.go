@@ -42,7 +42,7 @@ func isMetadataLog(head []byte) bool {
 		if h.HasProducer() || h.Codec() != batch.CodecNone {
 			return false
 		}
-		bad := errors.New("no frame")
+		bad := errors.New("not a metadata record")
 		err = b.Records(func(rec batch.Record) error {
 			looked++
 			if _, _, ok := metadataFrame(rec); !ok {
@@ -104,22 +104,22 @@ func (m *Metadata) read(in io.Reader, budget int64, alive func() error) (read in
 			return read, nil
 		}
 		if err != nil {
-			return read, fmt.Errorf("at byte %d: cut in the middle of a batch", read)
+			return read, fmt.Errorf("at byte %d: truncated batch", read)
 		}
 		h, err := batch.DecodeHeader(head[:])
 		if err != nil {
 			return read, fmt.Errorf("at byte %d: %w", read, err)
 		}
 		if h.Size() > metadataBatchMax {
-			return read, fmt.Errorf("at byte %d: a batch of %d bytes is not believed", read, h.Size())
+			return read, fmt.Errorf("at byte %d: implausible batch size of %d bytes", read, h.Size())
 		}
 		if read+h.Size() > budget {
-			return read, fmt.Errorf("not read beyond byte %d: the metadata logs together are larger than %d MiB", read, metadataBudget>>20)
+			return read, fmt.Errorf("stopped reading at byte %d: the metadata logs exceed %d MiB in total", read, metadataBudget>>20)
 		}
 		buf = append(buf[:0], head[:]...)
 		buf = append(buf, make([]byte, h.Size()-batch.HeaderSize)...)
 		if _, err := io.ReadFull(in, buf[batch.HeaderSize:]); err != nil {
-			return read, fmt.Errorf("at byte %d: cut in the middle of a batch", read)
+			return read, fmt.Errorf("at byte %d: truncated batch", read)
 		}
 		b, err := batch.Parse(buf)
 		if err != nil {

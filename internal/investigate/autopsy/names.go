@@ -190,7 +190,7 @@ func (r *reader) nameTallies() (out []evidence.Tally) {
 	}{{evidence.TransactionalIDs, transactionsTopic}, {evidence.ConsumerGroups, offsetsTopic}} {
 		if n := r.logged.ofTopic(k.topic); len(n.seen) > 0 {
 			t := n.tally(k.kind)
-			t.Basis, t.Source, t.How = evidence.AtLeast, evidence.SourceLogs, "those that were created during the logs"
+			t.Basis, t.Source, t.How = evidence.AtLeast, evidence.SourceLogs, "counted from creation messages in the logs"
 			if t.Seconds > 0 {
 				t.RateBasis = evidence.AtLeast
 			}
@@ -199,7 +199,7 @@ func (r *reader) nameTallies() (out []evidence.Tally) {
 		if n := r.stored.ofTopic(k.topic); len(n.seen) > 0 {
 			t := n.tally(k.kind)
 			t.Basis, t.Source = evidence.Estimated, evidence.SourceTails
-			t.How = "the keys of " + k.topic + ", including partitions that the broker only followed"
+			t.How = "the keys of " + k.topic + ", including partitions for which the broker was a follower"
 			if n.partial {
 				t.Basis = evidence.AtLeast
 			}

@@ -37,7 +37,7 @@ func (r *reader) readSnapshots(files []*file) []Snapshot {
 		s := Snapshot{Path: f.path, Offset: offsetFromName(filepath.Base(f.path)), ModTime: f.mod}
 		entries, ok := snapshotEntries(f.size)
 		if s.Entries = entries; !ok && !f.gzip {
-			s.Damaged = "its size is that of no snapshot: cut or damaged"
+			s.Damaged = "invalid size for a snapshot; the file is truncated or corrupt"
 			s.Entries = max(0, (f.size-snapshotHeader)/snapshotEntry)
 		}
 		out[i] = s

@@ -162,7 +162,7 @@ func (r *reader) unread(path string, err error) {
 	case errors.As(err, &at):
 		err = at.Err // the path stands before it
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		err = errors.New("the compressed file is cut")
+		err = errors.New("the compressed file is truncated")
 	}
 	before := len(r.out.Problems)
 	r.problem(path, "%v", err)
@@ -209,7 +209,7 @@ func (r *reader) pipe(path string, in io.Reader) error {
 	}
 	if len(data) > spoolBytesMax {
 		data = data[:spoolBytesMax]
-		r.problem(path, "only the first %d MiB were read of an input that is no file", spoolBytesMax>>20)
+		r.problem(path, "only the first %d MiB of a pipe are read; save the input to a file", spoolBytesMax>>20)
 	}
 	f := &file{path: path, size: int64(len(data)), mod: r.o.Now.UTC(), data: append(make([]byte, 0, len(data)+1), data...)}
 	if err := r.file(f, false); err != nil {
@@ -340,7 +340,7 @@ func (r *reader) file(f *file, walked bool) error {
 	f.kind = recognise(head, f)
 	if len(head) == 0 && f.kind == KindUnknown {
 		if !walked {
-			r.unread(f.path, errors.New("it is empty"))
+			r.unread(f.path, errors.New("the file is empty"))
 		}
 		return nil
 	}
@@ -371,14 +371,14 @@ func (r *reader) recognised(f *file, head []byte, walked bool) error {
 		r.out.Ottla = append(r.out.Ottla, filepath.Dir(f.path))
 	case KindUnknown:
 		if !walked {
-			r.problem(f.path, "not recognised: %s", describeHead(head))
+			r.problem(f.path, "format not recognised: %s", describeHead(head))
 		}
 	}
 	return nil
 }
 
 func describeHead(head []byte) string {
-	return fmt.Sprintf("it begins with % x", head[:min(len(head), 16)])
+	return fmt.Sprintf("the file starts with % x", head[:min(len(head), 16)])
 }
 
 func (r *reader) partitionOf(f *file) *partitionFiles {

@@ -63,7 +63,7 @@ func (r *Report) facts() (out [][2]string) {
 		if r.Life.Longest > 0 {
 			lives += " to " + phrase.Span(r.Life.Longest)
 		}
-		add("an entry", fmt.Sprintf("lives %s: %s", lives, r.Life.Rule))
+		add("expiry", fmt.Sprintf("an entry lives %s; %s", lives, r.Life.Rule))
 	}
 	h := &r.heap
 	if h.Entries >= 0 {
@@ -77,7 +77,7 @@ func (r *Report) facts() (out [][2]string) {
 		}
 		add("entries", fmt.Sprintf("%s x %s%.0f bytes = %s (%s)", entries, most, h.EntryBytes, phrase.Bytes(h.Bytes), h.Source))
 	}
-	heap := "-Xmx not known"
+	heap := "-Xmx unknown"
 	if h.Max > 0 {
 		heap = fmt.Sprintf("-Xmx %s (%s)", phrase.Bytes(float64(h.Max)), h.MaxSource)
 	}
@@ -97,7 +97,7 @@ func (r *Report) facts() (out [][2]string) {
 			}
 			parts = append(parts, part)
 		}
-		add("of a heap", strings.Join(parts, "; "))
+		add("by heap size", strings.Join(parts, "; "))
 	}
 	return out
 }
@@ -139,7 +139,7 @@ func (r *Report) otherTable() report.Table {
 		}
 		rows = append(rows, []string{o.Name, phrase.Count(float64(o.Objects)), phrase.Bytes(o.Bytes), phrase.Percent(o.Share), string(o.Status), o.Means})
 	}
-	return report.Table{Title: "What else is on the heap (estimates)", Head: []string{"what", "objects", "bytes", "share", "status", "means"}, Rows: rows, Details: true}
+	return report.Table{Title: "Other objects on the heap (estimates)", Head: []string{"kind", "objects", "bytes", "share", "status", "likely cause"}, Rows: rows, Details: true}
 }
 
 // inputTable is what was read, and what could not be.
@@ -160,5 +160,5 @@ func (r *Report) inputTable() report.Table {
 	for _, problem := range r.files.e.Problems {
 		rows = append(rows, []string{problem.Path, "", "! " + problem.Text})
 	}
-	return report.Table{Title: "What was read", Head: []string{"input", "size", "what"}, Rows: rows, Details: true}
+	return report.Table{Title: "Files read", Head: []string{"input", "size", "contents"}, Rows: rows, Details: true}
 }

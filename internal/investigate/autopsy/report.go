@@ -48,7 +48,7 @@ func (r *remains) heapBeside(v *diagnose.Verdict) Heap {
 	if w == nil {
 		return h
 	}
-	h.EntryBytes, h.EntryHow = w.EntryBytes, cmp.Or(h.EntryHow, "measured on this version's classes in a laboratory")
+	h.EntryBytes, h.EntryHow = w.EntryBytes, cmp.Or(h.EntryHow, "reference measurement for this Kafka version")
 	h.EntryBound = w.EntryBytesBound
 	if r.e.ottla() {
 		h.EntryBytes, h.EntryHow = 0, "Ottla keeps entries on disk"
@@ -64,9 +64,9 @@ func (r *remains) heapBeside(v *diagnose.Verdict) Heap {
 	case h.Max > 0:
 		h.ShareOf = "the heap (-Xmx)"
 	case h.Used > 0:
-		h.ShareOf = "what is on the heap"
+		h.ShareOf = "the heap in use"
 	default:
-		h.ShareOf = fmt.Sprintf("a heap of %s, a guess", phrase.Bytes(w.JudgedMax))
+		h.ShareOf = fmt.Sprintf("an assumed heap of %s", phrase.Bytes(w.JudgedMax))
 	}
 	if g := v.Growth; g != nil && !g.Guessed {
 		h.Known, h.PerSecond, h.GrowthHow = true, g.PerSecond, fmt.Sprintf("%s, over %s", g.Source, phrase.SpanInWords(g.Seconds))
@@ -211,30 +211,30 @@ func (r *Report) blind() (out []diagnose.Blind) {
 	}
 	broker, entries := !f.e.ottla(), r.heap.Entries > 0
 	if r.heap.Max == 0 && broker {
-		add("-Xmx", evidence.Skipped, "no input has the size of the heap; give it with --heap", "the share of the heap, and the time left")
+		add("-Xmx", evidence.Skipped, "no input contains the heap size; specify it with --heap", "the share of the heap and the time left are uncertain")
 	}
 	if f.hist == nil && broker {
-		add("heap", evidence.Skipped, "no histogram (jcmd PID GC.class_histogram) and no heap dump was given", "what else is on the heap")
+		add("heap", evidence.Skipped, "no histogram (jcmd PID GC.class_histogram) and no heap dump was given", "the other objects on the heap are unknown")
 	}
 	if f.gap != "" {
 		add("count", evidence.Partly, strings.TrimSuffix(f.gap, "."), "the number of entries is a lower bound, which cannot rule out a leak")
 	}
 	if len(r.partitions) == 0 && entries {
-		add("partitions", evidence.Skipped, "a histogram has no topic names; add the data directory, a heap dump or server.log", "which topic it is")
+		add("partitions", evidence.Skipped, "a histogram contains no topic names; add the data directory, a heap dump or server.log", "the topics that hold the entries are unknown")
 	}
 	if len(f.scan.Tails) == 0 && entries {
-		add("entries", evidence.Skipped, "the entries were only counted; add snapshots, segments or a heap dump", "how often each producer was used, its id and its dates")
+		add("entries", evidence.Skipped, "the entries were only counted; add snapshots, segments or a heap dump", "the ids, timestamps and usage of the producers are unknown")
 	}
 	if !r.heap.Known && entries && broker {
-		why := "the files are of one moment; add a second histogram from an hour later"
+		why := "the files show only one point in time; add a second histogram from an hour later"
 		if len(f.e.Histograms) > 1 {
 			why = "the histograms have no dates; put the output of date -Is before each"
 		}
-		add("growth", evidence.Skipped, why, "how fast it grows")
+		add("growth", evidence.Skipped, why, "the growth rate is unknown")
 	}
 	for i := range f.e.Dumps {
 		if d := &f.e.Dumps[i]; d.Cut != "" {
-			add("heap dump", evidence.Partly, d.Path+": "+d.Cut, "all counts of it are lower bounds")
+			add("heap dump", evidence.Partly, d.Path+": "+d.Cut, "all counts from the dump are lower bounds")
 		}
 	}
 	if n := len(f.e.Problems) + int(f.e.ProblemsLeftOut); n > 0 {
@@ -242,10 +242,10 @@ func (r *Report) blind() (out []diagnose.Blind) {
 		if n > 1 {
 			why += fmt.Sprintf("; and %d more problems (-v)", n-1)
 		}
-		add("files", evidence.Partly, why, "what is in some files")
+		add("files", evidence.Partly, why, "the evidence in some files is missing from the report")
 	}
 	if why := r.missingClientsHint(); why != "" {
-		add("clients", evidence.Skipped, why, "which application it is")
+		add("clients", evidence.Skipped, why, "the leaking application is unknown")
 	}
 	return out
 }

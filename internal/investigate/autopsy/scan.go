@@ -149,7 +149,7 @@ func (r *remains) heapSize() {
 		if l.HeapMax > 0 {
 			h.Max, h.MaxSource = l.HeapMax, l.Path
 		} else if l.HeapSize > h.Max {
-			h.Max, h.MaxSource = l.HeapSize, "as large as it was after a collection in "+l.Path
+			h.Max, h.MaxSource = l.HeapSize, "heap capacity after a garbage collection in "+l.Path
 		}
 		if l.LiveBytes > 0 && r.hist == nil {
 			h.Used, h.UsedSource = l.LiveBytes, "after the last full collection in "+l.Path
@@ -161,7 +161,7 @@ func (r *remains) heapSize() {
 	if h.Max > 0 && h.Used > h.Max {
 		r.tooSmall = fmt.Sprintf("The heap size of %s (%s) is too small for its objects, which take %s (%s). The report uses the larger value.",
 			phrase.Bytes(float64(h.Max)), h.MaxSource, phrase.Bytes(float64(h.Used)), h.UsedSource)
-		h.Max, h.MaxSource = h.Used, "at least: what is on the heap"
+		h.Max, h.MaxSource = h.Used, "a lower bound, from the heap in use"
 		if r.scan.Given.HeapBytes > 0 {
 			r.scan.Given.HeapBytes = h.Max
 		}
@@ -306,7 +306,7 @@ func (r *remains) addReadings() {
 	}
 	if last.At.After(first.At) {
 		for _, p := range []Point{first, last} {
-			r.addReading(evidence.BrokerMetrics{URL: "snapshot lines of logs", At: p.At, AtLeast: true}, p.Entries)
+			r.addReading(evidence.BrokerMetrics{URL: "snapshot messages in the logs", At: p.At, AtLeast: true}, p.Entries)
 		}
 	}
 	if r.hist != nil && !r.hist.silent() {
@@ -323,7 +323,7 @@ func (r *remains) addReadings() {
 	}
 	if r.sawPartitions() || sum > 0 {
 		r.gap = r.partitionGap()
-		r.addReading(evidence.BrokerMetrics{URL: "all partitions together", At: last.At, AtLeast: r.gap != ""}, sum)
+		r.addReading(evidence.BrokerMetrics{URL: "sum of all partitions", At: last.At, AtLeast: r.gap != ""}, sum)
 	}
 }
 
@@ -364,7 +364,7 @@ func (r *remains) held() (entries int64, source string) {
 			held += d.Partitions[j].Entries
 		}
 		if held < entries {
-			entries, source = held, "maps of the partitions in "+d.Path
+			entries, source = held, "the partitions' producer maps in "+d.Path
 		}
 	}
 	return entries, source
@@ -485,7 +485,7 @@ func (r *remains) entryBytes(batches float64) float64 {
 	}
 	batches = min(max(batches, 1), batchesRemembered)
 	if r.hist.scala213() {
-		r.heap.EntryHow = "sizes of the classes of Scala 2.13"
+		r.heap.EntryHow = "object sizes with Scala 2.13"
 		return scala213Entry + scala213Batch*batches
 	}
 	n := r.hist.Classes["java.util.HashMap$Node"]

@@ -218,7 +218,7 @@ func (s *segmentTally) headers(w *window) error {
 		if errors.Is(err, batch.ErrOldMagic) {
 			size, err = batch.LengthPrefixSize+int64(int32(binary.BigEndian.Uint32(head[8:]))), nil
 			if size < batch.LengthPrefixSize+oldMessageMin {
-				return fmt.Errorf("at byte %d: no batch: a message of %d bytes", w.at, size)
+				return fmt.Errorf("at byte %d: invalid message size of %d bytes", w.at, size)
 			}
 			s.OldFormat++
 		} else if err == nil {
@@ -228,7 +228,7 @@ func (s *segmentTally) headers(w *window) error {
 			return fmt.Errorf("at byte %d: %w", w.at, err)
 		}
 		if size > batchBytesMax {
-			return fmt.Errorf("at byte %d: a batch of %d bytes is not believed", w.at, size)
+			return fmt.Errorf("at byte %d: implausible batch size of %d bytes", w.at, size)
 		}
 		if s.names != nil && !h.Control() {
 			if err := s.names.addKeys(w, h, size); err != nil {

@@ -84,7 +84,7 @@ func TestSegmentDamage(t *testing.T) {
 		batches int64
 		says    string
 	}{
-		"magic": {bad, 1, "magic 9"}, "length": {long, 2, "not believed"}, "negative": {negative, 1, "length field"},
+		"magic": {bad, 1, "magic 9"}, "length": {long, 2, "implausible batch size"}, "negative": {negative, 1, "length field"},
 		"cut header": {b[:one+20], 1, "truncated"}, "cut records": {b[:len(b)-3], 2, ""}, "old format": {old, 1, ""}, "text": {[]byte(strings.Repeat("hello ", 30)), 0, "magic"},
 	} {
 		s, _, err := tallyOf(t, c.b, math.MaxInt64)

@@ -65,15 +65,15 @@ func readSnapshot(r io.Reader, now int64, once *distinct) (*Producers, error) {
 			p.add(decodeSnapshotEntry(b))
 		}
 		if err != nil {
-			return p.done(), fmt.Errorf("cut: %d of %d entries", p.Entries, count)
+			return p.done(), fmt.Errorf("truncated after %d of %d entries", p.Entries, count)
 		}
 		left -= n
 	}
 	if stored := binary.BigEndian.Uint32(head[2:]); stored != sum {
-		return p.done(), fmt.Errorf("damaged: stored checksum %08x, computed %08x", stored, sum)
+		return p.done(), fmt.Errorf("corrupt: stored checksum %08x, computed %08x", stored, sum)
 	}
 	if n, _ := r.Read(buf[:1]); n > 0 {
-		return p.done(), errors.New("damaged: bytes after the last entry")
+		return p.done(), errors.New("corrupt: extra bytes after the last entry")
 	}
 	return p.done(), nil
 }

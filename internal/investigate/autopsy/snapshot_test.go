@@ -77,8 +77,8 @@ func TestDamagedSnapshots(t *testing.T) {
 		"short":          {whole[:9], 0, "not a producer snapshot", true},
 		"version":        {append([]byte{0, 2}, whole[2:]...), 0, "version 2", true},
 		"negative count": {append(append([]byte{}, whole[:6]...), 0xff, 0, 0, 0), 0, "entries", true},
-		"cut":            {whole[:10+46*100+7], 100, "cut: 100 of 200", false},
-		"huge count":     {append(append(append([]byte{}, whole[:6]...), 0x7f, 0xff, 0xff, 0xff), whole[10:]...), 200, "cut: 200 of 2147483647", false},
+		"cut":            {whole[:10+46*100+7], 100, "truncated after 100 of 200", false},
+		"huge count":     {append(append(append([]byte{}, whole[:6]...), 0x7f, 0xff, 0xff, 0xff), whole[10:]...), 200, "truncated after 200 of 2147483647", false},
 		"checksum":       {append(append([]byte{}, whole[:20]...), append([]byte{whole[20] ^ 1}, whole[21:]...)...), 200, "checksum", false},
 		"more":           {append(append([]byte{}, whole...), 1), 200, "bytes after", false},
 	} {

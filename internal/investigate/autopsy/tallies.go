@@ -63,7 +63,7 @@ func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally
 	}
 	t := evidence.Tally{
 		Kind: kind, At: h.At, Count: n, Basis: evidence.Counted, RateBasis: evidence.Unchecked,
-		Source: evidence.SourceHeapDump, How: "their objects in " + h.Source,
+		Source: evidence.SourceHeapDump, How: "object count in " + h.Source,
 	}
 	if r.heapGap() != "" {
 		t.Basis = evidence.AtLeast

@@ -45,10 +45,10 @@ func (r *reader) text(f *file, walked bool) error {
 	r.dates(log)
 	for _, one := range hists {
 		if one.unclear != "" {
-			r.problem(f.path, "histogram %d: the date %q before it cannot be read for certain, so its time is not known, or that of the file; write it as in 2026-02-01 08:00", one.Index+1, one.unclear)
+			r.problem(f.path, "histogram %d: the date %q before it is ambiguous or invalid, and was ignored; use the form 2026-02-01 08:00", one.Index+1, one.unclear)
 		}
 		if one.Cut {
-			r.problem(f.path, "histogram %d is not whole: %s; its counts are lower bounds", one.Index+1, one.why)
+			r.problem(f.path, "histogram %d is incomplete: %s; its counts are lower bounds", one.Index+1, one.why)
 		}
 	}
 	r.out.Histograms = append(r.out.Histograms, hists[:min(len(hists), HistogramsMax-len(r.out.Histograms))]...)
@@ -56,7 +56,7 @@ func (r *reader) text(f *file, walked bool) error {
 		r.bound(log)
 		r.out.Logs = append(r.out.Logs, *log)
 	} else if len(hists) == 0 && !walked && err == nil {
-		r.problem(f.path, "a text in which nothing was recognised: no histogram, no line of a broker or garbage collector")
+		r.problem(f.path, "nothing was recognised in this text; expected a class histogram, a broker log or a GC log")
 	}
 	return nil
 }
@@ -76,9 +76,9 @@ func (r *reader) dates(log *TextLog) {
 	switch {
 	case len(log.Partitions)+len(log.Blocks) == 0 && log.OutOfMem == 0:
 	case log.unclear > 0:
-		r.problem(log.Path, "%d lines have a date with two meanings, as 01/02/2026 has, and no other line shows which is right: their times are not known; add the log of a later day of the month", log.unclear)
+		r.problem(log.Path, "%d lines have an ambiguous date such as 01/02/2026, so their times are unknown; use a log that includes a day after the 12th", log.unclear)
 	case log.undated != "":
-		r.problem(log.Path, "lines about producers have no date that can be read, so no rate is known; the first begins with %q", log.undated)
+		r.problem(log.Path, "the lines about producers have no recognisable date, so the rate is unknown; the first begins with %q", log.undated)
 	}
 }
 
@@ -107,7 +107,7 @@ func (r *reader) bound(log *TextLog) {
 		log.Partitions = nil
 	}
 	if log.LeftOut > 0 {
-		r.problem(log.Path, "%d lines about snapshots and blocks of ids were left out: there are too many", log.LeftOut)
+		r.problem(log.Path, "skipped %d lines about snapshots and producer id blocks, because there are too many", log.LeftOut)
 	}
 }
 

@@ -71,7 +71,7 @@ func versionOf(e *Evidence) Version {
 	}
 	for i := len(e.Logs) - 1; i >= 0; i-- {
 		if v := ownVersion(e.Logs[i].Version); v != "" {
-			return Version{v, v, fmt.Sprintf("%s says Kafka version %s", e.Logs[i].Path, e.Logs[i].Version)}
+			return Version{v, v, fmt.Sprintf("%s reports Kafka version %s", e.Logs[i].Path, e.Logs[i].Version)}
 		}
 	}
 	n := &narrowed{}
@@ -90,7 +90,7 @@ func versionOf(e *Evidence) Version {
 	}
 	for _, l := range e.Logs {
 		if len(l.Partitions) > 0 {
-			n.atLeast("3.0", "the log counts producers when it writes a snapshot")
+			n.atLeast("3.0", "the log's snapshot messages include a producer count")
 		}
 	}
 	if n.Most != "" && versionNumber(n.Most) < versionNumber(n.Least) {
@@ -103,17 +103,17 @@ func versionOf(e *Evidence) Version {
 // classes reads the version off the names of classes: the producers' moved twice, and others came and went with them.
 func (n *narrowed) classes(c map[string]Count) {
 	if _, ok := c[classEntryJava]; ok {
-		n.atLeast("3.5", "its class is "+classEntryJava)
+		n.atLeast("3.5", "the entry class is "+classEntryJava)
 	}
 	if e, ok := c[classEntryLog]; ok {
-		n.atLeast("1.1", "its class is "+classEntryLog)
-		n.atMost("3.4", "its class is "+classEntryLog)
+		n.atLeast("1.1", "the entry class is "+classEntryLog)
+		n.atMost("3.4", "the entry class is "+classEntryLog)
 		// KAFKA-7190 in 2.4 gave an entry a time of its own, 8 bytes; a node of a map shows how wide pointers are.
 		if node := c["java.util.HashMap$Node"]; e.Objects > 0 && node.Objects > 0 && node.Bytes/node.Objects == 32 {
 			if e.Bytes/e.Objects == 40 {
-				n.atMost("2.3", "an entry has no time of its own (40 bytes)")
+				n.atMost("2.3", "entries have no timestamp field (40 bytes each)")
 			} else {
-				n.atLeast("2.4", "an entry has a time of its own (48 bytes)")
+				n.atLeast("2.4", "entries have a timestamp field (48 bytes each)")
 			}
 		}
 		if _, ok := c["kafka.log.Log"]; ok {
@@ -129,7 +129,7 @@ func (n *narrowed) classes(c map[string]Count) {
 		}
 	}
 	if _, ok := c[classEntry011]; ok {
-		n.atLeast("0.11", "its class is "+classEntry011)
-		n.atMost("1.0", "its class is "+classEntry011)
+		n.atLeast("0.11", "the entry class is "+classEntry011)
+		n.atMost("1.0", "the entry class is "+classEntry011)
 	}
 }

@@ -45,7 +45,7 @@ func (r *Report) missingClientsHint() string {
 	case r.Level != diagnose.Armed && r.Level != diagnose.Storm, len(r.who()) > 0:
 		return ""
 	case len(r.files.e.Dumps) > 0:
-		return "the dump has no request of a new producer; take one with jcmd PID GC.heap_dump -all FILE"
+		return "the heap dump contains no request from a new producer; take another with jcmd PID GC.heap_dump -all FILE"
 	}
-	return "no file has the names of clients; add a heap dump or a request log"
+	return "no file identifies the clients; add a heap dump or a request log"
 }
