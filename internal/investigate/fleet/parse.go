@@ -52,7 +52,7 @@ func (p *parser) wrong(err error) {
 // Parse reads a list. dir is where relative paths begin. Keys that mean nothing are refused: a mistyped budget would be no budget.
 func Parse(text []byte, dir string, environ []string) (*Config, error) {
 	if len(text) > FileBytesMax {
-		return nil, fmt.Errorf("more than %d bytes", FileBytesMax)
+		return nil, fmt.Errorf("the file is larger than %d bytes", FileBytesMax)
 	}
 	var doc yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
@@ -64,7 +64,7 @@ func Parse(text []byte, dir string, environ []string) (*Config, error) {
 	}
 	var second yaml.Node
 	if err := decoder.Decode(&second); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more than one YAML document: a fleet is one")
+		return nil, errors.New("more than one YAML document; list all clusters in one")
 	}
 	p := &parser{dir: dir, env: map[string]string{}}
 	for _, kv := range environ {
@@ -110,7 +110,7 @@ func (p *parser) config(doc *yaml.Node) *Config {
 		}
 	}
 	if len(p.problems) == 0 {
-		p.wrong(errors.New("no `clusters:`"))
+		p.wrong(errors.New("the key `clusters:` is missing"))
 	}
 	return out
 }
@@ -135,11 +135,11 @@ func (p *parser) clusters(base *Cluster, list *yaml.Node) []Cluster {
 		p.cluster(&c, resolve(item), clusterKeys)
 		switch first, seen := lines[strings.ToLower(c.Name)]; {
 		case c.Name == "":
-			p.wrong(at(item, "a cluster without a name"))
+			p.wrong(at(item, "the cluster has no name"))
 		case seen:
-			p.wrong(at(item, "cluster %q is also in line %d; names differ by more than upper and lower case", c.Name, first))
+			p.wrong(at(item, "cluster %q is already defined in line %d (names are case-insensitive)", c.Name, first))
 		case len(c.Bootstrap) == 0 && c.Config == "" && !slices.ContainsFunc(c.X, namesBrokers):
-			p.wrong(at(item, "cluster %q: no bootstrap address, and no config that might have one", c.Name))
+			p.wrong(at(item, "cluster %q: no bootstrap address; set `bootstrap:` or `config:`", c.Name))
 		}
 		lines[strings.ToLower(c.Name)] = item.Line
 		out = append(out, c)
@@ -206,7 +206,7 @@ func (p *parser) set(c *Cluster, f field) {
 		c.Skip = p.list(v, f.key)
 		for _, name := range c.Skip {
 			if !slices.Contains(collect.SourceNames(), name) {
-				p.wrong(at(v, "skip: no source is called %q: there are %s", name, strings.Join(collect.SourceNames(), ", ")))
+				p.wrong(at(v, "skip: unknown source %q; valid sources are %s", name, strings.Join(collect.SourceNames(), ", ")))
 			}
 		}
 	}
@@ -232,9 +232,9 @@ func (p *parser) fields(n *yaml.Node, what string, keys []string) []field {
 		case key.Tag == "!!merge":
 			merged = append(merged, p.merge(value, keys)...)
 		case seen[key.Value]:
-			p.wrong(at(key, "%s is said twice", quoted(key.Value)))
+			p.wrong(at(key, "duplicate key %s", quoted(key.Value)))
 		case key.Kind != yaml.ScalarNode || !slices.Contains(keys, key.Value):
-			p.wrong(at(key, "unknown key %s: there are %s", quoted(key.Value), strings.Join(keys, ", ")))
+			p.wrong(at(key, "unknown key %s; valid keys are %s", quoted(key.Value), strings.Join(keys, ", ")))
 		default:
 			seen[key.Value] = true
 			out = append(out, field{key.Value, value})
@@ -257,7 +257,7 @@ func (p *parser) merge(n *yaml.Node, keys []string) []field {
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Tag == "!!merge" {
-			p.wrong(at(n.Content[i], "<<: one step deep only"))
+			p.wrong(at(n.Content[i], "<<: nested merges are not supported"))
 			return nil
 		}
 	}
@@ -286,7 +286,7 @@ func (p *parser) text(n *yaml.Node, key string) string {
 		return ""
 	}
 	if strings.ContainsFunc(n.Value, unicode.IsControl) {
-		p.wrong(at(line, "%s: control characters", key))
+		p.wrong(at(line, "%s: control characters are not allowed", key))
 		return ""
 	}
 	return n.Value
@@ -295,7 +295,7 @@ func (p *parser) text(n *yaml.Node, key string) string {
 func (p *parser) name(n *yaml.Node) string {
 	name := p.text(n, "name")
 	if len(name) > NameBytesMax || strings.TrimSpace(name) != name {
-		p.wrong(at(n, "name %s: at most %d bytes, no spaces around it", quoted(name), NameBytesMax))
+		p.wrong(at(n, "name %s: want at most %d bytes, without leading or trailing spaces", quoted(name), NameBytesMax))
 	}
 	return name
 }
@@ -336,7 +336,7 @@ func (p *parser) options(n *yaml.Node) []string {
 		return out
 	}
 	if len(n.Content) > 2*listMax {
-		p.wrong(at(n, "x: at most %d keys", listMax))
+		p.wrong(at(n, "x: want at most %d keys", listMax))
 		return nil
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -404,7 +404,7 @@ func (p *parser) boolean(n *yaml.Node, key string) bool {
 func (p *parser) duration(n *yaml.Node, key string, least, most time.Duration) time.Duration {
 	v, err := time.ParseDuration(p.text(n, key))
 	if err != nil || v < least || v > most {
-		p.wrong(at(n, "%s: want a time from %s to %s, as in 90s or 2m", key, least, most))
+		p.wrong(at(n, "%s: want a duration from %s to %s, such as 90s or 2m", key, least, most))
 		return least
 	}
 	return v

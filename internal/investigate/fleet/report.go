@@ -106,7 +106,7 @@ func Recorded(dir string) ([]string, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("%s: no recorded scans: files *.json or *.json.gz", dir)
+		return nil, fmt.Errorf("%s: no recorded scans found (*.json or *.json.gz)", dir)
 	}
 	return out, nil
 }

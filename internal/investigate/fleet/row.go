@@ -97,7 +97,7 @@ func (r *Row) ofVerdict(v *diagnose.Verdict) {
 	}
 	var why []string
 	for _, b := range v.Missing {
-		why = append(why, fmt.Sprintf("broker %d did not answer", b.ID))
+		why = append(why, fmt.Sprintf("broker %d did not respond", b.ID))
 	}
 	if v.Level == diagnose.Inconclusive {
 		why = append(why, blindness(v))

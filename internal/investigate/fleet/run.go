@@ -138,7 +138,7 @@ func (r *run) progress(total int, row *Row) {
 }
 
 func (r *run) stopped(row Row) Row {
-	row.inconclusive("not asked: the run was stopped")
+	row.inconclusive("not scanned, because the run was stopped")
 	return row
 }
 
@@ -173,7 +173,7 @@ func (r *run) cluster(ctx context.Context, c *Cluster) Row {
 		return row
 	}
 	if err := r.o.State.save(&Record{Cluster: c.Name, At: r.o.Now().UTC(), IDs: ids, Probes: probes, Row: row}, known.today); err != nil {
-		r.note("%s: not remembered: %v", c.Name, err)
+		r.note("%s: failed to save the result for the next run: %v", c.Name, err)
 	}
 	return row
 }
@@ -199,7 +199,7 @@ func (r *run) ask(ctx context.Context, c *Cluster, level int, before *Record, ro
 	}
 	scan, err = r.scan(limited, c, LevelFull)
 	if err != nil {
-		row.Why = "the full scan that should follow: " + err.Error()
+		row.Why = "the follow-up full scan failed: " + err.Error()
 		return probes, ids
 	}
 	row.Escalated = true
@@ -226,7 +226,7 @@ func (r *Row) failed(err error) {
 	}
 }
 
-var errOverrun = errors.New("no answer within the cluster's time")
+var errOverrun = errors.New("no response within the cluster's time limit")
 
 // scan asks once. One that does not end in time is left alone: it must not hold up the other clusters.
 func (r *run) scan(ctx context.Context, c *Cluster, level int) (*evidence.Scan, error) {
@@ -260,7 +260,7 @@ func (r *run) scan(ctx context.Context, c *Cluster, level int) (*evidence.Scan, 
 	}
 	if r.o.Keep != nil {
 		if err := r.o.Keep(c.Name, got.scan); err != nil {
-			r.note("%s: not recorded: %v", c.Name, err)
+			r.note("%s: failed to record the scan: %v", c.Name, err)
 		}
 	}
 	return got.scan, nil

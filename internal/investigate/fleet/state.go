@@ -100,9 +100,9 @@ func decodeRecord(text []byte) (*Record, error) {
 	r := &Record{}
 	switch err := json.Unmarshal(text, r); {
 	case err != nil:
-		return nil, fmt.Errorf("not a record of a fleet: %w", err)
+		return nil, fmt.Errorf("invalid fleet state file: %w", err)
 	case r.Schema < 1 || r.Schema > RecordSchema:
-		return nil, fmt.Errorf("a record in schema %d; this version reads up to %d", r.Schema, RecordSchema)
+		return nil, fmt.Errorf("the state file has schema %d, but this version of Ottla reads only up to %d", r.Schema, RecordSchema)
 	}
 	return r, nil
 }

@@ -28,7 +28,7 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 	alone := diagnose.BirthsByCounter(&now)
 	r.Version = versionOf(&s.Cluster)
 	if !slices.ContainsFunc(s.Counter, func(p evidence.CounterProbe) bool { return p.PID >= 0 }) {
-		r.inconclusive("no broker gave a producer id" + sourceWhy(s, evidence.SourceCounter))
+		r.inconclusive("no broker returned a producer id" + sourceWhy(s, evidence.SourceCounter))
 		return
 	}
 	if alone.Model == evidence.IDsRandom || alone.Model == evidence.IDsUnknown {
@@ -50,7 +50,7 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 	case b.Restarted:
 		r.inconclusive("the cluster was restarted or recreated since the last reading; the next sweep gives a rate")
 	case missed:
-		r.inconclusive("some brokers gave no producer id" + sourceWhy(s, evidence.SourceCounter))
+		r.inconclusive("some brokers returned no producer id" + sourceWhy(s, evidence.SourceCounter))
 	case alone.Most >= 0 && float64(alone.Most) <= most:
 		r.Level, r.UntilFull = diagnose.Healthy, Never
 		r.Sentence = fmt.Sprintf("This cluster has had at most about %d producers.", alone.Most)
@@ -59,7 +59,7 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 	case s.Ended.Sub(earlier.At).Seconds() < sweepLeast:
 		r.inconclusive("the last reading is less than a minute old, which is too short for a rate")
 	default:
-		r.inconclusive("no broker gave a producer id in both readings")
+		r.inconclusive("no broker returned a producer id in both readings")
 	}
 	// On Ottla the rate does not decide the verdict, so neither does the lack of one after a takeover.
 	if s.Cluster.Vendor == evidence.VendorOttla && (r.Level == diagnose.Armed || b.Restarted) {
@@ -122,7 +122,7 @@ func sourceWhy(s *evidence.Scan, name string) string {
 		return ""
 	}
 	if src.Permission != "" {
-		return fmt.Sprintf(": %s; it needs %s", src.Why, src.Permission)
+		return fmt.Sprintf(": %s; requires %s", src.Why, src.Permission)
 	}
 	return ": " + src.Why
 }
