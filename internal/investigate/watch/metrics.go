@@ -57,25 +57,25 @@ func newDescs() *descs {
 		return prometheus.NewDesc(name, help, append([]string{labelCluster}, labels...), nil)
 	}
 	return &descs{
-		births:         d(MetricPIDBirths, "Producer ids handed out since the watch began, its own probes left out."),
-		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, by the last readings of the counter or the last scan."),
+		births:         d(MetricPIDBirths, "Producer ids handed out since the watch started, excluding its own probes."),
+		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, from the latest readings of the id counter or the last scan."),
 		newborn:        d(MetricNewbornRatio, "Share of new producers among the sampled producers of a topic.", labelTopic),
 		explained:      d(MetricExplainedRatio, "Share of the cluster's new producers that a topic explains.", labelTopic),
 		state:          d(MetricStateHeapBytes, "Heap that producer entries take on a broker now.", labelBroker),
 		plateau:        d(MetricPlateauHeapBytes, "Heap that producer entries will take on a broker if new producers keep their current rate.", labelBroker),
-		heapMax:        d(MetricHeapMaxBytes, "Largest heap of a broker. known=\"false\": nothing told it, and 6 GiB is assumed.", labelBroker, "known"),
-		untilFull:      d(MetricTimeToOOM, "Seconds until a broker's heap is full; +Inf: never.", labelBroker),
+		heapMax:        d(MetricHeapMaxBytes, "Maximum heap size of a broker. With known=\"false\", the size is unknown and 6 GiB is assumed.", labelBroker, "known"),
+		untilFull:      d(MetricTimeToOOM, "Seconds until a broker's heap is full, or +Inf if it never is.", labelBroker),
 		live:           d(MetricLiveEntries, "Producer entries that a broker holds, one for each producer and partition.", labelBroker),
 		level:          d(MetricLevel, "Verdict: 0 healthy, 1 armed, 2 storm, 3 inconclusive or not reachable."),
-		up:             d(MetricUp, "1 if the cluster answered the last time it was asked."),
-		lastScan:       d(MetricLastScanTimestamp, "When the last full scan ended, in seconds since 1970; 0: there was none yet."),
+		up:             d(MetricUp, "1 if the cluster responded to the last scan."),
+		lastScan:       d(MetricLastScanTimestamp, "Unix time at which the last full scan ended, or 0 before the first one."),
 		duration:       d(MetricScanDuration, "How long the last full scan took."),
 		bytes:          d(MetricScanBytes, "Bytes that scans have read from the cluster."),
-		scans:          d(MetricScans, "Scans by kind (full, counter) and result (answered, failed).", "kind", "result"),
-		source:         d(MetricSourceState, "1 for the state that a source of evidence was in at the last full scan.", "source", "state"),
+		scans:          d(MetricScans, "Scans by kind (full or counter) and result.", "kind", "result"),
+		source:         d(MetricSourceState, "1 for the state of each evidence source in the last full scan.", "source", "state"),
 		leftovers:      d(MetricLeftovers, "Transactional ids or consumer groups that the coordinators keep.", "kind", "basis"),
 		leftoverRate:   d(MetricLeftoversPerSecond, "New transactional ids or consumer groups per second.", "kind", "basis"),
-		initPerProduce: d(MetricInitPerProduce, "InitProducerId requests per Produce request, where brokers' metrics tell. Healthy is near 0; above 0.05 producers are recreated."),
+		initPerProduce: d(MetricInitPerProduce, "InitProducerId requests per Produce request, from the brokers' metrics. Near 0 is healthy; above 0.05, producers are being recreated."),
 	}
 }
 

@@ -72,7 +72,7 @@ type requestTotals struct{ inits, produces float64 }
 // New checks the options.
 func New(o Options) (*Watch, error) {
 	if o.Ask == nil {
-		panic("BUG: a watch without a way to ask")
+		panic("BUG: Options.Ask is nil")
 	}
 	o.Every, o.CounterEvery = cmp.Or(o.Every, DefaultEvery), cmp.Or(o.CounterEvery, DefaultCounterEvery)
 	o.Topics = cmp.Or(o.Topics, DefaultTopics)
@@ -80,7 +80,7 @@ func New(o Options) (*Watch, error) {
 		o.Cluster = o.Scan.Bootstrap[0]
 	}
 	if o.Every < time.Second || o.CounterEvery < time.Second || o.Topics < 0 || o.Topics > TopicsMax {
-		return nil, fmt.Errorf("scans are at least a second apart, and 0 to %d topics have series", TopicsMax)
+		return nil, fmt.Errorf("scan intervals must be at least 1s, and the number of topics must be from 0 to %d", TopicsMax)
 	}
 	if o.Log == nil {
 		o.Log = io.Discard
@@ -166,7 +166,7 @@ func (w *Watch) failed(ctx context.Context, kind int, err error) {
 		s.up, s.level, s.rate = false, LevelAway, -1
 	})
 	if wasUp {
-		w.logf("does not answer: %v", err)
+		w.logf("scan failed: %v", err)
 	}
 }
 

@@ -141,7 +141,7 @@ func TestWatch(t *testing.T) {
 		if _, shown := value(t, w, `ottla_investigate_births_per_second{cluster="c"}`); shown {
 			t.Error("a rate while the cluster is away")
 		}
-		if n := strings.Count(log.String(), "does not answer"); n != 1 {
+		if n := strings.Count(log.String(), "scan failed"); n != 1 {
 			t.Errorf("said %d times that the cluster is away:\n%s", n, log.String())
 		}
 
