@@ -38,7 +38,7 @@ filled() {
   local code=0
   timeout -s INT -k 10 800 "$ottla" "${wide[@]}" -b "$address" -n 100000 --ahead -12h --topic-config retention.ms=-1 --max-seconds 760 --stall 20s -q >"$work/storm.json" 2>"$work/storm.err" || code=$?
   tail -n 1 "$work/storm.err"
-  { [ $code = 1 ] || [ $code = 3 ]; } && grep -qE 'answer|timeout|EOF|refused|reset' "$work/storm.err" || { echo "the storm ended with $code"; return 1; }
+  { [ $code = 1 ] || [ $code = 3 ]; } && grep -qE 'respon|timeout|EOF|refused|reset' "$work/storm.err" || { echo "the storm ended with $code"; return 1; }
 }
 # full ADDRESS succeeds if the broker's heap is too full to accept 150 more producers.
 full() {
@@ -48,7 +48,7 @@ full() {
   case $code in
     0) echo "the broker accepted 150 more producers"; return 1 ;;
     124) ;; # timed out; the healthy broker accepted more producers in half the time
-    1 | 3) grep -qE 'answer|timeout|EOF|refused|reset' "$work/again.err" ;;
+    1 | 3) grep -qE 'respon|timeout|EOF|refused|reset' "$work/again.err" ;;
     *) echo "exit code $code"; return 1 ;;
   esac
 }
