@@ -101,7 +101,7 @@ func (b *Broker) produceNoAnswer(r *wire.Request, reply *produceReply) wire.Repl
 	for _, t := range reply.topics {
 		for _, part := range reply.parts[next : next+t.parts] {
 			if part.code != codeNone {
-				b.log.Warn("closing a connection: records that were sent with acks=0 cannot be appended", "partition", b.partitionText(t, part.index),
+				b.log.Warn("connection closed: failed to append records that were sent with acks=0", "partition", b.partitionText(t, part.index),
 					"error", kerr.ErrorForCode(part.code), "client", r.ClientID, "address", r.Session.RemoteAddr.String())
 				return wire.Close()
 			}

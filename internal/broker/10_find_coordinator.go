@@ -39,9 +39,9 @@ func (b *Broker) handleFindCoordinator(_ context.Context, r *wire.Request) wire.
 	}
 	n := b.node(r.Session)
 	resp := b.coordinatorAnswer(r, req, &coordinatorAt{node: n})
-	ready, ensure, what := b.o.Groups.PartitionFor("") >= 0, b.o.Groups.EnsureTopic, "make the topic of consumer groups"
+	ready, ensure, what := b.o.Groups.PartitionFor("") >= 0, b.o.Groups.EnsureTopic, "create the topic __consumer_offsets"
 	if req.CoordinatorType == coordinatorTransaction {
-		ready, ensure, what = b.o.Transactions.Ready(), b.o.Transactions.EnsureTopic, "make the topic of transactions"
+		ready, ensure, what = b.o.Transactions.Ready(), b.o.Transactions.EnsureTopic, "create the topic __transaction_state"
 	}
 	if ready || resp.ErrorCode != codeNone || len(resp.Coordinators) > 0 && !slices.ContainsFunc(resp.Coordinators, coordinatorFound) {
 		return wire.Ready(resp)
@@ -60,11 +60,11 @@ func (b *Broker) handleFindCoordinator(_ context.Context, r *wire.Request) wire.
 func (b *Broker) coordinatorRefusal(req *kmsg.FindCoordinatorRequest) string {
 	switch kind := req.CoordinatorType; {
 	case kind < 0 || kind > coordinatorShare:
-		return "unknown type of coordinator"
+		return "unknown coordinator type"
 	case kind == coordinatorShare && req.Version < findCoordinatorShareMin:
 		return "share groups need version 6 of FindCoordinator"
 	case kind == coordinatorShare:
-		return "this broker does not serve share groups"
+		return "this broker does not support share groups"
 	case kind == coordinatorTransaction && b.o.Transactions == nil:
 		return "this broker does not serve transactions"
 	case b.o.Groups == nil:

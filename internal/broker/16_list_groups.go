@@ -44,7 +44,7 @@ func (b *Broker) handleListGroups(_ context.Context, r *wire.Request) wire.Reply
 	})
 }
 
-var errTooManyGroups = errors.New("too many groups for the memory that answers have")
+var errTooManyGroups = errors.New("the list of groups exceeds the available response memory")
 
 func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.ListGroupsRequest, held *allowance) (wire.Response, error) {
 	if isForwarded(r) {
@@ -74,7 +74,7 @@ func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.List
 		if !errors.Is(err, errTooManyGroups) {
 			resp.ErrorCode = b.code("list groups", err)
 		} else {
-			b.log.Warn("ListGroups is refused: the list needs more memory than answers have now; a client may ask for fewer by state or type",
+			b.log.Warn("ListGroups rejected: the response exceeds the available memory; filter by state or type",
 				"groups", n, "bytes", len(list.b))
 		}
 		return resp, nil

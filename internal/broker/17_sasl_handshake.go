@@ -28,13 +28,13 @@ func (b *Broker) handleSaslHandshake(_ context.Context, r *wire.Request) wire.Re
 	resp.SupportedMechanisms = b.o.Logins.Mechanisms(r.Session.Listener)
 	exchange := b.o.Logins.Begin(r.Session.Listener, req.Mechanism, r.Session.RemoteAddr.Addr())
 	if exchange == nil {
-		b.loginRefused(r, req.Mechanism, &login.Refusal{Reason: "the listener does not have this mechanism"})
+		b.loginRefused(r, req.Mechanism, &login.Refusal{Reason: "this SASL mechanism is not enabled on the listener"})
 		resp.ErrorCode = codeUnsupportedSASLMechanism
 		return b.failLogin(r, resp)
 	}
 	l := loginOf(r.Session)
 	if l.mechanism != "" && l.mechanism != req.Mechanism {
-		l.refused = &login.Refusal{Reason: "the client had logged in with " + l.mechanism, ClientMessage: "SASL mechanism '" + req.Mechanism +
+		l.refused = &login.Refusal{Reason: "reauthentication must use the original mechanism, " + l.mechanism, ClientMessage: "SASL mechanism '" + req.Mechanism +
 			"' requested by client is not supported for re-authentication of mechanism '" + l.mechanism + "'"}
 		b.loginRefused(r, req.Mechanism, l.refused)
 	}

@@ -37,7 +37,7 @@ var (
 	errNoSuchName   = catalog.Refuse(catalog.ErrUnknownTopic, "This server does not host this topic-partition.")
 	errNoSuchID     = catalog.Refuse(catalog.ErrUnknownTopicID, "This server does not host this topic ID.")
 	errTransactions = catalog.Refuse(catalog.ErrPolicyViolation,
-		"Transactions are under way, and without this topic nobody would end them. Try again when they have ended, or abort them.")
+		"This topic cannot be deleted while transactions are in progress. Wait for them to complete, or abort them.")
 	errDeletionDisabled = catalog.Refuse(catalog.ErrTopicDeletionDisabled, "Topic deletion is disabled.")
 )
 

@@ -49,15 +49,15 @@ func (b *Broker) createRules(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsR
 	}
 	err := b.storeRules(add, nil)
 	if err == nil {
-		b.logRules("access rules added", add, r)
+		b.logRules("ACLs added", add, r)
 		for i := range add {
 			if why, _ := add[i].Lint(); why != "" {
-				b.log.Warn("an access rule hardly counts as it is meant", "rule", add[i].String(), "why", why)
+				b.log.Warn("ACL probably does not match what was intended", "rule", add[i].String(), "why", why)
 			}
 		}
 		return
 	}
-	code := b.code("add access rules", err)
+	code := b.code("add ACLs", err)
 	for i := range resp.Results {
 		if resp.Results[i].ErrorCode == codeNone {
 			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = code, clientMessage(code, err)

@@ -45,10 +45,10 @@ func (b *Broker) deleteRules(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsR
 	}
 	err := b.storeRules(nil, d.remove)
 	if err == nil {
-		b.logRules("access rules removed", d.remove, r)
+		b.logRules("ACLs removed", d.remove, r)
 		return
 	}
-	code := b.code("remove access rules", err)
+	code := b.code("remove ACLs", err)
 	for i := range resp.Results {
 		if out := &resp.Results[i]; out.ErrorCode == codeNone {
 			out.ErrorCode, out.ErrorMessage, out.MatchingACLs = code, clientMessage(code, err), nil

@@ -65,7 +65,7 @@ func (b *Broker) createPartitions(r *wire.Request, req *kmsg.CreatePartitionsReq
 }
 
 var errKeysWouldMove = catalog.Refuse(catalog.ErrInvalidPartitions,
-	"The number of partitions of this topic says where each group or transactional id is kept and cannot change.")
+	"The partition count of this topic cannot change, because it determines where each group or transactional id is stored.")
 
 func (b *Broker) addedPartitions(resp *kmsg.CreatePartitionsResponse, name string, err error) {
 	out := kmsg.NewCreatePartitionsResponseTopic()

@@ -135,7 +135,7 @@ func quotaRefusal(e *kmsg.AlterClientQuotasRequestEntry) (code int16, why string
 		case op.Key == quota.Births || op.Key == quota.BirthsTrial:
 			for _, part := range e.Entity {
 				if part.Type == quota.ClientID && part.Name != nil && sources.FoldNumbers(*part.Name) != *part.Name {
-					return codeInvalidRequest, "Quota " + op.Key + " counts by folded client ids, so this one would match nobody: set it for " + sources.Fold(*part.Name)
+					return codeInvalidRequest, "Quota " + op.Key + " matches client ids with their generated parts replaced by *, so this id would match no client; set it for " + sources.Fold(*part.Name)
 				}
 			}
 		}
@@ -160,7 +160,7 @@ func quotaKeysOf(entity []kmsg.AlterClientQuotasRequestEntryEntity) (keys map[st
 		case e.Name != nil && !utf8.ValidString(*e.Name):
 			return nil, "The " + e.Type + " is not valid UTF-8"
 		case e.Name != nil && len((&quota.Entity{User: quota.Name{Text: *e.Name}}).Key()) > quotaNameBytesMax:
-			return nil, fmt.Sprintf("The %s is too long: a quota can name %d bytes, and a control character counts as 6", e.Type, quotaNameBytesMax)
+			return nil, fmt.Sprintf("The %s is too long: the limit is %d bytes, and a control character counts as 6", e.Type, quotaNameBytesMax)
 		case e.Type == quota.IP && e.Name != nil && net.ParseIP(*e.Name) == nil:
 			return nil, *e.Name + " is not a valid IP or resolvable host."
 		}

@@ -88,7 +88,7 @@ func (b *Broker) handleAlterUserScramCredentials(_ context.Context, r *wire.Requ
 			resp.Results = append(resp.Results, result)
 		}
 		if b.userLog.next(r.Session.RemoteAddr.String()+" "+done.String(), mechanisms) {
-			b.logDone("passwords of users changed", &done, r)
+			b.logDone("user passwords changed", &done, r)
 		}
 		return resp, nil
 	})
@@ -178,7 +178,7 @@ func (b *Broker) changeUser(x *userChange) {
 		}
 		return
 	}
-	x.why = "The change could not be kept."
+	x.why = "Failed to save the change; see the broker's log."
 	if told := clientMessage(x.code, err); told != nil {
 		x.why = *told
 	}

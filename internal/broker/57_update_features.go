@@ -91,5 +91,5 @@ func (b *Broker) featureRefusal(version int16, u *kmsg.UpdateFeaturesRequestFeat
 	case f.changes:
 		return ""
 	}
-	return "This broker cannot do without this feature."
+	return "This feature is required and cannot be disabled."
 }

@@ -87,7 +87,7 @@ func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, in
 		return
 	}
 	if *left == 0 {
-		why := "too many producers for one answer: ask for fewer partitions"
+		why := "too many producers for one response; request fewer partitions"
 		encodeNoProducers(e, codePolicyViolation, &why)
 		return
 	}
@@ -110,7 +110,7 @@ func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, in
 	e.noTags()
 }
 
-var errEnough = errors.New("enough producers described")
+var errEnough = errors.New("reached the limit of producers per response")
 
 // encodeProducers encodes at most limit producers and returns how many.
 func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.Partition, limit int, named *sourceList) (n int, err error) {
@@ -130,7 +130,7 @@ func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.P
 		return nil
 	})
 	if errors.Is(err, errEnough) {
-		b.log.Info("DescribeProducers left out the less recently active producers", "partition", p.Dir(), "told", n)
+		b.log.Info("DescribeProducers response truncated to the most recently active producers", "partition", p.Dir(), "told", n)
 		err = nil
 	}
 	if err != nil || len(ids) == 0 {

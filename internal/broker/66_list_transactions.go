@@ -41,7 +41,7 @@ func (b *Broker) handleListTransactions(_ context.Context, r *wire.Request) wire
 	})
 }
 
-var errTooManyTransactions = errors.New("too many transactional ids for the memory that answers have")
+var errTooManyTransactions = errors.New("the list of transactional ids exceeds the available response memory")
 
 func (b *Broker) listTransactions(ctx context.Context, r *wire.Request, req *kmsg.ListTransactionsRequest, held *allowance) (wire.Response, error) {
 	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
@@ -75,7 +75,7 @@ func (b *Broker) listTransactions(ctx context.Context, r *wire.Request, req *kms
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, errTooManyTransactions):
-		b.log.Warn("ListTransactions is refused: the list needs more memory than answers have now; a client may ask for fewer by state, id or duration",
+		b.log.Warn("ListTransactions rejected: the response exceeds the available memory; filter by state, id or duration",
 			"transactions", len(resp.TransactionStates), "bytes", bytes)
 		resp.ErrorCode, resp.TransactionStates = codeCoordinatorLoadInProgress, nil
 	case err != nil:

@@ -229,13 +229,13 @@ func TestChangedACLsAreLogged(t *testing.T) {
 		req  kmsg.Request
 		want string
 	}{
-		{createACLs(one), `level=INFO msg="access rules added" which="--user alice --operation READ --topic orders"` + by},
+		{createACLs(one), `level=INFO msg="ACLs added" which="--user alice --operation READ --topic orders"` + by},
 		{createACLs(one), ""},
-		{deleteACLs(exactly(one)), `level=INFO msg="access rules removed" which="--user alice --operation READ --topic orders"` + by},
+		{deleteACLs(exactly(one)), `level=INFO msg="ACLs removed" which="--user alice --operation READ --topic orders"` + by},
 		{deleteACLs(exactly(one)), ""},
 		{deletion, `level=INFO msg="topics deleted" which=orders` + by},
-		{createACLs(rule(ofGroup, "g", "Group:admins", opRead)), `level=INFO msg="access rules added" which="--principal Group:admins --operation READ --group g"` + by +
-			"\n" + `level=WARN msg="an access rule hardly counts as it is meant" rule="--principal Group:admins --operation READ --group g" why="principal Group:admins: clients are called`},
+		{createACLs(rule(ofGroup, "g", "Group:admins", opRead)), `level=INFO msg="ACLs added" which="--principal Group:admins --operation READ --group g"` + by +
+			"\n" + `level=WARN msg="ACL probably does not match what was intended" rule="--principal Group:admins --operation READ --group g" why="principal Group:admins: clients are called`},
 	} {
 		if got := s.logged(c.req, 3); got != c.want && (!strings.Contains(c.want, "WARN") || !strings.HasPrefix(got, c.want)) {
 			t.Errorf("got  %s\nwant %s", got, c.want)
@@ -260,7 +260,7 @@ func TestDenialsAreLogged(t *testing.T) {
 		})
 	}
 	reads := func(r *wire.Request) bool { return s.b.may(r, opRead, ofTopic, "orders") }
-	const first = `level=INFO msg="access refused: no rule allows it, or one forbids it" principal=`
+	const first = `level=INFO msg="access denied: no ACL allows the operation, or an ACL denies it" principal=`
 	for _, c := range []struct {
 		principal string
 		ask       func(r *wire.Request) bool

@@ -133,6 +133,6 @@ func (b *Broker) logDenial(r *wire.Request, d denial, allow acl.Rule) {
 		// The condition excludes cases such as a group named "" or "*", which only a wildcard ACL could allow.
 		command = allow.AddCommand()
 	}
-	b.log.Info("access refused: no rule allows it, or one forbids it", "principal", d.principal, "address", r.Session.RemoteAddr.String(), "client", r.ClientID,
+	b.log.Info("access denied: no ACL allows the operation, or an ACL denies it", "principal", d.principal, "address", r.Session.RemoteAddr.String(), "client", r.ClientID,
 		"operation", acl.OperationName(d.operation), "resource", strings.TrimSpace(acl.ResourceFlag(d.resource)+" "+quoted(d.name)), "to_allow", command)
 }

@@ -288,7 +288,7 @@ func TestUpdateFeatures(t *testing.T) {
 		{2, "group.version", 1, 3, ""},
 		{1, "group.version", 2, 1, "Invalid update version 2 for feature group.version. Local controller 1 only supports versions 0-1"},
 		{1, "group.version", 0, 1, "Can't downgrade the version of this feature"},
-		{1, "group.version", 0, 2, "cannot do without"}, // Kafka can
+		{1, "group.version", 0, 2, "cannot be disabled"}, // Kafka can
 		{1, "group.version", 1, 0, "does not support the given upgrade type"},
 		{1, "group.version", 1, 9, "does not support the given upgrade type"},
 		{0, "nope.version", 1, 0, "Local controller 1 does not support this feature."},

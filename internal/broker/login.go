@@ -40,7 +40,7 @@ func (b *Broker) admits(r *wire.Request) bool {
 	case r.Session.Principal != "" || r.Key == keyAPIVersions || r.Key == keySaslHandshake:
 		return true
 	}
-	b.log.Warn("connection closed: a request before the client has logged in", "api", b.handlers[r.Key].name, "listener", r.Session.Listener,
+	b.log.Warn("connection closed: the client sent a request before authenticating", "api", b.handlers[r.Key].name, "listener", r.Session.Listener,
 		"address", r.Session.RemoteAddr.String(), "client", r.ClientID)
 	return false
 }
@@ -100,7 +100,7 @@ func (b *Broker) countLogin(mechanism string, succeeded bool) {
 // because the requests in flight on the connection belong to the original principal.
 func otherPrincipal(before, now string) *login.Refusal {
 	dotted := func(principal string) string { return strings.Replace(principal, ":", ".", 1) }
-	return &login.Refusal{User: strings.TrimPrefix(now, "User:"), Reason: "the client had logged in as " + before,
+	return &login.Refusal{User: strings.TrimPrefix(now, "User:"), Reason: "reauthentication must use the original principal, " + before,
 		ClientMessage: "Cannot change principals during re-authentication from " + dotted(before) + ": " + dotted(now)}
 }
 

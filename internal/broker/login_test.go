@@ -190,7 +190,7 @@ func TestNothingIsServedBeforeTheLogin(t *testing.T) {
 			t.Errorf("%s during the login: %+v", a.name, resp)
 		}
 	}
-	if got := s.log.String(); !strings.Contains(got, `msg="connection closed: a request before the client has logged in" api=Metadata listener=SASL address=127.0.0.1:5000 client=test`) {
+	if got := s.log.String(); !strings.Contains(got, `msg="connection closed: the client sent a request before authenticating" api=Metadata listener=SASL address=127.0.0.1:5000 client=test`) {
 		t.Errorf("got %q", got[:min(len(got), 1000)])
 	}
 	c := s.connect("SASL")
@@ -405,7 +405,7 @@ func TestUsersByRequest(t *testing.T) {
 	if got := fmt.Sprint(alter(root, req)); got != "[root 0 both 33 none 91 carol 0 few 93 many 93 twice 92 ev\nil 0]" {
 		t.Errorf("got %q", got)
 	}
-	if got := s.log.String(); !strings.Contains(got, `msg="passwords of users changed" which="root, carol, \"ev\\nil\"" principal=User:root client=test address=127.0.0.1:5000`) {
+	if got := s.log.String(); !strings.Contains(got, `msg="user passwords changed" which="root, carol, \"ev\\nil\"" principal=User:root client=test address=127.0.0.1:5000`) {
 		t.Errorf("got %q", got)
 	}
 	describe := func(c *connection, names ...string) (out []string) {

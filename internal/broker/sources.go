@@ -77,7 +77,7 @@ func (b *Broker) countBirth(c quota.Client, key string, now time.Time) time.Dura
 func (b *Broker) logRejectedBatch(r *wire.Request, code int16, err error) {
 	switch code {
 	case codeOutOfOrderSequence, codeInvalidProducerEpoch, codeInvalidTxnState, codeProducerFenced:
-		b.log.Info("a producer's batch is refused", "answer", kerr.TypedErrorForCode(code).Message, "why", err, "source", sourceOf(r).String())
+		b.log.Info("rejected a producer's batch", "answer", kerr.TypedErrorForCode(code).Message, "why", err, "source", sourceOf(r).String())
 	}
 }
 
@@ -90,10 +90,10 @@ func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 	}
 	q := &sources.Question{}
 	if err := json.Unmarshal(text, q); err != nil {
-		return nil, fmt.Errorf("the question about sources cannot be read: %w", err)
+		return nil, fmt.Errorf("malformed query for producer sources: %w", err)
 	}
 	if len(q.IDs) > sources.QuestionIDsMax {
-		return nil, fmt.Errorf("a question about sources may name %d producer ids, not %d", sources.QuestionIDsMax, len(q.IDs))
+		return nil, fmt.Errorf("a query for producer sources may list at most %d producer ids, got %d", sources.QuestionIDsMax, len(q.IDs))
 	}
 	return q, nil
 }

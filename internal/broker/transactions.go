@@ -27,7 +27,7 @@ func fencedBefore(version, since, code int16) int16 {
 // and waits for that.
 func (b *Broker) offsetsPartition(group string) (txn.Partition, int16) {
 	if err := b.o.Groups.EnsureTopic(); err != nil {
-		b.code("make the topic of consumer groups", err)
+		b.code("create the topic __consumer_offsets", err)
 		return txn.Partition{}, codeCoordinatorNotAvailable
 	}
 	return txn.Partition{Topic: coordinator.Topic, Index: b.o.Groups.PartitionFor(group)}, codeNone

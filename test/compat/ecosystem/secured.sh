@@ -20,7 +20,7 @@ right() { sed 's/.* --user [^ ]* //; s/ --config .*//' <<<"$1"; }
 login() { sed "s/username=.*/username=\"$1\" password=\"$NEW_PASSWORD\";/" "$SECRETS/admin.properties"; }
 
 # never_denied USER fails if the broker has denied any request of the user.
-never_denied() { ! grep -o "access refused.* principal=User:$1 .*" "$BROKER_LOG"; }
+never_denied() { ! grep -o "access denied.* principal=User:$1 .*" "$BROKER_LOG"; }
 # denied_without COMMAND LOG [LOAD...] removes the ACLs that COMMAND added, waits for an authorization error in LOG, and
 # restores them. While it waits, it runs the command LOAD repeatedly to cause requests.
 denied_without() {
