@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errBeforeLogin  = errors.New("server: the client has not logged in")
-	errLoginExpired = errors.New("server: the login has expired")
+	errBeforeLogin  = errors.New("server: the client has not authenticated")
+	errLoginExpired = errors.New("server: the session has expired")
 )
 
 // beforeLogin is the state of a connection whose client has not authenticated yet. The reader goroutine owns it.
@@ -55,7 +55,7 @@ func (c *conn) loginEnded() {
 // checkLoginFrame returns an error if a frame is too large for an unauthenticated client.
 func (c *conn) checkLoginFrame(size int) error {
 	if limit := c.server.options.LoginFrameBytesMax; c.login != nil && size > int(limit) {
-		return fmt.Errorf("%w: until then a request holds at most %d bytes (sasl.server.max.receive.size), got %d", errBeforeLogin, limit, size)
+		return fmt.Errorf("%w, so a request may have at most %d bytes (sasl.server.max.receive.size), got %d", errBeforeLogin, limit, size)
 	}
 	return nil
 }
@@ -69,10 +69,10 @@ func (c *conn) checkLogin(r *wire.Request, decoded int64) error {
 		return nil
 	}
 	if c.login.requests++; c.login.requests > loginRequestsMax {
-		return fmt.Errorf("%w with %d requests", errBeforeLogin, loginRequestsMax)
+		return fmt.Errorf("%w within %d requests", errBeforeLogin, loginRequestsMax)
 	}
 	if decoded >= decodedBytesLarge { // a request of this size would use the server's shared budget
-		return fmt.Errorf("%w: until then a request holds less than %d bytes in memory, this one %d", errBeforeLogin, decodedBytesLarge, decoded)
+		return fmt.Errorf("%w, so a decoded request must take less than %d bytes in memory, got %d", errBeforeLogin, decodedBytesLarge, decoded)
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func TestLimitsBeforeALogin(t *testing.T) {
 	}{
 		"large":   {ask(produce(65<<10), 1), "at most 65536 bytes (sasl.server.max.receive.size)"},
 		"decoded": {ask(topics(200), 1), "in memory"},
-		"many":    {ask(cluster(), loginRequestsMax+1), "with 100 requests"},
+		"many":    {ask(cluster(), loginRequestsMax+1), "within 100 requests"},
 		"long": {func(c *client) {
 			timer := time.NewTimer(loginMax)
 			<-timer.C
@@ -243,7 +243,7 @@ func TestExpiredLogins(t *testing.T) {
 		c.expectClosed()
 		synctest.Wait()
 		f.wantClosed(t, metrics.CloseExpired, 1)
-		if text := f.logs.text(); !strings.Contains(text, "level=INFO") || !strings.Contains(text, "login has expired") {
+		if text := f.logs.text(); !strings.Contains(text, "level=INFO") || !strings.Contains(text, "session has expired") {
 			t.Errorf("log: %s", text)
 		}
 	})

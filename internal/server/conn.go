@@ -224,7 +224,7 @@ func (c *conn) setReadDeadline(t time.Time) error {
 }
 
 // errRest is returned by read when the next frame is to be waited for in rest.
-var errRest = errors.New("server: the connection rests")
+var errRest = errors.New("server: the connection is idle")
 
 // read serves requests until the connection is to rest or to end. The error is for the log; silent ends have none.
 func (c *conn) read(waited error) (metrics.CloseReason, error) {
@@ -256,7 +256,7 @@ func (c *conn) read(waited error) (metrics.CloseReason, error) {
 		case errors.Is(err, errBeforeLogin):
 			return metrics.CloseLogin, err
 		case errors.Is(err, errLoginExpired):
-			c.server.expiredLogins.write(c.server.options.Logger, slog.LevelInfo, "connection closed: its login has expired, and the client did not log in again",
+			c.server.expiredLogins.write(c.server.options.Logger, slog.LevelInfo, "connection closed: the session has expired, and the client did not reauthenticate",
 				"from", c.session.RemoteAddr, "listener", c.session.Listener)
 			return metrics.CloseExpired, nil
 		case errors.Is(err, wire.ErrFrameSize) || errors.Is(err, wire.ErrUnknownAPI) ||

@@ -8,7 +8,7 @@ import (
 	"ottla/internal/wire"
 )
 
-var errNoMemory = errors.New("server: no memory became free for a request")
+var errNoMemory = errors.New("server: timed out waiting for request memory")
 
 // readLargeRequest reads and handles a frame that does not fit in the read buffer. It reserves memory only once that
 // buffer is full, so a client cannot hold memory by just announcing a large size.

@@ -323,7 +323,7 @@ func TestClientThatDoesNotReadIsDropped(t *testing.T) {
 		timer := time.NewTimer(2 * transferMax)
 		<-timer.C
 		f.expectOpen(t, 0)
-		if !strings.Contains(f.logs.text(), "does not read") {
+		if !strings.Contains(f.logs.text(), "is not reading") {
 			t.Errorf("after %s, log: %s", since(begin), f.logs.text())
 		}
 	})

@@ -143,7 +143,7 @@ func TestStalledRequestsAreEvicted(t *testing.T) {
 					t.Errorf("another request waited %s for clients that had stopped long before", d)
 				}
 				f.expectOpen(t, 1)
-				if !strings.Contains(f.logs.text(), "others wait for the memory of a request") {
+				if !strings.Contains(f.logs.text(), "stalled while sending a request") {
 					t.Errorf("log: %s", f.logs.text())
 				}
 			})
@@ -254,7 +254,7 @@ func TestSlowReadersAreEvicted(t *testing.T) {
 		}
 		synctest.Wait()
 		f.expectOpen(t, 1)
-		if !strings.Contains(f.logs.text(), "others wait for the memory of an answer") {
+		if !strings.Contains(f.logs.text(), "stalled while reading a response") {
 			t.Errorf("log: %s", f.logs.text())
 		}
 	})

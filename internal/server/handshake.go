@@ -44,20 +44,20 @@ const (
 // of the log line provides the details.
 var handshakeFaultText = [handshakeFaults]string{
 	"the TLS handshake failed",
-	"the client speaks plain text, and the listener TLS: the client needs security.protocol=SSL or SASL_SSL, or another port",
-	"the client and the listener have no version of TLS in common (ssl.enabled.protocols)",
+	"the client sent plaintext to a TLS listener; set the client's security.protocol to SSL or SASL_SSL, or use another port",
+	"the client and the listener have no TLS version in common (ssl.enabled.protocols)",
 	"the client and the listener have no cipher suite in common (ssl.cipher.suites)",
-	"the client refuses the certificate of the broker: the client must know who signed it, and the address that it connects to must be in it",
-	"the client refuses the certificate of the broker: it has expired, or is not valid yet",
-	"the client refuses the certificate of the broker: the name that it connects to is not in it",
-	"the client refuses the certificate of the broker: it does not know who signed it",
-	"the client shows no certificate, and the listener requires one (ssl.client.auth)",
-	"the certificate of the client is refused",
-	"the certificate of the client is refused: it has expired, or is not valid yet",
-	"the certificate of the client is refused: who signed it is not in ssl.truststore.location",
-	"the certificate of the client names no user",
+	"the client rejected the broker's certificate; check that the client trusts the CA, and that the certificate covers the host name",
+	"the client rejected the broker's certificate, which has expired or is not valid yet",
+	"the client rejected the broker's certificate, which does not cover the requested host name",
+	"the client rejected the broker's certificate because it does not trust the CA",
+	"the client presented no certificate, but the listener requires one (ssl.client.auth)",
+	"rejected the client's certificate",
+	"rejected the client's certificate, which has expired or is not valid yet",
+	"rejected the client's certificate because its CA is not in ssl.truststore.location",
+	"failed to map the client's certificate to a user name",
 	"the TLS handshake took too long",
-	"the client left in the middle of the TLS handshake: it may refuse the certificate of the broker",
+	"the client disconnected during the TLS handshake; it may have rejected the broker's certificate",
 }
 
 // faultsByText recognizes untyped crypto/tls errors by a substring. If a Go release rewords one, it is classified as

@@ -76,36 +76,36 @@ var wrongClients = map[string]struct {
 	lines   int
 	want    []string
 }{
-	"Kafka in plain text": {nil, write(string((&client{}).frame(cluster()))), 1, []string{"speaks plain text", "SASL_SSL"}},
-	"HTTP":                {nil, write("GET / HTTP/1.1\r\n\r\n"), 1, []string{"speaks plain text", `first="GET /"`}},
+	"Kafka in plain text": {nil, write(string((&client{}).frame(cluster()))), 1, []string{"sent plaintext", "SASL_SSL"}},
+	"HTTP":                {nil, write("GET / HTTP/1.1\r\n\r\n"), 1, []string{"sent plaintext", `first="GET /"`}},
 	"the client does not trust the CA": {func(_ *testing.T, s tlsSetup) { s.client.RootCAs = s.stranger.pool }, handshakeAndDrain, 1,
-		[]string{"the client refuses the certificate of the broker: the client must know who signed it", "bad certificate"}},
+		[]string{"the client rejected the broker's certificate; check that the client trusts the CA", "bad certificate"}},
 	"another name": {func(_ *testing.T, s tlsSetup) { s.client.ServerName = "elsewhere" }, handshakeAndDrain, 1,
-		[]string{"the name that it connects to is not in it", "connects_to=elsewhere"}},
+		[]string{"does not cover the requested host name", "connects_to=elsewhere"}},
 	"the broker's certificate is expired": {func(t *testing.T, s tlsSetup) { s.server.Certificates = []tls.Certificate{s.a.broker(t, -time.Hour)} }, handshakeAndDrain, 1,
-		[]string{"the client refuses the certificate of the broker: it has expired"}},
+		[]string{"the client rejected the broker's certificate, which has expired"}},
 	"no certificate": {func(_ *testing.T, s tlsSetup) { s.server.ClientAuth = tls.RequireAndVerifyClientCert }, handshakeAndDrain, 1,
-		[]string{"the client shows no certificate", "ssl.client.auth"}},
+		[]string{"the client presented no certificate", "ssl.client.auth"}},
 	"no certificate, TLS 1.2": {func(_ *testing.T, s tlsSetup) {
 		s.server.ClientAuth, s.client.MaxVersion = tls.RequireAndVerifyClientCert, tls.VersionTLS12
-	}, handshakeAndDrain, 1, []string{"the client shows no certificate"}},
+	}, handshakeAndDrain, 1, []string{"the client presented no certificate"}},
 	"a certificate for servers": {func(t *testing.T, s tlsSetup) {
 		s.server.ClientAuth = tls.RequireAndVerifyClientCert
 		s.client.Certificates = []tls.Certificate{s.a.sign(t, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, time.Hour)}
-	}, handshakeAndDrain, 1, []string{"the certificate of the client is refused\"", "incompatible key usage"}},
+	}, handshakeAndDrain, 1, []string{"rejected the client's certificate\"", "incompatible key usage"}},
 	"expired certificate": {func(t *testing.T, s tlsSetup) {
 		s.server.ClientAuth = tls.VerifyClientCertIfGiven
 		s.client.Certificates = []tls.Certificate{s.a.client(t, "bob", -time.Hour)}
-	}, handshakeAndDrain, 1, []string{"the certificate of the client is refused: it has expired", "CN=bob"}},
+	}, handshakeAndDrain, 1, []string{"rejected the client's certificate, which has expired", "CN=bob"}},
 	"unknown certificate": {func(t *testing.T, s tlsSetup) {
 		s.server.ClientAuth = tls.RequireAndVerifyClientCert
 		mallory := s.stranger.client(t, "mal\nlory", time.Hour)
 		s.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &mallory, nil }
-	}, handshakeAndDrain, 1, []string{"the certificate of the client is refused: who signed it is not in ssl.truststore.location", "mal"}},
+	}, handshakeAndDrain, 1, []string{"rejected the client's certificate because its CA is not in ssl.truststore.location", "mal"}},
 	"old TLS": {func(_ *testing.T, s tlsSetup) {
 		s.client.MinVersion, s.client.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
 	}, handshakeAndDrain, 1,
-		[]string{"no version of TLS in common", "unsupported versions"}},
+		[]string{"no TLS version in common", "unsupported versions"}},
 	"another cipher suite": {func(_ *testing.T, s tlsSetup) {
 		s.client.MaxVersion, s.client.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}
 		s.server.CipherSuites = []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384}
@@ -113,9 +113,9 @@ var wrongClients = map[string]struct {
 	"silence":       {nil, write(""), 1, []string{"took too long"}},
 	"partial hello": {nil, write("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"), 1, []string{"took too long"}},
 	"disconnect after the ServerHello": {nil, func(c net.Conn, s tlsSetup) { _ = tls.Client(closingConn{c}, s.client).Handshake() }, 1,
-		[]string{"the client left in the middle"}},
+		[]string{"the client disconnected during"}},
 	"OpenSSL does not trust the CA": {nil, func(c net.Conn, s tlsSetup) { _ = tls.Client(alertingConn{c}, s.client).Handshake() }, 1,
-		[]string{"it does not know who signed it", "unknown certificate authority"}},
+		[]string{"it does not trust the CA", "unknown certificate authority"}},
 	"port probe": {nil, func(c net.Conn, _ tlsSetup) { synctest.Wait(); _ = c.Close() }, 0, nil},
 }
 

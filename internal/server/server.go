@@ -245,9 +245,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	defer grace.Stop()
 	select {
 	case <-done:
-		return fmt.Errorf("server: %d connections with requests in flight were cut off: %w", cut, context.Cause(ctx))
+		return fmt.Errorf("server: %d connections with requests in flight were forcibly closed: %w", cut, context.Cause(ctx))
 	case <-grace.C:
-		return fmt.Errorf("server: requests did not end %s after their connections were cut off: %w", cutOffGrace, context.Cause(ctx))
+		return fmt.Errorf("server: requests were still running %s after their connections were forcibly closed: %w", cutOffGrace, context.Cause(ctx))
 	}
 }
 
@@ -315,7 +315,7 @@ func (s *Server) admit(nc net.Conn, l *Listener) {
 	c.cancel()
 	reset(nc)
 	if over != overDraining {
-		s.rejections.warn(s.options.Logger, "connection refused: too many; raise the limit if they are wanted", "limit", over, "from", c.session.RemoteAddr)
+		s.rejections.warn(s.options.Logger, "connection rejected: too many connections; raise the limit if this load is expected", "limit", over, "from", c.session.RemoteAddr)
 	}
 }
 

@@ -132,7 +132,7 @@ func TestConnectionLimits(t *testing.T) {
 		wantMetric(t, "per IP", f.metrics.ConnectionsRejectedPerIP, 2)
 		wantMetric(t, "total", f.metrics.ConnectionsRejectedTotal, 1)
 		wantMetric(t, "accepted", f.metrics.ConnectionsAccepted, 5)
-		if n := strings.Count(f.logs.text(), "connection refused"); n != 1 {
+		if n := strings.Count(f.logs.text(), "connection rejected"); n != 1 {
 			t.Errorf("%d lines in the log, want 1: %s", n, f.logs.text())
 		}
 		// A place that is free again can be taken.

@@ -60,11 +60,11 @@ func (s *Server) checkConnections() {
 		case c.apart.Load() && c.input.peerClosed():
 			c.end(metrics.CloseByClient)
 		case frames && c.stuck(c.reading.Load()):
-			c.endStuck(metrics.CloseSlowRequest, "others wait for the memory of a request that does not arrive")
+			c.endStuck(metrics.CloseSlowRequest, "the client stalled while sending a request, and request memory is exhausted")
 		case (responses || frames && c.apart.Load()) && c.stuck(c.writing.Load()):
 			// The second condition covers a request that holds frame memory while it is blocked by responses that the
 			// client does not read.
-			c.endStuck(metrics.CloseSlowReader, "others wait for the memory of an answer that the client does not read")
+			c.endStuck(metrics.CloseSlowReader, "the client stalled while reading a response, and other connections need its memory")
 		}
 	}
 }

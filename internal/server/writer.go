@@ -239,7 +239,7 @@ func (w *writer) flush() {
 		return
 	}
 	if c.end(metrics.CloseSlowReader) {
-		c.server.slowReaders.warn(c.server.options.Logger, "connection closed: the client does not read its answers",
+		c.server.slowReaders.warn(c.server.options.Logger, "connection closed: the client is not reading its responses",
 			"from", c.session.RemoteAddr, "error", err)
 	}
 }
