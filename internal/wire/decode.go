@@ -12,8 +12,8 @@ import (
 // no telling where the next one starts.
 var (
 	ErrFrameSize          = errors.New("wire: frame size out of range")
-	ErrUnknownAPI         = errors.New("wire: API not served")
-	ErrUnsupportedVersion = errors.New("wire: API version not served")
+	ErrUnknownAPI         = errors.New("wire: unsupported API")
+	ErrUnsupportedVersion = errors.New("wire: unsupported API version")
 	ErrMalformed          = errors.New("wire: malformed request")
 )
 
@@ -56,7 +56,7 @@ func NewDecoder(apis []API, frameBytesMax int32) (*Decoder, error) {
 			return nil, fmt.Errorf("%w: key %d (%s) has no schema", ErrUnknownAPI, a.Key, kmsg.NameForKey(a.Key))
 		}
 		if codecMax := kmsg.RequestForKey(a.Key).MaxVersion(); a.Min < 0 || a.Min > a.Max || a.Max > codecMax {
-			return nil, fmt.Errorf("%w: %s %d to %d, the codec knows 0 to %d",
+			return nil, fmt.Errorf("%w: %s versions %d to %d, but the codec supports 0 to %d",
 				ErrUnsupportedVersion, kmsg.NameForKey(a.Key), a.Min, a.Max, codecMax)
 		}
 		for len(d.apis) <= int(a.Key) {
@@ -93,7 +93,7 @@ func hint(head []byte) string {
 	case string(head[:3]) == "GET" || string(head[:4]) == "POST" || string(head[:4]) == "HEAD":
 		return " (this looks like HTTP)"
 	case head[0] == 0x16 && head[1] == 0x03:
-		return " (this looks like TLS, and the listener speaks plain text: the client needs security.protocol=PLAINTEXT or SASL_PLAINTEXT, or another port)"
+		return " (this looks like TLS, but the listener is plaintext; set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or use another port)"
 	}
 	return ""
 }
@@ -102,7 +102,7 @@ func hint(head []byte) string {
 func CheckToken(head []byte, bytesMax int32) (int, error) {
 	size := int32(binary.BigEndian.Uint32(head))
 	if size < 0 || size > bytesMax {
-		return 0, fmt.Errorf("%w: got a token of %d, want 0 to %d%s", ErrFrameSize, size, bytesMax, hint(head))
+		return 0, fmt.Errorf("%w: got a SASL token of %d bytes, want 0 to %d%s", ErrFrameSize, size, bytesMax, hint(head))
 	}
 	return int(size), nil
 }
@@ -120,7 +120,7 @@ func (d *Decoder) CheckHead(head []byte) (int, error) {
 		return 0, fmt.Errorf("%w%s", err, hint(head))
 	}
 	if size > int(a.frameBytesMax) {
-		return 0, fmt.Errorf("%w: %s holds at most %d, got %d%s", ErrFrameSize, kmsg.NameForKey(key), a.frameBytesMax, size, hint(head))
+		return 0, fmt.Errorf("%w: %s requests are limited to %d bytes, got %d%s", ErrFrameSize, kmsg.NameForKey(key), a.frameBytesMax, size, hint(head))
 	}
 	return size, nil
 }
@@ -134,7 +134,7 @@ func (d *Decoder) Header(frame []byte, r *Request) (body []byte, decodedBytes in
 		return frame, 0, nil
 	}
 	if len(frame) < requestHeaderBytesMin {
-		return nil, 0, fmt.Errorf("%w: a frame of %d bytes", ErrMalformed, len(frame))
+		return nil, 0, fmt.Errorf("%w: a frame of %d bytes is too short for a request header", ErrMalformed, len(frame))
 	}
 	r.Key = int16(binary.BigEndian.Uint16(frame))
 	r.Version = int16(binary.BigEndian.Uint16(frame[2:]))
@@ -146,7 +146,7 @@ func (d *Decoder) Header(frame []byte, r *Request) (body []byte, decodedBytes in
 	w := walker{rest: frame[8:]}
 	n, _ := w.length(2)
 	if n > len(w.rest) {
-		return nil, 0, fmt.Errorf("%w: client id of %d bytes, %d left", ErrMalformed, n, len(w.rest))
+		return nil, 0, fmt.Errorf("%w: the client id needs %d bytes, but only %d remain", ErrMalformed, n, len(w.rest))
 	}
 	r.ClientID = r.Session.internClientID(w.rest[:max(n, 0)])
 	w.rest = w.rest[max(n, 0):]
@@ -160,12 +160,12 @@ func (d *Decoder) Header(frame []byte, r *Request) (body []byte, decodedBytes in
 			ErrUnsupportedVersion, kmsg.NameForKey(r.Key), r.Version, a.min, a.max)
 	}
 	if r.Version >= a.schema.flexible && !w.tags(nil) {
-		return nil, 0, fmt.Errorf("%w: tags of the request header", ErrMalformed)
+		return nil, 0, fmt.Errorf("%w: invalid tagged fields in the request header", ErrMalformed)
 	}
 	// Bytes after the body are ignored, as Kafka does.
 	elements, bytes, rest, ok := a.schema.walk(w.rest, r.Version)
 	if !ok {
-		return nil, 0, fmt.Errorf("%w: %s version %d: body of %d bytes, wrong or too long (%d elements of at most %d) %d bytes before its end",
+		return nil, 0, fmt.Errorf("%w: %s version %d: the body of %d bytes is invalid or has too many elements (%d, limit %d); parsing stopped %d bytes before its end",
 			ErrMalformed, kmsg.NameForKey(r.Key), r.Version, len(w.rest), elements, elementsMax, rest)
 	}
 	return w.rest[:len(w.rest)-rest], int64(elements)*elementBytes + int64(bytes), nil

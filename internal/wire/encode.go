@@ -53,7 +53,7 @@ func AppendSegmented(dst []byte, segments net.Buffers, correlationID int32, r Se
 func AppendToken(dst []byte, r Response) ([]byte, error) {
 	a, ok := r.(*kmsg.SASLAuthenticateResponse)
 	if !ok {
-		return dst, fmt.Errorf("wire: BUG: a token is answered by %T", r)
+		return dst, fmt.Errorf("wire: BUG: the response to a SASL token has type %T", r)
 	}
 	if a.ErrorCode != 0 {
 		return dst, ErrCloseConnection

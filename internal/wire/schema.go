@@ -110,7 +110,7 @@ func (w *walker) field(f *field) bool {
 		w.rest = w.rest[1:]
 		return present == -1 || w.structure(f.of)
 	}
-	panic("BUG: wire: a schema has a field of no kind")
+	panic("BUG: wire: a schema field has an unknown kind")
 }
 
 func (w *walker) list(of *structure) bool {
