@@ -32,7 +32,7 @@ const (
 const namesBytesMax = 16_000
 
 // ErrRule indicates an invalid rule.
-var ErrRule = errors.New("invalid access rule")
+var ErrRule = errors.New("invalid ACL")
 
 // Rule is one ACL. It allows or denies a principal an operation on the matching resources.
 type Rule struct {
@@ -99,9 +99,9 @@ func (r *Rule) Check() error {
 	case !found || kind == "" || name == "":
 		return invalid(fmt.Sprintf("Invalid principal %q: want TYPE:NAME, for example User:alice", r.Principal))
 	case r.Host == "":
-		return invalid("Invalid empty host: * stands for all")
+		return invalid("Invalid empty host; use * for all hosts")
 	case len(r.Name)+len(r.Principal)+len(r.Host) > namesBytesMax:
-		return invalid(fmt.Sprintf("The names of a rule can take %d bytes at most", namesBytesMax))
+		return invalid(fmt.Sprintf("The resource name, principal and host of an ACL are limited to %d bytes in total", namesBytesMax))
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (r *Rule) Key() string {
 func ParseKey(key string) (r Rule, err error) {
 	n, err := fmt.Sscanf(key, "%d %d %d %d %q %q %q", &r.Resource, &r.Pattern, &r.Operation, &r.Permission, &r.Name, &r.Principal, &r.Host)
 	if err != nil {
-		return Rule{}, fmt.Errorf("%w: %q ends after %d fields: %w", ErrRule, key, n, err)
+		return Rule{}, fmt.Errorf("%w: %q is malformed after %d fields: %w", ErrRule, key, n, err)
 	}
 	return r, r.Check()
 }

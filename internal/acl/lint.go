@@ -31,15 +31,15 @@ func (r *Rule) Lint() (why string, never bool) {
 		for _, op := range all {
 			names = append(names, OperationName(op))
 		}
-		return fmt.Sprintf("--operation %s: there is none on --%s: allowed: %s", OperationName(r.Operation), ResourceFlag(r.Resource), strings.Join(names, ", ")), true
+		return fmt.Sprintf("--operation %s does not apply to --%s; allowed: %s", OperationName(r.Operation), ResourceFlag(r.Resource), strings.Join(names, ", ")), true
 	}
 	if r.Host != AnyHost {
 		host, err := netip.ParseAddr(r.Host)
 		switch {
 		case err != nil:
-			return fmt.Sprintf("--host %s: want an IP address: rules know neither names nor networks", displayName(r.Host)), true
+			return fmt.Sprintf("--host %s: want an IP address; ACLs do not support host names or subnets", displayName(r.Host)), true
 		case host.IsUnspecified():
-			return fmt.Sprintf("--host %s: no request comes from it; any address is --host '*'", displayName(r.Host)), true
+			return fmt.Sprintf("--host %s: no client has this address; to match any address, use --host '*'", displayName(r.Host)), true
 		}
 	}
 	if r.Principal == AnyPrincipal {
@@ -56,18 +56,18 @@ func (r *Rule) lintResource() (why string, never bool) {
 	case r.Name == AnyName && !prefixed:
 		return "", false
 	case begin == "":
-		return fmt.Sprintf("%s '%s': these are names that have the character *. For all: %s '*', without --prefix", flag, r.Name, flag), r.Resource == kmsg.ACLResourceTypeTopic
+		return fmt.Sprintf("%s '%s': this matches only names with a literal *. To match all names, use %s '*', without --prefix", flag, r.Name, flag), r.Resource == kmsg.ACLResourceTypeTopic
 	case r.Resource == kmsg.ACLResourceTypeTopic && strings.Contains(r.Name, AnyName) && strings.Trim(begin, topicNameCharacters) == "":
-		return fmt.Sprintf("%s %s: no topic has * in its name. For all that begin alike: %s %s --prefix", flag, displayName(r.Name), flag, begin), true
+		return fmt.Sprintf("%s %s: a topic name cannot contain *. To match a prefix, use %s %s --prefix", flag, displayName(r.Name), flag, begin), true
 	case r.Resource == kmsg.ACLResourceTypeTopic && (strings.Trim(r.Name, topicNameCharacters) != "" || len(r.Name) > topicNameMax):
-		return fmt.Sprintf("%s %s: no topic can be called so: names have up to %d letters, digits, '.', '_' and '-'. For several topics repeat the flag", flag, displayName(r.Name), topicNameMax), true
+		return fmt.Sprintf("%s %s: invalid topic name; names consist of up to %d letters, digits, '.', '_' and '-'. For several topics, repeat the flag", flag, displayName(r.Name), topicNameMax), true
 	case r.Resource == kmsg.ACLResourceTypeUser && !prefixed:
 		if !strings.Contains(r.Name, ":") {
 			return fmt.Sprintf("%s %s: want TYPE:NAME, for example User:alice", flag, displayName(r.Name)), true
 		}
 		return LintPrincipal(r.Name)
 	case strings.HasSuffix(r.Name, AnyName):
-		return fmt.Sprintf("%s %s: * is a character of the name there. For all that begin alike: %s %s --prefix", flag, displayName(r.Name), flag, displayName(begin)), false
+		return fmt.Sprintf("%s %s: the * is matched literally, not as a wildcard. To match a prefix, use %s %s --prefix", flag, displayName(r.Name), flag, displayName(begin)), false
 	}
 	return "", false
 }
@@ -87,21 +87,21 @@ func LintPrincipal(principal string) (why string, never bool) {
 	about := "principal " + displayName(principal) + ": "
 	switch {
 	case name == "":
-		return about + "it has no name: want User:NAME", true
+		return about + "the name is missing; want User:NAME", true
 	case kind+":" != UserType && strings.EqualFold(strings.TrimSpace(kind)+":", UserType):
-		return about + "want " + UserType + displayName(name) + ": small and capital letters count", true
+		return about + "want " + UserType + displayName(name) + ", because the type is case-sensitive", true
 	case kind+":" != UserType:
-		return about + "clients are called User:NAME, and belong to no groups or roles, unless a Kafka has its own principal.builder.class: name each user", false
+		return about + "principals have the form User:NAME; groups and roles exist only on Kafka with a custom principal.builder.class, so list each user", false
 	case severalPrincipals.MatchString(principal):
-		return about + "that is the name of one user: name each by itself", false
+		return about + "this is treated as a single user name; list each user separately", false
 	case strings.HasPrefix(name, UserType):
-		return about + "User: is there twice", false
+		return about + "the prefix User: appears twice", false
 	case strings.TrimSpace(name) != name:
-		return about + "the blank counts as a part of the name", false
+		return about + "the leading or trailing space is treated as part of the name", false
 	case blankInName.MatchString(name):
-		return about + "the name in a certificate has no blanks around = and behind commas: CN=alice,O=Example", false
+		return about + "write a certificate subject without spaces around = or after commas: CN=alice,O=Example", false
 	case strings.HasSuffix(name, AnyName):
-		return about + "* is a character of the name there: all users are User:*, and there is nothing for some of them", false
+		return about + "the * is matched literally; the only wildcard is User:*, which matches all users", false
 	}
 	return "", false
 }

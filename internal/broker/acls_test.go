@@ -107,7 +107,7 @@ func TestACLs(t *testing.T) {
 		want := []string{
 			"42 The only valid name for the CLUSTER resource is kafka-cluster", "42 Invalid empty resource name", "42 Invalid resourceType UNKNOWN", "42 Invalid resourceType ANY",
 			"42 Invalid patternType MATCH", "42 Invalid operation ANY", "42 Invalid operation UNKNOWN", "42 Invalid permissionType ANY",
-			`42 Invalid principal "alice": want TYPE:NAME, for example User:alice`, "42 The names of a rule can take 16000 bytes at most", "0 <nil>", "0 <nil>", "0 <nil>",
+			`42 Invalid principal "alice": want TYPE:NAME, for example User:alice`, "42 The resource name, principal and host of an ACL are limited to 16000 bytes in total", "0 <nil>", "0 <nil>", "0 <nil>",
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("version %d: got %q\nwant %q", version, got, want)
@@ -235,7 +235,7 @@ func TestChangedACLsAreLogged(t *testing.T) {
 		{deleteACLs(exactly(one)), ""},
 		{deletion, `level=INFO msg="topics deleted" which=orders` + by},
 		{createACLs(rule(ofGroup, "g", "Group:admins", opRead)), `level=INFO msg="ACLs added" which="--principal Group:admins --operation READ --group g"` + by +
-			"\n" + `level=WARN msg="ACL probably does not match what was intended" rule="--principal Group:admins --operation READ --group g" why="principal Group:admins: clients are called`},
+			"\n" + `level=WARN msg="ACL probably does not match what was intended" rule="--principal Group:admins --operation READ --group g" why="principal Group:admins: principals have the form`},
 	} {
 		if got := s.logged(c.req, 3); got != c.want && (!strings.Contains(c.want, "WARN") || !strings.HasPrefix(got, c.want)) {
 			t.Errorf("got  %s\nwant %s", got, c.want)

@@ -150,16 +150,16 @@ func TestACLSuspectRules(t *testing.T) {
 		code int
 		text string
 	}{
-		"add --user a --produce --topic * --prefix":                                               {exitUsage, "For all: --topic '*', without --prefix"},
-		"add --user a --produce --topic a,b":                                                      {exitUsage, "For several topics repeat the flag"},
-		"add --user a --produce --topic t --host 0.0.0.0":                                         {exitUsage, "any address is --host '*'"},
-		"add --principal user:a" + write:                                                          {exitUsage, "want User:a: small and capital letters count"},
+		"add --user a --produce --topic * --prefix":                                               {exitUsage, "To match all names, use --topic '*', without --prefix"},
+		"add --user a --produce --topic a,b":                                                      {exitUsage, "For several topics, repeat the flag"},
+		"add --user a --produce --topic t --host 0.0.0.0":                                         {exitUsage, "to match any address, use --host '*'"},
+		"add --principal user:a" + write:                                                          {exitUsage, "want User:a, because the type is case-sensitive"},
 		"add --user a --operation create-tokens --user-principal b":                               {exitUsage, "want TYPE:NAME"},
-		"add --principal Group:admins" + write:                                                    {exitOK, "warning: principal Group:admins: clients are called User:NAME"},
-		"add --user a,User:b" + write:                                                             {exitOK, "warning: principal User:a,User:b: that is the name of one user"},
-		"add --user app-*" + write:                                                                {exitOK, "warning: principal User:app-*: * is a character of the name"},
-		"add --user a --operation read --group g-*":                                               {exitOK, "For all that begin alike: --group g- --prefix"},
-		"add --user a --operation read --group * --prefix":                                        {exitOK, "For all: --group '*', without --prefix"},
+		"add --principal Group:admins" + write:                                                    {exitOK, "warning: principal Group:admins: principals have the form User:NAME"},
+		"add --user a,User:b" + write:                                                             {exitOK, "warning: principal User:a,User:b: this is treated as a single user name"},
+		"add --user app-*" + write:                                                                {exitOK, "warning: principal User:app-*: the * is matched literally"},
+		"add --user a --operation read --group g-*":                                               {exitOK, "To match a prefix, use --group g- --prefix"},
+		"add --user a --operation read --group * --prefix":                                        {exitOK, "To match all names, use --group '*', without --prefix"},
 		"add --user a --allow-host 10.0.0.1" + write:                                              {exitUsage, "with --user it is --host"},
 		"add --allow-principal User:a --host 10.0.0.1" + write:                                    {exitUsage, "with --allow-principal it is --allow-host"},
 		"kafka-acls.sh --add --allow-principal a" + write:                                         {exitUsage, "want TYPE:NAME"},
@@ -167,7 +167,7 @@ func TestACLSuspectRules(t *testing.T) {
 		"kafka-acls.sh --add --allow-principal User:a --deny-host 10.0.0.1" + write:               {exitUsage, "everybody is --deny-principal 'User:*'"},
 		"kafka-acls.sh --add --allow-principal User:a --allow-host db" + write:                    {exitUsage, "want an IP address"},
 		"kafka-acls.sh --add --allow-principal User:a --operation write --group g":                {exitUsage, "there is none on --group"},
-		"kafka-acls.sh --add --allow-principal User:a --topic * --resource-pattern-type prefixed": {exitUsage, "For all: --topic '*', without --prefix"},
+		"kafka-acls.sh --add --allow-principal User:a --topic * --resource-pattern-type prefixed": {exitUsage, "To match all names, use --topic '*', without --prefix"},
 		"kafka-acls.sh --add --allow-principal Group:a" + write:                                   {exitOK, "warning: principal Group:a"},
 	} {
 		if !strings.HasPrefix(args, "kafka") {

@@ -48,7 +48,7 @@ func TestUser(t *testing.T) {
 		{"user add alice --mechanism scram-sha-512 --iterations 4096", "p5", nil, exitOK, "alice\n", "p5", sha512},
 		{"user password alice --iterations 4096", "\ufeffp6\r\n", nil, exitOK, "alice\n", "p6", sha512},
 		{"kafka-configs.sh --alter --entity-type users --entity-name alice --add-config SCRAM-SHA-256=[iterations=4096,password=a,b],SCRAM-SHA-512=[password=a,b]", "", nil, exitOK, "alice\n", "a,b", sha256 + " " + sha512},
-		{"kafka-configs.sh --alter --entity-type users --entity-name User:alice --add-config SCRAM-SHA-256=[iterations=4096,password=x]", "", nil, exitOK, "warning: principal User:User:alice: User: is there twice", "a,b", sha256 + " " + sha512},
+		{"kafka-configs.sh --alter --entity-type users --entity-name User:alice --add-config SCRAM-SHA-256=[iterations=4096,password=x]", "", nil, exitOK, "warning: principal User:User:alice: the prefix User: appears twice", "a,b", sha256 + " " + sha512},
 		{"kafka-configs.sh --describe --entity-type users --entity-name alice", "", nil, exitOK, "for user-principal 'alice' are SCRAM-SHA-256=iterations=4096, SCRAM-SHA-512=iterations=4096\n", "a,b", sha256 + " " + sha512},
 		{"kafka-configs --describe --user alice -o json", "", nil, exitOK, `"mechanism": "SCRAM-SHA-512"`, "a,b", sha256 + " " + sha512},
 		{"kafka-configs.sh --describe --entity-type=users", "", nil, exitOK, "admin", "a,b", sha256 + " " + sha512},
