@@ -73,7 +73,7 @@ func (e *Entity) Key() string {
 	return string(text)
 }
 
-var errEntity = errors.New("quota: not an entity")
+var errEntity = errors.New("quota: invalid entity")
 
 // ParseKey is the inverse of Entity.Key.
 func ParseKey(text string) (e Entity, err error) {
@@ -84,7 +84,7 @@ func ParseKey(text string) (e Entity, err error) {
 	for kind, name := range parts {
 		n := e.Name(kind)
 		if n == nil {
-			return e, fmt.Errorf("%w: it has a %q", errEntity, kind)
+			return e, fmt.Errorf("%w: unknown entity type %q", errEntity, kind)
 		}
 		if name == nil {
 			n.Default = true
