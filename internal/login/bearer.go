@@ -31,7 +31,7 @@ func (b *bearer) step(_ context.Context, message string) (string, *subject, *Ref
 	case errors.Is(err, errNoKeys):
 		return "", nil, &Refusal{Reason: err.Error(), Temporary: true}
 	case err != nil:
-		return invalidToken, nil, &Refusal{Reason: "the token is refused: " + err.Error(), ClientMessage: invalidToken}
+		return invalidToken, nil, &Refusal{Reason: "invalid token: " + err.Error(), ClientMessage: invalidToken}
 	case as != "" && as != who.name:
 		return "", nil, otherIdentity(who.name)
 	}
@@ -47,12 +47,12 @@ func readBearer(message string) (as, token string, err error) {
 	as, good := authorizationID(as)
 	pairs, ended := strings.CutSuffix(rest, "\x01\x01")
 	if !found || !comma || empty != "" || !good || !ended {
-		return "", "", errors.New("the message is not one of OAUTHBEARER")
+		return "", "", errors.New("malformed OAUTHBEARER message")
 	}
 	for _, pair := range strings.Split(pairs, "\x01") {
 		key, value, found := strings.Cut(pair, "=")
 		if !found || key == "" || value == "" || strings.ContainsFunc(key, notLetter) || strings.ContainsFunc(value, notVisible) {
-			return "", "", errors.New("the message has an invalid extension")
+			return "", "", errors.New("the OAUTHBEARER message contains an invalid extension")
 		}
 		if key == "auth" {
 			scheme, t, _ := strings.Cut(value, " ")
@@ -62,7 +62,7 @@ func readBearer(message string) (as, token string, err error) {
 		}
 	}
 	if token == "" {
-		return "", "", errors.New("the message has no bearer token")
+		return "", "", errors.New("the OAUTHBEARER message contains no bearer token")
 	}
 	return as, token, nil
 }
@@ -93,7 +93,7 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 	var claims jwt.Claims
 	var all map[string]any
 	if err := errors.Join(json.Unmarshal(payload, &claims), json.Unmarshal(payload, &all)); err != nil {
-		return nil, fmt.Errorf("its claims cannot be read: %w", err)
+		return nil, fmt.Errorf("failed to parse the token's claims: %w", err)
 	}
 	if err := t.check(&claims, now); err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 	}
 	name, _ := all[claim].(string)
 	if name = strings.TrimFunc(name, func(r rune) bool { return r <= ' ' }); name == "" {
-		return nil, fmt.Errorf("the claim %q names no user", claim)
+		return nil, fmt.Errorf("the claim %q contains no user name", claim)
 	}
 	return &subject{name: name, until: claims.Expiry.Time()}, nil
 }
@@ -112,19 +112,19 @@ func (t *tokenValidator) validate(token string, now time.Time) (*subject, error)
 func (t *tokenValidator) check(c *jwt.Claims, now time.Time) error {
 	switch {
 	case c.Expiry == nil || c.IssuedAt == nil:
-		return errors.New("it does not say when it was issued and when it ends")
+		return errors.New("the token lacks an issue time (iat) or an expiry time (exp)")
 	case !now.Add(-t.o.Skew).Before(c.Expiry.Time()):
-		return fmt.Errorf("it ended at %s", text(c.Expiry))
+		return fmt.Errorf("the token expired at %s", text(c.Expiry))
 	case c.NotBefore != nil && now.Add(t.o.Skew).Before(c.NotBefore.Time()):
-		return fmt.Errorf("it begins at %s", text(c.NotBefore))
+		return fmt.Errorf("the token is not valid before %s", text(c.NotBefore))
 	case *c.Expiry < *c.IssuedAt || c.NotBefore != nil && *c.Expiry < *c.NotBefore:
-		return errors.New("it ends before it begins")
+		return errors.New("the token expires before it becomes valid")
 	case t.o.Issuer != "" && c.Issuer != t.o.Issuer:
-		return fmt.Errorf("its issuer is %q, not %q", c.Issuer, t.o.Issuer)
+		return fmt.Errorf("the token's issuer is %q, want %q", c.Issuer, t.o.Issuer)
 	case len(t.o.Audiences) == 0 && len(c.Audience) > 0:
-		return fmt.Errorf("it is for %q, and no audience is expected", []string(c.Audience))
+		return fmt.Errorf("the token's audience is %q, but sasl.oauthbearer.expected.audience is not set", []string(c.Audience))
 	case len(t.o.Audiences) > 0 && !slices.ContainsFunc(t.o.Audiences, c.Audience.Contains):
-		return fmt.Errorf("it is for %q, not for %q", []string(c.Audience), t.o.Audiences)
+		return fmt.Errorf("the token's audience is %q, want one of %q", []string(c.Audience), t.o.Audiences)
 	}
 	return nil
 }

@@ -89,9 +89,9 @@ func (f *failures) flush() {
 				"listener", k.listener, "address", k.address.String())
 		case k.listener != "":
 		case k.address.IsValid():
-			f.log.Warn("logins with other names failed", "times", times, "within", failuresWindow, "address", k.address.String())
+			f.log.Warn("more logins from this address failed; too many user names to list", "times", times, "within", failuresWindow, "address", k.address.String())
 		default:
-			f.log.Warn("logins from other addresses failed", "times", times, "within", failuresWindow)
+			f.log.Warn("more logins failed; too many addresses to list", "times", times, "within", failuresWindow)
 		}
 	}
 	f.mu.times = nil

@@ -60,8 +60,8 @@ func TestFailuresAreCounted(t *testing.T) {
 		}
 		f.flush()
 		got := logged(&f, &b)
-		if len(got) != failureKindsMax+1 || got[0] != fmt.Sprintf(`msg="logins with other names failed" times=%d within=1m0s address=192.0.2.1`, 10_000-failureKindsMax) ||
-			got[1] != fmt.Sprintf(`msg="logins from other addresses failed" times=%d within=1m0s`, 200-failureKindsMax+1) {
+		if len(got) != failureKindsMax+1 || got[0] != fmt.Sprintf(`msg="more logins from this address failed; too many user names to list" times=%d within=1m0s address=192.0.2.1`, 10_000-failureKindsMax) ||
+			got[1] != fmt.Sprintf(`msg="more logins failed; too many addresses to list" times=%d within=1m0s`, 200-failureKindsMax+1) {
 			t.Errorf("%q", got)
 		}
 		f.flush()

@@ -36,7 +36,7 @@ const (
 )
 
 // errNoKeys indicates that tokens cannot be validated, because the key set has not been loaded yet.
-var errNoKeys = errors.New("the keys that sign tokens could not be read yet")
+var errNoKeys = errors.New("the token signing keys (JWKS) have not been loaded yet")
 
 // keySource holds the URL of a key set and its refresh interval.
 type keySource struct {
@@ -63,11 +63,11 @@ func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, 
 	at, err := url.Parse(from.address)
 	if err != nil {
 		// Do not wrap err, because it would reveal a password in the URL.
-		return nil, errors.New("the address of the keys that sign tokens is no URL")
+		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is not a valid URL")
 	}
 	file := at.Scheme == "file" && at.Host == "" && at.Path != ""
 	if !file && (at.Scheme != "https" || at.Host == "") {
-		return nil, fmt.Errorf("the keys that sign tokens are read from https://... or file:///..., not from %q", at.Redacted())
+		return nil, fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url must be https://... or file:///..., got %q", at.Redacted())
 	}
 	k := &keySet{from: from, redacted: at.Redacted(), client: client, log: log, missed: make(chan struct{}, 1), ended: make(chan struct{})}
 	ctx, end := context.WithCancel(context.Background())
@@ -88,7 +88,7 @@ func keyClient() *http.Client {
 	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 	return &http.Client{Transport: t, Timeout: keySetTimeMax, CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if r.URL.Scheme != "https" || len(via) > redirectsMax {
-			return errors.New("redirected to something else than https, or too often")
+			return errors.New("redirected too often, or to a URL that is not https")
 		}
 		return nil
 	}}
@@ -105,7 +105,7 @@ func (k *keySet) run(ctx context.Context, err error) {
 	for {
 		wait := max(k.from.refresh, time.Second)
 		if err != nil {
-			k.log.Warn("the keys that sign tokens cannot be read; those that were read before stay in force", "from", k.redacted, "err", err)
+			k.log.Warn("failed to load the token signing keys (JWKS); keeping any previous keys, will retry", "from", k.redacted, "err", err)
 			wait = min(wait, keySetRetry)
 		}
 		pause := min(wait, keySetPause)
@@ -139,14 +139,14 @@ func (k *keySet) read(ctx context.Context) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", k.redacted, resp.Status)
+		return fmt.Errorf("%s responded with %s", k.redacted, resp.Status)
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, keySetBytesMax+1))
 	if err != nil {
 		return err
 	}
 	if len(b) > keySetBytesMax {
-		return fmt.Errorf("%s has more than %d bytes", k.redacted, keySetBytesMax)
+		return fmt.Errorf("%s returned more than %d bytes", k.redacted, keySetBytesMax)
 	}
 	keys, err := parseKeys(b)
 	if err != nil {
@@ -163,7 +163,7 @@ func parseKeys(b []byte) ([]jose.JSONWebKey, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(b, &set); err != nil {
-		return nil, fmt.Errorf("it is no JSON Web Key Set: %w", err)
+		return nil, fmt.Errorf("invalid JSON Web Key Set: %w", err)
 	}
 	var out []jose.JSONWebKey
 	for _, raw := range set.Keys {
@@ -184,7 +184,7 @@ func parseKeys(b []byte) ([]jose.JSONWebKey, error) {
 		out = append(out, key)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("none of its %d keys can check a signature: RSA with %d bits or more, EC or Ed25519 is needed", len(set.Keys), rsaBitsMin)
+		return nil, fmt.Errorf("none of the %d keys can verify a signature; want RSA with at least %d bits, EC or Ed25519", len(set.Keys), rsaBitsMin)
 	}
 	return out, nil
 }
@@ -208,10 +208,10 @@ func (k *keySet) verify(signed *jose.JSONWebSignature) ([]byte, error) {
 		}
 	}
 	if tried > 0 {
-		return nil, errors.New("its signature is wrong")
+		return nil, errors.New("the token's signature is invalid")
 	}
 	k.requestRefresh()
-	return nil, fmt.Errorf("there is no key %q for %s", header.KeyID, header.Algorithm)
+	return nil, fmt.Errorf("the key set contains no key %q for the algorithm %s", header.KeyID, header.Algorithm)
 }
 
 // requestRefresh schedules an early reload of the keys.

@@ -44,7 +44,7 @@ func TestFetchKeys(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
 	for path, want := range map[string]string{
-		"/keys": "", "/moved": "", "/plain": "redirected", "/round": "redirected", "/large": "more than", "/text": "no JSON Web Key Set", "/empty": "none of its 0 keys", "/none": "404",
+		"/keys": "", "/moved": "", "/plain": "redirected", "/round": "redirected", "/large": "more than", "/text": "invalid JSON Web Key Set", "/empty": "none of the 0 keys", "/none": "404",
 	} {
 		client := keyClient()
 		client.Transport.(*http.Transport).TLSClientConfig = &tls.Config{RootCAs: roots}

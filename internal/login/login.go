@@ -113,7 +113,7 @@ func New(o Options) (*Service, error) {
 
 func (s *Service) add(name string, l Listener) error {
 	if len(l.Mechanisms) == 0 {
-		return errors.New("no mechanism is enabled, so nobody could log in")
+		return errors.New("no SASL mechanism is enabled; set sasl.enabled.mechanisms")
 	}
 	for _, m := range l.Mechanisms {
 		if !slices.Contains([]string{ScramSHA256, ScramSHA512, Plain, OAuthBearer}, m) {
@@ -200,7 +200,7 @@ const (
 // more message before it treats the exchange as failed (RFC 7628).
 func (x *Exchange) Step(ctx context.Context, token []byte) (response []byte, who *Identity, refused *Refusal) {
 	if len(token) > x.tokenMax {
-		return nil, nil, &Refusal{Reason: fmt.Sprintf("a token of %d bytes; at most %d are read", len(token), x.tokenMax)}
+		return nil, nil, &Refusal{Reason: fmt.Sprintf("the SASL message has %d bytes; the limit is %d", len(token), x.tokenMax)}
 	}
 	text, subject, refused := x.machine.step(ctx, string(token))
 	if subject != nil {

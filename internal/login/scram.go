@@ -61,17 +61,17 @@ func (s *scram) first(token string) (string, *Refusal) {
 		fields = fields[1:]
 	}
 	if !found || !more || len(fields) < 2 || !strings.HasPrefix(fields[0], "n=") || !strings.HasPrefix(fields[1], "r=") {
-		return "", &Refusal{Reason: "the first token is not one of SCRAM without channel binding"}
+		return "", &Refusal{Reason: "the first SCRAM message is malformed or uses channel binding, which is not supported"}
 	}
 	nonce := fields[1][len("r="):]
 	user, good := saslName(fields[0][len("n="):])
 	if !good || nonce == "" || strings.ContainsFunc(nonce, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", &Refusal{Reason: "the first token has no valid name or nonce"}
+		return "", &Refusal{Reason: "the first SCRAM message has an invalid user name or nonce"}
 	}
 	s.user = user
 	for _, extension := range fields[2:] {
 		if strings.EqualFold(extension, "tokenauth=true") {
-			return "", &Refusal{User: user, Reason: "the client has a delegation token; there are none"}
+			return "", &Refusal{User: user, Reason: "delegation tokens are not supported"}
 		}
 	}
 	s.credential, s.known = s.users.find(user, s.mechanism)
@@ -88,19 +88,19 @@ func (s *scram) first(token string) (string, *Refusal) {
 func (s *scram) last(token string) (response, why string) {
 	at := strings.LastIndex(token, ",p=")
 	if at < 0 {
-		return "", "the last token has no proof"
+		return "", "the final SCRAM message contains no proof"
 	}
 	unproved := token[:at]
 	fields := strings.Split(unproved, ",")
 	proof, err := base64.StdEncoding.DecodeString(token[at+len(",p="):])
 	if err != nil || len(fields) < 2 || !strings.HasPrefix(fields[0], "c=") || fields[1] != "r="+s.nonce {
-		return "", "the last token does not belong to the first"
+		return "", "the final SCRAM message is malformed or has the wrong nonce"
 	}
 	newHash := hashOf(s.mechanism)
 	signed := s.clientFirst + "," + s.serverFirst + "," + unproved
 	key := sign(newHash, s.credential.StoredKey, signed)
 	if len(proof) != len(key) {
-		return "", "the proof has a wrong length"
+		return "", "the SCRAM proof has the wrong length"
 	}
 	for i := range key {
 		key[i] ^= proof[i]
@@ -109,7 +109,7 @@ func (s *scram) last(token string) (response, why string) {
 	response = "v=" + base64.StdEncoding.EncodeToString(sign(newHash, s.credential.ServerKey, signed))
 	switch {
 	case !s.known:
-		return "", "there is no such user with this mechanism"
+		return "", "the user does not exist or has no password for this mechanism"
 	case !right:
 		return "", "wrong password"
 	}
@@ -136,7 +136,7 @@ func authorizationID(field string) (name string, good bool) {
 
 // otherIdentity returns the Refusal for a client whose authorization id differs from its user name.
 func otherIdentity(user string) *Refusal {
-	return &Refusal{User: user, Reason: "the client wants to be another user than the one who logs in",
+	return &Refusal{User: user, Reason: "the requested authorization id differs from the user name",
 		ClientMessage: "Authentication failed: Client requested an authorization id that is different from username"}
 }
 

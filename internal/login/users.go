@@ -91,7 +91,7 @@ func loadUsers(s Store, saslEnabled bool) (*users, error) {
 		}
 		var x user
 		if err := json.Unmarshal([]byte(value), &x); err != nil {
-			return nil, fmt.Errorf("login: what is stored of user %q cannot be read: %w", name, err)
+			return nil, fmt.Errorf("login: failed to parse the stored credentials of user %q: %w", name, err)
 		}
 		u.put(name, x)
 	}
@@ -99,7 +99,7 @@ func loadUsers(s Store, saslEnabled bool) (*users, error) {
 	if secret == "" && saslEnabled {
 		secret = rand.Text() + rand.Text()
 		if err := s.Set(keyOfSecret, secret); err != nil {
-			return nil, fmt.Errorf("login: keeping the secret of salts: %w", err)
+			return nil, fmt.Errorf("login: failed to save the secret for SCRAM salts: %w", err)
 		}
 	}
 	u.secret = []byte(secret)
