@@ -58,7 +58,7 @@ func Transport() *http.Transport {
 // verify checks the chain that a server presented: its own certificate, followed by any intermediates.
 func (c *Client) verify(presented []*x509.Certificate, host string) error {
 	if len(presented) == 0 {
-		return errors.New("the server shows no certificate")
+		return errors.New("the server presented no certificate")
 	}
 	intermediates := x509.NewCertPool()
 	for _, other := range presented[1:] {
@@ -73,7 +73,7 @@ func (c *Client) verify(presented []*x509.Certificate, host string) error {
 		chains, err = presented[0].Verify(x509.VerifyOptions{Roots: c.TLS.RootCAs, Intermediates: intermediates})
 	}
 	if err == nil && byCommonName && !slices.ContainsFunc(chains, isUnconstrained) {
-		err = errors.New("x509: the common name does not count, because an authority may sign for certain names only")
+		err = errors.New("x509: the common name is ignored, because a CA in the chain has name constraints")
 	}
 	if err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: err}

@@ -97,7 +97,7 @@ func TestClient(t *testing.T) {
 		{"any name of an unknown authority", here, Client{TLS: &tls.Config{}, AnyName: true}, "unknown authority"},
 		{"a missing intermediate", middle.issue(t, "localhost", withoutNames).serve(), trusting, "unknown authority"},
 		{"anything", elsewhere, anything, ""},
-		{"an authority for other names", restricted.issue(t, "localhost", withoutNames).serve(restricted), trusting, "the common name does not count"},
+		{"an authority for other names", restricted.issue(t, "localhost", withoutNames).serve(restricted), trusting, "the common name is ignored"},
 	} {
 		conn, err := c.client.Dialer(&net.Dialer{})(t.Context(), "tcp", "localhost:"+c.port)
 		if err == nil {

@@ -31,10 +31,10 @@ func checkPattern(pattern string) error {
 			i += len(quoted) + 1
 		case pattern[i] == '\\':
 			if i++; i < len(pattern) && strings.IndexByte("0123456789v", pattern[i]) >= 0 {
-				return fmt.Errorf("no %s", pattern[i-1:i+1])
+				return fmt.Errorf("the escape %s is not supported", pattern[i-1:i+1])
 			}
 		case inSet && (pattern[i] == '[' || strings.HasPrefix(rest, "&&")):
-			return fmt.Errorf("no sets of characters within others: %s", rest)
+			return fmt.Errorf("nested character classes are not supported: %s", rest)
 		case inSet:
 			inSet = pattern[i] != ']'
 		case pattern[i] == '[':
@@ -47,7 +47,7 @@ func checkPattern(pattern string) error {
 			}
 		case strings.HasPrefix(rest, "(?"):
 			if flags, _, _ := strings.Cut(rest[2:], ")"); strings.Trim(flags, "imsU-") == "" && strings.Contains(flags, "U") {
-				return fmt.Errorf("no (?%s)", flags)
+				return fmt.Errorf("the flag (?%s) is not supported", flags)
 			}
 		}
 	}
@@ -63,7 +63,7 @@ func checkPattern(pattern string) error {
 func checkLoops(e *syntax.Regexp) error {
 	if loops := e.Op == syntax.OpStar || e.Op == syntax.OpPlus || e.Op == syntax.OpRepeat && e.Max != 1; loops && e.MaxCap() > 0 {
 		if empty, err := regexp.MatchString(`\A(?:`+e.Sub[0].String()+`)\z`, ""); err != nil || empty {
-			return fmt.Errorf("no groups that are repeated and can be empty: %s", e)
+			return fmt.Errorf("repeated groups that can be empty are not supported: %s", e)
 		}
 	}
 	for _, sub := range e.Sub {
@@ -112,14 +112,14 @@ func parseReplacement(text string, names []string) (out []replacementPart, note 
 			n, used := groupOf(text[i+1:i+1+digits], len(names)-1)
 			switch {
 			case digits == 0:
-				return nil, "", errors.New(`a $ stands before the number of a group, or its name in braces; \$ is the character`)
+				return nil, "", errors.New(`a $ must be followed by a group number or {name}; write \$ for a literal $`)
 			case used > 0:
 				group(n)
 				i += used
 			case len(names) == 1, note != "":
 				return nil, "", fmt.Errorf("the pattern has no group for %s", text[i:i+1+digits])
 			default:
-				note = fmt.Sprintf("the pattern has no group for %s, which becomes a part of the name as it is", text[i:i+1+digits])
+				note = fmt.Sprintf("the pattern has no group for %s, so this text appears literally in the user name", text[i:i+1+digits])
 				literal.WriteByte('$')
 			}
 		}

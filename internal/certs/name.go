@@ -27,7 +27,7 @@ type attributeSET []attribute // encoding/asn1 treats a type as a SET if its nam
 func distinguishedName(raw []byte) (string, error) {
 	var sets []attributeSET
 	if rest, err := asn1.Unmarshal(raw, &sets); err != nil || len(rest) > 0 {
-		return "", fmt.Errorf("the name in the certificate cannot be read: %w", err)
+		return "", fmt.Errorf("failed to parse the certificate's subject: %w", err)
 	}
 	parts := make([]string, 0, len(sets))
 	for _, set := range slices.Backward(sets) {

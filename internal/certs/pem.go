@@ -51,12 +51,12 @@ func (b *block) bytes() ([]byte, error) {
 	}
 	out, err := base64.StdEncoding.DecodeString(data.String())
 	if err != nil || len(out) == 0 || !b.ended {
-		return nil, fmt.Errorf("line %d: the text of the %s is damaged or not whole", b.line, b.kind)
+		return nil, fmt.Errorf("line %d: the %s block is corrupt or truncated", b.line, b.kind)
 	}
 	return out, nil
 }
 
-var errNoCertificate = errors.New("no certificate in it")
+var errNoCertificate = errors.New("no certificate found")
 
 // certificates parses the certificates in a PEM text. It returns an error if there are none.
 func certificates(text []byte) (out []*x509.Certificate, err error) {
@@ -92,7 +92,7 @@ func privateKey(text []byte, password string, cert *x509.Certificate) (crypto.Pr
 		}
 		// legacy encryption from OpenSSL before 1.0, which Kafka rejects too
 		if strings.Contains(b.body, "4,ENCRYPTED") {
-			return nil, errors.New("the private key is encrypted in a way that is not safe: write it anew with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`")
+			return nil, errors.New("the private key uses insecure legacy encryption; convert it with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`")
 		}
 		der, err := b.bytes()
 		switch {
@@ -108,5 +108,5 @@ func privateKey(text []byte, password string, cert *x509.Certificate) (crypto.Pr
 			return x509.ParsePKCS8PrivateKey(der)
 		}
 	}
-	return nil, errors.New("there is no private key in it (-----BEGIN PRIVATE KEY-----)")
+	return nil, errors.New("no private key found (-----BEGIN PRIVATE KEY-----)")
 }

@@ -37,9 +37,9 @@ func decrypt(key []byte, password string, cert *x509.Certificate) (crypto.Privat
 	switch {
 	case err != nil && strings.Contains(err.Error(), "not supported"):
 		// Match the text, because the library does not wrap its errors.
-		return nil, fmt.Errorf("the private key is encrypted in a way that is not supported: write it anew with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`: %w", err)
+		return nil, fmt.Errorf("the private key uses unsupported encryption; convert it with `openssl pkcs8 -topk8 -in KEY -out NEW_KEY`: %w", err)
 	case err != nil:
-		return nil, fmt.Errorf("the private key cannot be decrypted, probably the password is wrong: %w", err)
+		return nil, fmt.Errorf("failed to decrypt the private key, probably because the password is wrong: %w", err)
 	}
 	return out, nil
 }
@@ -73,7 +73,7 @@ func keysIn(b []byte, password string) (out []tls.Certificate, err error) {
 		}
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("there is no private key in it")
+		return nil, errors.New("no private key found")
 	}
 	for _, key := range keys {
 		store, err := storeOf(password, s.encrypted, append(slices.Clone(others), key))
@@ -260,7 +260,7 @@ func (p part) decrypt(password string) ([]part, error) {
 		return nil, errOldCipher
 	}
 	if len(data) == 0 || len(data)%aes.BlockSize != 0 || len(iv) != aes.BlockSize {
-		return nil, errors.New("the encrypted certificates are damaged")
+		return nil, errors.New("the encrypted certificates are corrupt")
 	}
 	key, err := pbkdf2.Key(sum, password, d.Salt, d.Iterations, length)
 	if err != nil {
@@ -280,7 +280,7 @@ func (p part) decrypt(password string) ([]part, error) {
 
 // errOldCipher reports legacy (pre-2021) encryption in a trust store that the library cannot read directly, because it
 // contains keys or was not written by Java.
-var errOldCipher = errors.New("its certificates are encrypted in an old way: write it anew with `keytool -importkeystore -srckeystore STORE -destkeystore NEW_STORE -deststoretype PKCS12` of Java 17 or later")
+var errOldCipher = errors.New("the certificates use unsupported legacy encryption; convert the file with Java 17 or later: `keytool -importkeystore -srckeystore STORE -destkeystore NEW_STORE -deststoretype PKCS12`")
 
 // item is like part, but is used for encoding.
 type item struct {

@@ -14,10 +14,10 @@ import (
 
 var (
 	// ErrNoRule indicates that no mapping rule matches a certificate's subject.
-	ErrNoRule = errors.New("no rule of ssl.principal.mapping.rules matches the name in the certificate")
+	ErrNoRule = errors.New("no rule in ssl.principal.mapping.rules matches the certificate's subject")
 	// ErrExpression indicates that a rule uses an unsupported expression that may be valid in Kafka. It is harmless if
 	// no client presents a certificate.
-	ErrExpression = errors.New("the expression is not understood")
+	ErrExpression = errors.New("unsupported expression")
 )
 
 // Principals parses the value of ssl.principal.mapping.rules, a comma-separated list of rules. Each is DEFAULT or
@@ -78,7 +78,7 @@ func parseRules(text string) (out rules, notes []string, err error) {
 				return nil, nil, err
 			}
 		} else {
-			return nil, nil, fmt.Errorf("%q: a rule is DEFAULT or RULE:PATTERN/REPLACEMENT/, with L or U behind it for small or capital letters", rest)
+			return nil, nil, fmt.Errorf("%q: a rule must be DEFAULT or RULE:PATTERN/REPLACEMENT/, optionally followed by L or U for lower or upper case", rest)
 		}
 		rest = strings.TrimSpace(rest)
 		if rest != "" && rest[0] != ',' {
@@ -98,7 +98,7 @@ func parseRule(text string) (r rule, note, rest string, err error) {
 	pattern, after, ok := cutSlash(text)
 	replacement, rest, closed := cutSlash(after)
 	if !ok || !closed {
-		return r, "", "", fmt.Errorf("RULE:%s: a rule has three parts, PATTERN/REPLACEMENT/, and ends with a slash, L or U", text)
+		return r, "", "", fmt.Errorf("RULE:%s: a slash is missing; want RULE:PATTERN/REPLACEMENT/, optionally followed by L or U", text)
 	}
 	if r.first, err = regexp.Compile(pattern); err == nil {
 		err = checkPattern(pattern)
@@ -107,7 +107,7 @@ func parseRule(text string) (r rule, note, rest string, err error) {
 		return r, "", "", fmt.Errorf("RULE:%s/%s/: %w", pattern, replacement, err)
 	}
 	if err != nil {
-		return r, "", "", fmt.Errorf("RULE:%s/%s/: %w: expressions are those of Go, which lack some of Java's: %w", pattern, replacement, ErrExpression, err)
+		return r, "", "", fmt.Errorf("RULE:%s/%s/: %w: patterns are Go regular expressions, which lack some Java features: %w", pattern, replacement, ErrExpression, err)
 	}
 	r.whole = regexp.MustCompile(`\A(?:` + pattern + `)\z`)
 	r.next = regexp.MustCompile(`\A(?s:.)(?s:.*?)(` + pattern + `)`)

@@ -88,11 +88,11 @@ func TestMapping(t *testing.T) {
 // client.
 func TestUnsupportedExpressions(t *testing.T) {
 	for rules, want := range map[string]string{
-		`RULE:^CN=(?=a).*$/x/`: "(?=", `RULE:^CN=(?!a).*$/x/`: "(?!", `RULE:^(?<=a).*$/x/`: "(?<=", `RULE:(a)\1/x/`: `\1`, `RULE:(a)\12/x/`: `no \1`, `RULE:.*+/x/`: "*+",
-		`RULE:[a-z&&[^b]]*/x/`: "no sets of characters within others: &&[^b]", `RULE:[a[bc]]/x/`: "[bc]", `RULE:[[:alpha:]]/x/`: "[:alpha:]", `RULE:\v/x/`: `no \v`,
-		`RULE:(?U)\w*/x/`: "no (?U)", `RULE:\p{Lower}*/x/`: `\p{Lower}`, `RULE:^CN=([^,]*,?)*$/$1/`: "repeated",
+		`RULE:^CN=(?=a).*$/x/`: "(?=", `RULE:^CN=(?!a).*$/x/`: "(?!", `RULE:^(?<=a).*$/x/`: "(?<=", `RULE:(a)\1/x/`: `\1`, `RULE:(a)\12/x/`: `escape \1 is not supported`, `RULE:.*+/x/`: "*+",
+		`RULE:[a-z&&[^b]]*/x/`: "nested character classes are not supported: &&[^b]", `RULE:[a[bc]]/x/`: "[bc]", `RULE:[[:alpha:]]/x/`: "[:alpha:]", `RULE:\v/x/`: `escape \v is not supported`,
+		`RULE:(?U)\w*/x/`: "(?U) is not supported", `RULE:\p{Lower}*/x/`: `\p{Lower}`, `RULE:^CN=([^,]*,?)*$/$1/`: "repeated",
 		`RULE:^CN=(.*?),.*$/${name}/`: "no group (?<name>...)", `RULE:^(?<name>.*)$/${name/`: "no group", `RULE:^CN=.*$/$1/`: "no group for $1",
-		`RULE:^CN=(.*)$/$8$9/`: "no group for $9", `RULE:^CN=(.*)$/$x/`: `\$ is the character`, `RULE:^CN=(.*)$/a$/`: `\$ is the character`,
+		`RULE:^CN=(.*)$/$8$9/`: "no group for $9", `RULE:^CN=(.*)$/$x/`: `\$ for a literal $`, `RULE:^CN=(.*)$/a$/`: `\$ for a literal $`,
 	} {
 		if _, _, err := Principals(rules); !errors.Is(err, ErrExpression) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", rules, err, want)

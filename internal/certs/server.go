@@ -119,7 +119,7 @@ func (s *Server) maybeReload(now time.Time) {
 	if err != nil {
 		if s.reload.failed != err.Error() {
 			s.reload.failed = err.Error()
-			s.o.Logger.Warn("certificate files cannot be read: what was in force stays so", "error", err)
+			s.o.Logger.Warn("failed to read the certificate files; keeping the current certificate", "error", err)
 		}
 		return
 	}
@@ -130,12 +130,12 @@ func (s *Server) maybeReload(now time.Time) {
 	s.reload.seen = src
 	c, err := s.buildConfig(src)
 	if err != nil {
-		s.o.Logger.Warn("changed certificate files cannot be used: what was in force stays so", "error", err)
+		s.o.Logger.Warn("failed to reload the certificate; keeping the current one", "error", err)
 		return
 	}
 	s.current.Store(c)
 	leaf := c.Certificates[0].Leaf
-	s.o.Logger.Info("changed certificate files are in force", "certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
+	s.o.Logger.Info("reloaded the certificate files", "certificate", leaf.Subject.String(), "expires", leaf.NotAfter)
 }
 
 // warnIfInvalid logs one warning for a certificate that has expired or is not valid yet.
@@ -145,7 +145,7 @@ func (s *Server) warnIfInvalid(now time.Time) {
 		return
 	}
 	s.reload.expired = leaf
-	s.o.Logger.Warn("the certificate is not valid at this time: clients refuse it", "key", s.keySource(), "certificate", leaf.Subject.String(),
+	s.o.Logger.Warn("the certificate has expired or is not valid yet; clients will reject it", "key", s.keySource(), "certificate", leaf.Subject.String(),
 		"from", leaf.NotBefore, "until", leaf.NotAfter)
 }
 
@@ -172,11 +172,11 @@ func (s *Server) read() (src sources, err error) {
 	location, key, chain := text("ssl.keystore.location"), text("ssl.keystore.key"), text("ssl.keystore.certificate.chain")
 	switch {
 	case location != "" && (key != "" || chain != ""):
-		return src, errors.New("ssl.keystore.location: the certificate is given twice: there is ssl.keystore.key or ssl.keystore.certificate.chain too")
+		return src, errors.New("ssl.keystore.location cannot be combined with ssl.keystore.key or ssl.keystore.certificate.chain")
 	case (key == "") != (chain == ""):
-		return src, errors.New("ssl.keystore.key and ssl.keystore.certificate.chain belong together")
+		return src, errors.New("ssl.keystore.key and ssl.keystore.certificate.chain must be set together")
 	case location == "" && key == "":
-		return src, errors.New("ssl.keystore.location is not set: whoever encrypts needs a certificate and its private key")
+		return src, errors.New("ssl.keystore.location is not set; TLS requires a certificate and its private key")
 	case key != "":
 		src.keys = key + "\n" + chain
 	default:
@@ -190,9 +190,9 @@ func (s *Server) read() (src sources, err error) {
 	location, src.trusted = text("ssl.truststore.location"), text("ssl.truststore.certificates")
 	switch {
 	case location != "" && src.trusted != "":
-		return src, errors.New("ssl.truststore.location: the authorities are given twice: there is ssl.truststore.certificates too")
+		return src, errors.New("ssl.truststore.location cannot be combined with ssl.truststore.certificates")
 	case location == "" && src.trusted == "":
-		return src, errors.New("ssl.truststore.location is not set: ssl.client.auth wants to know who signs the certificates of clients")
+		return src, errors.New("ssl.truststore.location is not set; ssl.client.auth requires the CAs that sign client certificates")
 	case location != "":
 		if src.trusted, err = readAll(location); err != nil {
 			return src, fmt.Errorf("ssl.truststore.location: %w", err)
@@ -262,7 +262,7 @@ func setVersions(c *tls.Config, text string) error {
 	switch {
 	case len(list) == 0:
 	case !older && !newer:
-		return fmt.Errorf("ssl.enabled.protocols: %q: neither TLSv1.2 nor TLSv1.3 is among them, and no other version is safe", text)
+		return fmt.Errorf("ssl.enabled.protocols: %q: must include TLSv1.2 or TLSv1.3, because older versions are insecure", text)
 	case !newer:
 		c.MaxVersion = tls.VersionTLS12
 	case !older:
@@ -289,7 +289,7 @@ func setCipherSuites(c *tls.Config, text string) error {
 	}
 	switch {
 	case !newer && c.CipherSuites == nil, !newer && c.MinVersion == tls.VersionTLS13, c.CipherSuites == nil && c.MaxVersion == tls.VersionTLS12:
-		return fmt.Errorf("ssl.cipher.suites: %q: none of them is safe, supported and of a version in ssl.enabled.protocols", text)
+		return fmt.Errorf("ssl.cipher.suites: %q: must include a secure, supported suite for a TLS version in ssl.enabled.protocols", text)
 	case !newer:
 		c.MaxVersion = tls.VersionTLS12
 	case c.CipherSuites == nil:

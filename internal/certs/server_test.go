@@ -114,9 +114,9 @@ func TestInvalidServerSettings(t *testing.T) {
 		{map[string]string{"ssl.keystore.location": file(t, string(p12)), "ssl.keystore.password": "changeit"}, ""},
 		{map[string]string{"ssl.keystore.location": file(t, string(p12)), "ssl.keystore.password": "hunter2"}, "ssl.keystore.location: /"},
 		{map[string]string{"ssl.keystore.key": h.keyPEM(), "ssl.keystore.certificate.chain": h.certPEM()}, ""},
-		{map[string]string{"ssl.keystore.key": h.keyPEM(), "ssl.keystore.certificate.chain": other.certPEM()}, "ssl.keystore.key: the private key belongs to none"},
-		{map[string]string{"ssl.keystore.key": h.keyPEM()}, "belong together"},
-		{map[string]string{"ssl.keystore.location": good, "ssl.keystore.key": h.keyPEM()}, "given twice"},
+		{map[string]string{"ssl.keystore.key": h.keyPEM(), "ssl.keystore.certificate.chain": other.certPEM()}, "ssl.keystore.key: the private key matches none"},
+		{map[string]string{"ssl.keystore.key": h.keyPEM()}, "must be set together"},
+		{map[string]string{"ssl.keystore.location": good, "ssl.keystore.key": h.keyPEM()}, "cannot be combined"},
 		{map[string]string{"ssl.keystore.location": "/no/such"}, "ssl.keystore.location: open /no/such"},
 		{map[string]string{"ssl.keystore.location": good, "ssl.client.auth": "required"}, "ssl.truststore.location is not set"},
 		{map[string]string{"ssl.keystore.location": good, "ssl.client.auth": "required", "ssl.truststore.location": file(t, "x")}, "ssl.truststore.location: /"},
@@ -193,15 +193,15 @@ func TestChangedFiles(t *testing.T) {
 		}
 		expect("first", "")
 		point("2")
-		expect("second", "changed certificate files are in force")
+		expect("second", "reloaded the certificate files")
 		write(t, link, first.keyPEM()+third.certPEM())
-		expect("second", "belongs to none")
+		expect("second", "matches none")
 		if err := os.Remove(link); err != nil {
 			t.Fatal(err)
 		}
 		expect("second", "no such file")
 		write(t, link, third.keyPEM()+third.certPEM())
-		expect("third", "changed certificate files are in force")
+		expect("third", "reloaded the certificate files")
 	})
 }
 
@@ -241,7 +241,7 @@ func TestExpiredCertificate(t *testing.T) {
 			_, _, _ = handshake(s, &tls.Config{InsecureSkipVerify: true})
 			<-time.After(reloadInterval)
 		}
-		if strings.Count(log.String(), "not valid at this time") != 1 {
+		if strings.Count(log.String(), "has expired or is not valid yet") != 1 {
 			t.Errorf("the log says %q", log)
 		}
 		if _, log, err = serverWith(settings); err != nil || !strings.Contains(log.String(), "key=ssl.keystore.location") {

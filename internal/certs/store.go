@@ -58,7 +58,7 @@ func storeError(err error, password, label string) error {
 	wrong := errors.Is(err, pkcs12.ErrIncorrectPassword) || strings.Contains(err.Error(), pkcs12.ErrDecryption.Error())
 	switch {
 	case wrong && password == "":
-		return fmt.Errorf("%s (PKCS #12): it has a password: set ssl.keystore.password, or ssl.truststore.password", label)
+		return fmt.Errorf("%s (PKCS #12): the file requires a password; set ssl.keystore.password or ssl.truststore.password", label)
 	case wrong:
 		return fmt.Errorf("%s (PKCS #12): the password is wrong: %w", label, err)
 	}
@@ -69,7 +69,7 @@ func storeError(err error, password, label string) error {
 // are prefixed with label.
 func Pair(chain, key []byte, password, label string) ([]tls.Certificate, error) {
 	if password == "" && (bytes.Contains(key, []byte("ENCRYPTED PRIVATE KEY")) || bytes.Contains(key, []byte("Proc-Type: 4,ENCRYPTED"))) {
-		return nil, fmt.Errorf("%s: the private key is encrypted: give its password (ssl.key.password), or take it off with `openssl pkey -in KEY -out PLAIN_KEY`", label)
+		return nil, fmt.Errorf("%s: the private key is encrypted; set ssl.key.password, or decrypt the key with `openssl pkey -in KEY -out PLAIN_KEY`", label)
 	}
 	certs, err := certificates(chain)
 	if err != nil {
@@ -103,7 +103,7 @@ func Trusted(b []byte, password, label string) ([]*x509.Certificate, error) {
 	}
 	certs, err := trustedIn(b, password)
 	if err == nil && len(certs) == 0 {
-		err = errors.New("no certificate in it is marked as trusted: wanted is PEM, or a store that `keytool -importcert` has made")
+		err = errors.New("no certificate is marked as trusted; use a PEM file, or a trust store created with `keytool -importcert`")
 	}
 	if err != nil {
 		return nil, storeError(err, password, label)
@@ -117,14 +117,14 @@ func assemble(key crypto.PrivateKey, certs []*x509.Certificate) (*tls.Certificat
 	type public interface{ Equal(crypto.PublicKey) bool }
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("a private key of the type %T signs nothing", key)
+		return nil, fmt.Errorf("a private key of type %T cannot be used for signing", key)
 	}
 	at := slices.IndexFunc(certs, func(c *x509.Certificate) bool {
 		p, ok := c.PublicKey.(public)
 		return ok && p.Equal(signer.Public())
 	})
 	if at < 0 {
-		return nil, errors.New("the private key belongs to none of the certificates")
+		return nil, errors.New("the private key matches none of the certificates")
 	}
 	out := &tls.Certificate{PrivateKey: key, Leaf: certs[at]}
 	for left := slices.Clone(certs); at >= 0; {

@@ -160,7 +160,7 @@ func TestKeyStores(t *testing.T) {
 		"PEM in another order":         {root.certPEM() + middle.certPEM() + stranger.certPEM() + leaf.certPEM() + leaf.keyPEM(), "leaf middle root"},
 		"PKCS 12":                      {encode(leaf.cert, middle.cert), "leaf middle"},
 		"PKCS 12, the authority first": {encode(root.cert, leaf.cert, stranger.cert, middle.cert), "leaf middle root"},
-		"mismatched key":               {leaf.keyPEM() + stranger.certPEM(), "belongs to none"},
+		"mismatched key":               {leaf.keyPEM() + stranger.certPEM(), "matches none"},
 		"no key":                       {leaf.certPEM(), "no private key"},
 		"no certificate":               {leaf.keyPEM(), "no certificate"},
 		"JKS":                          {"\xfe\xed\xfe\xed\x00\x00\x00\x02", "keytool -importkeystore"},
@@ -253,7 +253,7 @@ func TestStoresOfTools(t *testing.T) {
 		if trusted, err := Trusted(b, "changeit", c.file); strings.Join(names(trusted), " ") != c.trusted {
 			t.Errorf("%s: trusted certificates %q, %v, want %s", c.file, names(trusted), err, c.trusted)
 		}
-		for password, want := range map[string]string{"": "it has a password", "hunter2": "the password is wrong"} {
+		for password, want := range map[string]string{"": "requires a password", "hunter2": "the password is wrong"} {
 			_, err := KeyStore(b, password, c.file)
 			_, other := Trusted(b, password, c.file)
 			if err == nil || other == nil || !strings.Contains(err.Error(), want) || !strings.Contains(other.Error(), want) {
@@ -305,14 +305,14 @@ func TestPEMVariants(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"damaged":               {leaf.certPEM() + strings.Replace(root.certPEM(), "MII", "M!I", 1), fmt.Sprintf("line %d: ", 1+strings.Count(leaf.certPEM(), "\n"))},
 		"cut":                   {leaf.certPEM()[:300], "line 1: "},
-		"the end of one is cut": {leaf.certPEM()[:300] + "\n" + root.certPEM(), "line 1: the text of the CERTIFICATE is damaged or not whole"},
+		"the end of one is cut": {leaf.certPEM()[:300] + "\n" + root.certPEM(), "line 1: the CERTIFICATE block is corrupt or truncated"},
 	} {
 		if got, err := Trusted([]byte(c.text), "", "f"); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %q, %v, want %s", name, names(got), err, c.want)
 		}
 	}
 	// If the key is truncated, the error must blame the key, not the certificate that follows it.
-	if _, err := KeyStore([]byte(leaf.keyPEM()[:100]+"\n"+leaf.certPEM()), "", "f"); err == nil || !strings.Contains(err.Error(), "line 1: the text of the PRIVATE KEY is damaged or not whole") {
+	if _, err := KeyStore([]byte(leaf.keyPEM()[:100]+"\n"+leaf.certPEM()), "", "f"); err == nil || !strings.Contains(err.Error(), "line 1: the PRIVATE KEY block is corrupt or truncated") {
 		t.Errorf("a cut key: %v", err)
 	}
 }

@@ -151,7 +151,7 @@ var advices = []struct{ words, advice string }{
 	{"doesn't contain any IP SANs", adviceName},
 	{"certificate is not valid for any names", adviceName},
 	{"certificate is valid for", adviceName},
-	{"the common name does not count", "The broker needs a certificate that has its name as alternative name (subjectAltName=DNS:...)"},
+	{"the common name is ignored", "The broker needs a certificate that has its name as alternative name (subjectAltName=DNS:...)"},
 	{"failed to verify certificate", "Who signed its certificate is told with ssl.truststore.location in --config FILE, or with -X tls.ca=FILE"},
 }
 
