@@ -38,7 +38,7 @@ func TestCheckConfigExitCodes(t *testing.T) {
 		"unknown key of --set":                     {args: []string{"--set", "no.such.key=1"}, code: exitFailed, err: "no.such.key"},
 		"--set without a value":                    {args: []string{"--set", "num.partitions"}, code: exitFailed, err: "num.partitions"},
 		"out of range":                             {file: "num.partitions=0\n", code: exitFailed, err: "allowed: whole numbers from 1 to 100000"},
-		"less than a journal can have":             {file: "log.journal.bytes=1\n", code: exitOK, out: "note: log.journal.bytes=1 counts as 16384"},
+		"less than a journal can have":             {file: "log.journal.bytes=1\n", code: exitOK, out: "note: log.journal.bytes=1 is outside the supported range; using 16384"},
 		"a second mistake, in the file":            {file: "num.partitions=0\nnum.partitionz=3\n", args: []string{"--set", "nothing"}, code: exitFailed, err: "num.partitionz"},
 		"a second mistake, behind the file":        {file: "num.partitions=0\n", args: []string{"--set", "nothing"}, code: exitFailed, err: "want key=value"},
 		"of two kinds":                             {file: "num.partitions=0\nlog.dirs=/a,/b\n", code: exitFailed, err: "exactly one directory"},

@@ -185,7 +185,7 @@ func (c *Config) applyFile(in Input) {
 	}
 	for i := range table {
 		if at, ok := differ[&table[i]]; ok {
-			c.adjusted = append(c.adjusted, fmt.Sprintf("%s has two values in %s, on lines %d and %d: %s is in force",
+			c.adjusted = append(c.adjusted, fmt.Sprintf("%s has two values in %s, on lines %d and %d; using %s",
 				table[i].Name, in.FileName, at[0], at[1], table[i].shown(c.Text(table[i].Name))))
 		}
 	}
@@ -294,7 +294,7 @@ func (c *Config) set(place, name, text string, from Origin) error {
 	}
 	text = strings.TrimSpace(text)
 	if name == "broker.id" && text == "-1" {
-		c.adjusted = append(c.adjusted, "broker.id=-1 lets Kafka choose a number: it does not count here, node.id does")
+		c.adjusted = append(c.adjusted, "broker.id=-1 (automatic id) is ignored; Ottla uses node.id")
 		return nil
 	}
 	doubt := k.doubt(text, from)
@@ -324,7 +324,7 @@ func (c *Config) noteOverruled() {
 	for i := range table {
 		k := &table[i]
 		if before, ok := c.overruled[k.Name]; ok && c.values[k.Name].Origin == FromPreset {
-			c.adjusted = append(c.adjusted, fmt.Sprintf("%s: %s=%s is not in force, --preset gives %s: to change it set %s",
+			c.adjusted = append(c.adjusted, fmt.Sprintf("%s: %s=%s is ignored because --preset sets it to %s; to override the preset, set %s",
 				before.place, k.Name, before.Shown(), k.shown(c.Text(k.Name)), k.Env()))
 		}
 	}
@@ -338,7 +338,7 @@ func (c *Config) checkReferences() {
 	}
 	for _, slot := range slices.Sorted(maps.Keys(c.values)) {
 		if v := c.values[slot]; userfile.HasReference(v.Text) {
-			c.problem(c.at(slot, fmt.Errorf("%w: %s: config providers do not work here: write the value that the reference stands for, or set it in the environment", ErrInvalid, v.Key.Name)))
+			c.problem(c.at(slot, fmt.Errorf("%w: %s: config providers are not supported; write the value itself, or set it in the environment", ErrInvalid, v.Key.Name)))
 		}
 	}
 }
@@ -363,7 +363,7 @@ func (c *Config) resolve(right bool) {
 	}
 	for _, name := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if c.Text(name) == "0" {
-			c.problem(c.at(name, fmt.Errorf("%w: %s=0: allowed: -1, for ever, or at least 1", ErrInvalid, name))) // LogConfig.validateBrokerLogConfigValues
+			c.problem(c.at(name, fmt.Errorf("%w: %s=0: allowed: -1 (forever), or at least 1", ErrInvalid, name))) // LogConfig.validateBrokerLogConfigValues
 		}
 		if c.Text(name) != "" {
 			break
@@ -389,12 +389,12 @@ func (c *Config) resolveDirectory() {
 		c.problem(c.at("log.dirs", v.doubt))
 	}
 	if v.Origin == FromPackage && c.exists(v.Key.Default) { // an image without OTTLA_DEFAULTS kept the data there
-		c.adjusted = append(c.adjusted, fmt.Sprintf("log.dirs=%s of %s does not count: there is a directory %s", v.Text, EnvDefaults, v.Key.Default))
+		c.adjusted = append(c.adjusted, fmt.Sprintf("log.dirs=%s from %s is ignored; using the existing directory %s", v.Text, EnvDefaults, v.Key.Default))
 		v = Value{Key: v.Key, Text: v.Key.Default}
 	}
 	c.values["log.dirs"] = v
 	if strings.HasPrefix(v.Text, "/tmp/kafka-") || strings.HasPrefix(v.Text, "/tmp/kraft-") { // of Kafka's own example files
-		c.adjusted = append(c.adjusted, "log.dirs="+v.Text+": systems empty /tmp at their start, and systemd where a service stops; the data goes with it")
+		c.adjusted = append(c.adjusted, "log.dirs="+v.Text+": data in /tmp can be deleted at boot or when a systemd service stops; use another directory")
 	}
 }
 
@@ -414,7 +414,7 @@ func (c *Config) resolveQueue() {
 		v.Text = strconv.FormatInt(frame, 10)
 	}
 	if v.Text != given {
-		c.adjusted = append(c.adjusted, fmt.Sprintf("queued.max.request.bytes=%s counts as %s: memory for requests is bounded, and holds the largest one", given, v.Text))
+		c.adjusted = append(c.adjusted, fmt.Sprintf("queued.max.request.bytes=%s was adjusted to %s, because request memory must be limited and must fit the largest request", given, v.Text))
 	}
 	c.values[v.Key.Name] = v
 }

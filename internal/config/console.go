@@ -43,10 +43,10 @@ func (c *Config) checkConsole() {
 	}
 	for _, host := range c.List("console.hosts") {
 		if strings.ContainsAny(host, ":/*") {
-			c.problem(c.at("console.hosts", fmt.Errorf("%w: console.hosts has %q: want host names without scheme, port or wildcard", ErrInvalid, host)))
+			c.problem(c.at("console.hosts", fmt.Errorf("%w: console.hosts contains %q: want host names without scheme, port or wildcard", ErrInvalid, host)))
 		}
 	}
 	if mode := c.Text("console"); mode != "" && mode != ConsoleOff && c.Text("http.listener") == "off" {
-		c.problem(c.at("console", fmt.Errorf("%w: console=%s needs an address, and http.listener is off", ErrInvalid, mode)))
+		c.problem(c.at("console", fmt.Errorf("%w: console=%s requires an HTTP address, but http.listener is off", ErrInvalid, mode)))
 	}
 }

@@ -202,7 +202,7 @@ func (k *Key) check(text string) (canonical, note string, err error) {
 			low = k.Floor
 		}
 		if inForce := min(max(n, low), high); inForce != n && k.OneBroker == "" {
-			return strconv.FormatInt(inForce, 10), fmt.Sprintf("%s=%s counts as %d", k.Name, text, inForce), nil
+			return strconv.FormatInt(inForce, 10), fmt.Sprintf("%s=%s is outside the supported range; using %d", k.Name, text, inForce), nil
 		}
 	case Double:
 		f, err := strconv.ParseFloat(text, 64)
@@ -215,7 +215,7 @@ func (k *Key) check(text string) (canonical, note string, err error) {
 		}
 	}
 	if k.OneBroker != "" && text != k.OneBroker {
-		return k.OneBroker, fmt.Sprintf("%s=%s needs more than one broker: %s is in force", k.Name, text, k.OneBroker), nil
+		return k.OneBroker, fmt.Sprintf("%s=%s needs more than one broker; using %s", k.Name, text, k.OneBroker), nil
 	}
 	return text, "", nil
 }

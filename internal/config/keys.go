@@ -25,7 +25,7 @@ var mainKeys = []Key{
 	{Name: "store.peer.port", Type: Int, Default: "0", Max: 65535, Section: SectionBroker,
 		Doc: "The port on which brokers that share a store connect to each other. It is opened on the address of the first listener that other machines can reach. 0 picks a free port."},
 	{Name: "store.cache.bytes", Type: Long, Default: "10737418240", Min: 64 << 20, Section: SectionBroker,
-		Doc: "How much of the data that checkpoints have saved in the store stays in the local copy in log.dirs. The rest is read from the store when a client asks for it. Data that no checkpoint has yet takes up to 1 GiB more. On a disk that is too small, the broker caches less."},
+		Doc: "The size of the local cache in log.dirs for data that a checkpoint has saved in the store. Other data is read from the store when a client requests it. Data that is not in a checkpoint yet takes up to 1 GiB more. If the disk is too small, the broker caches less."},
 	{Name: "store.delete.delay.ms", Type: Long, Nullable: true, Max: 365 * 24 * 3600_000, Section: SectionBroker,
 		Doc: "How long objects stay in the store after they are no longer needed. `ottla cluster check` and `ottla cluster export` must finish within this time. Data written during this time takes twice its space in the store. If not set, it is one hour for a bucket and ten minutes for a directory."},
 
@@ -34,7 +34,7 @@ var mainKeys = []Key{
 		KafkaDefault: "PLAINTEXT://:9092", Why: "The default listener requires no login, so Ottla opens it to this machine only", Section: SectionNetwork,
 		Doc: "The addresses to listen on. Each has the form NAME://HOST:PORT, name=HOST:PORT or HOST:PORT. An empty host means all interfaces."},
 	{Name: "advertised.listeners", Type: List, Nullable: true, Flag: "advertise", Kafka: true, Section: SectionNetwork,
-		Doc: "The addresses that clients are told to connect to, by listener name. An empty host, as in PLAINTEXT://:9092, means the name of this machine, including its domain if known. A listener that is missing here is advertised with the address it listens on, or with the name of this machine if it listens on all interfaces."},
+		Doc: "The addresses that the broker advertises to clients, by listener name. An empty host, as in PLAINTEXT://:9092, means the name of this machine, including its domain if known. A listener that is missing here is advertised with the address it listens on, or with the name of this machine if it listens on all interfaces."},
 	{Name: "listener.security.protocol.map", Type: List, Nullable: true, Kafka: true, Section: SectionNetwork,
 		Doc: "The protocol of each listener, as NAME:PROTOCOL. PLAINTEXT has no encryption and no login. SSL is TLS, optionally with client certificates. SASL_SSL is TLS with a login. SASL_PLAINTEXT is a login without encryption. A listener that is missing here and is named after a protocol, as in SASL_SSL://:9093, uses that protocol. Any other uses PLAINTEXT."},
 	{Name: "controller.listener.names", Type: List, Nullable: true, Kafka: true, Section: SectionNetwork,
@@ -125,7 +125,7 @@ var mainKeys = []Key{
 	{Name: "log.journal.bytes", Type: Long, Default: "33554432", Max: 256 << 20, Floor: 16384, Section: SectionLog,
 		Doc: "The maximum disk space for the two files of the journal together. Small appends go to the journal first, where one write makes the appends of many partitions durable. They are copied to the segments later. The journal starts at 1 MiB and grows as needed. A larger journal is copied less often, but makes a start after a crash slower. 0 disables the journal, so that every commit syncs the segment files. Values from 1 to 16383 are raised to 16384. Lowering the value does not shrink existing files; you can delete them after a clean stop."},
 	{Name: "log.free.disk.min.bytes", Type: Long, Default: "268435456", Section: SectionLog,
-		Doc: "The minimum free disk space. Below it, the broker refuses appends and /readyz returns 503 until space is free again. Reads, retention and deletions continue."},
+		Doc: "The minimum free disk space. Below it, the broker rejects appends and /readyz returns 503 until space is free again. Reads, retention and deletions continue."},
 
 	// The cleaner.
 	{Name: "log.cleaner.enable", Type: Boolean, Default: "true", Kafka: true, Section: SectionCleaner,
@@ -213,7 +213,7 @@ var mainKeys = []Key{
 	{Name: "http.listener", Type: String, Default: "127.0.0.1:9464", Flag: "http", Section: SectionProcess,
 		Doc: "The address of the console, /metrics, /healthz and /readyz, or off. SSL://HOST:PORT adds TLS. SASL_SSL://HOST:PORT also requires the name and password of any user (HTTP Basic authentication), except for /healthz and /readyz. It uses the same certificate as the other listeners, unless you set listener.name.http.ssl.keystore.location and related keys."},
 	{Name: "console", Type: String, Nullable: true, Choices: []string{ConsoleOff, ConsoleRead, ConsoleWrite}, Section: SectionProcess,
-		Doc: "The mode of the web console at http.listener: off, read (view only) or write (changes allowed). If not set, it is write on a loopback address and off on any other. If any listener requires a login, the console requires one too, and each user has only its own rights."},
+		Doc: "The mode of the web console at http.listener: off, read (view only) or write (changes allowed). If not set, it is write on a loopback address and off on any other. If any listener requires a login, the console requires one too, and applies each user's permissions."},
 	{Name: "console.hosts", Type: List, Nullable: true, Section: SectionProcess,
 		Doc: "Additional host names under which browsers may reach the console, such as the name of a proxy. IP addresses, localhost, the name of this machine and the advertised names are always allowed."},
 	{Name: "console.schema.registry.url", Type: Password, Nullable: true, Section: SectionProcess,

@@ -9,7 +9,7 @@ var securityKeys = []Key{
 	{Name: "ssl.keystore.location", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
 		Doc: "The file with the broker's certificate chain and private key, in PEM or PKCS #12 format. For two separate PEM files, give both, separated by a comma. The broker reloads the files when they change. If the new files are unusable, it logs the reason and keeps the old certificate."},
 	{Name: "ssl.keystore.type", Type: String, Nullable: true, Choices: []string{"PEM", "PKCS12", "JKS"}, Kafka: true, KafkaDefault: "JKS", Why: "Ottla detects the format from the content of the file", Section: SectionSecurity,
-		Doc: "The format of ssl.keystore.location. You do not need to set it. A file that really is in JKS format is refused, and the error shows the command that converts it."},
+		Doc: "The format of ssl.keystore.location. You do not need to set it. A file that really is in JKS format is rejected, and the error shows the command that converts it."},
 	{Name: "ssl.keystore.password", Type: Password, Nullable: true, Kafka: true, Section: SectionSecurity,
 		Doc: "The password of a PKCS #12 key store."},
 	{Name: "ssl.keystore.certificate.chain", Type: Password, Nullable: true, Kafka: true, Section: SectionSecurity,
@@ -78,7 +78,7 @@ var securityKeys = []Key{
 	// Authorization.
 	{Name: "authorizer.class.name", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
 		Choices: []string{"org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"},
-		Doc:     "Enables access rules (`ottla acl`). The three allowed values have the same effect. If not set, every client that can connect, and log in if the listener requires it, may do everything."},
+		Doc:     "Enables access rules (ACLs; see `ottla acl`). The three allowed values have the same effect. If not set, every client that can connect, and log in if the listener requires it, may do everything."},
 	{Name: "super.users", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
 		Doc: "The principals that may do everything regardless of access rules, separated by semicolons: User:alice;User:CN=ops. At startup the broker warns about principals that no client can have, such as Group:admins."},
 	{Name: "allow.everyone.if.no.acl.found", Type: Boolean, Default: "false", Kafka: true, Section: SectionSecurity,

@@ -94,7 +94,7 @@ func ParseListener(text string) (Listener, error) {
 	}
 	for _, r := range name {
 		if !(r == '_' || r == '-' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z') {
-			return Listener{}, fmt.Errorf("%w: listener %q: a name has letters, digits, '_' and '-'", ErrInvalid, text)
+			return Listener{}, fmt.Errorf("%w: listener %q: a name may contain only letters, digits, '_' and '-'", ErrInvalid, text)
 		}
 	}
 	return Listener{Name: strings.ToUpper(name), Host: host, Port: int(port)}, nil
@@ -110,7 +110,7 @@ func resolveListeners(c *Config) (listen, advertised []Listener, err error) {
 		return nil, nil, c.at("listeners", err)
 	}
 	if len(listen) == 0 {
-		return nil, nil, c.at("listeners", fmt.Errorf("%w: listeners=%q: names no listener for clients", ErrInvalid, c.Text("listeners")))
+		return nil, nil, c.at("listeners", fmt.Errorf("%w: listeners=%q: contains no listener for clients", ErrInvalid, c.Text("listeners")))
 	}
 	if advertised, err = parseListeners("advertised.listeners", c.Text("advertised.listeners"), skip); err != nil {
 		return nil, nil, c.at("advertised.listeners", err)
@@ -127,7 +127,7 @@ func resolveListeners(c *Config) (listen, advertised []Listener, err error) {
 			return nil, nil, c.at("advertised.listeners", fmt.Errorf("%w: advertised.listeners: no listener is called %s", ErrInvalid, a.Name))
 		}
 		if a.Host != "" && a.Wildcard() {
-			return nil, nil, c.at("advertised.listeners", fmt.Errorf("%w: advertised.listeners=%q: clients cannot connect to the wildcard address %s; without a host, as in %s://:%d, it is the name of this machine",
+			return nil, nil, c.at("advertised.listeners", fmt.Errorf("%w: advertised.listeners=%q: clients cannot connect to the wildcard address %s; omit the host, as in %s://:%d, to advertise the name of this machine",
 				ErrInvalid, c.Text("advertised.listeners"), a.Host, a.Name, a.Port))
 		}
 	}
@@ -149,7 +149,7 @@ func (c *Config) checkOverruled(listen []Listener, skip map[string]bool) error {
 	}
 	for _, l := range asked {
 		if l.TLS || l.Login {
-			return fmt.Errorf("%s: %w: listener %s asks for %s, but --preset gives listeners=%s, which does not: set %s",
+			return fmt.Errorf("%s: %w: listener %s requires %s, but --preset replaces it with the unsecured listeners=%s; to override the preset, set %s",
 				before.place, ErrInvalid, l.Name, l.Protocol(), c.Text("listeners"), before.Key.Env())
 		}
 	}
@@ -223,9 +223,9 @@ func (c *Config) setProtocols(listen []Listener) error {
 		case !known && mapped:
 			return c.at(key, fmt.Errorf("%w: %s: %s:%s: allowed: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", ErrInvalid, key, l.Name, protocol))
 		case !known && guarded:
-			return c.at(key, fmt.Errorf("%w: %s: it has protocols of other listeners, and none of %s", ErrInvalid, key, l.Name))
+			return c.at(key, fmt.Errorf("%w: %s: specifies protocols for other listeners, but none for %s", ErrInvalid, key, l.Name))
 		case !known && (strings.Contains(l.Name, "SSL") || strings.Contains(l.Name, "SASL") || c.wantsSecurity()):
-			return c.at("listeners", fmt.Errorf("%w: listeners: what does %s ask of its clients? Call it PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, or say it: %s=%s:SASL_SSL",
+			return c.at("listeners", fmt.Errorf("%w: listeners: the security protocol of %s is unknown; name the listener PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, or map it, as in %s=%s:SASL_SSL",
 				ErrInvalid, l.Name, key, l.Name))
 		}
 		l.TLS, l.Login = is.TLS, is.Login
@@ -259,7 +259,7 @@ func (c *Config) oldAddresses() {
 			}
 		}
 		if len(given) > 0 && c.values[key].Origin < FromFile {
-			c.adjusted = append(c.adjusted, fmt.Sprintf("ignored: %s; %s: use %s=%s", strings.Join(given, " "), inForce, key, meant))
+			c.adjusted = append(c.adjusted, fmt.Sprintf("ignored obsolete settings: %s; %s; use %s=%s", strings.Join(given, " "), inForce, key, meant))
 		}
 	}
 	first := c.listeners[0]
@@ -272,5 +272,5 @@ func (c *Config) oldAddresses() {
 	if (Listener{Host: host}).Wildcard() {
 		host = "HOST"
 	}
-	note("advertised.listeners", "clients are told another address", name+"://"+net.JoinHostPort(host, port), oldAddressKeys[2:])
+	note("advertised.listeners", "the broker advertises a different address", name+"://"+net.JoinHostPort(host, port), oldAddressKeys[2:])
 }

@@ -15,10 +15,10 @@ type mistake struct {
 }
 
 const (
-	fixQuotes   = "quotes count as a part of the value: leave them out"
-	fixVariable = "variables are not expanded here: write the value that %s stands for"
-	fixHome     = "~ is not expanded here: write the whole path"
-	fixComment  = "a comment behind a value counts as a part of it: give it a line of its own"
+	fixQuotes   = "quotes would be part of the value; remove them"
+	fixVariable = "variables are not expanded; replace %s with its value"
+	fixHome     = "~ is not expanded; write the full path"
+	fixComment  = "a trailing comment would be part of the value; move it to a separate line"
 )
 
 // valueMistakes lists patterns that never occur in a valid number, address or enum value.
@@ -27,8 +27,8 @@ var valueMistakes = []mistake{
 	{regexp.MustCompile(`\$\{[^}]*\}?|\$\([^)]*\)?|\$[A-Za-z_]\w*|%[A-Za-z_]\w*%|\{\{.*|<[^<>]*>|@[A-Za-z_.]+@`), fixVariable},
 	{regexp.MustCompile(`^~`), fixHome},
 	{regexp.MustCompile(`(^|\s)(#(\D|$)|//|;)`), fixComment},
-	{regexp.MustCompile(`;$`), "the ; at the end counts as a part of the value: leave it out"},
-	{regexp.MustCompile(`^=`), "there is one = too many before the value"},
+	{regexp.MustCompile(`;$`), "the trailing semicolon would be part of the value; remove it"},
+	{regexp.MustCompile(`^=`), "there is an extra = before the value"},
 }
 
 // textMistakes lists patterns that are mistakes even in free text, such as a directory name. Anything else in such text
@@ -60,7 +60,7 @@ func mistypedSecret(text string) (fix string) {
 	case len(text) > 1 && strings.Count(text, `"`) == 2 && text[0] == '"' && text[len(text)-1] == '"':
 		return fixQuotes
 	case strings.HasPrefix(text, "${") && strings.HasSuffix(text, "}"):
-		return "variables and config providers are not expanded here: write the value that this stands for, or set it in the environment"
+		return "variables and config providers are not expanded; write the value itself, or set it in the environment"
 	}
 	return ""
 }
@@ -77,7 +77,7 @@ func mistyped(text string, mistakes []mistake) (fix string) {
 	for _, r := range text {
 		joiner := r == '\u200c' || r == '\u200d' // some writing systems need zero-width joiners
 		if !joiner && r != '\t' && !unicode.IsPrint(r) && !unicode.IsSpace(r) || r == '\n' || r == '\r' {
-			return fmt.Sprintf("it has a character that cannot be seen, %U: type it again", r)
+			return fmt.Sprintf("the value contains the invisible character %U; retype it", r)
 		}
 	}
 	return ""
@@ -100,11 +100,11 @@ func checkDataDir(path string, from Origin) (why string) {
 	case from == FromFile && !utf8.ValidString(path): // the actual encoding cannot be determined
 		return "the line is not in UTF-8: save the file in UTF-8"
 	case windowsPath.MatchString(path), from == FromFile && windowsPathInFile.MatchString(path):
-		return "a path of Windows; allowed: one of this system, such as /var/lib/ottla"
+		return "Windows paths are not supported; use a path such as /var/lib/ottla"
 	case strings.HasPrefix(path, "file:"):
-		return "a URL; allowed: a path, without file:"
+		return "URLs are not supported; use a path without the prefix file:"
 	case from == FromFile && strings.Contains(path, "\t"):
-		return `it has a tab, as \t in a properties file means: write / instead of \`
+		return `the path contains a tab, because \t is an escape in a properties file; write / instead of \`
 	}
 	return ""
 }

@@ -115,7 +115,7 @@ func (e *unknownKeyError) Unwrap() error { return ErrUnknownKey }
 func (e *unknownKeyError) Error() string {
 	meant := suggest(e.name)
 	if !strings.Contains(e.name, ".") && (e.empty || len(e.name) > 40) && meant == noSuggestion {
-		return fmt.Sprintf("%v: a text of %d bytes without a dot: want key=value", ErrUnknownKey, len(e.name))
+		return fmt.Sprintf("%v: found %d bytes of text that do not look like a key; want key=value", ErrUnknownKey, len(e.name))
 	}
 	return fmt.Sprintf("%v %q%s", ErrUnknownKey, shorten(e.name), meant)
 }

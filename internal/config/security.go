@@ -117,7 +117,7 @@ func (c *Config) resolveSecurity() {
 			note += fmt.Sprintf(" and %d more", more)
 		}
 		if len(c.secured()) == 0 {
-			note += ": all of them are PLAINTEXT, without encryption and login (SSL and SASL_SSL encrypt, SASL_SSL and SASL_PLAINTEXT ask for a login)"
+			note += ", because all listeners are PLAINTEXT (use SSL for encryption, SASL_PLAINTEXT for authentication, or SASL_SSL for both)"
 		}
 		c.adjusted = append(c.adjusted, note)
 	}
@@ -166,7 +166,7 @@ func (c *Config) checkSecured(l Listener) error {
 		return c.at(where, fmt.Errorf("%w: listener %s %s", ErrInvalid, l.Name, text))
 	}
 	if l.TLS && !given("ssl.keystore.location") && !given("ssl.keystore.key") {
-		return wrong("encrypts, but ssl.keystore.location is not set: the file with its certificate and private key")
+		return wrong("uses TLS, but ssl.keystore.location is not set; set it to the file with the certificate and private key")
 	}
 	if !l.Login {
 		return nil
@@ -177,13 +177,13 @@ func (c *Config) checkSecured(l Listener) error {
 	}
 	if c.For(l.Name, "sasl.enabled.mechanisms") == "sasl.enabled.mechanisms" && c.values["sasl.enabled.mechanisms"].Origin == FromDefault &&
 		slices.Contains(c.notApplicable, "sasl.kerberos.service.name") {
-		return wrong("asks for a login by Kerberos (GSSAPI), which does not exist here: set sasl.enabled.mechanisms")
+		return wrong("is configured for Kerberos (GSSAPI), which is not supported; set sasl.enabled.mechanisms")
 	}
 	if slices.Contains(c.Mechanisms(l.Name), "OAUTHBEARER") && !given("sasl.oauthbearer.jwks.endpoint.url") {
-		return wrong("takes tokens (OAUTHBEARER), but sasl.oauthbearer.jwks.endpoint.url is not set: nobody could tell who signed them")
+		return wrong("enables OAUTHBEARER, but sasl.oauthbearer.jwks.endpoint.url is not set, so tokens cannot be verified")
 	}
 	if global := c.Text("ssl.client.auth"); l.TLS && global != "none" && c.For(l.Name, "ssl.client.auth") == "ssl.client.auth" {
-		c.adjusted = append(c.adjusted, fmt.Sprintf("ssl.client.auth=%s does not count for %s, whose clients log in: to ask them for a certificate too, set %s%s.ssl.client.auth",
+		c.adjusted = append(c.adjusted, fmt.Sprintf("ssl.client.auth=%s does not apply to the SASL listener %s; to request client certificates there too, set %s%s.ssl.client.auth",
 			global, l.Name, listenerPrefix, strings.ToLower(l.Name)))
 	}
 	return err
@@ -256,9 +256,9 @@ func (c *Config) checkPolicies() {
 		switch {
 		case !given:
 		case c.Authorizes():
-			c.problemOf(place, fmt.Errorf("%w: %s: classes of Kafka do not run here, so nothing would refuse what this one refuses: take it out, and give the right to create topics or to change configurations only to those who need no policy", ErrInvalid, name))
+			c.problemOf(place, fmt.Errorf("%w: %s: Ottla cannot run Java policy classes; remove the key, and use ACLs to restrict which users may create topics or change configurations", ErrInvalid, name))
 		default:
-			c.adjusted = append(c.adjusted, name+" is not in force: classes of Kafka do not run here, and what this one would refuse is accepted")
+			c.adjusted = append(c.adjusted, name+" is ignored: Ottla cannot run Java policy classes, so the policy is not enforced")
 		}
 	}
 }
@@ -272,7 +272,7 @@ func (c *Config) checkAuthorization() {
 		if err != nil {
 			c.problem(c.at("bootstrap.user", fmt.Errorf("%w: bootstrap.user: %w", ErrInvalid, err)))
 		} else if name+":" == acl.UserType && strings.Contains(password, ":") {
-			c.adjusted = append(c.adjusted, "bootstrap.user begins with User:, so that this is the name of the user: want NAME:PASSWORD")
+			c.adjusted = append(c.adjusted, "bootstrap.user starts with User:, so the user would be named User; use NAME:PASSWORD without that prefix")
 		}
 	}
 }
@@ -282,18 +282,18 @@ func (c *Config) checkAuthorization() {
 func (c *Config) checkSuperUsers() {
 	if !c.Authorizes() {
 		if c.Text("super.users") != "" {
-			c.adjusted = append(c.adjusted, "super.users means nothing without authorizer.class.name: no access rules are in force")
+			c.adjusted = append(c.adjusted, "super.users has no effect, because ACLs are disabled; set authorizer.class.name to enable them")
 		}
 		return
 	}
-	const several = ", with semicolons between several: User:alice;User:bob"
+	const several = " (separate users with semicolons: User:alice;User:bob)"
 	for _, name := range c.SuperUsers() {
 		why, _ := acl.LintPrincipal(name)
 		switch {
 		case !strings.Contains(name, ":"):
 			c.problem(c.at("super.users", fmt.Errorf("%w: super.users: %q: allowed: User:NAME%s", ErrInvalid, shorten(name), several)))
 		case name == acl.AnyPrincipal:
-			c.adjusted = append(c.adjusted, "super.users: User:* is nobody: it stands for all only in access rules. To let everybody do everything take out authorizer.class.name")
+			c.adjusted = append(c.adjusted, "super.users: User:* matches no user, because the wildcard works only in ACLs; to give all users full access, remove authorizer.class.name")
 		case strings.Count(strings.ToLower(name), "user:") > 1:
 			why += several
 			fallthrough
@@ -331,7 +331,7 @@ func (c *Config) SecuritySummary(l Listener) string {
 }
 
 // NoAuthentication is the warning for an unauthenticated listener that other machines can reach.
-const NoAuthentication = "NO AUTHENTICATION: everybody who can reach this listener can read, write and delete everything; restrict it by a firewall or listen on 127.0.0.1"
+const NoAuthentication = "NO AUTHENTICATION: any client that can reach this listener can read, write and delete everything; restrict access with a firewall, or listen on 127.0.0.1"
 
 // Warnings returns the security warnings for a listener. A loopback listener has none.
 func (c *Config) Warnings(l Listener) (out []string) {
@@ -343,13 +343,13 @@ func (c *Config) Warnings(l Listener) (out []string) {
 	case !known && (!c.Authorizes() || slices.Contains(c.SuperUsers(), "User:ANONYMOUS")):
 		out = append(out, NoAuthentication)
 	case !known:
-		out = append(out, "NO AUTHENTICATION: everybody who can reach this listener can do what the access rules allow to User:ANONYMOUS")
+		out = append(out, "NO AUTHENTICATION: any client that can reach this listener has the permissions of User:ANONYMOUS")
 	case !c.Authorizes():
-		out = append(out, "NO ACCESS RULES: everybody who can log in on this listener can read, write and delete everything; set authorizer.class.name")
+		out = append(out, "NO ACCESS RULES: any user who can log in on this listener can read, write and delete everything; set authorizer.class.name to enable ACLs")
 	}
 	inClear := func(mechanism string) bool { return mechanism == "PLAIN" || mechanism == "OAUTHBEARER" }
 	if l.Login && !l.TLS && (l.Name == httpName || slices.ContainsFunc(c.Mechanisms(l.Name), inClear)) {
-		out = append(out, "PASSWORDS IN PLAIN TEXT: whoever can listen in on the network learns the passwords or tokens of clients; use SASL_SSL")
+		out = append(out, "PASSWORDS IN PLAIN TEXT: clients' passwords or tokens can be intercepted on the network; use SASL_SSL")
 	}
 	return out
 }

@@ -60,8 +60,8 @@ func TestNamesOfListenersThatMayBeMistyped(t *testing.T) {
 		want string // substring of the error; empty if none is expected
 	}{
 		{[]string{"listeners=EXTERNAL://:1"}, ""},
-		{[]string{"listeners=SALS_SSL://:1"}, "what does SALS_SSL ask of its clients?"},
-		{[]string{"listeners=SASL_PLAIN://:1"}, "what does SASL_PLAIN ask of its clients?"},
+		{[]string{"listeners=SALS_SSL://:1"}, "the security protocol of SALS_SSL is unknown"},
+		{[]string{"listeners=SASL_PLAIN://:1"}, "the security protocol of SASL_PLAIN is unknown"},
 		{[]string{"listeners=EXTERNAL://:1", "ssl.keystore.location=/x"}, "listener.security.protocol.map=EXTERNAL:SASL_SSL"},
 		{[]string{"listeners=EXTERNAL://:1", "ssl.keystore.location=/x", "listener.security.protocol.map=EXTERNAL:PLAINTEXT"}, ""},
 		{[]string{"listeners=PLAINTEXT://:1", "ssl.keystore.location=/x"}, ""},
