@@ -39,7 +39,7 @@ func newGroups(f promauto.Factory) *Groups {
 		ParkedCalls:    f.NewGauge(gaugeOpts(s, "parked_calls", "Group requests that are waiting for other members or for the disk.")),
 		PendingBytes:   f.NewGauge(gaugeOpts(s, "pending_bytes", "Bytes of group records that are appended but not yet durable and applied.")),
 		Requests:       f.NewCounter(counterOpts(s, "requests_total", "Group membership requests and offset commits.")),
-		Refused:        f.NewCounter(counterOpts(s, "refused_total", "Requests refused because a limit of the coordinator was reached.")),
+		Refused:        f.NewCounter(counterOpts(s, "refused_total", "Requests rejected because the group coordinator reached a limit.")),
 		Offsets:        f.NewCounter(counterOpts(s, "offsets_committed_total", "Offsets committed.")),
 		OffsetsExpired: f.NewCounter(counterOpts(s, "offsets_expired_total", "Committed offsets removed because they expired.")),
 		OffsetsDeleted: f.NewCounter(counterOpts(s, "offsets_deleted_total", "Committed offsets removed on request or with their topic.")),

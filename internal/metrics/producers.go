@@ -26,14 +26,14 @@ type Producers struct {
 
 func newProducers(f promauto.Factory) *Producers {
 	const s = "producer"
-	entries := f.NewGaugeVec(gaugeOpts(s, "entries", "Producer entries, by place. An entry can be in several; the cold count is an estimate."), []string{"place"})
+	entries := f.NewGaugeVec(gaugeOpts(s, "entries", "Producer state entries, by where they are stored. An entry can be in several places; the cold count is an estimate."), []string{"place"})
 	memory := f.NewGaugeVec(gaugeOpts(s, "memory_bytes", "Memory reserved for producer entries, without the cold store (ottla_cold_memory_bytes)."), []string{"share"})
 	lookups := f.NewCounterVec(counterOpts(s, "lookups_total", "Lookups of producer entries: in memory (hot), known to be new (new), or in the cold store."), []string{"outcome"})
 	return &Producers{
 		EntriesHot:           entries.WithLabelValues("hot"),
 		EntriesOverlay:       entries.WithLabelValues("overlay"),
 		EntriesCold:          entries.WithLabelValues("cold"),
-		Forgotten:            f.NewCounter(counterOpts(s, "forgotten_total", "Producer entries forgotten after they expired.")),
+		Forgotten:            f.NewCounter(counterOpts(s, "forgotten_total", "Producer entries removed because they expired.")),
 		LookupHot:            lookups.WithLabelValues("hot"),
 		LookupNew:            lookups.WithLabelValues("new"),
 		LookupColdHit:        lookups.WithLabelValues("cold_hit"),

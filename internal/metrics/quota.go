@@ -17,5 +17,5 @@ func (q *Quota) Throttled(quota string, wait time.Duration) {
 }
 
 func newQuota(f promauto.Factory) *Quota {
-	return &Quota{f.NewCounterVec(counterOpts("quota", "throttled_seconds_total", "Total time that clients were told to wait, by quota key."), []string{"quota"})}
+	return &Quota{f.NewCounterVec(counterOpts("quota", "throttled_seconds_total", "Total throttle time imposed on clients, by quota key."), []string{"quota"})}
 }

@@ -85,8 +85,8 @@ func apiSlot(key int16) int {
 
 func newServer(f promauto.Factory) *Server {
 	const s = "server"
-	rejected := f.NewCounterVec(counterOpts(s, "connections_rejected_total", "Connections refused because of max.connections (total) or max.connections.per.ip (per_ip)."), []string{"limit"})
-	closed := f.NewCounterVec(counterOpts(s, "connections_closed_total", "Connections ended, by reason."), []string{"reason"})
+	rejected := f.NewCounterVec(counterOpts(s, "connections_rejected_total", "Connections rejected because of max.connections (total) or max.connections.per.ip (per_ip)."), []string{"limit"})
+	closed := f.NewCounterVec(counterOpts(s, "connections_closed_total", "Connections closed, by reason."), []string{"reason"})
 	m := &Server{
 		ConnectionsCurrent:       f.NewGauge(gaugeOpts(s, "connections", "Open connections.")),
 		ConnectionsAccepted:      f.NewCounter(counterOpts(s, "connections_accepted_total", "Connections accepted.")),
@@ -94,15 +94,15 @@ func newServer(f promauto.Factory) *Server {
 		ConnectionsRejectedPerIP: rejected.WithLabelValues("per_ip"),
 		BytesIn:                  f.NewCounter(counterOpts(s, "received_bytes_total", "Bytes of requests received.")),
 		BytesOut:                 f.NewCounter(counterOpts(s, "sent_bytes_total", "Bytes of responses sent.")),
-		InFlightBytes:            f.NewGauge(gaugeOpts(s, "in_flight_bytes", "Bytes of requests being read or handled, without requests of up to 4 KiB.")),
+		InFlightBytes:            f.NewGauge(gaugeOpts(s, "in_flight_bytes", "Bytes of requests being read or handled, excluding requests of up to 4 KiB.")),
 		Panics:                   f.NewCounter(counterOpts(s, "panics_total", "Panics caught in request handlers and TLS handshakes. Each is a bug.")),
 		AcceptErrors:             f.NewCounter(counterOpts(s, "accept_errors_total", "Failed attempts to accept a connection.")),
 	}
 	for r := range closeReasons {
 		m.closed[r] = closed.WithLabelValues(r.String())
 	}
-	requests := f.NewCounterVec(counterOpts("", "requests_total", "Requests answered, by API."), []string{"api"})
-	failed := f.NewCounterVec(counterOpts("", "request_errors_total", "Requests that ended without a response, by API. A response with an error code does not count."), []string{"api"})
+	requests := f.NewCounterVec(counterOpts("", "requests_total", "Requests completed, by API."), []string{"api"})
+	failed := f.NewCounterVec(counterOpts("", "request_errors_total", "Requests that failed without a response, by API. Responses with an error code are not included."), []string{"api"})
 	seconds := f.NewHistogramVec(latencyOpts("", "request_seconds", "Time from the last byte of a request until its response is written, by API."), []string{"api"})
 	for slot := range m.api {
 		name := apiName(slot)
