@@ -248,7 +248,8 @@ func TestLoginFails(t *testing.T) {
 // As RFC 7628 requires, a rejected token gets an error challenge, and the exchange fails at the client's next message.
 func TestRejectedTokenGetsErrorChallenge(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys.json")
-	const key = `{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}` // RFC 8037
+	// The example key from RFC 8037.
+	const key = `{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`
 	if err := os.WriteFile(path, []byte(key), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -270,7 +271,7 @@ func TestRejectedTokenGetsErrorChallenge(t *testing.T) {
 			t.Errorf("version %d: closed %v, %+v", version, closed, resp)
 		}
 		if kept := c.session.Login.(*connectionLogin).refused; kept == nil || kept.Reason != "" {
-			// the reason is dropped because it can be as large as the token
+			// The reason must be dropped, because it can be as large as the token.
 			t.Errorf("the pending failure is %+v, want one without a reason", kept)
 		}
 		if resp, closed := c.token([]byte("\x01"), version); !closed || (resp == nil) != (version == 0) || resp != nil && (resp.ErrorCode != 58 || text(resp.ErrorMessage) != told) {

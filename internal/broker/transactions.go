@@ -43,7 +43,7 @@ type produceTxn struct {
 	req  *kmsg.ProduceRequest
 }
 
-const produceBeginsMin = 12 // KIP-890
+const produceBeginsMin = 12 // first Produce version that adds partitions to a transaction (KIP-890)
 
 // begin returns the partition.Txn.Begin callback for a batch on p. All partitions of a request share one deadline for
 // acquiring the lock of the transactional id.

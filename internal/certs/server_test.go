@@ -75,7 +75,7 @@ func TestClientCertificates(t *testing.T) {
 		}
 		return c
 	}
-	// success with no certificate, and with a trusted, untrusted, expired one
+	// want lists whether the handshake succeeds with no certificate, a trusted, an untrusted and an expired one.
 	for auth, want := range map[string][4]bool{
 		"none": {true, true, true, true}, "requested": {true, true, false, false}, "required": {false, true, false, false}, "REQUIRED": {false, true, false, false},
 	} {
