@@ -129,7 +129,7 @@ func TestACLUsage(t *testing.T) {
 	c := aclCluster(t)
 	for args, want := range map[string]string{
 		"add": "say who", "add --user a --topic t": "say who", "add --user a --produce": "say who", "add --user a --consume --topic t": "--consume wants --group, too",
-		"add --user a --operation reed --topic t": "did you mean read?", "add --user a --operation write --group g": "there is none on --group: allowed: ALL, READ",
+		"add --user a --operation reed --topic t": "did you mean read?", "add --user a --operation write --group g": "does not apply to --group; allowed: ALL, READ",
 		"add --user a --produce --topic orders-*": "--topic orders- --prefix", "add --user a --produce --topic t --host example.com": "want an IP address",
 		"add --user a --produce --topic t --group g": "--produce says nothing about --group", "add --principal a --produce --topic t": "Invalid principal",
 		"add --user a --produce --topic %zz --url-encoded": "--url-encoded", "list --topik x": "did you mean --topic?", "list --resource-pattern-type x": "allowed: literal",
@@ -166,7 +166,7 @@ func TestACLSuspectRules(t *testing.T) {
 		"kafka-acls.sh --add --allow-principal user:a" + write:                                    {exitUsage, "want User:a"},
 		"kafka-acls.sh --add --allow-principal User:a --deny-host 10.0.0.1" + write:               {exitUsage, "everybody is --deny-principal 'User:*'"},
 		"kafka-acls.sh --add --allow-principal User:a --allow-host db" + write:                    {exitUsage, "want an IP address"},
-		"kafka-acls.sh --add --allow-principal User:a --operation write --group g":                {exitUsage, "there is none on --group"},
+		"kafka-acls.sh --add --allow-principal User:a --operation write --group g":                {exitUsage, "does not apply to --group"},
 		"kafka-acls.sh --add --allow-principal User:a --topic * --resource-pattern-type prefixed": {exitUsage, "To match all names, use --topic '*', without --prefix"},
 		"kafka-acls.sh --add --allow-principal Group:a" + write:                                   {exitOK, "warning: principal Group:a"},
 	} {
