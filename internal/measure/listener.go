@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNoListener: no process of this machine that may be looked at listens on a port.
-var ErrNoListener = errors.New("no process is seen to listen there")
+var ErrNoListener = errors.New("no process found listening on the port")
 
 // Listener finds the process that listens on a TCP port of this machine (Linux; else, or where it may not be seen, ErrNoListener).
 func Listener(port string) (pid int, err error) {

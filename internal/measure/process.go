@@ -30,13 +30,13 @@ func ReadProcess(pid int) (Process, error) {
 	// The name, in parentheses, may hold anything; the fields after it are numbers.
 	opened, closed := strings.IndexByte(string(stat), '('), strings.LastIndexByte(string(stat), ')')
 	if opened < 0 || closed < opened {
-		return Process{}, fmt.Errorf("/proc/%d/stat is not understood", pid)
+		return Process{}, fmt.Errorf("failed to parse /proc/%d/stat", pid)
 	}
 	_, rest, _ := strings.Cut(string(stat[closed:]), " ")
 	fields := strings.Fields(rest)
 	const user, system, rssPages = 11, 12, 21
 	if len(fields) <= rssPages {
-		return Process{}, fmt.Errorf("/proc/%d/stat is not understood", pid)
+		return Process{}, fmt.Errorf("failed to parse /proc/%d/stat", pid)
 	}
 	var n [3]int64
 	for i, field := range []int{user, system, rssPages} {
