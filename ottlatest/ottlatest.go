@@ -81,7 +81,7 @@ func Run(t testing.TB, options ...Option) *Broker {
 	}
 	t.Cleanup(func() {
 		if err := b.Close(); err != nil {
-			t.Errorf("close the broker: %v", err)
+			t.Errorf("failed to close the broker: %v", err)
 		}
 		if t.Failed() && log.String() != "" {
 			t.Logf("log of the broker at %s:\n%s", b.Addr(), log)
