@@ -54,7 +54,7 @@ func TestStall(t *testing.T) {
 			o := small(n.Addr())
 			o.Mode, o.MaxProducers, o.Stall, o.Keep, o.Dial = mode, 1<<40, 200*time.Millisecond, true, muteAfter(50_000)
 			s, err := Run(t.Context(), o, nil)
-			if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled || s.Loads[0].Pushes == 0 || !strings.Contains(err.Error(), "no answer for 200ms") {
+			if !errors.Is(err, ErrStopped) || s.Ended != EndedStalled || s.Loads[0].Pushes == 0 || !strings.Contains(err.Error(), "no response for 200ms") {
 				t.Errorf("%v\n%+v", err, s)
 			}
 		})
@@ -103,9 +103,9 @@ func TestConnectionsBreak(t *testing.T) {
 			stopped      bool
 		}{
 			{"once", 30_000, 1 << 40, 5_000, time.Minute, EndedProducers, "", false},
-			{"again and again", 30_000, 1, 5_000, time.Minute, EndedGone, "20 connections in a row broke", true},
-			{"again and again, few are left", 10_000, 1, 600, time.Minute, EndedGone, "20 connections in a row broke", true},
-			{"again and again, until the time is up", 10_000, 1, 5_000, 1500 * time.Millisecond, EndedGone, "stopped answering after", true},
+			{"again and again", 30_000, 1, 5_000, time.Minute, EndedGone, "20 consecutive connections failed", true},
+			{"again and again, few are left", 10_000, 1, 600, time.Minute, EndedGone, "20 consecutive connections failed", true},
+			{"again and again, until the time is up", 10_000, 1, 5_000, 1500 * time.Millisecond, EndedGone, "stopped responding after", true},
 		} {
 			t.Run(string(mode)+" "+c.name, func(t *testing.T) {
 				t.Parallel()
@@ -143,7 +143,7 @@ func TestEveryConnectionBreaks(t *testing.T) {
 	}
 	o.MaxProducers = 1000
 	s, err := Run(t.Context(), o, nil)
-	if err == nil || errors.Is(err, ErrStopped) || s.Ended != EndedFailed || !strings.Contains(err.Error(), "the broker answers") || len(s.Left) > 0 {
+	if err == nil || errors.Is(err, ErrStopped) || s.Ended != EndedFailed || !strings.Contains(err.Error(), "the broker responds") || len(s.Left) > 0 {
 		t.Errorf("%v\n%+v", err, s)
 	}
 }
@@ -152,7 +152,7 @@ func TestEveryConnectionBreaks(t *testing.T) {
 func TestNoAnswerToTheFirstProducer(t *testing.T) {
 	n := startNode(t, disk.NewMem())
 	s, err := runDeaf(t, small(n.Addr()), kmsg.InitProducerID, initVersionMax)
-	if !errors.Is(err, context.Canceled) || s.Ended != EndedInterrupted || !strings.Contains(err.Error(), "has not answered") || len(s.Left) > 0 {
+	if !errors.Is(err, context.Canceled) || s.Ended != EndedInterrupted || !strings.Contains(err.Error(), "did not respond") || len(s.Left) > 0 {
 		t.Errorf("%v\n%+v", err, s)
 	}
 }
@@ -166,7 +166,7 @@ func TestNoAnswerBeforeARetry(t *testing.T) {
 	retry := small(n.Addr())
 	retry.Retry = o.SampleOut
 	s, err := runDeaf(t, retry, kmsg.ApiVersions, 0) // the client's own question has a later version
-	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "has not answered") {
+	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "did not respond") {
 		t.Errorf("%v\n%+v", err, s)
 	}
 }

@@ -99,7 +99,7 @@ func (c *cluster) close() { c.client.Close() }
 func (c *cluster) identify(ctx context.Context) error {
 	meta, err := c.admin.BrokerMetadata(ctx)
 	if err != nil {
-		return fmt.Errorf("no answer from %s: %w", strings.Join(c.o.Bootstrap, ", "), err)
+		return fmt.Errorf("no response from %s: %w", strings.Join(c.o.Bootstrap, ", "), err)
 	}
 	c.id = meta.Cluster
 	var addrs []string
@@ -112,12 +112,12 @@ func (c *cluster) identify(ctx context.Context) error {
 		err := onlyLoopback(ctx, addrs)
 		var unknown *net.DNSError
 		if errors.As(err, &unknown) {
-			err = fmt.Errorf("%s answers, but the cluster advertises an address that is not known here: %w: set advertised.listeners to one that clients can reach", strings.Join(c.o.Bootstrap, ", "), err)
+			err = fmt.Errorf("%s responds, but the cluster advertises an address that cannot be resolved here: %w: set advertised.listeners to one that clients can reach", strings.Join(c.o.Bootstrap, ", "), err)
 		}
 		return err
 	}
 	if c.o.ClusterID != c.id {
-		return fmt.Errorf("%w: this is cluster %q, named was %q", ErrRefused, c.id, c.o.ClusterID)
+		return fmt.Errorf("%w: the cluster's id is %q, but --cluster-id is %q", ErrRefused, c.id, c.o.ClusterID)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func onlyLoopback(ctx context.Context, addrs []string) error {
 		}
 		for _, ip := range ips {
 			if parsed := net.ParseIP(ip); parsed == nil || !parsed.IsLoopback() {
-				return fmt.Errorf("%w: broker %s is not on this machine's loopback interface; a storm can kill a cluster, so name the one you mean by its id", ErrRefused, addr)
+				return fmt.Errorf("%w: broker %s is not on this machine's loopback interface; a storm can crash a cluster, so confirm the target with --cluster-id", ErrRefused, addr)
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func loopbackDial(dial func(context.Context, string, string) (net.Conn, error)) 
 		}
 		if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
 			_ = conn.Close()
-			return nil, fmt.Errorf("%w: %s is %s, not on the loopback interface", ErrRefused, addr, tcp)
+			return nil, fmt.Errorf("%w: %s resolves to %s, which is not on the loopback interface", ErrRefused, addr, tcp)
 		}
 		return conn, nil
 	}
@@ -244,7 +244,7 @@ func (l *lane) askVersions() (versions, error) {
 		commitOffsets: pick(kmsg.TxnOffsetCommit, 0, 5), endTxn: pick(kmsg.EndTxn, 0, 5), apiVersions: pick(kmsg.ApiVersions, 0, 3),
 	}
 	if v.init < 0 || v.produce < 0 {
-		return v, errors.New("this broker has no idempotent producers (InitProducerId, Produce 3 to 9)")
+		return v, errors.New("this broker does not support idempotent producers (InitProducerId, and Produce versions 3 to 9)")
 	}
 	return v, nil
 }
@@ -311,7 +311,7 @@ func (c *cluster) make(ctx context.Context, t *topic, partitions int, config map
 }
 
 func errExists(topic string) error {
-	return fmt.Errorf("%w: topic %s exists and this storm did not make it", ErrRefused, topic)
+	return fmt.Errorf("%w: topic %s already exists; choose another --topic, or pass --reuse-topic", ErrRefused, topic)
 }
 
 func (c *cluster) exists(ctx context.Context, name string) (bool, error) {
@@ -320,7 +320,7 @@ func (c *cluster) exists(ctx context.Context, name string) (bool, error) {
 		err = topics[name].Err
 	}
 	if err != nil {
-		return false, fmt.Errorf("whether topic %s exists is not known: %w", name, err)
+		return false, fmt.Errorf("checking whether topic %s exists: %w", name, err)
 	}
 	return topics.Has(name), nil
 }
@@ -335,16 +335,16 @@ func (c *cluster) create(ctx context.Context, t *topic, partitions int, config m
 	responses, err := c.admin.CreateTopics(ctx, int32(partitions), c.replication(ctx), values, t.name)
 	if err != nil {
 		t.made = true // it may have been, and nobody else's was there
-		return fmt.Errorf("making topic %s: %w", t.name, err)
+		return fmt.Errorf("creating topic %s: %w", t.name, err)
 	}
 	r := responses[t.name]
 	switch {
 	case errors.Is(r.Err, kerr.TopicAlreadyExists):
 		return errExists(t.name)
 	case r.Err != nil && r.ErrMessage != "":
-		return fmt.Errorf("making topic %s: %w: %s", t.name, r.Err, r.ErrMessage)
+		return fmt.Errorf("creating topic %s: %w: %s", t.name, r.Err, r.ErrMessage)
 	case r.Err != nil:
-		return fmt.Errorf("making topic %s: %w", t.name, r.Err)
+		return fmt.Errorf("creating topic %s: %w", t.name, r.Err)
 	}
 	t.made = true
 	return nil
@@ -405,14 +405,14 @@ func (c *cluster) findLeaders(ctx context.Context, t *topic, partitions int) err
 		}
 	}
 	if len(meta.Topics) != 1 {
-		return fmt.Errorf("%w: Metadata for %d topics, one was asked for", errAnswer, len(meta.Topics))
+		return fmt.Errorf("%w: Metadata returned %d topics, want 1", errAnswer, len(meta.Topics))
 	}
 	found := meta.Topics[0]
 	if err := kerr.ErrorForCode(found.ErrorCode); err != nil {
 		return err
 	}
 	if len(found.Partitions) < partitions {
-		return fmt.Errorf("%w: topic %s has %d, %d are asked for", errPartitions, t.name, len(found.Partitions), partitions)
+		return fmt.Errorf("%w: topic %s has %d, want %d", errPartitions, t.name, len(found.Partitions), partitions)
 	}
 	t.leaders = make([]int32, partitions)
 	for i := range t.leaders {

@@ -73,7 +73,7 @@ type refusal struct{ code int16 }
 
 // Error implements error.
 func (r *refusal) Error() string {
-	return fmt.Sprintf("InitProducerId was answered with error %s", codeName(r.code))
+	return fmt.Sprintf("InitProducerId failed with error %s", codeName(r.code))
 }
 
 // inFlightMax is max.in.flight.requests.per.connection of an idempotent producer.

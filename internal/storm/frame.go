@@ -157,7 +157,7 @@ func appendInit(dst, frame []byte, correlation int32) []byte {
 	return dst
 }
 
-var errAnswer = errors.New("the answer is not understood")
+var errAnswer = errors.New("invalid response")
 
 // cursor reads an answer. After the first thing that does not fit, all reads give zero.
 type cursor struct {

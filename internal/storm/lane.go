@@ -66,7 +66,7 @@ func (l *lane) expect(slot int32) int32 {
 func (l *lane) waiting() int { return len(l.slots) - l.head }
 
 // errNotYet: nothing came until the time given to receive.
-var errNotYet = errors.New("no answer yet")
+var errNotYet = errors.New("no response yet")
 
 // receive returns the next answer, valid until the next call, and who waits for it. With a time it gives up then, with errNotYet,
 // and can be called again. Without, only closing the connection ends the wait: see watch.
@@ -85,7 +85,7 @@ func (l *lane) receive(until time.Time) (body []byte, slot int32, err error) {
 	}
 	n := binary.BigEndian.Uint32(size[:])
 	if n > answerBytesMax {
-		return nil, 0, fmt.Errorf("%w: %d bytes, at most %d are expected", errAnswer, n, answerBytesMax)
+		return nil, 0, fmt.Errorf("%w: %d bytes, want at most %d", errAnswer, n, answerBytesMax)
 	}
 	if err := l.readBody(int(n)); err != nil {
 		return nil, 0, err
@@ -152,7 +152,7 @@ func (l *lane) flush() error {
 // matches checks that the answer just received is for the request whose turn it is.
 func (l *lane) matches(correlation int32) error {
 	if correlation != l.answered {
-		return fmt.Errorf("%w: answer %d came when %d was expected", errAnswer, correlation, l.answered)
+		return fmt.Errorf("%w: correlation id %d, want %d", errAnswer, correlation, l.answered)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (p *probe) report(s *Summary) {
 		s.Probe = &l
 	}
 	if p.err != nil {
-		s.Notes = append(s.Notes, "the steady producer ended early: "+p.err.Error())
+		s.Notes = append(s.Notes, "the steady producer (--probe) stopped early: "+p.err.Error())
 	}
 }
 
@@ -87,7 +87,7 @@ func (p *probe) run(ctx context.Context, r *run) error {
 			return err
 		}
 		if code != 0 {
-			return fmt.Errorf("a batch was answered with error %s", codeName(code))
+			return fmt.Errorf("Produce failed with error %s", codeName(code))
 		}
 		p.latency.Record(time.Since(begun))
 		id.sequence++

@@ -25,7 +25,7 @@ func (r *run) retry(ctx context.Context, progress func(Progress), stormErr error
 		}
 	}
 	if stormErr != nil {
-		r.summary.Notes = append(r.summary.Notes, "the sample was not retried: the storm did not end well")
+		r.summary.Notes = append(r.summary.Notes, "the sample was not retried, because the storm failed or was interrupted")
 		return nil
 	}
 	progress(Progress{Phase: PhaseRetry})
@@ -42,7 +42,7 @@ func (r *Retry) verdict(o *Options) error {
 		return fmt.Errorf("%w: the sample is empty", ErrNotExact)
 	}
 	if o.RequireExact && !r.AllExact() {
-		return fmt.Errorf("%w: %d duplicated, refused: %s", ErrNotExact, r.Duplicated, describeErrors(r.Refused))
+		return fmt.Errorf("%w: %d duplicated, rejected: %s", ErrNotExact, r.Duplicated, describeErrors(r.Refused))
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func retrySaved(ctx context.Context, o *Options, c *cluster, s *Summary, progres
 		return err
 	}
 	if file.ClusterID != c.id {
-		return fmt.Errorf("%w: the sample is of cluster %q, this is %q", ErrRefused, file.ClusterID, c.id)
+		return fmt.Errorf("%w: the sample is from cluster %q, but this is cluster %q", ErrRefused, file.ClusterID, c.id)
 	}
 	t := &topic{name: file.Topic}
 	prepare, cancel := context.WithTimeout(ctx, prepareMax)

@@ -80,7 +80,7 @@ func runWith(ctx context.Context, o *Options, s *Summary, progress func(Progress
 // more than that cause, which is all that withCause leaves.
 func unanswered(prepare context.Context, err error) error {
 	if prepare.Err() != nil && errors.Is(err, net.ErrClosed) {
-		return fmt.Errorf("the broker has not answered while the storm was prepared: %w", context.Cause(prepare))
+		return fmt.Errorf("the broker did not respond during setup: %w", context.Cause(prepare))
 	}
 	return err
 }
@@ -227,10 +227,10 @@ func (r *run) verdict(ctx context.Context, errs []error, elapsed time.Duration) 
 		r.summary.Ended = EndedInterrupted
 		return ctx.Err()
 	case r.summary.Ended == EndedStalled:
-		return fmt.Errorf("%w after %d producers, %d entries, %.1f s: no answer for %v", ErrStopped, l.Producers, l.Entries, elapsed.Seconds(), r.o.Stall)
+		return fmt.Errorf("%w after %d producers, %d entries, %.1f s: no response for %v", ErrStopped, l.Producers, l.Entries, elapsed.Seconds(), r.o.Stall)
 	case r.summary.Ended == EndedGone && l.Pushes == 0 && r.c.alive(ctx, r.main.topic):
 		r.summary.Ended = EndedFailed // it was never borne, so that nothing has changed: what is written is not to the broker's liking
-		return fmt.Errorf("every connection broke, but the broker answers: %w", first)
+		return fmt.Errorf("every load connection failed, although the broker responds to other requests: %w", first)
 	case r.summary.Ended == EndedGone && capped && !errors.Is(first, errBreaks) && r.c.alive(ctx, r.main.topic):
 		r.summary.Ended = r.main.reason() // some connection broke just before
 		return nil
@@ -251,7 +251,7 @@ func describeErrors(counted map[string]int64) string {
 	}
 	slices.Sort(out)
 	if len(out) == 0 {
-		return "no errors either"
+		return "no errors were reported"
 	}
 	return strings.Join(out, ", ")
 }

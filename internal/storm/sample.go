@@ -85,7 +85,7 @@ func readSampleFile(name string) (*sampleFile, error) {
 	defer f.Close()
 	s, err := readSample(f)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no sample of a storm: %w", name, err)
+		return nil, fmt.Errorf("%s is not a valid sample file: %w", name, err)
 	}
 	return s, nil
 }
@@ -94,7 +94,7 @@ func readSample(r io.Reader) (*sampleFile, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, sampleLineMax)
 	if !lines.Scan() {
-		return nil, errors.Join(errors.New("it is empty"), lines.Err())
+		return nil, errors.Join(errors.New("the file is empty"), lines.Err())
 	}
 	s := &sampleFile{}
 	if err := json.Unmarshal(lines.Bytes(), s); err != nil {
@@ -109,14 +109,14 @@ func readSample(r io.Reader) (*sampleFile, error) {
 			return nil, fmt.Errorf("line %d: %w", len(s.sample)+2, err)
 		}
 		if p.Partition < 0 || int(p.Partition) >= s.Partitions || len(p.Offsets) == 0 || len(p.Offsets) > BatchesMax || p.PID < 0 {
-			return nil, fmt.Errorf("line %d: out of range", len(s.sample)+2)
+			return nil, fmt.Errorf("line %d: a value is out of range", len(s.sample)+2)
 		}
 		if s.sample = append(s.sample, p); len(s.sample) > s.Producers {
 			break
 		}
 	}
 	if len(s.sample) != s.Producers {
-		return nil, errors.Join(fmt.Errorf("%d producers, its first line says %d", len(s.sample), s.Producers), lines.Err())
+		return nil, errors.Join(fmt.Errorf("the file contains %d producers, but its header specifies %d", len(s.sample), s.Producers), lines.Err())
 	}
 	return s, lines.Err()
 }
@@ -125,10 +125,10 @@ func (s *sampleFile) check() error {
 	o := Defaults()
 	o.Topic, o.Partitions, o.RecordBytes, o.Acks, o.Mode, o.RetrySample = s.Topic, s.Partitions, s.RecordBytes, s.Acks, Fast, s.Producers
 	if s.Schema != sampleSchema {
-		return fmt.Errorf("schema %d, this program reads %d", s.Schema, sampleSchema)
+		return fmt.Errorf("unsupported schema %d, want %d", s.Schema, sampleSchema)
 	}
 	if s.Topic == "" {
-		return errors.New("no topic")
+		return errors.New("the header specifies no topic")
 	}
 	return errors.Join(o.checkLoad(), o.checkTopic(), o.checkSample())
 }

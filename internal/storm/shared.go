@@ -108,7 +108,7 @@ func (s *sharedLane) read() {
 		s.mu.Lock()
 		if len(s.mu.waiting) == 0 {
 			s.mu.Unlock()
-			s.fail(fmt.Errorf("%w: nothing was asked", errAnswer))
+			s.fail(fmt.Errorf("%w: no request is pending", errAnswer))
 			return
 		}
 		p := s.mu.waiting[0]

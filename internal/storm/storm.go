@@ -153,21 +153,21 @@ func (o *Options) checkLoad() error {
 	case !known:
 		return fmt.Errorf("mode %q: allowed: %s", o.Mode, strings.ReplaceAll(strings.Trim(fmt.Sprint(Modes()), "[]"), " ", ", "))
 	case o.AB && (o.Mode == Control || o.Mode == TxnChurn):
-		return fmt.Errorf("mode %s cannot be compared with the control load", o.Mode)
+		return fmt.Errorf("--ab cannot be used with mode %s", o.Mode)
 	case o.NoClose && o.Mode != Faithful:
-		return errors.New("only mode faithful can leave connections open")
+		return errors.New("--no-close requires --mode faithful")
 	case o.Pipeline < 1 || o.Pipeline > 1<<16:
-		return fmt.Errorf("pipeline %d: allowed: 1 to %d", o.Pipeline, 1<<16)
+		return fmt.Errorf("--pipeline %d: allowed: 1 to %d", o.Pipeline, 1<<16)
 	case !(o.Rate >= 0 && o.Rate <= 1e9):
-		return fmt.Errorf("rate %v: allowed: 0 to 1e9", o.Rate)
+		return fmt.Errorf("--rate %v: allowed: 0 to 1e9", o.Rate)
 	case o.Batches < 1 || o.Batches > BatchesMax:
-		return fmt.Errorf("%d batches for each producer: allowed: 1 to %d", o.Batches, BatchesMax)
+		return fmt.Errorf("--batches-per-producer %d: allowed: 1 to %d", o.Batches, BatchesMax)
 	case o.Acks != -1 && o.Acks != 1:
-		return fmt.Errorf("acks %d: allowed: -1, 1", o.Acks)
+		return fmt.Errorf("--acks %d: allowed: -1, 1", o.Acks)
 	case o.RecordBytes < 0 || o.RecordBytes > RecordBytesMax:
-		return fmt.Errorf("records of %d bytes: allowed: 0 to %d", o.RecordBytes, RecordBytesMax)
+		return fmt.Errorf("--record-bytes %d: allowed: 0 to %d", o.RecordBytes, RecordBytesMax)
 	case o.Mode == Wide && o.Partitions*(o.RecordBytes+wideOverhead) > wideRequestBytesMax:
-		return fmt.Errorf("%d partitions with records of %d bytes are more than %d bytes in one request", o.Partitions, o.RecordBytes, wideRequestBytesMax)
+		return fmt.Errorf("%d partitions with records of %d bytes exceed the limit of %d bytes in one request", o.Partitions, o.RecordBytes, wideRequestBytesMax)
 	}
 	return nil
 }
@@ -177,17 +177,17 @@ func (o *Options) checkTransactions() error {
 	share := func(f float64) bool { return f >= 0 && f <= 1 }
 	switch {
 	case o.Mode != TxnChurn && (o.TxnPartitions != d.TxnPartitions || o.TxnOffsets || o.TxnAborted != 0 || o.TxnOpen != 0 || o.TxnTimeout != d.TxnTimeout):
-		return fmt.Errorf("mode %s makes no transactions", o.Mode)
+		return fmt.Errorf("mode %s uses no transactions; the --txn-* flags require --mode txn-churn", o.Mode)
 	case o.Mode != TxnChurn:
 		return nil
 	case o.TxnPartitions < 1 || o.TxnPartitions > o.Partitions:
-		return fmt.Errorf("transactions on %d partitions: allowed: 1 to the %d that the topic has", o.TxnPartitions, o.Partitions)
+		return fmt.Errorf("--txn-partitions %d: allowed: 1 to %d, the topic's partition count", o.TxnPartitions, o.Partitions)
 	case !share(o.TxnAborted) || !share(o.TxnOpen) || o.TxnAborted+o.TxnOpen > 1:
-		return fmt.Errorf("a share of %v transactions aborted and %v left open: allowed: 0 to 1, also together", o.TxnAborted, o.TxnOpen)
+		return fmt.Errorf("--txn-aborted %v and --txn-open %v: allowed: 0 to 1, for each and for their sum", o.TxnAborted, o.TxnOpen)
 	case o.TxnTimeout < time.Millisecond || o.TxnTimeout > (1<<31-1)*time.Millisecond:
-		return fmt.Errorf("a timeout of %v for transactions: allowed: 1ms and above", o.TxnTimeout)
+		return fmt.Errorf("--txn-timeout %v: allowed: 1ms and above", o.TxnTimeout)
 	case o.TxnPartitions*(o.RecordBytes+wideOverhead) > wideRequestBytesMax:
-		return fmt.Errorf("%d partitions with records of %d bytes are more than %d bytes in one request", o.TxnPartitions, o.RecordBytes, wideRequestBytesMax)
+		return fmt.Errorf("%d partitions with records of %d bytes exceed the limit of %d bytes in one request", o.TxnPartitions, o.RecordBytes, wideRequestBytesMax)
 	}
 	return nil
 }
@@ -195,17 +195,17 @@ func (o *Options) checkTransactions() error {
 func (o *Options) checkTopic() error {
 	switch {
 	case o.Topic != "" && !strings.HasPrefix(o.Topic, TopicPrefix):
-		return fmt.Errorf("topic %q: a storm writes only to topics whose names begin with %q", o.Topic, TopicPrefix)
+		return fmt.Errorf("topic %q: a storm writes only to topics whose names start with %q", o.Topic, TopicPrefix)
 	case len(o.Topic) > 200: // the control load's topic adds to the name; Kafka allows 249
-		return fmt.Errorf("topic: its name has %d bytes, at most 200 are allowed", len(o.Topic))
+		return fmt.Errorf("the topic name has %d bytes; at most 200 are allowed", len(o.Topic))
 	case o.ReuseTopic && o.Topic == "":
-		return errors.New("to reuse a topic, name it")
+		return errors.New("--reuse-topic requires --topic")
 	case o.ReuseTopic && len(o.TopicConfig) > 0:
-		return errors.New("the configuration of a topic that exists is not changed")
+		return errors.New("--topic-config cannot be used with --reuse-topic")
 	case o.Partitions < 1 || o.Partitions > PartitionsMax:
-		return fmt.Errorf("%d partitions: allowed: 1 to %d", o.Partitions, PartitionsMax)
+		return fmt.Errorf("--partitions %d: allowed: 1 to %d", o.Partitions, PartitionsMax)
 	case o.Replication != -1 && (o.Replication < 1 || o.Replication > 1<<15-1):
-		return fmt.Errorf("replication factor %d: allowed: -1, 1 to %d", o.Replication, 1<<15-1)
+		return fmt.Errorf("--replication-factor %d: allowed: -1, 1 to %d", o.Replication, 1<<15-1)
 	}
 	return nil
 }
@@ -214,19 +214,19 @@ func (o *Options) checkSample() error {
 	sampling := o.RetrySample > 0 || o.SampleOut != ""
 	switch {
 	case o.RetrySample < 0 || o.RetrySample > SampleMax:
-		return fmt.Errorf("a sample of %d producers: allowed: 0 to %d", o.RetrySample, SampleMax)
+		return fmt.Errorf("--retry-sample %d: allowed: 0 to %d", o.RetrySample, SampleMax)
 	case sampling && (o.Mode == Control || o.Mode == TxnChurn):
-		return fmt.Errorf("mode %s: its batches cannot be retried when all is over: the broker remembers only the last %d of a producer, and none after its transaction", o.Mode, BatchesMax)
+		return fmt.Errorf("batches of mode %s cannot be retried at the end: a broker deduplicates only a producer's last %d batches, and none after its transaction completes", o.Mode, BatchesMax)
 	case o.SampleOut != "" && !o.Keep && !o.ReuseTopic:
-		return errors.New("a sample for later is of use only if the topic is kept")
+		return errors.New("--sample-out requires --keep or --reuse-topic, because a later retry needs the topic")
 	case o.SampleOut != "" && o.RetrySample == 0:
-		return errors.New("a sample needs a size")
+		return errors.New("--sample-out requires --retry-sample")
 	case o.Retry != "" && (sampling || o.AB || o.Topic != ""):
-		return errors.New("a retry of a saved sample makes no storm: topic, mode and sample come from the file")
+		return errors.New("--retry reads its settings from the sample file, so it cannot be used with --topic, --ab, --retry-sample or --sample-out")
 	case o.RequireExact && o.Retry == "" && o.RetrySample == 0:
-		return errors.New("without a sample nothing can be exact")
+		return errors.New("--require-exact needs --retry-sample or --retry")
 	case o.RetryRounds < 1 || o.RetryRounds > 1000:
-		return fmt.Errorf("%d rounds of retries: allowed: 1 to 1000", o.RetryRounds)
+		return fmt.Errorf("--retry-rounds %d: allowed: 1 to 1000", o.RetryRounds)
 	}
 	return nil
 }
@@ -234,19 +234,19 @@ func (o *Options) checkSample() error {
 func (o *Options) checkCaps() error {
 	switch {
 	case o.MaxProducers < 0 || o.MaxProducers == 0 && o.Probe <= 0:
-		return fmt.Errorf("at most %d producers: at least 1, or none beside a steady producer", o.MaxProducers)
+		return fmt.Errorf("--max-producers %d: allowed: 1 and above, or 0 with --probe", o.MaxProducers)
 	case o.MaxBytes < 1:
-		return fmt.Errorf("at most %d bytes: allowed: 1 and above", o.MaxBytes)
+		return fmt.Errorf("--max-bytes %d: allowed: 1 and above", o.MaxBytes)
 	case o.MaxDuration <= 0:
-		return fmt.Errorf("at most %v: allowed: above 0", o.MaxDuration)
+		return fmt.Errorf("--max-seconds %v: allowed: above 0", o.MaxDuration)
 	case o.MaxConnections < 1 || o.MaxConnections > ConnectionsMax:
-		return fmt.Errorf("at most %d connections: allowed: 1 to %d", o.MaxConnections, ConnectionsMax)
+		return fmt.Errorf("--max-connections %d: allowed: 1 to %d", o.MaxConnections, ConnectionsMax)
 	case o.Connections < 1 || o.Connections > o.MaxConnections:
-		return fmt.Errorf("%d connections: allowed: 1 to the cap of %d", o.Connections, o.MaxConnections)
+		return fmt.Errorf("--connections %d: allowed: 1 to %d (--max-connections)", o.Connections, o.MaxConnections)
 	case o.Stall <= 0:
-		return fmt.Errorf("stall %v: allowed: above 0", o.Stall)
+		return fmt.Errorf("--stall %v: allowed: above 0", o.Stall)
 	case o.Probe < 0:
-		return fmt.Errorf("probe %v: allowed: 0 and above", o.Probe)
+		return fmt.Errorf("--probe %v: allowed: 0 and above", o.Probe)
 	}
 	return nil
 }
@@ -254,9 +254,9 @@ func (o *Options) checkCaps() error {
 // Errors that callers tell apart.
 var (
 	// ErrStopped is what a broker is found guilty of that gives no answers any more, or that went away.
-	ErrStopped = errors.New("the broker stopped answering")
+	ErrStopped = errors.New("the broker stopped responding")
 	// ErrNotExact: a retry was not recognised and Options.RequireExact is set.
-	ErrNotExact = errors.New("not all retries were recognised")
+	ErrNotExact = errors.New("not all retries were recognised as duplicates")
 	// ErrRefused is the answer of a guard rail. Nothing was written.
 	ErrRefused = errors.New("refused")
 )

@@ -313,7 +313,7 @@ func TestNoTransactions(t *testing.T) {
 	defer fake.Close()
 	o := small(fake.ListenAddrs()...)
 	o.Mode = TxnChurn
-	if _, err := Run(t.Context(), o, nil); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "no transactions") {
+	if _, err := Run(t.Context(), o, nil); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "does not support transactions") {
 		t.Error(err)
 	}
 	if left := topicsOf(t, o.Bootstrap); len(left) != 0 {

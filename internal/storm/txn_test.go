@@ -93,11 +93,11 @@ func checkOutcomes(t *testing.T, fake *kfake.Cluster, l Load, got *Transactions)
 
 func TestTransactionOptions(t *testing.T) {
 	for want, change := range map[string]func(o *Options){
-		"makes no transactions": func(o *Options) { o.Mode = Fast; o.TxnOpen = 0.1 },
-		"that the topic has":    func(o *Options) { o.TxnPartitions = 2 },
-		"allowed: 0 to 1":       func(o *Options) { o.TxnOpen, o.TxnAborted = 0.6, 0.6 },
-		"allowed: 1ms":          func(o *Options) { o.TxnTimeout = 0 },
-		"left open":             func(o *Options) { o.TxnAborted = -1 },
+		"uses no transactions": func(o *Options) { o.Mode = Fast; o.TxnOpen = 0.1 },
+		"partition count":      func(o *Options) { o.TxnPartitions = 2 },
+		"allowed: 0 to 1":      func(o *Options) { o.TxnOpen, o.TxnAborted = 0.6, 0.6 },
+		"allowed: 1ms":         func(o *Options) { o.TxnTimeout = 0 },
+		"--txn-aborted -1":     func(o *Options) { o.TxnAborted = -1 },
 	} {
 		o := Defaults()
 		o.Bootstrap, o.Mode = []string{"127.0.0.1:1"}, TxnChurn

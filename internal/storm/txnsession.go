@@ -36,7 +36,7 @@ func (e *txnOutcomes) summary(feature int16) *Transactions {
 func (l *load) checkTransactions(ctx context.Context) error {
 	for _, b := range l.c.brokers {
 		if v := b.versions; v.addPartitions < 0 || v.endTxn < 0 || v.findCoordinator < 0 || l.o.TxnOffsets && (v.addOffsets < 0 || v.commitOffsets < 0) {
-			return fmt.Errorf("%w: broker %s has no transactions (AddPartitionsToTxn, EndTxn), so their ids cannot be churned", ErrRefused, b.addr)
+			return fmt.Errorf("%w: broker %s does not support transactions (AddPartitionsToTxn, EndTxn), which mode txn-churn requires", ErrRefused, b.addr)
 		}
 	}
 	feature, err := l.c.transactionVersion(ctx)

@@ -22,7 +22,7 @@ const (
 const progressEvery = time.Second
 
 // errStalled is why connections are closed to a broker that answers nothing.
-var errStalled = errors.New("no answers")
+var errStalled = errors.New("no response from the broker")
 
 // watch looks at the loads while they run: curves, progress, and whether the broker still answers.
 type watch struct {
@@ -87,7 +87,7 @@ func (w *watch) start(ctx context.Context, cancel context.CancelCauseFunc, now t
 	for _, pid := range w.pids {
 		p, err := measure.ReadProcess(pid)
 		if err != nil {
-			w.r.summary.Notes = append(w.r.summary.Notes, "the broker's memory and CPU are not known: "+err.Error())
+			w.r.summary.Notes = append(w.r.summary.Notes, "failed to measure the broker's memory and CPU: "+err.Error())
 			w.pids = nil
 			break
 		}
@@ -232,14 +232,14 @@ func (w *watch) describeLoop(ctx context.Context) (note string) {
 		}
 		for i, l := range w.r.loads {
 			if l.entries.Load() > describedMax {
-				return "DescribeProducers is no longer asked above 250,000 entries: its answers would be a load of their own"
+				return "stopped polling DescribeProducers above 250,000 entries, because its responses would add significant load"
 			}
 			known, err := w.r.c.knownProducers(ctx, l.topic)
 			if ctx.Err() != nil {
 				return ""
 			}
 			if err != nil {
-				return "the brokers' own count of producers (DescribeProducers) is not to be had: " + err.Error()
+				return "failed to read the brokers' producer count (DescribeProducers): " + err.Error()
 			}
 			w.described[i].add(time.Since(w.started).Seconds(), float64(known))
 		}

@@ -68,7 +68,7 @@ func (l *load) runWorkers(ctx context.Context) error {
 // breaksMax is how many connections in a row may break on one worker or lane, while no push is done by any, before it gives up.
 const breaksMax = 20
 
-var errBreaks = fmt.Errorf("%d connections in a row broke", breaksMax)
+var errBreaks = fmt.Errorf("%d consecutive connections failed", breaksMax)
 
 // again begins a session anew when its connection breaks, as clients do: one broken connection is no dead broker, and a broker whose
 // memory is full breaks some before it answers nothing at all. It gives up when connections are refused, or break again and again. Where
