@@ -18,7 +18,7 @@ import (
 
 func newACL(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	cmd := &cobra.Command{Use: "acl", Short: "List, add and remove access rules: who may do what", Args: wantSubcommand, RunE: showHelp}
+	cmd := &cobra.Command{Use: "acl", Short: "List, add and remove ACLs (access rules)", Args: wantSubcommand, RunE: showHelp}
 	f.add(cmd, env)
 	cmd.AddCommand(newACLList(f), newACLAdd(f), newACLRemove(f))
 	return cmd
@@ -37,9 +37,9 @@ func aclError(what string, code int16, message *string, needs kmsg.ACLOperation)
 	err := kerr.ErrorForCode(code)
 	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%s: this user may not: it needs %s on the cluster", what, acl.OperationName(needs))
+		return fmt.Errorf("%s: permission denied: this user needs %s on the cluster", what, acl.OperationName(needs))
 	case errors.Is(err, kerr.SecurityDisabled):
-		return fmt.Errorf("%s: no access rules are in force on this cluster: whoever can connect may do everything. Its brokers want the setting authorizer.class.name", what)
+		return fmt.Errorf("%s: ACLs are disabled on this cluster, so every client has full access. To enable them, set authorizer.class.name on the brokers", what)
 	}
 	return brokerError(what, err, *cmp.Or(message, new(string)))
 }
@@ -51,10 +51,10 @@ func (c aclClient) find(ctx context.Context, filters []acl.Filter) ([]acl.Rule, 
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
 	resp, err := req.RequestWith(ctx, c.raw)
 	if err != nil {
-		return nil, fmt.Errorf("listing access rules: %w", err)
+		return nil, fmt.Errorf("listing ACLs: %w", err)
 	}
 	if resp.ErrorCode != 0 {
-		return nil, aclError("listing access rules", resp.ErrorCode, resp.ErrorMessage, kmsg.ACLOperationDescribe)
+		return nil, aclError("listing ACLs", resp.ErrorCode, resp.ErrorMessage, kmsg.ACLOperationDescribe)
 	}
 	out := []acl.Rule{}
 	for _, of := range resp.Resources {
@@ -111,8 +111,9 @@ func printRules(w io.Writer, rules []shownRule) error {
 func newACLList(f *clientFlags) *cobra.Command {
 	flags := ruleFlags{command: "list"}
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List access rules", Args: noArgs,
-		Long: `Lists access rules. A resource that is named gets all rules that concern it: those of its own name, of the beginning of its name, and of all names.`,
+		Use: "list", Aliases: []string{"ls"}, Short: "List ACLs", Args: noArgs,
+		Long: `Lists ACLs. If you specify a resource, the list includes every ACL that applies to it: by exact
+name, by prefix, or by wildcard.`,
 		Example: `  ottla acl list --user payments
   ottla acl list --topic orders`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -126,7 +127,7 @@ func newACLList(f *clientFlags) *cobra.Command {
 					return err
 				}
 				if f.output == outputText && len(found) == 0 {
-					fmt.Fprintln(cmd.OutOrStdout(), "no access rules")
+					fmt.Fprintln(cmd.OutOrStdout(), "no ACLs")
 				} else if f.output == outputText {
 					if err := printRules(cmd.OutOrStdout(), showRules(found)); err != nil {
 						return err
@@ -143,8 +144,8 @@ func newACLList(f *clientFlags) *cobra.Command {
 func newACLAdd(f *clientFlags) *cobra.Command {
 	flags := ruleFlags{command: "add"}
 	cmd := &cobra.Command{
-		Use: "add", Aliases: []string{"create"}, Short: "Allow somebody to do something, or forbid it", Args: noArgs,
-		Long: `Adds access rules, and prints them. A rule that is there already stays as it is.`,
+		Use: "add", Aliases: []string{"create"}, Short: "Add ACLs that allow or deny operations", Args: noArgs,
+		Long: "Adds ACLs and prints them. Existing ACLs are unchanged.",
 		Example: `  ottla acl add --user payments --produce --topic orders
   ottla acl add --user billing --consume --topic orders --group billing
   ottla acl add --user billing --consume --topic orders- --group billing- --prefix
@@ -188,16 +189,16 @@ func (f *clientFlags) addRules(ctx context.Context, cmd *cobra.Command, c aclCli
 	}
 	resp, err := req.RequestWith(ctx, c.raw)
 	if err != nil {
-		return fmt.Errorf("adding access rules: %w", err)
+		return fmt.Errorf("adding ACLs: %w", err)
 	}
 	if len(resp.Results) != len(rules) {
-		return fmt.Errorf("adding access rules: the broker answers for %d rules, asked for %d", len(resp.Results), len(rules))
+		return fmt.Errorf("adding ACLs: the broker returned %d results for %d ACLs", len(resp.Results), len(rules))
 	}
 	out := showRules(rules)
 	var errs []error
 	for i, x := range resp.Results {
 		if x.ErrorCode != 0 {
-			err := aclError("rule "+rules[i].String(), x.ErrorCode, x.ErrorMessage, kmsg.ACLOperationAlter)
+			err := aclError("ACL "+rules[i].String(), x.ErrorCode, x.ErrorMessage, kmsg.ACLOperationAlter)
 			out[i].Error = err.Error()
 			errs = append(errs, err)
 		}
@@ -217,9 +218,10 @@ func newACLRemove(f *clientFlags) *cobra.Command {
 	flags := ruleFlags{command: "remove"}
 	execute := false
 	cmd := &cobra.Command{
-		Use: "remove", Aliases: []string{"rm", "delete"}, Short: "Remove access rules", Args: noArgs,
-		Long: `Removes access rules. With all that ` + "`ottla acl add`" + ` wants, it removes what that has added. With less, all rules that fit are shown, and only
-removed with --execute. A name means the rules of this name alone: those of its beginning, and of all names, stay.`,
+		Use: "remove", Aliases: []string{"rm", "delete"}, Short: "Remove ACLs", Args: noArgs,
+		Long: "Removes ACLs. Given the same flags as " + "`ottla acl add`" + ", it removes exactly the ACLs added by that command. " +
+			"With fewer flags, it only lists the matching ACLs, and --execute removes them.\n\n" +
+			"A resource name matches only ACLs with that exact name; prefixed and wildcard ACLs are kept.",
 		Example: `  ottla acl remove --user payments --produce --topic orders
   ottla acl remove --user payments --execute`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -234,7 +236,7 @@ removed with --execute. A name means the rules of this name alone: those of its 
 				case err != nil:
 					return err
 				case len(found) == 0:
-					return errors.New("no access rule is like that (`ottla acl list` shows what there is)")
+					return errors.New("no ACL matches (see `ottla acl list`)")
 				}
 				if err := f.removeRules(ctx, cmd, c, found, execute || exact); err != nil || execute || exact || f.env.script.name != scriptACLs {
 					return err
@@ -244,7 +246,7 @@ removed with --execute. A name means the rules of this name alone: those of its 
 		},
 	}
 	flags.add(cmd, f)
-	cmd.Flags().BoolVar(&execute, "execute", false, "remove all rules that fit")
+	cmd.Flags().BoolVar(&execute, "execute", false, "remove all matching ACLs")
 	cmd.Flags().BoolVar(&execute, "force", false, "")
 	_ = cmd.Flags().MarkHidden("force") // for compatibility with kafka-acls.sh
 	return cmd
@@ -261,7 +263,7 @@ func (f *clientFlags) removeRules(ctx context.Context, cmd *cobra.Command, c acl
 		}
 		for j, x := range results {
 			if x.ErrorCode != 0 {
-				err := aclError("rule "+some[j].String(), x.ErrorCode, x.ErrorMessage, kmsg.ACLOperationAlter)
+				err := aclError("ACL "+some[j].String(), x.ErrorCode, x.ErrorMessage, kmsg.ACLOperationAlter)
 				out[i+j].Error = err.Error()
 				errs = append(errs, err)
 			}
@@ -273,7 +275,7 @@ func (f *clientFlags) removeRules(ctx context.Context, cmd *cobra.Command, c acl
 			return err
 		}
 		if !execute {
-			fmt.Fprintln(w, "nothing was changed; --execute removes these rules")
+			fmt.Fprintln(w, "nothing was changed; --execute removes these ACLs")
 		}
 	}
 	return f.finish(cmd, struct {
@@ -293,10 +295,10 @@ func (c aclClient) removeExact(ctx context.Context, rules []acl.Rule) ([]kmsg.De
 	}
 	resp, err := req.RequestWith(ctx, c.raw)
 	if err != nil {
-		return nil, fmt.Errorf("removing access rules: %w", err)
+		return nil, fmt.Errorf("removing ACLs: %w", err)
 	}
 	if len(resp.Results) != len(rules) {
-		return nil, fmt.Errorf("removing access rules: the broker answers for %d rules, asked for %d", len(resp.Results), len(rules))
+		return nil, fmt.Errorf("removing ACLs: the broker returned %d results for %d ACLs", len(resp.Results), len(rules))
 	}
 	return resp.Results, nil
 }

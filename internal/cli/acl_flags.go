@@ -35,11 +35,11 @@ var ruleResources = [...]struct {
 	kind kmsg.ACLResourceType
 	help string
 }{
-	{kmsg.ACLResourceTypeTopic, "a topic; * is all of them; repeatable, as all names"},
-	{kmsg.ACLResourceTypeGroup, "a consumer group"},
-	{kmsg.ACLResourceTypeTransactionalId, "a transactional id"},
-	{kmsg.ACLResourceTypeDelegationToken, "a delegation token"},
-	{kmsg.ACLResourceTypeUser, "a user, TYPE:NAME, for whom tokens are made"},
+	{kmsg.ACLResourceTypeTopic, "topic name, or * for all topics; repeatable"},
+	{kmsg.ACLResourceTypeGroup, "consumer group; repeatable"},
+	{kmsg.ACLResourceTypeTransactionalId, "transactional id; repeatable"},
+	{kmsg.ACLResourceTypeDelegationToken, "delegation token; repeatable"},
+	{kmsg.ACLResourceTypeUser, "principal that delegation tokens are created for, as TYPE:NAME; repeatable"},
 }
 
 // rolePreset is a flag, such as --produce, that expands to the operations that a role needs.
@@ -50,10 +50,10 @@ type rolePreset struct {
 }
 
 var rolePresets = [...]rolePreset{
-	{"produce", "write to the topics, with a transactional id if there is one", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+	{"produce", "the permissions to produce to --topic, and to use --transactional-id if given", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 		kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationWrite}, kmsg.ACLResourceTypeTransactionalId: {kmsg.ACLOperationWrite},
 	}},
-	{"consume", "read the topics as a member of the groups", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
+	{"consume", "the permissions to consume from --topic as a member of --group", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 		kmsg.ACLResourceTypeTopic: {kmsg.ACLOperationRead}, kmsg.ACLResourceTypeGroup: {kmsg.ACLOperationRead},
 	}},
 	{"producer", "", []kmsg.ACLResourceType{kmsg.ACLResourceTypeTopic}, map[kmsg.ACLResourceType][]kmsg.ACLOperation{
@@ -80,17 +80,17 @@ func (f *ruleFlags) add(cmd *cobra.Command, client *clientFlags) {
 		return nil
 	}
 	hidden := func(name string) { _ = p.MarkHidden(name) } // cannot fail, because the flag exists
-	p.StringArrayVar(&f.users, "user", nil, "a user; repeatable")
-	p.StringArrayVar(&f.principals, "principal", nil, "in place of --user: a principal, TYPE:NAME; repeatable")
-	p.StringArrayVar(&f.hosts, "host", nil, "an address that requests come from; * is any; repeatable")
+	p.StringArrayVar(&f.users, "user", nil, "user name; repeatable")
+	p.StringArrayVar(&f.principals, "principal", nil, "principal as TYPE:NAME, instead of --user; repeatable")
+	p.StringArrayVar(&f.hosts, "host", nil, "client IP address, or * for any; repeatable")
 	for i, r := range ruleResources {
 		p.StringArrayVar(&f.names[i], acl.ResourceFlag(r.kind), nil, r.help)
 	}
-	p.BoolVar(&f.cluster, acl.ResourceFlag(kmsg.ACLResourceTypeCluster), false, "the cluster")
-	p.StringSliceVar(&f.operations, "operation", nil, "single operations: "+strings.Join(operationNames(), ", "))
-	p.BoolVar(&f.prefix, "prefix", false, "names are the beginnings of names")
-	p.BoolVar(&f.deny, "deny", false, "rules that forbid; they count more than those that allow")
-	p.BoolVar(&f.encoded, acl.EncodedFlag, false, "names are written as in an address of the web: %27 is a quotation mark. Commands in the log of a broker need it")
+	p.BoolVar(&f.cluster, acl.ResourceFlag(kmsg.ACLResourceTypeCluster), false, "select the cluster resource")
+	p.StringSliceVar(&f.operations, "operation", nil, "individual operations: "+strings.Join(operationNames(), ", "))
+	p.BoolVar(&f.prefix, "prefix", false, "treat resource names as prefixes")
+	p.BoolVar(&f.deny, "deny", false, "use DENY ACLs, which take precedence over ALLOW")
+	p.BoolVar(&f.encoded, acl.EncodedFlag, false, "names are URL-encoded (%27 is a single quote); used by commands suggested in the broker's log")
 	p.StringVar(&f.patternType, "resource-pattern-type", "", "")
 	hidden("resource-pattern-type")
 	_ = cmd.RegisterFlagCompletionFunc("topic", client.completeTopics)
@@ -160,7 +160,7 @@ func (f *ruleFlags) followScript() error {
 func (f *ruleFlags) rules() ([]acl.Rule, error) {
 	f.defaultToAll()
 	if !f.complete() {
-		return nil, errors.New("say who: --user; what: --produce, --consume, or --operation; and on what: --topic, --group, --transactional-id, --cluster")
+		return nil, errors.New("specify a user (--user), an operation (--produce, --consume or --operation) and a resource (--topic, --group, --transactional-id or --cluster)")
 	}
 	filters, err := f.filters()
 	if err != nil {
@@ -195,11 +195,11 @@ func (f *ruleFlags) checkHosts() error {
 	scriptStyle := len(f.allowPrincipals)+len(f.denyPrincipals) > 0
 	switch {
 	case len(f.allowHost) > 0 && len(f.allowPrincipals) == 0:
-		return errors.New("--allow-host says where the users of --allow-principal come from: name them; with --user it is --host")
+		return errors.New("--allow-host requires --allow-principal; with --user, use --host")
 	case len(f.denyHosts) > 0 && len(f.denyPrincipals) == 0:
-		return errors.New("--deny-host says where the users of --deny-principal come from: name them; everybody is --deny-principal 'User:*'")
+		return errors.New("--deny-host requires --deny-principal; for all users, use --deny-principal 'User:*'")
 	case scriptStyle && len(f.users)+len(f.principals) == 0 && (len(f.hosts) > 0 || f.deny):
-		return errors.New("--host and --deny go with --user; with --allow-principal it is --allow-host, and what forbids is --deny-principal with --deny-host")
+		return errors.New("--host and --deny require --user; with --allow-principal, use --allow-host; to deny access, use --deny-principal and --deny-host")
 	}
 	return nil
 }
@@ -348,7 +348,7 @@ func (f *ruleFlags) pattern() (kmsg.ACLResourcePatternType, error) {
 	case f.patternType != "":
 		pattern, err := kmsg.ParseACLResourcePatternType(f.patternType)
 		if err != nil {
-			return 0, fmt.Errorf("--resource-pattern-type %q: allowed: literal, prefixed, and, where rules are looked for, match and any", f.patternType)
+			return 0, fmt.Errorf("--resource-pattern-type %q: allowed: literal, prefixed; list and remove also accept match and any", f.patternType)
 		}
 		return pattern, nil
 	case f.prefix:
@@ -376,7 +376,7 @@ func (f *ruleFlags) operationsOn(kind kmsg.ACLResourceType, given map[kmsg.ACLRe
 		wanted = append(wanted, "--"+w.flag)
 		for _, need := range w.needs {
 			if given[need] == nil {
-				return nil, fmt.Errorf("--%s wants --%s, too", w.flag, acl.ResourceFlag(need))
+				return nil, fmt.Errorf("--%s requires --%s", w.flag, acl.ResourceFlag(need))
 			}
 		}
 		out = append(out, w.operations[kind]...)
@@ -385,7 +385,7 @@ func (f *ruleFlags) operationsOn(kind kmsg.ACLResourceType, given map[kmsg.ACLRe
 	case len(out) > 0:
 		return out, nil
 	case len(wanted) > 0:
-		return nil, fmt.Errorf("%s says nothing about --%s: give that to another command, with --operation", strings.Join(wanted, " and "), acl.ResourceFlag(kind))
+		return nil, fmt.Errorf("%s cannot be applied to --%s: use a separate command with --operation for that resource", strings.Join(wanted, " and "), acl.ResourceFlag(kind))
 	}
 	return []kmsg.ACLOperation{kmsg.ACLOperationAny}, nil
 }

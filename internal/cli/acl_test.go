@@ -84,7 +84,7 @@ func TestACLRemove(t *testing.T) {
 		{"remove --user pay", exitOK, "nothing was changed", 4},
 		{"remove --topic orders", exitOK, "LITERAL  orders", 4},
 		{"remove --user pay --produce --topic orders --resource-pattern-type match", exitOK, "nothing was changed", 4},
-		{"remove --user pay --operation read --topic orders", exitFailed, "no access rule is like that", 4},
+		{"remove --user pay --operation read --topic orders", exitFailed, "no ACL matches", 4},
 		{"remove --user pay --produce --topic orders", exitOK, "LITERAL  orders", 3},
 		{"remove --user pay --operation write --topic ord --prefix", exitOK, "PREFIXED  ord", 2},
 		{"remove --group g --execute", exitOK, "GROUP", 1},
@@ -120,7 +120,7 @@ func TestACLList(t *testing.T) {
 			}
 		}
 	}
-	if _, text := runAs(t, c, "admin", "acl list --deny"); text != "no access rules\n" {
+	if _, text := runAs(t, c, "admin", "acl list --deny"); text != "no ACLs\n" {
 		t.Error(text)
 	}
 }
@@ -128,10 +128,10 @@ func TestACLList(t *testing.T) {
 func TestACLUsage(t *testing.T) {
 	c := aclCluster(t)
 	for args, want := range map[string]string{
-		"add": "say who", "add --user a --topic t": "say who", "add --user a --produce": "say who", "add --user a --consume --topic t": "--consume wants --group, too",
+		"add": "specify a user", "add --user a --topic t": "specify a user", "add --user a --produce": "specify a user", "add --user a --consume --topic t": "--consume requires --group",
 		"add --user a --operation reed --topic t": "did you mean read?", "add --user a --operation write --group g": "does not apply to --group; allowed: ALL, READ",
 		"add --user a --produce --topic orders-*": "--topic orders- --prefix", "add --user a --produce --topic t --host example.com": "want an IP address",
-		"add --user a --produce --topic t --group g": "--produce says nothing about --group", "add --principal a --produce --topic t": "Invalid principal",
+		"add --user a --produce --topic t --group g": "--produce cannot be applied to --group", "add --principal a --produce --topic t": "Invalid principal",
 		"add --user a --produce --topic %zz --url-encoded": "--url-encoded", "list --topik x": "did you mean --topic?", "list --resource-pattern-type x": "allowed: literal",
 		"add --user a --produce --topic t --resource-pattern-type match": "Invalid patternType",
 	} {
@@ -160,11 +160,11 @@ func TestACLSuspectRules(t *testing.T) {
 		"add --user app-*" + write:                                                                {exitOK, "warning: principal User:app-*: the * is matched literally"},
 		"add --user a --operation read --group g-*":                                               {exitOK, "To match a prefix, use --group g- --prefix"},
 		"add --user a --operation read --group * --prefix":                                        {exitOK, "To match all names, use --group '*', without --prefix"},
-		"add --user a --allow-host 10.0.0.1" + write:                                              {exitUsage, "with --user it is --host"},
-		"add --allow-principal User:a --host 10.0.0.1" + write:                                    {exitUsage, "with --allow-principal it is --allow-host"},
+		"add --user a --allow-host 10.0.0.1" + write:                                              {exitUsage, "with --user, use --host"},
+		"add --allow-principal User:a --host 10.0.0.1" + write:                                    {exitUsage, "with --allow-principal, use --allow-host"},
 		"kafka-acls.sh --add --allow-principal a" + write:                                         {exitUsage, "want TYPE:NAME"},
 		"kafka-acls.sh --add --allow-principal user:a" + write:                                    {exitUsage, "want User:a"},
-		"kafka-acls.sh --add --allow-principal User:a --deny-host 10.0.0.1" + write:               {exitUsage, "everybody is --deny-principal 'User:*'"},
+		"kafka-acls.sh --add --allow-principal User:a --deny-host 10.0.0.1" + write:               {exitUsage, "for all users, use --deny-principal 'User:*'"},
 		"kafka-acls.sh --add --allow-principal User:a --allow-host db" + write:                    {exitUsage, "want an IP address"},
 		"kafka-acls.sh --add --allow-principal User:a --operation write --group g":                {exitUsage, "does not apply to --group"},
 		"kafka-acls.sh --add --allow-principal User:a --topic * --resource-pattern-type prefixed": {exitUsage, "To match all names, use --topic '*', without --prefix"},
@@ -185,7 +185,7 @@ func TestACLErrors(t *testing.T) {
 	if code, text := runAs(t, c, "admin", "acl add --user b --produce --topic t"); code != exitOK {
 		t.Fatal(text)
 	}
-	for args, want := range map[string]string{"list": "it needs DESCRIBE on the cluster", "add --user a --produce --topic t": "it needs ALTER on the cluster", "remove --user b --execute": "it needs DESCRIBE on the cluster"} {
+	for args, want := range map[string]string{"list": "this user needs DESCRIBE on the cluster", "add --user a --produce --topic t": "this user needs ALTER on the cluster", "remove --user b --execute": "this user needs DESCRIBE on the cluster"} {
 		if code, text := runAs(t, c, "guest", "acl "+args); code != exitFailed || !strings.Contains(text, want) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", args, code, want, text)
 		}

@@ -78,10 +78,10 @@ var commandAliases = map[string]string{
 
 // unsupportedFlags holds advice for flags of other tools that have no Ottla equivalent.
 var unsupportedFlags = map[string]string{
-	"--zookeeper": "brokers are asked, not ZooKeeper: --bootstrap HOST:PORT",
-	"--key":       "keys are told with --key-separator: each line has its own",
-	"--formatter": "--output json prints all that a record has",
-	"--broker-id": "the partitions of all brokers are looked at; --topic limits that to one topic",
+	"--zookeeper": "ottla connects to brokers, not ZooKeeper; use --bootstrap HOST:PORT",
+	"--key":       "put a key on each input line, and use --key-separator",
+	"--formatter": "use --output json to print all fields of a record",
+	"--broker-id": "all brokers are scanned; use --topic to limit the scan",
 }
 
 // translate rewrites a command line from another tool's syntax to Ottla's. Native command lines keep their meaning.

@@ -21,22 +21,25 @@ type autopsyFlags struct {
 	width                         int
 }
 
-const autopsyLong = `Find out why a broker died, or is about to, from what is left of it. No running cluster is needed.
+const autopsyLong = `Find out from a broker's files why it ran out of memory, or is about to. No running cluster is
+needed.
 
-Files are told apart by their content and may be mixed freely. gzip is read too; directories, tar and zip are walked:
+File types are detected by content and may be mixed. Directories and gzip, tar and zip files are
+read too.
 
-  class histograms     jcmd PID GC.class_histogram, jmap -histo:live; several of one broker give the rate
-  heap dumps           .hprof, also one that was cut when the disk was full
+  class histograms     jcmd PID GC.class_histogram, or jmap -histo:live; several from one broker show the growth rate
+  heap dumps           .hprof, even if truncated by a full disk
   producer snapshots   NNN.snapshot, or the whole log directory
   log segments         the batch headers of NNN.log
-  text logs            server.log, controller.log, logs of the garbage collector; also as docker, kubectl, journalctl or grep
-                       print them, and in JSON
-  request logs         kafka-request.log: which application asked for producer ids
+  text logs            server.log, controller.log and GC logs; also as JSON, or as output of docker, kubectl, journalctl or grep
+  request logs         kafka-request.log, which shows the applications that requested producer ids
   the metadata log     segments and checkpoints of __cluster_metadata
   -                    standard input
 
-All are taken as of one broker. Times without a zone are taken as UTC. Exit codes: 0 healthy, 1 armed, 2 storm, 3 inconclusive,
-64 usage or files that cannot be opened. --fail-on storm makes 1 and 3 a 0, --fail-on armed makes 3 a 0.`
+All files must come from the same broker. Times without a zone are read as UTC.
+
+Exit codes: 0 healthy, 1 armed, 2 storm, 3 inconclusive, 64 usage error or unreadable files. With
+--fail-on storm, codes 1 and 3 become 0. With --fail-on armed, 3 becomes 0.`
 
 func newAutopsy(env *Env) *cobra.Command {
 	f := autopsyFlags{}
@@ -45,7 +48,7 @@ func newAutopsy(env *Env) *cobra.Command {
 		Example: "  jcmd PID GC.class_histogram | ottla autopsy --heap 6g -\n  ottla autopsy java_pid1.hprof.gz /var/log/kafka/server.log* /var/lib/kafka/data",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usage64Error{errors.New("ottla autopsy wants files or directories, or - for what is piped into it")}
+				return usage64Error{errors.New("ottla autopsy requires files or directories, or - for standard input")}
 			}
 			return nil
 		},
@@ -62,7 +65,7 @@ func newAutopsy(env *Env) *cobra.Command {
 	f.addRemedies(cmd)
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, verboseHelp)
 	flags.StringVar(&f.colour, "color", "auto", "auto, always or never")
-	flags.IntVar(&f.width, "width", 0, "columns of the terminal (default 100)")
+	flags.IntVar(&f.width, "width", 0, "output width in columns (default 100)")
 	flags.StringVar(&f.failOn, "fail-on", "any", failOnHelp)
 	completeAnswer(cmd)
 	return cmd

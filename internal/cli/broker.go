@@ -11,7 +11,7 @@ import (
 
 func newBroker(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	cmd := &cobra.Command{Use: "broker", Short: "Show and change the configuration of running brokers, and how much they log", Args: wantSubcommand, RunE: showHelp}
+	cmd := &cobra.Command{Use: "broker", Short: "Show and change the configuration and log levels of running brokers", Args: wantSubcommand, RunE: showHelp}
 	f.add(cmd, env)
 	cmd.AddCommand(newBrokerDescribe(f), newBrokerAlter(f))
 	return cmd
@@ -26,7 +26,7 @@ func brokerResource(args []string, loggers bool) (resource, error) {
 	if loggers {
 		r.kind = kmsg.ConfigResourceTypeBrokerLogger
 		if r.name == "" {
-			return r, usageError{errors.New("--loggers wants the id of a broker: each has its own")}
+			return r, usageError{errors.New("--loggers requires a broker id, because log levels are set per broker")}
 		}
 	}
 	return r, nil
@@ -48,9 +48,9 @@ func (d *brokerDescription) print(w io.Writer) error {
 func newBrokerDescribe(f *clientFlags) *cobra.Command {
 	all, loggers := false, false
 	cmd := &cobra.Command{
-		Use: "describe [ID]", Short: "Show the configuration of a broker, or what was set for all brokers", Args: wantArgs(0, 1, "one id of a broker, or none for what counts for all"),
-		Long: `Shows what was set while the brokers ran: for one broker, or, without an id, for all that have no value of their own. Behind each value stands where
-it comes from. With --all it shows every value that the broker goes by.`,
+		Use: "describe [ID]", Short: "Show a broker's configuration, or the cluster-wide defaults", Args: wantArgs(0, 1, "one broker id, or none for the cluster-wide defaults"),
+		Long: `Shows the dynamic configuration of one broker or, without an id, the cluster-wide defaults. Each
+value is followed by its source. With --all, it shows the broker's whole effective configuration.`,
 		Example: "  ottla broker describe 1 --all\n  ottla broker describe 1 --loggers",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := brokerResource(args, loggers)
@@ -69,14 +69,14 @@ it comes from. With --all it shows every value that the broker goes by.`,
 					}
 				}
 				if f.output == outputText && len(d.Configs) == 0 {
-					printLine(cmd.OutOrStdout(), "nothing was set for %s", r)
+					printLine(cmd.OutOrStdout(), "no dynamic configuration is set for %s", r)
 				}
 				return errors.Join(f.printDescription(cmd, false, &d), f.finish(cmd, d, nil))
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "also show what comes from the broker's file, from what was set for all brokers, and the defaults")
-	cmd.Flags().BoolVar(&loggers, "loggers", false, "the levels of its loggers")
+	cmd.Flags().BoolVar(&all, "all", false, "also show static values, cluster-wide defaults and built-in defaults")
+	cmd.Flags().BoolVar(&loggers, "loggers", false, "show the broker's log levels")
 	return cmd
 }
 
@@ -84,9 +84,9 @@ func newBrokerAlter(f *clientFlags) *cobra.Command {
 	var set, unset []string
 	loggers, validateOnly := false, false
 	cmd := &cobra.Command{
-		Use: "alter [ID]", Short: "Change the configuration of a running broker, or of all brokers", Args: wantArgs(0, 1, "one id of a broker, or none for all"),
-		Long: `Changes the configuration of brokers while they run: of one, or, without an id, of all that have no value of their own. It stays when they are started
-again. Which keys can be changed is the cluster's to say. Levels of loggers last until the broker ends.`,
+		Use: "alter [ID]", Short: "Change the configuration of a running broker, or of all brokers", Args: wantArgs(0, 1, "one broker id, or none for all brokers"),
+		Long: `Changes the dynamic configuration of one broker or, without an id, the cluster-wide defaults. The
+cluster decides which keys can be changed. Changes survive a restart, except for log levels.`,
 		Example: `  ottla broker alter --set log.retention.ms=86400000
   ottla broker alter 1 --unset log.retention.ms
   ottla broker alter 1 --loggers --set kafka.request.logger=DEBUG`,
@@ -97,7 +97,7 @@ again. Which keys can be changed is the cluster's to say. Levels of loggers last
 			}
 			changes, err := configChanges(set, unset)
 			if err == nil && len(changes) == 0 {
-				err = usageError{errors.New("nothing to change: give --set or --unset")}
+				err = usageError{errors.New("nothing to change: specify --set or --unset")}
 			}
 			if err != nil {
 				return err
@@ -108,8 +108,8 @@ again. Which keys can be changed is the cluster's to say. Levels of loggers last
 		},
 	}
 	cmd.Flags().StringArrayVar(&set, "set", nil, "configuration to set, key=value; repeatable")
-	cmd.Flags().StringArrayVar(&unset, "unset", nil, "configuration to take back; repeatable")
-	cmd.Flags().BoolVar(&loggers, "loggers", false, "the levels of its loggers: FATAL, ERROR, WARN, INFO, DEBUG, TRACE, OFF")
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "configuration key to unset; repeatable")
+	cmd.Flags().BoolVar(&loggers, "loggers", false, "change log levels: FATAL, ERROR, WARN, INFO, DEBUG, TRACE, OFF")
 	cmd.Flags().BoolVar(&validateOnly, "validate-only", false, validateOnlyHelp)
 	return cmd
 }

@@ -13,15 +13,18 @@ func newCheck(env *Env) *cobra.Command {
 	var repair bool
 	var output string
 	cmd := &cobra.Command{
-		Use: "check DIR", Short: "Check a data directory for damage while the broker is stopped", Args: wantArgs(1, 1, "one data directory"),
-		Long: `Check that the segments, indexes, producer entries, consumer groups and the catalog of a data directory agree: the checksum of every batch,
-the batch that each index entry points at, and each producer entry against the log. The broker must be stopped. The exit code is 1 if
-anything is wrong.
+		Use: "check DIR", Short: "Check a stopped broker's data directory for corruption", Args: wantArgs(1, 1, "one data directory"),
+		Long: `Check that the segments, indexes, producer entries, consumer groups and catalog of a data directory
+are consistent. This verifies the checksum of every batch, the target of each index entry, and each
+producer entry against the log. The broker must be stopped. The exit code is 1 if a problem is
+found.
 
-After a kill or a power loss, the next start repairs the directory. The check does the same repair in memory, without changing the
-disk, and reports only what would still be wrong. It may need space for temporary files (TMPDIR).
+After a kill or a power loss, the broker recovers the directory at startup. The check runs the same
+recovery in memory, without changing the disk, and reports only the problems that would remain. It
+may need space for temporary files (TMPDIR).
 
-With --repair it rebuilds damaged files that can be derived from others, such as indexes. It never changes records.`,
+With --repair, it rebuilds corrupt files that can be derived from others, such as indexes. It never
+changes records.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if output != outputText && output != outputJSON {
 				return usageError{fmt.Errorf("--output %q: allowed: %s, %s", output, outputText, outputJSON)}
@@ -41,7 +44,7 @@ With --repair it rebuilds damaged files that can be derived from others, such as
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&repair, "repair", false, "rebuild damaged files that can be derived from others")
+	cmd.Flags().BoolVar(&repair, "repair", false, "rebuild corrupt files that can be derived from others")
 	cmd.Flags().StringVarP(&output, "output", "o", outputText, "output: text or json")
 	return cmd
 }
@@ -64,7 +67,7 @@ func printReport(w io.Writer, r *inspect.Report) error {
 		}
 		printLine(w, "%s: %s%s", p.Where, p.Text, mark)
 	}
-	_, err := fmt.Fprintf(w, "%d topics, %d partitions, %d batches, %d producer entries, %d entries of groups: %d problems, %d repaired\n",
+	_, err := fmt.Fprintf(w, "%d topics, %d partitions, %d batches, %d producer entries, %d group entries: %d problems, %d repaired\n",
 		r.Topics, r.Partitions, r.Batches, r.Entries, r.GroupEntries, len(r.Problems), len(r.Problems)-r.Left())
 	return err
 }

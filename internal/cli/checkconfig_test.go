@@ -30,9 +30,9 @@ func TestCheckConfigExitCodes(t *testing.T) {
 		out  string // in the output, if the check passes
 		err  string // in what goes to stderr, if it does not
 	}{
-		"empty file":                               {code: exitOK, out: "the configuration is right: 0 keys set"},
+		"empty file":                               {code: exitOK, out: "the configuration is valid: 0 keys set"},
 		"comments and continuations":               {file: "# a comment\n! another\nnum.partitions=\\\n  3\n", code: exitOK, out: "num.partitions=3  (file)"},
-		"a key of Kafka's that means nothing here": {file: "zookeeper.connect=zk.example:2181\n", code: exitOK, out: "ignored, no meaning here: zookeeper.connect"},
+		"a key of Kafka's that means nothing here": {file: "zookeeper.connect=zk.example:2181\n", code: exitOK, out: "ignored, not applicable to Ottla: zookeeper.connect"},
 		"the flag goes before the file":            {file: "num.partitions=3\n", args: []string{"--set", "num.partitions=5"}, code: exitOK, out: "num.partitions=5  (--set)"},
 		"unknown key in the file":                  {file: "num.partitionz=3\n", code: exitFailed, err: "num.partitionz"},
 		"unknown key of --set":                     {args: []string{"--set", "no.such.key=1"}, code: exitFailed, err: "no.such.key"},
@@ -67,7 +67,7 @@ func TestCheckConfigExitCodes(t *testing.T) {
 			if !strings.Contains(out, test.out) || !strings.Contains(errs, test.err) {
 				t.Errorf("stdout %q, want %q in it; stderr %q, want %q in it", out, test.out, errs, test.err)
 			}
-			if right := strings.Contains(out, "the configuration is right"); right != (test.code == exitOK) {
+			if right := strings.Contains(out, "the configuration is valid"); right != (test.code == exitOK) {
 				t.Errorf("says right: %v; %q", right, out)
 			}
 			if (errs == "") != (test.code == exitOK) {

@@ -143,8 +143,8 @@ func newRoot(env *Env) *cobra.Command {
 		Short: "A Kafka-protocol broker that remembers every idempotent producer exactly, in bounded memory",
 		Long: `A Kafka-protocol broker that remembers every idempotent producer exactly, in bounded memory.
 
-Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:9092, with its data in ./ottla-data.
-"ottla serve --help" lists all configuration keys.`,
+Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:9092, with its data in
+./ottla-data. "ottla serve --help" lists all configuration keys.`,
 		Args:          noArgs,
 		Version:       version(),
 		SilenceErrors: true,
@@ -170,7 +170,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		return usageError{fmt.Errorf("%s takes no arguments, got %q", cmd.CommandPath(), args[0])}
 	}
 	if strings.HasSuffix(args[0], ".properties") {
-		return usageError{fmt.Errorf("unknown command %q: a configuration file is given with `ottla serve --config FILE`", args[0])}
+		return usageError{fmt.Errorf("unknown command %q: to use a configuration file, run `ottla serve --config FILE`", args[0])}
 	}
 	return usageError{fmt.Errorf("unknown command %q%s", args[0], suggestCommand(cmd, args[0]))}
 }
@@ -179,7 +179,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 func wantArgs(least, most int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || most >= 0 && len(args) > most {
-			return usageError{fmt.Errorf("%s wants %s", cmd.CommandPath(), what)}
+			return usageError{fmt.Errorf("%s requires %s", cmd.CommandPath(), what)}
 		}
 		return nil
 	}

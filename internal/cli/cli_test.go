@@ -327,7 +327,7 @@ func TestCheckConfig(t *testing.T) {
 		return code, out.String(), errs.String()
 	}
 	code, out, errs := run("serve", "--config", file, "--set", "log.retention.hours=1")
-	for _, want := range []string{"num.partitions=3  (file)", "(--set)", "ignored, no meaning here: zookeeper.connect", "the configuration is right: 2 keys set"} {
+	for _, want := range []string{"num.partitions=3  (file)", "(--set)", "ignored, not applicable to Ottla: zookeeper.connect", "the configuration is valid: 2 keys set"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("exit code %d, %q; want %q in it; stderr %q", code, out, want, errs)
 		}

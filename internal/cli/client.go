@@ -37,7 +37,7 @@ func (f *clientFlags) add(cmd *cobra.Command, env *Env) {
 	f.env = env
 	p := cmd.PersistentFlags()
 	f.connectionFlags.add(p)
-	p.DurationVar(&f.timeout, "timeout", timeoutDefault, "how long to wait for the brokers: one that lacks memory may need a minute for an answer")
+	p.DurationVar(&f.timeout, "timeout", timeoutDefault, "how long to wait for brokers; a broker that is low on memory may take a minute to respond")
 	p.StringVarP(&f.output, "output", "o", outputText, "output: text or json")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{outputText, outputJSON}, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -130,10 +130,10 @@ func (f *clientFlags) explain(err error) error {
 	case errors.As(err, &closed), advice(err) != "":
 		return fmt.Errorf("%s: %w", strings.Join(f.reach.seeds, ","), err)
 	case errors.Is(err, context.DeadlineExceeded) && waited != "":
-		return fmt.Errorf("no answer within %s: still waiting for %s\n"+
-			"A broker that takes connections and does not answer lacks memory or processors, or is stopped. It may still do what it was asked for. --timeout waits for longer", shortSpan(f.timeout), waited)
+		return fmt.Errorf("no response within %s: still waiting for %s\n"+
+			"The broker may be low on memory or CPU, or suspended. The request may still take effect. To wait longer, raise --timeout", shortSpan(f.timeout), waited)
 	case errors.As(err, &op) && op.Op == "dial", errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer from %s: %w\nIs a broker running there? Start one with `ottla`, or name another with --bootstrap HOST:PORT", strings.Join(f.reach.seeds, ","), err)
+		return fmt.Errorf("no response from %s: %w\nIs a broker running there? Start one with `ottla`, or specify another with --bootstrap HOST:PORT", strings.Join(f.reach.seeds, ","), err)
 	}
 	return err
 }
@@ -141,24 +141,24 @@ func (f *clientFlags) explain(err error) error {
 // advices say what to do about connections that fail for TLS or a login, by words in the error: not all of these errors have types, and
 // some reach us as text. The first that fits counts.
 var advices = []struct{ words, advice string }{
-	{"using TLS when the broker is not expecting it", "If the broker does not encrypt at this address, connect with security.protocol=PLAINTEXT, or SASL_PLAINTEXT for a login"},
-	{"is SASL missing?", "The broker wants a login here, or has failed to answer, as its log says. For a login give security.protocol, sasl.mechanism, user and password with --config FILE or -X KEY=VALUE"},
-	{"is TLS missing?", "The broker wants TLS here, and maybe a login: security.protocol=SSL, or SASL_SSL, is told with --config FILE or -X KEY=VALUE. If the client has that, the broker does not take its certificate: its log says why"},
-	{"tls alert record", "The broker wants TLS here, and maybe a login: security.protocol=SSL, or SASL_SSL, is told with --config FILE or -X KEY=VALUE"},
-	{"tls: certificate required", "The broker wants a certificate of the client here: ssl.keystore.location in --config FILE, or -X tls.cert=FILE -X tls.key=FILE"},
-	{tokenRefused, "The broker refuses the token: it has ended, or is for others; the log of the broker says why"},
-	{"certificate has expired or is not yet valid", "The broker needs a new certificate, or a clock is wrong"},
+	{"using TLS when the broker is not expecting it", "If this listener does not use TLS, connect with security.protocol=PLAINTEXT or SASL_PLAINTEXT"},
+	{"is SASL missing?", "The broker may require SASL authentication. Set security.protocol, sasl.mechanism, user and password with --config FILE or -X KEY=VALUE. For other causes, see the broker's log"},
+	{"is TLS missing?", "The broker requires TLS. Set security.protocol=SSL or SASL_SSL with --config FILE or -X KEY=VALUE. If that is already set, the broker rejected the client certificate; see the broker's log"},
+	{"tls alert record", "The broker requires TLS. Set security.protocol=SSL or SASL_SSL with --config FILE or -X KEY=VALUE"},
+	{"tls: certificate required", "The broker requires a client certificate. Set ssl.keystore.location in --config FILE, or pass -X tls.cert=FILE -X tls.key=FILE"},
+	{tokenRefused, "The broker rejected the token. It may have expired or have the wrong audience; see the broker's log"},
+	{"certificate has expired or is not yet valid", "Renew the broker's certificate, or check the system clock"},
 	{"doesn't contain any IP SANs", adviceName},
 	{"certificate is not valid for any names", adviceName},
 	{"certificate is valid for", adviceName},
-	{"the common name is ignored", "The broker needs a certificate that has its name as alternative name (subjectAltName=DNS:...)"},
-	{"failed to verify certificate", "Who signed its certificate is told with ssl.truststore.location in --config FILE, or with -X tls.ca=FILE"},
+	{"the common name is ignored", "The broker's certificate must list its host name as a subject alternative name (subjectAltName=DNS:...)"},
+	{"failed to verify certificate", "To trust the broker's CA, set ssl.truststore.location in --config FILE, or pass -X tls.ca=FILE"},
 }
 
 // tokenRefused is what kgo makes of the answer to a token that is refused: it does not read it.
 const tokenRefused = "unexpected data in oauth response"
 
-const adviceName = "Connect to the broker by a name that is in its certificate; its advertised.listeners need such a name too"
+const adviceName = "Connect to the broker by a name that is in its certificate, and use such a name in advertised.listeners too"
 
 // advice is what the user can do about an error of a connection; empty: nothing that is known.
 func advice(err error) string {
@@ -198,7 +198,7 @@ func mayNot(err error, operation kmsg.ACLOperation, topic, group string) error {
 	case answer != kerr.TopicAuthorizationFailed && answer != kerr.ClusterAuthorizationFailed: // idempotent producers get the latter
 		return err
 	}
-	return fmt.Errorf("%s %s: this user may not %s it (%s): `%s` allows that", acl.ResourceFlag(rule.Resource), typed(rule.Name),
+	return fmt.Errorf("%s %s: this user is not authorized to %s it (%s); to grant access, run `%s`", acl.ResourceFlag(rule.Resource), typed(rule.Name),
 		strings.ToLower(acl.OperationName(operation)), answer.Message, rule.AddCommand())
 }
 
@@ -212,7 +212,7 @@ func brokerError(what string, err error, message string) error {
 	}
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID):
-		return fmt.Errorf("%s: no such topic (`ottla topic list` shows what there is)", what)
+		return fmt.Errorf("%s: no such topic (see `ottla topic list`)", what)
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return fmt.Errorf("%s: already exists", what)
 	case message != "" && !strings.HasSuffix(strings.ToLower(strings.TrimSuffix(message, ".")), "authorization failed"): // that says less than the code

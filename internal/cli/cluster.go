@@ -15,13 +15,16 @@ import (
 )
 
 func newCluster(env *Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Look at the store that brokers share, and bring data into it and out of it", Args: wantSubcommand, RunE: showHelp}
+	cmd := &cobra.Command{Use: "cluster", Short: "Inspect a cluster's shared store, import or export its data, and drain brokers", Args: wantSubcommand, RunE: showHelp}
 	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newTransfer(env, &cobra.Command{
-		Use: "import DIR", Short: "Bring the data directory of a single broker into a store without data",
-		Long: `Copies a data directory with all that it has: topics, offsets, producers, groups, transactions, users and access rules. The directory stays as it is.
-Its broker must be stopped, and the brokers that share the store are started afterwards. A copy that was interrupted is made again by the same command.`,
+		Use: "import DIR", Short: "Import a single broker's data directory into an empty store",
+		Long: `Copies a whole data directory into the store: topics, offsets, producers, groups, transactions,
+users and ACLs. The directory is not changed.
+
+Stop the directory's broker first, and start the cluster's brokers afterwards. If the import is
+interrupted, run the same command again.`,
 		Example: "  ottla cluster import ./ottla-data --store s3://bucket/orders",
-	}, "%s now has the data of %s; start brokers with: ottla serve --store %[1]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
+	}, "imported %[2]s into %[1]s; start brokers with: ottla serve --store %[1]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
 		return node.Import(ctx, fsys, dir, store, logger)
 	}), newClusterExport(env))
 	return cmd
@@ -30,16 +33,18 @@ Its broker must be stopped, and the brokers that share the store are started aft
 func newClusterExport(env *Env) *cobra.Command {
 	acceptLoss := false
 	cmd := &cobra.Command{
-		Use: "export DIR", Short: "Copy the data that brokers share into a new data directory",
-		Long: `Copies all that is in the store at this moment into a directory that a single broker can serve. The brokers may go on meanwhile: this is also a backup.
-The command verifies the copy. If an object is damaged, it names the object, leaves DIR empty and exits with 1.
+		Use: "export DIR", Short: "Copy a cluster's data into a new data directory",
+		Long: `Copies a snapshot of the store into a directory that a single broker can serve. The brokers can keep
+running, so this also works as a backup. The command verifies the copy. If an object is corrupt, it
+reports the object, leaves DIR empty and exits with 1.
 
-With --accept-loss, the copy omits the records that are damaged in the store, and the command lists them. All other records keep their offsets.
-Stop all brokers first, and then import the copy into a new store. The damaged store is not changed.`,
+With --accept-loss, the copy omits corrupt records, and the command lists them. All other records
+keep their offsets. Stop all brokers first, and then import the copy into a new store. The original
+store is not changed.`,
 		Example: "  ottla cluster export ./copy --store s3://bucket/orders\n  ottla check ./copy",
 	}
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "omit damaged records from the copy, and list them")
-	return newTransfer(env, cmd, "%[2]s has a copy of %[1]s; look at it with: ottla check %[2]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "omit corrupt records from the copy, and list them")
+	return newTransfer(env, cmd, "exported %[1]s to %[2]s; check the copy with: ottla check %[2]s", func(ctx context.Context, fsys disk.FS, dir, store string, logger *slog.Logger) error {
 		o := node.ExportOptions{FS: fsys, Location: store, Dir: dir, Logger: logger}
 		if acceptLoss {
 			return exportSalvaged(ctx, o, cmd.OutOrStdout())
@@ -105,10 +110,10 @@ func newTransfer(env *Env, cmd *cobra.Command, done string, do func(ctx context.
 // onStore adds the required --store flag to cmd, and sets cmd to run do with its value.
 func onStore(cmd *cobra.Command, do func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error) *cobra.Command {
 	store := ""
-	cmd.Flags().StringVar(&store, "store", "", "what the brokers share: s3://BUCKET/PREFIX, or a `directory`")
+	cmd.Flags().StringVar(&store, "store", "", "the cluster's shared store: s3://BUCKET/PREFIX, or a `directory`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if store == "" {
-			return usageError{errors.New("which store? --store s3://BUCKET/PREFIX, or --store DIRECTORY")}
+			return usageError{errors.New("specify the store: --store s3://BUCKET/PREFIX, or --store DIRECTORY")}
 		}
 		return do(cmd, store, args, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 	}

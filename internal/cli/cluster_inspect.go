@@ -19,9 +19,12 @@ import (
 func newClusterStatus() *cobra.Command {
 	output := outputText
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show which broker serves, which stand by, and what the store has and costs", Args: noArgs,
-		Long: `Shows the brokers that share a store. It asks the store alone, and waits up to four seconds for each broker to say that it lives.
-Costs are those of S3 Standard in us-east-1: the requests of the brokers on average since each was started, and what is stored.`,
+		Use: "status", Short: "Show the serving and standby brokers, and the store's size and cost", Args: noArgs,
+		Long: `Shows the brokers that share a store. It contacts only the store, and waits up to four seconds for
+each broker's heartbeat.
+
+Costs use the prices of S3 Standard in us-east-1. They cover the stored data, and each broker's
+average request rate since it started.`,
 		Example: "  ottla cluster status --store s3://bucket/orders",
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", outputText, "output: text or json")
@@ -43,14 +46,14 @@ Costs are those of S3 Standard in us-east-1: the requests of the brokers on aver
 
 func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 	if !slices.ContainsFunc(s.Brokers, func(b node.BrokerStatus) bool { return b.Lives && b.Serves() }) {
-		printLine(w, "no broker serves at this moment")
+		printLine(w, "no broker is serving")
 	}
 	for _, b := range s.Brokers {
 		state := string(b.State)
 		if !b.Lives && state == "left" {
 			state = "stopped"
 		} else if !b.Lives {
-			state = "silent; it said last: " + state
+			state = "no heartbeat; last state: " + state
 		}
 		if b.Drained {
 			state += ", drained"
@@ -60,20 +63,21 @@ func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 			printLine(w, "  %s %s", name, address)
 		}
 	}
-	printLine(w, "store: %d objects, %.1f MiB; epoch %d, position %d; a take-over reads %.1f MiB of the log",
+	printLine(w, "store: %d objects, %.1f MiB; epoch %d, position %d; a takeover reads %.1f MiB of the log",
 		s.Objects, float64(s.Bytes)/(1<<20), s.Epoch, s.Position, float64(s.LogBytes)/(1<<20))
-	requests := "are known when the brokers have run for a minute"
+	requests := "unknown until the brokers have run for a minute"
 	if s.Cost.Requests > 0 {
 		requests = fmt.Sprintf("$%.2f", s.Cost.Requests)
 	}
-	printLine(w, "cost a day on S3: storage $%.2f, requests %s", s.Cost.Storage, requests)
+	printLine(w, "daily cost on S3: storage $%.2f, requests %s", s.Cost.Storage, requests)
 }
 
 func newClusterCheck(env *Env) *cobra.Command {
 	return onStore(&cobra.Command{
-		Use: "check", Short: "Check the data that brokers share, as it is in the store", Args: noArgs,
-		Long: `Reads all data from the store, and checks it as "ottla check" does. The brokers may go on meanwhile; they are not asked. It needs up to 1 GiB for
-temporary files (TMPDIR). The exit code is 1 if anything is wrong.`,
+		Use: "check", Short: "Check the data in a cluster's store for corruption", Args: noArgs,
+		Long: `Reads all data from the store, and checks it as "ottla check" does. The brokers can keep running,
+and are not contacted. The check needs up to 1 GiB for temporary files (TMPDIR). The exit code is 1
+if a problem is found.`,
 	}, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
 		return node.InspectStore(cmd.Context(), env.FS, os.TempDir(), store, logger, func(fsys disk.FS, dir string) error {
 			report, err := inspect.Check(cmd.Context(), fsys, dir, false)
@@ -90,7 +94,7 @@ temporary files (TMPDIR). The exit code is 1 if anything is wrong.`,
 
 func newClusterDump(env *Env) *cobra.Command {
 	return onStore(&cobra.Command{
-		Use: "dump FILE", Short: "Print a file of the data that brokers share", Args: wantArgs(1, 1, "one file, by its path in the data directory"),
+		Use: "dump FILE", Short: "Print a file from a cluster's store", Args: wantArgs(1, 1, "one file path, relative to the data directory"),
 		Example: "  ottla cluster dump catalog.log --store s3://bucket/orders",
 	}, func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error {
 		return node.InspectStore(cmd.Context(), env.FS, os.TempDir(), store, logger, func(fsys disk.FS, dir string) error {
@@ -103,16 +107,17 @@ func newClusterDump(env *Env) *cobra.Command {
 func newClusterDrain() *cobra.Command {
 	undo := false
 	cmd := &cobra.Command{
-		Use: "drain BROKER", Short: "Have a broker hand over what it serves, and not take over again", Args: wantArgs(1, 1, "the id of one broker"),
-		Long: `Has a broker hand over in order within some seconds, as before its machine is shut down. It stands by then, and still passes clients on. If all
-brokers are drained nobody serves. --undo allows it to serve again.`,
+		Use: "drain BROKER", Short: "Make a broker hand over to a standby, and prevent it from taking over again", Args: wantArgs(1, 1, "one broker id"),
+		Long: `Makes a broker hand over cleanly within a few seconds, for example before you shut down its machine.
+It then remains a standby, and still directs clients to the serving broker. If all brokers are
+drained, the cluster is unavailable. --undo allows the broker to serve again.`,
 		Example: "  ottla cluster drain 1001 --store s3://bucket/orders\n  ottla cluster drain 1001 --undo --store s3://bucket/orders",
 	}
 	cmd.Flags().BoolVar(&undo, "undo", false, "allow the broker to serve again")
 	return onStore(cmd, func(cmd *cobra.Command, store string, args []string, logger *slog.Logger) error {
 		id, err := strconv.ParseInt(args[0], 10, 32)
 		if err != nil || id < 0 {
-			return usageError{fmt.Errorf("%q is no id of a broker: `ottla cluster status` shows them", args[0])}
+			return usageError{fmt.Errorf("%q is not a broker id (see `ottla cluster status`)", args[0])}
 		}
 		if err := node.Drain(cmd.Context(), store, int32(id), undo, logger); err != nil {
 			return err
@@ -120,7 +125,7 @@ brokers are drained nobody serves. --undo allows it to serve again.`,
 		if undo {
 			printLine(cmd.OutOrStdout(), "broker %d may serve again", id)
 		} else {
-			printLine(cmd.OutOrStdout(), "broker %d hands over within some seconds if it serves, and stands by until: ottla cluster drain %d --undo --store %s", id, id, store)
+			printLine(cmd.OutOrStdout(), "broker %d will hand over within a few seconds if it is serving. It remains a standby until you run: ottla cluster drain %d --undo --store %s", id, id, store)
 		}
 		return nil
 	})

@@ -65,9 +65,9 @@ func newConfigs(env *Env) *cobra.Command {
 	f := &scriptFlags{}
 	cmd := &cobra.Command{
 		Use: "kafka-configs.sh", Aliases: []string{"kafka-configs", "configs"}, Hidden: true, Args: noArgs,
-		Short: "Show and change configurations and quotas with the command lines of Kafka's script",
-		Long: `Takes the command lines of Apache Kafka's kafka-configs.sh, and prints what that prints with --describe. The same is done by: ottla topic, ottla broker,
-ottla quota and ottla user.`,
+		Short: "Show and change configurations and quotas with the syntax of Kafka's script",
+		Long: `Accepts the flags of Apache Kafka's kafka-configs.sh, and prints the same output for --describe. The
+native equivalents are ottla topic, ottla broker, ottla quota and ottla user.`,
 		Example: `  ottla kafka-configs.sh --bootstrap-server HOST:9092 --describe --all --entity-type brokers --entity-name 1
   ottla kafka-configs.sh --bootstrap-server HOST:9092 --alter --entity-type clients --entity-name mailer --add-config producer_byte_rate=5000000`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -83,27 +83,27 @@ ottla quota and ottla user.`,
 	}
 	f.clientFlags.add(cmd, env)
 	p := cmd.Flags()
-	p.BoolVar(&f.describe, "describe", false, "show what is set")
-	p.BoolVar(&f.alter, "alter", false, "change it with --add-config and --delete-config")
-	p.BoolVar(&f.all, "all", false, "with --describe: also defaults, and what comes from a broker's file")
+	p.BoolVar(&f.describe, "describe", false, "show the configuration")
+	p.BoolVar(&f.alter, "alter", false, "change the configuration with --add-config and --delete-config")
+	p.BoolVar(&f.all, "all", false, "with --describe: also show defaults and static broker values")
 	p.StringArrayVar(&f.set, "add-config", nil, "KEY=VALUE,KEY=[VALUE,VALUE]")
 	p.StringSliceVar(&f.unset, "delete-config", nil, "KEY,KEY")
 	p.Var(funcValue{f.addType, "TYPE"}, "entity-type", "topics, brokers, broker-loggers, groups, client-metrics, users, clients or ips")
-	p.Var(funcValue{func(name string) error { f.names = append(f.names, scriptEntity{name: name, named: true}); return nil }, "NAME"}, "entity-name", "its name; repeatable with --entity-type users and clients")
+	p.Var(funcValue{func(name string) error { f.names = append(f.names, scriptEntity{name: name, named: true}); return nil }, "NAME"}, "entity-name", "name of the entity; repeat it to combine a user and a client id")
 	useDefault := func(string) error { f.names = append(f.names, scriptEntity{all: true}); return nil }
-	p.VarPF(funcValue{useDefault, ""}, "entity-default", "", "in place of a name: all that have no value of their own").NoOptDefVal = "true"
+	p.VarPF(funcValue{useDefault, ""}, "entity-default", "", "select the default for the entity type, instead of a named entity").NoOptDefVal = "true"
 	p.Bool("force", false, "")
 	_ = p.MarkHidden("force") // ignored, because the command never prompts for confirmation
 	for i, typ := range entityTypes {
 		p.Var(funcValue{func(name string) error {
 			f.types, f.names = append(f.types, i), append(f.names, scriptEntity{name: name, named: true})
 			return nil
-		}, "NAME"}, typ.flag, "as --entity-type "+typ.name+" --entity-name")
+		}, "NAME"}, typ.flag, "short for --entity-type "+typ.name+" --entity-name")
 		if typ.kind == 0 || typ.kind == kmsg.ConfigResourceTypeBroker {
 			p.VarPF(funcValue{func(string) error {
 				f.types = append(f.types, i)
 				return useDefault("")
-			}, ""}, typ.flag+"-defaults", "", "as --entity-type "+typ.name+" --entity-default").NoOptDefVal = "true"
+			}, ""}, typ.flag+"-defaults", "", "short for --entity-type "+typ.name+" --entity-default").NoOptDefVal = "true"
 		}
 	}
 	return cmd
@@ -124,13 +124,13 @@ func (f *scriptFlags) addType(name string) error {
 // entities validates the flags and returns the selected entities: a single one, or a user and a client id.
 func (f *scriptFlags) entities() ([]scriptEntity, error) {
 	if f.alter == f.describe {
-		return nil, errors.New("want one of --describe and --alter")
+		return nil, errors.New("specify either --describe or --alter")
 	}
 	if len(f.types) == 0 && len(f.names) > 0 {
 		f.types = []int{0}
 	}
 	if len(f.types) == 0 || len(f.names) > len(f.types) {
-		return nil, errors.New("want --entity-type, and one --entity-name or --entity-default for each")
+		return nil, errors.New("specify --entity-type, with at most one --entity-name or --entity-default per type")
 	}
 	out := make([]scriptEntity, len(f.types))
 	for i, typ := range f.types {
@@ -138,7 +138,7 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 			out[i] = f.names[i]
 		}
 		if out[i].typeIndex = typ; out[i].named && out[i].name == "" {
-			return nil, errors.New("a name is empty: is a variable not set?")
+			return nil, errors.New("an entity name is empty; check for an unset shell variable")
 		}
 	}
 	if len(out) == 2 && entityTypes[out[0].typeIndex].quota == quotaClientID { // put the user first
@@ -147,16 +147,16 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 	first := entityTypes[out[0].typeIndex]
 	switch {
 	case len(out) > 2, len(out) == 2 && (first.quota != quotaUser || entityTypes[out[1].typeIndex].quota != quotaClientID):
-		return nil, errors.New("of several types only users and clients go together")
+		return nil, errors.New("only the entity types users and clients can be combined")
 	case out[0].all && first.quota == "" && first.kind != kmsg.ConfigResourceTypeBroker:
-		return nil, fmt.Errorf("%s have no --entity-default", first.name)
+		return nil, fmt.Errorf("%s do not support --entity-default", first.name)
 	case f.alter && len(f.set)+len(f.unset) == 0:
-		return nil, errors.New("--alter wants --add-config or --delete-config")
+		return nil, errors.New("--alter requires --add-config or --delete-config")
 	case f.describe && len(f.set)+len(f.unset) > 0:
-		return nil, errors.New("--add-config and --delete-config go with --alter")
+		return nil, errors.New("--add-config and --delete-config require --alter")
 	case f.alter && slices.ContainsFunc(out, func(e scriptEntity) bool { return !e.named && !e.all }),
 		!out[0].named && first.kind == kmsg.ConfigResourceTypeBrokerLogger:
-		return nil, fmt.Errorf("--entity-type %s wants --entity-name", first.name)
+		return nil, fmt.Errorf("--entity-type %s requires --entity-name", first.name)
 	}
 	return out, nil
 }
@@ -198,7 +198,7 @@ func (f *scriptFlags) runAlter(cmd *cobra.Command, entities []scriptEntity) erro
 	entity, _ := quotaEntity(entities)
 	if f.changesPasswords(set) {
 		if len(entity) != 1 || entity[0].Type != quotaUser || entity[0].Name == nil {
-			return usageError{errors.New("a password is that of one user: want --entity-type users --entity-name NAME alone")}
+			return usageError{errors.New("a password belongs to a single user: specify only --entity-type users --entity-name NAME")}
 		}
 		return f.alterPasswords(cmd, *entity[0].Name, set)
 	}

@@ -54,38 +54,38 @@ func TestQuotas(t *testing.T) {
 		{"quota delete --client-id mailer producer_byte_rate", exitOK, "producer_byte_rate\n"},
 		{"quota delete --client-id mailer", exitOK, "request_percentage\n"},
 		{"quota delete --client-id mailer", exitFailed, "client id mailer has no quotas"},
-		{script + "clients --entity-default --entity-type users --entity-name=-bob --add-config request_percentage=1,producer_byte_rate=2", exitOK, "user -bob, default of client ids\n"},
+		{script + "clients --entity-default --entity-type users --entity-name=-bob --add-config request_percentage=1,producer_byte_rate=2", exitOK, "user -bob, default for client ids\n"},
 		{"quota list --user=-bob", exitOK, "-bob  <default>  -   request_percentage  1\n"},
 		{script + "users --entity-name=-bob --entity-type clients --entity-default --delete-config request_percentage,producer_byte_rate", exitOK, "-bob"},
 		{script + "ips --entity-name 10.0.0.7 --add-config connection_creation_rate=1", exitOK, "ip 10.0.0.7\n"},
 		{"kafka-configs.sh --describe --entity-type ips --entity-name 10.0.0.7", exitOK, "Quota configs for ip '10.0.0.7' are connection_creation_rate=1.0\n"},
 		{script + "ips --entity-name 10.0.0.7 --delete-config connection_creation_rate", exitOK, "ip 10.0.0.7\n"},
-		{script + "ips --entity-name 10.0.0.7 --delete-config connection_creation_rate", exitFailed, "it has: none"},
+		{script + "ips --entity-name 10.0.0.7 --delete-config connection_creation_rate", exitFailed, "current quotas: none"},
 	})
 }
 
 // TestQuotaUsage checks that invalid command lines are usage errors.
 func TestQuotaUsage(t *testing.T) {
 	runSteps(t, cluster(t), []step{
-		{"quota set producer_byte_rate=1", exitUsage, "say for whom"},
+		{"quota set producer_byte_rate=1", exitUsage, "specify an entity"},
 		{"quota set --user alice", exitUsage, "at least one QUOTA=VALUE"},
 		{"quota set --user '' producer_byte_rate=1", exitUsage, "--user is empty"},
-		{"quota set --user alice --default user producer_byte_rate=1", exitUsage, "exclude each other"},
+		{"quota set --user alice --default user producer_byte_rate=1", exitUsage, "mutually exclusive"},
 		{"quota set --default usr producer_byte_rate=1", exitUsage, "did you mean user?"},
 		{"quota set --user alice producer_byte_rate=5MB", exitUsage, `"5MB" is not a number`},
-		{"quota set --user alice producer_byte_rate=0", exitUsage, "want more than 0"},
+		{"quota set --user alice producer_byte_rate=0", exitUsage, "must be above 0"},
 		{"quota set --user alice producer_byte_rate=NaN", exitUsage, "is not a number"},
-		{"quota set --user alice producer_byte_rate=1 producer_byte_rate=2", exitUsage, "there twice"},
-		{"kafka-configs.sh --describe", exitUsage, "want --entity-type"},
-		{"kafka-configs.sh --entity-type topics --entity-name orders", exitUsage, "want one of --describe and --alter"},
-		{"kafka-configs.sh --describe --entity-type topic --entity-default", exitUsage, "topics have no --entity-default"},
-		{"kafka-configs.sh --alter --entity-type brokers --add-config a=b", exitUsage, "wants --entity-name"},
-		{"kafka-configs.sh --describe --entity-type broker-loggers", exitUsage, "wants --entity-name"},
-		{"kafka-configs.sh --describe --entity-type brokers --entity-name x", exitUsage, "not the id of a broker"},
+		{"quota set --user alice producer_byte_rate=1 producer_byte_rate=2", exitUsage, "specified twice"},
+		{"kafka-configs.sh --describe", exitUsage, "specify --entity-type"},
+		{"kafka-configs.sh --entity-type topics --entity-name orders", exitUsage, "specify either --describe or --alter"},
+		{"kafka-configs.sh --describe --entity-type topic --entity-default", exitUsage, "topics do not support --entity-default"},
+		{"kafka-configs.sh --alter --entity-type brokers --add-config a=b", exitUsage, "requires --entity-name"},
+		{"kafka-configs.sh --describe --entity-type broker-loggers", exitUsage, "requires --entity-name"},
+		{"kafka-configs.sh --describe --entity-type brokers --entity-name x", exitUsage, "not a broker id"},
 		{"kafka-configs.sh --describe --entity-type tpics", exitUsage, "did you mean topics?"},
-		{"kafka-configs.sh --describe --entity-type users --entity-type ips", exitUsage, "only users and clients go together"},
-		{"kafka-configs.sh --zookeeper x:2181 --describe --entity-type users", exitUsage, "brokers are asked, not ZooKeeper"},
-		{"broker describe --loggers", exitUsage, "wants the id of a broker"},
+		{"kafka-configs.sh --describe --entity-type users --entity-type ips", exitUsage, "users and clients can be combined"},
+		{"kafka-configs.sh --zookeeper x:2181 --describe --entity-type users", exitUsage, "connects to brokers, not ZooKeeper"},
+		{"broker describe --loggers", exitUsage, "requires a broker id"},
 		{"broker alter 1", exitUsage, "nothing to change"},
 	})
 }
@@ -93,8 +93,8 @@ func TestQuotaUsage(t *testing.T) {
 // TestQuotasOfOtherClusters checks the errors from clusters that do not support the quota API or a quota key.
 func TestQuotasOfOtherClusters(t *testing.T) {
 	runSteps(t, cluster(t, kfake.MaxVersions(kversion.V2_5_0())), []step{
-		{"quota list", exitFailed, "in ZooKeeper alone: Apache Kafka tells and changes them over its protocol from 2.6 on"},
-		{"quota set --user alice producer_byte_rate=1", exitFailed, "in ZooKeeper alone"},
+		{"quota list", exitFailed, "managing quotas needs Kafka 2.6 or later"},
+		{"quota set --user alice producer_byte_rate=1", exitFailed, "kafka-configs.sh --zookeeper"},
 	})
 	w := startSecuredBroker(t)
 	for line, want := range map[string]string{
@@ -128,13 +128,13 @@ func TestBrokerConfigs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := cluster(t, kfake.MaxVersions(versions))
 			runSteps(t, c, []step{
-				{"broker describe 0", exitOK, "nothing was set for broker 0\n"},
+				{"broker describe 0", exitOK, "no dynamic configuration is set for broker 0\n"},
 				{"broker alter 0 --set log.retention.ms=1000", exitOK, " for broker 0.\n"},
 				{"broker alter 0 --set message.max.bytes=2000000", exitOK, " for broker 0.\n"},
 				{"broker describe 0", exitOK, "log.retention.ms=1000  (DYNAMIC_BROKER_CONFIG)\nmessage.max.bytes=2000000  (DYNAMIC"},
 				{"broker alter 0 --unset log.retention.ms", exitOK, " for broker 0.\n"},
-				{"broker alter 0 --unset log.retention.ms", exitFailed, "log.retention.ms is not set there"},
-				{"broker alter 0 --unset log.retention.ms=1000", exitFailed, "takes its key alone: log.retention.ms"},
+				{"broker alter 0 --unset log.retention.ms", exitFailed, "log.retention.ms is not set, so"},
+				{"broker alter 0 --unset log.retention.ms=1000", exitFailed, "specify only its key: log.retention.ms"},
 				{"broker alter 0 --unset mesage.max.bytes", exitFailed, "(did you mean message.max.bytes?)"},
 				{"broker describe 0 -o json", exitOK, `"value": "2000000"`},
 				{"broker describe 7", exitFailed, "broker 7: the cluster has no such broker, or it is down\n"},

@@ -22,9 +22,9 @@ type connectionFlags struct {
 
 func (f *connectionFlags) add(p *pflag.FlagSet) {
 	f.given = p.Changed
-	p.StringVarP(&f.bootstrap, "bootstrap", "b", "", "broker to ask first, HOST:PORT, several separated by commas; also --bootstrap-server (default "+defaultBootstrap+")")
-	p.StringVar(&f.config, "config", "", "file that says how to connect: a Java client.properties, or an rpk.yaml (rpk.yaml#NAME chooses a profile)")
-	p.StringArrayVarP(&f.x, "x", "X", nil, "a setting of the connection, KEY=VALUE: brokers, user, pass, sasl.mechanism, tls.enabled, tls.ca and the like, or any key of a client.properties; repeatable")
+	p.StringVarP(&f.bootstrap, "bootstrap", "b", "", "bootstrap brokers as HOST:PORT, separated by commas; also --bootstrap-server (default "+defaultBootstrap+")")
+	p.StringVar(&f.config, "config", "", "file with connection settings: a Java client.properties, or an rpk.yaml (rpk.yaml#NAME selects a profile)")
+	p.StringArrayVarP(&f.x, "x", "X", nil, "connection setting as KEY=VALUE, such as brokers, user, pass, sasl.mechanism, tls.enabled, tls.ca, or any client.properties key; repeatable")
 }
 
 // settings merges the environment, --config, -X and --bootstrap, in increasing order of precedence. All its errors are
@@ -33,7 +33,7 @@ func (f *connectionFlags) settings(environ []string) (*connection.Settings, erro
 	for _, flag := range [][2]string{{"bootstrap", f.bootstrap}, {"config", f.config}} {
 		// Falling back to the default could connect to the wrong cluster.
 		if f.given(flag[0]) && strings.Trim(flag[1], " ,") == "" {
-			return nil, fmt.Errorf("--%s is empty: is a variable not set?", flag[0])
+			return nil, fmt.Errorf("--%s is empty; check for an unset shell variable", flag[0])
 		}
 	}
 	s := &connection.Settings{}
@@ -56,7 +56,7 @@ func (f *connectionFlags) settings(environ []string) (*connection.Settings, erro
 	switch {
 	case len(s.Brokers) > 0:
 	case f.config != "":
-		return nil, errors.New("--config: " + f.config + " names no broker: give its key bootstrap.servers, or --bootstrap HOST:PORT")
+		return nil, errors.New("--config: " + f.config + " specifies no broker: set bootstrap.servers in it, or pass --bootstrap HOST:PORT")
 	default:
 		if err := s.BootstrapDefault(defaultBootstrap); err != nil {
 			return nil, err
@@ -81,6 +81,6 @@ func (f *connectionFlags) note(w io.Writer, s *connection.Settings) {
 		if n := len(keys) - ignoredMax; n > 0 {
 			keys, more = keys[:ignoredMax], fmt.Sprintf(" and %d more", n)
 		}
-		fmt.Fprintf(w, "ottla: not needed to connect, from %s: %s%s\n", unused.from, strings.Join(keys, ", "), more)
+		fmt.Fprintf(w, "ottla: ignoring settings from %s that are not needed to connect: %s%s\n", unused.from, strings.Join(keys, ", "), more)
 	}
 }

@@ -71,8 +71,8 @@ key.serializer=x
 	}
 	environ := []string{"KAFKA_TLS_ENABLE=true", "KAFKA_CFG_SECURITY_PROTOCOL=PLAINTEXT"}
 	if code, _, errs := client(environ, "", "topic", "list", "--config", config); code != exitOK ||
-		!strings.Contains(errs, "not needed to connect, from "+config+": key.serializer\n") ||
-		!strings.Contains(errs, "not needed to connect, from the environment: KAFKA_TLS_ENABLE (did you mean KAFKA_TLS_ENABLED?)\n") {
+		!strings.Contains(errs, "ignoring settings from "+config+" that are not needed to connect: key.serializer\n") ||
+		!strings.Contains(errs, "ignoring settings from the environment that are not needed to connect: KAFKA_TLS_ENABLE (did you mean KAFKA_TLS_ENABLED?)\n") {
 		t.Errorf("no note: exit code %d, %s", code, errs)
 	}
 	if code, _, errs := client(nil, "", "topic", "list", "-b", c.ListenAddrs()[0], "--timeout", "1s"); code == exitOK || !strings.Contains(errs, "--config FILE") {
@@ -108,7 +108,7 @@ func TestBootstrapPrecedence(t *testing.T) {
 			}
 		}
 		for want, args := range map[string][]string{
-			"names no broker":                 {"--config", silent},
+			"specifies no broker":             {"--config", silent},
 			"did you mean security.protocol?": {"--config", write(t, "client.properties", "security.protocl=SSL"), "-b", addr},
 			"--bootstrap is empty":            {"--bootstrap-server", ""},
 		} {
@@ -162,7 +162,7 @@ func TestWrongAdvertisedAddress(t *testing.T) {
 		{"storm", "-n", "20", "--quiet"}, {"investigate", "--quiet"},
 	} {
 		code, out, errs := client(nil, "a line\n", append(args, "-b", addr)...)
-		if code == exitOK || !strings.Contains(errs, addr+" answers, but the cluster advertises 127.0.0.1:1,") || !strings.Contains(errs, "advertised.listeners") {
+		if code == exitOK || !strings.Contains(errs, addr+" responds, but the cluster advertises 127.0.0.1:1,") || !strings.Contains(errs, "advertised.listeners") {
 			t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
 		}
 	}

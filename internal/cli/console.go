@@ -25,19 +25,22 @@ func newConsole(env *Env) *cobra.Command {
 	f, o, port := &clientFlags{env: env, output: outputText}, console.Options{}, uint16(0)
 	cmd := &cobra.Command{
 		Use: "console", Short: "Show any Kafka cluster in a browser: producers, topics, messages, groups and brokers", Args: noArgs,
-		Long: `Serves the console for a cluster on a port of this machine, and prints its address. Ctrl-C ends it.
+		Long: `Serves the web console for a cluster on a local port, and prints its URL. Press Ctrl-C to stop it.
 
-The pages have your rights on the cluster, so the address has a random token: whoever has it on this machine has these rights too.
-Nothing can be changed unless you give --allow-changes. An Ottla broker serves the same pages itself, at http://127.0.0.1:9464/.`,
+The console uses your permissions on the cluster, so the URL contains a random token. Any local user
+who knows the URL gets these permissions too.
+
+The console is read-only unless you pass --allow-changes. An Ottla broker also serves the console
+itself, at http://127.0.0.1:9464/.`,
 		Example: "  ottla console -b kafka.example.com:9092\n  ottla console --config client.properties --allow-changes",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.serveConsole(cmd, o, port) },
 	}
 	p := cmd.Flags()
 	f.connectionFlags.add(p)
-	p.BoolVar(&o.Writable, "allow-changes", false, "allow to create, change and delete topics, send records and reset offsets")
-	p.StringVar(&o.SchemaRegistry, "schema-registry", "", "`address` of a schema registry, to show Avro: http://[USER:PASSWORD@]HOST:PORT")
-	p.Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0: one that is free")
-	p.DurationVar(&f.timeout, "timeout", 15*time.Second, "how long the start waits for the cluster")
+	p.BoolVar(&o.Writable, "allow-changes", false, "allow creating, changing and deleting topics, producing records and resetting offsets")
+	p.StringVar(&o.SchemaRegistry, "schema-registry", "", "`address` of a schema registry, to decode Avro: http://[USER:PASSWORD@]HOST:PORT")
+	p.Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0 picks a free port")
+	p.DurationVar(&f.timeout, "timeout", 15*time.Second, "how long to wait for the cluster at startup")
 	return cmd
 }
 
@@ -60,7 +63,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 	}
 	bound, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
 	if err != nil {
-		return fmt.Errorf("%w (another one: --port)", err)
+		return fmt.Errorf("%w (choose another port with --port)", err)
 	}
 	// The token is in the path because browsers would also send a cookie to every other port on this host.
 	o.Root, o.Bootstrap, o.ClientConfig, o.Tool = "/"+rand.Text(), settings.Brokers, f.config, "ottla "+version()
@@ -79,7 +82,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 		mode = "changes are allowed"
 	}
 	printLine(cmd.OutOrStdout(), "http://%s%s/", bound.Addr(), o.Root)
-	printLine(cmd.ErrOrStderr(), "Open this address in a browser. It shows %s; %s. Ctrl-C ends it.", strings.Join(settings.Brokers, ","), mode)
+	printLine(cmd.ErrOrStderr(), "Open this address in a browser. Connected to %s; %s. Press Ctrl-C to stop.", strings.Join(settings.Brokers, ","), mode)
 	if err := server.Serve(bound); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
@@ -90,7 +93,7 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 func withToken(root string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.URL.Path[:min(len(r.URL.Path), len(root))]), []byte(root)) != 1 {
-			http.Error(w, "Open the whole address that ottla console has printed. Each start makes a new one.", http.StatusForbidden)
+			http.Error(w, "Open the whole address that ottla console printed. It changes each time the console starts.", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -25,8 +25,9 @@ func newConsoleConsumer(env *Env) *cobra.Command {
 	f, s := &consumeFlags{script: true}, &consumerScript{}
 	cmd := f.command(env)
 	cmd.Use, cmd.Hidden = "console-consumer TOPIC", true
-	cmd.Long = `Print records as kafka-console-consumer.sh does: start at the end of the topic unless --from-beginning or --offset is
-given, and wait for more until --max-messages or --timeout-ms is reached.`
+	cmd.Long = `Print records as kafka-console-consumer.sh does: start at the end of the topic unless
+--from-beginning or --offset is given, and wait for more until --max-messages or --timeout-ms is
+reached.`
 	cmd.Example = "  ottla kafka-console-consumer.sh --topic greetings --from-beginning --timeout-ms 5000"
 	p := cmd.Flags()
 	p.BoolVar(&s.fromBeginning, "from-beginning", false, "start at the first record")
@@ -56,7 +57,7 @@ func (s *consumerScript) apply(f *consumeFlags) error {
 	case hasOffset && len(f.partitions) == 0:
 		return errors.New("--offset needs --partition")
 	case hasOffset && s.fromBeginning:
-		return errors.New("--offset and --from-beginning: give only one")
+		return errors.New("specify only one of --offset and --from-beginning")
 	case !scriptOffset.MatchString(s.offset):
 		return fmt.Errorf("--offset %q: allowed: earliest, latest, 0 and above", s.offset)
 	case f.given("from"):
@@ -68,7 +69,7 @@ func (s *consumerScript) apply(f *consumeFlags) error {
 	if f.fromBeginning = s.fromBeginning; !f.given("count") {
 		f.count = max(s.maxMessages, 0)
 	}
-	return f.rejectInFile("give it with --consumer-property if it is supported there",
+	return f.rejectInFile("pass it with --consumer-property, if that flag supports it",
 		"group.id", "auto.offset.reset", "isolation.level", "enable.auto.commit", "interceptor.classes")
 }
 
@@ -80,11 +81,11 @@ func (f *consumeFlags) applyClientProperties() error {
 	case err != nil:
 		return err
 	case f.script && f.group != "" && f.group != group:
-		return fmt.Errorf("--group %s and group.id=%s: give only one", typed(f.group), typed(group))
+		return fmt.Errorf("specify only one of --group %s and group.id=%s", typed(f.group), typed(group))
 	case reset != "" && reset != "earliest" && reset != "latest":
 		return fmt.Errorf("auto.offset.reset=%s: allowed: earliest, latest", typed(reset))
 	case reset == "latest" && f.fromBeginning:
-		return errors.New("--from-beginning and auto.offset.reset=latest: give only one")
+		return errors.New("specify only one of --from-beginning and auto.offset.reset=latest")
 	case reset != "" && !f.given("from") && (!f.script || len(f.partitions) == 0):
 		// Given a partition, Kafka's script seeks explicitly and ignores auto.offset.reset.
 		f.from = reset
@@ -125,7 +126,7 @@ func (f *clientFlags) rejectInFile(advice string, keys ...string) error {
 	}
 	for _, key := range keys {
 		if slices.Contains(settings.Ignored, key) {
-			return fmt.Errorf("%s sets %s, but only settings of the connection are read from it: %s", f.config, key, advice)
+			return fmt.Errorf("%s sets %s, but only connection settings are read from this file: %s", f.config, key, advice)
 		}
 	}
 	return nil
@@ -145,7 +146,7 @@ func setProperties(properties []string, targets map[string]any) error {
 				return fmt.Errorf("property %q: want true or false", property)
 			}
 		default:
-			return fmt.Errorf("property %q is not supported; these are: %s", key, strings.Join(slices.Sorted(maps.Keys(targets)), ", "))
+			return fmt.Errorf("property %q is not supported; supported properties: %s", key, strings.Join(slices.Sorted(maps.Keys(targets)), ", "))
 		}
 	}
 	return nil

@@ -53,11 +53,14 @@ func (f *consumeFlags) command(env *Env) *cobra.Command {
 		Use: "consume TOPIC", Short: "Print records", Args: wantArgs(1, 1, "one topic name"),
 		Long: `Print the records of a topic.
 
-Without --group it prints what is there when it starts, and ends; with --follow it waits for more. It commits no offsets.
-With --group it joins the consumer group, prints the records that the group has not read yet, commits their offsets, and waits for more.
+Without --group, it prints the existing records and exits; with --follow, it waits for more. It
+commits no offsets.
 
-Records of transactions that are open or were aborted are printed, too, unless --isolation-level is read_committed.
-"ottla produce --input json" restores the records that -o json prints.`,
+With --group, it joins the consumer group, prints the records that the group has not read yet,
+commits their offsets, and waits for more.
+
+Records of open and aborted transactions are printed too, unless --isolation-level is
+read_committed. "ottla produce --input json" restores the records that -o json prints.`,
 		Example:           "  ottla consume greetings --from start -n 10 -o json\n  ottla consume greetings --group readers",
 		ValidArgsFunction: f.completeOneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -69,14 +72,14 @@ Records of transactions that are open or were aborted are printed, too, unless -
 	}
 	f.add(cmd, env)
 	f.given = cmd.Flags().Changed // also for the flags below, which are not persistent
-	cmd.Flags().StringVar(&f.from, "from", "start", "start, end, an offset, -N for the last N records of each partition, or a date or time: 2026-01-31, 2026-01-31T12:00:00Z (UTC without a zone), @ and seconds or milliseconds since 1970")
+	cmd.Flags().StringVar(&f.from, "from", "start", "where to start: start, end, an offset, -N for the last N records of each partition, a time such as 2026-01-31 or 2026-01-31T12:00:00Z (default zone UTC), or @N for Unix seconds or milliseconds")
 	cmd.Flags().StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group; --from then applies only to partitions without a committed offset")
 	cmd.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "partitions to read; default: all")
 	cmd.Flags().Int64VarP(&f.count, "count", "n", 0, "stop after this number of records; 0: no limit")
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "wait for more records at the end")
-	cmd.Flags().BoolVar(&f.timestamps, "timestamps", false, "print the time of each record before it, in milliseconds since 1970: CreateTime:1767225600000 and a tab")
-	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "print the key and this before each value; \\t is a tab")
-	cmd.Flags().StringVar(&f.nullText, "null-text", "", "print this for a null key or value")
+	cmd.Flags().BoolVar(&f.timestamps, "timestamps", false, "prefix each record with its timestamp in Unix milliseconds (CreateTime:1767225600000) and a tab")
+	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "print the key and this separator before each value; \\t is a tab")
+	cmd.Flags().StringVar(&f.nullText, "null-text", "", "text to print for a null key or value")
 	cmd.Flags().StringVar(&f.isolation, "isolation-level", readUncommitted, "read_committed omits aborted records, and stops at the first open transaction")
 	cmd.Flags().DurationVar(&f.idle, "idle-timeout", 0, "with --follow or --group: stop when no record has arrived for this long")
 	cmd.Flags().StringArrayVar(&f.properties, "property", nil, "a property of Kafka's formatter, KEY=VALUE; repeatable")
@@ -306,16 +309,16 @@ func (c *consumption) firstOffset(partition int32, start, end int64, times kadm.
 	case 't':
 		at, found := times.Lookup(c.topic, partition)
 		if !found || at.Err != nil {
-			return 0, fmt.Errorf("topic %s partition %d: the broker does not say what it has at that time: %w", c.topic, partition, at.Err)
+			return 0, fmt.Errorf("topic %s partition %d: failed to look up the offset for that time: %w", c.topic, partition, at.Err)
 		}
 		return at.Offset, nil
 	case 'o':
 		if c.from.number < start || c.from.number > end {
 			asTime := ""
 			if unix.MatchString(c.flags.from) {
-				asTime = " (for the time: --from @" + c.flags.from + ")"
+				asTime = " (for a timestamp, use --from @" + c.flags.from + ")"
 			}
-			return 0, fmt.Errorf("topic %s partition %d does not have offset %d: it has %d to %d%s", c.topic, partition, c.from.number, start, end, asTime)
+			return 0, fmt.Errorf("topic %s partition %d: offset %d is outside the range %d to %d%s", c.topic, partition, c.from.number, start, end, asTime)
 		}
 		return c.from.number, nil
 	}
@@ -331,7 +334,7 @@ func (c *consumption) poll(ctx context.Context, client *kgo.Client) error {
 		}
 		for _, e := range fetches.Errors() {
 			if errors.Is(e.Err, kerr.OffsetOutOfRange) {
-				return fmt.Errorf("topic %s partition %d: what was to be read has been removed meanwhile (`ottla topic describe %s` shows start and end)", c.topic, e.Partition, c.topic)
+				return fmt.Errorf("topic %s partition %d: the records were deleted before they could be read (`ottla topic describe %s` shows the offset range)", c.topic, e.Partition, c.topic)
 			}
 			return brokerError("topic "+typed(c.topic), e.Err, "")
 		}

@@ -21,11 +21,11 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	reset := kgo.NewOffset().AtStart()
 	switch {
 	case len(f.partitions) > 0:
-		return usageError{errors.New("--partition and --group: the group decides who reads which partition")}
+		return usageError{errors.New("--partition cannot be used with --group, because the group assigns the partitions")}
 	case from.kind == 'e':
 		reset = kgo.NewOffset().AtEnd()
 	case from.kind != 's':
-		return usageError{fmt.Errorf("--from %q with --group: allowed: start, end, for partitions that the group has not read yet (`ottla group reset-offsets` moves a group)", f.from)}
+		return usageError{fmt.Errorf("--from %q cannot be used with --group: use start or end, which apply to partitions without a committed offset (`ottla group reset-offsets` changes committed offsets)", f.from)}
 	}
 	// A group waits for a topic that does not exist, in case it comes; whoever types a name wants to hear of it.
 	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
@@ -138,7 +138,7 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 		err := client.CommitRecords(commit, printed...)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("group %s: what was printed last may be read again: %w", typed(c.flags.group), err)
+			return fmt.Errorf("group %s: failed to commit offsets, so the last printed records may be read again: %w", typed(c.flags.group), err)
 		}
 		if done {
 			return nil

@@ -25,7 +25,7 @@ type dialTracker struct {
 	advertised map[string]error // last dial error per advertised address; nil if it was ever reached
 }
 
-var errNoResponse = errors.New("no answer")
+var errNoResponse = errors.New("no response")
 
 func (r *dialTracker) watch(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -78,7 +78,7 @@ func (r *dialTracker) explain(err error) error {
 		return nil
 	}
 	slices.Sort(failed)
-	return fmt.Errorf("%s answers, but the cluster advertises %s, which cannot be reached from here: %w\n"+
-		"If the broker runs, set its advertised.listeners to an address that clients can reach",
+	return fmt.Errorf("%s responds, but the cluster advertises %s, which cannot be reached from here: %w\n"+
+		"If the broker is running, set its advertised.listeners to an address that clients can reach",
 		r.lastSeed, strings.Join(failed[:min(len(failed), 5)], ", "), r.advertised[failed[0]])
 }

@@ -23,7 +23,7 @@ While the broker runs, its newest records may be missing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			running, err := inspect.Dump(env.FS, args[0], cmd.OutOrStdout())
 			if running {
-				fmt.Fprintln(cmd.ErrOrStderr(), "the broker is running: the newest records may be missing, and the end may look damaged")
+				fmt.Fprintln(cmd.ErrOrStderr(), "the broker is running: the newest records may be missing, and the end of the file may appear corrupt")
 			}
 			return err
 		},

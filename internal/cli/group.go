@@ -55,9 +55,9 @@ func groupError(name string, err error) error {
 	name = typed(name)
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
-		return fmt.Errorf("group %s: no such group (`ottla group list` shows what there is)", name)
+		return fmt.Errorf("group %s: no such group (see `ottla group list`)", name)
 	case errors.Is(err, kerr.NonEmptyGroup):
-		return fmt.Errorf("group %s: it has members; stop them first", name)
+		return fmt.Errorf("group %s has active members; stop them first", name)
 	}
 	return brokerError("group "+name, err, "")
 }
@@ -65,7 +65,7 @@ func groupError(name string, err error) error {
 // describeError returns why a group could not be described, or nil.
 func describeError(d *query.GroupDetail) error {
 	if errors.Is(d.Err, query.ErrGroupType) {
-		return fmt.Errorf("group %s: it is a %s group (%s); %w", typed(d.Name), d.Type, d.State, d.Err)
+		return fmt.Errorf("group %s is a %s group (%s); %w", typed(d.Name), d.Type, d.State, d.Err)
 	}
 	return groupError(d.Name, d.Err)
 }

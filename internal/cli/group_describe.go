@@ -45,7 +45,7 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 			case !all && len(names) == 0:
 				return wantArgs(1, -1, "at least one group")(cmd, names)
 			case all && len(names) > 0:
-				return usageError{errors.New("--all-groups and names of groups exclude each other")}
+				return usageError{errors.New("--all-groups and group names are mutually exclusive")}
 			case all && f.env.script.name == scriptGroups:
 				names, err = f.groupNames(cmd.Context(), query.Group.OfConsumers)
 			case all:
@@ -57,7 +57,7 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 			return describeAll(f, cmd, names, f.query, describeGroups)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all-groups", false, "all groups of consumers")
+	cmd.Flags().BoolVar(&all, "all-groups", false, "describe all consumer groups")
 	return cmd
 }
 
@@ -139,12 +139,12 @@ func (d *groupDescription) printTotal(w io.Writer) {
 	case d.LagUnknown == 0:
 		printLine(w, "total lag %d", *d.TotalLag)
 	case d.TotalLag == nil:
-		printLine(w, "total lag unknown: it is missing for %s", quantity(d.LagUnknown, "partition"))
+		printLine(w, "total lag unknown: the lag of %s is unavailable", quantity(d.LagUnknown, "partition"))
 	default:
-		printLine(w, "total lag at least %d: it is missing for %s", *d.TotalLag, quantity(d.LagUnknown, "partition"))
+		printLine(w, "total lag at least %d: the lag of %s is unavailable", *d.TotalLag, quantity(d.LagUnknown, "partition"))
 	}
 	if n := query.Unread(d.Positions); n > 0 {
-		printLine(w, "no committed offset on %s with records: the lag counts all records there", quantity(n, "partition"))
+		printLine(w, "no committed offset on %s with records: all these records count as lag", quantity(n, "partition"))
 	}
 }
 

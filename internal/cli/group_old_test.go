@@ -85,7 +85,7 @@ func TestGroupsThatAreNotConsumers(t *testing.T) {
 			{"group", "describe", "my-" + typ},
 			{"group", "reset-offsets", "my-" + typ, "--topic", "orders", "--to-earliest", "--execute"},
 		} {
-			if code, out := ottla(t, c, args...); code != 1 || !strings.Contains(out, "group my-"+typ+": it is a "+typ+" group (Stable)") {
+			if code, out := ottla(t, c, args...); code != 1 || !strings.Contains(out, "group my-"+typ+" is a "+typ+" group (Stable)") {
 				t.Errorf("%v: exit code %d: %s", args, code, out)
 			}
 		}

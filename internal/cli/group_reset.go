@@ -41,10 +41,11 @@ func newGroupReset(f *clientFlags) *cobra.Command {
 		Use: "reset-offsets GROUP...", Short: "Move the committed offsets of a group that has no members",
 		Long: `Move the committed offsets of a group that has no members.
 
-Without --execute it only shows the new offsets. If a partition has no record at an offset, the nearest offset that it has is used.
+Without --execute, it only shows the new offsets. An offset that is out of range is replaced by the
+nearest valid one.
 
---export and --from-file use the CSV lines of kafka-consumer-groups.sh: TOPIC,PARTITION,OFFSET for one group, and
-GROUP,TOPIC,PARTITION,OFFSET for several.`,
+--export and --from-file use the CSV format of kafka-consumer-groups.sh: TOPIC,PARTITION,OFFSET for
+one group, and GROUP,TOPIC,PARTITION,OFFSET for several.`,
 		Example: `  ottla group reset-offsets billing --topic orders --to-earliest
   ottla group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute
   ottla group reset-offsets billing --all-topics --to-datetime 2026-01-31T12:00:00Z --execute
@@ -65,18 +66,18 @@ GROUP,TOPIC,PARTITION,OFFSET for several.`,
 	p := cmd.Flags()
 	p.StringArrayVar(&r.topics, "topic", nil, "topic to reset, NAME or NAME:PARTITION,...; repeatable")
 	p.BoolVar(&r.allTopics, "all-topics", false, "reset all partitions that have a committed offset")
-	p.BoolVar(&r.allGroups, "all-groups", false, "reset all groups of consumers")
+	p.BoolVar(&r.allGroups, "all-groups", false, "reset all consumer groups")
 	p.BoolVar(&r.execute, "execute", false, "commit the new offsets")
 	p.BoolVar(&r.dryRun, "dry-run", false, "only show the new offsets (the default)")
 	p.BoolVar(&r.export, "export", false, "print the new offsets as CSV, for --from-file")
-	p.Bool("to-earliest", false, "to the first offset there is")
-	p.Bool("to-latest", false, "to the end: only what is written from now on")
-	p.Bool("to-current", false, "to the committed offset, or to the end if there is none")
-	p.Int64Var(&r.reset.Number, "to-offset", 0, "to this offset")
-	p.Int64Var(&r.reset.Number, "shift-by", 0, "by this many records, back if negative")
-	p.StringVar(&r.datetime, "to-datetime", "", "to the first record at or after a date or time: 2026-01-31, 2026-01-31T12:00:00Z; UTC without a zone")
-	p.StringVar(&r.duration, "by-duration", "", "to the first record of the last 90m, 36h, 7d, or as Kafka writes it: P1DT12H")
-	p.StringVar(&r.file, "from-file", "", "to the offsets in a CSV file, which also selects the partitions; - is standard input")
+	p.Bool("to-earliest", false, "reset to the earliest available offset")
+	p.Bool("to-latest", false, "reset to the end, skipping all existing records")
+	p.Bool("to-current", false, "keep the committed offset, or reset to the end if there is none")
+	p.Int64Var(&r.reset.Number, "to-offset", 0, "reset to this offset")
+	p.Int64Var(&r.reset.Number, "shift-by", 0, "shift the offset by this amount; negative values move it back")
+	p.StringVar(&r.datetime, "to-datetime", "", "reset to the first record at or after a time, such as 2026-01-31 or 2026-01-31T12:00:00Z (default zone UTC)")
+	p.StringVar(&r.duration, "by-duration", "", "reset to this long ago, such as 90m, 36h, 7d or P1DT12H")
+	p.StringVar(&r.file, "from-file", "", "reset to the offsets in a CSV file, which also selects the partitions; - is standard input")
 	return cmd
 }
 
@@ -90,15 +91,15 @@ func (r *resetFlags) check(p *pflag.FlagSet, groups []string, output string) (er
 	}
 	switch {
 	case len(given) != 1:
-		return errors.New("say where to, with one of --" + strings.Join(all, ", --"))
+		return errors.New("specify exactly one of --" + strings.Join(all, ", --"))
 	case r.allTopics == (len(r.topics) > 0) && r.reset.To != query.ToOffsets:
-		return errors.New("say what to reset: --topic NAME[:PARTITION,...] or --all-topics")
+		return errors.New("specify either --topic NAME[:PARTITION,...] or --all-topics")
 	case r.execute && r.dryRun:
-		return errors.New("--execute and --dry-run exclude each other")
+		return errors.New("--execute and --dry-run are mutually exclusive")
 	case r.allGroups && len(groups) > 0:
-		return errors.New("--all-groups and names of groups exclude each other")
+		return errors.New("--all-groups and group names are mutually exclusive")
 	case r.export && output == outputJSON:
-		return errors.New("--export and --output json exclude each other")
+		return errors.New("--export and --output json are mutually exclusive")
 	}
 	switch given[0] {
 	case "to-datetime":
@@ -207,13 +208,13 @@ func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name stri
 	case g.Err != nil && !isNew:
 		return nil, describeError(g)
 	case !isNew && g.State != "Empty":
-		return nil, fmt.Errorf("group %s: it is %s; offsets can only be reset while a group has no members", typed(name), g.State)
+		return nil, fmt.Errorf("group %s is in state %s; offsets can only be reset while a group has no members", typed(name), g.State)
 	case reset.To == query.ToOffsets && reset.Offsets == nil:
-		return nil, fmt.Errorf("group %s: %s has no offsets for it", typed(name), r.file)
+		return nil, fmt.Errorf("group %s: %s has no offsets for this group", typed(name), r.file)
 	}
 	moves, err := c.PlanReset(ctx, g.Positions, reset)
 	if errors.Is(err, query.ErrNoOffsets) {
-		return nil, fmt.Errorf("%w: name topics with --topic", err)
+		return nil, fmt.Errorf("%w: specify topics with --topic", err)
 	} else if err != nil {
 		return nil, namedError(err)
 	}
@@ -234,9 +235,9 @@ func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name stri
 	doc.Again, doc.Skipped = query.Totals(moves)
 	switch unread := query.Unread(g.Positions); {
 	case isNew && !r.execute:
-		printLine(f.env.Stderr, "group %s does not exist: --execute makes it (`ottla group list` shows what there is)", typed(name))
+		printLine(f.env.Stderr, "group %s does not exist: --execute creates it (see `ottla group list`)", typed(name))
 	case isNew && len(errs) < len(moves):
-		printLine(f.env.Stderr, "group %s did not exist: it is new, with these offsets", typed(name))
+		printLine(f.env.Stderr, "group %s did not exist, and was created with these offsets", typed(name))
 	case unread > 0 && r.allTopics && r.fromFile == nil:
 		f.warn(fmt.Sprintf("group %s: --all-topics omits %s with records but no committed offset; --topic includes them", typed(name), quantity(unread, "partition")))
 	}

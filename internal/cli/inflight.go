@@ -90,7 +90,7 @@ func (f *inflight) OnBrokerWrite(broker kgo.BrokerMetadata, key int16, _ int, _,
 func (f *inflight) OnBrokerRead(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
 	k := newRequestKey(broker, key)
 	if err != nil && f.lost != nil && slices.Contains(nonIdempotent, k.request) {
-		f.lost(fmt.Errorf("the connection ended while waiting for %s: %w\nIt may be done or not: look before you repeat it", &k, err))
+		f.lost(fmt.Errorf("the connection closed while waiting for %s: %w\nThe request may have taken effect; check before you retry", &k, err))
 	}
 	f.remove(k)
 }
@@ -115,7 +115,7 @@ func (k requestKey) String() string {
 	if k.request == "" {
 		return "a connection to " + broker
 	}
-	return fmt.Sprintf("an answer of %s to %s", broker, k.request)
+	return fmt.Sprintf("%s to respond to %s", broker, k.request)
 }
 
 // start monitors a client until stop is called. It periodically prints the oldest pending request, and calls lost if
@@ -135,7 +135,7 @@ func (f *inflight) start(ctx context.Context, lost func(error), out io.Writer, l
 			case <-time.After(pause):
 			}
 			if what, _ := f.longest(); what != "" {
-				printLine(out, "ottla: still waiting for %s; up to %s in all (--timeout)", what, shortSpan(limit))
+				printLine(out, "ottla: still waiting for %s; the total time limit is %s (--timeout)", what, shortSpan(limit))
 			}
 		}
 	}()

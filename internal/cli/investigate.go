@@ -22,13 +22,16 @@ import (
 // exitNoConnection is for a cluster of which no broker answered.
 const exitNoConnection = 4
 
-const investigateLong = `Find out whether applications leak producers on a Kafka cluster, which ones, since when, and when brokers run out of memory.
+const investigateLong = `Find out whether applications leak producers on a Kafka cluster, which ones, since when, and when
+the brokers will run out of memory.
 
-It changes nothing on the cluster, apart from asking it for a few producer ids, and limits the bytes and requests that it uses. --dry-run
-prints the requests and the permissions that they need. If a permission is missing, the report says what could not be seen.
+The scan changes nothing on the cluster, apart from requesting a few producer ids, and limits the
+bytes and requests that it uses. --dry-run prints the requests and the permissions that they need.
+If a permission is missing, the report lists the evidence that could not be collected.
 
-How to connect is read from these sources; later ones override earlier ones: environment variables (KAFKA_BOOTSTRAP_SERVERS,
-KAFKA_SASL_JAAS_CONFIG, RPK_BROKERS, RPK_USER and the like), --config (a Java client.properties or an rpk.yaml), -X KEY=VALUE, --bootstrap.
+Connection settings come from these sources, and later ones override earlier ones: environment
+variables (such as KAFKA_BOOTSTRAP_SERVERS, KAFKA_SASL_JAAS_CONFIG, RPK_BROKERS and RPK_USER),
+--config (a Java client.properties or an rpk.yaml), -X KEY=VALUE, --bootstrap.
 
 Exit codes:
   0   healthy
@@ -36,9 +39,10 @@ Exit codes:
   2   storm: a leak that takes or will take more than a quarter of the heap, or fills it within 7 days
   3   inconclusive
   4   cannot connect
-  64  wrong usage
+  64  usage error
+
 With --verify-fix: 0 fixed, 1 partly fixed, 2 not fixed, 3 cannot tell.
-With --fail-on storm the codes 1 and 3 become 0, with --fail-on armed 3 becomes 0.`
+With --fail-on storm, codes 1 and 3 become 0. With --fail-on armed, 3 becomes 0.`
 
 type investigateFlags struct {
 	connectionFlags
@@ -56,7 +60,7 @@ type investigateFlags struct {
 func newInvestigate(env *Env) *cobra.Command {
 	f := investigateFlags{}
 	cmd := &cobra.Command{
-		Use: "investigate", Short: "Find a producer leak on any Kafka cluster: which application, since when, how long the heap lasts", Long: investigateLong,
+		Use: "investigate", Short: "Find producer leaks on any Kafka cluster, and estimate when the heap will be full", Long: investigateLong,
 		Example: "  ottla investigate -b kafka1.example.com:9092 --heap 6g\n  ottla investigate --config client.properties --html report.html --record scan.json.gz\n" +
 			"  ottla investigate --replay scan.json.gz -o json\n  ottla investigate -b kafka1.example.com:9092 --verify-fix before.json.gz",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -86,9 +90,9 @@ func (f *investigateFlags) addScan(cmd *cobra.Command) {
 	f.addLimits(cmd)
 	p.StringSliceVar(&o.Only, "only", nil, "collect only this evidence; takes the same names as --skip")
 	p.BoolVar(&o.ShowIDs, "show-ids", false, "do not mask transactional ids and header values")
-	p.StringArrayVar(&o.LogFiles, "logs", nil, "a broker's request log or authorizer log, which names the application; repeatable")
-	p.BoolVar(&f.dryRun, "dry-run", false, "print the planned requests; requests only API versions and metadata")
-	p.StringVar(&f.record, "record", "", "save the scan to a file for --replay and --verify-fix; a name with .gz compresses it")
+	p.StringArrayVar(&o.LogFiles, "logs", nil, "a broker's request log or authorizer log, used to identify the application; repeatable")
+	p.BoolVar(&f.dryRun, "dry-run", false, "print the planned requests; fetches only API versions and metadata")
+	p.StringVar(&f.record, "record", "", "save the scan to a file for --replay and --verify-fix; compressed if the name ends in .gz")
 	p.StringVar(&f.replay, "replay", "", "evaluate a recorded scan instead of a cluster")
 	p.StringArrayVar(&f.verifyFix, "verify-fix", nil, "compare with this earlier scan, and report whether the fix works; repeatable")
 	_ = cmd.RegisterFlagCompletionFunc("only", sourceNames)
@@ -102,9 +106,9 @@ func (f *investigateFlags) addOutput(cmd *cobra.Command) {
 	p.Lookup("markdown").NoOptDefVal = "-"
 	f.addRemedies(cmd)
 	p.BoolVarP(&f.verbose, "verbose", "v", false, verboseHelp)
-	p.BoolVar(&f.noColor, "no-color", false, "no colours (also with NO_COLOR in the environment, and where output is no terminal)")
-	p.BoolVarP(&f.quiet, "quiet", "q", false, "no progress")
-	p.IntVar(&f.width, "width", 0, "columns of the terminal (default 100)")
+	p.BoolVar(&f.noColor, "no-color", false, "disable colours (implied if NO_COLOR is set or the output is not a terminal)")
+	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not show progress")
+	p.IntVar(&f.width, "width", 0, "output width in columns (default 100)")
 	p.StringVar(&f.failOn, "fail-on", "any", failOnHelp)
 	completeAnswer(cmd)
 }
@@ -124,14 +128,14 @@ func (f *investigateFlags) check() error {
 	}
 	switch {
 	case o.BytesMax <= 0 || o.RequestsMax <= 0 || o.TimeMax <= 0 || o.Timeout <= 0 || o.Interval <= 0 || o.SetMax <= 0:
-		return errors.New("limits must be above 0")
+		return errors.New("--max-bytes, --max-requests, --max-time, --timeout, --interval and --set-max must be above 0")
 	}
 	if err := errors.Join(readable(o.LogFiles), writable(f.record, f.html, f.markdown)); err != nil {
 		return err
 	}
 	for _, name := range slices.Concat(o.Only, o.Skip) {
 		if !slices.Contains(collect.SourceNames(), name) {
-			return fmt.Errorf("no source is called %q: there are %s", name, strings.Join(collect.SourceNames(), ", "))
+			return fmt.Errorf("unknown evidence source %q; allowed: %s", name, strings.Join(collect.SourceNames(), ", "))
 		}
 	}
 	return nil
@@ -142,15 +146,15 @@ func (f *investigateFlags) checkTogether() error {
 	o := &f.o
 	switch {
 	case f.replay != "" && (f.dryRun || f.record != ""):
-		return errors.New("--replay asks no cluster: --dry-run and --record make no sense with it")
+		return errors.New("--replay contacts no cluster, so it cannot be used with --dry-run or --record")
 	case f.replay != "" && len(o.MetricsURLs) > 0:
-		return errors.New("--replay judges what was seen then, and --metrics asks brokers now: give --metrics when the scan is recorded, or --heap here")
+		return errors.New("--metrics cannot be used with --replay: pass --metrics when you record the scan, or use --heap")
 	case f.replay != "" && len(o.Topics) > 0:
-		return errors.New("--replay judges all that was recorded: give --topic when the scan is recorded")
+		return errors.New("--topic cannot be used with --replay: pass --topic when you record the scan")
 	case (len(f.verifyFix) > 0 || f.dryRun) && (f.remedies || f.remediesFor != ""):
 		return errors.New("--verify-fix and --dry-run print no remedies. Run a scan without them")
 	case len(f.verifyFix) > 0 && f.markdown == "-":
-		return errors.New("--verify-fix prints no Markdown: --markdown=FILE writes the report on the last scan")
+		return errors.New("--verify-fix cannot print Markdown; use --markdown=FILE to save the report of the latest scan")
 	}
 	for _, given := range []struct {
 		source string
@@ -158,7 +162,7 @@ func (f *investigateFlags) checkTogether() error {
 	}{{evidence.SourceLogs, len(o.LogFiles) > 0}, {evidence.SourceMetrics, len(o.MetricsURLs) > 0}} {
 		switch {
 		case given.there && slices.Contains(o.Skip, given.source):
-			return fmt.Errorf("--%s is given, and --skip leaves it out", given.source)
+			return fmt.Errorf("--%s conflicts with --skip, which excludes that evidence", given.source)
 		case given.there && len(o.Only) > 0 && !slices.Contains(o.Only, given.source):
 			o.Only = append(o.Only, given.source)
 		}
@@ -211,7 +215,7 @@ func (f *investigateFlags) scan(cmd *cobra.Command, env *Env) (*evidence.Scan, e
 			return nil, usage64Error{err}
 		}
 		if f.o.ShowIDs && masked(scan) {
-			return nil, usage64Error{fmt.Errorf("%s was recorded without --show-ids: what is masked in it cannot be shown", f.replay)}
+			return nil, usage64Error{fmt.Errorf("%s was recorded without --show-ids, so its masked values cannot be shown", f.replay)}
 		}
 		if err := f.giveAddress(scan, env); err != nil {
 			return nil, usage64Error{err}
@@ -252,7 +256,7 @@ func interruptedWords(scan *evidence.Scan) string {
 	if !scan.Interrupted || len(lost) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The scan was interrupted after %s. Not seen, or not all of it: %s.", scan.Ended.Sub(scan.Started).Round(time.Second/10), strings.Join(lost, ", "))
+	return fmt.Sprintf("The scan was interrupted after %s. Missing or incomplete evidence: %s.", scan.Ended.Sub(scan.Started).Round(time.Second/10), strings.Join(lost, ", "))
 }
 
 // give puts what the command line says over what was said when the scan was recorded.
@@ -328,7 +332,7 @@ func (f *investigateFlags) plan(cmd *cobra.Command, env *Env) error {
 	if f.output == outputJSON {
 		return printJSON(w, plan)
 	}
-	fmt.Fprintf(w, "Brokers: %d, topics: %d, partitions: %d. At most %s and %d requests in all:\n\n", plan.Brokers, plan.Topics, plan.Partitions, phrase.Bytes(float64(plan.BytesMax)), plan.RequestsMax)
+	fmt.Fprintf(w, "Brokers: %d, topics: %d, partitions: %d. At most %s and %d requests in total:\n\n", plan.Brokers, plan.Topics, plan.Partitions, phrase.Bytes(float64(plan.BytesMax)), plan.RequestsMax)
 	var rows [][]string
 	for _, p := range plan.Steps {
 		row := []string{p.Source, fmt.Sprint(p.Requests), phrase.Bytes(float64(p.Bytes)), p.Permissions, p.What}

@@ -34,7 +34,7 @@ func newInvestigateExplain() *cobra.Command {
 			page, found := explain.Page(args[0])
 			switch {
 			case !found:
-				return usage64Error{fmt.Errorf("no page on %q: there are %s", args[0], strings.Join(explain.IDs(), ", "))}
+				return usage64Error{fmt.Errorf("unknown finding %q; allowed: %s", args[0], strings.Join(explain.IDs(), ", "))}
 			case markdown:
 				_, err := io.WriteString(cmd.OutOrStdout(), page)
 				return err

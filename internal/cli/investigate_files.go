@@ -71,13 +71,13 @@ func decodeScan(r io.Reader, most int64) (*evidence.Scan, error) {
 	scan, err := evidence.Decode(limited)
 	switch {
 	case limited.N <= 0:
-		return nil, fmt.Errorf("more than %d bytes", most)
+		return nil, fmt.Errorf("the scan has more than %d bytes", most)
 	case err != nil:
 		return nil, notRecorded(err)
 	case scan.Schema < 1 || scan.Sources == nil:
 		return nil, errors.New("not a recorded scan")
 	case scan.Schema > evidence.SchemaVersion:
-		return nil, fmt.Errorf("recorded in schema %d by a newer version (%s); this one reads up to %d", scan.Schema, report.Clean(scan.Tool), evidence.SchemaVersion)
+		return nil, fmt.Errorf("the scan uses schema %d from a newer version (%s); this version supports schemas up to %d", scan.Schema, report.Clean(scan.Tool), evidence.SchemaVersion)
 	}
 	return scan, nil
 }
@@ -88,7 +88,7 @@ func notRecorded(err error) error {
 	case errors.Is(err, io.EOF):
 		return errors.New("not a recorded scan: the file is empty")
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("not a recorded scan, or not all of it: the file is cut")
+		return errors.New("not a recorded scan, or the file is truncated")
 	}
 	return fmt.Errorf("not a recorded scan: %w", err)
 }

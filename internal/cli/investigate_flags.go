@@ -20,19 +20,19 @@ import (
 // addLimits adds the flags of every scan: what is known of the brokers, what a scan may cost, what it leaves out.
 func (f *investigateFlags) addLimits(cmd *cobra.Command) {
 	p, o := cmd.Flags(), &f.o
-	p.StringVar(&f.heap, "heap", "", "the brokers' -Xmx, such as 6g; needed for the time left")
+	p.StringVar(&f.heap, "heap", "", "the brokers' -Xmx, such as 6g; needed to estimate when the heap will be full")
 	p.Var((*versionValue)(&o.Given.Version), "kafka-version", "the brokers' version, such as 3.6.2; overrides the detected one")
 	p.BoolVar(&o.Given.CompactHeaders, "compact-headers", false, "brokers run with -XX:+UseCompactObjectHeaders")
 	o.BytesMax = collect.DefaultBytesMax
-	p.Var((*sizeValue)(&o.BytesMax), "max-bytes", "the most bytes to read in one scan, such as 64m")
-	p.Int64Var(&o.RequestsMax, "max-requests", collect.DefaultRequestsMax, "the most requests to send in one scan")
-	p.DurationVar(&o.TimeMax, "max-time", collect.DefaultTimeMax, "end a scan after this time, and report on the evidence so far")
+	p.Var((*sizeValue)(&o.BytesMax), "max-bytes", "maximum bytes to read in one scan, such as 64m")
+	p.Int64Var(&o.RequestsMax, "max-requests", collect.DefaultRequestsMax, "maximum number of requests in one scan")
+	p.DurationVar(&o.TimeMax, "max-time", collect.DefaultTimeMax, "stop a scan after this time, and report on the evidence so far")
 	p.DurationVar(&o.Timeout, "timeout", collect.DefaultTimeout, "how long to wait for one response")
-	p.DurationVar(&o.Interval, "interval", collect.DefaultInterval, "time between the two readings that give a rate")
+	p.DurationVar(&o.Interval, "interval", collect.DefaultInterval, "time between the two samples used to compute rates")
 	p.Int64Var(&o.SetMax, "set-max", collect.DefaultSetMax, "do not list the producers of a partition that may have more than this many")
 	p.StringSliceVar(&o.Skip, "skip", nil, "do not collect this evidence: "+strings.Join(collect.SourceNames(), ", "))
 	p.StringArrayVar(&o.Topics, "topic", nil, "scan only this topic; repeatable")
-	p.StringArrayVar(&o.MetricsURLs, "metrics", nil, "a broker's Prometheus endpoint, to measure its heap and entries; repeatable")
+	p.StringArrayVar(&o.MetricsURLs, "metrics", nil, "a broker's Prometheus endpoint, to measure its heap and producer entries; repeatable")
 	_ = cmd.RegisterFlagCompletionFunc("skip", sourceNames)
 }
 
@@ -48,7 +48,7 @@ type remedyFlags struct {
 }
 
 func (f *remedyFlags) addRemedies(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.remedies, "remedies", false, "also print the further remedies; none of them loses records")
+	cmd.Flags().BoolVar(&f.remedies, "remedies", false, "also print additional remedies; none of them loses records")
 	cmd.Flags().Var(&f.remediesFor, "remedies-for", "also print how to block or delete this topic, which LOSES RECORDS; needs a confirmed leak")
 }
 
@@ -58,7 +58,7 @@ type oneTopic string
 // Set implements pflag.Value.
 func (v *oneTopic) Set(text string) error {
 	if *v != "" || text == "" || strings.HasPrefix(text, "--") || strings.Contains(text, ",") {
-		return errors.New("it takes the name of one topic")
+		return errors.New("specify exactly one topic")
 	}
 	*v = oneTopic(text)
 	return nil
@@ -132,7 +132,7 @@ func checkAnswer(output, failOn string, markdown bool) error {
 	case output != outputText && output != outputJSON:
 		return fmt.Errorf("--output %q: allowed: %s, %s", output, outputText, outputJSON)
 	case output == outputJSON && markdown:
-		return errors.New("--markdown and --output json are two answers: choose one")
+		return errors.New("--markdown and --output json are mutually exclusive")
 	}
 	return nil
 }

@@ -17,15 +17,19 @@ import (
 	"ottla/internal/investigate/report"
 )
 
-const fleetLong = `Investigate all clusters of a list, several at a time, and print one line for each: what runs out of memory first comes first.
+const fleetLong = `Investigate a list of clusters concurrently, and print one line for each, sorted by the time until
+it runs out of memory. "ottla investigate fleet.yaml" is short for "ottla investigate fleet
+fleet.yaml".
 
-The list is YAML: name, bootstrap, config (a client.properties), x (KEY=VALUE as after -X), heap, version, labels, level,
-timeout, max-bytes of each cluster; defaults: for all of them; concurrency. At level 0 each broker is asked for one
-producer id, once a day is enough: with --state DIR the difference between two runs gives the new producers per day. At level 1
-each cluster is scanned in full. ` + "`ottla investigate fleet.yaml`" + ` is short for ` + "`ottla investigate fleet fleet.yaml`" + `.
+The list is a YAML file with the keys clusters, defaults and concurrency. Each cluster can set name,
+bootstrap, config (a client.properties), x (settings as for -X), heap, version, labels, level,
+timeout and max-bytes.
 
-Exit codes: that of the worst cluster, in this order: 2 storm, 1 armed, 3 inconclusive, 4 cannot connect, 0 healthy; 64 usage.
---fail-on storm, armed (and worse), inconclusive (and worse), any, never: other levels make no exit code.`
+Level 0 requests one producer id from each broker. Run it once a day with --state DIR: the
+difference between two runs gives the number of new producers per day. Level 1 is a full scan.
+
+The exit code is that of the worst cluster, in this order: 2 storm, 1 armed, 3 inconclusive, 4
+cannot connect, 0 healthy. Verdicts milder than --fail-on give 0. A usage error gives 64.`
 
 type fleetFlags struct {
 	state, replay, record, html, markdown, output, failOn string
@@ -38,7 +42,7 @@ type fleetFlags struct {
 func newInvestigateFleet(env *Env) *cobra.Command {
 	f := fleetFlags{}
 	cmd := &cobra.Command{
-		Use: "fleet LIST.yaml", Short: "Investigate many clusters: a table sorted by time to out-of-memory", Long: fleetLong,
+		Use: "fleet LIST.yaml", Short: "Investigate many clusters, and rank them by time until out of memory", Long: fleetLong,
 		// A list in the place of a command's name is one: `ottla investigate fleet.yaml`.
 		Aliases: listsAmong(env.Args),
 		Example: "  ottla investigate fleet.yaml\n  ottla investigate fleet.yaml --level 0 --state /var/lib/ottla/fleet --escalate --baseline\n" +
@@ -75,22 +79,22 @@ func listsAmong(args []string) (out []string) {
 func (f *fleetFlags) add(cmd *cobra.Command) {
 	p := cmd.Flags()
 	p.SortFlags = false
-	p.IntVar(&f.level, "level", -1, "0: one producer id of each broker; 1: a full scan; in place of the list's `level`")
-	p.IntVar(&f.concurrency, "concurrency", 0, fmt.Sprintf("clusters at the same time, in place of the list's (default %d)", fleet.DefaultConcurrency))
-	p.StringVar(&f.state, "state", "", "directory where runs remember, one file for each cluster and day")
-	p.DurationVar(&f.resume, "resume-within", 0, "do not ask clusters again that answered within this time: goes on after a stopped run")
-	p.BoolVar(&f.baseline, "baseline", false, "say what is new, worse and better since the last run")
-	p.BoolVar(&f.escalate, "escalate", false, "scan a cluster in full if its sweep shows too many new producers")
-	p.Float64Var(&f.births, "births-per-day", fleet.DefaultBirthsPerDay, "how many new producers a day a sweep lets pass")
-	p.StringVar(&f.replay, "replay", "", "judge the recorded scans of a directory (*.json, *.json.gz) instead of asking")
+	p.IntVar(&f.level, "level", -1, "scan `level`, overriding the list: 0 requests one producer id per broker; 1 is a full scan")
+	p.IntVar(&f.concurrency, "concurrency", 0, fmt.Sprintf("number of clusters to scan concurrently, overriding the list (default %d)", fleet.DefaultConcurrency))
+	p.StringVar(&f.state, "state", "", "directory that keeps results between runs, one file per cluster and day")
+	p.DurationVar(&f.resume, "resume-within", 0, "skip clusters that responded within this time, to resume an interrupted run")
+	p.BoolVar(&f.baseline, "baseline", false, "report the changes since the last run")
+	p.BoolVar(&f.escalate, "escalate", false, "run a full scan if level 0 finds too many new producers")
+	p.Float64Var(&f.births, "births-per-day", fleet.DefaultBirthsPerDay, "number of new producers per day that level 0 accepts as healthy")
+	p.StringVar(&f.replay, "replay", "", "evaluate the recorded scans in a directory (*.json, *.json.gz) instead of live clusters")
 	p.StringVar(&f.record, "record", "", "record each scan in this directory")
 	p.StringVarP(&f.output, "output", "o", outputText, "output: text or json")
 	p.StringVar(&f.html, "html", "", "also write the table as one self-contained page")
 	p.StringVar(&f.markdown, "markdown", "", "also write the table as Markdown to a file; without =FILE, print it instead of text")
 	p.Lookup("markdown").NoOptDefVal = "-"
-	p.BoolVar(&f.noColor, "no-color", false, "no colours (also with NO_COLOR in the environment, and where output is no terminal)")
-	p.BoolVarP(&f.quiet, "quiet", "q", false, "no progress")
-	p.StringVar(&f.failOn, "fail-on", "any", "which levels make an exit code: storm, armed, inconclusive (each with all worse ones), any, never")
+	p.BoolVar(&f.noColor, "no-color", false, "disable colours (implied if NO_COLOR is set or the output is not a terminal)")
+	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not show progress")
+	p.StringVar(&f.failOn, "fail-on", "any", "the mildest verdict that gives a non-zero exit code: storm, armed, inconclusive, any, never")
 	completeAnswer(cmd)
 }
 
@@ -101,19 +105,19 @@ func (f *fleetFlags) check(cmd *cobra.Command, args []string) error {
 	}
 	switch {
 	case len(args) > 1:
-		return fmt.Errorf("one list of clusters, got %q", args)
+		return fmt.Errorf("expected one list of clusters, got %q", args)
 	case len(args) == 0 && f.replay == "":
-		return errors.New("which clusters? give a list in YAML, or --replay DIR")
+		return errors.New("specify a YAML list of clusters, or --replay DIR")
 	case changed("level") && f.level != fleet.LevelSweep && f.level != fleet.LevelFull:
-		return errors.New("--level: 0 or 1")
+		return errors.New("--level must be 0 or 1")
 	case f.concurrency < 0 || f.concurrency > fleet.ConcurrencyMax:
-		return fmt.Errorf("--concurrency: 1 to %d", fleet.ConcurrencyMax)
+		return fmt.Errorf("--concurrency must be 1 to %d", fleet.ConcurrencyMax)
 	case f.births <= 0 || f.resume < 0:
 		return errors.New("--births-per-day and --resume-within must be above 0")
 	case f.state == "" && (f.baseline || f.resume > 0):
-		return errors.New("--baseline and --resume-within need --state DIR, where runs remember")
+		return errors.New("--baseline and --resume-within need --state DIR, which keeps the results of earlier runs")
 	case f.replay != "" && (f.state != "" || f.record != "" || f.escalate || changed("level")):
-		return errors.New("--replay asks no cluster: --state, --record, --escalate and --level make no sense with it")
+		return errors.New("--replay contacts no cluster, so it cannot be used with --state, --record, --escalate or --level")
 	}
 	return writable(f.html, f.markdown)
 }

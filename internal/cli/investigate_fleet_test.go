@@ -93,21 +93,21 @@ func TestFleetUsage(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"fleet"}, "which clusters?"},
+		{[]string{"fleet"}, "specify a YAML list of clusters"},
 		{[]string{filepath.Join(dir, "missing.yaml")}, "no such file"},
 		{[]string{bad}, `line 2: unknown key "hepa"`},
 		{[]string{good, good}, "one list of clusters"},
 		{[]string{good, "--baseline"}, "need --state"},
 		{[]string{good, "--resume-within", "1h"}, "need --state"},
-		{[]string{good, "--level", "2"}, "--level: 0 or 1"},
-		{[]string{good, "--level", "-1"}, "--level: 0 or 1"},
+		{[]string{good, "--level", "2"}, "--level must be 0 or 1"},
+		{[]string{good, "--level", "-1"}, "--level must be 0 or 1"},
 		{[]string{good, "--fail-on", "rain"}, "--fail-on"},
 		{[]string{good, "--output", "xml"}, "--output"},
-		{[]string{good, "-o", "json", "--markdown"}, "two answers"},
+		{[]string{good, "-o", "json", "--markdown"}, "mutually exclusive"},
 		{[]string{good, "--concurrency", "1000"}, "--concurrency"},
 		{[]string{good, "--births-per-day", "0"}, "above 0"},
 		{[]string{good, "--nonsense"}, "unknown flag"},
-		{[]string{good, "--replay", dir, "--record", dir}, "asks no cluster"},
+		{[]string{good, "--replay", dir, "--record", dir}, "contacts no cluster"},
 		{[]string{"fleet", "--replay", t.TempDir()}, "no recorded scans"},
 		{[]string{good, "--state", good}, "--state"},
 		{[]string{"watch", "x"}, "takes no arguments"},
@@ -116,7 +116,7 @@ func TestFleetUsage(t *testing.T) {
 		{[]string{"watch", "--heap", "6x"}, "--heap"},
 		{[]string{"watch", "--max-bytes", "64x"}, "a size is a number"},
 		{[]string{"watch", "--listen", "nowhere"}, "--listen"},
-		{[]string{"watch", "--skip", "sun"}, "no source is called"},
+		{[]string{"watch", "--skip", "sun"}, "unknown evidence source"},
 	} {
 		code, out, problems := command(t, nil, append([]string{"investigate"}, test.args...)...)
 		if code != exitUsage64 || !strings.Contains(problems, test.want) || out != "" {

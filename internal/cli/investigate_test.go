@@ -85,7 +85,7 @@ func TestInvestigateSlips(t *testing.T) {
 		{"--logs " + dir, "is a directory"},
 		{"--config " + dir, "directory"},
 		{"--replay " + empty, "the file is empty"},
-		{"--replay " + cut, "the file is cut"},
+		{"--replay " + cut, "the file is truncated"},
 		{"--max-requests x", "want a number"},
 		{"--timeout x", "want a duration"},
 	} {
@@ -113,18 +113,18 @@ func TestInvestigateUsage(t *testing.T) {
 		{"--heap much", "--heap"},
 		{"--output yaml", "--output"},
 		{"--fail-on tuesdays", "--fail-on"},
-		{"--only tea-leaves", "no source"},
-		{"--skip tea-leaves", "no source"},
+		{"--only tea-leaves", "unknown evidence source"},
+		{"--skip tea-leaves", "unknown evidence source"},
 		{"--max-bytes 0", "size"},
 		{"--max-requests 0", "above 0"},
 		{"--no-such-flag", "no-such-flag"},
 		{"payments", "no arguments"},
-		{"-o json --markdown", "choose one"},
+		{"-o json --markdown", "mutually exclusive"},
 		{"--replay x --record y", "--replay"},
 		{"--replay x --metrics http://127.0.0.1:1/", "--metrics"},
 		{"--replay x --topic orders", "--topic"},
-		{"--logs " + text + " --skip logs", "--skip leaves it out"},
-		{"--metrics http://127.0.0.1:1/ --skip counter,metrics", "--skip leaves it out"},
+		{"--logs " + text + " --skip logs", "conflicts with --skip"},
+		{"--metrics http://127.0.0.1:1/ --skip counter,metrics", "conflicts with --skip"},
 		{"--verify-fix x --markdown", "--markdown=FILE"},
 		{"--replay " + filepath.Join(dir, "none"), "no such file"},
 		{"--replay " + newer, "newer version"},
@@ -165,7 +165,7 @@ func TestInvestigateInterrupted(t *testing.T) {
 		if form == outputText {
 			second = strings.Join(strings.Split(second, "\n")[1:], " ")
 		}
-		if !strings.Contains(second, "The scan was interrupted after ") || !strings.Contains(second, "Not seen, or not all of it: ") || !strings.Contains(second, evidence.SourceTails) {
+		if !strings.Contains(second, "The scan was interrupted after ") || !strings.Contains(second, "Missing or incomplete evidence: ") || !strings.Contains(second, evidence.SourceTails) {
 			t.Errorf("%s: %s%s", form, &out, &errs)
 		}
 		if _, again, _ := command(t, nil, "investigate", "--replay", record, "-o", form); again != out.String() {

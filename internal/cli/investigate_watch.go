@@ -12,16 +12,20 @@ import (
 	"ottla/internal/investigate/watch"
 )
 
-const watchLong = `Investigate one cluster over and over, and serve what is seen as Prometheus metrics (ottla_investigate_*).
+const watchLong = `Investigate one cluster continuously, and serve the results as Prometheus metrics
+(ottla_investigate_*).
 
-Full scans follow each other at --every; the counter of producer ids alone is read at --counter-every, so that new
-producers are counted, not sampled. A cluster that goes away shows as level 3 and up 0, with the last scan's numbers as they were and its
-time; when it answers again, a full scan follows at once.
+--every sets the interval between full scans. The producer id counter is also read at the
+--counter-every interval, so that new producers are counted, not sampled. While the cluster is
+unreachable, the level metric is 3 and the up metric is 0; the others keep the values and time of
+the last scan. A full scan starts as soon as the cluster responds again.
 
---once makes one full scan, prints the metrics and ends. --textfile FILE writes them, atomically, for node_exporter's
-textfile collector; without --once after every scan, and then nothing listens unless --listen is given.
+--once runs one full scan, prints the metrics and exits. --textfile FILE writes them atomically
+after every scan, for node_exporter's textfile collector. With --textfile, no HTTP server runs
+unless you pass --listen.
 
-Exit codes: 0; with --once 4 if the cluster cannot be reached (the metrics say so too); 64 usage.`
+Exit codes: 0 success, 4 cluster unreachable (only with --once; the metrics also show it), 64 usage
+error.`
 
 const defaultWatchListen = "127.0.0.1:9465"
 
@@ -35,7 +39,7 @@ type watchFlags struct {
 func newInvestigateWatch(env *Env) *cobra.Command {
 	f := watchFlags{}
 	cmd := &cobra.Command{
-		Use: "watch", Short: "Watch one cluster, and export its new producers, heap and time left as Prometheus metrics", Long: watchLong,
+		Use: "watch", Short: "Monitor one cluster for producer leaks, and export Prometheus metrics", Long: watchLong,
 		Example: "  ottla investigate watch -b kafka1.example.com:9092 --heap 6g\n" +
 			"  ottla investigate watch --config client.properties --once --textfile /var/lib/node_exporter/ottla.prom",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -54,13 +58,13 @@ func newInvestigateWatch(env *Env) *cobra.Command {
 func (f *watchFlags) add(cmd *cobra.Command) {
 	p := cmd.Flags()
 	p.SortFlags = false
-	p.StringVar(&f.listen, "listen", defaultWatchListen, "where /metrics is served, HOST:PORT")
-	p.BoolVar(&f.once, "once", false, "one scan: print the metrics and end")
-	p.StringVar(&f.textfile, "textfile", "", "write the metrics to this file, in place of serving or printing them")
+	p.StringVar(&f.listen, "listen", defaultWatchListen, "address on which to serve /metrics, as HOST:PORT")
+	p.BoolVar(&f.once, "once", false, "run one scan, print the metrics and exit")
+	p.StringVar(&f.textfile, "textfile", "", "write the metrics to this file instead of serving or printing them")
 	p.StringVar(&f.w.Cluster, "cluster", "", "value of the label `cluster` (default: the first bootstrap address)")
 	p.DurationVar(&f.w.Every, "every", watch.DefaultEvery, "time from one full scan to the next")
-	p.DurationVar(&f.w.CounterEvery, "counter-every", watch.DefaultCounterEvery, "time between readings of the counter of producer ids")
-	p.IntVar(&f.w.Topics, "topics", watch.DefaultTopics, "how many topics may have series")
+	p.DurationVar(&f.w.CounterEvery, "counter-every", watch.DefaultCounterEvery, "time between readings of the producer id counter")
+	p.IntVar(&f.w.Topics, "topics", watch.DefaultTopics, "maximum number of topics with their own metric series")
 	f.addLimits(cmd)
 	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not log verdict changes or failures")
 }

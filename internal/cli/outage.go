@@ -35,9 +35,9 @@ func (o *outages) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ 
 	defer o.mu.Unlock()
 	switch {
 	case err != nil && !o.down[address]:
-		printLine(o.out, "no answer from %s, trying again: %v", address, err)
+		printLine(o.out, "failed to connect to %s, will retry: %v", address, err)
 	case err == nil && o.down[address]:
-		printLine(o.out, "%s answers again", address)
+		printLine(o.out, "%s is reachable again", address)
 	}
 	o.down[address] = err != nil
 }

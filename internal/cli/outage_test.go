@@ -39,11 +39,11 @@ func TestOutageIsReported(t *testing.T) {
 		produce("one\n")
 		next("one")
 		broker.Kill()
-		next("no answer from " + broker.Addr() + ", trying again: ")
+		next("failed to connect to " + broker.Addr() + ", will retry: ")
 		if err := broker.Restart(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		next(broker.Addr() + " answers again")
+		next(broker.Addr() + " is reachable again")
 		produce("two\n")
 		next("two")
 		cancel()

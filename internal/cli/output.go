@@ -82,9 +82,9 @@ func printJSONLine(w io.Writer, v any) error {
 
 // meanings are those of codes about logins and rights, with what can be done about them: Kafka's own words say neither.
 var meanings = strings.NewReplacer(
-	kerr.IllegalSaslState.Error(), "the broker asks for no login at this address (ILLEGAL_SASL_STATE): connect with security.protocol=PLAINTEXT, or SSL, and without sasl.*, user and pass",
-	kerr.SaslAuthenticationFailed.Error(), "the broker refuses the login (SASL_AUTHENTICATION_FAILED): the user, the password or the token is wrong",
-	kerr.UnsupportedSaslMechanism.Error(), "the broker does not take this sasl.mechanism here (UNSUPPORTED_SASL_MECHANISM): try another, SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER",
+	kerr.IllegalSaslState.Error(), "this listener does not use SASL (ILLEGAL_SASL_STATE): connect with security.protocol=PLAINTEXT or SSL, and remove the sasl.*, user and pass settings",
+	kerr.SaslAuthenticationFailed.Error(), "authentication failed (SASL_AUTHENTICATION_FAILED): the user, the password or the token is wrong",
+	kerr.UnsupportedSaslMechanism.Error(), "this listener does not support the sasl.mechanism (UNSUPPORTED_SASL_MECHANISM): try another of SCRAM-SHA-512, SCRAM-SHA-256, PLAIN and OAUTHBEARER",
 	kerr.TopicAuthorizationFailed.Error(), lacksRight("topic", "TOPIC_AUTHORIZATION_FAILED"),
 	kerr.GroupAuthorizationFailed.Error(), lacksRight("group", "GROUP_AUTHORIZATION_FAILED"),
 	kerr.ClusterAuthorizationFailed.Error(), lacksRight("cluster", "CLUSTER_AUTHORIZATION_FAILED"),
@@ -92,7 +92,7 @@ var meanings = strings.NewReplacer(
 )
 
 func lacksRight(on, code string) string {
-	return "this user lacks a right on the " + on + " (" + code + "): `ottla acl add` gives it; the log of an Ottla broker has the whole command"
+	return "this user lacks a permission on the " + on + " (" + code + "): grant it with `ottla acl add`; an Ottla broker logs the full command"
 }
 
 // cleanLines is report.Clean for a text of several lines, an error for example.

@@ -59,16 +59,17 @@ func (f *produceFlags) command(env *Env) *cobra.Command {
 			if f.fromFile {
 				return wantArgs(1, 2, "one topic name and one file")(cmd, args)
 			}
-			return wantArgs(1, 1, "one topic name, and the records on its stdin: ottla produce TOPIC < FILE")(cmd, args)
+			return wantArgs(1, 1, "one topic name, and reads records from stdin: ottla produce TOPIC < FILE")(cmd, args)
 		},
 		Long: `Write lines of stdin as records.
 
-A line ends with LF or CR LF, which is not part of the record. A byte-order mark at the beginning is left out, and UTF-16 is converted to
-UTF-8, with a note on stderr. All other bytes are written unchanged. With --binary only LF ends a record, and nothing is left out or converted.
-With --key-separator, blank lines at the end of the input are ignored.
+A line ends with LF or CR LF, which is not part of the record. A leading byte-order mark is dropped,
+and UTF-16 is converted to UTF-8, with a note on stderr. All other bytes are written unchanged. With
+--binary, only LF ends a record, and nothing is dropped or converted. With --key-separator, blank
+lines at the end of the input are ignored.
 
-With --input json, each line is a record as "ottla consume -o json" and the console write it. Its key, value, headers and timestamp are
-restored exactly. Only the field "value" is required.`,
+With --input json, each line is a record as "ottla consume -o json" and the console write it. Its
+key, value, headers and timestamp are restored exactly. Only the field "value" is required.`,
 		Example:           "  echo 'alice:hello' | ottla produce greetings --key-separator :\n  ottla produce greetings --input json --keep-partitions < saved.jsonl",
 		ValidArgsFunction: f.completeOneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -85,19 +86,19 @@ restored exactly. Only the field "value" is required.`,
 	}
 	f.add(cmd, env)
 	f.given = cmd.Flags().Changed // also for the flags below, which are not persistent
-	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "what stands between key and value of a line, \\t for a tab; default: a line is a value without key")
+	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "separator between key and value on each line, \\t for a tab; by default, records have no key")
 	cmd.Flags().StringVar(&f.nullValue, "null-value", "", "write null for a value that is exactly this text; in a compacted topic null deletes the key")
-	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header of every record, key=value; repeatable")
-	cmd.Flags().BoolVar(&f.binary, "binary", false, "write all bytes between line feeds unchanged: also CR, byte-order marks and UTF-16")
-	cmd.Flags().Int32VarP(&f.partition, "partition", "p", -1, "partition to write to; -1: by key, or any")
+	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "header to add to every record, key=value; repeatable")
+	cmd.Flags().BoolVar(&f.binary, "binary", false, "write all bytes between line feeds unchanged, including CR, byte-order marks and UTF-16")
+	cmd.Flags().Int32VarP(&f.partition, "partition", "p", -1, "partition to write to; -1 chooses by key, or any partition if there is no key")
 	cmd.Flags().StringVar(&f.acks, "acks", "all", "all: wait until stored safely; 1: until written; 0: do not wait")
-	cmd.Flags().Int32Var(&f.batchBytesMax, "batch-bytes-max", batchBytesMaxDefault, "largest batch, and so the largest record, in bytes; the topic's max.message.bytes must allow it")
+	cmd.Flags().Int32Var(&f.batchBytesMax, "batch-bytes-max", batchBytesMaxDefault, "maximum size of a batch, and thus of a record, in bytes; the topic's max.message.bytes must allow it")
 	cmd.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
-	cmd.Flags().StringVar(&f.input, "input", outputText, "text, or json for the lines of consume -o json")
-	cmd.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false, "with --input json: write each record to the partition that its line names")
+	cmd.Flags().StringVar(&f.input, "input", outputText, "input format: text, or json as printed by consume -o json")
+	cmd.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false, "with --input json: write each record to its original partition")
 	cmd.Flags().BoolVar(&f.keepTimestamps, "keep-timestamps", true, "with --input json: keep the timestamps; false gives each record the current time")
 	cmd.Flags().BoolVarP(&f.emptyAsNull, "empty-as-null", "Z", false, "write null for an empty key or value")
-	cmd.Flags().BoolVarP(&f.fromFile, "lines", "l", false, "read the lines of the file that is named after the topic, not of stdin")
+	cmd.Flags().BoolVarP(&f.fromFile, "lines", "l", false, "read lines from the file given as the second argument, instead of stdin")
 	cmd.Flags().StringArrayVar(&f.properties, "property", nil, "a property of Kafka's line reader, KEY=VALUE; repeatable")
 	cmd.Flags().BoolVar(&f.kcat, "kcat", false, "")
 	cmd.Flags().Lookup("kcat").Hidden = true
@@ -188,7 +189,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 		}
 		return fmt.Errorf("topic %s: %w", topic, limits.tooLargeError(p.mu.large))
 	case errors.Is(p.mu.err, kerr.InvalidRecord) && limits.needsKey && !parser.keyed && f.input == outputText: // kgo drops the broker's own message
-		return fmt.Errorf("topic %s is compacted, so each record needs a key: give --key-separator (%s)", topic, kerr.InvalidRecord.Message)
+		return fmt.Errorf("topic %s is compacted, so each record needs a key: use --key-separator (%s)", topic, kerr.InvalidRecord.Message)
 	case p.mu.err != nil && missing && f.keepPartitions && strings.Contains(p.mu.err.Error(), "partitioning choice"):
 		return fmt.Errorf("topic %s was created on first use, with too few partitions for --keep-partitions: add partitions", typed(topic))
 	case p.mu.err != nil:
@@ -247,7 +248,7 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, parser *line
 	default:
 		var decodes bool
 		if input, decodes = userfile.ExactReader(input); decodes {
-			fmt.Fprintln(p.cmd.ErrOrStderr(), "the input is in UTF-16 or UTF-32: it is written as UTF-8 (--binary writes its bytes)")
+			fmt.Fprintln(p.cmd.ErrOrStderr(), "converting the input from UTF-16 or UTF-32 to UTF-8 (--binary writes the bytes unchanged)")
 		}
 		if split = bufio.ScanLines; !text {
 			split = upToAnyLineEnd
@@ -272,13 +273,13 @@ func (p *production) lines(ctx context.Context, client *kgo.Client, parser *line
 		client.Produce(ctx, record, func(r *kgo.Record, err error) { p.acknowledged(line, r, err) })
 	}
 	if returns && !p.flags.binary && !p.flags.kcat {
-		fmt.Fprintln(p.cmd.ErrOrStderr(), "the input has carriage returns and no line feed: it is one line (`tr '\\r' '\\n'` makes lines of it)")
+		fmt.Fprintln(p.cmd.ErrOrStderr(), "the input has carriage returns and no line feed, so it is read as one line (split it with `tr '\\r' '\\n'`)")
 	}
 	switch err := scanner.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
-		return fmt.Errorf("line %d has more than %d bytes, the most that a line may have", number, lineBytesMax)
+		return fmt.Errorf("line %d exceeds the limit of %d bytes", number, lineBytesMax)
 	case errors.Is(err, userfile.ErrInvalidEncoding):
-		return fmt.Errorf("the input from line %d on was not written: %w (--binary writes its bytes)", number, err)
+		return fmt.Errorf("the input from line %d on was not written: %w (--binary writes the bytes unchanged)", number, err)
 	case err != nil && !errors.Is(err, io.EOF):
 		return fmt.Errorf("reading the input: %w", err)
 	}
@@ -337,7 +338,7 @@ func (p *production) watch(ctx context.Context, client *kgo.Client) {
 		p.mu.Unlock()
 		waiting := client.BufferedProduceRecords()
 		if waiting > 0 && written == before {
-			p.fail(fmt.Errorf("nothing was acknowledged for %s; the last %d records may be written or not: %w", p.flags.timeout, waiting, kgo.ErrRecordTimeout))
+			p.fail(fmt.Errorf("nothing was acknowledged for %s; the last %d records may or may not have been written: %w", p.flags.timeout, waiting, kgo.ErrRecordTimeout))
 			return
 		}
 		if before = written; waiting == 0 {

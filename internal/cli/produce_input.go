@@ -91,7 +91,7 @@ func (f *produceFlags) checkInput() error {
 	case i >= 0:
 		return fmt.Errorf("--%s does not apply to --input %s", others[i], f.input)
 	case f.keepPartitions && f.partition >= 0:
-		return errors.New("--keep-partitions and --partition: give only one")
+		return errors.New("specify only one of --keep-partitions and --partition")
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
 	case f.kcat && len(line) == 0:
 		return nil, nil
 	case f.script && !f.binary && !utf8.Valid(line): // The script would write replacement characters.
-		return nil, fmt.Errorf("line %d is not UTF-8 (--binary writes its bytes)", number)
+		return nil, fmt.Errorf("line %d is not UTF-8 (--binary writes the bytes unchanged)", number)
 	case number == 1 && bytes.HasPrefix(line, []byte(`{"topic":`)) && bytes.Contains(line, []byte(`"timestamp_ms":`)):
 		l.note("the input looks like saved records, but each line is written as a value: --input json restores them")
 	}
@@ -184,7 +184,7 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 		l.note("the input has records of transactions that were not committed: they are written as ordinary records")
 	}
 	if p := l.previous; p != nil && p.Topic == saved.Topic && p.Partition == saved.Partition && p.Offset > saved.Offset && saved.Offset >= 0 {
-		l.note("the input is not in the order of its offsets: the records are written in the order of the lines")
+		l.note("the input is not sorted by offset; records are written in input order")
 	}
 	l.previous = &query.Record{Record: kgo.Record{Topic: saved.Topic, Partition: saved.Partition, Offset: saved.Offset}}
 	return record, nil

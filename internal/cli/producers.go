@@ -19,7 +19,7 @@ import (
 
 func newProducers(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	cmd := &cobra.Command{Use: "producers", Short: "Show who makes the producers of an Ottla broker", Args: wantSubcommand, RunE: showHelp}
+	cmd := &cobra.Command{Use: "producers", Short: "Show which clients create producers on an Ottla broker", Args: wantSubcommand, RunE: showHelp}
 	f.add(cmd, env)
 	cmd.AddCommand(newProducersTop(f), newProducersDescribe(f))
 	return cmd
@@ -28,15 +28,19 @@ func newProducers(env *Env) *cobra.Command {
 func newProducersTop(f *clientFlags) *cobra.Command {
 	count, bySource := 0, false
 	cmd := &cobra.Command{
-		Use: "top", Short: "List the applications that make the most producers", Args: noArgs,
-		Long: fmt.Sprintf(`Lists the applications that create producers: those that leak first, then those with the most births a second.
-It needs DESCRIBE on the cluster. Advice on a leak goes to standard error.
+		Use: "top", Short: "List the applications that create the most producers", Args: noArgs,
+		Long: fmt.Sprintf(`Lists the applications that create producers. Leaking applications come first, then those with the
+highest rate. The command needs DESCRIBE on the cluster. Advice on a leak goes to standard error.
 
-An application is a user with a client id, added up over all addresses. A source is one address and client library of it.
-Numbers and random parts of client ids are folded: producer-17 is producer-*, and the pod mailer-7d9f8c6b5d-x2k4q is mailer-*-*.
-A birth is the first batch of a producer on a partition; BIRTHS/S is the mean of the last %d seconds.
-LIVING counts the pairs of producer and partition that have written within producer.id.expiration.ms: Apache Kafka keeps each on its heap.
-SLOWED counts births that producer_birth_rate has held back, TRIAL those that producer_birth_rate_trial would have.`, sources.RateSeconds),
+An application is a user and client id, summed over all addresses. A source is an application at one
+address with one client library. Numbers and random parts of client ids are replaced by *:
+producer-17 becomes producer-*, and mailer-7d9f8c6b5d-x2k4q becomes mailer-*-*.
+
+A birth is a producer's first batch on a partition. The columns are:
+  BIRTHS/S  births per second, averaged over the last %d seconds
+  LIVING    producer-partition pairs with a write within producer.id.expiration.ms; Apache Kafka keeps each on its heap
+  SLOWED    births throttled by producer_birth_rate
+  TRIAL     births that producer_birth_rate_trial would have throttled`, sources.RateSeconds),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if count < 1 {
 				return usageError{fmt.Errorf("--count %d: want at least 1", count)}
@@ -64,7 +68,7 @@ func sourcesError(err error) error {
 	case errors.Is(err, sources.ErrUnsupported), isTooOld(err):
 		return fmt.Errorf("%w. `ottla investigate` finds a leak on any cluster", sources.ErrUnsupported)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return errors.New("sources of producers: this user may not see them: it needs DESCRIBE on the cluster")
+		return errors.New("listing the sources of producers: permission denied: this user needs DESCRIBE on the cluster")
 	}
 	return err
 }
@@ -103,7 +107,7 @@ func printAdvice(w io.Writer, r *sources.Report) {
 	}
 	for _, a := range r.Advice() {
 		printLine(w, "\nThis looks like a leak. %s", a.Finding)
-		printLine(w, "A quota can slow it down. Start with a trial, which delays no client and fills the column TRIAL. Add your connection flags:")
+		printLine(w, "A quota can slow the leak. Start with a trial quota, which delays no client and shows its effect in the TRIAL column. Run this with your connection flags:")
 		printLine(w, "  ottla %s", a.Trial)
 		printLine(w, "%s", a.Affected)
 		if a.Enforce != "" {
@@ -134,15 +138,17 @@ type describedProducer struct {
 func newProducersDescribe(f *clientFlags) *cobra.Command {
 	topic := ""
 	cmd := &cobra.Command{
-		Use: "describe ID...", Short: "Show who has a producer id", Args: wantArgs(1, sources.QuestionIDsMax, fmt.Sprintf("1 to %d producer ids", sources.QuestionIDsMax)),
-		Long: `Shows who has a producer id: the broker keeps that for the last 2 million ids. "ottla txn producers TOPIC" lists ids.
-It needs DESCRIBE on the cluster, or with --topic READ on that topic.`,
+		Use: "describe ID...", Short: "Show which client a producer id was issued to", Args: wantArgs(1, sources.QuestionIDsMax, fmt.Sprintf("1 to %d producer ids", sources.QuestionIDsMax)),
+		Long: `Shows which client a producer id was issued to. The broker keeps this for the last 2 million ids.
+"ottla txn producers TOPIC" lists ids.
+
+The command needs DESCRIBE on the cluster or, with --topic, READ on that topic.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids := make([]int64, len(args))
 			for i, arg := range args {
 				var err error
 				if ids[i], err = strconv.ParseInt(arg, 10, 64); err != nil || ids[i] < 0 {
-					return usageError{fmt.Errorf("%q is no producer id: want a number, as `ottla txn producers TOPIC` lists them", arg)}
+					return usageError{fmt.Errorf("%q is not a producer id (see `ottla txn producers TOPIC`)", arg)}
 				}
 			}
 			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
@@ -154,7 +160,7 @@ It needs DESCRIBE on the cluster, or with --topic READ on that topic.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&topic, "topic", "", "look among the producers of this topic")
+	cmd.Flags().StringVar(&topic, "topic", "", "search only the producers of this topic")
 	_ = cmd.RegisterFlagCompletionFunc("topic", f.completeTopics)
 	return cmd
 }
@@ -166,9 +172,9 @@ func (f *clientFlags) printDescribedProducers(cmd *cobra.Command, ids []int64, f
 		out[i] = describedProducer{id, found[i]}
 		switch {
 		case found[i] == nil && topic != "":
-			errs = append(errs, fmt.Errorf("producer %d: topic %s does not know it, or its source is no longer kept", id, typed(topic)))
+			errs = append(errs, fmt.Errorf("producer %d: not found on topic %s, or its client is no longer recorded", id, typed(topic)))
 		case found[i] == nil:
-			errs = append(errs, fmt.Errorf("producer %d: its source is unknown: it is not among the last 2 million ids that this cluster has issued, or was issued just before a crash", id))
+			errs = append(errs, fmt.Errorf("producer %d: unknown client: the id is not among the last 2 million that this cluster issued, or was issued just before a crash", id))
 		case f.output == outputText:
 			printLine(cmd.OutOrStdout(), "producer %d: %s", id, found[i])
 		}

@@ -21,7 +21,7 @@ import (
 
 func newQuota(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	cmd := &cobra.Command{Use: "quota", Short: "List, set and delete quotas: how much a user, a client id or an address may ask of the brokers", Args: wantSubcommand, RunE: showHelp}
+	cmd := &cobra.Command{Use: "quota", Short: "List, set and delete quotas for users, client ids and IP addresses", Args: wantSubcommand, RunE: showHelp}
 	f.add(cmd, env)
 	cmd.AddCommand(newQuotaList(f), newQuotaSet(f), newQuotaDelete(f))
 	return cmd
@@ -37,17 +37,21 @@ const (
 var quotaTypes = []string{quotaUser, quotaClientID, quotaIP}
 
 // quotaHelp describes the quotas of Apache Kafka 4.3 and Ottla. The cluster decides which keys and values are valid.
-const quotaHelp = `Quotas of users, of client ids, and of both together:
-  producer_byte_rate         bytes a second that each broker takes
-  consumer_byte_rate         bytes a second that each broker sends
-  request_percentage         time of the threads of each broker; 100 is one thread
-  controller_mutation_rate   partitions a second that are created and deleted
-Only on Ottla, with folded client ids as "ottla producers top" shows them:
-  producer_birth_rate        new producers a second, counted for each partition that they write to
-  producer_birth_rate_trial  the same, but nobody is slowed down: "ottla producers top" says who would be
-Start with the trial. A quota on a default client id, such as rdkafka or producer-*, applies to every application that sets none.
-Quotas of addresses:
-  connection_creation_rate   new connections a second to each broker`
+const quotaHelp = `Quotas for users, client ids, or both combined:
+  producer_byte_rate         bytes per second produced to each broker
+  consumer_byte_rate         bytes per second fetched from each broker
+  request_percentage         thread time on each broker; 100 is one thread
+  controller_mutation_rate   partitions created or deleted per second
+
+Only on Ottla, with client id patterns as shown by "ottla producers top":
+  producer_birth_rate        new producers per second, counted for each partition that they write to
+  producer_birth_rate_trial  a dry run of that quota; "ottla producers top" shows its effect
+
+Start with the trial. A quota on a default client id, such as rdkafka or producer-*, applies to
+every application that sets no client id.
+
+Quotas for IP addresses:
+  connection_creation_rate   new connections per second to each broker`
 
 var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate", "producer_birth_rate", "producer_birth_rate_trial"}
 
@@ -61,10 +65,10 @@ type quotaFlags struct {
 func (q *quotaFlags) add(cmd *cobra.Command) {
 	p := cmd.Flags()
 	q.given = p.Changed
-	for i, help := range []string{"a user, without User:", "a client id", "an IP address"} {
+	for i, help := range []string{"a user name, without the User: prefix", "a client id", "an IP address"} {
 		p.StringVar(&q.names[i], quotaTypes[i], "", help)
 	}
-	p.StringSliceVar(&q.defaults, "default", nil, "all users, client ids or addresses without a quota of their own: user, client-id or ip")
+	p.StringSliceVar(&q.defaults, "default", nil, "select the default quota of an entity type: user, client-id or ip")
 	_ = cmd.RegisterFlagCompletionFunc("default", cobra.FixedCompletions(quotaTypes, cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -77,9 +81,9 @@ func (q *quotaFlags) entity() (out kadm.ClientQuotaEntity, err error) {
 	for i, typ := range quotaTypes {
 		switch named := q.given(typ); {
 		case named && slices.Contains(defaults, typ):
-			return nil, usageError{fmt.Errorf("--%s and --default %s exclude each other", typ, typ)}
+			return nil, usageError{fmt.Errorf("--%s and --default %s are mutually exclusive", typ, typ)}
 		case named && q.names[i] == "":
-			return nil, usageError{fmt.Errorf("--%s is empty: is a variable not set?", typ)}
+			return nil, usageError{fmt.Errorf("--%s is empty; check for an unset shell variable", typ)}
 		case named:
 			out = append(out, kadm.ClientQuotaEntityComponent{Type: typ, Name: &q.names[i]})
 		case slices.Contains(defaults, typ):
@@ -93,7 +97,7 @@ func (q *quotaFlags) entity() (out kadm.ClientQuotaEntity, err error) {
 func (q *quotaFlags) requiredEntity() (kadm.ClientQuotaEntity, error) {
 	out, err := q.entity()
 	if err == nil && len(out) == 0 {
-		err = usageError{errors.New("say for whom: --user, --client-id, both, or --ip; all others: --default user, client-id or ip")}
+		err = usageError{errors.New("specify an entity: --user, --client-id, both, or --ip; for a default quota, use --default with user, client-id or ip")}
 	}
 	return out, err
 }
@@ -103,7 +107,7 @@ func entityName(entity kadm.ClientQuotaEntity) string {
 	var parts []string
 	for _, e := range entity {
 		if what := strings.ReplaceAll(e.Type, "-", " "); e.Name == nil {
-			parts = append(parts, "default of "+what+"s")
+			parts = append(parts, "default for "+what+"s")
 		} else {
 			parts = append(parts, what+" "+typed(*e.Name))
 		}
@@ -124,11 +128,11 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 	}
 	switch {
 	case isTooOld(err) && message == "":
-		return fmt.Errorf("%s: this cluster keeps them in ZooKeeper alone: Apache Kafka tells and changes them over its protocol from 2.6 on. Its own kafka-configs.sh --zookeeper does it", what)
+		return fmt.Errorf("%s: managing quotas needs Kafka 2.6 or later. On this cluster, use Kafka's kafka-configs.sh --zookeeper", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%s: this user may not: it needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change them", what)
+		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change quotas", what)
 	case ofIP && strings.Contains(message, "entity type"):
-		return fmt.Errorf("%s: this cluster has no quotas of addresses: Apache Kafka has them from 2.8 on", what)
+		return fmt.Errorf("%s: this cluster does not support IP quotas, which need Kafka 2.8 or later", what)
 	}
 	return brokerError(what, err, message)
 }
@@ -205,11 +209,11 @@ func (c groupClient) unsetQuotas(ctx context.Context, entity kadm.ClientQuotaEnt
 		keys = has
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s has no quotas (`ottla quota list` shows what there is)", entityName(entity))
+		return nil, fmt.Errorf("%s has no quotas (see `ottla quota list`)", entityName(entity))
 	}
 	for _, key := range keys {
 		if !slices.Contains(has, key) {
-			return nil, fmt.Errorf("%s has no quota %s%s; it has: %s", entityName(entity), key, didYouMean(key, has), cmp.Or(strings.Join(has, ", "), "none"))
+			return nil, fmt.Errorf("%s has no quota %s%s; current quotas: %s", entityName(entity), key, didYouMean(key, has), cmp.Or(strings.Join(has, ", "), "none"))
 		}
 		ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Remove: true})
 	}
@@ -228,10 +232,10 @@ func parseQuotas(args []string) (ops []kadm.AlterClientQuotaOp, err error) {
 			return nil, usageError{fmt.Errorf("quota %s: %q is not a number, such as 5000000 or 0.5", key, text)}
 		}
 		if value <= 0 { // Apache Kafka before 3.0 would accept this value and block the client indefinitely
-			return nil, usageError{fmt.Errorf("quota %s: %s: want more than 0; what has no limit has no quota: ottla quota delete", key, text)}
+			return nil, usageError{fmt.Errorf("quota %s: %s must be above 0; to remove the limit, use `ottla quota delete`", key, text)}
 		}
 		if slices.ContainsFunc(ops, func(op kadm.AlterClientQuotaOp) bool { return op.Key == key }) {
-			return nil, usageError{fmt.Errorf("quota %s is there twice", key)}
+			return nil, usageError{fmt.Errorf("quota %s is specified twice", key)}
 		}
 		ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Value: value})
 	}
@@ -312,7 +316,7 @@ func newQuotaList(f *clientFlags) *cobra.Command {
 	q := quotaFlags{}
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls", "describe"}, Short: "List quotas", Args: noArgs,
-		Long:    "Lists quotas: all of them, or those that name a user, a client id or an address.\n\n" + quotaHelp,
+		Long:    "Lists all quotas, or those of a user, a client id or an IP address.\n\n" + quotaHelp,
 		Example: "  ottla quota list\n  ottla quota list --client-id mailer",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			entity, err := q.entity()
@@ -333,13 +337,14 @@ func newQuotaList(f *clientFlags) *cobra.Command {
 	return cmd
 }
 
-const validateOnlyHelp = "change nothing, only ask whether the cluster would"
+const validateOnlyHelp = "validate the change without applying it"
 
 func newQuotaSet(f *clientFlags) *cobra.Command {
 	q, validateOnly := quotaFlags{}, false
 	cmd := &cobra.Command{
-		Use: "set QUOTA=VALUE...", Aliases: []string{"add", "alter"}, Short: "Set quotas of a user, a client id, both together, or an address", Args: wantArgs(1, -1, "at least one QUOTA=VALUE"),
-		Long: "Sets quotas, and prints them. Others of the same user, client id or address stay. They count at once, also for connections that are there.\n\n" + quotaHelp,
+		Use: "set QUOTA=VALUE...", Aliases: []string{"add", "alter"}, Short: "Set quotas for a user, a client id, both combined, or an IP address", Args: wantArgs(1, -1, "at least one QUOTA=VALUE"),
+		Long: "Sets quotas and prints them. Other quotas of the same user, client id or address are unchanged. " +
+			"Changes apply immediately, also to open connections.\n\n" + quotaHelp,
 		Example: `  ottla quota set --client-id mailer producer_byte_rate=5000000
   ottla quota set --user payments --client-id audit request_percentage=1
   ottla quota set --default user consumer_byte_rate=50000000
@@ -380,8 +385,8 @@ func (f *clientFlags) printAlteredQuotas(cmd *cobra.Command, entity kadm.ClientQ
 func newQuotaDelete(f *clientFlags) *cobra.Command {
 	q, validateOnly := quotaFlags{}, false
 	cmd := &cobra.Command{
-		Use: "delete [QUOTA]...", Aliases: []string{"rm", "remove"}, Short: "Delete quotas of a user, a client id, both together, or an address",
-		Long:    "Deletes the quotas that are named, or all that the user, client id or address has, and prints their names.\n\n" + quotaHelp,
+		Use: "delete [QUOTA]...", Aliases: []string{"rm", "remove"}, Short: "Delete quotas for a user, a client id, both combined, or an IP address",
+		Long:    "Deletes the given quotas, or all quotas of the user, client id or address, and prints their names.\n\n" + quotaHelp,
 		Example: "  ottla quota delete --client-id mailer producer_byte_rate\n  ottla quota delete --ip 10.0.0.7",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			entity, err := q.requiredEntity()

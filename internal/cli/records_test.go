@@ -243,7 +243,7 @@ func TestConsoleScripts(t *testing.T) {
 		consumer + "--consumer.config " + config:                  "sets group.id",
 		producer + "--topic t1 --property parse.headers=true":     "not supported",
 		producer + "--topic t1 --property parse.key=yes":          "true or false",
-		"consume t1 --from-beginning=false":                       "no meaning here",
+		"consume t1 --from-beginning=false":                       "missing or not supported",
 		"produce t1 --keep-partitions":                            "does not apply",
 	} {
 		if code, _, errs := b.run("", line); code != 2 || !strings.Contains(errs, want) {

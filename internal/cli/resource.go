@@ -50,11 +50,11 @@ func (r resource) wrapError(err error) error {
 	case err == nil:
 		return nil
 	case loggers && (isTooOld(err) || errors.Is(err, kerr.InvalidRequest) && strings.Contains(strings.ToLower(err.Error()), "resource type")):
-		return fmt.Errorf("%s: this cluster cannot change them while it runs: Apache Kafka can from 2.4 on", r)
+		return fmt.Errorf("%s: this cluster does not support changing log levels at runtime (Apache Kafka does since 2.4)", r)
 	case strings.HasSuffix(err.Error(), "unknown broker"): // kgo exports no type for this error
 		return fmt.Errorf("%s: the cluster has no such broker, or it is down", r)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%s: this user may not: it needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to change something", r)
+		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE_CONFIGS on the cluster, and ALTER_CONFIGS to make changes", r)
 	}
 	return brokerError(r.String(), err, "")
 }
@@ -65,7 +65,7 @@ func (r resource) checkBroker() error {
 		return nil
 	}
 	if id, err := strconv.ParseInt(r.name, 10, 32); err != nil || id < 0 {
-		return usageError{fmt.Errorf("%q is not the id of a broker, which is a number", r.name)}
+		return usageError{fmt.Errorf("%q is not a broker id: want a number", r.name)}
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func checkUnset(r resource, current []query.Config, changes []kadm.AlterConfig) 
 			continue
 		}
 		if key, _, both := strings.Cut(change.Name, "="); both {
-			return fmt.Errorf("%s: to remove a setting takes its key alone: %s", r, key)
+			return fmt.Errorf("%s: to remove a setting, specify only its key: %s", r, key)
 		}
 		var keys []string
 		for _, s := range current {
@@ -107,7 +107,7 @@ func checkUnset(r resource, current []query.Config, changes []kadm.AlterConfig) 
 		if !slices.Contains(keys, change.Name) {
 			hint = didYouMean(change.Name, keys)
 		}
-		return fmt.Errorf("%s: %s is not set there, so there is nothing to remove%s", r, change.Name, hint)
+		return fmt.Errorf("%s: %s is not set, so there is nothing to remove%s", r, change.Name, hint)
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func (f *clientFlags) warnOfUnknown(ctx context.Context, c groupClient, r resour
 	}
 	for _, change := range changes {
 		if change.Op == kadm.SetConfig && !slices.Contains(known, change.Name) && !strings.HasPrefix(change.Name, "listener.name.") {
-			f.warn(fmt.Sprintf("broker %s has no configuration key %s%s: what is set changes nothing, unless a plug-in reads it", r.name, typed(change.Name), didYouMean(change.Name, known)))
+			f.warn(fmt.Sprintf("broker %s has no configuration key %s%s: the setting has no effect unless a plugin reads it", r.name, typed(change.Name), didYouMean(change.Name, known)))
 		}
 	}
 }

@@ -94,7 +94,7 @@ func (s adminScript) apply(root *cobra.Command, args []string) error {
 	})
 	// translate drops --state, so its value would be mistaken for another group to change.
 	if s.name == scriptGroups && (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && slices.Contains(s.args, "--state") {
-		return usageError{errors.New("--state goes with --list or --describe")}
+		return usageError{errors.New("--state requires --list or --describe")}
 	}
 	return nil
 }

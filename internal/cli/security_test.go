@@ -59,19 +59,19 @@ func TestSecurityErrors(t *testing.T) {
 		connection string
 		want       string
 	}{
-		{[]string{"consume orders"}, plain, "topic orders: this user may not read it (TOPIC_AUTHORIZATION_FAILED): `ottla acl add --user NAME --operation READ --topic orders` allows that"},
-		{[]string{"consume orders --group g"}, plain, "`ottla acl add --user NAME --operation READ --topic orders` allows that"},
-		{[]string{"produce orders"}, plain, "`ottla acl add --user NAME --operation WRITE --topic orders` allows that"},
-		{[]string{"topic create new"}, plain, "topic new: this user lacks a right on the topic (TOPIC_AUTHORIZATION_FAILED): `ottla acl add` gives it"},
-		{[]string{"group describe g"}, plain, "ottla: this user lacks a right on the group (GROUP_AUTHORIZATION_FAILED): `ottla acl add` gives it"},
+		{[]string{"consume orders"}, plain, "topic orders: this user is not authorized to read it (TOPIC_AUTHORIZATION_FAILED); to grant access, run `ottla acl add --user NAME --operation READ --topic orders`"},
+		{[]string{"consume orders --group g"}, plain, "to grant access, run `ottla acl add --user NAME --operation READ --topic orders`"},
+		{[]string{"produce orders"}, plain, "to grant access, run `ottla acl add --user NAME --operation WRITE --topic orders`"},
+		{[]string{"topic create new"}, plain, "topic new: this user lacks a permission on the topic (TOPIC_AUTHORIZATION_FAILED): grant it with `ottla acl add`"},
+		{[]string{"group describe g"}, plain, "ottla: this user lacks a permission on the group (GROUP_AUTHORIZATION_FAILED): grant it with `ottla acl add`"},
 		{everywhere, "SASL_PLAINTEXT://" + login + as + "hunter2", "the user, the password or the token is wrong"},
-		{everywhere, "SASL_PLAINTEXT://" + login + " -X sasl.mechanism=PLAIN -X user=admin -X pass=secret", "try another, SCRAM-SHA-512"},
-		{everywhere, "SASL_PLAINTEXT://" + login + " -X sasl.mechanism=OAUTHBEARER -X token=e30.e30.e30", "\nThe broker refuses the token"},
-		{everywhere[:1], login, "\nThe broker wants a login here"},
-		{everywhere, "SSL://" + encrypted, "\nWho signed its certificate is told with ssl.truststore.location"},
+		{everywhere, "SASL_PLAINTEXT://" + login + " -X sasl.mechanism=PLAIN -X user=admin -X pass=secret", "try another of SCRAM-SHA-512"},
+		{everywhere, "SASL_PLAINTEXT://" + login + " -X sasl.mechanism=OAUTHBEARER -X token=e30.e30.e30", "\nThe broker rejected the token"},
+		{everywhere[:1], login, "\nThe broker may require SASL authentication"},
+		{everywhere, "SSL://" + encrypted, "\nTo trust the broker's CA, set ssl.truststore.location"},
 		{everywhere, "SSL://" + strings.Replace(encrypted, "127.0.0.1", "localhost", 1), "\nConnect to the broker by a name that is in its certificate"},
-		{everywhere[:1], encrypted, "\nThe broker wants TLS here"},
-		{everywhere[:1], "SSL://" + plain, "\nIf the broker does not encrypt at this address"},
+		{everywhere[:1], encrypted, "\nThe broker requires TLS"},
+		{everywhere[:1], "SSL://" + plain, "\nIf this listener does not use TLS"},
 	} {
 		for _, command := range x.commands {
 			code, out, errs := client(nil, "a line\n", strings.Fields(command+" -b "+x.connection)...)

@@ -52,9 +52,9 @@ func addServeFlags(cmd *cobra.Command, env *Env) {
 	}
 	flags.String("config", "", "Read configuration keys from a properties `FILE`; also "+config.EnvConfigFile)
 	flags.StringArray("set", nil, "Set a configuration key, `KEY=VALUE`; repeatable")
-	flags.StringArray("preset", nil, "Set a configuration key that the environment may override, `KEY=VALUE`: for service units and images; repeatable")
-	checkOnly := flags.Bool("check-config", false, "Check the configuration, print what is set and where, and start nothing")
-	all := flags.Bool("all", false, "With --check-config: print all keys, also those with their default values")
+	flags.StringArray("preset", nil, "Like --set `KEY=VALUE`, but the environment can override it (for service units and images); repeatable")
+	checkOnly := flags.Bool("check-config", false, "Validate the configuration, print each setting with its source, and exit")
+	all := flags.Bool("all", false, "With --check-config: also print keys that have their default values")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c, err := loadConfig(cmd.Flags(), env)
 		if err != nil {
@@ -86,10 +86,10 @@ func printConfig(w io.Writer, c *config.Config, all bool) {
 		}
 	}
 	if defaults > 0 {
-		fmt.Fprintf(w, "%d more set to their defaults (--all lists them)\n", defaults)
+		fmt.Fprintf(w, "%d more keys are set to their defaults (--all lists them)\n", defaults)
 	}
 	if names := c.NotApplicable(); len(names) > 0 {
-		fmt.Fprintf(w, "ignored, no meaning here: %s\n", strings.Join(names, " "))
+		fmt.Fprintf(w, "ignored, not applicable to Ottla: %s\n", strings.Join(names, " "))
 	}
 	listeners := c.Listeners()
 	if l, on := c.HTTP(); on {
@@ -102,12 +102,12 @@ func printConfig(w io.Writer, c *config.Config, all bool) {
 		}
 	}
 	for _, l := range notServed(c) {
-		fmt.Fprintf(w, "warning: listener %s is not served: controller.listener.names takes it for a KRaft controller's; take its name out there if clients use this port\n", l)
+		fmt.Fprintf(w, "warning: listener %s is not served, because controller.listener.names marks it as a KRaft controller listener; remove it from that key if clients use this port\n", l)
 	}
 	for _, note := range c.Adjusted() {
 		fmt.Fprintf(w, "note: %s\n", note)
 	}
-	fmt.Fprintf(w, "the configuration is right: %d keys set, all others are defaults\n", set)
+	fmt.Fprintf(w, "the configuration is valid: %d keys set, all others are defaults\n", set)
 }
 
 // notServed are the listeners that controller.listener.names leaves out.
@@ -228,10 +228,10 @@ func awaitStop(ctx context.Context, env *Env, logger *slog.Logger, first os.Sign
 			if s == first && time.Since(asked) < sameSignalWindow {
 				continue
 			}
-			return fmt.Errorf("%s while stopping: the next start recovers what was not finished", s)
+			return fmt.Errorf("received a second signal (%s) while stopping; the next startup will run crash recovery", s)
 		case <-late:
 			late = nil
-			logger.Warn("stopping takes longer than its deadline: clients are cut off, state is still being written; a second signal ends at once")
+			logger.Warn("shutdown deadline exceeded; clients are disconnected and state is still being written; send a second signal to exit immediately")
 		}
 	}
 }

@@ -36,24 +36,27 @@ type stormFlags struct {
 func newStorm(env *Env) *cobra.Command {
 	f := &stormFlags{o: storm.Defaults()}
 	cmd := &cobra.Command{
-		Use: "storm", Short: "Generate load from many short-lived producers, which fills the memory of Kafka brokers", Args: noArgs,
-		Long: `Generates load from many short-lived idempotent producers, on any Kafka cluster: to confirm a diagnosis, or to compare brokers.
+		Use: "storm", Short: "Simulate a producer leak with load from many short-lived producers", Args: noArgs,
+		Long: `Generates load from many short-lived idempotent producers, which fills the memory of Kafka brokers.
+Use it on any Kafka cluster to confirm a diagnosis, or to compare brokers.
 
-It writes to its own topic, named ` + storm.TopicPrefix + `..., and deletes it at the end, also after Ctrl-C. The numbers of producers, bytes, seconds and
-connections are always limited.
+It writes to its own topic, named ` + storm.TopicPrefix + `..., and deletes it at the end, even after Ctrl-C.
+The numbers of producers, bytes, seconds and connections are always limited.
 
-It connects as all client commands do: the environment, --config, -X and --bootstrap say how. But a cluster that is not on this machine's
-loopback interface must be named on the command line, with --cluster-id.
+Connection settings come from the environment, --config, -X and --bootstrap, as for all client
+commands. For safety, a cluster that is not on the loopback interface also requires --cluster-id.
+
+A push is one unit of load: usually a new producer that writes one batch.
 
 Modes:
   fast               many producers over few pipelined connections (default)
-  faithful           for each push what a client does: connect, ask for an id, produce, close (default with --ab)
+  faithful           each push connects, requests an id, produces and closes (default with --ab)
   wide               each producer writes to all partitions, in one request
-  future-timestamps  records dated ahead, so that their producers never grow idle
-  txn-churn          a transaction with a new transactional id for each push
-  control            one producer writes the same data: the healthy client
+  future-timestamps  records have future timestamps, so that their producers never expire
+  txn-churn          each push is a transaction with a new transactional id
+  control            one producer writes the same data, as a healthy client would
 
-Exit codes: 0 done; 1 failed; 2 the command line makes no sense; 3 the broker stopped answering.`,
+Exit codes: 0 success, 1 failure, 2 usage error, 3 the broker stopped responding.`,
 		Example: `  ottla storm --mode wide --partitions 1000
   ottla storm --ab --rate 200 --max-seconds 60
   ottla storm -n 1000000 --retry-sample 10000 --sample-out sample --keep
@@ -70,45 +73,45 @@ func (f *stormFlags) addLoad(cmd *cobra.Command) {
 	p.SortFlags = false
 	f.connectionFlags.add(cmd.Flags())
 	p.StringVarP(&f.mode, "mode", "m", "", "kind of load, see above")
-	p.BoolVar(&o.AB, "ab", false, "also generate the control load, at the same rate, and draw both curves")
-	p.Int64VarP(&o.MaxProducers, "max-producers", "n", o.MaxProducers, "end after this number of pushes; 0: no push, only what --probe does")
-	p.Int64Var(&o.MaxBytes, "max-bytes", o.MaxBytes, "end after this number of bytes in produce requests")
-	p.Var((*secondsValue)(&o.MaxDuration), "max-seconds", "end after this number of seconds")
-	p.IntVar(&o.MaxConnections, "max-connections", o.MaxConnections, "most connections that are open at the same time")
-	p.Float64Var(&o.Rate, "rate", o.Rate, "pushes a second, at most; 0: as many as the broker takes")
+	p.BoolVar(&o.AB, "ab", false, "also run a single healthy producer at the same rate, and chart both loads")
+	p.Int64VarP(&o.MaxProducers, "max-producers", "n", o.MaxProducers, "stop after this many pushes (short-lived producers); 0 runs only --probe")
+	p.Int64Var(&o.MaxBytes, "max-bytes", o.MaxBytes, "stop after this many bytes of Produce requests")
+	p.Var((*secondsValue)(&o.MaxDuration), "max-seconds", "stop after this many seconds")
+	p.IntVar(&o.MaxConnections, "max-connections", o.MaxConnections, "maximum number of open connections")
+	p.Float64Var(&o.Rate, "rate", o.Rate, "maximum pushes per second; 0 means unlimited")
 	p.IntVarP(&o.Partitions, "partitions", "p", o.Partitions, "partitions of the topic")
 	p.IntVar(&o.Replication, "replication-factor", o.Replication, "replicas of each partition; -1: the broker's default")
 	p.StringArrayVar(&f.configs, "topic-config", nil, "configuration of the topic, key=value; repeatable")
-	p.IntVar(&o.Batches, "batches-per-producer", o.Batches, fmt.Sprintf("batches of each push, 1 to %d", storm.BatchesMax))
-	p.IntVar(&o.RecordBytes, "record-bytes", o.RecordBytes, "size of the value of the one record in each batch")
+	p.IntVar(&o.Batches, "batches-per-producer", o.Batches, fmt.Sprintf("batches that each producer writes, 1 to %d", storm.BatchesMax))
+	p.IntVar(&o.RecordBytes, "record-bytes", o.RecordBytes, "size of each record's value; a batch holds one record")
 	p.IntVar(&o.Acks, "acks", o.Acks, "-1 (all) or 1")
-	p.IntVar(&o.Connections, "connections", o.Connections, "connections that are used at the same time")
+	p.IntVar(&o.Connections, "connections", o.Connections, "number of concurrent connections")
 	p.IntVar(&o.Pipeline, "pipeline", o.Pipeline, "producers in flight on each connection (fast, txn-churn)")
-	p.DurationVar(&o.Ahead, "ahead", o.Ahead, "added to the time of each record, for example -48h (future-timestamps: ten years)")
+	p.DurationVar(&o.Ahead, "ahead", o.Ahead, "shift each record's timestamp by this duration, such as -48h (ten years in mode future-timestamps)")
 	p.BoolVar(&o.NoClose, "no-close", false, "leave connections open, up to --max-connections (faithful)")
 	p.IntVar(&o.TxnPartitions, "txn-partitions", o.TxnPartitions, "partitions that each transaction writes to (txn-churn)")
 	p.BoolVar(&o.TxnOffsets, "txn-offsets", false, "each transaction also commits an offset of a consumer group (txn-churn)")
-	p.Float64Var(&o.TxnAborted, "txn-aborted", 0, "share of transactions that are aborted, 0 to 1 (txn-churn)")
-	p.Float64Var(&o.TxnOpen, "txn-open", 0, "share of transactions that are left open, 0 to 1 (txn-churn)")
-	p.DurationVar(&o.TxnTimeout, "txn-timeout", o.TxnTimeout, "after this time the broker aborts what was left open (txn-churn)")
+	p.Float64Var(&o.TxnAborted, "txn-aborted", 0, "fraction of transactions to abort, 0 to 1 (txn-churn)")
+	p.Float64Var(&o.TxnOpen, "txn-open", 0, "fraction of transactions to leave open, 0 to 1 (txn-churn)")
+	p.DurationVar(&o.TxnTimeout, "txn-timeout", o.TxnTimeout, "transaction timeout, after which the broker aborts open transactions (txn-churn)")
 	p.DurationVar(&o.Probe, "probe", 0, "also run one steady producer that writes at this interval, and print its latency")
 }
 
 func (f *stormFlags) addRest(cmd *cobra.Command) {
 	p, o := cmd.Flags(), &f.o
-	p.IntVar(&o.RetrySample, "retry-sample", 0, "at the end, send the batches of this number of random producers again")
-	p.StringVar(&o.SampleOut, "sample-out", "", "save that sample to a file (needs --keep)")
-	p.StringVar(&o.Retry, "retry", "", "generate no load, only send the batches of a saved sample again")
-	p.IntVar(&o.RetryRounds, "retry-rounds", o.RetryRounds, "how often the sample is sent")
-	p.BoolVar(&o.RequireExact, "require-exact", false, "fail if a retry was not recognised")
-	p.StringVar(&o.Topic, "topic", "", "name of the topic; it must begin with "+storm.TopicPrefix)
-	p.BoolVar(&o.ReuseTopic, "reuse-topic", false, "write to --topic also if it exists; it is then not deleted")
+	p.IntVar(&o.RetrySample, "retry-sample", 0, "at the end, resend the batches of this many random producers to test deduplication")
+	p.StringVar(&o.SampleOut, "sample-out", "", "save the --retry-sample to a file (needs --keep)")
+	p.StringVar(&o.Retry, "retry", "", "resend the batches in a saved sample file, instead of generating load")
+	p.IntVar(&o.RetryRounds, "retry-rounds", o.RetryRounds, "number of times to resend the sample")
+	p.BoolVar(&o.RequireExact, "require-exact", false, "fail unless the broker recognises every resent batch as a duplicate")
+	p.StringVar(&o.Topic, "topic", "", "topic name, which must start with "+storm.TopicPrefix)
+	p.BoolVar(&o.ReuseTopic, "reuse-topic", false, "write to --topic even if it exists; an existing topic is not deleted")
 	p.BoolVar(&o.Keep, "keep", false, "do not delete the topic")
 	p.StringVar(&o.ClusterID, "cluster-id", "", "id of the cluster; required if it is not on loopback")
-	p.DurationVar(&o.Stall, "stall", o.Stall, "a broker that answers no request for this time counts as stopped")
-	p.IntVar(&o.BrokerPID, "broker-pid", 0, "process id of the broker, to measure its memory and CPU; 0: found by its port")
+	p.DurationVar(&o.Stall, "stall", o.Stall, "treat the broker as stopped after this long without a response")
+	p.IntVar(&o.BrokerPID, "broker-pid", 0, "process id of the broker, to measure its memory and CPU; 0 detects it from the port")
 	p.StringVarP(&f.output, "output", "o", outputText, "output: text or json")
-	p.BoolVarP(&f.quiet, "quiet", "q", false, "no progress")
+	p.BoolVarP(&f.quiet, "quiet", "q", false, "do not show progress")
 	var modes []string
 	for _, m := range storm.Modes() {
 		modes = append(modes, string(m))
@@ -206,7 +209,7 @@ func runStorm(cmd *cobra.Command, env *Env, f *stormFlags) error {
 		select {
 		case s := <-env.Signals:
 			if first != nil && (s != first || time.Since(asked) >= sameSignalWindow) {
-				return errors.New("interrupted while cleaning up: topics named " + storm.TopicPrefix + "... may be left")
+				return errors.New("interrupted while cleaning up: topics named " + storm.TopicPrefix + "... may remain")
 			}
 			if first == nil {
 				first, asked = s, time.Now()

@@ -34,7 +34,7 @@ func TestStormSummary(t *testing.T) {
 	_, ottla := stormWorld(t)
 	sample := filepath.Join(t.TempDir(), "sample")
 	code, out, errs := ottla("-n", "100", "--retry-sample", "10", "--sample-out", sample, "--keep", "--topic", "ottla-storm-a")
-	for _, want := range []string{"fast: 100 pushes by 100 producers, 100 entries, 100 batches in ", "latency of a push: p50 ", "retried 10 producers in ", ": 10 exact, 0 duplicated; ", "left: topic ottla-storm-a"} {
+	for _, want := range []string{"fast: 100 pushes by 100 producers, 100 entries, 100 batches in ", "latency of a push: p50 ", "retried 10 producers in ", ": 10 exact, 0 duplicated; ", "not deleted: topic ottla-storm-a"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing in\n%s", want, out)
 		}
@@ -85,7 +85,7 @@ func TestStormUsage(t *testing.T) {
 			t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
 		}
 	}
-	if code, _, errs := ottla("--cluster-id", "another"); code != exitFailed || !strings.Contains(errs, `named was "another"`) {
+	if code, _, errs := ottla("--cluster-id", "another"); code != exitFailed || !strings.Contains(errs, `--cluster-id is "another"`) {
 		t.Errorf("exit code %d\n%s", code, errs)
 	}
 	if code, out, errs := ottla("--mode", "txn-churn", "-n", "20", "--quiet"); code != exitOK || !strings.Contains(out, "20 pushes by 20 producers") {
@@ -108,7 +108,7 @@ func TestStormInterrupted(t *testing.T) {
 	errs.await("producers")
 	signals <- syscall.SIGINT
 	signals <- syscall.SIGINT // the echo of timeout(1)
-	if code := <-done; code != exitFailed || !strings.Contains(out.String(), "(interrupted)") || strings.Contains(out.String(), "left") {
+	if code := <-done; code != exitFailed || !strings.Contains(out.String(), "(interrupted)") || strings.Contains(out.String(), "not deleted") {
 		t.Errorf("exit code %d\n%s", code, &out)
 	}
 	var list bytes.Buffer
@@ -130,7 +130,7 @@ func TestStormKillsBroker(t *testing.T) {
 	}()
 	errs.await("producers")
 	w.kill()
-	if code := <-done; code != exitStopped || !strings.Contains(out.String(), "(the broker breaks or refuses connections)") {
+	if code := <-done; code != exitStopped || !strings.Contains(out.String(), "(the broker drops or refuses connections)") {
 		t.Errorf("exit code %d\n%s", code, &out)
 	}
 }

@@ -77,7 +77,7 @@ func progressLine(s storm.Progress) string {
 		line += "  errors: " + counted(s.Errors)
 	}
 	if s.Silent >= 2*time.Second {
-		line += fmt.Sprintf("  no answer for %.0f s", s.Silent.Seconds())
+		line += fmt.Sprintf("  no response for %.0f s", s.Silent.Seconds())
 	}
 	return line
 }
@@ -105,14 +105,14 @@ func printStorm(w io.Writer, s *storm.Summary) {
 	for _, p := range s.Processes {
 		fmt.Fprintf(w, "broker: %s (process %d), %.2f s of CPU", p.Name, p.PID, p.CPUSeconds)
 		if n := pushes(s); n > 0 && len(s.Processes) == 1 {
-			fmt.Fprintf(w, ", %.1f us a push", p.CPUSeconds*1e6/float64(n))
+			fmt.Fprintf(w, ", %.1f us per push", p.CPUSeconds*1e6/float64(n))
 		}
 		fmt.Fprintf(w, "; memory %s before, %s after\n", mebibytes(p.RSSBefore), mebibytes(p.RSSAfter))
 	}
 	if r := s.Retry; r != nil {
 		fmt.Fprintf(w, "retried %d producers in %.2f s: %d exact, %d duplicated", r.Producers, r.Seconds, r.Exact, r.Duplicated)
 		if len(r.Refused) > 0 {
-			fmt.Fprintf(w, ", refused: %s", counted(r.Refused))
+			fmt.Fprintf(w, ", rejected: %s", counted(r.Refused))
 		}
 		fmt.Fprintf(w, "; %s\n", latencyText(r.Latency))
 	}
@@ -123,7 +123,7 @@ func printStorm(w io.Writer, s *storm.Summary) {
 		printLine(w, "note: %s", note)
 	}
 	for _, topic := range s.Left {
-		fmt.Fprintf(w, "left: topic %s\n", topic)
+		fmt.Fprintf(w, "not deleted: topic %s\n", topic)
 	}
 }
 
@@ -151,9 +151,9 @@ func endedText(ended string) string {
 	case storm.EndedSeconds:
 		return "ended by --max-seconds"
 	case storm.EndedStalled:
-		return "the broker gives no answers"
+		return "the broker is not responding"
 	case storm.EndedGone:
-		return "the broker breaks or refuses connections"
+		return "the broker drops or refuses connections"
 	}
 	return ended
 }

@@ -117,9 +117,9 @@ func wrongFlag(cmd *cobra.Command, err error) error {
 	case instead != "":
 		return fmt.Errorf("%w: %s", err, instead)
 	case name == "--add-config" && slices.Contains(aliasNames(cmd), name):
-		return fmt.Errorf("flag %s wants one KEY=VALUE; repeat the flag for more", name)
+		return fmt.Errorf("flag %s takes one KEY=VALUE; repeat the flag for more", name)
 	case slices.Contains(aliasNames(cmd), name):
-		return fmt.Errorf("flag %s: its value is missing, or has no meaning here", name)
+		return fmt.Errorf("flag %s: the value is missing or not supported", name)
 	case utf8.RuneCountInString(name) == len("--x"): // spelling suggestions are useless for a single letter
 		return fmt.Errorf("unknown flag: %s", name[1:])
 	}

@@ -49,7 +49,7 @@ func parseDatetime(s string) (time.Time, error) {
 		day, month := first, second
 		switch {
 		case first <= 12 && second <= 12 && first != second:
-			return time.Time{}, fmt.Errorf("%q may be %s-%02d-%02d or %s-%02d-%02d: write it in one of these ways", s, m[4], first, second, m[4], second, first)
+			return time.Time{}, fmt.Errorf("%q is ambiguous: write %s-%02d-%02d or %s-%02d-%02d", s, m[4], first, second, m[4], second, first)
 		case second > 12:
 			day, month = second, first
 		}

@@ -46,7 +46,7 @@ func TestParseDatetime(t *testing.T) {
 	}
 	for in, want := range map[string]string{
 		"": "such as", "yesterday": "such as", "2026-02-30": "such as", "12:00": "such as", "31/02/2026": "such as", "26-01-31": "such as", "31.01.26": "such as",
-		"2026-01-31 12:00 CET": "such as", "01/02/2026": "may be 2026-01-02 or 2026-02-01", "1-2-2026 12:00": "may be 2026-01-02 or 2026-02-01",
+		"2026-01-31 12:00 CET": "such as", "01/02/2026": "ambiguous: write 2026-01-02 or 2026-02-01", "1-2-2026 12:00": "ambiguous: write 2026-01-02 or 2026-02-01",
 	} {
 		if got, err := parseDatetime(in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v", in, got, err)

@@ -86,7 +86,7 @@ func newTopicList(f *clientFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&internal, "internal", false, "also list the broker's own topics")
+	cmd.Flags().BoolVar(&internal, "internal", false, "also list internal topics")
 	return cmd
 }
 
@@ -194,7 +194,7 @@ func newTopicDelete(f *clientFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "no error if a topic does not exist")
-	cmd.Flags().BoolVar(&internal, "internal", false, "allow to delete internal topics, for example __consumer_offsets with all committed offsets")
+	cmd.Flags().BoolVar(&internal, "internal", false, "allow deleting internal topics, such as __consumer_offsets with all committed offsets")
 	return cmd
 }
 
@@ -206,7 +206,7 @@ func refuseInternal(ctx context.Context, c *query.Client, names []string) error 
 	}
 	for _, t := range topics {
 		if t.Internal {
-			return usageError{fmt.Errorf("topic %s is the broker's own: to delete it nevertheless, and what it keeps, give --internal", t.Name)}
+			return usageError{fmt.Errorf("topic %s is internal: to delete it and the broker state that it holds, pass --internal", t.Name)}
 		}
 	}
 	return nil
@@ -248,7 +248,7 @@ func newTopicAlter(f *clientFlags) *cobra.Command {
 				return err
 			}
 			if len(changes) == 0 && partitions == 0 {
-				return usageError{errors.New("nothing to change: give --partitions, --set or --unset")}
+				return usageError{errors.New("nothing to change: specify --partitions, --set or --unset")}
 			}
 			if partitions < 0 || partitions > math.MaxInt32 {
 				return usageError{fmt.Errorf("--partitions %d: want 1 to %d", partitions, math.MaxInt32)}
@@ -263,7 +263,7 @@ func newTopicAlter(f *clientFlags) *cobra.Command {
 	}
 	cmd.Flags().IntVarP(&partitions, "partitions", "p", 0, "new number of partitions; it can only grow")
 	cmd.Flags().StringArrayVar(&set, "set", nil, "topic configuration to set, key=value; repeatable")
-	cmd.Flags().StringArrayVar(&unset, "unset", nil, "topic configuration to return to its default; repeatable")
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "topic configuration key to reset to its default; repeatable")
 	return cmd
 }
 
@@ -385,8 +385,8 @@ func newTopicDescribe(f *clientFlags) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also show configuration keys with their default values")
-	cmd.Flags().BoolVar(&underReplicated, "under-replicated-partitions", false, "show only partitions that have fewer replicas in sync than they should; without a name, those of all topics")
-	cmd.Flags().StringVar(&at, "time", "", "show only which offset each partition has at a time: a date or time, as `ottla consume --from` takes it; earliest, latest, or max-timestamp for the record with the latest time")
+	cmd.Flags().BoolVar(&underReplicated, "under-replicated-partitions", false, "show only under-replicated partitions; checks all topics if none is given")
+	cmd.Flags().StringVar(&at, "time", "", "show only each partition's offset at this `time`: a date or time as for consume --from, earliest, latest, or max-timestamp for the record with the highest timestamp")
 	return cmd
 }
 

@@ -31,7 +31,8 @@ func newTopicDeleteRecords(f *clientFlags) *cobra.Command {
 	file := ""
 	cmd := &cobra.Command{
 		Use: "delete-records [TOPIC:PARTITION:OFFSET]...", Short: "Delete the oldest records of partitions",
-		Long: `Deletes the records of partitions in front of an offset, and prints from where on each has records then; -1 stands for its end. Nothing brings them back.`,
+		Long: `Deletes all records before an offset, and prints each partition's new start offset. Offset -1 means
+the end of the partition. The deletion cannot be undone.`,
 		Example: `  ottla topic delete-records orders:0:1000 orders:1:-1
   ottla topic delete-records --offset-json-file trim.json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -47,12 +48,12 @@ func newTopicDeleteRecords(f *clientFlags) *cobra.Command {
 				}
 			}
 			if len(offsets) == 0 {
-				return usageError{errors.New("want TOPIC:PARTITION:OFFSET, or --offset-json-file FILE")}
+				return usageError{errors.New("specify TOPIC:PARTITION:OFFSET, or --offset-json-file FILE")}
 			}
 			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error { return f.deleteRecords(ctx, cmd, c, offsets) })
 		},
 	}
-	cmd.Flags().StringVar(&file, "offset-json-file", "", `file as kafka-delete-records.sh takes it: {"partitions": [{"topic": "orders", "partition": 0, "offset": 1000}], "version": 1}`)
+	cmd.Flags().StringVar(&file, "offset-json-file", "", `file in the format of kafka-delete-records.sh: {"partitions": [{"topic": "orders", "partition": 0, "offset": 1000}], "version": 1}`)
 	return cmd
 }
 
@@ -77,13 +78,13 @@ func addOnce(to kadm.Offsets, topic string, partition int32, offset int64) error
 	_, twice := to.Lookup(topic, partition)
 	switch {
 	case topic == "":
-		return errors.New("the name of a topic is empty")
+		return errors.New("a topic name is empty")
 	case partition < 0:
 		return fmt.Errorf("topic %s: there is no partition %d", typed(topic), partition)
 	case offset < -1:
 		return fmt.Errorf("topic %s partition %d: offset %d: want 0 or more, or -1 for the end", typed(topic), partition, offset)
 	case twice:
-		return fmt.Errorf("topic %s partition %d is there twice", typed(topic), partition)
+		return fmt.Errorf("topic %s partition %d is specified twice", typed(topic), partition)
 	}
 	to.AddOffset(topic, partition, offset, -1)
 	return nil
@@ -106,7 +107,7 @@ func addOffsetsOf(to kadm.Offsets, path string) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if file.Version != nil && *file.Version != 1 {
-		return fmt.Errorf("%s: version %d is not known; want 1", path, *file.Version)
+		return fmt.Errorf("%s: version %d is not supported; want 1", path, *file.Version)
 	}
 	for i, p := range file.Partitions {
 		if p.Partition == nil || p.Offset == nil {

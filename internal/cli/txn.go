@@ -16,7 +16,7 @@ import (
 
 func newTxn(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	txn := &cobra.Command{Use: "txn", Short: "List, describe and abort transactions, find those that hang", Args: wantSubcommand, RunE: showHelp}
+	txn := &cobra.Command{Use: "txn", Short: "List, describe and abort transactions, and find hanging ones", Args: wantSubcommand, RunE: showHelp}
 	f.add(txn, env)
 	txn.AddCommand(newTxnList(f), newTxnDescribe(f), newTxnHanging(f), newTxnAbort(f), newTxnProducers(f))
 	return txn
@@ -35,7 +35,7 @@ type unknownRequest struct{ what, request, since string }
 
 // Error implements error.
 func (e unknownRequest) Error() string {
-	return fmt.Sprintf("%s: the broker does not know the request %s, which Apache Kafka has from %s on", e.what, e.request, e.since)
+	return fmt.Sprintf("%s: the broker does not support %s, which needs Kafka %s or later", e.what, e.request, e.since)
 }
 
 func isTooOld(err error) bool {
@@ -51,11 +51,11 @@ func txnError(what string, err error, request, since string) error {
 	case isTooOld(err):
 		return unknownRequest{what, request, since}
 	case errors.Is(err, kerr.TransactionalIDNotFound):
-		return fmt.Errorf("%s: no such transactional id (`ottla txn list` shows what there is)", what)
+		return fmt.Errorf("%s: no such transactional id (see `ottla txn list`)", what)
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-		return fmt.Errorf("%s: this user may not: it needs DESCRIBE on the transactional id, and WRITE to abort", what)
+		return fmt.Errorf("%s: permission denied: this user needs DESCRIBE on the transactional id, and WRITE to abort", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%s: this user may not: it needs ALTER on the cluster", what)
+		return fmt.Errorf("%s: permission denied: this user needs ALTER on the cluster", what)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

@@ -28,15 +28,15 @@ type abortFlags struct {
 func newTxnAbort(f *clientFlags) *cobra.Command {
 	a := abortFlags{}
 	cmd := &cobra.Command{
-		Use: "abort ID", Aliases: []string{"forceTerminateTransaction"}, Short: "Abort a transaction by its transactional id, or one that hangs on a partition",
+		Use: "abort ID", Aliases: []string{"forceTerminateTransaction"}, Short: "Abort a transaction by transactional id, or a hanging one on a partition",
 		Long: `Aborts an open transaction.
 
-With a transactional id: a new epoch of its producer begins, as if the application had been started again. That aborts the transaction on all
-its partitions and shuts out the application that writes it: it is answered PRODUCER_FENCED, and has to make a new producer. This is only
-shown, unless --execute is given.
+With a transactional id, it bumps the producer epoch, as a restart of the application would. This
+aborts the transaction on all its partitions. The application gets PRODUCER_FENCED, and must create
+a new producer. Without --execute, the command only shows the transaction.
 
-With --topic, --partition and --start-offset: a transaction that hangs there, as ` + "`ottla txn hanging`" + ` finds them, is aborted on this partition.
-No application is concerned.`,
+With --topic, --partition and --start-offset, it aborts a hanging transaction on that partition, as
+listed by "ottla txn hanging". No application is affected.`,
 		Example: `  ottla txn abort payments-3 --execute
   ottla txn abort --topic payments --partition 4 --start-offset 1200`,
 		ValidArgsFunction: f.completeTxns,
@@ -56,13 +56,13 @@ No application is concerned.`,
 		},
 	}
 	p := cmd.Flags()
-	p.BoolVar(&a.execute, "execute", false, "abort the transaction of the transactional id")
-	p.StringVar(&a.topic, "topic", "", "topic on which a transaction hangs")
-	p.Int32Var(&a.partition, "partition", -1, "its partition")
-	p.Int64Var(&a.startOffset, "start-offset", -1, "offset at which the transaction begins")
-	p.Int64Var(&a.producerID, "producer-id", -1, "in place of --start-offset: its producer id")
-	p.Int16Var(&a.producerEpoch, "producer-epoch", -1, "with --producer-id: its epoch; only brokers before Kafka 2.8 need it")
-	p.Int32Var(&a.coordinatorEpoch, "coordinator-epoch", -1, "with --producer-id: the epoch of its coordinator; only brokers before Kafka 2.8 need it")
+	p.BoolVar(&a.execute, "execute", false, "with a transactional id: abort the transaction instead of only showing it")
+	p.StringVar(&a.topic, "topic", "", "topic of the hanging transaction")
+	p.Int32Var(&a.partition, "partition", -1, "partition of the hanging transaction")
+	p.Int64Var(&a.startOffset, "start-offset", -1, "first offset of the hanging transaction")
+	p.Int64Var(&a.producerID, "producer-id", -1, "producer id of the hanging transaction, instead of --start-offset")
+	p.Int16Var(&a.producerEpoch, "producer-epoch", -1, "producer epoch for --producer-id; needed only before Kafka 2.8")
+	p.Int32Var(&a.coordinatorEpoch, "coordinator-epoch", -1, "coordinator epoch for --producer-id; needed only before Kafka 2.8")
 	_ = cmd.RegisterFlagCompletionFunc("topic", f.completeTopics)
 	return cmd
 }
@@ -75,19 +75,19 @@ func (a *abortFlags) check(cmd *cobra.Command, args []string) error {
 	some := slices.ContainsFunc(partitionFlags, given)
 	switch {
 	case len(args) > 1:
-		return fmt.Errorf("%s wants one transactional id, got %d", cmd.CommandPath(), len(args))
+		return fmt.Errorf("%s takes one transactional id, got %d", cmd.CommandPath(), len(args))
 	case len(args) == 1 && some:
-		return errors.New("a transactional id is aborted on all its partitions: give either the id, or --topic, --partition and --start-offset")
+		return errors.New("specify either a transactional id, which aborts on all partitions, or --topic, --partition and --start-offset")
 	case len(args) == 1:
 		return nil
 	case !some:
-		return fmt.Errorf("%s wants a transactional id, or --topic, --partition and --start-offset", cmd.CommandPath())
+		return fmt.Errorf("%s requires a transactional id, or --topic, --partition and --start-offset", cmd.CommandPath())
 	case a.topic == "" || a.partition < 0:
-		return errors.New("say where it hangs: --topic and --partition")
+		return errors.New("specify the hanging transaction's --topic and --partition")
 	case given("start-offset") == given("producer-id"):
-		return errors.New("say which transaction: --start-offset, or --producer-id")
+		return errors.New("specify which transaction to abort, with either --start-offset or --producer-id")
 	case given("start-offset") && a.startOffset < 0, given("producer-id") && a.producerID < 0:
-		return errors.New("offsets and producer ids are not negative")
+		return errors.New("--start-offset and --producer-id must not be negative")
 	}
 	return nil
 }
@@ -113,9 +113,9 @@ func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClie
 	case !ok:
 		return txnError(what, cmp.Or(problems[id], error(kerr.TransactionalIDNotFound)), "DescribeTransactions", "3.0")
 	case d.State != txnOngoing && txnInProgress(d.State):
-		return fmt.Errorf("%s: its transaction is ending already (%s)", what, typed(d.State))
+		return fmt.Errorf("%s: the transaction is already completing (%s)", what, typed(d.State))
 	case d.State != txnOngoing:
-		return fmt.Errorf("%s: it has no open transaction (%s)", what, typed(d.State))
+		return fmt.Errorf("%s has no open transaction (%s)", what, typed(d.State))
 	}
 	if execute {
 		if err := c.fence(ctx, &d); err != nil {
@@ -125,12 +125,12 @@ func (f *clientFlags) abortID(ctx context.Context, cmd *cobra.Command, c txnClie
 	if f.output == outputText {
 		w := cmd.OutOrStdout()
 		if execute {
-			printLine(w, "%s: the transaction of producer %d is aborted; the application that wrote it is shut out (PRODUCER_FENCED)", typed(id), d.ProducerID)
+			printLine(w, "%s: the transaction of producer %d is aborted, and the producer is fenced (PRODUCER_FENCED)", typed(id), d.ProducerID)
 		} else {
 			if err := d.print(w); err != nil {
 				return err
 			}
-			fmt.Fprintln(w, "nothing was changed; --execute aborts this transaction. The application that writes it is then answered PRODUCER_FENCED, and has to make a new producer")
+			fmt.Fprintln(w, "nothing was changed; --execute aborts this transaction. Its application then gets PRODUCER_FENCED, and must create a new producer")
 		}
 	}
 	return f.finish(cmd, abortedTxn{ID: id, Executed: execute, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch, Partitions: d.Partitions}, nil)
@@ -154,7 +154,7 @@ func (c txnClient) fence(ctx context.Context, d *txnDescription) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the coordinator is still aborting it: %w", ctx.Err())
+			return fmt.Errorf("the coordinator is still aborting the transaction: %w", ctx.Err())
 		case <-time.After(fencePause):
 		}
 	}
@@ -200,7 +200,7 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 	for i := range open {
 		t := &open[i]
 		if t.StartOffset != a.startOffset && t.ProducerID != a.producerID {
-			others = append(others, fmt.Sprintf("at %d by producer %d", t.StartOffset, t.ProducerID))
+			others = append(others, fmt.Sprintf("at offset %d by producer %d", t.StartOffset, t.ProducerID))
 			continue
 		}
 		if a.producerEpoch >= 0 && a.producerEpoch != t.ProducerEpoch {
@@ -211,29 +211,29 @@ func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, er
 			return nil, err
 		}
 		if !t.Hanging {
-			return nil, fmt.Errorf("%s: this transaction does not hang: it is that of transactional id %s (%s), and its coordinator will end it. To abort it: ottla txn abort %s", what, typed(t.ID), typed(t.State), shellWord(t.ID))
+			return nil, fmt.Errorf("%s: this transaction is not hanging: it belongs to transactional id %s (%s), and its coordinator will complete it. To abort it: ottla txn abort %s", what, typed(t.ID), typed(t.State), shellWord(t.ID))
 		}
 		if still, err := c.query().Confirm(ctx, slices.Clone(one)); err != nil {
 			return nil, err
 		} else if len(still) == 0 {
-			return nil, fmt.Errorf("%s: the transaction of producer %d has ended just now", what, t.ProducerID)
+			return nil, fmt.Errorf("%s: the transaction of producer %d has just completed", what, t.ProducerID)
 		}
 		return t, nil
 	}
-	wanted := fmt.Sprintf("begins at offset %d", a.startOffset)
+	wanted := fmt.Sprintf("starts at offset %d", a.startOffset)
 	if a.producerID >= 0 {
-		wanted = fmt.Sprintf("is by producer %d", a.producerID)
+		wanted = fmt.Sprintf("belongs to producer %d", a.producerID)
 	}
 	if len(others) == 0 {
-		return nil, fmt.Errorf("%s: no open transaction %s; none is open", what, wanted)
+		return nil, fmt.Errorf("%s: no open transaction %s; the partition has no open transactions", what, wanted)
 	}
-	return nil, fmt.Errorf("%s: no open transaction %s; there are: %s", what, wanted, strings.Join(others[:min(len(others), 10)], ", "))
+	return nil, fmt.Errorf("%s: no open transaction %s; open transactions: %s", what, wanted, strings.Join(others[:min(len(others), 10)], ", "))
 }
 
 // txnFromFlags builds the transaction from the flags alone, for brokers that do not support DescribeProducers.
 func (a *abortFlags) txnFromFlags() (*openTxn, error) {
 	if a.producerID < 0 || a.producerEpoch < 0 {
-		return nil, usageError{errors.New("this broker does not tell which transactions are open (Apache Kafka does from 2.8 on): name this one with --producer-id, --producer-epoch and --coordinator-epoch")}
+		return nil, usageError{errors.New("this broker cannot list open transactions, which needs Kafka 2.8 or later: specify --producer-id, --producer-epoch and --coordinator-epoch")}
 	}
 	return &openTxn{TopicPartition: txnPartition{Topic: a.topic, Partition: a.partition}, ProducerID: a.producerID, ProducerEpoch: a.producerEpoch, CoordinatorEpoch: a.coordinatorEpoch, StartOffset: -1}, nil
 }
@@ -258,5 +258,5 @@ func (c txnClient) writeAbort(ctx context.Context, t *openTxn) error {
 			}
 		}
 	}
-	return errors.New("the broker's answer names no partition")
+	return errors.New("the broker's response contains no partition")
 }

@@ -29,12 +29,13 @@ type hangingFlags struct {
 func newTxnHanging(f *clientFlags) *cobra.Command {
 	h := hangingFlags{}
 	cmd := &cobra.Command{
-		Use: "hanging", Aliases: []string{"find-hanging"}, Short: "Find transactions that nobody will ever end", Args: noArgs,
-		Long: `Finds transactions that are open on a partition although no coordinator knows them as running there. Nobody ends them, and consumers with
-isolation.level=read_committed never get past their first record.`,
+		Use: "hanging", Aliases: []string{"find-hanging"}, Short: "Find hanging transactions, which no coordinator will complete", Args: noArgs,
+		Long: `Finds transactions that are open on a partition although no coordinator tracks them there. They
+never complete, so consumers with isolation.level=read_committed cannot read past their first
+record.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if h.partition >= 0 && len(h.topics) != 1 {
-				return usageError{errors.New("--partition wants one --topic")}
+				return usageError{errors.New("--partition requires exactly one --topic")}
 			}
 			return f.transactions(cmd.Context(), func(ctx context.Context, c txnClient) error {
 				found, errs, err := c.openTxns(ctx, &h)
@@ -56,10 +57,10 @@ isolation.level=read_committed never get past their first record.`,
 		},
 	}
 	p := cmd.Flags()
-	p.StringArrayVar(&h.topics, "topic", nil, "look at this topic only; repeatable")
-	p.Int32Var(&h.partition, "partition", -1, "look at this partition of the topic only")
-	p.DurationVar(&h.longerThan, "longer-than", 0, "only transactions that nothing has been written to for longer, for example 15m")
-	p.BoolVar(&h.all, "all", false, "all open transactions, with their transactional ids, not only those that hang")
+	p.StringArrayVar(&h.topics, "topic", nil, "scan only this topic; repeatable")
+	p.Int32Var(&h.partition, "partition", -1, "scan only this partition of the topic")
+	p.DurationVar(&h.longerThan, "longer-than", 0, "show only transactions idle for longer than this, such as 15m")
+	p.BoolVar(&h.all, "all", false, "show all open transactions with their transactional ids, not only hanging ones")
 	_ = cmd.RegisterFlagCompletionFunc("topic", f.completeTopics)
 	return cmd
 }
@@ -68,9 +69,9 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 	w := cmd.OutOrStdout()
 	if len(found) == 0 {
 		if all {
-			fmt.Fprintln(w, "no transaction is open")
+			fmt.Fprintln(w, "no open transactions")
 		} else {
-			fmt.Fprintln(w, "no transaction hangs")
+			fmt.Fprintln(w, "no hanging transactions")
 		}
 		return nil
 	}
@@ -111,7 +112,7 @@ func printOpenTxns(cmd *cobra.Command, found []openTxn, all bool) error {
 		return err
 	}
 	if len(commands) > 0 {
-		fmt.Fprintln(w, "\nNobody will end those that hang. These commands abort them, each on its partition:")
+		fmt.Fprintln(w, "\nHanging transactions never complete on their own. To abort them, run:")
 	}
 	for _, command := range commands {
 		fmt.Fprintln(w, "  "+command)

@@ -61,10 +61,10 @@ func newTxnList(f *clientFlags) *cobra.Command {
 		},
 	}
 	p := cmd.Flags()
-	p.StringSliceVar(&filter.states, "state", nil, "only those in these states: "+strings.Join(txnStates, ", "))
-	p.Int64SliceVar(&filter.producerIDs, "producer-id", nil, "only those of these producer ids")
-	p.DurationVar(&filter.longerThan, "longer-than", 0, "only transactions that have been running for longer, for example 10m")
-	p.StringVar(&filter.pattern, "pattern", "", "only transactional ids that match this regular expression as a whole")
+	p.StringSliceVar(&filter.states, "state", nil, "list only transactions in these states: "+strings.Join(txnStates, ", "))
+	p.Int64SliceVar(&filter.producerIDs, "producer-id", nil, "list only transactions of these producer ids")
+	p.DurationVar(&filter.longerThan, "longer-than", 0, "list only transactions running for longer than this, such as 10m")
+	p.StringVar(&filter.pattern, "pattern", "", "list only transactional ids that fully match this regular expression")
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(txnStates, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

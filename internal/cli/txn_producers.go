@@ -26,8 +26,9 @@ type activeProducer struct {
 func newTxnProducers(f *clientFlags) *cobra.Command {
 	var partitions []int32
 	cmd := &cobra.Command{
-		Use: "producers TOPIC", Aliases: []string{"describe-producers"}, Short: "List the producers that the partitions of a topic remember", Args: wantArgs(1, 1, "one topic name"),
-		Long:              "Lists the idempotent and transactional producers that the partitions of a topic remember, each with its last write and where its open transaction begins.",
+		Use: "producers TOPIC", Aliases: []string{"describe-producers"}, Short: "List the active producers of a topic's partitions", Args: wantArgs(1, 1, "one topic name"),
+		Long: `Lists the idempotent and transactional producers for which a topic's partitions keep state. It shows
+each producer's last write, and the first offset of its open transaction.`,
 		ValidArgsFunction: f.completeOneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.transactions(cmd.Context(), func(ctx context.Context, c txnClient) error {
@@ -41,7 +42,7 @@ func newTxnProducers(f *clientFlags) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partitions to look at; default: all")
+	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partitions to list; default: all")
 	return cmd
 }
 

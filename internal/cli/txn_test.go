@@ -103,7 +103,7 @@ func hideTransactions(c *kfake.Cluster, code int16) {
 // printed command aborts it.
 func TestTxnHanging(t *testing.T) {
 	c, _ := txnCluster(t, kversion.Stable())
-	if code, text := ottla(t, c, "txn", "hanging"); code != 0 || text != "no transaction hangs\n" {
+	if code, text := ottla(t, c, "txn", "hanging"); code != 0 || text != "no hanging transactions\n" {
 		t.Errorf("exit code %d\n%s", code, text)
 	}
 	if code, text := ottla(t, c, "txn", "hanging", "--all"); code != 0 || strings.Count(text, "Ongoing  pay-1") != 2 || strings.Contains(text, "abort") {
@@ -112,11 +112,11 @@ func TestTxnHanging(t *testing.T) {
 	if code, text := ottla(t, c, "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "2"); code != exitFailed || !strings.Contains(text, "ottla txn abort pay-1") {
 		t.Errorf("a transaction that does not hang: exit code %d\n%s", code, text)
 	}
-	if code, text := ottla(t, c, "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "0"); code != exitFailed || !strings.Contains(text, "there are: at 2 by producer") {
+	if code, text := ottla(t, c, "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "0"); code != exitFailed || !strings.Contains(text, "open transactions: at offset 2 by producer") {
 		t.Errorf("wrong start offset: exit code %d\n%s", code, text)
 	}
 	hideTransactions(c, kerr.TransactionalIDNotFound.Code)
-	if code, text := ottla(t, c, "txn", "hanging", "--longer-than", "1h"); code != 0 || text != "no transaction hangs\n" {
+	if code, text := ottla(t, c, "txn", "hanging", "--longer-than", "1h"); code != 0 || text != "no hanging transactions\n" {
 		t.Errorf("--longer-than: exit code %d\n%s", code, text)
 	}
 	for left := 2; left > 0; left-- {
@@ -130,7 +130,7 @@ func TestTxnHanging(t *testing.T) {
 			t.Fatalf("%s: exit code %d\n%s", command, code, text)
 		}
 	}
-	if code, text := ottla(t, c, "txn", "hanging"); code != 0 || text != "no transaction hangs\n" {
+	if code, text := ottla(t, c, "txn", "hanging"); code != 0 || text != "no hanging transactions\n" {
 		t.Errorf("at the end: exit code %d\n%s", code, text)
 	}
 }
@@ -179,8 +179,8 @@ func TestTxnOldBrokers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string]string{
-		"list": "ListTransactions, which Apache Kafka has from 3.0 on", "describe pay-1": "DescribeTransactions", "abort pay-1": "DescribeTransactions",
-		"hanging": "DescribeProducers, which Apache Kafka has from 2.8 on", "abort --topic orders --partition 0 --start-offset 2": "name this one with --producer-id",
+		"list": "ListTransactions, which needs Kafka 3.0 or later", "describe pay-1": "DescribeTransactions", "abort pay-1": "DescribeTransactions",
+		"hanging": "DescribeProducers, which needs Kafka 2.8 or later", "abort --topic orders --partition 0 --start-offset 2": "specify --producer-id",
 	} {
 		if code, text := ottla(t, c, append([]string{"txn"}, strings.Fields(args)...)...); code == 0 || !strings.Contains(text, want) {
 			t.Errorf("%s: exit code %d, want %q in\n%s", args, code, want, text)
@@ -196,8 +196,8 @@ func TestTxnAliases(t *testing.T) {
 	c, _ := txnCluster(t, kversion.Stable())
 	for args, want := range map[string]string{
 		"list": "pay-1", "list --duration-filter 3600000": "COORDINATOR\n", "list --transactional-id-pattern .*-1": "pay-1",
-		"describe --transactional-id pay-1": "state Ongoing", "find-hanging --topic orders --partition 0 --max-transaction-timeout 1": "no transaction hangs",
-		"find-hanging --broker-id 0": "all brokers are looked at", "describe-producers --topic orders --partition 0": "LAST WRITE",
+		"describe --transactional-id pay-1": "state Ongoing", "find-hanging --topic orders --partition 0 --max-transaction-timeout 1": "no hanging transactions",
+		"find-hanging --broker-id 0": "all brokers are scanned", "describe-producers --topic orders --partition 0": "LAST WRITE",
 	} {
 		line := append([]string{"kafka-transactions.sh", "--bootstrap-server", c.ListenAddrs()[0]}, strings.Fields(args)...)
 		if _, text := ottla(t, c, line...); !strings.Contains(text, want) {
@@ -215,8 +215,8 @@ func TestTxnUsage(t *testing.T) {
 	for args, want := range map[string]string{
 		"list --state Runing": "did you mean Ongoing?|allowed: Empty", "list --pattern (": "--pattern", "list --longer-than -1s": "0 or more",
 		"hanging --partition 1": "one --topic", "hanging --topic none": "no such topic", "hanging --topic orders --partition 9": "no partition 9",
-		"abort": "wants a transactional id", "abort a b": "wants one", "abort a --topic b": "either", "abort --topic orders": "--partition",
-		"abort --topic orders --partition 0": "--start-offset", "abort --topic orders --partition 0 --start-offset -2": "not negative",
+		"abort": "requires a transactional id", "abort a b": "takes one", "abort a --topic b": "either", "abort --topic orders": "--partition",
+		"abort --topic orders --partition 0": "--start-offset", "abort --topic orders --partition 0 --start-offset -2": "not be negative",
 		"abort --topic orders --partition 0 --producer-id 1 --start-offset 1": "which transaction",
 		"abort --topic orders --partition 9 --start-offset 1":                 "no partition 9",
 	} {

@@ -16,7 +16,7 @@ import (
 
 func newUser(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	cmd := &cobra.Command{Use: "user", Short: "List, add and remove users who log in with a password (SCRAM)", Args: wantSubcommand, RunE: showHelp}
+	cmd := &cobra.Command{Use: "user", Short: "List, add and remove users that authenticate with a password (SCRAM)", Args: wantSubcommand, RunE: showHelp}
 	f.add(cmd, env)
 	cmd.AddCommand(newUserList(f), newUserAdd(f), newUserPassword(f), newUserRemove(f))
 	return cmd
@@ -52,14 +52,14 @@ func userError(name string, err error, message string) error {
 	what := "user " + typed(name)
 	switch {
 	case errors.Is(err, kerr.ResourceNotFound):
-		return fmt.Errorf("%s: no such user (`ottla user list` shows who there is)", what)
+		return fmt.Errorf("%s: no such user (see `ottla user list`)", what)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return errUsersDenied
 	}
 	return brokerError(what, err, message)
 }
 
-var errUsersDenied = errors.New("this user may not: listing users needs DESCRIBE on the cluster, changing them ALTER")
+var errUsersDenied = errors.New("permission denied: listing users needs DESCRIBE on the cluster, and changing them needs ALTER")
 
 // describeUsers returns the SCRAM mechanisms of the given users, or of all users if names is empty.
 func describeUsers(ctx context.Context, admin *kadm.Client, names ...string) (found kadm.DescribedUserSCRAMs, errs []error, err error) {
@@ -103,7 +103,7 @@ func superUsers(ctx context.Context, admin *kadm.Client) (principals []string, a
 
 func newUserList(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "list [USER]...", Aliases: []string{"ls", "describe"}, Short: "List users, the mechanisms by which they can log in, and who is a super user", ValidArgsFunction: f.completeUsers,
+		Use: "list [USER]...", Aliases: []string{"ls", "describe"}, Short: "List users with their SCRAM mechanisms and super user status", ValidArgsFunction: f.completeUsers,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
 				found, errs, err := describeUsers(ctx, admin, names...)
@@ -157,7 +157,7 @@ func (c *credentialFlags) add(cmd *cobra.Command, mechanisms string) {
 	p := cmd.Flags()
 	p.StringVar(&c.file, "password-file", "", "file with the password; - is standard input")
 	p.StringSliceVar(&c.mechanisms, "mechanism", nil, mechanisms)
-	p.Int32Var(&c.iterations, "iterations", iterationsDefault, "how much work a guess of the password is, 4096 to 16384")
+	p.Int32Var(&c.iterations, "iterations", iterationsDefault, "SCRAM iteration count, 4096 to 16384; higher values slow down password guessing")
 	_ = cmd.RegisterFlagCompletionFunc("mechanism", cobra.FixedCompletions(mechanismNames(), cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -179,7 +179,7 @@ func (c *credentialFlags) chosen(defaults []kadm.ScramMechanism) (out []kadm.Scr
 }
 
 // passwordHelp is the help text on the ways to supply a password.
-const passwordHelp = `The password is asked for. It can also come from a file (--password-file), or from the variable ` + passwordVariable + `. It is salted here: brokers never see it.`
+const passwordHelp = "The command prompts for the password, or reads it from --password-file or the environment variable " + passwordVariable + ". The password is salted and hashed locally, so brokers never see it."
 
 func newUserAdd(f *clientFlags) *cobra.Command {
 	c := credentialFlags{}
@@ -193,17 +193,17 @@ func newUserAdd(f *clientFlags) *cobra.Command {
 				return err
 			}
 			if name, typed := strings.CutPrefix(args[0], acl.UserType); typed {
-				f.warn(fmt.Sprintf("%s counts as a part of the name, as which access rules have to name it too; if that is not meant: ottla user add %s", acl.UserType, shellWord(name)))
+				f.warn(fmt.Sprintf("the prefix %s becomes part of the user name, so ACLs must repeat it; you probably want: ottla user add %s", acl.UserType, shellWord(name)))
 			}
 			return f.setPassword(cmd, args[0], &c, func(current []kadm.ScramMechanism) ([]kadm.ScramMechanism, error) {
 				if len(current) > 0 {
-					return nil, fmt.Errorf("user %s exists already; to change the password: ottla user password %s", typed(args[0]), shellWord(args[0]))
+					return nil, fmt.Errorf("user %s already exists; to change the password: ottla user password %s", typed(args[0]), shellWord(args[0]))
 				}
 				return chosen, nil
 			})
 		},
 	}
-	c.add(cmd, "ways to log in: "+strings.Join(mechanismNames(), ", ")+" (default both)")
+	c.add(cmd, "SCRAM mechanisms to enable: "+strings.Join(mechanismNames(), ", ")+" (default both)")
 	return cmd
 }
 
@@ -211,7 +211,7 @@ func newUserPassword(f *clientFlags) *cobra.Command {
 	c := credentialFlags{}
 	cmd := &cobra.Command{
 		Use: "password USER", Aliases: []string{"passwd"}, Short: "Change the password of a user", Args: wantArgs(1, 1, "one user name"),
-		Long: "Changes the password of a user. Connections that are there stay. " + passwordHelp, ValidArgsFunction: f.completeUsers,
+		Long: "Changes a user's password. Existing connections remain open. " + passwordHelp, ValidArgsFunction: f.completeUsers,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := c.chosen(nil); err != nil {
 				return err
@@ -224,14 +224,14 @@ func newUserPassword(f *clientFlags) *cobra.Command {
 			})
 		},
 	}
-	c.add(cmd, "ways to log in that get it: "+strings.Join(mechanismNames(), ", ")+" (default those that the user has)")
+	c.add(cmd, "SCRAM mechanisms to set the password for: "+strings.Join(mechanismNames(), ", ")+" (default: the user's current mechanisms)")
 	return cmd
 }
 
 // setPassword sets a user's password. choose receives the user's current mechanisms and returns those to set.
 func (f *clientFlags) setPassword(cmd *cobra.Command, name string, c *credentialFlags, choose func(current []kadm.ScramMechanism) ([]kadm.ScramMechanism, error)) error {
 	if name == "" {
-		return usageError{errors.New("the name of the user is empty: is a variable not set?")}
+		return usageError{errors.New("the user name is empty; check for an unset shell variable")}
 	}
 	var to []kadm.ScramMechanism
 	err := f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
@@ -314,8 +314,10 @@ func alterUser(ctx context.Context, admin *kadm.Client, name string, deletions [
 func newUserRemove(f *clientFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove USER...", Aliases: []string{"rm", "delete"}, Short: "Remove users", Args: wantArgs(1, -1, "at least one user name"), ValidArgsFunction: f.completeUsers,
-		Long: `Removes users: nobody can log in as them any more. Connections that are there stay until they end. What access rules say of a user stays, too, for the next
-of that name: ` + "`ottla acl remove --user USER`" + ` removes it.`,
+		Long: `Removes users, so that they can no longer authenticate. Existing connections remain open.
+
+A user's ACLs are kept, and apply to any later user with the same name. To remove them, use "ottla
+acl remove --user USER".`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return f.admin(cmd.Context(), func(ctx context.Context, admin *kadm.Client) error {
 				var errs []error

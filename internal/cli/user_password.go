@@ -46,7 +46,7 @@ func (e *Env) newPassword(file, user string) (string, error) {
 		return "", usageError{errors.New("the password is empty")}
 	}
 	if strings.TrimSpace(password) != password {
-		fmt.Fprintln(e.Stderr, "note: the password begins or ends with a blank, which is a part of it")
+		fmt.Fprintln(e.Stderr, "note: the password starts or ends with white space, which is part of the password")
 	}
 	return password, nil
 }
@@ -67,7 +67,7 @@ func readPassword(from io.Reader) (string, error) {
 	case err != nil:
 		return "", err
 	case len(text) > passwordBytesMax:
-		return "", fmt.Errorf("it has more than %d bytes", passwordBytesMax)
+		return "", fmt.Errorf("the input has more than %d bytes", passwordBytesMax)
 	}
 	return userfile.Secret(text)
 }
@@ -91,7 +91,7 @@ func (e *Env) promptPassword(user string) (string, error) {
 		typedIn[i] = string(text)
 	}
 	if typedIn[0] != typedIn[1] {
-		return "", errors.New("the two are not the same")
+		return "", errors.New("the passwords do not match")
 	}
 	return typedIn[0], nil
 }

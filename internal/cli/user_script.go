@@ -26,7 +26,7 @@ func scriptSettings(texts []string) (out []scriptSetting, err error) {
 		for text != "" {
 			found := keyValue.FindStringSubmatch(text)
 			if found == nil {
-				return nil, errors.New("--add-config: want KEY=VALUE, several with commas between them; a VALUE with commas stands in brackets: KEY=[A,B]")
+				return nil, errors.New("--add-config: want KEY=VALUE pairs separated by commas; put a value that contains commas in brackets: KEY=[A,B]")
 			}
 			if strings.ContainsAny(found[2]+found[3], "[]") {
 				return nil, errors.New("--add-config: Kafka's script would drop the brackets inside a value; to keep them, use `ottla topic`, `ottla broker` or `ottla user`")
@@ -77,5 +77,5 @@ func mechanismOf(flag, name string) (kadm.ScramMechanism, error) {
 			return m, nil
 		}
 	}
-	return 0, fmt.Errorf("%s %q: beside a password only %s are allowed; quotas want a command of their own", flag, name, strings.Join(mechanismNames(), " and "))
+	return 0, fmt.Errorf("%s %q: only %s are allowed when changing passwords; change quotas in a separate command", flag, name, strings.Join(mechanismNames(), " and "))
 }

@@ -134,7 +134,7 @@ func TestPasswordPrompt(t *testing.T) {
 		added     bool
 	}{
 		"typed twice":       {[]string{"hunter2\n", "hunter2\n"}, "exit status 0", "alice", true},
-		"two passwords":     {[]string{"hunter2\n", "hunter3\n"}, "exit status 1", "the two are not the same", false},
+		"two passwords":     {[]string{"hunter2\n", "hunter3\n"}, "exit status 1", "the passwords do not match", false},
 		"nothing":           {[]string{"\n", "\n"}, "exit status 2", "the password is empty", false},
 		"Ctrl-C":            {[]string{"hunt\x03"}, "signal: interrupt", "", false},
 		"Ctrl-C, half done": {[]string{"hunter2\n", "\x03"}, "signal: interrupt", "", false},

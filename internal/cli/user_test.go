@@ -42,7 +42,7 @@ func TestUser(t *testing.T) {
 		{"user password alice --iterations 4096", "", []string{passwordVariable + "=p 3"}, exitOK, "alice\n", "p 3", sha256 + " " + sha512},
 		{"user password alice --iterations 4096 --password-file " + file, "", []string{passwordVariable + "=p4"}, exitOK, "alice\n", "from, a file", sha256 + " " + sha512},
 		{"user list alice", "", nil, exitOK, "alice  SCRAM-SHA-256 (4096 iterations), SCRAM-SHA-512 (4096 iterations)", "from, a file", sha256 + " " + sha512},
-		{"user add User:alice --iterations 4096", "p", nil, exitOK, "warning: User: counts as a part of the name, as which access rules have to name it too; if that is not meant: ottla user add alice\n", "from, a file", sha256 + " " + sha512},
+		{"user add User:alice --iterations 4096", "p", nil, exitOK, "warning: the prefix User: becomes part of the user name, so ACLs must repeat it; you probably want: ottla user add alice\n", "from, a file", sha256 + " " + sha512},
 		{"user password bob", "p", nil, exitFailed, "no such user", "from, a file", sha256 + " " + sha512},
 		{"user remove bob alice", "", nil, exitFailed, "user bob: no such user", "", ""},
 		{"user add alice --mechanism scram-sha-512 --iterations 4096", "p5", nil, exitOK, "alice\n", "p5", sha512},
