@@ -153,6 +153,7 @@ Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:90
 	addServeFlags(root, env)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError{wrongFlag(cmd, err)} })
 	root.SetVersionTemplate(versionLine())
+	root.SetHelpFunc(printHelp)
 	root.AddCommand(newServe(env), newVersion(), newTopic(env), newGroup(env), newTxn(env), newProducers(env), newACL(env), newUser(env), newQuota(env), newBroker(env), newConfigs(env), newProduce(env), newConsume(env), newCheck(env), newDump(env), newCluster(env), newConsole(env))
 	root.AddCommand(newConsoleConsumer(env), newConsoleProducer(env))
 	root.AddCommand(newAutopsy(env))

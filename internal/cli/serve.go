@@ -31,10 +31,9 @@ const configBytesMax = 1 << 20
 func newServe(env *Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "serve", Short: "Run the broker", Args: noArgs}
 	addServeFlags(cmd, env)
-	usual := cmd.HelpFunc()
 	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		usual(cmd, args)
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s", config.Help())
+		printHelp(cmd, args)
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s", wrapHelp(config.Help()))
 	})
 	return cmd
 }
