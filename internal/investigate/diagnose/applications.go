@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -90,14 +91,10 @@ func (b *application) add(a *evidence.Attribution, topic, name string) {
 	b.produces += max(a.Produces, 0)
 	b.connections += max(a.Connections, 0)
 	b.direct = b.direct || topic != "" && (a.Topic == topic || slices.ContainsFunc(a.Topics, func(t evidence.TopicUse) bool { return t.Topic == topic }))
-	for _, part := range []struct {
-		to   *[]string
-		name string
-	}{{&b.addresses, a.Address}, {&b.principals, a.Principal}, {&b.software, a.Software}, {&b.from, a.From}} {
-		if part.name != "" && !slices.Contains(*part.to, part.name) {
-			*part.to = append(*part.to, part.name)
-		}
-	}
+	b.addresses = appendUnique(b.addresses, a.Address)
+	b.principals = appendUnique(b.principals, a.Principal)
+	b.software = appendUnique(b.software, a.Software)
+	b.from = appendUnique(b.from, a.From)
 }
 
 // clientID is the kind of name of an application that sets its own client id.
@@ -163,10 +160,7 @@ func (b *application) why(part float64) string {
 	if b.connections > 0 {
 		did = append(did, "held "+phrase.Plural(float64(b.connections), "connection", "connections"))
 	}
-	s := strings.Join(did, ", ")
-	if n := len(did); n > 1 {
-		s = strings.Join(did[:n-1], ", ") + " and " + did[n-1]
-	}
+	s := phrase.List(did)
 	switch {
 	case b.waiting > 0:
 		s += fmt.Sprintf(" (%s of all such requests; no client managed to write)", phrase.Percent(part))
@@ -218,29 +212,21 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 			b.waiting = b.early
 		}
 	}
-	total, connections := 0.0, int64(0)
+	total, most, connections := 0.0, 0.0, int64(0)
 	for _, b := range all {
 		total += b.births()
 		connections += b.connections
-	}
-	most := 0.0
-	for _, b := range all {
 		most = max(most, b.births())
 	}
 	// Several sources may contain the same requests, and not all of them include the client id. Among the applications
 	// with the highest counts, prefer the most reliable name.
-	slices.SortStableFunc(all, func(a, b *application) int {
-		fewA, fewB := a.births() < most/2, b.births() < most/2
-		switch {
-		case fewA != fewB && fewA:
-			return 1
-		case fewA != fewB:
-			return -1
-		case !fewA && a.what != b.what:
-			return slices.Index(nameKinds, a.what) - slices.Index(nameKinds, b.what)
+	rank := func(b *application) int {
+		if b.births() < most/2 {
+			return len(nameKinds)
 		}
-		return compare(int64(b.births()), int64(a.births()))
-	})
+		return slices.Index(nameKinds, b.what)
+	}
+	slices.SortStableFunc(all, func(a, b *application) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(b.births(), a.births())) })
 	var out []Suspect
 	for _, b := range all {
 		part := b.births() / math.Max(total, 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ottla/internal/investigate/evidence"
+	"ottla/internal/phrase"
 )
 
 const (
@@ -119,7 +120,7 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 	}
 	only := t.leak != noLeak && !slices.ContainsFunc(f.ranked, func(other *topicFacts) bool { return other != t && other.leak == realLeak })
 	if k := &f.kink; only && k.known {
-		o := &Onset{Known: true, At: momentOf(k.at), Earliest: momentOf(k.earliest), Latest: momentOf(k.latest), Before: finite(k.before), After: finite(k.last), PIDError: pidError(f.counter.model, brokersOf(f.scan))}
+		o := &Onset{Known: true, At: momentOf(k.at), Earliest: momentOf(k.earliest), Latest: momentOf(k.latest), Before: finite(k.before), After: finite(k.last), PIDError: pidError(f.counter.Model, brokersOf(f.scan))}
 		if begun := f.begun(t); begun >= k.earliest {
 			o.NewTopics = []string{t.name}
 		}
@@ -131,7 +132,7 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 		return nil
 	}
 	o := &Onset{Earliest: momentOf(begun), After: finite(t.births)}
-	o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s", moment(o.Earliest, f.scan.Ended), t.name)
+	o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s", phrase.Moment(o.Earliest, f.scan.Ended), t.name)
 	return o
 }
 
@@ -166,7 +167,7 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 	out.After = finite(t.births)
 	switch begun := f.begun(t); {
 	case !out.Known:
-		out.Why = fmt.Sprintf("the leak started before %s, the time of the oldest record read from %s", moment(out.Latest, f.scan.Ended), t.name)
+		out.Why = fmt.Sprintf("the leak started before %s, the time of the oldest record read from %s", phrase.Moment(out.Latest, f.scan.Ended), t.name)
 	case begun > 0 && out.At.Sub(momentOf(begun)) < time.Minute:
 		out.NewTopics = []string{t.name}
 	}

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -24,30 +25,26 @@ const (
 	counterCoverage = 0.75
 )
 
-// jumps removes from the clock's ascending ids the gaps that starts of Ottla leave (evidence.RestartJump). The number of
-// producers between the readings on both sides of a start is unknown, and is taken as none.
-type jumps struct{ last, left int64 }
+// CounterBirths is the number of new producers according to the probes of the producer id counter.
+type CounterBirths struct {
+	Known            bool
+	AtLeast          bool    // some broker was not probed over the whole interval
+	Restarted        bool    // the ids leapt or fell, so the figures cover only the probes after that
+	Seconds          float64 // between the first and the last probe
+	Count            float64 // ids handed out in that time, excluding the probes
+	PerSecond, Error float64 // the rate, and its error in both directions
+	Model            evidence.IDModel
 
-func (j *jumps) without(pid int64) int64 {
-	if j.last > 0 && pid-j.last >= evidence.RestartJump {
-		j.left += pid - j.last - 1
-	}
-	j.last = max(j.last, pid)
-	return pid - j.left
+	most int64 // the highest id that a probe received, or -1
+	how  string
 }
 
-// birthFacts is what the counter says. The zero value: nothing.
-type birthFacts struct {
-	exact            bool // every broker was probed twice within one block, or the counter is global
-	partial          bool // some broker was not probed over the whole interval, so the rate is a lower bound
-	restarted        bool // earlier probes were ignored, because a restart or a takeover lies after them
-	known            bool
-	seconds          float64 // between the first and the last probe
-	count            float64
-	perSecond, error float64
-	most             int64 // highest id seen by a probe; -1
-	model            evidence.IDModel
-	how              string
+// Ever returns about how many producers the cluster has ever created, or -1 if the ids do not show that.
+func (b *CounterBirths) Ever() int64 {
+	if b.most >= everMax {
+		return -1
+	}
+	return b.most
 }
 
 // idModel is the model that was found, or what the vendor is known for.
@@ -67,9 +64,10 @@ func idModel(c *evidence.Cluster) evidence.IDModel {
 	return evidence.IDsUnknown
 }
 
-func birthsOf(s *evidence.Scan) birthFacts {
-	b := birthFacts{most: -1, model: idModel(&s.Cluster)}
-	if b.model == evidence.IDsRandom || b.model == evidence.IDsUnknown {
+// BirthsByCounter evaluates the probes of a scan. It needs no other evidence than a sweep has.
+func BirthsByCounter(s *evidence.Scan) CounterBirths {
+	b := CounterBirths{most: -1, Model: idModel(&s.Cluster)}
+	if b.Model == evidence.IDsRandom || b.Model == evidence.IDsUnknown {
 		return b
 	}
 	probes := make([]evidence.CounterProbe, 0, min(len(s.Counter), evidence.CounterProbesMax))
@@ -80,12 +78,12 @@ func birthsOf(s *evidence.Scan) birthFacts {
 		}
 	}
 	slices.SortStableFunc(probes, func(a, b evidence.CounterProbe) int { return a.At.Compare(b.At) })
-	from := lastRestart(probes, b.model)
-	if b.restarted, probes = from > 0, probes[from:]; len(probes) < 2 {
+	from := lastRestart(probes, b.Model)
+	if b.Restarted, probes = from > 0, probes[from:]; len(probes) < 2 {
 		return b
 	}
 	failed := failedSince(s, probes[0].At)
-	if b.model == evidence.IDsGlobal {
+	if b.Model == evidence.IDsGlobal {
 		b.global(probes, float64(len(failed)))
 	} else {
 		b.blocks(probes, issuers(s, probes), failed)
@@ -138,28 +136,28 @@ func failedSince(s *evidence.Scan, since time.Time) (brokers []int32) {
 }
 
 // global measures one ascending counter. Concurrent probes may return in another order than their ids.
-func (b *birthFacts) global(probes []evidence.CounterProbe, failed float64) {
-	byID := func(x, y evidence.CounterProbe) int { return compare(x.PID, y.PID) }
+func (b *CounterBirths) global(probes []evidence.CounterProbe, failed float64) {
+	byID := func(x, y evidence.CounterProbe) int { return cmp.Compare(x.PID, y.PID) }
 	first, last := slices.MinFunc(probes, byID), slices.MaxFunc(probes, byID)
-	b.seconds = last.At.Sub(first.At).Seconds()
+	b.Seconds = last.At.Sub(first.At).Seconds()
 	moved := float64(last.PID) - float64(first.PID) - float64(len(probes)-1)
-	if b.seconds < counterSecondsMin || moved < 0 {
+	if b.Seconds < counterSecondsMin || moved < 0 {
 		return
 	}
-	b.known, b.exact = true, true
+	b.Known = true
 	b.set(moved, failed)
-	b.how = fmt.Sprintf("shared id counter: %s - %s, minus %d probes by the scan, in %s", phrase.Exact(float64(last.PID)), phrase.Exact(float64(first.PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
+	b.how = fmt.Sprintf("shared id counter: %s - %s, minus %d probes by the scan, in %s", phrase.Exact(float64(last.PID)), phrase.Exact(float64(first.PID)), len(probes)-1, phrase.SpanInWords(b.Seconds))
 }
 
-func (b *birthFacts) set(births, off float64) {
-	b.count = births
-	b.perSecond, b.error = finite(births/b.seconds), finite(off/b.seconds)
+func (b *CounterBirths) set(births, off float64) {
+	b.Count = births
+	b.PerSecond, b.Error = finite(births/b.Seconds), finite(off/b.Seconds)
 }
 
 // blocks adds up what each broker handed out between its own first and last probe: exact within a block. A broker that went on to
 // another block handed out the rest of the old one and the beginning of the new one; blocks that were fetched in the meantime
 // and that no probe fell in were used up by one of those brokers, or lie ready.
-func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed []int32) {
+func (b *CounterBirths) blocks(probes []evidence.CounterProbe, brokers int, failed []int32) {
 	byBroker := map[int32][]evidence.CounterProbe{}
 	ids := []int32{}
 	for _, p := range probes {
@@ -176,12 +174,11 @@ func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed 
 	if w.probed == 0 {
 		return
 	}
-	if b.known, b.seconds = true, w.seconds; brokers == 1 {
+	if b.Known, b.Seconds = true, w.seconds; brokers == 1 {
 		// All blocks are this broker's: what lies between two probes was handed out, or dropped by a restart.
 		b.set(float64(probes[len(probes)-1].PID-probes[0].PID)-float64(len(probes)-1), w.off)
-		b.exact = w.off == float64(len(failed))
 		b.how = fmt.Sprintf("the broker's id counter: %s - %s, minus %d probes by the scan, in %s", phrase.Exact(float64(probes[len(probes)-1].PID)),
-			phrase.Exact(float64(probes[0].PID)), len(probes)-1, phrase.SpanInWords(b.seconds))
+			phrase.Exact(float64(probes[0].PID)), len(probes)-1, phrase.SpanInWords(b.Seconds))
 		return
 	}
 	missing := float64(brokers - w.probed)
@@ -194,9 +191,9 @@ func (b *birthFacts) blocks(probes []evidence.CounterProbe, brokers int, failed 
 		w.off += blockSize * float64(w.crossed) // fetched ahead before the first probe, used up before the last
 	}
 	w.off += 2 * blockSize * missing
-	b.exact, b.partial = w.crossed == 0 && missing == 0, missing > 0
+	b.AtLeast = missing > 0
 	b.set(w.births, w.off)
-	b.how = fmt.Sprintf("id counters of %d of %d brokers over %s, excluding the scan's probes", w.probed, brokers, phrase.SpanInWords(b.seconds))
+	b.how = fmt.Sprintf("id counters of %d of %d brokers over %s, excluding the scan's probes", w.probed, brokers, phrase.SpanInWords(b.Seconds))
 }
 
 // walk adds up brokers.
@@ -246,20 +243,17 @@ func (w *walk) unseen() float64 {
 }
 
 // counterMost is the highest id that the cluster can have handed out by the end of the scan; 0 if that is not known.
-func (b *birthFacts) counterMost(brokers int) int64 {
+func (b *CounterBirths) counterMost(brokers int) int64 {
 	if b.most < 0 {
 		return 0
 	}
-	return b.most + pidError(b.model, brokers) + int64(math.Min(4*b.count, 1e12))
+	return b.most + pidError(b.Model, brokers) + int64(math.Min(4*b.Count, 1e12))
 }
 
 // birthRate returns the current rate: that of the counter if it is precise enough, else that of the topics that were
 // read twice. Only for the files of a dead broker, which have no present, is it the mean of the past.
 func (f *findings) birthRate() Births {
-	b := Births{Ever: -1}
-	if f.counter.most >= 0 && f.counter.most < everMax {
-		b.Ever = f.counter.most
-	}
+	b := Births{Ever: f.counter.Ever()}
 	if n := len(f.kink.curve); f.scan.Remains && n > 0 && f.kink.curve[n-1].PID < everMax {
 		b.Ever = f.kink.curve[n-1].PID
 	}
@@ -269,9 +263,9 @@ func (f *findings) birthRate() Births {
 	}
 	sum, sampled := f.topicsRate()
 	switch g := f.remembered.growth; {
-	case c.known && (precise(c.perSecond, c.error) || sampled == 0 || sum < 0.5*c.perSecond):
-		b.AtLeast = c.partial
-		return withRate(b, c.perSecond, c.error, evidence.SourceCounter, c.how)
+	case c.Known && (precise(c.PerSecond, c.Error) || sampled == 0 || sum < 0.5*c.PerSecond):
+		b.AtLeast = c.AtLeast
+		return withRate(b, c.PerSecond, c.Error, evidence.SourceCounter, c.how)
 	case sampled > 0:
 		f.birthsOfTopics, b.AtLeast = true, true
 		return withRate(b, sum, sum/math.Sqrt(float64(sampled)), evidence.SourceTails, "new producers in the sampled topics (a lower bound)")
@@ -292,7 +286,7 @@ func withRate(b Births, perSecond, off float64, source, how string) Births {
 
 // clockSlope returns the mean rate since the clock's kink, or over all of its readings.
 func (f *findings) clockSlope() (perSecond, off float64, ok bool) {
-	k, model := &f.kink, f.counter.model
+	k, model := &f.kink, f.counter.Model
 	if len(k.curve) < 2 || model == evidence.IDsRandom || model == evidence.IDsUnknown {
 		return 0, 0, false
 	}

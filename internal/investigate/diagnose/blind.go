@@ -1,6 +1,10 @@
 package diagnose
 
-import "ottla/internal/investigate/evidence"
+import (
+	"slices"
+
+	"ottla/internal/investigate/evidence"
+)
 
 // sourceFacts says of each source what the verdict lacks without it, and what would usually allow it.
 var sourceFacts = []struct{ name, matters, permission string }{
@@ -22,18 +26,18 @@ var sourceFacts = []struct{ name, matters, permission string }{
 		"request logs of the brokers (--logs)"},
 }
 
+// sourcesForLeaks are needed only if a topic leaks.
+var sourcesForLeaks = []string{
+	evidence.SourceSets, evidence.SourceTransactions, evidence.SourceACLs, evidence.SourceFingerprint,
+	evidence.SourceGroups, evidence.SourceMetrics, evidence.SourceLogs, evidence.SourceClock,
+}
+
 // blind lists what could not be seen. What was not needed is left out: a source that was skipped where nothing leaks.
 func (f *findings) blind() []Blind {
 	var out []Blind
-	needed := len(f.ranked) > 0
 	for _, facts := range sourceFacts {
 		s := f.scan.Source(facts.name)
 		b := Blind{Source: facts.name, State: evidence.Skipped, Why: "not requested", Permission: facts.permission, Matters: facts.matters}
-		optional := false
-		switch facts.name {
-		case evidence.SourceSets, evidence.SourceTransactions, evidence.SourceACLs, evidence.SourceFingerprint, evidence.SourceGroups, evidence.SourceMetrics, evidence.SourceLogs, evidence.SourceClock:
-			optional = true
-		}
 		if s != nil {
 			if s.State == evidence.Seen {
 				continue
@@ -49,7 +53,7 @@ func (f *findings) blind() []Blind {
 			}
 			b.Matters = f.lacks(facts.name, b.State, b.Matters)
 		}
-		if optional && !needed && (b.State == evidence.Skipped || b.State == evidence.Unsupported) {
+		if slices.Contains(sourcesForLeaks, facts.name) && len(f.ranked) == 0 && (b.State == evidence.Skipped || b.State == evidence.Unsupported) {
 			continue
 		}
 		if facts.name == evidence.SourceLogs {

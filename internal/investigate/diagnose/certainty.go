@@ -34,7 +34,7 @@ func (f *findings) holding(v *Verdict) string {
 	if h.HeapMax > 0 {
 		s += " of its " + phrase.Bytes(h.HeapMax) + " heap"
 	}
-	if l := f.loaded[h.Broker]; f.running() && !f.scan.Remains && l.at(time.Hour.Seconds()) > l.at(0) {
+	if l := f.loaded[h.Broker]; f.running() && l.at(time.Hour.Seconds()) > l.at(0) {
 		s += ", and " + phrase.Bytes(l.at(time.Hour.Seconds())-l.at(0)) + " more in an hour"
 	}
 	return s + "."

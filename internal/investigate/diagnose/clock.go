@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -57,12 +58,7 @@ func cleaned(points []evidence.ClockPoint, most, until, slack int64) []evidence.
 		out = append(out, p)
 	}
 	slices.SortStableFunc(out, func(a, b evidence.ClockPoint) int {
-		switch {
-		case a.Time != b.Time:
-			return compare(a.Time, b.Time)
-		default:
-			return compare(a.PID, b.PID)
-		}
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.PID, b.PID))
 	})
 	out = slices.CompactFunc(out, func(a, b evidence.ClockPoint) bool { return a.Time == b.Time && a.PID == b.PID })
 	kept := make([]evidence.ClockPoint, 0, len(out))
@@ -81,24 +77,16 @@ func cleaned(points []evidence.ClockPoint, most, until, slack int64) []evidence.
 	return kept
 }
 
-func compare(a, b int64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
-}
-
 // runningMax turns readings, each a lower bound of the counter at its time, into the best lower bound, without the jumps of restarts.
 func runningMax(points []evidence.ClockPoint) []evidence.ClockPoint {
 	out := slices.Clone(points)
-	var between jumps
-	most := int64(0)
-	for i := range out {
-		most = max(most, out[i].PID)
-		out[i].PID = between.without(most)
+	var most, skipped int64
+	for i, p := range points {
+		if most > 0 && p.PID-most >= evidence.RestartJump {
+			skipped += p.PID - most - 1 // The number of producers across a restart is unknown, and is taken as none.
+		}
+		most = max(most, p.PID)
+		out[i].PID = most - skipped
 	}
 	return out
 }
@@ -271,8 +259,9 @@ func fitHinge(x, y []float64, at float64) hinge {
 	return h
 }
 
-// refineClock spreads further readings over the gap that the kink lies in.
-func refineClock(points []evidence.ClockPoint, brokers, most int) []int64 {
+// RefineClock returns up to most times (Unix ms) at which further readings of the producer-id clock would narrow the
+// start of a leak. It spreads them over the gap that contains the kink, and returns none without a kink.
+func RefineClock(points []evidence.ClockPoint, brokers, most int) []int64 {
 	off := pidError(evidence.IDsInBlocks, brokers)
 	clean := cleaned(points, 0, 0, off)
 	k := fitClock(clean, off)

@@ -28,7 +28,6 @@ func (f *findings) otherLeftover(kind evidence.Kind, name string) Other {
 
 // leftoverStatus rules a kind out only if neither its count nor its rate is a lower bound. A dead broker has no rate.
 func (f *findings) leftoverStatus(l *Leftover) Status {
-	complete := func(b evidence.Basis) bool { return b != evidence.Unchecked && b != evidence.AtLeast }
 	switch {
 	case l.Leaks && (l.growing || f.scan.Remains):
 		return Found
@@ -65,15 +64,9 @@ func amount(n float64, basis evidence.Basis) string {
 
 func (f *findings) otherPartitions() Other {
 	most, broker := 0, int32(-1)
-	on := map[int32]int{}
-	for i := range f.scan.Partitions {
-		for _, id := range f.scan.Partitions[i].Replicas {
-			on[id]++
-		}
-	}
-	for id, n := range on {
-		if n > most || n == most && id < broker {
-			most, broker = n, id
+	for id, l := range f.loaded {
+		if l.partitions > most || l.partitions == most && id < broker {
+			most, broker = l.partitions, id
 		}
 	}
 	o := Other{Name: "too many partitions", Status: NotChecked, Why: "no partitions were listed"}

@@ -18,7 +18,7 @@ type findings struct {
 	partitions map[string][]*evidence.Partition
 	sets       map[partitionKey]*evidence.ProducerSet
 	setsBasis  evidence.Basis
-	counter    birthFacts
+	counter    CounterBirths
 	remembered entryTotals
 	kink       kink
 	topics     []*topicFacts // every sampled topic, in the order of names
@@ -32,9 +32,9 @@ type findings struct {
 	// unattributed is the part of loaded that no topic accounts for, by kind and broker.
 	unattributed map[evidence.Kind]map[int32]*load
 	coordinators map[evidence.Kind]map[int32]float64 // each broker's part of the transactional ids and groups
-	idempotent   share                               // of the ranked topics' batches, or of all where none leaks
 	covered      float64
-	readers      *consumerIndex // made when the first topic is asked about
+	readers      *consumerIndex
+	metrics      map[int32]brokerMetric
 	// birthsOfTopics: the rate of births is the sum of the sampled topics, so that what they explain of it says nothing.
 	birthsOfTopics bool
 }
@@ -56,21 +56,17 @@ func (s share) of() float64 {
 func examine(s *evidence.Scan) *findings {
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOf(&s.Cluster, s.Brokers, s.Given),
-		partitions: map[string][]*evidence.Partition{}, byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
-		cleaner: cleanerBufferOf(s.Brokers),
+		partitions: partitionsByTopic(s), byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
+		cleaner: cleanerBufferOf(s.Brokers), metrics: metricsOf(s), readers: newConsumerIndex(s.Groups),
 	}
-	for _, m := range metricsOf(s) {
+	for _, m := range f.metrics {
 		if s.Given.HeapBytes <= 0 {
 			f.heapMax = max(f.heapMax, int64(math.Min(m.heapMax, 1e18)))
 		}
 	}
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
-		f.partitions[p.Topic] = append(f.partitions[p.Topic], p)
-	}
-	f.counter, f.setsBasis = birthsOf(s), f.basisOfSets()
+	f.counter, f.setsBasis = BirthsByCounter(s), f.basisOfSets()
 	most := f.counter.counterMost(len(s.Brokers))
-	f.kink = f.clock(most, pidError(f.counter.model, brokersOf(s)))
+	f.kink = f.clock(most, pidError(f.counter.Model, brokersOf(s)))
 	f.missing, f.coordinators = missingBrokers(s), f.coordinatorShares()
 	for _, t := range samplesOf(s) {
 		facts := factsOf(t, most, len(f.missing) == 0)
@@ -83,7 +79,6 @@ func examine(s *evidence.Scan) *findings {
 		}
 	}
 	f.births = f.birthRate()
-	f.countBatches()
 	f.covered = f.coverage()
 	f.heap = f.heaps()
 	f.weigh()
@@ -92,15 +87,12 @@ func examine(s *evidence.Scan) *findings {
 
 // clock needs ids that come from one ascending counter.
 func (f *findings) clock(most, off int64) kink {
-	switch f.counter.model {
-	case evidence.IDsRandom:
+	switch {
+	case f.counter.Model == evidence.IDsRandom:
 		return kink{why: "this cluster assigns random producer ids, which cannot date a leak"}
-	case evidence.IDsUnknown:
-		if len(f.scan.Clock) == 0 {
-			return kink{why: "the way this cluster assigns producer ids is unknown"}
-		}
-	}
-	if len(f.scan.Clock) == 0 {
+	case len(f.scan.Clock) == 0 && f.counter.Model == evidence.IDsUnknown:
+		return kink{why: "the way this cluster assigns producer ids is unknown"}
+	case len(f.scan.Clock) == 0:
 		return kink{why: "no new producer was found in earlier records"}
 	}
 	until := int64(0)
@@ -110,10 +102,7 @@ func (f *findings) clock(most, off int64) kink {
 	k := fitClock(cleaned(f.scan.Clock, most, until, off), off)
 	if len(k.curve) > 0 && f.counter.most < everMax && k.curve[len(k.curve)-1].PID < everMax {
 		first := k.curve[0]
-		complete := false
-		for _, p := range f.partitions[first.Topic] {
-			complete = complete || p.Index == first.Partition && p.Start == 0
-		}
+		complete := slices.ContainsFunc(f.partitions[first.Topic], func(p *evidence.Partition) bool { return p.Index == first.Partition && p.Start == 0 })
 		k.anchor(f.oldest(), complete, off)
 	}
 	return k
@@ -144,20 +133,6 @@ func (f *findings) stay(t *topicFacts) float64 {
 		stay += math.Min(ahead, lifeMax.Seconds()) * math.Min(float64(t.future)/float64(t.batches), 1)
 	}
 	return stay
-}
-
-func (f *findings) countBatches() {
-	count := func(topics []*topicFacts) {
-		for _, t := range topics {
-			f.idempotent.part += float64(t.idempotent)
-			f.idempotent.whole += float64(t.batches)
-		}
-	}
-	if len(f.ranked) > 0 {
-		count(f.ranked)
-	} else {
-		count(f.topics)
-	}
 }
 
 func (f *findings) internalTopics() map[string]bool {
@@ -228,7 +203,7 @@ func (f *findings) verdict() *Verdict {
 	if len(v.Heap) > 0 {
 		v.Worst = &v.Heap[0]
 	}
-	v.Horsemen = f.unproven(f.horsemen())
+	v.Horsemen = f.unproven([]Horseman{f.recreated(), f.idempotence(), f.longLife(), f.noStableID(), f.idChurn(), f.immortal()})
 	v.OnHeap = f.onHeap()
 	v.Growth = f.remembered.growth
 	v.Level = f.level(v)

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -199,7 +200,7 @@ func (r *reading) activity(was *topicFacts, prev *reading) Activity {
 	}
 	ids := r.leftover(evidence.TransactionalIDs)
 	switch {
-	case was.transactional && !complete(ids.RateBasis) && (!r.counter.known || r.unexplained()):
+	case was.transactional && !complete(ids.RateBasis) && (!r.counter.Known || r.unexplained()):
 		return Unmeasured // New transactional ids need no record in the topic.
 	case t != nil && t.pace.Activity == Stopped, len(r.missing) == 0 && r.rulesOut(was, rate, prev):
 		return Stopped
@@ -221,11 +222,11 @@ func (r *reading) rulesOut(was *topicFacts, rate float64, prev *reading) bool {
 	if len(r.partitions[was.name]) == 0 {
 		return r.listsAllTopics()
 	}
-	if grown, known := r.grown(prev, was.name); known && grown == 0 && rare(0, r.at()-prev.at(), rate) || r.bound(was.name) == 0 {
+	if grown, known := r.grown(prev, was.name); known && grown == 0 && rare(0, r.at()-prev.at(), rate) || r.live(r.factsFor(was.name)).bound == 0 {
 		return true
 	}
 	c := &r.counter
-	return c.known && rare((math.Abs(c.perSecond-others)+c.error)*c.seconds, c.seconds, rate)
+	return c.Known && rare((math.Abs(c.PerSecond-others)+c.Error)*c.Seconds, c.Seconds, rate)
 }
 
 // listsAllTopics reports whether a topic that the scan lacks has been deleted.
@@ -251,15 +252,9 @@ func (r *reading) leftoverChange(was, l *Leftover, first *reading) change {
 	return c
 }
 
-// bound returns the number of a topic's records that are young enough to have an entry, or -1 if that is unknown.
-func (f *findings) bound(topic string) (n float64) {
-	for _, p := range f.partitions[topic] {
-		if p.Bound() < 0 {
-			return -1
-		}
-		n += float64(p.Bound())
-	}
-	return n
+// factsFor returns the facts of a topic. They are empty if it was not sampled.
+func (f *findings) factsFor(topic string) *topicFacts {
+	return cmp.Or(f.byName[topic], &topicFacts{topicSample: &topicSample{name: topic}})
 }
 
 // grown returns how many records a topic got since an earlier reading.
@@ -282,10 +277,7 @@ func (r *reading) count(topics []*topicFacts, prev *reading) {
 	counted, known, grown, grownKnown := true, true, 0.0, prev.basis != evidence.Unchecked
 	r.source = evidence.SourceSets
 	for _, was := range topics {
-		parts, t := r.partitions[was.name], r.byName[was.name]
-		if t == nil {
-			t = &topicFacts{topicSample: &topicSample{name: was.name}}
-		}
+		parts, t := r.partitions[was.name], r.factsFor(was.name)
 		live := r.live(t)
 		switch {
 		case len(parts) == 0:
@@ -319,16 +311,15 @@ func (r *reading) count(topics []*topicFacts, prev *reading) {
 
 // metered returns the entries of all brokers according to their metrics, or +Inf if a broker has none.
 func (f *findings) metered() (total float64) {
-	metrics := metricsOf(f.scan)
+	if len(f.metrics) == 0 {
+		return math.Inf(1)
+	}
 	for _, id := range f.brokerIDs() {
-		m, has := metrics[id]
+		m, has := f.metrics[id]
 		if !has || m.entries < 0 {
 			return math.Inf(1)
 		}
 		total += m.entries
-	}
-	if len(metrics) == 0 {
-		return math.Inf(1)
 	}
 	return total
 }

@@ -45,7 +45,7 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 	case last.unexplained() && last.covered < 1:
 		return fix.say(3, stopped+", but topics that were not read may leak")
 	case last.unexplained():
-		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.counter.perSecond, "new producer ids"))
+		return fix.say(1, stopped+", but the cluster still hands out "+phrase.RateInWords(last.counter.PerSecond, "new producer ids"))
 	case last.forever || first.life.Bounded != "":
 		return fix.say(0, stopped)
 	case expired && last.basis == evidence.Counted && last.entries > newbornEnough+fixNoise*first.entries && !fix.Falling:
@@ -63,7 +63,7 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 }
 
 // full reports whether the forecast still has a broker run out of memory.
-func (r *reading) full() bool { return len(r.heap) > 0 && r.deadline(&r.heap[0]) < dangerSoon }
+func (r *reading) full() bool { return len(r.heap) > 0 && r.heap[0].deadline() < dangerSoon }
 
 // named returns the chosen leaks as the subject of a verb, or "" if there is none.
 func (r *reading) named(one, many string, chosen func(change) bool) string {
@@ -77,15 +77,7 @@ func (r *reading) named(one, many string, chosen func(change) bool) string {
 		}
 		names = append(names, c.name)
 	}
-	switch n := len(names); {
-	case n == 0:
-		return ""
-	case n == 1:
-		return names[0] + " " + one
-	case n > leaksNamed+1:
-		names = append(names[:leaksNamed], fmt.Sprintf("%d more", n-leaksNamed))
-	}
-	return phrase.List(names) + " " + many
+	return subjectOf(names, one, many)
 }
 
 func fixRows(first, last *reading) (rows []FixRow) {
@@ -114,7 +106,7 @@ func fixRows(first, last *reading) (rows []FixRow) {
 			row.Note = "not repaired"
 		}
 		if c.ids && !last.forever {
-			row.Note += "; its transactional ids stay for " + phrase.SpanInWords(last.lifeOfKind(evidence.TransactionalIDs))
+			row.Note += "; its transactional ids stay for " + phrase.SpanInWords(lifeOfKind(last.scan, evidence.TransactionalIDs))
 		}
 		rows = append(rows, row)
 	}

@@ -32,25 +32,24 @@ func numberOf(s string) float64 {
 // heaps computes every broker's heap, fullest first: by time until full, then by share or bytes of the plateau.
 func (f *findings) heaps() []Heap {
 	f.loaded = f.loads()
-	metrics := metricsOf(f.scan)
 	var out []Heap
 	for _, id := range f.brokerIDs() {
-		h := f.heapOf(id, loadAt(f.loaded, id), metrics)
-		h.JudgedMax, _ = f.judgedHeap(&h)
+		h := f.heapOf(id, loadAt(f.loaded, id))
+		h.JudgedMax = f.judgedHeap(h.HeapMax)
 		out = append(out, h)
 	}
 	f.bomb(out)
 	// The figures of a missing broker are inferred from the others, so it is never the one that the verdict describes.
 	slices.SortStableFunc(out, func(a, b Heap) int {
-		return cmp.Or(order(f.isMissing(a.Broker))-order(f.isMissing(b.Broker)), cmp.Compare(f.deadline(&a), f.deadline(&b)),
+		return cmp.Or(order(f.isMissing(a.Broker))-order(f.isMissing(b.Broker)), cmp.Compare(a.deadline(), b.deadline()),
 			cmp.Compare(b.peak()/b.JudgedMax, a.peak()/a.JudgedMax), cmp.Compare(a.Broker, b.Broker))
 	})
 	return out
 }
 
 // deadline returns the seconds until a heap is full at the soonest, or +Inf if it never is.
-func (f *findings) deadline(h *Heap) float64 {
-	if soonest, _ := f.judgedUntilFull(h); soonest >= 0 {
+func (h *Heap) deadline() float64 {
+	if soonest, _ := h.judgedUntilFull(); soonest >= 0 {
 		return soonest
 	}
 	return math.Inf(1)
@@ -65,12 +64,7 @@ func (h *Heap) peak() (bytes float64) {
 }
 
 // taken returns the bytes that short-lived clients take on the heap now.
-func (h *Heap) taken() (bytes float64) {
-	for _, p := range h.Parts {
-		bytes += p.Bytes
-	}
-	return bytes
-}
+func (h *Heap) taken() float64 { return sumParts(h.Parts, "").Bytes }
 
 func (f *findings) brokerIDs() []int32 {
 	for i := range f.scan.Brokers {
@@ -125,7 +119,7 @@ func (f *findings) topicLoads(t *topicFacts) map[int32]*load {
 		}
 	}
 	count, rate := f.transactionalIDsOf(t)
-	f.spread(out, evidence.TransactionalIDs, pileOf(count, rate, f.lifeOfKind(evidence.TransactionalIDs), transactionalIDBytes))
+	f.spread(out, evidence.TransactionalIDs, pileOf(count, rate, lifeOfKind(f.scan, evidence.TransactionalIDs), transactionalIDBytes))
 	return out
 }
 
@@ -159,7 +153,7 @@ func (f *findings) entrySize(t *topicFacts) float64 {
 }
 
 // heapOf returns one broker's heap. Its size is the given one, else that of the metrics, else unknown.
-func (f *findings) heapOf(id int32, l *load, metrics map[int32]brokerMetric) Heap {
+func (f *findings) heapOf(id int32, l *load) Heap {
 	e, per := &l.entries, f.entryBytes(1)
 	if e.count > 0 && e.bytes > 0 {
 		per = e.bytes / e.count
@@ -171,7 +165,7 @@ func (f *findings) heapOf(id int32, l *load, metrics map[int32]brokerMetric) Hea
 	if l.most {
 		h.Source += "; assumes the largest entry size for topics that do not leak"
 	}
-	m, metered := metrics[id]
+	m, metered := f.metrics[id]
 	basis := f.entriesBasis(id)
 	if metered && m.entries >= 0 {
 		e.count, e.bytes, h.Source = m.entries, finite(m.entries*per), h.Source+"; entries now: "+evidence.SourceMetrics

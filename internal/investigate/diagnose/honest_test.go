@@ -224,7 +224,7 @@ func TestOthersHideNoStorm(t *testing.T) {
 	s := h.scan()
 	s.Given.HeapBytes = 1 << 30
 	v := Diagnose(s)
-	if v.Level != Storm || statusOf(v.Horsemen, "H2") != Found || !strings.Contains(sentenceOf(v.Horsemen, "H2"), "of the suspect topics' batches carry a producer id, including those") {
+	if v.Level != Storm || statusOf(v.Horsemen, "H2") != Found || !strings.Contains(horseman(v.Horsemen, "H2").Sentence, "of the suspect topics' batches carry a producer id, including those") {
 		t.Errorf("%s: %s %+v", v.Level, v.Sentence, v.Horsemen[1])
 	}
 }

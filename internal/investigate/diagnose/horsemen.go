@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -23,19 +24,12 @@ const (
 	initsFound = 0.05
 )
 
-// confidence by the number of sources that say so.
-func confidence(direct, indirect int) Confidence {
-	switch {
-	case direct >= 1 && direct+indirect >= 2:
+// confidence rates a finding that one source shows directly.
+func confidence(secondSource bool) Confidence {
+	if secondSource {
 		return Confirmed
-	case direct >= 1:
-		return Likely
 	}
-	return Possible
-}
-
-func (f *findings) horsemen() []Horseman {
-	return []Horseman{f.recreated(), f.idempotence(), f.longLife(), f.noStableID(), f.idChurn(), f.immortal()}
+	return Likely
 }
 
 // recreated is H1.
@@ -49,13 +43,13 @@ func (f *findings) recreated() Horseman {
 	case (f.manyUsedOnce() || f.growing()) && f.byNumbers(&h):
 	case len(plain) > 0 && plain[0].leak == realLeak:
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("%s has had no new producer since %s, but its old entries remain", plain[0].name, moment(plain[0].pace.Last, f.scan.Ended))
+		h.Sentence = fmt.Sprintf("%s has had no new producer since %s, but its old entries remain", plain[0].name, phrase.Moment(plain[0].pace.Last, f.scan.Ended))
 	case len(plain) > 0:
 		h.Status, h.Confidence = Half, Possible
 		h.Sentence = fmt.Sprintf("%s got %s new producers, and %s", plain[0].name, phrase.Exact(float64(plain[0].newborn)), plain[0].why)
 	case f.unexplained():
 		h.Status, h.Confidence = Half, Likely
-		h.Sentence = fmt.Sprintf("the cluster hands out %s, and no topic that could be read shows which application uses them", phrase.RateInWords(f.counter.perSecond, "new producer ids"))
+		h.Sentence = fmt.Sprintf("the cluster hands out %s, and no topic that could be read shows which application uses them", phrase.RateInWords(f.counter.PerSecond, "new producer ids"))
 	case f.historyShowsLeak():
 		h.Status, h.Confidence = Half, Likely
 		h.Sentence = fmt.Sprintf("the cluster handed out %s, and nothing shows which application used them", phrase.RateInWords(f.births.PerSecond, "new producer ids"))
@@ -91,7 +85,7 @@ func (f *findings) recreatedAbsent(h *Horseman) {
 		h.Status, h.Sentence = Absent, fmt.Sprintf("no leak among the %s that were seen", phrase.Plural(float64(total), "producer", "producers"))
 	case f.counterClears():
 		h.Status = Absent
-		h.Sentence = fmt.Sprintf("%s producer ids were handed out in %s", phrase.Count(f.counter.count), phrase.SpanInWords(f.counter.seconds))
+		h.Sentence = fmt.Sprintf("%s producer ids were handed out in %s", phrase.Count(f.counter.Count), phrase.SpanInWords(f.counter.Seconds))
 	case f.scan.Remains:
 		h.Sentence, h.Why = "no producer entry was seen", "add the log directory, a complete class histogram, a heap dump or server.log"
 	case len(f.topics) > 0:
@@ -105,21 +99,13 @@ func (f *findings) recreatedAbsent(h *Horseman) {
 
 func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 	t := leaks[0]
-	direct, indirect := 1, 0
-	if f.counter.known && f.counter.perSecond-f.counter.error >= birthsPerSecondMin && t.foreign == 0 {
-		direct++
-	}
-	if f.setsSayFresh() {
-		direct++
-	}
-	if f.kink.known && f.kink.after >= birthsPerSecondMin {
-		indirect++
-	}
-	if ratio, known := initsPerProduce(metricsOf(f.scan)); known && ratio >= initsFound {
-		indirect++
+	byCounter := f.counter.Known && f.counter.PerSecond-f.counter.Error >= birthsPerSecondMin && t.foreign == 0
+	confirmed := byCounter || f.setsSayFresh() || f.kink.known
+	if ratio, known := initsPerProduce(f.metrics); known && ratio >= initsFound {
+		confirmed = true
 		h.Evidence = append(h.Evidence, Number{Name: "InitProducerId per Produce request", Value: ratio, Source: evidence.SourceMetrics, How: "totals since broker startup; near 0 in a healthy cluster"})
 	}
-	h.Status, h.Confidence = Found, confidence(direct, indirect)
+	h.Status, h.Confidence = Found, confidence(confirmed)
 	now := ""
 	if slices.ContainsFunc(f.heap, func(h Heap) bool { return h.Slowed }) {
 		now = " now that the broker barely responds"
@@ -159,13 +145,13 @@ func (f *findings) setsSayFresh() bool {
 // unexplained reports whether the cluster hands out producer ids that no topic and no transactional id accounts for.
 func (f *findings) unexplained() bool {
 	c := &f.counter
-	return c.known && c.count >= counterEnough && c.perSecond-c.error >= birthsPerSecondMin && f.birthsAccounted() < explainedEnough*c.perSecond
+	return c.Known && c.Count >= counterEnough && c.PerSecond-c.Error >= birthsPerSecondMin && f.birthsAccounted() < explainedEnough*c.PerSecond
 }
 
 // counterClears reports whether the counter leaves no room for a leak beyond what was seen.
 func (f *findings) counterClears() bool {
 	c := &f.counter
-	return c.known && c.seconds >= counterSeconds && (c.perSecond+c.error-f.birthsAccounted()/explainedEnough)*c.seconds < counterEnough
+	return c.Known && c.Seconds >= counterSeconds && (c.PerSecond+c.Error-f.birthsAccounted()/explainedEnough)*c.Seconds < counterEnough
 }
 
 // birthsAccounted returns the producer ids a second that the sampled topics, and transactional ids without a topic, use.
@@ -179,18 +165,23 @@ func (f *findings) birthsAccounted() float64 {
 // idempotence is H2.
 func (f *findings) idempotence() Horseman {
 	h := Horseman{ID: "H2", Name: "idempotence on", Status: NotChecked, Sentence: "no batch was read"}
-	if f.idempotent.whole <= 0 {
+	topics, of := f.topics, "all sampled batches"
+	if len(f.ranked) > 0 {
+		topics, of = f.ranked, "the suspect topics' batches"
+	}
+	var idempotent share
+	for _, t := range topics {
+		idempotent.part += float64(t.idempotent)
+		idempotent.whole += float64(t.batches)
+	}
+	if idempotent.whole <= 0 {
 		if h.Why = f.wouldTell("READ on the topics"); f.remembered.entries > 0 {
 			h.Status, h.Confidence, h.Why = Found, Likely, ""
 			h.Sentence = fmt.Sprintf("the broker holds %s producer entries, which only idempotent producers create", phrase.Count(f.remembered.entries))
 		}
 		return h
 	}
-	part := f.idempotent.of()
-	of := "all sampled batches"
-	if len(f.ranked) > 0 {
-		of = "the suspect topics' batches"
-	}
+	part := idempotent.of()
 	h.Sentence = fmt.Sprintf("%s of %s carry a producer id", phrase.Percent(part), of)
 	h.Evidence = []Number{{Name: "batches with a producer id", Value: part, Unit: "share", Source: evidence.SourceTails}}
 	switch {
@@ -231,7 +222,7 @@ func (f *findings) longLife() Horseman {
 		return h
 	}
 	worst := &f.heap[0]
-	heapMax, guessed := f.judgedHeap(worst)
+	heapMax, guessed := worst.JudgedMax, worst.HeapMax == 0
 	part := shareOf(math.Max(worst.Plateau, worst.Bytes), heapMax)
 	h.Sentence = fmt.Sprintf("%s; entries reach %s on %s, %s a heap of %s", lives, phrase.Bytes(math.Max(worst.Plateau, worst.Bytes)), brokerName(worst.Broker), partWords(part), phrase.Bytes(heapMax))
 	if guessed {
@@ -252,22 +243,15 @@ func (f *findings) longLife() Horseman {
 	return h
 }
 
-// judgedHeap is the heap that shares are taken of, and whether its size is a guess.
-func (f *findings) judgedHeap(h *Heap) (float64, bool) {
-	switch {
-	case h.HeapMax > 0:
-		return h.HeapMax, false
-	case f.remembered.used > 0:
-		return f.remembered.used, true
-	}
-	return heapGuess, true
+// judgedHeap returns the size that shares of a heap refer to: its own if known, else the heap in use, else a guess.
+func (f *findings) judgedHeap(size float64) float64 {
+	return cmp.Or(max(size, 0), f.remembered.used, heapGuess)
 }
 
 // judgedUntilFull is when a heap of that size is full: at the soonest and at the latest.
-func (f *findings) judgedUntilFull(h *Heap) (soonest, latest float64) {
-	heapMax, guessed := f.judgedHeap(h)
+func (h *Heap) judgedUntilFull() (soonest, latest float64) {
 	for _, row := range h.Sizes {
-		if guessed && row.HeapMax == heapMax {
+		if row.HeapMax == h.JudgedMax {
 			return row.UntilFull, row.UntilFullMost
 		}
 	}
@@ -297,12 +281,7 @@ func (f *findings) noStableID() Horseman {
 	h.Evidence = []Number{{Name: "new producers without a stable id", Value: part, Unit: "share", Source: evidence.SourceTails}}
 	switch {
 	case part >= noStableFound:
-		h.Status = Found
-		if t := f.scan.Transactions; t != nil && t.Seen > 0 {
-			h.Confidence = Confirmed
-		} else {
-			h.Confidence = Likely
-		}
+		h.Status, h.Confidence = Found, confidence(f.scan.Transactions != nil && f.scan.Transactions.Seen > 0)
 	case float64(rose) >= 0.5*float64(newborn):
 		h.Status, h.Sentence = Absent, "producers return with the same id and a higher epoch"
 	default:
@@ -389,7 +368,7 @@ func (f *findings) immortal() Horseman {
 	}
 	switch {
 	case batches > 0 || held > 0:
-		h.Status, h.Confidence = Found, confidence(min(int(batches), 1)+min(int(held), 1), 0)
+		h.Status, h.Confidence = Found, confidence(batches > 0 && held > 0)
 		h.Sentence = fmt.Sprintf("%s: records are dated up to %s; their producers do not expire before then", topic, momentOf(float64(latest)).Format("2 Jan 2006"))
 		if held > 0 {
 			h.Sentence += fmt.Sprintf(" (%s entries in memory)", phrase.Exact(float64(held)))

@@ -16,8 +16,8 @@ func (f *findings) ledger(v *Verdict) []Number {
 	if v.Births.Ever >= 0 {
 		out = append(out, Number{Name: "producers ever created (estimate)", Value: float64(v.Births.Ever), Unit: "ids", Source: evidence.SourceCounter, How: "highest producer id that the scan received"})
 	}
-	if f.counter.known && v.Births.Source != evidence.SourceCounter {
-		out = append(out, Number{Name: "new producer ids by the counter", Value: f.counter.perSecond * 60, Unit: "/min", Error: f.counter.error * 60, Source: evidence.SourceCounter, How: f.counter.how})
+	if f.counter.Known && v.Births.Source != evidence.SourceCounter {
+		out = append(out, Number{Name: "new producer ids by the counter", Value: f.counter.PerSecond * 60, Unit: "/min", Error: f.counter.Error * 60, Source: evidence.SourceCounter, How: f.counter.how})
 	}
 	if v.Onset.Known {
 		out = append(out,

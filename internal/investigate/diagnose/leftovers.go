@@ -63,15 +63,15 @@ func (f *findings) spread(loads map[int32]*load, kind evidence.Kind, p pile) {
 }
 
 // lifeOfKind returns the seconds for which a coordinator keeps a transactional id or a group that is not used again.
-func (f *findings) lifeOfKind(kind evidence.Kind) float64 {
+func lifeOfKind(s *evidence.Scan, kind evidence.Kind) float64 {
 	if kind == evidence.ConsumerGroups {
-		if v := valueOf(f.scan.Brokers, keyOffsetsRetention); v.found {
+		if v := valueOf(s.Brokers, keyOffsetsRetention); v.found {
 			return math.Min(v.number*60, lifeMax.Seconds())
 		}
 		return week.Seconds()
 	}
 	for _, key := range []string{keyTransactionalExpiration, keyRedpandaExpiration} {
-		if v := valueOf(f.scan.Brokers, key); v.found {
+		if v := valueOf(s.Brokers, key); v.found {
 			return v.number / 1000
 		}
 	}
@@ -87,7 +87,7 @@ func (f *findings) transactionalIDsOf(t *topicFacts) (count, rate float64) {
 	}
 	count = math.Max(f.live(t).count, 0)
 	if !math.IsInf(f.age(t, t.over), 1) {
-		count = math.Max(count, t.whileActive*f.activeSeconds(t, f.lifeOfKind(evidence.TransactionalIDs)))
+		count = math.Max(count, t.whileActive*f.activeSeconds(t, lifeOfKind(f.scan, evidence.TransactionalIDs)))
 	}
 	if t.span == 0 || t.span >= spanLeast {
 		rate = t.births
@@ -107,7 +107,7 @@ func (f *findings) leftover(kind evidence.Kind) Leftover {
 func (f *findings) addLeftovers(loads map[int32]*load) {
 	f.unattributed = map[evidence.Kind]map[int32]*load{}
 	for _, kind := range kinds[1:] {
-		l := Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked, LifeSeconds: f.lifeOfKind(kind)}
+		l := Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked, LifeSeconds: lifeOfKind(f.scan, kind)}
 		l.Key, l.BytesEach = keyOffsetsRetention, groupBytes+offsetBytes
 		var ofTopics pile
 		if kind == evidence.TransactionalIDs {

@@ -10,14 +10,15 @@ import (
 // dangerSoon: out of memory sooner than this is a storm.
 const dangerSoon = 7 * 86400.0
 
-func statusOf(hs []Horseman, id string) Status {
-	for i := range hs {
-		if hs[i].ID == id {
-			return hs[i].Status
-		}
+// horseman returns the finding with this id.
+func horseman(hs []Horseman, id string) Horseman {
+	if i := slices.IndexFunc(hs, func(h Horseman) bool { return h.ID == id }); i >= 0 {
+		return hs[i]
 	}
-	return NotChecked
+	return Horseman{Status: NotChecked}
 }
+
+func statusOf(hs []Horseman, id string) Status { return horseman(hs, id).Status }
 
 // level is the verdict in one word.
 //
@@ -33,7 +34,7 @@ func (f *findings) level(v *Verdict) Level {
 		return Healthy
 	}
 	danger := f.endangered() && f.life.Bounded == ""
-	full := f.death() != nil || len(f.heap) > 0 && f.deadline(&f.heap[0]) == 0
+	full := f.death() != nil || len(f.heap) > 0 && f.heap[0].deadline() == 0
 	storm := h1 == Found || f.running() || full && (f.leaks() || h1 == Half && f.growing() && f.death() != nil)
 	young := slices.ContainsFunc(f.leftovers, func(l Leftover) bool { return l.suspect })
 	switch {
@@ -70,12 +71,11 @@ func (f *findings) groupsSwitchedOff() bool {
 func (f *findings) endangered() bool {
 	for i := range f.heap {
 		h := &f.heap[i]
-		heapMax, guessed := f.judgedHeap(h)
-		part := shareOf(h.peak(), heapMax)
-		if (guessed || f.scan.Remains && h.PerSecond <= 0) && part < shareAbsent {
+		part := shareOf(h.peak(), h.JudgedMax)
+		if (h.HeapMax == 0 || f.scan.Remains && h.PerSecond <= 0) && part < shareAbsent {
 			continue // a heap of this size would be, or is, full of something else
 		}
-		if part > shareFound || f.deadline(h) < dangerSoon {
+		if part > shareFound || h.deadline() < dangerSoon {
 			return true
 		}
 	}

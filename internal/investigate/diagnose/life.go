@@ -3,7 +3,6 @@ package diagnose
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"ottla/internal/investigate/evidence"
@@ -145,18 +144,12 @@ type configured struct {
 func valueOf(brokers []evidence.Broker, key string) configured {
 	var out configured
 	for i := range brokers {
-		v, named := brokers[i].Configs[key]
-		if !named {
-			continue
+		v := brokers[i].Configs[key]
+		n := numberOf(v.Value)
+		if key != keyRedpandaProducers {
+			n = min(n, float64(lifeMax.Milliseconds()))
 		}
-		n, err := strconv.ParseFloat(v.Value, 64)
-		if err != nil || math.IsNaN(n) || n <= 0 {
-			continue
-		}
-		if n = math.Min(n, 1e20); key != keyRedpandaProducers {
-			n = math.Min(n, float64(lifeMax.Milliseconds()))
-		}
-		if !out.found || n > out.number {
+		if n > out.number {
 			out = configured{true, n, brokers[i].ID, v.Source}
 		}
 	}
@@ -165,13 +158,10 @@ func valueOf(brokers []evidence.Broker, key string) configured {
 
 // of is how long the entries of one topic live: below 2.4 they go with the topic's data.
 func (l *life) of(t *evidence.Topic) float64 {
-	if !l.TrimmingHelps || t == nil {
+	if !l.TrimmingHelps || t == nil || t.Configs["cleanup.policy"].Value == "compact" {
 		return l.Seconds
 	}
-	if compacted(t) && t.Configs["cleanup.policy"].Value == "compact" {
-		return l.Seconds
-	}
-	if n, err := strconv.ParseFloat(t.Configs["retention.ms"].Value, 64); err == nil && n > 0 {
+	if n := numberOf(t.Configs["retention.ms"].Value); n > 0 {
 		return math.Min(l.Seconds, n/1000)
 	}
 	return l.Seconds

@@ -47,7 +47,7 @@ func (f *findings) age(t *topicFacts, young bool) float64 {
 		began = f.kink.at
 	}
 	// The oldest record may be younger than the topic where retention cut it, which only matters below the state's life.
-	if c := t.topic; c != nil && c.FirstTime > 0 && now > float64(c.FirstTime) && !f.cutByRetention(c, (now-float64(c.FirstTime))/1000) {
+	if c := t.topic; c != nil && c.FirstTime > 0 && now > float64(c.FirstTime) && !f.cutByRetention(c) {
 		began = math.Max(began, float64(c.FirstTime))
 	}
 	if young && (t.reached || float64(t.firstBirth-t.common) > overGaps*t.meanGap()) {
@@ -65,9 +65,9 @@ func (f *findings) activeSeconds(t *topicFacts, life float64) float64 {
 	return math.Max(math.Min(f.age(t, t.over), life)-t.quiet()-unseen, 0)
 }
 
-func (f *findings) cutByRetention(t *evidence.Topic, since float64) bool {
+func (f *findings) cutByRetention(t *evidence.Topic) bool {
 	retention := numberOf(t.Configs["retention.ms"].Value) / 1000
-	return retention > 0 && since > 0.5*retention
+	return retention > 0 && float64(f.scan.Ended.UnixMilli()-t.FirstTime)/1000 > 0.5*retention
 }
 
 // live counts a topic's entries in each partition: exactly where a broker listed them, else from its records or the rate,

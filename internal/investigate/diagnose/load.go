@@ -104,13 +104,15 @@ func (f *findings) parts(l *load, basis evidence.Basis) (out []HeapPart) {
 
 // harmless reports whether clients that are created at a rate, and leave these loads, are too few to call a leak.
 func (f *findings) harmless(perSecond float64, loads map[int32]*load) bool {
-	heapMax, _ := f.judgedHeap(&Heap{HeapMax: f.knownHeap()})
+	return perSecond < harmlessRate && f.largestShare(loads, math.Inf(1)) < harmlessShare
+}
+
+// largestShare returns the largest share of a heap that the loads take after some seconds.
+func (f *findings) largestShare(loads map[int32]*load, seconds float64) (part float64) {
 	for _, l := range loads {
-		if l.at(math.Inf(1)) >= harmlessShare*heapMax {
-			return false
-		}
+		part = max(part, shareOf(l.at(seconds), f.judgedHeap(float64(f.heapMax))))
 	}
-	return perSecond < harmlessRate
+	return part
 }
 
 // Short-lived clients count as ordinary use if their peak share of the heap and their rate per second are both below

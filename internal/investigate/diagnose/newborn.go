@@ -187,13 +187,14 @@ func (f *findings) judge(t *topicFacts) {
 	if !short && !many || t.share < newbornShareNone {
 		return
 	}
-	fills, live, sustained := f.fillsHeap(t), f.live(t), t.goneOn(&f.kink, float64(pidError(f.counter.model, brokersOf(f.scan))))
+	live := f.live(t)
+	fills, sustained := f.fillsHeap(t, &live), t.goneOn(&f.kink, float64(pidError(f.counter.Model, brokersOf(f.scan))))
 	few := max(live.count/t.fanOut(), float64(t.newborn)) < youngBirths
 	// A restart also leaves a handful of new producers in a short sample. The topic's age and the cluster's ids may have
 	// other causes, so it takes many entries to prove a leak then, and a count of them if others write to the topic.
 	unproven := t.newborn < newbornEnough && (few || t.share < newbornShareFound && live.source != evidence.SourceSets)
 	switch {
-	case t.mayBeRestart(fills):
+	case t.span > 0 && (t.newborn < newbornEnough || t.newborn < youngBirths && t.span < restartSpan) && !fills:
 		t.why = "its few new producers appeared within an hour, as in a rolling restart"
 	case t.livesOn() && sustained && t.newborn >= newbornEnough:
 		t.leak, t.why = maybeLeak, "its new producers outlive the sample, but they have kept appearing for longer than a restart takes"
@@ -254,8 +255,9 @@ func median(values []float64) float64 {
 	return values[len(values)/2]
 }
 
-// suspectTopics ranks the first round's topics by what they seem to leak.
-func suspectTopics(s *evidence.Scan, most int) []string {
+// SuspectTopics returns up to most topics that seem to leak after a scan's first round, the worst first. The second
+// round and the expensive sources concentrate on them.
+func SuspectTopics(s *evidence.Scan, most int) []string {
 	if most <= 0 {
 		return nil
 	}

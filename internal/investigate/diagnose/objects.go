@@ -116,7 +116,7 @@ func (f *findings) onHeap() []HeapCause {
 		out = append(out, o)
 	}
 	for _, n := range f.scan.HeapObjects {
-		if bytes := float64(n.Bytes); n.Class == byteArrays && bytes > causeFound*max(used, f.knownHeap(), buffersLeast) {
+		if bytes := float64(n.Bytes); n.Class == byteArrays && bytes > causeFound*max(used, float64(f.heapMax), buffersLeast) {
 			out = append(out, HeapCause{ID: "buffers", Name: "byte arrays", Objects: n.Objects, Bytes: bytes, Share: min(1, bytes/used), Status: Half,
 				Means: "requests and responses in memory, or decompression", Next: "queued.max.request.bytes, socket.request.max.bytes, RequestQueueSize"})
 		}

@@ -1,10 +1,14 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
-	"sort"
+	"slices"
 	"time"
+
+	"ottla/internal/investigate/evidence"
+	"ottla/internal/phrase"
 )
 
 // newTopicsMax is the longest list of topics that may leak and are younger than the onset.
@@ -14,36 +18,22 @@ const newTopicsMax = 20
 func (f *findings) onset() Onset {
 	k := &f.kink
 	o := Onset{
-		Known: k.known, PIDError: pidError(f.counter.model, brokersOf(f.scan)), Why: k.why, Curve: k.curve,
+		Known: k.known, PIDError: pidError(f.counter.Model, brokersOf(f.scan)), Why: k.why, Curve: k.curve,
 		Before: finite(k.before), After: finite(k.last),
 	}
 	if !k.known {
-		if len(k.curve) == 0 {
-			o.Before, o.After = 0, 0
-		}
 		f.undated(&o)
 		return o
 	}
 	o.At, o.Earliest, o.Latest = momentOf(k.at), momentOf(k.earliest), momentOf(k.latest)
-	type young struct {
-		name  string
-		first int64
-	}
-	var topics []young
-	for i := range f.scan.Topics {
-		t := &f.scan.Topics[i]
-		if f.mayLeak(t.Name) && t.FirstTime > 0 && float64(t.FirstTime) >= k.earliest && !t.Internal && !f.cutByRetention(t, float64(f.scan.Ended.UnixMilli()-t.FirstTime)/1000) {
-			topics = append(topics, young{t.Name, t.FirstTime})
-		}
-	}
-	sort.Slice(topics, func(i, j int) bool {
-		if topics[i].first != topics[j].first {
-			return topics[i].first < topics[j].first
-		}
-		return topics[i].name < topics[j].name
+	young := slices.DeleteFunc(slices.Clone(f.scan.Topics), func(t evidence.Topic) bool {
+		return !f.mayLeak(t.Name) || t.Internal || float64(t.FirstTime) < max(k.earliest, 1) || f.cutByRetention(&t)
 	})
-	for _, t := range topics[:min(len(topics), newTopicsMax)] {
-		o.NewTopics = append(o.NewTopics, t.name)
+	slices.SortFunc(young, func(a, b evidence.Topic) int {
+		return cmp.Or(cmp.Compare(a.FirstTime, b.FirstTime), cmp.Compare(a.Name, b.Name))
+	})
+	for _, t := range young[:min(len(young), newTopicsMax)] {
+		o.NewTopics = append(o.NewTopics, t.Name)
 	}
 	return o
 }
@@ -64,7 +54,7 @@ func (f *findings) undated(o *Onset) {
 		t := leaking[0]
 		if begun := f.begun(t); begun > 0 && now.Sub(momentOf(begun)) < day && len(leaking) == 1 {
 			o.Earliest = momentOf(begun)
-			o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s; %s", moment(o.Earliest, now), t.name, o.Why)
+			o.Why = fmt.Sprintf("the leak started no earlier than %s, the time of the first record in %s; %s", phrase.Moment(o.Earliest, now), t.name, o.Why)
 		}
 		return
 	}
@@ -81,7 +71,7 @@ func (f *findings) undated(o *Onset) {
 		}
 	}
 	if last > 0 && last <= now.UnixMilli() {
-		o.Why = "no leak is active; the last new producer was seen at " + moment(momentOf(float64(last)), now)
+		o.Why = "no leak is active; the last new producer was seen at " + phrase.Moment(momentOf(float64(last)), now)
 	}
 }
 

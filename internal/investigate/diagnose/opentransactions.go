@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,15 +29,7 @@ func openTooLong(s *evidence.Scan) (out []evidence.OpenTransaction) {
 			out = append(out, t)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b evidence.OpenTransaction) int {
-		switch {
-		case a.Seconds > b.Seconds:
-			return -1
-		case a.Seconds < b.Seconds:
-			return 1
-		}
-		return 0
-	})
+	slices.SortStableFunc(out, func(a, b evidence.OpenTransaction) int { return cmp.Compare(b.Seconds, a.Seconds) })
 	return out
 }
 

@@ -58,8 +58,8 @@ func TestStormsAreFoundAndMeasured(t *testing.T) {
 				if truth := h.trueBirths(); v.Births.Source == evidence.SourceCounter && math.Abs(v.Births.PerSecond-truth) > v.Births.Error+1e-9 {
 					t.Errorf("births %.3f +- %.3f a second, truly %.3f (%s)", v.Births.PerSecond, v.Births.Error, truth, v.Births.How)
 				}
-				if f := examine(s); f.counter.known && math.Abs(f.counter.perSecond-h.trueBirths()) > f.counter.error+1e-9 {
-					t.Errorf("counter %.3f +- %.3f a second, truly %.3f", f.counter.perSecond, f.counter.error, h.trueBirths())
+				if f := examine(s); f.counter.Known && math.Abs(f.counter.PerSecond-h.trueBirths()) > f.counter.Error+1e-9 {
+					t.Errorf("counter %.3f +- %.3f a second, truly %.3f", f.counter.PerSecond, f.counter.Error, h.trueBirths())
 				}
 				topic := v.Suspects[0]
 				off := 5/math.Sqrt(float64(topic.Newborn)) + 0.05

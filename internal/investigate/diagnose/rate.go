@@ -127,7 +127,6 @@ func (f *topicFacts) history(outage pause) (expected, variance, seconds float64)
 		past := math.Max(float64(min(f.lastBirth, r.from.UnixMilli()))-float64(since), 0) / 1000
 		past -= math.Max(pause{max(outage.from, since), min(outage.to, r.from.UnixMilli())}.length(), 0) / 1000
 		if f.span > 0 { // The tails contain only summaries, from which the rate is already computed.
-			r.active = r.perSecond
 			continue
 		}
 		if r.since <= 0 {
@@ -184,8 +183,8 @@ func (f *topicFacts) longestPauses() (first, second pause) {
 }
 
 // sampleOf returns the rates of a partition, or nil if it was not sampled.
-func (f *topicFacts) sampleOf(p *evidence.Partition) *partitionRate {
-	if i, sampled := slices.BinarySearchFunc(f.entryRates, p.Index, func(r partitionRate, index int32) int { return cmp.Compare(r.index, index) }); sampled {
+func (f *topicFacts) sampleOf(partition int32) *partitionRate {
+	if i, sampled := slices.BinarySearchFunc(f.entryRates, partition, func(r partitionRate, index int32) int { return cmp.Compare(r.index, index) }); sampled {
 		return &f.entryRates[i]
 	}
 	return nil
@@ -196,7 +195,7 @@ func (f *topicFacts) rateIn(p *evidence.Partition) float64 {
 	if f.span > 0 && f.span < spanLeast {
 		return 0
 	}
-	if r := f.sampleOf(p); r != nil {
+	if r := f.sampleOf(p.Index); r != nil {
 		return r.perSecond
 	}
 	if p.Bound() == 0 {
@@ -207,7 +206,7 @@ func (f *topicFacts) rateIn(p *evidence.Partition) float64 {
 
 // partOf returns a partition's share of the topic's new entries.
 func (f *topicFacts) partOf(p *evidence.Partition) float64 {
-	if r := f.sampleOf(p); r != nil {
+	if r := f.sampleOf(p.Index); r != nil {
 		return share{math.Max(r.active, r.perSecond), f.whileActive}.of()
 	}
 	return 1 / float64(max(f.written, 1))

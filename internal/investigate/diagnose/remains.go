@@ -3,7 +3,6 @@ package diagnose
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"ottla/internal/investigate/evidence"
 	"ottla/internal/phrase"
@@ -172,8 +171,7 @@ func (f *findings) growing() bool {
 	if f.remembered.usedOnce() >= newbornShareFound {
 		return true
 	}
-	heapMax, _ := f.judgedHeap(&f.heap[0])
-	return g.PerSecond*(f.life.Seconds+checkInterval.Seconds())*f.heap[0].EntryBytes > shareAbsent*heapMax
+	return g.PerSecond*(f.life.Seconds+checkInterval.Seconds())*f.heap[0].EntryBytes > shareAbsent*f.heap[0].JudgedMax
 }
 
 // manyUsedOnce reports whether there are too many single-batch entries to blame on a broker restart, which also leaves
@@ -207,7 +205,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		if r.growth.Seconds >= restartSpan && !r.growth.Guessed {
 			h.Confidence, h.Why = Likely, "the growth lasted too long for a restart"
 		}
-	case r.entries >= manyEntries && once >= newbornShareNone, once >= newbornShareFound && r.entries >= fewEntries && f.entriesShare() >= shareAbsent:
+	case r.entries >= manyEntries && once >= newbornShareNone, once >= newbornShareFound && r.entries >= fewEntries && f.largestShare(f.loaded, 0) >= shareAbsent:
 		h.Status, h.Confidence = Half, Possible
 		h.Sentence = fmt.Sprintf("at least %s of %s entries belong to producers that were used once", phrase.Percent(once), entries)
 	case r.atLeast:
@@ -236,15 +234,6 @@ func (g *Growth) words() string {
 		s += ", based on the files' modification times"
 	}
 	return s
-}
-
-// entriesShare returns the share of the heap that producer entries now take on the fullest broker.
-func (f *findings) entriesShare() float64 {
-	if len(f.heap) == 0 {
-		return 0
-	}
-	heapMax, _ := f.judgedHeap(&f.heap[0])
-	return shareOf(f.heap[0].Bytes, heapMax)
 }
 
 // historyShowsLeak reports whether the history of producer ids in a broker's files ends with a high rate that the
@@ -292,13 +281,8 @@ func (f *topicFacts) addSummaries() {
 	}
 	f.firstBirth, f.lastBirth = first, last
 	f.span = math.Max(float64(last-first)/1000, 1)
-	for i := range f.entryRates {
-		f.entryRates[i].perSecond = 0
-	}
 	for _, t := range f.summaries {
-		if i, sampled := slices.BinarySearchFunc(f.entryRates, t.Partition, func(r partitionRate, index int32) int { return compare(int64(r.index), int64(index)) }); sampled {
-			f.entryRates[i].perSecond = float64(t.NewbornLeftOut) / f.span
-		}
+		f.sampleOf(t.Partition).active = float64(t.NewbornLeftOut) / f.span
 	}
 	// A producer that writes to many partitions counts once. The number of producers is bounded by the range of their
 	// ids, and by their count if there is one.
@@ -314,26 +298,7 @@ func (f *topicFacts) addSummaries() {
 	}
 }
 
-// mayBeRestart reports whether a single reading shows so few new producers, or so short a burst, that a rolling restart
-// could explain them. It is false if they fill the heap.
-func (f *topicFacts) mayBeRestart(fills bool) bool {
-	return f.span > 0 && (f.newborn < newbornEnough || f.newborn < youngBirths && f.span < restartSpan) && !fills
-}
-
 // fillsHeap reports whether the counted entries of one topic alone take a dangerous share of the heap.
-func (f *findings) fillsHeap(t *topicFacts) bool {
-	if t.span == 0 {
-		return false
-	}
-	entries := 0.0
-	for _, p := range f.partitions[t.name] {
-		if set := f.sets[partitionKey{p.Topic, p.Index}]; set != nil {
-			entries += float64(set.Producers)
-		}
-	}
-	heapMax, _ := f.judgedHeap(&Heap{HeapMax: f.knownHeap()})
-	return shareOf(entries*f.entrySize(t), heapMax) > shareFound
+func (f *findings) fillsHeap(t *topicFacts, live *liveEntries) bool {
+	return live.source == evidence.SourceSets && f.largestShare(f.topicLoads(t), 0) > shareFound
 }
-
-// knownHeap returns -Xmx as given by the user or by metrics, or 0 if it is unknown.
-func (f *findings) knownHeap() float64 { return math.Max(float64(f.heapMax), 0) }

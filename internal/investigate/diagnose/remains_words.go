@@ -13,7 +13,7 @@ import (
 
 // remainsHeadline returns the first sentence of the verdict on a broker's files, without the level.
 func (f *findings) remainsHeadline(v *Verdict) string {
-	died, leak := f.death() != nil, leakName(v)
+	died, leak := f.death() != nil, f.leakName(v)
 	_, share := f.taken(v)
 	switch {
 	case f.life.Bounded != "":
@@ -48,37 +48,15 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 
 // leakName describes the certain leaks, as in "a leak of producers and consumer groups". It returns "" if there are
 // none.
-func leakName(v *Verdict) string {
-	var kinds []string
-	add := func(kind string) {
-		if !slices.Contains(kinds, kind) {
-			kinds = append(kinds, kind)
-		}
+func (f *findings) leakName(v *Verdict) string {
+	what := f.leakedKinds()
+	if len(f.leakTopics()) == 0 && statusOf(v.Horsemen, "H1") == Found || what == nil && v.Level == Storm {
+		what = slices.Insert(what, 0, "producers") // Only the totals show this leak.
 	}
-	for i := range v.Suspects {
-		switch t := &v.Suspects[i]; {
-		case t.Maybe || t.Minor:
-		case t.Transactional:
-			add(string(evidence.TransactionalIDs))
-		default:
-			add("producers")
-		}
-	}
-	if len(kinds) == 0 && statusOf(v.Horsemen, "H1") == Found {
-		add("producers")
-	}
-	for i := range v.Leftovers {
-		if l := &v.Leftovers[i]; l.Leaks {
-			add(string(l.Kind))
-		}
-	}
-	if len(kinds) == 0 && v.Level == Storm {
-		add("producers")
-	}
-	if len(kinds) == 0 {
+	if what == nil {
 		return ""
 	}
-	return "a leak of " + phrase.List(kinds)
+	return "a leak of " + phrase.List(what)
 }
 
 // warningWords returns the first sentence for a warning sign that is not a certain leak.
@@ -113,18 +91,16 @@ func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
 	if w == nil {
 		return nil, 0
 	}
-	heapMax, _ := f.judgedHeap(w)
 	if r := &f.remembered; r.known {
 		parts = append(parts, HeapPart{Kind: evidence.ProducerEntries, Basis: r.basis(), Count: r.entries, Bytes: w.Bytes})
 	}
 	for _, p := range w.Parts {
-		leaks := slices.ContainsFunc(v.Leftovers, func(l Leftover) bool { return l.Kind == p.Kind && l.Leaks })
-		if p.Kind != evidence.ProducerEntries && p.Count >= 1 && (leaks || p.Count >= youngBirths) {
+		if p.Kind != evidence.ProducerEntries && p.Count >= 1 && (f.leftover(p.Kind).Leaks || p.Count >= youngBirths) {
 			parts = append(parts, p)
 		}
 	}
 	for _, p := range parts {
-		share += shareOf(p.Bytes, heapMax)
+		share += shareOf(p.Bytes, w.JudgedMax)
 	}
 	return parts, share
 }
@@ -152,7 +128,7 @@ func (f *findings) takenWords(v *Verdict) string {
 	case bytes == 0:
 		return "The broker holds no producer entries."
 	}
-	heapMax, guessed := f.judgedHeap(v.Worst)
+	heapMax, guessed := v.Worst.JudgedMax, v.Worst.HeapMax == 0
 	of := fmt.Sprintf("the %s heap", phrase.Bytes(heapMax))
 	switch {
 	case guessed && f.remembered.used > 0:
@@ -172,14 +148,7 @@ func (f *findings) takenWords(v *Verdict) string {
 
 // remainsDetails returns the sentences after the headline: the crash, the evidence for the verdict, and the rate.
 func (f *findings) remainsDetails(v *Verdict) (out []string) {
-	if !f.scan.Remains {
-		return nil
-	}
-	add := func(s string) {
-		if s != "" {
-			out = append(out, s)
-		}
-	}
+	add := func(s string) { out = appendUnique(out, s) }
 	if d := f.death(); d != nil {
 		at := ""
 		if !d.At.IsZero() {
@@ -238,7 +207,7 @@ func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 	if g.Guessed {
 		out = append(out, "This is based on the files' modification times, which copying may have changed.")
 	}
-	heapMax, _ := f.judgedHeap(v.Worst)
+	heapMax := v.Worst.JudgedMax
 	again := 10 * time.Minute.Seconds()
 	if room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used); room > 0 {
 		seconds := room / (g.PerSecond * v.Worst.EntryBytes)

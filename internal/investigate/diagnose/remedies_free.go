@@ -60,7 +60,7 @@ func (t *treatment) expiries() (out []expiry) {
 			risk: "A transactional producer that pauses for more than %s fails, and must be recreated.",
 			unit: time.Millisecond, least: time.Hour, check: idCleanupInterval,
 		}
-		x.now, x.part = t.leftoverLife(x.kind), t.onHeap(x.kind)
+		x.now, x.part = duration(lifeOfKind(t.s, x.kind)), t.onHeap(x.kind)
 		if n := len(out) - 1; n >= 0 && out[n].key == x.key { // before 3.4, one key covers both kinds
 			x.what, x.now, x.part = "idle producers and transactional ids", out[n].now, sumParts([]HeapPart{x.part, out[n].part}, "")
 			out = out[:n]
@@ -69,9 +69,9 @@ func (t *treatment) expiries() (out []expiry) {
 	}
 	if t.leaking(evidence.ConsumerGroups) != nil {
 		out = append(out, expiry{
-			id: "R1-offsets-retention", key: "offsets.retention.minutes", kind: evidence.ConsumerGroups, what: "empty consumer groups",
+			id: "R1-offsets-retention", key: keyOffsetsRetention, kind: evidence.ConsumerGroups, what: "empty consumer groups",
 			risk: "Any group that is empty for more than %s loses its offsets. Its consumers then skip or repeat records.",
-			unit: time.Minute, now: t.leftoverLife(evidence.ConsumerGroups), least: day, check: checkInterval,
+			unit: time.Minute, now: duration(lifeOfKind(t.s, evidence.ConsumerGroups)), least: day, check: checkInterval,
 			part: t.onHeap(evidence.ConsumerGroups),
 		})
 	}
@@ -99,16 +99,6 @@ func (t *treatment) entryExpiry(rule *life) expiry {
 		}
 	}
 	return x
-}
-
-// leftoverLife returns how long coordinators keep a kind of state. Kafka's default for both kinds is a week.
-func (t *treatment) leftoverLife(kind evidence.Kind) time.Duration {
-	for _, o := range t.v.Leftovers {
-		if o.Kind == kind && o.LifeSeconds > 0 {
-			return duration(o.LifeSeconds)
-		}
-	}
-	return week
 }
 
 // target returns the longest step with which the state takes at most heapWanted, but never less than is safe.

@@ -1,9 +1,11 @@
 package diagnose
 
 import (
+	"cmp"
+	"maps"
 	"math"
 	"slices"
-	"sort"
+	"strings"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -36,7 +38,6 @@ type topicSample struct {
 	batches, idempotent     int64
 	leftOut, newbornLeftOut int64
 	future, futureTime      int64
-	logAppendTime           int64
 	offsets                 float64 // covered by the tails, each once
 	at                      int64   // of the last fetch, ms since 1970
 
@@ -50,28 +51,12 @@ type topicSample struct {
 	usedOnce  int64
 }
 
-// topicShape is a topic's partitions: number, replicas, first offsets.
-type topicShape struct {
-	partitions, replicas int
-	written              int // partitions that may have records of living producers
-	start                map[int32]int64
-}
-
-func shapes(s *evidence.Scan) map[string]*topicShape {
-	out := map[string]*topicShape{}
+// partitionsByTopic indexes the partitions of a scan.
+func partitionsByTopic(s *evidence.Scan) map[string][]*evidence.Partition {
+	out := map[string][]*evidence.Partition{}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
-		t := out[p.Topic]
-		if t == nil {
-			t = &topicShape{start: map[int32]int64{}}
-			out[p.Topic] = t
-		}
-		t.partitions++
-		if p.Bound() != 0 {
-			t.written++
-		}
-		t.replicas = max(t.replicas, len(p.Replicas))
-		t.start[p.Index] = p.Start
+		out[p.Topic] = append(out[p.Topic], p)
 	}
 	return out
 }
@@ -91,29 +76,25 @@ func samplesOf(s *evidence.Scan) []*topicSample {
 	for i := range s.Topics {
 		topics[s.Topics[i].Name] = &s.Topics[i]
 	}
-	shape := shapes(s)
+	partitions := partitionsByTopic(s)
 	out := make([]*topicSample, 0, len(byTopic))
-	for name, tails := range byTopic {
+	for _, name := range slices.Sorted(maps.Keys(byTopic)) {
 		t := &topicSample{name: name, topic: topics[name], usedOnce: s.UsedOnce}
-		if sh := shape[name]; sh != nil {
-			t.partitions, t.written, t.replicas = sh.partitions, sh.written, sh.replicas
-		} else {
-			sh = &topicShape{}
-			shape[name] = sh
-		}
-		t.merge(tails, shape[name].start)
+		t.merge(byTopic[name], partitions[name])
 		out = append(out, t)
 	}
-	sort.Slice(out, func(i, j int) bool { return out[i].name < out[j].name })
 	return out
 }
 
-func (t *topicSample) merge(tails []*evidence.Tail, start map[int32]int64) {
+func (t *topicSample) merge(tails []*evidence.Tail, partitions []*evidence.Partition) {
+	start := map[int32]int64{}
+	for _, p := range partitions {
+		start[p.Index] = p.Start
+		t.written += order(p.Bound() != 0)
+		t.replicas = max(t.replicas, len(p.Replicas))
+	}
 	slices.SortStableFunc(tails, func(a, b *evidence.Tail) int {
-		if a.Partition != b.Partition {
-			return compare(int64(a.Partition), int64(b.Partition))
-		}
-		return a.At.Compare(b.At)
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), a.At.Compare(b.At))
 	})
 	merged := map[int64]*seen{}
 	for len(tails) > 0 {
@@ -129,8 +110,8 @@ func (t *topicSample) merge(tails []*evidence.Tail, start map[int32]int64) {
 	for _, p := range merged {
 		t.producers = append(t.producers, *p)
 	}
-	slices.SortFunc(t.producers, func(a, b seen) int { return compare(a.pid, b.pid) })
-	t.partitions, t.written = max(t.partitions, t.sampled), max(t.written, t.sampled)
+	slices.SortFunc(t.producers, func(a, b seen) int { return cmp.Compare(a.pid, b.pid) })
+	t.partitions, t.written = max(len(partitions), t.sampled), max(t.written, t.sampled)
 	t.replicas = max(t.replicas, 1)
 }
 
@@ -158,8 +139,7 @@ func (t *topicSample) mergePartition(tails []*evidence.Tail, merged map[int64]*s
 		if all := merged[pid]; all != nil {
 			all.join(p)
 		} else {
-			copied := *p
-			merged[pid] = &copied
+			merged[pid] = p
 		}
 	}
 	t.entryRates = append(t.entryRates, partitionRateOf(tails, earlier, later, reached))
@@ -175,7 +155,6 @@ func (t *topicSample) count(tail *evidence.Tail, overlaps bool, before *evidence
 	t.offsets += math.Max(float64(tail.To)-float64(tail.From), 0) * fresh
 	t.batches += part(tail.Batches)
 	t.idempotent += part(tail.Idempotent)
-	t.logAppendTime += part(tail.LogAppendTime)
 	t.future += part(tail.Future)
 	t.futureTime = max(t.futureTime, tail.FutureTime)
 	t.leftOut += part(tail.ProducersLeftOut)
@@ -222,17 +201,9 @@ func (s *seen) join(p *seen) {
 	s.first, s.last = min(s.first, p.first), max(s.last, p.last)
 	s.partitions, s.bornIn = s.partitions+p.partitions, s.bornIn+p.bornIn
 	s.comparable, s.again = s.comparable || p.comparable, s.again || p.again
-	s.later = s.later && p.later
 }
 
 // compacted says whether a topic's cleanup policy includes compaction, which keeps only a producer's last batch.
 func compacted(t *evidence.Topic) bool {
-	if t == nil {
-		return false
-	}
-	switch t.Configs["cleanup.policy"].Value {
-	case "compact", "compact,delete", "delete,compact", "[compact]", "[compact,delete]", "[delete,compact]":
-		return true
-	}
-	return false
+	return t != nil && strings.Contains(t.Configs["cleanup.policy"].Value, "compact")
 }

@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -112,13 +111,7 @@ func newConsumerIndex(seen *evidence.GroupsSeen) *consumerIndex {
 	r.members = seen.Members
 	for i := range r.members {
 		m := &r.members[i]
-		names := clients.Applications(m.Group)
-		for _, name := range clients.Applications(m.ClientID) {
-			if !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-		for _, name := range names {
+		for _, name := range slices.Concat(clients.Applications(m.Group), clients.Applications(m.ClientID)) {
 			r.byName[name] = append(r.byName[name], i)
 		}
 		r.address[m.Address] = append(r.address[m.Address], i)
@@ -197,19 +190,6 @@ var sharedPrincipals = []string{"User:*", "User:ANONYMOUS"}
 
 // traceHeaders lists, in lower case, the headers that carry a trace id but no application name.
 var traceHeaders = []string{"traceparent", "b3", "x-b3-traceid", "uber-trace-id", "x-datadog-trace-id", "sentry-trace", "elasticapmtraceparent", "newrelic", "x-amzn-trace-id", "x_instana_t"}
-
-// traceHeader returns the key of a trace header in the topic's records, or "" if they have none.
-func (f *findings) traceHeader(topic string) string {
-	for i := range f.scan.Fingerprints {
-		p := &f.scan.Fingerprints[i]
-		for _, key := range slices.Sorted(maps.Keys(p.HeaderKeys)) {
-			if p.Topic == topic && slices.Contains(traceHeaders, strings.ToLower(key)) {
-				return key
-			}
-		}
-	}
-	return ""
-}
 
 // clientsLacked describes the facts about the leaking clients that are unknown because the logs are missing or
 // incomplete. It returns "" if other sources supplied them.

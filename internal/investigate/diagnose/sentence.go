@@ -39,9 +39,9 @@ func (f *findings) headline(v *Verdict) (first string, then []string) {
 	case f.leaks() && !f.running():
 		return f.stoppedWords()
 	case f.leaks() && v.Level == Healthy:
-		return f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + ". " + f.forecast(), nil
+		return f.leakersWords(v, "leak", "leaks") + " " + phrase.List(f.leakedKinds()) + ". " + f.forecast(), nil
 	case f.leaks():
-		return f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + ".", []string{f.forecast()}
+		return f.leakersWords(v, "leak", "leaks") + " " + phrase.List(f.leakedKinds()) + ".", []string{f.forecast()}
 	case v.Level == Armed && len(f.ranked) > 0:
 		t := f.ranked[0]
 		return t.name + " may be leaking producers.", []string{sentenceFrom(t.why), "Scan again in 15 minutes."}
@@ -51,8 +51,8 @@ func (f *findings) headline(v *Verdict) (first string, then []string) {
 		return "No leak was seen, but the scan could not rule one out.", nil
 	}
 	for _, id := range []string{"H1", "H5", "H4b"} {
-		if status := statusOf(v.Horsemen, id); status == Found || status == Half {
-			return sentenceFrom(sentenceOf(v.Horsemen, id)), f.namedByRequests()
+		if h := horseman(v.Horsemen, id); h.Status == Found || h.Status == Half {
+			return sentenceFrom(h.Sentence), f.namedByRequests()
 		}
 	}
 	if l := f.leftover(evidence.ConsumerGroups); f.leftoverStatus(&l) == Half {
@@ -87,14 +87,14 @@ func (f *findings) forecast() string {
 		return "The brokers' heaps are unknown."
 	}
 	worst := &f.heap[0]
-	soonest, latest := f.judgedUntilFull(worst)
+	soonest, latest := worst.judgedUntilFull()
 	if soonest < 0 {
 		return fmt.Sprintf("The leaked state will reach %s on %s, %s of its heap.", phrase.Bytes(worst.peak()), brokerName(worst.Broker),
 			phrase.Percent(shareOf(worst.peak(), worst.JudgedMax)))
 	}
 	var ids []int32
 	for i := range f.heap {
-		if h := &f.heap[i]; i == 0 || !f.isMissing(h.Broker) && f.deadline(h) <= math.Max(latest, nearlySame*soonest) {
+		if h := &f.heap[i]; i == 0 || !f.isMissing(h.Broker) && h.deadline() <= math.Max(latest, nearlySame*soonest) {
 			ids = append(ids, h.Broker)
 		}
 	}
@@ -142,7 +142,7 @@ func (f *findings) causeWords(v *Verdict) []string {
 	}
 	topics := f.leakTopics()
 	each := len(topics) > 0 && !slices.ContainsFunc(topics, func(t *topicFacts) bool { return t.batchesMedian/t.fanOut() >= 1.5 })
-	out := []string{f.leakersWords(v, "leak", "leaks") + " " + f.leakedWords() + "."}
+	out := []string{f.leakersWords(v, "leak", "leaks") + " " + phrase.List(f.leakedKinds()) + "."}
 	switch {
 	case len(topics) > 0 && topics[0].foreign*2 > topics[0].newborn:
 		out[0] = topics[0].name + " gets producers that were created on another cluster and copied here."
@@ -151,12 +151,12 @@ func (f *findings) causeWords(v *Verdict) []string {
 	}
 	// Only the kind that grows largest has its lifetime here.
 	if len(f.heap) > 0 && len(f.heap[0].Parts) > 0 {
-		horizon, l := f.deadline(&f.heap[0]), f.loaded[f.heap[0].Broker]
+		horizon, l := f.heap[0].deadline(), f.loaded[f.heap[0].Broker]
 		kind := slices.MaxFunc(kinds, func(a, b evidence.Kind) int { return int(math.Copysign(1, l.of(a).at(horizon)-l.of(b).at(horizon))) })
 		if kind == evidence.ProducerEntries {
 			out[0] += " Brokers keep each producer for " + phrase.SpanInWords(f.life.Seconds) + "."
 		} else {
-			out[0] += fmt.Sprintf(" Brokers keep %s for %s.", kind, phrase.SpanInWords(f.lifeOfKind(kind)))
+			out[0] += fmt.Sprintf(" Brokers keep %s for %s.", kind, phrase.SpanInWords(lifeOfKind(f.scan, kind)))
 		}
 	}
 	return out
@@ -187,9 +187,8 @@ func (f *findings) leakersWords(v *Verdict, many, one string) string {
 	return count + " applications " + many
 }
 
-// leakedWords lists the kinds of things that are leaked.
-func (f *findings) leakedWords() string {
-	var what []string
+// leakedKinds lists the kinds of things that are leaked.
+func (f *findings) leakedKinds() (what []string) {
 	if slices.ContainsFunc(f.leakTopics(), func(t *topicFacts) bool { return !t.transactional }) {
 		what = append(what, "producers")
 	}
@@ -198,7 +197,7 @@ func (f *findings) leakedWords() string {
 			what = append(what, string(l.Kind))
 		}
 	}
-	return phrase.List(what)
+	return what
 }
 
 func (f *findings) stoppedWords() (first string, then []string) {
@@ -213,18 +212,11 @@ func (f *findings) stoppedWords() (first string, then []string) {
 			last = t.pace.Last
 		}
 	}
-	switch n := len(names); {
-	case n == 0:
-		first = "The coordinators keep many " + f.leakedWords() + "."
-	case n == 1:
-		then = append(then, fmt.Sprintf("%s has had no new producer since %s.", names[0], moment(last, f.scan.Ended)))
-	default:
-		if n > leaksNamed+1 {
-			names = append(names[:leaksNamed], fmt.Sprintf("%d more topics", n-leaksNamed))
-		}
-		then = append(then, fmt.Sprintf("%s have had no new producer since %s.", phrase.List(names), moment(last, f.scan.Ended)))
+	if len(topics) == 0 {
+		return "The coordinators keep many " + phrase.List(f.leakedKinds()) + ".", nil
 	}
-	if len(topics) > 0 && !f.life.keptWithRecords {
+	then = []string{subjectOf(names, "has", "have") + " had no new producer since " + phrase.Moment(last, f.scan.Ended) + "."}
+	if !f.life.keptWithRecords {
 		then = append(then, "The producer entries expire within "+phrase.SpanInWords(topics[0].stay)+".")
 	}
 	return first, then
@@ -244,7 +236,7 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	}
 	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured }); i >= 0 {
 		t := f.ranked[i]
-		out = append(out, fmt.Sprintf("The current rate of %s is unknown. Its last new producer was seen at %s.", t.name, moment(t.pace.To, f.scan.Ended)))
+		out = append(out, fmt.Sprintf("The current rate of %s is unknown. Its last new producer was seen at %s.", t.name, phrase.Moment(t.pace.To, f.scan.Ended)))
 	}
 	if len(f.ranked) > 0 && f.unexplained() {
 		out = append(out, "The cluster handed out more producer ids than the topics show. The forecast omits those.")
@@ -290,11 +282,4 @@ func sentenceFrom(clause string) string {
 		return clause
 	}
 	return clause + "."
-}
-
-func sentenceOf(hs []Horseman, id string) string {
-	if i := slices.IndexFunc(hs, func(h Horseman) bool { return h.ID == id }); i >= 0 {
-		return hs[i].Sentence
-	}
-	return ""
 }

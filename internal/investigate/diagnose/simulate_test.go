@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -279,9 +280,9 @@ func (h *history) readClock(s *evidence.Scan) {
 	for ago := spacing / 2; ago >= 30*time.Second; ago /= 2 {
 		readAt(s.Ended.Add(-ago), false)
 	}
-	slices.SortStableFunc(s.Clock, func(a, b evidence.ClockPoint) int { return compare(a.Time, b.Time) })
+	slices.SortStableFunc(s.Clock, func(a, b evidence.ClockPoint) int { return cmp.Compare(a.Time, b.Time) })
 	for _, t := range RefineClock(s.Clock, h.brokers, 8) {
 		readAt(time.UnixMilli(t), true)
 	}
-	slices.SortStableFunc(s.Clock, func(a, b evidence.ClockPoint) int { return compare(a.Time, b.Time) })
+	slices.SortStableFunc(s.Clock, func(a, b evidence.ClockPoint) int { return cmp.Compare(a.Time, b.Time) })
 }

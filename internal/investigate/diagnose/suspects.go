@@ -1,7 +1,9 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -61,10 +63,7 @@ func (f *findings) birthsSeen() (perSecond float64) {
 
 // localBirths leaves out the ids of other clusters.
 func (f *topicFacts) localBirths() float64 {
-	if f.newborn == 0 {
-		return f.births
-	}
-	return f.births * math.Max(1-float64(f.foreign)/float64(f.newborn), 0)
+	return f.births * (1 - share{float64(f.foreign), float64(f.newborn)}.of())
 }
 
 func (f *findings) topicOf(t *topicFacts) Topic {
@@ -72,7 +71,7 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 	out := Topic{
 		Name: t.name, Partitions: t.partitions, Replicas: t.replicas, Sampled: t.sampled, Batches: t.batches, Producers: t.total, Newborn: t.newborn,
 		NewbornShare: t.share, BatchesMedian: finite(t.batchesMedian), LifeMedian: finite(t.lifeMedian), BirthsPerSecond: t.births, EntriesPerSecond: t.entries,
-		Live: -1, LiveBound: int64(live.bound), LiveSource: live.source, PIDLeast: t.least, PIDMost: t.most, Lives: t.lives,
+		Live: int64(min(live.count, 1e18)), LiveBound: int64(live.bound), LiveSource: live.source, PIDLeast: t.least, PIDMost: t.most, Lives: t.lives,
 	}
 	out.Maybe, out.Minor, out.Transactional, out.Pace, out.HeapShare = t.leak != realLeak, t.minor, t.transactional, t.pace, t.weight
 	out.Confidence = f.confidenceOf(t, &live)
@@ -82,12 +81,7 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 	if f.scan.Cluster.Vendor == evidence.VendorOttla {
 		out.DiskBytesPerDay = finite(t.entries * day.Seconds() * ottlaEntryBytes)
 	}
-	if t.batches > 0 {
-		out.IdempotentShare = math.Min(float64(t.idempotent)/float64(t.batches), 1)
-	}
-	if live.count >= 0 {
-		out.Live = int64(math.Min(live.count, 1e18))
-	}
+	out.IdempotentShare = share{float64(t.idempotent), float64(t.batches)}.of()
 	out.Who, out.Onset, out.Frees = f.demoteAmbiguous(t.name, f.who(t)), f.onsetOf(t), f.freedBy(t)
 	out.Application = f.applicationName(out.Who)
 	return out
@@ -99,13 +93,8 @@ func (f *findings) confidenceOf(t *topicFacts, live *liveEntries) Confidence {
 		return Possible
 	}
 	counted := live.source == evidence.SourceSets && live.count > 0
-	agrees := f.counter.known && f.counter.perSecond-f.counter.error >= explainedEnough*t.births
-	h := &f.heap[0]
-	fills := counted && t.loads[h.Broker] != nil && shareOf(t.loads[h.Broker].entries.bytes, h.JudgedMax) > shareFound
-	if fills || t.pace.Activity == Running && t.between >= birthsConfirm && (counted || agrees) {
-		return Confirmed
-	}
-	return Likely
+	agrees := f.counter.Known && f.counter.PerSecond-f.counter.Error >= explainedEnough*t.births
+	return confidence(f.fillsHeap(t, live) || t.pace.Activity == Running && t.between >= birthsConfirm && (counted || agrees))
 }
 
 // applicationName returns a short name for the first of a leak's suspects, or "" if that is only a guess.
@@ -133,9 +122,6 @@ func (f *findings) applicationName(who []Suspect) string {
 // who gathers what points to the application: headers that name it, logs, access rules, transactional ids, what its records look like. The
 // surest first.
 func (f *findings) who(t *topicFacts) []Suspect {
-	if f.readers == nil {
-		f.readers = newConsumerIndex(f.scan.Groups)
-	}
 	r := f.readers
 	rules, applications := f.byACL(t), Applications(f.scan.Attributions, t.name)
 	out := slices.Concat(f.bySender(t, r, rules), applications, r.ofStreams(t.name), rules, f.byTransaction(t, r), f.byFingerprint(t))
@@ -144,14 +130,10 @@ func (f *findings) who(t *topicFacts) []Suspect {
 			out[i].Why += r.at(out[i].Name)
 		}
 	}
-	order := map[Confidence]int{Confirmed: 0, Likely: 2, Possible: 4}
-	rank := func(w *Suspect) int {
-		if w.identifies() {
-			return order[w.Confidence]
-		}
-		return order[w.Confidence] + 1
-	}
-	slices.SortStableFunc(out, func(a, b Suspect) int { return rank(&a) - rank(&b) })
+	surest := []Confidence{Confirmed, Likely, Possible}
+	slices.SortStableFunc(out, func(a, b Suspect) int {
+		return cmp.Or(slices.Index(surest, a.Confidence)-slices.Index(surest, b.Confidence), order(b.identifies())-order(a.identifies()))
+	})
 	return out[:min(len(out), suspectsOfTopicMax)]
 }
 
@@ -210,7 +192,7 @@ func (f *findings) byTransaction(t *topicFacts, r *consumerIndex) []Suspect {
 	}
 	var out []Suspect
 	for _, known := range f.scan.Transactions.Known {
-		i, found := slices.BinarySearchFunc(t.producers, known.PID, func(p seen, pid int64) int { return compare(p.pid, pid) })
+		i, found := slices.BinarySearchFunc(t.producers, known.PID, func(p seen, pid int64) int { return cmp.Compare(p.pid, pid) })
 		if !found || !t.producers[i].txn || !t.producers[i].born || !t.transactional {
 			continue
 		}
@@ -232,17 +214,14 @@ func (f *findings) byFingerprint(t *topicFacts) []Suspect {
 			continue
 		}
 		if len(p.HeaderKeys) > 0 {
-			keys := make([]string, 0, len(p.HeaderKeys))
-			for key := range p.HeaderKeys {
-				if value := p.Samples[key]; value != "" {
-					key += "=" + value
-				}
-				keys = append(keys, key)
+			keys, why := slices.Sorted(maps.Keys(p.HeaderKeys)), "headers of the records that new producers write"
+			if j := slices.IndexFunc(keys, func(key string) bool { return slices.Contains(traceHeaders, strings.ToLower(key)) }); j >= 0 {
+				why += "; to find the service, search your tracing system for the trace id in " + keys[j] + " (--show-ids prints one)"
 			}
-			sort.Strings(keys)
-			why := "headers of the records that new producers write"
-			if header := f.traceHeader(t.name); header != "" {
-				why += "; to find the service, search your tracing system for the trace id in " + header + " (--show-ids prints one)"
+			for j, key := range keys {
+				if value := p.Samples[key]; value != "" {
+					keys[j] += "=" + value
+				}
 			}
 			out = append(out, Suspect{"header keys", strings.Join(keys[:min(len(keys), 8)], ", "), Possible, evidence.SourceFingerprint, why})
 		}

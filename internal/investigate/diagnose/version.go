@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -17,18 +18,11 @@ var newest = release{4, 3}
 
 // parseRelease reads "3.6.2", "v4.0", "2.8-SNAPSHOT" or "3". What it cannot read is not known.
 func parseRelease(s string) release {
-	s = strings.TrimPrefix(strings.TrimSpace(s), "v")
-	major, rest, _ := strings.Cut(s, ".")
-	minor, _, _ := strings.Cut(rest, ".")
-	a, err := strconv.Atoi(leadingDigits(major))
-	if err != nil || a > 1000 {
+	m := releaseNumbers.FindStringSubmatch(strings.TrimSpace(s))
+	if m == nil {
 		return release{}
 	}
-	b, err := strconv.Atoi(leadingDigits(minor))
-	if err != nil || b > 1000 {
-		b = 0
-	}
-	return release{a, b}
+	return release{int(numberOf(m[1])), int(numberOf(m[2]))}
 }
 
 // A version may stand behind that of Scala, as in the names of archives: kafka_2.13-3.6.1.
@@ -75,14 +69,7 @@ func (r release) ofConfluent() (release, bool) {
 	return release{}, false
 }
 
-func leadingDigits(s string) string {
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return s[:i]
-		}
-	}
-	return s
-}
+var releaseNumbers = regexp.MustCompile(`^v?(\d{1,3})(?:\.(\d{1,3}))?(?:\D|$)`)
 
 func (r release) known() bool { return r != release{} }
 
@@ -112,15 +99,7 @@ func releasesOf(c *evidence.Cluster, given evidence.Given) releases {
 
 // taken is the version that rules go by: the newest of the range, because the older rules promise cures that the newer versions do
 // not have. Where the range has no upper end, it is the lower one, which the brokers have shown to have.
-func (r releases) taken() release {
-	switch {
-	case r.most.known():
-		return r.most
-	case r.least.known():
-		return r.least
-	}
-	return newest
-}
+func (r releases) taken() release { return cmp.Or(r.most, r.least, newest) }
 
 // known says whether anything is known of the version.
 func (r releases) known() bool { return r.least.known() || r.most.known() }

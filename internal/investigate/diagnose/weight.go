@@ -15,7 +15,7 @@ import (
 func (f *findings) weigh() {
 	horizon, total := math.Inf(1), 0.0
 	if len(f.heap) > 0 {
-		horizon = f.deadline(&f.heap[0])
+		horizon = f.heap[0].deadline()
 	}
 	weight := func(loads map[int32]*load) (bytes float64) {
 		for _, id := range slices.Sorted(maps.Keys(loads)) {

@@ -3,22 +3,9 @@ package diagnose
 import (
 	"fmt"
 	"math"
-	"time"
 
 	"ottla/internal/phrase"
 )
-
-// moment is a time in a sentence; it has the day and the year only if they are not those of now.
-func moment(t, now time.Time) string {
-	t, now = t.UTC(), now.UTC()
-	switch {
-	case t.Year() != now.Year():
-		return t.Format("2 Jan 2006 15:04 UTC")
-	case t.YearDay() != now.YearDay():
-		return t.Format("2 Jan 15:04 UTC")
-	}
-	return t.Format("15:04 UTC")
-}
 
 // brokerName names a broker in a sentence. The files of a dead one may not tell its number.
 func brokerName(id int32) string {
@@ -30,15 +17,10 @@ func brokerName(id int32) string {
 
 // finite keeps nonsense in evidence out of the verdict.
 func finite(n float64) float64 {
-	switch {
-	case math.IsNaN(n):
+	if math.IsNaN(n) {
 		return 0
-	case n > 1e300:
-		return 1e300
-	case n < -1e300:
-		return -1e300
 	}
-	return n
+	return max(min(n, 1e300), -1e300)
 }
 
 // partWords compares a size with the whole that follows it: "40 % of", "8.1 times".
@@ -47,4 +29,17 @@ func partWords(share float64) string {
 		return phrase.Number(share) + " times"
 	}
 	return phrase.Percent(share) + " of"
+}
+
+// subjectOf lists a few names as the subject of a verb, in its singular or plural form. It returns "" without names.
+func subjectOf(names []string, one, many string) string {
+	switch n := len(names); {
+	case n == 0:
+		return ""
+	case n == 1:
+		return names[0] + " " + one
+	case n > leaksNamed+1:
+		return shortList(names) + " " + many
+	}
+	return phrase.List(names) + " " + many
 }

@@ -36,7 +36,7 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 		r.counterTellsNothing = true
 		return
 	}
-	r.Ever = alone.Most
+	r.Ever = alone.Ever()
 	var b diagnose.CounterBirths
 	if earlier != nil {
 		now.Counter = append(slices.Clone(earlier.Probes), s.Counter...)
@@ -51,9 +51,9 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 		r.inconclusive("the cluster was restarted or recreated since the last reading; the next sweep gives a rate")
 	case missed:
 		r.inconclusive("some brokers returned no producer id" + sourceWhy(s, evidence.SourceCounter))
-	case alone.Most >= 0 && float64(alone.Most) <= most:
+	case r.Ever >= 0 && float64(r.Ever) <= most:
 		r.Level, r.UntilFull = diagnose.Healthy, Never
-		r.Sentence = fmt.Sprintf("This cluster has had at most about %d producers.", alone.Most)
+		r.Sentence = fmt.Sprintf("This cluster has had at most about %d producers.", r.Ever)
 	case earlier == nil:
 		r.inconclusive("first reading; the next sweep gives a rate")
 	case s.Ended.Sub(earlier.At).Seconds() < sweepLeast:
@@ -79,7 +79,7 @@ func missedBrokers(s *evidence.Scan) bool {
 // births judges by the rate. A lower bound can exceed the limit, but cannot show that the cluster is below it.
 func (r *Row) births(b *diagnose.CounterBirths, most float64) {
 	r.BirthsKnown, r.BirthsAtLeast, r.BirthsSeconds = true, b.AtLeast, b.Seconds
-	r.BirthsPerSecond, r.BirthsError = b.Count/b.Seconds, b.Error/b.Seconds
+	r.BirthsPerSecond, r.BirthsError = b.PerSecond, b.Error
 	switch {
 	case r.BirthsPerSecond*secondsPerDay > most:
 		r.Level = diagnose.Armed
