@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,6 +186,11 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *Env) error {
 	if err != nil {
 		return err
 	}
+	for _, before := range slices.Backward(earlier) {
+		if len(scan.Metrics) == 0 { // Metrics would have the current size.
+			scan.Given.HeapBytes = cmp.Or(scan.Given.HeapBytes, before.Given.HeapBytes)
+		}
+	}
 	var lost error // what could not be written must not cost the verdict
 	if f.record != "" {
 		lost = writeScan(f.record, scan)
@@ -192,7 +198,11 @@ func (f *investigateFlags) run(cmd *cobra.Command, env *Env) error {
 	v := diagnose.Diagnose(scan)
 	if len(earlier) > 0 {
 		lost = errors.Join(lost, f.writeReports(v))
-		return exitWith(cmd.ErrOrStderr(), lost, f.printFix(cmd.OutOrStdout(), env, diagnose.VerifyFix(append(earlier, scan))))
+		fix := diagnose.VerifyFix(append(earlier, scan))
+		if words := interruptedWords(scan); words != "" {
+			fix.Details = slices.Insert(fix.Details, 0, words)
+		}
+		return exitWith(cmd.ErrOrStderr(), lost, f.printFix(cmd.OutOrStdout(), env, fix))
 	}
 	if f.remediesFor != "" {
 		diagnose.AddRemediesFor(scan, v, string(f.remediesFor))

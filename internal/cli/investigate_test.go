@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -170,6 +171,9 @@ func TestInvestigateInterrupted(t *testing.T) {
 		}
 		if _, again, _ := command(t, nil, "investigate", "--replay", record, "-o", form); again != out.String() {
 			t.Errorf("replayed: %s", again)
+		}
+		if _, fix, _ := command(t, nil, "investigate", "--replay", record, "--verify-fix", record, "-o", form); !strings.Contains(fix, "was interrupted") {
+			t.Errorf("--verify-fix: %s", fix)
 		}
 	}
 }
@@ -393,6 +397,28 @@ func TestReplayWithALog(t *testing.T) {
 	_, out, errs := command(t, nil, "investigate", "--replay", recorded, "--logs", file, "--width", "1000", "-v")
 	if !strings.Contains(out, want) || strings.Contains(out, "client ids and addresses of the producers are unknown") {
 		t.Errorf("%d ids, no %q in %s%s", n, want, out, errs)
+	}
+}
+
+func TestVerifyFixKeepsTheHeapSize(t *testing.T) {
+	const before = "../../test/investigate/testdata/storm.scan.json.gz"
+	scan, err := readScan(before)
+	if err != nil {
+		t.Fatal(err)
+	}
+	scan.Ended = scan.Ended.Add(time.Second)
+	var reports []string
+	for _, heap := range []int64{scan.Given.HeapBytes, 0, 6 << 30} {
+		after := filepath.Join(t.TempDir(), "after.json")
+		scan.Given.HeapBytes = heap
+		if err := writeScan(after, scan); err != nil {
+			t.Fatal(err)
+		}
+		_, out, _ := command(t, nil, "investigate", "--replay", after, "--verify-fix", before)
+		reports = append(reports, out)
+	}
+	if reports[1] != reports[0] || reports[2] == reports[0] {
+		t.Errorf("with the same heap, none and another: %q", reports)
 	}
 }
 

@@ -92,7 +92,7 @@ func TestGroups(t *testing.T) {
 func TestProducers(t *testing.T) {
 	s := newSite(t)
 	s.topic("mails", 1)
-	s.get("/", "No source makes producers continuously")
+	s.get("/", "No client creates producers continuously")
 	push := func(i int) {
 		c, err := kgo.NewClient(kgo.SeedBrokers(s.node.Addr()), kgo.ClientID(fmt.Sprint("mailer-", i)), kgo.ProducerLinger(0))
 		s.must(err)

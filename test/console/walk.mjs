@@ -171,7 +171,7 @@ for (const [cluster, address] of clusters) {
 }
 for (const [user, seesAll, sends] of [["reader", false, false], ["writer", false, true], ["admin", true, true]]) {
   await check(`${user} sees and does what it may`, SECURED_CONSOLE, { ...desk, httpCredentials: { username: user, password: user } }, async (page) => {
-    await says(page, seesAll ? "Largest sources" : "shown to users with DESCRIBE on the cluster");
+    await says(page, seesAll ? "Clients with the most producers" : "shown to users with DESCRIBE on the cluster");
     await follow(page, "Messages");
     await says(page, "orders");
     assert.equal(await page.getByText("salaries").count(), seesAll ? 1 : 0);

@@ -9,10 +9,24 @@ remedies() {
   begin leak "$ottla" storm -b "$address" --rate 200 --topic $topic --reuse-topic -n 100000 --max-seconds 60 -o json
   reported "$1"
   ended leak
+  check "the report has the remedies for this version" has_remedies "$1"
   pasting "$d"
   while read -r id; do
     check "$id does as printed, and is taken back as printed" pasted "$id"
   done < <(judge_remedies)
+}
+
+# has_remedies VERSION fails if the report lacks a remedy that must be tested, as it does if the leak is not confirmed.
+has_remedies() {
+  local id ids
+  local -a want=(R3-client R2-requests R1-delete-topic)
+  if kafka_below "$1" 3.4; then want+=(R1-transactional); else want+=(R1-expiration); fi
+  if kafka_below "$1" 2.4; then want+=(R1-trim); fi
+  kafka_below "$1" 2.8 || want+=(R2-connections R2-refuse)
+  ids=$(REMEDIES='' judge_remedies)
+  for id in "${want[@]}"; do
+    grep -qxF -- "$id" <<<"$ids" || { echo "$id is not among: ${ids//$'\n'/ }"; return 1; }
+  done
 }
 
 # only_ottla DIR provides ottla for the printed commands, and sets the variables that an administrator would set.

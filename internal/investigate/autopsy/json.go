@@ -152,7 +152,7 @@ func (r *Report) document() *document {
 	v, e := r.Verdict, r.files.e
 	d := &document{
 		Schema: SchemaVersion, Tool: e.Tool, At: e.At, Level: v.Level, Exit: v.Exit, Sentence: report.Sentence(v), Details: v.Details,
-		Version: r.files.version, Heap: r.heap, Leaks: v.Suspects, Suspects: r.partitions, SuspectsOf: r.partitionsOf, Who: r.who(), Horsemen: v.Horsemen, Life: v.Life,
+		Version: r.files.version, Heap: r.heap, Leaks: v.Leaks(), Suspects: r.partitions, SuspectsOf: r.partitionsOf, Who: r.who(), Horsemen: v.Horsemen, Life: v.Life,
 		Others: v.OnHeap, Remedies: v.Remedies, Blind: v.Blind, Ledger: v.Ledger, Evidence: e,
 		Holding: v.Holding, Leftovers: v.Leftovers, Certainty: v.Certainty,
 		Births: Births{Known: v.Births.Known, PerSecond: v.Births.PerSecond, How: v.Births.How, Ever: v.Births.Ever},

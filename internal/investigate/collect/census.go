@@ -15,6 +15,8 @@ import (
 const (
 	// If at least familyMin names share a prefix, a program is assumed to generate them.
 	familyMin = 10
+	// A family of pileMin names may be left from a leak, even if only other families grow.
+	pileMin = 1000
 	// A family counts as single-use if at least this share of its names do not recur in the log.
 	oneShotShare = 0.9
 )
@@ -284,7 +286,7 @@ func (c *census) tally() (evidence.Tally, bool) {
 	for _, f := range c.families {
 		f.current, f.fresh, f.doubtful = 0, 0, 0
 	}
-	shards, seen := map[evidence.Basis]int{}, 0.0
+	shards, seen, omitted := map[evidence.Basis]int{}, 0.0, 0.0
 	for _, sh := range c.shards {
 		n, at, basis := c.count(sh)
 		t.Count, t.Basis = t.Count+n, weaker(t.Basis, basis)
@@ -302,15 +304,13 @@ func (c *census) tally() (evidence.Tally, bool) {
 			}
 			if basis == evidence.Estimated && n.live() {
 				seen++
+				if !n.recurs() && !n.family.oneShot() {
+					omitted += n.written.weight() - 1
+				}
 			}
 		}
 	}
 	t.Count = math.Round(max(t.Count, seen))
-	for _, f := range c.families {
-		if f.doubtful >= familyMin {
-			t.RateBasis = evidence.AtLeast
-		}
-	}
 	if t.Seconds == 0 {
 		t.RateBasis = ""
 	}
@@ -322,12 +322,28 @@ func (c *census) tally() (evidence.Tally, bool) {
 	default:
 		t.How = fmt.Sprintf("incomplete for %d of the %d partitions of %s", shards[evidence.AtLeast], len(c.shards), c.topic)
 	}
+	c.qualify(&t, omitted)
 	c.describe(&t)
 	return t, t.Basis != evidence.AtLeast || t.Count > 0
 }
 
-// describe adds to t the prefix and offset statistics of the family with the most new names, or else of the largest
-// family.
+// qualify turns the figures of t into lower bounds if the sample may have missed most names. omitted is the number that
+// the count lacks if the names that were not extrapolated are single-use too, as with a prefix for each user.
+func (c *census) qualify(t *evidence.Tally, omitted float64) {
+	partial := t.Basis == evidence.Estimated && omitted > max(t.Count, listOfBrokerMax/2)
+	if partial {
+		t.Basis, t.How = evidence.AtLeast, "the names in a sample of "+c.topic
+	}
+	doubtful := 0
+	for _, f := range c.families {
+		if doubtful += f.doubtful; t.Seconds > 0 && (f.doubtful >= familyMin || partial && doubtful >= familyMin) {
+			t.RateBasis = evidence.AtLeast
+		}
+	}
+}
+
+// describe adds to t the prefix and offset statistics of the family with the most new names, or else of a family that
+// has most of the names.
 func (c *census) describe(t *evidence.Tally) {
 	var top *family
 	rank := func(f *family) int64 { // a few new names do not outrank a pile of old ones
@@ -336,8 +352,15 @@ func (c *census) describe(t *evidence.Tally) {
 		}
 		return int64(f.current)
 	}
+	all := 0
 	for _, f := range c.families {
-		if f.current >= familyMin && (top == nil || rank(f) > rank(top) || rank(f) == rank(top) && f.prefix < top.prefix) {
+		if all += f.current; f.fresh == 0 && t.PerSecond > 0 {
+			t.Settled += float64(f.current)
+		}
+	}
+	for _, f := range c.families {
+		related := f.fresh > 0 || 2*f.current > all && (t.PerSecond == 0 || f.current >= pileMin)
+		if related && f.current >= familyMin && (top == nil || rank(f) > rank(top) || rank(f) == rank(top) && f.prefix < top.prefix) {
 			top = f
 		}
 	}

@@ -277,3 +277,24 @@ func TestGroupsWithoutTheStateFilter(t *testing.T) {
 		t.Error("the list of an empty log is not allowed")
 	}
 }
+
+// Single-use names with many prefixes cannot be extrapolated, so their sample is only a lower bound.
+func TestASampleOfManyPrefixesIsNoTotal(t *testing.T) {
+	c := newCoordinators(t)
+	var names []string
+	for i := range 3 * listOfBrokerMax {
+		names = append(names, fmt.Sprintf("%c%c%c%c-1", 'g'+i%20, 'g'+i/20%20, 'g'+i/400%20, 'g'+i/8000))
+	}
+	c.add(names[100:], false)
+	if got := c.scan(func() { c.add(names[:100], false) })[1]; got.Basis != evidence.AtLeast || got.RateBasis != evidence.AtLeast {
+		t.Errorf("got %+v, want lower bounds", got)
+	}
+}
+
+func TestOldNamesAreNotBlamedForNewOnes(t *testing.T) {
+	c := newCoordinators(t)
+	c.add(numbered("billing-", 0, 300), false)
+	if got := c.scan(func() { c.add(numbered("search-", 0, 3), false) })[1]; got.Prefix != "" || got.Settled != 300 {
+		t.Errorf("got %+v, want no prefix and 300 settled names", got)
+	}
+}

@@ -275,6 +275,34 @@ func TestSetsStayBelowTheCap(t *testing.T) {
 	}
 }
 
+// Entries outlive deleted records and a shortened expiration, so the recent records do not limit the response.
+func TestSetsOfOlderEntries(t *testing.T) {
+	for _, trimmed := range []bool{false, true} {
+		c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "leak"))
+		now := time.Now().UnixMilli()
+		write(t, c, "leak", 0, leak(100, 150, now-3_600_000, 1000)...)
+		write(t, c, "leak", 1, leak(1000, 60, now-3_600_000, 1000)...)
+		asked := describe(c, now)
+		o := quick(c)
+		o.SetMax = 100
+		s := firstSources(t, o)
+		if !trimmed {
+			s.scan.Brokers[0].Configs = map[string]evidence.Value{keyExpiration: {Value: "600000", Source: "dynamic-default-broker"}}
+		}
+		for i := range s.scan.Partitions {
+			if p := &s.scan.Partitions[i]; p.Topic == "leak" {
+				if p.Since = min(140, p.End); trimmed {
+					p.Start = p.Since
+				}
+			}
+		}
+		s.step(&sourceSets).runRound(t.Context(), 0)
+		if got := asked(); !slices.Equal(got, []string{"leak-1"}) {
+			t.Errorf("trimmed %t: requested %v, want only leak-1", trimmed, got)
+		}
+	}
+}
+
 // firstSources runs what describe-producers rests on.
 func firstSources(t *testing.T, o Options) *session {
 	t.Helper()

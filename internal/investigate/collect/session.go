@@ -69,8 +69,9 @@ type session struct {
 	scan    *evidence.Scan // guarded by mu while a source runs
 
 	// These are kept from the first round for the second. Each is used by one source at a time.
-	firstEnds map[*evidence.Partition]mark
-	censuses  map[evidence.Kind]*census
+	firstEnds   map[*evidence.Partition]mark
+	oldestEntry map[*evidence.Partition]int64 // see findOldestEntries
+	censuses    map[evidence.Kind]*census
 
 	mu       sync.Mutex
 	brokers  map[int32]*manners

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +28,9 @@ const (
 	setsMax        = 2_000 // partitions in all
 )
 
+// defaultExpiration is the default of producer.id.expiration.ms.
+const defaultExpiration = 24 * time.Hour
+
 var sourceSets = source{
 	name:        evidence.SourceSets,
 	what:        "the exact number of producer entries, in partitions that cannot have many",
@@ -33,13 +39,16 @@ var sourceSets = source{
 	most: func(s *step) (int64, int64) {
 		n := min(int64(len(s.scan.Partitions)), setsMax)
 		ends := n/offsetsAtOnce + int64(len(s.scan.Brokers))
-		return n + ends, min(setsTotalMax, n*min(s.o.SetMax, setsTotalMax))*setProducerBytes + 2*n*lookupBytes
+		all := int64(len(s.scan.Partitions))
+		oldest := all/timesAtOnce + int64(len(s.scan.Brokers))
+		return n + ends + oldest, min(setsTotalMax, n*min(s.o.SetMax, setsTotalMax))*setProducerBytes + 2*n*lookupBytes + all*offsetBytes
 	},
 }
 
 // runSets asks for one partition's producers at a time, or for a few small ones' together: an answer has no pages, and both
 // the broker and this process hold all of it.
 func runSets(ctx context.Context, s *step) error {
+	s.findOldestEntries(ctx)
 	for _, work := range s.setRequests(s.stillSmall(ctx, s.setsWanted())) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -54,12 +63,64 @@ func runSets(ctx context.Context, s *step) error {
 	return nil
 }
 
+// findOldestEntries finds the first offset that may still have an entry, in partitions where that lies before Since.
+// Entries outlive deleted records. They also outlive a shortened expiration until the brokers' next check, and the time
+// of such a change is unknown.
+func (s *step) findOldestEntries(ctx context.Context) {
+	life := diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.o.Given)
+	if life.TrimmingHelps || life.Bounded != "" {
+		return
+	}
+	former := diagnose.StateLife{Seconds: formerExpiration(s.scan.Brokers).Seconds()}
+	shortened := former.Seconds > life.Seconds
+	s.oldestEntry = map[*evidence.Partition]int64{}
+	var lookUp []*evidence.Partition
+	for _, p := range partitionsOf(s.scan, func(p *evidence.Partition) bool { return p.End > 0 && (shortened || p.Trimmed()) }) {
+		if s.oldestEntry[p] = 0; !p.Trimmed() {
+			lookUp = append(lookUp, p)
+		}
+	}
+	s.aside().lookups(ctx, lookUp, max(0, s.now().Add(-former.Stay()).UnixMilli()), func(f found) {
+		s.write(func(*evidence.Scan) {
+			switch {
+			case f.err != nil:
+			case f.offset < 0 || f.offset > f.part.End: // no record is that young
+				s.oldestEntry[f.part] = f.part.End
+			case f.offset > f.part.Start:
+				s.oldestEntry[f.part] = f.offset
+			}
+		})
+	})
+}
+
+// formerExpiration returns the longest producer expiration that a dynamic value may have replaced, or 0 if no broker
+// has a dynamic value.
+func formerExpiration(brokers []evidence.Broker) (longest time.Duration) {
+	for i := range brokers {
+		if v := brokers[i].Configs[keyExpiration]; strings.HasPrefix(v.Source, "dynamic") {
+			for _, text := range []string{v.Cluster, v.File} {
+				ms, _ := strconv.ParseInt(text, 10, 32) // 0 if it is not set
+				longest = max(longest, defaultExpiration, time.Duration(ms)*time.Millisecond)
+			}
+		}
+	}
+	return longest
+}
+
+// mostProducers returns the most producers that a response for the partition can have, or -1 if that is unknown.
+func (s *step) mostProducers(p *evidence.Partition) int64 {
+	if oldest, has := s.oldestEntry[p]; has {
+		return p.End - oldest
+	}
+	return p.Bound()
+}
+
 // setsWanted are the partitions to ask: those of topics under suspicion first, the largest first, none above the cap.
 func (s *step) setsWanted() []*evidence.Partition {
 	suspects := diagnose.SuspectTopics(s.scan, diagnose.SuspectsMax)
 	tooLarge, unknown := 0, 0
 	parts := partitionsOf(s.scan, func(p *evidence.Partition) bool {
-		switch b := p.Bound(); {
+		switch b := s.mostProducers(p); {
 		case b < 0:
 			unknown++
 		case b > s.o.SetMax:
@@ -76,8 +137,8 @@ func (s *step) setsWanted() []*evidence.Partition {
 	var total int64
 	var out []*evidence.Partition
 	for _, p := range parts {
-		if len(out) < setsMax && total+p.Bound() <= setsTotalMax {
-			total += p.Bound()
+		if len(out) < setsMax && total+s.mostProducers(p) <= setsTotalMax {
+			total += s.mostProducers(p)
 			out = append(out, p)
 		}
 	}
@@ -104,7 +165,7 @@ func (s *step) stillSmall(ctx context.Context, parts []*evidence.Partition) []*e
 			if end, told := ends[p]; told {
 				p.End = max(p.End, end.offset)
 			}
-			if p.Bound() > s.o.SetMax {
+			if s.mostProducers(p) > s.o.SetMax {
 				grown++
 			} else {
 				out = append(out, p)
@@ -155,14 +216,14 @@ func (s *step) setRequests(parts []*evidence.Partition) []setRequest {
 			}
 		}
 		i, has := open[broker]
-		if !has || sums[i]+p.Bound() > setsTogether || len(out[i].parts) == setsPartitions || out[i].last != (broker == p.Leader) {
+		if !has || sums[i]+s.mostProducers(p) > setsTogether || len(out[i].parts) == setsPartitions || out[i].last != (broker == p.Leader) {
 			i = len(out)
 			open[broker] = i
 			out = append(out, setRequest{broker: broker, last: broker == p.Leader})
 			sums = append(sums, 0)
 		}
 		out[i].parts = append(out[i].parts, p)
-		sums[i] += p.Bound()
+		sums[i] += s.mostProducers(p)
 		s.expect(1)
 	}
 	return out
@@ -178,7 +239,7 @@ func (s *step) describe(ctx context.Context, work setRequest) (again []*evidence
 		t.Topic = of.topic
 		for _, p := range of.work {
 			t.Partitions = append(t.Partitions, p.Index)
-			most += p.Bound()*setProducerBytes + lookupBytes
+			most += s.mostProducers(p)*setProducerBytes + lookupBytes
 		}
 		req.Topics = append(req.Topics, t)
 	}

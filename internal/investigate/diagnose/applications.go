@@ -78,6 +78,11 @@ func mayWriteTo(a *evidence.Attribution, topic string) bool {
 	return a.TopicsLeftOut && a.Matched == 0
 }
 
+// wroteTo reports whether a client was seen writing to a topic.
+func wroteTo(a *evidence.Attribution, topic string) bool {
+	return a.Topic == topic || slices.ContainsFunc(a.Topics, func(t evidence.TopicUse) bool { return t.Topic == topic })
+}
+
 func (b *application) add(a *evidence.Attribution, topic, name string) {
 	if b.name != name {
 		b.name = clients.Family(name)
@@ -90,7 +95,7 @@ func (b *application) add(a *evidence.Attribution, topic, name string) {
 	b.early += max(a.Early, 0)
 	b.produces += max(a.Produces, 0)
 	b.connections += max(a.Connections, 0)
-	b.direct = b.direct || topic != "" && (a.Topic == topic || slices.ContainsFunc(a.Topics, func(t evidence.TopicUse) bool { return t.Topic == topic }))
+	b.direct = b.direct || topic != "" && wroteTo(a, topic)
 	b.addresses = appendUnique(b.addresses, a.Address)
 	b.principals = appendUnique(b.principals, a.Principal)
 	b.software = appendUnique(b.software, a.Software)

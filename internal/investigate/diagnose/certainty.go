@@ -30,7 +30,7 @@ func (f *findings) holding(v *Verdict) string {
 	if len(what) == 0 {
 		return ""
 	}
-	s := sentenceFrom(fmt.Sprintf("%s holds %s", brokerName(h.Broker), phrase.List(what))) + " They take " + phrase.Bytes(h.taken())
+	s := sentenceFrom(fmt.Sprintf("%s holds %s", brokerName(h.Broker), phrase.List(what))) + " They take " + phrase.Bytes(h.Taken())
 	if h.HeapMax > 0 {
 		s += " of its " + phrase.Bytes(h.HeapMax) + " heap"
 	}
@@ -76,6 +76,9 @@ func (f *findings) certainty() (out []Certainty) {
 	if onHeap && (f.heap[0].Entries > 0 || f.heap[0].Parts[0].Basis == evidence.Counted) {
 		add(f.heap[0].Parts[0].Basis, "the producer entries")
 	}
+	if f.mayHideEntries() && !f.scan.Remains {
+		add(evidence.Unchecked, "old entries in some partitions")
+	}
 	for _, l := range f.leftovers {
 		add(l.Basis, "the "+string(l.Kind))
 	}
@@ -85,7 +88,7 @@ func (f *findings) certainty() (out []Certainty) {
 	} else if len(f.ranked) > 0 {
 		add(evidence.Estimated, "the rate of new producers")
 	}
-	if f.covered < 1 && !f.scan.Remains {
+	if f.covered < 1 && !f.scan.Remains || f.scan.Given.SomeTopics {
 		add(evidence.Unchecked, "some topics")
 	}
 	if !f.scan.Remains {

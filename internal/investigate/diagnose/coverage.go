@@ -49,9 +49,13 @@ type Leftover struct {
 	HeapShare    float64 `json:"heap_share,omitempty"`
 
 	seconds float64 // duration of the scan's direct measurement of the rate; 0 if there was none
+	settled float64 // the part of Count that is unrelated to the new names
 	growing bool    // several new ones were seen, so PerSecond is part of the forecast
 	suspect bool    // it grows so fast that it would matter, whether or not that proves a leak
 }
+
+// Stopped reports whether the scan could have seen new ids or groups, and saw none.
+func (l *Leftover) Stopped() bool { return complete(l.RateBasis) && l.PerSecond <= 0 }
 
 // HeapPart is the memory that one kind of state takes on one broker's heap.
 type HeapPart struct {

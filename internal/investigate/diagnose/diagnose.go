@@ -6,6 +6,7 @@
 package diagnose
 
 import (
+	"slices"
 	"time"
 
 	"ottla/internal/investigate/evidence"
@@ -161,6 +162,8 @@ type Topic struct {
 	Application string `json:"application,omitempty"`
 	// DiskBytesPerDay is the growth of the producer store that this leak causes on Ottla.
 	DiskBytesPerDay float64 `json:"disk_bytes_per_day,omitempty"`
+
+	harmless bool
 }
 
 // Suspect is an application that may be the leak, and what speaks for it.
@@ -194,7 +197,7 @@ type Heap struct {
 	// EntryBytesBound: producers of some partitions were only counted, and their entries taken for the largest that there are.
 	EntryBytesBound bool    `json:"entry_bytes_is_bound,omitempty"`
 	Entries         int64   `json:"entries"`                    // now
-	EntriesBound    bool    `json:"entries_is_bound,omitempty"` // an upper bound only
+	EntriesBound    bool    `json:"entries_is_bound,omitempty"` // no longer set; see the basis in Parts
 	Bytes           float64 `json:"bytes"`
 	PerSecond       float64 `json:"entries_per_second"`
 	Plateau         float64 `json:"plateau_bytes"`
@@ -303,13 +306,20 @@ type Verdict struct {
 
 	Leftovers []Leftover      `json:"leftovers,omitempty"`
 	Missing   []MissingBroker `json:"missing_brokers,omitempty"`
-	Certainty []Certainty     `json:"certainty,omitempty"`
+	// Partial is set if the forecast may omit a leak. A time of -1 until a heap is full then means unknown, not never.
+	Partial   bool        `json:"forecast_partial,omitempty"`
+	Certainty []Certainty `json:"certainty,omitempty"`
 	// Holding summarizes what the fullest broker holds and gains, for the line below the table of leaks.
 	Holding string `json:"holding,omitempty"`
 
 	Remedies []Remedy `json:"remedies,omitempty"`
 	Blind    []Blind  `json:"blind,omitempty"`
 	Ledger   []Number `json:"ledger"`
+}
+
+// Leaks returns the suspects without the minor ones.
+func (v *Verdict) Leaks() []Topic {
+	return slices.DeleteFunc(slices.Clone(v.Suspects), func(t Topic) bool { return t.Minor })
 }
 
 // SuspectsMax is the longest list of suspect topics in a verdict.

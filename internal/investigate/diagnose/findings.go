@@ -33,7 +33,7 @@ type findings struct {
 	unattributed map[evidence.Kind]map[int32]*load
 	coordinators map[evidence.Kind]map[int32]float64 // each broker's part of the transactional ids and groups
 	covered      float64
-	readers      *consumerIndex
+	readers      *consumerIndex // made when the first topic is asked about
 	metrics      map[int32]brokerMetric
 	// birthsOfTopics: the rate of births is the sum of the sampled topics, so that what they explain of it says nothing.
 	birthsOfTopics bool
@@ -57,14 +57,14 @@ func examine(s *evidence.Scan) *findings {
 	f := &findings{
 		scan: s, version: releasesOf(&s.Cluster, s.Given), life: lifeOf(&s.Cluster, s.Brokers, s.Given),
 		partitions: partitionsByTopic(s), byName: map[string]*topicFacts{}, sets: exactSets(s), heapMax: s.Given.HeapBytes, remembered: entryTotalsOf(s),
-		cleaner: cleanerBufferOf(s.Brokers), metrics: metricsOf(s), readers: newConsumerIndex(s.Groups),
+		cleaner: cleanerBufferOf(s.Brokers), metrics: metricsOf(s),
 	}
 	for _, m := range f.metrics {
 		if s.Given.HeapBytes <= 0 {
 			f.heapMax = max(f.heapMax, int64(math.Min(m.heapMax, 1e18)))
 		}
 	}
-	f.counter, f.setsBasis = BirthsByCounter(s), f.basisOfSets()
+	f.counter = BirthsByCounter(s)
 	most := f.counter.counterMost(len(s.Brokers))
 	f.kink = f.clock(most, pidError(f.counter.Model, brokersOf(s)))
 	f.missing, f.coordinators = missingBrokers(s), f.coordinatorShares()
@@ -78,7 +78,7 @@ func examine(s *evidence.Scan) *findings {
 			f.ranked = append(f.ranked, facts)
 		}
 	}
-	f.births = f.birthRate()
+	f.births, f.setsBasis = f.birthRate(), f.basisOfSets()
 	f.covered = f.coverage()
 	f.heap = f.heaps()
 	f.weigh()
@@ -149,6 +149,9 @@ func (f *findings) coverage() float64 {
 		return f.inspectedShare()
 	}
 	internal := f.internalTopics()
+	// A sample of a topic's partitions stands for all of them, unless it is what remained after failed reads.
+	tails := f.scan.Source(evidence.SourceTails)
+	failed := tails != nil && len(tails.Errors) > 0
 	var c share
 	for _, name := range slices.Sorted(maps.Keys(f.partitions)) {
 		if internal[name] {
@@ -160,7 +163,7 @@ func (f *findings) coverage() float64 {
 				weight = 1
 			}
 			c.whole += weight
-			if f.byName[name] != nil && p.Leader >= 0 && !f.isMissing(p.Leader) {
+			if t := f.byName[name]; t != nil && (!failed || t.sampleOf(p.Index) != nil) && p.Leader >= 0 && !f.isMissing(p.Leader) {
 				c.part += weight
 			}
 		}
@@ -208,6 +211,7 @@ func (f *findings) verdict() *Verdict {
 	v.Growth = f.remembered.growth
 	v.Level = f.level(v)
 	v.Exit = v.Level.Exit()
+	v.Partial = f.life.Bounded == "" && !s.Remains && (f.missesProducers() || f.unchecked() != nil)
 	v.Others = f.others()
 	v.Blind = f.blind()
 	v.Ledger = f.ledger(v)

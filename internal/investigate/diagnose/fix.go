@@ -131,11 +131,19 @@ type change struct {
 	ids           bool // it leaves transactional ids
 }
 
+// slowed reports whether a leak continues at a much lower rate, as under a throttle. Chance can halve a low rate.
+func (c change) slowed() bool { return c.activity == Running && c.after < c.before/3 }
+
 func (f *findings) at() float64 { return float64(f.scan.Ended.UnixMilli()) / 1000 }
 
-// suspectsToFix returns the topics that leak. If nothing certainly does, it returns those that may.
+// suspectsToFix returns the topics that leak, without the harmless ones if another leak matters. If nothing certainly
+// leaks, it returns the topics that may.
 func (f *findings) suspectsToFix() []*topicFacts {
-	if f.leaks() {
+	serious := slices.DeleteFunc(f.leakTopics(), func(t *topicFacts) bool { return t.harmless })
+	switch {
+	case len(serious) > 0 || len(f.unattributed) > 0:
+		return serious
+	case f.leaks():
 		return f.leakTopics()
 	}
 	return f.ranked
@@ -168,7 +176,7 @@ func (r *reading) read(first, prev *reading) {
 		r.changes, r.lastNew = append(r.changes, c), max(r.lastNew, last)
 	}
 	for _, t := range r.leakTopics() {
-		if t.pace.Activity != Stopped && !slices.ContainsFunc(r.changes, func(c change) bool { return c.name == t.name }) {
+		if t.pace.Activity != Stopped && !t.harmless && !slices.ContainsFunc(r.changes, func(c change) bool { return c.name == t.name }) {
 			r.changes = append(r.changes, change{name: t.name, after: t.births, activity: t.pace.Activity, added: true, ids: t.transactional})
 		}
 	}
@@ -202,6 +210,8 @@ func (r *reading) activity(was *topicFacts, prev *reading) Activity {
 	switch {
 	case was.transactional && !complete(ids.RateBasis) && (!r.counter.Known || r.unexplained()):
 		return Unmeasured // New transactional ids need no record in the topic.
+	case t != nil && (t.bursts || was.bursts) && t.quiet() < longQuiet:
+		return Unmeasured
 	case t != nil && t.pace.Activity == Stopped, len(r.missing) == 0 && r.rulesOut(was, rate, prev):
 		return Stopped
 	}

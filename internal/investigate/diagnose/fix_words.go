@@ -18,7 +18,7 @@ func (fix *Fix) say(exit int, clause string) *Fix {
 // judge compares the last reading with the first.
 func (fix *Fix) judge(first, last *reading) *Fix {
 	fix.Rows = fixRows(first, last)
-	fix.Details = slices.DeleteFunc(append(last.doubts(&Verdict{}), last.overruled(first), last.safety()), func(s string) bool { return s == "" })
+	fix.Details = slices.DeleteFunc(append(last.doubts(&Verdict{}), last.overruled(first), last.safety(first)), func(s string) bool { return s == "" })
 	running := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Running && !c.added })
 	added := last.named("leaks", "leak", func(c change) bool { return c.activity == Running && c.added })
 	unknown := last.named("still leaks", "still leak", func(c change) bool { return c.activity == Unmeasured })
@@ -26,6 +26,9 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 	if len(first.changes) > 1 {
 		stopped = "the leaks have stopped"
 	}
+	shortened := slices.IndexFunc(last.leftovers, func(l Leftover) bool {
+		return l.Leaks && lifeOfKind(last.scan, l.Kind) < lifeOfKind(first.scan, l.Kind)
+	})
 	expired := !fix.Done.IsZero() && !fix.Done.After(last.scan.Ended)
 	switch {
 	case added != "" && fix.Stopped:
@@ -34,6 +37,11 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 		return fix.say(2, "now "+added+" too")
 	case running != "" && last.expiration < first.expiration && len(first.suspectsToFix()) > 0 && !last.forever:
 		return fix.say(1, "entries now expire after "+phrase.SpanInWords(last.expiration)+", but "+running)
+	case running != "" && shortened >= 0 && !last.forever:
+		kind := last.leftovers[shortened].Kind
+		return fix.say(1, fmt.Sprintf("%s now expire after %s, but %s", kind, phrase.SpanInWords(lifeOfKind(last.scan, kind)), running))
+	case slices.ContainsFunc(last.changes, change.slowed):
+		return fix.say(1, "the rate has fallen, but "+running)
 	case running != "" && fix.Falling:
 		return fix.say(1, "there are fewer entries, but "+running)
 	case running != "":
@@ -128,7 +136,7 @@ func (r *reading) entriesWords() string {
 }
 
 // safety says what becomes of the heaps. It calls them safe only if the forecast covers every kind of state.
-func (r *reading) safety() string {
+func (r *reading) safety(first *reading) string {
 	if r.life.Bounded != "" || len(r.heap) == 0 || r.scan.Cluster.Vendor == evidence.VendorWarpStream || r.endangered() {
 		return r.forecast()
 	}
@@ -143,19 +151,22 @@ func (r *reading) safety() string {
 		lacks = append(lacks, "the brokers' settings")
 	}
 	unmeasured := slices.ContainsFunc(r.changes, func(c change) bool { return c.activity == Unmeasured })
-	if unmeasured || r.basis == evidence.Unchecked || r.unexplained() || r.covered < 1 && !r.counterClears() {
+	if unmeasured || r.basis == evidence.Unchecked || r.missesProducers() || r.mayHideEntries() {
 		lacks = append(lacks, "some producers")
 	}
 	for _, l := range r.leftovers {
 		if !complete(l.Basis) || !complete(l.RateBasis) {
 			lacks = append(lacks, "a count of the "+string(l.Kind))
+		} else if was := first.leftover(l.Kind); !l.growing && !was.growing && complete(was.Basis) &&
+			r.matters(&l, 0, (l.Count-was.Count)/(r.at()-first.at())) { // too slow to show within one scan
+			lacks = append(lacks, "the rate of the "+string(l.Kind)+", which have grown since the first scan")
 		}
 	}
 	if len(lacks) > 0 {
 		return "The last scan cannot rule out a full heap. It lacks " + phrase.List(lacks) + "."
 	}
 	worst := &r.heap[0]
-	return fmt.Sprintf("The brokers are safe. Short-lived clients will take at most %s of a heap of %s.", phrase.Bytes(worst.peak()), phrase.Bytes(worst.HeapMax))
+	return fmt.Sprintf("The brokers are safe. Short-lived clients will take at most %s of a heap of %s.", phrase.Bytes(worst.Peak()), phrase.Bytes(worst.HeapMax))
 }
 
 // overruled explains a shorter expiration that was set since the first scan, but that another value overrides.

@@ -42,7 +42,7 @@ func (f *findings) heaps() []Heap {
 	// The figures of a missing broker are inferred from the others, so it is never the one that the verdict describes.
 	slices.SortStableFunc(out, func(a, b Heap) int {
 		return cmp.Or(order(f.isMissing(a.Broker))-order(f.isMissing(b.Broker)), cmp.Compare(a.deadline(), b.deadline()),
-			cmp.Compare(b.peak()/b.JudgedMax, a.peak()/a.JudgedMax), cmp.Compare(a.Broker, b.Broker))
+			cmp.Compare(b.Peak()/b.JudgedMax, a.Peak()/a.JudgedMax), cmp.Compare(a.Broker, b.Broker))
 	})
 	return out
 }
@@ -55,16 +55,16 @@ func (h *Heap) deadline() float64 {
 	return math.Inf(1)
 }
 
-// peak returns the most bytes that short-lived clients take on the heap, now or later.
-func (h *Heap) peak() (bytes float64) {
+// Peak returns the most bytes that short-lived clients take on the heap, now or later.
+func (h *Heap) Peak() (bytes float64) {
 	for _, p := range h.Parts {
 		bytes += max(p.Bytes, p.Plateau)
 	}
 	return bytes
 }
 
-// taken returns the bytes that short-lived clients take on the heap now.
-func (h *Heap) taken() float64 { return sumParts(h.Parts, "").Bytes }
+// Taken returns the bytes that short-lived clients take on the heap now.
+func (h *Heap) Taken() float64 { return sumParts(h.Parts, "").Bytes }
 
 func (f *findings) brokerIDs() []int32 {
 	for i := range f.scan.Brokers {

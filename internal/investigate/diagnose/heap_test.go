@@ -169,7 +169,7 @@ func TestBytesOfCountedEntries(t *testing.T) {
 		s.Tails, s.Counter, s.Clock = nil, nil, nil
 		s.Sets = []evidence.ProducerSet{{Topic: s.Partitions[0].Topic, Partition: s.Partitions[0].Index, At: s.Ended, Producers: 1000, EpochZero: zero, SequenceZero: zero}}
 		v := Diagnose(s)
-		marked := slices.ContainsFunc(v.Ledger, func(n Number) bool { return n.Name == "bytes per entry" && strings.Contains(n.How, "an upper bound") })
+		marked := slices.ContainsFunc(v.Ledger, func(n Number) bool { return n.Name == "bytes an entry" && strings.Contains(n.How, "an upper bound") })
 		if want := zero == 0; v.Worst.EntryBytesBound != want || marked != want {
 			t.Errorf("%d of 1000 with one record: %+v, marked %v", zero, v.Worst, marked)
 		}

@@ -121,12 +121,12 @@ func (f *findings) recreatedFound(h *Horseman, leaks []*topicFacts) {
 		h.Why = "this cluster did not assign their ids, so the batches are copied from another cluster where the producers are created"
 	}
 	h.Evidence = append(h.Evidence,
-		Number{Name: "share of new producers in " + t.name, Value: t.share, Unit: "share", Source: evidence.SourceTails, How: fmt.Sprintf("%d of %d producer ids", t.newborn, t.total)},
+		Number{Name: "newborn share of " + t.name, Value: t.share, Unit: "share", Source: evidence.SourceTails, How: fmt.Sprintf("%d of %d producer ids", t.newborn, t.total)},
 		Number{Name: "new producers in " + t.name, Value: t.births * 60, Unit: "/min", Source: evidence.SourceTails, How: t.how},
 		Number{Name: "batches per producer, median", Value: t.batchesMedian, Source: evidence.SourceTails},
-		Number{Name: "median producer lifetime (lower bound)", Value: t.lifeMedian, Unit: "s", Source: evidence.SourceTails})
+		Number{Name: "life of a producer, median, at least", Value: t.lifeMedian, Unit: "s", Source: evidence.SourceTails})
 	if t.survival >= 0 {
-		h.Evidence = append(h.Evidence, Number{Name: "new producers that wrote again in the second reading", Value: t.survival, Unit: "share", Source: evidence.SourceTails})
+		h.Evidence = append(h.Evidence, Number{Name: "newborns that wrote again in the next round", Value: t.survival, Unit: "share", Source: evidence.SourceTails})
 	}
 }
 
@@ -212,7 +212,7 @@ func (f *findings) longLife() Horseman {
 	if f.life.Longest > 0 {
 		lives += fmt.Sprintf(", or %s before Kafka 3.4", phrase.SpanInWords(f.life.Longest))
 	}
-	h.Evidence = []Number{{Name: "entry lifetime", Value: f.life.Seconds, Unit: "s", Source: f.life.Source, How: f.life.Rule}}
+	h.Evidence = []Number{{Name: "state life", Value: f.life.Seconds, Unit: "s", Source: f.life.Source, How: f.life.Rule}}
 	switch {
 	case f.life.Bounded != "":
 		h.Status, h.Sentence, h.Why = Absent, lives, f.life.Bounded
@@ -228,7 +228,7 @@ func (f *findings) longLife() Horseman {
 	if guessed {
 		h.Sentence += " (an assumed size; set it with --heap)"
 	}
-	h.Evidence = append(h.Evidence, Number{Name: "peak on the fullest broker", Value: worst.Plateau, Unit: "bytes", Source: "computed", How: worst.Source})
+	h.Evidence = append(h.Evidence, Number{Name: "plateau on the fullest broker", Value: worst.Plateau, Unit: "bytes", Source: "computed", How: worst.Source})
 	switch {
 	case part > shareFound:
 		h.Status, h.Confidence = Found, Likely
@@ -278,7 +278,7 @@ func (f *findings) noStableID() Horseman {
 	// A newborn id that turns out to belong to a transactional id has a stable one after all.
 	part := share{math.Max(float64(newborn-rose-f.transactionsKnown()), 0), float64(newborn + stable)}.of()
 	h.Sentence = fmt.Sprintf("%s of the suspect topics' %s short-lived producers have epoch 0 and no transactional id, so the broker cannot reuse an earlier entry", phrase.Percent(part), phrase.Exact(float64(newborn+stable)))
-	h.Evidence = []Number{{Name: "new producers without a stable id", Value: part, Unit: "share", Source: evidence.SourceTails}}
+	h.Evidence = []Number{{Name: "newborn without a stable id", Value: part, Unit: "share", Source: evidence.SourceTails}}
 	switch {
 	case part >= noStableFound:
 		h.Status, h.Confidence = Found, confidence(f.scan.Transactions != nil && f.scan.Transactions.Seen > 0)
@@ -373,7 +373,7 @@ func (f *findings) immortal() Horseman {
 		if held > 0 {
 			h.Sentence += fmt.Sprintf(" (%s entries in memory)", phrase.Exact(float64(held)))
 		}
-		h.Evidence = []Number{{Name: "batches dated over an hour ahead", Value: float64(batches), Source: evidence.SourceTails}, {Name: "entries dated over an hour ahead", Value: float64(held), Source: evidence.SourceSets}}
+		h.Evidence = []Number{{Name: "batches dated over an hour ahead", Value: float64(batches), Source: evidence.SourceTails}, {Name: "live entries with such a date", Value: float64(held), Source: evidence.SourceSets}}
 	case len(f.topics) > 0 || len(f.sets) > 0 && !f.scan.Remains: // of a dead broker's partitions there may be numbers alone
 		h.Status, h.Sentence = Absent, "no record that was read is dated in the future"
 	}

@@ -122,15 +122,18 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		if l.growing {
 			rate = l.PerSecond
 		}
-		all, own := pileOf(count, rate, l.LifeSeconds, l.BytesEach), map[int32]*load{}
+		all := pileOf(count, rate, l.LifeSeconds, l.BytesEach)
 		f.spread(loads, kind, all)
-		f.spread(own, kind, all)
-		matters := !f.harmless(rate, own)
-		l.suspect = l.growing && matters
-		// A leak requires a large count, or many new names unless a complete count shows that the total is small.
-		many := count >= youngBirths || rate*l.seconds >= counterEnough && (l.Count >= namesMany || !complete(l.Basis))
-		attributed := l.Leaks && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
-		l.Leaks = l.Leaks || many && matters
+		// A deployment also adds names. A leak requires many that are like the new ones, or a large pile.
+		many := count-l.settled >= youngBirths || rate*l.seconds >= counterEnough && (l.Count-l.settled >= namesMany || !complete(l.Basis))
+		proven := many && f.matters(&l, count, rate) || count >= youngBirths && f.matters(&l, count, 0)
+		l.suspect = (l.growing || many && l.PerSecond > 0) && f.matters(&l, count, l.PerSecond)
+		i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.transactional })
+		attributed := i >= 0 && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
+		if proven && attributed && !l.Leaks {
+			f.ranked[i].leak = realLeak // The count rules out a restart, which reuses its transactional ids.
+		}
+		l.Leaks = l.Leaks || proven
 		if l.Unattributed = l.Leaks && !attributed; l.Unattributed {
 			all.add(ofTopics, -1)
 			f.unattributed[kind] = map[int32]*load{}
@@ -138,6 +141,13 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		}
 		f.leftovers = append(f.leftovers, l)
 	}
+}
+
+// matters reports whether so many ids or groups, with new ones at this rate, are more than ordinary use.
+func (f *findings) matters(l *Leftover, count, rate float64) bool {
+	loads := map[int32]*load{}
+	f.spread(loads, l.Kind, pileOf(count, rate, l.LifeSeconds, l.BytesEach))
+	return !f.harmless(rate, loads)
 }
 
 // idsOfTopics estimates the transactional ids from the sampled topics, stores the estimate in l, and returns it as a
@@ -163,7 +173,7 @@ func (f *findings) addTally(l *Leftover) {
 	}
 	t := &f.scan.Tallies[i]
 	bounded := func(n float64) float64 { return math.Max(math.Min(finite(n), 1e15), 0) }
-	l.Prefix = t.Prefix
+	l.Prefix, l.settled = t.Prefix, bounded(t.Settled)
 	if t.OffsetsEach > 0 {
 		l.BytesEach = groupBytes + bounded(t.OffsetsEach)*offsetBytes
 	}

@@ -42,27 +42,43 @@ func (f *findings) level(v *Verdict) Level {
 		return Storm
 	case f.leaks(), len(f.ranked) > 0, young, danger, h1 == Found, h1 == Half, h4b == Half, statusOf(v.Horsemen, "H5") == Found:
 		return Armed
-	case h1 == NotChecked, f.death() != nil, len(f.missingIDs(false)) > 0, f.groupsUnchecked() && !f.groupsSwitchedOff():
+	case h1 == NotChecked, f.death() != nil, len(f.missingIDs(false)) > 0, len(slices.DeleteFunc(f.unchecked(), f.switchedOff)) > 0:
 		return Inconclusive
 	}
 	return Healthy
 }
 
-// groupsUnchecked reports whether the scan cannot rule out a leak of consumer groups. The counter of producer ids covers
-// the other two kinds of leak, but not this one. Sweeps, older scans and clusters without a log of the groups never
-// count them, and are judged by their producers alone.
-func (f *findings) groupsUnchecked() bool {
-	s, l := f.scan.Source(evidence.SourceCoordinators), f.leftover(evidence.ConsumerGroups)
-	if s == nil || s.State == evidence.Unsupported || s.Why == evidence.NotInSweep {
-		return false
-	}
-	return !complete(l.RateBasis) && !(complete(l.Basis) && l.Count < youngBirths)
+// missesProducers reports whether the cluster may get new producers that the forecast omits.
+func (f *findings) missesProducers() bool {
+	return f.unexplained() || (f.covered < 1 || f.scan.Given.SomeTopics) && !f.counterClears()
 }
 
-// groupsSwitchedOff reports whether the user has excluded the groups from the scan. The verdict then covers the rest.
-func (f *findings) groupsSwitchedOff() bool {
+// unchecked returns the kinds of coordinator state of which the scan cannot rule out a leak. Each new transactional id
+// takes a producer id, so the counter covers those too. Sweeps, older scans and clusters without the coordinators' logs
+// never count either kind, and are judged by their producers alone.
+func (f *findings) unchecked() (out []evidence.Kind) {
+	s := f.scan.Source(evidence.SourceCoordinators)
+	if s == nil || s.State == evidence.Unsupported || s.Why == evidence.NotInSweep {
+		return nil
+	}
+	for _, l := range f.leftovers {
+		few := complete(l.Basis) && l.Count < youngBirths
+		if !complete(l.RateBasis) && !few && (l.Kind == evidence.ConsumerGroups || !f.counter.Known) {
+			out = append(out, l.Kind)
+		}
+	}
+	return out
+}
+
+// sourceOfKind names the source whose --skip also excludes a kind from the count.
+var sourceOfKind = map[evidence.Kind]string{
+	evidence.TransactionalIDs: evidence.SourceTransactions, evidence.ConsumerGroups: evidence.SourceGroups,
+}
+
+// switchedOff reports whether the user has excluded a kind from the scan. The verdict then covers the rest.
+func (f *findings) switchedOff(kind evidence.Kind) bool {
 	return slices.ContainsFunc(f.scan.Sources, func(s evidence.Source) bool {
-		return (s.Name == evidence.SourceCoordinators || s.Name == evidence.SourceGroups) && strings.HasPrefix(s.Why, evidence.SwitchedOff)
+		return (s.Name == evidence.SourceCoordinators || s.Name == sourceOfKind[kind]) && strings.HasPrefix(s.Why, evidence.SwitchedOff)
 	})
 }
 
@@ -71,7 +87,7 @@ func (f *findings) groupsSwitchedOff() bool {
 func (f *findings) endangered() bool {
 	for i := range f.heap {
 		h := &f.heap[i]
-		part := shareOf(h.peak(), h.JudgedMax)
+		part := shareOf(h.Peak(), h.JudgedMax)
 		if (h.HeapMax == 0 || f.scan.Remains && h.PerSecond <= 0) && part < shareAbsent {
 			continue // a heap of this size would be, or is, full of something else
 		}

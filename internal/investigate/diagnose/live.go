@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"math"
+	"slices"
 
 	"ottla/internal/investigate/evidence"
 )
@@ -12,7 +13,8 @@ type liveEntries struct {
 	bound  float64 // by offsets; -1: not known
 	source string
 	exact  bool
-	each   []float64 // for each of the topic's partitions
+	ages   [9]float64 // of the entries that brokers listed, in the classes of evidence.AgeLimits
+	each   []float64  // for each of the topic's partitions
 }
 
 type partitionKey struct {
@@ -47,7 +49,7 @@ func (f *findings) age(t *topicFacts, young bool) float64 {
 		began = f.kink.at
 	}
 	// The oldest record may be younger than the topic where retention cut it, which only matters below the state's life.
-	if c := t.topic; c != nil && c.FirstTime > 0 && now > float64(c.FirstTime) && !f.cutByRetention(c) {
+	if c := t.topic; c != nil && c.FirstTime > 0 && now > float64(c.FirstTime) && !f.cutByRetention(c) && !slices.ContainsFunc(f.partitions[t.name], f.outlivesRecords) {
 		began = math.Max(began, float64(c.FirstTime))
 	}
 	if young && (t.reached || float64(t.firstBirth-t.common) > overGaps*t.meanGap()) {
@@ -70,6 +72,19 @@ func (f *findings) cutByRetention(t *evidence.Topic) bool {
 	return retention > 0 && float64(f.scan.Ended.UnixMilli()-t.FirstTime)/1000 > 0.5*retention
 }
 
+// outlivesRecords reports whether a partition may have entries on the heap whose records were deleted.
+func (f *findings) outlivesRecords(p *evidence.Partition) bool {
+	return p.Trimmed() && !f.life.TrimmingHelps && !f.life.keptWithRecords && !f.scan.Remains
+}
+
+// entriesBound returns the most entries that a partition can have, or -1 if its offsets do not show that.
+func (f *findings) entriesBound(p *evidence.Partition) float64 {
+	if f.outlivesRecords(p) {
+		return -1
+	}
+	return float64(p.Bound())
+}
+
 // live counts a topic's entries in each partition: exactly where a broker listed them, else from its records or the rate,
 // and never above the number of its records.
 func (f *findings) live(t *topicFacts) liveEntries {
@@ -80,7 +95,7 @@ func (f *findings) live(t *topicFacts) liveEntries {
 		byRate = math.Min(byRate, float64(most)*t.fanOut())
 	}
 	for i, p := range parts {
-		set, bound := f.sets[partitionKey{p.Topic, p.Index}], float64(p.Bound())
+		set, bound := f.sets[partitionKey{p.Topic, p.Index}], f.entriesBound(p)
 		if bound < 0 || out.bound < 0 {
 			out.bound = -1
 		} else {
@@ -90,6 +105,9 @@ func (f *findings) live(t *topicFacts) liveEntries {
 		switch {
 		case set != nil:
 			out.each[i] = f.carriedOn(t, set, t.rateIn(p))
+			for class, n := range set.Ages {
+				out.ages[class] += float64(n)
+			}
 		case bound == 0:
 			continue
 		case bound > 0 && density > 0:
@@ -99,6 +117,8 @@ func (f *findings) live(t *topicFacts) liveEntries {
 			// The offsets were read before the tails, so what came since is allowed on top.
 			if bound > 0 {
 				out.each[i] = math.Min(out.each[i], bound+t.rateIn(p)*f.scanSeconds())
+			} else if f.outlivesRecords(p) {
+				out.each[i] = math.Min(out.each[i], float64(max(p.End, 0)))
 			}
 		}
 		if out.count += out.each[i]; out.exact {
@@ -158,15 +178,36 @@ func (f *findings) entriesBasis(broker int32) evidence.Basis {
 	return f.setsBasis
 }
 
-// basisOfSets reports whether brokers listed the producers of all partitions that applications have written to.
+// basisOfSets returns how well the entries of the applications' partitions are known. Without a broker's list, only
+// those of a suspect topic are estimated, and the others are omitted. The figure is a lower bound if both the offsets
+// and the counter leave room for an earlier leak among those.
 func (f *findings) basisOfSets() evidence.Basis {
-	internal := f.internalTopics()
+	internal, basis, omitted := f.internalTopics(), evidence.Counted, 0.0
 	for i := range f.scan.Partitions {
-		if p := &f.scan.Partitions[i]; p.Bound() != 0 && !internal[p.Topic] && f.sets[partitionKey{p.Topic, p.Index}] == nil {
-			return evidence.Estimated
+		p := &f.scan.Partitions[i]
+		bound := f.entriesBound(p)
+		if bound == 0 || internal[p.Topic] || f.sets[partitionKey{p.Topic, p.Index}] != nil {
+			continue
+		}
+		if bound < 0 {
+			bound = math.Inf(1)
+		}
+		if basis = evidence.Estimated; f.factsFor(p.Topic).leak == noLeak && !f.scan.Remains {
+			omitted += bound
 		}
 	}
-	return evidence.Counted
+	if ever := f.counter.Ever(); ever >= 0 {
+		omitted = min(omitted, float64(ever))
+	}
+	if omitted*f.entryBytes(1) > shareAbsent*f.judgedHeap(float64(f.heapMax)) {
+		return evidence.AtLeast
+	}
+	return basis
+}
+
+// mayHideEntries reports whether a broker may have many more entries than were found.
+func (f *findings) mayHideEntries() bool {
+	return slices.ContainsFunc(f.heap, func(h Heap) bool { return len(h.Parts) > 0 && h.Parts[0].Basis == evidence.AtLeast })
 }
 
 // scanSeconds is how long the scan took, as far as that makes sense.

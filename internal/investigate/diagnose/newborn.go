@@ -39,6 +39,7 @@ type topicFacts struct {
 	*topicSample
 	leak          leak
 	why           string
+	harmless      bool // its new producers are too few to matter to the heap, even if they are a leak
 	minor         bool // short jobs, too few to matter; leak is noLeak
 	transactional bool // most of the new producers have a transactional id
 
@@ -187,6 +188,8 @@ func (f *findings) judge(t *topicFacts) {
 	if !short && !many || t.share < newbornShareNone {
 		return
 	}
+	f.averageBursts(t)
+	t.harmless = f.harmless(t.whileActive/t.fanOut(), f.topicLoads(t))
 	live := f.live(t)
 	fills, sustained := f.fillsHeap(t, &live), t.goneOn(&f.kink, float64(pidError(f.counter.Model, brokersOf(f.scan))))
 	few := max(live.count/t.fanOut(), float64(t.newborn)) < youngBirths
@@ -207,7 +210,7 @@ func (f *findings) judge(t *topicFacts) {
 		if t.pace.Activity != Stopped && t.newborn >= newbornEnough && t.batchesMedian <= batchesRemembered && !f.scan.Remains {
 			t.leak, t.why = maybeLeak, "the scan could not determine whether new producers still appear"
 		}
-	case t.batchesMedian > batchesRemembered && f.harmless(t.whileActive/t.fanOut(), f.topicLoads(t)):
+	case t.harmless && t.batchesMedian > 1:
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
 	case unproven, f.age(t, true) < youngAge && few && !sustained && !fills:
 		t.why = "the scan came too early to distinguish a leak from a rolling restart"

@@ -21,6 +21,8 @@ const (
 	strayExpected = 100
 	// longQuiet is a pause, in seconds, that is too long to be explained by a failed broker or a client's clock.
 	longQuiet = 3600.0
+	// A leak comes in bursts if its newest records show burstFactor times its mean rate.
+	burstFactor = 4
 )
 
 // partitionRate holds the counts and rates of new entries in one sampled partition.
@@ -68,6 +70,7 @@ type flow struct {
 	whileActive     float64 // entries per second while the leak was active, even if it has stopped
 	between         float64 // new entries between the two readings
 	over            bool    // no new producer has appeared for unusually long, possibly because a broker failed
+	bursts          bool    // the leak has paused and resumed before, so a pause shorter than longQuiet is not its end
 	how             string
 }
 
@@ -114,6 +117,48 @@ func (f *topicFacts) measure(intact bool) {
 	f.births = finite(f.entries / f.fanOut())
 }
 
+// averageBursts recognizes a leak whose bursts are longer than the sample. Between two bursts, it gets its mean rate.
+// During one it keeps the measured rate, because a leak that has just become faster looks the same.
+func (f *findings) averageBursts(t *topicFacts) {
+	count, seconds := f.accumulated(t)
+	mean := count / seconds
+	t.bursts = !f.scan.Remains && count >= youngBirths && seconds > youngAge && t.quiet() < min(longQuiet, seconds/2) &&
+		t.whileActive > 0 && t.fastest() > burstFactor*count/(seconds-t.quiet())
+	if !t.bursts || t.pace.Activity == Running && t.entries > mean {
+		return
+	}
+	for i := range t.entryRates {
+		r := &t.entryRates[i]
+		r.active *= mean / t.whileActive
+		r.perSecond = r.active
+	}
+	t.whileActive, t.entries, t.births, t.over = mean, mean, mean/t.fanOut(), false
+	t.pace = Pace{Activity: Unmeasured, From: momentOf(float64(t.at) - 1000*seconds), To: momentOf(float64(t.lastBirth))}
+	t.how = "mean rate of a leak that comes in bursts"
+}
+
+// accumulated returns the longest time for which a topic is known to have leaked, and the entries from that time.
+// Either its records or the ages of its entries show that time.
+func (f *findings) accumulated(t *topicFacts) (count, seconds float64) {
+	live := f.live(t)
+	if o := f.pastOf(t); o != nil {
+		count, seconds = live.count, min(f.scan.Ended.Sub(o.Latest).Seconds(), f.life.of(t.topic))
+		if !live.exact && f.entriesPerRecord(t) == 0 { // live.count then assumes a steady rate
+			count = live.bound * t.fanOut() / max(t.batchesMedian, 1)
+		}
+	}
+	younger, listed := 0.0, 0.0
+	for _, n := range live.ages {
+		listed += n
+	}
+	for class, limit := range evidence.AgeLimits {
+		if younger += live.ages[class]; live.exact && limit.Seconds() > seconds && younger > 0 && listed-younger >= youngBirths {
+			count, seconds = younger, limit.Seconds()
+		}
+	}
+	return count, seconds
+}
+
 // history sets each partition's active rate, without the time of an outage. It returns how many new entries the
 // earlier records predict between the readings, the variance of that prediction, and the seconds between the readings,
 // which are 0 without a second one.
@@ -157,6 +202,28 @@ func (f *topicFacts) meanGap() float64 {
 	return (float64(f.lastBirth) - float64(f.firstBirth)) / float64(max(f.newborn, 1))
 }
 
+// birthTimes returns the times at which the sample's new producers first wrote, in order.
+func (f *topicFacts) birthTimes() (times []int64) {
+	for i := range f.producers {
+		if p := &f.producers[i]; p.born {
+			times = append(times, p.first)
+		}
+	}
+	slices.Sort(times)
+	return times
+}
+
+// fastest returns the new entries a second in the faster half of the sample. The other half may contain a pause.
+func (f *topicFacts) fastest() float64 {
+	times := f.birthTimes()
+	half := len(times) / 2
+	if half < birthsConfirm {
+		return f.whileActive
+	}
+	ms := min(times[half]-times[0], times[len(times)-1]-times[half])
+	return max(f.whileActive, 1000*f.fanOut()*float64(half)/float64(max(ms, 1)))
+}
+
 // pause is a time without new producers, in ms since 1970.
 type pause struct{ from, to int64 }
 
@@ -165,13 +232,7 @@ func (p pause) length() float64 { return float64(p.to) - float64(p.from) }
 // longestPauses returns the two longest pauses after which the leak resumed. One long pause is an outage, and two are a
 // pattern. It ignores the first and the last tenth of the producers, which may belong to other applications.
 func (f *topicFacts) longestPauses() (first, second pause) {
-	var times []int64
-	for i := range f.producers {
-		if p := &f.producers[i]; p.born {
-			times = append(times, p.first)
-		}
-	}
-	slices.Sort(times)
+	times := f.birthTimes()
 	for i := len(times)/10 + 1; i < len(times)-len(times)/10; i++ {
 		if p := (pause{times[i-1], times[i]}); p.length() > first.length() {
 			first, second = p, first

@@ -189,9 +189,9 @@ func (f *findings) byNumbers(h *Horseman) bool {
 	}
 	entries, once := phrase.Count(r.entries), r.usedOnce()
 	source := "entries on the heap"
-	h.Evidence = []Number{{Name: "producer entries", Value: r.entries, Source: source}}
+	h.Evidence = []Number{{Name: "entries of producers", Value: r.entries, Source: source}}
 	if once >= 0 {
-		h.Evidence = append(h.Evidence, Number{Name: "batches per entry", Value: r.batches, Source: source})
+		h.Evidence = append(h.Evidence, Number{Name: "remembered batches of an entry", Value: r.batches, Source: source})
 	}
 	h.Sentence = "the broker holds " + entries + " producer entries"
 	switch {

@@ -130,6 +130,9 @@ func (t *treatment) verify(free []Remedy) []Remedy {
 		return nil
 	}
 	r := Remedy{ID: "R5-verify", Kind: kindVerify, Priority: Next, Title: "Check the result.", Check: t.follow()}
+	if t.given.Recorded == "" {
+		r.Effect = "To compare, scan with --record FILE before step 1, and add --verify-fix FILE here."
+	}
 	if len(free) > 0 && free[0].ID == idExpiration && t.pressing() && free[0].Frees != nil && !t.v.At.IsZero() {
 		r.Title = "Check the result after " + phrase.Moment(t.v.At.Add(duration(free[0].Frees.Seconds)), t.v.At) + "."
 	}

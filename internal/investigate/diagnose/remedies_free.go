@@ -115,7 +115,7 @@ func (t *treatment) target(x *expiry) time.Duration {
 }
 
 // free returns the remedies that give memory back. If the heap is in danger, the short report has those for the kind of
-// state that will fill it. A shorter retention of offsets affects every consumer group, so it is never among them.
+// state that will fill it. Those for consumer groups lose offsets for good, so they are never among them.
 func (t *treatment) free() (out []Remedy) {
 	if t.s.Cluster.Vendor == evidence.VendorRedpanda && t.leaking(evidence.ProducerEntries) != nil {
 		return t.freeRedpanda()
@@ -136,7 +136,7 @@ func (t *treatment) free() (out []Remedy) {
 			out = append(out, r)
 		}
 		if x.kind == evidence.ConsumerGroups {
-			out = append(out, t.deleteGroups(nextIf(first))...)
+			out = append(out, t.deleteGroups()...)
 		}
 	}
 	return out
@@ -205,7 +205,7 @@ func (t *treatment) notRemoved(x *expiry) string {
 }
 
 // deleteGroups deletes only groups that the administrator has reviewed, because a prefix may match healthy groups too.
-func (t *treatment) deleteGroups(priority Priority) []Remedy {
+func (t *treatment) deleteGroups() []Remedy {
 	i := slices.IndexFunc(t.leaks, func(l leaker) bool { return l.kind == evidence.ConsumerGroups })
 	if i < 0 {
 		return nil
@@ -215,7 +215,7 @@ func (t *treatment) deleteGroups(priority Priority) []Remedy {
 		list += " | grep -F -e " + quote(prefix)
 	}
 	return []Remedy{{
-		ID: "R1-delete-groups", Kind: kindFree, Priority: priority, Leak: t.leaks[i].name,
+		ID: "R1-delete-groups", Kind: kindFree, Leak: t.leaks[i].name,
 		Title:  "Delete the consumer groups that the leak has left. This needs no restart.",
 		Effect: "Kafka deletes only groups that have no members. New ones keep coming until the repair.",
 		Risk:   "A deleted group loses its offsets. The list itself takes heap, so do not request it from a broker that is nearly full.",

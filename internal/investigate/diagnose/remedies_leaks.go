@@ -18,6 +18,7 @@ type leaker struct {
 	kind        evidence.Kind // the kind of state that the application leaks
 	topic       *Topic        // nil if no topic is known
 	parts       []HeapPart
+	share       float64 // of the heap that all leaks take
 	stopped     bool
 }
 
@@ -39,7 +40,7 @@ func (t *treatment) findLeaks() (out []leaker) {
 		}
 		l := leaker{
 			suspectApp: t.suspectAppOf(c.Name, c.Who), name: c.Name, application: c.Application, kind: evidence.ProducerEntries,
-			topic: c, parts: c.Parts, stopped: c.Pace.Activity == Stopped,
+			topic: c, parts: c.Parts, stopped: c.Pace.Activity == Stopped, share: c.HeapShare,
 		}
 		if c.Transactional {
 			l.kind = evidence.TransactionalIDs
@@ -55,13 +56,14 @@ func (t *treatment) findLeaks() (out []leaker) {
 		if o.Unattributed {
 			out = append(out, leaker{
 				name: string(o.Kind), prefix: o.Prefix, kind: o.Kind, parts: []HeapPart{t.onHeap(o.Kind)},
-				stopped: o.RateBasis == evidence.Counted && o.PerSecond <= 0,
+				stopped: o.Stopped(), share: o.HeapShare,
 			})
 		}
 	}
 	if len(out) == 0 && t.present("H4b") {
 		out = append(out, leaker{name: string(evidence.TransactionalIDs), kind: evidence.TransactionalIDs})
 	}
+	slices.SortStableFunc(out, func(a, b leaker) int { return cmp.Compare(b.share, a.share) })
 	return out
 }
 

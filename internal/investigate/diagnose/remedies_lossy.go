@@ -57,7 +57,7 @@ func (t *treatment) whyWithheld(topic string) string {
 		return "The cluster itself needs this topic."
 	case t.s.Cluster.Vendor == evidence.VendorOttla:
 		return "A leak does not put Ottla's memory at risk. A quota slows it without losing records."
-	case t.v.Suspects[i].Minor:
+	case t.v.Suspects[i].Minor, t.v.Suspects[i].harmless:
 		return "Its producers are too few to matter to the heap."
 	case t.v.Suspects[i].Maybe:
 		return "Its new producers may come from a restart of a healthy application. Scan again later."

@@ -59,7 +59,10 @@ func (f *findings) headline(v *Verdict) (first string, then []string) {
 		return "An application may be leaking consumer groups.", []string{sentenceFrom(leftoverWords(&l)), "Scan again in 15 minutes."}
 	}
 	if v.Level == Armed {
-		return f.forecast(), []string{"No leak was seen. Short-lived clients take " + phrase.Bytes(v.Worst.taken()) + " of the heap."}
+		return f.forecast(), []string{"No leak was seen. Short-lived clients take " + phrase.Bytes(v.Worst.Taken()) + " of the heap."}
+	}
+	if f.scan.Given.SomeTopics {
+		return "No application leaks producers into the topics selected with --topic.", nil
 	}
 	return "No application leaks producers.", nil
 }
@@ -89,8 +92,8 @@ func (f *findings) forecast() string {
 	worst := &f.heap[0]
 	soonest, latest := worst.judgedUntilFull()
 	if soonest < 0 {
-		return fmt.Sprintf("The leaked state will reach %s on %s, %s of its heap.", phrase.Bytes(worst.peak()), brokerName(worst.Broker),
-			phrase.Percent(shareOf(worst.peak(), worst.JudgedMax)))
+		return fmt.Sprintf("The leaked state will reach %s on %s, %s of its heap.", phrase.Bytes(worst.Peak()), brokerName(worst.Broker),
+			phrase.Percent(shareOf(worst.Peak(), worst.JudgedMax)))
 	}
 	var ids []int32
 	for i := range f.heap {
@@ -236,17 +239,26 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	}
 	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured }); i >= 0 {
 		t := f.ranked[i]
-		out = append(out, fmt.Sprintf("The current rate of %s is unknown. Its last new producer was seen at %s.", t.name, phrase.Moment(t.pace.To, f.scan.Ended)))
+		s := "The current rate of " + t.name + " is unknown."
+		if t.bursts {
+			s = t.name + " leaks in bursts, so its rate is a mean."
+		}
+		out = append(out, s+" Its last new producer was seen at "+phrase.Moment(t.pace.To, f.scan.Ended)+".")
 	}
 	if len(f.ranked) > 0 && f.unexplained() {
 		out = append(out, "The cluster handed out more producer ids than the topics show. The forecast omits those.")
 	}
-	if f.groupsUnchecked() && f.groupsSwitchedOff() {
-		out = append(out, "The consumer groups were excluded from the scan. They can also fill a heap.")
-	} else if f.groupsUnchecked() {
-		out = append(out, "The consumer groups could not be checked. -v shows why, and --skip groups omits this check.")
+	for _, kind := range f.unchecked() {
+		if f.switchedOff(kind) {
+			out = append(out, fmt.Sprintf("The %s were excluded from the scan. They can also fill a heap.", kind))
+		} else {
+			out = append(out, fmt.Sprintf("The %s could not be checked. -v shows why, and --skip %s omits this check.", kind, sourceOfKind[kind]))
+		}
 	}
-	if w := v.Worst; w != nil && w.HeapMax == 0 && f.leaks() && w.peak() > 0 {
+	if v.Worst != nil && v.Level != Storm && f.mayHideEntries() {
+		out = append(out, "The entries of some partitions were not counted, so an earlier leak may still take heap. --metrics counts them.")
+	}
+	if w := v.Worst; w != nil && w.HeapMax == 0 && f.leaks() && w.Peak() > 0 {
 		out = append(out, fmt.Sprintf("This assumes heaps of %s. Specify the brokers' -Xmx with --heap.", phrase.Bytes(w.JudgedMax)))
 	}
 	if w := v.Worst; w != nil && len(f.ranked) > 0 && w.BombBytes > 0.1*w.JudgedMax && w.BombBytes > w.Bytes {

@@ -74,7 +74,7 @@ func (f *findings) topicOf(t *topicFacts) Topic {
 		Live: int64(min(live.count, 1e18)), LiveBound: int64(live.bound), LiveSource: live.source, PIDLeast: t.least, PIDMost: t.most, Lives: t.lives,
 	}
 	out.Maybe, out.Minor, out.Transactional, out.Pace, out.HeapShare = t.leak != realLeak, t.minor, t.transactional, t.pace, t.weight
-	out.Confidence = f.confidenceOf(t, &live)
+	out.Confidence, out.harmless = f.confidenceOf(t, &live), t.harmless
 	if len(f.heap) > 0 && len(f.heap[0].Parts) > 0 && t.loads[f.heap[0].Broker] != nil {
 		out.Parts = f.parts(t.loads[f.heap[0].Broker], f.heap[0].Parts[0].Basis)
 	}
@@ -94,7 +94,7 @@ func (f *findings) confidenceOf(t *topicFacts, live *liveEntries) Confidence {
 	}
 	counted := live.source == evidence.SourceSets && live.count > 0
 	agrees := f.counter.Known && f.counter.PerSecond-f.counter.Error >= explainedEnough*t.births
-	return confidence(f.fillsHeap(t, live) || t.pace.Activity == Running && t.between >= birthsConfirm && (counted || agrees))
+	return confidence(f.fillsHeap(t, live) || t.pace.Activity == Running && t.between >= birthsConfirm && (counted || agrees) && !t.harmless)
 }
 
 // applicationName returns a short name for the first of a leak's suspects, or "" if that is only a guess.
@@ -122,6 +122,9 @@ func (f *findings) applicationName(who []Suspect) string {
 // who gathers what points to the application: headers that name it, logs, access rules, transactional ids, what its records look like. The
 // surest first.
 func (f *findings) who(t *topicFacts) []Suspect {
+	if f.readers == nil {
+		f.readers = newConsumerIndex(f.scan.Groups)
+	}
 	r := f.readers
 	rules, applications := f.byACL(t), Applications(f.scan.Attributions, t.name)
 	out := slices.Concat(f.bySender(t, r, rules), applications, r.ofStreams(t.name), rules, f.byTransaction(t, r), f.byFingerprint(t))

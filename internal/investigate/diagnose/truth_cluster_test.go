@@ -54,10 +54,21 @@ type series struct {
 	transactional bool    // each client has its own transactional id, and commits each batch
 	halt          float64 // nothing is written from this time on
 	leak          bool
+	// If period is set, the clients of each period all start within its first burstShare.
+	period float64
 }
 
-func (s *series) start(k int64) float64 { return s.from + (float64(k)+noise(s.seed, k))*s.gap }
-func (s *series) life() float64         { return float64(s.batches-1) * s.every }
+const burstShare = 0.05
+
+func (s *series) start(k int64) float64 {
+	after := (float64(k) + noise(s.seed, k)) * s.gap
+	if s.period > 0 {
+		after -= math.Mod(after, s.period) * (1 - burstShare)
+	}
+	return s.from + after
+}
+
+func (s *series) life() float64 { return float64(s.batches-1) * s.every }
 
 // started returns the number of clients that started before t.
 func (s *series) started(t float64) int64 {
@@ -65,7 +76,12 @@ func (s *series) started(t float64) int64 {
 	if t <= s.from {
 		return 0
 	}
-	k := int64((t - s.from) / s.gap)
+	after := t - s.from
+	if s.period > 0 {
+		within := math.Mod(after, s.period)
+		after += min(within/burstShare, s.period) - within
+	}
+	k := int64(after / s.gap)
 	if s.start(k) < t {
 		k++
 	}
@@ -121,7 +137,8 @@ type topic struct {
 	replicas   [][]int32 // by partition
 	series     []*series
 	batchBytes int64
-	restarting bool // many of its long-lived producers were replaced within the last hour
+	retention  float64 // seconds after which records are deleted; 0 keeps them
+	restarting bool    // many of its long-lived producers were replaced within the last hour
 }
 
 // leak returns the latest series that leaks, or nil if the topic is healthy.
@@ -147,6 +164,14 @@ func (t *topic) end(partition int64, at float64) (offset int64) {
 		offset += n * s.offsetsEach()
 	}
 	return offset
+}
+
+// first returns the partition's start offset during a scan that started at a time.
+func (t *topic) first(partition int64, at float64) int64 {
+	if t.retention == 0 {
+		return 0
+	}
+	return t.end(partition, at-t.retention)
 }
 
 // timeOf returns a time just before the offset was written, or now if it was not written yet.

@@ -59,6 +59,9 @@ func generate(seed uint64) *cluster {
 			g.groups = []*series{g.clients(-between(r, 20*minute, 3*day), 1/between(r, 1, 20))}
 			g.groups[0].leak = true
 		}
+		healthy := g.clients(-5*day, 1) // long-lived consumer groups
+		healthy.until, healthy.batches = healthy.from+between(r, 10, 2000), forever
+		g.groups = append(g.groups, healthy)
 		if g.fullest(hour) < 0.85*g.heap {
 			return g.cluster
 		}
@@ -97,9 +100,9 @@ func (g generator) addHealthy() {
 		g.addInstances(t, n, at, gap)
 		t.restarting = true
 	}
-	if g.IntN(3) > 0 { // short jobs; they write at least 8 batches, or they would be indistinguishable from a slow leak
+	if g.IntN(3) > 0 { // short jobs; with a single batch, they would be a slow leak
 		t, jobs := g.addTopic("exports"), g.clients(-between(g.Rand, 2*minute, 5*day), between(g.Rand, 10, 300))
-		jobs.batches, jobs.every, jobs.width = pick[int64](g.Rand, 8, 30, 100), between(g.Rand, 0.01, 0.3), int64(len(t.replicas))
+		jobs.batches, jobs.every, jobs.width = pick[int64](g.Rand, 2, 3, 30, 100), between(g.Rand, 0.01, 0.3), int64(len(t.replicas))
 		t.series = append(t.series, jobs)
 	}
 }
@@ -143,6 +146,39 @@ func addPartitions(r *rand.Rand, c *cluster, at float64) *cluster {
 		}
 	}
 	return c
+}
+
+// inBursts makes the producer leaks run in bursts, at the same mean rate. The first scan falls between two bursts.
+// It skips topics that have other writers and are too large to count, where the rules can miss earlier bursts.
+func inBursts(r *rand.Rand, c *cluster) *cluster {
+	c = c.clone()
+	for _, t := range c.topics {
+		if s := t.leak(); s != nil && !s.transactional && (len(t.series) == 1 || t.end(0, hour) < setMax) {
+			s.period = between(r, 2*minute, 5*minute)
+			s.from = (math.Ceil(s.from/s.period) - 0.5) * s.period
+		}
+	}
+	return c
+}
+
+// trimmed gives the leaking topics a retention that is shorter than the life of their entries.
+func trimmed(r *rand.Rand, c *cluster) *cluster {
+	c = c.clone()
+	for _, t := range c.topics {
+		if t.leak() != nil {
+			t.retention = between(r, 2*minute, 15*minute)
+		}
+	}
+	return c
+}
+
+// deploying adds a healthy application whose 25 consumer groups appear during the first scan.
+func deploying(r *rand.Rand, c *cluster) *cluster {
+	g := generator{r, c.clone()}
+	s := g.clients(2, 0.4)
+	s.until = 12
+	g.groups = append(g.groups, s)
+	return g.cluster
 }
 
 // stall stops all writes that wait for a frozen broker. The applications are not repaired, and continue when it is

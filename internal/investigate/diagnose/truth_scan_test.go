@@ -80,6 +80,9 @@ func (c *cluster) scan(at float64, l loss) *evidence.Scan {
 	for i := range s.scan.Sources {
 		if line := &s.scan.Sources[i]; line.State == evidence.Seen && s.partly[line.Name] != "" {
 			line.State, line.Why = evidence.Partly, s.partly[line.Name]
+			if line.Why == "failed" {
+				line.Errors = []string{"timeout"}
+			}
 		}
 	}
 	s.scan.Ended = instant(s.now)
@@ -169,9 +172,10 @@ func (s *scanner) each(source string, except float64, read func(t *topic, p *evi
 func (s *scanner) offsets() {
 	since := s.now - diagnose.LifeOf(&s.scan.Cluster, s.scan.Brokers, s.scan.Given).Stay().Seconds()
 	s.each(evidence.SourceOffsets, 0, func(t *topic, p *evidence.Partition, index int64) {
-		p.Start, p.End, p.Since = 0, t.end(index, s.now), t.end(index, since)
-		if seen := &s.scan.Topics[slices.Index(s.topics, t)]; seen.FirstTime == 0 && p.End > 0 {
-			seen.FirstTime = millis(t.timeOf(index, 0, s.now))
+		p.Start, p.End = t.first(index, s.now), t.end(index, s.now)
+		p.Since = max(p.Start, t.end(index, since))
+		if seen := &s.scan.Topics[slices.Index(s.topics, t)]; seen.FirstTime == 0 && p.End > p.Start {
+			seen.FirstTime = millis(t.timeOf(index, p.Start, s.now))
 		}
 	})
 	for i := range s.scan.Partitions {
@@ -267,7 +271,7 @@ func (s *scanner) firstTails() {
 	s.firstRound = s.now
 	s.each(evidence.SourceTails, s.tails, func(t *topic, p *evidence.Partition, index int64) {
 		if p.Bound() != 0 && t.end(index, s.now) > 0 {
-			s.tail(t, p, 0, 0)
+			s.tail(t, p, 0, max(p.Start, 0))
 		}
 	})
 }
@@ -298,8 +302,8 @@ func (s *scanner) clock() {
 	}
 	chosen, oldest := map[*topic]int64{}, s.now
 	s.each(evidence.SourceClock, 0, func(t *topic, p *evidence.Partition, index int64) {
-		if _, has := chosen[t]; !has && p.End > 0 {
-			chosen[t], oldest = index, min(oldest, t.timeOf(index, 0, s.now))
+		if _, has := chosen[t]; !has && p.End > p.Start {
+			chosen[t], oldest = index, min(oldest, t.timeOf(index, p.Start, s.now))
 			if slices.Contains(suspects, t.name) {
 				s.datePast(t, p)
 			}
@@ -322,7 +326,7 @@ func (s *scanner) readClock(chosen map[*topic]int64, at, spacing float64) {
 	var best *evidence.ClockPoint
 	for _, t := range s.topics {
 		index, has := chosen[t]
-		if !has {
+		if !has || t.retention > 0 && at < s.now-t.retention {
 			continue
 		}
 		from := t.end(index, at)
@@ -355,7 +359,7 @@ func (s *scanner) datePast(t *topic, p *evidence.Partition) {
 	}
 	tail := &s.scan.Tails[i]
 	var all []evidence.Past
-	for from, more := tail.From, true; more && len(all) < 40; from, more = diagnose.NextPast(all, 0) {
+	for from, more := tail.From, true; more && len(all) < 40; from, more = diagnose.NextPast(all, p.Start) {
 		first, batches := t.read(int64(p.Index), from, from+pastBytes/t.batchBytes, s.now)
 		if len(batches) == 0 {
 			break
@@ -374,10 +378,14 @@ func (s *scanner) datePast(t *topic, p *evidence.Partition) {
 
 func (s *scanner) producerSets() {
 	s.each(evidence.SourceSets, s.sets, func(t *topic, p *evidence.Partition, index int64) {
-		if p.Bound() < 0 || p.Bound() > setMax {
+		most := p.Bound()
+		if p.Trimmed() {
+			most = p.End
+		}
+		if most < 0 || most > setMax {
 			s.partly[evidence.SourceSets] = "partitions may have too many producers and were skipped"
 		}
-		if p.Bound() <= 0 || p.Bound() > setMax {
+		if most <= 0 || most > setMax {
 			return
 		}
 		p.End = t.end(index, s.now)
@@ -443,8 +451,11 @@ func (s *scanner) tallies(started float64) {
 		}
 		if !s.oneRound {
 			tally.Seconds, tally.RateBasis = s.now-started, tally.Basis
-			for _, series := range kind.series {
-				tally.PerSecond += float64(series.started(s.now)-series.started(started)) / tally.Seconds
+			for i, series := range kind.series {
+				fresh := float64(series.started(s.now) - series.started(started))
+				if tally.PerSecond += fresh / tally.Seconds; fresh == 0 {
+					tally.Settled += kept(kind.series[i:i+1], s.now)
+				}
 			}
 		}
 		if len(s.missing) > 0 && !s.down {

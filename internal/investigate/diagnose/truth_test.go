@@ -105,7 +105,7 @@ func TestVerdictAgainstTruth(t *testing.T) {
 				t.Run(v.name, func(t *testing.T) {
 					for _, l := range append([]loss{{}}, all[:longtest.Or(3, 8)]...) {
 						tr, scan := newTrial(t, v.cluster, 0, l)
-						tr.judge(diagnose.Diagnose(scan))
+						tr.judge(scan)
 					}
 				})
 			}
@@ -113,13 +113,63 @@ func TestVerdictAgainstTruth(t *testing.T) {
 	}
 }
 
-func (tr *trial) judge(v *diagnose.Verdict) {
+// Even a complete scan cannot give exact figures for these clusters. The verdict must still not be wrong.
+func TestHardClustersAgainstTruth(t *testing.T) {
+	for seed := range longtest.Or[uint64](8, 80) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			r, c := rand.New(rand.NewPCG(seed, 4)), generate(seed)
+			stopped := stop(r, c, -between(r, minute, 20*minute), func(string) bool { return true })
+			for name, c := range map[string]*cluster{
+				"bursts": inBursts(r, c), "trimmed": trimmed(r, c), "stopped and trimmed": trimmed(r, stopped), "deployment": deploying(r, c),
+			} {
+				tr, scan := newTrial(t, c, 0, loss{name: name})
+				tr.judge(scan)
+			}
+		})
+	}
+}
+
+// countsEntries checks that entries which take much of a heap are either reported, or said to be uncounted.
+func (tr *trial) countsEntries(v *diagnose.Verdict) {
+	truth, part := 0.0, v.Worst.Parts[0]
+	for _, t := range tr.topics {
+		_, bytes := tr.entries(t, v.Worst.Broker, tr.now)
+		truth += bytes
+	}
+	if truth > matters*tr.heap && part.Bytes < truth/3 && part.Basis == evidence.Counted ||
+		truth > 0.25*v.Worst.JudgedMax && v.Level == diagnose.Healthy && !strings.Contains(tr.said, "not counted") {
+		tr.wrong("the entries take %.0f bytes, but the verdict has %+v", truth, part)
+	}
+}
+
+// losesOnlyLeakedRecords requests the remedies that lose records for each topic.
+func (tr *trial) losesOnlyLeakedRecords(scan *evidence.Scan, v diagnose.Verdict) {
+	for _, t := range tr.topics {
+		v.Remedies = nil
+		diagnose.AddRemediesFor(scan, &v, t.name)
+		for _, r := range v.Remedies {
+			other := slices.ContainsFunc(tr.topics, func(o *topic) bool { return o != t && strings.Contains(r.Command, o.name) })
+			if losesRecords.MatchString(r.Command) && (t.leak() == nil || other || !r.LosesRecords) {
+				tr.wrong("remedy %s for %s loses the wrong records: %s", r.ID, t.name, r.Command)
+			}
+		}
+	}
+}
+
+func (tr *trial) judge(scan *evidence.Scan) {
+	v := diagnose.Diagnose(scan)
 	tr.said = fmt.Sprintf("%s: %s %s", v.Level, v.Sentence, strings.Join(v.Details, " "))
 	if tr.left < forever && (v.Level == diagnose.Healthy || v.Exit == 0 || saysSafe.MatchString(tr.said)) {
 		tr.wrong("a broker that dies in %.1f hours is called safe", tr.left/hour)
 	}
 	tr.blamesNoHealthyTopic(v)
 	tr.knowsWhatRuns(v)
+	tr.countsEntries(v)
+	tr.losesOnlyLeakedRecords(scan, *v)
+	if groups := v.Leftovers[1]; groups.Leaks && tr.leaks()[""] == nil {
+		tr.wrong("the consumer groups are healthy, but are called a leak: %+v", groups)
+	}
 	for _, b := range tr.missing {
 		if !slices.Contains(v.Missing, diagnose.MissingBroker{ID: b, Down: tr.down}) {
 			tr.wrong("the missing brokers are %v", v.Missing)

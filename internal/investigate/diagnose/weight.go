@@ -63,16 +63,16 @@ func (f *findings) freedBy(t *topicFacts) *Relief {
 	return &Relief{Broker: h.Broker, Bytes: bytes, Share: shareOf(bytes, h.HeapMax), Seconds: t.stay}
 }
 
-// demoteAmbiguous lowers a suspect to Possible if several topics leak and it was not seen writing to this one.
+// demoteAmbiguous lowers a suspect to Possible if another topic leaks and it was not seen writing to this one.
 // Otherwise the busiest application would be blamed for all of them.
 func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
-	if len(f.listed()) < 2 {
+	if !slices.ContainsFunc(f.ranked, func(t *topicFacts) bool { return t.name != topic }) {
 		return who
 	}
 	for i := range who {
 		w := &who[i]
 		seen := w.Source == evidence.SourceLogs || w.Source == evidence.SourceHeapDump || w.Source == evidence.SourceMetrics
-		if !seen || slices.ContainsFunc(f.scan.Attributions, func(a evidence.Attribution) bool { return a.Topic == topic && w.is(&a) }) {
+		if !seen || slices.ContainsFunc(f.scan.Attributions, func(a evidence.Attribution) bool { return wroteTo(&a, topic) && w.is(&a) }) {
 			continue
 		}
 		w.Confidence = Possible

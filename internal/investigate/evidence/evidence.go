@@ -195,7 +195,11 @@ type Partition struct {
 	Since int64 `json:"since"`
 }
 
-// Bound is the most live producers that the partition can have, by its offsets; -1 if they are not known.
+// Trimmed reports whether records may have been deleted that are young enough to have an entry.
+func (p *Partition) Trimmed() bool { return p.Start > 0 && p.Since <= p.Start }
+
+// Bound returns the number of records that are young enough to have an entry, or -1 if the offsets are unknown. It
+// limits the live producers unless the partition is Trimmed.
 func (p *Partition) Bound() int64 {
 	switch {
 	case p.End < 0:

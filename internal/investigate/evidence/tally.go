@@ -39,6 +39,8 @@ type Tally struct {
 	PerSecond float64 `json:"per_second"`
 	Seconds   float64 `json:"seconds"`
 	RateBasis Basis   `json:"rate_basis,omitempty"`
+	// Settled is the part of Count whose prefixes got no new name while others did. It is no evidence of a leak.
+	Settled float64 `json:"settled,omitempty"`
 	// OffsetsEach is the mean number of committed offsets of a new group, or 0 if that is unknown.
 	OffsetsEach float64 `json:"offsets_each,omitempty"`
 	// Uncommitted is the share of the new groups that commit no offset. Coordinators remove such a group within minutes

@@ -50,7 +50,7 @@ func (r *Row) line() line {
 		}
 	}
 	if r.HeapShare >= 0 {
-		l.Heap = about(r.HeapAssumed) + phrase.Percent(r.HeapShare)
+		l.Heap = about(r.HeapAssumed) + phrase.Percent(r.share())
 	}
 	return l
 }

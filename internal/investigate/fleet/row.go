@@ -58,6 +58,8 @@ type Row struct {
 	HeapShare   float64 `json:"heap_share"`
 	UntilFull   float64 `json:"seconds_until_full"`
 	HeapAssumed bool    `json:"heap_assumed,omitempty"`
+	// PeakShare is the most that entries, transactional ids and groups together take of that heap, now or later.
+	PeakShare float64 `json:"peak_heap_share,omitempty"`
 
 	Change   string  `json:"change,omitempty"` // since the last run: new, worse, better, same, lost, back, now known, now unknown
 	Was      string  `json:"was,omitempty"`    // what it was then, in words
@@ -71,6 +73,9 @@ type Row struct {
 func newRow(name string, labels map[string]string) Row {
 	return Row{Name: name, Labels: labels, Ever: -1, HeapShare: -1, UntilFull: Unknown}
 }
+
+// share returns the share of the heap to display. Rows saved by older versions have no PeakShare.
+func (r *Row) share() float64 { return cmp.Or(r.PeakShare, r.HeapShare) }
 
 // answered: something was learned, so it is worth remembering as done.
 func (r *Row) answered() bool { return r.Level != Unreachable && r.Level != "" }
@@ -108,14 +113,17 @@ func (r *Row) ofVerdict(v *diagnose.Verdict) {
 	}
 	h := v.Worst
 	r.HeapShare, r.UntilFull = h.Share, h.UntilFull
-	if h.HeapMax > 0 || v.Life.Bounded != "" && len(h.Sizes) == 0 {
-		return
-	}
-	r.HeapShare, r.UntilFull = -1, Unknown
-	for _, row := range h.Sizes {
-		if row.HeapMax == heapAssumed {
-			r.HeapShare, r.UntilFull, r.HeapAssumed = row.Share, row.UntilFull, true
+	if h.HeapMax <= 0 && (v.Life.Bounded == "" || len(h.Sizes) > 0) {
+		r.HeapShare, r.UntilFull = -1, Unknown
+		for _, row := range h.Sizes {
+			if row.HeapMax == heapAssumed {
+				r.HeapShare, r.UntilFull, r.HeapAssumed = row.Share, row.UntilFull, true
+			}
 		}
+	}
+	r.PeakShare = h.Peak() / cmp.Or(h.HeapMax, heapAssumed)
+	if v.Partial && r.UntilFull == Never {
+		r.UntilFull = Unknown
 	}
 }
 
@@ -189,7 +197,7 @@ func sortRows(rows []Row) {
 		if a.urgency() == 0 && a.UntilFull != b.UntilFull {
 			return cmp.Compare(a.UntilFull, b.UntilFull)
 		}
-		return cmp.Or(cmp.Compare(severity(b.Level), severity(a.Level)), cmp.Compare(b.HeapShare, a.HeapShare),
+		return cmp.Or(cmp.Compare(severity(b.Level), severity(a.Level)), cmp.Compare(b.share(), a.share()),
 			cmp.Compare(b.BirthsPerSecond, a.BirthsPerSecond), strings.Compare(a.Name, b.Name))
 	})
 }

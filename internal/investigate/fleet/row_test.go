@@ -186,3 +186,14 @@ func TestCompare(t *testing.T) {
 		t.Errorf("got %q, want new", is.Change)
 	}
 }
+
+func TestRowOfAPartialForecast(t *testing.T) {
+	heap := &diagnose.Heap{HeapMax: 1000, UntilFull: -1, Parts: []diagnose.HeapPart{{}, {Plateau: 400}}}
+	for partial, want := range map[bool]float64{false: Never, true: Unknown} {
+		r := newRow("c", nil)
+		r.ofVerdict(&diagnose.Verdict{Level: diagnose.Storm, Worst: heap, Partial: partial})
+		if r.UntilFull != want || r.HeapShare != 0 || r.share() != 0.4 {
+			t.Errorf("partial %t: %+v", partial, r)
+		}
+	}
+}

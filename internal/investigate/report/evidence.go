@@ -244,7 +244,7 @@ func blindTable(v *diagnose.Verdict) Table {
 func ledgerTable(v *diagnose.Verdict) Table {
 	t := Table{Title: "Ledger", Head: []string{"Figure", "Value", "From"}}
 	for _, n := range v.Ledger {
-		t.Rows = append(t.Rows, []string{n.Name, numberText(n), strings.TrimSuffix(n.Source+": "+n.How, ": ")})
+		t.Rows = append(t.Rows, []string{figureLabels.Replace(n.Name), numberText(n), strings.TrimSuffix(n.Source+": "+n.How, ": ")})
 	}
 	return t
 }
@@ -272,3 +272,27 @@ func numberText(n diagnose.Number) string {
 	}
 	return print(n.Value)
 }
+
+// figureLabels turns the names of figures, which are fixed keys in JSON, into plain words.
+var figureLabels = strings.NewReplacer(
+	"state life", "entry lifetime",
+	"births of producer ids", "new producer ids",
+	"producers ever made, about", "producers ever created (estimate)",
+	"births by the counter", "new producer ids by the counter",
+	"births before the onset", "new producer ids before the leak",
+	"births since the onset", "new producer ids during the leak",
+	"error of the onset", "uncertainty of the leak's start",
+	"entries that were looked into", "entries inspected",
+	": newborn share", ": share of new producers",
+	": births", ": new producers",
+	"bytes an entry", "bytes per entry",
+	": plateau", ": bytes when it levels off",
+	"newborn share of ", "share of new producers in ",
+	"life of a producer, median, at least", "median producer lifetime (lower bound)",
+	"newborns that wrote again in the next round", "new producers that wrote again in the second reading",
+	"plateau on the fullest broker", "peak on the fullest broker",
+	"newborn without a stable id", "new producers without a stable id",
+	"live entries with such a date", "entries dated over an hour ahead",
+	"entries of producers", "producer entries",
+	"remembered batches of an entry", "batches per entry",
+)

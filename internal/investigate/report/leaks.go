@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"ottla/internal/investigate/diagnose"
@@ -10,10 +11,13 @@ import (
 	"ottla/internal/phrase"
 )
 
+const noTopic = "(none)"
+
 // leakTable returns one row for each leak, the largest first. finds maps a leak's name to the number of the step that
 // identifies its application.
 func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
+	var shares []float64
 	add := func(name, topic, application, since, rate string, share float64) {
 		if application == "" && finds[name] > 0 {
 			application = fmt.Sprintf("%s (see step %d)", unknown, finds[name])
@@ -22,7 +26,11 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 		if share > 0 {
 			row[4] = phrase.Percent(share)
 		}
-		t.Rows = append(t.Rows, row)
+		at := len(shares)
+		for topic == noTopic && at > 0 && shares[at-1] < share { // The topics are already ranked.
+			at--
+		}
+		t.Rows, shares = slices.Insert(t.Rows, at, row), slices.Insert(shares, at, share)
 	}
 	for i := range v.Suspects {
 		if s := &v.Suspects[i]; !s.Minor {
@@ -39,10 +47,10 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 		}
 		if l.RateBasis != evidence.Unchecked && l.PerSecond > 0 {
 			rate = phrase.RateInWords(l.PerSecond, map[evidence.Kind]string{evidence.TransactionalIDs: "ids", evidence.ConsumerGroups: "groups"}[l.Kind])
-		} else if l.RateBasis == evidence.Counted {
+		} else if l.Stopped() {
 			rate = "no new " + string(l.Kind)
 		}
-		add(string(l.Kind), "(none)", application, unknown, rate, l.HeapShare)
+		add(string(l.Kind), noTopic, application, unknown, rate, l.HeapShare)
 	}
 	if len(t.Rows) == 1 || v.Cluster.Vendor == evidence.VendorOttla { // a share would mean nothing
 		t.Head = t.Head[:4]

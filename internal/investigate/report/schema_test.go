@@ -47,6 +47,21 @@ func TestSchema(t *testing.T) {
 	}
 }
 
+func TestSchemaRequiresOnlyFieldsThatAreAlwaysWritten(t *testing.T) {
+	for _, v := range []any{diagnose.Leftover{}, diagnose.Topic{}, diagnose.Pace{}} {
+		var written map[string]any
+		if body, err := json.Marshal(v); err != nil || json.Unmarshal(body, &written) != nil {
+			t.Fatal(string(body), err)
+		}
+		s := schemas{defs: map[string]any{}}
+		for _, name := range s.object(reflect.TypeOf(v))["required"].([]string) {
+			if _, has := written[name]; !has {
+				t.Errorf("%T requires %q, which its JSON lacks", v, name)
+			}
+		}
+	}
+}
+
 type schemas struct {
 	comments map[string]string // "Verdict.Sentence" to its comment
 	defs     map[string]any
@@ -85,13 +100,16 @@ func (s *schemas) of(t reflect.Type) map[string]any {
 func (s *schemas) object(t reflect.Type) map[string]any {
 	properties, required := map[string]any{}, []string{}
 	for f := range t.Fields() {
+		if !f.IsExported() {
+			continue
+		}
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		p := s.of(f.Type)
 		if c := s.comments[t.Name()+"."+f.Name]; c != "" {
 			p["description"] = c
 		}
 		properties[name] = p
-		if options != "omitempty" && f.Type.Kind() != reflect.Slice && f.Type.Kind() != reflect.Map {
+		if options != "omitempty" && options != "omitzero" && f.Type.Kind() != reflect.Slice && f.Type.Kind() != reflect.Map {
 			required = append(required, name)
 		}
 	}

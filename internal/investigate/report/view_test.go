@@ -39,9 +39,9 @@ func TestTableOfLeaks(t *testing.T) {
 	}
 	want := [][]string{
 		{"a", "unknown (see step 2)", "13:13 UTC", "70 a second", "50 %"},
+		{"(none)", "consumer groups report-", "unknown", "9 groups a second", "30 %"},
 		{"b", "biller", "unknown", "stopped 13:33 UTC", "20 %"},
 		{"c", "unknown", "before 25 Dec 13:40 UTC", "5 a second (earlier)", "unknown"},
-		{"(none)", "consumer groups report-", "unknown", "9 groups a second", "30 %"},
 	}
 	if got := NewView(v).Leaks.Rows; !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("got %q, want %q", got, want)

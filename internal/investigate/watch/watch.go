@@ -268,7 +268,7 @@ func (w *Watch) show(scan *evidence.Scan, v *diagnose.Verdict, rate float64, too
 	for i := range v.Heap {
 		b := stateOf(&v.Heap[i])
 		missing := slices.ContainsFunc(v.Missing, func(m diagnose.MissingBroker) bool { return m.ID == b.broker })
-		b.unsure = v.Level == diagnose.Inconclusive || missing
+		b.unsure = v.Level == diagnose.Inconclusive || v.Partial || missing
 		brokers = append(brokers, b)
 	}
 	was, first := 0, false
@@ -324,9 +324,9 @@ func (w *Watch) perProduce(metrics []evidence.BrokerMetrics) float64 {
 // nextTopics keeps series as they are as long as it can: a topic that has some keeps them while it is a suspect and for idleScansMax
 // scans after that. Where there is no room, a new suspect takes the place of an idle topic, or of one that explains less than half of it.
 func nextTopics(old []topicState, v *diagnose.Verdict, most int) []topicState {
-	suspects := map[string]*diagnose.Topic{}
-	for i := range v.Suspects {
-		suspects[v.Suspects[i].Name] = &v.Suspects[i]
+	leaks, suspects := v.Leaks(), map[string]*diagnose.Topic{}
+	for i := range leaks {
+		suspects[leaks[i].Name] = &leaks[i]
 	}
 	explains := func(t *diagnose.Topic) float64 {
 		if v.Explained < 0 {
@@ -349,8 +349,8 @@ func nextTopics(old []topicState, v *diagnose.Verdict, most int) []topicState {
 			has[t.name] = true
 		}
 	}
-	for i := range v.Suspects {
-		s := &v.Suspects[i]
+	for i := range leaks {
+		s := &leaks[i]
 		t := topicState{name: s.Name, newborn: s.NewbornShare, explained: explains(s)}
 		switch {
 		case has[s.Name] || most == 0:

@@ -487,3 +487,13 @@ func TestTalliesAndUnknownsAreShown(t *testing.T) {
 	want(t, w, `ottla_investigate_leftovers_per_second{basis="counted",cluster="c",kind="transactional ids"}`, "13")
 	want(t, w, `ottla_investigate_leftovers_per_second{basis="",cluster="c",kind="consumer groups"}`, "")
 }
+
+func TestNoSeriesForJobsOrAPartialForecast(t *testing.T) {
+	w := &Watch{o: Options{Topics: TopicsMax, Log: &strings.Builder{}}, metrics: newMetrics("c"), births: newBirths()}
+	w.show(&evidence.Scan{}, &diagnose.Verdict{
+		Level: diagnose.Armed, Partial: true, Heap: []diagnose.Heap{{UntilFull: -1}}, Suspects: []diagnose.Topic{{Name: "jobs", Minor: true}},
+	}, -1, time.Second)
+	if s := w.metrics.mu.state; len(s.topics) > 0 || !s.brokers[0].unsure {
+		t.Errorf("%+v", s)
+	}
+}

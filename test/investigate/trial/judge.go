@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -123,12 +124,8 @@ func judgeEntries(p *phase, r *report) row {
 	out := row{subject: "producer entries", truth: fmt.Sprintf("%s; histogram %.0f", truth, p.HeapEntries), verdict: "no figure"}
 	out.compare("histogram's count", p.HeapEntries, "", p.HeapExpected, countSlack)
 	if r.Worst != nil {
-		basis := ""
-		if r.Worst.Bound {
-			basis = "at most"
-		}
-		out.verdict = strings.TrimSpace(basis + " " + number(r.Worst.Entries))
-		out.compare("count", r.Worst.Entries, basis, truth, countSlack)
+		out.verdict = number(r.Worst.Entries)
+		out.compare("count", r.Worst.Entries, "", truth, countSlack)
 	}
 	return out
 }
@@ -238,6 +235,8 @@ func judgeRequest(r *report) row {
 	return out
 }
 
+var saysSafe = regexp.MustCompile(`(?i)\b(is|are) safe|not at risk|no longer threaten`)
+
 func judgeFix(p *phase, fix *report) row {
 	out := row{subject: "--verify-fix", truth: "leaks remain", verdict: fmt.Sprintf("exit %d, births_stopped %t", fix.Exit, fix.BirthsStopped)}
 	if p.allStopped() {
@@ -245,6 +244,7 @@ func judgeFix(p *phase, fix *report) row {
 		out.faultIf(fix.Exit > 1 || !fix.BirthsStopped, "the repair works")
 	}
 	out.faultIf(p.doomed() && fix.Exit == 0, "the brokers are doomed")
+	out.faultIf(p.doomed() && saysSafe.MatchString(fmt.Sprint(fix.Sentence, fix.Details)), "doomed brokers are called safe")
 	out.faultIf(p.Mail.running() && fix.BirthsStopped, "%s still gets new producers", mailTopic)
 	return out
 }

@@ -25,6 +25,11 @@ func TestJudge(t *testing.T) {
 		Invoices: leak{Count: span{600, 600}, Life: day},
 		Groups:   leak{Count: span{400, 430}, Rate: span{4, 4}, Life: 7 * day},
 	}
+	for detail, faults := range map[string]int{"The brokers are safe.": 1, "Broker 1 will run out of memory.": 0} {
+		if got := judgeFix(truth, &report{Exit: 1, Details: []string{detail}}); len(got.faults) != faults {
+			t.Errorf("%s: the faults are %q", detail, got.faults)
+		}
+	}
 	for _, c := range []struct{ right, wrong, fault string }{
 		{"", "", ""},
 		{`"storm"`, `"inconclusive"`, ""},

@@ -9,6 +9,8 @@ import (
 // not use Ottla's own types, so that a renamed field fails the trial as it would fail a user's script.
 type report struct {
 	Level     string
+	Sentence  string
+	Details   []string
 	Exit      int
 	Horsemen  []struct{ ID, Status string }
 	Suspects  []topic // An autopsy lists partitions here, and topics in Leaks.
@@ -21,7 +23,6 @@ type report struct {
 	} `json:"missing_brokers"`
 	Worst *struct {
 		Entries       float64
-		Bound         bool    `json:"entries_is_bound"`
 		UntilFull     float64 `json:"seconds_until_full"`
 		UntilFullMost float64 `json:"seconds_until_full_most"`
 	}
