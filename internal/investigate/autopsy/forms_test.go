@@ -276,7 +276,7 @@ func TestArchivesThatCannotBeRead(t *testing.T) {
 	}{
 		"a.log.xz": {[]byte("\xfd7zXZ\x00\x00\x04"), "xz -d "}, "a.log.zst": {[]byte("\x28\xb5\x2f\xfd\x04\x00"), "zstd -d "}, "a.7z": {[]byte("7z\xbc\xaf\x27\x1c\x00\x04"), "7z x "},
 		"hist.xlsx": {zipArchive(t, map[string][]byte{"[Content_Types].xml": []byte("<xml/>")}), "as CSV"},
-		"cut.zip":   {whole[:len(whole)/2], "damaged"}, "encrypted.zip": {encrypted, "encrypted"}, "empty.zip": {zipArchive(t, nil), "contains no files"}, "empty.tar.gz": {zip(t, tarred(t, map[string][]byte{"x.xz": []byte("\xfd7zXZ\x00")})), "xz -d "},
+		"cut.zip":   {whole[:len(whole)/2], "corrupt"}, "encrypted.zip": {encrypted, "encrypted"}, "empty.zip": {zipArchive(t, nil), "contains no files"}, "empty.tar.gz": {zip(t, tarred(t, map[string][]byte{"x.xz": []byte("\xfd7zXZ\x00")})), "xz -d "},
 	} {
 		e := readAll(t, writeFile(t, c.b, dir, name))
 		if len(e.Problems) != 1 || !e.Problems[0].Unread || !strings.Contains(e.Problems[0].Text, c.want) || len(e.NothingRead()) != 1 {
