@@ -26,8 +26,12 @@ type attributeSET []attribute // encoding/asn1 treats a type as a SET if its nam
 // form. It is RFC 2253, with Java's choice of which characters to escape and which values to write in hex.
 func distinguishedName(raw []byte) (string, error) {
 	var sets []attributeSET
-	if rest, err := asn1.Unmarshal(raw, &sets); err != nil || len(rest) > 0 {
+	rest, err := asn1.Unmarshal(raw, &sets)
+	if err != nil {
 		return "", fmt.Errorf("failed to parse the certificate's subject: %w", err)
+	}
+	if len(rest) > 0 {
+		return "", fmt.Errorf("failed to parse the certificate's subject: %d trailing bytes", len(rest))
 	}
 	parts := make([]string, 0, len(sets))
 	for _, set := range slices.Backward(sets) {
