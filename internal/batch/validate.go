@@ -176,8 +176,7 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 		if d.key && rec.key == nil {
 			rejected = rejected.add(ErrInvalidRecord, i, "a compacted topic cannot accept a record without a key")
 		} else if !d.allowsTimestamp(timestamp) {
-			rejected = rejected.add(ErrInvalidTimestamp, i, fmt.Sprintf("timestamp %d is out of range: the limits are %v before and %v after the broker's time %d",
-				timestamp, r.TimestampBeforeMax, r.TimestampAfterMax, now.UnixMilli()))
+			rejected = rejected.add(ErrInvalidTimestamp, i, r.timestampMessage(timestamp, now.UnixMilli()))
 		}
 	}
 	if !w.done() {
@@ -187,6 +186,15 @@ func (r *Rules) checkRecords(h *Header, records []byte, now time.Time) (maxTimes
 		return 0, false, rejected
 	}
 	return maxTimestamp, ordered, nil
+}
+
+// timestampMessage describes the limit that a rejected timestamp exceeds. The opposite limit may be disabled.
+func (r *Rules) timestampMessage(timestamp, nowMs int64) string {
+	limit, side := r.TimestampAfterMax, "after"
+	if timestamp < nowMs {
+		limit, side = r.TimestampBeforeMax, "before"
+	}
+	return fmt.Sprintf("timestamp %d is out of range: more than %v %s the broker's time %d", timestamp, limit, side, nowMs)
 }
 
 // demands applies the rules to a batch. A Duration is at most 2^63 ns, so nothing here overflows.
