@@ -238,7 +238,7 @@ func (o *Options) checkCaps() error {
 	case o.MaxBytes < 1:
 		return fmt.Errorf("--max-bytes %d: allowed: 1 and above", o.MaxBytes)
 	case o.MaxDuration <= 0:
-		return fmt.Errorf("--max-seconds %v: allowed: above 0", o.MaxDuration)
+		return fmt.Errorf("--max-seconds %v: allowed: above 0", o.MaxDuration.Seconds())
 	case o.MaxConnections < 1 || o.MaxConnections > ConnectionsMax:
 		return fmt.Errorf("--max-connections %d: allowed: 1 to %d", o.MaxConnections, ConnectionsMax)
 	case o.Connections < 1 || o.Connections > o.MaxConnections:
