@@ -78,9 +78,9 @@ var securityKeys = []Key{
 	// Authorization.
 	{Name: "authorizer.class.name", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
 		Choices: []string{"org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"},
-		Doc:     "Enables access rules (ACLs; see `ottla acl`). The three allowed values have the same effect. If not set, every client that can connect, and log in if the listener requires it, may do everything."},
+		Doc:     "Enables ACLs (see `ottla acl`). The three allowed values have the same effect. If not set, every client that can connect, and log in if the listener requires it, may do everything."},
 	{Name: "super.users", Type: String, Nullable: true, Kafka: true, Section: SectionSecurity,
-		Doc: "The principals that may do everything regardless of access rules, separated by semicolons: User:alice;User:CN=ops. At startup the broker warns about principals that no client can have, such as Group:admins."},
+		Doc: "The principals that may do everything regardless of ACLs, separated by semicolons: User:alice;User:CN=ops. At startup the broker warns about principals that no client can have, such as Group:admins."},
 	{Name: "allow.everyone.if.no.acl.found", Type: Boolean, Default: "false", Kafka: true, Section: SectionSecurity,
-		Doc: "Whether everyone may access a resource that has no access rules."},
+		Doc: "Whether everyone may access a resource that has no ACLs."},
 }
