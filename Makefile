@@ -20,11 +20,13 @@ test-long:
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
 SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|clientlog|internal/clients
-RACE = CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
+# make lint runs vet. Many tests wait for timers, so a third package keeps two cores busy.
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
 # These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only
 # race-long has them.
 LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|TransactionsAgainstLog|TransactionCrashes|PendingOffsetsOnDisk)$$
 LOOPS := $(LOOPS)|^Test(FlippedBitsOnAVolume|LostFiles|CheckFindsDamage|DamagedStore|AcceptLoss|ExportOfDamagedStore|MarksFollowTheAge)$$
+LOOPS := $(LOOPS)|^Test(SharedWalk|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
 # These check a bound on memory or size with very large inputs, which the race detector makes ten times as slow.
 LOOPS := $(LOOPS)|^Test(ReplayOfAThousandClusters|FetchAsksForMemory|TailsEndAtTheEnd|LogsStayBounded|DecodedBytesBoundAllocation)$$
 

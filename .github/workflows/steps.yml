@@ -30,7 +30,9 @@ jobs:
     name: ${{ matrix.step }}
     needs: list
     runs-on: ubuntu-24.04
-    container: debian:12 # The steps install Debian's packages as root.
+    container:
+      image: debian:12 # The steps install Debian's packages as root.
+      options: --shm-size=12g # The step reach keeps a store in /dev/shm.
     timeout-minutes: 60
     strategy:
       fail-fast: false

@@ -8,11 +8,12 @@ import (
 	"path/filepath"
 )
 
-// buildScript builds the commit $1 in the empty directory $2. With -trimpath, the build cache serves every directory.
+// buildScript builds the commit $1 in the empty directory $2. A flag such as -trimpath would make Go compile all
+// dependencies a second time.
 const buildScript = `
 git cat-file -e "$1^{commit}" 2>/dev/null || git fetch --quiet --unshallow
 git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
-CGO_ENABLED=0 go -C "$2" build -trimpath -o ottla ./cmd/ottla`
+CGO_ENABLED=0 go -C "$2" build -ldflags=-w -o ottla ./cmd/ottla`
 
 // Released returns the binary of an earlier commit of this repository. It builds it once for each user of a machine.
 func Released(ctx context.Context, commit string) (string, error) {
