@@ -91,7 +91,8 @@ fi
 broker="ottla $("$binary" version | head -1 | sed 's/^ottla *//')"
 card=$root/docs/compatibility.md
 export CACHE=$cache
-"$cache/suite" "${args[@]}" "$@" || true
+code=0 # A part that crashes may record no failure, so its exit code counts too.
+LONG_TESTS=1 "$cache/suite" "${args[@]}" "$@" || code=1
 say() { printf '\n== %s\n' "$*"; }
 incomplete() { # CLIENT: a part that could not run is a failure, not an omission
   printf '{"group":"%s","client":"%s","version":"","what":"runs to its end","ok":false,"why":"the script ended early; see its output"}\n' "$1" "$2" >>"$RESULTS"
@@ -101,13 +102,14 @@ txncheck || true
 say "test suites of others"
 settings=(num.partitions=4 connections.max.reauth.ms=4000
   authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true)
-for suite in franz-go librdkafka; do
+for suite in franz-go librdkafka quotas; do
   before=$(wc -l <"$RESULTS")
-  "$root/test/harness/run.sh" with "$binary" "${settings[@]}" -- "$here/suites/$suite/run.sh" || true
+  "$root/test/harness/run.sh" with "$binary" "${settings[@]}" -- "$here/suites/$suite/run.sh" || code=1
   [ "$(wc -l <"$RESULTS")" -gt "$before" ] || incomplete suites "$suite"
 done
 say "ecosystem"
 OTTLA=$binary "$here/ecosystem/run.sh" || incomplete ecosystem "all scenarios"
 say "storm, investigation and autopsy"
-bash "$root/test/investigate/run.sh" "$binary" || true
+bash "$root/test/investigate/run.sh" "$binary" || code=1
 finish
+exit $code

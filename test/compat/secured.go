@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -193,7 +194,7 @@ func (s *suite) logins(ctx context.Context, v *securedEnv) {
 	all, err := findDrivers(s.options.drivers, s.options.clients)
 	all = slices.DeleteFunc(all, func(d *driver) bool { return len(d.mechanisms) == 0 })
 	if err != nil || len(all) == 0 {
-		s.check(ctx, "clients log in", func(context.Context) error { return errors.Join(err, fmt.Errorf("%w: no such client", errSkip)) })
+		s.check(ctx, "clients log in", func(context.Context) error { return cmp.Or(err, fmt.Errorf("%w: no such client", errSkip)) })
 		return
 	}
 	byClient := map[string][]*driver{}

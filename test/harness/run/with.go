@@ -82,8 +82,11 @@ func with(ctx context.Context, args []string) error {
 	cmd.Env = append(os.Environ(), "OTTLA="+o.Binary, "SECRETS="+dir, "BOOTSTRAP="+plain, "BOOTSTRAP_SSL="+ssl,
 		"BOOTSTRAP_SASL_PLAINTEXT="+sasl, "BOOTSTRAP_SASL_SSL="+saslSSL,
 		"BROKER_LOG="+brokers[0].Log, fmt.Sprint("BROKER_PID=", brokers[0].Pid()))
-	if err = cmd.Run(); !brokers[0].Alive() && ctx.Err() == nil {
-		return errors.Join(err, brokers[0].Failure("has exited", brokers[0].Wait()))
+	err = cmd.Run()
+	for _, b := range brokers {
+		if !b.Alive() && ctx.Err() == nil {
+			err = errors.Join(err, b.Failure("has exited", b.Wait()))
+		}
 	}
 	return err
 }
