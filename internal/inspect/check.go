@@ -290,8 +290,8 @@ func (c *check) repairLog(dir string, checked *logcheck.Checked) ([]logcheck.Pro
 	repaired, left, err := checked.Repair()
 	for _, file := range repaired {
 		name := filepath.Join(dir, file)
-		var content []byte
-		if content, err = disk.ReadFile(c.recovered, name, math.MaxInt32); err == nil {
+		content, err := disk.ReadFile(c.recovered, name, math.MaxInt32)
+		if err == nil {
 			err = disk.WriteFileAtomic(c.fs, name, content)
 		}
 		if err != nil {
