@@ -267,3 +267,18 @@ func TestCreateTopicsBeforeKafka24(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedRecheckHidesNoHangingTransaction(t *testing.T) {
+	f := newAdminFixture(t)
+	f.fake.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
+		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: "t", Partitions: []kmsg.DescribeProducersResponseTopicPartition{
+			{ErrorCode: kerr.UnknownServerError.Code},
+		}}}
+		return resp, nil, true
+	})
+	left, err := f.Confirm(t.Context(), []OpenTransaction{{TopicPartition: TopicPartition{Topic: "t"}, Hanging: true}})
+	if !errors.Is(err, kerr.UnknownServerError) {
+		t.Errorf("got %v, %v", left, err)
+	}
+}

@@ -223,8 +223,9 @@ func (c *Client) Confirm(ctx context.Context, open []OpenTransaction) ([]OpenTra
 			partitions[open[i].TopicPartition] = true
 		}
 	}
-	still, _, err := c.DescribeOpen(ctx, slices.Collect(maps.Keys(partitions)))
-	if err != nil {
+	still, errs, err := c.DescribeOpen(ctx, slices.Collect(maps.Keys(partitions)))
+	// The transactions of a partition that failed would otherwise look completed.
+	if err = cmp.Or(err, errors.Join(errs...)); err != nil {
 		return nil, err
 	}
 	type start struct {
