@@ -32,9 +32,8 @@ func (r *request) attachment(name, contentType string) {
 func (r *request) download() error {
 	q, err := r.read(downloadMax)
 	q.InLogOrder, q.AllMatches = r.get("as") == "jsonl", len(q.Search) > 0 && r.get("limit") == ""
-	if q.AllMatches && q.From != query.FromNewest && r.get("scan") == "" {
-		// Scan everything. The page stops searching once it is full, so it cannot warn that the default scan limit
-		// would truncate the download.
+	if q.AllMatches && r.get("scan") == "" {
+		// The page promises all matches, so the default scan limit must not truncate the download.
 		q.ScanMax = math.MaxInt64
 	}
 	switch {

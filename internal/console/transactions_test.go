@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -88,4 +89,24 @@ func TestDownloadHasAllMatches(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The transaction writes more records between two polls than a live view may lag by.
+func TestLiveViewShowsABusyOpenTransaction(t *testing.T) {
+	s := newSite(t)
+	s.topic("t", 1)
+	producer := s.transaction("busy", 0)
+	resp := s.open(t.Context(), "/messages/stream?topic=t&from=live&limit=2", nil)
+	defer resp.Body.Close()
+	lines := bufio.NewScanner(resp.Body)
+	lines.Buffer(nil, 16<<20)
+	for start := time.Now(); lines.Scan() && time.Since(start) < 30*time.Second; {
+		if strings.Contains(lines.Text(), "v-busy") {
+			return
+		}
+		for range 5 {
+			s.must(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("v-busy")}).FirstErr())
+		}
+	}
+	t.Errorf("the live view showed no record: %v", lines.Err())
 }

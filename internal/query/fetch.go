@@ -36,10 +36,10 @@ const (
 type cursor struct {
 	partition, leader int32
 	next, end         int64
-	highWatermark     int64 // as of the latest fetch
-	// unstable is set if next has reached the last stable offset, from which read_committed returns nothing.
-	unstable bool
-	unmarked map[int64]unmarked // by producer id
+	highWatermark     int64              // as of the latest fetch
+	lastStable        int64              // as of the latest fetch
+	fetched           bool               // the two offsets above are known
+	unmarked          map[int64]unmarked // by producer id
 	// A live read has been waiting at the offset heldAt since heldSince.
 	heldAt    int64
 	heldSince time.Time
@@ -80,7 +80,7 @@ func (r *reader) round(ctx context.Context) (moved bool, err error) {
 	byRoute := map[route][]*cursor{}
 	for _, c := range r.cursors {
 		to := route{c.leader, readCommitted}
-		if r.ignoreOutcomes || c.unstable {
+		if r.ignoreOutcomes || c.unstable() {
 			to.isolation = readUncommitted
 		}
 		byRoute[to] = append(byRoute[to], c)
@@ -169,12 +169,18 @@ func (r *reader) fetch(ctx context.Context, to route, cursors []*cursor) (moved 
 			if c := asked[t.Partitions[i].Partition]; c != nil {
 				before := c.next
 				err = errors.Join(err, r.deliver(ctx, c, &t.Partitions[i], to.isolation))
-				moved = moved || c.next != before || c.unstable && to.isolation == readCommitted
+				moved = moved || c.next != before || c.unstable() && to.isolation == readCommitted
 			}
 		}
 	}
 	return moved, err
 }
+
+// unstable reports whether the cursor has reached the last stable offset, from which read_committed returns nothing.
+func (c *cursor) unstable() bool { return c.fetched && c.next >= c.lastStable }
+
+// held reports whether a live read is waiting at an open transaction.
+func (c *cursor) held() bool { return c.next == c.heldAt && !c.heldSince.IsZero() }
 
 // holds reports whether a live read should keep waiting for the open transaction at offset.
 func (c *cursor) holds(offset int64) bool {
@@ -191,8 +197,7 @@ func (r *reader) deliver(ctx context.Context, c *cursor, p *kmsg.FetchResponseTo
 	} else if err != nil {
 		return err
 	}
-	c.highWatermark = p.HighWatermark
-	defer func() { c.unstable = c.next >= p.LastStableOffset }()
+	c.highWatermark, c.lastStable, c.fetched = p.HighWatermark, p.LastStableOffset, true
 	o := kgo.ProcessFetchPartitionOpts{
 		Offset: c.next, Topic: r.topic.Name, Partition: c.partition, IsolationLevel: kgo.ReadUncommitted(), KeepControlRecords: true,
 	}

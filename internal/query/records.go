@@ -258,6 +258,9 @@ func (r *reading) run(ctx context.Context) error {
 func (r *reading) report() error {
 	left := int64(0)
 	for _, c := range r.cursors {
+		if c.held() {
+			continue // Skipping ahead would restart the wait, so that a busy transaction would never be shown.
+		}
 		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && len(r.Search) == 0 && behind > 0 {
 			c.next, r.at.Skipped = c.next+behind, r.at.Skipped+behind
 		} else if r.From != FromLive {
