@@ -8,14 +8,14 @@ import (
 
 // Folding replaces the generated parts of a client id with "*". Older versions folded only numbers, and a Births limit
 // that they stored must keep matching the same clients: "mailer-*" must not start to delay the pod "mailer-x2k4q". So a
-// newly set limit is stored with a second key that ends in wideSuffix. Without that key, a limit matches only by
-// Client.NarrowID.
+// newly set limit is stored with a second key that ends in wideSuffix. Without that key, a limit is matched and
+// metered by Client.NarrowID.
 const wideSuffix = ".wide"
 
 // Set sets a limit of the entity e.
 func (l Limits) Set(e Entity, key string, value float64) {
 	l[key] = value
-	if (key == Births || key == BirthsTrial) && strings.Contains(e.ClientID.Text, "*") {
+	if (key == Births || key == BirthsTrial) && (e.ClientID.Default || strings.Contains(e.ClientID.Text, "*")) {
 		l[key+wideSuffix] = 1
 	}
 }

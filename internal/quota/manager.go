@@ -99,7 +99,9 @@ func (m *Manager) find(c Client, key string) (limit float64, who Client, found b
 		who = Client{}
 		if c.NarrowID != "" && e.ClientID == client {
 			limit, who, found = findFolded(all, e, c, key)
-		} else if limit, found = all[e][key]; e.ClientID.Given() {
+		} else if limit, found = all[e][key]; e.ClientID.Default && c.NarrowID != "" && all[e][key+wideSuffix] == 0 {
+			who.NarrowID = c.NarrowID
+		} else if e.ClientID.Given() {
 			who.ClientID = c.ClientID
 		}
 		if !found {

@@ -130,3 +130,17 @@ func TestChangeKeepsOtherUsage(t *testing.T) {
 		t.Errorf("the client waits for %s", d)
 	}
 }
+
+// A default quota that an older version stored had a meter for each pod. An upgrade must not make the pods share one.
+func TestStoredDefaultKeepsItsMeters(t *testing.T) {
+	entity, setNow, now := Entity{ClientID: Name{Default: true}}, Limits{}, time.Unix(1000, 0)
+	setNow.Set(entity, Births, 1)
+	for shared, limits := range map[bool]Limits{false: {Births: 1}, true: setNow} {
+		m := NewManager(map[Entity]Limits{entity: limits})
+		first := m.Count(Client{ClientID: "mailer-*", NarrowID: "mailer-x2k4q"}, Births, 100, now)
+		second := m.Count(Client{ClientID: "mailer-*", NarrowID: "mailer-b9xkc"}, Births, 1, now)
+		if first == 0 || second > 0 != shared {
+			t.Errorf("with the limits %v, the first pod waits %v and the second %v", limits, first, second)
+		}
+	}
+}
