@@ -63,7 +63,7 @@ func (a *Application) advice() Advice {
 				"sets none. It is safer to give the leaking application its own client id first."
 		}
 	} else if a.User == anonymous {
-		affected = "The application has neither a user nor a client id, so the quota applies to every client that does not log in."
+		affected = "The application has neither a user nor a fixed client id, so the quota applies to every client that does not log in."
 	}
 	return Advice{
 		Finding:  created + " came from " + who + ".",
@@ -76,6 +76,9 @@ func (a *Application) advice() Advice {
 func (a *Application) bystanderText() string {
 	if a.BystanderCount == 0 {
 		return "No other client is currently known to be affected."
+	}
+	if len(a.Bystanders) == 0 {
+		return fmt.Sprintf("Other clients affected now: %d.", a.BystanderCount)
 	}
 	var names []string
 	for i := range a.Bystanders {

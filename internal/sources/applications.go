@@ -8,7 +8,7 @@ import (
 const (
 	// NamesMax is how many addresses, libraries and bystanders are listed for an application.
 	NamesMax = 5
-	// leaksDetailedMax is the maximum number of leaks for which a report lists Bystanders.
+	// leaksDetailedMax is the maximum number of leaks for which a report lists Bystanders. All have the count.
 	leaksDetailedMax = 20
 	// leakSourceRepeats is the number of producers created after startup at which a source is considered part of a
 	// leak, regardless of its topics.
@@ -53,6 +53,7 @@ type group struct {
 
 // summarize adds the applications and the verdict to a report. rows are in the order of Report.Top.
 func (r *Report) summarize(rows []row, count int) {
+	poolOneOffIDs(rows)
 	var groups []*group
 	var total activity
 	byName := map[Source]*group{}
@@ -84,10 +85,38 @@ func (r *Report) summarize(rows []row, count int) {
 	r.Applications = []Application{}
 	for i, g := range append(leaking, others...)[:min(count, len(groups))] {
 		g.listNames()
-		if g.Leaks && i < leaksDetailedMax {
+		if g.Leaks {
 			g.findBystanders(rows)
 		}
+		if i >= leaksDetailedMax {
+			g.Bystanders = nil
+		}
 		r.Applications = append(r.Applications, g.Application)
+	}
+}
+
+// poolOneOffIDs finds leaks whose client ids change in a way that folding does not recognise, so that each looks like a
+// small new application. If those of one user leak together, it assigns their rows to that user, without a client id.
+func poolOneOffIDs(rows []row) {
+	ids, byUser := map[Source]int64{}, map[string][]*row{}
+	for i := range rows {
+		ids[rows[i].application] += rows[i].IDs
+	}
+	for i := range rows {
+		if s := &rows[i]; ids[s.application] <= startIDsMax && s.repeats == 0 && s.recent+s.earlier > 0 {
+			byUser[s.User] = append(byUser[s.User], s)
+		}
+	}
+	for user, pool := range byUser {
+		var total activity
+		for _, s := range pool {
+			total.add(&s.activity)
+		}
+		if total.leaks() {
+			for _, s := range pool {
+				s.application = Source{User: user}
+			}
+		}
 	}
 }
 

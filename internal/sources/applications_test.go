@@ -27,6 +27,14 @@ func (b *bench) load(producers, addresses, partitions int, pause time.Duration) 
 	}
 }
 
+// waves creates 1,000 producers within 5 seconds, once a minute.
+func (b *bench) waves(count int) {
+	for range count {
+		b.load(1000, 1, 1, 5*time.Millisecond)
+		<-time.After(55 * time.Second)
+	}
+}
+
 func TestVerdict(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
@@ -59,6 +67,14 @@ func TestVerdict(t *testing.T) {
 			b.load(1, 1, 12, time.Second)
 		}, VerdictQuiet},
 		"a job on 12 partitions every 10 seconds": {func(b *bench) { b.load(200, 1, 12, 10*time.Second) }, VerdictQuiet},
+		"between two runs of a leaking job":       {func(b *bench) { b.waves(3) }, VerdictLeak},
+		"after the last run of a leaking job":     {func(b *bench) { b.waves(3); <-time.After(90 * time.Second) }, VerdictQuiet},
+		"endless client ids that cannot be folded": {func(b *bench) {
+			for i := range 1200 {
+				b.create(Source{User: anonymous, ClientID: fmt.Sprint("mailer", i), Address: address(i % 40)}, "mails", 1)
+				<-time.After(500 * ms)
+			}
+		}, VerdictLeak},
 		"client ids that cannot be folded": {func(b *bench) {
 			for i := range 200 {
 				b.create(Source{User: anonymous, ClientID: fmt.Sprint("mailer", i), Address: address(0)}, "mails", 1)

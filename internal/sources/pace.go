@@ -1,6 +1,9 @@
 package sources
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// PaceMinutes is the time over which new producers are counted to recognise a leak.
@@ -27,6 +30,8 @@ const (
 	// the last ongoingSteps complete time steps.
 	ongoingIDs   = 3
 	ongoingSteps = 3
+	// A time step with at least waveIDs ids is part of a wave, such as one run of a scheduled job.
+	waveIDs = 20
 )
 
 // pace records when a source was issued new producer ids. It counts ids rather than first batches, because one producer
@@ -67,10 +72,10 @@ func (p *pace) merge(other *pace) {
 
 // activity is a snapshot of the number of producer ids recently issued to one or more sources.
 type activity struct {
-	latest          int64 // within RateSeconds
-	steps           [ongoingSteps]int64
-	recent, repeats int64 // within PaceMinutes
-	earlier         int64 // within the preceding period of PaceMinutes
+	latest          int64                // within RateSeconds
+	steps           [2 * paceSteps]int64 // by time step, the current one first
+	recent, repeats int64                // within PaceMinutes
+	earlier         int64                // within the preceding period of PaceMinutes
 }
 
 func (p *pace) at(second int64) activity {
@@ -80,8 +85,8 @@ func (p *pace) at(second int64) activity {
 		recent: p.ids.sum(step-paceSteps+1, step), repeats: p.repeats.sum(step-paceSteps+1, step),
 		earlier: p.ids.sum(step-2*paceSteps+1, step-paceSteps),
 	}
-	for i := range int64(ongoingSteps) {
-		a.steps[i] = p.ids.sum(step-1-i, step-1-i)
+	for i := range int64(len(a.steps)) {
+		a.steps[i] = p.ids.sum(step-i, step-i)
 	}
 	return a
 }
@@ -94,11 +99,24 @@ func (a *activity) add(b *activity) {
 }
 
 func (a *activity) ongoing() bool {
-	fewest := a.steps[0]
-	for _, n := range a.steps {
-		fewest = min(fewest, n)
+	return max(a.latest, slices.Min(a.steps[1:1+ongoingSteps])) >= ongoingIDs || a.betweenWaves()
+}
+
+// betweenWaves reports whether producers have been created in several waves, and the next wave is not overdue yet.
+func (a *activity) betweenWaves() bool {
+	newest, previous := -1, -1
+	for i, n := range a.steps {
+		if n < waveIDs {
+			continue
+		}
+		if newest < 0 {
+			newest = i
+		} else if period := i - previous; period > 1 && newest <= period+1 { // Waves are not aligned with the steps.
+			return true
+		}
+		previous = i
 	}
-	return max(a.latest, fewest) >= ongoingIDs
+	return false
 }
 
 // leaks reports whether the activity indicates a producer leak. The CLI, the console and the alert all use this rule.
