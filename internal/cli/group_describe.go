@@ -18,7 +18,7 @@ import (
 type groupDescription struct {
 	*query.GroupDetail
 	Partitions []groupPartition `json:"partitions"`
-	// TotalLag is the sum of the known lags. It is null if that is 0 and others are unknown.
+	// TotalLag is the sum of the known lags. It is null if that is 0, but the group is not known to be caught up.
 	TotalLag   *int64 `json:"total_lag"`
 	LagUnknown int    `json:"lag_unknown,omitempty"` // partitions
 }
@@ -93,7 +93,7 @@ func describedGroup(g *query.GroupDetail) groupDescription {
 		d.Partitions = append(d.Partitions, row)
 	}
 	total, unknown := query.KnownLag(g.Positions)
-	if d.LagUnknown = unknown; total > 0 || unknown == 0 {
+	if d.LagUnknown = unknown; total > 0 || query.Lag(g.Positions) == 0 {
 		d.TotalLag = &total
 	}
 	return d

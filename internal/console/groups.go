@@ -24,9 +24,6 @@ type groupRow struct {
 func (r *request) groupRow(g query.Group, positions []query.Position) groupRow {
 	topics := query.TopicsOf(positions)
 	row := groupRow{Group: g, Topics: topics[:min(len(topics), readersShown)], More: max(len(topics)-readersShown, 0), Lag: query.Lag(positions)}
-	if len(positions) == 0 {
-		row.Lag = query.Unknown
-	}
 	row.Unread = query.Unread(positions)
 	row.Outlook = outlook(row.Lag, r.trend("group", g.Name, row.Lag))
 	return row

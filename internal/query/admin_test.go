@@ -106,7 +106,22 @@ func TestLagCountsPartitionsWithoutOffset(t *testing.T) {
 	}
 }
 
+func TestLagCountsSubscribedTopics(t *testing.T) {
+	f := newAdminFixture(t)
+	d := &GroupDetail{}
+	d.setConsumer(kadm.DescribedConsumerGroup{Members: []kadm.ConsumerGroupMember{
+		{SubscribedTopics: []string{"t"}}, {SubscribedTopics: []string{"missing", "t"}},
+	}})
+	f.must(f.findLags(t.Context(), []*GroupDetail{d}))
+	if Lag(d.Positions) != 16 {
+		t.Errorf("members without an assignment: %+v", d.Positions)
+	}
+}
+
 func TestUnknownLagIsNotZero(t *testing.T) {
+	if Lag(nil) != Unknown {
+		t.Error("a group without visible partitions is reported as caught up")
+	}
 	f := newAdminFixture(t)
 	if p := f.group("g", 10, 11).Positions; Lag(p) != Unknown || !errors.Is(p[1].Err, ErrPastEnd) {
 		t.Errorf("past the end: %+v", p)

@@ -93,11 +93,13 @@ type GroupDetail struct {
 	Coordinator int32    `json:"coordinator"`
 	Epoch       *int32   `json:"epoch,omitempty"` // set only for groups of type consumer
 	Members     []Member `json:"members"`
-	// Positions lists, in sorted order, every partition of the topics in which the group has an offset or an
-	// assignment.
+	// Positions lists, in sorted order, every partition of the topics in which the group has an offset, an assignment
+	// or a subscription.
 	Positions []Position `json:"-"`
 	// Err is why the group cannot be described: kerr.GroupIDNotFound, ErrGroupType, or the failure of a request.
 	Err error `json:"-"`
+
+	subscribed []string // topics that the members subscribe to; may have duplicates
 }
 
 // ErrGroupType is the value of GroupDetail.Err for share and streams groups. Their type, state and committed offsets
@@ -200,6 +202,7 @@ func (d *GroupDetail) setConsumer(g kadm.DescribedConsumerGroup) {
 	d.Assignor, d.Coordinator, d.Epoch = g.AssignorName, g.Coordinator.NodeID, &g.Epoch
 	for _, m := range g.Members {
 		d.Members = append(d.Members, Member{m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, &m.MemberEpoch, assigned(m.Assignment)})
+		d.subscribed = append(d.subscribed, m.SubscribedTopics...)
 	}
 }
 
@@ -207,6 +210,9 @@ func (d *GroupDetail) setClassic(g kadm.DescribedGroup) {
 	d.Group = Group{g.Group, "classic", g.ProtocolType, g.State}
 	d.Assignor, d.Coordinator = g.Protocol, g.Coordinator.NodeID
 	for _, m := range g.Members {
+		if join, ok := m.Join.AsConsumer(); ok {
+			d.subscribed = append(d.subscribed, join.Topics...)
+		}
 		partitions := kadm.TopicsSet{}
 		if a, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range a.Topics {

@@ -57,9 +57,10 @@ func KnownLag(positions []Position) (total int64, unknown int) {
 }
 
 // Lag returns the total lag. It returns Unknown if any lag is unknown, because a partial sum would look like progress.
+// It also does so without any positions, because the user may lack the permission to see them.
 func Lag(positions []Position) int64 {
 	total, unknown := KnownLag(positions)
-	if unknown > 0 {
+	if unknown > 0 || len(positions) == 0 {
 		return Unknown
 	}
 	return total
@@ -142,14 +143,14 @@ func TopicsOf(positions []Position) (topics []string) {
 func (c *Client) findLags(ctx context.Context, groups []*GroupDetail) error {
 	var names []string
 	for _, d := range groups {
-		names = append(names, TopicsOf(d.Positions)...)
+		names = append(append(names, TopicsOf(d.Positions)...), d.subscribed...)
 	}
 	topics, err := c.withOffsets(ctx, names)
 	if err != nil {
 		return err
 	}
 	for _, d := range groups {
-		d.Positions = complete(d.Positions, topics)
+		d.Positions = complete(d.Positions, d.subscribed, topics)
 	}
 	return nil
 }
@@ -174,10 +175,13 @@ func byName(topics []*Topic) map[string]*Topic {
 	return out
 }
 
-// complete extends positions to all partitions of their topics, and sets the start and end offset of each.
-func complete(positions []Position, topics map[string]*Topic) []Position {
+// complete extends positions to all partitions of their topics and of the subscribed ones, and sets the start and end
+// offset of each.
+func complete(positions []Position, subscribed []string, topics map[string]*Topic) []Position {
 	all := slices.Clone(positions)
-	for _, name := range TopicsOf(positions) {
+	names := slices.DeleteFunc(append(TopicsOf(positions), subscribed...), func(name string) bool { return topics[name] == nil })
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		for _, at := range partitionsOf(topics[name]) {
 			if _, found := slices.BinarySearchFunc(positions, newPosition(at), comparePositions); !found {
 				all = append(all, newPosition(at))
@@ -225,7 +229,7 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 		details := c.withAssignments(ctx, batch)
 		c.fetchCommitted(ctx, details)
 		for _, d := range details {
-			d.Positions = complete(slices.DeleteFunc(d.Positions, func(p Position) bool { return wanted[p.Topic] == nil }), wanted)
+			d.Positions = complete(slices.DeleteFunc(d.Positions, func(p Position) bool { return wanted[p.Topic] == nil }), d.subscribed, wanted)
 		}
 		if c.refreshEnds(ctx, details); ctx.Err() != nil {
 			return nil, ctx.Err()
