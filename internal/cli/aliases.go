@@ -47,7 +47,6 @@ var flagAliases = []flagAlias{
 	{"--tail", `\d+`, "--from -VALUE"},
 	{"--exit -e", "", "--follow=false"},
 	{"--max-messages --num -c", anyValue, "--count VALUE"},
-	{"--timeout-ms", `\d+`, "--idle-timeout VALUEms"},
 	{"--timeout-ms", `\d+`, "--timeout VALUEms"},
 	{"--consumer-property --command-property", anyValue, "--client-property VALUE"},
 	{"--producer-property --command-property", `acks=(.*)`, "--acks VALUE"},

@@ -33,6 +33,9 @@ reached.`
 	p.BoolVar(&s.fromBeginning, "from-beginning", false, "start at the first record")
 	p.StringVar(&s.offset, "offset", "latest", "where to start in --partition: earliest, latest or an offset")
 	p.Int64Var(&s.maxMessages, "max-messages", -1, "stop after this number of records; -1: no limit")
+	p.Func("timeout-ms", "stop when no record has arrived for this many `milliseconds`", func(ms string) error {
+		return p.Set("idle-timeout", ms+"ms")
+	})
 	for name, value := range map[string]string{"from": "end", "follow": "true"} {
 		p.Lookup(name).DefValue = value
 	}
@@ -150,4 +153,8 @@ func setProperties(properties []string, targets map[string]any) error {
 		}
 	}
 	return nil
+}
+
+func hasProperty(properties []string, key string) bool {
+	return slices.ContainsFunc(properties, func(p string) bool { return strings.HasPrefix(p+"=", key+"=") })
 }

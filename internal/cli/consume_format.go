@@ -20,6 +20,8 @@ func (f *consumeFlags) lineFormat() (*lineFormat, error) {
 	l := &lineFormat{value: true, separator: "\t", betweenHeaders: ",", end: "\n"}
 	if f.script {
 		l.null = "null"
+	} else {
+		l.key = hasProperty(f.properties, "key.separator") // The script needs print.key=true as well.
 	}
 	err := setProperties(f.properties, map[string]any{
 		"print.timestamp": &l.timestamp, "print.partition": &l.partition, "print.offset": &l.offset,

@@ -166,6 +166,9 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 		}
 	}
 	if r.fromFile != nil && len(r.topics) > 0 {
+		if f.env.script.name != scriptGroups {
+			return usageError{errors.New("--topic cannot be combined with --from-file, which resets every partition in the file")}
+		}
 		f.warn("--topic is ignored: --from-file resets every partition in the file")
 	}
 	docs, errs := []*resetDocument{}, []error(nil)

@@ -46,13 +46,12 @@ func (f *produceFlags) parser(notes io.Writer) (*lineParser, error) {
 	if err := f.checkInput(); err != nil {
 		return nil, err
 	}
+	// In Ottla's own command, a separator implies keys. The script needs parse.key=true as well.
+	l.keyed = !f.script && hasProperty(f.properties, "key.separator")
 	var marker string
 	err := setProperties(f.properties, map[string]any{
 		"parse.key": &l.keyed, "key.separator": &l.separator, "null.marker": &marker, "ignore.error": &l.optionalKey,
 	})
-	has := func(key string) bool {
-		return slices.ContainsFunc(f.properties, func(p string) bool { return strings.HasPrefix(p+"=", key+"=") })
-	}
 	if !f.script {
 		l.separator = unescape(l.separator)
 	}
@@ -61,10 +60,10 @@ func (f *produceFlags) parser(notes io.Writer) (*lineParser, error) {
 		return nil, err
 	case f.keySeparator != "":
 		l.keyed, l.separator = true, unescape(f.keySeparator)
-	case has("key.separator") && !l.keyed:
+	case hasProperty(f.properties, "key.separator") && !l.keyed:
 		l.note("key.separator has no effect without parse.key=true: each line is a value without a key")
 	}
-	if has("null.marker") {
+	if hasProperty(f.properties, "null.marker") {
 		if marker == l.separator {
 			return nil, errors.New("null.marker and key.separator must differ")
 		}

@@ -210,6 +210,8 @@ func TestConsoleScripts(t *testing.T) {
 	dir := t.TempDir()
 	file, config := filepath.Join(dir, "lines"), filepath.Join(dir, "consumer.properties")
 	b.must(os.WriteFile(file, []byte("a:\n\n:b\nc\n"), 0o600))
+	offsets := filepath.Join(dir, "offsets.csv")
+	b.must(os.WriteFile(offsets, []byte("t0,0,0\n"), 0o600))
 	b.must(os.WriteFile(config, []byte("group.id=g\n"), 0o600))
 	for i, test := range [][3]string{
 		{producer + "--property key.separator=:", "a:1\n", "-|a:1\n"},
@@ -218,6 +220,8 @@ func TestConsoleScripts(t *testing.T) {
 		{"produce" + keyed, "\ufeffa:1\r2\n\n", "a|1\r2\n"},
 		{"produce --null-value N --key-separator :", "N:N\n", "N|-\n"},
 		{"-P -Z -K: -l " + file, "", "a|-\n-|b\n-|c\n"},
+		{"produce --property key.separator=:", "a:1\n", "a|1\n"},
+		{"produce --property key.separator=: --property parse.key=false", "a:1\n", "-|a:1\n"},
 	} {
 		b.ok("", fmt.Sprint("topic create -p 1 t", i))
 		b.ok(test[1], fmt.Sprint(test[0], " --topic t", i))
@@ -231,8 +235,9 @@ func TestConsoleScripts(t *testing.T) {
 		consumer + "--consumer-property auto.offset.reset=earliest --max-messages 1":                                  "1\n",
 		consumer + "--partition 0 --offset 1 --max-messages 1 --property print.key=TRUE --property print.offset=true": "Offset:1\ta\tnull\n",
 		"consume --topic t1 --max-messages 2 --timeout-ms 60000 --property print.key=true":                            "\t1\na\t\n",
-		"-C -t t1 -K: -eZ -o s@1":        "NULL:1\na:NULL\n:\n",
-		"-C -t t1 -e -o s@9000000000000": "",
+		"consume t1 -n 2 --property key.separator=:":                                                                  ":1\na:\n",
+		"-C -t t1 -K: -eZ -o s@1":                                                                                     "NULL:1\na:NULL\n:\n",
+		"-C -t t1 -e -o s@9000000000000":                                                                              "",
 	})
 	for line, want := range map[string]string{
 		consumer + "--offset 1":                                   "needs --partition",
@@ -244,6 +249,8 @@ func TestConsoleScripts(t *testing.T) {
 		producer + "--topic t1 --property parse.headers=true":     "not supported",
 		producer + "--topic t1 --property parse.key=yes":          "true or false",
 		"consume t1 --from-beginning=false":                       "missing or not supported",
+		"consumer-groups --delete --group g --state Empty":        "--state requires",
+		"group reset-offsets g --topic t1 --from-file " + offsets: "cannot be combined",
 		"produce t1 --keep-partitions":                            "does not apply",
 	} {
 		if code, _, errs := b.run("", line); code != 2 || !strings.Contains(errs, want) {

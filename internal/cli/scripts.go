@@ -23,7 +23,7 @@ const (
 	scriptTransactions = "transactions"
 )
 
-// adminScript identifies the Kafka admin script that a command line starts with. The zero value means none, so that
+// adminScript identifies the Kafka admin script that a command line starts with. An empty name means none, so that
 // Ottla's own commands keep their defaults whichever flags they are given.
 type adminScript struct {
 	name  string   // script name without "kafka-" and ".sh"
@@ -35,11 +35,12 @@ func adminScriptOf(args []string) (s adminScript) {
 	if len(args) == 0 {
 		return s
 	}
+	s.args = args[1:]
 	name, prefixed := strings.CutPrefix(strings.TrimSuffix(args[0], ".sh"), "kafka-")
 	if !prefixed && name != scriptOffsets || !slices.Contains([]string{scriptTopics, scriptOffsets, scriptGroups, scriptACLs, scriptTransactions}, name) {
 		return s
 	}
-	s.name, s.args = name, args[1:]
+	s.name = name
 	for i, arg := range s.args {
 		if flag, value, attached := strings.Cut(arg, "="); (flag == "--topic" || flag == "-topic") && attached {
 			s.topic = &value
@@ -73,10 +74,14 @@ var leadingZeros, bareNumber = regexp.MustCompile(`^([+-]?)0+(\d)`), regexp.Must
 
 // apply gives the command selected by args the script's defaults and number syntax. args must already be translated.
 func (s adminScript) apply(root *cobra.Command, args []string) error {
+	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
+	// translate drops --state, so its value would be mistaken for another group to change.
+	if (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && slices.Contains(s.args, "--state") {
+		return usageError{errors.New("--state requires --list or --describe")}
+	}
 	if s.name == "" {
 		return nil
 	}
-	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
 	for _, d := range scriptDefaults {
 		if d.script == s.name && d.command == cmd.CommandPath() {
 			if err := cmd.Flags().Lookup(d.flag).Value.Set(d.value); err != nil {
@@ -92,10 +97,6 @@ func (s adminScript) apply(root *cobra.Command, args []string) error {
 			f.Value = rewrittenValue{f.Value, bareNumber, "${0}ms"}
 		}
 	})
-	// translate drops --state, so its value would be mistaken for another group to change.
-	if s.name == scriptGroups && (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && slices.Contains(s.args, "--state") {
-		return usageError{errors.New("--state requires --list or --describe")}
-	}
 	return nil
 }
 
