@@ -46,6 +46,9 @@ const readUncommitted, readCommitted = "read_uncommitted", "read_committed"
 // pollMax is how long one poll waits for records, and so how precisely the timeouts are kept.
 const pollMax = 500 * time.Millisecond
 
+// listInterval is how often a consumer that follows a topic checks for new partitions.
+const listInterval = 3 * time.Second
+
 func newConsume(env *Env) *cobra.Command { return new(consumeFlags).command(env) }
 
 func (f *consumeFlags) command(env *Env) *cobra.Command {
@@ -202,6 +205,7 @@ type consumption struct {
 	open    map[int32]int64 // partitions that still have to reach an offset
 	printed int64
 	active  time.Time // when the last record was handled
+	listed  time.Time // when the partitions were last listed
 	starts  startOffsets
 }
 
@@ -287,6 +291,25 @@ func (c *consumption) closeExhausted(ctx context.Context, client *kgo.Client) bo
 	return err == nil
 }
 
+// followNewPartitions starts to read the partitions that were added to a topic that is being followed.
+func (c *consumption) followNewPartitions(ctx context.Context, client *kgo.Client) {
+	if !c.flags.follow || len(c.flags.partitions) > 0 || time.Since(c.listed) < listInterval {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, listInterval)
+	defer cancel()
+	topic, err := query.On(client).Topic(ctx, c.topic)
+	if c.listed = time.Now(); err != nil {
+		return // The fetches report an outage, and the next listing tries again.
+	}
+	for _, p := range topic.Partitions {
+		if _, known := c.next[p.Index]; !known {
+			c.next[p.Index] = 0
+			client.AddConsumePartitions(map[string]map[int32]kgo.Offset{c.topic: {p.Index: kgo.NewOffset().AtStart()}})
+		}
+	}
+}
+
 // fetch returns the records that arrive within pollMax.
 func (c *consumption) fetch(ctx context.Context, client *kgo.Client) kgo.Fetches {
 	wait, cancel := context.WithTimeout(ctx, pollMax)
@@ -326,8 +349,9 @@ func (c *consumption) firstOffset(partition int32, start, end int64, times kadm.
 }
 
 func (c *consumption) poll(ctx context.Context, client *kgo.Client) error {
-	c.active = time.Now()
+	c.active, c.listed = time.Now(), time.Now()
 	for checked := false; c.flags.follow || len(c.open) > 0; {
+		c.followNewPartitions(ctx, client)
 		fetches := c.fetch(ctx, client)
 		if ctx.Err() != nil {
 			return nil // interrupted: what was printed is all there is
@@ -342,7 +366,7 @@ func (c *consumption) poll(ctx context.Context, client *kgo.Client) error {
 		case done || err != nil:
 			return err
 		case !fetches.Empty():
-			c.active = time.Now()
+			c.active, checked = time.Now(), false
 		case c.flags.follow && c.isIdle():
 			return nil
 		case c.flags.follow:

@@ -181,6 +181,13 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) error {
 	}
 	if missing && p.mu.written > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "topic %s did not exist: the broker has created it with its defaults (auto.create.topics.enable)\n", topic)
+		if !parser.oldest.IsZero() {
+			_, _ = f.look(ctx, topic, limits) // Only the note below depends on the result.
+		}
+	}
+	if p.mu.written > 0 && limits.expired(parser.oldest) {
+		parser.note("some records are older than the topic's retention.ms, so the broker may delete them within minutes: " +
+			"raise retention.ms, or restore with --keep-timestamps=false")
 	}
 	switch {
 	case errors.Is(p.mu.err, kerr.MessageTooLarge):

@@ -30,6 +30,7 @@ type lineParser struct {
 
 	blank    int           // line number of the first blank line since the last record, or 0
 	previous *query.Record // topic, partition and offset of the previous JSON line
+	oldest   time.Time     // the earliest timestamp that was restored, if any
 	noted    []string
 }
 
@@ -178,6 +179,9 @@ func (l *lineParser) parseJSON(line []byte) (*kgo.Record, error) {
 		record.Timestamp = time.Time{}
 	} else if l.topic.appendTime && !record.Timestamp.IsZero() {
 		l.note("the topic has message.timestamp.type=LogAppendTime: the broker replaces the saved timestamps")
+	}
+	if record.Timestamp.UnixMilli() >= 0 && (l.oldest.IsZero() || record.Timestamp.Before(l.oldest)) {
+		l.oldest = record.Timestamp
 	}
 	if saved.Outcome != query.Committed {
 		l.note("the input has records of transactions that were not committed: they are written as ordinary records")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,12 +14,13 @@ import (
 
 // recordLimits holds the constraints on produced records. Size limits apply to a batch containing only that record.
 type recordLimits struct {
-	client     int32 // --batch-bytes-max, before compression
-	topic      int32 // max.message.bytes, after compression; 0 if unknown
-	partitions int32 // the topic's partition count; 0 if unknown
-	compressed bool
-	needsKey   bool // the topic is compacted
-	appendTime bool // the broker sets the timestamps
+	client          int32 // --batch-bytes-max, before compression
+	topic           int32 // max.message.bytes, after compression; 0 if unknown
+	partitions      int32 // the topic's partition count; 0 if unknown
+	retentionMillis int64 // 0 if it is unknown, or if records are not deleted by age
+	compressed      bool
+	needsKey        bool // the topic is compacted
+	appendTime      bool // the broker sets the timestamps
 }
 
 // largeRecord describes a record that was rejected as too large.
@@ -29,7 +31,11 @@ type largeRecord struct {
 
 // setFromConfigs reads the limits from the topic's configuration.
 func (l *recordLimits) setFromConfigs(configs []kadm.Config) {
+	deletes := false
 	for _, c := range configs {
+		if n, err := strconv.ParseInt(c.MaybeValue(), 10, 64); err == nil && c.Key == "retention.ms" {
+			l.retentionMillis = max(n, 0)
+		}
 		if n, err := strconv.ParseInt(c.MaybeValue(), 10, 32); err == nil && c.Key == "max.message.bytes" {
 			l.topic = int32(n)
 		}
@@ -38,8 +44,17 @@ func (l *recordLimits) setFromConfigs(configs []kadm.Config) {
 		}
 		if c.Key == "cleanup.policy" {
 			l.needsKey = strings.Contains(c.MaybeValue(), "compact")
+			deletes = strings.Contains(c.MaybeValue(), "delete")
 		}
 	}
+	if !deletes {
+		l.retentionMillis = 0
+	}
+}
+
+// expired reports whether retention may immediately delete a record that is written with the given timestamp.
+func (l *recordLimits) expired(timestamp time.Time) bool {
+	return !l.appendTime && l.retentionMillis > 0 && !timestamp.IsZero() && time.Since(timestamp).Milliseconds() > l.retentionMillis
 }
 
 // maxBatchBytes returns the client's batch size limit. It respects the topic's limit where possible, so that small

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -271,4 +272,37 @@ func TestConsoleScripts(t *testing.T) {
 func (b recordsBroker) groupText(group string) string {
 	_, out, _ := b.run("", "group describe "+group)
 	return out
+}
+
+func TestRestoreWarnsOfRetention(t *testing.T) {
+	b := newRecordsBroker(t)
+	b.ok("", "topic create weekly")
+	b.ok("", "topic create forever -c retention.ms=-1")
+	b.ok("", "topic create compacted -c cleanup.policy=compact")
+	for args, warns := range map[string]bool{
+		"weekly": true, "missing": true, "weekly --keep-timestamps=false": false, "forever": false, "compacted": false,
+	} {
+		code, _, errs := b.run(`{"key":"k","value":"v","timestamp_ms":5}`, "produce --input json "+args)
+		if code != 0 || strings.Contains(errs, "raise retention.ms") != warns {
+			t.Errorf("%s: exit code %d: %s", args, code, errs)
+		}
+	}
+}
+
+func TestFollowReadsAddedPartitions(t *testing.T) {
+	b := newRecordsBroker(t)
+	b.ok("", "topic create t -p 1")
+	b.ok("old\n", "produce t")
+	r, w := io.Pipe()
+	go func() {
+		defer w.Close()
+		Run(t.Context(), Env{Args: strings.Fields("consume t -f -n 2 --idle-timeout 1m -b " + b.addr), Stdout: w, Stderr: io.Discard})
+	}()
+	_, err := io.ReadFull(r, make([]byte, len("old\n")))
+	b.must(err)
+	b.ok("", "topic alter t --partitions 2")
+	b.ok("new\n", "produce t -p 1")
+	if rest, err := io.ReadAll(r); err != nil || string(rest) != "new\n" {
+		t.Errorf("after a partition was added, the consumer printed %q: %v", rest, err)
+	}
 }
