@@ -147,6 +147,15 @@ func TestConfiguredUsers(t *testing.T) {
 	s.body(http.StatusOK, "/topics", nil)
 }
 
+func TestConsoleUserDoesNotBecomeAnonymous(t *testing.T) {
+	s := newSite(t, "http.listener=SASL_PLAINTEXT://127.0.0.1:0", "super.users=User:ANONYMOUS",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		`listener.name.http.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_prometheus="prometheus";`)
+	s.topic("t", 1, kgo.StringRecord("private"))
+	s.user = "prometheus"
+	s.want(http.StatusForbidden, "/messages?topic=t", nil, "Permission denied")
+}
+
 // TestHostileText checks that every page escapes strings supplied by clients, and that links containing them still
 // work.
 func TestHostileText(t *testing.T) {

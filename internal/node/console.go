@@ -90,7 +90,7 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 }
 
 // consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. A
-// password for http.listener is only an additional condition, and never grants permissions.
+// password for http.listener is only an additional condition. It never grants permissions, but can restrict them.
 func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Identity, *login.Refusal) {
 	var withPassword []string
 	for _, l := range n.config.Listeners() {
@@ -110,6 +110,10 @@ func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Iden
 	if own, _ := n.config.HTTP(); own.Login {
 		if refused := n.logins.CheckPassword(ctx, httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
 			return nil, refused
+		}
+		// An open listener may be reachable only locally. Its full access must not replace the ACLs of a console user.
+		if who.Principal == wire.Anonymous && slices.Contains(n.config.SuperUsers(), wire.Anonymous) {
+			who.Principal = "User:" + c.name
 		}
 	}
 	return who, nil
