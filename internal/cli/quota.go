@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -323,7 +325,7 @@ func newQuotaList(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+			return f.despiteResets(cmd.Context(), func(ctx context.Context, c groupClient) error {
 				found, err := c.quotas(ctx, false, entity)
 				if err != nil {
 					return err
@@ -359,7 +361,7 @@ func newQuotaSet(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+			return f.despiteResets(cmd.Context(), func(ctx context.Context, c groupClient) error {
 				if err := c.alterQuotas(ctx, entity, ops, validateOnly); err != nil {
 					return err
 				}
@@ -393,7 +395,7 @@ func newQuotaDelete(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+			return f.despiteResets(cmd.Context(), func(ctx context.Context, c groupClient) error {
 				ops, err := c.unsetQuotas(ctx, entity, args)
 				if err != nil {
 					return err
@@ -415,4 +417,28 @@ func newQuotaDelete(f *clientFlags) *cobra.Command {
 	q.add(cmd)
 	cmd.Flags().BoolVar(&validateOnly, "validate-only", false, validateOnlyHelp)
 	return cmd
+}
+
+// resetPause is the time between two attempts of despiteResets.
+const resetPause = 200 * time.Millisecond
+
+// despiteResets is like groups, but repeats fn until --timeout while the broker resets connections. An address that is
+// over its connection quota must still be able to lift that quota. fn must be idempotent.
+func (f *clientFlags) despiteResets(ctx context.Context, fn func(context.Context, groupClient) error) error {
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	for first := true; ; first = false {
+		err := f.groups(ctx, fn)
+		if !errors.Is(err, syscall.ECONNRESET) {
+			return err
+		}
+		if first {
+			f.warn("the broker resets connections, as it does above a connection limit; retrying until --timeout")
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(resetPause):
+		}
+	}
 }
