@@ -125,6 +125,7 @@ func bans() []ban {
 type source struct {
 	path  string // from the module's root
 	file  *ast.File
+	text  string
 	lines int
 	test  bool
 }
@@ -174,7 +175,7 @@ var parseAll = sync.OnceValues(func() (program, error) {
 			return err
 		}
 		rel, _ := filepath.Rel(root, path)
-		out = append(out, source{rel, f, strings.Count(string(b), "\n"), strings.HasSuffix(path, "_test.go")})
+		out = append(out, source{rel, f, string(b), strings.Count(string(b), "\n"), strings.HasSuffix(path, "_test.go")})
 		return nil
 	})
 	return program{fset, out}, err

@@ -170,7 +170,8 @@ func Claim(ctx context.Context, s Store, name string, data []byte) (ours bool, e
 		}
 		there, err := s.Get(ctx, name, 0, -1)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s already existed, but was deleted before it could be read", name) // The outcome is still unknown, so retry.
+			// The outcome is still unknown, so retry.
+			return fmt.Errorf("%s already existed, but was deleted before it could be read", name)
 		}
 		ours = err == nil && bytes.Equal(there, data)
 		return err
