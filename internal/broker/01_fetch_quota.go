@@ -8,17 +8,18 @@ import (
 	"ottla/internal/wire"
 )
 
-// As in Kafka, consumer_byte_rate limits a response to the allowance of one quota.Window, and a client that is over its
-// quota gets no records, on whichever connection it asks. There are two differences:
+// This file enforces the consumer_byte_rate quota. As in Kafka, a Fetch response is limited to the bytes that the quota
+// allows in one quota.Window, and a client that is over its quota gets no records on any connection. Ottla differs from
+// Kafka in two ways:
 //
-//   - Kafka withholds a response that would exceed the quota, so it never sends a batch that is larger than the window.
-//     Ottla sends a response if the earlier ones are paid for.
-//   - Kafka lists no partitions in a throttled response. Ottla lists them without records, so sessions, errors and
-//     watermarks need no special case, neither here nor in clients.
+//   - Kafka withholds a response that would exceed the quota, so it never sends a batch above that size limit. Ottla
+//     withholds records only while the client is still over its quota from earlier responses.
+//   - Kafka lists no partitions in a throttled response. Ottla lists them without records, so neither the broker nor
+//     clients need a special case for fetch sessions, errors and watermarks.
 
-// fetchJitterMax is the longest random addition to a throttle time. Without it, all consumers that share a quota would
-// return at the same moment, and the quickest would always get the records. It is less than the allowance that an idle
-// client saves up, so it does not lower the rate.
+// fetchJitterMax is the maximum jitter that is added to the throttle time of a fetch. Without jitter, all consumers
+// that share a quota would fetch again at the same moment, and the quickest would always get the records. The jitter
+// does not lower throughput, because a client can save up a second of unused quota.
 const fetchJitterMax = 500 * time.Millisecond
 
 // fetchQuota identifies the client whose quota a fetch is charged to.
@@ -40,9 +41,9 @@ func (f *fetch) limit(r *wire.Request) {
 	}
 }
 
-// charge charges the records in the response to the client's quota, or drops them if the client is over it. Wait calls
-// it before reading, to avoid a useless read, and again afterwards, because another connection may have used up the
-// quota in between.
+// charge counts the record bytes of the response against the client's quota. If the client is already over its quota,
+// it drops the records instead. fetch.Wait calls charge before reading, to avoid a useless read, and again afterwards,
+// because another connection may have used up the quota in between.
 func (f *fetch) charge() {
 	if f.quota == nil || f.withheld {
 		return

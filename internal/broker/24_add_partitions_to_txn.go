@@ -35,9 +35,10 @@ func (b *Broker) handleAddPartitionsToTxn(_ context.Context, r *wire.Request) wi
 	}}
 }
 
-// addPartitionsToTxn builds the response; see recorder for the meaning of recorded. A request with a list of
-// transactions is never reported as recorded, because the record written for one transaction does not confirm the state
-// that was read for the next.
+// addPartitionsToTxn executes the request and builds its response. The result recorded is true if the coordinator
+// committed a record to its log for the request, which proves that this broker still owns the data (see recorder). It
+// is always false for request versions that list several transactions, because the record for one transaction does not
+// prove that the state read for the next is current.
 func (b *Broker) addPartitionsToTxn(ctx context.Context, r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) (resp *kmsg.AddPartitionsToTxnResponse, recorded bool) {
 	resp = req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if f, _ := b.feature(TransactionFeature); f.level == 0 && req.Version >= addPartitionsBumpsMin {

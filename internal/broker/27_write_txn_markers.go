@@ -20,7 +20,7 @@ import (
 //
 // Permissions: ALTER or CLUSTER_ACTION on the cluster.
 
-// writeMarker describes the operation in the log message for a failure.
+// writeMarker is the name of the operation that is logged when writing a marker fails.
 const writeMarker = "write a transaction marker"
 
 func (b *Broker) handleWriteTxnMarkers(_ context.Context, r *wire.Request) wire.Reply {
@@ -35,7 +35,7 @@ func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg
 		ticket seglog.Ticket
 		code   *int16
 	}
-	var all []written // awaited together, so that the markers share one commit pass
+	var all []written // Append all markers before waiting for any, so that they can become durable together.
 	for i := range req.Markers {
 		m := &req.Markers[i]
 		producer := txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}

@@ -49,8 +49,8 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 	}}
 }
 
-// beginOffsets ensures that the group's offsets partition is part of the transaction. The transaction cannot complete
-// until the caller calls written.
+// beginOffsets ensures that the group's partition of __consumer_offsets is part of the transaction. The transaction
+// cannot complete until the caller calls the returned function.
 func (b *Broker) beginOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest) (written func(), code int16) {
 	p, code := b.offsetsPartition(req.Group)
 	if code != codeNone {

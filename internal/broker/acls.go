@@ -61,7 +61,7 @@ func (b *Broker) storeRules(add, remove []acl.Rule) error {
 	return nil
 }
 
-// logRules logs an ACL change in the format that changeReply uses for other persistent changes.
+// logRules logs the ACLs that a request added or removed, in the same format as other administrative changes.
 func (b *Broker) logRules(what string, rules []acl.Rule, r *wire.Request) {
 	var c changed
 	for i := range rules {

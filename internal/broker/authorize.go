@@ -130,7 +130,8 @@ func (b *Broker) logDenial(r *wire.Request, d denial, allow acl.Rule) {
 	if denying, found := b.o.Rules.Denying(requesterOf(r), allow.Operation, allow.Resource, allow.Name); found {
 		command = denying.RemoveCommand()
 	} else if allow.Name != acl.AnyName && allow.Principal != acl.AnyPrincipal && allow.Check() == nil {
-		// The condition excludes cases such as a group named "" or "*", which only a wildcard ACL could allow.
+		// Suggest only a valid ACL without wildcards. For example, a group named "" or "*" gets no suggestion, because
+		// only an ACL for all groups could allow it.
 		command = allow.AddCommand()
 	}
 	b.log.Info("access denied: no ACL allows the operation, or an ACL denies it", "principal", d.principal, "address", r.Session.RemoteAddr.String(), "client", r.ClientID,

@@ -71,7 +71,8 @@ func (g *gatedFS) during(first, second func()) {
 	<-g.held
 	done := make(chan struct{})
 	both.Go(func() { second(); close(done) })
-	// Spin until second has read the old catalog, and has either returned or blocked on its own change.
+	// Spin until the call second() has read the old catalog: it has then either returned, or is waiting for its own
+	// change to be committed.
 	for stacks, waits := make([]byte, 1<<20), false; !waits; {
 		waits = bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("catalog.(*committer).propose(")) > 1
 		select {
@@ -136,7 +137,7 @@ func TestUpgradesDoNotLower(t *testing.T) {
 	if code := update(0, upgradeSafeDowngrade)(); code != codeNone {
 		t.Fatal(code)
 	}
-	toTwo, toOne := update(2, upgradeOnly), update(1, upgradeOnly) // both arrive while the level is 0
+	toTwo, toOne := update(2, upgradeOnly), update(1, upgradeOnly) // both requests arrive while the feature level is 0
 	first, second := toTwo(), toOne()
 	if f, _ := s.b.feature(TransactionFeature); f.level != 2 || first != codeNone || second != codeFeatureUpdateFailed {
 		t.Errorf("the level is %d, the error codes are %d and %d", f.level, first, second)
@@ -180,7 +181,7 @@ func TestMaxTimestampDuringAppend(t *testing.T) {
 		s.fill(topic, 0, 1, "new")
 	})
 	at, found, err := findOffset(&load, topic.Partitions[0], timestampMax, func(now partition.State) int64 {
-		meanwhile() // findOffset has already read the old offsets
+		meanwhile() // append a record after findOffset has read the partition's offsets
 		return now.HighWatermark
 	})
 	if err != nil || !found {

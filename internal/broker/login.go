@@ -56,7 +56,8 @@ func loginOf(s *wire.Session) *connectionLogin {
 }
 
 // mayLogIn reports whether the client may start a SASL exchange. An authenticated client may do so only if its session
-// has an expiry time, and at most once per reauthIntervalMin (KIP-368).
+// has an expiry time, and at most once per reauthIntervalMin (KIP-368). To enforce that interval, mayLogIn records the
+// time of each reauthentication that it allows.
 func (b *Broker) mayLogIn(r *wire.Request) bool {
 	if b.o.Logins == nil || len(b.o.Logins.Mechanisms(r.Session.Listener)) == 0 {
 		return false

@@ -271,7 +271,7 @@ func TestRejectedTokenGetsErrorChallenge(t *testing.T) {
 			t.Errorf("version %d: closed %v, %+v", version, closed, resp)
 		}
 		if kept := c.session.Login.(*connectionLogin).refused; kept == nil || kept.Reason != "" {
-			// The reason must be dropped, because it can be as large as the token.
+			// The connection must not retain the text of the failure reason, which can be as large as the token.
 			t.Errorf("the pending failure is %+v, want one without a reason", kept)
 		}
 		if resp, closed := c.token([]byte("\x01"), version); !closed || (resp == nil) != (version == 0) || resp != nil && (resp.ErrorCode != 58 || text(resp.ErrorMessage) != told) {

@@ -25,7 +25,9 @@ func TestMemoryAfterLoad(t *testing.T) {
 		}
 		time.AfterFunc(2*LoadWaitMax, func() { s.session.Responses.Release(1) })
 		req := fetchRequest(s.b.topicByName("t"), 0, 0)
-		req.MaxWaitMillis = hourMillis // without a wait time, the partitions would be loaded before the read
+		// With a wait time of 0, the broker would load the partition before the fetch starts to read, which is not the
+		// case under test.
+		req.MaxWaitMillis = hourMillis
 		if got := s.fetchOne(req, 12); len(got.RecordBatches) == 0 {
 			t.Errorf("%+v", got)
 		}

@@ -44,7 +44,8 @@ func (b *Broker) admitMutation(r *wire.Request, partitions int) error {
 	if admitted {
 		return nil
 	}
-	// Metadata is not throttled: the client needs the other topics in the response, and will retry the missing one.
+	// A Metadata request that auto-creates a topic gets no throttle time. The client needs the other topics in the
+	// response, and will retry the missing one.
 	if r.Key != int16(kmsg.Metadata) {
 		r.Throttle = wait
 	}

@@ -69,8 +69,8 @@ func (b *Broker) replicaSets(s *wire.Session) replicaSets {
 	return out
 }
 
-// of returns the replicas, in-sync replicas and offline replicas for a replication factor. The slices are shared by all
-// partitions and must not be modified.
+// The of method returns the replicas, in-sync replicas and offline replicas for a replication factor. The slices are
+// shared by all partitions and must not be modified.
 func (r replicaSets) of(factor int) (replicas, inSync, offline []int32) {
 	n := min(factor, len(r.all))
 	online := min(n, r.online)

@@ -37,7 +37,7 @@ type ownershipCheck uint8
 
 const (
 	freshCheck  ownershipCheck = iota // a check that started after the response was computed
-	recentCheck                       // a check that started within ownershipCheckAgeMax
+	recentCheck                       // a check that started at most ownershipCheckAgeMax ago
 	noCheck
 )
 
@@ -53,10 +53,13 @@ func requiredCheckFor(resp wire.Response) ownershipCheck {
 		return x.requiredCheck()
 	case *kmsg.HeartbeatResponse:
 		code, otherwise = x.ErrorCode, recentCheck
-	case *kmsg.ConsumerGroupHeartbeatResponse: // a new assignment is committed before it is sent
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		// A recent check suffices even for a response with a new assignment, because the assignment was committed to
+		// the log first.
 		code, otherwise = x.ErrorCode, recentCheck
 	case *kmsg.SASLAuthenticateResponse:
-		// A stale success is harmless, because open connections also survive a change to their user.
+		// A former owner of the data may accept a password that has since changed. That is harmless, because a password
+		// change does not close authenticated connections either.
 		code, otherwise = x.ErrorCode, noCheck
 	case *kmsg.ApiVersionsResponse, *kmsg.SASLHandshakeResponse, *kmsg.GetTelemetrySubscriptionsResponse, *kmsg.PushTelemetryResponse:
 		return noCheck // these responses depend only on the binary and its configuration
@@ -69,8 +72,8 @@ func requiredCheckFor(resp wire.Response) ownershipCheck {
 
 // recorder is implemented by replies that may wait for a coordinator to commit a record to its log.
 type recorder interface {
-	// recorded reports whether the response has waited for a record that was appended after all state in the response
-	// was read. It is called after Wait.
+	// recorded reports whether the coordinator committed a record to its log after it read the state in the response.
+	// Such a commit proves that this broker still owned the data. The method is called after Wait.
 	recorded() bool
 }
 
@@ -122,7 +125,8 @@ func succeeded(resp wire.Response) bool {
 			}
 		}
 	case *kmsg.AddPartitionsToTxnResponse:
-		// Versions with a list of transactions never count as recorded, so that list needs no inspection.
+		// The error codes in x.Transactions can be ignored, because the versions that use that field always get an
+		// ownership check.
 		codes = x.ErrorCode
 		for _, t := range x.Topics {
 			for _, p := range t.Partitions {
@@ -158,7 +162,7 @@ func (p checkedReply) Done() bool {
 // Wait implements wire.Reply.
 func (p checkedReply) Wait(ctx context.Context) (wire.Response, error) {
 	resp, err := p.Reply.Wait(ctx)
-	// A response that comes with an error is sent before the connection closes, so it is checked too.
+	// Check ownership even if err is set, because the server sends resp before it closes the connection.
 	if resp == nil || p.b.confirmOwnership(ctx, p.needs(resp)) {
 		return resp, err
 	}

@@ -35,8 +35,9 @@ func (s *stack) withheld(req kmsg.Request, version int16) bool {
 // every response, including errors, except in the cases listed in the test.
 func TestFormerOwnerIsSilent(t *testing.T) {
 	constant := map[string]bool{"ApiVersions": true, "SaslHandshake": true, "GetTelemetrySubscriptions": true, "PushTelemetry": true}
-	// These cases commit a record if they are authorized. That succeeds here, because only the ownership checks fail. A
-	// real former owner cannot commit; see TestFormerCoordinatorDoesNotRespond in internal/sim.
+	// These requests get a response if they are authorized, because they commit a record to a coordinator's log, which
+	// counts as proof of ownership. Commits succeed in this test, but fail on a real former owner; see
+	// TestFormerCoordinatorDoesNotRespond in internal/sim.
 	commits := map[string]bool{"OffsetCommit 1": true, "OffsetCommit 2": true, "ConsumerGroupHeartbeat 1": true, "InitProducerId 1": true,
 		"AddPartitionsToTxn 1": true, "AddOffsetsToTxn 1": true, "TxnOffsetCommit 1": true, "EndTxn 1": true}
 	w := newPermissionFixture(t)

@@ -46,8 +46,8 @@ func rulesOf(perms ...permission) *acl.Authorizer {
 	return acl.NewAuthorizer(acl.Options{}, rules)
 }
 
-// others returns permissions that must not substitute for r in case c: unrelated operations on the same resource, and
-// the same operation on another resource.
+// others returns permissions that resemble r but must not authorize the request of test case c. They grant a different
+// operation on the same resource, or the same operation on a different resource.
 func (r permission) others(c *permissionCase) []permission {
 	var out []permission
 	for _, op := range acl.Operations(r.of) {
@@ -76,7 +76,7 @@ type permissionCase struct {
 	or       []permission // alternative permissions, each sufficient by itself
 	anyName  bool         // the permission may be on any resource name
 	refused  int16        // error code of a denial; 0 derives it from the missing permission
-	lists    string       // a name that is omitted from the response, without an error, on denial
+	lists    string       // a resource name that the response lists only if the client is authorized
 	wantCode int16        // error code for an authorized client
 }
 
@@ -232,7 +232,8 @@ var permissionCases = map[string][]permissionCase{
 	"DescribeDelegationToken":   {{open: noTokens}},
 	"GetTelemetrySubscriptions": {{open: unrestricted}},
 	"PushTelemetry":             {{open: unrestricted}},
-	// TestResponseDetailsNeedPermissions covers the authorized operations, which do need a permission.
+	// Only the list of authorized operations in the response needs a permission; TestResponseDetailsNeedPermissions
+	// covers that.
 	"DescribeCluster": {{open: unrestricted}},
 
 	"Produce": {
@@ -455,7 +456,7 @@ func subscribeRequest(group, member string, topics ...string) *kmsg.ConsumerGrou
 	return req
 }
 
-// as sends a request as a user with the given permissions.
+// The as method sends a request as the user alice, who has only the given permissions.
 func (s *stack) as(perms []permission, req kmsg.Request, version int16) kmsg.Response {
 	s.tb.Helper()
 	s.b.o.Rules, s.session.Principal = rulesOf(perms...), "User:alice"

@@ -13,7 +13,8 @@ import (
 	"ottla/internal/quota"
 )
 
-// In these tests each request comes on a new connection, so only the quota itself can slow the client down.
+// In these tests each request comes on a new connection, so a quota cannot rely on muting a connection to slow the
+// client down.
 
 func recordBytes(resp *kmsg.FetchResponse) (n int) {
 	for _, t := range resp.Topics {

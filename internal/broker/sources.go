@@ -35,7 +35,7 @@ func sourceOf(r *wire.Request) *sources.Key {
 	return &s.key
 }
 
-// issued records which client received a producer id.
+// issued notes which client received the producer id in resp, unless the request failed.
 func (b *Broker) issued(to *sources.Key, resp *kmsg.InitProducerIDResponse, now time.Time) {
 	if b.o.Sources != nil && resp.ErrorCode == codeNone {
 		b.o.Sources.Issued(to, resp.ProducerID, resp.ProducerEpoch, now)

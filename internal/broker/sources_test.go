@@ -27,7 +27,7 @@ func newStackWithSources(t *testing.T) *stack {
 	return s
 }
 
-// from sends a request with the given client id.
+// The from method sends a request with the given client id.
 func (s *stack) from(clientID string, req kmsg.Request, version int16) kmsg.Response {
 	r := s.request(req, version)
 	r.ClientID = clientID
@@ -134,7 +134,7 @@ func TestSources(t *testing.T) {
 }
 
 // TestBirthQuota checks that producer_birth_rate delays responses to new producers, but not to known producers or other
-// clients. The trial quota must count without delaying.
+// clients. Its dry-run variant, quota.BirthsTrial, must measure usage without delaying responses.
 func TestBirthQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStackWithSources(t)

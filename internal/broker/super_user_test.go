@@ -27,7 +27,7 @@ func TestRecreatedSuperUser(t *testing.T) {
 	}
 	c := login.NewCredential(login.ScramSHA256, []byte("another"), []byte("salt"), scramIterationsMin)
 	s.b.changeUser(&userChange{name: "root", mechanism: 1, credential: &c})
-	// At this point the deletion would resume, and find that a user named root exists again.
+	// In a real race, the request that deletes root would continue here, and find that a user named root exists again.
 	if len(s.b.o.Logins.SuperUsers()) > 0 {
 		t.Fatal("the store has a super user")
 	}

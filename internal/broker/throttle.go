@@ -38,7 +38,7 @@ func isTimeExempt(r *wire.Request) bool {
 	case *kmsg.WriteTxnMarkersRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
 		return true
 	}
-	return r.Session.Principal == "" // Otherwise all unauthenticated clients would share one quota.
+	return r.Session.Principal == "" // Unauthenticated clients are exempt, because they would all share one quota.
 }
 
 // throttled charges a request to the client's quotas and wraps its reply to report the throttle time. If no quota
@@ -61,7 +61,8 @@ func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration
 	if key == quota.ProducerBytes {
 		t.throttle(key, b.o.Quotas.Count(client, key, float64(r.Bytes), now))
 	}
-	if timed { // request_percentage is a percentage of one thread's time, so a second costs 100.
+	// request_percentage is a percentage of one thread's time, so one second of handling is charged as 100 units.
+	if timed {
 		t.throttle(quota.RequestTime, b.o.Quotas.Count(client, quota.RequestTime, 100*took.Seconds(), now))
 	}
 	return t
@@ -71,7 +72,7 @@ type throttledReply struct {
 	wire.Reply
 	b    *Broker
 	r    *wire.Request
-	key  string        // the quota with the longest wait
+	key  string        // key of the quota that imposes the longest throttle time
 	wait time.Duration // throttle time reported to the client
 }
 
