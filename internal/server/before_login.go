@@ -71,7 +71,7 @@ func (c *conn) checkLogin(r *wire.Request, decoded int64) error {
 	if c.login.requests++; c.login.requests > loginRequestsMax {
 		return fmt.Errorf("%w within %d requests", errBeforeLogin, loginRequestsMax)
 	}
-	if decoded >= decodedBytesLarge { // a request of this size would use the server's shared budget
+	if decoded >= decodedBytesLarge { // such a request would take memory from the budget that all connections share
 		return fmt.Errorf("%w, so a decoded request must take less than %d bytes in memory, got %d", errBeforeLogin, decodedBytesLarge, decoded)
 	}
 	return nil

@@ -155,7 +155,8 @@ func TestLargeFramesBeforeALogin(t *testing.T) {
 		}
 		in.send(produce(1 << 20))
 		in.expect(2)
-		timer := time.NewTimer(2*loginFrameTimeMax + time.Second) // some frames had to wait for memory first
+		// Allow two timeouts, because some frames wait for memory before they are read.
+		timer := time.NewTimer(2*loginFrameTimeMax + time.Second)
 		<-timer.C
 		synctest.Wait()
 		f.expectOpen(t, 1)
@@ -181,7 +182,7 @@ func TestBareTokens(t *testing.T) {
 		return string(b)
 	}
 	long := strings.Repeat("long ", 2000)
-	for _, together := range []bool{false, true} { // a request may arrive before the previous one is handled
+	for _, together := range []bool{false, true} { // if together is set, the client pipelines its messages
 		withLogin(t, logins, Options{}, func(t *testing.T, f *fixture) {
 			c := f.pipes.dial(t)
 			pieces := [][]byte{c.frame(handshake), bare("more"), bare(""), bare(long), c.frame(cluster())}

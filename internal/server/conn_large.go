@@ -56,8 +56,8 @@ func (c *conn) receive(size int, until time.Time) (*inFlight, error) {
 	return c.handle(*b)
 }
 
-// fill reads a frame into b in chunks. Each chunk has its own deadline, and until is the deadline for the whole frame.
-// Time spent waiting for memory extends it.
+// fill reads a frame into b in chunks, each with its own read deadline. The parameter until is the deadline for the
+// whole frame, and is extended by any time spent waiting for memory.
 func (c *conn) fill(b []byte, until time.Time) error {
 	c.armed = armedFrame
 	for read := int64(0); len(b) > 0; {

@@ -25,13 +25,13 @@ const (
 // clients.
 type frameMemory struct {
 	bytesMax int64
-	largeMax int64 // limit for partly read large frames; the rest is left for other frames
+	largeMax int64 // the part of bytesMax that partly read large frames may hold in total
 	mu       struct {
 		sync.Mutex
 		used         int64
 		partial      []*frame // partly read large frames, by ascending remaining size
 		partialBytes int64    // bytes held by the partly read frames
-		waiting      []*frame // partly read frames first, then the others in order of arrival
+		waiting      []*frame // frames waiting for memory: partly read ones first, then the rest by arrival
 	}
 }
 
@@ -129,8 +129,8 @@ func (m *frameMemory) grantLocked() {
 		return
 	}
 	left, full, fullForLarge := m.mu.waiting[:0], false, false
-	// refused is the smallest remaining size among the partly read frames that did not fit. Partly read frames that
-	// need more are skipped.
+	// Once a partly read frame is refused memory, the loop skips partly read frames that have even more bytes left to
+	// read. This variable holds that threshold.
 	refused := int64(math.MaxInt64)
 	for _, f := range m.mu.waiting {
 		skip := full || fullForLarge && f.large()

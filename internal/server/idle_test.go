@@ -20,13 +20,13 @@ func TestResponseDuringIdleCheck(t *testing.T) {
 	c.asked, c.armed = true, armedSilence
 	c.active.Store(-int64(time.Hour)) // the request arrived an hour ago
 	c.waiting.Store(1)
-	c.answers.Lock() // blocks c.silence in becomeQuiet
+	c.answers.Lock() // pauses the idle check (c.silence) when it reaches becomeQuiet
 	got := make(chan error)
 	go func() { got <- c.silence(os.ErrDeadlineExceeded) }()
 	for stacks := make([]byte, 1<<20); !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("server.(*conn).becomeQuiet(")); {
 		runtime.Gosched()
 	}
-	c.active.Store(int64(time.Since(c.server.started))) // as the writer does after it sends a response
+	c.active.Store(int64(time.Since(c.server.started))) // simulate that a response was just sent
 	c.waiting.Add(-1)
 	c.answers.Unlock()
 	if err := <-got; err != nil {

@@ -17,7 +17,7 @@ import (
 // TestWriteBuffers checks that a response arrives intact and in few writes, whatever the sizes of its buffers.
 func TestWriteBuffers(t *testing.T) {
 	serverConfig, clientConfig := withTLS(t)
-	serverConfig.SessionTicketsDisabled = true // unread tickets would block the pipe
+	serverConfig.SessionTicketsDisabled = true // session tickets that the client does not read would block the pipe
 	near, far := net.Pipe()
 	counted := &counting{Conn: far}
 	s, c := newTLSConn(counted, serverConfig, &buffers{}), tls.Client(near, clientConfig)

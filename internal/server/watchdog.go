@@ -62,15 +62,15 @@ func (s *Server) checkConnections() {
 		case frames && c.stuck(c.reading.Load()):
 			c.endStuck(metrics.CloseSlowRequest, "the client stalled while sending a request, and request memory is exhausted")
 		case (responses || frames && c.apart.Load()) && c.stuck(c.writing.Load()):
-			// The second condition covers a request that holds frame memory while it is blocked by responses that the
-			// client does not read.
+			// A client that does not read its responses can also tie up request memory, because its next request is
+			// blocked until they are sent. The test of c.apart covers that case.
 			c.endStuck(metrics.CloseSlowReader, "the client stalled while reading a response, and other connections need its memory")
 		}
 	}
 }
 
-// stuck reports whether a transfer has made no progress for stuckAfter. since is the value of c.now at the last
-// progress, or zero if there is no transfer.
+// stuck reports whether a transfer has made no progress for longer than stuckAfter. Its argument is the time of the
+// last progress, as returned by c.now, or zero if no transfer is running.
 func (c *conn) stuck(since int64) bool { return since > 0 && c.now()-since > int64(stuckAfter) }
 
 func (c *conn) endStuck(reason metrics.CloseReason, why string) {
