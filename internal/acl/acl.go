@@ -123,8 +123,10 @@ func ParseKey(key string) (r Rule, err error) {
 
 // Filter selects rules. The zero value matches every rule, and a nil field matches any value.
 type Filter struct {
-	Resource   kmsg.ACLResourceType        // 0 or ANY matches every resource type
-	Pattern    kmsg.ACLResourcePatternType // 0 or ANY matches every pattern; MATCH, the rules that apply to Name
+	Resource kmsg.ACLResourceType // 0 or ANY matches every resource type
+	// 0 or ANY matches every pattern type. MATCH selects all rules that apply to the resource called Name, including
+	// prefix and wildcard rules.
+	Pattern    kmsg.ACLResourcePatternType
 	Name       *string
 	Principal  *string
 	Host       *string

@@ -177,7 +177,8 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// TestDenying checks that Denying finds a rule exactly as long as a deny rule blocks the access.
+// TestDenying removes the deny rules that Denying returns, one at a time. Access must be denied until Denying finds no
+// more, and allowed from then on.
 func TestDenying(t *testing.T) {
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 2))

@@ -23,7 +23,8 @@ func shardOf(name string) uint64 { return maphash.String(shardSeed, name) % shar
 type index struct {
 	literal  [shards]map[resource]*resourceRules    // sharded by resource name
 	prefixed map[kmsg.ACLResourceType][]prefixRules // sorted by prefix
-	allowing [shards]map[string][]resource          // by principal: one example resource for each allow rule
+	// allowing maps a principal to resources that its allow rules apply to, one example for each rule.
+	allowing [shards]map[string][]resource
 }
 
 type resource struct {

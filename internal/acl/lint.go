@@ -20,8 +20,8 @@ const topicNameMax = 249
 const topicNameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
 // Lint explains why a rule probably does not do what was intended, and how to fix it. It returns "" for a plausible
-// rule. never is true if the rule cannot match any request on any broker. Otherwise it could still match an unusual
-// name, or a custom principal on a Kafka broker.
+// rule. The boolean result is true if the rule cannot match any request on any broker. It is false if the rule could
+// still match an unusual name, or a custom principal on a Kafka broker.
 func (r *Rule) Lint() (why string, never bool) {
 	if why, never := r.lintResource(); why != "" {
 		return why, never
@@ -80,8 +80,8 @@ var (
 )
 
 // LintPrincipal explains why a principal probably matches no client, and how to fix it. It returns "" for a plausible
-// principal. A client's principal is User:NAME, with the name taken from SASL or from its certificate. See Rule.Lint
-// for the result never.
+// principal. A client's principal is User:NAME, with the name taken from SASL or from its certificate. The boolean
+// result is true if the principal cannot match a client on any broker.
 func LintPrincipal(principal string) (why string, never bool) {
 	kind, name, _ := strings.Cut(principal, ":")
 	about := "principal " + displayName(principal) + ": "

@@ -9,7 +9,8 @@ import (
 // TestReplacedRule checks that AllowedSome never denies access while one allow rule is being replaced by another.
 func TestReplacedRule(t *testing.T) {
 	rules := [2]Rule{{topic, literal, "a", "User:alice", AnyHost, write, allow}, {topic, literal, "b", "User:alice", AnyHost, write, allow}}
-	// Many overridden allow rules slow down the check, so that the rules can change during it.
+	// Add many allow rules that one deny rule overrides. They slow down AllowedSome, so that the rules can change while
+	// it runs.
 	others := []Rule{{topic, prefix, "x", "User:alice", AnyHost, write, deny}}
 	for i := range 500 {
 		others = append(others, Rule{topic, literal, fmt.Sprint("x", i), "User:alice", AnyHost, write, allow})
