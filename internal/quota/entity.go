@@ -30,10 +30,10 @@ const (
 // Name is one component of an Entity: a user, a client id or an address.
 type Name struct {
 	Text    string
-	Default bool // matches every name that has no more specific entity
+	Default bool // Kafka's <default>, which applies to names without a more specific quota
 }
 
-// Given reports whether the name is set, either to a text or to the default.
+// Given reports whether either Text or Default is set.
 func (n Name) Given() bool { return n != Name{} }
 
 // Entity specifies the clients that limits apply to: by user, by client id, by both, or by address.

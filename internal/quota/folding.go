@@ -6,10 +6,12 @@ import (
 	"strings"
 )
 
-// Folding replaces the generated parts of a client id with "*". Older versions folded only numbers, and a Births limit
-// that they stored must keep matching the same clients: "mailer-*" must not start to delay the pod "mailer-x2k4q". So a
-// newly set limit is stored with a second key that ends in wideSuffix. Without that key, a limit is matched and
-// metered by Client.NarrowID.
+// wideSuffix marks limits on new producers (Births) that use the current way of matching client ids.
+//
+// Client ids are matched after their generated parts are replaced by "*". Older Ottla versions replaced only numbers,
+// and a limit that they stored must keep matching the same clients: a limit for "app-*" must not start to delay the
+// client "app-x2k4q" after an upgrade. So a newly set limit is stored with an extra entry, whose key is the quota key
+// plus wideSuffix. A limit without that entry is matched and metered by Client.NarrowID.
 const wideSuffix = ".wide"
 
 // Set sets a limit of the entity e.
@@ -32,12 +34,13 @@ func (l Limits) Keys() []string {
 }
 
 // findFolded looks up the limit for an entity whose client id is a pattern such as "app-*". It tries c.NarrowID first,
-// and then c.ClientID. The caller sets the User of the result.
+// and then c.ClientID. It also returns the Client to which usage is charged; the caller must fill in its User field.
 func findFolded(all map[Entity]Limits, e Entity, c Client, key string) (limit float64, who Client, found bool) {
 	wide := all[e]
 	e.ClientID.Text = c.NarrowID
 	if limit, found = all[e][key]; found {
-		// A limit stored by an older version needs a separate meter, which clients that it does not match cannot share.
+		// A limit stored by an older Ottla version matches fewer client ids. Track its usage separately, so that only
+		// those clients count against it.
 		if all[e][key+wideSuffix] == 0 {
 			return limit, Client{NarrowID: c.NarrowID}, true
 		}

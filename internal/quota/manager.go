@@ -138,8 +138,8 @@ func (m *Manager) Count(c Client, key string, amount float64, now time.Time) tim
 	return wait
 }
 
-// Admit is like Count, but charges nothing and reports false if the client still has to wait for its earlier usage. The
-// amount plays no part in the decision, so that one above the limit is admitted too.
+// Admit is like Count, but charges nothing and returns false if the client is still over its quota from earlier usage.
+// The decision does not depend on amount, so even an operation that exceeds the limit by itself can be admitted.
 func (m *Manager) Admit(c Client, key string, amount float64, now time.Time) (wait time.Duration, admitted bool) {
 	return m.charge(c, key, amount, true, now)
 }

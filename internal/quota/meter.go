@@ -3,34 +3,37 @@ package quota
 import "time"
 
 const (
-	// Window is the time over which Kafka measures a rate with its default settings: ten whole samples of a second.
+	// Window is the period over which Kafka measures a client's rate by default: ten complete one-second samples.
 	Window = 10 * time.Second
-	// HoldMax is the longest delay of a response by the quota on new producers. Clients wait 30 s for a response.
+	// HoldMax is the longest that the producer_birth_rate quota delays a response. It is well below the 30 s after
+	// which clients time out by default.
 	HoldMax = 10 * time.Second
 
-	// burst is the default allowance that an idle client saves up. ruleOf overrides it for some quotas.
+	// burst is how much unused quota an idle client can save up: one second's worth. ruleOf overrides it for some
+	// quotas.
 	burst = time.Second
-	// aheadMax caps the debt, so that sending a gigabyte under a limit of one byte a second does not block a client for
-	// years.
+	// aheadMax caps how long a client must wait to make up for exceeding its quota. Without it, sending a gigabyte
+	// under a limit of one byte a second would block the client for years.
 	aheadMax = time.Hour
 	// requestWaitMax is the longest throttle time of request_percentage, as in Kafka. A longer one would make a
 	// consumer miss its heartbeats.
 	requestWaitMax = time.Second
 	// waitMin is the shortest throttle time. Shorter waits are ignored, because responses report whole milliseconds.
 	waitMin = time.Millisecond
-	// samples is the number of seconds in which a meter records usage: the Window, and the current second.
+	// samples is the number of one-second usage samples in a meter: one for each second of Window, plus one for the
+	// current second.
 	samples = int64(Window/time.Second) + 1
 )
 
 // rule describes how a quota is enforced. An amount of usage is expressed as a duration: the amount divided by the
 // allowed rate.
 type rule struct {
-	burst   time.Duration // the allowance that an idle client saves up
+	burst   time.Duration // how much unused quota an idle client can save up
 	debtMax time.Duration
 	waitMax time.Duration
-	// forgets limits the debt to the usage of the last Window. It is for usage that cannot be rejected: a client that
-	// ignores its throttle time would otherwise run up a debt that blocks all clients of the quota long after it has
-	// left.
+	// If forgets is set, usage older than Window no longer counts against the quota. It is set for quotas that cannot
+	// reject requests. Otherwise a client that ignores its throttle time could exceed such a quota so far that other
+	// clients which share it would be throttled long after that client has left.
 	forgets bool
 }
 
@@ -59,12 +62,15 @@ func cost(amount, limit float64) time.Duration {
 
 // usage is the state of one meter: a token bucket that can be in debt.
 type usage struct {
-	paid   time.Time        // when the debt reaches zero
-	second int64            // Unix time of the newest sample in recent
-	recent [samples]float32 // ring buffer of each second's cost, in seconds; used only if rule.forgets is set
+	paid   time.Time // the instant at which the client is within its quota again
+	second int64     // Unix time of the newest sample in recent
+	// recent is a ring buffer with the usage of each of the last seconds, divided by the allowed rate. It is used only
+	// if rule.forgets is set.
+	recent [samples]float32
 }
 
-// debt returns how long it takes until the usage is within the limit again. It is negative if allowance is left.
+// debt returns how long the client must wait to be within its quota again. The result is negative if the client has
+// unused quota.
 func (u *usage) debt(r rule, now time.Time) time.Duration {
 	debt := min(max(u.paid.Sub(now), -r.burst), r.debtMax)
 	if !r.forgets {
@@ -79,12 +85,12 @@ func (u *usage) debt(r rule, now time.Time) time.Duration {
 		seconds += float64(s)
 	}
 	if recent := cost(seconds, 1); debt > recent {
-		return recent - r.burst // as if the client had been idle before the window
+		return recent - r.burst // count only the usage within Window, as if the client had been idle before
 	}
 	return debt
 }
 
-// charge adds a cost, and returns the new debt.
+// charge records additional usage, and returns how long the client must now wait to be within its quota again.
 func (u *usage) charge(r rule, cost time.Duration, now time.Time) time.Duration {
 	debt := min(u.debt(r, now)+cost, r.debtMax)
 	u.paid = now.Add(debt)

@@ -87,7 +87,7 @@ func TestRetriesAreFree(t *testing.T) {
 	}
 }
 
-// TestDebtIsForgotten checks that a client which ignores its throttle time blocks the others only for a Window.
+// TestDebtIsForgotten checks that even usage far above the quota stops causing throttling once it is older than Window.
 func TestDebtIsForgotten(t *testing.T) {
 	for key, want := range map[string]time.Duration{ProducerBytes: 999 * time.Second, RequestTime: requestWaitMax} {
 		b, now := NewManager(map[Entity]Limits{{User: every}: {key: 1}}), time.Unix(1_000_000, 0)
@@ -131,7 +131,8 @@ func TestChangeKeepsOtherUsage(t *testing.T) {
 	}
 }
 
-// A default quota that an older version stored had a meter for each pod. An upgrade must not make the pods share one.
+// Older Ottla versions applied a default quota separately to client ids that differ only in a Kubernetes pod suffix. If
+// such a version stored the quota, these clients must not start to share it after an upgrade.
 func TestStoredDefaultKeepsItsMeters(t *testing.T) {
 	entity, setNow, now := Entity{ClientID: Name{Default: true}}, Limits{}, time.Unix(1000, 0)
 	setNow.Set(entity, Births, 1)
