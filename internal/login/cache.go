@@ -11,7 +11,8 @@ import (
 // passwordCache holds a user's last correct password, hashed with a per-process secret key. It is replaced whenever the
 // user's credentials change. Unknown users have a nil cache, which stores nothing.
 type passwordCache struct {
-	// hashes are in the order of scramMechanisms. A user can have a different password for each mechanism.
+	// hashes holds one password hash for each element of scramMechanisms, because a user can have a different password
+	// for each mechanism.
 	hashes [2]atomic.Pointer[[sha256.Size]byte]
 }
 

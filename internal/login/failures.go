@@ -13,9 +13,9 @@ import (
 const (
 	// failuresWindow is how long repeated failures are counted before their number is logged.
 	failuresWindow = time.Minute
-	// failureKindsMax is the number of distinct failures that are counted per window. Further failures are counted by
-	// address, for the same number of addresses. The value keeps the output below the logger's rate limit for one
-	// message.
+	// failureKindsMax is the number of distinct authentication failures that are counted separately in one
+	// failuresWindow. Further failures are grouped by client address, for up to failureKindsMax addresses. The value is
+	// low enough that the logger's rate limit drops none of the resulting lines.
 	failureKindsMax = 45
 )
 

@@ -84,7 +84,7 @@ func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, 
 // redirects only to https.
 func keyClient() *http.Client {
 	t := certs.Transport()
-	t.DisableKeepAlives = true // by default the next fetch is an hour later
+	t.DisableKeepAlives = true // by default, the connection would be idle for an hour until the next fetch
 	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 	return &http.Client{Transport: t, Timeout: keySetTimeMax, CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if r.URL.Scheme != "https" || len(via) > redirectsMax {

@@ -177,8 +177,8 @@ func TestUnknownUsersLookLikeOthers(t *testing.T) {
 		if _, same, _ := firstOfScram(t, again, mechanism, "nobody"); same != salt || other == salt || iterations != want {
 			t.Errorf("%s: %s and %s after a restart, %s of another, %s; known users have %s, %s", mechanism, salt, same, other, iterations, known, want)
 		}
-		// Kafka's salt is a number without leading zeros: one in 60 has fewer than 25 digits, whether the user exists
-		// or not.
+		// Compare the longest of several salts, because their length varies. Kafka's salt is a random number without
+		// leading zeros, so one salt in 60 has fewer than 25 digits, whether the user exists or not.
 		longest := 0
 		for i := range 10 {
 			_, invented, _ := firstOfScram(t, s, mechanism, fmt.Sprint("nobody", i))

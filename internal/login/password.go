@@ -15,9 +15,9 @@ func (s *Service) TakesPasswords(listener string) bool {
 	return slices.ContainsFunc(s.Mechanisms(listener), func(m string) bool { return m != OAuthBearer })
 }
 
-// LogIn accepts a name and a password if they would be valid on one of the listeners, with a mechanism that is enabled
-// there. The session gets the shortest lifetime of those listeners' password mechanisms. LogIn may wait for other
-// password checks, until ctx is cancelled.
+// LogIn authenticates a user by name and password, without a SASL exchange. It succeeds if a mechanism on any of the
+// given listeners would accept the password. The session gets the shortest lifetime that is configured for PLAIN or
+// SCRAM on those listeners. LogIn may wait for other password checks, until ctx is cancelled.
 func (s *Service) LogIn(ctx context.Context, listeners []string, from netip.Addr, name, password string) (*Identity, *Refusal) {
 	var configured []map[string]string
 	var mechanisms []string

@@ -58,7 +58,8 @@ func (s *Service) check(ctx context.Context, settings []map[string]string, mecha
 	case slices.ContainsFunc(settings, func(passwords map[string]string) bool { return configured(passwords, name, password) }):
 		return nil
 	}
-	// Do this for static users too, or the response time would reveal their names.
+	// Run the slow check of stored credentials even if the user is defined in the configuration. Otherwise a fast
+	// rejection would reveal that the user exists.
 	right, err := s.checkStored(ctx, mechanisms, from, name, password)
 	switch {
 	case err != nil:

@@ -47,14 +47,14 @@ func NewCredential(mechanism string, saltedPassword, salt []byte, iterations int
 type user struct {
 	Super       bool                  `json:"super,omitempty"`
 	Credentials map[string]Credential `json:"credentials"` // by mechanism
-	cache       *passwordCache        // valid only for these credentials
+	cache       *passwordCache        // the last password that matched Credentials
 }
 
 // users is the in-memory copy of the users in a Store.
 type users struct {
 	store  Store
 	secret []byte     // key for deriving the fake salts of unknown users
-	change sync.Mutex // change serializes changes, and is held until a change is durable.
+	change sync.Mutex // serializes updates of users; held until the update is durable
 	mu     struct {
 		sync.RWMutex
 		by     map[string]user
