@@ -17,7 +17,7 @@ import (
 // Client dials TLS connections. Like Java and OpenSSL, and unlike the standard library, it accepts a certificate that
 // has its host name only in the common name.
 type Client struct {
-	TLS     *tls.Config // InsecureSkipVerify disables all checks
+	TLS     *tls.Config // if TLS.InsecureSkipVerify is set, the certificate is not checked at all
 	AnyName bool        // skip the host name check, but still verify the chain
 }
 

@@ -23,7 +23,7 @@ func TestNamesOfServers(t *testing.T) {
 		{"Localhost", "", "LOCALHOST", true},
 		{"elsewhere", "", "localhost", false},
 		{"localhost", "elsewhere", "localhost", false}, // an alternative DNS name overrides the common name
-		{"localhost", "10.0.0.1", "localhost", true},   // an alternative IP address does not override it
+		{"localhost", "10.0.0.1", "localhost", true},   // an alternative IP address does not override the common name
 		{"any", "localhost", "localhost", true},
 		{"*.example.com", "", "kafka1.example.com", true},
 		{"*.example.com", "", "example.com", false},

@@ -81,11 +81,12 @@ type replacementPart struct {
 }
 
 // parseReplacement parses a replacement string as Java does. $1 refers to a group by number, ${name} by name, and \x is
-// a literal x. A number uses as many digits as still form a valid group number. names is the result of
-// Regexp.SubexpNames.
+// a literal x. After a $, the longest run of digits that is a valid group number is used. The parameter names is the
+// result of Regexp.SubexpNames.
 //
-// As in Kafka, a single reference to a missing group is kept as literal text, and note then warns about it. A second
-// one is an error, as is one in a rule without groups, because Kafka would reject every client.
+// As in Kafka, one reference to a group number that does not exist is kept as literal text, and the returned note warns
+// about it. Such a reference is an error if it is the second one, or if the pattern has no groups, because Kafka would
+// then reject every client.
 func parseReplacement(text string, names []string) (out []replacementPart, note string, err error) {
 	var literal strings.Builder
 	group := func(n int) {

@@ -155,7 +155,7 @@ type part struct {
 	Attributes asn1.RawValue `asn1:"optional"`
 }
 
-// into decodes the value into out.
+// The into method decodes the ASN.1 value of p and stores it in out.
 func (p part) into(out any) error {
 	_, err := asn1.Unmarshal(p.Value.Bytes, out)
 	return err
@@ -189,7 +189,7 @@ func (p part) isTrusted() bool {
 
 // storeContents is a PKCS #12 store, parsed as far as possible without its password.
 type storeContents struct {
-	encrypted []any // each element has the type part
+	encrypted []any // the encrypted parts; the dynamic type of each element is part
 	plain     []part
 }
 

@@ -168,8 +168,9 @@ func (r *rule) apply(name string) (string, bool) {
 	return out.String(), true
 }
 
-// after returns the next match after last. The search starts one character early, so that assertions such as ^ and \b
-// see the preceding character.
+// The after method returns the submatch indexes of the next match in name, given those of the previous match, or nil if
+// there is none. The search starts one character early, so that assertions such as ^ and \b see the preceding
+// character.
 func (r *rule) after(name string, last []int) []int {
 	from := last[1]
 	if last[0] == last[1] {

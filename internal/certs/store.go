@@ -25,7 +25,7 @@ const fileBytesMax = 4 << 20
 // Read returns the contents of a certificate or key file in any format.
 func Read(path string) ([]byte, error) {
 	if path == "-" {
-		path = "./-" // not standard input, which could not be read again for a reload
+		path = "./-" // treat "-" as a file name, because standard input could not be read again for a reload
 	}
 	b, err := userfile.Bytes(path, fileBytesMax)
 	if err == nil && kindOf(b) == kindPEM {
@@ -152,7 +152,8 @@ func kindOf(b []byte) kind {
 	switch {
 	case bytes.HasPrefix(b, []byte{0xfe, 0xed, 0xfe, 0xed}), bytes.HasPrefix(b, []byte{0xce, 0xce, 0xce, 0xce}):
 		return kindJKS
-	case len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80: // 0x30 alone could be text that starts with the digit 0
+	case len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80:
+		// Check the ASN.1 length byte too, because the SEQUENCE tag 0x30 is also the character "0" in a text file.
 		return kindPKCS12
 	}
 	return kindPEM
