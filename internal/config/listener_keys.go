@@ -6,9 +6,10 @@ import (
 )
 
 // Kafka accepts settings for one listener as listener.name.NAME.KEY, with NAME in lower case, and for one of its SASL
-// mechanisms as listener.name.NAME.MECHANISM.KEY. Both override KEY. Such a value is stored under the name of its
-// environment variable, because a variable name is ambiguous: SASL_PLAIN may be a listener, or the mechanism PLAIN on
-// the listener SASL.
+// mechanisms as listener.name.NAME.MECHANISM.KEY. Both override KEY.
+//
+// Config stores such a setting under the name of its environment variable, because a variable name cannot always be
+// converted back to a key. For example, SASL_PLAIN may be a listener, or the mechanism PLAIN on the listener SASL.
 
 // listenerPrefix is the prefix of per-listener keys.
 const listenerPrefix = "listener.name."
@@ -16,7 +17,7 @@ const listenerPrefix = "listener.name."
 // mechanismOf returns the only SASL mechanism that a key applies to, or "" if the key is not specific to one.
 func mechanismOf(key string) string {
 	switch {
-	case key == "sasl.jaas.config": // for other mechanisms, the broker stores the passwords itself
+	case key == "sasl.jaas.config": // Ottla reads only PLAIN users from this key
 		return "plain"
 	case strings.HasPrefix(key, "sasl.oauthbearer."):
 		return "oauthbearer"

@@ -97,7 +97,7 @@ func checkDataDir(path string, from Origin) (why string) {
 		return fix
 	}
 	switch {
-	case from == FromFile && !utf8.ValidString(path): // the actual encoding cannot be determined
+	case from == FromFile && !utf8.ValidString(path): // the path cannot be converted: its encoding is unknown
 		return "the line is not in UTF-8: save the file in UTF-8"
 	case windowsPath.MatchString(path), from == FromFile && windowsPathInFile.MatchString(path):
 		return "Windows paths are not supported; use a path such as /var/lib/ottla"

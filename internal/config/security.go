@@ -207,7 +207,8 @@ func (c *Config) Passwords(l Listener) (map[string]string, error) {
 	case err != nil:
 		return nil, c.at(key, fmt.Errorf("%w: %s: %w", ErrInvalid, name, err))
 	case module.Module != "PlainLoginModule" && key == "sasl.jaas.config":
-		// Kafka ignores sasl.jaas.config without a mechanism prefix, so another module is not an error.
+		// Kafka ignores sasl.jaas.config without a mechanism prefix, so an unsupported login module in it is not an
+		// error.
 		return nil, nil
 	case module.Module != "PlainLoginModule":
 		return nil, c.at(key, fmt.Errorf("%w: %s: allowed: org.apache.kafka.common.security.plain.PlainLoginModule", ErrInvalid, name))
