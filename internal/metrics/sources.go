@@ -14,7 +14,9 @@ const SourceSeriesMax = 10
 type SourceUse struct {
 	User, ClientID          string
 	BirthsPerSecond, Living float64
-	Leaked                  float64 // producers created in the last 5 minutes if the application leaks, else 0
+	// Leaked is the number of producers that the application created in the last 5 minutes, or 0 if it is not leaking
+	// producers.
+	Leaked float64
 }
 
 // Sources exports which clients create producers, as of the last call to Set.

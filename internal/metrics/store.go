@@ -40,8 +40,8 @@ type Store struct {
 	failing  atomic.Int64 // start of the current outage in Unix nanoseconds, or 0
 }
 
-// NewStore creates the metrics of an object store. They outlive a broker's Metrics, which are recreated when it
-// switches between standby and serving; see AddTo.
+// NewStore creates the metrics of an object store. They are separate from Metrics, because they must survive when the
+// broker switches between standby and serving, which recreates its Metrics. Use AddTo to register them.
 func NewStore() *Store {
 	requests := prometheus.NewHistogramVec(latencyOpts("store", "request_seconds", "Duration of a request to the shared store, by kind."), []string{"request"})
 	failures := prometheus.NewCounterVec(counterOpts("store", "request_failures_total", "Failed requests to the shared store. They are retried."), []string{"request"})

@@ -6,15 +6,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Volume holds the gauges of the space that a cluster's data takes. Only the serving broker exports them.
+// Volume holds the gauges for the storage space that a cluster uses. Only the serving broker exports them.
 type Volume struct {
 	Needed, Local, DeleteDelay prometheus.Gauge
 
 	swept prometheus.Gauge
-	size  *prometheus.GaugeVec // without labels; a vector, so that it has no series before the first sweep
+	// size is a vector without labels, so that the metric is absent until the size of the object store has been
+	// measured.
+	size *prometheus.GaugeVec
 }
 
-// NewVolume adds the gauges of a volume to m.
+// NewVolume creates the gauges for a cluster's storage space, and registers them with m.
 func NewVolume(m *Metrics) *Volume {
 	opts := func(name, help string) prometheus.GaugeOpts {
 		return prometheus.GaugeOpts{Namespace: namespace, Subsystem: "store", Name: name, Help: help + " Only the serving broker exports it."}
@@ -31,8 +33,8 @@ func NewVolume(m *Metrics) *Volume {
 	return v
 }
 
-// SetSweep records the result of the last successful sweep. A zero time means that there was none: the size of the
-// store is unknown then, not 0.
+// SetSweep records when the object store was last swept for unneeded objects, and its size at that time. It does
+// nothing if the time is zero (no sweep yet), so that an unknown size is not exported as 0.
 func (v *Volume) SetSweep(at time.Time, storeBytes int64) {
 	if !at.IsZero() {
 		v.swept.Set(float64(at.Unix()))
