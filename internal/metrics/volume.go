@@ -23,7 +23,7 @@ func NewVolume(m *Metrics) *Volume {
 	}
 	v := &Volume{
 		Needed:      prometheus.NewGauge(opts("needed_bytes", "Size of the files of the data directory, which the store must keep.")),
-		Local:       prometheus.NewGauge(opts("local_bytes", "Size of the local copy.")),
+		Local:       prometheus.NewGauge(opts("local_bytes", "Size of this broker's local copy of the data in the shared store.")),
 		DeleteDelay: prometheus.NewGauge(opts("delete_delay_seconds", "The value of store.delete.delay.ms that is in effect, in seconds.")),
 		swept: prometheus.NewGauge(opts("last_sweep_timestamp_seconds",
 			"Unix time of the last successful sweep, which lists the store and deletes the objects that are no longer needed. 0 if there was none since the takeover.")),
