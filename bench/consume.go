@@ -16,7 +16,8 @@ import (
 	"ottla/bench/results"
 )
 
-// leanConsumers is how many lean consumers share the partitions of a topic, as the members of a group would.
+// leanConsumers is the number of leanConsumer instances that read a topic. They divide its partitions among themselves,
+// as the members of a group would.
 const leanConsumers = 4
 
 // backlog identifies a topic that was filled for consumers.
@@ -26,13 +27,14 @@ type backlog struct {
 	codec                               string
 }
 
-// records returns the number of records in the backlog of a workload. It is more than a real client reads in one
-// measurement.
+// records returns how many records to write to a topic before consumers are measured on it. The number is larger than a
+// real client can read in one measurement.
 func (b *bench) records(w workload) int64 {
 	perSecond := 1_250_000.0
 	switch {
 	case w.batchBytes == oneRecord:
-		// Single-record batches are slow to write. Only lean consumers use them, and those reread the topic.
+		// Single-record batches are slow to write, so write fewer. Only leanConsumer reads them, and it starts over at
+		// the end of the topic.
 		perSecond = 100_000
 	case w.recordBytes < 1024:
 		perSecond = 4_000_000
@@ -40,8 +42,8 @@ func (b *bench) records(w workload) int64 {
 	return int64(perSecond * b.seconds(2).Seconds())
 }
 
-// prepare returns a topic that contains the records of the workload. The topic is in the page cache unless w.cold is
-// set. Rows share these topics until the end of their section.
+// prepare returns a topic that contains the records of the workload, and creates it on first use. The topic is in the
+// page cache unless w.cold is set. Later measurements in the same section of the benchmark reuse it.
 func (b *bench) prepare(ctx context.Context, k *bed.Broker, w workload) (string, error) {
 	key := backlog{k, w.recordBytes, w.batchBytes, w.partitions, w.codec}
 	topic := b.backlogs[key]
@@ -122,8 +124,8 @@ func (b *bench) fetch(w workload) load {
 	}
 }
 
-// fetchLean returns a load that reads a topic with lean consumers: repeatedly if the topic is in the page cache, and
-// once if it is read from disk.
+// fetchLean returns a load that reads a topic with minimal consumers (see leanConsumer). It reads the topic repeatedly
+// from the page cache or, if w.cold is set, once from disk.
 func (b *bench) fetchLean(w workload) load {
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		topic, err := b.prepare(ctx, k, w)

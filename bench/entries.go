@@ -15,8 +15,8 @@ const (
 	entriesSteps      = 10
 )
 
-// entriesMetrics returns the metrics of the entries section, including a rate and a processor time for each tenth of
-// the entries.
+// entriesMetrics returns the metrics of the benchmark that fills a broker with producer state. The fill is divided into
+// ten steps, and each step reports its rate and its processor time.
 func entriesMetrics() (metrics []results.Metric) {
 	for step := 1; step <= entriesSteps; step++ {
 		title := fmt.Sprintf("from %d to %d %%", (step-1)*100/entriesSteps, step*100/entriesSteps)

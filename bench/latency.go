@@ -30,7 +30,8 @@ const (
 // sent during it.
 func (b *bench) latency(rate int) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
-		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a few seconds of garbage fit in memory
+		// Disable garbage collection. The load is short, so its garbage fits in memory.
+		defer debug.SetGCPercent(debug.SetGCPercent(-1))
 		runtime.GC()
 		err = withTopic(ctx, k, latencyPartitions, func(topic string) error {
 			warm := int(float64(rate) * b.seconds(0.5).Seconds())
@@ -57,8 +58,8 @@ func quantiles(to map[string]float64, name string, took []time.Duration) {
 	to[name+"-p99"] = took[len(took)*99/100].Seconds() * 1000
 }
 
-// sendAtRate sends n records, and returns the time until each was acknowledged and until it was consumed. For the null
-// servers, which cannot be consumed from, consumed is nil.
+// sendAtRate sends n records, and returns how long each took to be acknowledged and to be consumed. The second result
+// is nil for the stub servers of package null, which serve no records.
 func sendAtRate(ctx context.Context, k *bed.Broker, topic string, rate, n int) (acked, consumed []time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -20,8 +20,8 @@ import (
 // leanVersion is the last version of Fetch that identifies topics by name.
 const leanVersion = 12
 
-// leanConsumer costs little more than receiving the bytes, so that the broker limits its rate. It fetches with the
-// default sizes of Kafka's Java consumer, and reads only the headers of the batches.
+// leanConsumer is a minimal consumer. It uses so little processor time that the broker is the bottleneck. It fetches
+// with the default sizes of Kafka's Java consumer, and decodes only the headers of the batches.
 type leanConsumer struct {
 	topic      string
 	partitions []int32
@@ -66,7 +66,8 @@ func (c leanConsumer) run(ctx context.Context, address string) error {
 	return ctx.Err()
 }
 
-// advance moves the offset past the complete batches of a response, and to -1 if the partition is finished.
+// advance moves the fetch offset past the complete batches in p, and counts their records. At the end of the partition
+// it sets the offset to 0 if the topic is to be reread, and otherwise to -1.
 func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.FetchResponseTopicPartition) error {
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 		return err
@@ -94,7 +95,7 @@ func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.Fe
 
 // exchange sends a request and reads its response, which refers to the returned buffer.
 func exchange(conn net.Conn, request *kmsg.FetchRequest, buffer []byte) (*kmsg.FetchResponse, []byte, error) {
-	const headerBytes = 5 // the correlation id, and no tags
+	const headerBytes = 5 // a 4-byte correlation id and an empty list of tagged fields
 	buffer = kmsg.NewRequestFormatter().AppendRequest(buffer[:0], request, 0)
 	if _, err := conn.Write(buffer); err != nil {
 		return nil, nil, err

@@ -31,7 +31,8 @@ func (b *bench) produceToDisk(w workload) load {
 	}
 }
 
-// untilOnDisk measures from the first acknowledged record until count more are on disk.
+// untilOnDisk runs a producer and measures its throughput. The measurement starts at the first acknowledgement, and
+// ends when the given number of further records is on disk.
 func (b *bench) untilOnDisk(ctx context.Context, k *bed.Broker, w workload, topic string, count int64) (results.Sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, onDiskMax)
 	defer cancel()

@@ -15,8 +15,9 @@ import (
 	"ottla/internal/measure"
 )
 
-// repeat runs one worker per client, and measures how fast the workers can call once in a loop. Two warm-up steps are
-// not measured: a first call, which sets up connections and coordinators, and the following half second.
+// repeat runs one worker per client. Each worker calls the given function in a loop, and repeat measures how fast these
+// calls are. It excludes each worker's first call, which sets up connections and coordinators, and the following half
+// second.
 func (b *bench) repeat(ctx context.Context, k *bed.Broker, clients []*kgo.Client, once func(ctx context.Context, worker, times int) error) (results.Sample, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

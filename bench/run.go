@@ -14,13 +14,14 @@ import (
 	"ottla/bench/results"
 )
 
-// section describes one table of the page. Each of its rows is measured with each of its brokers.
+// section describes one table of the benchmark report. Each row is a load, which is measured against each of the
+// section's brokers.
 type section struct {
 	results.Section
-	brokers []results.Broker // the columns
+	brokers []results.Broker // the brokers to measure, one per table column
 	rows    []row
-	// fresh starts a new broker for each measurement, which the load may restart, and limits the section to one round.
-	// Otherwise the brokers keep running from one section to the next, and only one is under load at a time.
+	// If fresh is set, each measurement gets a new broker, which the load may restart, and is not repeated. Otherwise
+	// the brokers keep running from one section to the next, and only one is under load at a time.
 	fresh   bool
 	options bed.Options
 }
@@ -55,9 +56,9 @@ type bench struct {
 	backlogs map[backlog]string // the topic of each backlog
 }
 
-// measure takes the samples of a section: round by round, row by row, broker by broker. Every other round takes the
-// brokers in the reverse order, so that none always follows the same one. Kafka warms up just before its first run of a
-// row.
+// measure runs each load of a section against each broker, and repeats that for the configured number of rounds. Every
+// second round reverses the order of the brokers, so that no broker always follows the same one. Kafka is warmed up
+// just before its first measurement of each load.
 func (b *bench) measure(ctx context.Context, s section) error {
 	b.run.Sections = append(b.run.Sections, s.Section)
 	rounds := b.rounds
@@ -75,7 +76,7 @@ func (b *bench) measure(ctx context.Context, s section) error {
 				slices.Reverse(kinds)
 			}
 			for _, kind := range kinds {
-				if kind.Limit() && round < rounds { // the null servers are measured only once
+				if kind.Limit() && round < rounds { // the stub servers of package null run only in the last round
 					continue
 				}
 				if err := b.measureOne(ctx, s, r, kind, round); err != nil {

@@ -36,7 +36,7 @@ const (
 // headSections are the sections that are measured by default.
 var headSections = []string{firstSection, onDiskSection}
 
-// sections returns all sections in the order of the page.
+// sections returns all sections of the benchmark, in the order in which the report shows them.
 func (b *bench) sections() []section {
 	return slices.Concat(b.firstSections(), b.workloadSections(), b.coordinatorSections(), b.memorySections())
 }
@@ -60,7 +60,8 @@ func with(w workload, changes ...func(*workload)) workload {
 	return w
 }
 
-// firstSections returns the sections at the top of the page, and one that runs the same loads against the null servers.
+// firstSections returns the sections at the top of the benchmark report. It adds a section that runs the same loads
+// against the stub servers of package null, to show the limits of the clients.
 func (b *bench) firstSections() []section {
 	return []section{
 		{

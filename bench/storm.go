@@ -17,7 +17,8 @@ import (
 
 const mebibyte = 1 << 20
 
-// stormOf returns the options for a storm on an existing topic that is limited only by its duration.
+// stormOf returns the options for a storm (a flood of single-use producers) on an existing topic. The storm runs for
+// the given duration, with no limit on producers or bytes.
 func stormOf(k *bed.Broker, topic string, duration time.Duration) storm.Options {
 	o := storm.Defaults()
 	o.Bootstrap, o.BrokerPID, o.Topic, o.ReuseTopic = []string{k.Addr}, k.PID(), topic, true
@@ -83,8 +84,8 @@ const (
 	deadlySilence    = 30 * time.Second
 )
 
-// deadly runs the storm that the README's picture shows. It stops after two minutes, or when the broker has not
-// responded for 30 seconds.
+// deadly floods the broker with single-use producers, and records its memory use for the chart in the README. It stops
+// after two minutes, or when the broker has not responded for 30 seconds.
 func (b *bench) deadly(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 	const topic = storm.TopicPrefix + "deadly"
 	if err := k.CreateTopic(ctx, topic, deadlyPartitions); err != nil {

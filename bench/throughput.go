@@ -21,7 +21,7 @@ type workload struct {
 	partitions  int
 	codec       string
 	secured     bool // use TLS and SCRAM
-	shortLinger bool // use librdkafka's default linger.ms instead of its tool's
+	shortLinger bool // use librdkafka's default linger.ms, not the 1000 ms of rdkafka_performance
 	cold        bool // read from the disk, not from the page cache
 }
 
@@ -112,14 +112,15 @@ func (b *bench) takeReading(k *bed.Broker, records int64) (reading, error) {
 	return reading{time.Now(), records, usage.CPU, b.bed.ClientCPU()}, err
 }
 
-// since returns the throughput and the processor time between two readings.
+// since returns the throughput in MB/s and the broker's processor seconds per GB, for the interval between an earlier
+// progress snapshot and r.
 func (r reading) since(first reading, w workload) results.Sample {
 	megabytes := float64(r.records-first.records) * float64(w.recordBytes) / 1e6
 	return r.withCores(first, map[string]float64{"throughput": megabytes / r.at.Sub(first.at).Seconds(), "cpu": (r.cpu - first.cpu).Seconds() / (megabytes / 1000)})
 }
 
-// withCores returns a sample with the values v, plus the number of cores that the broker and the client used between
-// two readings.
+// withCores returns a sample with the values v. It adds the average number of cores that the broker and the client used
+// between an earlier progress snapshot and r.
 func (r reading) withCores(first reading, v map[string]float64) results.Sample {
 	seconds := r.at.Sub(first.at).Seconds()
 	v[results.BrokerCores], v[results.ClientCores] = (r.cpu-first.cpu).Seconds()/seconds, (r.clientCPU-first.clientCPU).Seconds()/seconds

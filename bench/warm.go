@@ -13,17 +13,17 @@ import (
 // A load on Kafka has settled when its results have stopped improving and the JVM has stopped compiling. Either alone
 // is not enough: noise hides a slow improvement, and heap and caches grow without any compilation.
 const (
-	settleRuns        = 2    // this many latest runs are compared with the same number before them
-	settleGainMax     = 1.10 // the factor by which the latest runs may be better
+	settleRuns        = 2    // the last settleRuns warm-up runs are compared with the settleRuns before them
+	settleGainMax     = 1.10 // warm-up continues while the results improve by more than this factor
 	settleCompilerMax = 0.05 // the share of a core that the JIT compilers may use in the latest runs
 	settleMax         = 3 * time.Minute
 	settleFailuresMax = 3
 )
 
-// warm repeats a load on Kafka until it has settled. These runs are recorded as round 0.
+// warm repeats a load on Kafka until the results stop improving and the JIT compilers are idle. These runs are recorded
+// as round 0.
 //
-// Kafka with fsync runs in the JVM that has just settled without fsync, so for it warm only waits until the compilers
-// are idle.
+// For Kafka with fsync, it waits only for the compilers, because the same JVM has just been warmed up without fsync.
 func (b *bench) warm(ctx context.Context, s section, r row, k *bed.Broker) error {
 	var runs []results.Sample // the successful runs
 	failures := 0
