@@ -14,7 +14,8 @@ import (
 	"ottla/internal/measure"
 )
 
-// Become switches a running Kafka between results.Kafka and results.KafkaFsync, so that one warm JVM serves both.
+// Become turns fsync on (results.KafkaFsync) or off (results.Kafka) in a running Kafka, so that both configurations are
+// measured in the same warmed-up JVM.
 func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
 	if kind == k.Kind {
 		return nil
