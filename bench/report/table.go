@@ -11,7 +11,7 @@ import (
 	"ottla/bench/results"
 )
 
-// Table is a section of a run.
+// Table holds the results of one section of a benchmark run.
 type Table struct {
 	results.Section
 	Run     *results.Run
@@ -50,7 +50,7 @@ func (t *Table) Measured() string {
 	return day + ", commit " + cmp.Or(t.Commit, t.Run.Commit) + ", " + in
 }
 
-// WarmUp lists for each row how long Kafka ran its load before it had settled.
+// WarmUp lists, for each row of the table, how long Kafka's warm-up took.
 func (t *Table) WarmUp() string {
 	var rows []string
 	seconds, unsettled := map[string]float64{}, map[string]map[results.Broker]bool{}
@@ -60,7 +60,8 @@ func (t *Table) WarmUp() string {
 				rows, unsettled[s.Row] = append(rows, s.Row), map[results.Broker]bool{}
 			}
 			seconds[s.Row] += s.Seconds
-			unsettled[s.Row][s.Broker] = s.Note != "" // The last run decides.
+			// Only the last warm-up run shows whether the results became stable.
+			unsettled[s.Row][s.Broker] = s.Note != ""
 		}
 	}
 	for i, row := range rows {
@@ -72,8 +73,9 @@ func (t *Table) WarmUp() string {
 	return strings.Join(rows, ", ")
 }
 
-// clientLimits reports whether the client, not the broker, set the rate of a row. That is so if, with each broker as
-// shipped, the client kept a core busy and took at least twice the broker's processor time.
+// clientLimits reports whether the client was the bottleneck in a row of the table. That is the case if it kept a core
+// busy and used at least twice the broker's processor time, against both Kafka and Ottla in their default
+// configurations.
 func (t *Table) clientLimits(row string) bool {
 	const busyCore = 0.9
 	for _, broker := range []results.Broker{results.Kafka, results.Ottla} {
@@ -190,8 +192,9 @@ func (c *cell) String() string {
 	return fmt.Sprintf("%s <sub>%s - %s</sub>", number(c.median()), number(c.values[0]), number(c.values[len(c.values)-1]))
 }
 
-// compare returns the factor by which Ottla's median is better than Kafka's. clear reports that the ranges of their
-// values do not overlap. ok is false if the two cannot be compared, for example because a value is missing.
+// compare returns the factor by which Ottla's median is better than Kafka's. The second result is true if the ranges of
+// their values do not overlap. The third is false if the two cannot be compared, for example because a value is
+// missing.
 func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bool) {
 	k, o := l.cells[kafka], l.cells[ottla]
 	if k == nil || o == nil || len(k.values) == 0 || len(o.values) == 0 || l.better == results.Fact {
