@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// varies stands for a part of a message that is known only at run time.
+// varies is the placeholder for a part of a log message that is known only at run time.
 const varies = "…"
 
 var (
@@ -166,8 +166,8 @@ func (m *messageTracer) texts(e ast.Expr, in *ast.FuncDecl, dir string) (out []s
 	return out
 }
 
-// part is like texts for an operand of +. It follows only literals, table lookups and parameters, and treats other
-// operands as run-time values.
+// part returns the possible values of one operand of a string concatenation. It resolves only literals, table lookups
+// and parameters, and returns a placeholder for any other operand.
 func (m *messageTracer) part(e ast.Expr, in *ast.FuncDecl, dir string) []string {
 	switch e := e.(type) {
 	case *ast.BasicLit, *ast.BinaryExpr, *ast.IndexExpr:
@@ -252,7 +252,8 @@ func (m *messageTracer) value(name, dir string) (out []string) {
 	return out
 }
 
-// result returns the possible strings of a call's result with the index at. The called function has count results.
+// result returns the strings that a call may return. The parameter "at" is the index of the result to trace, and
+// "count" is the number of results that the called function has.
 func (m *messageTracer) result(call *ast.CallExpr, at, count int, in *ast.FuncDecl, dir string) (out []string) {
 	name := lastName(call.Fun)
 	switch name {
@@ -263,7 +264,7 @@ func (m *messageTracer) result(call *ast.CallExpr, at, count int, in *ast.FuncDe
 		return out
 	case "append":
 		return m.texts(&ast.CompositeLit{Elts: call.Args[1:]}, in, dir)
-	case "DeleteFunc": // adds nothing to its list
+	case "DeleteFunc": // only removes elements, so it yields no new strings
 		return nil
 	}
 	for _, f := range m.functions[name] {
