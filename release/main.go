@@ -66,8 +66,8 @@ func run(binary, version, manual string) error {
 	return nil
 }
 
-// writeArtifact writes a file next to the binary, along with its bill of materials. The bill lists the binary's modules
-// and those in more.
+// writeArtifact writes a file next to the binary, along with its bill of materials. The bill lists the binary's Go
+// modules, and any additional modules that the caller passes.
 func (r *release) writeArtifact(extension string, content []byte, more ...*debug.Module) error {
 	path := r.binary + extension
 	if err := os.WriteFile(path, content, 0o644); err != nil {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/goreleaser/nfpm/v2"
-	_ "github.com/goreleaser/nfpm/v2/deb" // registers itself
-	_ "github.com/goreleaser/nfpm/v2/rpm" // registers itself
+	_ "github.com/goreleaser/nfpm/v2/deb" // registers the deb format with nfpm
+	_ "github.com/goreleaser/nfpm/v2/rpm" // registers the rpm format with nfpm
 )
 
 func (r *release) writeDeb() error { return r.writePackage("deb") }

@@ -49,7 +49,7 @@ func TestDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sources := map[string]string{} // by destination
+	sources := map[string]string{} // maps each installed path to its source file
 	for _, c := range packed {
 		sources[c.Destination] = c.Source
 	}
