@@ -43,7 +43,8 @@ func (c *checker) checkBase(ctx context.Context) error {
 	return nil
 }
 
-// checkFile checks that all pieces of a checkpointed file exist, and copies them to the output directory, if any.
+// checkFile checks that the store contains every byte range of a file that the checkpoint lists. It adds the file to
+// c.tree, and copies its content to the output directory, if there is one.
 func (c *checker) checkFile(ctx context.Context, f savedFile) error {
 	if err := c.tree.makeFile(f.Name, f.ID, f.Size); err != nil {
 		return err

@@ -34,7 +34,7 @@ type checker struct {
 
 	last   uint64 // the newest log position
 	newest head
-	base   checkpoint          // the checkpoint that newest refers to
+	base   checkpoint          // the checkpoint that the newest log object refers to
 	needed map[string]struct{} // the names of referenced objects
 	// broken is set once a change could not be applied. Later changes are then skipped, because the state of the
 	// directory is unknown.
@@ -74,8 +74,8 @@ func (c *checker) getSealed(ctx context.Context, object string) ([]byte, error) 
 
 func (c *checker) run(ctx context.Context) error {
 	c.objects, c.needed, c.tree = map[string]int64{}, map[string]struct{}{}, newTree()
-	// Status objects and parts are listed before the log. Otherwise they could refer to an epoch or position that is
-	// newer than the listed log.
+	// List the objects in b/ and part/ before the log. Running brokers keep writing them, so a later listing could
+	// refer to an epoch or position that is newer than the listed log.
 	for _, prefix := range []string{brokersPrefix, partsPrefix} {
 		if err := c.list(ctx, prefix); err != nil {
 			return err

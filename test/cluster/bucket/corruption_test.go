@@ -156,8 +156,8 @@ func TestEachObjectIsNeeded(t *testing.T) {
 	})
 }
 
-// TestUnreferencedObjects checks that objects outside the volume are validated, and that the leftovers of crashed
-// brokers are not faults.
+// TestUnreferencedObjects checks that objects to which the log does not refer are validated too. Unused objects that a
+// crashed broker left in the store must not be reported as faults.
 func TestUnreferencedObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sound := objects.NewMem()

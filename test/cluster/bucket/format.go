@@ -97,7 +97,7 @@ func unseal(object []byte) ([]byte, error) {
 	return object[:end], nil
 }
 
-// checkpoint is an object in base/.
+// checkpoint is a snapshot of the data directory's file list. It is stored as JSON under the prefix base/.
 type checkpoint struct {
 	Format  int
 	Covered uint64
@@ -118,7 +118,7 @@ type piece struct {
 	At, Bytes int64
 }
 
-// broker is an object in b/.
+// broker is the status that a broker publishes in the store, under the prefix b/.
 type broker struct {
 	Format                 int
 	ID                     uint64
@@ -212,7 +212,8 @@ func (c change) String() string {
 	return fmt.Sprintf("a change of kind %d", c.kind)
 }
 
-// fields decodes the fields of changes. ok becomes false if a field is truncated or invalid.
+// fields is a decoder for the binary fields of the file changes in a log object. It sets ok to false if a field is
+// truncated or invalid.
 type fields struct {
 	rest []byte
 	ok   bool

@@ -94,14 +94,15 @@ func (c *checker) readEntry(ctx context.Context, n uint64) (e entry, changes []b
 	case known && !h.Fence:
 		return entry{}, nil, faultf("the checkpoint lists a fence here, but the object is not a fence")
 	case covered && h.Fence && !known && c.base.Format != 0:
-		// a stale fence, written to a position that was already deleted
+		// Ignore this fence (a takeover marker). A slow broker wrote it at a log position whose original object had
+		// already been deleted.
 		return entry{}, nil, nil
 	}
 	return entry{h, n}, changes, nil
 }
 
-// follows checks that e is a valid successor of before. Positions between the two may be missing, but none of those was
-// a fence.
+// follows checks that e is a valid successor of the given earlier log entry. Entries between the two may have been
+// deleted, but fences, which mark a takeover, are never deleted.
 func (e entry) follows(before entry) error {
 	epoch, same := before.Epoch, before.Owner
 	if e.Fence {
@@ -135,7 +136,8 @@ func (e entry) follows(before entry) error {
 	return nil
 }
 
-// checkChanges reads the changes of a log position, including its parts, and applies them.
+// checkChanges decodes and applies the file changes of one log entry. If they did not fit in the log object, it reads
+// them from the entry's objects in part/.
 func (c *checker) checkChanges(ctx context.Context, e entry, changes []byte) error {
 	if e.n == 0 {
 		return nil

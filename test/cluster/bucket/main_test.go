@@ -21,13 +21,14 @@ import (
 
 const dir = "/d"
 
-// user changes a directory in a volume.
+// user is a test helper that writes, renames and removes files in a volume.
 type user struct {
 	t *testing.T
 	v *volume.Volume
 }
 
-// own takes over the volume in a store. checkpoints is the number of bytes between two checkpoints.
+// own opens the volume in a store as its new owner. The last argument is the number of bytes written between two
+// checkpoints.
 func own(t *testing.T, store objects.Store, checkpoints int64) user {
 	t.Helper()
 	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: dir, CheckpointBytes: checkpoints, Keep: -1})
@@ -60,8 +61,8 @@ func (u user) close() {
 	u.do(u.v.Close(u.t.Context()))
 }
 
-// fill populates a store with takeovers, checkpoints and parts, and with files and directories that were renamed,
-// replaced or removed.
+// fill writes test data to a store through three successive owners. The data includes checkpoints, a commit that spans
+// several objects, and files and directories that were renamed, replaced or removed.
 func fill(t *testing.T, store objects.Store) {
 	first := own(t, store, 1000)
 	for i := range 30 {
