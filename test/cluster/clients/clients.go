@@ -53,7 +53,7 @@ var (
 type Group struct {
 	brokers   []string
 	dir       string
-	processes map[string]*harness.Process // all but franz-go
+	processes map[string]*harness.Process // the clients by name, except franz-go, which runs in this process
 	stop      context.CancelFunc          // stops the franz-go producer
 	produced  chan error                  // receives the result of the franz-go producer
 }
@@ -85,7 +85,8 @@ func Start(ctx context.Context, brokers []string, dir string) (*Group, error) {
 		}
 		g.processes[name] = p
 	}
-	// On a busy machine, Java can take longer to start than the faults last.
+	// Wait for the producers to start. On a busy machine, the fault injection could otherwise be over before the Java
+	// client is running.
 	starting, cancel := context.WithTimeout(ctx, waitMax)
 	defer cancel()
 	for _, name := range []string{"librdkafka", "java"} {
@@ -112,8 +113,9 @@ func (g *Group) Kill() {
 	}
 }
 
-// Finish stops the clients, and checks that each record and each copy is there once and in order. It prints the faults,
-// and returns their number. A client that has failed is a fault.
+// Finish stops the clients, and checks that their topics and the copies of those topics contain each record exactly
+// once and in order. It prints the violations, and returns their number. A client that has failed counts as one
+// violation.
 func (g *Group) Finish(out io.Writer) (faults int, err error) {
 	g.stop()
 	for _, names := range [][]string{producers, copiers} { // A copier must see the last record of its producer.
