@@ -70,7 +70,8 @@ func (s *Server) list(w http.ResponseWriter, query url.Values) error {
 	}
 	page, more := s.files.list(prefix, after, min(out.MaxKeys, keysMax))
 	for _, o := range page {
-		modified := o.modified.UTC().Format("2006-01-02T15:04:05") + ".000Z" // S3 keeps whole seconds.
+		// S3 reports modification times in whole seconds.
+		modified := o.modified.UTC().Format("2006-01-02T15:04:05") + ".000Z"
 		out.Contents = append(out.Contents, listEntry{encode(o.key), modified, o.etag(), o.size, "STANDARD"})
 	}
 	out.KeyCount, out.IsTruncated = len(page), more

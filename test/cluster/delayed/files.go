@@ -30,7 +30,7 @@ func (o object) etag() string { return fmt.Sprintf(`"%016x%016x"`, o.modified.Un
 type files struct {
 	dir string
 
-	mu     sync.Mutex // held while a name changes, so that the index and the directory agree
+	mu     sync.Mutex // held while an object's file is added or removed, so that the index matches the directory
 	index  []object   // sorted by key
 	closed bool
 }

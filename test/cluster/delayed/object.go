@@ -28,7 +28,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(temp.Name()) // It is gone if the object was published.
+	defer os.Remove(temp.Name()) // The temporary file may already have been renamed.
 	defer temp.Close()
 	size, err := receive(temp, r)
 	s.count(Put, key, 0, size)

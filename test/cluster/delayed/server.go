@@ -33,7 +33,7 @@ const AccessKey, SecretKey = "test-access-key", "test-secret-key"
 // Delays are the times that the server adds to requests. The zero value adds none.
 type Delays struct {
 	Put       time.Duration // for each PUT
-	PutPerMiB time.Duration // in addition, in proportion to the size of the object
+	PutPerMiB time.Duration // added to Put for each MiB of the object
 	Other     time.Duration // for each other request
 }
 
@@ -68,11 +68,12 @@ func Start(dir string, port int, delays Delays) (*Server, error) {
 	}
 	s := &Server{URL: "http://" + l.Addr().String(), delays: delays, files: f, counts: Counts{}}
 	s.http = &http.Server{Handler: http.HandlerFunc(s.serve)}
-	go func() { _ = s.http.Serve(l) }() // It returns when the server is closed.
+	go func() { _ = s.http.Serve(l) }() // Serve returns when the server is closed.
 	return s, nil
 }
 
-// Close closes the port and all connections. A PUT whose body has arrived creates no object afterwards.
+// Close closes the listener and all connections. No object is created after it returns, even by a PUT whose body had
+// already arrived.
 func (s *Server) Close() error {
 	s.files.close()
 	return s.http.Close()

@@ -31,7 +31,8 @@ func offline(t *testing.T, dir string, delays Delays) *Server {
 	return &Server{delays: delays, files: f, counts: Counts{}}
 }
 
-// do handles one request. header holds names and values in turn.
+// do passes one request to the server's handler, and returns the response. The last arguments are pairs of a header
+// name and its value.
 func do(s *Server, method, target, body string, header ...string) *httptest.ResponseRecorder {
 	r, w := httptest.NewRequest(method, target, strings.NewReader(body)), httptest.NewRecorder()
 	for pair := range slices.Chunk(header, 2) {
@@ -126,8 +127,8 @@ func TestOneCreateWins(t *testing.T) {
 	}
 }
 
-// TestWithTheBrokersClient uses a prefix that needs encoding, and more objects than one page holds. They are files that
-// exist before the server starts.
+// TestWithTheBrokersClient tests the server with Ottla's own S3 client. It uses a key prefix that needs URL encoding,
+// and more objects than fit in one page of a listing. The objects are written as files before the server starts.
 func TestWithTheBrokersClient(t *testing.T) {
 	const prefix = "a b+ü"
 	dir := t.TempDir()
