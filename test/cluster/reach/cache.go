@@ -82,7 +82,7 @@ func diskUsage(b *harness.Broker) (bytes int64, err error) {
 		}
 		if err == nil {
 			bytes += info.Sys().(*syscall.Stat_t).Blocks * 512
-		} else if errors.Is(err, fs.ErrNotExist) && path != b.Data { // It was deleted during the walk.
+		} else if errors.Is(err, fs.ErrNotExist) && path != b.Data { // The file was deleted during the walk.
 			return nil
 		}
 		return err

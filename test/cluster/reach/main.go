@@ -32,7 +32,7 @@ type section struct {
 	name, purpose string
 	partitions    int   // the default of -partitions
 	mib           int64 // the default of -mib
-	counts        bool  // whether it needs the counts of the delayed store
+	counts        bool  // whether the section needs the request counts that only package delayed's S3 server provides
 	measure       func(context.Context, *run) error
 }
 

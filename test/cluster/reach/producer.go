@@ -41,8 +41,9 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// producer is an idempotent producer, and the only one of its partitions. Each request has one batch for each of them,
-// so a record's offset must equal its sequence number. Its methods must not be called concurrently.
+// producer is an idempotent producer that sends one batch to each of its partitions in every request. No other producer
+// writes to these partitions, so a record's offset must equal its sequence number. Its methods must not be called
+// concurrently.
 type producer struct {
 	brokers    []string
 	topic      string
@@ -52,7 +53,7 @@ type producer struct {
 	// bulk and small are the batches that the producer sends. Each is built once, to save processor time.
 	bulk, small []byte
 
-	sent, acked int32         // records for each partition
+	sent, acked int32         // the numbers of records sent and acknowledged, per partition
 	window      []request     // sent and not acknowledged, oldest first
 	bytes       atomic.Int64  // total size of the acknowledged batches
 	longestWait time.Duration // from the first sending of a request to its acknowledgement

@@ -62,7 +62,8 @@ func runSection(ctx context.Context, s section, o options) error {
 	return os.RemoveAll(dir)
 }
 
-// limit prints a figure with its limit, and fails the section at its end if the figure is above the limit.
+// limit prints a measured value with its limit. If the value is above the limit, it records a failure, but lets the
+// remaining measurements run.
 func (r *run) limit(name string, got, limit float64, unit string) {
 	verdict := "ok"
 	if got > limit {

@@ -69,8 +69,9 @@ func takeover(ctx context.Context, r *run) error {
 	return l.verify(ctx)
 }
 
-// produceAcross produces until the victim has exited, and then one more small record for each partition. Only that
-// record shows that a partition takes writes again: a request that is sent again may be acknowledged as a duplicate.
+// produceAcross produces until the broker that is being killed has exited, and then sends one new record to each
+// partition. Only a new record proves that a partition accepts writes again, because a retried one may be acknowledged
+// as a duplicate.
 func (p *producer) produceAcross(ctx context.Context, victim *harness.Broker, small bool) error {
 	b := p.bulk
 	if small {

@@ -30,7 +30,8 @@ const (
 	uploads     = 16      // concurrent uploads
 	bulkClients = 8       // one client is too slow, because its few requests in flight all wait for a commit
 	waitMax     = 2 * time.Minute
-	aloneMax    = 30 * time.Second // a short run suffices for the store alone, which has no checkpoints
+	// aloneMax limits how long the store is measured without a broker. With no checkpoints, a short run suffices.
+	aloneMax = 30 * time.Second
 )
 
 // retention keeps 3 GiB, so that a long run does not fill the store.
@@ -124,7 +125,8 @@ func plainPut(location string) (put, error) {
 	}, nil
 }
 
-// measureSingles returns the median and the 99th percentile.
+// measureSingles calls the given function repeatedly, one call at a time, and returns the median and the 99th
+// percentile of the call durations.
 func measureSingles(one func(i int) error) (out [2]time.Duration, err error) {
 	took := make([]time.Duration, singles)
 	for i := range took {

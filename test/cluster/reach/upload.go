@@ -20,8 +20,8 @@ const (
 	settleTime = 15 * time.Second
 )
 
-// lane is a share of the partitions and of the bytes. It writes to several topics in turn, and deletes each but the
-// last.
+// lane describes one of the concurrent writers of the upload measurement. Each gets a share of the partitions and of
+// the bytes to produce. It fills its topics one after the other, and deletes all but the last.
 type lane struct{ index, topics int }
 
 var lanes = []lane{{0, 1}, {1, 1}, {2, 3}, {3, 5}}
@@ -62,7 +62,7 @@ func upload(ctx context.Context, r *run) error {
 	return r.printSizes(ctx)
 }
 
-// writeLane writes the topics of a lane, and returns their producers.
+// writeLane fills the topics of one of the concurrent writers, and returns their producers.
 func (r *run) writeLane(ctx context.Context, l lane) (all load, err error) {
 	partitions := (r.partitions + l.index) / len(lanes)
 	bytes := r.mib * mib / int64(r.partitions)
