@@ -43,7 +43,7 @@ func main() {
 	if err := errors.Join(run(ctx, c, map[string]string{"roll old": old, "roll new": *binary}), c.Close()); err != nil {
 		log.Fatalf("%v\nkept: %s", err, dir)
 	}
-	_ = os.RemoveAll(dir) // The check has passed.
+	_ = os.RemoveAll(dir) // A failed cleanup does not fail the test.
 }
 
 // run starts the cluster and the load script. binaries maps each line with which the script requests a rolling restart
@@ -60,7 +60,8 @@ func run(ctx context.Context, c *harness.Cluster, binaries map[string]string) er
 	defer cancel()
 	load := exec.CommandContext(ctx, "test/cluster/upgrade/streams.sh")
 	load.Env, load.Stderr = append(os.Environ(), "BOOTSTRAP="+strings.Join(c.Addresses(), ",")), os.Stderr
-	load.Cancel = func() error { return load.Process.Signal(syscall.SIGTERM) } // The script's traps must run.
+	// Unlike SIGKILL, SIGTERM lets the script clean up.
+	load.Cancel = func() error { return load.Process.Signal(syscall.SIGTERM) }
 	in, err := load.StdinPipe()
 	out, outErr := load.StdoutPipe()
 	if err := errors.Join(err, outErr, load.Start()); err != nil {
@@ -93,7 +94,7 @@ func roll(ctx context.Context, c *harness.Cluster) error {
 		if _, err := c.Brokers[i].Await(ctx, "msg=ready", "stands by"); err != nil {
 			return err
 		}
-		<-time.After(2 * time.Second) // The load runs on this mix of versions.
+		<-time.After(2 * time.Second) // Let the clients run against the current mix of broker versions.
 		status, err := exec.CommandContext(ctx, c.Binary, "cluster", "status", "--store", c.Store).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("ottla cluster status: %w\n%s", err, status)
