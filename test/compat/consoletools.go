@@ -19,9 +19,10 @@ const (
 	kafkaProducer   = "org.apache.kafka.tools.ConsoleProducer"
 )
 
-// consoleCase is a command line that must have the same effect with and without "ottla" before it.
+// consoleCase is a command line for kcat or for one of Kafka's console scripts. Ottla's version of the tool must have
+// the same effect as the original.
 type consoleCase struct {
-	tool  string // a script, or a mode of kcat
+	tool  string // one of Kafka's console scripts, or a mode of kcat
 	args  string // FILE is a file with the input; GROUP is a new group
 	input string
 	fails bool

@@ -170,8 +170,8 @@ func (c *copier) finish(ctx context.Context) error {
 	return errors.Join(err, c.leave(ctx))
 }
 
-// level checks which transaction.version the client uses, based on its producer epoch. At level 2 each transaction
-// increments the epoch, and at lower levels only a restart of the client does.
+// level checks that the client uses the expected transaction.version, which it infers from the producer epoch. With
+// version 2, each transaction increments the epoch. With lower versions, only a restart of the client does.
 func (c *copier) level(ctx context.Context) error {
 	return c.s.admin(ctx, func(a *kadm.Client) error {
 		described, err := a.DescribeTransactions(ctx, c.group)

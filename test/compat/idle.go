@@ -20,7 +20,8 @@ import (
 // leader epochs.
 const reconnectMax = 3 * time.Second
 
-// idleGroup is a group that has committed the end offset as ListOffsets returned it.
+// idleGroup is the name of a consumer group whose committed offset is the end of the partition, taken from a
+// ListOffsets response.
 const idleGroup = "idle-java"
 
 // idleReader is a consumer that waits at the end of a partition. If it concludes that the log was truncated, it
