@@ -21,7 +21,7 @@ type result struct {
 	What    string `json:"what"`
 	OK      bool   `json:"ok"`
 	Why     string `json:"why"`
-	Area    string `json:"area"`   // the common title of many similar checks
+	Area    string `json:"area"`   // a title under which the report groups similar checks
 	Remark  string `json:"remark"` // a note on the client, for the page
 	Skip    bool   `json:"skip"`   // the check was skipped, for the reason in Why
 }
@@ -39,7 +39,7 @@ type subject struct {
 	Name    string   `json:"name"`
 	Version string   `json:"version"`
 	Passed  int      `json:"passed"`
-	Ran     []string `json:"ran,omitempty"` // checks that passed or failed; similar ones share an entry
+	Ran     []string `json:"ran,omitempty"` // names of the checks that were not skipped; similar checks are listed once
 	// RanUnnamed is the number of entries missing from Ran. It is nonzero only in data that was recovered from a page
 	// with abridged lists.
 	RanUnnamed int       `json:"ran_unnamed,omitempty"`
@@ -149,7 +149,7 @@ func load(name string) (c card, err error) {
 	return c, nil
 }
 
-// counts are numbers of checks.
+// counts holds the numbers of passed, failed and skipped checks.
 type counts struct{ passed, failed, leftOut int }
 
 func total(subjects []*subject) (sum counts) {

@@ -12,7 +12,8 @@ const (
 	namedMax = 2 // if more checks are skipped for one reason, the page shows only their number
 )
 
-// page renders the card as Markdown. data is the name of the data file, which the page links to.
+// page renders the compatibility results as Markdown. The argument is the name of the data file, which the page links
+// to.
 func (c card) page(data string) string {
 	var b strings.Builder
 	sum := total(c.Subjects)
@@ -36,7 +37,7 @@ func (c card) page(data string) string {
 	return b.String()
 }
 
-// section is the part of the page about one group.
+// section is the part of the compatibility report that covers one group of checks.
 type section struct {
 	group, title, text string
 	table              func(*strings.Builder, []*subject)
