@@ -58,7 +58,7 @@ func main() {
 	if err != nil {
 		log.Fatalf("%v\nkept: %s", err, dir)
 	}
-	_ = os.RemoveAll(dir) // The check has passed.
+	_ = os.RemoveAll(dir) // A failed cleanup does not fail the test.
 }
 
 // run splits a command line at spaces, and runs it with additional environment variables.
