@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// block is a fenced code block of a page. The fields after text are its marks, which CONTRIBUTING.md explains.
+// block is a fenced code block in a Markdown page. The fields from serve to file hold the options that follow its
+// opening fence. CONTRIBUTING.md explains them, and calls them marks.
 type block struct {
 	line     int // the line number of the opening fence
 	language string
@@ -23,7 +24,7 @@ type block struct {
 	input, needs, file                string
 }
 
-// needs are the things that a block may require and that CI does not have.
+// needs lists the valid values of a code block's needs= option. Each is a prerequisite that CI lacks.
 var needs = []string{"s3", "kubernetes", "systemd", "docker", "kafka", "release", "time"}
 
 // otherShells are block languages that are rejected, because commands in such blocks would go untested.
@@ -77,7 +78,7 @@ func parse(page string) (blocks []block, err error) {
 	return blocks, nil
 }
 
-// mark reads the words after the opening fence.
+// mark sets the language and the options of a code block from the words after its opening fence.
 func (b *block) mark(words []string) error {
 	if len(words) == 0 || slices.Contains(otherShells, words[0]) {
 		return errors.New("write sh after the fence for commands, and text for output")

@@ -173,7 +173,7 @@ func (p *process) awaitReady(ctx context.Context, port int) error {
 		}
 		select {
 		case <-p.ended:
-			return errors.New("the serve block did not become ready") // stop prints its output
+			return errors.New("the serve block did not become ready") // session.stop reports the block's output
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-ticker.C:
@@ -187,7 +187,7 @@ func accepts(port int) bool {
 }
 
 func (p *process) output() string {
-	text, _ := os.ReadFile(p.log) // start has created it
+	text, _ := os.ReadFile(p.log) // the file was created when the process started
 	return string(text)
 }
 
