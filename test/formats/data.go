@@ -71,7 +71,8 @@ func (d *data) create(ctx context.Context, client *kgo.Client) error {
 	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
-// write continues the sequence of the first run's producer, and commits an offset.
+// write produces more batches, and commits a group offset. It keeps the same producer id and continues its sequence
+// numbers across broker restarts.
 func (d *data) write(ctx context.Context, client *kgo.Client) (err error) {
 	count := batches
 	if d.store {
