@@ -11,9 +11,9 @@ import (
 
 // Cluster is a number of brokers on one store. The caller must close it. It is not safe for concurrent use.
 type Cluster struct {
-	Binary  string // used for each broker that is started from now on
+	Binary  string // the path of ottla; changing it affects only brokers that start later
 	Dir     string // holds a log for each broker, and their local copies below local/
-	Store   string // the location; if it is empty, the cluster can have only one broker
+	Store   string // the value for --store; if it is empty, the cluster can have only one broker
 	Brokers []*Broker
 
 	crashes []error

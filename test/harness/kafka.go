@@ -17,7 +17,8 @@ import (
 // KafkaVersion is the newest version of Apache Kafka that the checks use.
 const KafkaVersion = "4.3.1"
 
-// KafkaSingle are the settings that every Kafka gets, because it has no other brokers to replicate to.
+// KafkaSingle holds the settings that let Kafka run as a single broker, without replication. The harness applies them
+// to every Kafka by default.
 var KafkaSingle = []string{
 	"offsets.topic.replication.factor=1",
 	"transaction.state.log.replication.factor=1",
@@ -43,8 +44,8 @@ var briefJVM = []string{"-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1
 // That needs Kafka 3.3 or later. Settings can override those of KafkaSingle.
 type KafkaOptions struct {
 	ID         int      // 1 by default
-	Version    string   // 2.3.1 or later; below 3.3, it gets a ZooKeeper in a separate JVM
-	Dir        string   // for server.properties, stdout.log and the directory logs
+	Version    string   // 2.3.1 or later; for versions before 3.3, the harness also starts ZooKeeper
+	Dir        string   // the directory that holds server.properties, stdout.log and logs/
 	Data       string   // its log directory; Dir/data by default
 	Address    string   // the address of the plaintext listener; a free one by default
 	Controller string   // the address of its controller or ZooKeeper; a free one by default
@@ -58,7 +59,7 @@ type KafkaOptions struct {
 // Kafka is a broker of Apache Kafka. It keeps its addresses and data when it is started again.
 type Kafka struct {
 	KafkaOptions
-	Java []string // the arguments of java that select the jars and the logging
+	Java []string // the JVM arguments that set the class path and configure logging
 
 	*Process  `json:"-"` // the most recently started process
 	zooKeeper *Process

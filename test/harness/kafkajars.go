@@ -13,7 +13,7 @@ import (
 // below reports whether version is older than major.minor.
 func below(version string, major, minor int) bool {
 	var a, b int
-	_, _ = fmt.Sscanf(version, "%d.%d", &a, &b) // Maven rejects an invalid version.
+	_, _ = fmt.Sscanf(version, "%d.%d", &a, &b) // An invalid version fails later, when Maven fetches the jars.
 	return a < major || a == major && b < minor
 }
 
@@ -25,7 +25,7 @@ func kafkaPOM(version string) string {
 		artifacts = []string{"org.apache.kafka:kafka_2.12:" + version, "ch.qos.reload4j:reload4j:1.2.25",
 			"org.slf4j:slf4j-reload4j:1.7.36"}
 	}
-	if below(version, 2, 4) { // Its ZooKeeper 3.4 cannot resolve a host name on Java 14 and later.
+	if below(version, 2, 4) { // These versions use ZooKeeper 3.4, which cannot resolve host names on Java 14 and later.
 		artifacts = append(artifacts, "org.apache.zookeeper:zookeeper:3.5.9")
 	}
 	tags := func(artifact string) (xml string) {

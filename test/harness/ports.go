@@ -12,7 +12,7 @@ import (
 // The ports are below Linux's ephemeral range. A client could otherwise take a broker's port while the broker restarts.
 const firstPort, ports = 20000, 12000
 
-// Each process starts at a random port and counts up, so it hands out no port twice.
+// Each process starts at a random port and counts up, so it repeats a port only after it has tried the whole range.
 var (
 	portOffset = rand.Int64N(ports)
 	portsTried atomic.Int64

@@ -15,7 +15,8 @@ git cat-file -e "$1^{commit}" 2>/dev/null || git fetch --quiet --unshallow
 git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
 CGO_ENABLED=0 go -C "$2" build -ldflags=-w -o ottla ./cmd/ottla`
 
-// Released returns the binary of an earlier commit of this repository. It builds it once for each user of a machine.
+// Released returns the path of an ottla binary built from the given commit. The binary is built on first use, and kept
+// in the user's cache directory.
 func Released(ctx context.Context, commit string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {

@@ -26,7 +26,7 @@ type StoreOptions struct {
 type Store struct {
 	StoreOptions
 	Location string          // the value for --store
-	Env      []string        // as NAME=VALUE; with it, a client uses the server and no other address
+	Env      []string        // environment variables, as NAME=VALUE, that make an S3 client contact only this server
 	Delayed  *delayed.Server // nil unless Kind is "delayed"
 
 	address   *net.TCPAddr
@@ -59,7 +59,7 @@ func StartStore(ctx context.Context, o StoreOptions) (s *Store, err error) {
 // Kill stops the S3 server without waiting for its requests. It may be called more than once.
 func (s *Store) Kill() {
 	if s.Delayed != nil {
-		_ = s.Delayed.Close() // It fails only if the port is closed already.
+		_ = s.Delayed.Close() // Close fails only if the listener is already closed.
 	}
 	if s.versitygw != nil {
 		s.versitygw.Kill()
@@ -103,7 +103,8 @@ func (s *Store) startVersitygw(ctx context.Context, data string) error {
 	return err
 }
 
-// installVersitygw returns the server's binary. It builds it once for each user of a machine.
+// installVersitygw returns the path of versitygw, an S3 server. The binary is built on first use, and kept in the
+// user's cache directory.
 func installVersitygw(ctx context.Context) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
