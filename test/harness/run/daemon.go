@@ -33,7 +33,7 @@ type daemon struct {
 
 const (
 	daemonFile = "daemon.json"
-	keeperFile = "keeper" // holds the process id of the keeper, which locks it while it runs
+	keeperFile = "keeper" // holds the pid of the broker's supervising process, which keeps the file locked
 	stopMax    = 30 * time.Second
 )
 
@@ -93,9 +93,11 @@ func load(dir string) (d daemon, err error) {
 	return d, json.Unmarshal(text, &d)
 }
 
-// resume kills a daemon if it runs, starts it again, and returns when it serves. After START_SECONDS (60) it fails, but
-// leaves the broker running, so that a script can inspect it. Kafka reads its server.properties as it is now. In the
-// environment, KAFKA_HEAP_OPTS replaces its heap, and JVM_OPTS adds options.
+// resume restarts the background broker in dir, killing it first if necessary, and waits until it serves. It fails
+// after $START_SECONDS seconds (60 by default), but leaves the broker running, so that a script can inspect it.
+//
+// A Kafka broker picks up any edits to its server.properties. $KAFKA_HEAP_OPTS overrides its heap size, and $JVM_OPTS
+// adds JVM options.
 func resume(ctx context.Context, dir string) error {
 	self, err := os.Executable()
 	if err := errors.Join(err, kill(ctx, dir)); err != nil {
@@ -141,8 +143,8 @@ func keep(ctx context.Context, dir string) error {
 	return err
 }
 
-// launch starts the broker and waits until it serves. If a process was started, end kills it, and is not nil even after
-// an error.
+// launch starts the broker, waits until it serves, and returns a function that kills it. If a process was started, that
+// function is returned even along with an error.
 func launch(ctx context.Context, dir string) (end func(), err error) {
 	d, err1 := load(dir)
 	limit, err2 := time.ParseDuration(cmp.Or(os.Getenv("START_SECONDS"), "60") + "s")

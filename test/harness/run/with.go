@@ -78,7 +78,8 @@ func with(ctx context.Context, args []string) error {
 	}
 	cmd := exec.CommandContext(ctx, args[dashes+1], args[dashes+2:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // A script's traps must run.
+	// Unlike SIGKILL, SIGTERM lets the command clean up.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append(os.Environ(), "OTTLA="+o.Binary, "SECRETS="+dir, "BOOTSTRAP="+plain, "BOOTSTRAP_SSL="+ssl,
 		"BOOTSTRAP_SASL_PLAINTEXT="+sasl, "BOOTSTRAP_SASL_SSL="+saslSSL,
 		"BROKER_LOG="+brokers[0].Log, fmt.Sprint("BROKER_PID=", brokers[0].Pid()))
