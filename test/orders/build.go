@@ -14,8 +14,9 @@ import (
 	"strings"
 )
 
-// rewritten lists the packages that get yield points: all concurrent packages between a client's request and the disk.
-// tested lists the packages whose tests run. It adds sim, which tests the whole broker on a crashing disk.
+// The packages in "rewritten" get yield points, at which a goroutine may pause. They are all the concurrent packages
+// between a client's request and the disk. Their tests are run together with those of package sim, which tests the
+// whole broker on a crashing disk.
 var (
 	rewritten = []string{"journal", "seglog", "partition", "pidstore", "statelog", "coordinator", "transactor", "catalog", "cluster/volume", "cluster/member"}
 	tested    = append([]string{"sim"}, rewritten...)
@@ -53,7 +54,8 @@ func newBuilder() (*builder, error) {
 		return nil, fmt.Errorf("go env GOMOD: %w", err)
 	}
 	root := filepath.Dir(strings.TrimSpace(string(out)))
-	return &builder{root, filepath.Join(root, "bin", ".cache", "orders")}, nil // go and internal/lint ignore .cache
+	// the go command and internal/lint skip directories named .cache
+	return &builder{root, filepath.Join(root, "bin", ".cache", "orders")}, nil
 }
 
 func (b *builder) packageDir(pkg string) string { return filepath.Join(b.root, "internal", pkg) }
