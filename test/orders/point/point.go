@@ -23,9 +23,9 @@ const (
 	// cannot sleep, because that would advance the fake clock of testing/synctest.
 	longPause  = 1000
 	shortPause = 16
-	// These constants limit the yields of a point. If one in n points is active, each has a budget of n*yieldsMax
-	// yields, plus one for every visitsPerYield visits. Ten thousand points therefore cost only seconds with any seed,
-	// even in hot loops.
+	// These constants limit how often each yield point may yield, so that even points in hot loops add only seconds to
+	// a test. If one in n points is active, each starts with a budget of n*yieldsMax yields. It earns one more yield
+	// each time it has been reached visitsPerYield times.
 	yieldsMax      = 2000
 	visitsPerYield = 256
 )
@@ -56,7 +56,7 @@ func choose(s uint64) {
 	seed = s
 	rng := rand.New(rand.NewPCG(s, 0))
 	runtime.GOMAXPROCS(1 + rng.IntN(procsMax))
-	chosen := 1 << (2 * rng.IntN(4)) // one in 1, 4, 16 or 64
+	chosen := 1 << (2 * rng.IntN(4)) // one in this many yield points is active: 1, 4, 16 or 64
 	budget = yieldsMax * uint64(chosen)
 	for i := range places {
 		places[i] = place{}
