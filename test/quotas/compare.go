@@ -20,11 +20,11 @@ type scenario struct {
 	name, client string
 	key          string
 	limit        float64
-	run          func(c *client) []float64 // returns a value for each figure
+	run          func(c *client) []float64 // runs the scenario, and returns one value per element of figures
 	figures      []figure
 }
 
-// figure is a row of the table, with the range in which Ottla's value must be.
+// figure describes one measured value of a scenario, and the range that is acceptable for Ottla.
 type figure struct {
 	what     string
 	min, max float64
@@ -94,7 +94,7 @@ func (c *client) try(source net.Addr, clientID string, req kmsg.Request) (kmsg.R
 		}
 		defer conn.Close()
 	}
-	_ = conn.SetDeadline(time.Now().Add(time.Minute)) // It fails only if the exchange fails too.
+	_ = conn.SetDeadline(time.Now().Add(time.Minute)) // If this fails, the request below fails too.
 	responses, err := exchange(conn, conn, clientID, []kmsg.Request{req})
 	if err != nil {
 		return req.ResponseKind(), err

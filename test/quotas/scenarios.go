@@ -73,7 +73,9 @@ func connect(c *client) []float64 {
 	return []float64{served, time.Since(ended).Seconds()}
 }
 
-// consume reads a backlog of 5 MB. A single client keeps its connection.
+// consume makes the given number of clients fetch a topic of 5 MB repeatedly. A single client reuses its connection,
+// while several clients reconnect for each fetch. It returns the total MB fetched, the largest response in MB, and the
+// longest throttle time in seconds.
 func consume(c *client, clients int) []float64 {
 	c.prepare(50, 99_000)
 	if clients == 1 {
