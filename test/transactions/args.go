@@ -86,7 +86,7 @@ func (a *args) optional(key string) *string {
 	return &text
 }
 
-// word consumes the first argument that has no value.
+// word consumes and returns the first argument that is not of the form key=value.
 func (a *args) word() string {
 	c, found := a.take(func(c datadriven.CmdArg) bool { return len(c.Vals) == 0 })
 	if !found {

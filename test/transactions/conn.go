@@ -73,7 +73,7 @@ func (c *conn) exchange(client string, req kmsg.Request) (kmsg.Response, error) 
 	}
 	header := 4
 	if req.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
-		header++ // no tagged fields
+		header++ // one byte for the empty list of tagged fields
 	}
 	if len(body) < header || int32(binary.BigEndian.Uint32(body)) != c.last {
 		return nil, fmt.Errorf("the response to %s has an invalid header", kmsg.NameForKey(req.Key()))
