@@ -17,7 +17,8 @@ import (
 	"ottla/test/txncheck/history"
 )
 
-// endMark is the last record of each partition. It belongs to no transaction.
+// endMark is the value of a sentinel record that is written last to each partition, outside any transaction, so that
+// readers can detect the end.
 const endMark = "end"
 
 // client is one worker of the load. It uses one session at a time.
@@ -35,12 +36,13 @@ type client struct {
 // session is one Kafka client instance, from its creation until it crashes or is closed.
 type session struct {
 	*kgo.Client
-	transact *kgo.GroupTransactSession // set only for clients that copy
+	transact *kgo.GroupTransactSession // set only for clients that copy records from one topic to another
 	id       string                    // transactional id
-	reader   string                    // see Operation.Reader; empty in a group, where rebalances cause gaps
-	ctx      context.Context           // cancelled when the session ends
-	cancel   context.CancelFunc
-	once     sync.Once
+	// the value for Operation.Reader; empty for a group member, whose reads may have gaps after a rebalance
+	reader string
+	ctx    context.Context // cancelled when the session ends
+	cancel context.CancelFunc
+	once   sync.Once
 }
 
 // run calls transaction in a loop. Each call returns the session for the next one, or nil if a new session is needed.
@@ -150,7 +152,7 @@ func (c *client) begin(s *session) history.Operation {
 		Begin: c.now(), Outcome: history.Failed, Reader: s.reader}
 }
 
-// end puts a transaction into the history.
+// end records the end time and any error of a transaction, and appends it to the history.
 func (c *client) end(o *history.Operation, err error) {
 	o.End = c.now()
 	if err != nil {
@@ -213,7 +215,7 @@ func (c *client) poll(s *session, wait time.Duration) []*kgo.Record {
 	return fetches.Records()
 }
 
-// seen converts consumed records for the history, and drops the end marks.
+// seen converts consumed records to the history's record type. It drops the sentinel records that end each partition.
 func (l *load) seen(records []*kgo.Record) (out []history.Record) {
 	for _, r := range records {
 		if value := string(r.Value); value != endMark {

@@ -22,12 +22,12 @@ type cluster struct {
 	*load
 	random  *rand.Rand
 	serving int
-	left    []fault  // the faults remaining in this round, which runs each fault once
+	left    []fault  // the faults still to inject before any fault is repeated
 	notes   []string // details of the current fault, for the output
 	outages map[string][]time.Duration
 }
 
-// fault is a failure to inject. do injects it, and returns how long clients could not write.
+// fault is a kind of failure. Its function injects the failure, and returns how long clients could not write.
 type fault struct {
 	name string
 	do   func(*cluster) (time.Duration, error)
@@ -197,7 +197,8 @@ func (c *cluster) restart(brokers ...int) (err error) {
 	return err
 }
 
-// outage waits until clients can write, updates c.serving, and returns the time since began.
+// outage waits until clients can write again, and updates c.serving. It returns the duration of the outage, measured
+// from the given start time.
 func (c *cluster) outage(began time.Time) (d time.Duration, err error) {
 	c.serving, err = c.awaitWrite()
 	return time.Since(began), err

@@ -14,8 +14,8 @@ import (
 // startMax is the timeout for a broker to start. It allows for a busy machine.
 const startMax = 5 * time.Minute
 
-// killRepeatedly injects faults at random times, until the time between faults adds up to l.duration or ctx is done.
-// Unless it fails, a broker is serving when it returns.
+// killRepeatedly injects faults at random intervals, until ctx is done or the load has run for l.duration, not counting
+// the time that the faults take. If it returns nil, a broker is serving.
 func (l *load) killRepeatedly(ctx context.Context, random *rand.Rand) (err error) {
 	left, next := l.duration, l.killAndStart
 	if len(l.brokers) > 1 {

@@ -46,7 +46,7 @@ func (l *load) watchGroup(ctx context.Context) {
 	}
 }
 
-// markEnds writes an end mark to each partition of a topic, and returns their offsets.
+// markEnds writes a sentinel record (endMark) to each partition of a topic, and returns the offsets of these records.
 func (l *load) markEnds(ctx context.Context, topic string) (map[string]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.settle)
 	defer cancel()
@@ -94,7 +94,8 @@ func (l *load) awaitCopies(ctx context.Context) error {
 	return nil
 }
 
-// reached reports whether the group's offsets are past all end marks.
+// reached reports whether the group's offset in each partition is past that partition's last record, whose offset is in
+// the second map.
 func reached(offsets, ends map[string]int64) bool {
 	for key, end := range ends {
 		if offsets[key] <= end {
@@ -116,7 +117,8 @@ func (l *load) readAgain(ctx context.Context) error {
 	return errors.Join(l.readLog(ctx, history.LogCommitted, kgo.ReadCommitted()), l.readLog(ctx, history.LogUncommitted, kgo.ReadUncommitted()))
 }
 
-// readLog reads all partitions up to their end marks, or until it stalls, and adds the records to the history.
+// readLog reads each partition up to its final sentinel record, or until reading stalls, and adds the records to the
+// history.
 func (l *load) readLog(ctx context.Context, kind history.Kind, isolation kgo.IsolationLevel) error {
 	from, unfinished := map[string]map[int32]kgo.Offset{}, map[string]int64{}
 	for topic, keys := range l.keys {

@@ -33,7 +33,7 @@ func serveForgetfully(args []string) error {
 	listen, data, store := flags.String("listen", "", ""), flags.String("data", "", ""), flags.String("store", "", "")
 	flags.String("http", "", "")
 	flags.String("set", "", "")
-	_ = flags.Parse(args) // It exits after an error.
+	_ = flags.Parse(args) // Parse exits the process on an error.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	dir := cmp.Or(*store, *data)

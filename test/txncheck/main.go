@@ -61,7 +61,7 @@ const (
 )
 
 type options struct {
-	brokers    []string // addresses
+	brokers    []string // the brokers' addresses, as HOST:PORT
 	duration   time.Duration
 	clients    int
 	partitions int
@@ -75,7 +75,7 @@ type options struct {
 
 	ottla, kafka, storeKind string
 	others, checkStore      bool
-	servers                 *servers // nil with -b
+	servers                 *servers // nil if the flag -b selects brokers that are already running
 }
 
 func main() {

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// against runs the checker against an in-process broker, which is never killed, until the limit of values is reached.
-// If mistake is not nil, it modifies each request to simulate a bug in the broker.
+// against runs txncheck against a fake in-process broker until 3,000 values have been sent. The broker is never killed.
+// If the function mistake is not nil, it may modify each request to simulate a bug in the broker.
 func against(t *testing.T, mistake func(kmsg.Request), args ...string) (code int, out string) {
 	t.Helper()
 	fake, err := kfake.NewCluster(kfake.NumBrokers(1))

@@ -22,7 +22,7 @@ type servers struct {
 	cluster harness.Cluster
 	store   *harness.Store // nil for a single broker
 
-	kafka, controller *harness.Kafka // with -kafka
+	kafka, controller *harness.Kafka // nil unless the flag -kafka is set
 }
 
 // runWithServers starts the servers, runs all checks on them, and returns the exit code.

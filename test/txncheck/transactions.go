@@ -173,7 +173,7 @@ func (c *client) finishCopies(s *session, o *history.Operation) *session {
 		defer time.AfterFunc(c.crashDelay(), s.crash).Stop()
 	case crashesEarly:
 		if c.mayHang() {
-			s.crash() // the group waits until the session times out
+			s.crash() // the consumer group is blocked until this member's session times out
 			c.rename()
 		} else {
 			s.leave()
