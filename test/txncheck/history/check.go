@@ -28,11 +28,11 @@ const (
 	BackwardOffset Fault = "offset goes back"
 	// MovedWrite is a value that is not at the offset that was acknowledged.
 	MovedWrite Fault = "moved write"
-	// Disorder is a value that precedes an earlier value in the log. The earlier value is from the same transaction, or
-	// from one that had already ended.
+	// Disorder means that two values are in the log in the opposite order to that in which they were sent. It applies
+	// within a transaction, and between transactions that did not overlap in time.
 	Disorder Fault = "out of order"
-	// Miscopied is an input that was not copied exactly once, though its offset was committed in the transaction of the
-	// copy.
+	// Miscopied means that an input record was not copied to the output topic exactly once, although the copy and the
+	// consumer's offset were committed in the same transaction.
 	Miscopied Fault = "not copied exactly once"
 	// FencedCommit is a commit that succeeded after another client had taken over the transactional id.
 	FencedCommit Fault = "fenced commit"

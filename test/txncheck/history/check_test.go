@@ -58,7 +58,7 @@ func (s *fixture) operation(name string) *Operation {
 	return &s.operations[i]
 }
 
-// logs applies change to the records of the given logs.
+// logs edits the records that the operations of the given kinds have read, by passing them through the given function.
 func (s *fixture) logs(change func([]Record) []Record, kinds ...Kind) {
 	for _, k := range kinds {
 		o := s.operation(string(k))

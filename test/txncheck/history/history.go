@@ -18,7 +18,8 @@ type Kind string
 const (
 	// Transaction is one transaction, with the records that its client sent and read.
 	Transaction Kind = "transaction"
-	// GroupOffsets is a fetch of the copying group's committed offsets. The fetch requires stable offsets.
+	// GroupOffsets is an OffsetFetch request, with RequireStable set, for the consumer group that copies records
+	// between the topics.
 	GroupOffsets Kind = "group offsets"
 	// LogCommitted and LogUncommitted are the final reads of all partitions, with read_committed and with
 	// read_uncommitted. If a read did not reach the end, its outcome is Unknown, and Offsets holds the offsets at which
@@ -112,8 +113,8 @@ func Read(r io.Reader) (operations []Operation, err error) {
 
 // Counts summarizes a history.
 type Counts struct {
-	Committed, Aborted, Unknown, Fenced int // transactions; fenced ones are also counted by their outcome
-	Sent, Read, Copies                  int // values; Read includes repeated reads
+	Committed, Aborted, Unknown, Fenced int // numbers of transactions; a fenced one is also counted under its outcome
+	Sent, Read, Copies                  int // numbers of record values; a value that is read twice counts twice
 	Visible                             int // values in the final read_committed log
 }
 

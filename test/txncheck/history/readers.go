@@ -136,7 +136,7 @@ func (ck *checker) checkGroupOffsets() {
 // none.
 func (ck *checker) checkCopies() {
 	var ends map[string]int64
-	last := true // whether ends holds the group's final offsets
+	last := true // whether the map "ends" holds the group's final offsets
 	for i := range ck.operations {
 		if o := &ck.operations[i]; o.Kind == GroupOffsets && o.Outcome == OK {
 			ends = o.Offsets
