@@ -18,7 +18,8 @@ const (
 
 var errUnpacked = fmt.Errorf("stopped reading after unpacking %d GiB; unpack the archive and specify only the relevant files", unpackedBudget>>30)
 
-// unpacking wraps in so that its bytes count against unpackedBudget, if packed is true.
+// unpacking returns a reader whose bytes count against unpackedBudget. If packed is false, it returns the given reader
+// unchanged.
 func (r *reader) unpacking(in io.Reader, packed bool) io.Reader {
 	if !packed {
 		return in
@@ -72,7 +73,7 @@ func (r *reader) packed(f *file, kind string) error {
 		m.Reader = r.unpacking(m.Reader, kind == "zip")
 		return r.member(f, m)
 	})
-	_ = h.Close() // the file was only read
+	_ = h.Close() // closing a read-only file cannot lose data
 	if r.ctx.Err() != nil {
 		return r.ctx.Err()
 	}

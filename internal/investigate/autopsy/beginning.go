@@ -12,8 +12,8 @@ import (
 const (
 	// agesSlot is the resolution of entry ages and of a leak's start time, in ms.
 	agesSlot = int64(10 * time.Second / time.Millisecond)
-	// agesSlotsMax limits the number of time slots. Beyond it, batches of further times are counted in slot 0, the
-	// oldest.
+	// agesSlotsMax limits the number of time slots. Once it is reached, a batch that would need a new slot is counted
+	// in slot 0, which sorts as the oldest.
 	agesSlotsMax = 1 << 16
 )
 
@@ -40,7 +40,7 @@ func (s slots) born(ms int64) {
 		slot = 0
 		run = s[slot]
 	}
-	if run.Births >= run.Batches { // no batch was counted for this producer's time
+	if run.Births >= run.Batches { // a slot cannot have more first batches than batches
 		return
 	}
 	if run.Births++; run.Births == 1 || ms < run.Time {
@@ -49,7 +49,8 @@ func (s slots) born(ms int64) {
 	s[slot] = run
 }
 
-// past returns the start of the ongoing series of new producers, or nil if there is none.
+// past estimates when the current leak started, from the number of new producers in each time slot. It returns nil if
+// the slots show no ongoing leak.
 func (s slots) past() *evidence.Past {
 	order := slices.Sorted(maps.Keys(s))
 	runs := make([]diagnose.Run, 0, len(order))
@@ -64,7 +65,8 @@ func (s slots) past() *evidence.Past {
 	return p
 }
 
-// past dates the leak in this partition from its segments, or from its entries if they reach further back.
+// past estimates when the leak started in this partition. It uses the log segments, or the producer entries if they
+// reach further back in time.
 func (h *holding) past(life diagnose.StateLife) *evidence.Past {
 	var out *evidence.Past
 	if h.segments != nil && h.segments.Past != nil {
@@ -74,7 +76,7 @@ func (h *holding) past(life diagnose.StateLife) *evidence.Past {
 	if h.sample != nil && h.sample.Past != nil && (out == nil || out.Through && out.From > 0) {
 		p := *h.sample.Past
 		if p.From = 1; h.sample.TimeMax-p.Since < int64(life.Seconds*1000) {
-			p.From = 0 // earlier entries would not have expired yet, so this is the true start
+			p.From = 0 // older entries would still exist if there had been any, so the leak did not start earlier
 		}
 		if out == nil || p.Since > 0 && p.Since < out.Since {
 			out = &p

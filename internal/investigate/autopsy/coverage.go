@@ -16,12 +16,14 @@ import (
 // bound, which can show a leak but cannot rule one out.
 
 const (
-	// staleAfter is how much older than the other evidence a histogram may be, and how long a broker may take to load
-	// its partitions.
+	// staleAfter is the age, relative to the other files, above which a class histogram is considered outdated. It is
+	// also the time that a restarted broker is assumed to need to load its partitions.
 	staleAfter = 10 * time.Minute
-	// fullShare is the minimum share of -Xmx that is in use on a heap that ran out of memory.
+	// fullShare is the fraction of -Xmx that must be in use for a histogram to be accepted as showing the heap at the
+	// time of an OutOfMemoryError.
 	fullShare = 0.5
-	// checkpointBytesMax limits the checkpoints of all data directories together. A partition takes about 40 bytes.
+	// checkpointBytesMax limits the total bytes read from recovery-point-offset-checkpoint files. Each partition takes
+	// about 40 bytes in such a file.
 	checkpointBytesMax = 8 << 20
 	// checkpointName is the file in which a broker lists the partitions of one data directory.
 	checkpointName = "recovery-point-offset-checkpoint"
@@ -98,8 +100,9 @@ func (r *remains) heapGap() string {
 	return r.restartGap(what+" was taken", h.At)
 }
 
-// restartGap returns a sentence if the evidence was taken so soon after a restart that a leak may not show yet, and ""
-// otherwise. After a crash, that period is as long as the lifetime of an entry.
+// restartGap returns a warning for the report if the evidence was taken so soon after a restart that a leak may not
+// show yet, and "" otherwise. "Soon" means within staleAfter or, if the broker had run out of memory, within the
+// lifetime of a producer entry.
 func (r *remains) restartGap(subject string, at time.Time) string {
 	wait := staleAfter
 	if r.recovered != "" {
@@ -146,7 +149,7 @@ func (r *remains) partitionGap() string {
 		return "Some files were not read."
 	case behind > 0:
 		return fmt.Sprintf("For %s, the records since the last snapshot are missing or were not all read.", count(behind))
-	case logged != "": // the logs mention partitions without a directory here, perhaps on another disk
+	case logged != "": // text logs mention partitions whose directories were not given, perhaps from another disk
 		return logged
 	case r.recovered != "":
 		return r.restartGap("The files end", r.scan.Ended)
@@ -154,8 +157,8 @@ func (r *remains) partitionGap() string {
 	return ""
 }
 
-// loggedGap returns a sentence on the partitions that only text logs count, or "" if there are none. A broker logs a
-// count when it writes a snapshot, which for most partitions is rare.
+// loggedGap returns a warning for the report if the entry counts of some partitions come only from text logs, and ""
+// otherwise. Such counts may be old, because a broker logs one only when it writes a producer snapshot.
 func (r *remains) loggedGap() string {
 	n, oldest := 0, time.Time{}
 	for _, h := range r.partitions {

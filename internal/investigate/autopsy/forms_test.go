@@ -53,7 +53,9 @@ func TestUnclearDate(t *testing.T) {
 		{"02/01/2026 08:00:00", "02/13/2026 08:00:00", time.February}, {"02/01/2026 08:00:00", "13/02/2026 08:00:00", time.January}, {"02/01/2026 08:00:00", "02/03/2026 08:00:00", 0}, {"Kam 01 Jan 2026 08:05:06  UTC", "02/13/2026", 0},
 	} {
 		e := readAll(t, writeFile(t, []byte(c.first+"\n"+rows+c.second+"\n"+rows), t.TempDir(), "x"))
-		unknown := testNow // the fallback is the file's time, unless the second histogram has an earlier date
+		// A histogram with an ambiguous date gets the file's modification time, unless the next histogram is dated
+		// before that time.
+		unknown := testNow
 		if c.second == "02/13/2026" {
 			unknown = time.Time{}
 		}

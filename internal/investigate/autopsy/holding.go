@@ -14,15 +14,15 @@ import (
 // a snapshot over a text log.
 type holding struct {
 	Suspect
-	sample       *Producers // statistics of its entries, or of a sample of them
-	sampled      int64      // number of entries that sample represents
+	sample       *Producers // statistics of the partition's producer entries, possibly from a sample
+	sampled      int64      // number of producer entries that the sample was drawn from
 	once         float64    // share of the sampled entries that were used once
 	segments     *Segments
 	offset       int64 // lower bound on the log end offset; -1 if unknown
-	first        Point // the oldest count in the text logs; last is the newest
+	first        Point // first and last are the oldest and the newest entry count in the text logs.
 	last         Point
 	logged       bool  // its entries are counted only in text logs
-	current      bool  // the result of Partition.current
+	current      bool  // the files show all entries of the partition; see Partition.current
 	loggedOffset int64 // offset of the snapshot in the newest logged count
 }
 
@@ -136,8 +136,9 @@ func (p *Partition) current() bool {
 	return g != nil && g.From >= 0 && g.From <= p.saved() && p.saved() <= g.To
 }
 
-// entries returns the number of entries at the partition's last write. It adds the producers since the snapshot to
-// those in it, and subtracts those that have been idle for longer than stay.
+// entries returns the number of producer entries at the time of the partition's last write. It starts from the
+// snapshot, adds the producers that appeared later, and subtracts the expired ones. The stay parameter is the idle time
+// after which an entry expires.
 func (p *Partition) entries(stay time.Duration) int64 {
 	s, g := p.snapshot(), p.Segments
 	switch {
@@ -187,7 +188,7 @@ func (h *holding) pids(p *Producers, how string) {
 	if p == nil || p.Entries == 0 {
 		return
 	}
-	if h.PIDHow != "" { // widen the range, since a sample may have missed the extremes
+	if h.PIDHow != "" { // widen the known range of producer ids, since a sample may have missed the extremes
 		h.PIDMin, h.PIDMax = min(h.PIDMin, p.PIDMin), max(h.PIDMax, p.PIDMax)
 		return
 	}
@@ -208,8 +209,9 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	}
 	h.pids(p.Sample, how)
 	if p.Sample != nil && p.Sample.OneBatch >= 0 && p.Sample.Entries > 0 {
-		// After a restart every entry has one batch. So also limit the share by the entries that start at sequence 0,
-		// which are counted only for the whole dump.
+		// After a broker restart, every entry has one batch and so looks single-use. To correct for that, cap the
+		// single-use share at the share of entries that start at sequence 0. That share is known only for the whole
+		// dump.
 		n := float64(p.Sample.Entries)
 		h.once = min(float64(p.Sample.OneBatch)/n, float64(d.FirstBatches)/d.withBatches()) + float64(p.Sample.OneCommit)/n
 		h.SingleUse, h.SingleOf, h.SingleHow = h.once, p.Sample.Entries, "entries of the heap dump with one batch or one transaction"

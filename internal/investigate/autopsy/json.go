@@ -120,24 +120,25 @@ type Births struct {
 
 // Suspect describes one partition and its share of the leak.
 type Suspect struct {
-	Name         string    `json:"name"` // topic-partition, or its directory
-	Topic        string    `json:"topic,omitempty"`
-	Partition    int32     `json:"partition"`
-	Entries      int64     `json:"entries"`
-	Source       string    `json:"source"`
-	LowerBound   bool      `json:"lower_bound,omitempty"`
-	Share        float64   `json:"share"` // fraction of all entries
-	Bytes        float64   `json:"bytes"`
-	PIDMin       int64     `json:"pid_min"` // -1 if unknown
-	PIDMax       int64     `json:"pid_max"`
-	PIDHow       string    `json:"pid_how,omitempty"`
-	SingleUse    float64   `json:"single_use_share"` // -1 if unknown
-	SingleOf     int64     `json:"single_use_of"`
-	SingleHow    string    `json:"single_use_how,omitempty"`
-	PerSecond    float64   `json:"births_per_second"` // -1 if unknown
-	PerSecondHow string    `json:"births_how,omitempty"`
-	First        time.Time `json:"first"` // First and Last span the last writes of its producers
-	Last         time.Time `json:"last"`
+	Name         string  `json:"name"` // topic-partition, or its directory
+	Topic        string  `json:"topic,omitempty"`
+	Partition    int32   `json:"partition"`
+	Entries      int64   `json:"entries"`
+	Source       string  `json:"source"`
+	LowerBound   bool    `json:"lower_bound,omitempty"`
+	Share        float64 `json:"share"` // fraction of all entries
+	Bytes        float64 `json:"bytes"`
+	PIDMin       int64   `json:"pid_min"` // -1 if unknown
+	PIDMax       int64   `json:"pid_max"`
+	PIDHow       string  `json:"pid_how,omitempty"`
+	SingleUse    float64 `json:"single_use_share"` // -1 if unknown
+	SingleOf     int64   `json:"single_use_of"`
+	SingleHow    string  `json:"single_use_how,omitempty"`
+	PerSecond    float64 `json:"births_per_second"` // -1 if unknown
+	PerSecondHow string  `json:"births_how,omitempty"`
+	// First and Last are the earliest and the latest of the producers' last write times.
+	First time.Time `json:"first"`
+	Last  time.Time `json:"last"`
 }
 
 // JSON prints the report with its evidence, as docs/autopsy.md describes it.

@@ -24,8 +24,8 @@ const (
 )
 
 const (
-	// namesTracked limits the number of names of one kind that are tracked. Beyond it, only a uniform sample is
-	// tracked.
+	// namesTracked is the maximum number of transactional ids, or of group ids, that are tracked. If there are more, a
+	// uniform sample is tracked.
 	namesTracked = 1 << 16
 	// prefixesMax limits the number of distinct prefixes that are counted, and prefixBytesMax the length of each.
 	prefixesMax    = 1_000
@@ -33,8 +33,9 @@ const (
 	// nameLife is how long a coordinator keeps an idle name, by the defaults of transactional.id.expiration.ms and
 	// offsets.retention.minutes.
 	nameLife = 7 * 24 * time.Hour
-	// A rate is measured over the second half of the evidence, but over no more than rateWindowMax. A window below
-	// rateWindowMin gives no rate, because it may only show many applications starting.
+	// The rate of new transactional ids or groups is measured over the second half of the period that the files cover,
+	// but over at most rateWindowMax. If that window is shorter than rateWindowMin, no rate is reported, because many
+	// applications starting together would look like a leak.
 	rateWindowMin = 5 * time.Minute
 	rateWindowMax = time.Hour
 )
@@ -118,7 +119,8 @@ func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 	return nil
 }
 
-// tally returns the number of names that a coordinator still keeps, and the rate of those that are used only briefly.
+// tally estimates how many transactional ids or groups the coordinator still keeps, and how many short-lived ones are
+// created per second.
 func (n *names) tally(kind evidence.Kind) evidence.Tally {
 	t := evidence.Tally{Kind: kind, At: msTime(n.last), RateBasis: evidence.Unchecked}
 	window := min((n.last-n.first)/2, rateWindowMax.Milliseconds())
@@ -126,7 +128,8 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 	for _, u := range n.seen {
 		if !u.deleted && (u.last <= 0 || n.last-u.last <= nameLife.Milliseconds()) {
 			t.Count += each
-			// Compaction removes the early records of a name that is still in use, which then looks new.
+			// Count only ids that soon fell idle. A long-lived id can also look new, because compaction removes its
+			// early records.
 			if n.last-u.first < window && u.last-u.first <= (n.last-u.first)/2 {
 				brief += each
 			}
@@ -144,7 +147,7 @@ func (n *names) tally(kind evidence.Kind) evidence.Tally {
 	return t
 }
 
-// coordinated holds the two kinds of names that coordinators keep.
+// coordinated holds one counter for transactional ids and one for consumer groups.
 type coordinated struct{ transactional, groups names }
 
 // ofTopic returns the counter for a coordinator's topic, or nil for any other topic.
@@ -182,7 +185,8 @@ func (c *coordinated) addLine(line []byte, at time.Time) bool {
 		match(&c.groups, "Creating a simple", newSimpleGroup)
 }
 
-// nameTallies returns a tally for each kind of name that was seen, in the logs and in the coordinators' topics.
+// nameTallies returns the counts of transactional ids and of consumer groups. Text logs and the coordinators' internal
+// topics give separate counts.
 func (r *reader) nameTallies() (out []evidence.Tally) {
 	for _, k := range []struct {
 		kind  evidence.Kind

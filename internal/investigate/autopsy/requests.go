@@ -58,7 +58,8 @@ type object struct {
 	text        []byte
 }
 
-// roots is a uniform sample of the objects of one kind. It keeps one in mask+1.
+// roots is a uniform sample of the requests, connections or quota sensors in a heap dump. It keeps one of every mask+1
+// objects.
 type roots struct {
 	at   map[uint64]*object
 	mask uint64
@@ -91,7 +92,8 @@ func newClientResolver() *clientResolver {
 	return &clientResolver{requests: roots{at: map[uint64]*object{}}, channels: roots{at: map[uint64]*object{}}, sensors: roots{at: map[uint64]*object{}}, objects: map[uint64]*object{}}
 }
 
-// root samples a request, connection or sensor during the first pass.
+// root offers a request, connection or quota sensor to the sample of its kind, during the first pass over the heap
+// dump.
 func (p *clientResolver) root(id uint64, kind objectKind, i instance) {
 	o := &object{}
 	o.read(kind, i)
@@ -107,7 +109,8 @@ func (p *clientResolver) root(id uint64, kind objectKind, i instance) {
 	}
 }
 
-// begin marks the objects that the roots refer to as wanted. It is called once all roots are known.
+// begin marks the objects that the sampled objects refer to, so that the next pass over the heap dump reads them. It is
+// called once sampling is complete.
 func (p *clientResolver) begin() {
 	for _, r := range []*roots{&p.requests, &p.channels, &p.sensors} {
 		for _, o := range r.at {
@@ -125,7 +128,7 @@ func (p *clientResolver) want(o *object) {
 	}
 }
 
-// instance reads an object during a later pass, if it is wanted.
+// instance reads a heap object if it was marked for reading, and marks the objects that it refers to in turn.
 func (p *clientResolver) instance(id uint64, kind objectKind, i instance) {
 	o := p.objects[id]
 	if o == nil || o.found {
@@ -157,7 +160,7 @@ func (o *object) read(kind objectKind, i instance) {
 	}
 }
 
-// content stores the contents of a wanted array.
+// content stores up to nameBytesMax bytes of the array that holds a Java string's characters.
 func (p *clientResolver) content(o *object, kind byte, b []byte) {
 	if !o.found {
 		o.found, o.char = true, kind == typeChar

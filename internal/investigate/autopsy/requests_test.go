@@ -101,7 +101,7 @@ func (w *clientWriter) software(name string) int64 {
 	return int64(w.object(clientPackage+"network/ClientInformation", 24, map[string]int64{"softwareName": w.string(name), "softwareVersion": w.string("1.0")}))
 }
 
-// request writes a request whose correlation id is number.
+// request writes the heap objects of one request. The number parameter is its correlation id.
 func (w *clientWriter) request(api, number int64, clientID, user, address string) {
 	header := map[string]int64{"correlationId": number, "clientId": w.string(clientID)}
 	if w.old {

@@ -15,14 +15,14 @@ import (
 	"ottla/internal/phrase"
 )
 
-// remains merges all inputs about one broker. It holds the scan for package diagnose, and the further facts that the
-// report shows.
+// The remains type merges the evidence from all files of one broker. It holds an evidence.Scan for package diagnose,
+// and the additional facts that the report shows.
 type remains struct {
 	e          *Evidence
 	scan       *evidence.Scan
 	version    Version
-	hist       *Histogram // the histogram, possibly of a dump, chosen by lastHistogram; nil if none
-	heap       Heap       // only the fields that come directly from the inputs
+	hist       *Histogram // the class histogram that lastHistogram chose, or nil
+	heap       Heap       // the heap figures found in the inputs; derived fields are unset
 	partitions []*holding
 	expired    int64
 	life       diagnose.StateLife
@@ -31,16 +31,16 @@ type remains struct {
 	recovered string // a note if the broker ran out of memory and was restarted, else empty
 
 	started  time.Time // the last broker startup in the logs; zero if there is none
-	fromHeap bool      // the count of entries is that of hist, not the sum of the partitions
+	fromHeap bool      // the total number of producer entries comes from the histogram, not from summing the partitions
 	gap      string    // a sentence on why the count of entries is only a lower bound; empty if it is complete
 }
 
-// remainsOf converts a broker's files into the form of a live scan, with a single reading of each partition. Future
-// timestamps are treated as in a live scan.
+// remainsOf converts the evidence from a broker's files into an evidence.Scan, as if each partition had been sampled
+// once on a live cluster. Timestamps in the future are treated as in a live scan.
 func remainsOf(e *Evidence) *remains {
 	r := &remains{e: e, version: versionOf(e)}
 	r.scan = &evidence.Scan{Schema: evidence.SchemaVersion, Tool: e.Tool, Remains: true}
-	if len(e.Dumps) == 0 { // OneBatchIDs omits the producers of a dump, so with a dump it is no upper bound
+	if len(e.Dumps) == 0 { // UsedOnce must be an upper bound, but OneBatchIDs omits producers from heap dumps
 		r.scan.UsedOnce = e.OneBatchIDs
 	}
 	r.cluster()
@@ -210,7 +210,8 @@ func (h *holding) topic() string { return cmp.Or(h.Topic, h.Name) }
 // needed because a dying broker accepts no new producers for a while.
 const stoppedAfter = time.Hour
 
-// addPartitions adds each partition to the scan, with a tail and with a producer set like that of DescribeProducers.
+// addPartitions adds each partition to the scan, with summaries of its recent batches and of its producer entries. A
+// live scan gets these from Fetch and DescribeProducers.
 func (r *remains) addPartitions() {
 	id, newest := r.scan.Brokers[0].ID, msTime(newestWrite(r.e))
 	for _, h := range r.partitions[:min(len(r.partitions), evidence.PartitionsMax)] {
@@ -242,14 +243,15 @@ func (h *holding) set(broker int32) evidence.ProducerSet {
 	return s
 }
 
-// tail summarizes the partition's producers from its segments, or else from its entries, which describe each producer's
-// last batches.
+// tail summarizes the partition's recent batches and new producers. It uses the log segments, or else the producer
+// entries, which describe each producer's last batches.
 func (h *holding) tail() (evidence.Tail, bool) {
 	t := evidence.Tail{Topic: h.topic(), Partition: h.Partition}
 	n := evidence.Newborn{LeastPID: h.PIDMin, MostPID: h.PIDMax}
 	switch g, c := h.segments, h.sample; {
 	case h.Topic == offsetsTopic:
-		// transactions commit offsets here, but their producers leak in the topics that they write to
+		// Skip __consumer_offsets. A transactional producer that commits offsets there is attributed to the topics that
+		// it writes records to.
 		return t, false
 	case h.bySegments():
 		t.FirstTime, t.LastTime, t.Batches, t.Idempotent, t.Transactional = g.TimeMin, g.TimeMax, g.Batches, g.Idempotent, g.Transactional
@@ -261,7 +263,7 @@ func (h *holding) tail() (evidence.Tail, bool) {
 			n.LastTime = g.BornMax
 		}
 	case c != nil && c.Entries > 0:
-		of := func(part int64) int64 { // c may be a sample
+		of := func(part int64) int64 { // scales a count from the sample up to all entries
 			return int64(math.Round(float64(part) / float64(c.Entries) * float64(h.sampled)))
 		}
 		t.FirstTime, t.LastTime, t.Batches, t.Idempotent, t.Transactional = c.TimeMin, c.TimeMax, h.sampled, h.sampled, of(c.Transactional)
@@ -278,7 +280,8 @@ func (h *holding) tail() (evidence.Tail, bool) {
 	return t, true
 }
 
-// bySegments reports whether the segments show more of the partition's producers, or more new ones, than its entries.
+// bySegments reports whether the log segments are better evidence about the partition's producers than its producer
+// entries.
 func (h *holding) bySegments() bool {
 	g := h.segments
 	if g == nil || g.Batches == 0 {
@@ -287,8 +290,8 @@ func (h *holding) bySegments() bool {
 	return h.sample == nil || g.Producers >= max(singleLeast, h.sampled/2) || float64(g.began()) > max(singleLeast, h.once*float64(h.sampled))
 }
 
-// addReadings converts the histograms and the partitions' counts into metric readings. It adds the first and the last
-// reading of each source, with the most reliable source last.
+// addReadings adds the counts of producer entries to the scan, in the form of broker metrics. It adds the oldest and
+// the newest count from each kind of file. The most reliable kind comes last.
 func (r *remains) addReadings() {
 	var first, last Point
 	sum := int64(0)
@@ -327,7 +330,7 @@ func (r *remains) addReadings() {
 	}
 }
 
-// addReading adds a reading of the broker's number of entries.
+// addReading adds one measurement of the broker's number of producer entries to the scan's metrics.
 func (r *remains) addReading(m evidence.BrokerMetrics, entries int64) {
 	m.Broker, m.Values = r.scan.Brokers[0].ID, map[string]float64{evidence.MetricProducerIDs: float64(entries)}
 	r.scan.Metrics = append(r.scan.Metrics, m)
@@ -370,7 +373,8 @@ func (r *remains) held() (entries int64, source string) {
 	return entries, source
 }
 
-// addHeap adds the figures about the heap to the last reading, which is the one that package diagnose uses.
+// addHeap adds the heap's size and usage to the last element of scan.Metrics, which is the one that package diagnose
+// uses.
 func (r *remains) addHeap() {
 	if len(r.scan.Metrics) == 0 {
 		r.scan.Metrics = []evidence.BrokerMetrics{{Broker: r.scan.Brokers[0].ID, URL: "logs", Values: map[string]float64{}}}

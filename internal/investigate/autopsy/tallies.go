@@ -22,11 +22,12 @@ func (r *remains) addTallies() {
 	}
 }
 
-// tally returns the best figures for one kind: a complete count from the heap, or else the largest count. Its Basis is
-// empty if no input has one.
+// tally returns the number of transactional ids or consumer groups. It prefers a complete count from the heap, and
+// otherwise takes the largest count of any input. The result's Basis is empty if no input has a count.
 func (r *remains) tally(kind evidence.Kind, classes ...string) evidence.Tally {
 	best := r.heapTally(kind, classes)
-	var named evidence.Tally // the largest tally from logs or state topics; these also have a prefix and a rate
+	// the largest count from text logs or the coordinators' topics, which also give an id prefix and a rate
+	var named evidence.Tally
 	for _, t := range r.e.Names {
 		if t.Kind == kind && (named.Basis == "" || t.Count > named.Count) {
 			named = t
@@ -40,14 +41,15 @@ func (r *remains) tally(kind evidence.Kind, classes ...string) evidence.Tally {
 	}
 	best.Prefix = named.Prefix
 	if best.Seconds == 0 && named.Seconds > 0 && named.Count > 0 {
-		// The names may include those of partitions that the broker only followed.
+		// Scale the rate down, because it may include ids from partitions for which the broker was only a follower.
 		best.PerSecond = named.PerSecond * min(best.Count/named.Count, 1)
 		best.Seconds, best.RateBasis = named.Seconds, named.RateBasis
 	}
 	return best
 }
 
-// heapTally counts the objects of some classes, and takes their rate from an earlier histogram.
+// heapTally counts the heap objects of the given classes. If there is an earlier histogram, it also computes their
+// growth rate.
 func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally {
 	count := func(h *Histogram) (n float64, known bool) {
 		if h == nil {
@@ -70,7 +72,7 @@ func (r *remains) heapTally(kind evidence.Kind, classes []string) evidence.Tally
 	}
 	first := r.firstHistogram()
 	if before, known := count(first); known && !first.Cut && h.At.Sub(first.At) >= rateWindowMin && !r.restartedBetween(first.At, h.At) {
-		// the net growth omits the names that expired
+		// The rate is a lower bound, because some ids may have expired between the two histograms.
 		t.Seconds, t.RateBasis = h.At.Sub(first.At).Seconds(), evidence.AtLeast
 		t.PerSecond = max(n-before, 0) / t.Seconds
 	}

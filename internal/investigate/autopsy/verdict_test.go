@@ -108,7 +108,8 @@ func TestRemediesOfAllVersions(t *testing.T) {
 	}
 }
 
-// Entries that grew until the broker ran out of memory give the level Storm, and the first remedy frees memory.
+// If producer entries grew until the broker ran out of memory, the verdict is Storm and the first remedy is to free
+// memory.
 func TestGrownUntilItDied(t *testing.T) {
 	points := []Point{{At: testNow.Add(-10 * time.Hour), Entries: 100_000}, {At: testNow.Add(-time.Hour), Entries: 2_900_000}}
 	log := TextLog{Path: "server.log", Lines: 3, First: points[0].At, Last: testNow, Partitions: []*LoggedPartition{{Name: "orders-0", Points: points}}}
