@@ -35,14 +35,14 @@ var sourceCoordinators = source{
 	},
 }
 
-// stateKind describes how coordinators keep one kind of state.
+// stateKind describes how coordinators store and list either transactional ids or consumer groups.
 type stateKind struct {
 	kind       evidence.Kind
-	topic      string // the state log
-	source     string // skipping this source also skips the kind
+	topic      string // __transaction_state or __consumer_offsets
+	source     string // the --skip value that disables counting these ids
 	permission string
-	// Keys of a type below keyTypes create or delete a name, and those below offsetKeyTypes are committed offsets. The
-	// other types describe the members of groups.
+	// Each record key starts with a type number. Records with a type below keyTypes create or delete a transactional id
+	// or group. Of these, types below offsetKeyTypes are committed offsets. All other types describe group members.
 	keyTypes, offsetKeyTypes uint16
 	list                     func(context.Context, kmsg.Requestor) ([]string, error)
 	mayDescribe              func(*step, context.Context) error
@@ -81,7 +81,7 @@ func listGroupIDs(ctx context.Context, broker kmsg.Requestor) (ids []string, err
 	return ids, coded(resp.ErrorCode)
 }
 
-// runCoordinators takes one reading of each kind, and replaces the scan's tallies.
+// runCoordinators counts the transactional ids and the consumer groups, and replaces scan.Tallies with the results.
 func runCoordinators(ctx context.Context, s *step) error {
 	var tallies []evidence.Tally
 	for _, kind := range stateKinds {
@@ -100,7 +100,8 @@ func runCoordinators(ctx context.Context, s *step) error {
 	return nil
 }
 
-// read takes this round's reading, and returns the tally of all rounds so far.
+// read samples the cluster's transactional ids or groups once. It returns their count and growth rate, based on all
+// samples so far.
 func (c *census) read(ctx context.Context, s *step) (evidence.Tally, bool) {
 	err := c.locate(ctx, s)
 	switch {
@@ -131,8 +132,9 @@ func (c *census) read(ctx context.Context, s *step) (evidence.Tally, bool) {
 	return c.tally()
 }
 
-// withoutLog returns the tally of a cluster that has no such state log. Kafka creates the log for the first client that
-// needs it, so the count is zero. Other implementations keep the state elsewhere, so their count is unknown.
+// withoutLog returns the count for a cluster that lacks __transaction_state or __consumer_offsets. Kafka creates these
+// topics on first use, so the count is zero. Other implementations may keep the state elsewhere, so their count is
+// unknown.
 func (c *census) withoutLog(s *step) (evidence.Tally, bool) {
 	if v := s.scan.Cluster.Vendor; v != evidence.VendorKafka && v != evidence.VendorAutoMQ && v != evidence.VendorOttla {
 		s.trouble(errUnsupported{c.topic}, "")
@@ -150,8 +152,8 @@ func (c *census) withoutLog(s *step) (evidence.Tally, bool) {
 	return t, true
 }
 
-// locate finds the partitions of the state log and their current leaders. The scan's own list of partitions lacks them
-// if it is limited to some topics.
+// locate finds the partitions of __transaction_state or __consumer_offsets, and their current leaders. It cannot use
+// the scan's list of partitions, which may be limited to other topics.
 func (c *census) locate(ctx context.Context, s *step) error {
 	listed := slices.ContainsFunc(s.scan.Topics, func(t evidence.Topic) bool { return t.Name == c.topic })
 	if !listed && len(c.shards) == 0 {
@@ -175,7 +177,7 @@ func (c *census) locate(ctx context.Context, s *step) error {
 	}
 	for i := len(c.shards); i < len(t.Partitions); i++ {
 		sh := &shard{part: &evidence.Partition{Topic: c.topic, Index: int32(i), Leader: -1, Start: -1}, names: map[uint64]*name{}}
-		if !c.absent.IsZero() { // the log was created between the rounds, so the first reading is empty
+		if !c.absent.IsZero() { // the topic was created during the scan, so record its first sample as empty
 			sh.rounds[0] = shardRound{end: mark{at: c.absent}, read: true, listed: c.absent}
 		}
 		c.shards = append(c.shards, sh)
@@ -204,7 +206,8 @@ func (s *step) topicExists(ctx context.Context, topic string) error {
 	return err
 }
 
-// listNames requests the names from each coordinator whose shards are known to have few.
+// listNames requests the list of transactional ids or groups from each coordinator that has few enough to list them
+// safely.
 func (c *census) listNames(ctx context.Context, s *step) {
 	most, unbounded := map[int32]float64{}, map[int32]bool{}
 	for _, sh := range c.shards {
@@ -246,7 +249,7 @@ func (c *census) listNames(ctx context.Context, s *step) {
 	}
 }
 
-// hasFew reports whether a broker is known to coordinate few names, or none.
+// hasFew reports whether a broker is known to coordinate few enough transactional ids or groups to list them safely.
 func (c *census) hasFew(broker int32) bool {
 	if len(c.shards) == 0 {
 		return !c.absent.IsZero()
@@ -254,7 +257,7 @@ func (c *census) hasFew(broker int32) bool {
 	return slices.Contains(c.few, broker) || !slices.ContainsFunc(c.shards, func(sh *shard) bool { return sh.part.Leader == broker })
 }
 
-// keepList records the names that a broker listed, for the shards that it leads.
+// keepList records the transactional ids or groups that a broker listed, for the partitions that it leads.
 func (c *census) keepList(broker int32, round int, at time.Time, ids []string) {
 	for _, sh := range c.shards {
 		if sh.part.Leader == broker {

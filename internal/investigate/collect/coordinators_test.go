@@ -17,7 +17,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// coordinators is a cluster of two brokers. Broker i leads partition i of both state logs, and lists its names.
+// coordinators is a fake cluster of two brokers. Broker i leads partition i of __transaction_state and
+// __consumer_offsets, and lists the ids stored there.
 type coordinators struct {
 	*kfake.Cluster
 	t      *testing.T
@@ -134,15 +135,16 @@ func numbered(prefix string, from, to int) (names []string) {
 	return names
 }
 
-// scan runs a scan and returns its tallies. It calls the given function between the two rounds. Each log gets a budget
-// of 400 KiB.
+// scan runs a scan, and returns its counts of transactional ids and groups. It calls the given function between the
+// scan's two sampling rounds. The read budget is 400 KiB for each internal topic.
 func (c *coordinators) scan(between func()) []evidence.Tally {
 	o := quick(c.Cluster)
 	o.Only, o.BytesMax, o.Topics = []string{evidence.SourceCoordinators}, 8<<20, []string{"audit"}
 	return rounds(c.t, o, between).Tallies
 }
 
-// wantTallies checks both kinds. An estimate may be off by a tenth.
+// wantTallies checks the counts and growth rates of transactional ids and of groups. An estimated count may be off by
+// 10%.
 func wantTallies(t *testing.T, tallies []evidence.Tally, basis evidence.Basis, count, fresh float64) {
 	t.Helper()
 	slack := 0.0
@@ -153,7 +155,8 @@ func wantTallies(t *testing.T, tallies []evidence.Tally, basis evidence.Basis, c
 		t.Fatalf("tallies: %+v", tallies)
 	}
 	for _, got := range tallies {
-		// The shards' intervals differ a little, and Seconds is the longest.
+		// This can overestimate, because each partition is measured over its own interval and Seconds is the longest of
+		// them.
 		created := got.PerSecond * got.Seconds
 		if got.Basis != basis || got.RateBasis != basis || math.Abs(got.Count-count) > slack*count || created < 0.99*fresh || created > 2*fresh {
 			t.Errorf("got %+v, want %s %.0f, of which %.0f are new", got, basis, count, fresh)
@@ -197,7 +200,8 @@ func TestNamesWithLateRecordsAreExtrapolated(t *testing.T) {
 	}
 }
 
-// A long log of a few names is not a leak, even if the sample misses most of it and no list is available.
+// Many records for only a few transactional ids or groups are not a leak. That holds even if the sample misses most
+// records and the ids cannot be listed.
 func TestBusyNamesAreNotExtrapolated(t *testing.T) {
 	c := newCoordinators(t)
 	var names []string
@@ -239,7 +243,8 @@ func TestIncompleteListsAreNotCounts(t *testing.T) {
 	}
 }
 
-// Only Kafka creates the logs on first use, so only there does their absence mean that there are no names.
+// Kafka creates the coordinators' topics on first use, so their absence means that there are no transactional ids or
+// groups. That does not hold for every other implementation.
 func TestClusterWithoutStateLogs(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(1))
 	for vendor, want := range map[evidence.Vendor]int{evidence.VendorKafka: 2, evidence.VendorRedpanda: 0} {
@@ -278,7 +283,8 @@ func TestGroupsWithoutTheStateFilter(t *testing.T) {
 	}
 }
 
-// Single-use names with many prefixes cannot be extrapolated, so their sample is only a lower bound.
+// If single-use ids have many different prefixes, their number cannot be extrapolated from a sample. The count must
+// then be reported as a lower bound.
 func TestASampleOfManyPrefixesIsNoTotal(t *testing.T) {
 	c := newCoordinators(t)
 	var names []string

@@ -14,13 +14,14 @@ import (
 
 // Limits on the search for the start of each leak.
 const (
-	pastTopics      = 5  // suspect topics that are dated from their own records
+	pastTopics      = 5  // maximum number of topics whose logs are searched for the start of a leak
 	pastReads       = 40 // reads per topic, enough for a log of 10^12 records
 	pastFailuresMax = 3  // failed reads after which a topic is abandoned
-	pastBirths      = 16 // new producers that one read should cover while the leak is active
+	pastBirths      = 16 // each fetch is sized to contain about this many new producers
 	pastBytesMin    = 32 << 10
 	pastBytesMax    = 256 << 10
-	// The chosen partition must have at least 1/pastBirthsFactor of the new producers of the busiest one.
+	// pastBirthsFactor excludes quiet partitions from the search for a leak's start. A partition is excluded if another
+	// has over this many times as many new producers.
 	pastBirthsFactor = 10
 )
 
@@ -34,9 +35,9 @@ type onsetSearch struct {
 	past  []evidence.Past
 }
 
-// onsetSearches starts a search at the tail of one partition of each suspect topic. first holds the time of each
-// partition's oldest record. The oldest partition is chosen, because one that was added during the leak would make the
-// leak look younger.
+// onsetSearches prepares a search for the start of the leak in each suspect topic. Each search goes backwards from the
+// newest batches of one partition. It uses the oldest partition, because one that was added during the leak would make
+// the leak look younger. The map holds the timestamp of each partition's oldest record.
 func (s *step) onsetSearches(first map[*evidence.Partition]int64) (out []*onsetSearch) {
 	for _, topic := range diagnose.SuspectTopics(s.scan, pastTopics) {
 		parts := map[int32]*evidence.Partition{}
@@ -67,8 +68,8 @@ func (s *step) onsetSearches(first map[*evidence.Partition]int64) (out []*onsetS
 	return out
 }
 
-// datePast reads earlier log ranges of the suspect topics, one per topic and iteration, until the start of each leak is
-// known.
+// datePast finds when the leak started in each suspect topic. It fetches older batches, one range per topic at a time,
+// until the start is found or a limit is reached.
 func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64) {
 	all := s.onsetSearches(first)
 	left := slices.Clone(all)
@@ -102,7 +103,7 @@ func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64
 	})
 }
 
-// readPast fetches the next log range of each search.
+// readPast fetches one more range of older batches from each partition that is being searched for the start of a leak.
 func (s *step) readPast(ctx context.Context, broker int32, some []*onsetSearch) {
 	var stretches []stretch
 	byPart := map[*evidence.Partition]*onsetSearch{}

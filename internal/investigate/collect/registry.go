@@ -13,7 +13,8 @@ import (
 const (
 	registryClientsMax    = 100     // number of producer sources to request
 	registryResponseBytes = 1 << 20 // budget reserved for a response
-	// new ids that a source needs between the rounds for the difference to replace the totals
+	// registryIDsMin is the number of producer ids that some client must obtain during the scan for the report to use
+	// the counts from that period, instead of the broker's running totals.
 	registryIDsMin     = 10
 	permissionRegistry = "DESCRIBE on Cluster"
 	registryFrom       = evidence.SourceRegistry + " of the broker"
@@ -28,9 +29,9 @@ var sourceRegistry = source{
 	most:        func(*step) (int64, int64) { return 2, registryResponseBytes / 16 },
 }
 
-// runRegistry records the totals of each producer source that an Ottla broker tracks. If a source created many
-// producers between the rounds, the second round replaces the totals with the differences, so that last week's leak is
-// not blamed for today's.
+// runRegistry asks an Ottla broker how many producers each client has created. It runs twice per scan. If a client
+// created many producers between the two runs, the increases replace the totals, so that a client that leaked last week
+// is not blamed for today's leak.
 func runRegistry(ctx context.Context, s *step) error {
 	brokers := s.answering()
 	if s.scan.Cluster.Vendor != evidence.VendorOttla || len(brokers) == 0 {
@@ -85,8 +86,8 @@ func withFirstTopic(a evidence.Attribution) evidence.Attribution {
 	return a
 }
 
-// since returns the clients that obtained producer ids between two readings, with their counts reduced to the
-// difference.
+// since compares two snapshots of the per-client counters. It returns the clients that obtained producer ids in
+// between, with the increase of each counter.
 func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
 	for _, a := range now {
 		i := slices.IndexFunc(before, func(b evidence.Attribution) bool {

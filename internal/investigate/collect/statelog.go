@@ -8,33 +8,35 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Limits of reading a state log, in one round.
+// Limits on reading __transaction_state or __consumer_offsets. They apply to each of a scan's two sampling rounds.
 const (
-	// stateLogShare is the percentage of the scan's byte budget that is planned for one log. Batches that are larger
-	// than a window may double that.
+	// stateLogShare is the percentage of the scan's byte budget that is planned for reading __transaction_state or
+	// __consumer_offsets. Up to twice as much may be used if batches exceed the fetch size.
 	stateLogShare = 5
-	// stateLogWindows is the number of fetches per partition. If they cannot cover the log, they are spread across it.
-	// Each has a bit in name.windows.
+	// stateLogWindows is the number of fetches per partition. If they cannot cover the whole log, they are spread
+	// across it. It must not exceed the number of bits in name.windows.
 	stateLogWindows     = 8
 	stateWindowBytesMin = 8 << 10
 	stateWindowBytesMax = 1 << 20
-	// stateRecordsMax limits the records that are decoded, and so the names in memory, however well they compress.
+	// stateRecordsMax limits the number of records that are decoded. This bounds the memory for ids even if the batches
+	// are highly compressed.
 	stateRecordsMax = 500_000
 )
 
 // window is a run of offsets that was read without a gap.
 type window struct {
-	round, index int   // index is the window's position among those of its partition and round
+	// round is the scan's sampling round, 0 or 1. index numbers the partition's windows within that round.
+	round, index int
 	read         int64 // number of offsets read
-	// before and skipped are the numbers of unread offsets before and after the window that it represents. Adjacent
-	// windows share a gap equally.
+	// The window's records are extrapolated to the unread offsets around it. The before field counts those that precede
+	// it, and the skipped field those that follow it. A gap between two windows is split equally between them.
 	before, skipped int64
 }
 
-// weight returns how many records of the log one record of the window stands for.
+// weight returns the extrapolation factor: how many records of the log each record read in this window represents.
 func (w *window) weight() float64 { return 1 + float64(w.before+w.skipped)/float64(max(w.read, 1)) }
 
-// cursor is the position in one partition of a state log.
+// cursor is the read position in one partition of __transaction_state or __consumer_offsets.
 type cursor struct {
 	shard     *shard
 	next, end int64
@@ -42,7 +44,8 @@ type cursor struct {
 	window    *window
 }
 
-// readLog reads each shard from the end that the first round saw, or else from its start, to its current end.
+// readLog reads or samples each partition of the coordinators' topic up to its current end. If the scan has read a
+// partition before, it continues at the previous end offset.
 func (c *census) readLog(ctx context.Context, s *step) {
 	var cursors []*cursor
 	for _, sh := range c.shards {
@@ -66,7 +69,8 @@ func (c *census) readLog(ctx context.Context, s *step) {
 	all := cursors
 	for len(cursors) > 0 && s.budget.used().Bytes < limit && c.records < stateRecordsMax && ctx.Err() == nil {
 		more, stuck := c.readWindows(ctx, s, cursors, int32(bytes), s.fetchRequestBytes())
-		// Only the first partition of a response gets a batch that is larger than the window.
+		// Retry these partitions one at a time. A broker returns a batch that exceeds the fetch size only for the first
+		// partition of a response.
 		for i := 0; i < len(stuck) && s.budget.used().Bytes < limit; i++ {
 			alone, _ := c.readWindows(ctx, s, stuck[i:i+1], int32(bytes), 0)
 			more = append(more, alone...)
@@ -113,8 +117,8 @@ func (c *census) readWindows(ctx context.Context, s *step, cursors []*cursor, by
 	return more, stuck
 }
 
-// advance extends the window up to the given offset, and reports whether to fetch again. It skips the offsets that the
-// remaining fetches cannot cover.
+// advance moves the cursor to the given offset, adds the offsets read to w, and reports whether to fetch again. If the
+// remaining fetches cannot cover the rest of the log, it also skips ahead to spread them out.
 func (cur *cursor) advance(w *window, to int64) bool {
 	if last := cur.window; last != nil && last != w {
 		w.before = last.skipped / 2
@@ -128,7 +132,8 @@ func (cur *cursor) advance(w *window, to int64) bool {
 	}
 	w.skipped = max((cur.end-to)/int64(cur.left)-span, 0)
 	if cur.left > 1 {
-		// The gaps vary between 1/8 and 15/8 of their mean, so that the partitions are not all read at the same ages.
+		// Vary the gaps between 1/8 and 15/8 of their mean, so that the samples of different partitions cover different
+		// periods.
 		w.skipped = w.skipped / 8 * int64(1+2*((int(cur.shard.part.Index)+3*cur.left)%8))
 	}
 	if w.skipped > 0 {

@@ -16,7 +16,7 @@ func tailsOf(scan *evidence.Scan, topic string, round int) []evidence.Tail {
 	return slices.DeleteFunc(slices.Clone(scan.Tails), func(t evidence.Tail) bool { return t.Topic != topic || t.Round != round })
 }
 
-// The leader moves between the rounds, and its successor needs a moment before it serves.
+// The partition's leader changes between the scan's two samples, and the new leader is not ready immediately.
 func TestSecondRoundFollowsTheLeader(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "leak"))
 	now := time.Now().UnixMilli()
