@@ -23,7 +23,7 @@ type dateLine struct {
 	slashes bool      // the numbers are separated by slashes or hyphens
 	chinese bool      // the year is followed by 年
 	halves  bool      // the locale uses a 12-hour clock without an AM or PM marker
-	orders  Order     // the possible orders of a numeric date
+	orders  Order     // the orders of day, month and year that give a valid date
 }
 
 // half is the half of the day: 'a' for AM, 'p' for PM, or 0 if unspecified.
@@ -62,8 +62,9 @@ func (h half) hour24(hour int) int {
 	return hour%12 + 12
 }
 
-// parseFreeForm parses a date in a locale's format. year is used for a date without one; if it is 0, such dates are
-// rejected. A numeric date must be in one of the known orders. For an ambiguous date, unclear is true and ok is false.
+// parseFreeForm parses a date in a locale's format. The year parameter is the default for dates without a year; if it
+// is 0, they are rejected. The known parameter restricts the order of day, month and year in dates such as 01/02/2026.
+// For an ambiguous date, unclear is true and ok is false.
 func parseFreeForm(s string, year int, known Order) (d *dateLine, unclear, ok bool) {
 	d = &dateLine{moment: moment{rest: s}}
 	for first := true; d.take(first); first = false {
@@ -210,7 +211,7 @@ func (d *dateLine) dates(known Order) []time.Time {
 	if len(day) == 4 {
 		year, day = day, year
 	}
-	var all, fitting []time.Time // fitting holds the dates whose weekday matches another word
+	var all, fitting []time.Time // all candidate dates, and those that fall on a weekday named in the text
 	for month := 1; month <= monthsOfYear; month++ {
 		at, ok := date(year, strconv.Itoa(month), day)
 		named, fits := false, false
@@ -235,7 +236,8 @@ func (d *dateLine) dates(known Order) []time.Time {
 // Order is the set of possible orders of day, month and year in the numeric dates of a log.
 type Order uint8
 
-// The orders of numeric dates. A date with dots is read with the day first.
+// The ways in which day, month and year can be arranged in a date written with numbers only. A date such as 01.02.2026,
+// with dots, is always read with the day first.
 const (
 	monthFirst Order = 1 << iota // 12/14/2026
 	dayFirst                     // 14/12/2026
@@ -243,10 +245,11 @@ const (
 	AnyOrder   = monthFirst | dayFirst | yearFirst
 )
 
-// oldest is the year in which Kafka introduced producer state. A two-digit year before it is rejected.
+// oldest is the year in which Kafka introduced producer state. A two-digit year is rejected if it would be earlier.
 const oldest = 2017
 
-// numeric returns the distinct valid dates that the three numbers form in the known orders.
+// numeric interprets the three parsed numbers as day, month and year in each allowed order, and returns the distinct
+// valid dates. It also updates d.orders.
 func (d *dateLine) numeric(known Order) (out []time.Time) {
 	a, b, c := d.numbers[0], d.numbers[1], d.numbers[2]
 	if len(a) == 4 {

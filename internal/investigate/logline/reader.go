@@ -30,8 +30,8 @@ type Line struct {
 
 // Reader reads the lines of one log.
 type Reader struct {
-	// Order is the set of date orders that fit all dates read so far. To resolve early ambiguous dates, a caller can
-	// read the log again with Order set to its final value.
+	// Order holds the arrangements of day, month and year that fit all dates read so far. To resolve ambiguous dates
+	// early in a log, a caller can read the log again with Order set to its final value.
 	Order Order
 
 	in    *bufio.Reader
@@ -43,18 +43,20 @@ type Reader struct {
 	json  *document // the unfinished JSON document, or nil
 	rest  bool      // the next read continues a line that exceeded the limit
 	other string    // the unrecognized prefix last seen before a Kafka timestamp
-	// shift is the difference between the log's own timestamps, which have no zone, and those of its wrapping.
+	// shift is the time zone offset between the log's own timestamps, which have no zone, and those added by a log
+	// collector such as Docker or journald.
 	shift time.Duration
 }
 
-// NewReader returns a Reader for lines of up to bytesMax bytes. A date without a year is placed within the year before
-// mod, the file's modification time. alive is called before each read from in, and reading stops if it returns an
-// error.
+// NewReader returns a Reader for lines of up to bytesMax bytes. mod is the file's modification time; a date without a
+// year is assumed to lie in the year leading up to it. The alive callback runs before each read, and reading stops if
+// it returns an error.
 func NewReader(in io.Reader, bytesMax int, mod time.Time, alive func() error) *Reader {
 	return &Reader{Order: AnyOrder, in: bufio.NewReaderSize(userfile.LogReader(guarded{in, alive}), bytesMax), max: bytesMax, mod: mod}
 }
 
-// guarded is a reader that fails once alive returns an error, so that even an endless line can be interrupted.
+// guarded is a reader that fails once its callback returns an error, so that reading can be interrupted even within an
+// endless line.
 type guarded struct {
 	io.Reader
 	alive func() error
@@ -176,7 +178,7 @@ func (r *Reader) record(record object, o envelope, depth int) {
 	}
 }
 
-// envelope holds the metadata taken from a line's wrapping.
+// envelope holds the metadata that another program, such as Docker or journald, added to a log line.
 type envelope struct {
 	at     time.Time
 	uptime time.Duration

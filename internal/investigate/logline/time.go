@@ -21,7 +21,8 @@ func Time(line []byte) (at time.Time, rest []byte, zoned, ok bool) {
 	return d.time(), line[min(len(line), timeBytesMax)-len(d.rest):], d.zoned, true
 }
 
-// read is like Time, but accepts numeric dates only in the given orders. unclear is true if the date is ambiguous.
+// read is like Time, but restricts the order of day, month and year in dates such as 01/02/2026. The unclear result is
+// true if the date is ambiguous.
 func read(line []byte, known Order) (d *dateLine, unclear, ok bool) {
 	begin := strings.TrimLeft(string(line[:min(len(line), timeBytesMax)]), " \t[#=*>\"-")
 	begin = strings.TrimLeft(withoutLevel(begin), " [")
@@ -58,7 +59,7 @@ const decoration = " \t]=#*-:;,|\"'"
 
 func onlyDecoration(s string) bool { return strings.Trim(s, decoration) == "" }
 
-// withoutLevel drops the level that some layouts put before the time.
+// withoutLevel removes the log level, such as INFO, that some layouts put before the timestamp.
 func withoutLevel(s string) string {
 	if s != "" && strings.IndexByte("TDIWEF", s[0]) >= 0 {
 		for _, level := range [...]string{"TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"} {

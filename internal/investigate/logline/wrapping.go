@@ -17,13 +17,14 @@ const (
 	path = `(?:[A-Za-z]:)?[^\s:|\[{"]*(?:[/\\][^\s:|\[{"]*|\.(?i:log|txt|out|err)(?:[._-]?\d[\d.-]*)?(?i:\.gz)?)`
 )
 
-// wrapping describes a prefix that another program adds to each line. The first group of the expression, if any, is a
-// time. unless, if set, rejects false matches.
+// wrapping describes a prefix that another program adds to each log line. The first capture group of the regular
+// expression, if any, is a timestamp. The optional function in the unless field rejects false matches.
 type wrapping struct {
 	*regexp.Regexp
 	unless func(line, text []byte) bool
-	// first and has are cheap prefilters, because a failing match is slow. first is the required first byte: '0' for
-	// any digit, 'a' for any letter, or 0 for anything. The line must also contain one of the characters in has.
+	// These two fields rule out most lines before the slow regular expression runs. The field "first" is the required
+	// first byte: '0' for any digit, 'a' for any letter, or 0 for anything. The field "has" lists characters of which
+	// the line must contain at least one.
 	first byte
 	has   string
 }
@@ -85,7 +86,8 @@ func notNumbered(line, text []byte) bool {
 // openJ9Row matches a row of an OpenJ9 histogram, which has no colon after the rank.
 var openJ9Row = regexp.MustCompile(`^\s*\d+\s+\d+\s+\d+\s+[^\s\d]`)
 
-// notCounted is like notNumbered, for a number that is followed by a space.
+// notCounted reports whether the number at the start of a line belongs to a date or an OpenJ9 histogram row, rather
+// than being added by cat -n or uniq -c.
 func notCounted(line, _ []byte) bool {
 	_, unclear, ok := read(line, AnyOrder)
 	return ok || unclear || openJ9Row.Match(line)
@@ -118,7 +120,7 @@ func firstOf(b []byte) byte {
 // wrappingMax is the maximum length of one wrapping in bytes. It bounds the cost of the regular expressions.
 const wrappingMax = 1 << 10
 
-// peel removes the outermost wrapping of a line.
+// peel removes the outermost prefix that another program, such as Docker or grep, added to a log line.
 func (r *Reader) peel(b []byte, o *envelope) (text []byte, ok bool) {
 	begin := bytes.TrimLeft(b, " ")
 	// "[2026-12-14 " starts Kafka's own layout
