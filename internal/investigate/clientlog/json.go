@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// members calls each for every member of the JSON object at the start of b, and reports whether the object is complete.
-// It does not decode the values, because a request log has gigabytes of them and only a few matter.
+// members invokes the callback for every member of the JSON object at the start of b, and reports whether the object is
+// complete. It does not decode the values, because a request log has gigabytes of them and only a few matter.
 func members(b []byte, each func(key string, value []byte)) (ended bool) {
 	if len(b) == 0 || b[0] != '{' {
 		return false

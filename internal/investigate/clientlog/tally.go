@@ -9,7 +9,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Limits of a tally.
+// Limits on the memory that a Tally uses.
 const (
 	// ClientsMax is the maximum number of clients that are tracked. When it is reached, the less active half is
 	// dropped. A leaking client survives that, because it requests the most producer ids.
@@ -128,7 +128,8 @@ func (t *Tally) ranked() []Client {
 	return out
 }
 
-// Attributions returns the most active clients, up to limit. left is the number of clients that it omits.
+// Attributions returns the most active clients, up to limit. The second result is the number of clients beyond the
+// limit plus the number of earlier evictions, so it may count a client more than once.
 func (t *Tally) Attributions(limit int) (out []evidence.Attribution, left int64) {
 	left = t.forgotten
 	for _, c := range t.ranked() {
