@@ -12,7 +12,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// sweeper returns a function that sweeps a cluster whose brokers return the given ids, an hour after the last sweep.
+// sweeper returns a function that advances the clock by an hour and then runs a level 0 scan of a fake cluster. Its
+// arguments are the producer ids that the brokers return.
 func sweeper(t *testing.T, vendor evidence.Vendor) func(pids ...int64) Row {
 	state, err := OpenState(t.TempDir())
 	if err != nil {
