@@ -44,7 +44,9 @@ var ruleResources = [...]struct {
 
 // rolePreset is a flag, such as --produce, that expands to the operations that a role needs.
 type rolePreset struct {
-	flag, help string // help is empty for the hidden presets of kafka-acls.sh, which also grant implied permissions.
+	// The help text is empty for the hidden flags that emulate kafka-acls.sh. Those flags also grant implied
+	// permissions explicitly.
+	flag, help string
 	needs      []kmsg.ACLResourceType
 	operations map[kmsg.ACLResourceType][]kmsg.ACLOperation
 }
@@ -126,8 +128,8 @@ func (f *ruleFlags) defaultToAll() {
 	}
 }
 
-// followScript gives the flags the meaning that they have for kafka-acls.sh. Where the script silently ignores a flag,
-// it returns an error, because following either reading could grant or remove more than was meant.
+// followScript interprets the flags as kafka-acls.sh does. It returns an error for a flag that the script would
+// silently ignore, because either applying or ignoring it could grant or remove more access than intended.
 func (f *ruleFlags) followScript() error {
 	for _, names := range append(f.names[:], f.principals, f.allowPrincipals, f.allowHost, f.denyPrincipals, f.denyHosts) {
 		for i := range names {

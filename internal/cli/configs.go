@@ -48,7 +48,7 @@ type scriptFlags struct {
 	alter, describe, all bool
 	set, unset           []string
 	types                []int
-	names                []scriptEntity // names[i] belongs to types[i]; entities combines them
+	names                []scriptEntity // names[i] is the entity name given for types[i]
 }
 
 // funcValue is a pflag.Value that calls a function for each occurrence of the flag, in command-line order.
@@ -161,8 +161,8 @@ func (f *scriptFlags) entities() ([]scriptEntity, error) {
 	return out, nil
 }
 
-// quotaEntity converts entities to the form used in quota requests. Types without a name are returned in any, as
-// filters that match every name.
+// quotaEntity converts entities to the form used in quota requests. Entity types given without a name go into the
+// second result, as filters that match every name.
 func quotaEntity(entities []scriptEntity) (entity kadm.ClientQuotaEntity, any []kadm.DescribeClientQuotaComponent) {
 	for i := range entities {
 		e := &entities[i]

@@ -21,7 +21,9 @@ func (f *consumeFlags) lineFormat() (*lineFormat, error) {
 	if f.script {
 		l.null = "null"
 	} else {
-		l.key = hasProperty(f.properties, "key.separator") // The script needs print.key=true as well.
+		// In ottla consume, a separator is enough to print keys. kafka-console-consumer.sh also requires
+		// print.key=true.
+		l.key = hasProperty(f.properties, "key.separator")
 	}
 	err := setProperties(f.properties, map[string]any{
 		"print.timestamp": &l.timestamp, "print.partition": &l.partition, "print.offset": &l.offset,

@@ -19,7 +19,7 @@ import (
 // only to the third attempt.
 const (
 	timeoutDefault = 4 * time.Minute
-	// tries is the number of consecutive attempts that fit into --timeout if each of them times out.
+	// tries is the number of attempts among which --timeout is divided.
 	tries = 3
 	// tryTimeoutMin is the minimum timeout of an attempt. A shorter --timeout is spent on a single attempt.
 	tryTimeoutMin = 20 * time.Second
@@ -43,8 +43,8 @@ type inflight struct {
 	lost func(error)
 
 	mu sync.Mutex
-	// until is the command's deadline. Requests that finish after it remain in waiting, so that the timeout error can
-	// report them.
+	// The until field is the command's deadline. Requests that finish later are still listed as pending, so that the
+	// timeout error can report them.
 	until   time.Time
 	waiting map[requestKey]time.Time // start time of each request
 }

@@ -22,7 +22,8 @@ type lineParser struct {
 	flags   *produceFlags
 	notes   io.Writer
 	headers []kgo.RecordHeader // added to every record
-	// A keyed line has a key before separator. With optionalKey, a line without a separator is a value.
+	// If keyed is set, each line is a key, the separator and a value. If optionalKey is also set, a line without the
+	// separator is accepted as a value without a key.
 	keyed, optionalKey   bool
 	separator            string
 	nullKeys, nullValues []string // texts that stand for null
@@ -47,7 +48,7 @@ func (f *produceFlags) parser(notes io.Writer) (*lineParser, error) {
 	if err := f.checkInput(); err != nil {
 		return nil, err
 	}
-	// In Ottla's own command, a separator implies keys. The script needs parse.key=true as well.
+	// In ottla produce, a separator is enough to parse keys. kafka-console-producer.sh also requires parse.key=true.
 	l.keyed = !f.script && hasProperty(f.properties, "key.separator")
 	var marker string
 	err := setProperties(f.properties, map[string]any{
@@ -125,7 +126,8 @@ func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
 	switch {
 	case f.kcat && len(line) == 0:
 		return nil, nil
-	case f.script && !f.binary && !utf8.Valid(line): // The script would write replacement characters.
+	case f.script && !f.binary && !utf8.Valid(line):
+		// kafka-console-producer.sh would silently replace the invalid bytes.
 		return nil, fmt.Errorf("line %d is not UTF-8 (--binary writes the bytes unchanged)", number)
 	case number == 1 && bytes.HasPrefix(line, []byte(`{"topic":`)) && bytes.Contains(line, []byte(`"timestamp_ms":`)):
 		l.note("the input looks like saved records, but each line is written as a value: --input json restores them")
@@ -135,7 +137,7 @@ func (l *lineParser) parseText(number int, line []byte) (*kgo.Record, error) {
 		switch key, rest, ok := strings.Cut(value, l.separator); {
 		case !ok && l.optionalKey:
 		case !ok && !f.script && strings.TrimSpace(key) == "":
-			l.blank = cmp.Or(l.blank, number) // an error only if a record follows
+			l.blank = cmp.Or(l.blank, number) // a blank line is an error only if a record follows it
 			return nil, nil
 		case l.blank > 0:
 			return nil, fmt.Errorf("line %d is blank: it has no %q between key and value", l.blank, l.separator)

@@ -139,7 +139,8 @@ func quotaError(entity kadm.ClientQuotaEntity, err error, message string) error 
 	return brokerError(what, err, message)
 }
 
-// quotas lists the quotas of entity. Unless exactly is set, it also lists entities that have additional components.
+// quotas lists the quotas of an entity. If the exactly parameter is false, it also lists combinations that include the
+// entity, such as a user with each client id.
 func (c groupClient) quotas(ctx context.Context, exactly bool, entity kadm.ClientQuotaEntity, more ...kadm.DescribeClientQuotaComponent) (out kadm.DescribedClientQuotas, err error) {
 	for _, e := range entity {
 		match := kadm.DescribeClientQuotaComponent{Type: e.Type, MatchName: e.Name}
@@ -422,8 +423,8 @@ func newQuotaDelete(f *clientFlags) *cobra.Command {
 // resetPause is the time between two attempts of despiteResets.
 const resetPause = 200 * time.Millisecond
 
-// despiteResets is like groups, but repeats fn until --timeout while the broker resets connections. An address that is
-// over its connection quota must still be able to lift that quota. fn must be idempotent.
+// despiteResets runs fn with a client, and retries until --timeout while the broker resets connections. This lets an
+// operator remove a connection quota while working on a machine that exceeds it. fn must be idempotent.
 func (f *clientFlags) despiteResets(ctx context.Context, fn func(context.Context, groupClient) error) error {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()

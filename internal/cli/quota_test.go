@@ -13,8 +13,9 @@ import (
 	"ottla/internal/longtest"
 )
 
-// Rejected connections are not charged, so the address still gets its share of new ones, and the command keeps trying
-// until it has enough of them.
+// TestQuotaDeleteDuringAConnectionRush checks that a connection quota can be deleted by a client whose own address
+// exceeds it. Rejected connections do not count against the quota, so some new ones are still accepted, and the command
+// retries until it succeeds.
 func TestQuotaDeleteDuringAConnectionRush(t *testing.T) {
 	b := newRecordsBroker(t)
 	b.ok("", "quota set --ip 127.0.0.1 connection_creation_rate=10")
@@ -31,7 +32,8 @@ func TestQuotaDeleteDuringAConnectionRush(t *testing.T) {
 				if err != nil {
 					continue
 				}
-				_ = conn.(*net.TCPConn).CloseWrite() // An admitted connection now ends cleanly.
+				// If the broker accepted the connection, it now closes it without a reset.
+				_ = conn.(*net.TCPConn).CloseWrite()
 				if _, err := io.Copy(io.Discard, conn); err != nil {
 					reject()
 				}

@@ -258,7 +258,8 @@ func TestConsoleScripts(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s", line, code, errs)
 		}
 	}
-	// A group that has printed nothing continues where it started, not at the new end.
+	// A group commits its start offset even if it read no records, so that its next run does not skip to the new end of
+	// the log.
 	for idle := 100; !regexp.MustCompile(`(?m)^t1 +0 +3 `).MatchString(b.groupText("g")); idle *= 2 {
 		if idle > 30_000 {
 			t.Fatalf("the start was not committed: %s", b.groupText("g"))

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/query"
 )
 
-// Kafka's administrative scripts whose defaults differ from those of the command that runs in their place.
+// Names of the Kafka admin scripts whose defaults differ from those of the equivalent ottla command.
 const (
 	scriptTopics       = "topics"
 	scriptOffsets      = "get-offsets"

@@ -27,8 +27,8 @@ var (
 	zoneForms = []string{"", "Z07:00", "Z0700", "Z07"}
 )
 
-// parseDatetime parses a date with an optional time, in the formats common to people, tools and spreadsheets. The
-// default time zone is UTC, as in kafka-consumer-groups.sh. Ambiguous dates are rejected.
+// parseDatetime parses a date with an optional time, in many common formats. The default time zone is UTC, as in
+// kafka-consumer-groups.sh. 01/02/2026 and 01-02-2026 are rejected as ambiguous, but 01.02.2026 is read as 1 February.
 func parseDatetime(s string) (time.Time, error) {
 	if m := unix.FindStringSubmatch(strings.TrimSpace(s)); m != nil {
 		n, _ := strconv.ParseInt(m[1]+m[2], 10, 64) // cannot overflow with at most 13 digits

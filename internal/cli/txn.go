@@ -42,8 +42,8 @@ func isTooOld(err error) bool {
 	return query.IsUnsupported(err) || errors.As(err, new(unknownRequest))
 }
 
-// txnError converts the error of a transaction request to a readable error. since is the Apache Kafka version that
-// introduced the request.
+// txnError converts the error of a transaction request to a readable error. The last parameter is the Apache Kafka
+// version that introduced the request.
 func txnError(what string, err error, request, since string) error {
 	switch {
 	case err == nil:
