@@ -2,8 +2,8 @@ package storm
 
 import "testing"
 
-// TestClaimedTurn checks that a push that is already claimed still starts if another connection reaches the byte limit
-// first. Other limits cancel the push.
+// TestClaimedTurn checks that a connection still starts a producer that it has already reserved, if another connection
+// then reaches --max-bytes. If --max-seconds is reached instead, the producer is not started.
 func TestClaimedTurn(t *testing.T) {
 	for reason, want := range map[string]int64{EndedBytes: 1, EndedSeconds: 0} {
 		l := &load{o: &Options{Batches: 1}, stopping: make(chan struct{})}
