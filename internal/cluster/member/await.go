@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// probeInterval is how often a standby probes the owner's port. stopInterval is how often it rereads the entry of
-	// an owner that is not serving, for example one that is shutting down.
+	// probeInterval is how often a standby probes the owner's port. stopInterval is how often it rereads the status
+	// entry of an owner that is not serving, for example one that is shutting down.
 	probeInterval, stopInterval = 200 * time.Millisecond, 300 * time.Millisecond
 	// dialMax is the timeout for connecting to the owner's port.
 	dialMax = 500 * time.Millisecond
-	// unnamedMax is how long a new owner may take to write its entry after the takeover. It allows for one retry, and
-	// for stores that accept only one write per second to an object. aloneMax replaces it if no other broker is known.
+	// unnamedMax is how long a standby waits for a new owner to announce itself in its status entry. It allows for one
+	// retry, and for stores that accept only one write per second to an object. aloneMax is the shorter wait that
+	// applies if no other broker is known.
 	unnamedMax, aloneMax = 3 * time.Second, time.Second
 )
 
-// awaitTakeover blocks until this broker should take over, and returns the entry of the owner to replace.
+// awaitTakeover blocks until this broker should take over, and returns the status entry of the owner to replace.
 func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 	var last Entry
 	seen, listened := time.Now(), false
@@ -38,7 +39,7 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 				listened = false
 			}
 			last, seen = e, now
-		default: // time spent waiting for the store is not silence, since the owner may be unable to write
+		default: // do not count a slow read towards the heartbeat timeout; the owner's writes may be slow too
 			seen = seen.Add(now.Sub(asked))
 		}
 		m.view.setOwner(last)
@@ -79,9 +80,10 @@ func (m *member) logOwner(e Entry) {
 	}
 }
 
-// owner returns the entry of the volume's owner. If the owner is unknown, only Epoch is set, to the highest epoch seen.
+// owner returns the status entry of the volume's owner. If the owner is unknown, only Epoch is set, to the highest
+// epoch seen.
 func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
-	// Read only the last owner's entry, unless another broker may have taken over by now.
+	// While the last known owner still appears to own the volume, read only its status entry instead of all of them.
 	if last.Process != 0 && last.State != StandsBy && last.State != Left && last.Epoch >= m.known {
 		e, err := read(ctx, m.o.Store, entryName(last.ID))
 		if err != nil || e.Epoch == last.Epoch {
@@ -120,8 +122,8 @@ func (m *member) takeoverReason(e Entry, silent time.Duration) string {
 	return ""
 }
 
-// watch probes the owner's port until it is time to reread its entry. It reports whether the owner's process has
-// exited, which shows as a port that used to accept connections and now refuses them.
+// watch probes the owner's port until it is time to reread the owner's status entry. It reports whether the owner's
+// process has exited, which shows as a port that used to accept connections and now refuses them.
 func (m *member) watch(ctx context.Context, owner Entry, listened *bool) (gone bool) {
 	until := time.After(heartbeatInterval)
 	if owner.State != Serves { // clients are waiting, so poll more often

@@ -38,7 +38,7 @@ var ErrForeign = errors.New("the directory contains data that is not a local cop
 type identity struct {
 	Format  int    `json:"format"`
 	ID      int32  `json:"id"`      // the automatically allocated broker id, or 0
-	Process uint64 `json:"process"` // Entry.Process of the directory's last user
+	Process uint64 `json:"process"` // Entry.Process of the last process that used the directory
 	// Epoch and Position are the end of the volume's log when this broker last owned it.
 	Epoch    int32  `json:"epoch"`
 	Position uint64 `json:"position"`

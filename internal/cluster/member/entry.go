@@ -15,7 +15,7 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-// formatVersion is the format version of the entries and of the identity file.
+// formatVersion is the format version of the brokers' status entries and of the identity file.
 const formatVersion = 1
 
 // State is the current role of a broker in the cluster.
@@ -51,7 +51,7 @@ type Entry struct {
 	Seconds  int64            `json:"seconds,omitempty"`
 }
 
-// changedSince reports whether e is a different heartbeat from last.
+// changedSince reports whether e and the previously read entry come from different heartbeats.
 func (e *Entry) changedSince(last *Entry) bool {
 	return e.ID != last.ID || e.Process != last.Process || e.Beat != last.Beat || e.Epoch != last.Epoch || e.State != last.State
 }
@@ -68,15 +68,15 @@ func isEntryName(name string) bool {
 const (
 	// entriesMax is the maximum number of brokers in a cluster.
 	entriesMax = 1000
-	// entryBytesMax is the maximum number of bytes read from an entry. Another program's object of the same name may
-	// have any size.
+	// entryBytesMax is the maximum number of bytes read from a broker's status object. Another program's object of the
+	// same name may have any size.
 	entryBytesMax = 64 << 10
-	// readsMax is the maximum number of entries that are read concurrently.
+	// readsMax is the maximum number of status entries that are read concurrently.
 	readsMax = 16
 )
 
-// read returns the named entry, or a zero Entry if the object is missing or invalid. Entries of later versions remain
-// readable, because those only add fields.
+// read returns the status entry in the named object, or a zero Entry if the object is missing or invalid. It can read
+// entries written by later versions of Ottla, because those only add fields.
 func read(ctx context.Context, s objects.Store, name string) (e Entry, err error) {
 	data, err := objects.Retrying(s).Get(ctx, name, 0, entryBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,7 +91,7 @@ func read(ctx context.Context, s objects.Store, name string) (e Entry, err error
 	return e, nil
 }
 
-// Entries returns the entries of all brokers.
+// Entries returns the status entries of all brokers.
 func Entries(ctx context.Context, s objects.Store) ([]Entry, error) {
 	names, err := objects.Find(ctx, s, entryPrefix, "", entriesMax, isEntryName)
 	if err != nil {

@@ -217,8 +217,8 @@ func TestLoneBrokerReopens(t *testing.T) {
 	})
 }
 
-// TestEntryAheadOfLog checks that an entry with an epoch that the log never reached neither blocks a takeover nor
-// causes repeated ones.
+// TestEntryAheadOfLog covers a broker's status entry whose epoch is higher than any in the volume's log. The entry must
+// neither block a takeover nor cause repeated ones.
 func TestEntryAheadOfLog(t *testing.T) {
 	for _, state := range []State{Left, Serves} {
 		synctest.Test(t, func(t *testing.T) {

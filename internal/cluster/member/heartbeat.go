@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// lastWriteMax is how long an exiting broker tries to write or delete its entry.
+	// lastWriteMax is how long an exiting broker tries to write or delete its status entry.
 	lastWriteMax = 5 * time.Second
 	// duplicateReadMax is how long the check for a duplicate broker id may delay a heartbeat.
 	duplicateReadMax = heartbeatInterval / 2
 )
 
-// setState changes the state in this broker's entry. It does not wait for the write, so a slow or failing write delays
-// neither a takeover nor a handover.
+// setState changes the state in this broker's status entry. It does not wait for the write, so a slow or failing write
+// delays neither a takeover nor a handover.
 func (m *member) setState(s State, epoch int32) {
 	m.mu.Lock()
 	m.mu.state, m.mu.epoch = s, epoch
@@ -28,9 +28,9 @@ func (m *member) setState(s State, epoch int32) {
 	}
 }
 
-// startHeartbeats starts the only goroutine that writes this broker's entry. stop returns when the last state is
-// written, or after lastWriteMax. A write in flight is not cancelled earlier, because a cancelled write could still
-// arrive after the next one.
+// startHeartbeats starts the only goroutine that writes this broker's status entry. The returned stop function blocks
+// until the last state is written, for at most lastWriteMax. A write in flight is not cancelled earlier, because a
+// cancelled write could still arrive after the next one.
 func (m *member) startHeartbeats(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopping, stopped := make(chan struct{}), make(chan struct{})
@@ -46,10 +46,10 @@ func (m *member) startHeartbeats(ctx context.Context) (stop func()) {
 	}
 }
 
-// heartbeatLoop writes this broker's entry periodically and after each state change. It never waits long for any other
-// request, because a broker whose heartbeats stop is replaced.
+// heartbeatLoop writes this broker's status entry periodically and after each state change. It never waits long for any
+// other request, because a broker whose heartbeats stop is replaced.
 func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
-	var overwritten time.Time // when findDuplicate last returned otherExits
+	var overwritten time.Time // when this process last saw another one with its broker id that must exit
 	for ctx.Err() == nil {
 		pause := heartbeatInterval
 		// A process with the same broker id exits only after it has seen two heartbeats of this process, so write more
@@ -65,7 +65,7 @@ func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
 				return
 			}
 		}
-		if m.beat > 0 { // check before every write but the first, because a write overwrites a duplicate's entry
+		if m.beat > 0 { // look for a process with the same broker id first, because the write overwrites its entry
 			switch m.findDuplicate(ctx) {
 			case thisExits:
 				continue
@@ -129,13 +129,13 @@ func (m *member) findDuplicate(ctx context.Context) duplicateResult {
 	}
 	before := m.duplicate
 	if m.duplicate = e; before.Process != e.Process || before.Beat == e.Beat {
-		return noDuplicate // an entry that does not advance may be a delayed write of a dead process
+		return noDuplicate // without a second heartbeat, the entry may be a delayed write of a dead process
 	}
 	m.fail(duplicateIDError(m.id, &e))
 	return thisExits
 }
 
-// every calls do immediately and then after each heartbeatInterval, until ctx is done.
+// The every function calls do immediately and then after each heartbeatInterval, until ctx is done.
 func every(ctx context.Context, do func()) {
 	for ctx.Err() == nil {
 		do()

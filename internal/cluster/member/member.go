@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// heartbeatInterval is how often a broker writes its entry, and how often it reads those of other brokers.
+	// heartbeatInterval is how often a broker writes its status entry, and how often it reads those of other brokers.
 	heartbeatInterval = 3 * time.Second
 	// silenceMax is how long an owner may go without a heartbeat before it is replaced.
 	silenceMax = 9 * time.Second
@@ -84,7 +84,7 @@ type member struct {
 	owned   int32  // owned is the last epoch in which this broker was the owner. Only the run goroutine uses it.
 	reason  string // reason is the cause of the takeover, for the log. It is owned by the run goroutine.
 	// The following fields are owned by the run goroutine.
-	stale  map[int32]Entry // entries that claim an epoch which the log never reached
+	stale  map[int32]Entry // status entries to ignore, because their epoch is ahead of the volume's log
 	alone  bool            // there are no other brokers, apart from those in the state Left
 	served bool            // this process has served before
 	// The following fields are owned by the heartbeatLoop goroutine.
@@ -219,7 +219,7 @@ func (m *member) runCycle(ctx context.Context) error {
 	return m.takeOver(ctx, owner, ended)
 }
 
-// takeOver replaces the given owner and serves. It calls before just before it starts the server.
+// takeOver replaces the given owner and serves. The callback named before runs just ahead of starting the server.
 func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error {
 	owning, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
@@ -235,7 +235,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning) }) })
 	}
 	v, err := volume.Open(ctx, o)
-	if errors.Is(err, volume.ErrNoCache) { // the copy lost its marker file after startup, so it is safe to remove
+	if errors.Is(err, volume.ErrNoCache) { // the directory is this broker's local copy, but has lost its marker file
 		if err = o.Local.RemoveAll(o.Dir); err == nil {
 			v, err = volume.Open(ctx, o)
 		}
@@ -322,8 +322,8 @@ func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epo
 	return m.reopen(ctx, epoch, failure)
 }
 
-// reopen handles a failure of the volume, or of the server if failure is nil. Unless the volume has a new owner, any
-// broker, including this one, may then reopen it from the store.
+// reopen handles a failure while serving. failure is the volume's error, or nil if the server itself failed. Unless the
+// volume has a new owner, any broker, including this one, may then reopen it from the store.
 func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
 		return m.handleFailure(ctx, epoch, failure)
@@ -363,7 +363,8 @@ func (m *member) handleFailure(ctx context.Context, epoch int32, err error) erro
 	return err
 }
 
-// stepDown returns errStandBy. If this broker is still the owner, it first releases the volume and waits for pause.
+// stepDown returns errStandBy. If this broker is still the owner, it first releases the volume and waits for the given
+// duration.
 func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration) error {
 	if m.known == epoch {
 		m.setState(Left, epoch)
@@ -390,8 +391,8 @@ func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 	return err
 }
 
-// deleteLeftEntries deletes the entries of other brokers in the state Left. A former owner's entry is needed only until
-// there is a new owner.
+// deleteLeftEntries deletes the status entries of other brokers in the state Left. A former owner's entry is needed
+// only until there is a new owner.
 func (m *member) deleteLeftEntries(ctx context.Context) {
 	all, err := Entries(ctx, m.o.Store)
 	for _, e := range all {

@@ -382,9 +382,9 @@ func TestDuplicateID(t *testing.T) {
 	testDuplicateID(t, nil)
 }
 
-// TestDuplicateIDInLockstep covers two brokers with the same id that both read before either writes, where the same one
-// always writes last. That can hide the conflict only if the last writer has the lower process number. The numbers are
-// random, so the test repeats.
+// TestDuplicateIDInLockstep checks that a duplicate broker id is detected even if the two brokers write their
+// heartbeats at almost the same time, always in the same order. This timing can hide the conflict only if the later
+// writer has the lower Entry.Process. That number is random, so the test repeats.
 func TestDuplicateIDInLockstep(t *testing.T) {
 	for range 20 {
 		testDuplicateID(t, map[string]time.Duration{"a:1": putTime / 3, "b:1": putTime / 2})
@@ -443,7 +443,7 @@ func TestPowerLoss(t *testing.T) {
 	})
 }
 
-// TestUnreadableEntry checks that invalid entries, and those of a later version, do not prevent a takeover.
+// TestUnreadableEntry checks that invalid status entries, and those of a later version, do not prevent a takeover.
 func TestUnreadableEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

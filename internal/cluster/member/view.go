@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// forgottenAfter is how long a broker may go without a heartbeat before its entry is deleted.
+// forgottenAfter is how long a broker may go without a heartbeat before its status entry is deleted.
 const forgottenAfter = time.Hour
 
 // Other describes another broker of the cluster.
@@ -65,8 +65,9 @@ func (m *member) refreshView(ctx context.Context) {
 	}
 }
 
-// updateView updates the view from all entries, and returns the names of those to delete. The time that it took to read
-// them does not count as silence, because no broker can write heartbeats while the store is unresponsive.
+// updateView updates the view from the status entries of all brokers, and returns the names of those to delete. The
+// time spent reading them does not count towards the heartbeat timeout, because no broker can write heartbeats while
+// the store is unresponsive.
 func (m *member) updateView(all []Entry, took time.Duration) (forgotten []string) {
 	m.seen.Lock()
 	defer m.seen.Unlock()
