@@ -34,8 +34,8 @@ type address struct {
 
 func (a address) String() string { return a.scheme + "://" + a.host }
 
-// addresses tracks the endpoint of a bucket. On AWS, it may have to discover the bucket's region, and whether the plain
-// or the dual-stack host name is reachable.
+// addresses tracks the endpoint of a bucket. On AWS, it may have to discover the bucket's region, and whether the
+// IPv4-only or the dual-stack host name is reachable.
 type addresses struct {
 	public    bool // a standard AWS endpoint, whose host name is derived from the region
 	fips      bool
@@ -43,7 +43,7 @@ type addresses struct {
 	mu        struct {
 		sync.Mutex
 		current address
-		settled bool // the choice between the plain and the dual-stack name is final
+		settled bool // whether the choice between the IPv4-only and the dual-stack host name is final
 	}
 }
 
@@ -103,7 +103,7 @@ func (a *addresses) current() address {
 	return a.mu.current
 }
 
-// unreachable switches between the plain and the dual-stack host name, unless one of them has already responded. A
+// unreachable switches between the IPv4-only and the dual-stack host name, unless one of them has already responded. A
 // private subnet may reach only the first, and a host without IPv4 only the second.
 func (a *addresses) unreachable(at address) {
 	a.mu.Lock()

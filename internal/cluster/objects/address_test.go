@@ -61,7 +61,7 @@ func TestAddresses(t *testing.T) {
 }
 
 // TestFindsAddress checks that the region is discovered if none is set, and that the dual-stack host name is used only
-// if the plain one has never responded.
+// if the IPv4-only one has never responded.
 func TestFindsAddress(t *testing.T) {
 	const plain, dual = "orders.s3.us-east-1.amazonaws.com/a us-east-1", "orders.s3.dualstack.us-east-1.amazonaws.com/a us-east-1"
 	const far = "orders.s3.eu-west-1.amazonaws.com/a eu-west-1"

@@ -91,7 +91,8 @@ func unfit(format string, args ...any) error {
 }
 
 func (c *checker) run(ctx context.Context) error {
-	// The middle name is written last, to detect a store that sorts by time, whether ascending or descending.
+	// Write the object in the middle of the name order last. This exposes a store that sorts its listings by creation
+	// time, in either direction.
 	late := c.names[checkRounds/2]
 	raced := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return name == late })
 	winners := make([][]byte, len(raced))

@@ -79,7 +79,7 @@ func oncePerSecond() stubStore {
 	}
 }
 
-// starting wraps s with limited retries, as a broker does at startup.
+// starting returns s with the kind of retry limit that a broker applies at startup.
 func starting(s Store) Store {
 	o := observe(s)
 	o.SetPatience(Patience{Refusal: time.Second, Failure: 30 * time.Second})

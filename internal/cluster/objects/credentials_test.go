@@ -61,7 +61,7 @@ func TestChangedFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			wait()
-			_, _ = c.get(t.Context()) // starts the load
+			_, _ = c.get(t.Context()) // triggers a reload of the credentials
 			synctest.Wait()
 			if got, err := c.get(t.Context()); got.SecretAccessKey != secret {
 				t.Errorf("%q, %v, want %q", got.SecretAccessKey, err, secret)

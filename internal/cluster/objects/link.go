@@ -13,18 +13,18 @@ const (
 	resendMin = time.Second
 	// silenceMax is how long a small request may go without progress before it fails.
 	silenceMax = 10 * time.Second
-	// largeBytes is the size from which a request counts as large, meaning that sending it twice would burden a slow
-	// link.
+	// largeBytes is the minimum size of a large request. Resending large requests is limited, because it would burden a
+	// slow network.
 	largeBytes = 256 << 10
 	// slowBytesPerSecond is the speed assumed for bytes whose progress cannot be seen, because they are in the buffers
 	// of the kernel or of a proxy. A slower link works too, after some requests have failed.
 	slowBytesPerSecond = 256 << 10
-	// overtakeFactor is how many times faster another request must have been to show that a slow request has stalled,
-	// rather than that the link is slow.
+	// overtakeFactor distinguishes a stalled request from a slow network. A large request counts as stalled if another
+	// one completes at this many times its speed.
 	overtakeFactor = 4
-	// creditMax is the budget of extra copies for the large requests of one size class. A request that completes
-	// refunds its copies. The budget also refills at slowBytesPerSecond, but by at least one copy per resendMax, so
-	// that the end of an outage is noticed.
+	// creditMax is the number of resends that large requests of similar size may share. A request that completes
+	// returns its resends to this budget. The budget also refills over time, at slowBytesPerSecond and by at least one
+	// resend per resendMax, so that the end of an outage is noticed.
 	creditMax = 2
 	// sizeClasses is the number of request size classes. One is for small requests, and each further one spans a factor
 	// of 4.
@@ -32,7 +32,7 @@ const (
 )
 
 // link tracks the requests in one direction, such as uploads. It distinguishes a stalled request, which should be sent
-// again, from a slow network, where extra copies would only do harm.
+// again, from a slow network, where resending would only do harm.
 type link struct {
 	mu       sync.Mutex
 	queued   int64     // the total declared size of the large transfers in progress
@@ -45,17 +45,17 @@ type link struct {
 // sizeClass holds statistics on recent requests of similar size.
 type sizeClass struct {
 	silence time.Duration // moving average of each request's longest time without progress
-	limit   time.Duration // the timeout as raised by backOff; it does not delay resending
-	debt    float64       // the used part of creditMax
-	repaid  time.Time     // when debt was last reduced for elapsed time
+	limit   time.Duration // the minimum timeout; backOff raises it, and it does not delay resending
+	debt    float64       // the number of resends charged against the budget of creditMax
+	repaid  time.Time     // when the resend budget was last refilled
 }
 
-// transfer tracks the progress of one copy of a request. Its fields are guarded by link.mu.
+// transfer tracks the progress of one attempt at a request. Its fields are guarded by link.mu.
 type transfer struct {
 	link         *link
 	declared     int64 // the expected size in bytes, or 0 if unknown
 	bytes        int64 // bytes transferred so far
-	queued       int64 // the highest link.queued seen
+	queued       int64 // the highest value of link.queued seen during this transfer
 	began, moved time.Time
 	silence      time.Duration // longest time without progress
 }
@@ -146,15 +146,15 @@ func (t *transfer) backOff(silent time.Duration) {
 	}
 }
 
-// claimCopy reports whether the request should be sent again, and charges a large one against the budget for copies.
-// overtaken is true if the reason is that another request was much faster, rather than a lack of progress.
+// claimCopy reports whether the request should be sent again. If so, and the request is large, it deducts one from the
+// resend budget (see creditMax). overtaken is true if the reason is that another request was much faster.
 func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	l := t.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, c := time.Now(), t.class()
-	// On a slow link, buffers drain in bursts. A transfer that has been sending for a long time may need as long again
-	// for the buffered bytes.
+	// On a slow network, send buffers drain in bursts. So tolerate a pause that is as long as the transfer has been
+	// sending so far.
 	usual := max(resendMin, 2*c.silence, 2*t.silence, t.moved.Sub(t.began))
 	if !t.isLarge() {
 		return now.Sub(t.moved) >= usual, false
@@ -173,7 +173,7 @@ func (t *transfer) claimCopy() (claimed, overtaken bool) {
 	return true, overtaken
 }
 
-// refund returns n copies to the budget after their request has completed.
+// refund returns n resends to the budget (see creditMax) after their request has completed.
 func (t *transfer) refund(n int) {
 	t.link.mu.Lock()
 	defer t.link.mu.Unlock()
@@ -181,7 +181,8 @@ func (t *transfer) refund(n int) {
 	c.debt = max(c.debt-float64(n), 0)
 }
 
-// isMoving reports whether the transfer has made progress lately, beyond filling buffers at its start.
+// isMoving reports whether the transfer has made progress within the last silenceMax. Progress right after its start is
+// ignored, because that may only have filled buffers.
 func (t *transfer) isMoving() bool {
 	t.link.mu.Lock()
 	defer t.link.mu.Unlock()

@@ -40,8 +40,8 @@ func NewMem() *Mem {
 	return m
 }
 
-// SetFaults injects each kind of fault with a probability of 1/every per request, using the given random seed. A value
-// of 0 disables faults. late is the maximum delay of a delayed request.
+// SetFaults enables random faults, using the given seed. If every is n, each kind of fault affects one in n requests; 0
+// disables faults. The parameter late is the maximum delay of a delayed request.
 func (m *Mem) SetFaults(every int, seed uint64, late time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

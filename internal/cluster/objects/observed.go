@@ -71,7 +71,7 @@ type failure struct {
 
 func (f *failure) Unwrap() error { return f.error }
 
-// giveUp returns an error if a request that has failed for the given time must not be retried.
+// giveUp returns an error if a request that has been failing for the given duration must not be retried.
 func (o *Observer) giveUp(f *failure, tries int, failing time.Duration) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -184,7 +184,8 @@ func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 // expiry implements expiring.
 func (o *Observer) expiry() string { return expiryOf(o.store) }
 
-// Create implements Store. It can return fs.ErrExist for an object that another copy of the request created.
+// Create implements Store. If the request was resent, Create can return fs.ErrExist for an object that it created
+// itself.
 func (o *Observer) Create(ctx context.Context, name string, data []byte) error {
 	return o.request(ctx, metrics.StoreCreate, name, len(data), int64(len(data)), func(ctx context.Context) response {
 		return response{err: o.store.Create(ctx, name, data)}

@@ -24,7 +24,7 @@ type response struct {
 	err  error
 }
 
-// stallError reports that no copy of a request made progress.
+// stallError reports that a request made no progress, and neither did any resend of it.
 type stallError struct {
 	silent time.Duration
 	detail error // the error that the store returned when the request was cancelled
@@ -50,19 +50,19 @@ type requestCopy struct {
 	*transfer
 	response
 	cancel context.CancelFunc
-	spare  bool // whether to cancel this copy if the oldest one makes progress again
+	spare  bool // whether to cancel this attempt if the oldest one makes progress again
 }
 
-// race holds the concurrent copies of one request. The first to return a result wins.
+// race holds the concurrent attempts at one request. The first to return a result wins.
 type race struct {
 	link    *link
 	size    int64
 	do      func(context.Context) response
 	done    chan *requestCopy
-	live    []*requestCopy // the copies that have not been cancelled, oldest first
-	running int            // the number of goroutines, including those of cancelled copies
+	live    []*requestCopy // the attempts that have not been cancelled, oldest first
+	running int            // the number of goroutines, including those of cancelled attempts
 	started int
-	next    time.Time // the earliest time at which another copy may start
+	next    time.Time // the earliest time at which the request may be resent
 }
 
 // send calls do, and calls it again concurrently if it stalls. The request does not time out while it makes progress.
@@ -101,9 +101,9 @@ func (l *link) send(ctx context.Context, size int64, do func(context.Context) re
 	}
 }
 
-// adjust starts another copy if the request has stalled, or cancels one that has turned out to be needless.
+// adjust resends the request if it has stalled, or cancels a resend that has turned out to be needless.
 func (r *race) adjust(ctx context.Context) {
-	newest := r.live[len(r.live)-1] // while the newest copy makes progress, another would not help
+	newest := r.live[len(r.live)-1] // while the newest attempt makes progress, another would not help
 	if len(r.live) > 1 && newest.spare && r.live[0].movedSince(newest.began) {
 		r.drop(newest)
 		return
@@ -113,7 +113,7 @@ func (r *race) adjust(ctx context.Context) {
 	}
 	if claimed, overtaken := newest.claimCopy(); claimed {
 		if len(r.live) == copiesMax {
-			r.drop(r.live[1]) // keep the oldest copy, which is furthest along if the link is merely slow
+			r.drop(r.live[1]) // keep the oldest attempt, which is furthest along if the link is merely slow
 		}
 		r.start(ctx).spare = !overtaken && r.size >= largeBytes
 	}
@@ -138,7 +138,7 @@ func (r *race) drop(c *requestCopy) {
 	r.live = slices.DeleteFunc(r.live, func(other *requestCopy) bool { return other == c })
 }
 
-// stop cancels all copies and waits for them.
+// stop cancels all attempts at the request and waits for them.
 func (r *race) stop() {
 	for _, c := range r.live {
 		c.cancel()
@@ -148,7 +148,8 @@ func (r *race) stop() {
 	}
 }
 
-// expired reports whether the oldest copy has expired, and no other has received or sent bytes lately.
+// expired reports whether the oldest attempt at the request has timed out, and no other attempt has transferred bytes
+// recently.
 func (r *race) expired() (silent time.Duration, expired bool) {
 	silent, expired = r.live[0].expired()
 	return silent, expired && !slices.ContainsFunc(r.live[1:], func(c *requestCopy) bool { return c.isMoving() })

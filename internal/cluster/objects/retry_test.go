@@ -35,7 +35,7 @@ func TestPatience(t *testing.T) {
 				return nil, nil
 			}})
 			o.SetPatience(c.patience)
-			for range 100 { // only the first request waits
+			for range 100 { // once one request has run out of retries, the others fail immediately
 				_, err := Retrying(o).Get(t.Context(), "1", 0, -1)
 				gaveUp := errors.Is(err, ErrGaveUp) && errors.Is(err, c.cause) && errors.Is(o.ReadErr(), c.cause)
 				if took := time.Since(began); gaveUp != (c.patience == limited) || took < c.after || took > c.after+pauseMax {

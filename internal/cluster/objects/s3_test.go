@@ -215,7 +215,8 @@ func TestS3Results(t *testing.T) {
 	}
 }
 
-// pipeServer replaces all connections with in-memory pipes that serve handles. It works within synctest.
+// pipeServer replaces all connections with in-memory pipes, and passes the server's end of each to the serve function.
+// It works within synctest.
 func pipeServer(t *testing.T, serve func(address string, c net.Conn)) {
 	guarded := dial
 	t.Cleanup(func() { dial = guarded })
