@@ -115,7 +115,7 @@ func TestEvictsLeastRecentlyUsed(t *testing.T) {
 	})
 }
 
-// counted is a store that sums the sizes of the objects created below a prefix.
+// The counted type is a store that sums the sizes of the objects created below a prefix.
 type counted struct {
 	objects.Store
 	prefix string

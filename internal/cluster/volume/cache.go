@@ -20,7 +20,8 @@ const (
 	unsavedCheckpoints = 3
 	// checkpointBytesMin is the lowest value to which fitToDisk reduces Options.CheckpointBytes.
 	checkpointBytesMin = 8 << 20
-	// evictGain is the maximum number of bytes that an eviction copies for each byte that it frees; see evictLocked.
+	// evictGain limits the cost of evicting a file, which must rewrite the bytes that are not yet in a checkpoint. A
+	// file is skipped if they exceed evictGain times the bytes that would be freed.
 	evictGain = 4
 )
 
@@ -46,7 +47,7 @@ func (v *Volume) cacheLimit(used int64) int64 {
 // cached describes how much of a file is in the local copy.
 type cached struct {
 	file           *file
-	saved, unsaved int64 // bytes that are, and are not yet, in a checkpoint
+	saved, unsaved int64 // saved counts the cached bytes that are in a checkpoint, unsaved the rest
 	used           int64
 }
 

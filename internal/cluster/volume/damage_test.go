@@ -123,7 +123,8 @@ func TestNoTornWrite(t *testing.T) {
 	})
 }
 
-// TestRestoredObject checks that a corrupt pack does not block checkpoints, and that restoring it repairs the file.
+// TestRestoredObject checks that a corrupt data object does not block checkpoints, and that restoring it repairs the
+// file.
 func TestRestoredObject(t *testing.T) {
 	const object = "data/1/1"
 	name, content := filepath.Join(dir, "segment"), randomBytes(2, 9000)
@@ -144,14 +145,15 @@ func TestRestoredObject(t *testing.T) {
 				if damaged := damage(slices.Clone(whole)); damaged != nil {
 					must(t, store.Put(t.Context(), object, damaged))
 				}
-				if kind == "flipped" { // Packs have no checksums, so the reader must report this corruption.
+				if kind == "flipped" { // Data objects have no checksums, so the reader must report this corruption.
 					_, err := disk.ReadFile(v.FS(), name, 1<<20)
 					must(t, err)
 					if err := disk.Damaged(v.FS(), name, 600, 601, io.EOF); !strings.Contains(err.Error(), object) {
 						t.Errorf("%v does not name %s", err, object)
 					}
 				}
-				for at := 1000; at < len(content); at += 1000 { // Checkpoints would normally merge these small pieces.
+				// Checkpoints would normally merge these small appends with the file's older data.
+				for at := 1000; at < len(content); at += 1000 {
 					must(t, writeAt(v.FS(), name, content[at:at+1000], int64(at)))
 					<-time.After(time.Second)
 				}
@@ -199,7 +201,9 @@ func TestUnreadableObject(t *testing.T) {
 			must(t, writeAt(v.Background(), name(i), content, 0))
 		}
 		must(t, writeAt(v.FS(), name(-1), make([]byte, 3*fetchesMax*size), 0))
-		<-time.After(time.Second) // The checkpoint puts these files in data/1/1, which the removal makes sparse.
+		// Wait for a checkpoint to put all files in data/1/1. Removing the large file then makes that object mostly
+		// garbage.
+		<-time.After(time.Second)
 		must(t, v.FS().Remove(name(-1)), v.Close(t.Context()))
 
 		o.Store, o.Local, o.CheckpointBytes, o.CacheBytes = archived{store, "data/1/1"}, disk.NewMem(), size, 1
@@ -275,7 +279,7 @@ func TestSmallWritesShareExtents(t *testing.T) {
 	f := newFile(1, "f", time.Time{})
 	local, err := disk.NewMem().Create("/f")
 	must(t, err)
-	for _, step := range []int64{8, 24} { // appends, then overwrites that skip bytes
+	for _, step := range []int64{8, 24} { // the first run appends; the second overwrites 8 of every 24 bytes
 		for at := int64(0); at < blocks*blockBytes; at += step {
 			c := &change{kind: kindWrite, at: at, data: randomBytes(byte(at+step), 8)}
 			must(t, f.changeLocalLocked(local, c))

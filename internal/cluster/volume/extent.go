@@ -53,7 +53,8 @@ func (x *extents) find(at int64) int {
 	return sort.Search(len(x.list), func(i int) bool { return x.list[i].to() > at })
 }
 
-// run returns the contiguous extents that cover a prefix of s. It copies them into buf, and stops when buf is full.
+// run returns the contiguous extents from the start of the range s up to its first gap or its end. It copies them into
+// buf, and stops when buf is full.
 func (x *extents) run(s span, buf []extent) []extent {
 	n := 0
 	for _, e := range x.list[x.find(s.from):] {
@@ -156,7 +157,8 @@ func (x *extents) split(local io.ReaderAt, at int64) error {
 	return nil
 }
 
-// readRun reads and verifies bytes starting at off, until p is full or the contiguous extents in run are exhausted.
+// readRun reads bytes of the local file starting at off, and verifies their checksums. It stops when p is full or at
+// the end of the given extents, which must be contiguous.
 func readRun(local io.ReaderAt, run []extent, p []byte, off int64) (n int, err error) {
 	for len(run) > 0 && err == nil {
 		at, whole := off+int64(n), 0

@@ -22,8 +22,8 @@ const (
 	fetchesMax, smallFetchesMax = 8, 192
 	// placesMax is the maximum number of objects that a corruption report lists.
 	placesMax = 8
-	// optionalTries is the number of attempts that a checkpoint or a prefetch makes to read a piece. Both can continue
-	// without the piece.
+	// optionalTries is the number of attempts that a checkpoint or a prefetch makes to read a byte range from the
+	// store. Both can continue without that data.
 	optionalTries = 3
 )
 
@@ -73,7 +73,7 @@ func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool
 	if cache {
 		f.lastFetch = span{off, off + int64(len(data))}
 		f.mu.Lock()
-		if f.drops == drops { // Do not cache after an eviction, because the range may have been rewritten.
+		if f.drops == drops { // After an eviction during the fetch, the fetched bytes may be outdated.
 			f.fillLocked(local, data, off)
 		}
 		f.mu.Unlock()
@@ -113,8 +113,8 @@ func (v *Volume) fetchFailed(f *file, pieces []piece, err error) error {
 	return fmt.Errorf("read %s: %w", f.name, err)
 }
 
-// assemble reads a range of a file by calling getPiece for each of its pieces. On error, it also returns the bytes
-// before the failure.
+// assemble reads a range of a file by calling getPiece for each object range that holds a part of it. On error, it also
+// returns the bytes before the failure.
 func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 	wanted := slicePieces(pieces, s)
 	parts, errs := make([][]byte, len(wanted)), make([]error, len(wanted))
@@ -139,10 +139,9 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 	return data, nil
 }
 
-// getPiece reads a piece from the store. If the object is too short, it returns the existing bytes along with the
-// error. tries limits the number of attempts; 0 means no limit.
-//
-// The store's error is never wrapped, because callers would take fs.ErrNotExist or io.EOF to be about their file.
+// getPiece reads a byte range of an object from the store. If the object is too short, it returns the existing bytes
+// along with the error. tries limits the number of attempts; 0 means no limit. The store's error is never wrapped,
+// because callers would take fs.ErrNotExist or io.EOF to be about their file.
 func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte, err error) {
 	slots := v.smallFetches
 	if p.Bytes > smallFetchBytes {
@@ -230,8 +229,9 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	return "the object " + strings.Join(places, " or ")
 }
 
-// splitUnsavedLocked splits a file's extents at the end of its checkpointed bytes, so that those can be dropped. The
-// caller must hold v.mu and f.mu. If the split fails, the next LocateDamage call retries it.
+// splitUnsavedLocked splits the cached range of f at the offset where its checkpointed bytes end, so that they can be
+// dropped without the newer bytes. The caller must hold v.mu and f.mu. If the split fails, the next LocateDamage call
+// retries it.
 func (v *Volume) splitUnsavedLocked(f *file, saved int64) {
 	local, err := v.openLocalLocked(f, false)
 	if err == nil {

@@ -14,10 +14,9 @@ import (
 // runMax is the maximum number of extents that one read of the local copy verifies.
 const runMax = 64
 
-// file is the state of one file. A removed file remains usable for as long as a handle is open.
-//
-// Every byte below size is available from the local copy, from pieces, or from both. A byte that has changed since the
-// last checkpoint is always in the local copy.
+// file is the state of one file. A removed file remains usable for as long as a handle is open. Every byte below size
+// is available from the local copy, from the store, or from both. A byte that has changed since the last checkpoint is
+// always in the local copy.
 type file struct {
 	id   uint64
 	name string       // guarded by Volume.mu
@@ -29,7 +28,7 @@ type file struct {
 	size     int64
 	modified time.Time
 	local    extents
-	pieces   []piece // the file's content in the last checkpoint; never modified in place
+	pieces   []piece // where the last checkpoint stored the file's content; never modified in place
 	// low is the lowest offset that may have changed since the latest checkpoint started. While that checkpoint is in
 	// progress, saving holds the previous value of low; otherwise it is math.MaxInt64.
 	low, saving int64

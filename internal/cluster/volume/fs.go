@@ -104,8 +104,8 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	return &openFile{d: d, file: t.names[rel], local: local, readOnly: readOnly}, nil
 }
 
-// changeName performs and records a remove, rename or mkdir. allowed validates it against the file table, and do
-// applies it to the local copy.
+// changeName performs and records a remove, rename or mkdir. The callback allowed validates it against the file table,
+// and the callback do applies it to the local copy.
 func (d directory) changeName(op, name string, c *change, allowed func(t *table) error, do func() error) (err error) {
 	if c.name, err = d.rel(op, name); err != nil {
 		return err
@@ -163,7 +163,8 @@ func (d directory) Remove(name string) error {
 			return syscall.ENOTEMPTY
 		}
 		return nil
-	}, func() error { return d.v.o.Local.RemoveAll(name) }) // A failed MkdirAll may have left entries in a directory.
+		// Use RemoveAll below, because a failed MkdirAll may have left unrecorded subdirectories.
+	}, func() error { return d.v.o.Local.RemoveAll(name) })
 }
 
 func (d directory) RemoveAll(name string) error {

@@ -137,7 +137,7 @@ func TestDeletesWithoutTimes(t *testing.T) {
 	})
 }
 
-// TestUploadsAreBounded checks the write amplification and the number of pieces for partitions that grow at different
+// TestUploadsAreBounded checks the write amplification and the file fragmentation for partitions that grow at different
 // rates. It also checks that the space of a deleted topic is reclaimed.
 func TestUploadsAreBounded(t *testing.T) {
 	for _, c := range []struct {

@@ -18,7 +18,8 @@ const (
 	// prefetchBytes limits the total size of the prefetched files, which are chosen smallest first. Including the gaps
 	// between them, the requests read at most twice as much.
 	prefetchBytes = 24 << 20
-	// gapMax is the largest gap, in bytes, between two pieces that are still fetched with a single request.
+	// gapMax is the largest gap, in bytes, between two ranges of an object that are still fetched with a single
+	// request.
 	gapMax = 16 << 10
 )
 
@@ -86,7 +87,7 @@ func (v *Volume) restore(b *base) error {
 	})
 }
 
-// filePiece is a piece together with its file and its offset in that file.
+// filePiece is a byte range of an object, together with the file and the file offset that it belongs to.
 type filePiece struct {
 	piece
 	file *file
@@ -116,7 +117,7 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 	return each(len(requests), readsMax, func(i int) error { return v.prefetchPieces(ctx, requests[i]) })
 }
 
-// coalesce sorts pieces by object and offset, and groups nearby ones into one request.
+// coalesce sorts byte ranges by object and offset, and groups nearby ones into one request.
 func coalesce(all []filePiece) (requests [][]filePiece) {
 	slices.SortFunc(all, func(a, b filePiece) int { return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At)) })
 	for i, w := range all {
@@ -139,7 +140,7 @@ func (v *Volume) prefetchPieces(ctx context.Context, request []filePiece) error 
 	all := covering(request)
 	data, err := v.getPiece(ctx, all, optionalTries)
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, errUnreadable) {
-		return nil // The readers of these files get the error, and all other files stay available.
+		return nil // Do not fail the takeover. Only later reads of the affected files will fail.
 	}
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ type modelPhase uint8
 
 const (
 	modelIdle    modelPhase = iota
-	modelFencing            // the broker is trying to create its fence
+	modelFencing            // the broker is trying to create its fence (takeover log object)
 	modelChecks             // the broker must verify that its fence is the newest object
 	modelOwner
 	modelLost
@@ -53,8 +53,8 @@ type modelBroker struct {
 	pending     modelObject // the object that the broker is trying to create at position next
 	refused     bool        // the name was taken, and the broker has yet to read the object
 	asked       bool        // an ownership check is pending
-	owned       bool        // the broker was the owner when the check was requested
-	askedLate   bool        // the check was requested after the current commit started
+	owned       bool        // the broker was the owner when the ownership check was requested
+	askedLate   bool        // the ownership check was requested after the current commit started
 	commits     uint8
 }
 
@@ -104,7 +104,7 @@ func (s *modelState) newest() int {
 	return -1
 }
 
-// owns reports whether broker b wrote the last valid fence.
+// owns reports whether broker b made the last successful takeover.
 func (s *modelState) owns(b int) bool {
 	for p := modelPositions - 1; p >= 0; p-- {
 		if s.truth[p].kind == modelFence {
@@ -180,7 +180,7 @@ func (m *steps) settled(s *modelState, b int) (wrong string) {
 	return wrong
 }
 
-// after returns all possible successors of s.
+// The after method returns all states that can follow s in one step.
 func (m mistakes) after(s *modelState) []modelStep {
 	all := &steps{mistakes: m, from: s}
 	all.late()
@@ -214,7 +214,7 @@ func (m *steps) late() {
 	}
 }
 
-// findEnd adds the steps in which broker b finds the end of the log and prepares its fence.
+// findEnd adds the steps in which broker b finds the end of the log and prepares the log object for its takeover.
 func (m *steps) findEnd(b int) {
 	found := m.from.newest()
 	for at := found; at >= -1 && (at == found || m.staleLists); at-- {
@@ -236,7 +236,7 @@ func (m *steps) findEnd(b int) {
 	}
 }
 
-// check adds the step in which broker b verifies that its fence is the newest object.
+// check adds the step in which broker b verifies that the log object of its takeover is the newest one.
 func (m *steps) check(b int) {
 	m.add(func(s *modelState) string {
 		x := &s.b[b]

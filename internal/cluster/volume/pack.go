@@ -9,10 +9,11 @@ import (
 const (
 	// packBytes is the maximum size of a pack, an object in data/ that holds ranges of files.
 	packBytes = 16 << 20
-	// packsMax is the number of concurrent pack uploads. A single connection to a bucket could not keep up with the
-	// log.
+	// packsMax is the number of data objects that a checkpoint uploads concurrently. A single connection to a bucket
+	// could not keep up with the log.
 	packsMax = 12
-	// packReadsMax is the number of files that are read concurrently for one pack, since some reads wait for the store.
+	// packReadsMax is the number of files that are read concurrently to fill one data object of a checkpoint, since
+	// some reads wait for the store.
 	packReadsMax = 8
 )
 
@@ -23,7 +24,7 @@ type pack struct {
 	ranges []packRange
 }
 
-// packRange is a range of a file, and its offset in a pack.
+// packRange is a range of a file, and its offset in the data object that will hold it.
 type packRange struct {
 	file *file
 	span
@@ -36,12 +37,12 @@ func (v *Volume) nextName(prefix string) string {
 	return fmt.Sprintf("%s%d/%d", prefix, v.epoch, v.objects)
 }
 
-// layOut assigns the pieces that a checkpoint must upload to new packs, in file order.
+// layOut distributes the file ranges that a checkpoint must upload over new data objects (packs), in file order.
 func (v *Volume) layOut(b *base) (packs []*pack) {
 	for i := range b.Files {
 		s := &b.Files[i]
 		pieces := make([]piece, 0, len(s.Pieces))
-		run := span{} // the file range of consecutive pieces to upload
+		run := span{} // a contiguous range of the file that must be uploaded
 		for j, p := range s.Pieces {
 			run.to += p.Bytes
 			if !p.planned() {
@@ -51,8 +52,8 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				continue
 			}
 			for run.bytes() > 0 {
-				// A run of up to half a pack is not split, because the next checkpoint would upload its small tail
-				// again to merge it.
+				// Start a new object rather than split a file range of up to packBytes/2. A split would leave a small
+				// remainder, which the next checkpoint would upload again to merge it with newer data.
 				if len(packs) == 0 || packBytes-packs[len(packs)-1].bytes < min(run.bytes(), packBytes/2) {
 					packs = append(packs, &pack{name: v.nextName(dataPrefix)})
 				}
@@ -68,7 +69,7 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 	return packs
 }
 
-// upload reads the content of the packs from their files, and writes the packs to the store.
+// upload fills the data objects (packs) of a checkpoint from the files, and writes them to the store.
 func (v *Volume) upload(packs []*pack) error {
 	return each(len(packs), packsMax, func(i int) error {
 		p := packs[i]

@@ -18,7 +18,7 @@ type piece struct {
 
 func (p piece) planned() bool { return p.Object == "" }
 
-// slicePieces returns the pieces that hold the range s of a file, trimmed to that range.
+// slicePieces returns the object ranges that hold the range s of a file, trimmed to that range.
 func slicePieces(pieces []piece, s span) (cut []piece) {
 	at := int64(0)
 	for _, p := range pieces {

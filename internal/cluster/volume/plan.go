@@ -8,25 +8,27 @@ import (
 	"strings"
 )
 
-// A checkpoint uploads the bytes that have changed. It also rewrites some old pieces, to keep the lists of pieces short
+// A checkpoint uploads the bytes that have changed. It also rewrites some old data, to limit the fragmentation of files
 // and to free objects that are mostly garbage. Writers may be waiting for the checkpoint, so rewriting has a budget,
 // and the remaining work is left to later checkpoints.
 const (
-	// A piece smaller than pieceBytes is merged with the rest of its file, unless it is at least pieceGrowth times as
-	// long as that rest. A slowly growing file thus has few pieces, and each byte is uploaded only a few times.
+	// A file is stored as a list of object ranges, called pieces. A piece is merged with the data after it if it is
+	// smaller than both pieceBytes and pieceGrowth times that data. A slowly growing file thus has few pieces, and each
+	// byte is uploaded only a few times.
 	pieceGrowth, pieceBytes = 2, 2 << 20
-	// A merge is postponed until it covers mergePieces pieces or mergeBytes bytes. Merges of up to tinyMergeBytes are
-	// done immediately.
+	// Merging a file's small object ranges is postponed until there are mergePieces of them or they total mergeBytes.
+	// If they total at most tinyMergeBytes, they are merged immediately.
 	mergePieces, mergeBytes, tinyMergeBytes = 8, 4 << 20, 16 << 10
 	// Under load, a checkpoint may copy Options.CheckpointBytes/sparseShare bytes out of objects that are mostly
 	// garbage.
 	sparseShare = 6
-	// requestBytes is the minimum charge against the rewrite budget for a piece that must be fetched from the store.
+	// requestBytes is the minimum number of bytes that a read from the store counts as, in a checkpoint's budget for
+	// rewriting old data.
 	requestBytes = 256 << 10
 )
 
-// planChanges fills s.Pieces. Unchanged ranges reuse the pieces of the last checkpoint, and the rest is marked for
-// upload. It returns the number of bytes to upload.
+// planChanges fills s.Pieces. Unchanged ranges of the file refer to the objects of the last checkpoint, and the rest is
+// marked for upload. It returns the number of bytes to upload.
 func (s *savedFile) planChanges() (bytes int64) {
 	f := s.file
 	f.mu.Lock()
@@ -47,7 +49,8 @@ func (s *savedFile) planChanges() (bytes int64) {
 	return bytes
 }
 
-// cost returns the charge against the rewrite budget for uploading p again. at is the piece's offset in the file.
+// cost returns how many bytes of a checkpoint's rewrite budget it takes to upload p again. The parameter at is the
+// offset of p in the file.
 func (s *savedFile) cost(p piece, at int64) int64 {
 	if p.planned() {
 		return 0
@@ -60,7 +63,8 @@ func (s *savedFile) cost(p piece, at int64) int64 {
 	return p.Bytes
 }
 
-// planRewrites marks old pieces to be uploaded again. It skips objects that are known to be corrupt or unreadable.
+// planRewrites selects data of earlier checkpoints to upload again in compacted form. It skips objects that are known
+// to be corrupt or unreadable.
 func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	v.mu.Lock()
 	sparse, damaged := v.mu.sparse, map[string]bool{}
@@ -71,23 +75,22 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	if budget < 0 {
 		budget = CheckpointBytesDefault
 	}
-	// Packs have no checksums, so merge only the pieces that this owner wrote. It verified their bytes when it uploaded
-	// them.
+	// Data objects have no checksums, so merge only data that this owner uploaded, and verified at that time.
 	own := fmt.Sprintf("%s%d/", dataPrefix, v.epoch)
 	planMerges(b, budget, func(p piece) bool { return strings.HasPrefix(p.Object, own) && !damaged[p.Object] })
 	sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return damaged[object] })
 	planMoves(b, max(budget/sparseShare, budget-changedBytes), sparse)
 }
 
-// merge is a run of small pieces at the end of a file.
+// merge describes small object ranges at the end of a file that can be uploaded again as one.
 type merge struct {
 	file   *savedFile
 	pieces int
 	cost   int64
 }
 
-// planMerges merges the small pieces at the end of each file with its newly appended bytes. Merges that cover the most
-// pieces get the budget first.
+// planMerges plans to merge the small object ranges at the end of each file with its newly appended bytes. Merges that
+// combine the most ranges get the byte budget first.
 func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	var merges []merge
 	for i := range b.Files {
@@ -119,8 +122,8 @@ func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 	}
 }
 
-// planMoves moves all pieces out of the given sparse objects, in order, until the budget is spent. A later sweep
-// deletes the emptied objects.
+// planMoves plans to copy the live data out of the given objects, which are mostly garbage, in order until the byte
+// budget is spent. Garbage collection later deletes the emptied objects.
 func planMoves(b *base, budget int64, sparse []string) {
 	type content struct {
 		pieces []*piece

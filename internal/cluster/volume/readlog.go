@@ -22,7 +22,7 @@ type entry struct {
 	position uint64
 	size     int64 // the size of the object, in bytes
 	head     head
-	changes  [][]byte // the inline changes, or one element per part
+	changes  [][]byte // the encoded changes; one element per part if the commit was split
 }
 
 // read calls apply with the changes of each commit after the last checkpoint, in order. It reads ahead with parallel

@@ -90,8 +90,8 @@ func mustBeGone(t *testing.T, store objects.Store, n uint64) {
 	}
 }
 
-// TestSlowFence checks a takeover whose fence is delayed until the owner has used that log position and deleted it
-// again.
+// TestSlowFence covers a takeover whose write to the log is delayed until the owner has used that log position and
+// deleted its object again.
 func TestSlowFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -169,7 +169,7 @@ func (s slowSweep) List(ctx context.Context, prefix, after string, limit int) ([
 	return s.Store.List(ctx, prefix, after, limit)
 }
 
-// TestSlowSweep checks that a former owner's delayed sweep does not delete the new owner's objects.
+// TestSlowSweep checks that a former owner's delayed garbage collection does not delete the new owner's objects.
 func TestSlowSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, resume := objects.NewMem(), make(chan struct{})
@@ -204,8 +204,8 @@ func (s lateParts) Create(ctx context.Context, name string, data []byte) error {
 	return s.Store.Create(ctx, name, data)
 }
 
-// TestLargeCommit checks that a multi-part commit completes only when all parts exist, and that the sweep after the
-// preceding checkpoint keeps them.
+// TestLargeCommit checks that a commit that is split into several objects completes only when all of them exist. It
+// also checks that the garbage collection after the preceding checkpoint keeps them.
 func TestLargeCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
@@ -227,7 +227,8 @@ func TestChangedObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mark = "marked"
 		sound := objects.NewMem()
-		for i, size := range []int{600, 1, partBytes / 4} { // the mark ends up in base/, log/ and part/
+		// These sizes put the text "marked" into a checkpoint, a log object and a part of a large commit, respectively.
+		for i, size := range []int{600, 1, partBytes / 4} {
 			o := Options{Store: sound, Local: disk.NewMem(), Dir: dir, CheckpointBytes: -1, Keep: -1}
 			if i == 0 {
 				o.CheckpointBytes = 500

@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	// sweepsPerKeep is the number of sweeps per Options.Keep period. Each sweep lists the store.
+	// sweepsPerKeep is the number of garbage collections (sweeps) per Options.Keep period. Each sweep lists the store.
 	sweepsPerKeep = 10
-	// firstSweepWait is the maximum delay before a new owner's first sweep. Sweeping immediately would slow the
-	// takeover.
+	// firstSweepWait is the maximum delay before a new owner's first garbage collection. Running it immediately would
+	// slow the takeover.
 	firstSweepWait = 10 * time.Second
-	// idleSweepWait is the minimum time between two sweeps if there is no new checkpoint.
+	// idleSweepWait is the minimum time between two garbage collections if there is no new checkpoint.
 	idleSweepWait = time.Minute
 	// modifiedPrecision is the maximum rounding error of the modification times that the store reports.
 	modifiedPrecision = time.Second
 	// listMax is the number of objects per call of list. A bucket splits the call into many requests, while a directory
 	// is read in full for each call.
 	listMax = 100_000
-	// garbageBytesMin is the minimum amount of garbage in a pack for its live data to be moved. A smaller gain is not
-	// worth the risk: packs have no checksums, so copying could spread undetected corruption.
+	// garbageBytesMin is the minimum amount of garbage in a data object for its live data to be moved. A smaller gain
+	// is not worth the risk, because data objects have no checksums, so copying could spread undetected corruption.
 	garbageBytesMin = 256 << 10
 	// deletesMax is how many objects one request deletes.
 	deletesMax = 1000
@@ -59,8 +59,8 @@ func (v *Volume) sweepLoop() {
 	}
 }
 
-// sweep deletes the objects that have been obsolete for Options.Keep, and records the packs that are more than half
-// garbage. b is the current checkpoint, or nil if there is none yet.
+// sweep deletes the objects that have been obsolete for Options.Keep, and records the data objects that are more than
+// half garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
 	s := &sweeper{v: v, current: b, needed: b.needs(), sparse: map[string]float64{}, old: v.oldPosition()}
 	if v.o.Keep <= 0 {
@@ -86,14 +86,14 @@ func (v *Volume) sweep(b *base) {
 	clear(v.mu.unreadable)
 }
 
-// sweepMark is the position of the log at the time of a sweep.
+// sweepMark is the position of the log at the time of a garbage collection.
 type sweepMark struct {
 	position uint64
 	at       time.Time
 }
 
-// oldPosition returns a log position that this owner saw committed at least Options.Keep ago, or 0. It lets sweeps work
-// on stores that list no usable modification times.
+// oldPosition returns a log position that this owner saw committed at least Options.Keep ago, or 0. It lets garbage
+// collection work on stores that list no usable modification times.
 func (v *Volume) oldPosition() uint64 {
 	v.marks = append(v.marks, sweepMark{v.last.Load(), time.Now()})
 	for len(v.marks) > 1 && time.Since(v.marks[1].at) >= v.o.Keep {
@@ -105,7 +105,8 @@ func (v *Volume) oldPosition() uint64 {
 	return v.marks[0].position
 }
 
-// needs returns the objects that a checkpoint refers to. For a pack, the value is the number of bytes in use.
+// needs returns the objects that a checkpoint refers to. For a data object, the map value is the number of bytes in
+// use.
 func (b *base) needs() map[string]int64 {
 	if b == nil {
 		return nil
@@ -122,24 +123,22 @@ func (b *base) needs() map[string]int64 {
 	return needed
 }
 
-// sweeper is the state of one sweep.
-//
-// The horizon is the checkpoint that was current Options.Keep ago. A sweep deletes the older objects that the horizon
-// does not refer to, since no later checkpoint can need them. The horizon is found by the store's modification times,
-// so a new owner continues where the last one stopped. Wrong times affect only when objects are deleted, because any
-// committed checkpoint is a safe horizon.
+// sweeper is the state of one garbage collection (sweep). The horizon is the checkpoint that was current Options.Keep
+// ago. A sweep deletes the older objects that the horizon does not refer to, since no later checkpoint can need them.
+// The horizon is found by the store's modification times, so a new owner continues where the last one stopped. Wrong
+// times affect only when objects are deleted, because any committed checkpoint is a safe horizon.
 type sweeper struct {
 	v       *Volume
 	current *base
 	needed  map[string]int64 // the objects that the current checkpoint refers to
 
-	cutoff  time.Time // Options.Keep ago, by the clock of the store
+	cutoff  time.Time // the store's current time minus Options.Keep
 	old     uint64    // a log position that is at least Options.Keep old by the local clock
-	decided bool      // whether the horizon has been chosen
-	horizon *base     // if nil, nothing is deleted
+	decided bool      // whether the search for the horizon checkpoint has finished
+	horizon *base     // the checkpoint that was current Options.Keep ago; if nil, nothing is deleted
 	kept    map[string]int64
 
-	sparse    map[string]float64 // the fraction still in use of each pack that is mostly garbage
+	sparse    map[string]float64 // for each data object that is mostly garbage, the fraction still in use
 	bytes     int64              // the total size of the objects that are kept
 	deleteErr error
 }
@@ -188,9 +187,9 @@ func (s *sweeper) walk(prefix string) error {
 	}
 }
 
-// tryHorizon sets the horizon to the checkpoint that the log object o refers to, if o is old enough. It is called for
-// log objects from newest to oldest, starting with this owner's last commit. committed is the local time at which that
-// commit finished.
+// tryHorizon sets the horizon, the oldest checkpoint to keep, to the one that the log object o refers to, if o is old
+// enough. It is called for log objects from newest to oldest, starting with this owner's last commit. committed is the
+// local time at which that commit finished.
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	v := s.v
 	if s.cutoff.IsZero() {
@@ -209,14 +208,16 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 		b, err = readBase(v.ctx, v.o.Store, h.Base)
 	}
 	s.setHorizon(b)
-	// An owner with a shorter delay has deleted this checkpoint. A later sweep will use a newer one.
+	// An earlier owner with a shorter Options.Keep has deleted this checkpoint. A later garbage collection will use a
+	// newer one.
 	if errors.Is(err, ErrCorrupt) {
 		return nil
 	}
 	return err
 }
 
-// classify reports whether an object is older than the horizon, and whether it belongs to the volume at all.
+// classify reports whether an object is older than the oldest checkpoint to keep (the horizon), and whether it belongs
+// to the volume at all.
 func (s *sweeper) classify(name string) (covered, own bool) {
 	var h base
 	if s.horizon != nil {
@@ -230,8 +231,8 @@ func (s *sweeper) classify(name string) (covered, own bool) {
 	}
 	for _, prefix := range []string{dataPrefix, basePrefix} {
 		if n := parseName(name, prefix, 2); n != nil {
-			// An owner numbers packs and checkpoints with one counter, so the packs of later checkpoints compare
-			// higher.
+			// An owner numbers data objects and checkpoints with one counter, so the objects of later checkpoints have
+			// higher numbers than the checkpoint h.
 			return slices.Compare(n, parseName(h.name, basePrefix, 2)) < 0, true
 		}
 	}
@@ -240,10 +241,10 @@ func (s *sweeper) classify(name string) (covered, own bool) {
 
 // Usage describes the space that a volume takes.
 type Usage struct {
-	StoreBytes  int64     // the size of the volume's objects at the last complete sweep
+	StoreBytes  int64     // the size of the volume's objects at the last complete garbage collection
 	NeededBytes int64     // the total size of the files in the volume
 	LocalBytes  int64     // the size of the local copy
-	Swept       time.Time // when this owner last completed a sweep; zero if it never has
+	Swept       time.Time // when this owner last completed a garbage collection; zero if it never has
 }
 
 // Usage returns the space that the volume takes. It sends no request.

@@ -80,7 +80,7 @@ func (v *Volume) importAll(to, from disk.FS, dir string, skip func(path string) 
 }
 
 // Inspect returns a snapshot of the volume without taking ownership, so the owner may keep running. Changes affect only
-// the local copy, which end removes.
+// the local copy. The returned end function removes that copy.
 func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, err error) {
 	o.setDefaults()
 	lock, err := clearCache(o.Local, o.Dir)
@@ -95,10 +95,9 @@ func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, er
 	return v.Background(), end, nil
 }
 
-// Export writes a complete snapshot of the volume to o.Dir. Verifying the files is left to finish, which receives a
-// view of o.Local that implements disk.Ordered and disk.DamageLocator.
-//
-// The directory is marked as a local copy until finish has succeeded. After an error, Export leaves it empty.
+// Export writes a complete snapshot of the volume to o.Dir. Verifying the files is left to the finish callback, which
+// receives a view of o.Local that implements disk.Ordered and disk.DamageLocator. The directory is marked as a local
+// copy until finish has succeeded. After an error, Export leaves it empty.
 func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
 	o.setDefaults()
 	lock, err := clearCache(o.Local, o.Dir)

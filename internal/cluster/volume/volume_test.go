@@ -256,7 +256,8 @@ func TestTwoOwners(t *testing.T) {
 	})
 }
 
-// TestDeletes checks that sweeps delete obsolete objects and the leftovers of crashed owners, but keep fences.
+// TestDeletes checks that garbage collection deletes obsolete objects, including those left by crashed owners, but
+// keeps the log objects that record takeovers.
 func TestDeletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
