@@ -89,8 +89,9 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 	return u, true
 }
 
-// consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. A
-// password for http.listener is only an additional condition. It never grants permissions, but can restrict them.
+// consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. If
+// http.listener requires a password, that is an additional check, which can restrict the user's permissions but never
+// extends them.
 func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Identity, *login.Refusal) {
 	var withPassword []string
 	for _, l := range n.config.Listeners() {
@@ -111,7 +112,8 @@ func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Iden
 		if refused := n.logins.CheckPassword(ctx, httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
 			return nil, refused
 		}
-		// An open listener may be reachable only locally. Its full access must not replace the ACLs of a console user.
+		// A listener without authentication may be reachable only locally. So do not give a console user the anonymous
+		// user's full access; apply the user's own ACLs.
 		if who.Principal == wire.Anonymous && slices.Contains(n.config.SuperUsers(), wire.Anonymous) {
 			who.Principal = "User:" + c.name
 		}

@@ -88,7 +88,7 @@ func TestFailedStartKeepsExistingData(t *testing.T) {
 	stop(t, n)
 }
 
-// lateStop is a context that reports cancellation on one chosen call of Err, after running the before hook.
+// lateStop is a context that reports cancellation on one chosen call of Err. It runs a hook just before it does so.
 type lateStop struct {
 	context.Context
 	calls, last int

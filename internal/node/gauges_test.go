@@ -16,7 +16,7 @@ import (
 	"ottla/internal/metrics"
 )
 
-// unlistable is a store in which sweeps fail while denied is set.
+// unlistable is a store in which garbage collections fail while denied is set.
 type unlistable struct {
 	objects.Store
 	denied atomic.Bool
@@ -29,7 +29,7 @@ func (s *unlistable) List(ctx context.Context, prefix, after string, limit int) 
 	return s.Store.List(ctx, prefix, after, limit)
 }
 
-// TestVolumeGauges checks that the size of the store is unknown, not 0, until a sweep succeeds.
+// TestVolumeGauges checks that the size of the store is unknown, not 0, until a garbage collection succeeds.
 func TestVolumeGauges(t *testing.T) {
 	store := &unlistable{Store: objects.NewMem()}
 	store.denied.Store(true)
@@ -60,7 +60,7 @@ func TestVolumeGauges(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("no sweep is reported")
 		}
-		// Each write triggers a checkpoint and a sweep.
+		// Each write triggers a checkpoint and a garbage collection.
 		if err := disk.WriteFileAtomic(v.FS(), "data/.change", []byte("x")); err != nil {
 			t.Fatal(err)
 		}

@@ -130,8 +130,8 @@ func logLinesMax(level slog.Level) int {
 	return logNoticesMax
 }
 
-// flush closes the window c of a message and logs the number of suppressed lines, if any. It does nothing if the window
-// is already closed.
+// flush ends the rate-limiting period that c tracks for a message, and logs the number of suppressed lines, if any. It
+// does nothing if that period has already ended.
 func (l *logLimit) flush(message string, c *logCount) {
 	l.Lock()
 	defer l.Unlock()

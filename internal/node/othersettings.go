@@ -12,7 +12,7 @@ import (
 )
 
 // The serving broker responds to DescribeConfigs for the standby brokers too. So each broker publishes its settings in
-// its entry in the store.
+// its status entry in the store.
 
 // publishedBytesMax limits the total size of the keys and values that a broker publishes. JSON escaping can turn one
 // byte into six, and the entry must stay below the 64 KiB that other brokers read.

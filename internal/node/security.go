@@ -91,7 +91,7 @@ func listeners(c *config.Config) []config.Listener {
 	return out
 }
 
-// users stores the users of package login in the catalog.
+// The users type keeps the user credentials of package login in the catalog.
 type users struct{ catalog *catalog.Catalog }
 
 func (u users) Entries() map[string]string { return u.catalog.Entries(catalog.TableUsers) }

@@ -53,7 +53,7 @@ func TestBacklogIsSentFromFiles(t *testing.T) {
 	defer stop(t, n)
 	createTopic(t, n, "t", 3)
 	producer := client(t, n, kgo.TransactionalID("x"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for _, fate := range []byte("caco") { // committed, aborted, committed, open
+	for _, fate := range []byte("caco") { // four transactions: committed, aborted, committed, left open
 		var records []*kgo.Record
 		for partition, count := range []int{large, 1, large} {
 			for range count {
