@@ -31,7 +31,7 @@ type deletion struct {
 	done   chan struct{}          // closed when the current attempt finishes; nil if none is running
 	left   []*partition.Partition // partitions that no worker has started to remove in this attempt
 	busy   int                    // the number of partitions that are being removed
-	failed []*partition.Partition // partitions for the next attempt; nil means all
+	failed []*partition.Partition // partitions to remove in the next attempt; nil means all of the topic's
 	err    error                  // the error of the last attempt
 }
 
@@ -43,7 +43,7 @@ type deletions struct {
 	count   int           // the total number of partitions in pending deletions
 	purged  chan struct{} // closed when count decreases; nil if there are no waiters
 	queue   []*deletion   // deletions that are waiting for a worker, oldest first
-	awaited []*deletion   // deletions that block a topic creation; processed before queue
+	awaited []*deletion   // deletions that block a topic creation; workers take these first
 	failed  []*deletion   // deletions whose last attempt failed
 	workers int
 }

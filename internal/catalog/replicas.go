@@ -56,7 +56,7 @@ func (c *Catalog) SetReplicas(topic string, n int) error {
 // preserves it.
 func withReplicas(next, current map[string]string) map[string]string {
 	n, there := current[replicasKey]
-	if _, set := next[replicasKey]; there && !set { // a request that sets the key is rejected later
+	if _, set := next[replicasKey]; there && !set { // validation later rejects a request that sets replicasKey
 		next = maps.Clone(next)
 		next[replicasKey] = n
 	}
