@@ -102,7 +102,7 @@ func (s *state) apply(c *change) error {
 	case kindTopicPurged:
 		t := s.deleting[c.id]
 		if t == nil {
-			return fmt.Errorf("%w: topic %s purged but not deleted", ErrCorrupt, formatID(c.id))
+			return fmt.Errorf("%w: the data of topic %s is recorded as removed, but the topic is not being deleted", ErrCorrupt, formatID(c.id))
 		}
 		delete(s.deleting, c.id)
 		s.longValueBytes -= longValueBytes(t.configs)
@@ -189,7 +189,7 @@ func (s *state) useNumbers(c *change) error {
 		return fmt.Errorf("%w: invalid range of %d partitions starting at internal number %d", ErrCorrupt, c.count, c.num)
 	}
 	if c.num < s.nextNum {
-		return fmt.Errorf("%w: internal number %d used twice", ErrCorrupt, c.num)
+		return fmt.Errorf("%w: internal partition number %d is reused or out of order", ErrCorrupt, c.num)
 	}
 	s.nextNum = c.num + uint64(c.count)
 	return nil
@@ -225,7 +225,7 @@ func (s *state) reserve(c *change) error {
 func (s *state) checkMarks(marks []pidstore.IssueMark) error {
 	ascending := slices.IsSortedFunc(marks, func(a, b pidstore.IssueMark) int { return cmp.Compare(a.PID, b.PID) })
 	if len(marks) == 0 || !ascending || marks[len(marks)-1].PID >= s.pidEnd {
-		return fmt.Errorf("%w: the list of %d producer id allocation times is empty, unsorted or not below the next free id, %d", ErrCorrupt, len(marks), s.pidEnd)
+		return fmt.Errorf("%w: invalid history of producer id blocks (%d entries): it must be non-empty, with ids sorted and below the next free id, %d", ErrCorrupt, len(marks), s.pidEnd)
 	}
 	return nil
 }

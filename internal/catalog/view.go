@@ -90,7 +90,7 @@ func Dump(fs disk.FS, name string, w io.Writer) error {
 		return err
 	})
 	if err == nil && l.torn > 0 {
-		_, err = fmt.Fprintf(w, "%d torn: %d bytes of an incomplete write\n", l.size, l.torn)
+		_, err = fmt.Fprintf(w, "%d incomplete write: the last %d bytes of the file are ignored\n", l.size, l.torn)
 	}
 	return err
 }
