@@ -37,7 +37,8 @@ func WithoutRandom(name string) string {
 	if hasHexRun(name) {
 		name = uuid.ReplaceAllString(name, "*")
 	}
-	// Replace parts with a fixed format first, because such a part plus a short name could be mistaken for a nanoid.
+	// Replace ids that have a fixed format first. Together with a short name next to it, such an id could be mistaken
+	// for a nanoid (a random id of 21 characters).
 	name = replaceWords(name, func(s string, start, end int) bool {
 		return isHexID(s[start:end]) || isULID(s[start:end]) || isPodPart(s, start, end)
 	})
@@ -54,12 +55,14 @@ const (
 	// ulidAlphabet is Crockford's base 32.
 	ulidAlphabet = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 
-	hexIDBytesMin      = 6 // shorter words, such as "db01" and "b2b2c", are often names
-	podSuffixBytes     = 5
-	podNameBytesMax    = 63
-	ulidBytes          = 26
-	nanoidBytes        = 21
-	nanoidOddPairsMin  = 7 // out of 20 pairs; a nanoid has about 14, and a name in camel case about 2
+	hexIDBytesMin   = 6 // shorter words, such as "db01" and "b2b2c", are often names
+	podSuffixBytes  = 5
+	podNameBytesMax = 63
+	ulidBytes       = 26
+	nanoidBytes     = 21
+	// nanoidOddPairsMin is the lowest result of oddPairs at which a string is treated as a nanoid. Of its 20 pairs of
+	// adjacent characters, a nanoid has about 14 unusual ones, and a camel-case name about 2.
+	nanoidOddPairsMin  = 7
 	randomWordBytesMin = 16
 
 	uuidPattern = `[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}`
@@ -72,7 +75,8 @@ var (
 	// hexWords are real words that consist of hexadecimal digits. They are not treated as ids, even if a number
 	// follows.
 	hexWords = []string{"cafe", "face", "feed", "facade", "decade", "deface", "efface", "accede", "beaded", "face2face"}
-	// podLookalike matches the abbreviations that have the form of a pod's suffix.
+	// podLookalike matches abbreviations, such as "pgsql", that could be mistaken for the random suffix of a Kubernetes
+	// pod name.
 	podLookalike = regexp.MustCompile(`^((http|smtp|grpc|mqtt|xmpp|sftp|rtmp|rtsp|pkcs|dhcp|mgmt|hdfs|jdbc|snmp|html|wrkr).|` +
 		`(pg|ms|pl)sql|(tcp|nfs|cdc|tls|sms|crm)v[2-6]|ksql.|b2b2[bc]|bcknd|frntd)$`)
 )
@@ -96,8 +100,8 @@ func hasHexRun(s string) bool {
 	return run == 8
 }
 
-// replaceWords replaces each word s[start:end] for which generated returns true with a star. A word is a run of ASCII
-// letters and digits.
+// replaceWords calls the callback with the bounds of each word in s, and replaces the word with a star if the
+// result is true. A word is a run of ASCII letters and digits.
 func replaceWords(s string, generated func(s string, start, end int) bool) string {
 	var out []byte
 	copied := 0
@@ -141,7 +145,7 @@ func isPodPart(s string, start, end int) bool {
 	case len(word) == podSuffixBytes:
 		// An all-digit suffix is treated as a counter, which FoldNumbers handles, unless it follows a hash.
 		return isPodSuffix(word) && (!consistsOf(word, digits) || followsPodHash(s[:start-1]))
-	case end == podNameBytesMax: // a long name is truncated, and the suffix follows without a hyphen
+	case end == podNameBytesMax: // Kubernetes truncates a long pod name, and appends the suffix without a hyphen.
 		return consistsOf(word[len(word)-podSuffixBytes:], podAlphabet)
 	}
 	return isPodHash(word) && end < len(s) && s[end] == '-' && isPodSuffix(s[end+1:wordEnd(s, end+1)])

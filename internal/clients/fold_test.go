@@ -10,11 +10,12 @@ import (
 
 func TestFold(t *testing.T) {
 	for id, want := range map[string]string{
-		"producer-17":                             "producer-*",
-		"mailer-7d9f8c6b5d-x2k4q":                 "mailer-*-*",
-		"mailer-bcdf5b6c7-zwxkq":                  "mailer-*-*",
-		"mailer-5d6f7b8-24567":                    "mailer-*-*",
-		"mailer-*-x2k4q":                          "mailer-*-*", // partly folded, as older versions stored it
+		"producer-17":             "producer-*",
+		"mailer-7d9f8c6b5d-x2k4q": "mailer-*-*",
+		"mailer-bcdf5b6c7-zwxkq":  "mailer-*-*",
+		"mailer-5d6f7b8-24567":    "mailer-*-*",
+		// older versions stored ids that were only partly normalised
+		"mailer-*-x2k4q":                          "mailer-*-*",
 		"Mail-7d9f8c6b5d-x2k4q":                   "Mail-*-*",
 		"mailer-7d9f8c6b5d-x2k4q-producer-3":      "mailer-*-*-producer-*",
 		"mailer-7d9f8c6b5d-x2k4q.shop.svc":        "mailer-*-*.shop.svc",
@@ -63,8 +64,8 @@ func TestFoldKeepsNames(t *testing.T) {
 	}
 }
 
-// A random part can look like a word by chance. This must be so rare that a quota on the folded name still throttles
-// the leak.
+// The random part of a client id can look like a word by chance, and Fold then keeps it. This must be so rare that a
+// quota on the normalised id still throttles a producer leak.
 func TestFoldGeneratedNames(t *testing.T) {
 	const (
 		count     = 2000
@@ -106,7 +107,8 @@ func TestFoldGeneratedNames(t *testing.T) {
 	}
 }
 
-// FuzzFoldNumbers compares FoldNumbers with a reference implementation of the folding that stored quotas depend on.
+// FuzzFoldNumbers compares FoldNumbers with a reference implementation. FoldNumbers must not change, because stored
+// quotas are matched by its results.
 func FuzzFoldNumbers(f *testing.F) {
 	for _, id := range []string{
 		"producer-17", "mailer-7d9f8c6b5d-x2k4q", "w-a3f9c1", "w-a3f9c1b7", "w-3f9c1b7a", "w7f3a9c1b77-1", "é1-1é-1", "1.2_3", "s3",
