@@ -141,7 +141,8 @@ func (s *Settings) protocol() (protocolSetting, error) {
 // word matches a plain name. It does not match a value followed by other text, which might be a password.
 var word = regexp.MustCompile(`^[A-Za-z_]{1,40}$`)
 
-// shown returns an invalid name for use in an error message, or a placeholder if the name may contain a secret.
+// shown returns the text with which an error message quotes an invalid value. That is a placeholder if the value may
+// contain a secret.
 func shown(name string) string {
 	if !word.MatchString(name) {
 		return "(not shown)"

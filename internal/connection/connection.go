@@ -31,12 +31,12 @@ type Settings struct {
 	// correct spelling.
 	Unused []string
 
-	// listeners holds the NAME:// prefixes of Brokers. If none is a protocol, it also keeps the protocols of the
-	// overridden broker list.
+	// listeners holds the NAME:// prefixes of the addresses in Brokers. If a new broker list has no protocol prefix
+	// such as SSL://, the protocol prefixes of the previous list are kept.
 	listeners          []string
 	listenersFrom      source
-	listenersOrigin    string            // where the prefixes were set; empty for --bootstrap
-	listenersInherited bool              // the protocol comes from an overridden broker list
+	listenersOrigin    string            // where listeners was set; empty for --bootstrap
+	listenersInherited bool              // listeners includes a protocol from a previous broker list
 	values             map[string]string // by canonical key
 	origins            map[string]string // where each value was set, for error messages
 	sources            map[string]source // the precedence of each value
@@ -61,7 +61,8 @@ func (s *Settings) set(from source, key, value, origin string) bool {
 		return true
 	}
 	for _, other := range replaces[key] {
-		// Keep a tls.enabled of at least the same precedence, so that a conflict with security.protocol is reported.
+		// Clear the other key, unless it is tls.enabled and its precedence is at least that of the new setting. Keeping
+		// tls.enabled allows a conflict with security.protocol to be reported later.
 		if other != ownTLS || s.sources[other] < from {
 			delete(s.values, other)
 		}

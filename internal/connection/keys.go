@@ -46,8 +46,8 @@ var aliases = map[string]string{
 	"ssl.ca.pem": "ssl.truststore.certificates", "ssl.certificate.pem": "ssl.keystore.certificate.chain", "ssl.key.pem": "ssl.keystore.key",
 }
 
-// replaces maps a key to other keys that configure the same thing. Setting the key clears them, so that a file
-// overrides the environment and a flag overrides the file even if they use different keys.
+// The replaces table lists, for each key, the other keys that configure the same thing. Setting a key clears those
+// others. A flag therefore overrides a file, and a file overrides the environment, even if they use different keys.
 var replaces = map[string][]string{
 	"security.protocol":           {ownTLS},
 	"sasl.jaas.config":            {ownUser, ownPass, ownToken},
@@ -182,7 +182,7 @@ func checkPrefixedKey(key, rest string, has func(key string) bool) error {
 			return nil
 		}
 		if rest = suggestKey(rest); rest == "" {
-			rest = "security.protocol" // the right key for guesses such as ssl.enabled
+			rest = "security.protocol" // suggest this key for made-up keys such as ssl.enabled
 		}
 	}
 	if has(rest) {

@@ -31,9 +31,9 @@ type protocolSetting struct {
 	from                  source
 }
 
-// security reports whether the connection uses TLS and SASL. An explicit protocol decides, as in the Java client,
-// unless a setting of higher precedence implies more security. This keeps a stale environment variable from disabling
-// the TLS or SASL configured in a file or flag.
+// security reports whether the connection uses TLS and SASL. As in the Java client, an explicit security.protocol
+// determines both. However, a setting of higher precedence can still enable either one, so that a stale environment
+// variable cannot disable the TLS or SASL configured in a file or flag.
 func (s *Settings) security() (tls, sasl bool, err error) {
 	p, err := s.protocol()
 	if err != nil {
@@ -70,7 +70,8 @@ func (s *Settings) security() (tls, sasl bool, err error) {
 	return tls, sasl, nil
 }
 
-// enabledBy reports whether any of keys enables its feature with a precedence higher than the given one.
+// enabledBy reports whether any of the given TLS or SASL keys has a value that turns TLS or SASL on. It considers only
+// settings whose precedence is higher than the second argument.
 func (s *Settings) enabledBy(keys []string, above source) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
 		value, from := s.values[key], s.sources[key]
