@@ -21,7 +21,7 @@ type brokerPage struct {
 	Partitions            int
 	Leads                 map[int32]int // number of partitions that each broker leads
 	Leaderless, OutOfSync int
-	Later                 bool // Records and Hanging are deferred to the first refresh
+	Later                 bool // Records and Hanging are not set yet; the page loads them later
 	Records               Trend
 	Counters              *counters // nil if unavailable; only Ottla reports them
 	Disks                 []query.Disk

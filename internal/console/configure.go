@@ -14,7 +14,7 @@ type confirmPage struct {
 	*query.Loss
 	Topic, Key, Value string
 	Unset             bool
-	Token             string // confirms this change; valid only while the topic's settings are unchanged
+	Token             string // the token that confirms the change; invalid once the topic's settings change
 	Outdated          bool   // the submitted token was issued for different settings
 }
 

@@ -39,7 +39,7 @@ func TestChangesThatDeleteAskFirst(t *testing.T) {
 		s.want(http.StatusOK, configureT, form("key", key, "value", value), parts...)
 	}
 	s.topic("t", 2)
-	set("cleanup.policy", "compact", "was changed") // an empty topic has nothing to lose
+	set("cleanup.policy", "compact", "was changed") // an empty topic has no records that the change could delete
 	s.produce("t", aged(9), aged(8), aged(3), aged(1))
 	s.get("/topic?name=t", "had up to 4 records in")
 
@@ -64,8 +64,8 @@ func TestChangesThatDeleteAskFirst(t *testing.T) {
 	s.want(http.StatusOK, configureT, s.confirmation(form("key", "retention.bytes", "value", "999999")), "retention.bytes 999999 the topic")
 }
 
-// TestUnknownLossIsNotZero checks that the loss is shown as unknown to a user who lacks the cluster permissions to see
-// sizes and the broker's retention.
+// TestUnknownLossIsNotZero covers a user who may not see topic sizes or the broker's retention settings. The amount of
+// data that a configuration change would delete must then be shown as unknown, not as zero.
 func TestUnknownLossIsNotZero(t *testing.T) {
 	s := newSite(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "bootstrap.user=admin:admin", "super.users=User:ANONYMOUS",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")

@@ -57,8 +57,8 @@ type Options struct {
 	ClientConfig string
 	// Hosts lists the accepted host names of the console. localhost and IP addresses are always accepted.
 	Hosts []string
-	// Writable allows changes to the cluster. If it is false, pages show the text Otherwise, which explains how to
-	// enable changes.
+	// Writable allows changes to the cluster. For a read-only console, the field Otherwise holds the text that explains
+	// to users how to enable changes.
 	Writable  bool
 	Otherwise string
 	// SchemaRegistry is the URL of a schema registry. If it is empty, Avro is not decoded.
@@ -96,8 +96,8 @@ type route struct {
 	streams bool
 }
 
-// routes returns the routes of all pages. Only POST routes modify the cluster, and all of them do except
-// investigatePath.
+// routes returns the routes of all pages. GET routes never modify the cluster. Every POST route does, except the one
+// that starts an investigation.
 func routes() []route {
 	return []route{
 		{pattern: "GET /{$}", handle: (*request).producers},

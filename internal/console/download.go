@@ -26,14 +26,14 @@ func (r *request) attachment(name, contentType string) {
 	r.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }
 
-// download sends the untruncated records of the messages page with the same URL query. For a search without a limit, it
-// sends all matches. If it fails after the response has started, it breaks the connection, so that a partial file does
-// not look complete.
+// download sends, as a file, the records that the messages page shows for the same URL query. The records are not
+// truncated, and a search without a limit yields all its matches. If an error occurs after the response has started,
+// download breaks the connection, so that a partial file does not look complete.
 func (r *request) download() error {
 	q, err := r.read(downloadMax)
 	q.InLogOrder, q.AllMatches = r.get("as") == "jsonl", len(q.Search) > 0 && r.get("limit") == ""
 	if q.AllMatches && r.get("scan") == "" {
-		// The page promises all matches, so the default scan limit must not truncate the download.
+		// The download must contain all matches of the search, so lift the default limit on scanned records.
 		q.ScanMax = math.MaxInt64
 	}
 	switch {
@@ -112,7 +112,7 @@ func (r *request) encoder(out io.Writer, f *formatter, q *query.Read) (func(*que
 		// Hide the type of out, because csv.Writer would reuse a bufio.Writer and flush it after every row.
 		rows := csv.NewWriter(struct{ io.Writer }{out})
 		write := func(row ...string) error {
-			if !q.Uncommitted { // All records are committed, so the last column would be empty.
+			if !q.Uncommitted { // Omit the last column, the transaction state, which is empty for committed records.
 				row = row[:len(row)-1]
 			}
 			return rows.WriteAll([][]string{row})

@@ -18,7 +18,8 @@ const (
 	// previewBytes limits the displayed size of a key or value in a list. wholeBytes is the limit on the page of a
 	// single record.
 	previewBytes, wholeBytes = 1 << 10, 256 << 10
-	// headersShown is the number of headers displayed per KiB of the formatter's size limit.
+	// headersShown limits the record headers that are displayed. The limit grows with the space allowed for a value:
+	// this many headers are shown for each KiB.
 	headersShown = 10
 	// indentDepthMax is the deepest nesting at which JSON is still indented. Indenting deeper JSON could inflate the
 	// page, because each level lengthens all lines inside it.

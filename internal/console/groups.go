@@ -14,7 +14,7 @@ import (
 
 type groupRow struct {
 	query.Group
-	Topics  []string // at most readersShown; More counts the rest
+	Topics  []string // the group's topics, up to readersShown; More is the number omitted
 	More    int
 	Lag     int64
 	Outlook string
@@ -69,7 +69,7 @@ type positionRow struct {
 
 // preview describes the effect of an offset reset before it is applied.
 type preview struct {
-	Moves          []query.Move // the rowsMax largest moves
+	Moves          []query.Move // the largest offset changes; at most rowsMax
 	More           int
 	New            int // number of partitions without a committed offset
 	Again, Skipped int64

@@ -182,6 +182,7 @@ func TestHostileText(t *testing.T) {
 		t.Errorf("no link leads to the group: %s", page)
 	}
 	s.want(http.StatusBadRequest, "/messages?topic=t&from="+escaped, nil, "<script>")
-	s.get("/group?to=end&escaped="+url.QueryEscape(escaped), "skip 1") // escaped twice, as in the preview form
+	// the group name is escaped twice, as the offset reset form sends it
+	s.get("/group?to=end&escaped="+url.QueryEscape(escaped), "skip 1")
 	s.want(http.StatusOK, "/group/reset?to=end&name="+escaped, form(), "were reset", "Lag 0")
 }

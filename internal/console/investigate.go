@@ -25,12 +25,14 @@ const (
 type investigation struct {
 	Running  bool
 	Progress collect.Progress
-	Step     int // out of Steps: one per evidence source, plus one for the second sampling round
-	Steps    int
-	Verdict  *diagnose.Verdict
-	Problem  string
-	cancel   context.CancelFunc
-	expiry   *time.Timer
+	// Step is the investigation's current step, and Steps is the total. There is one step for each kind of data
+	// collected from the cluster, and one more for sampling it a second time.
+	Step    int
+	Steps   int
+	Verdict *diagnose.Verdict
+	Problem string
+	cancel  context.CancelFunc
+	expiry  *time.Timer
 }
 
 // View returns the report, with the same wording as in `ottla investigate`.

@@ -71,7 +71,8 @@ func TestGaps(t *testing.T) {
 	s := newSite(t)
 	s.topic("t", 2)
 	aborts := s.connect(s.node.Addr(), kgo.TransactionalID("aborts"))
-	// Records of different partitions are ordered by their timestamps, and a round can take less than a millisecond.
+	// Use explicit timestamps, because records of different partitions are sorted by them, and one iteration of the
+	// loop can take less than a millisecond.
 	began := time.Now()
 	for round := range 3 {
 		var records []*kgo.Record

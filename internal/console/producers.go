@@ -10,9 +10,9 @@ import (
 const applicationsShown = 20
 
 type producersPage struct {
-	Report        *sources.Report // nil if the cluster is not Ottla, or for the reason given in Missing
+	Report        *sources.Report // nil if the cluster is not Ottla, or if the field Missing holds an error
 	Missing       string
-	Leaks         []sources.Advice // Trial and Enforce are complete command lines here
+	Leaks         []sources.Advice // advice for each leak, with its quota commands ready to paste
 	Investigation *investigation
 }
 

@@ -60,7 +60,7 @@ func TestLiveViewEndsWithItsSession(t *testing.T) {
 	_, err := s.admin.AlterUserSCRAMs(t.Context(), []kadm.DeleteSCRAM{{User: "removed", Mechanism: kadm.ScramSha256}}, nil)
 	s.must(err)
 	s.setPassword("changed", "another")
-	for range 2 { // after two rounds, any fetch that was in flight has returned
+	for range 2 { // after two iterations, any fetch that was in flight has returned
 		s.produce("t", kgo.StringRecord("soon"))
 		firstWith(views["stays"], "soon")
 	}

@@ -21,7 +21,7 @@ const (
 // slots limits the concurrent requests of one kind.
 type slots struct {
 	kind    string // name of the request kind in error messages, in the plural
-	waits   bool   // a request waits for a slot instead of failing
+	waits   bool   // if set, a request waits for a free slot instead of failing
 	userMax int
 	all     chan struct{}
 	mu      struct {

@@ -28,7 +28,8 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 	s := newSite(t)
 	s.topic("t", 1, kgo.StringRecord("v-0"))
 	s.must(s.transaction("before", 1).EndTransaction(t.Context(), kgo.TryAbort))
-	s.await("/messages?topic=t&uncommitted=1", "aborted transaction Key") // Markers are written after the response.
+	// The broker writes the transaction markers after the EndTxn response.
+	s.await("/messages?topic=t&uncommitted=1", "aborted transaction Key")
 	s.transaction("open", 2)
 	aborts, commits := s.transaction("aborts", 3), s.transaction("commits", 4)
 	s.produce("t", kgo.StringRecord("v-5"))
@@ -91,7 +92,8 @@ func TestDownloadHasAllMatches(t *testing.T) {
 	}
 }
 
-// The transaction writes more records between two polls than a live view may lag by.
+// A live view skips ahead when it lags by more than its record limit. It must still show an open transaction that
+// writes more than that many records between two polls.
 func TestLiveViewShowsABusyOpenTransaction(t *testing.T) {
 	s := newSite(t)
 	s.topic("t", 1)

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// A rate is first reported after trendMin. In the steady state it is averaged over one to two times trendSpan.
+	// trendMin is how long a value must be observed before its rate is shown. Once enough samples exist, the rate is
+	// averaged over a period between trendSpan and twice trendSpan.
 	trendMin, trendSpan = time.Second, 15 * time.Second
 	// trendKeep is how long unused samples are kept. trendsMax limits the number of tracked values.
 	trendKeep, trendsMax = time.Minute, 20_000
