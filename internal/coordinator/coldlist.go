@@ -99,7 +99,8 @@ func (c *Coordinator) coldListings(num uint64) func(from []byte) ([]group.Listin
 	return func(from []byte) (page []group.Listing, next []byte, err error) {
 		end := func() {
 			if open != nil {
-				open.Simple() // takes effect only if none of the group's records was readable
+				// If none of the group's records was readable, list it as a group that only stores offsets.
+				open.Simple()
 				page = append(page, open.Listing())
 			}
 		}

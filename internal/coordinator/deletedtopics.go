@@ -20,8 +20,9 @@ const (
 	// however often topics are deleted.
 	sweepPauseFactor = 10
 	sweepPauseMax    = 5 * time.Second
-	// seekAfter is the number of unrelated offsets that a scan steps over before it seeks to the next deleted topic
-	// instead. A seek costs as much as several steps.
+	// seekAfter tunes the scan for committed offsets of deleted topics. After this many consecutive offsets of other
+	// topics, the scan seeks to the next deleted topic. It does not seek sooner, because a seek costs as much as
+	// reading several keys.
 	seekAfter = 16
 )
 
@@ -179,8 +180,9 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 	return chunk
 }
 
-// uncommitted returns the pending offsets whose key has no committed offset, without duplicates. A tombstone removes
-// both kinds, and the committed offset may belong to a newer topic with the same name.
+// uncommitted filters the pending offsets of open transactions. It returns one for each key (group, topic and
+// partition) that has no committed offset. Only these are safe to remove: a tombstone would also remove the committed
+// offset, which may belong to a newer topic with the same name.
 func (c *Coordinator) uncommitted(num uint64, pending []coldOffset) (out []coldOffset, err error) {
 	for i, o := range pending {
 		if i > 0 && bytes.Equal(pending[i-1].key, o.key) {

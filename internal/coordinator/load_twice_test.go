@@ -21,7 +21,8 @@ func TestLoadedOnce(t *testing.T) {
 		}
 		mustJoin(t, w, "g")
 		r := ask[*kmsg.JoinGroupResponse](w, "g", joinRequest("g", ""))
-		f := w.c.Group(joinRequest("g", r.MemberID), "g", group.Client{}) // waits for the first member
+		// The second member's join starts a rebalance, which waits for the first member.
+		f := w.c.Group(joinRequest("g", r.MemberID), "g", group.Client{})
 		w.c.host.EnterAll(t.Context())
 		answer, err := f.Wait(t.Context())
 		if err != nil {

@@ -94,7 +94,7 @@ func (o *offsetStore) pending(num uint64) (bool, error) {
 	if some, known := o.open[num]; known {
 		return some, nil
 	}
-	if err := o.batch.Commit(); err != nil { // the batch may remove the last pending offset
+	if err := o.batch.Commit(); err != nil { // commit first, because the batch may remove the last pending offset
 		return false, err
 	}
 	some, err := hasEntry(o.store, num, []byte{spacePending})
@@ -178,8 +178,8 @@ func (o *offsetStore) decide(num uint64, key, value []byte, producer int64, d *d
 	return o.spill()
 }
 
-// committedEnds returns the log position (see endOf) of the committed offset under each key, or 0 if there is none.
-// keys must be sorted. It uses a single scan, which is cheaper than a lookup per key.
+// committedEnds returns, for each key, the position in __consumer_offsets at which its committed offset was written, or
+// 0 if no position is stored. keys must be sorted. It uses a single scan, which is cheaper than a lookup per key.
 func (o *offsetStore) committedEnds(num uint64, keys [][]byte) ([]int64, error) {
 	ends, i := make([]int64, len(keys)), 0
 	if len(keys) == 0 {
@@ -259,9 +259,10 @@ func (o *offsetStore) spill() error {
 	return o.batch.Commit()
 }
 
-// rollBackTo adjusts a partition's entries after its log lost the records from logEnd on, whose positions new records
-// will reuse. Committed offsets from the lost range are kept, without their position. Pending offsets are removed,
-// because their transaction's records are no longer in the log.
+// rollBackTo adjusts the stored consumer offsets after a partition of __consumer_offsets has lost its records at and
+// after logEnd. Committed offsets from those records are kept, but their log position is cleared, because new records
+// will reuse it. Pending offsets from those records are removed, because their transaction's records are no longer in
+// the log.
 func (o *offsetStore) rollBackTo(num uint64, logEnd int64) error {
 	err := o.each(num, []byte{spacePending}, func(e coldEntry) error {
 		if endOf(e.value) <= logEnd {

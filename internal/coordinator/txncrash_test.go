@@ -14,7 +14,7 @@ func offsetName(m commit) string { return fmt.Sprintf("%s %s %d", m.group, m.top
 // txnCommit commits an offset in a transaction.
 func (p *played) txnCommit(w *world, m txnCommit) error {
 	exists := of(p.gone, m.group).attempt("exists")
-	of(p.offsets, offsetName(m.commit)) // track the offset, which must not change yet
+	of(p.offsets, offsetName(m.commit)) // register the partition for checking; its offset must not change yet
 	if p.txns[m.producer] == nil {
 		p.txns[m.producer] = &playedTxn{}
 	}

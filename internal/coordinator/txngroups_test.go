@@ -244,7 +244,8 @@ func TestLogLosesTransaction(t *testing.T) {
 	})
 }
 
-// TestPendingOffsetsOnDisk checks that the pending offsets of open transactions use no memory beyond the cold store's.
+// TestPendingOffsetsOnDisk checks that the pending offsets of open transactions are kept on disk. Committing 20,000 or
+// more of them may grow the Go heap by at most 4 MiB.
 func TestPendingOffsetsOnDisk(t *testing.T) {
 	const perCommit, growthMax = 1000, 4 << 20
 	commits := longtest.Or(20, 200)

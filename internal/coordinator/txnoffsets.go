@@ -128,7 +128,8 @@ func (s *shard) endTransaction(ctx context.Context, marker batch.Batch, commit b
 		return seglog.Ticket{}, fmt.Errorf("append to %s: %w", s.mu.P.Dir(), err)
 	}
 	s.mu.markers = append(s.mu.markers, p)
-	s.mu.changed = true // the marker may affect the group that the expiry scan is checking
+	// Notify the running scan for expired offsets, if any, because the marker may change the group that it is checking.
+	s.mu.changed = true
 	s.c.usage.pending(s.c.queue.Bytes())
 	return p.Ticket, nil
 }

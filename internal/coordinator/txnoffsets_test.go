@@ -23,7 +23,7 @@ type txnCommit struct {
 	epoch    int16
 }
 
-// by turns m into a transactional commit by the given producer.
+// by converts the offset commit m to a transactional one that the given producer sends.
 func by(producer int64, m commit) txnCommit { return txnCommit{commit: m, producer: producer} }
 
 // startTxnCommit starts a commit for count consecutive partitions. Partition m.partition+i gets the offset m.offset+i.
