@@ -167,7 +167,7 @@ func TestPlanReset(t *testing.T) {
 	for _, test := range []struct {
 		positions []Position
 		reset     Reset
-		want      string // the new offsets, then how many are read again and skipped
+		want      string // the new offsets, then the numbers of reread and of skipped offsets
 	}{
 		{half, Reset{To: ToEarliest}, "[2] 3 0"},
 		{half, Reset{To: ToEarliest, Topics: whole}, "[2 2] 3 0"},

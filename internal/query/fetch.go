@@ -38,15 +38,15 @@ type cursor struct {
 	next, end         int64
 	highWatermark     int64              // as of the latest fetch
 	lastStable        int64              // as of the latest fetch
-	fetched           bool               // the two offsets above are known
-	unmarked          map[int64]unmarked // by producer id
-	// A live read has been waiting at the offset heldAt since heldSince.
+	fetched           bool               // highWatermark and lastStable are set
+	unmarked          map[int64]unmarked // offset ranges without a transaction marker, by producer id
+	// heldAt is the offset of the open transaction at which a live read is waiting. heldSince is when the wait started.
 	heldAt    int64
 	heldSince time.Time
 	// The remaining fields are used by reads that need a fixed number of records from each partition.
-	start, top       int64 // the partition's first offset, and its end when the read started
+	start, top       int64 // the partition's start and end offsets when the read started
 	from             int64 // the first offset that is read
-	seen, seenBefore int64 // records seen so far, and before the current window of offsets
+	seen, seenBefore int64 // number of records found: in total, and before the current offset range
 	partial          bool  // the partition has records outside the range that is read
 }
 
@@ -69,8 +69,8 @@ type reader struct {
 	record func(*kgo.Record, Outcome) bool
 	// problem is called when unreadable data is skipped.
 	problem func(error)
-	misses  int   // consecutive rounds in which a leader was unavailable
-	skipped int64 // number of markers and of records hidden because of their transaction's outcome
+	misses  int   // consecutive fetch attempts in which a partition leader was unavailable
+	skipped int64 // number of transaction markers and uncommitted records that were skipped
 	stopped bool
 }
 

@@ -145,7 +145,7 @@ func (c *Client) AwaitGroups(ctx context.Context, names ...string) (out []*Group
 
 // describeMembers describes groups of the classic protocol and of the consumer protocol (KIP-848), without offsets.
 func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDetail {
-	// Old brokers do not support this request, so it fails for every group.
+	// On a broker that does not support ConsumerGroupDescribe, this call fails for every group.
 	consumers, consumerErrs := describeEach(ctx, names, c.admin.DescribeConsumerGroups)
 	isConsumer := func(name string) bool { g, found := consumers[name]; return found && g.Err == nil }
 	classic, errs := describeEach(ctx, slices.DeleteFunc(slices.Clone(names), isConsumer), c.admin.DescribeGroups)

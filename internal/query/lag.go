@@ -22,7 +22,7 @@ type Position struct {
 	TopicPartition
 	Committed  int64 // Unknown if the group has no offset here
 	Metadata   string
-	Start, End int64   // Unknown if they could not be read
+	Start, End int64   // the partition's start and end offsets, or Unknown if the lookup failed
 	Member     *Member // nil if the partition is not assigned
 	Err        error   // why the lag is Unknown
 
@@ -56,8 +56,9 @@ func KnownLag(positions []Position) (total int64, unknown int) {
 	return total, unknown
 }
 
-// Lag returns the total lag. It returns Unknown if any lag is unknown, because a partial sum would look like progress.
-// It also does so without any positions, because the user may lack the permission to see them.
+// Lag returns the total lag of the partitions. It returns Unknown if the lag of any partition is unknown, because a
+// partial sum would look like progress. It also returns Unknown if there are no partitions, because the user may lack
+// the permission to see them.
 func Lag(positions []Position) int64 {
 	total, unknown := KnownLag(positions)
 	if unknown > 0 || len(positions) == 0 {

@@ -11,17 +11,17 @@ import (
 // partition are therefore found by reading windows of offsets, from the end backwards, until enough were seen.
 
 const (
-	// windowMax is the width, in offsets, to which a window may grow. It limits the wasted reads when a window extends
-	// across a gap into a dense part of the log.
+	// windowMax limits the growth of the offset range that is read in one step of the backward search for a partition's
+	// last records. A wider range would waste reads if it reached a part of the log that is dense with records.
 	windowMax = 1 << 20
-	// skippedMax limits the backward search. No further window is read once the skipped markers and hidden records
-	// outnumber the requested records by this much.
+	// skippedMax limits the backward search for a partition's last records. The search stops once it has skipped this
+	// many more transaction markers and uncommitted records than the number of records requested.
 	skippedMax = 2_000_000
 )
 
-// Last returns, for each partition in ends, the offset at which the last n records before that end start. If the
-// partition has fewer records, the offset covers all of them; if a scan finds none, it is the end. If uncommitted is
-// set, records of open and aborted transactions are included.
+// Last returns the offset from which a consumer must read to get the last n records of each partition. The map ends
+// specifies the partitions and their end offsets. For a partition with fewer than n records, reading from the result
+// yields all of them. If uncommitted is set, records of open and aborted transactions are counted too.
 func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n int64, uncommitted bool) (map[int32]int64, error) {
 	var problem error
 	r := &reading{Read: Read{Topic: topic, From: FromNewest, Uncommitted: uncommitted}, counting: true}
@@ -49,7 +49,7 @@ func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n
 	r.cursors = nil
 	for _, c := range r.all {
 		switch {
-		case c.seen > n: // The last window has too many records. Reread it to find the first one that is needed.
+		case c.seen > n: // Too many records were found. Reread the oldest range to locate the first one needed.
 			c.next, c.seen = c.from, c.seen-n
 			r.cursors = append(r.cursors, c)
 		case c.seen < n && c.partial:
@@ -66,8 +66,9 @@ func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n
 	return out, problem
 }
 
-// track prepares a read that needs a fixed number of records per partition, given by each. For FromNewest, window is
-// the number of offsets to read first, at the end of the partition.
+// track prepares a read that needs a fixed number of records from every partition. The first argument is that number. A
+// read of the newest records starts near the end of each partition; the second argument is the distance from the end,
+// in offsets.
 func (r *reading) track(each, window int64) {
 	r.each, r.all = each, make(map[int32]*cursor, len(r.cursors))
 	for _, c := range r.cursors {
@@ -87,8 +88,8 @@ func (r *reading) sweep(ctx context.Context) error {
 	return err
 }
 
-// widen moves each cursor that has found too few records to the preceding window of offsets. It reports whether it
-// moved any.
+// widen moves each cursor that has found too few records back to the range of offsets before the one that it has just
+// read. It reports whether it moved any cursor.
 func (r *reading) widen() bool {
 	r.cursors = nil
 	for _, c := range r.all {
@@ -96,7 +97,7 @@ func (r *reading) widen() bool {
 			continue
 		}
 		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)
-		// Size the next window assuming that earlier offsets have a similar density of records.
+		// Choose how many offsets to read next, assuming that earlier offsets have a similar density of records.
 		if found := c.seen - c.seenBefore; found > 0 {
 			width = int64(min(float64(width), 2*float64(missing)*float64(c.end-c.from)/float64(found)))
 		}

@@ -61,8 +61,9 @@ var (
 	lossKeys    = slices.Concat(cleanerKeys, segmentKeys,
 		[]string{keyPolicy, keyRetentionMs, keyRetentionBytes, keyMinLag, keyTombstones, keyRemote, keyJitter})
 
-	// brokerDefaults maps a topic key to the broker keys that provide its default in different units, in order of
-	// precedence. Kafka omits all of them from a topic's synonyms unless the first one is set.
+	// brokerDefaults maps a topic setting to the broker settings that provide its default, in order of precedence. They
+	// differ in their unit, such as milliseconds or hours. The table is needed because Kafka's DescribeConfigs lists
+	// them as synonyms of the topic setting only if the first one is set.
 	brokerDefaults = map[string][]string{
 		keyRetentionMs: {"log.retention.ms", "log.retention.minutes", "log.retention.hours"},
 		"segment.ms":   {"log.roll.ms", "log.roll.hours"},
@@ -196,12 +197,12 @@ func inTopicUnit(key, value string) string {
 // cleanup holds a topic's values for lossKeys. A missing value is unknown, and the worst case is assumed for it.
 type cleanup map[string]string
 
-// is reports whether the value of key equals word, or is a list that contains word.
+// is reports whether the topic setting key has the given value, alone or in a comma-separated list.
 func (s cleanup) is(key, word string) bool {
 	return slices.ContainsFunc(strings.Split(s[key], ","), func(item string) bool { return strings.EqualFold(strings.TrimSpace(item), word) })
 }
 
-// may reports whether the value of key contains word or is unknown.
+// may reports whether the topic setting key might have the given value: either it does, or the setting is unknown.
 func (s cleanup) may(key, word string) bool {
 	_, known := s[key]
 	return !known || s.is(key, word)
@@ -223,7 +224,7 @@ func (s cleanup) number(key string) float64 {
 func evaluateLoss(before, after cleanup, key string, now time.Time) *Loss {
 	l := &Loss{From: before[key], Records: Unknown, Bytes: Unknown, OldRecords: Unknown, Limit: Unknown, ExcessBytes: Unknown}
 	l.To, l.ToKnown = after[key]
-	// The negated comparisons are true for NaN.
+	// An unknown value is NaN. The comparisons are negated so that it is treated as a change that can delete records.
 	lowers := func(keys ...string) bool {
 		return slices.Contains(keys, key) && !(after.number(key) >= before.number(key))
 	}

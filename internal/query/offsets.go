@@ -134,7 +134,7 @@ func (c *Client) OffsetsAt(ctx context.Context, millis int64, orEnd bool, topics
 func (c *Client) FindOffsets(ctx context.Context, topics ...*Topic) error {
 	named := byName(topics)
 	partitions := partitionsOf(topics...)
-	for _, at := range []int64{atStart, atEnd} { // in this order, so that Start <= End
+	for _, at := range []int64{atStart, atEnd} { // request the start offsets first, so that Start <= End
 		c.eachOffset(ctx, partitions, at, readUncommitted, func(o Offset) {
 			switch p := named[o.Topic].partition(o.Partition); {
 			case o.Err != nil:

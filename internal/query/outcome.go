@@ -47,7 +47,7 @@ func markerOutcome(key []byte) (outcome Outcome, isMarker bool) {
 
 // stableOutcomes returns the outcome of each record of a read_committed response, which lists the aborted transactions.
 func stableOutcomes(records []*kgo.Record, p *kmsg.FetchResponseTopicPartition) []Outcome {
-	aborted := map[int64][]int64{} // first offsets, by producer id
+	aborted := map[int64][]int64{} // first offsets of the aborted transactions, by producer id
 	for _, t := range p.AbortedTransactions {
 		aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)
 	}
@@ -69,11 +69,12 @@ func stableOutcomes(records []*kgo.Record, p *kmsg.FetchResponseTopicPartition) 
 	return out
 }
 
-// unstableOutcomes returns the outcome of each record of a read_uncommitted response that ends before the offset next.
-// Brokers list no aborted transactions past the last stable offset, so only the markers show the outcomes there.
+// unstableOutcomes returns the transaction outcome of each record in a read_uncommitted Fetch response. The argument
+// next is the offset after the response's last batch. The outcomes are taken from the transaction markers, because
+// brokers do not list aborted transactions past the last stable offset.
 func (r *reader) unstableOutcomes(ctx context.Context, c *cursor, records []*kgo.Record, next int64) ([]Outcome, error) {
 	out := make([]Outcome, len(records))
-	waiting := map[int64][]int{} // indexes of records, by producer id
+	waiting := map[int64][]int{} // indexes of the records whose outcome is not known yet, by producer id
 	decide := func(producerID int64, outcome Outcome) {
 		for _, i := range waiting[producerID] {
 			out[i] = outcome

@@ -70,8 +70,8 @@ type Record struct {
 
 // Progress describes how far a read has advanced.
 type Progress struct {
-	Done, Total    int64 // in offsets; Total is 0 for a live read
-	Scanned, Found int64 // in records
+	Done, Total    int64 // number of offsets read so far, and to read in all; Total is 0 for a live read
+	Scanned, Found int64 // number of records examined, and number that matched
 	Skipped        int64 // offsets that a live read skipped in order to keep up
 	Pending        int64 // matches that are omitted because their transaction is open, or its outcome unknown
 	Partial        bool  // a limit excluded records that might have matched
@@ -111,8 +111,9 @@ type reading struct {
 	at   Progress
 	kept []*Record // the results so far, in order; used only if Sorts is true
 	err  error     // the error returned by the sink
-	// each is the number of records needed per partition. all holds the cursors by partition, including finished ones.
-	// Neither is set for a live read, or for a search that does not start at the newest records.
+	// The field "each" is the number of records needed per partition. The field "all" maps every partition to its
+	// cursor, even after the cursor has finished. Both are unset for a live read, and for a search that does not start
+	// at the newest records.
 	each int64
 	all  map[int32]*cursor
 	// counting is set while records are counted but not reported.
@@ -223,8 +224,8 @@ func (r *reading) mayBeIncomplete() bool {
 	return false
 }
 
-// share divides a budget of total offsets among the partitions, and returns the limit per partition. The unused share
-// of small partitions goes to the others.
+// share returns how many offsets may be read from each partition, given a total for the whole topic. If a partition has
+// fewer offsets than its equal share, the difference is divided among the others.
 func (r *reading) share(total int64) int64 {
 	slices.SortFunc(r.cursors, func(a, b *cursor) int { return cmp.Compare(a.end-a.next, b.end-b.next) })
 	for i, c := range r.cursors {
@@ -259,7 +260,9 @@ func (r *reading) report() error {
 	left := int64(0)
 	for _, c := range r.cursors {
 		if c.held() {
-			continue // Skipping ahead would restart the wait, so that a busy transaction would never be shown.
+			// The cursor is waiting for an open transaction. Skipping ahead would restart that wait, so a transaction
+			// that keeps writing would never be shown.
+			continue
 		}
 		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && len(r.Search) == 0 && behind > 0 {
 			c.next, r.at.Skipped = c.next+behind, r.at.Skipped+behind

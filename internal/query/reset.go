@@ -50,14 +50,15 @@ type Move struct {
 // within clamps offset to the partition's range.
 func (m Move) within(offset int64) int64 { return max(min(offset, m.End), m.Start) }
 
-// Again returns how many offsets the group reads a second time.
+// Again returns the number of offsets that the group will read a second time after the reset.
 func (m Move) Again() int64 { return max(m.within(m.Committed)-m.within(m.To), 0) }
 
-// Skipped returns how many offsets the group never reads. Without a committed offset it counts from the start, as Lag
-// does.
+// Skipped returns the number of unread offsets that the reset skips. If the group has no committed offset, they are
+// counted from the start of the partition.
 func (m Move) Skipped() int64 { return max(m.within(m.To)-m.within(m.Committed), 0) }
 
-// Totals adds up Again and Skipped.
+// Totals returns the number of offsets that a reset makes the group reread, and the number that it skips, summed over
+// all moves.
 func Totals(moves []Move) (again, skipped int64) {
 	for _, m := range moves {
 		again, skipped = add(again, m.Again()), add(skipped, m.Skipped())

@@ -224,7 +224,7 @@ func (c *Client) Confirm(ctx context.Context, open []OpenTransaction) ([]OpenTra
 		}
 	}
 	still, errs, err := c.DescribeOpen(ctx, slices.Collect(maps.Keys(partitions)))
-	// The transactions of a partition that failed would otherwise look completed.
+	// Fail if a partition could not be queried, because its transactions would otherwise look completed.
 	if err = cmp.Or(err, errors.Join(errs...)); err != nil {
 		return nil, err
 	}
