@@ -6,12 +6,14 @@ import (
 )
 
 const (
-	// NamesMax is how many addresses, libraries and bystanders are listed for an application.
+	// NamesMax limits the length of the lists Addresses, Libraries and Bystanders in an Application.
 	NamesMax = 5
-	// leaksDetailedMax is the maximum number of leaks for which a report lists Bystanders. All have the count.
+	// leaksDetailedMax is the maximum number of leaks for which a report lists the other clients that the suggested
+	// quota would affect. For further leaks, the report contains only the number of such clients.
 	leaksDetailedMax = 20
-	// leakSourceRepeats is the number of producers created after startup at which a source is considered part of a
-	// leak, regardless of its topics.
+	// leakSourceRepeats helps to decide which clients of a leaking application take part in the leak. A client that has
+	// recently created this many producers, not counting those of its startup, is included whichever topics it writes
+	// to.
 	leakSourceRepeats = 5
 )
 
@@ -28,7 +30,7 @@ type Application struct {
 	Usage
 	Addresses    []string `json:"addresses,omitempty"` // at most NamesMax, the most active first
 	AddressCount int      `json:"address_count"`       // distinct addresses among the tracked sources
-	Libraries    []string `json:"libraries,omitempty"` // with versions; at most NamesMax, the most active first
+	Libraries    []string `json:"libraries,omitempty"` // names and versions; up to NamesMax, most active first
 	RecentIDs    int64    `json:"recent_ids"`          // producer ids issued within PaceMinutes
 	Leaks        bool     `json:"leaks"`
 	// Bystanders are the sources that are not part of the leak, but to which the suggested quota would apply too. At
@@ -44,7 +46,7 @@ type row struct {
 	application Source
 }
 
-// group is an application with its rows, the most active first.
+// group is an application with the statistics of each of its clients, the most active first.
 type group struct {
 	Application
 	activity
@@ -95,8 +97,9 @@ func (r *Report) summarize(rows []row, count int) {
 	}
 }
 
-// poolOneOffIDs finds leaks whose client ids change in a way that folding does not recognise, so that each looks like a
-// small new application. If those of one user leak together, it assigns their rows to that user, without a client id.
+// poolOneOffIDs detects a leak that keeps changing its client id in a way that Fold does not recognise. Each of its ids
+// looks like a small new application. If such applications of one user add up to a leak, poolOneOffIDs reassigns their
+// rows to a single application with that user and no client id.
 func poolOneOffIDs(rows []row) {
 	ids, byUser := map[Source]int64{}, map[string][]*row{}
 	for i := range rows {
@@ -123,7 +126,7 @@ func poolOneOffIDs(rows []row) {
 func (g *group) addRow(s *row) {
 	g.rows = append(g.rows, s)
 	g.add(&s.activity)
-	// Round to a whole number of births, so that floating-point errors do not accumulate.
+	// Round the rate to a whole number of events per RateSeconds, so that floating-point errors do not accumulate.
 	g.BirthsPerSecond = float64(int64((g.BirthsPerSecond+s.BirthsPerSecond)*RateSeconds+0.5)) / RateSeconds
 	g.IDs, g.Births, g.Living = g.IDs+s.IDs, g.Births+s.Births, g.Living+s.Living
 	g.Slowed, g.WouldSlow = g.Slowed+s.Slowed, g.WouldSlow+s.WouldSlow
@@ -176,9 +179,9 @@ func (g *group) findBystanders(all []row) {
 	}
 }
 
-// includes reports whether a row of a leaking group is part of the leak. A group with a library's default client id can
-// contain unrelated programs. In that case, a row is included if it keeps creating producers, or if it behaves like the
-// most active row and writes to the same topic.
+// includes reports whether a client of a leaking application takes part in the leak. Unrelated programs appear as one
+// application if they all use a library's default client id. In that case, a client is included if it keeps creating
+// producers, or if it behaves like the most active client and writes to the same topic.
 func (g *group) includes(s *row) bool {
 	first := g.rows[0]
 	if !g.sharesClientID() || s == first || s.repeats >= leakSourceRepeats {

@@ -92,8 +92,8 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// A leak over more addresses than the table holds keeps its counts, although each address is smaller than any other
-// source.
+// A leak that comes from more addresses than the table can hold must keep its counts. Its entries are the first to be
+// evicted, because each has lower counts than any other client.
 func TestLeakCannotEvictItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
@@ -113,8 +113,8 @@ func TestLeakCannotEvictItself(t *testing.T) {
 		<-time.After(time.Second)
 		r := b.Top(1, time.Now())
 		a := r.Applications[0]
-		// Two intervals are counted in the catch-all entry, because the table is full then and lacks an aggregate entry
-		// for the application.
+		// The application's count lacks 2*perInterval producers. They were created while the table was full and had no
+		// entry for the application as a whole, so they were counted as "other sources".
 		if !a.Leaks || a.ClientID != "mailer" || a.Births != producers-2*perInterval || a.Topics[0].Births != a.Births || r.Sources > TableMax {
 			t.Errorf("of %d sources, the first application is %s with %d births in %v; leaks: %t", r.Sources, a.Source, a.Births, a.Topics, a.Leaks)
 		}

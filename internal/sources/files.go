@@ -23,8 +23,8 @@ const (
 	formatVersion = 1
 	// saveInterval is the time between saves. A crash loses the changes since the last save.
 	saveInterval = 2 * time.Second
-	// tableBytesMax exceeds the size of the largest possible table file, in which JSON escapes make each name six times
-	// as long.
+	// tableBytesMax is the size limit for the file of producer statistics. A valid file is always smaller, even if JSON
+	// escapes make every name six times as long.
 	tableBytesMax = 64 << 20
 )
 
@@ -76,15 +76,15 @@ func (r *Registry) load() error {
 	}
 	r.mu.ring = s.Ring
 	for _, e := range s.Sources {
-		// The expiration setting has changed, so reset the active counts. A producer is counted again when it writes in
-		// a later time step.
+		// Active producers are counted in time steps that depend on the expiration setting. Discard the counts if that
+		// setting has changed or they are invalid. A producer is counted again when it writes in a later step.
 		if s.StepSeconds != r.stepSeconds || e.Living.Step < 0 {
 			e.Living = window{}
 		}
 		if e.Source == (Source{}) {
 			r.mu.others = e
 		} else {
-			// Fold again, because older versions replaced fewer parts of a client id.
+			// Normalise the client id again, because older versions replaced fewer of its random parts.
 			e.app = Source{User: e.User, ClientID: Fold(e.ClientID)}
 			r.mu.table[keyOf(e.Source).number] = &e
 		}

@@ -6,45 +6,53 @@ import (
 )
 
 const (
-	// PaceMinutes is the time over which new producers are counted to recognise a leak.
+	// PaceMinutes is the length, in minutes, of the period over which new producers are counted to detect a leak.
 	PaceMinutes = 5
-	// paceStepSeconds is the time resolution of the producer counts. A window must hold at least 2*paceSteps steps.
+	// paceStepSeconds is the length of the time steps in which new producer ids are counted. Leak detection compares
+	// two periods of PaceMinutes, so windowSteps must be at least 2*paceSteps.
 	paceStepSeconds = 30
 	paceSteps       = PaceMinutes * 60 / paceStepSeconds
 
-	// A starting application instance may create up to startIDsMax producers within startTime. Any further producers
-	// are called repeats.
+	// It is normal for an application instance to create up to startIDsMax producers in its first moments, which last
+	// for startTime. Producers beyond either limit suggest a leak, and are counted as "repeats".
 	startTime   = 2 * time.Second
 	startIDsMax = 16
 
-	// An application leaks if it creates leakRepeats producers after startup within PaceMinutes. That rule misses
-	// instances that create one producer and exit, which look like a rollout that never stops. They are reported as a
-	// leak at churnIDs producers in each of two successive periods, or at floodIDs in one period.
+	// Thresholds for reporting an application as a producer leak. Each is a number of new producers in a period of
+	// PaceMinutes, and reaching one is enough while the application is still creating producers. leakRepeats excludes
+	// the producers that instances create at startup. churnIDs and floodIDs include them, to catch instances that
+	// create one producer and exit. churnIDs must be reached in two successive periods, and floodIDs in one.
 	leakRepeats = 100
 	churnIDs    = PaceMinutes * 60
 	floodIDs    = 2000
 	// busyIDs is the number of new producers within PaceMinutes at which the verdict changes from quiet to busy.
 	busyIDs = 100
 
-	// Producer creation is considered ongoing if at least ongoingIDs ids were issued within RateSeconds, or in each of
-	// the last ongoingSteps complete time steps.
+	// An application is considered to be still creating producers if it received at least ongoingIDs producer ids in
+	// the last RateSeconds. The same applies if it received that many in each of the last ongoingSteps complete time
+	// steps.
 	ongoingIDs   = 3
 	ongoingSteps = 3
-	// A time step with at least waveIDs ids is part of a wave, such as one run of a scheduled job.
+	// waveIDs is the number of new producer ids in one time step that indicates a burst, such as one run of a scheduled
+	// job.
 	waveIDs = 20
 )
 
 // pace records when a source was issued new producer ids. It counts ids rather than first batches, because one producer
 // has a first batch on every partition that it writes to. It is not persisted.
 type pace struct {
-	bySecond      window
-	ids, repeats  window        // in steps of paceStepSeconds
-	started, last time.Duration // times of the first and the latest id since the source was last idle for PaceMinutes
-	sinceStart    int64         // number of ids issued since started
+	bySecond window
+	// The number of new producer ids in each step of paceStepSeconds: in total, and beyond a normal startup.
+	ids, repeats window
+	// started and last are the times of the first and the latest producer id in the client's current period of
+	// activity. A pause of more than PaceMinutes starts a new period.
+	started, last time.Duration
+	sinceStart    int64 // number of producer ids issued in the current period of activity
 }
 
-// add counts a new producer id. at is the time since the process started. oneInstance is false for an entry that
-// aggregates many sources, where startups cannot be distinguished from repeated creation.
+// add counts a new producer id. The first argument is the broker's uptime when the id was issued. If oneInstance is
+// false, p combines many clients, so add does not try to distinguish the producers of a client's startup from later
+// ones.
 func (p *pace) add(at time.Duration, oneInstance bool) {
 	second := int64(at / time.Second)
 	p.bySecond.add(second, 1)
@@ -57,7 +65,7 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	switch {
 	case !oneInstance:
 	case p.sinceStart == startIDsMax+1 && at-p.started < startTime:
-		// This is too many ids for a normal startup, so count the earlier ones as repeats too.
+		// A normal startup does not create this many producers, so count the earlier ones as signs of a leak too.
 		p.repeats.add(second/paceStepSeconds, startIDsMax)
 	case p.sinceStart > startIDsMax || at-p.started >= startTime:
 		p.repeats.add(second/paceStepSeconds, 1)
@@ -72,10 +80,10 @@ func (p *pace) merge(other *pace) {
 
 // activity is a snapshot of the number of producer ids recently issued to one or more sources.
 type activity struct {
-	latest          int64                // within RateSeconds
-	steps           [2 * paceSteps]int64 // by time step, the current one first
-	recent, repeats int64                // within PaceMinutes
-	earlier         int64                // within the preceding period of PaceMinutes
+	latest          int64                // ids issued in the last RateSeconds
+	steps           [2 * paceSteps]int64 // ids issued in each time step, the current step first
+	recent, repeats int64                // ids in the last PaceMinutes: all, and those beyond a normal startup
+	earlier         int64                // ids issued between 2*PaceMinutes and PaceMinutes ago
 }
 
 func (p *pace) at(second int64) activity {
@@ -102,7 +110,7 @@ func (a *activity) ongoing() bool {
 	return max(a.latest, slices.Min(a.steps[1:1+ongoingSteps])) >= ongoingIDs || a.betweenWaves()
 }
 
-// betweenWaves reports whether producers have been created in several waves, and the next wave is not overdue yet.
+// betweenWaves reports whether producers are being created in periodic bursts, and the next burst is not overdue yet.
 func (a *activity) betweenWaves() bool {
 	newest, previous := -1, -1
 	for i, n := range a.steps {
@@ -111,7 +119,7 @@ func (a *activity) betweenWaves() bool {
 		}
 		if newest < 0 {
 			newest = i
-		} else if period := i - previous; period > 1 && newest <= period+1 { // Waves are not aligned with the steps.
+		} else if period := i - previous; period > 1 && newest <= period+1 { // a burst may be one time step late
 			return true
 		}
 		previous = i

@@ -44,7 +44,7 @@ type Report struct {
 	BudgetBytes      int64     `json:"budget_bytes"`
 	Broker           Broker    `json:"broker"`
 	Top              []Usage   `json:"top"`
-	OfIDs            []*Source `json:"of_ids,omitempty"` // see Registry.Find
+	OfIDs            []*Source `json:"of_ids,omitempty"` // the client that created each requested producer id
 
 	// Older brokers send none of the following.
 	Applications []Application `json:"applications"` // leaking applications first, then sorted like Top
@@ -100,14 +100,14 @@ type Usage struct {
 	Births          int64     `json:"births"`
 	Living          int64     `json:"living"`
 	IDs             int64     `json:"ids"`        // number of producer ids issued
-	Slowed          int64     `json:"slowed"`     // first batches whose response a quota delayed
+	Slowed          int64     `json:"slowed"`     // new producers' first batches that a quota throttled
 	WouldSlow       int64     `json:"would_slow"` // first batches that a trial quota would have delayed
 	Since           time.Time `json:"since"`
 	Topics          []Topic   `json:"topics,omitempty"`      // sorted by Births, descending
 	MoreTopics      bool      `json:"more_topics,omitempty"` // Topics is incomplete
 }
 
-// Topic holds the number of first batches that a source's producers wrote to a topic.
+// Topic counts a client's new producers on one topic. A producer is counted once for each partition that it writes to.
 type Topic struct {
 	Name   string `json:"name"`
 	Births int64  `json:"births"`

@@ -20,7 +20,8 @@ const (
 	RateSeconds = 5
 	// dropCount is the number of sources evicted at a time when the table is too full for a new one.
 	dropCount = TableMax / 8
-	// recentWeight is the weight of a new producer, relative to an active one, when sources are ranked for eviction.
+	// recentWeight is used to choose which sources to evict from a full table. In that ranking, a recently created
+	// producer counts as much as this many active producers.
 	recentWeight = 100
 )
 
@@ -49,7 +50,7 @@ type Registry struct {
 
 	mu struct { // mu is acquired after files.ioLock, and is never held during I/O.
 		sync.Mutex
-		table   map[uint32]*entry // by Key.number; excludes the catch-all entry, others
+		table   map[uint32]*entry // the individually tracked sources, by Key.number
 		others  entry
 		missed  bool // a source could not be added since the last eviction check
 		changed bool // there are unsaved changes
@@ -91,8 +92,9 @@ func Open(o Options) *Registry {
 	return r
 }
 
-// entryLocked returns the entry of a source and its number. If the table is full or the number collides, it falls back
-// to the application's aggregate entry, and then to the catch-all entry.
+// entryLocked returns the table entry in which a source is counted, and the entry's key. If the table is full or
+// another source has the same key, it returns the shared entry of the source's application. If that fails too, it
+// returns the catch-all entry.
 func (r *Registry) entryLocked(k *Key, now time.Time) (*entry, uint32) {
 	r.mu.changed = true
 	if e := r.findOrAddLocked(k, now); e != nil {
@@ -168,9 +170,11 @@ func (r *Registry) Born(k *Key, b Birth, now time.Time) {
 	e.countTopic(b.Topic, 1)
 }
 
-// Wrote records that a known producer is still active, by moving it from the time step of before to that of age. before
-// is the broker age at the producer's previous activity. If that was a transaction marker, which the registry does not
-// see, the producer is taken from an earlier step. Almost all calls return without locking.
+// Wrote records that an existing producer has written again, so that it continues to be counted as active. The
+// arguments before and age are the values of Options.Age at its previous and its current write. Active producers are
+// counted by the time step of their last write, so Wrote moves one count between the two steps. If the previous write
+// was a transaction marker, which the registry does not see, the count may come from an earlier step. Almost all calls
+// stay within one step, and return without locking.
 func (r *Registry) Wrote(k *Key, before, age uint32, now time.Time) {
 	if r.step(before) == r.step(age) {
 		return

@@ -27,7 +27,8 @@ const (
 // leaves a gap in the ids.
 type run struct {
 	First int64 `json:"first_id"`
-	// Position is the position of First. Positions never wrap; the ring holds the last RingIDs of them.
+	// Position is the ring position of the run's first producer id. Positions increase without wrapping, and the ring
+	// file holds the last RingIDs of them.
 	Position int64 `json:"position"`
 }
 
@@ -43,7 +44,8 @@ type slot struct {
 	id, number uint32
 }
 
-// startRun starts a new run at the producer id first, and drops the runs that have no ids left in the ring.
+// startRun records that a new broker process issues producer ids starting at the given one. It forgets the earlier
+// processes that have no ids left in the ring file.
 func (s *ringState) startRun(first int64) {
 	s.Runs = slices.DeleteFunc(s.Runs, func(r run) bool { return r.Position >= s.End || r.First >= first })
 	for len(s.Runs) >= runsMax || len(s.Runs) > 1 && s.Runs[1].Position <= s.End-RingIDs {

@@ -109,7 +109,7 @@ func TestRing(t *testing.T) {
 	b.Issued(user("d"), first, 1, now) // another instance has taken the transactional id over
 	b.want("d,a,?,c", first, first+1, first+2, second)
 
-	b.Issued(user("e"), second+RingIDs-2, 0, now) // overwrites the slot of first
+	b.Issued(user("e"), second+RingIDs-2, 0, now) // wraps around, and overwrites the oldest id
 	b.want("?,a,c,e", first, first+1, second, second+RingIDs-2)
 	b.Issued(user("f"), first, 2, now)
 	b.Issued(user("g"), second+RingIDs+1, 0, now)
