@@ -38,8 +38,8 @@ func ParseDue(key []byte) (Due, error) {
 	return Due{int64(binary.BigEndian.Uint64(key[1:])), string(key[dueHeadBytes:])}, nil
 }
 
-// DueUntil returns a chunk of a partition's deadlines up to the time until, earliest first. To get the next chunk, pass
-// next as from. next is nil after the last chunk.
+// DueUntil returns a chunk of a partition's deadlines that are no later than the given time, earliest first. To get the
+// following chunk, call it again with from set to the returned key. That key is nil after the last chunk.
 func DueUntil(store *coldstate.Store, num uint64, space byte, from []byte, until int64) (due []Due, next []byte, err error) {
 	over := false
 	next, more, err := store.ScanBytes(num, []byte{space}, from, dueChunk, func(key, _ []byte) ([]byte, error) {

@@ -240,7 +240,7 @@ func (h *Host[S]) load(s S) {
 }
 
 // DropOrphans removes the cold store entries of partitions that no longer exist, and returns the number of such
-// partitions. live is passed to coldstate.Store.Orphans.
+// partitions. The callback reports whether the partition with a given number still exists.
 func DropOrphans(store *coldstate.Store, live func(num uint64) bool) (int, error) {
 	orphans, err := store.Orphans(live)
 	if err != nil {
