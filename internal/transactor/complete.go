@@ -44,8 +44,9 @@ func (l *live) fence() error {
 	return l.complete()
 }
 
-// complete writes the markers of a transaction whose decision is durable. If some partitions do not accept a marker in
-// time, the others still get theirs, complete returns CONCURRENT_TRANSACTIONS, and watch retries the rest later.
+// complete writes the markers of a transaction whose decision to commit or abort is durable. If some partitions do not
+// accept a marker in time, the others still get theirs, and the result is CONCURRENT_TRANSACTIONS. Coordinator.watch
+// retries the missing markers later.
 func (l *live) complete() error {
 	c, t := l.c, l.state
 	m := batch.Marker{Commit: t.State == txn.PrepareCommit, CoordinatorEpoch: l.p.LeaderEpoch()}
@@ -62,8 +63,9 @@ func (l *live) complete() error {
 		return kerr.ConcurrentTransactions
 	}
 	c.o.Metrics.Ended(m.Commit)
-	// There is no need to wait for this record; only a rejected Init does. The id's next record follows it in the log,
-	// and if it is lost, the markers are simply written again.
+	// Do not wait until the completion record is durable. Any later record of this transactional id follows it in the
+	// log, and if a crash loses it, the markers are simply written again. Init does wait for it before rejecting a
+	// producer.
 	_, err = l.write(t.Complete(time.Now().UnixMilli()))
 	return err
 }

@@ -57,7 +57,7 @@ func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, vers
 }
 
 // Begin is like Add, for callers that are about to append to the partitions. The transaction cannot complete until the
-// caller calls written.
+// caller calls the returned function.
 func (c *Coordinator) Begin(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (written func(), err error) {
 	l, _, err := c.add(ctx, id, who, version, partitions)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, vers
 }
 
 // Verify checks that the ongoing transaction includes a partition. On success, the transaction cannot complete until
-// the caller calls written.
+// the caller calls the returned function.
 func (c *Coordinator) Verify(ctx context.Context, id string, who txn.Producer, p txn.Partition) (written func(), err error) {
 	if id == "" {
 		return nil, kerr.InvalidRequest
@@ -168,7 +168,7 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	if !c.inBackground(func() {
 		defer l.release()
 		if c.awaitDurable(c.ctx, ticket) == nil {
-			_ = l.complete() // watch retries after a failure
+			_ = l.complete() // after a failure, Coordinator.watch retries in the background
 		}
 	}) {
 		l.release()

@@ -140,7 +140,7 @@ type live struct {
 	// The next three fields are guarded by lock.
 	p     *partition.Partition // the partition from which state was loaded; nil if not loaded yet
 	state *txn.Txn             // nil if the id does not exist
-	last  seglog.Ticket        // ticket of the latest record; done when state is durable
+	last  seglog.Ticket        // completes when the id's latest log record is durable
 	// pending holds the records that are not yet applied to the cold store, oldest first. It is guarded by the shard's
 	// lock.
 	pending []*pending
@@ -304,8 +304,9 @@ func (l *live) forgetLocked() {
 	}
 }
 
-// write appends a record with the next state, or a tombstone if next is nil. The holder of the per-id lock sees the new
-// state immediately. Other readers see it when the ticket is done.
+// write appends a record with the transactional id's next state, or a tombstone if next is nil. The holder of the id's
+// lock sees the new state immediately. Other readers see it once the record is durable, which the returned ticket
+// signals.
 func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	c, now := l.c, time.Now()
 	r := batch.Record{Timestamp: now.UnixMilli(), Key: txn.Key(l.id)}
@@ -314,8 +315,8 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	}
 	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence}
 	p := &pending{l: l, state: next, value: coldValue(next), before: c.due(l.state), due: c.due(next)}
-	// Exempt these records from the size limit, so that a started transaction can always complete, however many
-	// partitions it has.
+	// Exempt all records except those of an ongoing transaction from the batch size limit. A transaction can then
+	// always complete, however many partitions it has.
 	ends := next == nil || next.State != txn.Ongoing
 	l.s.Lock()
 	defer l.s.Unlock()

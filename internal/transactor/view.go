@@ -54,7 +54,7 @@ func parseCold(value []byte) (*txn.Txn, error) {
 	return t, err
 }
 
-// due returns the next deadline of t in Unix milliseconds, or the constant never if t is nil.
+// due returns the next deadline of t in Unix milliseconds. If t is nil, it returns the constant for "no deadline".
 func (c *Coordinator) due(t *txn.Txn) int64 {
 	if t == nil {
 		return never
@@ -77,8 +77,8 @@ func (c *Coordinator) read(p *partition.Partition, id string) (*txn.Txn, error) 
 	return parseCold(value)
 }
 
-// put stores the state of id, or deletes it if value is nil. before and due are the id's old and new deadline, as
-// returned by Coordinator.due.
+// put stores the state of a transactional id, or deletes it if value is nil. The arguments before and due are the id's
+// old and new deadline, in Unix milliseconds.
 func put(b *coldstate.Batch, num uint64, id string, value []byte, before, due int64) {
 	if value == nil {
 		b.DeleteBytes(num, stateKey(id))

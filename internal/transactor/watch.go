@@ -12,8 +12,8 @@ import (
 // watchersMax is the maximum number of deadlines that are handled concurrently.
 const watchersMax = 32
 
-// measurePauseFactor limits the cost of measure, which reads every open transaction. Successive runs are at least this
-// multiple of a run's duration apart.
+// measurePauseFactor limits the cost of updating the transaction metrics, which reads every open transaction. If an
+// update takes the duration d, the next one is at least measurePauseFactor*d later.
 const measurePauseFactor = 20
 
 // watch periodically aborts transactions that have timed out, writes outstanding markers, and expires unused
