@@ -26,7 +26,7 @@ func (r *reader) name() string {
 	return r.String()
 }
 
-// tags calls known with the number and the value of each tagged field.
+// tags reads the tagged fields, and passes the number and the value of each to the callback.
 func (r *reader) tags(known func(tag uint32, value *kbin.Reader)) {
 	if !r.flexible {
 		return

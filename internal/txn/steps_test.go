@@ -173,7 +173,7 @@ func applyStep(t *testing.T, state *Txn, request string, newID NewID) (*Txn, err
 	who, version := Producer{noID, noEpoch}, VersionBumps
 	for arg := range strings.FieldsSeq(rest) {
 		if arg == "v1" {
-			version = 0 // the broker uses 0 for all clients before version 2
+			version = 0 // the broker uses 0 for every client older than transaction version 2
 		} else if _, err := fmt.Sscanf(arg, "%d/%d", &who.ID, &who.Epoch); err != nil {
 			t.Fatalf("%s: %v", request, err)
 		}

@@ -64,7 +64,8 @@ const (
 const (
 	noID    int64 = -1
 	noEpoch int16 = -1
-	// epochExhausted is the epoch at which a producer needs a new id. The one higher epoch is reserved for fencing it.
+	// epochExhausted is the epoch at which a producer needs a new id. Only one higher epoch exists, and it is reserved
+	// for fencing the producer.
 	epochExhausted int16 = math.MaxInt16 - 1
 )
 
@@ -111,8 +112,9 @@ type Producer struct {
 	Epoch int16
 }
 
-// step returns a copy of t in the given state. It resets PreviousID, so a client that missed a change of producer id
-// can retry only until the next transition, and cannot disturb its successor afterwards.
+// step returns a copy of t in the given state, with PreviousID reset to the current producer id. A client that still
+// uses a replaced producer id can therefore retry only until the next transition. After that, it cannot disturb the
+// producer that has the new id.
 func (t *Txn) step(state State, now int64) *Txn {
 	next := *t
 	next.State, next.UpdateMillis, next.PreviousID, next.NextID = state, now, t.ProducerID, noID

@@ -153,8 +153,8 @@ func FuzzParseValue(f *testing.F) {
 	})
 }
 
-// TestRecordsOfEarlierVersions checks that an exhausted producer id is fenced, although earlier versions kept storing
-// it as PreviousID in every later state.
+// TestRecordsOfEarlierVersions checks that a producer id that was replaced after running out of epochs is fenced. This
+// must also hold for records from earlier Ottla versions, which kept that id in PreviousID indefinitely.
 func TestRecordsOfEarlierVersions(t *testing.T) {
 	stored := &Txn{ProducerID: 100, PreviousID: 1, NextID: noID, LastEpoch: noEpoch, Version: 2, State: Ongoing, Partitions: []Partition{p("a", 0)}}
 	got, err := ParseValue(stored.Value(2))
