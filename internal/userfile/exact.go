@@ -16,9 +16,9 @@ import (
 // encoding.
 var ErrInvalidEncoding = errors.New("the text starts as UTF-16 or UTF-32, but contains bytes that are invalid in that encoding")
 
-// ExactReader is like TextReader, but reads fail with ErrInvalidEncoding instead of replacing invalid characters.
-// decodes reports whether the input is converted from UTF-16 or UTF-32. Otherwise it is unchanged, except that a UTF-8
-// byte-order mark is removed.
+// ExactReader is like TextReader, but reads fail with ErrInvalidEncoding instead of replacing invalid characters. The
+// boolean result reports whether the input is converted from UTF-16 or UTF-32. Other input is unchanged, except that a
+// UTF-8 byte-order mark is removed.
 func ExactReader(r io.Reader) (text io.Reader, decodes bool) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	head := firstLine(in)
