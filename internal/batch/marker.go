@@ -17,8 +17,8 @@ const (
 	controlAbort  = 0
 	controlCommit = 1
 
-	markerKeyBytes   = 4 // version, type
-	markerValueBytes = 6 // version, epoch
+	markerKeyBytes   = 4 // an int16 version and an int16 control record type
+	markerValueBytes = 6 // an int16 version and an int32 coordinator epoch
 )
 
 // BuildMarker appends to dst the control batch that ends a transaction of a producer.

@@ -13,14 +13,16 @@ func (d *constraints) allowsTimestamp(timestamp int64) bool {
 	return timestamp >= d.earliest && timestamp <= d.latest || timestamp == NoTimestamp
 }
 
-// skim is the fast path of validation. Starting at the index first, it advances w over simple records that meet the
-// constraints. It returns the index at which it stopped, at most count, and the largest timestamp that it accepted, or
-// NoTimestamp. A simple record has no headers, no varint longer than shortVarintMax, its index as its offset delta, and
-// at least shortVarintMax bytes after it.
+// skim is the fast path of record validation. It advances w over simple records that meet the constraints. The argument
+// first is the index of the record at which it starts. It returns the index at which it stopped, at most count, and the
+// largest timestamp that it accepted, or NoTimestamp.
+//
+// A record is simple if it has no headers, its offset delta equals its index, none of its varints is longer than
+// shortVarintMax bytes, and at least that many bytes follow it.
 //
 // With small records, this loop is most of the broker's own work. It therefore reports no errors, and shortVarint is
-// small enough to be inlined. The caller decodes the record at which skim stops with walker.next. FuzzSkim compares the
-// two.
+// small enough to be inlined. The caller decodes the record at which skim stops with walker.next. FuzzSkim compares
+// skim with walker.next.
 func (w *walker) skim(first, count int, d *constraints) (index int, maxTimestamp int64) {
 	b, pos := w.b, w.pos
 	last := len(b) - shortVarintMax // the last position at which shortVarint stays inside b
@@ -54,7 +56,7 @@ func (w *walker) skim(first, count int, d *constraints) (index int, maxTimestamp
 		if valueSize&1 == 0 {
 			at += valueSize >> 1
 		}
-		if at != end-1 || b[at] != 0 { // the number of headers
+		if at != end-1 || b[at] != 0 { // the record must end with a header count of zero
 			break
 		}
 		pos, maxTimestamp = end, max(maxTimestamp, timestamp)
@@ -66,9 +68,9 @@ func (w *walker) skim(first, count int, d *constraints) (index int, maxTimestamp
 // shortVarintMax is the length in bytes of the longest integer that shortVarint reads.
 const shortVarintMax = 3
 
-// shortVarint reads the integer at b[at:], which must have shortVarintMax bytes. It returns the position after the
-// integer, or len(b) for an integer that is too long. The value is still in zigzag encoding: n is 2n, and negative
-// numbers are odd.
+// shortVarint reads the varint at the start of b[at:], which must hold at least shortVarintMax bytes. It returns the
+// value and the position after it, or len(b) if the varint is too long. The value is still zigzag-encoded: a number n
+// >= 0 appears as 2n, and negative numbers appear as odd values.
 func shortVarint(b []byte, at int) (zigzag, next int) {
 	if zigzag = int(b[at]); zigzag < 1<<7 {
 		return zigzag, at + 1
