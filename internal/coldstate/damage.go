@@ -42,7 +42,7 @@ type damage struct {
 	logger  *slog.Logger
 
 	mu       sync.Mutex
-	files    map[string]damagedFile // by path, so bounded by the number of files
+	files    map[string]damagedFile // corrupt files by path; at most one entry per file
 	lastRead string                 // path of the most recently read file
 }
 
@@ -150,8 +150,9 @@ func (d *damage) checkManifest(dir string) error {
 	return err
 }
 
-// RenewManifest replaces the manifest that Open has read, which may end in a torn write. Pebble starts a new one with
-// the first flush, so this flushes the deletion of an entry that cannot exist.
+// RenewManifest replaces the Pebble manifest that Open has read, which may end in a torn write. Pebble starts a new
+// manifest at its first flush. To force a flush without changing any data, RenewManifest deletes a key that cannot
+// exist.
 func (s *Store) RenewManifest() error {
 	b := s.NewBatch()
 	defer b.Close()
@@ -174,7 +175,8 @@ func (s *Store) Verify() error {
 	}
 	for _, table := range slices.Concat(levels...) {
 		err := verifyFile(s.guard.fs, filepath.Join(s.guard.dir, table.BackingSSTNum.String()+".sst"), verifyTable)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a missing table was read and removed by a compaction
+		// a table is missing if a compaction has since read and removed it
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -238,7 +240,8 @@ func verifyManifest(f *verifiedFile) error {
 		switch {
 		case err == nil:
 		case errors.Is(err, io.EOF), f.size%manifestBlockBytes == 0:
-			// The volume's last commit may have happened between two blocks of a long record.
+			// Ignore the error if the file ends at a block boundary. Pebble writes a long record block by block, and
+			// the volume's last commit may have happened between two blocks.
 			return nil
 		default:
 			return fmt.Errorf("invalid record: %w", err)

@@ -88,7 +88,9 @@ func (w *workload) readAndRepair(t *testing.T, fs disk.FS, name string, repair f
 	}
 	if verifyErr != nil { // even if the read succeeded, Pebble may have hit the corruption in the background
 		repair()
-		<-time.After(damageRetryWait + 2*deadReadPause) // a paused background read shares its error with other readers
+		// Wait until the cached error has expired and background reads have retried. Until then, new reads can get the
+		// old error.
+		<-time.After(damageRetryWait + 2*deadReadPause)
 	}
 	if n, err := w.held(s); err != nil || n != len(w.batches) {
 		t.Errorf("%s: %d of %d batches, %v", name, n, len(w.batches), err)

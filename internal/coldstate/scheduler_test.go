@@ -14,12 +14,14 @@ import (
 const (
 	widePartitions = 200
 	wideValueBytes = 240
-	// wideStep is the number of entries in the scaled-down store that corresponds to 10 million in a real one.
+	// wideStep is the number of entries that the test adds per step. In the scaled-down store, it is equivalent to 10
+	// million entries in a real one.
 	wideStep = 14_000
 )
 
-// wideStore is a store with the default budget whose memtables and tables are scaled down by about 32. It receives
-// new producers that each write to all partitions. It must be used in a synctest bubble.
+// wideStore is a miniature of a store with the default memory budget: its memtables and tables are about 32 times
+// smaller. It receives entries for new producers that each write to all partitions. It must be used in a synctest
+// bubble.
 type wideStore struct {
 	*Store
 	t       *testing.T
@@ -78,8 +80,8 @@ func TestCompactionCostStaysFlat(t *testing.T) {
 		w := openWide(t)
 		defer closeTest(t, w.Store)
 		first := w.add(wideStep)
-		// Without deferred compactions, the later entries cost 10.7 compacted bytes per added byte in the short test,
-		// and more in the long one.
+		// costMax limits the bytes compacted per byte added. If compactions were not deferred, the ratio would reach
+		// 10.7 in the short test, and more in the long one.
 		const costMax = 8
 		later := w.add(longtest.Or(3, 9) * wideStep)
 		t.Logf("bytes compacted per byte added: %.1f at first, %.1f later", first, later)
@@ -115,8 +117,8 @@ func TestCompactionCostStaysFlat(t *testing.T) {
 	})
 }
 
-// lateDB requests the compaction slot while it is reporting that no compaction is waiting. This simulates a flush that
-// finishes at that moment.
+// lateDB is a fake Pebble database that requests permission to compact just as it reports that no compaction is
+// waiting. This simulates a flush that finishes at that moment.
 type lateDB struct {
 	pebble.DBForCompaction
 	slot               *scheduler
