@@ -32,7 +32,8 @@ func (m *openTxns) batch(pid int64) {
 	}
 }
 
-// marker ends the transaction of pid, and reports whether it may still have a batch in the log.
+// marker stops tracking the transaction of producer pid, whose marker was reached. It reports whether that transaction
+// may still have a batch in the log.
 func (m *openTxns) marker(pid int64) bool {
 	_, seen := m.pids[pid]
 	delete(m.pids, pid)

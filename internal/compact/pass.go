@@ -16,8 +16,9 @@ type Rules struct {
 	// TombstonesBelow limits the removal of tombstones. Those at or after this offset are kept, regardless of their
 	// delete horizon.
 	TombstonesBelow int64
-	// KeepEmpty reports whether to keep the header of a producer's batch or marker that has no records left. It may
-	// call live to learn whether another batch keeps any record. If it is nil, no such header is required.
+	// KeepEmpty reports whether to keep the header of a producer's batch or marker that has no records left. Its
+	// callback, live, reports whether another batch keeps any record. If KeepEmpty is nil, no producer needs such a
+	// header.
 	KeepEmpty func(h batch.Header, live func(baseOffset int64) (bool, error)) (bool, error)
 	// Aborted reports whether a batch belongs to an aborted transaction. Such records are removed, and do not supersede
 	// earlier ones. It is called only for completed transactions. If it is nil, none was aborted.

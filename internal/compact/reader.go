@@ -21,8 +21,8 @@ type Reader struct {
 	space []byte
 }
 
-// NewReader returns a Reader for the first size bytes of f. Before each read from f, it calls read with the number of
-// bytes.
+// NewReader returns a Reader for the first size bytes of f. The callback is invoked before each read from f, with the
+// number of bytes to be read.
 func NewReader(f io.ReaderAt, size int64, read func(bytes int) error) *Reader {
 	return &Reader{f: f, end: size, read: read}
 }

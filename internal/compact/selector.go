@@ -17,8 +17,8 @@ func newSelector(o Rules) selector {
 	return selector{m: o.Map, now: o.Now.UnixMilli(), tombstonesBelow: o.TombstonesBelow}
 }
 
-// begin prepares the filter for the records of a batch. Only a batch that the offset map fully covers gets a delete
-// horizon.
+// begin prepares the filter for the records of a batch. The batch can get a delete horizon (the time after which its
+// tombstones may be removed) only if the offset map covers all its offsets.
 func (s *selector) begin(h batch.Header, retentionMillis int64) {
 	if s.filter.Keep == nil {
 		s.filter.Keep = s.keep
