@@ -27,7 +27,7 @@ func MakeDir(fsys FS, dir string) error {
 
 // syncName makes the directory entry of dir durable by syncing its parent. That is impossible if the parent is not
 // readable (mode 711), or if its file system cannot sync directories. syncName then syncs the whole file system that
-// holds dir. This covers the entry unless dir is a mount point, which Ottla did not create.
+// holds dir. That misses the entry if dir is a mount point, which is harmless because Ottla never creates one.
 func syncName(fsys FS, dir string) error {
 	err := fsys.SyncDir(filepath.Dir(dir))
 	for _, cannot := range []error{fs.ErrPermission, syscall.EINVAL, syscall.EROFS} {

@@ -41,7 +41,9 @@ type overlayNode struct {
 	size int64
 	// Unmodified bytes before belowSize come from the underlying file. Those after it are zeros.
 	belowSize int64
-	pages     map[int64][]byte // modified pages, by offset/overlayPage; short if the file ended inside the page
+	// pages holds the modified pages, keyed by offset/overlayPage. A page is shorter than overlayPage if the file ended
+	// inside it.
+	pages map[int64][]byte
 }
 
 // NewOverlay returns a copy-on-write view of dir. Changes are kept in memory, and the underlying file system is only
@@ -300,7 +302,8 @@ func (o *overlay) Stat(name string) (Info, error) {
 	return Info{Size: n.size, Dir: n.isDir, ModTime: n.modTime}, nil
 }
 
-// exists returns an error if dir does not exist. Syncs need do no more, because an overlay is never durable.
+// exists returns an error if dir does not exist. The sync methods do only this check, because an overlay is never
+// durable.
 func (o *overlay) exists(op, dir string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

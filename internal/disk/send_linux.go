@@ -21,8 +21,8 @@ func (f osFile) Cached(offset int64) bool {
 	}) == nil
 }
 
-// Load implements Sender. Sending to /dev/null copies nothing. Unlike with readahead(2), the kernel reads further
-// ahead, as it does for any sequential reader.
+// Load implements Sender. It fills the page cache by sending the range to /dev/null, which copies no data. Unlike
+// readahead(2), this also triggers the kernel's normal read-ahead past the range.
 func (f osFile) Load(offset, length int64) error {
 	if devNull.Load() == nil {
 		null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)

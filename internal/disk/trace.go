@@ -22,7 +22,8 @@ type trace struct {
 		ring [tracedMax]tracedOp
 		n    int // total number of operations ever added
 	}
-	// before holds the operations of the Mem that this one was cloned from, and why describes the simulated crash.
+	// These fields are set in a clone of a Mem. They hold the operations of the original, and a description of the
+	// simulated crash.
 	before []tracedOp
 	why    string
 }
