@@ -78,7 +78,7 @@ type check struct {
 	names []string // sorted entries of the data directory
 	// recovered is the directory as it will be after the next startup's recovery. Changes to it are kept in memory.
 	recovered disk.FS
-	logs      map[string]*logState // by directory
+	logs      map[string]*logState // keyed by the partition's directory name
 	producers store
 	groups    store
 	noIndex   []string // paths of missing indexes
@@ -172,7 +172,7 @@ func (c *check) problem(where, format string, args ...any) {
 	c.report.Problems = append(c.report.Problems, Problem{Where: where, Text: fmt.Sprintf(format, args...)})
 }
 
-// repairable reports a problem that the repair fixes.
+// repairable adds a problem to the report, and marks it as one that a repair can fix.
 func (c *check) repairable(where, format string, args ...any) {
 	c.report.Problems = append(c.report.Problems, Problem{Where: where, Text: fmt.Sprintf(format, args...), Repairable: true, Repaired: c.repair})
 }
@@ -238,7 +238,8 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 		// producer checkpoint.
 		return nil
 	}
-	// Each crash starts a new leader epoch, so the run number is the largest valid one.
+	// The broker uses its run number, which increases after each crash, as the leader epoch. No valid batch has a
+	// larger epoch.
 	log := logcheck.Log{FS: c.recovered, Dir: dir, EpochMax: c.view.Run, TopicID: t.ID}
 	if audit != nil {
 		log.Visit = func(h batch.Header) error {

@@ -25,9 +25,9 @@ const (
 	groupBatchBytesMax = 64 << 20
 )
 
-// Dump prints a file or a cold store of a data directory, one line per entry. running reports that a broker is using
-// the directory, in which case the newest records may be missing, and the end of a file may look corrupt. A cold store
-// cannot be dumped while it is in use.
+// Dump prints a file or a cold store of a data directory, one line per entry. The boolean result is true if a broker is
+// using the directory. In that case the newest records may be missing, and the end of a file may look corrupt. A cold
+// store cannot be dumped while it is in use.
 func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 	running = brokerRuns(fsys, name)
 	info, err := fsys.Stat(name)

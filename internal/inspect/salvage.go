@@ -42,7 +42,7 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 type salvage struct {
 	fs    disk.FS
 	dir   string
-	known map[string]knownPartition // by directory; empty if the catalog is corrupt
+	known map[string]knownPartition // keyed by directory name; empty if the catalog is corrupt
 	notes []string
 }
 

@@ -95,7 +95,7 @@ func (c *check) unlessCorrupt(s *store, err error) error {
 		return fmt.Errorf("%s: %w", s.label, err)
 	}
 	s.aside = true
-	_ = s.close() // would only repeat err
+	_ = s.close() // an error from close would only repeat err
 
 	text, _, _ := strings.Cut(err.Error(), "\n") // drop Pebble's stack trace
 	c.repairable(s.name, "the %s is corrupt: %s", s.label, text)
@@ -138,7 +138,8 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	if c.fs.RemoveAll(dir) != nil {
 		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
-	if !disk.IsOrdered(c.fs) { // the fallback is normal for the copy of a volume, which is temporary itself
+	// A local copy of a cluster's data is itself temporary, so using it for temporary files needs no note.
+	if !disk.IsOrdered(c.fs) {
 		note = []string{fmt.Sprintf("used %s for temporary files, because the temporary directory is unusable: %v. Set TMPDIR to use another directory", dir, err)}
 	}
 	scratch, err = node.OpenEntries(c.fs, dir, storeMemoryBytes)
@@ -161,7 +162,7 @@ func (c *check) noteAbsentPartitions() {
 	c.note("these partitions have no directory; without the producer entries, it is unknown whether they were never written or were lost: %s", someOf(names))
 }
 
-// compare calls the function one for each partition of topics. It then calls unknown for every other partition in the
+// compare calls its first callback for each partition of topics. It calls the second for every other partition in the
 // cold store, except those that are being deleted.
 func (c *check) compare(ctx context.Context, s *store, topics []catalog.TopicView, one func(catalog.PartitionView, catalog.TopicView) error, unknown func(num uint64)) error {
 	known := map[uint64]bool{}
@@ -251,8 +252,8 @@ func (t problemList) String() string {
 	return text
 }
 
-// forget reports a problem with a partition's entries. The repair drops them all, and the next startup rebuilds them
-// from the log.
+// forget reports a problem with a partition's entries in a cold store, and marks them all to be dropped by a repair.
+// After the repair, the next startup rebuilds them from the log.
 func (c *check) forget(s *store, num uint64, where, format string, args ...any) {
 	s.drop = append(s.drop, num)
 	c.repairable(where, format, args...)

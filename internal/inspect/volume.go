@@ -4,7 +4,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// ordered marks a file system as free of torn writes, like a volume. It forwards LocateDamage to source.
+// ordered wraps a file system and declares it free of torn writes, as a cluster's volume is. It forwards LocateDamage
+// to the file system in its source field.
 type ordered struct {
 	disk.FS
 	source disk.FS
