@@ -71,7 +71,7 @@ type Log struct {
 		at         int64    // position of the next record
 		sequence   uint64   // sequence number of the next record
 		free       bool     // the other file is erased and ready for the next generation
-		wanted     int64    // file size to grow to, because of records that did not fit
+		wanted     int64    // target file size in bytes; raised when a record does not fit
 		small      bool     // growing a file failed despite free space, for example because of a quota
 		broken     bool     // the files could not be created, or are closed
 		warned     bool     // a write error was already reported
@@ -142,7 +142,9 @@ func (w *Log) placeLocked(need int64) bool {
 	}
 	w.mu.generation, w.mu.at, w.mu.free = w.mu.generation+1, 0, false
 	w.o.Full()
-	return need <= other // if not, the larger file that was just left will be released soon
+	// If the record does not fit the new file, it is rejected. The previous file is large enough for such records, and
+	// will be released soon.
+	return need <= other
 }
 
 // createLocked creates the files, or opens those of an earlier process.
@@ -294,8 +296,8 @@ func (w *Log) Release() error {
 	return nil
 }
 
-// Close closes the files. If all is true, all appended data is durable elsewhere, and Close erases the files. Otherwise
-// they are kept for the next startup. Append and Release must not be called during or after Close.
+// Close closes the journal files. Pass true if all appended data is durable elsewhere; Close then erases the files
+// first. Otherwise they are kept for the next startup. Append and Release must not be called during or after Close.
 func (w *Log) Close(all bool) (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -98,7 +98,7 @@ func erase(f disk.File) error {
 	return f.Sync()
 }
 
-// each calls do for each journal file that exists.
+// each opens every journal file that exists, passes it to the callback, and closes it.
 func each(fsys disk.FS, dir string, do func(disk.File) error) error {
 	for _, name := range Names {
 		f, err := fsys.OpenReadWrite(filepath.Join(dir, name), false)

@@ -13,8 +13,9 @@ import (
 const (
 	magic      = 0x4f4c4a31
 	headBytes  = 44
-	entryBytes = 2 + 4 // the lengths of key and data
-	// block is the alignment of records. If two records shared a block, it would be written twice.
+	entryBytes = 2 + 4 // bytes that encode an entry's key length and data length
+	// block is the alignment of journal records, in bytes. If two records shared a disk block, that block would be
+	// written twice.
 	block = disk.DirectAlignment
 
 	// Version is the format version of new records.

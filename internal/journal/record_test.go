@@ -57,7 +57,7 @@ func FuzzDecodeFile(f *testing.F) {
 	f.Add([]byte("\x4f\x4c\x4a\x31\x00\x01"), true)
 	f.Add(record(1, 2, 3, "data"), false)
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
-		if sealed { // otherwise no input would pass the checksum
+		if sealed { // add a valid checksum, which random input would never have
 			b = append(bytes.Clone(b), make([]byte, headBytes)...)
 			binary.BigEndian.PutUint32(b, magic)
 			binary.BigEndian.PutUint32(b[4:], Version<<16)
