@@ -45,8 +45,8 @@ type Checked struct {
 	Start    int64 // the log start, or the first segment's base offset if the log start is lost
 	End      int64 // the offset after the last batch
 	Holes    int64 // compaction may have left gaps below this offset
-	// Salvaged is the offset below which Salvage may have removed batches. It is set if the log allows gaps beyond the
-	// end of the last completed compaction.
+	// Salvaged is the offset below which an earlier Salvage may have removed corrupt batches. It is set only if the log
+	// permits offset gaps in a range that no completed compaction has covered.
 	Salvaged int64
 
 	log       Log
@@ -75,7 +75,7 @@ func Repair(fsys disk.FS, dir string) ([]Problem, error) {
 }
 
 // Check verifies the file names, the checksum of every batch, the order of offsets, and that the indexes, leader epochs
-// and log start agree with the batches. It changes nothing, and ignores crash leftovers that recovery cleans up.
+// and log start agree with the batches. It changes nothing, and ignores the files from a crash that recovery cleans up.
 // Invalid files are reported in Checked.Problems; an error comes only from the file system or from Visit.
 func (l Log) Check() (*Checked, error) {
 	fsys, err := withSwaps(l.FS, l.Dir)
@@ -274,7 +274,8 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 			h.MaxTimestamp = batch.NoTimestamp
 		}
 		ix.batch(pos, h.LastOffset(), h.MaxTimestamp)
-		// Continue from this batch even if it is out of order. The next batch then shows which offset is wrong.
+		// Expect the next batch to follow this one, even if this one is out of order. Checking the next batch then
+		// shows which batch has the wrong offset.
 		end = h.LastOffset() + 1
 	}
 }

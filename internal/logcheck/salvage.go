@@ -13,8 +13,8 @@ import (
 	"ottla/internal/logfile"
 )
 
-// unknownEnd is the offset at which a salvaged log continues if its old end is unknown. It cannot have been used
-// before: reaching it takes 140 years at a million records per second.
+// unknownEnd is the offset at which a salvaged log continues if its old end offset is unknown. No earlier record can
+// have had this offset, because reaching it takes 140 years at a million records per second.
 const unknownEnd = 1 << 52
 
 // Loss is a range of offsets that Salvage has removed from a log.
@@ -57,7 +57,8 @@ type salvage struct {
 	start logfile.StartFile
 }
 
-// run is a sequence of intact batches, in bytes [from, to) of a segment and offsets [first, end).
+// run is a sequence of intact batches. It occupies the bytes [from, to) of a segment, and covers the offsets [first,
+// end).
 type run struct{ from, to, first, end int64 }
 
 func (s *salvage) path(name string) string { return filepath.Join(s.Dir, name) }
@@ -70,7 +71,8 @@ func invalid(err error) bool {
 	return errors.Is(err, logfile.ErrCorrupt) || errors.Is(err, logfile.ErrVersion) || errors.Is(err, logfile.ErrTopicID)
 }
 
-// texts reads the log start. It removes the other text files if they are corrupt, so that the broker rebuilds them.
+// texts reads the log start offset. It also removes leader-epoch-checkpoint and partition.metadata if they are corrupt,
+// so that the broker rebuilds them.
 func (s *salvage) texts() (err error) {
 	if s.start, err = logfile.ReadStart(s.FS, s.path(logfile.StartFileName)); invalid(err) {
 		s.StartLost, s.start.Holes = true, math.MaxInt64
@@ -99,7 +101,7 @@ func (s *salvage) segments(checkpoint int64) error {
 	}
 	bases, end := segmentBases(names), max(s.start.Start, s.start.Recovery)
 	for i, base := range bases {
-		limit, last := base+math.MaxInt32+1, i+1 == len(bases) // a segment is rolled before it reaches the limit
+		limit, last := base+math.MaxInt32+1, i+1 == len(bases) // offsets relative to a segment's base fit in an int32
 		if !last {
 			limit = bases[i+1]
 		}
@@ -179,8 +181,8 @@ func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 	return r.end, errors.Join(f.Truncate(kept), logfile.RemoveIndexes(s.FS, s.Dir, base))
 }
 
-// intact returns the sequence of intact batches that starts at the position from, with the expected offset first. It
-// may be empty.
+// intact returns the consecutive intact batches, possibly none, in the bytes [from, size) of f. It stops at a batch
+// that is corrupt, out of order, or outside the offsets [first, limit).
 func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, error) {
 	sc := logfile.NewScanner(f, from, size)
 	defer sc.Close()

@@ -96,7 +96,8 @@ func (c *Truncation) add(fsys disk.FS, dir, name string, from int64) error {
 }
 
 const (
-	// findTriesMax limits the candidate positions in a file that are read and verified as batches.
+	// findTriesMax is the number of candidate positions after which findBatch gives up looking for an intact batch. The
+	// limit is checked only once per read buffer, so it can be exceeded.
 	findTriesMax = 1000
 	// findBufferBytes is the size of findBatch's read buffer.
 	findBufferBytes = 64 << 10
