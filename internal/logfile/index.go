@@ -21,7 +21,8 @@ const (
 	IntervalBytesDefault = 4096
 	IndexBytesDefault    = 10 << 20
 
-	// indexProbe is the number of remaining entries at which a binary search stops and reads them all in one call.
+	// indexProbe ends the binary search of an index file: once fewer entries than this remain, they are all read in one
+	// call.
 	indexProbe = 256
 )
 
@@ -71,7 +72,7 @@ func NewIndexBuilder(base, interval int64) IndexBuilder {
 	return IndexBuilder{base: base, interval: max(interval, 0), Limit: math.MaxInt, Max: NoMaximum, LastTime: batch.NoTimestamp}
 }
 
-// NoMaximum stands for the largest timestamp of a segment that has no timestamps.
+// NoMaximum is the placeholder for a segment's largest timestamp while no batch in it has a timestamp.
 var NoMaximum = batch.TimestampOffset{Offset: -1, Timestamp: batch.NoTimestamp, LeaderEpoch: -1}
 
 // Add accounts for the batch at pos, and indexes it if the interval since the last entry is exceeded.
@@ -204,8 +205,9 @@ func ValidTimes(b []byte, entriesMax int) []TimeEntry {
 	return out
 }
 
-// ReadIndexAround fills buf with consecutive entries of an index of n entries, and returns the filled part. The last
-// entry for which atMost holds is among the first indexProbe of them, so buf must have space for that many.
+// ReadIndexAround searches an index of n entries for the last entry that satisfies atMost. It fills buf with
+// consecutive entries from that area, and returns the filled part. The matching entry is among the first indexProbe
+// entries returned, so buf must have space for at least that many.
 func ReadIndexAround(f disk.File, n, entryBytes int, buf []byte, atMost func(entry []byte) bool) ([]byte, error) {
 	lo, hi := 0, n // The last entry that satisfies atMost is in [lo-1, hi-1].
 	for hi-lo >= indexProbe {

@@ -40,8 +40,8 @@ type Piece struct {
 	// Create means that the segment file may never have been durable. If it is false, a missing file was deleted on
 	// purpose.
 	Create bool
-	// Old marks an entry in journal format 1 or 2. Such entries are never stale, because brokers erased the journal
-	// before reusing a file name.
+	// Old marks an entry in journal format 1 or 2. Such an entry cannot belong to an earlier file of the same name,
+	// because brokers that wrote these formats erased the journal before reusing a name.
 	Old bool
 }
 
