@@ -254,7 +254,9 @@ func (c *cleanedTxns) markers(pid int64) (full, empty int) {
 func TestMarkersAreRemoved(t *testing.T) {
 	for _, commit := range []bool{true, false} {
 		t.Run(fmt.Sprintf("commit %v", commit), func(t *testing.T) {
-			c := newCleanedTxns(t, 40*24*time.Hour) // between one and two compactions, which are a month apart
+			// With a delete.retention.ms of 40 days and a compaction every month, a delete horizon passes before the
+			// second compaction after it was set.
+			c := newCleanedTxns(t, 40*24*time.Hour)
 			const pid = 5001
 			c.put(pid, 0, "key", "old")
 			mustEnd(t, c.p, pid, 1, commit) // each transaction bumps the epoch

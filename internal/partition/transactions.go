@@ -15,9 +15,9 @@ type Txn struct {
 	// FromZero means that each transaction has a new producer epoch, so its sequences start at zero
 	// (transaction.version 2).
 	FromZero bool
-	// Begin is called before the transaction's first batch on the partition is appended. It must ensure that the
-	// coordinator has durably registered the partition, and does not end the transaction until written is called. It
-	// may block.
+	// Begin is called before the transaction's first batch on the partition is appended, and may block. It must ensure
+	// that the coordinator has durably added the partition to the transaction. The coordinator must then keep the
+	// transaction open until the returned function is called.
 	Begin func(ctx context.Context) (written func(), err error)
 }
 
@@ -35,7 +35,7 @@ func coordinated(b batch.Batch) (producer.Incoming, error) {
 	return in, err
 }
 
-// marker returns the producer.Incoming for a transaction marker. ends is false if b is not a marker.
+// marker returns the producer.Incoming for a transaction marker. The boolean result is false if b is not a marker.
 func marker(b batch.Batch) (in producer.Incoming, ends bool, err error) {
 	m, ends, err := b.Marker()
 	if err != nil || !ends {
@@ -76,8 +76,8 @@ func (p *Partition) readCommitted(ctx context.Context, dst []byte, offset int64,
 	return r, aborted, err
 }
 
-// stableBytes returns the total size of the batches in data that start before the offset stable, and the offset after
-// them.
+// stableBytes returns the total size in bytes of the batches in data that start before the given last stable offset. It
+// also returns the offset after those batches.
 func stableBytes(data []byte, stable int64) (size int, next int64, err error) {
 	for size < len(data) {
 		h, err := batch.DecodeHeader(data[size:])
