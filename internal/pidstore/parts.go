@@ -5,17 +5,18 @@ import "sync/atomic"
 // partPageSlots is the number of partitions per page. Memory is freed a page at a time.
 const partPageSlots = 64
 
-// partPages maps a process-local index to its partition. Indexes are never reused, because entries in memory may still
-// refer to a dropped partition. A page is freed when all its partitions are dropped, which leaves at most a quarter of
-// a byte for each.
+// partPages maps a process-local index to its partition. Indexes are never reused, because producer entries in memory
+// may still refer to a dropped partition. A page is freed when all its partitions are dropped. Only its pointer
+// remains, which costs at most a quarter of a byte per partition.
 //
-// The list only grows, and writers hold Store.adding. A reader may see an old list, and thus a dropped partition, for a
-// little longer. That is harmless.
+// The list only grows, and writers hold Store.adding. A reader may briefly see an old list, and thus a dropped
+// partition. That is harmless.
 type partPages []atomic.Pointer[partPage]
 
 type partPage struct {
 	slots [partPageSlots]atomic.Pointer[Partition] // nil when dropped
-	// left counts the slots that are unused or hold a live partition. It is guarded by Store.adding.
+	// left counts the page's slots whose partition has not been dropped, including slots not yet used. It is guarded by
+	// Store.adding.
 	left int
 }
 
@@ -30,8 +31,8 @@ func (x *partPages) at(index uint32) *Partition {
 	return nil
 }
 
-// dropped returns the number of indexes that an iteration can skip: the rest of the page if it is freed or not yet
-// allocated, and otherwise 0.
+// dropped returns how many partition indexes an iteration can skip, starting at index. If the page for index is freed
+// or not yet allocated, that is the rest of the page. Otherwise it is 0.
 func (x *partPages) dropped(index uint32) uint32 {
 	if (*x)[index/partPageSlots].Load() != nil {
 		return 0

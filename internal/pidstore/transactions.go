@@ -79,17 +79,17 @@ func decodeAborted(key, val []byte) (a Aborted, err error) {
 // in the cold store yet. The others are evicted, and reloaded from the cold store when the oldest have completed.
 type transactions struct {
 	spans []span
-	// evictedFrom is the lowest offset at which an open transaction may exist only in the cold store, or noneEvicted.
-	// Before it, spans holds every undecided transaction. From it on, spans holds at least those that have completed
-	// but are still open in the cold store.
+	// evictedFrom is the offset from which open transactions may have been evicted from memory to the cold store, or
+	// noneEvicted. Every undecided transaction that starts below this offset is in t.spans. A later one may be missing,
+	// unless it has completed while the cold store still lists it as open.
 	evictedFrom int64
 	aborted     []Aborted // not yet in the cold store; sorted by Last
 }
 
 const (
 	noneEvicted = math.MaxInt64
-	// openKeptDefault is the number of a partition's open transactions that eviction leaves in memory, at 16 bytes
-	// each. Eviction starts at twice this number.
+	// openKeptDefault is the number of open transactions per partition that stay in memory when the others are evicted
+	// to the cold store. Each takes 16 bytes. Eviction starts at twice this number.
 	openKeptDefault = 64
 )
 
@@ -157,8 +157,8 @@ func (t *transactions) oldestEvicted() bool {
 	return t.evictedFrom != noneEvicted && (len(t.spans) == 0 || t.spans[0].first >= t.evictedFrom)
 }
 
-// reachedCold is called when the cold store is up to date below the offset end. If there are many spans, it evicts all
-// except the oldest and those whose current state is not in the cold store.
+// reachedCold is called when the cold store is up to date below the given offset. If at least 2*kept transactions are
+// in memory, it evicts all except the oldest and those whose current state is not in the cold store yet.
 func (t *transactions) reachedCold(end int64, kept int) {
 	t.stable(end) // oldestEvicted requires the first span to be undecided
 	if len(t.spans) < 2*kept {
@@ -177,8 +177,8 @@ func (t *transactions) reachedCold(end int64, kept int) {
 	t.spans = spans
 }
 
-// restore adds open transactions that were read from the cold store, starting at evictedFrom. Those at or after next
-// remain evicted.
+// restore puts evicted open transactions back into memory, given their first offsets as read from the cold store. The
+// argument next is the offset from which transactions remain evicted.
 func (t *transactions) restore(open []int64, next int64) {
 	for _, first := range open {
 		// Keep an existing span, because it may have completed since.
@@ -406,8 +406,8 @@ func (p *Partition) EachAborted(from int64, fn func(Aborted) (more bool, err err
 		recent = slices.Clone(p.mu.txns.aborted)
 	}
 	p.mu.Unlock()
-	// A transaction leaves memory only after it is in the cold store, so none is missed. next skips those that are in
-	// both.
+	// A transaction leaves memory only after it is in the cold store, so none is missed. It may be in both places, so
+	// track the next marker offset to avoid reporting it twice.
 	next, more := from, true
 	err := p.scanTxns(spaceAborted, from, func(key, val []byte) (bool, error) {
 		a, err := decodeAborted(key, val)

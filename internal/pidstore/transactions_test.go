@@ -201,7 +201,7 @@ func TestTransactionsAgainstLog(t *testing.T) {
 		w := newWorld(t, []int64{tinyBytes, 1 << 18}[r.IntN(2)], 1)
 		w.openKept = []int{0, 1, 3}[r.IntN(3)]
 		p := &txnModel{world: w, r: r, l: w.logs[0], next: map[int64]int32{}, epoch: map[int64]int16{}, producers: []int{6, 40}[r.IntN(2)]}
-		w.restart(clean, 0) // applies openKept
+		w.restart(clean, 0) // w.openKept takes effect only after a restart
 		p.l.p.SetOwner(p)
 		for i := range 600 {
 			if err := p.step(); err != nil {
@@ -264,7 +264,7 @@ func TestStableAtRest(t *testing.T) {
 	w := newWorld(t, 1<<20, 1)
 	l := w.logs[0]
 	p := &txnModel{world: w, r: rand.New(rand.NewPCG(1, 1)), l: l, next: map[int64]int32{}}
-	pids := make([]int64, 3*openKeptDefault) // two thirds of their transactions get evicted
+	pids := make([]int64, 3*openKeptDefault) // enough that two thirds of the open transactions are evicted
 	for i := range pids {
 		pids[i] = w.newPID()
 		for end := l.end; l.end == end; { // retry, because write simulates random failures
