@@ -23,7 +23,7 @@ type Txn struct {
 	Marked           bool // at least one marker was applied
 }
 
-// OpenAt returns First+1 if a transaction is open, and 0 otherwise.
+// OpenAt returns the first offset of the open transaction plus one, so that 0 can mean that no transaction is open.
 func (t *Txn) OpenAt() int64 {
 	if !t.Open {
 		return 0
@@ -54,8 +54,9 @@ func (t *Txn) Ends(in Incoming, offset int64) bool {
 	return in.Marker != NoMarker && t.Open && offset >= t.End
 }
 
-// truncate rolls the state back after the log has lost the offsets from end on. Only the last transaction is tracked:
-// it is reopened if it started before end, and discarded otherwise.
+// truncate rolls the state back after the log was truncated to the given end offset. If that removed part of the last
+// transaction, the transaction is reopened. If it removed all of it, the state is cleared, because earlier transactions
+// are not tracked.
 func (t *Txn) truncate(end int64) {
 	switch {
 	case t.End <= end:
