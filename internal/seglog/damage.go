@@ -22,8 +22,9 @@ import (
 var ErrDamaged = disk.ErrDamaged
 
 const (
-	// An operation that failed with ErrDamaged is not repeated for damageRetryWait, or for damageRetryFactor times its
-	// duration if that is longer. Clients retry many times a second, and each attempt reads from the object store.
+	// After an operation fails with ErrDamaged, its next attempt is delayed by damageRetryWait, or by damageRetryFactor
+	// times the duration of the failed attempt if that is longer. The delay is needed because clients retry many times
+	// a second, and each attempt reads from the object store.
 	damageRetryWait, damageRetryFactor = 5 * time.Second, 10
 	// damageLogInterval is the minimum interval between two ErrDamaged log lines for one partition.
 	damageLogInterval = time.Minute
@@ -31,7 +32,7 @@ const (
 	damagesMax = 16384
 )
 
-// NextBatch implements logfile.BatchSource. On an ordered file system, it also verifies the batch.
+// NextBatch implements logfile.BatchSource. On a cluster's volume (see disk.Ordered), it also verifies the batch.
 func (s *segment) NextBatch(sc *logfile.Scanner) (batch.Header, error) {
 	return s.nextBatch(sc, math.MaxInt64)
 }
@@ -46,7 +47,7 @@ func (s *segment) nextBatch(sc *logfile.Scanner, verifyBytesMax int64) (batch.He
 	return h, s.batchDamage(at, sc.Pos, err)
 }
 
-// verifyAt returns ErrDamaged if the file system is ordered and the batch at pos is corrupt.
+// verifyAt returns ErrDamaged if the batch at pos is corrupt. It checks only on a cluster's volume (see disk.Ordered).
 func (s *segment) verifyAt(pos, size int64) error {
 	if !s.log.store.ordered {
 		return nil
@@ -57,8 +58,8 @@ func (s *segment) verifyAt(pos, size int64) error {
 	return err
 }
 
-// batchDamage converts ErrCorrupt from reading the batch at [from, to) to ErrDamaged, if the file system is ordered.
-// The range may be empty if the header is unreadable.
+// batchDamage converts ErrCorrupt from reading the batch in the bytes [from, to) to ErrDamaged, but only on a cluster's
+// volume (see disk.Ordered). The range may be empty if the header is unreadable.
 func (s *segment) batchDamage(from, to int64, err error) error {
 	if !s.log.store.ordered || !errors.Is(err, ErrCorrupt) {
 		return err
@@ -66,7 +67,8 @@ func (s *segment) batchDamage(from, to int64, err error) error {
 	return disk.Damaged(s.log.store.fs.FS, s.path(logfile.LogSuffix), from, max(to, from+batch.HeaderSize), err)
 }
 
-// textDamage converts a format error in one of the log's text files to ErrDamaged, if the file system is ordered.
+// textDamage converts a format error in one of the log's text files to ErrDamaged, but only on a cluster's volume (see
+// disk.Ordered).
 func (l *Log) textDamage(name string, err error) error {
 	if !l.store.ordered || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrTopicID) {
 		return err
@@ -84,7 +86,7 @@ type operation struct {
 
 // damages remembers the operations that recently failed with ErrDamaged.
 type damages struct {
-	any atomic.Bool // true if the failed map has entries
+	any atomic.Bool // true if any failure is remembered; readable without mu
 
 	mu     sync.Mutex
 	failed map[operation]damage

@@ -21,22 +21,22 @@ type deletion struct {
 	attrs   []any // additional log attributes
 }
 
-// oldWhenWrittenMillis is the margin by which records must already have exceeded retention.ms on arrival for their
-// deletion to be logged as a warning. It avoids warnings for late producers, and for operators who empty a topic with a
-// small retention.ms.
+// oldWhenWrittenMillis decides when a deletion by retention is logged as a warning: the records must have been older
+// than retention.ms plus this margin when they arrived. The margin avoids warnings for late producers, and for
+// operators who empty a topic with a small retention.ms.
 const oldWhenWrittenMillis = 3_600_000
 
 // Hints for the warning about records that had already expired on arrival, one for each likely cause.
 const (
 	datedInSeconds = "the record timestamps appear to be in seconds instead of milliseconds; fix the producer, or set message.timestamp.type=LogAppendTime"
 	copiedLate     = "the records had already expired on arrival, as in a copy or a replay; to keep such records, raise retention.ms or set message.timestamp.type=LogAppendTime"
-	// secondsMax is one year in milliseconds. A Unix timestamp that was mistakenly given in seconds remains below it
-	// for centuries.
+	// secondsMax is the timestamp below which a producer is assumed to have sent seconds instead of milliseconds. It is
+	// the end of 1970 in milliseconds, a value that Unix time in seconds will not reach for centuries.
 	secondsMax = 365 * 24 * 3_600_000
 )
 
-// retentionOf describes why retention deletes the segments: the first byTime because of their age, the rest because of
-// the log's size. It accesses the segments' files.
+// retentionOf describes why retention deletes the segments. byTime is the number of leading segments that are deleted
+// for their age; the rest are deleted because the log is too large. It accesses the segments' files.
 func (l *Log) retentionOf(segments []*segment, byTime int, cfg *Config, now time.Time) (d deletion, err error) {
 	largest := int64(0)
 	for i, s := range segments[:byTime] {
@@ -74,8 +74,8 @@ func (l *Log) retentionOf(segments []*segment, byTime int, cfg *Config, now time
 	return d, nil
 }
 
-// writtenMillis returns the time of the last append to s. If that cannot be determined, as for a compacted segment, it
-// returns the argument unknown.
+// writtenMillis returns the Unix time in milliseconds of the last append to s. If that cannot be determined, as for a
+// compacted segment, it returns its second argument.
 func (l *Log) writtenMillis(s *segment, unknown int64, now time.Time) int64 {
 	if s.base < l.cleaned.Load() {
 		return unknown

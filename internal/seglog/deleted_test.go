@@ -60,7 +60,7 @@ func TestDeletionIsLogged(t *testing.T) {
 		millis  int64 // retention.ms
 		bytes   int64 // retention.bytes
 		wait    time.Duration
-		again   bool  // write the same amount again after the wait
+		again   bool  // whether to append a second set of records after the wait
 		deletes int64 // offset for DeleteRecords
 		want    string
 		counted string
@@ -107,7 +107,7 @@ func TestDeletionIsLogged(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				synctest.Wait() // the janitor may be writing to out
+				synctest.Wait() // background cleanup may be writing to the log buffer
 				if got := strings.TrimSpace(out.String()); got != c.want {
 					t.Errorf("got  %s\nwant %s", got, c.want)
 				}
@@ -139,7 +139,7 @@ func TestFailedRemovalIsLogged(t *testing.T) {
 		}
 		timer := time.NewTimer(3 * janitorTick)
 		<-timer.C
-		synctest.Wait() // the janitor may be writing to out
+		synctest.Wait() // background cleanup may be writing to the log buffer
 		if want := `file=data/my-topic-3/00000000000000000000.log error="permission denied"`; strings.Count(out.String(), want) != 1 {
 			t.Errorf("the log does not contain %s exactly once:\n%s", want, out)
 		}

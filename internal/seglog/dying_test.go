@@ -51,7 +51,7 @@ func TestConcurrentFsyncFailures(t *testing.T) {
 		}
 		wg.Wait()
 		left := mem.CrashClone(0, at)
-		_ = s.Close() // only repeats the injected error
+		_ = s.Close() // Close would only return the injected error again
 
 		s = openStore(t, left)
 		for _, l := range logs {

@@ -12,24 +12,25 @@ import (
 
 // syncMode specifies how a flush makes its files durable.
 type syncMode struct {
-	// filesMax is the maximum number of files to fsync individually. More files share one syncfs, which also waits for
-	// all other dirty data in the file system, such as the batches of the next round.
+	// filesMax is the maximum number of files to fsync individually. A flush with more files calls syncfs once instead.
+	// That also waits for all other dirty data in the file system, such as batches appended since the flush began.
 	filesMax int
 	// concurrent runs the fsyncs in parallel. Each occupies a thread while it waits.
 	concurrent bool
 }
 
 const (
-	// passFilesMax is the filesMax for a flush that producers wait for. Its fsyncs run concurrently, so that several
-	// share one flush of the device's cache. With 12 files, syncfs was equally fast (BenchmarkLargePass).
+	// passFilesMax is the maximum number of files to fsync individually in a flush that producers wait for. The fsyncs
+	// run concurrently, so that several share one flush of the device's cache. With 12 files, a single syncfs was
+	// equally fast (BenchmarkLargePass).
 	passFilesMax = 8
-	// backgroundFilesMax is the filesMax for a background flush. Its fsyncs run sequentially, so that journal writes
-	// can reach the device between them.
+	// backgroundFilesMax is the maximum number of files to fsync individually in a background flush. The fsyncs run
+	// sequentially, so that journal writes can reach the device between them.
 	backgroundFilesMax = 64
 )
 
-// each invokes call for 0 to n-1, waits for all calls, and returns every result. The kernel reports a failed write-back
-// only once, so no fsync result may be dropped. The slice is valid until each is called again.
+// each runs call(i) for every i in [0, n), waits for all calls, and returns every result. The kernel reports a failed
+// write-back only once, so no fsync result may be dropped. The next use of this method overwrites the returned slice.
 func (w *flushWork) each(n int, call func(i int) error) []error {
 	w.results = slices.Grow(w.results[:0], n)[:n]
 	for i := range n {

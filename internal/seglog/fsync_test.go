@@ -53,8 +53,8 @@ func (f gatedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// gatedPass starts one pass over n logs, without a journal, and returns once its fsyncs are blocked. Each log has 3
-// committed records, and 1 more in the pass.
+// gatedPass starts one commit of n logs, without a journal, and returns once its fsyncs are blocked. Each log has 3
+// committed records, and a fourth that waits for this commit.
 func gatedPass(t *testing.T, n int) (*gatedFS, *Store, []*Log, Ticket) {
 	t.Helper()
 	g := &gatedFS{FS: disk.NewMem(), results: make(chan error)}
@@ -77,8 +77,8 @@ func gatedPass(t *testing.T, n int) (*gatedFS, *Store, []*Log, Ticket) {
 	return g, s, logs, ticket
 }
 
-// TestPassSyncsFilesTogether checks that the fsyncs of a pass run concurrently, that no append is acknowledged before
-// the last one returns, and that one failed fsync fails the batches of all logs.
+// TestPassSyncsFilesTogether checks that the fsyncs of one commit run concurrently, that no append is acknowledged
+// before the last one returns, and that one failed fsync fails the batches of all logs.
 func TestPassSyncsFilesTogether(t *testing.T) {
 	const files = 5
 	for failing := -1; failing < files; failing++ {
@@ -97,7 +97,8 @@ func TestPassSyncsFilesTogether(t *testing.T) {
 					default:
 					}
 					if i == failing {
-						g.results <- syscall.ENOSPC // retriable after a write, but not after an fsync
+						// ENOSPC is retriable if a write returns it, but fatal from an fsync
+						g.results <- syscall.ENOSPC
 					} else {
 						g.results <- nil
 					}
@@ -122,7 +123,7 @@ func TestPassSyncsFilesTogether(t *testing.T) {
 	}
 }
 
-// TestPassOfManyFilesUsesSyncFS checks that a pass with many files uses one syncfs instead of blocking a thread for
+// TestPassOfManyFilesUsesSyncFS checks that a commit of many files uses one syncfs instead of blocking a thread for
 // each file.
 func TestPassOfManyFilesUsesSyncFS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"ottla/internal/logfile"
 )
 
-// deferredFixture is a store with a deferred pass. Each log has a buffered batch that is too large for the journal and
-// cannot be written because the disk is full. The first log also has an earlier, durable batch.
+// deferredFixture is a store whose commit is waiting for disk space. Each log has a buffered batch that is too large
+// for the journal and cannot be written because the disk is full. The first log also has an earlier, durable batch.
 type deferredFixture struct {
 	mem     *disk.Mem
 	faults  *disk.Faults

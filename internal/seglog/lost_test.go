@@ -72,8 +72,8 @@ func TestDeletedWhileFlushed(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestRolledWhileFlushed checks that the index entries that a flush has synced are not credited to a newly rolled
-// segment.
+// TestRolledWhileFlushed rolls a segment during a flush. The old segment's count of synced index entries must not be
+// applied to the new segment.
 func TestRolledWhileFlushed(t *testing.T) {
 	s := openStore(t, disk.NewMem())
 	l := openLog(t, s, OpenOptions{Config: journalConfig()})
@@ -160,13 +160,13 @@ func TestRecordOfVersion2(t *testing.T) {
 
 	var b []byte
 	b = append(binary.BigEndian.AppendUint16(b, 3), "t-0"...)
-	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, 0), 0) // base, position
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, 0), 0) // segment base offset and byte position
 	b = binary.BigEndian.AppendUint32(b, uint32(len(data)))
 	names := string(heldID[:]) + "0\n1\n0 0\n"
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(names))), names...)
 	b = append(b, data...)
 	r := binary.BigEndian.AppendUint32([]byte("\x4f\x4c\x4a\x31\x00\x02\x00\x00\x00\x00\x00\x00"), uint32(44+len(b)))
-	// run, generation, sequence
+	// Append the journal record's process id (7), generation (1) and sequence number (0).
 	r = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(r, 7), 1), 0)
 	r = append(binary.BigEndian.AppendUint32(r, 1), b...)
 	binary.BigEndian.PutUint32(r[8:], crc32.Checksum(r[12:], crc32.MakeTable(crc32.Castagnoli)))

@@ -92,7 +92,8 @@ func (l *Log) largestTimestamp() (int64, error) {
 	var views [2]view
 	err := l.withMaxima(math.MaxInt64, func() {
 		last := l.findLocked(l.mu.committed.SegmentBase)
-		if known := min(last-1, len(l.mu.maxima)); known > 0 { // maxima ends early at a timestamp of math.MaxInt64
+		// The list may not cover all closed segments, because it is not extended past a timestamp of math.MaxInt64.
+		if known := min(last-1, len(l.mu.maxima)); known > 0 {
 			largest = l.mu.maxima[known-1]
 		}
 		views[0] = l.readableLocked(last)

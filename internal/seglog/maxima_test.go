@@ -174,7 +174,8 @@ func TestSearchByTimeOpensFewFiles(t *testing.T) {
 	if _, _, err := l.MaxTimestamp(); err != nil {
 		t.Fatal(err)
 	}
-	const few = 12 // For each of two searches: the matching segment and the active one, each with two indexes.
+	// Two searches by time may each open two segments, the matching and the active one. A segment has three files.
+	const few = 12
 	search("open", few)
 	if _, err := l.DeleteRecords(l.End() / 2); err != nil {
 		t.Fatal(err)

@@ -77,7 +77,7 @@ func killedVolume(t *testing.T) (*disk.Mem, Position) {
 	fill(t, l, 18)
 	checkpoint := l.Position()
 	fill(t, l, 2)
-	// Omit the log start file, as if the janitor had not written it yet.
+	// Omit the log-start-offset file, as if the broker was killed before writing it in the background.
 	noStart := func(path string) bool { return strings.Contains(path, logfile.StartFileName) }
 	if err := disk.CopyTree(left, "data", mem, "data", noStart); err != nil {
 		t.Fatal(err)
@@ -124,8 +124,8 @@ func TestRecoveryOnAVolumeChangesNothing(t *testing.T) {
 			if hasCheckpoint {
 				limit = 2 * (l.SizeBytes() / 10) // two batches, plus the reads that verify the checkpoint's position
 			}
-			// To prepare for appends, recovery reads the batches that the index lacks, and the first header of the
-			// active segment. The segment is so small that each of these reads covers all of it.
+			// Allow two more reads of the active segment: recovery reads its first header, and the batches that its
+			// index lacks. The segment is so small that each read covers all of it.
 			limit += 2 * l.Position().Position
 			if read := v.segmentBytesRead.Load(); read > limit {
 				t.Errorf("recovery read %d bytes, want at most %d", read, limit)

@@ -11,13 +11,14 @@ import (
 const (
 	// writeAgainWait is the longest delay between two attempts to write buffered data.
 	writeAgainWait = time.Second
-	// backoffSteps is the number of failed passes after which the delay reaches writeAgainWait. Until then, it doubles
-	// with each failure.
+	// backoffSteps is the number of failed commit attempts after which the retry delay reaches writeAgainWait. Until
+	// then, the delay doubles with each failure.
 	backoffSteps = 7
-	// freeInodesMin is the number of free inodes required to acknowledge appends before their files exist. It covers as
-	// many new logs as can have a memory buffer.
+	// freeInodesMin is the number of free inodes required to acknowledge appends before their files exist. It is enough
+	// to create all the files even if every write buffer belongs to a new log.
 	freeInodesMin = unwrittenBytesMax / unwrittenBufferMin * filesPerLogMax
-	// filesPerLogMax is the most files that a new log has in its first minutes, including its directory.
+	// filesPerLogMax is the maximum number of inodes that a newly created log needs for its directory and its first
+	// files.
 	filesPerLogMax = 8
 )
 
@@ -71,12 +72,13 @@ func (s *Store) waitToRetry() bool {
 	}
 }
 
-// A pass that runs out of disk space or file descriptors while writing buffered data is deferred: it publishes no
-// offsets and fails no appends. Its logs are queued again, and its waiters get the result of a later pass. Until then,
-// new appends are rejected before they are assigned an offset. All other operations continue, including deletions,
-// which may free the needed space.
+// A pass is one run of the committer, which makes the appended batches durable. If it runs out of disk space or file
+// descriptors while writing buffered data, it is deferred: its batches neither become visible nor fail. Its logs are
+// queued again, and the waiting callers get the result of a later pass. Until then, new appends are rejected before
+// they are assigned an offset. All other operations continue, including deletions, which may free the needed space.
 
-// deferPass hands the round and its logs over to the next pass, which it schedules within writeAgainWait.
+// deferPass schedules a retry, within writeAgainWait, of a commit that failed with the retriable error err. It queues
+// the affected logs again. The appends that wait on r keep waiting, and get the result of the retry.
 func (c *committer) deferPass(r *round, err error) {
 	s := c.s
 	c.waiting = append(c.waiting, r)
@@ -107,7 +109,8 @@ func (c *committer) deferPass(r *round, err error) {
 	}
 }
 
-// end delivers err to the waiters of r and of all deferred rounds before it.
+// end delivers the result of a commit to the appends that wait on r, and to those still waiting from earlier attempts
+// that had to be retried. It also lifts the rejection of new appends that deferPass started.
 func (c *committer) end(r *round, err error) {
 	c.s.stalled.Store(nil)
 	c.waiting = append(c.waiting, r)
@@ -119,8 +122,9 @@ func (c *committer) end(r *round, err error) {
 	c.waiting = c.waiting[:0]
 }
 
-// sync requests a pass that makes the log durable, and waits for it. If a pass is deferred, sync returns the cause
-// instead of waiting for the retry. When it returns, no pass that started before the call is still running.
+// sync requests a commit that makes the log durable, and waits for it. If the commit is postponed for lack of disk
+// space or file descriptors, sync returns that error instead of waiting for the retry. When it returns, no commit that
+// started before the call is still running.
 func (l *Log) sync() error {
 	s := l.store
 	for {
@@ -137,7 +141,8 @@ func (l *Log) sync() error {
 	}
 }
 
-// nextDeferral returns a channel that is closed the next time a pass is deferred.
+// nextDeferral returns a channel that is closed the next time a commit is postponed for lack of disk space or file
+// descriptors.
 func (s *Store) nextDeferral() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,8 +152,8 @@ func (s *Store) nextDeferral() <-chan struct{} {
 	return s.mu.putOff
 }
 
-// CatchUp waits until all earlier appends are committed. It also stops waiting if a pass fails or is deferred, because
-// no more data can become visible for now. It returns false only if ctx is done first.
+// CatchUp waits until all earlier appends are committed. It also stops waiting if the commit fails or is postponed for
+// a retry, because no more data can become visible for now. It returns false only if ctx is done first.
 func (l *Log) CatchUp(ctx context.Context) bool {
 	if l.committed.Load() == l.end.Load() || l.store.stalled.Load() != nil {
 		return true
@@ -163,7 +168,8 @@ func (l *Log) CatchUp(ctx context.Context) bool {
 	return true
 }
 
-// refreshFiles updates filesFew from the number of free inodes. It ignores errors.
+// refreshFiles records in s.filesFew whether the file system is low on inodes. If the query fails, the flag is
+// unchanged.
 func (s *Store) refreshFiles() {
 	free, err := s.fs.FreeFiles(s.dir)
 	if err != nil {

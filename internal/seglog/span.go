@@ -13,19 +13,23 @@ import (
 )
 
 const (
-	// SpanBytesMin is the size of the smallest Span. Fewer bytes are cheaper to copy.
+	// SpanBytesMin is the minimum size of a Span. For less data, copying is cheaper than sending directly from the
+	// file.
 	SpanBytesMin = 128 << 10
-	// spanHeadersMax is the number of batch headers that take as long to read as one index search.
+	// spanHeadersMax is the break-even point for using the offset index: reading this many batch headers takes as long
+	// as one index search.
 	spanHeadersMax = 16
-	// loadsAfterMiss is the number of spans of a segment that are loaded unconditionally after a page cache miss.
-	// Loading cached bytes costs 10% more CPU time, but a cache probe that misses disturbs the kernel's read-ahead.
+	// loadsAfterMiss applies after a page cache miss in a segment: this many of its next Spans are loaded without first
+	// checking whether they are cached. Loading bytes that are already cached costs 10% more CPU time, but a check that
+	// misses disturbs the kernel's read-ahead.
 	loadsAfterMiss = 64
-	// A stop is an offset index entry near the expected end of a span. One index search finds up to stopsMax stops, by
-	// reading indexWindowBytes of the index.
+	// stopsMax limits the offset index entries that are cached from one index search, which reads indexWindowBytes of
+	// the index. Each such entry, called a stop, is near the position where one of the consumer's next fetches should
+	// end.
 	stopsMax         = 16
 	indexWindowBytes = 12 << 10
-	// stopSlackBytes is the distance before the end of a span within which a cached index entry is always close enough
-	// to use, even with small batches.
+	// stopSlackBytes is a tolerance for reusing a cached index entry. An entry at most this many bytes before the end
+	// of a Span is used without a new index search, even if the batches are small.
 	stopSlackBytes = 16 << 10
 )
 
@@ -61,14 +65,14 @@ func (p *Span) Release() {
 	p.s.release()
 }
 
-// Locate is like Read, but leaves the batches in the file, and takes only those that start before the offset end.
-// Unlike Read, it checks only the headers at both ends of a long run of small batches, if this process has appended
-// them or has checked them before.
+// Locate is like Read, but returns the batches' location in the file instead of their bytes. It includes only batches
+// whose base offset is less than end. In a long sequence of small batches, it checks only the first and last few
+// headers, provided that this process appended the batches or has checked them before.
 //
-// It returns nil if the batches are smaller than SpanBytesMin, if the file cannot send them, if too many spans exist,
-// and after any error. The caller then uses Read, which reports the error.
+// It returns nil if the batches total less than SpanBytesMin, if the file does not support direct sending, if too many
+// spans exist, and after any error. The caller then uses Read, which reports the error.
 func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
-	if l.store.ordered || bytesMax < SpanBytesMin { // On an ordered file system, Read verifies the checksums.
+	if l.store.ordered || bytesMax < SpanBytesMin { // A cluster's volume must use Read, which verifies checksums there.
 		return nil
 	}
 	l.touched.Store(true)
@@ -110,7 +114,8 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	p := &Span{Next: h.LastOffset() + 1, s: v.s, file: file, pos: pos, size: h.Size()}
 	sc := logfile.NewScanner(f, pos+p.size, inFile)
 	defer sc.Close()
-	// take extends the span to the end of the scanner's next batch, if that is valid and fits.
+	// take adds the scanner's next batch to the span if it is valid and within the size and offset limits. It reports
+	// whether it did.
 	take := func(valid func(batch.Header) bool) bool {
 		h, err := sc.Next()
 		if err != nil || sc.Pos > limit || h.BaseOffset < p.Next || h.BaseOffset >= end || !valid(h) {
@@ -139,9 +144,12 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	return p
 }
 
-// stopNear returns an offset index entry at most slack bytes before pos or, if there is none, the closest earlier
-// entry. The entry's batch ends before the offset end. An index search takes a tenth of a span's CPU time, so each
-// search also caches entries for the reader's next spans, which it expects to be step bytes apart.
+// stopNear returns an offset index entry at or before the file position pos, for a batch whose offsets are all less
+// than end. It uses a cached entry if that lies in [pos-slack, pos], and otherwise searches the index for the closest
+// one.
+//
+// An index search takes a tenth of a span's CPU time, so it also caches entries for the consumer's next spans. The
+// argument step is their expected size in bytes.
 func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool) {
 	within := func(e logfile.OffsetEntry) bool { return int64(e.Pos) <= pos && v.s.base+int64(e.Rel) < end }
 	if len(v.stops) == 0 || !within(v.stops[0]) || int64(v.stops[0].Pos) < pos-slack {
@@ -167,8 +175,9 @@ func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool)
 	return e, true
 }
 
-// stopsIn returns the last index entry in window that satisfies within, followed by later entries that are at most step
-// bytes apart.
+// stopsIn selects the offset index entries to cache from the encoded entries in window. It starts with the last entry e
+// for which within(e) is true. It then adds later entries, up to stopsMax in total, spaced as widely as possible
+// without exceeding step bytes of the segment where the index allows.
 func stopsIn(window []byte, within func(logfile.OffsetEntry) bool, step int64) []logfile.OffsetEntry {
 	var stops []logfile.OffsetEntry
 	for b := range slices.Chunk(window, logfile.OffsetEntryBytes) {

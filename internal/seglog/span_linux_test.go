@@ -126,7 +126,8 @@ func TestSpanStops(t *testing.T) {
 	}
 }
 
-// The first batch is small, so the span would skip the corrupt header if it trusted the file.
+// TestSpanChecksAllHeadersAfterRestart checks that a span ends before a batch header that was corrupted while the log
+// was closed. The first batch is small, so if Locate trusted the file, it would use the index and skip that header.
 func TestSpanChecksAllHeadersAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	s, l := openSpanLog(t, dir)

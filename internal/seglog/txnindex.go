@@ -44,8 +44,8 @@ func (l *Log) writeTxnIndex(base, end int64) error {
 }
 
 // txnIndexes removes the .txnindex files of an earlier run that may be stale: all of them after a crash, and otherwise
-// only that of the active segment, which will grow. On an ordered file system, the file of a closed segment is complete
-// if it exists, so it is kept.
+// only that of the active segment, which will grow. A cluster's volume has no torn writes, so there the files of closed
+// segments are always kept.
 func (r *recovery) txnIndexes(names []string) error {
 	segments := r.l.mu.segments
 	for i, s := range segments {

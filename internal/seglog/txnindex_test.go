@@ -97,7 +97,7 @@ func TestTxnIndexes(t *testing.T) {
 	o.Unclean = true
 	s = openStore(t, survivor)
 	l = openLog(t, s, o)
-	wantTxnIndexes(t, survivor, nil) // none can be trusted after a crash
+	wantTxnIndexes(t, survivor, nil) // recovery removes all .txnindex files after a crash
 	closeStore(t, s)
 	wantTxnIndexes(t, survivor, l.Segments())
 	if p, err := logcheck.Check(survivor, "data/t-0"); err != nil || len(p) > 0 {

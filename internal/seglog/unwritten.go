@@ -45,8 +45,8 @@ func (m *memoryAccount) take(bytes, limit int64) bool {
 }
 
 // tryBuffer appends a batch to the segment's write buffer. If it returns false and no error, the caller must write the
-// batch to the file. An error comes from writing out a full buffer. The caller must hold appendMu, and must have
-// truncated any remains of a failed write.
+// batch to the file. An error means that a full buffer could not be written to the file. The caller must hold appendMu,
+// and must have truncated any bytes that an earlier failed write left in the file.
 func (s *segment) tryBuffer(b []byte) (buffered bool, err error) {
 	store := s.log.store
 	if len(b) > unwrittenBatchMax || !store.journal.Enabled() || store.flusher.stuck.Load() {
@@ -93,8 +93,8 @@ func (s *segment) growLocked(need int) bool {
 }
 
 // writeOut writes the buffer to the file, creating the file if necessary, and frees the buffer. It does not sync. The
-// caller must hold a reference to the segment and must exclude DeleteLog, after which the path may belong to another
-// log.
+// caller must hold a reference to the segment. It must also prevent a concurrent DeleteLog, after which the path may
+// belong to another log.
 func (s *segment) writeOut() error {
 	s.unwritten.Lock()
 	defer s.unwritten.Unlock()
