@@ -36,7 +36,7 @@ const (
 func newApps(r *walk) *apps {
 	r.t.Helper()
 	r.createCompacted(map[string]string{"delete.retention.ms": "0"})
-	delete(r.models, compacted) // apps.txn checks this topic instead
+	delete(r.models, compacted) // this topic is checked against the transaction model in apps.txn instead
 	r.create(input)
 	for _, kind := range []int8{0, 1} { // group and transaction coordinator
 		req := kmsg.NewPtrFindCoordinatorRequest() // creates the internal topic

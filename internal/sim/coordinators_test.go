@@ -77,7 +77,9 @@ func (b *testBroker) internalTopic(name string) statelog.Topic {
 
 func (b *testBroker) closeCoordinators() {
 	if b.transactions != nil {
-		b.transactions.Close() // first, because it calls the group coordinator to complete transactional offsets
+		// Close the transaction coordinator first, because it calls the group coordinator to complete transactional
+		// offset commits.
+		b.transactions.Close()
 	}
 	if b.groups != nil {
 		b.groups.Close()

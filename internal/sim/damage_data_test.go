@@ -35,7 +35,8 @@ type acked struct {
 	ends      map[shard]int64
 	pid       int64 // id of the idempotent producer
 	sequences map[shard]int64
-	// trimmed is a batch that was deleted from its log, so only the cold store can recognise its retry.
+	// trimmed is a batch that was deleted from its log. Only the producer state in the cold store can still identify a
+	// retry of it as a duplicate.
 	trimmed   ackedBatch
 	aborted   []int64 // first offsets of the aborted transactions in txnShard
 	committed int64   // the consumer group's offset
@@ -201,7 +202,7 @@ func (n *wholeNode) fetchAt(p shard, offset int64, isolation int8) kmsg.FetchRes
 // servedBy reports whether a response starts with the batch.
 func (b ackedBatch) servedBy(records []byte) bool {
 	got, err := batch.Parse(records)
-	const checksumAt = 17 // skip the earlier fields, because the broker sets the offset and the leader epoch
+	const checksumAt = 17 // compare from the checksum on, because the broker sets the offset and leader epoch before it
 	return err == nil && got.Header().BaseOffset == b.offset && bytes.Equal(got.Bytes()[checksumAt:], b.bytes[checksumAt:])
 }
 

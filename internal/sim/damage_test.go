@@ -17,7 +17,8 @@ import (
 	"ottla/internal/longtest"
 )
 
-// storedCheckpoint is a base/ object, decoded without package volume.
+// storedCheckpoint is a volume checkpoint as stored under the prefix base/. The test decodes it independently of
+// package volume.
 type storedCheckpoint struct {
 	Covered uint64
 	Files   []storedFile
@@ -68,7 +69,8 @@ func readCheckpoint(t *testing.T, store objects.Store) (c storedCheckpoint) {
 	return c
 }
 
-// inBubble runs a subtest in a synctest bubble, with the clock set after all timestamps in the result of filledStore.
+// inBubble runs a subtest in a synctest bubble. It first advances the fake clock past all timestamps in the store that
+// filledStore returns.
 func inBubble(t *testing.T, name string, test func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -78,8 +80,8 @@ func inBubble(t *testing.T, name string, test func(t *testing.T)) {
 	})
 }
 
-// filledStore returns the object store of a killed broker. It contains a checkpoint with data from two owners, and
-// later log/ objects, one of which has part/ objects.
+// filledStore returns the object store of a killed broker, with objects of every kind. It holds a checkpoint with data
+// from two successive brokers, and later commits under log/. One commit is large enough to be split into part/ objects.
 func filledStore(t *testing.T) (store *objects.Mem, a *acked) {
 	synctest.Test(t, func(t *testing.T) {
 		store = objects.NewMem()

@@ -16,7 +16,7 @@ import (
 	"ottla/internal/wire"
 )
 
-// step is the virtual time that a commit or an ownership check takes in these tests.
+// step is the virtual duration of one commit or one ownership check in these tests.
 const step = 100 * time.Millisecond
 
 // steppingStore delays each commit by one step while slow is set.
@@ -36,7 +36,7 @@ func (s *steppingStore) Create(ctx context.Context, name string, data []byte) er
 type coordinating struct {
 	*world
 	store    *steppingStore
-	checks   atomic.Int64 // counts ownership checks while the store is slow; each takes one step
+	checks   atomic.Int64 // number of ownership checks made while store.slow is set
 	producer *kmsg.InitProducerIDResponse
 }
 

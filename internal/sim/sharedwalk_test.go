@@ -19,30 +19,30 @@ import (
 	"ottla/internal/longtest"
 )
 
-// This file runs the random walk on a volume. The owner, its disk or its connection to the object store can fail at any
-// time, and another broker then takes over. Like real clients, the test retries requests that got no response, and
-// expects the same result as without the failure.
+// This file runs random sequences of operations on a cluster's volume. The broker that owns the volume, its disk or its
+// connection to the object store can fail at any time, and another broker then takes over. Like real clients, the test
+// retries requests that got no response, and expects the same result as without the failure.
 
-// sharedWalk is a random walk over brokers that share an object store.
+// sharedWalk runs a random sequence of operations against brokers that share an object store.
 type sharedWalk struct {
 	*walk
 	o      *owners
 	apps   *apps
 	former []*formerOwner
 	seen   map[string]int // number of failures, by kind
-	taken  int            // number of takeovers after which the new owner served
+	taken  int            // number of takeovers after which the new owner served requests
 }
 
 // formerOwner is a broker that another one has replaced.
 type formerOwner struct {
 	*owner
-	w         world // a copy of the world that still uses this broker
+	w         world // a copy of the test fixture that still sends its requests to this broker
 	batches   []sent
 	offsets   []int64       // offsets of the batches, according to the next owner
 	responses []outcome     // this broker's responses to the batches
 	errs      []error       // non-nil for each batch that got no response
 	call      string        // description of the application's request, if it got a response
-	code      int16         // error code in the response to call
+	code      int16         // error code in the response to the application's request
 	done      chan struct{} // closed when all requests have finished
 }
 
@@ -69,7 +69,8 @@ func (r *sharedWalk) pause() { <-time.After(time.Duration(r.rng.Int64N(int64(10 
 func (f *formerOwner) send(batches []sent, e clientCall) {
 	f.batches, f.done = batches, make(chan struct{})
 	f.responses, f.errs = make([]outcome, len(batches)), make([]error, len(batches))
-	// Build the request now, because it reads the model, which the walk changes while the request is in flight.
+	// Build the request before sending it in the background. Building reads the model, which the test changes while the
+	// request is in flight.
 	request := e.request()
 	var both sync.WaitGroup
 	both.Go(func() {
@@ -140,7 +141,7 @@ func (r *sharedWalk) startSuccessor() {
 		}
 		x, b, err := r.startOwner(r.mem)
 		rival.Wait()
-		// The rival took over later, and won.
+		// The competing broker took over last, so it now owns the volume.
 		if errors.Is(err, volume.ErrLost) || x != nil && x.v.ConfirmOwnership(context.Background()) != nil {
 			x.kill(b)
 			continue
@@ -204,7 +205,7 @@ func (r *sharedWalk) reconnectFormer() {
 	r.former[i].link.cut.Store(false)
 	select {
 	case <-r.former[i].done:
-	case <-time.After(time.Second): // the interval at which it polls the object store
+	case <-time.After(time.Second): // the interval at which the former owner polls the object store
 	}
 	r.stopFormer(i)
 }

@@ -329,7 +329,7 @@ func TestTransactionWalk(t *testing.T) {
 					trace = append(trace, "restart")
 					w.restart()
 				default:
-					way := ways[2+rng.IntN(3)] // skip eviction, which takes too long
+					way := ways[2+rng.IntN(3)] // lose in-memory state, but not by eviction, which is too slow
 					trace = append(trace, way.name)
 					way.disturb(w.world)
 				}
@@ -418,8 +418,8 @@ func (w *txnWorld) model() *txnWorld {
 	return v
 }
 
-// verifySurvivor compares a crashed disk with the model, both immediately and after further compactions. The argument
-// before is the model without the unacknowledged append.
+// verifySurvivor starts a broker on a crashed disk and compares its records with the model, both immediately and after
+// further compactions. The last argument is the model as it was before the append that the crash interrupted.
 func (w *txnWorld) verifySurvivor(survivor *disk.Mem, storeLost bool, before *txnWorld) error {
 	w.t.Helper()
 	if storeLost {
