@@ -5,7 +5,8 @@ import "time"
 // Kind is a kind of state that short-lived clients leave on a broker's heap.
 type Kind string
 
-// The kinds of state. The replicas of a partition keep its producer entries; coordinators keep the other two.
+// The values of Kind. Partition replicas hold producer entries, and coordinators hold transactional ids and consumer
+// groups.
 const (
 	ProducerEntries  Kind = "producer entries"
 	TransactionalIDs Kind = "transactional ids"
@@ -24,7 +25,7 @@ const (
 	Unchecked Basis = "unchecked" // there is no figure
 )
 
-// TalliesMax limits Scan.Tallies, which has one element for each kind.
+// TalliesMax is the maximum length of Scan.Tallies, which needs only one element for each Kind.
 const TalliesMax = 8
 
 // Tally is the number of transactional ids or consumer groups that coordinators keep, and how fast it grows. It covers
@@ -34,20 +35,22 @@ type Tally struct {
 	At    time.Time `json:"at"` // when Count was read
 	Count float64   `json:"count"`
 	Basis Basis     `json:"basis"` // how Count was obtained
-	// PerSecond is the rate at which ids or groups were created between two readings, Seconds apart. Seconds is 0 if
-	// the rate was not measured.
+	// PerSecond is the rate at which ids or groups were created. The field Seconds is the duration of that measurement,
+	// or 0 if the rate was not measured.
 	PerSecond float64 `json:"per_second"`
 	Seconds   float64 `json:"seconds"`
 	RateBasis Basis   `json:"rate_basis,omitempty"`
-	// Settled is the part of Count whose prefixes got no new name while others did. It is no evidence of a leak.
+	// Settled is the number of ids or groups whose name prefix differs from those of all newly created ones. They are
+	// included in Count, but are no evidence of a leak.
 	Settled float64 `json:"settled,omitempty"`
 	// OffsetsEach is the mean number of committed offsets of a new group, or 0 if that is unknown.
 	OffsetsEach float64 `json:"offsets_each,omitempty"`
 	// Uncommitted is the share of the new groups that commit no offset. Coordinators remove such a group within minutes
 	// after its last member has left.
 	Uncommitted float64 `json:"uncommitted_share,omitempty"`
-	// Prefix is the most common start of the new names, up to their first digit or random part.
+	// Prefix is the most common prefix of the newly created ids or group names. It ends before the first digit or
+	// random part.
 	Prefix string `json:"prefix,omitempty"`
 	Source string `json:"source"` // one of the Source* constants
-	How    string `json:"how"`    // the method, as a phrase
+	How    string `json:"how"`    // a phrase for the report that describes how Count was obtained
 }
