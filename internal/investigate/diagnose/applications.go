@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// If at least idsMany client ids differ only in a number, they are assumed to be generated for each producer, not
-	// to belong to a fixed set of instances.
+	// idsMany is the number of similar client ids, such as job-1 and job-2, from which each id is assumed to stand for
+	// one new producer. Fewer ids may belong to a fixed set of instances.
 	idsMany = 50
 	// A client with fewer than birthsFew new producers may simply have just started.
 	birthsFew = 3
@@ -26,12 +26,13 @@ const (
 // application sums up the activity of the clients that share a name, over all brokers and addresses.
 type application struct {
 	what, name string
-	library    string // the library whose default client id it uses, if any
-	ids        string // the pattern of those default client ids
+	library    string // the client library, if the application uses its default client id
+	ids        string // the pattern of the library's default client ids, such as producer-*
 
 	clientIDs, inits, early, produces, connections int64
-	// waiting counts the requests sent right after connecting. It is set only if no client was seen to write: a broker
-	// with a full heap does not respond, so its clients never get to request a producer id.
+	// waiting counts the requests that the application sent right after connecting. It stands in for the number of new
+	// producers if no client was seen writing, and is 0 otherwise. That happens when a broker's heap is so full that it
+	// no longer responds.
 	waiting int64
 
 	addresses, principals, software, from []string
@@ -42,7 +43,8 @@ type application struct {
 // principal, else the address, else the library. If topic is not empty, only clients that may write to it are included.
 func applicationsOf(seen []evidence.Attribution, topic string) []*application {
 	var out []*application
-	byName := map[[2]string]*application{} // keyed by kind of name and name; a client id is reduced to its family
+	// The key is {kind of name, name}. Client ids that differ only in a number share a key.
+	byName := map[[2]string]*application{}
 	for i := range seen {
 		a := &seen[i]
 		if !mayWriteTo(a, topic) {
@@ -102,7 +104,7 @@ func (b *application) add(a *evidence.Attribution, topic, name string) {
 	b.from = appendUnique(b.from, a.From)
 }
 
-// clientID is the kind of name of an application that sets its own client id.
+// clientID is the Suspect.What of an application that is identified by its client id.
 const clientID = "client id"
 
 // nameKinds lists the kinds of names that identify an application, the most reliable first.
@@ -130,7 +132,7 @@ func bestName(a *evidence.Attribution) (what, name string) {
 func (b *application) births() float64 {
 	n := max(b.inits, b.waiting)
 	if b.inits+b.produces > 0 {
-		n = max(n, b.early) // only for writers, because consumers and admin clients also connect
+		n = max(n, b.early) // New connections suggest new producers only if the client also writes.
 	}
 	if b.clientIDs >= idsMany {
 		n = max(n, b.clientIDs)
@@ -223,8 +225,8 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 		connections += b.connections
 		most = max(most, b.births())
 	}
-	// Several sources may contain the same requests, and not all of them include the client id. Among the applications
-	// with the highest counts, prefer the most reliable name.
+	// One application may appear under several names, because some evidence sources lack the client id. Among the
+	// busiest applications, rank the most reliable kind of name first.
 	rank := func(b *application) int {
 		if b.births() < most/2 {
 			return len(nameKinds)
@@ -243,7 +245,7 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 		case b.births() < birthsFew, b.waiting > 0:
 		case b.direct && part >= 0.5:
 			s.Confidence = Confirmed
-		case b.direct || part >= 0.5 || b.inits >= youngBirths: // too many for a restart, whatever its share
+		case b.direct || part >= 0.5 || b.inits >= youngBirths: // A restart does not request this many producer ids.
 			s.Confidence = Likely
 		}
 		out = append(out, s)
@@ -251,18 +253,18 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 	return out
 }
 
-// usedOnceEach is the number of producers per address, each writing once or twice, that an application's startup can no
-// longer explain.
+// usedOnceEach is the minimum number of producers per client address for usesOnce to report true. An application may
+// create fewer than that during a normal startup.
 const usedOnceEach = 20
 
-// usesOnce reports whether the application creates a producer for each write, as opposed to having started at many
-// addresses.
+// usesOnce reports whether the application creates a producer for every one or two writes. Many instances that each
+// create one producer at startup do not count.
 func (b *application) usesOnce() bool {
 	return len(b.addresses) > 0 && b.inits >= int64(usedOnceEach*len(b.addresses)) && b.produces > 0 && b.produces <= 2*b.inits
 }
 
-// logsShowLeak evaluates finding H1 from client requests alone. It reports whether a client requested more producer ids
-// than a restart explains, and if so fills in h.
+// logsShowLeak reports whether a client requested more producer ids than a restart explains. If so, it records that in
+// h, the finding that producers are recreated (H1).
 func (f *findings) logsShowLeak(h *Horseman) bool {
 	all, total := applicationsOf(f.scan.Attributions, ""), 0.0
 	for _, b := range all {

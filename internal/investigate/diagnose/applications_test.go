@@ -15,7 +15,7 @@ func TestApplications(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		seen []evidence.Attribution
-		want string // kind of name, name and confidence of each suspect
+		want string // the What, Name and Confidence of each suspect
 		why  string // substring of the first suspect's Why
 	}{
 		{"one client id at three brokers and many addresses", []evidence.Attribution{
@@ -53,8 +53,8 @@ func TestApplications(t *testing.T) {
 	}
 }
 
-// The log of a busy cluster can contain the maximum number of clients, which are searched for each suspect topic. A
-// quadratic search would take minutes, and this test would time out.
+// Applications must stay fast with the maximum number of clients, because it runs once for each suspect topic. A
+// quadratic algorithm would take minutes here.
 func TestApplicationsOfManyClients(t *testing.T) {
 	var seen []evidence.Attribution
 	for i := range evidence.AttributionsMax {

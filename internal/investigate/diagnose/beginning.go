@@ -12,17 +12,20 @@ import (
 )
 
 const (
-	// A range of a log belongs to the current leak if its share of new producers is at least sameLeakFactor times the
-	// current share. The margin allows for the varying traffic of other writers.
+	// sameLeakFactor decides whether older batches belong to the current leak. Their ratio of new producers to batches
+	// must be at least this fraction of the current ratio. The margin allows for the varying traffic of other writers.
 	sameLeakFactor = 0.25
-	// birthsClear is the number of new producers above that threshold that rules out the restart of a healthy
-	// application.
+	// birthsClear is how many new producers a log range needs, beyond the minimum set by sameLeakFactor, to count as
+	// leaking. Fewer may come from the restart of a healthy application.
 	birthsClear = 3
-	// The leak counts as inactive in a range where birthsMissing new producers are expected and none is found.
+	// A leak counts as inactive in a range of batches that has no new producer, although its rate predicts at least
+	// birthsMissing.
 	birthsMissing = 5
-	// shareBirths is the number of recent new producers from which the current share is estimated, if none is given.
+	// shareBirths is how many of the most recent new producers are used to estimate the ratio of new producers to
+	// batches.
 	shareBirths = 50
-	// backFactor multiplies the distance from the end of the log at each step of the backward search.
+	// The search for the start of a leak goes backwards from the end of the log. Each step multiplies the distance by
+	// backFactor.
 	backFactor = 4
 	// beginningExact is the target precision of a leak's start time, in ms.
 	beginningExact = 30_000
@@ -31,17 +34,19 @@ const (
 // Run is a sequence of consecutive batches in a partition.
 type Run struct {
 	Batches, Births int64
-	Time            int64 // of the first new producer, or else of the first batch, in Unix ms
+	// Time is when the run's first new producer wrote, in Unix ms. If there is none, it is the time of the first batch.
+	Time int64
 }
 
-// DatePast finds the time at which the leak started within the log range p, given all of its runs in order, and stores
-// it in p. share is the current ratio of new producers to batches; if it is 0, it is estimated from the last runs.
+// DatePast finds the time at which the leak started within the log range p, and stores it in p. runs must cover the
+// range in offset order. share is the current ratio of new producers to batches; pass 0 to estimate it from the end of
+// the range.
 func DatePast(p *evidence.Past, runs []Run, share float64) {
 	if share <= 0 {
 		share = shareAtEnd(runs)
 	}
-	// The cumulative sum rises while the share of new producers is above the threshold, and falls otherwise. The leak
-	// started at its minimum.
+	// sum rises over batches with enough new producers to belong to the leak, and falls over other batches. The leak
+	// therefore started where sum is lowest.
 	sum, least, at := 0.0, 0.0, 0
 	before, lastBirth := int64(0), int64(0)
 	for i, r := range runs {
@@ -127,7 +132,8 @@ func (f *findings) onsetOf(t *topicFacts) *Onset {
 		return o
 	}
 	begun := f.begun(t)
-	// the first record of an older topic is too weak a bound
+	// The leak cannot predate the topic's first record, but that is only worth reporting if the record is less than a
+	// day old.
 	if begun == 0 || t.leak != realLeak || f.scan.Ended.Sub(momentOf(begun)) >= day {
 		return nil
 	}
@@ -174,7 +180,7 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 	return out
 }
 
-// onsetBy returns the start of the leak whose first range is past[i].
+// onsetBy returns the start time of a leak. past[i] is the oldest log range in which the leak was seen.
 func onsetBy(past []evidence.Past, i int) *Onset {
 	first := &past[i]
 	at := momentOf(float64(first.Since))
@@ -182,7 +188,7 @@ func onsetBy(past []evidence.Past, i int) *Onset {
 	switch {
 	case !first.Through:
 	case i > 0 && past[i-1].To < first.From && past[i-1].LastTime < first.Since:
-		// the gap between the two ranges was not read
+		// The leak started somewhere in the unread records between the previous log range and this one.
 		o.Earliest = momentOf(float64(past[i-1].LastTime))
 		o.At = o.Earliest.Add(at.Sub(o.Earliest) / 2)
 	case i == 0 && first.From > 0:

@@ -8,7 +8,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// probed returns a scan of brokers 1 and 2. Each probe consists of a time in seconds, a broker and a producer id.
+// probed returns a scan in which brokers 1 and 2 handed out the given producer ids. Each probe is {time in seconds,
+// broker, producer id}.
 func probed(vendor evidence.Vendor, probes ...[3]int64) *evidence.Scan {
 	s := &evidence.Scan{Cluster: evidence.Cluster{Vendor: vendor}, Brokers: []evidence.Broker{{ID: 1}, {ID: 2}}}
 	for _, p := range probes {

@@ -9,7 +9,7 @@ import (
 	"ottla/internal/phrase"
 )
 
-// holding summarizes the leaked state on the fullest broker, and how fast it grows.
+// holding returns the report's sentences on how much leaked state the fullest broker holds, and how fast it grows.
 func (f *findings) holding(v *Verdict) string {
 	if f.scan.Remains {
 		return f.takenWords(v)
@@ -40,7 +40,8 @@ func (f *findings) holding(v *Verdict) string {
 	return s + "."
 }
 
-// diskWords returns the disk forecast for Ottla, which keeps an entry for as long as its records.
+// diskWords returns a sentence on the disk space that leaked producer entries will take on an Ottla broker. Ottla keeps
+// an entry until the producer's records are deleted.
 func (f *findings) diskWords() string {
 	perSecond, longest := 0.0, 0.0
 	for _, t := range f.ranked {
@@ -63,7 +64,8 @@ func (f *findings) diskWords() string {
 	return s + "."
 }
 
-// certainty lists the counted, estimated and unchecked figures, in at most one line each.
+// certainty returns up to three lines for the report, which list the figures that were counted, estimated and not
+// checked.
 func (f *findings) certainty() (out []Certainty) {
 	things := map[evidence.Basis][]string{}
 	add := func(basis evidence.Basis, what string) {

@@ -6,21 +6,24 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// Activity indicates whether a leak continues. Only the change between two readings can show that.
+// Activity indicates whether a leak continues. To find out, a scan samples the topic twice and looks for producers that
+// appeared in between.
 type Activity string
 
 // The values of Activity.
 const (
-	Running    Activity = "running"
-	Stopped    Activity = "stopped"
-	Unmeasured Activity = "unknown" // no second reading, or no writes were possible; any rate is from earlier records
+	Running Activity = "running"
+	Stopped Activity = "stopped"
+	// Unmeasured means that the current rate is unknown, for example because the topic was sampled only once or writes
+	// were blocked. Any reported rate comes from older records.
+	Unmeasured Activity = "unknown"
 )
 
 // Pace describes whether a leak is active, and the interval over which its rate was measured.
 type Pace struct {
 	Activity Activity `json:"activity"`
-	// From and To are the times of the two readings. Without a second reading, they span the records that the rate was
-	// computed from.
+	// From and To are the times at which the scan sampled the topic. If the current rate was not measured, they span
+	// the older records that the rate was computed from.
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
 	// Last is when the last new producer was seen. It is set only if the leak has stopped.
@@ -41,17 +44,17 @@ type Leftover struct {
 	Key         string         `json:"key"` // the setting that determines LifeSeconds
 	Prefix      string         `json:"prefix,omitempty"`
 	How         string         `json:"how,omitempty"`
-	// Leaks is set if so many are created, or are left, that they matter to the heap.
+	// Leaks is set if the ids or groups are so numerous, or are created so fast, that they count as a leak.
 	Leaks bool `json:"leaks"`
-	// Unattributed is set if it leaks and no suspect topic accounts for it. It is then a leak in its own right, with
-	// its own part of the leaked heap in HeapShare.
+	// Unattributed is set if the ids or groups leak, but no suspect topic accounts for them. They are then reported as
+	// a separate leak, and HeapShare is their share of all leaked memory.
 	Unattributed bool    `json:"unattributed,omitempty"`
 	HeapShare    float64 `json:"heap_share,omitempty"`
 
-	seconds float64 // duration of the scan's direct measurement of the rate; 0 if there was none
-	settled float64 // the part of Count that is unrelated to the new names
-	growing bool    // several new ones were seen, so PerSecond is part of the forecast
-	suspect bool    // it grows so fast that it would matter, whether or not that proves a leak
+	seconds float64 // how long the scan measured the rate at the coordinators; 0 if it did not
+	settled float64 // how many ids or groups have a name prefix that none of the new ones has
+	growing bool    // new ids or groups were seen, so the heap forecast uses PerSecond
+	suspect bool    // the growth is fast enough for a leak, although it may not prove one
 }
 
 // Stopped reports whether the scan could have seen new ids or groups, and saw none.
@@ -64,10 +67,10 @@ type HeapPart struct {
 	Count          float64        `json:"count"`
 	Bytes          float64        `json:"bytes"`
 	BytesPerSecond float64        `json:"bytes_per_second"`
-	Plateau        float64        `json:"plateau_bytes"` // the size at which it levels off
+	Plateau        float64        `json:"plateau_bytes"` // the size in bytes at which expiry balances growth
 }
 
-// MissingBroker is a broker that gave no evidence.
+// MissingBroker is a broker that was down or did not respond during the scan.
 type MissingBroker struct {
 	ID int32 `json:"id"`
 	// Down is set if the broker holds replicas but the cluster no longer lists it. Otherwise it is listed but did not
@@ -78,5 +81,5 @@ type MissingBroker struct {
 // Certainty is one line of the report's section on how certain the verdict is.
 type Certainty struct {
 	Basis evidence.Basis `json:"basis"` // counted, estimated or unchecked
-	What  string         `json:"what"`  // a phrase that starts in lower case
+	What  string         `json:"what"`  // the figures that have this basis, as a lower-case phrase
 }

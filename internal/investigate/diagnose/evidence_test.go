@@ -18,7 +18,7 @@ func until(events []event, end time.Time) []event {
 // jobs returns the events of short jobs that start every 10 s. Each sends 30 batches with one producer.
 func (h *history) jobs(topic string) []event { return h.leak(topic, 0.1, ago(time.Hour), 30, 1) }
 
-// smallHeaps returns the scan of a history whose brokers have heaps of 200 MiB, and a small buffer for the log cleaner.
+// smallHeaps scans the simulated cluster, and gives its brokers heaps of 200 MiB and a small log cleaner buffer.
 func (h *history) smallHeaps() *evidence.Scan {
 	s := h.scan()
 	s.Given.HeapBytes = 200 << 20
@@ -64,7 +64,7 @@ func TestALeakThatHasStopped(t *testing.T) {
 	}
 }
 
-// A leak that runs for a few seconds of each minute has not stopped when a scan falls into a pause.
+// A leak that runs for a few seconds of each minute must not be reported as stopped by a scan between two bursts.
 func TestALeakInWaves(t *testing.T) {
 	h := newHistory(1, 3)
 	h.topic("mail", 6)
@@ -171,7 +171,7 @@ func TestAddedPartitionsDoNotDateALeak(t *testing.T) {
 	}
 }
 
-// Groups that could not be counted leave the verdict open, unless the user has excluded them.
+// If the consumer groups could not be counted, the verdict is inconclusive, unless the user skipped them on purpose.
 func TestUncheckedGroups(t *testing.T) {
 	for want, source := range map[Level]evidence.Source{
 		Inconclusive: {Name: evidence.SourceCoordinators, State: evidence.Denied},
@@ -185,7 +185,7 @@ func TestUncheckedGroups(t *testing.T) {
 	}
 }
 
-// A young leak that a frozen broker has stalled stays in the verdict.
+// A leak that started recently is still reported while a frozen broker blocks its writes.
 func TestAFrozenBrokerHidesNoYoungLeak(t *testing.T) {
 	h := newHistory(1, 3)
 	h.topic("mail", 6)
@@ -197,7 +197,7 @@ func TestAFrozenBrokerHidesNoYoungLeak(t *testing.T) {
 	}
 }
 
-// Entries that do not leak stay on the heap, so those of a leak come on top of them.
+// The heap forecast adds a leak's entries to the entries of healthy producers, which do not expire.
 func TestPilesAddUp(t *testing.T) {
 	var l load
 	l.entries.add(pileOf(50, 0, 0, 1), 1)
@@ -226,7 +226,8 @@ func TestVerifyFixOfGroupsNeedsTheirRateToFall(t *testing.T) {
 	}
 }
 
-// One earlier outage neither lowers the rate of a leak, nor makes its end look like another pause.
+// A past outage must not lower the reported rate of a leak. If the leak stops later, it must be reported as stopped,
+// not as pausing again.
 func TestALeakAfterAnOutage(t *testing.T) {
 	for end, want := range map[time.Time]float64{simulatedNow.Add(time.Hour): 10, ago(time.Minute): 0} {
 		h := newHistory(1, 3)

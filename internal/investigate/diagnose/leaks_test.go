@@ -9,7 +9,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// twoLeaks returns a cluster in which the topic mails has leaked for two hours, and the topic receipts for one.
+// twoLeaks returns a cluster in which the topic "mails" has leaked for two hours, and "receipts" for one hour.
 func twoLeaks() *history {
 	h := newHistory(5, 1)
 	h.topic("orders", 3)
@@ -57,7 +57,7 @@ func TestTwoLeaks(t *testing.T) {
 	if math.Abs(freed/v.Worst.Bytes-1) > 0.01 {
 		t.Errorf("the repairs free %v of %v bytes", freed, v.Worst.Bytes)
 	}
-	// mails gets 32 entries a second and receipts 10, and mails is an hour ahead.
+	// The topic "mails" has gained 32 entries a second for two hours, and "receipts" 10 a second for one hour.
 	if share := v.Suspects[0].HeapShare; share < 32.0/42 || share > 64.0/74 || math.Abs(share+v.Suspects[1].HeapShare-1) > 1e-9 {
 		t.Errorf("the shares are %v and %v", share, v.Suspects[1].HeapShare)
 	}
@@ -91,7 +91,7 @@ func TestClientsWithoutTopicsAreOnlyPossible(t *testing.T) {
 // A leak is dated from the records of its own topic, even if healthy producers write there before or during the leak.
 func TestBeginning(t *testing.T) {
 	for name, c := range map[string]struct {
-		// numbers of long-lived producers that write once a second: only before the leak, and throughout
+		// The numbers of healthy producers that write only before the leak (before) and all the time (beside).
 		before, beside int
 		perSecond      float64
 		ago            time.Duration

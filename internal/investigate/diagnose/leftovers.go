@@ -7,29 +7,32 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// The bytes that a coordinator keeps for each item. docs/internals/measurements.md has the method.
+// The heap bytes that a coordinator uses for a transactional id, a consumer group and a committed offset.
+// docs/internals/measurements.md describes how they were measured.
 const (
 	transactionalIDBytes = 340
-	groupBytes           = 1250 // with the classic protocol; a group of the consumer protocol takes up to twice as much
-	offsetBytes          = 120
+	// groupBytes applies to the classic group protocol. With the consumer protocol, a group takes up to twice as much.
+	groupBytes  = 1250
+	offsetBytes = 120
 )
 
 const (
 	keyOffsetsRetention = "offsets.retention.minutes"
 	// coordinatorPartitions is the default number of partitions of both coordinator topics.
 	coordinatorPartitions = 50
-	// namesMany is more new transactional ids or groups than a first deployment creates. A restart creates new producer
-	// ids, but no new names.
+	// namesMany is the number of transactional ids or groups from which continued growth suggests a leak. Deploying a
+	// new application creates fewer, and a restart creates none.
 	namesMany = 200
 )
 
-// coordinatorTopics maps each kind to the topic whose leaders keep it.
+// coordinatorTopics lists the internal topics that store transactional ids and consumer groups.
 var coordinatorTopics = map[evidence.Kind]string{
 	evidence.TransactionalIDs: "__transaction_state", evidence.ConsumerGroups: "__consumer_offsets",
 }
 
-// coordinatorShares returns each broker's share of the transactional ids and of the groups. Their names are hashed over
-// the partitions of one topic. If that topic is not visible, the first brokers are taken to have equal shares.
+// coordinatorShares returns the fraction of all transactional ids, and of all groups, that each broker coordinates.
+// That is the fraction of the internal topic's partitions that it leads. If the leaders are unknown, up to
+// coordinatorPartitions brokers get equal shares.
 func (f *findings) coordinatorShares() map[evidence.Kind]map[int32]float64 {
 	out := map[evidence.Kind]map[int32]float64{}
 	for kind, topic := range coordinatorTopics {
@@ -52,7 +55,8 @@ func (f *findings) coordinatorShares() map[evidence.Kind]map[int32]float64 {
 	return out
 }
 
-// spread divides a cluster-wide pile among the coordinators, and adds each share to that broker's load.
+// spread divides p, the transactional ids or groups of the whole cluster, among their coordinators. It adds each
+// broker's share to loads.
 func (f *findings) spread(loads map[int32]*load, kind evidence.Kind, p pile) {
 	if p.count <= 0 && p.rate <= 0 {
 		return
@@ -78,8 +82,9 @@ func lifeOfKind(s *evidence.Scan, kind evidence.Kind) float64 {
 	return week.Seconds()
 }
 
-// transactionalIDsOf estimates how many transactional ids a topic's new producers have left, and their rate. The ids
-// outlive the entries, so only the leak's age gives their number. If that is unknown, the entries are a lower bound.
+// transactionalIDsOf estimates how many transactional ids a topic's leak has created, and how many it adds per second.
+// Ids outlive producer entries, so the count is computed from the leak's rate and age. If the age is unknown, the
+// producer entries give a lower bound.
 func (f *findings) transactionalIDsOf(t *topicFacts) (count, rate float64) {
 	part := share{float64(t.newTransactional), float64(t.newborn)}.of()
 	if part == 0 {
@@ -103,7 +108,8 @@ func (f *findings) leftover(kind evidence.Kind) Leftover {
 	return Leftover{Kind: kind, Basis: evidence.Unchecked, RateBasis: evidence.Unchecked}
 }
 
-// addLeftovers finds the transactional ids and groups of the cluster, and adds them to the loads of their coordinators.
+// addLeftovers estimates the cluster's transactional ids and consumer groups, and records in f whether they leak. It
+// also adds their memory use to loads, by coordinator.
 func (f *findings) addLeftovers(loads map[int32]*load) {
 	f.unattributed = map[evidence.Kind]map[int32]*load{}
 	for _, kind := range kinds[1:] {
@@ -116,7 +122,8 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		}
 		f.addTally(&l)
 		count, rate := l.Count, 0.0
-		if l.Basis == evidence.AtMost { // An upper bound does not show that so many exist.
+		// The real count may be far below an upper bound, so use the estimate from the topics.
+		if l.Basis == evidence.AtMost {
 			count = math.Min(ofTopics.count, l.Count)
 		}
 		if l.growing {
@@ -124,14 +131,15 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		}
 		all := pileOf(count, rate, l.LifeSeconds, l.BytesEach)
 		f.spread(loads, kind, all)
-		// A deployment also adds names. A leak requires many that are like the new ones, or a large pile.
+		// Deploying an application also creates ids or groups. Growth therefore proves a leak only if many existing
+		// names have the same prefix as the new ones. Without growth, the total must already take much of a heap.
 		many := count-l.settled >= youngBirths || rate*l.seconds >= counterEnough && (l.Count-l.settled >= namesMany || !complete(l.Basis))
 		proven := many && f.matters(&l, count, rate) || count >= youngBirths && f.matters(&l, count, 0)
 		l.suspect = (l.growing || many && l.PerSecond > 0) && f.matters(&l, count, l.PerSecond)
 		i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.transactional })
 		attributed := i >= 0 && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
 		if proven && attributed && !l.Leaks {
-			f.ranked[i].leak = realLeak // The count rules out a restart, which reuses its transactional ids.
+			f.ranked[i].leak = realLeak // A restart reuses its transactional ids, so it cannot explain this many.
 		}
 		l.Leaks = l.Leaks || proven
 		if l.Unattributed = l.Leaks && !attributed; l.Unattributed {
@@ -143,15 +151,15 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 	}
 }
 
-// matters reports whether so many ids or groups, with new ones at this rate, are more than ordinary use.
+// matters reports whether the given number and creation rate of transactional ids or groups exceed ordinary use.
 func (f *findings) matters(l *Leftover, count, rate float64) bool {
 	loads := map[int32]*load{}
 	f.spread(loads, l.Kind, pileOf(count, rate, l.LifeSeconds, l.BytesEach))
 	return !f.harmless(rate, loads)
 }
 
-// idsOfTopics estimates the transactional ids from the sampled topics, stores the estimate in l, and returns it as a
-// pile. It misses ids that write to other topics or to none.
+// idsOfTopics estimates the number and growth of transactional ids from the records of the sampled topics. It returns
+// the estimate, and also stores it in l. Ids that never write to those topics are missed.
 func (f *findings) idsOfTopics(l *Leftover) (all pile) {
 	for _, t := range f.listed() {
 		count, rate := f.transactionalIDsOf(t)
@@ -165,7 +173,7 @@ func (f *findings) idsOfTopics(l *Leftover) (all pile) {
 	return all
 }
 
-// addTally refines l with the scan's direct count of its kind.
+// addTally updates the estimate in l with the count and rate that the scan obtained from the coordinators, if any.
 func (f *findings) addTally(l *Leftover) {
 	i := slices.IndexFunc(f.scan.Tallies, func(t evidence.Tally) bool { return t.Kind == l.Kind })
 	if i < 0 {
@@ -177,7 +185,7 @@ func (f *findings) addTally(l *Leftover) {
 	if t.OffsetsEach > 0 {
 		l.BytesEach = groupBytes + bounded(t.OffsetsEach)*offsetBytes
 	}
-	// An empty group without offsets is dropped at the next check.
+	// Coordinators remove an empty group without offsets at their next expiry check, which shortens the mean lifetime.
 	uncommitted := math.Min(bounded(t.Uncommitted), 1)
 	l.LifeSeconds = math.Min(l.LifeSeconds, (1-uncommitted)*l.LifeSeconds+uncommitted*checkInterval.Seconds())
 	if t.Basis == evidence.Counted || t.Basis == evidence.Estimated || t.Basis == evidence.AtLeast && t.Count >= l.Count ||
@@ -187,7 +195,8 @@ func (f *findings) addTally(l *Leftover) {
 	if t.Seconds <= 0 {
 		return
 	}
-	// Prefer the larger rate. While a broker is frozen, only the topics' earlier records show the true one.
+	// Keep the rate estimated from the topics' records if the coordinators' rate may be too low, as it is while a
+	// broker is frozen.
 	if rate := bounded(t.PerSecond); rate >= l.PerSecond || t.RateBasis != evidence.AtLeast && len(f.missing) == 0 && rate >= explainedEnough*l.PerSecond {
 		l.PerSecond = rate
 	}

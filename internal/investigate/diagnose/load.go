@@ -6,29 +6,31 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// pile is state of one kind on a heap. It grows at a constant rate until as much expires as is added.
+// A pile models the memory used by producer entries, transactional ids or consumer groups. It grows at a constant rate
+// until items expire as fast as they are created.
 type pile struct {
-	count, bytes   float64 // current values
+	count, bytes   float64 // the current number of items, and their total size
 	rate, byteRate float64 // growth per second
-	plateau        float64 // the bytes at which it levels off
-	peak           float64 // the sum of the maximum sizes, current or future, of the piles that were added
-	meanRate       float64 // mean rate since the leak started
+	plateau        float64 // the size in bytes at which expiry balances growth
+	peak           float64 // the largest size in bytes, now or in the future; add sums the peaks
+	meanRate       float64 // mean new items per second since the leak started
 }
 
-// pileOf returns a pile of count items. New items arrive at the given rate per second and are kept for life seconds.
-// per is the size of one item in bytes.
+// pileOf returns a pile that starts with the given number of items. The parameter rate is in new items per second, life
+// is an item's lifetime in seconds, and per is its size in bytes.
 func pileOf(count, rate, life, per float64) pile {
 	return pile{count: count, bytes: count * per, rate: rate, byteRate: rate * per, plateau: rate * life * per, peak: max(count, rate*life) * per}
 }
 
-// add adds the given fraction of another pile.
+// add adds other, scaled by the factor part, to p.
 func (p *pile) add(other pile, part float64) {
 	p.count, p.bytes = p.count+part*other.count, p.bytes+part*other.bytes
 	p.rate, p.byteRate = p.rate+part*other.rate, p.byteRate+part*other.byteRate
 	p.plateau, p.peak, p.meanRate = p.plateau+part*other.plateau, p.peak+part*other.peak, p.meanRate+part*other.meanRate
 }
 
-// at returns the pile's bytes after the given time. To be safe, a pile above its plateau is assumed not to shrink.
+// at predicts the size of p in bytes, the given number of seconds from now. To be safe, it never predicts less than the
+// current size.
 func (p *pile) at(seconds float64) float64 {
 	if p.byteRate <= 0 {
 		return p.bytes
@@ -40,7 +42,8 @@ func (p *pile) at(seconds float64) float64 {
 type load struct {
 	entries, ids, groups pile
 	partitions           int
-	most                 bool // the entries' bytes are an upper bound, since the number of their batches is unknown
+	// If most is set, entries.bytes is an upper bound, because the number of batches per entry is unknown.
+	most bool
 }
 
 var kinds = []evidence.Kind{evidence.ProducerEntries, evidence.TransactionalIDs, evidence.ConsumerGroups}
@@ -62,12 +65,13 @@ func (l *load) of(kind evidence.Kind) *pile {
 	return &l.entries
 }
 
-// at returns the bytes of all piles after some seconds.
+// at predicts the total size of l in bytes, the given number of seconds from now.
 func (l *load) at(seconds float64) float64 {
 	return l.entries.at(seconds) + l.ids.at(seconds) + l.groups.at(seconds)
 }
 
-// until returns the seconds until the piles take limit bytes: 0 if they do now, and -1 if they never will.
+// until returns the seconds until l grows to limit bytes. It returns 0 if l is already that large, and -1 if it never
+// will be.
 func (l *load) until(limit float64) float64 {
 	switch now := l.at(0); {
 	case now >= limit && now > 0:
@@ -86,7 +90,8 @@ func (l *load) until(limit float64) float64 {
 	return low
 }
 
-// parts returns the non-empty piles. The producer entries are always included, come first, and have the given basis.
+// parts breaks a broker's client state down by kind. Producer entries always come first, with the given basis.
+// Transactional ids and groups follow if there are any.
 func (f *findings) parts(l *load, basis evidence.Basis) (out []HeapPart) {
 	for _, kind := range kinds {
 		p := l.of(kind)
@@ -102,12 +107,14 @@ func (f *findings) parts(l *load, basis evidence.Basis) (out []HeapPart) {
 	return out
 }
 
-// harmless reports whether clients that are created at a rate, and leave these loads, are too few to call a leak.
+// harmless reports whether short-lived clients are created too slowly, and will use too little of each heap, to be
+// called a leak.
 func (f *findings) harmless(perSecond float64, loads map[int32]*load) bool {
 	return perSecond < harmlessRate && f.largestShare(loads, math.Inf(1)) < harmlessShare
 }
 
-// largestShare returns the largest share of a heap that the loads take after some seconds.
+// largestShare predicts the fraction of the heap that client state takes on the fullest broker, the given number of
+// seconds from now.
 func (f *findings) largestShare(loads map[int32]*load, seconds float64) (part float64) {
 	for _, l := range loads {
 		part = max(part, shareOf(l.at(seconds), f.judgedHeap(float64(f.heapMax))))

@@ -7,8 +7,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// missingBrokers returns the brokers that gave no evidence, by id. Kafka drops a broker that is down from its list of
-// brokers, so only the replicas of the partitions show it.
+// missingBrokers returns the brokers that are down or did not respond, sorted by id. Kafka's metadata omits a broker
+// that is down, so it is detected from the partitions' replica lists.
 func missingBrokers(s *evidence.Scan) (out []MissingBroker) {
 	if s.Remains {
 		return nil

@@ -12,12 +12,12 @@ import (
 // cause is a possible cause of a full heap, recognized by the instance counts of its classes.
 type cause struct {
 	id      string
-	name    string   // plural noun
-	classes []string // without the package, which differs between Kafka versions
+	name    string   // the name of the objects in the report, in the plural
+	classes []string // Java class names without the package, which differs between Kafka versions
 	// weight is the approximate retained size of one object in bytes. It is estimated from the fields of the classes,
 	// and accurate to one significant digit.
 	weight float64
-	many   int64 // the count that is unusual for a heap of any size
+	many   int64 // this many objects are suspicious, whatever the size of the heap
 	means  string
 	next   string // advice on what to check next
 }
@@ -68,12 +68,13 @@ type HeapCause struct {
 	Next    string  `json:"next,omitempty"` // advice on what to check next
 }
 
-// The shares of the heap above which a cause gets the status Found or Half.
+// A cause is reported as found if it takes more than causeFound of the heap in use, and as possible if it takes more
+// than causeHalf.
 const (
 	causeFound = 0.25
 	causeHalf  = 0.10
-	// buffersLeast is the smallest heap size, in bytes, that byte arrays are compared with. On a smaller heap, a
-	// broker's normal buffers would look excessive.
+	// When deciding whether byte arrays take too much of a heap, the heap is assumed to have at least buffersLeast
+	// bytes. Otherwise a small broker's normal buffers would look excessive.
 	buffersLeast = 2 << 30
 	// byteArrays is the class name of byte arrays in a histogram.
 	byteArrays = "[B"
@@ -84,7 +85,7 @@ func HeapClass(name string) bool {
 	return name == byteArrays || slices.ContainsFunc(causes, func(c cause) bool { return slices.Contains(c.classes, name) })
 }
 
-// onHeap returns the consumers of heap other than producer entries, the largest first.
+// onHeap returns the kinds of objects, other than producer entries, that take space on the heap, the largest first.
 func (f *findings) onHeap() []HeapCause {
 	if len(f.scan.HeapObjects) == 0 {
 		return nil
@@ -131,7 +132,8 @@ func (o *HeapCause) CoveredBy(v *Verdict) bool {
 	return slices.ContainsFunc(v.Leftovers, func(l Leftover) bool { return l.Kind == kind && l.Leaks })
 }
 
-// otherWords returns a sentence on the largest other cause that was found, or "" if there is none.
+// otherWords returns a sentence on the largest cause of a full heap that is not already reported as a leak, or "" if
+// there is none.
 func otherWords(v *Verdict) string {
 	for i := range v.OnHeap {
 		if o := &v.OnHeap[i]; o.Status == Found && !o.CoveredBy(v) {

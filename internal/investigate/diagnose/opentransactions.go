@@ -10,12 +10,14 @@ import (
 	"ottla/internal/phrase"
 )
 
-// The ages, in seconds, at which a transaction has been open for too long. Most complete within a second.
-// transaction.timeout.ms is 1 minute by default, and brokers allow 15 minutes (transaction.max.timeout.ms).
+// An open transaction is suspicious after openArmed seconds, and a definite problem after openFound seconds. Most
+// complete within a second. By default, transaction.timeout.ms is 1 minute, and transaction.max.timeout.ms is 15
+// minutes.
 const (
 	openArmed = 5 * 60
 	openFound = 15 * 60
-	// A healthy coordinator aborts a transaction at most overdue seconds after its timeout, since it checks every 10 s.
+	// overdue is the grace period after a transaction's timeout, in seconds. A healthy coordinator aborts the
+	// transaction sooner, because it checks every 10 s.
 	overdue = 60
 )
 

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// withTallies adds complete counts of no transactional ids, and of the given groups.
+// withTallies adds exact counts from the coordinators to s: zero transactional ids, and the given consumer groups.
 func withTallies(s *evidence.Scan, groups evidence.Tally) *evidence.Scan {
 	s.Sources = append(s.Sources, evidence.Source{Name: evidence.SourceCoordinators, State: evidence.Seen})
 	for i, t := range []evidence.Tally{{}, groups} {
@@ -69,7 +69,8 @@ func TestBurstsLongerThanTheSample(t *testing.T) {
 	wantFix(t, before, scan(10*time.Minute), 3, "mail leaks in bursts")
 }
 
-// The entries that are added after a broker has listed them are not old ones.
+// A steady leak keeps adding entries after the broker has listed its producers. Mistaking those for old entries would
+// make the leak look bursty.
 func TestASteadyLeakHasNoBursts(t *testing.T) {
 	s := patient{perSecond: 100, onset: ago(5 * time.Minute), fixed: ago(-day), life: day}.scan(simulatedNow)
 	s.Sets = []evidence.ProducerSet{{Topic: "t", At: s.Started, Producers: 28_000, Ages: [9]int64{6000, 22_000}}}

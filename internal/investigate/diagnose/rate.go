@@ -12,46 +12,46 @@ import (
 const (
 	// A leak counts as over after a pause of overGaps times the mean gap between its new producers.
 	overGaps = 10
-	// The count between two readings replaces the prediction from earlier records if they differ by more than
-	// changeSigmas standard deviations.
+	// changeSigmas is the threshold for detecting that a leak's rate has changed. The number of entries created during
+	// the scan must differ by this many standard deviations from the number that older records predict.
 	changeSigmas = 3
-	// A leak is also over if fewer than strayBirths new producers appeared where strayExpected were expected. Those few
-	// belong to other applications that write to the topic.
+	// A leak counts as stopped if at least strayExpected new producers were expected during the scan, but fewer than
+	// strayBirths appeared. Those few belong to other applications that write to the topic.
 	strayBirths   = 5
 	strayExpected = 100
-	// longQuiet is a pause, in seconds, that is too long to be explained by a failed broker or a client's clock.
+	// After longQuiet seconds without a new producer, neither a failed broker nor a wrong client clock can explain the
+	// pause.
 	longQuiet = 3600.0
-	// A leak comes in bursts if its newest records show burstFactor times its mean rate.
+	// A leak counts as bursty if the rate in its newest records is more than burstFactor times its long-term mean.
 	burstFactor = 4
 )
 
 // partitionRate holds the counts and rates of new entries in one sampled partition.
 type partitionRate struct {
 	index     int32
-	perSecond float64 // the current rate
+	perSecond float64 // new producer entries per second at the time of the scan
 
-	// earlier is the number of new entries in the first reading, whose records start at since (Unix ms). opened is set
-	// if the first of those entries may be the first record that was read.
+	// earlier is the number of new producer entries in the scan's first sample of the partition.
 	earlier float64
-	since   int64
-	opened  bool
-	// later is the number of new entries between the two readings, taken at from and to. Without a second reading, from
-	// equals to.
+	since   int64 // the timestamp of the first sample's oldest record, in Unix ms
+	opened  bool  // the first sample's oldest record may itself be from a new producer
+	// later is the number of producer entries created between the scan's first and last samples of the partition.
 	later    float64
-	from, to time.Time
-	// active is the rate of the first reading's records up to the topic's last new producer.
+	from, to time.Time // when the first and last samples were taken; equal if there was only one
+	// active is the number of new entries per second while the leak was running. It excludes the time after the topic's
+	// last new producer.
 	active float64
 }
 
 func (r *partitionRate) seconds() float64 { return r.to.Sub(r.from).Seconds() }
 
-// partitionRateOf builds a partitionRate. earlier and later are the numbers of new producers listed in the partition's
-// first tail and in its later tails.
+// partitionRateOf builds a partitionRate from successive samples of a partition's newest records. The parameter earlier
+// is the number of new producers listed in the first sample, and later is the number in the other samples.
 func partitionRateOf(tails []*evidence.Tail, earlier, later float64, reached bool) partitionRate {
 	first, last := tails[0], tails[len(tails)-1]
 	r := partitionRate{index: first.Partition, since: first.FirstTime, opened: !reached, from: first.At, to: first.At}
 	r.earlier = earlier + float64(max(first.NewbornLeftOut, 0))
-	// The second tail may hold only some of the records that were appended, so its count is scaled to all of them.
+	// The last sample may hold only some of the records appended since the first one, so scale its count up.
 	appended := float64(max(last.End, last.To)) - float64(max(first.End, first.To))
 	read := float64(last.To) - float64(max(last.From, first.To))
 	if last != first && (appended <= 0 || read > 0) {
@@ -68,15 +68,17 @@ type flow struct {
 	pace            Pace
 	births, entries float64 // current rates per second of new producer ids, and of new entries in all partitions
 	whileActive     float64 // entries per second while the leak was active, even if it has stopped
-	between         float64 // new entries between the two readings
+	between         float64 // producer entries created between the scan's first and last samples
 	over            bool    // no new producer has appeared for unusually long, possibly because a broker failed
-	bursts          bool    // the leak has paused and resumed before, so a pause shorter than longQuiet is not its end
+	bursts          bool    // the leak runs in bursts, so a short pause does not mean that it has stopped
 	how             string
 }
 
-// measure sets the topic's flow. The two readings decide whether new producers still appear. Earlier records only
-// refine the rate if they agree with the readings, or supply it if the readings cannot. intact is true if all brokers
-// were up; otherwise the failure may be the cause of a lower rate.
+// measure determines whether the topic still gets new producers, and at what rate, and stores the result in f.
+//
+// A scan samples the topic twice, and the producers that appeared in between show whether the leak continues. Older
+// records refine the rate if they agree with that count, and supply the rate if there is no usable count. intact must
+// be false if a broker was missing, because that can also lower the rate.
 func (f *topicFacts) measure(intact bool) {
 	outage, usual := f.longestPauses()
 	if outage.length() < math.Max(overGaps*f.meanGap(), 2*usual.length()) {
@@ -117,8 +119,9 @@ func (f *topicFacts) measure(intact bool) {
 	f.births = finite(f.entries / f.fanOut())
 }
 
-// averageBursts recognizes a leak whose bursts are longer than the sample. Between two bursts, it gets its mean rate.
-// During one it keeps the measured rate, because a leak that has just become faster looks the same.
+// averageBursts detects a leak that runs in bursts too long to show in the sampled records. If the scan fell between
+// two bursts, it replaces the rates in t with the long-term mean. During a burst it keeps the measured rate, because a
+// leak that has just become faster looks the same.
 func (f *findings) averageBursts(t *topicFacts) {
 	count, seconds := f.accumulated(t)
 	mean := count / seconds
@@ -137,13 +140,14 @@ func (f *findings) averageBursts(t *topicFacts) {
 	t.how = "mean rate of a leak that comes in bursts"
 }
 
-// accumulated returns the longest time for which a topic is known to have leaked, and the entries from that time.
-// Either its records or the ages of its entries show that time.
+// accumulated returns how many producer entries a topic's leak has built up, and over how many seconds. It uses the
+// longest period for which the topic's records, or the ages of its entries, show the leak.
 func (f *findings) accumulated(t *topicFacts) (count, seconds float64) {
 	live := f.live(t)
 	if o := f.pastOf(t); o != nil {
 		count, seconds = live.count, min(f.scan.Ended.Sub(o.Latest).Seconds(), f.life.of(t.topic))
-		if !live.exact && f.entriesPerRecord(t) == 0 { // live.count then assumes a steady rate
+		// live.count was estimated from a steady rate, so it cannot reveal bursts.
+		if !live.exact && f.entriesPerRecord(t) == 0 {
 			count = live.bound * t.fanOut() / max(t.batchesMedian, 1)
 		}
 	}
@@ -159,25 +163,27 @@ func (f *findings) accumulated(t *topicFacts) (count, seconds float64) {
 	return count, seconds
 }
 
-// history sets each partition's active rate, without the time of an outage. It returns how many new entries the
-// earlier records predict between the readings, the variance of that prediction, and the seconds between the readings,
-// which are 0 without a second one.
+// history uses older records to predict how many producer entries appear between the scan's two samples of the topic.
+// It returns the prediction, its variance, and the seconds between the samples (0 if there was only one). The given
+// outage does not count as elapsed time.
+//
+// It also sets f.between, the interval in f.pace, and each partition's active rate.
 func (f *topicFacts) history(outage pause) (expected, variance, seconds float64) {
 	for i := range f.entryRates {
 		r := &f.entryRates[i]
 		n, since := r.earlier, max(r.since, f.firstBirth)
 		if n > 1 && r.opened && r.since >= f.firstBirth {
-			n-- // The first entry only marks the start of the interval.
+			n-- // The interval starts at the first entry, so n entries span only n-1 gaps.
 		}
 		past := math.Max(float64(min(f.lastBirth, r.from.UnixMilli()))-float64(since), 0) / 1000
 		past -= math.Max(pause{max(outage.from, since), min(outage.to, r.from.UnixMilli())}.length(), 0) / 1000
-		if f.span > 0 { // The tails contain only summaries, from which the rate is already computed.
+		if f.span > 0 { // addSummaries has already computed the rate.
 			continue
 		}
 		if r.since <= 0 {
 			past = 0
 		}
-		// A partition whose first record is the last new producer spans no time. That does not make its rate high.
+		// Use a minimum duration, so that a sample that spans almost no time does not yield a huge rate.
 		least := math.Max(f.meanGap()/1000, 1)
 		watched := math.Max(r.seconds(), 0)
 		if watched > 0 {
@@ -194,7 +200,7 @@ func (f *topicFacts) history(outage pause) (expected, variance, seconds float64)
 	return expected, variance, seconds
 }
 
-// quiet returns the seconds from the last new producer to the last reading.
+// quiet returns for how many seconds the topic had had no new producer when it was last sampled.
 func (f *topicFacts) quiet() float64 { return math.Max(float64(f.at)-float64(f.lastBirth), 0) / 1000 }
 
 // meanGap returns the mean time between two new producers of the sample, in ms.
@@ -213,7 +219,8 @@ func (f *topicFacts) birthTimes() (times []int64) {
 	return times
 }
 
-// fastest returns the new entries a second in the faster half of the sample. The other half may contain a pause.
+// fastest returns the leak's peak rate, in new entries per second. It splits the sampled producers into an older and a
+// newer half, and uses the faster one, because the other may contain a pause.
 func (f *topicFacts) fastest() float64 {
 	times := f.birthTimes()
 	half := len(times) / 2
@@ -224,13 +231,13 @@ func (f *topicFacts) fastest() float64 {
 	return max(f.whileActive, 1000*f.fanOut()*float64(half)/float64(max(ms, 1)))
 }
 
-// pause is a time without new producers, in ms since 1970.
+// A pause is an interval without new producers. Its bounds are in Unix ms.
 type pause struct{ from, to int64 }
 
 func (p pause) length() float64 { return float64(p.to) - float64(p.from) }
 
-// longestPauses returns the two longest pauses after which the leak resumed. One long pause is an outage, and two are a
-// pattern. It ignores the first and the last tenth of the producers, which may belong to other applications.
+// longestPauses returns the two longest gaps between new producers. Comparing them distinguishes a single outage from
+// regular pauses. It ignores the first and the last tenth of the producers, which may belong to other applications.
 func (f *topicFacts) longestPauses() (first, second pause) {
 	times := f.birthTimes()
 	for i := len(times)/10 + 1; i < len(times)-len(times)/10; i++ {

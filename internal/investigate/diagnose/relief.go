@@ -16,7 +16,8 @@ type Relief struct {
 	Seconds float64 `json:"seconds"`    // maximum time from the command until the memory is free
 }
 
-// relief returns the Relief of freeing bytes on the fullest broker, or nil if the amount is unknown.
+// relief describes a remedy that frees the given number of bytes on the fullest broker. It returns nil if the amount is
+// unknown.
 func (t *treatment) relief(bytes float64, within time.Duration) *Relief {
 	h := t.v.Worst
 	if h == nil || bytes <= 0 {
@@ -41,7 +42,7 @@ func (t *treatment) spares(bytesPerSecond float64) string {
 	return fmt.Sprintf("This saves %s up to %s of heap an hour.", brokerName(t.v.Worst.Broker), phrase.Bytes(bytesPerSecond*3600))
 }
 
-// sumParts adds up the parts of one kind, or of all kinds if kind is empty.
+// sumParts adds up the heap usage of one kind of state, or of all kinds if kind is empty.
 func sumParts(parts []HeapPart, kind evidence.Kind) (sum HeapPart) {
 	for _, p := range parts {
 		if kind == "" || p.Kind == kind {

@@ -10,12 +10,13 @@ import (
 
 // Thresholds for evidence that gives only the number of entries, such as a class histogram or a log line.
 const (
-	// manyEntries is more entries than applications that reuse their producers create on one broker.
+	// manyEntries is a suspiciously high number of producer entries for one broker. Applications that reuse their
+	// producers stay below it.
 	manyEntries = 100_000
 	// Fewer than fewEntries entries on a broker are normal.
 	fewEntries = 10_000
-	// grownLeast and grownShare are the minimum absolute and relative increases between two counts that show clear
-	// growth.
+	// The number of producer entries counts as growing if it rose by at least grownLeast, and by at least the fraction
+	// grownShare.
 	grownLeast = youngBirths
 	grownShare = 0.1
 	// spanLeast is the shortest observation, in seconds, on which a forecast is based. Shorter growth may come from
@@ -31,7 +32,8 @@ type Growth struct {
 	To        int64   `json:"to"`
 	Seconds   float64 `json:"seconds"`
 	PerSecond float64 `json:"per_second"`
-	// Guessed is set if Seconds comes from the modification times of two files that may have been copied in succession.
+	// Guessed is set if Seconds is unreliable. It then comes from the modification times of two files, which are so
+	// close that they may only show when the files were copied.
 	Guessed bool   `json:"guessed,omitempty"`
 	Source  string `json:"source"`
 }
@@ -44,7 +46,7 @@ type entryTotals struct {
 	batches float64 // mean number of batches per entry, 1 to 5; 0 if unknown
 	used    float64 // bytes of heap in use; 0 if unknown
 	entry   float64 // measured bytes per entry; 0 if unknown
-	growth  *Growth // nil if there was only one count
+	growth  *Growth // nil unless the entries were counted at two different times
 }
 
 // entryTotalsOf returns the totals found in a broker's files. It returns the zero value for a live cluster, which
@@ -79,7 +81,8 @@ func entryTotalsOf(s *evidence.Scan) (r entryTotals) {
 	return r
 }
 
-// Files whose modification times are less than copiedApart seconds apart may have been copied in succession.
+// If the modification times of two files differ by less than copiedApart seconds, they may only show when the files
+// were copied.
 const copiedApart = 60.0
 
 func (r *entryTotals) basis() evidence.Basis {
@@ -100,7 +103,8 @@ func (f *findings) unproven(hs []Horseman) []Horseman {
 	}
 	for i := range hs {
 		h := &hs[i]
-		ofLeaks := h.ID == "H4" && len(f.ranked) > 0 // H4 describes only the leaks that were found
+		// The finding "no stable id" concerns only known leaks, so missing files do not weaken it.
+		ofLeaks := h.ID == "H4" && len(f.ranked) > 0
 		if h.Status == Absent && !ofLeaks {
 			h.Status, h.Why = NotChecked, whyPartial
 		}
@@ -138,7 +142,8 @@ func (f *findings) inspectedShare() float64 {
 	return math.Min(float64(entries)/f.remembered.entries, 1)
 }
 
-// addHeapGrowth adds the observed growth of a dead broker's entries to its load, unless the topics already give a rate.
+// addHeapGrowth adds the growth between two counts of a dead broker's producer entries to loads. It does nothing if a
+// growth rate is already known from the topics' records.
 func (f *findings) addHeapGrowth(loads map[int32]*load) {
 	rate := f.remembered.projected()
 	if rate <= 0 || len(f.scan.Brokers) == 0 {
@@ -161,8 +166,8 @@ func (r *entryTotals) projected() float64 {
 	return 0
 }
 
-// growing reports whether the broker gained many entries, and either most have a single batch, or the growth would take
-// a significant share of the heap before entries start to expire.
+// growing reports whether the growth of the broker's producer entries suggests a leak. The increase must be large. In
+// addition, either most entries must have a single batch, or the growth must be fast enough to take much of the heap.
 func (f *findings) growing() bool {
 	g := f.remembered.growth
 	if g == nil || f.life.Bounded != "" || g.To-g.From < grownLeast || float64(g.To-g.From) < grownShare*float64(g.From) || len(f.heap) == 0 {
@@ -180,8 +185,9 @@ func (f *findings) manyUsedOnce() bool {
 	return f.remembered.entries >= manyEntries && f.remembered.usedOnce() >= newbornShareFound
 }
 
-// byNumbers evaluates finding H1 from the total number of entries, if few or no individual producers were seen. It
-// reports whether it filled in h.
+// byNumbers decides from the total number of entries whether producers are being recreated (finding H1), and stores the
+// result in h. It does nothing and returns false if the total is unknown, or if at least half of the entries were
+// inspected individually.
 func (f *findings) byNumbers(h *Horseman) bool {
 	r := &f.remembered
 	if !r.known || f.covered >= 0.5 {
@@ -236,8 +242,8 @@ func (g *Growth) words() string {
 	return s
 }
 
-// historyShowsLeak reports whether the history of producer ids in a broker's files ends with a high rate that the
-// inspected topics do not explain.
+// historyShowsLeak reports whether a dead broker's files show that producer ids were recently handed out at a high
+// rate, which the inspected topics do not explain.
 func (f *findings) historyShowsLeak() bool {
 	b := &f.births
 	if !f.scan.Remains || b.Source != evidence.SourceClock || b.PerSecond-b.Error < birthsPerSecondMin {
@@ -256,8 +262,8 @@ func (f *findings) death() *evidence.Death {
 	return nil
 }
 
-// addSummaries fills in f from tails that were read only once, and that summarize their producers instead of listing
-// them.
+// addSummaries fills in the topic's producer counts and rates from per-partition totals. It handles partitions that
+// were read only once, and whose producers are not listed individually.
 func (f *topicFacts) addSummaries() {
 	var first, last, most int64
 	var entries, transactional int64
@@ -284,8 +290,8 @@ func (f *topicFacts) addSummaries() {
 	for _, t := range f.summaries {
 		f.sampleOf(t.Partition).active = float64(t.NewbornLeftOut) / f.span
 	}
-	// A producer that writes to many partitions counts once. The number of producers is bounded by the range of their
-	// ids, and by their count if there is one.
+	// Estimate the number of distinct producers, since one producer can have entries in many partitions. It cannot
+	// exceed the range of the producer ids, or f.usedOnce if that is known.
 	ids := math.Min(float64(entries), math.Max(float64(f.most)-float64(f.least)+1, 1))
 	if f.usedOnce > 0 {
 		ids = math.Min(ids, float64(f.usedOnce))
@@ -294,7 +300,8 @@ func (f *topicFacts) addSummaries() {
 	f.newborn, f.total = int64(ids), max(int64(ids), int64(float64(f.total)/f.spread))
 	f.newTransactional += int64(math.Round(float64(transactional) / f.spread))
 	if f.lifeMedian >= shortLife {
-		f.livedRatio = math.Min(f.lifeMedian/(f.span/2), 1) // the median producer started in the middle of the span
+		// The median producer started halfway through the observed period, so it can have lived for only half of it.
+		f.livedRatio = math.Min(f.lifeMedian/(f.span/2), 1)
 	}
 }
 

@@ -11,7 +11,8 @@ import (
 	"ottla/internal/phrase"
 )
 
-// remainsHeadline returns the first sentence of the verdict on a broker's files, without the level.
+// remainsHeadline returns the first sentence of a diagnosis made from a dead broker's files. The caller adds the
+// prefix, such as "STORM: ".
 func (f *findings) remainsHeadline(v *Verdict) string {
 	died, leak := f.death() != nil, f.leakName(v)
 	_, share := f.taken(v)
@@ -46,12 +47,13 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 	return fmt.Sprintf("The files show %s.", leak)
 }
 
-// leakName describes the certain leaks, as in "a leak of producers and consumer groups". It returns "" if there are
+// leakName describes the definite leaks, as in "a leak of producers and consumer groups". It returns "" if there are
 // none.
 func (f *findings) leakName(v *Verdict) string {
 	what := f.leakedKinds()
 	if len(f.leakTopics()) == 0 && statusOf(v.Horsemen, "H1") == Found || what == nil && v.Level == Storm {
-		what = slices.Insert(what, 0, "producers") // Only the totals show this leak.
+		// The broker's totals show a leak, although no leaking topic is known.
+		what = slices.Insert(what, 0, "producers")
 	}
 	if what == nil {
 		return ""
@@ -59,7 +61,7 @@ func (f *findings) leakName(v *Verdict) string {
 	return "a leak of " + phrase.List(what)
 }
 
-// warningWords returns the first sentence for a warning sign that is not a certain leak.
+// warningWords returns the report's headline for files that show a warning sign, but no definite leak.
 func (f *findings) warningWords(v *Verdict) string {
 	h1 := statusOf(v.Horsemen, "H1")
 	switch g := f.remembered.growth; {
@@ -77,7 +79,8 @@ func (f *findings) warningWords(v *Verdict) string {
 	return "The heap is at risk, but the files show no leak."
 }
 
-// fullWords returns when a heap of a known size will be full, as "is full in 2 hours", or "" if it will not be.
+// fullWords returns a forecast such as "is full in 2 hours". It returns "" if the heap size is unknown, the heap will
+// not fill up, or the broker has already run out of memory.
 func (f *findings) fullWords(v *Verdict) string {
 	if w := v.Worst; w != nil && w.HeapMax > 0 && w.UntilFull >= 0 && f.death() == nil {
 		return FullWords(w.UntilFull, w.UntilFullMost)
@@ -85,7 +88,8 @@ func (f *findings) fullWords(v *Verdict) string {
 	return ""
 }
 
-// taken returns the kinds of state that matter on the heap, and their combined share of it.
+// taken returns the heap usage of producer entries, and of transactional ids and groups if they leak or are numerous.
+// share is the fraction of the heap that they take together.
 func (f *findings) taken(v *Verdict) (parts []HeapPart, share float64) {
 	w := v.Worst
 	if w == nil {
@@ -146,7 +150,8 @@ func (f *findings) takenWords(v *Verdict) string {
 	return fmt.Sprintf("%s%s take %s, %s %s.", least, phrase.List(counts), phrase.Bytes(bytes), part, of)
 }
 
-// remainsDetails returns the sentences after the headline: the crash, the evidence for the verdict, and the rate.
+// remainsDetails returns the sentences that follow the headline in a diagnosis made from a dead broker's files. They
+// describe the crash, the evidence, and the rate of new producers.
 func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	add := func(s string) { out = appendUnique(out, s) }
 	if d := f.death(); d != nil {
@@ -166,7 +171,7 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 		add("The heap " + full + ".")
 	}
 	switch b, g := &v.Births, f.remembered.growth; {
-	case len(v.Suspects) > 0: // each leak has its own rate and start
+	case len(v.Suspects) > 0: // The report's table of leaks already shows the rates and start times.
 	case v.Onset.Known:
 		add(fmt.Sprintf("New producers went from %s to %s at %s.", phrase.RateInWords(v.Onset.Before, ""), phrase.RateInWords(v.Onset.After, ""), phrase.Clock(v.Onset.At)))
 	case !b.Known || b.PerSecond < birthsPerSecondMin || v.Level == Healthy:
@@ -178,7 +183,8 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	return append(out, f.shortGrowthWords(v)...)
 }
 
-// numbersWords returns a sentence on the evidence if there is no suspect topic, or "" if the headline covers it.
+// numbersWords returns a sentence on the evidence for a leak whose topic is unknown. It returns "" if there is nothing
+// to add to the rest of the report.
 func (f *findings) numbersWords(v *Verdict) string {
 	h1, r := &v.Horsemen[0], &f.remembered
 	switch {
@@ -211,7 +217,8 @@ func (f *findings) shortGrowthWords(v *Verdict) (out []string) {
 	again := 10 * time.Minute.Seconds()
 	if room := Fillable*heapMax - math.Max(v.Worst.Bytes, f.remembered.used); room > 0 {
 		seconds := room / (g.PerSecond * v.Worst.EntryBytes)
-		again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds())) // early enough to leave time to act
+		// Suggest checking again well before the heap is full.
+		again = math.Min(again, math.Max(seconds/4, time.Minute.Seconds()))
 		out = append(out, fmt.Sprintf("If that continues, a heap of %s is full in %s.", phrase.Bytes(heapMax), phrase.SpanInWords(seconds)))
 	}
 	return append(out, fmt.Sprintf("Many applications starting together could also cause this. Check again in %s.", phrase.SpanInWords(again)))

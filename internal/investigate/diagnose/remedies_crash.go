@@ -18,9 +18,11 @@ var shortages = []struct{ words, title, command, undo string }{
 	{"direct buffer memory", "Start the broker with a larger -XX:MaxDirectMemorySize (the size of the heap by default).", "", ""},
 }
 
-// crashLoop returns the remedy that starts a broker once with more heap and a short expiration. Startup drops the idle
-// entries of snapshots. Entries replayed from the log are loaded whatever their age, and remain until the first expiry
-// check, ten minutes later. The heap must be larger for that long.
+// crashLoop returns the remedy for a broker that keeps running out of memory: start it once with a larger heap and a
+// short producer expiration.
+//
+// The short expiration alone is not enough. At startup, Kafka drops expired entries from snapshots, but keeps those
+// replayed from the log until the first expiry check, ten minutes later.
 func (t *treatment) crashLoop() []Remedy {
 	dead := slices.DeleteFunc(slices.Clone(t.s.Brokers), func(b evidence.Broker) bool { return !t.s.Remains && !t.missing(b.ID) })
 	if !t.isKafka() || len(dead)+len(t.v.Missing) == 0 && !t.s.Remains && t.untilFull() >= day.Seconds() {
@@ -57,7 +59,8 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 	wait := checkInterval
 	r.Title = "Start a broker that keeps dying with twice the heap."
 	for _, x := range t.expiries() {
-		if x.least >= x.now || x.kind == evidence.ConsumerGroups { // losing offsets needs a separate decision
+		// A shorter retention for groups would lose offsets, so it is a separate remedy.
+		if x.least >= x.now || x.kind == evidence.ConsumerGroups {
 			continue
 		}
 		r.Title = "Start a broker that keeps dying with twice the heap and a short expiration."
@@ -85,8 +88,9 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 	r.Undo = lines(r.Undo, laterUndo, "sh -c "+unknown("RESTART", "the command that stops this broker, waits for it to exit, and starts its service again"))
 }
 
-// shortenAtStart reports whether server.properties determines a key's value on a dead broker. A dynamic value overrides
-// that file and can be changed only once the broker responds, so it also returns the commands for that.
+// shortenAtStart works out how to shorten the expiration x on dead brokers. static reports whether to set it in
+// server.properties. A dynamic config overrides that file, so do and undo are the commands that change and restore the
+// dynamic config once the broker responds.
 func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bool, do, undo string) {
 	var where []setting
 	var show string
@@ -98,7 +102,7 @@ func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bo
 			where = append(where, setting{broker: everyBroker, was: v.Value})
 		case "static", "default":
 			static = true
-		default: // whether it has a dynamic value is unknown
+		default: // The broker may or may not have a dynamic config, so change both it and the file.
 			s := setting{broker: dead[i].ID}
 			static, where, show = true, append(where, s), lines(show, t.configs("--describe "+s.entity()))
 		}
@@ -113,8 +117,8 @@ func (t *treatment) shortenAtStart(x *expiry, dead []evidence.Broker) (static bo
 	return static, lines(comments("As soon as the broker responds, set the dynamic value, which overrides server.properties:"), show, do), undo
 }
 
-// recoveryStartStrimzi applies the remedy through Strimzi's operator, which starts the brokers itself. usual is the
-// normal heap size, or empty if it is unknown.
+// recoveryStartStrimzi sets r's commands for restarting a crashing broker with a larger heap under Strimzi, whose
+// operator starts the brokers. usual is the normal heap size, or empty if it is unknown.
 func (t *treatment) recoveryStartStrimzi(r *Remedy, heap, usual string, file []string) {
 	r.Undo = t.place.patchKafka("jvmOptions", "-Xmx", usual)
 	if usual == "" {

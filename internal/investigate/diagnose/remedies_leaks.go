@@ -8,17 +8,17 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// leaker is one leak as remedies see it. Every remedy takes its names and its savings from the same leaker, so that
-// they cannot concern different leaks.
+// A leaker holds the facts about one leak that are needed to write its remedies. Keeping them together prevents a
+// remedy from naming one leak and quoting the savings of another.
 type leaker struct {
 	suspectApp
-	name        string        // the topic, or else the application or the kind
+	name        string        // the leak's name in the report: its topic, application or kind of state
 	application string        // empty if unknown
 	prefix      string        // common prefix of its transactional ids or groups, if it has no topic
 	kind        evidence.Kind // the kind of state that the application leaks
 	topic       *Topic        // nil if no topic is known
 	parts       []HeapPart
-	share       float64 // of the heap that all leaks take
+	share       float64 // this leak's fraction of all leaked memory
 	stopped     bool
 }
 
@@ -47,7 +47,8 @@ func (t *treatment) findLeaks() (out []leaker) {
 		}
 		out = append(out, l)
 	}
-	// Unless they are ruled out, producer entries may have killed a broker that also had a leak of another kind.
+	// If a dead broker's producer entries could not be checked, treat them as a possible cause of the crash, even if
+	// another kind of leak was found.
 	possible := t.died() && t.v.Level == Storm && statusOf(t.v.Horsemen, "H1") == NotChecked
 	if len(out) == 0 && (possible || t.present("H1") && (len(t.v.Suspects) == 0 || t.v.Level != Healthy) || t.filled()) {
 		out = t.leaksWithoutTopic()
@@ -87,7 +88,7 @@ func (t *treatment) running() []leaker {
 	return slices.DeleteFunc(slices.Clone(t.leaks), func(l leaker) bool { return l.stopped })
 }
 
-// leaking returns the names of the leaks that leave a kind of state on the heap.
+// leaking returns the names of the leaks that create the given kind of state.
 func (t *treatment) leaking(kind evidence.Kind) (names []string) {
 	for i := range t.leaks {
 		if l := &t.leaks[i]; l.kind == kind || kind == evidence.ProducerEntries && l.topic != nil {
@@ -97,9 +98,9 @@ func (t *treatment) leaking(kind evidence.Kind) (names []string) {
 	return names
 }
 
-// suspectAppOf returns all known names of the first suspect that is at least likely. If the ACLs let only one principal
-// write, it is merged with the next suspect. Any further suspect is a different application, and a quota on the user of
-// one and the client id of another would match no client.
+// suspectAppOf returns the principal, client id, address and library of the first likely or confirmed suspect. A
+// suspect found through ACLs has only a principal, so the next suspect supplies the other fields. Further suspects are
+// ignored, because a quota that mixed the names of two applications would match neither.
 func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 	done := false
 	for _, w := range who {
@@ -109,7 +110,7 @@ func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 			continue
 		case done, w.Confidence != Likely && w.Confidence != Confirmed:
 			continue
-		case w.What == clientID && clients.DefaultOf(w.Name) == "": // a library's default id is shared by others
+		case w.What == clientID && clients.DefaultOf(w.Name) == "": // Other applications may share a default client id.
 			c.client = w.Name
 		case w.What == "principal":
 			c.principal = cmp.Or(c.principal, w.Name)
@@ -132,7 +133,7 @@ func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 	return c
 }
 
-// only returns the name if there is exactly one, and "" otherwise. A quota on one of several would miss the others.
+// only returns the sole element of names, or "" if there is not exactly one.
 func only(names []string) string {
 	if len(names) != 1 {
 		return ""

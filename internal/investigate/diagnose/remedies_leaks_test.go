@@ -9,8 +9,8 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// illWithTwoLeaks is like ill, but adds a leak of transactional ids in the topic invoices. Each hour, payments.audit
-// adds 3,600 KiB, and invoices adds 900 KiB of entries and 900 KiB of ids.
+// illWithTwoLeaks returns a scan and a verdict with two leaking topics. "payments.audit" adds 3,600 KiB of producer
+// entries an hour. "invoices" adds 900 KiB of entries and 900 KiB of transactional ids an hour.
 func illWithTwoLeaks() (*evidence.Scan, *Verdict) {
 	s, v := ill("4.3")
 	s.ACLs.ACLs = []evidence.ACL{{Resource: "topic:*"}}
@@ -161,7 +161,7 @@ func TestQuotasNameBystanders(t *testing.T) {
 
 	s.Attributions = nil
 	v.Suspects[0].Who = []Suspect{{What: clientID, Name: "mailer-3-producer", Confidence: Confirmed}}
-	// the broker rejects an id with a number
+	// The remedy must replace the number in the client id with *, or Ottla would reject the quota.
 	wantRemedy(t, remedies(s, v), "R2-quota", "--client-id 'mailer-*-producer' ")
 	v.Suspects[0].Who[0].Name = "rdkafka"
 	if r := find(remedies(s, v), "R2-quota-trial"); !strings.Contains(r.Effect, "every other application") {
@@ -190,8 +190,9 @@ func TestAdviceOnOttla(t *testing.T) {
 	}
 }
 
-// ScanOfTwoLeaks is for the test of the report's layout. Its three brokers are full within hours. The application that
-// writes to mail-outbox is unknown, and the one that writes to invoices leaks transactional ids.
+// ScanOfTwoLeaks returns a scan of three brokers whose heaps will be full within hours. An unknown application leaks
+// producers into "mail-outbox", and another leaks transactional ids into "invoices". It is exported for
+// TestReportIsShort.
 func ScanOfTwoLeaks() *evidence.Scan {
 	h := newHistory(5, 3)
 	h.topic("mail-outbox", 6)

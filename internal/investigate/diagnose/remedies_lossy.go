@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// remedyPartitionsMax is the maximum number of partitions in the offset list of a trim command.
+	// remedyPartitionsMax is the maximum number of partitions listed in a suggested kafka-delete-records.sh command.
 	remedyPartitionsMax = 200
-	// trimKeeps is the fraction that trimming keeps of the records whose producers have not expired.
+	// trimKeeps is the fraction of recent records that the remedy of deleting old records keeps. Records are recent if
+	// their producers have not expired.
 	trimKeeps = 0.1
 	// markerBytes is the size of the batch that ends a transaction. With a lower max.message.bytes, a transaction stays
 	// open until its coordinator restarts, even after the limit is raised again.
@@ -22,8 +23,8 @@ const (
 	keepsIDs = "The coordinators keep the transactional ids, and the application keeps creating new ones."
 )
 
-// AddRemediesFor adds to v the remedies for one topic that lose records. If the topic is not a confirmed leak, it
-// instead adds a remedy without a command that explains why they are withheld.
+// AddRemediesFor adds to v the destructive remedies for a topic, such as blocking or deleting it. If the topic has no
+// confirmed leak, it instead adds an explanation of why they are withheld.
 func AddRemediesFor(s *evidence.Scan, v *Verdict, topic string) {
 	t := newTreatment(s, v)
 	var out []Remedy
@@ -69,8 +70,8 @@ func (t *treatment) whyWithheld(topic string) string {
 	return "Its leak is not confirmed. That requires two readings that show it running, and a broker's count of its entries."
 }
 
-// block returns a remedy that denies the application's principal if that affects no other client, and otherwise one
-// that blocks all writes to the topic.
+// block returns a remedy that stops the leak's writes, or nil if none applies. It uses a deny ACL if the application's
+// principal is known and the topic already has ACLs. Otherwise it blocks all writes to the topic.
 func (t *treatment) block(l *leaker) []Remedy {
 	if !t.isKafka() || t.place.provided() || l.stopped {
 		return nil
@@ -87,9 +88,9 @@ func (t *treatment) block(l *leaker) []Remedy {
 		r.Command, r.Undo = t.kafka("kafka-acls.sh", "--add"+rule), t.kafka("kafka-acls.sh", "--remove --force"+rule)
 		r.Check = t.kafka("kafka-acls.sh", "--list --topic"+value(l.name)) + " | grep DENY"
 	case l.kind == evidence.TransactionalIDs:
-		return nil // the marker of each aborted transaction would still create an entry
+		return nil // Blocking would not help, because each abort marker still creates a producer entry.
 	case t.versions.someBelow(2, 6):
-		return nil // a lagging replica would stop for good (KAFKA-9617)
+		return nil // Lowering max.message.bytes could stop a lagging replica permanently (KAFKA-9617).
 	default:
 		r.ID, r.Title = "R2-refuse", "Block all writes to "+l.name+". LOSES RECORDS, also those of healthy applications."
 		r.Risk = "Every application that writes there gets MESSAGE_TOO_LARGE. Its records are lost unless it keeps them."
@@ -110,7 +111,7 @@ func (t *treatment) trim(l *leaker) []Remedy {
 	}
 	var list []offset
 	for i := range t.s.Partitions {
-		// Ignore the records before Since, whose entries have already expired.
+		// Ignore the records before the offset p.Since, because their producers have already expired.
 		if p := &t.s.Partitions[i]; p.Topic == l.name && p.Start >= 0 && p.End > p.Start {
 			list = append(list, offset{p.Topic, p.Index, p.End - int64(float64(p.End-max(p.Start, p.Since))*trimKeeps)})
 		}

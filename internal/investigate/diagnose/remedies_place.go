@@ -18,7 +18,7 @@ var strimziHost = regexp.MustCompile(`\.([a-z0-9][a-z0-9.-]*)-kafka-brokers\.([a
 
 const (
 	placeStrimzi       = "Strimzi"
-	placeMSK           = "Amazon MSK" // Standard and Express brokers
+	placeMSK           = "Amazon MSK" // provisioned clusters, with Standard or Express brokers
 	placeMSKServerless = "Amazon MSK Serverless"
 	placeConfluent     = "Confluent Cloud"
 	placeAiven         = "Aiven"

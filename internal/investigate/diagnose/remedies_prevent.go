@@ -28,7 +28,8 @@ func (t *treatment) prevent() []Remedy {
 	})
 }
 
-// rejectFuture returns remedies that keep future timestamps out of topics, because their entries do not expire.
+// rejectFuture returns remedies that keep records with future timestamps out of topics. The producers of such records
+// do not expire until that time has passed.
 func (t *treatment) rejectFuture() (out []Remedy) {
 	if !t.present("H5") || !t.isKafka() {
 		return nil
@@ -58,7 +59,8 @@ func (t *treatment) rejectFuture() (out []Remedy) {
 	return out
 }
 
-// useless returns the obvious measures that do not work, each with the reason. Each title is the subject of a sentence.
+// useless returns the measures that an operator might try but that do not help, each with the reason. Their titles must
+// fit the sentence "... does not help."
 func (t *treatment) useless() (out []Remedy) {
 	add := func(id string, short bool, title, why string) {
 		out = append(out, Remedy{ID: id, Kind: KindUseless, Priority: nextIf(short && t.pressing()), Title: title, Why: why})

@@ -9,7 +9,8 @@ import (
 	"ottla/internal/phrase"
 )
 
-// repairs maps each kind of leak to its repair, and to the page that explains it.
+// repairs maps each kind of leak to the change that the application needs, and to its page in ottla investigate
+// explain.
 var repairs = map[evidence.Kind]struct{ id, page, change, risk string }{
 	evidence.ProducerEntries:  {"R3-client", "H1", "Create one producer at startup, and keep it.", ""},
 	evidence.TransactionalIDs: {"R3-pool", "H4b", "Give each instance a fixed transactional.id.", "Two running instances with the same id fence each other."},
@@ -60,7 +61,8 @@ func (t *treatment) savings(l *leaker) string {
 	return t.spares(sumParts(l.parts, "").BytesPerSecond)
 }
 
-// withoutIdempotence is for applications that need a producer for each task, such as functions and short jobs.
+// withoutIdempotence returns the remedy of disabling idempotence. It suits applications that cannot reuse a producer,
+// such as serverless functions and short jobs.
 func (t *treatment) withoutIdempotence(l *leaker, library string) Remedy {
 	snippet, _ := explain.Snippet("H2", library)
 	r := Remedy{

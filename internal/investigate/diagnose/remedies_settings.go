@@ -19,9 +19,11 @@ const (
 const (
 	unknownBroker = -1
 	everyBroker   = -2
-	// remedyBrokersMax is the number of brokers that a check queries one by one.
+	// remedyBrokersMax is the maximum number of brokers for which a remedy prints a command to verify a changed
+	// setting.
 	remedyBrokersMax = 5
-	// printedBefore is the undo note for settings that a scan does not read. Their remedies print the old value first.
+	// printedBefore explains how to undo a change to a setting whose old value the scan did not read. The remedy's
+	// commands print that value before they change it.
 	printedBefore = "If the command printed an earlier value, set that value again instead."
 )
 
@@ -30,9 +32,9 @@ var propertiesFile = unknown("SERVER_PROPERTIES", "path of the server.properties
 // setting is a scope, one broker or the whole cluster, in which a dynamic value is set. Kafka prefers the broker's own
 // dynamic value, then that of the cluster, then the one in server.properties.
 type setting struct {
-	broker int32  // everyBroker for the value of the cluster
+	broker int32  // a broker id, or everyBroker for the cluster-wide default
 	was    string // the value before the remedy; empty if it was unset
-	dead   bool   // the broker does not respond, and its own value cannot be changed through another broker
+	dead   bool   // the broker does not respond, so its per-broker config cannot be changed yet
 }
 
 func (s *setting) entity() string {
@@ -103,7 +105,8 @@ func (t *treatment) effectiveScopes(key string) []setting {
 	return append([]setting{cluster}, own...)
 }
 
-// alter returns the commands that set a key of an entity and restore its earlier value.
+// alter returns two kafka-configs.sh commands: one sets a config of a broker or topic, and the other restores the old
+// value.
 func (sh *shell) alter(entity, key, number, was string) (do, undo string) {
 	back := " --delete-config " + key
 	if was != "" {
@@ -144,7 +147,8 @@ func (t *treatment) topicNamed(name string) evidence.Topic {
 	return evidence.Topic{}
 }
 
-// setRedpanda gives a remedy the commands that change a key of the cluster. An empty value restores the default.
+// setRedpanda returns r with the rpk commands that set, verify and restore a Redpanda cluster property. If the old
+// value is unknown, the undo command sets an empty value, which restores the default.
 func (t *treatment) setRedpanda(key string, n int64, check string, r Remedy) Remedy {
 	get, was := "rpk cluster config get "+key, t.wasSet(key)
 	r.Command, r.Check = lines(get, fmt.Sprintf("rpk cluster config set %s %d", key, n)), lines(get, check)

@@ -9,7 +9,8 @@ import (
 	"ottla/internal/phrase"
 )
 
-// The new producers a second that each throttle lets through, as measured (docs/remedies.md) and rounded up.
+// The number of new producers per second that a leak still creates under a connection quota and under a request quota.
+// The values were measured (docs/remedies.md) and rounded up.
 const (
 	leftByConnections = 1
 	leftByRequests    = 5
@@ -30,7 +31,7 @@ func (t *treatment) throttle() (out []Remedy) {
 			Risk:   "The limit affects every client. List the addresses that must not wait in kafka_connection_rate_limit_overrides.",
 		})}
 	case !t.isKafka(), t.place.provided():
-		return nil // only the provider sets quotas
+		return nil // The user cannot set Kafka quotas on this cluster.
 	}
 	return slices.Concat(t.limitConnections(fasterThan(leaks, leftByConnections)), t.limitRequests(fasterThan(leaks, leftByRequests)))
 }
@@ -42,8 +43,8 @@ func fasterThan(leaks []leaker, perSecond float64) []leaker {
 	})
 }
 
-// selected returns the distinct quota entities that match the leaks, the names of those leaks, and their combined
-// growth in bytes per second. entity returns "" for a leak that no entity matches.
+// selected calls entity to get the quota entity of each leak, and skips the leaks for which it returns "". It returns
+// the distinct entities, the names of their leaks, and the leaks' combined growth in bytes per second.
 func selected(leaks []leaker, entity func(*leaker) string) (entities []string, names string, growth float64) {
 	var all []string
 	for i := range leaks {
@@ -55,7 +56,8 @@ func selected(leaks []leaker, entity func(*leaker) string) (entities []string, n
 	return entities, phrase.List(all), growth
 }
 
-// quotas gives a remedy the commands that set a quota of 1. configs builds a kafka-configs.sh command line.
+// quotas returns r with the commands that set the quota key to 1 for each entity, or nil if there are no entities. The
+// function configs builds a kafka-configs.sh command line.
 func (t *treatment) quotas(configs func(string) string, entities []string, key string, r Remedy) []Remedy {
 	if len(entities) == 0 {
 		return nil
@@ -102,13 +104,13 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 		if user, found := strings.CutPrefix(l.principal, "User:"); found {
 			s = " --entity-type users --entity-name" + value(user)
 		}
-		if l.client != "" && clients.Exact(l.client) { // Kafka has no quota for a family of ids
+		if l.client != "" && clients.Exact(l.client) { // Kafka's quotas cannot match a pattern such as job-*.
 			s += " --entity-type clients --entity-name" + value(l.client)
 		}
 		return s
 	})
 	configs := t.configs
-	if t.versions.someBelow(2, 6) { // quotas are set in ZooKeeper, which only Kafka's own script can do
+	if t.versions.someBelow(2, 6) { // Before 2.6, quotas must be set in ZooKeeper, with Kafka's own script.
 		configs = func(arguments string) string {
 			return "kafka-configs.sh --zookeeper " + unknown("ZOOKEEPER", "HOST:2181 of a ZooKeeper") + " " + arguments
 		}
@@ -124,8 +126,8 @@ func (t *treatment) limitRequests(leaks []leaker) []Remedy {
 	})
 }
 
-// birthQuotas returns the remedies that set Ottla's quota on new producers. The first is a trial, which shows the
-// clients that it would delay.
+// birthQuotas returns the remedies that set Ottla's quota on new producers. The first is a dry run, which only shows
+// the clients that the quota would delay.
 func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	entities, names, _ := selected(leaks, func(l *leaker) string {
 		if user, found := strings.CutPrefix(l.principal, "User:"); found {

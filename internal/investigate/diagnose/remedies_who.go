@@ -20,7 +20,7 @@ func (t *treatment) unnamed() *leaker {
 	return nil
 }
 
-// who returns the step that finds the application, if one is unknown.
+// who returns the remedy that shows how to identify a leaking application, or nil if none needs to be identified.
 func (t *treatment) who() []Remedy {
 	l := t.unnamed()
 	if l == nil {

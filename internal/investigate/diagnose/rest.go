@@ -34,8 +34,8 @@ type restOfHeap struct {
 	source      string
 }
 
-// restOf derives the rest of the heap from the metric of heap use after garbage collection. Without that metric, it
-// returns the range between an idle and a busy broker.
+// restOf estimates the heap that a broker uses for everything except the client state in l. It uses the metric of heap
+// usage after garbage collection. Without that metric, it returns the range between an idle and a busy broker.
 func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	cleaner, entries := f.cleaner, l.at(0)
 	r := restOfHeap{least: math.Min(cleaner+idleHeap+float64(l.partitions)*partitionHeap, runnable*heapMax)}
@@ -52,7 +52,8 @@ func (f *findings) restOf(l *load, m brokerMetric, heapMax float64) restOfHeap {
 	if !f.life.read { // The settings are unknown, so the cleaner's buffer may be small.
 		r.least = math.Min(r.least, idleHeap+float64(l.partitions)*partitionHeap)
 	}
-	if used := m.used - entries; m.used > 0 && used < r.most { // an upper bound, since it includes garbage
+	// Current heap usage includes garbage, so it is an upper bound.
+	if used := m.used - entries; m.used > 0 && used < r.most {
 		r.most = math.Max(used, idleHeap)
 		r.least = math.Min(r.least, r.most)
 		r.source += "; capped at the heap in use according to " + evidence.SourceMetrics
@@ -77,9 +78,11 @@ func cleanerBufferOf(brokers []evidence.Broker) float64 {
 	return most
 }
 
-// untilFull returns the range of seconds until a heap is full. soonest assumes the largest rest, and is reached when
-// the broker mostly collects garbage. latest assumes the smallest rest, and is reached when no byte is left. 0 means
-// now, and -1 means that the leak levels off before that.
+// untilFull returns two estimates of the seconds until a heap is full. Each is 0 if the heap is full now, and -1 if the
+// leak levels off first.
+//
+// The pessimistic estimate assumes that other data takes r.most bytes, and that the broker fails once garbage
+// collection dominates. The optimistic one assumes r.least bytes, and that the whole heap is usable.
 func (r restOfHeap) untilFull(l *load, heapMax float64) (soonest, latest float64) {
 	return l.until(Fillable*heapMax - r.most), l.until(heapMax - r.least)
 }

@@ -10,18 +10,20 @@ import (
 	"ottla/internal/phrase"
 )
 
-// senderPart is the share of new producers whose records must contain a name for it to identify the leak. A rarer name
-// may belong to an application that has just started.
+// An application is a likely suspect if its name is in the record headers of at least the fraction senderPart of the
+// new producers. A rarer name may belong to an application that has just started.
 const senderPart = 0.2
 
 // sender is an application that is named in the record headers of new producers.
 type sender struct {
 	evidence.Sender
-	headers []string // the headers with this name; they count as one source, because one application wrote them all
-	newborn int64    // number of new producers whose records were read
+	// headers lists the keys of the record headers that contain the application's name. Several headers are no stronger
+	// evidence than one, because the same application wrote them all.
+	headers []string
+	newborn int64 // number of new producers whose records were read
 }
 
-// senders returns the distinct senders of a topic.
+// senders returns the distinct applications named in the record headers of a topic's new producers.
 func (f *findings) senders(topic string) []*sender {
 	var out []*sender
 	for i := range f.scan.Fingerprints {
@@ -43,8 +45,8 @@ func (f *findings) senders(topic string) []*sender {
 	return out
 }
 
-// bySender returns the suspects named in the record headers of the leaked producers, which count as one direct source.
-// rules lists the principals that the ACLs allow to write to the topic.
+// bySender returns the suspects named in the record headers of the leaked producers. A suspect is confirmed only if
+// other evidence agrees. The parameter rules lists the principals that the ACLs allow to write to the topic.
 func (f *findings) bySender(t *topicFacts, r *consumerIndex, rules []Suspect) []Suspect {
 	var out []Suspect
 	for _, s := range f.senders(t.name) {
@@ -75,7 +77,8 @@ func (f *findings) bySender(t *topicFacts, r *consumerIndex, rules []Suspect) []
 	return out
 }
 
-// alsoWrites returns a clause on another source that shows a writer with the same name, or "" if there is none.
+// alsoWrites looks for the named application among the principals allowed to write to the topic, and among the observed
+// clients. It returns text to append to Suspect.Why, or "" if there is no match.
 func (f *findings) alsoWrites(t *topicFacts, name string, rules []Suspect) string {
 	for _, rule := range rules {
 		if clients.SameApplication(rule.Name, name) {
@@ -119,8 +122,8 @@ func newConsumerIndex(seen *evidence.GroupsSeen) *consumerIndex {
 	return r
 }
 
-// locate returns a clause on where the consumers of the named application run. That helps to find the application, but
-// is no evidence that it leaks.
+// locate returns text for Suspect.Why that lists the addresses of the named application's consumers. That helps to find
+// the application, but is no evidence that it leaks.
 func (r *consumerIndex) locate(name string) string {
 	var groups, addresses []string
 	for _, known := range clients.Applications(name) {
@@ -134,8 +137,8 @@ func (r *consumerIndex) locate(name string) string {
 	return fmt.Sprintf("; consumers of the group %s run at %s", shortList(groups), shortList(addresses))
 }
 
-// at returns a clause on the consumer groups at an address. It returns "" if there are many, because the address is
-// then a gateway or a shared machine.
+// at returns text for Suspect.Why that lists the consumer groups with members at an address. It returns "" if there are
+// many, because the address is then a gateway or a shared machine.
 func (r *consumerIndex) at(address string) string {
 	var groups []string
 	for _, i := range r.address[address] {
@@ -157,7 +160,7 @@ func (r *consumerIndex) ofStreams(topic string) []Suspect {
 	for i := range r.members {
 		m := &r.members[i]
 		if len(m.Group) > len(group) && strings.HasPrefix(topic, m.Group+"-") && strings.Contains(m.ClientID, "-StreamThread-") {
-			group = m.Group // take the longest match, because the topics of orders-eu also start with orders-
+			group = m.Group // Take the longest match: a topic of the group "orders-eu" also matches "orders".
 		}
 	}
 	if group == "" {
@@ -177,8 +180,8 @@ func appendUnique(names []string, name string) []string {
 	return append(names, name)
 }
 
-// identifies reports whether the suspect identifies an application, as opposed to describing it. The anonymous and
-// wildcard principals do not.
+// identifies reports whether s points to a specific application, as a client id or an address does. A client library,
+// or the anonymous or wildcard principal, does not.
 func (s *Suspect) identifies() bool {
 	return !slices.Contains(sharedPrincipals, s.Name) && slices.Contains([]string{
 		string(evidence.SenderApplication), string(evidence.SenderConnector), string(evidence.SenderGroup), clientID, "principal", "address", "transactional id",
@@ -191,8 +194,8 @@ var sharedPrincipals = []string{"User:*", "User:ANONYMOUS"}
 // traceHeaders lists, in lower case, the headers that carry a trace id but no application name.
 var traceHeaders = []string{"traceparent", "b3", "x-b3-traceid", "uber-trace-id", "x-datadog-trace-id", "sentry-trace", "elasticapmtraceparent", "newrelic", "x-amzn-trace-id", "x_instana_t"}
 
-// clientsLacked describes the facts about the leaking clients that are unknown because the logs are missing or
-// incomplete. It returns "" if other sources supplied them.
+// clientsLacked returns the report's note on which client details are unknown because request logs are missing or
+// incomplete. It returns "" if other evidence supplied them.
 func (f *findings) clientsLacked(logs evidence.State) string {
 	named, clientsKnown := 0, 0
 	for _, t := range f.ranked {

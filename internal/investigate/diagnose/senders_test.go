@@ -63,7 +63,7 @@ func TestSuspectsFromRecordHeaders(t *testing.T) {
 	}
 }
 
-// The note on missing logs depends on how much the other sources have revealed.
+// The report's note on missing request logs mentions only the client details that no other evidence supplied.
 func TestNoteOnMissingLogs(t *testing.T) {
 	f := namedByRecords()
 	for _, c := range []struct {

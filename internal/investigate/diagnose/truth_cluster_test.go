@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// This file models a Kafka cluster down to single batches. It shares no code and no constant with the rules. Batches
-// are computed when they are read, so a log can hold millions of them. Times are seconds after the start of the first
-// scan.
+// This file models a Kafka cluster down to single batches. It shares no code or constants with the package under test.
+// Batches are computed when they are read, so a log can hold millions of them. Times are seconds after the start of the
+// first scan.
 
 const (
 	minute  = 60.0
@@ -42,19 +42,19 @@ func noise(seed uint64, k int64) float64 {
 	return float64((z^z>>31)>>11) / (1 << 53)
 }
 
-// series is a sequence of similar clients. One starts at a random time in each gap between from and until.
+// A series is a sequence of similar simulated clients. The period [from, until) is divided into slots of gap seconds,
+// and one client starts at a random moment in each slot.
 type series struct {
 	seed             uint64
 	from, until, gap float64
-	// batches is the number of batches that a client writes to each of its partitions, and every is the seconds between
-	// them. spread is the number of partitions per client, chosen among the first width partitions.
-	batches       int64
-	every         float64
-	width, spread int64
-	transactional bool    // each client has its own transactional id, and commits each batch
-	halt          float64 // nothing is written from this time on
-	leak          bool
-	// If period is set, the clients of each period all start within its first burstShare.
+	batches          int64   // how many batches a client writes to each of its partitions
+	every            float64 // seconds between a client's batches
+	width, spread    int64   // each client picks s.spread partitions from the range [0, s.width)
+	transactional    bool    // each client has its own transactional id, and commits each batch
+	halt             float64 // nothing is written from this time on
+	leak             bool
+	// A nonzero period makes the clients start in bursts, that many seconds apart. Each burst lasts for the fraction
+	// burstShare of the period.
 	period float64
 }
 
@@ -120,7 +120,8 @@ func (s *series) offsetsEach() int64 {
 	return 1
 }
 
-// holding returns the number of entries in the partition at t, if those that were last used before cut have expired.
+// holding returns how many producer entries the series has in the partition at time t. The parameter cut is the expiry
+// cutoff: entries last used before it are not counted.
 func (s *series) holding(partition int64, cut, t float64) int64 {
 	return s.writers(s.started(t), partition) - s.writers(s.started(min(cut-s.life(), t)), partition)
 }
@@ -141,7 +142,7 @@ type topic struct {
 	restarting bool    // many of its long-lived producers were replaced within the last hour
 }
 
-// leak returns the latest series that leaks, or nil if the topic is healthy.
+// leak returns the topic's most recent series of leaked clients, or nil if the topic is healthy.
 func (t *topic) leak() *series {
 	for _, s := range slices.Backward(t.series) {
 		if s.leak {
@@ -151,7 +152,7 @@ func (t *topic) leak() *series {
 	return nil
 }
 
-// end returns the partition's end offset at a time.
+// end returns the partition's end offset at the given time.
 func (t *topic) end(partition int64, at float64) (offset int64) {
 	for _, s := range t.series {
 		done := s.started(min(at, s.halt) - s.life())
@@ -166,7 +167,7 @@ func (t *topic) end(partition int64, at float64) (offset int64) {
 	return offset
 }
 
-// first returns the partition's start offset during a scan that started at a time.
+// first returns the partition's log start offset at the given time.
 func (t *topic) first(partition int64, at float64) int64 {
 	if t.retention == 0 {
 		return 0
@@ -187,7 +188,7 @@ func (t *topic) timeOf(partition, offset int64, now float64) float64 {
 	return low
 }
 
-// read returns the batches from about offset from to about offset to, and the offset of the first one.
+// read returns the batches in approximately the offset range [from, to), and the offset of the first one.
 func (t *topic) read(partition, from, to int64, now float64) (first int64, out []batch) {
 	since, until := t.timeOf(partition, from, now), now
 	if to < t.end(partition, now) {
@@ -251,7 +252,7 @@ func (c *cluster) entries(t *topic, broker int32, at float64) (n, bytes float64)
 	return n, bytes
 }
 
-// kept returns the number of transactional ids or groups that the series have left at t.
+// kept returns how many transactional ids or groups of the given clients still exist at time t.
 func kept(all []*series, t float64) (n float64) {
 	for _, s := range all {
 		n += float64(s.started(t) - s.started(t-idsLife-s.life()))
@@ -303,7 +304,8 @@ func (c *cluster) timeLeft(now float64) float64 {
 	return forever
 }
 
-// leaks returns the latest series of each leak. The leak of consumer groups has no topic, and is listed under "".
+// leaks returns the most recent series of leaked clients for each topic. Leaked consumer groups have no topic, and use
+// the key "".
 func (c *cluster) leaks() map[string]*series {
 	out := map[string]*series{}
 	for _, t := range append(slices.Clone(c.topics), &topic{series: c.groups}) {

@@ -9,7 +9,7 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// This file draws random clusters, and the things that can happen to them and to their scans.
+// This file generates random simulated clusters, changes to them such as repairs, and failures of their scans.
 
 type generator struct {
 	*rand.Rand
@@ -18,10 +18,10 @@ type generator struct {
 
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
-// between returns a number whose logarithm is evenly distributed.
+// between returns a random number between low and high, with a log-uniform distribution.
 func between(r *rand.Rand, low, high float64) float64 { return low * math.Pow(high/low, r.Float64()) }
 
-// place appends the replicas of n partitions, assigned round-robin starting at broker first.
+// place appends the replica lists of n new partitions. It assigns brokers round-robin, offset by the parameter first.
 func place(replicas [][]int32, n int, factor, brokers, first int32) [][]int32 {
 	for range n {
 		var these []int32
@@ -33,8 +33,9 @@ func place(replicas [][]int32, n int, factor, brokers, first int32) [][]int32 {
 	return replicas
 }
 
-// generate returns a cluster with healthy applications. The bits of the seed choose its leaks, so eight seeds in a row
-// have every combination of the three kinds. No broker has run out of memory yet.
+// generate returns a random cluster in which no broker has run out of memory yet. It always has healthy applications.
+// The three low bits of the seed add leaks of producers, transactional ids and consumer groups, so eight consecutive
+// seeds cover every combination.
 func generate(seed uint64) *cluster {
 	for r := rand.New(rand.NewPCG(seed, 1)); ; {
 		g := generator{r, &cluster{
@@ -100,7 +101,7 @@ func (g generator) addHealthy() {
 		g.addInstances(t, n, at, gap)
 		t.restarting = true
 	}
-	if g.IntN(3) > 0 { // short jobs; with a single batch, they would be a slow leak
+	if g.IntN(3) > 0 { // Healthy short jobs. Each writes several batches, or they would count as a slow leak.
 		t, jobs := g.addTopic("exports"), g.clients(-between(g.Rand, 2*minute, 5*day), between(g.Rand, 10, 300))
 		jobs.batches, jobs.every, jobs.width = pick[int64](g.Rand, 2, 3, 30, 100), between(g.Rand, 0.01, 0.3), int64(len(t.replicas))
 		t.series = append(t.series, jobs)
@@ -148,8 +149,9 @@ func addPartitions(r *rand.Rand, c *cluster, at float64) *cluster {
 	return c
 }
 
-// inBursts makes the producer leaks run in bursts, at the same mean rate. The first scan falls between two bursts.
-// It skips topics that have other writers and are too large to count, where the rules can miss earlier bursts.
+// inBursts returns a copy of c whose producer leaks run in bursts, at the same mean rate. The first scan falls between
+// two bursts. A topic is unchanged if it has both healthy writers and too many producers to list, because Diagnose can
+// miss bursts there.
 func inBursts(r *rand.Rand, c *cluster) *cluster {
 	c = c.clone()
 	for _, t := range c.topics {
@@ -181,8 +183,7 @@ func deploying(r *rand.Rand, c *cluster) *cluster {
 	return g.cluster
 }
 
-// stall stops all writes that wait for a frozen broker. The applications are not repaired, and continue when it is
-// back.
+// stall returns a copy of c in which all writes that depend on the frozen broker stop when it fails.
 func stall(c *cluster, l loss) *cluster {
 	c = c.clone()
 	for _, t := range append(slices.Clone(c.topics), &topic{series: c.groups, replicas: [][]int32{l.missing}}) {
@@ -195,10 +196,11 @@ func stall(c *cluster, l loss) *cluster {
 	return c
 }
 
-// stalled is the name of the loss that requires calling stall on the cluster.
+// stalled names the test scenario in which a frozen broker also blocks the applications' writes.
 const stalled = "a frozen broker stalls writes"
 
-// losses returns one loss of evidence of each kind, for a scan at the given time.
+// losses returns the ways in which a scan at the given time can be incomplete, such as a denied request or a failed
+// broker.
 func losses(r *rand.Rand, c *cluster, now float64) []loss {
 	state := func() evidence.State { return pick(r, evidence.Denied, evidence.Failed, evidence.Skipped) }
 	sources := []string{

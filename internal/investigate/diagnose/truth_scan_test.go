@@ -13,29 +13,30 @@ import (
 // This file scans a modelled cluster as package collect scans a real one, with the same limits.
 
 const (
-	interval  = 20.0 // seconds between the two rounds
+	interval  = 20.0 // seconds between a scan's two samples of the cluster
 	tailBytes = 64 << 10
 	pastBytes = 32 << 10
 	setMax    = 250_000
 	idsBlock  = 1000
 )
 
-// loss is the evidence that a scan does not get. The zero value is a complete scan.
+// A loss specifies which evidence a simulated scan fails to collect. The zero value means a complete scan.
 type loss struct {
 	name string
-	// missing are the brokers that failed at failedAt. If they are down, they are fenced and others lead their
-	// partitions. Otherwise they are frozen, and still listed.
+	// missing lists the failed brokers. If down is set, they are fenced and other brokers lead their partitions.
+	// Otherwise they are frozen, and still appear in the metadata.
 	missing  []int32
 	down     bool
 	failedAt float64
 
-	sources  []string // the sources that yield no evidence; they are reported with the state below
+	sources  []string // the evidence sources that return nothing; the field state gives the reason
 	state    evidence.State
-	oneRound bool // the scan is interrupted between the rounds
+	oneRound bool // the scan is interrupted before it samples the cluster a second time
 	noHeap   bool // the heap's size is not given
-	// tails and sets are the shares of the partitions for which these reads fail. No read of topic succeeds.
+	// The fractions of partitions for which the scan fails to read the newest records (tails) and to list the producers
+	// (sets).
 	tails, sets float64
-	topic       string
+	topic       string // a topic whose records and producers cannot be read
 }
 
 type scanner struct {
@@ -43,7 +44,7 @@ type scanner struct {
 	loss
 	scan            *evidence.Scan
 	now, firstRound float64
-	// partly maps each incomplete source to the reason.
+	// partly maps the name of each incomplete evidence source to the reason why it is incomplete.
 	partly map[string]string
 }
 
@@ -154,7 +155,8 @@ func (s *scanner) configs() {
 	}
 }
 
-// each calls read for the non-internal partitions whose leader responds. It skips the fraction given by except.
+// each calls read for every non-internal partition whose leader responds. The parameter except is the fraction of
+// partitions for which it simulates a failure instead.
 func (s *scanner) each(source string, except float64, read func(t *topic, p *evidence.Partition, index int64)) {
 	for i := range s.scan.Partitions {
 		p := &s.scan.Partitions[i]
@@ -195,8 +197,9 @@ func (s *scanner) clients(t float64) (n int64) {
 	return n
 }
 
-// id returns the producer id that a broker hands out at t, when n producers have started. Producers ask the brokers
-// that are up in turn; a negative broker means the one whose turn it is. Each broker takes its ids from its own blocks.
+// id returns the producer id that a broker hands out at time t, after n producers have started. Each broker allocates
+// from its own blocks of ids. Producers contact the live brokers round-robin; if broker is negative, the next one in
+// that order is used.
 func (s *scanner) id(broker int32, n int64, t float64) int64 {
 	var up []int32
 	for b := range s.brokers {
@@ -405,7 +408,7 @@ func (s *scanner) producerSets() {
 	})
 }
 
-// transactions looks up the ids of the transactional producers in the tails.
+// transactions simulates looking up the transactional ids of the producers in the sampled records.
 func (s *scanner) transactions() {
 	seen := &evidence.TransactionsSeen{Prefixes: map[string]int64{}, States: map[string]int64{}}
 	known := map[int64]bool{}

@@ -18,11 +18,14 @@ import (
 // These tests compare verdicts with the known truth of generated clusters. With less evidence a verdict may become less
 // certain, but never wrong. With complete evidence it must be right, within these tolerances.
 const (
-	// relative error of a leak's rate; four standard errors of the count are allowed if that is more
+	// rateTolerance is the allowed relative error of a leak's rate. Slow leaks yield few samples, so they may instead
+	// be off by four standard errors.
 	rateTolerance = 0.25
-	// relative error outside the forecast range of the time left, unless the heap is 90 % full by its end
+	// timeTolerance is the fraction by which the true time until a heap is full may lie outside the forecast range. An
+	// earlier forecast is also accepted if the heap is 90 % full by then.
 	timeTolerance = 0.4
-	rankFactor    = 2 // a leak that takes and will take this many times more heap than another is ranked first
+	// A leak must be ranked above another if it takes rankFactor times as much heap, both now and in a week.
+	rankFactor = 2
 	// A leak that will take this share of the heap must be reported. A smaller one may count as short jobs.
 	matters = 0.05
 )
@@ -32,7 +35,7 @@ var (
 	saysSafe     = regexp.MustCompile(`(?i)\b(is|are) safe|not at risk|no longer threaten|not dangerous|no danger`)
 )
 
-// trial is one scan of a cluster.
+// A trial holds the true state of a simulated cluster, against which the verdict on one scan is checked.
 type trial struct {
 	*testing.T
 	*cluster // the ground truth, in which all brokers work
@@ -143,7 +146,8 @@ func (tr *trial) countsEntries(v *diagnose.Verdict) {
 	}
 }
 
-// losesOnlyLeakedRecords requests the remedies that lose records for each topic.
+// losesOnlyLeakedRecords checks that destructive remedies are offered only for leaking topics, affect no other topic,
+// and are marked as losing records.
 func (tr *trial) losesOnlyLeakedRecords(scan *evidence.Scan, v diagnose.Verdict) {
 	for _, t := range tr.topics {
 		v.Remedies = nil
@@ -240,7 +244,7 @@ func (tr *trial) knowsWhatRuns(v *diagnose.Verdict) {
 func (tr *trial) hasLevelAndTime(v *diagnose.Verdict) {
 	restarting := slices.ContainsFunc(v.Suspects, func(s diagnose.Topic) bool { return s.Maybe })
 	running := slices.ContainsFunc(slices.Collect(maps.Values(tr.leaks())), tr.running)
-	roomy := tr.fullest(tr.now) < 0.6*tr.heap // The rules can only estimate the rest of the heap.
+	roomy := tr.fullest(tr.now) < 0.6*tr.heap // Leave a margin, because Diagnose only estimates other heap usage.
 	switch {
 	case v.Level == diagnose.Inconclusive,
 		tr.left < 5*day && v.Level != diagnose.Storm,
@@ -252,8 +256,9 @@ func (tr *trial) hasLevelAndTime(v *diagnose.Verdict) {
 	if tr.left > 5*day {
 		return
 	}
-	// The upper end of the forecast is "never" if the leaks may level off just below the heap size. After partitions
-	// were added, the forecast may be too early, because it ignores that the old partitions lose entries.
+	// Two cases do not count as a forecast that is too early. The first is a range that ends in "never", because the
+	// leaks may level off just below the heap size. The second is a topic that gained partitions, because the forecast
+	// ignores that its old partitions lose entries.
 	w := v.Worst
 	early := w.UntilFullMost >= 0 && tr.left > w.UntilFullMost*(1+timeTolerance) && !tr.widened
 	early = early && tr.fullest(tr.now+w.UntilFullMost) < 0.9*tr.heap
@@ -276,7 +281,7 @@ func (tr *trial) hasLeaks(v *diagnose.Verdict) {
 			}
 		}
 		if tr.widened && rate*leak.gap > 1 && rate*leak.gap < 2 {
-			continue // The samples of the old partitions are partly from the time when they had all the writes.
+			continue // The rate may be overestimated, because some sampled records predate the new partitions.
 		}
 		if math.Abs(rate*leak.gap-1) > max(rateTolerance, 4*math.Sqrt(leak.gap/interval)) {
 			tr.wrong("%q leaks %.2f/s, but the verdict has %.2f/s", name, 1/leak.gap, rate)

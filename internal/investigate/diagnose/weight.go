@@ -10,8 +10,9 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// weigh ranks the leaks by the heap that they will take when the first broker is full, or else at their peak. That
-// reflects both their size and their growth. Certain leaks come before possible ones.
+// weigh computes each leak's share of the leaked memory, and sorts f.ranked by it, with definite leaks before possible
+// ones. To reflect both size and growth, it compares the leaks at the moment when the first heap fills up, or at their
+// peaks if none does.
 func (f *findings) weigh() {
 	horizon, total := math.Inf(1), 0.0
 	if len(f.heap) > 0 {
@@ -63,8 +64,9 @@ func (f *findings) freedBy(t *topicFacts) *Relief {
 	return &Relief{Broker: h.Broker, Bytes: bytes, Share: shareOf(bytes, h.HeapMax), Seconds: t.stay}
 }
 
-// demoteAmbiguous lowers a suspect to Possible if another topic leaks and it was not seen writing to this one.
-// Otherwise the busiest application would be blamed for all of them.
+// demoteAmbiguous handles clusters in which several topics leak. It lowers the confidence of each observed client to
+// Possible unless the client was seen writing to this topic. Otherwise the busiest application would be blamed for
+// every leak.
 func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 	if !slices.ContainsFunc(f.ranked, func(t *topicFacts) bool { return t.name != topic }) {
 		return who
@@ -82,7 +84,7 @@ func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 	return who
 }
 
-// is reports whether an attribution belongs to this suspect.
+// is reports whether s refers to the client observed in a.
 func (s *Suspect) is(a *evidence.Attribution) bool {
 	what, name := bestName(a)
 	return what == s.What && (name == s.Name || what == clientID && clients.Family(name) == clients.Family(s.Name))
