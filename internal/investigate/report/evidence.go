@@ -95,7 +95,8 @@ func restText(v *diagnose.Verdict) string {
 	return fmt.Sprintf("%s to %s (%s).", phrase.Bytes(h.RestLeast), phrase.Bytes(h.RestMost), h.RestSource)
 }
 
-// moveText warns of a partition whose replay would take a tenth of the heap or more.
+// moveText returns a warning against moving a partition if a new replica would need more than a tenth of the heap to
+// replay its log. Otherwise it returns "".
 func moveText(h *diagnose.Heap) string {
 	if h == nil || h.BombBytes <= cmp.Or(h.JudgedMax, h.HeapMax)/10 {
 		return ""
@@ -191,7 +192,8 @@ func heapTable(v *diagnose.Verdict) Table {
 	return t
 }
 
-// leaked adds up the producer entries and the other parts of a heap. The rate is in bytes a second.
+// leaked sums a broker's producer entries, transactional ids and groups. It returns their growth in bytes per second,
+// their current size, and the size at which they level off.
 func leaked(h *diagnose.Heap) (rate, bytes, plateau float64) {
 	rate, bytes, plateau = h.PerSecond*h.EntryBytes, h.Bytes, h.Plateau
 	for _, p := range h.Parts {
@@ -249,7 +251,7 @@ func ledgerTable(v *diagnose.Verdict) Table {
 	return t
 }
 
-// numberText prints a number of the ledger in its own unit.
+// numberText formats n according to its unit, with its margin of error if it has one.
 func numberText(n diagnose.Number) string {
 	print := func(v float64) string {
 		switch n.Unit {

@@ -8,7 +8,7 @@ import (
 
 // Files holds the extra facts and tables of a report on a dead broker's files. The zero value is for a live cluster.
 type Files struct {
-	Facts  [][2]string // pairs of label and text; the first is the version, which the footer repeats
+	Facts  [][2]string // {label, text} pairs; the first must be the broker's version, which the footer also shows
 	Tables []Table
 }
 

@@ -13,8 +13,8 @@ import (
 
 const noTopic = "(none)"
 
-// leakTable returns one row for each leak, the largest first. finds maps a leak's name to the number of the step that
-// identifies its application.
+// leakTable returns one row for each leak, the largest first. If a leak's application is unknown, its row refers the
+// reader to step number finds[name] of the report.
 func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
 	var shares []float64
@@ -27,7 +27,8 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 			row[4] = phrase.Percent(share)
 		}
 		at := len(shares)
-		for topic == noTopic && at > 0 && shares[at-1] < share { // The topics are already ranked.
+		// Topics arrive sorted; insert other leaks by their share.
+		for topic == noTopic && at > 0 && shares[at-1] < share {
 			at--
 		}
 		t.Rows, shares = slices.Insert(t.Rows, at, row), slices.Insert(shares, at, share)
@@ -52,7 +53,7 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 		}
 		add(string(l.Kind), noTopic, application, unknown, rate, l.HeapShare)
 	}
-	if len(t.Rows) == 1 || v.Cluster.Vendor == evidence.VendorOttla { // a share would mean nothing
+	if len(t.Rows) == 1 || v.Cluster.Vendor == evidence.VendorOttla { // Drop the column "Share of leak".
 		t.Head = t.Head[:4]
 		for i := range t.Rows {
 			t.Rows[i] = t.Rows[i][:4]

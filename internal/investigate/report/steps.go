@@ -14,9 +14,9 @@ type Step struct {
 	Number  int
 	Title   string
 	Text    []string // the step's effect and risk
-	Repairs Table    // the leak, the change, and the command that explains it
+	Repairs Table    // one row per leak: its name, the fix, and a command that prints details
 	Command string
-	More    []Note // printed on request, or collapsed
+	More    []Note // details that are hidden or collapsed by default
 }
 
 // Note is a labelled part of a step. Exactly one of Text, Command and Code is set.
@@ -25,7 +25,8 @@ type Note struct {
 	Text, Command, Code string
 }
 
-// addSteps sorts the remedies into the view. It returns the numbers of the steps that find applications, by leak.
+// addSteps adds the verdict's remedies to the view as numbered steps. The result maps a leak's name to the number of
+// the step that shows how to identify its application.
 func (out *View) addSteps(v *diagnose.Verdict) map[string]int {
 	finds, repairs := map[string]int{}, -1
 	var useless []string

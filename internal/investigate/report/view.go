@@ -15,17 +15,18 @@ import (
 // View, and add only headings and hints. The texts contain untrusted names, and are not escaped.
 type View struct {
 	Word     string         // the verdict, such as "STORM"
-	Level    diagnose.Level // for the colour of Word
+	Level    diagnose.Level // the verdict's severity, which selects the colour of the Word field
 	Sentence string
 	Details  []string
 	Leaks    Table
 	Holding  string
 	Steps    []Step
-	Useless  string  // a sentence on the measures that do not help
-	Tables   []Table // other findings, and how certain the verdict is
+	Useless  string  // a sentence such as "Restarting brokers does not help."
+	Tables   []Table // the tables shown by default, such as "Also found"
 	Footer   string
 
-	// The remaining parts are printed on request, or collapsed.
+	// The fields below are hidden by default. The terminal prints them with -v or --remedies, and other formats put
+	// them in collapsed sections.
 	Further      []Step
 	NoHelp       Table
 	FurtherNotes []string
@@ -37,8 +38,8 @@ type Table struct {
 	Title string
 	Head  []string
 	Rows  [][]string
-	// Details marks a table of Files that is always shown with the evidence. Other tables of Files appear in the main
-	// report if it has no table of leaks.
+	// Details applies only to the tables in Files.Tables. If it is set, the table always goes into the report's
+	// evidence section. Otherwise it goes into the main section, unless that already lists leaks.
 	Details bool
 }
 
@@ -62,7 +63,7 @@ func newView(v *diagnose.Verdict, files Files) *View {
 		}
 	}
 	out.Tables = append(out.Tables, certaintyTable(v))
-	if v.Level == diagnose.Inconclusive { // the missing evidence is then the most useful advice
+	if v.Level == diagnose.Inconclusive { // Show prominently which evidence is missing.
 		out.Tables = append(out.Tables, blind)
 	} else {
 		out.Evidence = append(out.Evidence, blind)
@@ -72,7 +73,7 @@ func newView(v *diagnose.Verdict, files Files) *View {
 	return out
 }
 
-// Sentence returns the verdict's sentence without its level prefix.
+// Sentence returns the verdict's headline without a prefix such as "STORM: ".
 func Sentence(v *diagnose.Verdict) string {
 	head, rest, found := strings.Cut(v.Sentence, ": ")
 	if found && strings.EqualFold(head, string(v.Level)) {
@@ -81,8 +82,8 @@ func Sentence(v *diagnose.Verdict) string {
 	return v.Sentence
 }
 
-// alsoFound lists the causes that were found and are not in the table of leaks. A report on files has a separate table
-// for them.
+// alsoFound returns a table of the problems found in addition to the listed leaks. It is empty in a report on a dead
+// broker's files, which lists them elsewhere.
 func alsoFound(v *diagnose.Verdict, files Files) Table {
 	t := Table{Title: "Also found"}
 	for _, o := range v.Others {
@@ -130,7 +131,7 @@ func footer(v *diagnose.Verdict, files Files) string {
 	}
 	all, answered := v.Brokers, v.Brokers
 	for _, m := range v.Missing {
-		if m.Down { // it is not among the listed brokers
+		if m.Down { // v.Brokers does not include brokers that are down.
 			all++
 		} else {
 			answered--
@@ -139,7 +140,7 @@ func footer(v *diagnose.Verdict, files Files) string {
 	return fmt.Sprintf("%s, %d of %s responded, %s. Scanned %s.", product, answered, plural(all, "broker"), plural(v.Topics, "topic"), phrase.Clock(v.At))
 }
 
-// fixLevels maps each exit code of --verify-fix to the level that determines its colour.
+// fixLevels maps each exit code of --verify-fix to the severity whose colour is used to print the result.
 var fixLevels = map[int]diagnose.Level{0: diagnose.Healthy, 1: diagnose.Armed, 2: diagnose.Storm, 3: diagnose.Inconclusive}
 
 // fixView returns the report of --verify-fix.
@@ -149,7 +150,7 @@ func fixView(f *diagnose.Fix) *View {
 	out.Leaks.Head = []string{"", "before", "after", ""}
 	for _, r := range f.Rows {
 		out.Leaks.Rows = append(out.Leaks.Rows, []string{r.Name, r.Before, r.After, r.Note})
-		// a topic's name keeps its case
+		// Do not capitalize a headline that starts with a topic name.
 		if r.Name != "entries" && !strings.Contains(r.Name, " ") && strings.HasPrefix(sentence, r.Name) {
 			out.Sentence = sentence
 		}

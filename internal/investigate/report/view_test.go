@@ -79,7 +79,7 @@ func TestFormatsAgree(t *testing.T) {
 	}
 }
 
-// A shell parses a folded command into the same arguments as the original.
+// Wrapping a long command over several lines must not change the arguments that a shell parses from it.
 func TestFoldedCommandsRunTheSame(t *testing.T) {
 	for _, words := range []string{
 		`--a 1 --topic 'x --y | z' --b 2`, `--a 'it'\''s --not' --b 2`, `--a $'x\' --y' --b 'c\' --d`, `--a "${X:-one --two}" --b "\" --c" --d`,
