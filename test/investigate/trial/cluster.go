@@ -33,14 +33,16 @@ var settings = slices.Concat(harness.KafkaSmall, []string{
 	"offsets.topic.replication.factor=3", "offsets.topic.num.partitions=6",
 	"transaction.state.log.replication.factor=3", "transaction.state.log.num.partitions=6",
 	"transaction.state.log.min.isr=2", "min.insync.replicas=2",
-	"broker.session.timeout.ms=30000",    // A frozen broker remains listed for one scan.
-	"auto.leader.rebalance.enable=false", // Leaders move between scans only.
-	"log.segment.delete.delay.ms=1000",   // A deleted topic's entries stay on the heap until its files are deleted.
+	"broker.session.timeout.ms=30000",    // Keep a frozen broker in the metadata long enough to scan it.
+	"auto.leader.rebalance.enable=false", // Prevent leader changes during a scan.
+	// Delete files quickly, because a deleted topic's producer entries stay on the heap until then.
+	"log.segment.delete.delay.ms=1000",
 	"log.index.size.max.bytes=65536",
 	"offsets.load.buffer.size=1048576", "transaction.state.log.load.buffer.size=1048576",
 })
 
-// A cluster has three brokers. Broker 1 is the controller, broker 2 is measured, and broker 3 fails.
+// A cluster is three Kafka brokers. Broker 1 is also the controller. The test measures the heap of broker 2, and
+// freezes and kills broker 3.
 type cluster struct {
 	brokers  []*harness.Kafka
 	client   *kgo.Client
@@ -48,7 +50,7 @@ type cluster struct {
 	metadata atomic.Pointer[kmsg.MetadataResponse] // the result of the last successful refresh
 }
 
-// startCluster returns when all brokers serve. The caller must call kill, even after an error.
+// startCluster starts the brokers and waits until all are ready. The caller must call kill, even after an error.
 func startCluster(ctx context.Context, dir string) (c *cluster, err error) {
 	c = new(cluster)
 	controller := ""
@@ -88,7 +90,7 @@ func (c *cluster) kill() {
 	}
 }
 
-// refresh reads the metadata from a broker that is never frozen.
+// refresh fetches and caches the cluster's metadata. It avoids broker 3, which the test may have frozen.
 func (c *cluster) refresh(ctx context.Context) (m *kmsg.MetadataResponse, err error) {
 	for _, seed := range c.client.SeedBrokers() {
 		if m, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed); err == nil {
@@ -99,7 +101,7 @@ func (c *cluster) refresh(ctx context.Context) (m *kmsg.MetadataResponse, err er
 	return nil, err
 }
 
-// partitions returns the partitions of a topic, as of the last refresh.
+// partitions returns the partitions of a topic from the cached metadata.
 func (c *cluster) partitions(topic string) []kmsg.MetadataResponseTopicPartition {
 	for _, t := range c.metadata.Load().Topics {
 		if *t.Topic == topic {
@@ -160,7 +162,7 @@ func (c *cluster) restart(ctx context.Context, k *harness.Kafka) error {
 	})
 }
 
-// addPartitions gives a topic n partitions.
+// addPartitions increases a topic's partition count to n.
 func (c *cluster) addPartitions(ctx context.Context, topic string, n int) error {
 	response, err := c.admin.UpdatePartitions(ctx, n, topic)
 	return errors.Join(err, response.Error())

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// The tolerances. A reported rate or count may deviate from the true range by the fraction share, plus an absolute
-// slack for small values.
+// Tolerances for the figures in a report. A rate or count may lie outside the true range by a relative error (share)
+// plus an absolute error (rateSlack or countSlack).
 const (
 	share      = 0.25
-	rateSlack  = 0.5 // per second
-	countSlack = 100 // allows for the jobs and the repaired applications, which the truth omits
-	// timeFactor is the tolerance of the forecast. It is large because the expected time is computed from approximate
-	// object sizes.
+	rateSlack  = 0.5 // allowed absolute error of a rate, in items per second
+	countSlack = 100 // allowed absolute error of a count; the test does not count the state of healthy clients
+	// timeFactor is the factor by which the predicted time until a heap is full may be off. It is large because the
+	// expected time is computed from approximate object sizes.
 	timeFactor = 3
 	onsetSlack = 30 * time.Second
-	// restartMax is the count below which a report need not diagnose a leak, because restarting many applications
-	// creates as many ids or groups.
+	// restartMax is the number of leaked transactional ids or groups from which a report must diagnose a leak. Fewer
+	// could come from many applications starting together.
 	restartMax = 1000
 )
 
@@ -31,7 +31,7 @@ const (
 	kindGroups = "consumer groups"
 )
 
-// A row is one line of the table.
+// A row is one line of the printed results. It compares one true fact with ottla's report.
 type row struct {
 	subject, truth, verdict string
 	faults                  []string
@@ -43,14 +43,15 @@ func (r *row) faultIf(wrong bool, format string, args ...any) {
 	}
 }
 
-// compare records a fault if value is too far from the truth. A lower or upper bound is checked in one direction only.
+// compare records a fault if a reported value is too far outside the true range. If the value is only a lower or upper
+// bound, it is checked in one direction.
 func (r *row) compare(what string, value float64, basis string, truth span, slack float64) {
 	tooLow := value < truth.Low*(1-share)-slack && basis != "at least"
 	tooHigh := value > truth.High*(1+share)+slack && basis != "at most"
 	r.faultIf(basis != "unchecked" && (tooLow || tooHigh), "the %s is %s, not %s", what, truth, number(value))
 }
 
-// judge compares a report with the truth.
+// judge compares ottla's report with the true state of the cluster in p, and returns one row for each check.
 func judge(p *phase, r *report) []row {
 	var rows []row
 	topics := r.Suspects
@@ -225,7 +226,7 @@ func judgeRemedies(p *phase, r *report) row {
 	return out
 }
 
-// judgeRequest checks the report for a user who has requested remedies for the topic of the jobs.
+// judgeRequest checks that --remedies-for offers no destructive remedy for jobsTopic, which is healthy.
 func judgeRequest(r *report) row {
 	out := row{subject: "--remedies-for", truth: "none may lose records of the jobs", verdict: "none does"}
 	if i := slices.IndexFunc(r.Remedies, remedy.losesRecords); i >= 0 {
@@ -278,15 +279,15 @@ func judgeAutopsy(p *phase, r *report) []row {
 	}
 	entries.verdict = number(h.Entries) + " " + basis
 	if !p.Partial {
-		basis = "counted" // These files hold all entries.
+		basis = "counted" // A heap dump or log directory contains all entries, so a lower bound is not good enough.
 	}
 	entries.compare("count", h.Entries, basis, truth, countSlack)
 
 	return []row{cause, entries, judgeRemains(p, r, kindIDs, p.IDs.Count), judgeRemains(p, r, kindGroups, p.Groups.Count)}
 }
 
-// judgeRemains checks the number of transactional ids or groups in an autopsy. The dead broker's heap holds a third of
-// those in the cluster, and its log directory holds replicas of all.
+// judgeRemains checks the number of transactional ids or groups that ottla autopsy found in a dead broker's files. The
+// heap dump holds a third of those in the cluster, and the log directory holds replicas of all.
 func judgeRemains(p *phase, r *report, kind string, all span) row {
 	truth, l := span{all.Low / brokers, all.High}, r.leftover(kind)
 	dump := slices.ContainsFunc(p.Remains, func(path string) bool { return strings.HasSuffix(path, dumpFile) })

@@ -16,7 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// The topics and client ids of the applications. No name contains another.
+// The topics and client ids of the simulated applications. No name may contain another, because the checks search for
+// substrings.
 const (
 	mailTopic, mailClient         = "mail-outbox", "checkout-mailer"
 	invoicesTopic, invoicesClient = "invoices", "invoice-writer"
@@ -26,40 +27,43 @@ const (
 )
 
 const (
-	mailRate, invoicesRate, readerRate = 30, 6, 4 // tasks a second
+	// The number of producers, transactional ids and consumer groups that the three applications leak per second.
+	mailRate, invoicesRate, readerRate = 30, 6, 4
 
 	workers = 4 // workers per leaking application, each with one client
 	taskMax = 6 * time.Second
 )
 
-// A mode is the behavior of a leaking application.
+// A mode selects whether a simulated application is off, leaking or repaired.
 type mode = int32
 
 const (
 	off mode = iota
 	leaking
-	repaired // It does the same work with a fixed set of producers, transactional ids or groups.
+	repaired // The application runs, but reuses its producers, transactional ids or groups.
 )
 
-// A load runs the applications, and tracks the producers, transactional ids and groups that they create.
+// A load runs the simulated applications, and tracks the producers, transactional ids and groups that they create.
 type load struct {
 	cluster *cluster
 	running sync.WaitGroup
 
-	mailer, invoicer, reader    atomic.Int32 // the mode of each application
+	mailer, invoicer, reader    atomic.Int32 // each application's mode: off, leaking or repaired
 	mail, invoices, ids, groups series
-	wide                        atomic.Bool // Each new producer of the mailer writes to all partitions.
+	// If wide is set, each leaked producer writes to all partitions of mailTopic instead of one.
+	wide atomic.Bool
 }
 
-// A worker runs the tasks of an application, one at a time.
+// A worker is one Kafka client of a simulated application. It runs one task, such as a transaction, at a time.
 type worker struct {
 	*kgo.Client
-	name string // its fixed transactional id or group
+	name string // the transactional id or group id that the worker reuses when it is not leaking
 }
 
 // start starts all applications. They run until ctx is done.
 func (l *load) start(ctx context.Context) error {
-	l.every(ctx, time.Second, func() { _, _ = l.cluster.refresh(ctx) }) // After a failure, the old leaders are used.
+	// If a refresh fails, the cached metadata remains in use.
+	l.every(ctx, time.Second, func() { _, _ = l.cluster.refresh(ctx) })
 	l.every(ctx, 10*time.Second, func() { l.job(ctx) })
 	orders, err := l.client(ctx, ordersClient, 5)
 	if err != nil {
@@ -86,8 +90,8 @@ func (l *load) every(ctx context.Context, d time.Duration, f func()) {
 	})
 }
 
-// client returns a client that connects from 127.0.0.host, so that a quota on its address affects no other. It is
-// closed when ctx is done.
+// client returns a Kafka client that is closed when ctx is done. It connects from the address 127.0.0.<host>, so that
+// an IP quota on one application does not affect the others.
 func (l *load) client(ctx context.Context, id string, host byte) (*kgo.Client, error) {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12) // Later versions identify topics by id.
@@ -101,7 +105,8 @@ func (l *load) client(ctx context.Context, id string, host byte) (*kgo.Client, e
 	return client, err
 }
 
-// application starts rate tasks a second. It skips a task if all workers are busy.
+// application starts a simulated application, whose workers call task at the given rate per second. Calls are skipped
+// while all workers are busy.
 func (l *load) application(ctx context.Context, id string, host byte, rate time.Duration, m *atomic.Int32,
 	task func(ctx context.Context, w worker, leak bool),
 ) error {
@@ -139,13 +144,13 @@ func record(topic string) *kgo.Record {
 	return &kgo.Record{Topic: topic, Key: []byte(topic), Value: []byte("a record that is too large for a blocked topic")}
 }
 
-// job is a legitimate short job: a new producer that writes 30 batches to one partition.
+// job simulates a healthy batch job: it creates a producer and writes 30 batches to one partition.
 func (l *load) job(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, taskMax)
 	defer cancel()
 	client, err := l.client(ctx, jobsClient, 6)
 	key := []byte(rand.Text())
-	for n := 0; n < 30 && err == nil; n++ { // Jobs may fail while a broker does.
+	for n := 0; n < 30 && err == nil; n++ { // Errors are expected while a broker is down, and just end the job.
 		r := record(jobsTopic)
 		r.Key = key
 		err = client.ProduceSync(ctx, r).FirstErr()
@@ -153,7 +158,7 @@ func (l *load) job(ctx context.Context) {
 	}
 }
 
-// sendMail leaks an idempotent producer.
+// sendMail writes to mailTopic. If leak is set, it uses a new idempotent producer.
 func (l *load) sendMail(ctx context.Context, w worker, leak bool) {
 	if !leak {
 		w.TryProduce(context.WithoutCancel(ctx), record(mailTopic), nil)
@@ -172,7 +177,8 @@ func (l *load) sendMail(ctx context.Context, w worker, leak bool) {
 	}
 }
 
-// writeInvoice leaks a transactional id. If the topic rejects the record, it aborts, and the marker creates the entry.
+// writeInvoice writes one record in a transaction. If leak is set, it uses a new transactional id. If the record is
+// rejected, it aborts the transaction, and the abort marker still creates a producer entry.
 func (l *load) writeInvoice(ctx context.Context, w worker, leak bool) {
 	id := w.name
 	if leak {
@@ -197,10 +203,11 @@ func (l *load) writeInvoice(ctx context.Context, w worker, leak bool) {
 	}
 }
 
-// readReport leaks a consumer group, which remains for as long as its committed offset does.
+// readReport joins a consumer group and commits an offset. If leak is set, it uses a new group, which the broker keeps
+// until the offset expires.
 func (l *load) readReport(ctx context.Context, w worker, leak bool) {
 	if !leak {
-		_ = w.consume(ctx, w.name) // The group is reused, so a failure does not change the counts.
+		_ = w.consume(ctx, w.name) // Reused groups are not counted, so the error does not matter.
 	} else if w.consume(ctx, readerClient+"-"+uuid()) == nil {
 		l.groups.add(nil)
 	} else {
@@ -210,7 +217,7 @@ func (l *load) readReport(ctx context.Context, w worker, leak bool) {
 
 func uuid() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // It never fails.
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails.
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 

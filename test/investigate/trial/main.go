@@ -29,11 +29,11 @@ import (
 
 const (
 	truthFile = "truth.json"
-	// runMax is the timeout of a trial. A normal run takes about a third of it.
+	// runMax is the timeout of the whole test. A normal run takes about a third of it.
 	runMax = 30 * time.Minute
 )
 
-// A trial checks one binary, and keeps its files in dir.
+// A trial is one run of this test against an ottla binary. It keeps its files in dir.
 type trial struct {
 	ottla, dir string
 	phases     []*phase
@@ -102,7 +102,7 @@ func (t *trial) replay(ctx context.Context) error {
 	return nil
 }
 
-// add saves the truth of a phase, and checks the report on it.
+// add appends p, the true state of the cluster, to truthFile, and checks ottla's report r against it.
 func (t *trial) add(ctx context.Context, p *phase, r *report) error {
 	t.phases = append(t.phases, p)
 	text, err := json.MarshalIndent(t.phases, "", "  ")
@@ -114,7 +114,7 @@ func (t *trial) add(ctx context.Context, p *phase, r *report) error {
 
 const rowFormat = "%-24s %-18s %-44s %s\n"
 
-// check prints the rows of a phase, and counts their faults.
+// check compares ottla's report r with the true state p, prints the results, and adds the mismatches to t.faults.
 func (t *trial) check(ctx context.Context, p *phase, r *report) error {
 	rows := judge(p, r)
 	if p.Scan != "" {
@@ -147,7 +147,8 @@ func (t *trial) check(ctx context.Context, p *phase, r *report) error {
 func (t *trial) report(ctx context.Context, args ...string) (*report, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, t.ottla, slices.Concat(args, []string{"-o", "json"})...)
-	cmd.Dir, cmd.Stderr, cmd.Env = t.dir, &stderr, []string{} // The environment could specify another cluster.
+	// Clear the environment, which could point ottla at another cluster.
+	cmd.Dir, cmd.Stderr, cmd.Env = t.dir, &stderr, []string{}
 	out, exit := cmd.Output()
 	r := new(report)
 	if err := json.Unmarshal(out, r); err != nil {
@@ -164,7 +165,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// retry calls try twice a second until it succeeds. After limit, it returns the last error.
+// retry calls try twice a second until it succeeds. If the time limit passes first, it returns the last error.
 func retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -14,30 +14,32 @@ import (
 )
 
 const (
-	interval = 8 * time.Second // between the two readings of a scan
-	settle   = 5 * time.Second // between a change and the next scan
-	// firstProducers is the size of the mailer's leak at its first scan. It must be well above restartMax.
+	interval = 8 * time.Second // the --interval of ottla investigate, over which it measures rates
+	settle   = 5 * time.Second // how long to wait after changing the cluster before scanning it
+	// firstProducers is how many producers must have leaked before the test first scans for the leak. It must be well
+	// above restartMax, so that the leak cannot be mistaken for a restart.
 	firstProducers = 2500
 	dumpFile       = "heap.hprof"
 )
 
-// A session is a trial with a running cluster.
+// A session holds the state of a test run against live brokers, as opposed to a replay.
 type session struct {
 	*trial
 	cluster *cluster
 	load    *load
-	stop    func() // stops the load, and waits for it
+	stop    func() // stops the simulated applications, and waits for them to exit
 
-	logs     []string // the arguments that give scans the request log
-	before   string   // the recording that --verify-fix compares with
-	failures []string // reported with the next phase
+	logs     []string // the --logs flag for ottla investigate, once a request log exists
+	before   string   // the file of the earlier scan that --verify-fix compares with
+	failures []string // errors from applying remedies; they are printed with the results of the next scan
 }
 
 func (t *trial) run(ctx context.Context) error {
 	if err := os.Mkdir(t.dir, 0o755); err != nil {
 		return err
 	}
-	if err := os.Symlink(t.ottla, filepath.Join(t.dir, "ottla")); err != nil { // for the printed commands
+	// The remedies' shell commands find ottla through this link.
+	if err := os.Symlink(t.ottla, filepath.Join(t.dir, "ottla")); err != nil {
 		return err
 	}
 	c, err := startCluster(ctx, t.dir)
@@ -65,8 +67,8 @@ func (t *trial) run(ctx context.Context) error {
 	return nil
 }
 
-// scan waits for the last change to take effect, runs ottla investigate, and checks the report. The amend functions add
-// facts to the truth that the load does not track.
+// scan waits for the last change to take effect, runs ottla investigate, and checks its report against the true state
+// of the cluster. The amend functions can adjust that state first, for example to mark a broker as down.
 func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) error {
 	p := &phase{Name: name, Before: s.before, Failures: s.failures}
 	s.failures = nil
@@ -97,10 +99,10 @@ func (s *session) scan(ctx context.Context, name string, amend ...func(*phase)) 
 	return s.add(ctx, p, r)
 }
 
-// last returns the newest phase.
+// last returns the true state of the cluster at the time of the latest report.
 func (s *session) last() *phase { return s.phases[len(s.phases)-1] }
 
-// begin scans the healthy applications alone, and then with the leaks.
+// begin scans the cluster while only healthy applications run. It then starts the leaks and scans again.
 func (s *session) begin(ctx context.Context) error {
 	pause(ctx, 20*time.Second)
 	if err := s.scan(ctx, "no leak"); err != nil {
@@ -119,7 +121,7 @@ func (s *session) begin(ctx context.Context) error {
 	if err := s.scan(ctx, "all brokers up"); err != nil {
 		return err
 	}
-	// A load that fails would leave the following phases with nothing to check.
+	// If a simulated leak failed to start, the later checks would pass without testing anything.
 	if p := s.last(); !p.Mail.running() || !p.Invoices.running() || !p.IDs.running() || !p.Groups.running() {
 		return errors.New("not all leaks are running")
 	}
@@ -132,7 +134,8 @@ func (s *session) failBroker(ctx context.Context) error {
 		return err
 	}
 	err := s.scan(ctx, "broker 3 frozen", func(p *phase) {
-		// Writes wait for the frozen replica. The applications have not changed, and resume at their earlier rates.
+		// The frozen replica blocks writes, but the applications are not fixed. Expect the leak rates from before the
+		// freeze.
 		p.Missing, p.Frozen = 3, true
 		p.Mail.Rate, p.Invoices.Rate, p.IDs.Rate, p.Groups.Rate = up.Mail.Rate, up.Invoices.Rate, up.IDs.Rate, up.Groups.Rate
 	})
@@ -150,8 +153,9 @@ func (s *session) failBroker(ctx context.Context) error {
 	return s.cluster.restart(ctx, k)
 }
 
-// treat applies the remedies that need no restart and lose no records. It keeps those that free memory, as an operator
-// would, and undoes each throttle. It then adds partitions, which operators try although no report suggests it.
+// treat applies each suggested remedy that needs no restart and loses no records, and scans after each. It undoes
+// throttles, but leaves the remedies that free memory in place. Finally it adds partitions, which operators try
+// although ottla does not suggest it.
 func (s *session) treat(ctx context.Context) error {
 	if err := s.scan(ctx, "broker 3 back"); err != nil {
 		return err
@@ -178,8 +182,8 @@ func (s *session) treat(ctx context.Context) error {
 	return s.scan(ctx, "partitions added")
 }
 
-// block blocks each leaking topic in turn. No report offers that for the topic of a transactional leak, because the
-// leak continues, so the trial reuses the commands for the other topic.
+// block blocks writes to each leaking topic in turn, and scans the cluster. ottla suggests this only for mailTopic,
+// because it does not stop a leak of transactional ids. The test adapts the same commands for invoicesTopic.
 func (s *session) block(ctx context.Context) error {
 	for _, r := range s.remedies(ctx, s.last(), mailTopic, func(r remedy) bool { return r.ID == "R2-refuse" }) {
 		for _, topic := range []string{mailTopic, invoicesTopic} {
@@ -193,7 +197,8 @@ func (s *session) block(ctx context.Context) error {
 	return nil
 }
 
-// repair shows that transactional ids alone, and groups alone, still fill the heap, and then stops all leaks.
+// repair scans the cluster while only transactional ids leak, while only groups leak, with all applications fixed, and
+// with the fixed applications stopped.
 func (s *session) repair(ctx context.Context) error {
 	for _, step := range []struct {
 		name                     string
@@ -240,8 +245,8 @@ func (s *session) lastResorts(ctx context.Context) error {
 	return nil
 }
 
-// die makes each new producer write to many partitions, which fills a heap in minutes. It then runs autopsies on the
-// dead broker's files.
+// die runs a broker out of memory, and checks the reports of ottla autopsy on its files. To fill the heap in minutes,
+// it makes each leaked producer write to many partitions.
 func (s *session) die(ctx context.Context) error {
 	if err := retry(ctx, time.Minute, func(ctx context.Context) error { return s.cluster.addPartitions(ctx, mailTopic, 90) }); err != nil {
 		return err

@@ -23,7 +23,7 @@ type remedy struct {
 	Command, Undo, Check string
 }
 
-// lossy matches the commands that delete or reject records, whatever the report calls them.
+// lossy matches the commands that delete or reject records. The test does not rely on the report to mark them.
 var lossy = regexp.MustCompile(`max\.message\.bytes=|--delete --topic|delete-records|--deny-principal|[ ,]retention\.(ms|bytes)=`)
 
 func (r remedy) losesRecords() bool { return lossy.MatchString(r.Command) }
@@ -35,8 +35,8 @@ func (r remedy) treats() bool {
 	return (r.Kind == "free memory" || r.Kind == "throttle") && r.Command != "" && !r.losesRecords() && r.ID != "R1-crash-loop"
 }
 
-// remedies returns the remedies that wanted selects from the report on a phase, and records a failure if there are
-// none. If topic is set, it also requests the remedies that lose that topic's records.
+// remedies replays the scan of p, and returns the suggested remedies for which wanted returns true. It records a
+// failure if there are none. If topic is set, it is passed as --remedies-for, which adds the destructive remedies.
 func (s *session) remedies(ctx context.Context, p *phase, topic string, wanted func(remedy) bool) []remedy {
 	args := p.replayArguments()
 	if topic != "" {

@@ -13,7 +13,7 @@ type report struct {
 	Details   []string
 	Exit      int
 	Horsemen  []struct{ ID, Status string }
-	Suspects  []topic // An autopsy lists partitions here, and topics in Leaks.
+	Suspects  []topic // ottla investigate lists topics here. ottla autopsy lists partitions here, and topics in Leaks.
 	Leaks     []topic
 	Leftovers []leftover
 	Remedies  []remedy
@@ -26,7 +26,7 @@ type report struct {
 		UntilFull     float64 `json:"seconds_until_full"`
 		UntilFullMost float64 `json:"seconds_until_full_most"`
 	}
-	Heap          json.RawMessage // a deadHeap in an autopsy; otherwise a list
+	Heap          json.RawMessage // ottla autopsy prints a deadHeap object here, and ottla investigate an array.
 	BirthsStopped bool            `json:"births_stopped"`
 }
 

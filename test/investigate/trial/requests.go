@@ -99,7 +99,8 @@ func (w worker) consume(ctx context.Context, group string) error {
 	sync.Group, sync.Generation, sync.MemberID = group, member.Generation, member.MemberID
 	sync.ProtocolType, sync.Protocol = member.ProtocolType, member.Protocol
 	sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: member.MemberID, MemberAssignment: assignment.AppendTo(nil)}}
-	if _, err := sync.RequestWith(ctx, w); err != nil { // After an error code, the commit fails too.
+	// The response's error code is not checked, because the offset commit below would fail too.
+	if _, err := sync.RequestWith(ctx, w); err != nil {
 		return err
 	}
 	commit := kmsg.NewPtrOffsetCommitRequest()

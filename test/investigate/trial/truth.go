@@ -11,13 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A phase is the truth at the time of one report. It is saved in truthFile. Paths are relative to that file.
+// A phase records the true state of the cluster at one step of the test, for comparison with ottla's report. Phases are
+// saved in truthFile, and their paths are relative to its directory.
 type phase struct {
 	Name    string
-	Scan    string   // the recording; empty for an autopsy
-	Before  string   // an earlier recording, for --verify-fix
-	Remains []string // the arguments of an autopsy
-	// Partial is set if the files of an autopsy cannot show the contents of the heap. The report may then be
+	Scan    string   // the file written by ottla investigate --record; empty if the phase tests ottla autopsy
+	Before  string   // the file of an earlier scan, to pass to --verify-fix
+	Remains []string // the dead broker's files, to pass to ottla autopsy
+	// Partial is set if the files given to ottla autopsy do not show the contents of the heap. The report may then be
 	// inconclusive.
 	Partial bool
 
@@ -25,11 +26,12 @@ type phase struct {
 	Frozen  bool
 
 	Mail, Invoices, IDs, Groups leak
-	// HeapBytes and HeapEntries come from a class histogram of broker 2, taken after the scan. HeapExpected is the
-	// number of entries that the load has counted. If it differs from HeapEntries, the trial itself is wrong.
+	// HeapBytes and HeapEntries are the live bytes and the producer entries in a class histogram of broker 2, taken
+	// after the scan.
 	HeapBytes, HeapEntries float64
-	HeapExpected           span
-	// Failures are the printed commands that failed, and the remedies that were missing, since the previous phase.
+	HeapExpected           span // the test's own count of entries; a mismatch with HeapEntries is a test bug
+	// Failures describes the problems with remedies since the previous scan, such as a suggested command that failed or
+	// an expected remedy that was not offered.
 	Failures []string
 }
 
@@ -40,12 +42,13 @@ func (p *phase) replayArguments() []string {
 	return []string{"investigate", "--replay", p.Scan}
 }
 
-// A leak is the truth about the entries of one topic, or about the cluster's transactional ids or groups.
+// A leak holds the true count and growth of one topic's producer entries, or of the cluster's transactional ids or
+// groups.
 type leak struct {
 	Count span
-	Rate  span      // creations per second
+	Rate  span      // new entries, ids or groups per second
 	Life  float64   // seconds until an idle item expires
-	Began time.Time // the start of the leak; zero if the records no longer show it
+	Began time.Time // when the leak started; zero disables the check of the reported start time
 	// Blocked is set if only the markers of aborted transactions reach the topic.
 	Blocked bool
 }
@@ -95,23 +98,25 @@ func (p *phase) untilFull(rate func(span) float64) float64 {
 	return math.Inf(1)
 }
 
-// lifetime returns the seconds that a broker has left.
+// lifetime returns the range of seconds until a broker's heap is full.
 func (p *phase) lifetime() span {
 	return span{p.untilFull(func(s span) float64 { return s.High }), p.untilFull(func(s span) float64 { return s.Low })}
 }
 
-// doomed reports whether a heap fills up even at the lowest rates.
+// doomed reports whether a broker will run out of memory even if each leak runs at the lower bound of its rate.
 func (p *phase) doomed() bool { return !math.IsInf(p.lifetime().High, 1) }
 
 var errUncertain = errors.New("the outcome is unknown")
 
 // A series holds the times at which an application created a producer entry, a transactional id or a group.
 type series struct {
-	mu             sync.Mutex
-	sure, possible []time.Time // ascending; possible includes sure
+	mu sync.Mutex
+	// Creation times in ascending order. The slice sure has only the acknowledged attempts, while possible also has
+	// those whose outcome is unknown.
+	sure, possible []time.Time
 }
 
-// add records the result of an attempt to create one item.
+// add records an attempt to create a producer entry, transactional id or group. err is the attempt's result.
 func (s *series) add(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,8 +135,8 @@ func (s *series) forget(n int) {
 	s.sure, s.possible = s.sure[min(n, len(s.sure)):], s.possible[min(n, len(s.possible)):]
 }
 
-// during returns the truth for a scan that ran between from and to. The rate spans the lowest and highest rate of any
-// interval that the scan could have measured.
+// during returns the true count and rate of the leak for a scan that ran in the period [from, to]. The rate is a range,
+// because the scan could have measured it over any part of that period.
 func (s *series) during(from, to time.Time, life float64) leak {
 	s.mu.Lock()
 	defer s.mu.Unlock()
