@@ -285,8 +285,8 @@ func TestVerifyFixNamesWhatOverrules(t *testing.T) {
 		now  evidence.Value
 		want string
 	}{
-		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "600000"}, "set for the whole cluster has no effect, because broker 0 uses its own value. Remove that with: ottla kafka-configs.sh"},
-		{evidence.Value{Value: "21600000", Source: "dynamic-default-broker", File: "600000"}, "set in server.properties has no effect, because broker 0 uses the value of the cluster"},
+		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "600000"}, "set for the whole cluster has no effect, because broker 0 uses a per-broker dynamic config. Remove that with: ottla kafka-configs.sh"},
+		{evidence.Value{Value: "21600000", Source: "dynamic-default-broker", File: "600000"}, "set in server.properties has no effect, because broker 0 uses the cluster-wide dynamic config"},
 		{evidence.Value{Value: "21600000", Source: "dynamic-broker", Cluster: "86400000"}, ""},
 	} {
 		after.Brokers[0].Configs[keyProducerExpiration] = c.now

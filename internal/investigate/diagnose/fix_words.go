@@ -184,9 +184,9 @@ func (r *reading) overruled(first *reading) string {
 			if n := numberOf(set.value); n <= 0 || n >= numberOf(now.Value) || set.value == set.before {
 				continue
 			}
-			sh, in, whose := newShell(r.scan), setting{broker: b.ID}, "its own value"
+			sh, in, whose := newShell(r.scan), setting{broker: b.ID}, "a per-broker dynamic config"
 			if now.Source == sourceCluster {
-				in.broker, whose = everyBroker, "the value of the cluster"
+				in.broker, whose = everyBroker, "the cluster-wide dynamic config"
 			}
 			return fmt.Sprintf("The expiration that was set %s has no effect, because %s uses %s. Remove that with: %s",
 				set.place, brokerName(b.ID), whose, sh.configs("--alter "+in.entity()+" --delete-config "+key))
