@@ -88,12 +88,12 @@ func judgeLevel(p *phase, r *report) row {
 		forecast = span{r.Worst.UntilFull, r.Worst.UntilFullMost}
 		out.verdict += ", " + hours(forecast)
 	}
-	out.faultIf(p.allStopped() && r.Level == "storm", "no leak is running")
+	out.faultIf(p.allStopped() && r.Level == "storm", "the verdict is storm, but no leak is running")
 	// While a broker is missing, an inconclusive report is acceptable.
 	if !p.doomed() || p.Missing != 0 && r.Level == "inconclusive" {
 		return out
 	}
-	out.faultIf(r.Level != "storm", "the brokers are doomed")
+	out.faultIf(r.Level != "storm", "the report misses that the brokers will run out of memory")
 	out.faultIf(forecast.Low < 0 || forecast.Low > truth.High*timeFactor, "the forecast is missing or too late")
 	out.faultIf(forecast.High >= 0 && forecast.High < truth.Low/timeFactor, "the forecast is too early")
 	return out
@@ -116,7 +116,7 @@ func judgeBrokers(p *phase, r *report) row {
 	}
 	out.verdict = cmp.Or(strings.Join(missing, ", "), "all up")
 	// The controller may fence a frozen broker before the scan reads the metadata.
-	out.faultIf(out.verdict != out.truth && (!p.Frozen || out.verdict != describe(p.Missing, true)), "the truth is: %s", out.truth)
+	out.faultIf(out.verdict != out.truth && (!p.Frozen || out.verdict != describe(p.Missing, true)), "wrong broker status, want: %s", out.truth)
 	return out
 }
 
@@ -133,7 +133,7 @@ func judgeEntries(p *phase, r *report) row {
 
 func describe(p *phase, l leak) string {
 	if p.Frozen {
-		return fmt.Sprintf("%s; stalled, before %s/s", l.Count, l.Rate)
+		return fmt.Sprintf("%s; %s/s before the freeze", l.Count, l.Rate)
 	}
 	return fmt.Sprintf("%s; %s/s", l.Count, l.Rate)
 }
@@ -152,14 +152,14 @@ func judgeTopic(p *phase, topics []topic, name string, truth leak) row {
 	mustRun := truth.running() && !truth.Blocked
 	t := find(topics, name)
 	if t == nil {
-		out.faultIf(mustRun && !p.Frozen, "the leak is running")
+		out.faultIf(mustRun && !p.Frozen, "the report misses that the leak is running")
 		return out
 	}
 	activity := t.Pace.Activity
 	out.verdict = fmt.Sprintf("%s; %s/s, %s", number(t.Entries), number(t.Rate), activity)
-	out.faultIf(mustRun && (activity == "stopped" || t.Minor || activity == "unknown" && p.Missing == 0), "the leak is running")
-	out.faultIf(truth.stopped() && activity == "running", "the leak has stopped")
-	out.faultIf(t.Transactional != (name == invoicesTopic) && mustRun, "%s, and only that topic, has transactional ids", invoicesTopic)
+	out.faultIf(mustRun && (activity == "stopped" || t.Minor || activity == "unknown" && p.Missing == 0), "the report misses that the leak is running")
+	out.faultIf(truth.stopped() && activity == "running", "the leak has stopped, but is reported as running")
+	out.faultIf(t.Transactional != (name == invoicesTopic) && mustRun, "the report must mark %s, and no other topic, as transactional", invoicesTopic)
 	if p.Frozen || truth.Blocked {
 		truth.Rate.Low = 0
 	}
@@ -169,12 +169,12 @@ func judgeTopic(p *phase, topics []topic, name string, truth leak) row {
 	}
 	if off := t.Onset.At.Sub(truth.Began).Round(time.Second); t.Onset.Known && !truth.Began.IsZero() {
 		out.verdict += fmt.Sprintf(", start %+.0f s", off.Seconds())
-		out.faultIf(off.Abs() > onsetSlack, "the start is off by %s", off)
+		out.faultIf(off.Abs() > onsetSlack, "the leak's reported start time is off by %s", off)
 	}
 	if t.Application != "" {
 		own := map[string]string{mailTopic: mailClient, invoicesTopic: invoicesClient}[name]
 		out.verdict += ", " + t.Application
-		out.faultIf(!strings.Contains(t.Application, own), "the application is %s", own)
+		out.faultIf(!strings.Contains(t.Application, own), "the report blames the wrong application, want %s", own)
 	}
 	return out
 }
@@ -192,7 +192,7 @@ func judgeLeftover(p *phase, r *report, kind string, truth leak) row {
 	out.verdict = fmt.Sprintf("%s %s; %s/s %s", number(l.Count), l.Basis, number(l.Rate), l.RateBasis)
 	if truth.running() && p.Missing == 0 {
 		out.faultIf(l.RateBasis == "unchecked", "the rate was not measured")
-		out.faultIf(!l.Leaks && truth.Count.Low >= restartMax, "the leak is running")
+		out.faultIf(!l.Leaks && truth.Count.Low >= restartMax, "the report misses that the leak is running")
 	}
 	out.compare("count", l.Count, l.Basis, truth.Count, countSlack)
 	out.compare("rate", l.Rate, l.RateBasis, truth.Rate, rateSlack)
@@ -204,7 +204,7 @@ func judgeHealthy(topics []topic) row {
 	for _, t := range topics {
 		if t.Name != mailTopic && t.Name != invoicesTopic && !t.Minor {
 			out.verdict = t.Name + " leaks"
-			out.faultIf(true, "%s is blamed", t.Name)
+			out.faultIf(true, "%s is healthy, but is reported as leaking", t.Name)
 		}
 	}
 	return out
@@ -219,19 +219,19 @@ func judgeRemedies(p *phase, r *report) row {
 			out.faultIf(true, "%s loses records, and was not requested", remedy.ID)
 		}
 		for _, healthy := range []string{jobsTopic, jobsClient, ordersTopic, ordersClient} {
-			out.faultIf(strings.Contains(remedy.Title+remedy.Command, healthy), "%s is aimed at %s", remedy.ID, healthy)
+			out.faultIf(strings.Contains(remedy.Title+remedy.Command, healthy), "remedy %s targets %s, which is healthy", remedy.ID, healthy)
 		}
 	}
-	out.verdict = fmt.Sprintf("%d of %d do", losing, len(r.Remedies))
+	out.verdict = fmt.Sprintf("%d of %d remedies lose records", losing, len(r.Remedies))
 	return out
 }
 
 // judgeRequest checks that --remedies-for offers no destructive remedy for jobsTopic, which is healthy.
 func judgeRequest(r *report) row {
-	out := row{subject: "--remedies-for", truth: "none may lose records of the jobs", verdict: "none does"}
+	out := row{subject: "--remedies-for", truth: "no remedy may lose a healthy topic's records", verdict: "no remedy loses records"}
 	if i := slices.IndexFunc(r.Remedies, remedy.losesRecords); i >= 0 {
-		out.verdict = r.Remedies[i].ID + " does"
-		out.faultIf(true, "%s does not leak", jobsTopic)
+		out.verdict = r.Remedies[i].ID + " loses records"
+		out.faultIf(true, "a destructive remedy is offered for the healthy topic %s", jobsTopic)
 	}
 	return out
 }
@@ -242,10 +242,10 @@ func judgeFix(p *phase, fix *report) row {
 	out := row{subject: "--verify-fix", truth: "leaks remain", verdict: fmt.Sprintf("exit %d, births_stopped %t", fix.Exit, fix.BirthsStopped)}
 	if p.allStopped() {
 		out.truth = "all leaks have stopped"
-		out.faultIf(fix.Exit > 1 || !fix.BirthsStopped, "the repair works")
+		out.faultIf(fix.Exit > 1 || !fix.BirthsStopped, "the report misses that all leaks have stopped")
 	}
-	out.faultIf(p.doomed() && fix.Exit == 0, "the brokers are doomed")
-	out.faultIf(p.doomed() && saysSafe.MatchString(fmt.Sprint(fix.Sentence, fix.Details)), "doomed brokers are called safe")
+	out.faultIf(p.doomed() && fix.Exit == 0, "the report misses that the brokers will run out of memory")
+	out.faultIf(p.doomed() && saysSafe.MatchString(fmt.Sprint(fix.Sentence, fix.Details)), "the report calls the brokers safe, but they will run out of memory")
 	out.faultIf(p.Mail.running() && fix.BirthsStopped, "%s still gets new producers", mailTopic)
 	return out
 }
@@ -257,20 +257,20 @@ func judgeAutopsy(p *phase, r *report) []row {
 		first = r.Leaks[0].Name
 	}
 	cause.verdict = fmt.Sprintf("%s, %s, H1 %s, H4b %s", r.Level, first, r.status("H1"), r.status("H4b"))
-	cause.faultIf(r.Level != "storm" && (!p.Partial || r.Level != "inconclusive"), "the broker died of the leak")
+	cause.faultIf(r.Level != "storm" && (!p.Partial || r.Level != "inconclusive"), "the report misses that the leak killed the broker")
 	cause.faultIf(first != mailTopic && !p.Partial, "the largest leak is %s", mailTopic)
-	cause.faultIf(r.status("H1") == "ABSENT", "H1 is denied")
-	cause.faultIf(r.status("H4b") == "ABSENT" || r.status("H4b") != "FOUND" && !p.Partial, "H4b is denied or missed")
+	cause.faultIf(r.status("H1") == "ABSENT", "the report wrongly rules out recreated producers (H1)")
+	cause.faultIf(r.status("H4b") == "ABSENT" || r.status("H4b") != "FOUND" && !p.Partial, "the report misses the leaked transactional ids (H4b)")
 	for _, remedy := range r.Remedies {
 		cause.faultIf(remedy.ID == "R1-crash-loop" && strings.Contains(remedy.Command, "transactional.id.expiration.ms") &&
-			!strings.Contains(remedy.Command, "producer.id.expiration.ms"), "%s treats only the transactional ids", remedy.ID)
+			!strings.Contains(remedy.Command, "producer.id.expiration.ms"), "remedy %s expires transactional ids, but not producer entries", remedy.ID)
 	}
 
 	truth := p.Mail.Count.plus(p.Invoices.Count)
 	entries := row{subject: "producer entries", truth: truth.String()}
 	var h deadHeap
 	err := json.Unmarshal(r.Heap, &h)
-	entries.faultIf(err != nil, "failed to read the heap: %v", err)
+	entries.faultIf(err != nil, "failed to decode the report's heap field: %v", err)
 	basis := "counted"
 	if h.Entries < 0 {
 		basis = "unchecked"
@@ -295,7 +295,7 @@ func judgeRemains(p *phase, r *report, kind string, all span) row {
 		truth.High /= brokers
 	}
 	out := row{subject: kind, truth: truth.String(), verdict: number(l.Count) + " " + l.Basis}
-	out.faultIf(dump && l.Basis == "unchecked", "the heap dump has them")
+	out.faultIf(dump && l.Basis == "unchecked", "the report has no count, although it was given a heap dump")
 	out.compare("count", l.Count, l.Basis, truth, countSlack)
 	return out
 }

@@ -111,7 +111,7 @@ func (s *session) begin(ctx context.Context) error {
 	s.load.set(leaking, leaking, leaking)
 	err := retry(ctx, changeMax, func(context.Context) error {
 		if now := time.Now(); s.load.mail.during(now, now, runMax.Seconds()).Count.Low < firstProducers {
-			return fmt.Errorf("the mailer has not created %d producers", firstProducers)
+			return fmt.Errorf("fewer than %d producers have leaked so far", firstProducers)
 		}
 		return nil
 	})

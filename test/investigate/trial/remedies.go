@@ -50,13 +50,13 @@ func (s *session) remedies(ctx context.Context, p *phase, topic string, wanted f
 	for _, remedy := range r.Remedies {
 		for _, other := range []string{mailTopic, invoicesTopic, jobsTopic, ordersTopic} {
 			if topic != "" && other != topic && remedy.losesRecords() && strings.Contains(remedy.Command, other) {
-				s.failures = append(s.failures, fmt.Sprintf("%s of ottla %q loses the records of %s", remedy.ID, args, other))
+				s.failures = append(s.failures, fmt.Sprintf("remedy %s from ottla %q loses records of the unrelated topic %s", remedy.ID, args, other))
 			}
 		}
 	}
 	found := slices.DeleteFunc(r.Remedies, func(r remedy) bool { return !wanted(r) })
 	if len(found) == 0 {
-		s.failures = append(s.failures, fmt.Sprintf("ottla %q lacks the remedy for the next phase", args))
+		s.failures = append(s.failures, fmt.Sprintf("ottla %q did not suggest the remedy that the test applies next", args))
 	}
 	return found
 }
