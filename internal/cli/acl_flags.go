@@ -128,6 +128,10 @@ func (f *ruleFlags) defaultToAll() {
 	}
 }
 
+func (f *ruleFlags) hasPreset(flag string) bool {
+	return f.presets[slices.IndexFunc(rolePresets[:], func(p rolePreset) bool { return p.flag == flag })]
+}
+
 // followScript interprets the flags as kafka-acls.sh does. It returns an error for a flag that the script would
 // silently ignore, because either applying or ignoring it could grant or remove more access than intended.
 func (f *ruleFlags) followScript() error {
@@ -142,6 +146,12 @@ func (f *ruleFlags) followScript() error {
 	switch {
 	case f.command == "list" && len(f.operations) > 0:
 		return errors.New("kafka-acls.sh --list ignores --operation; `ottla acl list` filters by it")
+	case f.command != "list" && len(f.principals) > 0:
+		return errors.New("--principal requires --list; use --allow-principal or --deny-principal")
+	case (f.hasPreset("producer") || f.hasPreset("consumer")) && len(f.operations)+len(f.denyPrincipals) > 0:
+		return errors.New("--producer and --consumer cannot be combined with --operation or --deny-principal; use a separate command")
+	case f.presets[presetIdempotent] && !f.hasPreset("producer"):
+		return errors.New("--idempotent requires --producer")
 	case f.cluster && !literal:
 		return errors.New("kafka-acls.sh ignores --cluster unless --resource-pattern-type is literal; use a separate command for the cluster")
 	case f.command == "remove" && !named && !f.cluster:

@@ -215,6 +215,8 @@ func brokerError(what string, err error, message string) error {
 		return fmt.Errorf("%s: no such topic (see `ottla topic list`)", what)
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return fmt.Errorf("%s: already exists", what)
+	case errors.Is(err, kerr.ThrottlingQuotaExceeded):
+		return fmt.Errorf("%s: %w Retry later, or raise controller_mutation_rate (see `ottla quota list`)", what, err)
 	case message != "" && !strings.HasSuffix(strings.ToLower(strings.TrimSuffix(message, ".")), "authorization failed"): // that says less than the code
 		return fmt.Errorf("%s: %s", what, message)
 	}

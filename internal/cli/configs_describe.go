@@ -112,14 +112,24 @@ func printScriptQuotas(w io.Writer, quotas kadm.DescribedClientQuotas) {
 			}
 		}
 		for _, value := range q.Values {
-			number := strconv.FormatFloat(value.Value, 'f', -1, 64)
-			if !strings.Contains(number, ".") {
-				number += ".0"
-			}
-			values = append(values, value.Key+"="+number)
+			values = append(values, value.Key+"="+javaDouble(value.Value))
 		}
 		printLine(w, "Quota configs for %s are %s", strings.Join(whose, ", "), strings.Join(values, ", "))
 	}
+}
+
+// javaDouble formats a quota like Java's Double.toString.
+func javaDouble(v float64) string {
+	digits, exponent := strconv.FormatFloat(v, 'f', -1, 64), ""
+	if v >= 1e7 || v > 0 && v < 1e-3 {
+		digits, exponent, _ = strings.Cut(strconv.FormatFloat(v, 'E', -1, 64), "E")
+		n, _ := strconv.Atoi(exponent) // drops the plus sign and leading zeros
+		exponent = "E" + strconv.Itoa(n)
+	}
+	if !strings.Contains(digits, ".") {
+		digits += ".0"
+	}
+	return digits + exponent
 }
 
 func printScriptUsers(w io.Writer, users kadm.DescribedUserSCRAMs) {

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -26,9 +28,14 @@ func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, lines := offsetsByGroup{}, csv.NewReader(bytes.NewReader(text))
+	out, lines := offsetsByGroup{}, offsetsReader(text)
+	columns := 0 // of the first line
 	for {
 		fields, err := lines.Read()
+		for len(fields) > 0 && strings.TrimSpace(fields[len(fields)-1]) == "" { // spreadsheets save empty cells
+			fields = fields[:len(fields)-1]
+		}
+		columns = cmp.Or(columns, len(fields))
 		switch {
 		case errors.Is(err, io.EOF) && len(out) == 0:
 			return nil, fmt.Errorf("%s has no offsets", path)
@@ -36,6 +43,11 @@ func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 			return out, nil
 		case err != nil:
 			return nil, fmt.Errorf("%s: %w", path, err)
+		case len(fields) == 0:
+			continue
+		case len(fields) != columns:
+			line, _ := lines.FieldPos(0)
+			return nil, fmt.Errorf("%s, line %d: want %d fields as in the first line, got %d", path, line, columns, len(fields))
 		case len(fields) == 3 && len(groups) == 1:
 			fields = append([]string{groups[0]}, fields...)
 		}
@@ -46,9 +58,25 @@ func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 	}
 }
 
+// lastColumns matches the partition and the offset at the end of a line, and captures the separator between them.
+var lastColumns = regexp.MustCompile(`(?m)\d[" ]*([,;\t])[" ]*\d+[",;\t\r ]*$`)
+
+// offsetsReader returns a reader that also accepts the separators and line endings that spreadsheets write.
+func offsetsReader(text []byte) *csv.Reader {
+	if !bytes.Contains(text, []byte("\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	r := csv.NewReader(bytes.NewReader(text))
+	r.FieldsPerRecord = -1
+	if m := lastColumns.FindSubmatch(text); m != nil {
+		r.Comma = rune(m[1][0])
+	}
+	return r
+}
+
 // add adds one line. As in Kafka's script, the last line for a partition wins.
 func (o offsetsByGroup) add(fields []string) error {
-	if len(fields) != 4 || fields[1] == "" {
+	if len(fields) != 4 || strings.TrimSpace(fields[1]) == "" {
 		return errors.New("want GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for a single group")
 	}
 	partition, err := strconv.ParseInt(strings.TrimSpace(fields[2]), 10, 32)
@@ -62,7 +90,7 @@ func (o offsetsByGroup) add(fields []string) error {
 	if o[fields[0]] == nil {
 		o[fields[0]] = map[query.TopicPartition]int64{}
 	}
-	o[fields[0]][query.TopicPartition{Topic: fields[1], Partition: int32(partition)}] = offset
+	o[fields[0]][query.TopicPartition{Topic: strings.TrimSpace(fields[1]), Partition: int32(partition)}] = offset
 	return nil
 }
 

@@ -82,6 +82,15 @@ func (s adminScript) apply(root *cobra.Command, args []string) error {
 	if s.name == "" {
 		return nil
 	}
+	validate := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, names []string) error {
+		if err := s.check(cmd, names); err != nil {
+			return usageError{err}
+		} else if validate == nil {
+			return nil
+		}
+		return validate(cmd, names)
+	}
 	for _, d := range scriptDefaults {
 		if d.script == s.name && d.command == cmd.CommandPath() {
 			if err := cmd.Flags().Lookup(d.flag).Value.Set(d.value); err != nil {
@@ -98,6 +107,40 @@ func (s adminScript) apply(root *cobra.Command, args []string) error {
 		}
 	})
 	return nil
+}
+
+// count returns how often the command line has an option, with one dash or two.
+func (s adminScript) count(option string) (n int) {
+	for _, arg := range s.args {
+		if flag, _, _ := strings.Cut(arg, "="); flag == "--"+option || flag == "-"+option {
+			n++
+		}
+	}
+	return n
+}
+
+// check rejects a command line of which the script ignores or rejects a part that cmd would act on. names holds the
+// arguments of cmd after translation.
+func (s adminScript) check(cmd *cobra.Command, names []string) (err error) {
+	// translate turns the values of this option into the first arguments.
+	option := map[string]string{scriptTopics: "topic", scriptOffsets: "topic", scriptGroups: "group"}[s.name]
+	switch n := s.count(option); {
+	case option == "topic" && n > 1:
+		return fmt.Errorf("kafka-%s.sh takes only one --topic; run it once for each topic", s.name)
+	case option != "" && n > 0 && len(names) > n:
+		return fmt.Errorf("kafka-%s.sh ignores the argument %s, because each option takes one value; remove it", s.name, typed(names[n]))
+	case s.name == scriptTopics && s.count("delete-config") > 0:
+		return errors.New("kafka-topics.sh ignores --delete-config; use kafka-configs.sh, or `ottla topic alter --unset`")
+	case s.name == scriptGroups && cmd.Name() != "describe" && s.count("offsets")+s.count("members") > 0:
+		return errors.New("--offsets and --members require --describe")
+	}
+	// pflag uses the last value of a repeated option. The scripts use the first, or fail.
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if _, list := f.Value.(pflag.SliceValue); !list && f.NoOptDefVal == "" && s.count(f.Name) > 1 {
+			err = fmt.Errorf("--%s is specified more than once", f.Name)
+		}
+	})
+	return err
 }
 
 // selectTopics returns the topics that a command operates on. For kafka-topics.sh and kafka-get-offsets.sh, --topic is
@@ -120,18 +163,22 @@ func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes b
 		return names, nil
 	}
 	var matches []string
+	exists := false
 	err = f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
 		topics, err := c.Topics(ctx)
 		for _, t := range topics {
 			if pattern.MatchString(t.Name) {
 				matches = append(matches, t.Name)
 			}
+			exists = exists || slices.Contains(names, t.Name)
 		}
 		return err
 	})
 	switch {
 	case err != nil:
 		return nil, err
+	case len(matches) == 0 && exists: // without its backslash, log\d is the name of another topic
+		return nil, fmt.Errorf("--topic %s is a regular expression that matches no topic", typed(text))
 	case len(matches) == 0:
 		return names, nil // the caller reports the missing topic
 	case changes && !slices.Equal(matches, names):

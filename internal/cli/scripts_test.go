@@ -87,6 +87,50 @@ func TestTopicScripts(t *testing.T) {
 	runSteps(t, c, []step{{"kafka-topics.sh --describe", exitOK, "\ntopic t  id"}})
 }
 
+func TestScriptsChangeNoMoreThanKafka(t *testing.T) {
+	const topics, groups = "kafka-topics.sh ", "kafka-consumer-groups.sh --group a "
+	c := withRecords(t)
+	runSteps(t, c, []step{
+		{groups + "--reset-offsets --topic t:0 --topic t:1 --to-offset 3 --execute", exitOK, "created"},
+		{groups + "--reset-offsets --topic t --to-offset 4 --to-offset=5 --execute", exitUsage, "--to-offset is specified more than once"},
+		{groups + "--reset-offsets --topic t orders --to-latest --execute", exitUsage, "ignores the argument orders"},
+		{groups + "--delete b", exitUsage, "ignores the argument b"},
+		{groups + "--delete --offsets", exitUsage, "require --describe"},
+		{topics + "--delete orders --topic t", exitUsage, "ignores the argument orders"},
+		{topics + "--delete --topic t -topic=orders", exitUsage, "only one --topic"},
+		{topics + `--delete --topic or\ders`, exitFailed, "matches no topic"},
+		{topics + "--alter --topic t --partitions 3 --delete-config retention.ms", exitUsage, "ignores --delete-config"},
+		{groups + "--describe --offsets", exitOK, "total lag 14"},
+		{"topic delete --topic t orders", exitOK, "orders\nt\n"},
+	})
+}
+
+func TestOffsetsFromSpreadsheets(t *testing.T) {
+	c := withRecords(t)
+	reset := func(text string) string {
+		return "group reset-offsets a --export --from-file " + write(t, "offsets.csv", text)
+	}
+	for _, text := range []string{"t;0;3\r\nt;1;4\r\n", "t\t0\t3\nt\t1\t4", "t,0,3\rt,1,4\r", ",,,\n t , 0 , 3,\n  \nt,1,4,\n",
+		"b;1;2,t,0,9\na,t,0,3\na,t,1,4\n"} {
+		exactSteps(t, c, []step{{reset(text), exitOK, "t,0,3\nt,1,4\n"}})
+	}
+	runSteps(t, c, []step{{reset("t,0,3\nt,1,1,000\n"), exitUsage, "line 2: want 3 fields"}})
+}
+
+func TestJavaDouble(t *testing.T) {
+	for v, want := range map[float64]string{0: "0.0", 0.001: "0.001", 0.0005: "5.0E-4", 9999999: "9999999.0", 1e7: "1.0E7", 10485760: "1.048576E7"} {
+		if got := javaDouble(v); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestThrottledTopicNamesTheQuota(t *testing.T) {
+	if err := topicError("t", kerr.ThrottlingQuotaExceeded); !strings.Contains(err.Error(), "raise controller_mutation_rate") {
+		t.Error(err)
+	}
+}
+
 func TestScriptDefaults(t *testing.T) {
 	for _, d := range scriptDefaults {
 		for script, want := range map[string]bool{"kafka-" + d.script + ".sh": true, "topic": false} {
@@ -108,6 +152,10 @@ func TestACLScriptRemovesNoMoreThanKafka(t *testing.T) {
 		{"--remove --force --topic y --operation Read", exitUsage, "specify a principal"},
 		{"--remove --topic y", exitFailed, "needs --force"},
 		{"--add --allow-principal User:a --topic y --cluster --resource-pattern-type prefixed", exitUsage, "ignores --cluster"},
+		{"--add --principal User:a --operation Read --topic y", exitUsage, "requires --list"},
+		{"--add --allow-principal User:a --producer --operation Delete --topic y", exitUsage, "cannot be combined"},
+		{"--add --deny-principal User:a --consumer --group g --topic y", exitUsage, "cannot be combined"},
+		{"--add --allow-principal User:a --idempotent", exitUsage, "requires --producer"},
 		{"--list --operation Write", exitUsage, "ignores --operation"},
 		{"--remove --force --allow-principal User:a --topic y", exitOK, "ALL"},
 		{"--list --topic y", exitOK, "READ"},
