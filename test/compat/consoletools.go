@@ -160,8 +160,12 @@ func (s *suite) consoleRun(ctx context.Context, c consoleCase, topic string, arg
 }
 
 // command runs ottla or kcat against the broker.
-func (s *suite) command(ctx context.Context, program, input string, args ...string) (r toolResult, err error) {
-	cmd := exec.CommandContext(ctx, program, slices.Insert(args, 1, "-b", s.broker.bootstrap)...)
+func (s *suite) command(ctx context.Context, program, input string, args ...string) (toolResult, error) {
+	return runProgram(ctx, program, input, slices.Insert(args, 1, "-b", s.broker.bootstrap)...)
+}
+
+func runProgram(ctx context.Context, program, input string, args ...string) (r toolResult, err error) {
+	cmd := exec.CommandContext(ctx, program, args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
 	err = cmd.Run()

@@ -268,6 +268,7 @@ func (s *suite) base(ctx context.Context) {
 // tools are those of groups, of the cluster and of transactions.
 func (s *suite) tools(ctx context.Context) {
 	s.consoleTools(ctx)
+	s.adminTools(ctx)
 	s.groupTools(ctx)
 	s.clusterTools(ctx)
 	s.transactionTools(ctx)
