@@ -72,8 +72,9 @@ bash "$here/../../jars.sh"
 export KAFKA_PATH=$runs/kafka KAFKA_JARS=$here/../../.cache/libs BROKERS=$BOOTSTRAP
 mkdir -p "$KAFKA_PATH/bin"
 # A Java program takes more than a second to start: by then a client that has connected also has all metadata, which 0115 counts on.
+# The other tests get no such delay: four of them would exceed the time limit of 0119.
 script() { # NAME COMMAND
-  printf '#!/bin/sh\nsleep 1.5\nexec %s "$@"\n' "$2" >"$KAFKA_PATH/bin/$1"
+  printf '#!/bin/sh\n[ "$TESTS" != 0115 ] || sleep 1.5\nexec %s "$@"\n' "$2" >"$KAFKA_PATH/bin/$1"
   chmod +x "$KAFKA_PATH/bin/$1"
 }
 script kafka-acls.sh "$OTTLA kafka-acls.sh"
