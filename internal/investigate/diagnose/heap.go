@@ -168,7 +168,7 @@ func (f *findings) heapOf(id int32, l *load) Heap {
 	m, metered := f.metrics[id]
 	basis := f.entriesBasis(id)
 	if metered && m.entries >= 0 {
-		e.count, e.bytes, h.Source = m.entries, finite(m.entries*per), h.Source+"; entries now: "+evidence.SourceMetrics
+		e.count, e.bytes, h.Source = m.entries, finite(m.entries*per), h.Source+"; entries now: "+f.metricsSource()
 		if basis = evidence.Counted; f.remembered.atLeast {
 			basis = evidence.AtLeast
 		}
@@ -177,7 +177,7 @@ func (f *findings) heapOf(id int32, l *load) Heap {
 	case f.scan.Given.HeapBytes > 0:
 		h.HeapMax, h.Source = float64(f.scan.Given.HeapBytes), h.Source+"; heap size: given"
 	case m.heapMax > 0:
-		h.HeapMax, h.Source = finite(m.heapMax), h.Source+"; heap size: "+evidence.SourceMetrics
+		h.HeapMax, h.Source = finite(m.heapMax), h.Source+"; heap size: "+f.metricsSource()
 	}
 	if f.life.entriesMax > 0 {
 		e.plateau = math.Min(e.plateau, float64(f.life.entriesMax)*per)

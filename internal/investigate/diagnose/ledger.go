@@ -15,7 +15,11 @@ func (f *findings) ledger(v *Verdict) []Number {
 		out = append(out, Number{Name: "births of producer ids", Value: v.Births.PerSecond * 60, Unit: "/min", Error: v.Births.Error * 60, Source: v.Births.Source, How: v.Births.How})
 	}
 	if v.Births.Ever >= 0 {
-		out = append(out, Number{Name: "producers ever made, about", Value: float64(v.Births.Ever), Unit: "ids", Source: evidence.SourceCounter, How: "highest producer id that the scan received"})
+		ever := Number{Name: "producers ever made, about", Value: float64(v.Births.Ever), Unit: "ids", Source: evidence.SourceCounter, How: "highest producer id that the scan received"}
+		if f.scan.Remains {
+			ever.Source, ever.How = evidence.SourceClock, "highest producer id in the files"
+		}
+		out = append(out, ever)
 	}
 	if f.counter.Known && v.Births.Source != evidence.SourceCounter {
 		out = append(out, Number{Name: "births by the counter", Value: f.counter.PerSecond * 60, Unit: "/min", Error: f.counter.Error * 60, Source: evidence.SourceCounter, How: f.counter.how})

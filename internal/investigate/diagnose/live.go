@@ -222,6 +222,14 @@ type brokerMetric struct {
 	inits, produces        float64 // since the start; 0: not known
 }
 
+// metricsSource names the origin of f.metrics. An autopsy passes the figures from a broker's files as metrics.
+func (f *findings) metricsSource() string {
+	if f.scan.Remains {
+		return "the broker's files"
+	}
+	return evidence.SourceMetrics
+}
+
 // metricsOf is the last reading of each broker. An endpoint that does not say its broker counts where there is one broker only.
 func metricsOf(s *evidence.Scan) map[int32]brokerMetric {
 	out := map[int32]brokerMetric{}

@@ -266,8 +266,11 @@ func numberText(n diagnose.Number) string {
 		}
 		return phrase.Count(v) + " " + n.Unit
 	}
-	if n.Unit == "/s" {
+	switch n.Unit {
+	case "/s":
 		return phrase.RateWithin(n.Value, n.Error)
+	case "/min":
+		return phrase.RateWithin(n.Value/60, n.Error/60)
 	}
 	if n.Error > 0 {
 		return print(n.Value) + " ± " + print(n.Error)

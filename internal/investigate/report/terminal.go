@@ -65,7 +65,9 @@ func terminal(w io.Writer, v *View, s Style) error {
 
 func furtherHint(further []Step) string {
 	var aims []string
-	for _, aim := range [][2]string{{"R2-", "slow an application"}, {"R1-crash-loop", "start a broker that keeps dying"}} {
+	for _, aim := range [][2]string{
+		{"R1-delete-groups", "delete leaked groups"}, {"R2-", "slow an application"}, {"R1-crash-loop", "start a broker that keeps dying"},
+	} {
 		if slices.ContainsFunc(further, func(s Step) bool { return strings.HasPrefix(s.id, aim[0]) }) {
 			aims = append(aims, aim[1])
 		}

@@ -115,3 +115,16 @@ func TestFixLayout(t *testing.T) {
 		t.Errorf("got %v\n%s", err, &b)
 	}
 }
+
+func TestLedgerRatesArePerSecond(t *testing.T) {
+	if got := numberText(diagnose.Number{Value: 1200, Error: 120, Unit: "/min"}); got != "20 ± 2/s" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// No step frees the heap of leaked groups, so the short report must point to the remedy that does.
+func TestHintNamesTheRemedyForGroups(t *testing.T) {
+	if got := furtherHint([]Step{{id: "R1-delete-groups"}}); got != "To delete leaked groups, add --remedies." {
+		t.Errorf("got %q", got)
+	}
+}
