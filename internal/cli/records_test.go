@@ -250,7 +250,7 @@ func TestConsoleScripts(t *testing.T) {
 		producer + "--topic t1 --property parse.headers=true":     "not supported",
 		producer + "--topic t1 --property parse.key=yes":          "true or false",
 		"consume t1 --from-beginning=false":                       "missing or not supported",
-		"consumer-groups --delete --group g --state Empty":        "--state requires",
+		"consumer-groups --delete --group g -state Empty":         "--state requires",
 		"group reset-offsets g --topic t1 --from-file " + offsets: "cannot be combined",
 		"produce t1 --keep-partitions":                            "does not apply",
 	} {

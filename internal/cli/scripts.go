@@ -76,7 +76,7 @@ var leadingZeros, bareNumber = regexp.MustCompile(`^([+-]?)0+(\d)`), regexp.Must
 func (s adminScript) apply(root *cobra.Command, args []string) error {
 	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
 	// translate drops --state, so its value would be mistaken for another group to change.
-	if (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && slices.Contains(s.args, "--state") {
+	if (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && s.count("state") > 0 {
 		return usageError{errors.New("--state requires --list or --describe")}
 	}
 	if s.name == "" {

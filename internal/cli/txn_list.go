@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -152,12 +153,15 @@ func (c txnClient) listTxns(ctx context.Context, w *txnFilter) ([]txnSummary, er
 func (c txnClient) shorter(ctx context.Context, ids []string, than time.Duration) (map[string]bool, error) {
 	out := map[string]bool{}
 	for batch := range slices.Chunk(ids, describeBatch) {
-		found, _, err := c.describeTxns(ctx, batch) // an id with an error was removed after it was listed
+		found, problems, err := c.describeTxns(ctx, batch)
 		if err != nil {
 			return nil, err
 		}
 		for _, id := range batch {
-			started := found[id].Started
+			if err := problems[id]; err != nil && !errors.Is(err, kerr.TransactionalIDNotFound) {
+				return nil, txnError("transactional id "+typed(id), err, "DescribeTransactions", "3.0")
+			}
+			started := found[id].Started // nil also if the id expired after it was listed
 			out[id] = started == nil || time.Since(*started) <= than
 		}
 	}
