@@ -83,7 +83,8 @@ func fill(ctx context.Context, k *bed.Broker, topic string, w workload, count in
 	}
 	turn := int64(turnBytes / (w.recordBytes + 10))
 	if w.batchBytes > 0 {
-		batchBytes, turn = w.batchBytes, 1 // A request has one batch for each partition.
+		// Switch partitions after each record, because a request can carry only one batch per partition.
+		batchBytes, turn = w.batchBytes, 1
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(k.Addr), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(int32(batchBytes)), kgo.MaxBufferedRecords(200_000))

@@ -28,7 +28,7 @@ func entriesMetrics() (metrics []results.Metric) {
 }
 
 // entries returns a load that creates n producer entries, and measures whether the broker slows down as they
-// accumulate.
+// accumulate. An entry is the state of one producer id on one partition.
 func (b *bench) entries(n int64) load {
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		const topic = storm.TopicPrefix + "entries"

@@ -51,7 +51,8 @@ func (b *bench) latency(rate int) load {
 	}
 }
 
-// quantiles adds the median and the 99th percentile, in ms.
+// quantiles stores the median and the 99th percentile of the durations in the map, in milliseconds. The keys are
+// name+"-p50" and name+"-p99".
 func quantiles(to map[string]float64, name string, took []time.Duration) {
 	slices.Sort(took)
 	to[name+"-p50"] = took[len(took)/2].Seconds() * 1000
@@ -99,7 +100,8 @@ func sendAtRate(ctx context.Context, k *bed.Broker, topic string, rate, n int) (
 	left.Add(n)
 	for i := range n {
 		for wait := -late(i); wait > 0 && ctx.Err() == nil; wait = -late(i) {
-			pause := unix.NsecToTimeval(int64(wait)) // Go's own timers may be a millisecond late
+			// sleep in select(2), because Go's timers may fire a millisecond late
+			pause := unix.NsecToTimeval(int64(wait))
 			_, _ = unix.Select(0, nil, nil, nil, &pause)
 		}
 		value := make([]byte, latencyRecordBytes)

@@ -79,7 +79,7 @@ func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.Fe
 			return errors.Join(fmt.Errorf("received no batch at offset %d", wanted.FetchOffset), err)
 		}
 		if h.Size() > int64(len(data)) {
-			break // Kafka fills the response with the start of the next batch.
+			break // Kafka may truncate the last batch at the fetch size limit.
 		}
 		wanted.FetchOffset, data = h.LastOffset()+1, data[h.Size():]
 	}
@@ -93,7 +93,8 @@ func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.Fe
 	return nil
 }
 
-// exchange sends a request and reads its response, which refers to the returned buffer.
+// exchange sends a fetch request and reads the response into buffer. It returns the response and the buffer, which may
+// have grown. The response is valid only until the buffer is reused.
 func exchange(conn net.Conn, request *kmsg.FetchRequest, buffer []byte) (*kmsg.FetchResponse, []byte, error) {
 	const headerBytes = 5 // a 4-byte correlation id and an empty list of tagged fields
 	buffer = kmsg.NewRequestFormatter().AppendRequest(buffer[:0], request, 0)

@@ -58,6 +58,6 @@ func (b *bench) untilOnDisk(ctx context.Context, k *bed.Broker, w workload, topi
 	if err != nil {
 		return results.Sample{}, err
 	}
-	synced.clientCPU = last.clientCPU // The tool has exited.
+	synced.clientCPU = last.clientCPU // the producer has exited, so the new reading lacks its processor time
 	return synced.since(first, w), nil
 }

@@ -13,8 +13,8 @@ import (
 	"ottla/bench/results"
 )
 
-// profileOnly keeps only the rows whose names contain text. It runs them on Ottla without fsync, so that the profile
-// shows the broker's own work.
+// profileOnly turns on profiling, and returns the sections with only the rows whose names contain text. These rows are
+// set to run on Ottla without fsync, so that the profile shows the broker's own work.
 func (b *bench) profileOnly(all []section, text string) (out []section, err error) {
 	b.rounds, b.profile = 1, true
 	for _, s := range all {
@@ -35,9 +35,9 @@ func (b *bench) profileOnly(all []section, text string) (out []section, err erro
 	return out, nil
 }
 
-// profiled wraps the load of a row so that it also prints a CPU profile of Ottla. The profile starts with the measured
-// part and lasts b.counted(), even if the load ends sooner. Its file is kept for go tool pprof. Storms and latency
-// loads cannot be profiled, because they do not call beginCounting.
+// profiled wraps the load of a row so that it also prints a CPU profile of Ottla. Profiling starts when the load calls
+// beginCounting, and lasts b.counted() even if the load ends sooner. The profile's file is kept for go tool pprof.
+// Latency loads and floods of single-use producers cannot be profiled, because they do not call beginCounting.
 func (b *bench) profiled(r row) load {
 	return func(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 		file, err := os.CreateTemp("", "ottla-*.pprof")

@@ -131,7 +131,8 @@ func (b *bench) transactions(producers int) load {
 
 const groupWorkers = 32
 
-// commitOffsets commits the offset of one partition at a time, for groups without members.
+// commitOffsets measures how fast the broker handles offset commits. Each request commits the offset of one partition
+// for a group without members.
 func (b *bench) commitOffsets(ctx context.Context, k *bed.Broker) (s results.Sample, err error) {
 	err = withTopic(ctx, k, 1, func(topic string) error {
 		all, end, err := clients(groupWorkers, func(int) []kgo.Opt { return []kgo.Opt{kgo.SeedBrokers(k.Addr)} })

@@ -20,8 +20,8 @@ type section struct {
 	results.Section
 	brokers []results.Broker // the brokers to measure, one per table column
 	rows    []row
-	// If fresh is set, each measurement gets a new broker, which the load may restart, and is not repeated. Otherwise
-	// the brokers keep running from one section to the next, and only one is under load at a time.
+	// If fresh is set, the section runs only one round, and each measurement gets a new broker that the load may
+	// restart. Otherwise the brokers keep running from one section to the next, and only one is under load at a time.
 	fresh   bool
 	options bed.Options
 }
@@ -31,7 +31,7 @@ type row struct {
 	name    string
 	brokers []results.Broker // if not empty, replaces the section's brokers
 	load    load
-	idle    bool // the load only reads a value, so it needs no warm-up
+	idle    bool // the load only observes the broker (e.g. its memory use), so it needs no warm-up
 }
 
 // load runs a workload against a broker and returns the measured sample.
@@ -53,7 +53,7 @@ type bench struct {
 	run      results.Run
 
 	running  map[results.Broker]*bed.Broker
-	backlogs map[backlog]string // the topic of each backlog
+	backlogs map[backlog]string // names of the topics that prepare has filled for consumers
 }
 
 // measure runs each load of a section against each broker, and repeats that for the configured number of rounds. Every
@@ -98,7 +98,7 @@ func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.B
 			return err
 		}
 	}
-	if err := b.bed.Sync(ctx); err != nil { // so that the previous broker's write-back does not slow this one
+	if err := b.bed.Sync(ctx); err != nil { // flush the previous broker's writes, so they do not slow this one
 		return err
 	}
 	b.record(ctx, s.Name, r, k, round)
@@ -166,7 +166,7 @@ func (b *bench) seconds(n float64) time.Duration {
 	return time.Duration(n * float64(time.Second))
 }
 
-// counted returns the length of the measured part of a load. It is longer when profiling.
+// counted returns for how long a load is measured, excluding its startup. The duration is longer when profiling.
 func (b *bench) counted() time.Duration {
 	if b.profile {
 		return 4 * b.seconds(2)
@@ -184,7 +184,8 @@ func (b *bench) number(n int64) int64 {
 
 // withTopic calls use with a temporary topic.
 func withTopic(ctx context.Context, k *bed.Broker, partitions int, use func(topic string) error) (err error) {
-	topic := fmt.Sprintf("ottla-storm-%d", time.Now().UnixNano()) // storms write only to topics with this prefix
+	// package storm writes only to topics with this prefix
+	topic := fmt.Sprintf("ottla-storm-%d", time.Now().UnixNano())
 	if err := k.CreateTopic(ctx, topic, partitions); err != nil {
 		return err
 	}

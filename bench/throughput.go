@@ -17,7 +17,7 @@ import (
 type workload struct {
 	java        bool // use Kafka's tools instead of librdkafka's
 	recordBytes int
-	batchBytes  int // maximum batch size in a consumer's backlog; 0 means 1 MB
+	batchBytes  int // maximum batch size when filling a topic for consumers; 0 means 1 MB
 	partitions  int
 	codec       string
 	secured     bool // use TLS and SCRAM
@@ -119,8 +119,8 @@ func (r reading) since(first reading, w workload) results.Sample {
 	return r.withCores(first, map[string]float64{"throughput": megabytes / r.at.Sub(first.at).Seconds(), "cpu": (r.cpu - first.cpu).Seconds() / (megabytes / 1000)})
 }
 
-// withCores returns a sample with the values v. It adds the average number of cores that the broker and the client used
-// between an earlier progress snapshot and r.
+// withCores returns a sample with the metric values in v, plus the average numbers of cores that the broker and the
+// client used. The averages cover the time from the earlier reading, first, to r.
 func (r reading) withCores(first reading, v map[string]float64) results.Sample {
 	seconds := r.at.Sub(first.at).Seconds()
 	v[results.BrokerCores], v[results.ClientCores] = (r.cpu-first.cpu).Seconds()/seconds, (r.clientCPU-first.clientCPU).Seconds()/seconds
@@ -146,8 +146,8 @@ func (b *bench) follow(ctx context.Context, k *bed.Broker, command []string, rec
 // counter parses a line of a tool's output, and returns the total number of records transferred so far.
 type counter func(line string) (records int64, ok bool)
 
-// column returns a counter for a column of rdkafka_performance -u: "dr" for delivered records, or "msgs" for consumed
-// ones.
+// column returns a parser that reads the record count from one column of the table that rdkafka_performance -u prints.
+// title is "dr" for delivered records, or "msgs" for consumed ones.
 func column(title string) counter {
 	at := -1
 	return func(line string) (int64, bool) {
@@ -163,7 +163,8 @@ func column(title string) counter {
 	}
 }
 
-// sentRecords adds up the lines of ProducerPerformance: "4800 records sent, 19047.6 records/sec ...".
+// sentRecords returns a parser that sums the record counts in the output of ProducerPerformance, whose lines look like
+// "4800 records sent, 19047.6 records/sec ...".
 func sentRecords() counter {
 	var sum int64
 	return func(line string) (int64, bool) {
@@ -174,7 +175,8 @@ func sentRecords() counter {
 	}
 }
 
-// fetchedRecords reads a line of ConsumerPerformance --show-detailed-stats, whose fifth field is the sum of records.
+// fetchedRecords parses an output line of ConsumerPerformance --show-detailed-stats. It returns the fifth field, which
+// is the number of records consumed so far.
 func fetchedRecords(line string) (int64, bool) {
 	fields := strings.Split(line, ", ")
 	if len(fields) < 10 {

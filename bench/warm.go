@@ -10,8 +10,9 @@ import (
 	"ottla/bench/results"
 )
 
-// A load on Kafka has settled when its results have stopped improving and the JVM has stopped compiling. Either alone
-// is not enough: noise hides a slow improvement, and heap and caches grow without any compilation.
+// Kafka is warmed up for a load once the results have stopped improving and the JVM has stopped compiling. Neither
+// condition suffices alone: noise can hide a slow improvement in the results, and the heap and caches can still be
+// growing after compilation has stopped.
 const (
 	settleRuns        = 2    // the last settleRuns warm-up runs are compared with the settleRuns before them
 	settleGainMax     = 1.10 // warm-up continues while the results improve by more than this factor
@@ -34,7 +35,7 @@ func (b *bench) warm(ctx context.Context, s section, r row, k *bed.Broker) error
 		}
 		b.record(ctx, s.Name, r, k, 0)
 		last := &b.run.Samples[len(b.run.Samples)-1]
-		if last.Note != "" { // A cold broker may get nothing done in one run.
+		if last.Note != "" { // Retry a failed run, because a cold broker may be too slow to yield a result.
 			if failures++; failures == settleFailuresMax || !k.Alive() {
 				break
 			}
