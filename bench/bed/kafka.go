@@ -34,7 +34,8 @@ func (k *Broker) Become(ctx context.Context, kind results.Broker) error {
 			return fmt.Errorf("failed to set %s: %w", setting, err)
 		}
 		k.Kind = kind
-		// The controller responds before the broker has applied the change.
+		// Poll until the broker reports the new value, because the controller responds before the broker has applied
+		// the change.
 		return k.Await(ctx, time.Minute, func() bool {
 			described, _ := admin.DescribeBrokerConfigs(ctx)
 			for _, broker := range described {
@@ -55,11 +56,12 @@ func (k *Broker) CompilerCPU() (sum time.Duration, err error) {
 	threads, err := os.ReadDir(tasks)
 	found := false
 	for _, thread := range threads {
-		// The names are "C1 CompilerThread0" and "C2 CompilerThread0", of which Linux keeps 15 characters.
+		// The compiler threads are named "C1 CompilerThread0" and "C2 CompilerThread0", but Linux truncates thread
+		// names to 15 characters.
 		if name, _ := os.ReadFile(tasks + thread.Name() + "/comm"); !strings.Contains(string(name), "CompilerThre") {
 			continue
 		}
-		stat, _ := os.ReadFile(tasks + thread.Name() + "/schedstat") // The thread may have exited.
+		stat, _ := os.ReadFile(tasks + thread.Name() + "/schedstat") // ignore errors: the thread may have exited
 		running, _, _ := strings.Cut(string(stat), " ")
 		if nanoseconds, err := strconv.ParseInt(running, 10, 64); err == nil {
 			sum, found = sum+time.Duration(nanoseconds), true
@@ -71,7 +73,8 @@ func (k *Broker) CompilerCPU() (sum time.Duration, err error) {
 	return sum, err
 }
 
-// ClientCPU returns the processor time of this process, which runs the Go clients, and of the tool that Follow runs.
+// ClientCPU returns the processor time that the benchmark's clients have used. It is the sum for this process, which
+// runs the Go clients, and for the external tool that Bed.Follow is running, if any.
 func (b *Bed) ClientCPU() time.Duration {
 	self, _ := measure.ReadProcess(os.Getpid())
 	tool, _ := measure.ReadProcess(b.followed) // The tool's statistics remain readable until Follow has reaped it.

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	topicMax = 3 * time.Minute // Kafka needs almost a minute for 10,000 partitions
+	topicMax = 3 * time.Minute // timeout of admin operations; Kafka needs almost a minute for 10,000 partitions
 	// partitionsPerRequest limits the partitions that one request creates, because Kafka rejects a request that needs
 	// 10,000 metadata records.
 	partitionsPerRequest = 5000
@@ -78,7 +78,7 @@ func (k *Broker) DeleteTopic(ctx context.Context, topic string) error {
 			return fmt.Errorf("delete topic %s: %w", topic, err)
 		}
 		return k.Await(ctx, topicMax, func() bool {
-			left, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*")) // the pattern is valid
+			left, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*")) // Glob fails only on a malformed pattern
 			return len(left) == 0
 		})
 	})
@@ -88,7 +88,7 @@ func (k *Broker) DeleteTopic(ctx context.Context, topic string) error {
 // few seconds, so a topic that was written earlier may no longer be cached. The segments are read twice, because pages
 // can already be dropped again during the slow first read.
 func (k *Broker) CacheTopic(topic string) error {
-	segments, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*", "*.log")) // the pattern is valid
+	segments, _ := filepath.Glob(filepath.Join(k.Data, topic+"-*", "*.log")) // Glob fails only on a malformed pattern
 	if len(segments) == 0 {
 		return fmt.Errorf("topic %s has no segments in %s", topic, k.Data)
 	}
