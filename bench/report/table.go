@@ -36,7 +36,7 @@ func tableOf(run *results.Run, s results.Section) *Table {
 	return t
 }
 
-// Measured returns the date, the commit and the number of rounds of the measurement.
+// Measured returns a text with the date of the measurement, the Git commit that was measured, and the number of rounds.
 func (t *Table) Measured() string {
 	day, _, _ := strings.Cut(cmp.Or(t.Began, t.Run.Began), "T")
 	rounds := map[int]bool{}
@@ -211,7 +211,7 @@ func (l *line) compare(kafka, ottla results.Broker) (times float64, clear, ok bo
 // Main returns the table of the main metrics as Markdown, or "" if it has no lines.
 func (t *Table) Main() string { return t.markdown(t.lines(false)) }
 
-// Details is like Main for the detail metrics, which show processor time.
+// Details returns the table of the detail metrics (processor time) as Markdown, or "" if it has no lines.
 func (t *Table) Details() string { return t.markdown(t.lines(true)) }
 
 func (t *Table) markdown(lines []*line) string {
@@ -262,7 +262,7 @@ func (t *Table) markdown(lines []*line) string {
 	return out.String()
 }
 
-// Losses returns the lines in which Kafka is better in every round.
+// Losses describes each result in the table for which even Kafka's worst round was better than Ottla's best.
 func (t *Table) Losses() (out []string) {
 	for _, l := range append(t.lines(false), t.lines(true)...) {
 		for _, c := range comparisons {
