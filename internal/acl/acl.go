@@ -134,8 +134,8 @@ type Filter struct {
 	Permission kmsg.ACLPermissionType // 0 or ANY matches both allow and deny rules
 }
 
-// Check returns an error if a filter from a request contains an unknown enum value. That includes 0, although Matches
-// treats it as a wildcard, because clients send 0 for a field that they have not set.
+// Check returns an error if a filter from a request contains an unknown enum value. It also rejects 0, which clients
+// send for a field that they have not set, and which Matches would treat as a wildcard.
 func (f *Filter) Check() error {
 	switch {
 	case f.Resource != kmsg.ACLResourceTypeAny && resourceOperations[f.Resource] == nil,

@@ -23,7 +23,7 @@ type Authorizer struct {
 	supers atomic.Pointer[map[string]bool]
 	index  atomic.Pointer[index]
 	change sync.Mutex
-	rules  map[Rule]struct{} // The change mutex guards rules.
+	rules  map[Rule]struct{} // guarded by the mutex above
 }
 
 // NewAuthorizer returns an Authorizer with the given rules.

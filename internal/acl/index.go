@@ -23,7 +23,8 @@ func shardOf(name string) uint64 { return maphash.String(shardSeed, name) % shar
 type index struct {
 	literal  [shards]map[resource]*resourceRules    // sharded by resource name
 	prefixed map[kmsg.ACLResourceType][]prefixRules // sorted by prefix
-	// allowing maps a principal to resources that its allow rules apply to, one example for each rule.
+	// allowing holds, for each principal, one example resource per allow rule. AllowedSome tests these examples to find
+	// out whether the principal may access any resource.
 	allowing [shards]map[string][]resource
 }
 
@@ -66,8 +67,8 @@ func entryOf(r *Rule) (e entry, ok bool) {
 	return e, true
 }
 
-// example returns a resource that the rule applies to. For a prefixed rule it appends a NUL byte, so that a literal
-// rule with the same name does not apply too.
+// example returns a resource that the rule applies to. For a prefixed rule, the resource name is the prefix plus a NUL
+// byte, because the bare prefix could also match a literal rule.
 func example(r *Rule) resource {
 	if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 		return resource{r.Resource, r.Name + "\x00"}
