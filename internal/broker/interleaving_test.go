@@ -71,8 +71,8 @@ func (g *gatedFS) during(first, second func()) {
 	<-g.held
 	done := make(chan struct{})
 	both.Go(func() { second(); close(done) })
-	// Spin until the call second() has read the old catalog: it has then either returned, or is waiting for its own
-	// change to be committed.
+	// Spin until second() has either returned, or is waiting like first() for a catalog change to become durable. In
+	// both cases it has read the catalog without the change that first() makes.
 	for stacks, waits := make([]byte, 1<<20), false; !waits; {
 		waits = bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("catalog.(*committer).propose(")) > 1
 		select {

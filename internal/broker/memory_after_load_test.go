@@ -9,8 +9,8 @@ import (
 	"ottla/internal/wire"
 )
 
-// TestMemoryAfterLoad checks that a fetch which had to load its partition can then wait for response memory for longer
-// than LoadWaitMax, without losing its connection.
+// TestMemoryAfterLoad checks that LoadWaitMax limits only the wait for a partition to load from disk. A fetch that has
+// loaded its partition may then wait longer than that for the memory for its response, without losing its connection.
 func TestMemoryAfterLoad(t *testing.T) {
 	fs := disk.NewMem()
 	t.Run("previous run", func(t *testing.T) {
@@ -25,8 +25,8 @@ func TestMemoryAfterLoad(t *testing.T) {
 		}
 		time.AfterFunc(2*LoadWaitMax, func() { s.session.Responses.Release(1) })
 		req := fetchRequest(s.b.topicByName("t"), 0, 0)
-		// With a wait time of 0, the broker would load the partition before the fetch starts to read, which is not the
-		// case under test.
+		// Set a wait time, so that the partition is loaded while the fetch reads. With a wait time of 0, the broker
+		// would load it beforehand.
 		req.MaxWaitMillis = hourMillis
 		if got := s.fetchOne(req, 12); len(got.RecordBatches) == 0 {
 			t.Errorf("%+v", got)

@@ -33,8 +33,9 @@ func supportsMutationError(r *wire.Request) bool {
 	return true
 }
 
-// admitMutation charges the creation or deletion of partitions of one topic, or returns THROTTLING_QUOTA_EXCEEDED. A
-// client that is too old for this error is only throttled.
+// admitMutation charges the partitions that a request creates or deletes in one topic to the client's
+// controller_mutation_rate quota. It returns THROTTLING_QUOTA_EXCEEDED instead if the client is already over its quota.
+// If the request version predates that error, the change is admitted and the client is only throttled.
 func (b *Broker) admitMutation(r *wire.Request, partitions int) error {
 	if !supportsMutationError(r) {
 		r.Throttle = b.o.Quotas.Count(quotaClient(r), quota.Mutations, float64(partitions), time.Now())

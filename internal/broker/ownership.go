@@ -58,8 +58,9 @@ func requiredCheckFor(resp wire.Response) ownershipCheck {
 		// the log first.
 		code, otherwise = x.ErrorCode, recentCheck
 	case *kmsg.SASLAuthenticateResponse:
-		// A former owner of the data may accept a password that has since changed. That is harmless, because a password
-		// change does not close authenticated connections either.
+		// A successful authentication needs no check, although a former owner of the data may accept a password that
+		// has since changed. That is harmless, because a password change does not close connections that authenticated
+		// with the old password either.
 		code, otherwise = x.ErrorCode, noCheck
 	case *kmsg.ApiVersionsResponse, *kmsg.SASLHandshakeResponse, *kmsg.GetTelemetrySubscriptionsResponse, *kmsg.PushTelemetryResponse:
 		return noCheck // these responses depend only on the binary and its configuration
@@ -72,8 +73,9 @@ func requiredCheckFor(resp wire.Response) ownershipCheck {
 
 // recorder is implemented by replies that may wait for a coordinator to commit a record to its log.
 type recorder interface {
-	// recorded reports whether the coordinator committed a record to its log after it read the state in the response.
-	// Such a commit proves that this broker still owned the data. The method is called after Wait.
+	// recorded reports whether the coordinator first read the state that the response reports, and then durably
+	// appended a record to its log. Only the owner of the data can do that, so the state was not stale. The method is
+	// called after Wait.
 	recorded() bool
 }
 
@@ -125,8 +127,8 @@ func succeeded(resp wire.Response) bool {
 			}
 		}
 	case *kmsg.AddPartitionsToTxnResponse:
-		// The error codes in x.Transactions can be ignored, because the versions that use that field always get an
-		// ownership check.
+		// The error codes in x.Transactions (version 4 and later) can be ignored. The result is used only to skip the
+		// ownership check, and responses of those versions never skip it (see addPartitionsToTxn).
 		codes = x.ErrorCode
 		for _, t := range x.Topics {
 			for _, p := range t.Partitions {
@@ -172,7 +174,8 @@ func (p checkedReply) Wait(ctx context.Context) (wire.Response, error) {
 	return nil, wire.ErrCloseConnection
 }
 
-// needs returns the ownership check that resp needs. It is noCheck if a commit has already confirmed ownership.
+// needs returns the ownership check that resp needs. It is noCheck if the request succeeded and the coordinator durably
+// appended a record for it, which already proves ownership (see recorder).
 func (p checkedReply) needs(resp wire.Response) ownershipCheck {
 	if r, ok := p.Reply.(recorder); ok && r.recorded() && succeeded(resp) {
 		return noCheck

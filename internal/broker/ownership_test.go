@@ -94,7 +94,7 @@ func TestRecentOwnershipCheck(t *testing.T) {
 		look(1, 1, false)
 		<-time.After(ownershipCheckAgeMax)
 		look(1, 2, false)
-		look(9, 3, false) // OFFSET_OUT_OF_RANGE
+		look(9, 3, false) // the error OFFSET_OUT_OF_RANGE always needs a new ownership check
 		<-time.After(ownershipCheckAgeMax)
 		s.loseOwnership()
 		look(0, 3, false)

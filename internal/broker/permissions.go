@@ -20,7 +20,8 @@ var (
 )
 
 // topicFor looks up a topic by id or by name, and checks that the client may perform op on it. Only an authorized
-// client learns whether a name exists. An unknown id reveals nothing, so it is reported to any client.
+// client learns whether a topic with a given name exists. Any client can get UNKNOWN_TOPIC_ID, because that error
+// reveals nothing.
 func (b *Broker) topicFor(r *wire.Request, op kmsg.ACLOperation, byID bool, name string, id [16]byte) (*catalog.Topic, int16) {
 	var t *catalog.Topic
 	if byID {

@@ -13,8 +13,8 @@ import (
 	"ottla/internal/quota"
 )
 
-// In these tests each request comes on a new connection, so a quota cannot rely on muting a connection to slow the
-// client down.
+// In these tests each request arrives on a new connection. The broker therefore cannot enforce a quota just by muting a
+// connection, that is, by not reading its next request.
 
 func recordBytes(resp *kmsg.FetchResponse) (n int) {
 	for _, t := range resp.Topics {
@@ -93,7 +93,8 @@ func TestFetchQuotaOfWaiters(t *testing.T) {
 	})
 }
 
-// TestFetchQuotaIsShared checks that a client whose requests always come a little later than another's gets its share.
+// TestFetchQuotaIsShared checks that two consumers with a common quota both get a share of it, even if one is always a
+// little slower to fetch again after being throttled.
 func TestFetchQuotaIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStack(t)
@@ -165,7 +166,7 @@ func TestMutationQuota(t *testing.T) {
 	})
 }
 
-// TestTimeExempt checks that request_percentage does not count a Produce request without acknowledgement.
+// TestTimeExempt checks that a Produce request with acks=0 is not charged to the request_percentage quota.
 func TestTimeExempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, m := newStack(t), &muted{}

@@ -27,7 +27,8 @@ func TestRecreatedSuperUser(t *testing.T) {
 	}
 	c := login.NewCredential(login.ScramSHA256, []byte("another"), []byte("salt"), scramIterationsMin)
 	s.b.changeUser(&userChange{name: "root", mechanism: 1, credential: &c})
-	// In a real race, the request that deletes root would continue here, and find that a user named root exists again.
+	// Super user status must be revoked by now. In a real race, the request that deletes root would resume only at this
+	// point, when a user named root exists again.
 	if len(s.b.o.Logins.SuperUsers()) > 0 {
 		t.Fatal("the store has a super user")
 	}

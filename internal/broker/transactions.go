@@ -65,14 +65,14 @@ func (x *produceTxn) enter(ctx context.Context, producer txn.Producer, p txn.Par
 	}
 	if isMultiPartition(x.req) {
 		if written, err = c.Verify(ctx, id, producer, p); err == nil {
-			return written, nil // an earlier batch has already added all partitions of the request
+			return written, nil // p is already in the transaction, e.g. added with an earlier batch of this request
 		}
 	}
 	return c.Begin(ctx, id, producer, txn.VersionBumps, x.partitions())
 }
 
 // partitions returns all partitions to which the request writes transactional batches, so that the coordinator can add
-// them with a single record.
+// them all to the transaction with a single record in its log.
 func (x *produceTxn) partitions() []txn.Partition {
 	var out []txn.Partition
 	for i := range x.req.Topics {
@@ -89,7 +89,8 @@ func (x *produceTxn) partitions() []txn.Partition {
 	return out
 }
 
-// topic resolves rt. It returns nil if the topic does not exist or the client may not write to it.
+// topic looks up the topic that rt refers to by name or id. It returns nil if the topic does not exist or the client
+// may not write to it.
 func (x *produceTxn) topic(rt *kmsg.ProduceRequestTopic) *catalog.Topic {
 	t := x.b.topicByName(rt.Topic)
 	if x.r.Version >= produceTopicIDMin {

@@ -120,7 +120,7 @@ func TestProduceWaitsOnce(t *testing.T) {
 		}
 		defer end()
 		for i := range int32(20) {
-			s.fill(topic, i, 1, "v") // loads the partition
+			s.fill(topic, i, 1, "v") // load the partition now, so that the timed request does not have to
 		}
 		req := s.produceInTxn(id, who, topic)
 		began := time.Now()
