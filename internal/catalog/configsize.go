@@ -8,8 +8,8 @@ const (
 	// valueBytesMax is the maximum length of a topic or broker configuration value. It is Kafka's limit, and below
 	// stringBytesMax.
 	valueBytesMax = math.MaxInt16
-	// shortValueBytes is the length up to which a value does not count towards longValuesBytesMax. The limit on topics
-	// already bounds such values.
+	// shortValueBytes is the length up to which a value does not count towards longValuesBytesMax. The limit on the
+	// number of topics already bounds the total size of such values.
 	shortValueBytes = 64
 	// longValuesBytesMax limits the total length of all topic configuration values longer than shortValueBytes.
 	longValuesBytesMax = 8 << 20

@@ -8,8 +8,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// TestNoRejectionByUnwrittenChange checks that a request is not rejected for conflicting with an earlier change in the
-// same group commit if that commit then fails.
+// TestNoRejectionByUnwrittenChange batches two conflicting requests into one disk write, which fails. The second
+// request must not be rejected because of the conflict, since the first never took effect.
 func TestNoRejectionByUnwrittenChange(t *testing.T) {
 	faults := disk.NewFaults()
 	c := mustOpenTest(t, disk.NewFaulty(disk.NewMem(), faults))

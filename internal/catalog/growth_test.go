@@ -39,7 +39,8 @@ func TestGrowthByOne(t *testing.T) {
 	}
 	moved["state that is read"] = again
 	for what, places := range moved {
-		if len(places) > 40 { // append grows a slice by at least a quarter
+		// 40 copies are enough, because append grows the capacity by at least a quarter each time.
+		if len(places) > 40 {
 			t.Errorf("%s: copied %d times for %d partitions", what, len(places), partitions)
 		}
 	}

@@ -2,9 +2,10 @@ package catalog
 
 import "errors"
 
-// inertBrokerKeys are broker keys that Kafka lets clients change at run time, and that tune something Ottla does not
-// have. They are stored and reported back, so that a request with one of them does not fail as a whole. For example,
-// kafka-reassign-partitions.sh --throttle sets the rates. Keys that promise a limit or a protection do not belong here.
+// inertBrokerKeys holds the dynamic broker configuration keys of Kafka that tune features which Ottla does not have. An
+// example is the replication rates that kafka-reassign-partitions.sh --throttle sets. The values have no effect, but
+// are stored and reported back, so that a request with one of these keys does not fail as a whole. Do not add keys that
+// users rely on to enforce a limit or to protect the broker.
 var inertBrokerKeys = func() map[string]StaticConfig {
 	keys := map[string]StaticConfig{}
 	add := func(typ ConfigType, minimum int64, doc string, names ...string) {

@@ -5,11 +5,13 @@ import (
 	"strconv"
 )
 
-// OtherBrokerConfig is like BrokerConfig for another broker of the same store, given the configuration that it was
-// started with.
+// OtherBrokerConfig is like BrokerConfig, but describes another broker of the cluster. The static parameter is the
+// configuration with which that broker was started.
 func (c *Catalog) OtherBrokerConfig(id int32, static []StaticConfig) ([]ConfigEntry, error) {
 	var layers brokerConfigs
-	err := c.committer.propose(func(t *tx) error { // only the committer's state has other brokers' settings
+	// This proposal changes nothing. It reads the committer's state, the only place that holds the settings of other
+	// brokers.
+	err := c.committer.propose(func(t *tx) error {
 		layers.own, layers.general = maps.Clone(t.state.brokers[strconv.Itoa(int(id))]), maps.Clone(t.state.brokers[""])
 		return nil
 	})

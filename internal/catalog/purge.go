@@ -23,9 +23,9 @@ const (
 	deletionWaitMax = 10 * time.Second
 )
 
-// deletion is a topic that clients no longer see, but whose files and producer entries are still being removed. It
-// stays in the change log until removal is complete, so that a crash leaves no orphans. The name cannot be reused until
-// then, so files found under it at startup never belong to a new topic.
+// deletion is a deleted topic that clients no longer see, but whose files and producer state are still being removed.
+// The topic stays in the catalog's change log until removal is complete, so that removal resumes after a crash. Its
+// name cannot be reused until then, so files with that topic name found at startup never belong to a new topic.
 type deletion struct {
 	topic  *Topic
 	done   chan struct{}          // closed when the current attempt finishes; nil if none is running
@@ -143,8 +143,8 @@ func (c *Catalog) purgePartition(p *partition.Partition) error {
 	return nil
 }
 
-// endAttemptLocked records the topic as purged if all its partitions were removed, and otherwise keeps it for a retry.
-// It temporarily releases c.live.
+// endAttemptLocked finishes an attempt to remove the data of a deleted topic. If all partitions were removed, it
+// records that in the change log. Otherwise it keeps d for a retry. It temporarily unlocks c.live.
 func (c *Catalog) endAttemptLocked(d *deletion) {
 	err := d.err
 	c.live.Unlock()
@@ -180,9 +180,10 @@ func (c *Catalog) ResumeDeletions() {
 	}
 }
 
-// awaitDeletions waits until the deleted topics with the given names are removed, retrying failed removals once, and
-// until the backlog is within DeletedPartitionsMax. It returns after deletionWaitMax at the latest; the caller's
-// proposal is then rejected if it is still blocked.
+// awaitDeletions waits until the data of the deleted topics with the given names is removed. A removal that failed
+// earlier is retried once. It then waits until at most DeletedPartitionsMax partitions await removal. It gives up
+// silently after deletionWaitMax. If a deletion is still in the way, the caller's request to create topics or
+// partitions is rejected later.
 func (c *Catalog) awaitDeletions(names ...string) {
 	timer := time.NewTimer(deletionWaitMax)
 	defer timer.Stop()
@@ -202,8 +203,9 @@ func (c *Catalog) awaitDeletions(names ...string) {
 	}
 }
 
-// prioritizeDeletions moves the deletions of the named topics ahead of all others. It returns one channel per attempt,
-// which is closed when the attempt finishes.
+// prioritizeDeletions moves the pending deletions of the named topics ahead of all others, and retries those that have
+// failed. For each of these deletions, it returns a channel that is closed when the current attempt to remove the data
+// finishes.
 func (c *Catalog) prioritizeDeletions(names []string) (done []chan struct{}) {
 	c.live.Lock()
 	defer c.live.Unlock()
@@ -217,7 +219,7 @@ func (c *Catalog) prioritizeDeletions(names []string) (done []chan struct{}) {
 			continue
 		}
 		c.resumeLocked(d)
-		if d.done != nil { // nil if the catalog is closing or not yet attached
+		if d.done != nil { // nil if the catalog is closing, or Attach has not been called yet
 			x.awaited = append(x.awaited, d)
 			done = append(done, d.done)
 		}

@@ -49,7 +49,7 @@ func (c *Catalog) purgeOne(id [16]byte) error {
 // removal, and that deleting topics still works.
 func TestDeletionsPending(t *testing.T) {
 	mem := disk.NewMem()
-	c, err := openTest(mem) // the catalog is never attached, so no data is removed
+	c, err := openTest(mem) // without a call to Attach, deleted topics are never removed
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,8 @@ func (c *Catalog) SetReplicas(topic string, n int) error {
 // preserves it.
 func withReplicas(next, current map[string]string) map[string]string {
 	n, there := current[replicasKey]
-	if _, set := next[replicasKey]; there && !set { // validation later rejects a request that sets replicasKey
+	// If the request sets replicasKey itself, leave its value in place. Validation rejects the request later.
+	if _, set := next[replicasKey]; there && !set {
 		next = maps.Clone(next)
 		next[replicasKey] = n
 	}

@@ -54,7 +54,7 @@ func TestPanicEndsOthers(t *testing.T) {
 	for _, bad := range []bool{true, false} {
 		go func() {
 			defer func() {
-				_ = recover() // the server also recovers from panics in handlers
+				_ = recover() // recover as the server does when a request handler panics
 				ended <- struct{}{}
 			}()
 			_ = c.committer.propose(func(*tx) error {

@@ -23,8 +23,8 @@ const (
 	// TableBytesMax limits the total size of a table's keys and values. 100,000 users with two passwords each take
 	// about 50 MB.
 	TableBytesMax = 64 << 20
-	// tableChangeMax is the maximum number of entries per change, chosen so that even the longest entries fit into one
-	// frame of the change log.
+	// tableChangeMax is the maximum number of table entries in one record of the catalog's change log. It keeps the
+	// record within the log's frame size limit, even if all entries have the maximum length.
 	tableChangeMax = 64
 	// tableStepBytesMax limits the size of one SetEntries call. It is below the change log's frame limit, because an
 	// oversized frame would also fail the other changes that are committed with it.
