@@ -35,7 +35,7 @@ func TestNamesOfServers(t *testing.T) {
 		{"*", "", "localhost", false},
 		{"kafka.*", "", "kafka.com", false},
 		{"[a-z]ocalhost", "", "localhost", false},
-		{"10.0.0.1", "", "10.0.0.1", false}, // an address must be an alternative name
+		{"10.0.0.1", "", "10.0.0.1", false}, // an IP address is never matched against the common name
 		{"any", "10.0.0.1", "10.0.0.1", true},
 		{"any", "10.0.0.1", "10.0.0.2", false},
 		{"::1", "", "::1", false},

@@ -81,12 +81,12 @@ type replacementPart struct {
 }
 
 // parseReplacement parses a replacement string as Java does. $1 refers to a group by number, ${name} by name, and \x is
-// a literal x. After a $, the longest run of digits that is a valid group number is used. The parameter names is the
+// a literal x. After a $, the longest run of digits that is a valid group number is used. The names parameter is the
 // result of Regexp.SubexpNames.
 //
-// As in Kafka, one reference to a group number that does not exist is kept as literal text, and the returned note warns
-// about it. Such a reference is an error if it is the second one, or if the pattern has no groups, because Kafka would
-// then reject every client.
+// A reference may use a group number that the pattern does not have. As in Kafka, the first such reference is kept as
+// literal text, and the returned note warns about it. A second one is an error, and so is the first if the pattern has
+// no groups at all. In both cases Kafka would reject every client.
 func parseReplacement(text string, names []string) (out []replacementPart, note string, err error) {
 	var literal strings.Builder
 	group := func(n int) {

@@ -151,7 +151,7 @@ var (
 // part is a typed value in a PKCS #12 store (a ContentInfo or SafeBag): data, encrypted data, a key or a certificate.
 type part struct {
 	Type       asn1.ObjectIdentifier
-	Value      asn1.RawValue // wrapped in an explicit tag
+	Value      asn1.RawValue // includes the explicit ASN.1 tag around the value
 	Attributes asn1.RawValue `asn1:"optional"`
 }
 
@@ -278,8 +278,9 @@ func (p part) decrypt(password string) ([]part, error) {
 	return out, nil
 }
 
-// errOldCipher reports legacy (pre-2021) encryption in a trust store that the library cannot read directly, because it
-// contains keys or was not written by Java.
+// errOldCipher reports that a trust store uses legacy (pre-2021) encryption, which part.decrypt does not support. It
+// occurs only for stores that the PKCS #12 library cannot read itself: those that contain keys or were not written by
+// Java.
 var errOldCipher = errors.New("the certificates use unsupported legacy encryption; convert the file with Java 17 or later: `keytool -importkeystore -srckeystore STORE -destkeystore NEW_STORE -deststoretype PKCS12`")
 
 // item is like part, but is used for encoding.

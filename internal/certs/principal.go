@@ -15,8 +15,9 @@ import (
 var (
 	// ErrNoRule indicates that no mapping rule matches a certificate's subject.
 	ErrNoRule = errors.New("no rule in ssl.principal.mapping.rules matches the certificate's subject")
-	// ErrExpression indicates that a rule uses an unsupported expression that may be valid in Kafka. It is harmless if
-	// no client presents a certificate.
+	// ErrExpression indicates that a rule uses an expression that Ottla does not support, but that may be valid in
+	// Kafka. The caller can ignore this error if it does not request client certificates, because the rules are then
+	// unused.
 	ErrExpression = errors.New("unsupported expression")
 )
 

@@ -100,8 +100,9 @@ func (s *Server) Validity(now time.Time) (from, until time.Time) {
 }
 
 // maybeReload reloads changed files, at most once per reloadInterval. If they are unusable, it keeps the current
-// configuration. It does not wait for a concurrent reload, unless the current certificate is outside its validity
-// period, because a replacement may have been on disk for a long time.
+// configuration. If another goroutine is already reloading, maybeReload normally returns at once. However, it waits if
+// the current certificate is expired or not yet valid. Otherwise the caller would use that certificate, although a
+// replacement may have been on disk for a long time.
 func (s *Server) maybeReload(now time.Time) {
 	if !s.reload.TryLock() {
 		if s.invalidAt(now) == nil {

@@ -1,5 +1,5 @@
 // Package certs loads certificates and private keys from files and settings in the common formats. It reloads a
-// server's certificates when their files change, and maps client certificates to principals. It is independent of
+// server's certificates when their files change, and maps client certificates to principals. It does not handle Kafka
 // requests.
 package certs
 
