@@ -44,8 +44,8 @@ var ruleResources = [...]struct {
 
 // rolePreset is a flag, such as --produce, that expands to the operations that a role needs.
 type rolePreset struct {
-	// The help text is empty for the hidden flags that emulate kafka-acls.sh. Those flags also grant implied
-	// permissions explicitly.
+	// help is empty for the hidden flags that emulate kafka-acls.sh. Like that script, they also create ACLs for
+	// operations that are already implied, such as DESCRIBE along with WRITE.
 	flag, help string
 	needs      []kmsg.ACLResourceType
 	operations map[kmsg.ACLResourceType][]kmsg.ACLOperation
@@ -230,7 +230,8 @@ type ruleTarget struct {
 	operation kmsg.ACLOperation
 }
 
-// filters returns a filter for each combination of subject and target that the flags select.
+// filters returns the ACL filters that the flags select: one for each combination of principal, host, resource and
+// operation.
 func (f *ruleFlags) filters() ([]acl.Filter, error) {
 	if err := errors.Join(f.checkHosts(), f.decode()); err != nil {
 		return nil, err

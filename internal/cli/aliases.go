@@ -21,7 +21,7 @@ type flagAlias struct {
 
 const (
 	anyValue = `(?s).*`
-	noOp     = "--output text" // sets a flag to its default, so it has no effect
+	noOp     = "--output text" // replaces flags that are ignored; text output is the default anyway
 )
 
 // flagAliases is in increasing order of precedence. Ottla's own flags override all aliases.
@@ -38,7 +38,7 @@ var flagAliases = []flagAlias{
 	{"--add-config", `[a-z]+(?:\.[a-z]+)+ *=[^,]*`, "--set VALUE"},
 	{"--delete-config", anyValue, "--unset VALUE"},
 	{"-r", anyValue, "--replication-factor VALUE"},
-	{"--entity-type", `topics?`, noOp}, // topic commands have only this entity type
+	{"--entity-type", `topics?`, noOp}, // ignored, because a topic command already implies it
 	{"--exclude-internal", "", "--internal=false"},
 	{"--members --offsets --state --verbose", "", noOp}, // describe always shows these details
 	// Aliases for the consume and produce commands.
@@ -92,7 +92,9 @@ func translate(root *cobra.Command, args []string) []string {
 	}
 	args = translateCommand(root, args)
 	cmd, rest := root, args
-	var path []string // command names as typed, because some aliases double as arguments
+	// path holds the command names as the user typed them. Aliases are kept, because some commands behave differently
+	// depending on the alias.
+	var path []string
 	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
 		if found, others, err := root.Find(args); err == nil {
 			cmd, rest = found, others

@@ -82,9 +82,9 @@ func damageable(t *testing.T, fsys disk.FS, dir string) []string {
 // writes for Kafka but never reads.
 var criticalFiles = regexp.MustCompile(`\.ottla-clean$|catalog\.log$|\d{20}\.log$|\.(time)?index$|\.sst$|leader-epoch-checkpoint$|log-start-offset$|partition\.metadata$|cold-format$`)
 
-// damageAt corrupts one byte, then checks and repairs the directory. After a clean shutdown, corruption of a critical
-// file must be reported. After a kill it need not be, because recovery may have another copy or truncate it as a torn
-// write.
+// damageAt corrupts one byte, then checks and repairs the directory. After a clean shutdown, corruption of a file that
+// matches criticalFiles must be reported. After a kill it need not be, because recovery may have another copy of the
+// corrupt data, or may truncate that data as a torn write.
 func damageAt(t *testing.T, fsys *disk.Mem, name string, at int64, clean bool) {
 	t.Helper()
 	f, err := fsys.OpenReadWrite(name, false)

@@ -112,11 +112,12 @@ func (l *load) step(ctx context.Context, r *rand.Rand) {
 		records := make([]*kgo.Record, 1+r.IntN(5))
 		for i := range records {
 			records[i] = &kgo.Record{Topic: topic, Partition: partition, Key: fmt.Appendf(nil, "%d", r.IntN(20)), Value: bytes.Repeat([]byte("v"), r.IntN(300)),
-				// Timestamps are out of order, so compaction may remove the record with the highest one.
+				// Use out-of-order timestamps, to cover the case where compaction removes the record with the highest
+				// timestamp.
 				Timestamp: time.Now().Add(-time.Duration(r.IntN(1000)) * time.Millisecond)}
 		}
 		producer := l.client
-		if r.IntN(3) == 0 { // a new producer id each time
+		if r.IntN(3) == 0 { // sometimes use a new client, which gets a new producer id
 			var err error
 			if producer, err = kgo.NewClient(kgo.SeedBrokers(l.client.OptValue(kgo.SeedBrokers).([]string)...), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
 				return

@@ -53,7 +53,8 @@ store is not changed.`,
 	})
 }
 
-// exportVerified exports a store unless it is corrupt. It prints the problems that the check finds.
+// exportVerified exports a cluster's object store to a directory and verifies the result. If the data is corrupt, it
+// prints the problems and exports nothing.
 func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) error {
 	o.Finish = func(copied disk.FS) error {
 		report, err := inspect.VerifyExport(ctx, copied, o.Dir)
@@ -71,7 +72,7 @@ func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 	return err
 }
 
-// exportSalvaged exports the intact data of a store, and prints the losses.
+// exportSalvaged exports the intact data of a cluster's object store to a directory, and prints what was lost.
 func exportSalvaged(ctx context.Context, o node.ExportOptions, w io.Writer) error {
 	var report *inspect.Report
 	var salvageErr error
@@ -80,7 +81,7 @@ func exportSalvaged(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 		if report, salvageErr = inspect.Salvage(ctx, o.FS, o.Dir); report == nil {
 			return salvageErr
 		}
-		return nil // Keep the copy, because the operator may be able to repair the remaining problems.
+		return nil // Keep the exported directory, because the operator may be able to repair the remaining problems.
 	}
 	if err := node.Export(ctx, o); err != nil {
 		return err

@@ -33,8 +33,8 @@ var entityTypes = []entityType{
 	{"ips", "ip", 0, quotaIP},
 }
 
-// scriptEntity is one --entity-type with its --entity-name or --entity-default. If neither is given, named and all are
-// false.
+// scriptEntity is one --entity-type with its --entity-name or --entity-default. If neither is given, the fields "named"
+// and "all" are both false.
 type scriptEntity struct {
 	typeIndex int // index into entityTypes
 	name      string
@@ -235,8 +235,8 @@ func (f *scriptFlags) changesPasswords(set []scriptSetting) bool {
 		slices.ContainsFunc(f.unset, isSCRAM)
 }
 
-// isSCRAM reports whether key looks like a SCRAM mechanism. Like changesPasswords, it matches loosely, so that a typo
-// cannot cause a password to be printed as an invalid quota value.
+// isSCRAM reports whether key looks like a SCRAM mechanism. Like changesPasswords, it matches loosely. Otherwise a
+// mistyped mechanism would be treated as a quota key, and the error about its invalid value would show the password.
 func isSCRAM(key string) bool {
 	return strings.HasPrefix(strings.ToUpper(strings.TrimSpace(key)), "SCRAM")
 }

@@ -51,7 +51,7 @@ func (f *scriptFlags) runDescribe(cmd *cobra.Command, entities []scriptEntity) e
 				names = []string{e.name}
 			}
 			users, err = c.DescribeUserSCRAMs(ctx, names...)
-			// A user with quotas but no password is reported as not found.
+			// Ignore ResourceNotFound, which the broker returns for a user that has quotas but no password.
 			if err != nil && !isTooOld(err) && !errors.Is(err, kerr.ResourceNotFound) {
 				return userError(e.name, err, "")
 			}
@@ -145,7 +145,8 @@ func printScriptUsers(w io.Writer, users kadm.DescribedUserSCRAMs) {
 	}
 }
 
-// resources returns the resource that e selects, or all resources of the kind if e selects none.
+// resources returns the resource that e selects with --entity-name or --entity-default. If e has neither, it returns
+// all resources of the given kind.
 func (c groupClient) resources(ctx context.Context, kind kmsg.ConfigResourceType, e *scriptEntity) (out []resource, err error) {
 	switch {
 	case e.named, e.all:

@@ -31,7 +31,7 @@ func (f *connectionFlags) add(p *pflag.FlagSet) {
 // usage errors.
 func (f *connectionFlags) settings(environ []string) (*connection.Settings, error) {
 	for _, flag := range [][2]string{{"bootstrap", f.bootstrap}, {"config", f.config}} {
-		// Falling back to the default could connect to the wrong cluster.
+		// Reject an empty value, because falling back to the default could connect to the wrong cluster.
 		if f.given(flag[0]) && strings.Trim(flag[1], " ,") == "" {
 			return nil, fmt.Errorf("--%s is empty; check for an unset shell variable", flag[0])
 		}

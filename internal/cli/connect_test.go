@@ -119,8 +119,8 @@ func TestBootstrapPrecedence(t *testing.T) {
 	}
 }
 
-// TestStormClusterIDOnlyFromFlag checks that the cluster id, which permits a storm on a remote cluster, cannot come
-// from the environment or a file.
+// TestStormClusterIDOnlyFromFlag checks that `ottla storm` does not take the cluster id from the environment or a file.
+// Giving the id is how the user confirms that the command may put load on a remote cluster.
 func TestStormClusterIDOnlyFromFlag(t *testing.T) {
 	f := &stormFlags{output: outputText}
 	f.given = func(string) bool { return false }
@@ -177,7 +177,8 @@ func TestConsumeWaitsForTheCoordinator(t *testing.T) {
 	defer c.Close()
 	var refused atomic.Int32
 	c.ControlKey(int16(kmsg.JoinGroup), func(request kmsg.Request) (kmsg.Response, error, bool) {
-		if refused.Add(1) > 4 { // more errors than kgo retries within one attempt to join
+		// Fail the first four requests, which exhausts kgo's own retries within one attempt to join the group.
+		if refused.Add(1) > 4 {
 			return nil, nil, false
 		}
 		c.KeepControl()

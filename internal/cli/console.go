@@ -65,7 +65,8 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 	if err != nil {
 		return fmt.Errorf("%w (choose another port with --port)", err)
 	}
-	// The token is in the path because browsers would also send a cookie to every other port on this host.
+	// A random token in the URL path protects the console. A cookie would leak the token, because browsers send cookies
+	// to every port of a host.
 	o.Root, o.Bootstrap, o.ClientConfig, o.Tool = "/"+rand.Text(), settings.Brokers, f.config, "ottla "+version()
 	o.User = func(http.ResponseWriter, *http.Request) (console.User, bool) {
 		return console.User{Connect: connect}, true

@@ -45,7 +45,8 @@ reached.`
 		if err := s.apply(f); err != nil {
 			return usageError{err}
 		}
-		if s.maxMessages == 0 || s.maxMessages < -1 { // Kafka's script prints nothing for these values.
+		// With such a --max-messages, Kafka's script exits without printing any record.
+		if s.maxMessages == 0 || s.maxMessages < -1 {
 			return nil
 		}
 		return run(cmd, args)

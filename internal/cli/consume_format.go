@@ -21,8 +21,8 @@ func (f *consumeFlags) lineFormat() (*lineFormat, error) {
 	if f.script {
 		l.null = "null"
 	} else {
-		// In ottla consume, a separator is enough to print keys. kafka-console-consumer.sh also requires
-		// print.key=true.
+		// In ottla consume, setting key.separator turns on the printing of keys. kafka-console-consumer.sh also
+		// requires print.key=true.
 		l.key = hasProperty(f.properties, "key.separator")
 	}
 	err := setProperties(f.properties, map[string]any{

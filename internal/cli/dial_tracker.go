@@ -22,14 +22,14 @@ type dialTracker struct {
 
 	mu         sync.Mutex
 	lastSeed   string           // the last seed that accepted a connection
-	advertised map[string]error // last dial error per advertised address; nil if it was ever reached
+	advertised map[string]error // last dial error per advertised address; nil once any dial has succeeded
 }
 
 var errNoResponse = errors.New("no response")
 
 func (r *dialTracker) watch(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		r.record(address, errNoResponse) // replaced when the dial returns
+		r.record(address, errNoResponse) // placeholder until the dial's result is known
 		connection := requestKey{node: -1, address: address}
 		r.inflight.add(connection)
 		conn, err := dial(ctx, network, address)

@@ -29,10 +29,11 @@ func readOffsets(path string, groups []string) (offsetsByGroup, error) {
 		return nil, err
 	}
 	out, lines := offsetsByGroup{}, offsetsReader(text)
-	columns := 0 // of the first line
+	columns := 0 // number of columns in the first line
 	for {
 		fields, err := lines.Read()
-		for len(fields) > 0 && strings.TrimSpace(fields[len(fields)-1]) == "" { // spreadsheets save empty cells
+		// Drop the trailing empty cells that spreadsheets write.
+		for len(fields) > 0 && strings.TrimSpace(fields[len(fields)-1]) == "" {
 			fields = fields[:len(fields)-1]
 		}
 		columns = cmp.Or(columns, len(fields))

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// These limits allow for a broker with a full heap, which may take a minute to respond, or drop connections and respond
-// only to the third attempt.
+// These limits are generous enough for a Kafka broker whose JVM heap is full. Such a broker may take a minute to
+// respond, or drop connections and respond only to the third attempt.
 const (
 	timeoutDefault = 4 * time.Minute
 	// tries is the number of attempts among which --timeout is divided.

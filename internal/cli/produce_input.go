@@ -31,7 +31,7 @@ type lineParser struct {
 
 	blank    int           // line number of the first blank line since the last record, or 0
 	previous *query.Record // topic, partition and offset of the previous JSON line
-	oldest   time.Time     // the earliest timestamp that was restored, if any
+	oldest   time.Time     // the earliest record timestamp kept from the JSON input; zero if none
 	noted    []string
 }
 

@@ -201,7 +201,8 @@ func (c groupClient) sourcesOf(ctx context.Context, ids []int64, topic string) (
 	}
 	partitions, err := txnClient{c}.partitionsOf(ctx, &hangingFlags{topics: []string{topic}, partition: -1})
 	out := make([]*sources.Source, len(ids))
-	for _, p := range partitions { // one request each, because a single partition can fill a response
+	// Send one request per partition, because the producers of a single partition can fill a response.
+	for _, p := range partitions {
 		known, err := c.query().SourcesOn(ctx, p)
 		if err != nil {
 			return nil, mayNot(err, kmsg.ACLOperationRead, topic, "")

@@ -32,7 +32,8 @@ func TestQuotaDeleteDuringAConnectionRush(t *testing.T) {
 				if err != nil {
 					continue
 				}
-				// If the broker accepted the connection, it now closes it without a reset.
+				// Send EOF, so that the broker closes an accepted connection cleanly. A read error then means that the
+				// broker rejected the connection with a reset.
 				_ = conn.(*net.TCPConn).CloseWrite()
 				if _, err := io.Copy(io.Discard, conn); err != nil {
 					reject()

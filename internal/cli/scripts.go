@@ -23,8 +23,8 @@ const (
 	scriptTransactions = "transactions"
 )
 
-// adminScript identifies the Kafka admin script that a command line starts with. An empty name means none, so that
-// Ottla's own commands keep their defaults whichever flags they are given.
+// adminScript identifies the Kafka admin script that a command line starts with. The name field is empty if the line
+// starts with an Ottla command. Such a command keeps Ottla's defaults, even if it is given a script's flags.
 type adminScript struct {
 	name  string   // script name without "kafka-" and ".sh"
 	args  []string // arguments before translation
@@ -72,10 +72,12 @@ func (r rewrittenValue) Set(text string) error {
 
 var leadingZeros, bareNumber = regexp.MustCompile(`^([+-]?)0+(\d)`), regexp.MustCompile(`^\d+$`)
 
-// apply gives the command selected by args the script's defaults and number syntax. args must already be translated.
+// apply makes the command that args selects use the script's default flag values, and parse numbers as the script does.
+// args must be the result of translate.
 func (s adminScript) apply(root *cobra.Command, args []string) error {
 	cmd, _, _ := root.Find(args) // an unknown command is reported when it is executed
-	// translate drops --state, so its value would be mistaken for another group to change.
+	// Reject --state for these commands. The translate function drops the flag but not its value, which would be
+	// mistaken for another group to delete or reset.
 	if (cmd.Name() == "delete" || cmd.Name() == "reset-offsets") && s.count("state") > 0 {
 		return usageError{errors.New("--state requires --list or --describe")}
 	}
@@ -100,7 +102,7 @@ func (s adminScript) apply(root *cobra.Command, args []string) error {
 	}
 	cmd.InheritedFlags() // merges the inherited flags into cmd.Flags()
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if strings.HasPrefix(f.Value.Type(), "int") { // pflag reads 010 as octal
+		if strings.HasPrefix(f.Value.Type(), "int") { // strip leading zeros, or pflag would read 010 as octal
 			f.Value = rewrittenValue{f.Value, leadingZeros, "$1$2"}
 		} else if f.Name == "timeout" && s.name == scriptGroups {
 			f.Value = rewrittenValue{f.Value, bareNumber, "${0}ms"}
@@ -119,10 +121,10 @@ func (s adminScript) count(option string) (n int) {
 	return n
 }
 
-// check rejects a command line of which the script ignores or rejects a part that cmd would act on. names holds the
-// arguments of cmd after translation.
+// check returns an error if cmd would act on a flag or argument that Kafka's script ignores or rejects. names holds the
+// positional arguments of cmd after translation.
 func (s adminScript) check(cmd *cobra.Command, names []string) (err error) {
-	// translate turns the values of this option into the first arguments.
+	// option is the script's flag whose values translate has turned into the first elements of names.
 	option := map[string]string{scriptTopics: "topic", scriptOffsets: "topic", scriptGroups: "group"}[s.name]
 	switch n := s.count(option); {
 	case option == "topic" && n > 1:
@@ -144,8 +146,8 @@ func (s adminScript) check(cmd *cobra.Command, names []string) (err error) {
 }
 
 // selectTopics returns the topics that a command operates on. For kafka-topics.sh and kafka-get-offsets.sh, --topic is
-// a list of regular expressions. If the command changes topics, the expression may match only the topic with that
-// literal name.
+// a list of regular expressions. If changes is set, the command modifies topics, and selectTopics fails if --topic
+// matches any topic other than the one that it names literally.
 func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes bool) ([]string, error) {
 	s := f.env.script
 	if s.name != scriptTopics && s.name != scriptOffsets || len(names) > 1 || len(names) == 1 && s.topic == nil {
@@ -177,7 +179,9 @@ func (f *clientFlags) selectTopics(cmd *cobra.Command, names []string, changes b
 	switch {
 	case err != nil:
 		return nil, err
-	case len(matches) == 0 && exists: // without its backslash, log\d is the name of another topic
+	case len(matches) == 0 && exists:
+		// Do not fall back to names, from which translate has removed the backslashes. The pattern log\d would select
+		// the unrelated topic logd.
 		return nil, fmt.Errorf("--topic %s is a regular expression that matches no topic", typed(text))
 	case len(matches) == 0:
 		return names, nil // the caller reports the missing topic

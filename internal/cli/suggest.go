@@ -19,7 +19,9 @@ func didYouMean(name string, known []string) string {
 	best, bestDistance := "", 1+min(3, max(1, len(name)/2))
 	for _, k := range known {
 		d := userfile.Distance(strings.ToLower(name), strings.ToLower(k))
-		if strings.HasSuffix(name, "."+k) { // for example, the broker key log.retention.ms for retention.ms
+		// Treat an extra prefix as a close match, so that retention.ms is suggested for the broker key
+		// log.retention.ms.
+		if strings.HasSuffix(name, "."+k) {
 			d = 1
 		}
 		if d < bestDistance || d == bestDistance && k < best {

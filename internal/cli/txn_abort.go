@@ -183,8 +183,9 @@ func (f *clientFlags) abortHanging(ctx context.Context, cmd *cobra.Command, c tx
 	return f.finish(cmd, out, nil)
 }
 
-// findHanging returns the transaction that the flags select. It fails if the transaction is not open, or if a
-// coordinator still tracks it: an abort marker would then abort it on this partition while the others might commit.
+// findHanging returns the transaction that the flags select. It fails if the transaction is not open. It also fails if
+// a coordinator still tracks the transaction, because the coordinator might commit it on its other partitions after it
+// was aborted on this one.
 func (c txnClient) findHanging(ctx context.Context, a *abortFlags) (*openTxn, error) {
 	what := fmt.Sprintf("topic %s partition %d", typed(a.topic), a.partition)
 	at := txnPartition{Topic: a.topic, Partition: a.partition}

@@ -77,7 +77,8 @@ func (w *txnFilter) check() (err error) {
 	if w.longerThan < 0 {
 		return fmt.Errorf("--longer-than %v: want a duration of 0 or more", w.longerThan)
 	}
-	if w.longerThan > 0 && len(w.states) == 0 { // the broker's duration filter also matches completed transactions
+	// Select only transactions in progress, because the broker's duration filter also matches completed ones.
+	if w.longerThan > 0 && len(w.states) == 0 {
 		w.states = slices.DeleteFunc(slices.Clone(txnStates), func(state string) bool { return !txnInProgress(state) })
 	}
 	return w.setPattern(w.pattern)

@@ -58,7 +58,7 @@ func TestTxnList(t *testing.T) {
 			{"--producer-id 123", false, false},
 		} {
 			if name == "newest" && test.filter == "--longer-than 1ns" {
-				continue // the broker's duration filter has millisecond resolution
+				continue // skip 1ns, because the broker filters by whole milliseconds
 			}
 			code, text := ottla(t, c, append([]string{"txn", "list"}, strings.Fields(test.filter)...)...)
 			if code != 0 || strings.Contains(text, "pay-1") != test.open || strings.Contains(text, "pay-2") != test.over {
