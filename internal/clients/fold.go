@@ -22,8 +22,8 @@ func Fold(clientID string) string {
 	}
 }
 
-// FoldNumbers is like Fold, but replaces only decimal numbers, UUIDs and long hexadecimal numbers. Stored quotas are
-// matched by its results, so they must never change.
+// FoldNumbers is like Fold, but replaces only decimal numbers, UUIDs and long hexadecimal numbers. Its output must
+// never change, because it is compared with the client ids in stored quotas.
 func FoldNumbers(clientID string) string {
 	return replaceWords(withoutLongHex(clientID), func(id string, start, end int) bool {
 		return consistsOf(id[start:end], digits) && (start == 0 || id[start-1] <= unicode.MaxASCII) &&
@@ -60,8 +60,9 @@ const (
 	podNameBytesMax = 63
 	ulidBytes       = 26
 	nanoidBytes     = 21
-	// nanoidOddPairsMin is the lowest result of oddPairs at which a string is treated as a nanoid. Of its 20 pairs of
-	// adjacent characters, a nanoid has about 14 unusual ones, and a camel-case name about 2.
+	// nanoidOddPairsMin is how many unusual pairs of adjacent characters (see oddPairs) a string needs to count as a
+	// nanoid, a random id of 21 characters. About 14 of the 20 pairs are unusual in a nanoid, and about 2 in a
+	// camel-case name.
 	nanoidOddPairsMin  = 7
 	randomWordBytesMin = 16
 
@@ -143,7 +144,8 @@ func isPodPart(s string, start, end int) bool {
 	case start == 0 || s[start-1] != '-' || len(word) < podSuffixBytes:
 		return false
 	case len(word) == podSuffixBytes:
-		// An all-digit suffix is treated as a counter, which FoldNumbers handles, unless it follows a hash.
+		// A word of digits only is a pod suffix only if it follows a Deployment's hash. Otherwise it is a counter, and
+		// is left to FoldNumbers.
 		return isPodSuffix(word) && (!consistsOf(word, digits) || followsPodHash(s[:start-1]))
 	case end == podNameBytesMax: // Kubernetes truncates a long pod name, and appends the suffix without a hyphen.
 		return consistsOf(word[len(word)-podSuffixBytes:], podAlphabet)

@@ -107,8 +107,8 @@ func TestFoldGeneratedNames(t *testing.T) {
 	}
 }
 
-// FuzzFoldNumbers compares FoldNumbers with a reference implementation. FoldNumbers must not change, because stored
-// quotas are matched by its results.
+// FuzzFoldNumbers compares FoldNumbers with a reference implementation. The output of FoldNumbers must not change, or
+// stored quotas would stop matching their clients.
 func FuzzFoldNumbers(f *testing.F) {
 	for _, id := range []string{
 		"producer-17", "mailer-7d9f8c6b5d-x2k4q", "w-a3f9c1", "w-a3f9c1b7", "w-3f9c1b7a", "w7f3a9c1b77-1", "é1-1é-1", "1.2_3", "s3",

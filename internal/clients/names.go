@@ -26,8 +26,8 @@ func Family(clientID string) string {
 }
 
 // defaults lists the default client ids of libraries, taken from their source code. The Java client, kafka-python and
-// aiokafka append a counter. A transactional Java producer appends its transactional id instead, which identifies the
-// application and so is not matched.
+// aiokafka append a counter. A transactional Java producer appends its transactional id instead. Such a client id
+// identifies the application, so it does not count as a default.
 var defaults = []struct {
 	id      *regexp.Regexp
 	library string // a name that explain.Library accepts
