@@ -39,7 +39,8 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 				listened = false
 			}
 			last, seen = e, now
-		default: // do not count a slow read towards the heartbeat timeout; the owner's writes may be slow too
+		default:
+			// Extend the heartbeat timeout by the duration of the read, because a slow store also delays heartbeats.
 			seen = seen.Add(now.Sub(asked))
 		}
 		m.view.setOwner(last)
@@ -80,8 +81,8 @@ func (m *member) logOwner(e Entry) {
 	}
 }
 
-// owner returns the status entry of the volume's owner. If the owner is unknown, only Epoch is set, to the highest
-// epoch seen.
+// owner returns the status entry of the broker that owns the volume (the cluster's data directory in the object store).
+// If that broker is unknown, the result contains only the highest epoch seen so far.
 func (m *member) owner(ctx context.Context, last Entry) (Entry, error) {
 	// While the last known owner still appears to own the volume, read only its status entry instead of all of them.
 	if last.Process != 0 && last.State != StandsBy && last.State != Left && last.Epoch >= m.known {

@@ -39,12 +39,13 @@ type identity struct {
 	Format  int    `json:"format"`
 	ID      int32  `json:"id"`      // the automatically allocated broker id, or 0
 	Process uint64 `json:"process"` // Entry.Process of the last process that used the directory
-	// Epoch and Position are the end of the volume's log when this broker last owned it.
+	// Epoch and Position record how far the volume's log had advanced when this broker last owned the volume.
+	// checkStore uses them to detect a rollback of the store.
 	Epoch    int32  `json:"epoch"`
 	Position uint64 `json:"position"`
 }
 
-// IsCopy reports whether dir is the local directory of a broker in a cluster.
+// IsCopy reports whether dir is the directory in which a broker of a cluster caches data from the object store.
 func IsCopy(fsys disk.FS, dir string) bool {
 	_, err := fsys.Stat(filepath.Join(dir, identityName))
 	return err == nil
@@ -101,7 +102,8 @@ func (d *directory) saveIdentity(i identity) error {
 	return disk.WriteFileAtomic(d.fs, filepath.Join(d.path, identityName), text)
 }
 
-// discardCopy removes the copy of the volume that an earlier process left. A takeover never reuses it.
+// discardCopy removes the volume's files that an earlier process cached on the local disk. A takeover never reuses
+// them.
 func (d *directory) discardCopy() error {
 	if err := d.fs.RemoveAll(filepath.Join(d.path, volumeDir)); err != nil {
 		return fmt.Errorf("failed to remove the old local copy: %w", err)

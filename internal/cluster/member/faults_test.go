@@ -197,8 +197,8 @@ func TestOneWriteASecond(t *testing.T) {
 	}
 }
 
-// TestLoneBrokerReopens checks that a broker serves again after its volume fails, unless the store has lost its
-// commits.
+// TestLoneBrokerReopens checks that a cluster's only broker serves again after its volume fails, unless the store has
+// lost data that the broker wrote.
 func TestLoneBrokerReopens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -237,7 +237,7 @@ func TestEntryAheadOfLog(t *testing.T) {
 	}
 }
 
-// TestStartOnFullDisk checks that a broker starts even if the previous process's local copy has filled the disk.
+// TestStartOnFullDisk checks that a broker starts even if the disk is full of files that its previous process cached.
 func TestStartOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, local := newCluster(t), disk.NewMem()

@@ -49,11 +49,11 @@ func (m *member) startHeartbeats(ctx context.Context) (stop func()) {
 // heartbeatLoop writes this broker's status entry periodically and after each state change. It never waits long for any
 // other request, because a broker whose heartbeats stop is replaced.
 func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
-	var overwritten time.Time // when this process last saw another one with its broker id that must exit
+	var overwritten time.Time // when findDuplicate last returned otherExits
 	for ctx.Err() == nil {
 		pause := heartbeatInterval
-		// A process with the same broker id exits only after it has seen two heartbeats of this process, so write more
-		// often. If both wrote in lockstep and the duplicate wrote last, it would only ever read its own entry.
+		// Write twice as often while another process uses this broker id. That process exits only after it has read two
+		// of our heartbeats. If both wrote at the same rate, it could overwrite each of them unread.
 		if time.Since(overwritten) < 2*heartbeatInterval {
 			pause /= 2
 		}
@@ -65,7 +65,8 @@ func (m *member) heartbeatLoop(ctx context.Context, stopping <-chan struct{}) {
 				return
 			}
 		}
-		if m.beat > 0 { // look for a process with the same broker id first, because the write overwrites its entry
+		// Check for another process with this broker id now, because the write below would overwrite its heartbeat.
+		if m.beat > 0 {
 			switch m.findDuplicate(ctx) {
 			case thisExits:
 				continue
@@ -129,7 +130,8 @@ func (m *member) findDuplicate(ctx context.Context) duplicateResult {
 	}
 	before := m.duplicate
 	if m.duplicate = e; before.Process != e.Process || before.Beat == e.Beat {
-		return noDuplicate // without a second heartbeat, the entry may be a delayed write of a dead process
+		// Wait for a second heartbeat, because a single one may be a delayed write of a dead process.
+		return noDuplicate
 	}
 	m.fail(duplicateIDError(m.id, &e))
 	return thisExits

@@ -21,7 +21,7 @@ const (
 	heartbeatInterval = 3 * time.Second
 	// silenceMax is how long an owner may go without a heartbeat before it is replaced.
 	silenceMax = 9 * time.Second
-	// closeMax is the timeout for committing the last changes during a handover.
+	// closeMax is the timeout for writing the pending changes to the store during a handover.
 	closeMax = time.Minute
 	// reopenPause is how long a broker waits after a failure before it tries to take over again. portPause applies
 	// instead if its address was in use.
@@ -49,8 +49,9 @@ type Server interface {
 // Options configure Run. All fields except ID, HasID, StopMax and Started are required.
 type Options struct {
 	Store objects.Store
-	Local disk.FS // the local disk; the identity file is synced, but the copy of the volume is not
-	Path  string  // the broker's local directory
+	// Local is the local disk. The identity file is synced to it, but the cached files of the volume are not.
+	Local disk.FS
+	Path  string // the broker's local directory
 	ID    int32
 	HasID bool // if false, ID is ignored and an id is allocated
 	// Describe returns the descriptive fields of this broker's entry, such as its addresses. Standbys probe
@@ -58,7 +59,7 @@ type Options struct {
 	Describe func() Entry
 	Volume   volume.Options // tuning of the volume; Run fills in the locations and callbacks
 	StopMax  time.Duration  // how long requests in flight may take during a handover
-	// Serve starts a broker.
+	// Serve starts the server that handles Kafka clients. It is called each time this broker takes over.
 	Serve func(context.Context, Assignment) (Server, error)
 	// StandBy is called whenever this broker becomes a standby. The returned function is called before the broker
 	// starts to serve or exits.
@@ -149,7 +150,8 @@ func (m *member) run(ctx context.Context) (err error) {
 	if err := m.dir.checkStore(ctx, m.o.Store, m.dir.last); err != nil {
 		return err
 	}
-	if err := m.dir.discardCopy(); err != nil { // do this first, because the old copy may have filled the disk
+	// Remove the previous process's cached files before saving the identity, because they may have filled the disk.
+	if err := m.dir.discardCopy(); err != nil {
 		return err
 	}
 	m.self = identity{ID: given, Process: m.process, Epoch: m.dir.last.Epoch, Position: m.dir.last.Position}
@@ -169,14 +171,14 @@ func (m *member) run(ctx context.Context) (err error) {
 	if err == nil && m.owned == 0 { // this broker never owned the volume, so no other broker needs its entry
 		last, cancel := context.WithTimeout(context.Background(), lastWriteMax)
 		defer cancel()
-		// on failure, the owner deletes it later
+		// If this fails, the serving broker deletes the status entry later.
 		_ = objects.Retrying(m.o.Store).Delete(last, []string{entryName(m.id)})
 	}
 	return err
 }
 
-// isAlive reports whether the process that wrote e, an entry with this broker's id, is still running. It is if its port
-// does not refuse connections and its heartbeats continue.
+// isAlive reports whether the process that wrote e, a status entry with this broker's id, is still running. The process
+// counts as running if its port does not refuse connections and its heartbeats continue.
 func (m *member) isAlive(ctx context.Context, e *Entry) bool {
 	if e.Process == 0 || e.State == Left || errors.Is(m.o.Listens(ctx, e.Address), syscall.ECONNREFUSED) {
 		return false
@@ -204,7 +206,7 @@ func (m *member) runCycle(ctx context.Context) error {
 	defer ended()
 	m.setState(StandsBy, m.owned)
 	owner, err := m.awaitTakeover(ctx)
-	if err == nil && m.served { // as at startup, check that the store has not lost this process's commits
+	if err == nil && m.served { // As at startup, check that the store still has the data that this broker wrote.
 		err = m.dir.checkStore(ctx, m.o.Store, m.self)
 	}
 	if ctx.Err() != nil {
@@ -219,7 +221,8 @@ func (m *member) runCycle(ctx context.Context) error {
 	return m.takeOver(ctx, owner, ended)
 }
 
-// takeOver replaces the given owner and serves. The callback named before runs just ahead of starting the server.
+// takeOver takes the volume from the given owner, and then serves clients until this broker must stop. It calls
+// before() when it is about to start the server.
 func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error {
 	owning, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
@@ -235,7 +238,8 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		tasks.Go(func() { every(owning, func() { m.refreshView(owning) }) })
 	}
 	v, err := volume.Open(ctx, o)
-	if errors.Is(err, volume.ErrNoCache) { // the directory is this broker's local copy, but has lost its marker file
+	// The cache directory has lost its marker file. It is known to belong to this broker, so remove it and retry.
+	if errors.Is(err, volume.ErrNoCache) {
 		if err = o.Local.RemoveAll(o.Dir); err == nil {
 			v, err = volume.Open(ctx, o)
 		}
@@ -247,7 +251,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	server, err := m.o.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view})
 	if err != nil {
 		failure := v.Err()
-		_ = v.Close(expired()) // no client is waiting for the uncommitted changes
+		_ = v.Close(expired()) // Do not wait for pending changes to reach the store, because no client depends on them.
 		if failure != nil {
 			return m.reopen(ctx, epoch, failure)
 		}
@@ -272,16 +276,21 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	return m.serve(ctx, server, v, epoch, drained)
 }
 
-// replaceOnly returns a volume.Options.Replace function that permits replacing only the given owner. The log's epoch is
-// authoritative, so the function also raises or lowers m.known to match it.
+// replaceOnly returns a volume.Options.Replace function that permits one takeover attempt, and only if the volume's log
+// is still in the given owner's epoch. Otherwise the function returns errStandBy and sets m.known to the log's epoch,
+// even if that is lower, because the log is authoritative.
 func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 	asked := false
 	return func(epoch int32) error {
-		if epoch == owner.Epoch && !asked { // a second call means that the owner is alive and has committed again
+		// A second call with the same epoch means that the first attempt lost to a write by the owner, which is
+		// therefore alive.
+		if epoch == owner.Epoch && !asked {
 			asked = true
 			return nil
 		}
-		if epoch < owner.Epoch && owner.Process != 0 { // the entry is ahead of the log, as after a partial restore
+		// From now on, ignore a status entry whose epoch the volume's log has not reached. A partial restore of the
+		// store can leave such an entry.
+		if epoch < owner.Epoch && owner.Process != 0 {
 			m.stale[owner.ID] = owner
 		}
 		if m.known = epoch; m.owned > epoch {
@@ -317,13 +326,14 @@ func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epo
 		}
 	}
 	failure := v.Err()
-	_ = server.Stop(expired()) // uncommitted changes are discarded
+	_ = server.Stop(expired()) // Stop without waiting. Changes that have not reached the store are discarded.
 	_ = v.Close(expired())
 	return m.reopen(ctx, epoch, failure)
 }
 
-// reopen handles a failure while serving. failure is the volume's error, or nil if the server itself failed. Unless the
-// volume has a new owner, any broker, including this one, may then reopen it from the store.
+// reopen handles a failure while serving, normally by returning this broker to standby. Unless the volume already has a
+// new owner, any broker, including this one, may then reopen it from the store. failure is the volume's error, or nil
+// if the server itself failed.
 func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 	if errors.Is(failure, volume.ErrLost) || errors.Is(failure, objects.ErrGaveUp) {
 		return m.handleFailure(ctx, epoch, failure)
@@ -376,7 +386,8 @@ func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration)
 	return errStandBy
 }
 
-// handOver shuts the server down cleanly and commits all changes, so that the next owner sees them.
+// handOver shuts the server down cleanly and writes all pending changes to the store, so that the next owner of the
+// volume sees them.
 func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 	m.setState(Stops, epoch)
 	clients, cancel := context.WithTimeout(context.Background(), m.o.StopMax)

@@ -463,7 +463,7 @@ func TestUnreadableEntry(t *testing.T) {
 	})
 }
 
-// TestForeignDirectory checks that a directory with other data is never mistaken for a local copy.
+// TestForeignDirectory checks that a broker refuses to use a directory that holds other data as its cache of the store.
 func TestForeignDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		local := disk.NewMem()

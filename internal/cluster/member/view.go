@@ -76,7 +76,9 @@ func (m *member) updateView(all []Entry, took time.Duration) (forgotten []string
 		last, known := m.seen.byID[e.ID]
 		if !known || e.changedSince(&last.entry) {
 			last = lastSeen{e, now}
-			if !known && e.State != StandsBy { // a former owner; if it were alive, its state would be StandsBy
+			// Treat a former owner as offline from the start. If it were alive, it would have changed its state to
+			// StandsBy.
+			if !known && e.State != StandsBy {
 				last.at = now.Add(-silenceMax)
 			}
 		} else if now.Sub(last.at)-took < silenceMax {
