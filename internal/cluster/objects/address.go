@@ -58,7 +58,8 @@ func newAddresses(s awsSettings, bucket string) (*addresses, error) {
 	now, a := address{scheme: at.Scheme, host: host, region: s.region}, &addresses{fips: s.fips}
 	if amazon := amazonHost.FindStringSubmatch(host); amazon != nil {
 		now.region = cmp.Or(now.region, amazon[1])
-		// Amazon's certificate does not cover a bucket with a dot in its name.
+		// Put the bucket in the host name if possible. With HTTPS, the bucket's name must have no dot, or Amazon's
+		// wildcard certificate would not match.
 		now.virtual = hostLabels.MatchString(bucket) && (at.Scheme == "http" || !strings.Contains(bucket, "."))
 	}
 	if s.addressing == "path" || s.addressing == "virtual" {

@@ -39,8 +39,8 @@ const (
 
 // loadAWSConfig reads the AWS environment variables and the shared config and credentials files.
 func loadAWSConfig(ctx context.Context) (aws.Config, error) {
-	// Check the files first. The SDK has no size limit, and silently skips an unreadable file, so it would fall back to
-	// the machine's role.
+	// Check first that the AWS files are readable and not too large. The SDK reads files of any size. It also silently
+	// skips an unreadable file, and would then use the machine's IAM role instead of the intended credentials.
 	for variable, name := range map[string]string{"AWS_CONFIG_FILE": "config", "AWS_SHARED_CREDENTIALS_FILE": "credentials"} {
 		if _, _, err := awsFile(variable, name); err != nil {
 			return aws.Config{}, err
@@ -62,7 +62,8 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	case err == nil:
 		return c, nil
 	case noProfile && missing.Profile == "default" && os.Getenv("AWS_PROFILE") == "default":
-		// The default profile need not exist. Unset AWS_PROFILE, because the SDK has no option to ignore it.
+		// The SDK requires the profile in AWS_PROFILE to exist, but a missing default profile should not be an error.
+		// The SDK has no option to ignore the variable, so unset it and try again.
 		if err := os.Unsetenv("AWS_PROFILE"); err != nil {
 			return c, err
 		}

@@ -31,7 +31,8 @@ const (
 
 // expiring is implemented by stores whose lifecycle rules can delete objects.
 type expiring interface {
-	// expiry describes the rule that will delete an object that this process wrote. It is empty if there is none.
+	// expiry describes the lifecycle rule that will delete objects written by this process. It returns "" if no such
+	// rule is known.
 	expiry() string
 }
 
@@ -59,8 +60,8 @@ func Check(ctx context.Context, s Store) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, cleanUpMax)
 	defer cancel()
-	// Leftover test objects are small and harmless. Report only a denied delete, which means that no obsolete object
-	// could be deleted either.
+	// Ignore most failures to delete the test objects, which are small and harmless. But report a permanent rejection,
+	// because brokers would then be unable to delete obsolete data too.
 	if deleteErr := c.s.Delete(limited, c.names); err == nil && isRefusal(deleteErr) {
 		return deleteErr
 	}
@@ -173,8 +174,8 @@ func (c *checker) read(ctx context.Context, name string, want []byte) error {
 	return err
 }
 
-// readMissing checks that reading a missing object returns fs.ErrNotExist. An owner relies on this to confirm that it
-// has not been replaced.
+// readMissing checks that reading a missing object returns fs.ErrNotExist. The serving broker relies on this: it
+// confirms that it has not been replaced by checking that the next object of its log does not exist.
 func (c *checker) readMissing(ctx context.Context, name string) error {
 	switch _, err := c.s.Get(ctx, name, 0, 0); {
 	case err == nil:

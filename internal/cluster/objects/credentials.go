@@ -60,7 +60,8 @@ func (c *credentials) get(ctx context.Context) (aws.Credentials, error) {
 	if c.validLocked() {
 		return c.mu.value, nil
 	}
-	return c.mu.value, c.mu.err // if the provider returned expired credentials, let the server decide
+	// If the load succeeded but the credentials have expired, return them anyway. The server may still accept them.
+	return c.mu.value, c.mu.err
 }
 
 // validLocked reports whether the cached credentials may still work. The expiry of an EC2 role's credentials is
@@ -114,7 +115,8 @@ func loadCredentials(ctx context.Context) (aws.Credentials, error) {
 		return value, nil
 	}
 	cause := err.Error()
-	if strings.Contains(cause, "parse failed of process output") { // the SDK quotes the output, with its secrets
+	// Replace this SDK error, because it quotes the output of credential_process, which may contain secrets.
+	if strings.Contains(cause, "parse failed of process output") {
 		cause = "the output of credential_process is not in the expected JSON format"
 	}
 	missing := errors.New("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile that has them " +

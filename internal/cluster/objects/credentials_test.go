@@ -71,7 +71,7 @@ func TestChangedFile(t *testing.T) {
 }
 
 // TestMachineRoleOutlastsOutage checks that an EC2 role's credentials stay in use while they cannot be renewed. They
-// are valid for six hours, although the SDK reports one.
+// are valid for six hours, although the SDK reports that they expire after one hour.
 func TestMachineRoleOutlastsOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

@@ -95,7 +95,8 @@ func (d *Dir) write(name string, data []byte, place func(temp, path string) erro
 	if err == nil {
 		err = place(temp, path)
 	}
-	if errors.Is(err, fs.ErrNotExist) { // callers would take this error to be about the object
+	// Replace fs.ErrNotExist, which refers to the temporary file. Callers would conclude that the object is missing.
+	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%s was removed while it was being written", temp)
 	}
 	_ = d.fs.Remove(temp) // fails harmlessly if the file was renamed

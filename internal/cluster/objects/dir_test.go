@@ -34,8 +34,8 @@ func TestDirRemovesLeftovers(t *testing.T) {
 	})
 }
 
-// tempRemover is a file system that removes each file just before it is linked. This happens to a process that is
-// paused for longer than tempMax.
+// tempRemover is a file system that removes each file just before it is linked. It simulates a writer that pauses for
+// longer than tempMax, so that another process deletes its temporary file as a leftover.
 type tempRemover struct{ *disk.Mem }
 
 func (r tempRemover) Link(from, to string) error {

@@ -72,7 +72,8 @@ func (e *serverError) nextStep() string {
 	case e.Region != "" && e.Region != e.at.region && (e.status/100 == 3 || e.status == http.StatusBadRequest):
 		return "set AWS_REGION=" + e.Region
 	case e.Code == "" && (e.status/100 == 3 || e.status == http.StatusBadRequest):
-		// Other statuses without an S3 code are retried, because they may come from a proxy that is starting.
+		// A redirect or a 400 without an S3 error code indicates a wrong endpoint. Other statuses without a code are
+		// retried, because they may come from a proxy that is starting.
 		return "correct AWS_ENDPOINT_URL (https or http, host, port)"
 	case nextSteps[e.Code] != "":
 		return nextSteps[e.Code]

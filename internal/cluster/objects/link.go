@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// resendMin is the minimum time before a pending request is sent again. Some stores allow only one write per second
-	// to an object.
+	// resendMin is the minimum time before a pending request is sent again. It is one second because some stores allow
+	// only one write per second to an object.
 	resendMin = time.Second
 	// silenceMax is how long a small request may go without progress before it fails.
 	silenceMax = 10 * time.Second
@@ -22,9 +22,10 @@ const (
 	// overtakeFactor distinguishes a stalled request from a slow network. A large request counts as stalled if another
 	// one completes at this many times its speed.
 	overtakeFactor = 4
-	// creditMax is the number of resends that large requests of similar size may share. A request that completes
-	// returns its resends to this budget. The budget also refills over time, at slowBytesPerSecond and by at least one
-	// resend per resendMax, so that the end of an outage is noticed.
+	// creditMax is the size of the resend budget that the large requests of one size class share. Each resend costs one
+	// credit, which is refunded when the request completes. So that the end of an outage is noticed, credits also
+	// return over time: one in the time that the request would take at slowBytesPerSecond, and at least one per
+	// resendMax.
 	creditMax = 2
 	// sizeClasses is the number of request size classes. One is for small requests, and each further one spans a factor
 	// of 4.
@@ -45,7 +46,7 @@ type link struct {
 // sizeClass holds statistics on recent requests of similar size.
 type sizeClass struct {
 	silence time.Duration // moving average of each request's longest time without progress
-	limit   time.Duration // the minimum timeout; backOff raises it, and it does not delay resending
+	limit   time.Duration // a lower bound on the timeout, raised by backOff; resends do not depend on it
 	debt    float64       // the number of resends charged against the budget of creditMax
 	repaid  time.Time     // when the resend budget was last refilled
 }

@@ -41,8 +41,9 @@ type Store interface {
 	Delete(ctx context.Context, names []string) error
 }
 
-// asFailure strips fs.ErrExist and fs.ErrNotExist from an error about some other file, so that callers do not take it
-// to be about their object.
+// asFailure returns an error with the text of err that matches neither fs.ErrExist nor fs.ErrNotExist, or nil if err is
+// nil. It is used for errors about other files, such as the AWS config, which callers must not mistake for the state of
+// the requested object.
 func asFailure(err error) error {
 	if err != nil && isResult(err) {
 		return errors.New(err.Error())

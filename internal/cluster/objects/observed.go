@@ -41,7 +41,8 @@ type Observer struct {
 	}
 }
 
-// Observed wraps s in an Observer. Retry repeats its requests forever unless SetPatience sets a limit.
+// Observed wraps s in an Observer. Unless SetPatience sets a limit, Retry never gives up on a request to the returned
+// store.
 func Observed(s Store, m *metrics.Store, logger *slog.Logger) *Observer {
 	return &Observer{store: s, metrics: m, logger: logger}
 }
@@ -101,7 +102,9 @@ func (o *Observer) request(ctx context.Context, kind metrics.StoreRequest, name 
 		o.metrics.Count(kind, time.Since(began), sent, len(r.data), isResult(r.err) || ctx.Err() != nil)
 		return r
 	}
-	if isDir(o.store) { // a system call cannot be cancelled, and a resent one would wait for the same disk
+	// Call a Dir without a timeout or resends. A system call cannot be cancelled, and a second one would wait for the
+	// same disk.
+	if isDir(o.store) {
 		r = counted(ctx)
 	} else {
 		r = o.link(kind).send(ctx, size, counted)
@@ -137,8 +140,8 @@ func (o *Observer) link(kind metrics.StoreRequest) *link {
 }
 
 // report logs the start and the end of an outage. An outage ends only when both reads and writes work again, because a
-// full or read-only store still serves some requests. Likewise, successful heartbeats do not hide commits that keep
-// failing.
+// full or read-only store still serves some requests. Likewise, a successful Put (a heartbeat) does not end the outage
+// while Create (a write of data) keeps failing.
 func (o *Observer) report(kind metrics.StoreRequest, name string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

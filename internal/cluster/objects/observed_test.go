@@ -59,7 +59,7 @@ func TestObservedLogs(t *testing.T) {
 			{errors.New("disk full"), "requests to the store are failing"},
 			{errors.New("disk full"), ""},
 			{nil, "the store works again\" after=1s"},
-			{nil, ""}, // the name is taken
+			{nil, ""}, // Create returns fs.ErrExist, which is not an outage
 			{ErrRefused, "requests to the store are failing"},
 		} {
 			log.Reset()
@@ -103,7 +103,8 @@ func TestObservedCounts(t *testing.T) {
 	}
 }
 
-// TestRefusedCommits checks that successful heartbeats do not hide a commit that the store keeps rejecting.
+// TestRefusedCommits checks that an outage lasts as long as the store rejects Create, which brokers use to write data,
+// even if Put, which they use for heartbeats, succeeds.
 func TestRefusedCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -132,7 +133,8 @@ type expiringMem struct{ *Mem }
 
 func (expiringMem) expiry() string { return "a rule" }
 
-// TestCommandLogsExpiry checks that a command that writes, such as an import, logs a lifecycle rule as a broker does.
+// TestCommandLogsExpiry checks that a lifecycle rule that expires objects is logged not only by brokers, but also by
+// commands that write to the store, such as an import.
 func TestCommandLogsExpiry(t *testing.T) {
 	var log bytes.Buffer
 	s := Observed(expiringMem{NewMem()}, metrics.NewStore(), slog.New(slog.NewTextHandler(&log, nil)))

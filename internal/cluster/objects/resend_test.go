@@ -79,8 +79,8 @@ func TestSlowLink(t *testing.T) {
 	}
 }
 
-// TestStalledRequests checks that a commit finishes within 2.5 seconds if one of its requests stalls once or twice,
-// with and without concurrent checkpoint uploads.
+// TestStalledRequests checks that a set of concurrent uploads finishes within 2.5 seconds even if one of them stalls
+// once or twice. It runs with and without large uploads in the background, like those of a checkpoint.
 func TestStalledRequests(t *testing.T) {
 	for _, c := range []struct{ parts, size, stalls, background int }{
 		{1, 200, 1, 0}, {1, 200, 2, 12}, {1, 4 << 20, 2, 0}, {1, 4 << 20, 1, 12}, {32, 4 << 20, 1, 0}, {32, 4 << 20, 1, 12},

@@ -28,7 +28,8 @@ const (
 
 // Patience is how long one request is retried after its first failure. The zero value means forever.
 type Patience struct {
-	// Refusal applies to errors that last until an operator acts. It leaves time to reload credentials.
+	// Refusal is the limit for errors that last until an operator acts, such as denied access. They are still retried,
+	// so that replaced credentials can be reloaded.
 	Refusal time.Duration
 	// Failure applies to all other errors.
 	Failure time.Duration

@@ -282,8 +282,8 @@ func (s *S3) readObject(ctx context.Context, resp *http.Response, name string, o
 }
 
 // rejectHTML returns an error if a response is a web page, for example from a proxy, instead of the object. A real
-// object may also look like HTML, by its content or by a content type set during a restore, so its name and size are
-// checked against a listing. A size of 0 means unknown.
+// object can also look like HTML, because of its content or a content type set during a restore. Such a response is
+// therefore accepted if the bucket lists an object of that name and size. A size of 0 means unknown.
 func (s *S3) rejectHTML(ctx context.Context, resp *http.Response, name string, body []byte, size int64) error {
 	if !isHTML(resp, body) {
 		return nil

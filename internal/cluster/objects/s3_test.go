@@ -71,8 +71,8 @@ func TestS3(t *testing.T) {
 	})
 }
 
-// TestS3Faults checks that an inconclusive response is reported as a failure, never as data or success, and that S3
-// itself does not retry.
+// TestS3Faults checks that an inconclusive response is reported as a failure, never as data or success, and that the
+// client sends each request only once.
 func TestS3Faults(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	setAWS(t, "AWS_ENDPOINT_URL", f.URL)
@@ -294,7 +294,8 @@ func TestS3Progress(t *testing.T) {
 	})
 }
 
-// TestS3Expiry checks that a lifecycle rule fails Check and is logged only once.
+// TestS3Expiry checks that Check fails if a lifecycle rule of the bucket expires objects, and that the rule is logged
+// only once.
 func TestS3Expiry(t *testing.T) {
 	f := newFakeS3(t, (*httptest.Server).Start)
 	f.fault = func(w http.ResponseWriter, _ *http.Request, _ func() *httptest.ResponseRecorder) bool {
