@@ -25,8 +25,8 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// TestRelay checks that a standby's client reaches the serving broker, also after a takeover, and that this broker sees
-// the client's own address.
+// TestRelay checks that a client that connects to a standby is forwarded to the serving broker, even after a takeover.
+// The serving broker must see the client's address, not the standby's.
 func TestRelay(t *testing.T) {
 	store, logger := objects.NewMem(), slog.New(slog.DiscardHandler)
 	secret, err := Secret(t.Context(), store)

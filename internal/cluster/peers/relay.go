@@ -153,7 +153,8 @@ func (r *Relay) proxy(e *Endpoint, nc net.Conn) {
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = owner.NetConn().Close() })
-	if r.o.OwnerLacks != nil && r.o.OwnerLacks(e.Name) { // the serving broker will close the connection and log it too
+	// Only log here. The serving broker closes the connection, and logs the reason too.
+	if r.o.OwnerLacks != nil && r.o.OwnerLacks(e.Name) {
 		r.o.Logger.Warn("connection closed: the serving broker does not have this listener", "listener", e.Name, "from", nc.RemoteAddr())
 	}
 	defer context.AfterFunc(ownerCtx, cancel)()
