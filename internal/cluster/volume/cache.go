@@ -20,20 +20,21 @@ const (
 	unsavedCheckpoints = 3
 	// checkpointBytesMin is the lowest value to which fitToDisk reduces Options.CheckpointBytes.
 	checkpointBytesMin = 8 << 20
-	// evictGain limits the cost of evicting a file, which must rewrite the bytes that are not yet in a checkpoint. A
-	// file is skipped if they exceed evictGain times the bytes that would be freed.
+	// evictGain limits the cost of evicting a file. An eviction empties the local file, and then writes back the bytes
+	// that are not yet in a checkpoint. A file is skipped if this would write more than evictGain bytes per byte freed.
 	evictGain = 4
 )
 
-// fitToDisk makes checkpoints more frequent on a small disk, because only checkpointed bytes can be evicted. New writes
-// then take at most half of the usable space.
+// fitToDisk lowers CheckpointBytes on a small disk, because data cannot be evicted from the disk until a checkpoint has
+// uploaded it. The aim is for data that is waiting for a checkpoint to take at most half of the usable space.
 func (o *Options) fitToDisk() {
 	if free, err := o.Local.FreeBytes(o.Dir); err == nil {
 		o.CheckpointBytes = min(o.CheckpointBytes, max((free-o.FreeBytesMin)/(2*unsavedCheckpoints), checkpointBytesMin))
 	}
 }
 
-// cacheLimit returns how many checkpointed bytes the local copy may hold. used is the copy's current total size.
+// cacheLimit returns how many bytes of data that checkpoints have already uploaded may stay cached on the local disk.
+// The parameter used is the number of bytes that the volume's files currently take on that disk.
 func (v *Volume) cacheLimit(used int64) int64 {
 	free, err := v.o.Local.FreeBytes(v.o.Dir)
 	if err != nil {

@@ -77,7 +77,8 @@ func (b *changeBuffer) write(p []byte) {
 		}
 		last := &b.parts[len(b.parts)-1]
 		n := min(len(p), partBytes-len(*last))
-		// Double the capacity. append would grow it by a quarter, and so copy each byte five times.
+		// Double the capacity explicitly. The built-in append grows a large slice by only a quarter at a time, which
+		// would copy each byte about five times in total.
 		if size := len(*last); cap(*last)-size < n {
 			*last = slices.Grow(*last, min(size+n, partBytes-size)+crc32.Size)
 		}

@@ -13,8 +13,9 @@ const (
 	commitBytes = 8 << 20
 	// lazyWait is how long changes stay buffered if no sync requests a commit.
 	lazyWait = 10 * time.Second
-	// syncGrace is how long the committer waits for a sync after finishing a commit. The caller that was just released
-	// is likely to sync again, and would otherwise miss the next commit and have to wait for two.
+	// syncGrace is how long the commit loop pauses after a commit before it starts another that no sync has requested.
+	// A caller whose sync has just returned is likely to sync again. Without the pause, that sync would just miss the
+	// next commit, and would wait for both that commit and the one after it.
 	syncGrace = 5 * time.Millisecond
 )
 
@@ -48,7 +49,7 @@ func (v *Volume) fullLocked() bool {
 	return v.mu.busy || v.mu.bytes+waiting >= v.mu.retry
 }
 
-// recordLocked applies a change to the table, and adds it to the next commit.
+// recordLocked applies a change to the in-memory file table, and buffers it for the next commit to the object store.
 func (v *Volume) recordLocked(c *change) {
 	v.mu.t.apply(c)
 	if v.inspected {

@@ -70,7 +70,9 @@ func TestLocalDamage(t *testing.T) {
 		"overwrite": func(y disk.FS) error { return writeAt(y, name, content[blockBytes+1:][:2], blockBytes+1) },
 		"checkpoint": func(y disk.FS) error {
 			<-time.After(CheckpointAgeDefault)
-			_ = writeAt(y, filepath.Join(dir, "x"), []byte{1}, 0) // The checkpoint may fail the volume during the sync.
+			// This write triggers a checkpoint. Ignore its error, because the checkpoint may find the corruption before
+			// the write's sync returns.
+			_ = writeAt(y, filepath.Join(dir, "x"), []byte{1}, 0)
 			<-time.After(time.Second)
 			return writeAt(y, filepath.Join(dir, "x"), []byte{1}, 0)
 		},
@@ -145,14 +147,17 @@ func TestRestoredObject(t *testing.T) {
 				if damaged := damage(slices.Clone(whole)); damaged != nil {
 					must(t, store.Put(t.Context(), object, damaged))
 				}
-				if kind == "flipped" { // Data objects have no checksums, so the reader must report this corruption.
+				// Data objects have no checksums, so the volume cannot detect a flipped bit. The code that reads the
+				// file must report it by calling disk.Damaged, as the test does here.
+				if kind == "flipped" {
 					_, err := disk.ReadFile(v.FS(), name, 1<<20)
 					must(t, err)
 					if err := disk.Damaged(v.FS(), name, 600, 601, io.EOF); !strings.Contains(err.Error(), object) {
 						t.Errorf("%v does not name %s", err, object)
 					}
 				}
-				// Checkpoints would normally merge these small appends with the file's older data.
+				// Make small appends, which a checkpoint would normally merge with the data in the corrupt object.
+				// Checkpoints must still succeed.
 				for at := 1000; at < len(content); at += 1000 {
 					must(t, writeAt(v.FS(), name, content[at:at+1000], int64(at)))
 					<-time.After(time.Second)

@@ -190,7 +190,8 @@ func readWhole(local io.ReaderAt, run []extent, p []byte) error {
 	case n == len(p):
 	case errors.Is(err, fs.ErrClosed):
 		return err
-	default: // The cause is not wrapped, because io.EOF would look like the end of the file.
+	default:
+		// Do not wrap err. If it is io.EOF, callers would mistake a truncated cache file for the real end of the data.
 		return fmt.Errorf("%w: failed to read byte %d: %s", errLocalCopy, from+int64(n), fmt.Sprint(err))
 	}
 	for _, e := range run {

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// A fetch reads bytes that are missing locally from the store. A file's first fetch reads ahead only to fetchMin
-	// bytes, because a takeover needs just a few bytes from each of thousands of files. Each later fetch is fetchGrowth
-	// times as long, up to smallFetchBytes, or up to fetchMax for sequential reads.
+	// These constants control the read-ahead of a fetch, which downloads file data that is not cached on the local
+	// disk. The first fetch of a file is extended to only fetchMin bytes, because a takeover needs just a few bytes
+	// from each of thousands of files. Each later fetch is extended to fetchGrowth times the length of the previous
+	// one, up to fetchMax for sequential reads and smallFetchBytes for others.
 	fetchMin, smallFetchBytes, fetchMax, fetchGrowth = 4 << 10, 256 << 10, 4 << 20, 4
 	// fetchesMax limits concurrent fetches larger than smallFetchBytes, which compete with commits for bandwidth.
 	// smallFetchesMax limits smaller fetches, which are dominated by latency.
@@ -67,13 +68,16 @@ func (v *Volume) fetch(f *file, local disk.File, p []byte, off int64, cache bool
 		tries = optionalTries
 	}
 	data, err := v.assemble(pieces, gaps[0], tries)
-	if len(data) == 0 { // If some bytes were read, ignore the error. A read that needs the rest will get it.
+	// Report the error only if nothing was fetched. After a partial fetch, a read that needs the remaining bytes
+	// requests them again.
+	if len(data) == 0 {
 		return 0, v.fetchFailed(f, pieces, err)
 	}
 	if cache {
 		f.lastFetch = span{off, off + int64(len(data))}
 		f.mu.Lock()
-		if f.drops == drops { // After an eviction during the fetch, the fetched bytes may be outdated.
+		// Do not cache the fetched bytes if the file was evicted during the fetch, because they may be outdated.
+		if f.drops == drops {
 			f.fillLocked(local, data, off)
 		}
 		f.mu.Unlock()
@@ -150,7 +154,9 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte,
 	limited, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	err = objects.Retry(limited, func() (err error) {
-		select { // The slot is released between attempts, so that one unreadable object does not block all reads.
+		// Acquire the semaphore separately for each attempt, so that the retries for one unreadable object do not block
+		// all other reads.
+		select {
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		case <-ctx.Done():
@@ -216,7 +222,9 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	// range that the caller checked.
 	v.splitUnsavedLocked(f, saved)
 	if i := f.local.find(saved); i < len(f.local.list) {
-		saved = min(saved, f.local.list[i].from) // Keep an extent whose bytes are not all in a checkpoint.
+		// If the split failed, one cached range holds both checkpointed and newer bytes. Stop before that range,
+		// because the newer bytes could not be fetched again.
+		saved = min(saved, f.local.list[i].from)
 	}
 	at := int64(0)
 	for _, p := range f.pieces {

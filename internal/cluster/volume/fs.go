@@ -163,7 +163,8 @@ func (d directory) Remove(name string) error {
 			return syscall.ENOTEMPTY
 		}
 		return nil
-		// Use RemoveAll below, because a failed MkdirAll may have left unrecorded subdirectories.
+		// The next callback uses RemoveAll, not Remove, because a failed MkdirAll may have left subdirectories on the
+		// local disk that the file table does not list.
 	}, func() error { return d.v.o.Local.RemoveAll(name) })
 }
 

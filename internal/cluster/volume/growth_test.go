@@ -169,7 +169,8 @@ func TestUploadsAreBounded(t *testing.T) {
 	}
 }
 
-// bucketLatency is a store with the latency of S3. It discards the content of parts and packs.
+// bucketLatency is a store with the latency of S3. It discards the content of the large objects, those in part/ and
+// data/.
 type bucketLatency struct{ objects.Store }
 
 func (s bucketLatency) Create(ctx context.Context, name string, data []byte) error {

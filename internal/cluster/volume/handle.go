@@ -93,7 +93,8 @@ func (v *Volume) openLocal(f *file, writable bool) (disk.File, error) {
 }
 
 func (v *Volume) openLocalLocked(f *file, writable bool) (local disk.File, err error) {
-	if v.mu.closing && v.mu.err != nil { // The volume is closed, and the next owner may be using the directory.
+	// Open no files after Close, because the volume's next owner may already be using the same local directory.
+	if v.mu.closing && v.mu.err != nil {
 		return nil, fs.ErrClosed
 	}
 	if writable {

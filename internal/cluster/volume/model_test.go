@@ -51,7 +51,7 @@ type modelBroker struct {
 	phase       modelPhase
 	next, epoch uint8
 	pending     modelObject // the object that the broker is trying to create at position next
-	refused     bool        // the name was taken, and the broker has yet to read the object
+	refused     bool        // the create found an existing object, which the broker has yet to read
 	asked       bool        // an ownership check is pending
 	owned       bool        // the broker was the owner when the ownership check was requested
 	askedLate   bool        // the ownership check was requested after the current commit started

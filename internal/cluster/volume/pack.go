@@ -9,8 +9,8 @@ import (
 const (
 	// packBytes is the maximum size of a pack, an object in data/ that holds ranges of files.
 	packBytes = 16 << 20
-	// packsMax is the number of data objects that a checkpoint uploads concurrently. A single connection to a bucket
-	// could not keep up with the log.
+	// packsMax is the number of data objects that a checkpoint uploads concurrently. Over a single connection to a
+	// bucket, checkpoints could not upload data as fast as it is written to the volume.
 	packsMax = 12
 	// packReadsMax is the number of files that are read concurrently to fill one data object of a checkpoint, since
 	// some reads wait for the store.

@@ -12,18 +12,18 @@ import (
 // and to free objects that are mostly garbage. Writers may be waiting for the checkpoint, so rewriting has a budget,
 // and the remaining work is left to later checkpoints.
 const (
-	// A file is stored as a list of object ranges, called pieces. A piece is merged with the data after it if it is
-	// smaller than both pieceBytes and pieceGrowth times that data. A slowly growing file thus has few pieces, and each
-	// byte is uploaded only a few times.
+	// A file is stored as a list of byte ranges of objects, called pieces. A piece can be merged with the rest of the
+	// file after it if the piece is smaller than pieceBytes, and also smaller than pieceGrowth times the size of that
+	// rest. A slowly growing file thus has few pieces, and each byte is uploaded only a few times.
 	pieceGrowth, pieceBytes = 2, 2 << 20
-	// Merging a file's small object ranges is postponed until there are mergePieces of them or they total mergeBytes.
-	// If they total at most tinyMergeBytes, they are merged immediately.
+	// A checkpoint merges the small pieces at the end of a file only once there are mergePieces of them, or their total
+	// size reaches mergeBytes. As an exception, a merge of at most tinyMergeBytes is cheap enough to do at once.
 	mergePieces, mergeBytes, tinyMergeBytes = 8, 4 << 20, 16 << 10
-	// Under load, a checkpoint may copy Options.CheckpointBytes/sparseShare bytes out of objects that are mostly
-	// garbage.
+	// sparseShare sets a checkpoint's minimum budget for copying live data out of objects that are mostly garbage.
+	// However much new data the checkpoint has to upload, it may copy Options.CheckpointBytes/sparseShare bytes.
 	sparseShare = 6
-	// requestBytes is the minimum number of bytes that a read from the store counts as, in a checkpoint's budget for
-	// rewriting old data.
+	// requestBytes accounts for the cost of a request. If a checkpoint must fetch a range of old data from the store in
+	// order to rewrite it, at least this many bytes are deducted from its rewrite budget.
 	requestBytes = 256 << 10
 )
 
@@ -75,14 +75,15 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	if budget < 0 {
 		budget = CheckpointBytesDefault
 	}
-	// Data objects have no checksums, so merge only data that this owner uploaded, and verified at that time.
+	// Merge only data that this broker has uploaded since its takeover, because it verified that data during the
+	// upload. It cannot verify the data objects of earlier owners, since data objects have no checksums.
 	own := fmt.Sprintf("%s%d/", dataPrefix, v.epoch)
 	planMerges(b, budget, func(p piece) bool { return strings.HasPrefix(p.Object, own) && !damaged[p.Object] })
 	sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return damaged[object] })
 	planMoves(b, max(budget/sparseShare, budget-changedBytes), sparse)
 }
 
-// merge describes small object ranges at the end of a file that can be uploaded again as one.
+// merge is a candidate for defragmenting a file: its last few pieces, which a checkpoint can upload as a single piece.
 type merge struct {
 	file   *savedFile
 	pieces int

@@ -10,8 +10,8 @@ import (
 const (
 	// readsMax is the number of concurrent requests during a takeover. Most of them are small.
 	readsMax = 64
-	// readAheadBytes limits the memory that a takeover uses for log objects. The same limit applies separately to their
-	// parts.
+	// readAheadBytes limits the memory that a takeover uses for log objects. The objects in part/, which hold the
+	// changes of large commits, have a separate limit of the same size.
 	readAheadBytes = 64 << 20
 	// readPositions is the number of log objects that a takeover lists per request. It equals the page size of S3.
 	readPositions = 1000

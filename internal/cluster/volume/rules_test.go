@@ -133,8 +133,9 @@ func TestWakesLate(t *testing.T) {
 	})
 }
 
-// TestConfirmDuringCommit covers a commit whose response is lost and whose object the next owner then deletes. A
-// concurrent ConfirmOwnership call must fail, although the name is free again and the retried commit succeeds.
+// TestConfirmDuringCommit checks that ConfirmOwnership is not misled by a retried commit. The owner creates a log
+// object, but the response is lost. Another broker takes over and later deletes that object, so the former owner's
+// retry succeeds in creating it again. A ConfirmOwnership call made before the retry must still return ErrLost.
 func TestConfirmDuringCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, proof := objects.NewMem(), make(chan error, 1)

@@ -21,8 +21,8 @@ const (
 	idleSweepWait = time.Minute
 	// modifiedPrecision is the maximum rounding error of the modification times that the store reports.
 	modifiedPrecision = time.Second
-	// listMax is the number of objects per call of list. A bucket splits the call into many requests, while a directory
-	// is read in full for each call.
+	// listMax is the maximum number of objects that one call of list returns. It is large because a store backed by a
+	// directory reads the whole directory on every call. A store backed by a bucket splits the call into many requests.
 	listMax = 100_000
 	// garbageBytesMin is the minimum amount of garbage in a data object for its live data to be moved. A smaller gain
 	// is not worth the risk, because data objects have no checksums, so copying could spread undetected corruption.
@@ -187,9 +187,10 @@ func (s *sweeper) walk(prefix string) error {
 	}
 }
 
-// tryHorizon sets the horizon, the oldest checkpoint to keep, to the one that the log object o refers to, if o is old
-// enough. It is called for log objects from newest to oldest, starting with this owner's last commit. committed is the
-// local time at which that commit finished.
+// tryHorizon is one step in the search for the horizon, the oldest checkpoint to keep. If the log object o is at least
+// Options.Keep old, the checkpoint named in its header becomes the horizon. The caller must pass log objects from
+// newest to oldest, starting with this owner's last commit. The parameter committed is the local time at which that
+// commit finished.
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	v := s.v
 	if s.cutoff.IsZero() {
@@ -231,8 +232,8 @@ func (s *sweeper) classify(name string) (covered, own bool) {
 	}
 	for _, prefix := range []string{dataPrefix, basePrefix} {
 		if n := parseName(name, prefix, 2); n != nil {
-			// An owner numbers data objects and checkpoints with one counter, so the objects of later checkpoints have
-			// higher numbers than the checkpoint h.
+			// Compare the (epoch, counter) pairs in the two names. An owner numbers data objects and checkpoints with
+			// the same counter, so every object of a checkpoint later than h has a greater pair than h itself.
 			return slices.Compare(n, parseName(h.name, basePrefix, 2)) < 0, true
 		}
 	}

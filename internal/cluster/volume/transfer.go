@@ -22,7 +22,8 @@ const unfinishedName = "import-unfinished"
 // an earlier import was interrupted, Import discards its data and starts over.
 func Import(ctx context.Context, o Options, from disk.FS, dir string, skip func(path string) bool) error {
 	o.setDefaults()
-	if err := o.checkEmpty(ctx); err != nil { // check first, so that a running broker is not fenced
+	// Check before the takeover, which would fence any broker that is serving from this store.
+	if err := o.checkEmpty(ctx); err != nil {
 		return err
 	}
 	v, err := takeOver(ctx, o)
@@ -96,8 +97,9 @@ func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, er
 }
 
 // Export writes a complete snapshot of the volume to o.Dir. Verifying the files is left to the finish callback, which
-// receives a view of o.Local that implements disk.Ordered and disk.DamageLocator. The directory is marked as a local
-// copy until finish has succeeded. After an error, Export leaves it empty.
+// receives a view of o.Local that implements disk.Ordered and disk.DamageLocator. Until finish has succeeded, the
+// directory contains a marker file that makes CheckUnmarked reject it as incomplete. After an error, Export leaves the
+// directory empty.
 func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
 	o.setDefaults()
 	lock, err := clearCache(o.Local, o.Dir)
@@ -112,7 +114,8 @@ func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
 		err = finish(exported{o.Local, directory{v: v}})
 	}
 	if err == nil {
-		err = o.Local.SyncFS(o.Dir) // the data must be durable before the marker is removed
+		// Make the data durable before removing the marker file that flags the export as incomplete.
+		err = o.Local.SyncFS(o.Dir)
 	}
 	if closeErr := lock.Close(); err != nil || closeErr != nil {
 		return errors.Join(err, closeErr, o.discardExport())
@@ -120,7 +123,8 @@ func Export(ctx context.Context, o Options, finish func(disk.FS) error) error {
 	return o.unmark()
 }
 
-// exported is the local file system with a complete copy of a volume.
+// exported is the file system that Export passes to its finish callback. It accesses the local disk directly, and can
+// name the object that corrupt bytes came from.
 type exported struct {
 	disk.FS
 	disk.DamageLocator
@@ -142,8 +146,8 @@ func (o *Options) discardExport() error {
 	return o.unmark()
 }
 
-// CheckUnmarked returns an error if a directory is marked as a local copy. Its files may contain zeros in place of
-// data, which recovery would mistake for torn writes.
+// CheckUnmarked returns an error if dir contains the marker file of a volume's local cache or of an unfinished export.
+// The files in such a directory may contain zeros in place of data, which recovery would mistake for torn writes.
 func CheckUnmarked(local disk.FS, dir string) error {
 	if _, err := local.Stat(filepath.Join(dir, cacheName)); err != nil {
 		return nil // If the directory is unreadable, a later step reports the cause.
@@ -179,8 +183,8 @@ func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 	return v, nil
 }
 
-// complete fetches all bytes that are missing from the local copy. The volume is not used afterwards, so it records no
-// checksums.
+// complete downloads all file data that is missing from the local directory. It records no checksums for that data,
+// because the files are afterwards read directly from the disk, not through v.
 func (v *Volume) complete() error {
 	type chunk struct {
 		file *file

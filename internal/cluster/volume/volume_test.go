@@ -197,7 +197,8 @@ func TestSurvives(t *testing.T) {
 						v.evict()
 						<-time.After(time.Duration(random.IntN(400)) * time.Millisecond)
 					} else if random.IntN(5) == 0 {
-						<-time.After(time.Duration(random.IntN(5)) * time.Millisecond) // shorter than a commit
+						// Pause for less than the 10 ms that a commit to the store takes.
+						<-time.After(time.Duration(random.IntN(5)) * time.Millisecond)
 					}
 				}
 				closed := random.IntN(3) == 0
