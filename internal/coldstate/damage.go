@@ -31,13 +31,15 @@ const (
 	manifestBlockBytes = 32 << 10
 )
 
-// damage handles corrupt or missing data on a cluster's volume, where the operator can restore it.
+// damage handles corrupt or missing Pebble files on a volume, the data directory that a cluster keeps in an object
+// store. There, the operator can repair a file by restoring the affected object.
 //
-// Such data does not cause ErrCorrupt, because a rebuild would lose the entries that outlive their batches, and would
-// read all logs from the object store. It is not fatal either, because the next owner would find the same bytes. Reads
-// that need an affected table fail with disk.ErrDamaged, and its compaction is retried. Everything else continues.
+// Such files are not reported as ErrCorrupt, which would trigger a rebuild from the partition logs. A rebuild would
+// lose the entries whose record batches have been deleted, and would read all logs from the object store. The broker
+// does not exit either, because the broker that takes over would find the same bytes. Instead, reads that need an
+// affected sstable fail with disk.ErrDamaged, and Pebble's compactions of it are retried. Everything else continues.
 type damage struct {
-	enabled bool // true on a volume
+	enabled bool // whether fs is a cluster's volume rather than a local disk
 	fs      disk.FS
 	logger  *slog.Logger
 
@@ -119,8 +121,8 @@ func (d *damage) classify(err error) error {
 	return d.blameLastRead(err)
 }
 
-// blameLastRead attributes an error without a file name to the most recently read file. It returns nil if nothing was
-// read from a volume.
+// blameLastRead handles a Pebble error that names no file, by reporting the most recently read file as corrupt. It
+// returns nil if no file has been read yet, or if d is not enabled.
 func (d *damage) blameLastRead(cause error) error {
 	d.mu.Lock()
 	name := d.lastRead
@@ -131,15 +133,16 @@ func (d *damage) blameLastRead(cause error) error {
 	return d.reportCorrupt(name, cause)
 }
 
-// checkManifest verifies the manifest on a volume. Pebble would mistake a corrupt record for a torn write, revert to an
-// older state, and delete the newer tables.
+// checkManifest verifies Pebble's current manifest, if d is enabled. Without this check, Pebble would mistake a corrupt
+// record for a torn write, revert to an older state, and delete the newer sstables.
 func (d *damage) checkManifest(dir string) error {
 	if !d.enabled {
 		return nil
 	}
 	names, err := d.fs.List(dir)
 	for _, name := range names {
-		// Pebble also keeps the previous manifest, which it never reads, and which may be torn after an import.
+		// Verify only the current manifest, which Pebble's marker file names. Pebble also keeps the previous one but
+		// never reads it, and it may end in a torn write if the directory was imported from a local disk.
 		current := func(marker string) bool {
 			return strings.HasPrefix(marker, markerPrefix) && strings.HasSuffix(marker, "."+name)
 		}

@@ -13,7 +13,7 @@ import (
 	"ottla/internal/metrics"
 )
 
-// volumeFS makes a file system look like a volume.
+// volumeFS wraps a file system so that the Store treats it as a volume, a data directory kept in an object store.
 type volumeFS struct{ disk.FS }
 
 func (volumeFS) Ordered() bool { return true }

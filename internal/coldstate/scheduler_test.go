@@ -41,7 +41,8 @@ func openWide(t *testing.T) *wideStore {
 	return &wideStore{Store: s, t: t, random: rand.NewChaCha8([32]byte{})}
 }
 
-// wideKey returns the key of the nth entry. Producer ids arrive slightly out of order, as on many connections.
+// wideKey returns the key of the nth entry. The producer ids are slightly out of order, as they are when producers
+// write over many connections at once.
 func wideKey(n int) (part uint64, key int64) {
 	return uint64(n * 37 % widePartitions), int64(n/widePartitions) ^ 1
 }
