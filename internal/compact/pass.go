@@ -9,22 +9,23 @@ import (
 	"ottla/internal/logfile"
 )
 
-// Rules holds the inputs to a compaction that the log's partition provides.
+// Rules holds the settings and callbacks that a partition supplies for the compaction of its log.
 type Rules struct {
 	Now time.Time // the reference time for compaction lags and delete horizons
 	Map *OffsetMap
 	// TombstonesBelow limits the removal of tombstones. Those at or after this offset are kept, regardless of their
 	// delete horizon.
 	TombstonesBelow int64
-	// KeepEmpty reports whether to keep the header of a producer's batch or marker that has no records left. Its
-	// callback, live, reports whether another batch keeps any record. If KeepEmpty is nil, no producer needs such a
-	// header.
+	// KeepEmpty reports whether to keep the header of a producer's batch or transaction marker that has no records
+	// left. To decide, it may call live, which reports whether any record of the batch at baseOffset survives this
+	// pass. If KeepEmpty is nil, no headers are kept for the sake of producer state.
 	KeepEmpty func(h batch.Header, live func(baseOffset int64) (bool, error)) (bool, error)
-	// Aborted reports whether a batch belongs to an aborted transaction. Such records are removed, and do not supersede
-	// earlier ones. It is called only for completed transactions. If it is nil, none was aborted.
+	// Aborted reports whether a batch belongs to an aborted transaction. The records of such a batch are removed, and
+	// do not supersede earlier ones. Aborted is called only for completed transactions. If Aborted is nil, all
+	// transactions count as committed.
 	Aborted func(h batch.Header) (bool, error)
-	// Emptied is called for each marker whose transaction has no batches left in the log. The marker is removed
-	// delete.retention.ms later. If it is nil, markers are kept forever.
+	// Emptied is called for each transaction marker whose transaction has no batches left in the log. The marker is
+	// removed delete.retention.ms later. If Emptied is nil, markers are kept forever.
 	Emptied func(marker batch.Header) error
 }
 

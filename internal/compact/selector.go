@@ -31,8 +31,8 @@ func (s *selector) begin(h batch.Header, retentionMillis int64) {
 	}
 }
 
-// deleteHorizon returns the time, in milliseconds, from which a tombstone or marker that is first compacted now may be
-// removed.
+// deleteHorizon returns the earliest time, in Unix milliseconds, at which a tombstone or transaction marker may be
+// removed, given that its retention period starts at now.
 func deleteHorizon(now, retentionMillis int64) int64 {
 	return now + min(max(retentionMillis, 0), maxHorizonMillis)
 }
