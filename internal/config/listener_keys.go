@@ -80,8 +80,9 @@ func (k *Key) perMechanism(mechanism string) bool {
 // mechanism.
 const handlerKey = "sasl.server.callback.handler.class"
 
-// hasMechanismOf reports whether l enables the SASL mechanism that is part of the given per-listener key. For a key
-// without a mechanism it returns true, except for handlerKey.
+// hasMechanismOf reports whether l enables the SASL mechanism in the given per-listener key, which has the form
+// listener.name.NAME.MECHANISM.KEY. A key without the MECHANISM part applies to all mechanisms, so the result is true.
+// The exception is handlerKey, which has no effect without that part.
 func (c *Config) hasMechanismOf(l Listener, name string) bool {
 	rest := strings.TrimPrefix(envName(name), envName(listenerPrefix+l.Name)+"_")
 	for _, m := range mechanisms {

@@ -75,7 +75,8 @@ func mistyped(text string, mistakes []mistake) (fix string) {
 		}
 	}
 	for _, r := range text {
-		joiner := r == '\u200c' || r == '\u200d' // some writing systems need zero-width joiners
+		// Allow the zero-width joiner and non-joiner, because some writing systems need them.
+		joiner := r == '\u200c' || r == '\u200d'
 		if !joiner && r != '\t' && !unicode.IsPrint(r) && !unicode.IsSpace(r) || r == '\n' || r == '\r' {
 			return fmt.Sprintf("the value contains the invisible character %U; retype it", r)
 		}
@@ -97,7 +98,8 @@ func checkDataDir(path string, from Origin) (why string) {
 		return fix
 	}
 	switch {
-	case from == FromFile && !utf8.ValidString(path): // the path cannot be converted: its encoding is unknown
+	case from == FromFile && !utf8.ValidString(path):
+		// Reject the path instead of converting it to UTF-8, because the file's encoding is unknown.
 		return "the line is not in UTF-8: save the file in UTF-8"
 	case windowsPath.MatchString(path), from == FromFile && windowsPathInFile.MatchString(path):
 		return "Windows paths are not supported; use a path such as /var/lib/ottla"

@@ -35,7 +35,7 @@ func appliesTo(name string) (tls, login bool) {
 		if tls, login = appliesTo(key); tls || login {
 			return tls, login
 		}
-		return true, true // the key may be a misspelled TLS or SASL key
+		return true, true // Assume both for any other per-listener key, because it may be a misspelled TLS or SASL key.
 	}
 	switch {
 	case name == "principal.builder.class":
@@ -79,7 +79,9 @@ func (c *Config) used(name string) bool {
 		switch {
 		case !(tls && l.TLS || login && l.Login) || name == handlerKey:
 			return false
-		case own: // in an environment variable, a mechanism may follow the listener name
+		case own:
+			// Match the listener name as a prefix: if the key came from an environment variable, owner may be the
+			// listener name followed by a SASL mechanism.
 			return strings.HasPrefix(envName(owner)+"_", envName(l.Name)+"_") && c.hasMechanismOf(l, name)
 		}
 		return c.For(l.Name, name) == name
@@ -278,8 +280,8 @@ func (c *Config) checkAuthorization() {
 	}
 }
 
-// checkSuperUsers rejects the values of super.users that Kafka rejects. Kafka accepts principals that can match no
-// client, so those cause only a warning.
+// checkSuperUsers rejects the values of super.users that Kafka rejects. A principal that can never match a client
+// causes only a warning, because Kafka accepts it.
 func (c *Config) checkSuperUsers() {
 	if !c.Authorizes() {
 		if c.Text("super.users") != "" {

@@ -13,10 +13,12 @@ import (
 // serviceHost is the suffix of the variable that holds a Service's IP address. Every Service has one.
 const serviceHost = "_SERVICE_HOST"
 
-// serviceVariable matches the part of a Service's NAME=VALUE entry that follows the Service name.
+// serviceVariable matches an environment entry that Kubernetes sets for a Service, after the Service name has been
+// removed from its start. An example is _SERVICE_PORT=9092.
 var serviceVariable = regexp.MustCompile(`^_(SERVICE_HOST=|SERVICE_PORT(_[A-Z0-9_]+)?=\d+$|PORT(_\d+_[A-Z]+)?=[a-z]+://|PORT_\d+_[A-Z]+_(PROTO|PORT|ADDR)=)`)
 
-// servicesIn returns the variable prefixes of the Services whose variables could be mistaken for configuration keys.
+// servicesIn finds the Kubernetes Services whose environment variables start with OTTLA_, and could therefore be
+// mistaken for configuration keys. It returns their names as spelled in the variables, such as OTTLA_WATCH.
 func servicesIn(environ []string) (out []string) {
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
@@ -27,7 +29,8 @@ func servicesIn(environ []string) (out []string) {
 	return out
 }
 
-// ofService reports whether Kubernetes has set a variable for one of the Services.
+// ofService reports whether entry, given as NAME=VALUE, is an environment variable that Kubernetes sets for one of the
+// given Services.
 func ofService(services []string, entry string) bool {
 	for _, service := range services {
 		if rest, ok := strings.CutPrefix(entry, service); ok && serviceVariable.MatchString(rest) {
