@@ -55,7 +55,9 @@ func (s *Settings) bootstrap(from source, brokers, origin string) {
 		}
 		// Strip USER:PASSWORD@, which would otherwise be printed and recorded. Broker addresses never need it.
 		if at := strings.LastIndexByte(b, '@'); at >= 0 {
-			if len(s.Brokers) > 0 && !strings.Contains(b[:at], ":") { // the preceding comma was part of the password
+			// Without a colon before the @, assume that the list was split at a comma inside the password. The previous
+			// entry then holds part of the password, so make the list invalid.
+			if len(s.Brokers) > 0 && !strings.Contains(b[:at], ":") {
 				s.Brokers = append(s.Brokers, noAddress)
 				continue
 			}
@@ -74,7 +76,8 @@ func (s *Settings) bootstrap(from source, brokers, origin string) {
 	}
 }
 
-// noAddress replaces an entry of Brokers that may contain part of a password.
+// noAddress is an invalid address that is stored in Brokers in place of text that may be part of a password. It makes
+// checkAddresses fail.
 const noAddress = "?"
 
 // checkAddresses validates the broker addresses. The error identifies an invalid one by its position, because its text
@@ -138,7 +141,8 @@ func (s *Settings) protocol() (protocolSetting, error) {
 	return out, nil
 }
 
-// word matches a plain name. It does not match a value followed by other text, which might be a password.
+// word matches a single word of letters and underscores, which is considered safe to quote in an error. Any other text
+// might include a password.
 var word = regexp.MustCompile(`^[A-Za-z_]{1,40}$`)
 
 // shown returns the text with which an error message quotes an invalid value. That is a placeholder if the value may

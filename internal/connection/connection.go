@@ -31,13 +31,14 @@ type Settings struct {
 	// correct spelling.
 	Unused []string
 
-	// listeners holds the NAME:// prefixes of the addresses in Brokers. If a new broker list has no protocol prefix
-	// such as SSL://, the protocol prefixes of the previous list are kept.
+	// listeners holds the NAME of each NAME:// prefix in the broker list. If the list is overridden by one without a
+	// protocol prefix such as SSL://, the earlier protocols are kept, so that the connection is not downgraded to
+	// plaintext.
 	listeners          []string
 	listenersFrom      source
-	listenersOrigin    string            // where listeners was set; empty for --bootstrap
+	listenersOrigin    string            // where the prefixes were set; empty for --bootstrap
 	listenersInherited bool              // listeners includes a protocol from a previous broker list
-	values             map[string]string // by canonical key
+	values             map[string]string // the settings, keyed by the result of canonical
 	origins            map[string]string // where each value was set, for error messages
 	sources            map[string]source // the precedence of each value
 	misspelt           []misspelt
@@ -61,8 +62,8 @@ func (s *Settings) set(from source, key, value, origin string) bool {
 		return true
 	}
 	for _, other := range replaces[key] {
-		// Clear the other key, unless it is tls.enabled and its precedence is at least that of the new setting. Keeping
-		// tls.enabled allows a conflict with security.protocol to be reported later.
+		// Clear the keys that this key replaces. As an exception, tls.enabled is cleared only by a setting of higher
+		// precedence, so that a conflict between it and security.protocol can be reported later.
 		if other != ownTLS || s.sources[other] < from {
 			delete(s.values, other)
 		}

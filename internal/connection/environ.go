@@ -70,7 +70,7 @@ func variablesOf(environ []string) (out []variable) {
 		for _, pair := range sorted {
 			name, value, _ := strings.Cut(pair, "=")
 			rest, found := strings.CutPrefix(name, prefix)
-			// KAFKA_CFG_ variables configure a broker's container image.
+			// Skip KAFKA_CFG_ variables, because they configure a broker in a container, not a client.
 			if !found || strings.TrimSpace(value) == "" || strings.HasPrefix(rest, "CFG_") {
 				continue
 			}

@@ -61,7 +61,7 @@ func (s *Settings) properties(text []byte, place string) error {
 		return fmt.Errorf("the file has more than %d keys", valuesMax)
 	}
 	values := map[string]userfile.Property{} // if a key occurs twice, the last value wins
-	given := map[string]bool{}               // by canonical key
+	given := map[string]bool{}               // whether each canonical key has a non-empty value
 	for _, p := range all {
 		values[p.Name] = p
 		name, _ := canonical(p.Name)

@@ -73,8 +73,8 @@ var alternatives = map[string]string{
 	"bootstrap.controllers":               "specify brokers with bootstrap.servers",
 }
 
-// unneeded matches security-related keys of the Java client and librdkafka that are safe to ignore. If they supply
-// credentials that are then missing, authentication reports the error.
+// unneeded matches security-related keys of the Java client and librdkafka that are safe to ignore. Some of them supply
+// credentials. If ignoring one leaves the client without credentials, authentication reports that error.
 var unneeded = regexp.MustCompile(`^(ssl\.(protocol|provider|providers|(key|trust)manager\.algorithm|secure\.random\.implementation)|` +
 	`sasl\.(login|client\.callback|kerberos|oauthbearer)\..+|security\.providers|enable\.sasl\.oauthbearer\.unsecure\.jwt)$`)
 
@@ -110,7 +110,7 @@ func suggestKey(key string) string {
 		short := squash(name)
 		d := userfile.Distance(squash(key), short)
 		rest, begins := strings.CutPrefix(strings.TrimLeft(key, `"' `), name)
-		// The key is correct, but is followed by a separator other than "=".
+		// Treat a known key that is followed by a separator other than "=" as an exact match.
 		if begins && len(name) > 4 && strings.IndexFunc(rest, isKeyRune) != 0 {
 			d = 0
 		}
@@ -155,7 +155,7 @@ func checkUnknownKey(p userfile.Property, has func(key string) bool) error {
 		}
 		return r
 	}, strings.ToLower(key))
-	if dotted == "user.name" { // a Java system property
+	if dotted == "user.name" { // Ignore this Java system property. It is not a misspelt SASL user name.
 		return nil
 	}
 	switch near := suggestKey(key); {
@@ -182,7 +182,8 @@ func checkPrefixedKey(key, rest string, has func(key string) bool) error {
 			return nil
 		}
 		if rest = suggestKey(rest); rest == "" {
-			rest = "security.protocol" // suggest this key for made-up keys such as ssl.enabled
+			// No known key is similar, as with ssl.enabled, so assume that security.protocol was intended.
+			rest = "security.protocol"
 		}
 	}
 	if has(rest) {

@@ -70,8 +70,8 @@ func (s *Settings) security() (tls, sasl bool, err error) {
 	return tls, sasl, nil
 }
 
-// enabledBy reports whether any of the given TLS or SASL keys has a value that turns TLS or SASL on. It considers only
-// settings whose precedence is higher than the second argument.
+// enabledBy reports whether any of the given keys is set to a value that turns on TLS or SASL. It ignores a setting
+// unless its source has a higher precedence than the given source.
 func (s *Settings) enabledBy(keys []string, above source) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
 		value, from := s.values[key], s.sources[key]
@@ -82,7 +82,7 @@ func (s *Settings) enabledBy(keys []string, above source) bool {
 		case ownTLS, ownInsecure:
 			on, err := boolean(key, value)
 			return on && err == nil && (key == ownTLS || from >= fromFile)
-		case ownPass: // a password in the environment may belong to other software
+		case ownPass: // A password in the environment does not enable SASL, because it may belong to other software.
 			return from >= fromFile
 		case ownUser, ownToken:
 			return !s.isAmbiguous(key)

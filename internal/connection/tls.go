@@ -40,7 +40,8 @@ func (s *Settings) TLS() (*certs.Client, error) {
 		}
 	}
 	algorithm, given := s.values["ssl.endpoint.identification.algorithm"]
-	anyName := given && (algorithm == "" || strings.EqualFold(algorithm, "none")) // librdkafka uses "none"
+	// Host name verification is disabled by an empty value in the Java client, and by "none" in librdkafka.
+	anyName := given && (algorithm == "" || strings.EqualFold(algorithm, "none"))
 	if given && !anyName && !out.InsecureSkipVerify && !strings.EqualFold(algorithm, "https") {
 		return nil, fmt.Errorf("%s: invalid value %s; allowed: https, or an empty value", s.origin("ssl.endpoint.identification.algorithm"), shown(algorithm))
 	}
