@@ -23,7 +23,7 @@ type brokerPage struct {
 	Leaderless, OutOfSync int
 	Later                 bool // Records and Hanging are not set yet; the page loads them later
 	Records               Trend
-	Counters              *counters // nil if unavailable; only Ottla reports them
+	Counters              *counters // traffic and rejection counters; nil if unavailable or not Ottla
 	Disks                 []query.Disk
 	Quotas                []query.Quota
 	Pager                 pager

@@ -18,7 +18,8 @@ type confirmPage struct {
 	Outdated          bool   // the submitted token was issued for different settings
 }
 
-// configureTopic sets or unsets a key of a topic. If that can delete records, it first asks for a confirmation.
+// configureTopic sets or unsets one configuration key of a topic. If the change can delete records, the user is first
+// asked to confirm it.
 func (r *request) configureTopic() error {
 	p := confirmPage{
 		Topic: r.get("name"), Key: strings.TrimSpace(r.PostFormValue("key")), Value: strings.TrimSpace(r.PostFormValue("value")),

@@ -84,7 +84,8 @@ func (r *request) download() error {
 
 // breakConnection makes all further writes fail, including the final chunk that marks the response as complete.
 func (r *request) breakConnection() {
-	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Unix(1, 0)) // net/http servers support deadlines
+	// A deadline in the past makes writes fail. The error is ignored, because net/http servers support deadlines.
+	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Unix(1, 0))
 }
 
 type startedWriter struct {

@@ -70,7 +70,7 @@ type recordRow struct {
 	Key, Value  shown
 	Headers     [][2]string
 	MoreHeaders bool
-	Outcome     string // empty if the record is committed
+	Outcome     string // transaction state; empty for a committed or non-transactional record
 }
 
 var outcomeLabels = map[query.Outcome]string{
@@ -82,7 +82,8 @@ var outcomeLabels = map[query.Outcome]string{
 func (f *formatter) row(r *query.Record) recordRow {
 	row := recordRow{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Time: clock(r.Timestamp), ProducerID: r.ProducerID, Bytes: r.ValueBytes}
 	row.Outcome = outcomeLabels[r.Outcome]
-	keyFormat := formatAuto // keys rarely have the same format as values
+	// Detect the key's format unless the user selected hex or text, because keys are rarely encoded like values.
+	keyFormat := formatAuto
 	if f.format == formatHex || f.format == formatText {
 		keyFormat = f.format
 	}

@@ -159,7 +159,7 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 	reset.Topics = map[string][]int32{}
 	topic := r.get("topic")
 	for _, p := range positions {
-		// Shifting requires a committed offset.
+		// When shifting, skip partitions that have no committed offset to shift from.
 		if (topic == "" || topic == p.Topic) && (reset.To != query.ShiftBy || !p.Uncommitted()) {
 			reset.Topics[p.Topic] = append(reset.Topics[p.Topic], p.Partition)
 		}

@@ -147,7 +147,7 @@ func recordCount(n int64) string {
 
 // event is one JSON line in the response of streamMessages.
 type event struct {
-	Row     string `json:"row,omitempty"` // HTML
+	Row     string `json:"row,omitempty"` // one record, rendered as HTML
 	Problem string `json:"problem,omitempty"`
 	Summary string `json:"summary,omitempty"`
 	Done    int64  `json:"done,omitempty"`
@@ -184,7 +184,8 @@ func (r *request) streamMessages() error {
 		},
 		Problem: func(err error) {
 			if problems++; problems <= problemsMax {
-				_ = out.Encode(event{Problem: err.Error()}) // the next write will report a failure
+				// Ignore a write error here, because the next write fails too and reports it.
+				_ = out.Encode(event{Problem: err.Error()})
 			}
 		},
 	})
@@ -260,7 +261,7 @@ func (r *request) sendRecord(record *kgo.Record) error {
 	if err != nil {
 		return err
 	}
-	// The record cannot be read back, for example because the user may only write.
+	// Show the topic's page if the record cannot be read back, for example because the user may only write.
 	if _, err := r.cluster.Record(r.ctx, query.TopicPartition{Topic: sent.Topic, Partition: sent.Partition}, sent.Offset); err != nil {
 		return r.done("written", "/topic", "name", sent.Topic)
 	}

@@ -87,7 +87,8 @@ func TestGaps(t *testing.T) {
 			s.produce("t", &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, "v-", n), Timestamp: began.Add(time.Duration(n) * time.Millisecond)})
 		}
 	}
-	s.await("/messages?topic=t", "Records shown: 4.") // markers are written after the EndTxn response
+	// Wait for the abort markers, which the broker writes after the EndTxn response.
+	s.await("/messages?topic=t", "Records shown: 4.")
 	for query, want := range map[string]string{"limit=3": "3 2 1", "limit=3&from=start": "0 1 2", "limit=1&partition=0": "2", "from=offset&offset=400": "2 3"} {
 		if got := s.values("/messages?topic=t&" + query); got != want {
 			t.Errorf("%s: %s, want %s", query, got, want)
@@ -187,7 +188,8 @@ func TestBadBatches(t *testing.T) {
 	var log [][]byte // batches, indexed by offset
 	for i, value := range [][]byte{[]byte("v-0"), []byte("v-1"), make([]byte, 65<<20), []byte("v-3"), nil, []byte("v-4")} {
 		record := batch.Record{Value: value}
-		if value == nil { // empty headers are small when encoded, but large in memory
+		// Use many empty headers to build a record that is small when encoded, but too large in memory when decoded.
+		if value == nil {
 			record.Headers = slices.Grow(record.Headers, 2_000_000)[:2_000_000]
 		}
 		b, err := batch.Build(nil, batch.Header{BaseOffset: int64(i), ProducerID: -1, RecordCount: 1}, batch.CodecZstd, []batch.Record{record})

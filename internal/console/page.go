@@ -147,7 +147,8 @@ func (r *request) render(status int, name string, p *page) error {
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(status)
-	// Form fields echo the URL query, which may be invalid UTF-8. A write error only means that the browser is gone.
+	// Replace invalid UTF-8, which form fields may have copied from the URL query. Ignore a write error, because it
+	// only means that the browser has disconnected.
 	_, _ = r.Write(bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd")))
 	return nil
 }

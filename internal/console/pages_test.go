@@ -32,8 +32,8 @@ func TestTopics(t *testing.T) {
 	s.want(http.StatusNotFound, "/topic?name=orders", nil, "no such topic")
 }
 
-// TestLongLists checks pagination and filtering. It also checks that with many groups, the topic list shows them only
-// on a refresh.
+// TestLongLists checks pagination and filtering. It also checks that if there are many consumer groups, the topic list
+// omits them from the initial page load and includes them when the page refreshes.
 func TestLongLists(t *testing.T) {
 	s := newSite(t)
 	var names []string

@@ -14,7 +14,7 @@ import (
 // streamTimeout.
 const (
 	pagesMax, userPagesMax         = 8, 4
-	searchesMax, userSearchesMax   = 8, 4 // includes downloads
+	searchesMax, userSearchesMax   = 8, 4 // downloads count as searches
 	liveViewsMax, userLiveViewsMax = 24, 8
 )
 

@@ -28,7 +28,7 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 	s := newSite(t)
 	s.topic("t", 1, kgo.StringRecord("v-0"))
 	s.must(s.transaction("before", 1).EndTransaction(t.Context(), kgo.TryAbort))
-	// The broker writes the transaction markers after the EndTxn response.
+	// Wait for the abort marker, which the broker writes after the EndTxn response.
 	s.await("/messages?topic=t&uncommitted=1", "aborted transaction Key")
 	s.transaction("open", 2)
 	aborts, commits := s.transaction("aborts", 3), s.transaction("commits", 4)
@@ -47,7 +47,8 @@ func TestOpenTransactionHidesNoLaterRecords(t *testing.T) {
 		}
 	}
 	s.get("/messages/stream?topic=t&search=v-2", "found 0. Hidden until")
-	// A single record is fetched without the batches after it, so these pages must read ahead to find the markers.
+	// The page of a single record must show the outcome of its transaction. Fetching the record does not return the
+	// later batches, so the console has to read ahead to find the transaction marker.
 	s.get("/message?topic=t&offset=1", "v-1", "aborted transaction")
 	s.get("/message?topic=t&offset=3", "v-2", "open transaction")
 	s.get("/message?topic=t&offset=4", "v-3", "aborted transaction")
