@@ -180,13 +180,13 @@ func (s *shard) removeGoneChunk(space byte, gone *goneTopics, from []byte) (chun
 	return chunk
 }
 
-// uncommitted filters the pending offsets of open transactions. It returns one for each key (group, topic and
-// partition) that has no committed offset. Only these are safe to remove: a tombstone would also remove the committed
+// uncommitted returns the pending transactional offsets whose key (group, topic and partition) has no committed offset,
+// at most one per key. Only these are safe to remove. For any other key, the tombstone would also remove the committed
 // offset, which may belong to a newer topic with the same name.
 func (c *Coordinator) uncommitted(num uint64, pending []coldOffset) (out []coldOffset, err error) {
 	for i, o := range pending {
 		if i > 0 && bytes.Equal(pending[i-1].key, o.key) {
-			continue // the same key, from another producer
+			continue // this key was already handled for another producer's pending offset
 		}
 		committed, err := hasEntry(c.o.Store, num, o.key)
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"ottla/internal/group"
 )
 
-// TestLoadedOnce checks that a shard is loaded only once, even if it is requested repeatedly while loading. A second
-// load would recreate its groups, and lose the members that joined after the first.
+// TestLoadedOnce checks that a partition of __consumer_offsets is loaded only once, even if it is requested repeatedly
+// while loading. A second load would recreate its groups, and lose the members that joined between the two loads.
 func TestLoadedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := mustOpen(t, disk.NewMem(), worldOptions{partitions: 1})

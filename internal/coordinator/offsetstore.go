@@ -10,13 +10,16 @@ import (
 	"ottla/internal/metrics"
 )
 
-// offsetStore writes committed offsets to the cold store, in log order.
+// offsetStore writes committed offsets to the cold store, in the order of their records in __consumer_offsets.
 //
-// Offsets committed in a transaction are pending until its marker arrives. They are stored separately under two keys:
-// by producer for the marker, and by group for all other lookups. The latest offset record in the log wins, regardless
-// of the order of markers, so a pending offset never replaces one that was written after it. To decide this, entries
-// store the log position of their record. A committed offset stores it only if its log partition had pending offsets at
-// the time, because any later pending offset is newer.
+// An offset committed in a transaction is pending until the transaction marker arrives. Each pending offset is stored
+// apart from the committed ones, under two keys. One starts with the producer, and is used to apply the marker. The
+// other starts with the group, and serves all other lookups.
+//
+// The latest offset record in the log wins, regardless of the order of markers, so a pending offset never replaces an
+// offset that was written after it. For this comparison, entries store the log position of their record. A
+// non-transactional commit omits the position if its log partition has no pending offsets, because every pending offset
+// that it can be compared with will then be newer.
 //
 // Replaying the log from any offset to its end after a crash yields the same state. Each record and marker has the same
 // effect on its keys as before, and the last one for a key wins.
@@ -94,7 +97,8 @@ func (o *offsetStore) pending(num uint64) (bool, error) {
 	if some, known := o.open[num]; known {
 		return some, nil
 	}
-	if err := o.batch.Commit(); err != nil { // commit first, because the batch may remove the last pending offset
+	// Apply the buffered writes to the store first, because they may remove the last pending offset.
+	if err := o.batch.Commit(); err != nil {
 		return false, err
 	}
 	some, err := hasEntry(o.store, num, []byte{spacePending})
@@ -212,8 +216,8 @@ func endOf(value []byte) int64 {
 
 type coldEntry struct{ key, value []byte }
 
-// chunks calls fn with successive chunks of a partition's entries whose keys start with prefix. It commits the batch
-// first, so that earlier writes are visible. fn may write to the batch.
+// chunks calls fn with successive chunks of a partition's entries whose keys start with prefix. It first applies the
+// write batch to the store, so that the scan sees earlier writes. fn may add writes to the batch.
 func (o *offsetStore) chunks(num uint64, prefix []byte, fn func([]coldEntry) error) error {
 	if err := o.batch.Commit(); err != nil {
 		return err
@@ -251,7 +255,7 @@ func (o *offsetStore) each(num uint64, prefix []byte, fn func(coldEntry) error) 
 	})
 }
 
-// spill commits the batch if it is full.
+// spill applies the write batch to the cold store if the batch is full.
 func (o *offsetStore) spill() error {
 	if o.batch.Bytes() < o.store.BatchBytesMax() {
 		return nil

@@ -86,7 +86,7 @@ func wantSteps(steps []offsetStep) map[string]int64 {
 		switch {
 		case s.key == nil:
 			for key, offset := range pending[s.producer] {
-				// In this test, a higher offset means a later record.
+				// The later record wins. In this test, that is the one with the higher consumer offset.
 				if had, found := committed[key]; s.commit && (!found || offset > had) {
 					committed[key] = offset
 				}

@@ -14,7 +14,9 @@ func offsetName(m commit) string { return fmt.Sprintf("%s %s %d", m.group, m.top
 // txnCommit commits an offset in a transaction.
 func (p *played) txnCommit(w *world, m txnCommit) error {
 	exists := of(p.gone, m.group).attempt("exists")
-	of(p.offsets, offsetName(m.commit)) // register the partition for checking; its offset must not change yet
+	// Track the partition, so that the test checks that its committed offset is unchanged while the transaction is
+	// open.
+	of(p.offsets, offsetName(m.commit))
 	if p.txns[m.producer] == nil {
 		p.txns[m.producer] = &playedTxn{}
 	}

@@ -35,9 +35,9 @@ type TxnCommitPartition struct {
 }
 
 // CommitTxnOffsets handles TxnOffsetCommit. The offsets take effect when the transaction commits. The caller must
-// ensure that the transaction includes the group's partition (see PartitionFor), and cannot complete before this call
-// returns. The future yields commit.Response. The call blocks for at most two lookups, one for the group and one for
-// the producer.
+// ensure that the transaction includes the group's partition of __consumer_offsets (see PartitionFor), and must keep
+// the transaction from completing until this call returns. The future yields commit.Response. The call blocks for at
+// most two lookups, one of the group's state and one of the producer's state.
 func (c *Coordinator) CommitTxnOffsets(commit TxnCommit, client group.Client) *Future {
 	m := commit.plain()
 	if commit.Request.Group == "" {
