@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ErrDamaged reports that bytes that an FS has committed are missing or corrupt in its backing store. The caller must
-// not truncate, replace or rebuild the file, because the operator may restore the bytes.
+// ErrDamaged reports that data is missing or corrupt in the backing store of an FS, after it was stored there durably.
+// The caller must not truncate, replace or rebuild the file, because the operator may restore the data.
 var ErrDamaged = errors.New("stored data is corrupt or missing")
 
 // DamageLocator is implemented by an FS with a backing store, such as an object store, to identify where corrupt bytes
