@@ -51,7 +51,8 @@ type Report struct {
 
 // Problem is a defect found in a data directory.
 type Problem struct {
-	Where      string `json:"where"` // for a single file, its path relative to the data directory
+	// Where locates the problem. If it is in a single file, Where is the file's path relative to the data directory.
+	Where      string `json:"where"`
 	Text       string `json:"text"`
 	Repairable bool   `json:"repairable"`
 	Repaired   bool   `json:"repaired"`
@@ -96,11 +97,12 @@ type logState struct {
 // never changes records. Otherwise it changes nothing.
 func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report, error) {
 	if disk.IsOrdered(fsys) {
-		if torn, _ := node.IsUnrecoveredImport(fsys, dir); torn { // opening the journal later reports any error
+		// Data that was imported without crash recovery may contain torn writes, so hide the Ordered method of its file
+		// system. An error is ignored here, because it is reported when the journal is opened later.
+		if torn, _ := node.IsUnrecoveredImport(fsys, dir); torn {
 			fsys = struct{ disk.FS }{fsys}
 		}
 	}
-	// Read the catalog before locking, so that no lock file is created in a directory that was specified by mistake.
 	view, err := catalog.Inspect(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		if lost := node.LostCatalog(fsys, dir); lost != nil {
@@ -122,7 +124,7 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 		return nil, inUse(dir)
 	case err != nil && repair:
 		return nil, err
-	case err != nil: // a read-only directory can still be checked
+	case err != nil: // continue without the lock, so that a read-only directory can be checked
 		c.note("failed to lock the directory; the results are valid only if no broker is using it: %v", err)
 	default:
 		defer lock.Close()
@@ -234,12 +236,12 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 	c.logs[p.Dir] = state
 	dir := filepath.Join(c.dir, p.Dir)
 	if _, err := c.recovered.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		// This is normal if the partition was never written. Otherwise, comparePartition detects the loss from the
-		// producer checkpoint.
+		// A missing directory is normal if the partition was never written. If it did have records, comparePartition
+		// reports the loss, because the checkpoint of the producer state is then past the end of the log.
 		return nil
 	}
-	// The broker uses its run number, which increases after each crash, as the leader epoch. No valid batch has a
-	// larger epoch.
+	// The broker uses Run, a counter that increases after each crash, as the leader epoch. No valid batch can therefore
+	// have an epoch greater than Run.
 	log := logcheck.Log{FS: c.recovered, Dir: dir, EpochMax: c.view.Run, TopicID: t.ID}
 	if audit != nil {
 		log.Visit = func(h batch.Header) error {
@@ -247,7 +249,8 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 				return nil
 			}
 			in := producer.IncomingOf(h)
-			if h.Control() { // the audit does not distinguish commits from aborts
+			// Treat every transaction marker as a commit, because the audit does not distinguish commits from aborts.
+			if h.Control() {
 				in.Marker = producer.Commit
 			}
 			return audit.Batch(p.Num, h.ProducerID, in, producer.StoredOf(h))

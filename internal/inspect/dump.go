@@ -66,7 +66,7 @@ func brokerRuns(fsys disk.FS, name string) bool {
 	for _, up := range []string{"..", "../.."} {
 		lockFile := filepath.Join(name, up, node.LockName)
 		if _, err := fsys.Stat(lockFile); err != nil {
-			continue // Lock would create the file
+			continue // do not call Lock on a missing file, because that would create it
 		}
 		lock, err := fsys.Lock(lockFile)
 		if err == nil {
@@ -129,7 +129,7 @@ func dumpEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 func dumpGroupEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 	_, _, err := cold.ScanBytes(num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
 		text, readable := node.GroupEntryText(key, val)
-		if !readable { // the entry may belong to __transaction_state
+		if !readable { // not a group entry, so try to decode it as an entry of __transaction_state
 			if other, readable := node.TransactionEntryText(key, val); readable {
 				text = other
 			}

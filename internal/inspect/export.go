@@ -9,10 +9,12 @@ import (
 	"ottla/internal/disk"
 )
 
-// VerifyExport checks a fresh export of a cluster's store. fsys is the view that volume.Export provides. If stored
-// bytes are corrupt, the error wraps disk.ErrDamaged and lists their objects.
+// VerifyExport checks a data directory that was just exported from a cluster's object store. fsys is the file system
+// that volume.Export provides. If any data is corrupt, the error wraps disk.ErrDamaged and names the objects that hold
+// it.
 //
-// Other problems appear only in the report. They exist in the cluster too, and must not prevent a backup.
+// Other problems are listed in the report but cause no error, because they exist in the cluster too and must not
+// prevent a backup.
 func VerifyExport(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 	found := &damageRecorder{FS: fsys}
 	report, err := Check(ctx, ordered{fsys, found}, dir, false)

@@ -21,8 +21,9 @@ const (
 	recoveryFilesMax = 128
 )
 
-// simulateRecovery creates the overlay c.recovered. After an unclean shutdown, it runs the broker's own log recovery
-// there, so that any remaining problem is not just an effect of the crash.
+// simulateRecovery creates c.recovered, a view of the data directory that keeps all writes in memory. After an unclean
+// shutdown, it runs the broker's own log recovery on that view, so that later checks do not report damage that the next
+// startup would repair.
 func (c *check) simulateRecovery(ctx context.Context) error {
 	c.recovered = overlay(c.fs, c.dir, recoveryBytesMax)
 	switch {
@@ -74,7 +75,7 @@ func textOnly(_ []string, a slog.Attr) slog.Attr {
 func (c *check) recoverLog(logs *seglog.Store, t catalog.TopicView, p catalog.PartitionView) {
 	o := seglog.OpenOptions{Name: p.Dir, TopicID: t.ID, Config: seglog.DefaultConfig(), Unclean: true}
 	if c.producers.cold != nil {
-		// Without a checkpoint, recovery just starts at an earlier offset.
+		// Treat an unreadable checkpoint as missing. Recovery then just starts at an earlier offset.
 		at, found, err := c.producers.cold.Checkpoint(p.Num)
 		o.HasCheckpoint = found && err == nil
 		o.Checkpoint = seglog.Position{Offset: at.Offset, SegmentBase: at.SegmentBase, Position: at.Position}
@@ -84,8 +85,9 @@ func (c *check) recoverLog(logs *seglog.Store, t catalog.TopicView, p catalog.Pa
 	}
 }
 
-// checkTruncation reports the data that the next startup will truncate from a log. A torn write is only a note. If
-// intact batches follow it, the file is corrupt and recovery will discard them, which is a problem.
+// checkTruncation reports the data that the next startup will truncate from a log. A torn write at the end of the log
+// is reported as a note. If the truncated bytes include intact batches, the file is corrupt and recovery will discard
+// those batches, so this case is reported as a problem.
 func (c *check) checkTruncation(p catalog.PartitionView) error {
 	if c.report.Clean {
 		return nil

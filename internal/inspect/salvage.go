@@ -56,8 +56,8 @@ func (s *salvage) note(format string, args ...any) {
 }
 
 func (s *salvage) run(ctx context.Context) error {
-	// Remove the clean shutdown marker, so that the next startup verifies the ends of the logs, and an import recovers
-	// the directory.
+	// Remove the clean shutdown marker, so that the next startup or import of this directory runs crash recovery, which
+	// verifies the end of each log.
 	if err := s.fs.RemoveAll(filepath.Join(s.dir, node.CleanMarker)); err != nil {
 		return err
 	}

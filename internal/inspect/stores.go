@@ -26,7 +26,8 @@ const (
 	storeMemoryBytes = 64 << 20
 )
 
-// store is a cold store under check. It is derived from logs, so it can always be rebuilt.
+// store holds the state of the check of one cold store, the on-disk key-value store for producer state or for group and
+// transaction state. A cold store is derived from the logs, so it can always be rebuilt.
 type store struct {
 	name        string // directory name
 	label       string
@@ -57,7 +58,7 @@ func openVerified(fsys disk.FS, dir string) (*coldstate.Store, error) {
 		return store, err
 	}
 	if err := store.Verify(); err != nil {
-		_ = store.Close() // only affects the overlay
+		_ = store.Close() // ignore the error: Close writes only to the in-memory overlay
 		return nil, err
 	}
 	return store, nil
@@ -102,7 +103,8 @@ func (c *check) unlessCorrupt(s *store, err error) error {
 	return nil
 }
 
-// checkLogs checks the logs and the producer entries, reading each log only once.
+// checkLogs checks the partition logs, and compares them with the producer state in the cold store. It reads each log
+// only once.
 func (c *check) checkLogs(ctx context.Context) error {
 	if c.producers.cold == nil {
 		err := c.allLogs(ctx, nil)
@@ -138,7 +140,8 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	if c.fs.RemoveAll(dir) != nil {
 		return nil, "", nil, fmt.Errorf("cannot create temporary files; set TMPDIR to a writable directory with free space: %w", err)
 	}
-	// A local copy of a cluster's data is itself temporary, so using it for temporary files needs no note.
+	// Add a note about the fallback, except when checking a cluster. In that case c.dir is only a temporary copy of the
+	// data in the object store.
 	if !disk.IsOrdered(c.fs) {
 		note = []string{fmt.Sprintf("used %s for temporary files, because the temporary directory is unusable: %v. Set TMPDIR to use another directory", dir, err)}
 	}
@@ -146,8 +149,9 @@ func (c *check) openScratch() (scratch *coldstate.Store, dir string, note []stri
 	return scratch, dir, note, err
 }
 
-// noteAbsentPartitions adds a note that lists the partitions without a directory. It is used when there are no producer
-// checkpoints to show whether they were ever written.
+// noteAbsentPartitions adds a note that lists the partitions without a directory. It is called when the producers cold
+// store is missing or corrupt. Without that store's checkpoints, a lost partition looks the same as one that was never
+// written.
 func (c *check) noteAbsentPartitions() {
 	var names []string
 	for p := range partitions(c.view.Topics) {
@@ -162,8 +166,8 @@ func (c *check) noteAbsentPartitions() {
 	c.note("these partitions have no directory; without the producer entries, it is unknown whether they were never written or were lost: %s", someOf(names))
 }
 
-// compare calls its first callback for each partition of topics. It calls the second for every other partition in the
-// cold store, except those that are being deleted.
+// compare calls the callback "one" for each partition of topics. It then calls "unknown" for every other partition that
+// has entries in the cold store s, unless that partition is being deleted.
 func (c *check) compare(ctx context.Context, s *store, topics []catalog.TopicView, one func(catalog.PartitionView, catalog.TopicView) error, unknown func(num uint64)) error {
 	known := map[uint64]bool{}
 	for p := range partitions(c.view.Deleting) {
@@ -217,7 +221,9 @@ func (c *check) comparePartition(audit *pidstore.Audit, p catalog.PartitionView)
 		} else {
 			c.problem(p.Dir, "the partition's directory is missing, although it had records up to offset %d", checkpoint.Offset)
 		}
-		log.corrupt = true // keep the entries: they are valid, and their checkpoint prevents the reuse of offsets
+		// Mark the log as corrupt, so that a repair keeps the producer entries. They are valid, and their checkpoint
+		// prevents the reuse of the lost offsets.
+		log.corrupt = true
 	}
 	var wrong problemList
 	entries, err := audit.Compare(p.Num, log.Span, func(pid int64, problem string) error {
@@ -287,7 +293,8 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 	if err != nil {
 		return err
 	}
-	if log := c.logs[p.Dir]; checkpoint.Offset > log.end && !log.corrupt { // the log is at fault, not the cold store
+	// If the cold store is ahead of the log, the log has lost records. Report that, and keep the store's entries.
+	if log := c.logs[p.Dir]; checkpoint.Offset > log.end && !log.corrupt {
 		c.problem(p.Dir, "the log has lost records: the store of consumer groups reaches offset %d, but the log ends at %d", checkpoint.Offset, log.end)
 	}
 	var wrong problemList
@@ -308,7 +315,7 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 func (c *check) repairStores() error {
 	stores := []*store{&c.producers, &c.groups}
 	if c.producers.aside && !c.groups.aside {
-		slices.Reverse(stores) // list dropped entries before a store that was moved aside
+		slices.Reverse(stores) // so that the note on dropped entries precedes the note on the renamed store
 	}
 	for _, s := range stores {
 		dir, err := filepath.Join(c.dir, s.name), error(nil)

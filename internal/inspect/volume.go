@@ -4,8 +4,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// ordered wraps a file system and declares it free of torn writes, as a cluster's volume is. It forwards LocateDamage
-// to the file system in its source field.
+// ordered wraps a file system and declares it free of torn writes, like a volume (the file system that a cluster keeps
+// in its object store). It forwards LocateDamage calls to source.
 type ordered struct {
 	disk.FS
 	source disk.FS
