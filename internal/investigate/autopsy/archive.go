@@ -56,7 +56,9 @@ func (r *reader) packed(f *file, kind string) error {
 		return nil
 	}
 	in := io.Reader(h)
-	if kind == "tar" { // a zip needs random access, so its members are counted individually below
+	// Charge a compressed tar to unpackedBudget as one stream. A zip needs random access, so each of its files is
+	// charged separately below.
+	if kind == "tar" {
 		in = r.unpacking(h, f.gzip)
 	}
 	err = userfile.Members(kind, in, func(m userfile.Member) error {

@@ -76,7 +76,9 @@ func (h *holding) past(life diagnose.StateLife) *evidence.Past {
 	if h.sample != nil && h.sample.Past != nil && (out == nil || out.Through && out.From > 0) {
 		p := *h.sample.Past
 		if p.From = 1; h.sample.TimeMax-p.Since < int64(life.Seconds*1000) {
-			p.From = 0 // older entries would still exist if there had been any, so the leak did not start earlier
+			// Treat the history as complete, as if the log had been read from offset 0. Entries from just before
+			// p.Since would not have expired yet, so their absence shows that the leak did not start earlier.
+			p.From = 0
 		}
 		if out == nil || p.Since > 0 && p.Since < out.Since {
 			out = &p

@@ -12,8 +12,8 @@ import (
 	"ottla/internal/phrase"
 )
 
-// This file decides whether a count of entries covers the whole broker in its final state. Any other count is a lower
-// bound, which can show a leak but cannot rule one out.
+// This file decides whether a count of producer entries is complete, meaning that it covers all of the broker's
+// partitions and is not outdated. An incomplete count is a lower bound, which can show a leak but cannot rule one out.
 
 const (
 	// staleAfter is the age, relative to the other files, above which a class histogram is considered outdated. It is
@@ -47,7 +47,8 @@ func (r *reader) dataDirFile(f *file, name string) {
 		if r.listedBytes += int64(len(text)); err != nil || int64(len(text)) < f.size {
 			r.unread(f.path, fmt.Errorf("only %d of its %d bytes were read", len(text), f.size))
 		}
-		for line := range bytes.Lines(text) { // a version, a count, and then "topic partition offset"
+		// The file has a version line, a count line, and then one "topic partition offset" line per partition.
+		for line := range bytes.Lines(text) {
 			if words := strings.Fields(string(line)); len(words) == 3 {
 				listed = append(listed, words[0]+"-"+words[1])
 			}

@@ -14,8 +14,8 @@ var (
 	errorWithReason = regexp.MustCompile(`(?:^|[^\w.$+-])(?:java\.lang\.` + outOfMemoryError + `: *(\S.*)|` + outOfMemoryError + `: *((?:Java heap space|GC overhead|Metaspace|Compressed class|PermGen|Direct buffer|Cannot reserve|[Uu]nable to create|Requested array|Map failed).*))`)
 	// errorAlone matches an OutOfMemoryError without a reason, if the context shows that it was thrown.
 	errorAlone = regexp.MustCompile(`(?:^\s*|[Cc]aused by:? |Suppressed: |[Dd]ue to:? |thread "[^"]*" |(?:[Ee]xception|[Ee]rror|ERROR|FATAL|threw|thrown|caught)\b[^=]*[ :])java\.lang\.` + outOfMemoryError + `:?\s*(?:\([\w.$]+\))?$`)
-	// errorThrown matches the JVM's message when it cannot even print the error, and the error's constructor in a
-	// thread dump.
+	// errorThrown matches two more signs of an OutOfMemoryError: the JVM's fallback message when printing the error
+	// fails, and a call of the error's constructor in a thread dump.
 	errorThrown = regexp.MustCompile(`java\.lang\.` + outOfMemoryError + `(?: thrown from|\.<init>\()`)
 )
 

@@ -285,14 +285,15 @@ func TestArchivesThatCannotBeRead(t *testing.T) {
 			t.Errorf("%s: %+v", name, e.Problems)
 		}
 	}
-	// A member that is read more than once must fit into memory.
+	// A heap dump inside an archive is loaded into memory, because it is read more than once. It is rejected if it
+	// exceeds spoolBytesMax.
 	big := make([]byte, spoolBytesMax+1)
 	copy(big, someDump(8))
 	e := readAll(t, writeFile(t, zip(t, tarred(t, map[string][]byte{"x.hprof": big})), dir, "dump.tar.gz"))
 	if len(e.Dumps) != 0 || len(e.Problems) != 1 || !strings.Contains(e.Problems[0].Text, userfile.ErrPacked.Error()) {
 		t.Errorf("a large dump: %d, %v", len(e.Dumps), e.Problems)
 	}
-	// A text member is streamed, so it may be larger.
+	// A text file inside an archive is streamed, so it is read to its end even if it exceeds the buffer.
 	var text bytes.Buffer
 	text.Write(fixture(t, "4.3.1", "server.log"))
 	for i := 0; text.Len() < 3*memberHeadBytes; i++ {

@@ -21,13 +21,14 @@ type holding struct {
 	offset       int64 // lower bound on the log end offset; -1 if unknown
 	first        Point // first and last are the oldest and the newest entry count in the text logs.
 	last         Point
-	logged       bool  // its entries are counted only in text logs
+	logged       bool  // Entries comes from a text log, because no other file has a count
 	current      bool  // the files show all entries of the partition; see Partition.current
-	loggedOffset int64 // offset of the snapshot in the newest logged count
+	loggedOffset int64 // offset of the last producer snapshot that the text logs mention
 }
 
-// holdings returns the partitions with entries, the largest first, and the number of entries in partitions that have
-// been idle for so long that all have expired.
+// holdings returns the partitions that have producer entries or batches, those with the most entries first. It omits
+// partitions that have been idle for so long that all their entries have expired. The second result is the number of
+// those expired entries.
 func holdings(e *Evidence, life diagnose.StateLife) (out []*holding, expired int64) {
 	byName := map[string]*holding{}
 	get := func(name string) *holding {
@@ -157,7 +158,8 @@ func (p *Partition) entries(stay time.Duration) int64 {
 	if c := s.Content; c != nil && g.TimeMax > c.TimeMax {
 		n -= expired(c.Ages, stay.Milliseconds()-(g.TimeMax-c.TimeMax), c.TimeMax-c.TimeMin)
 	}
-	// A producer that is still writing looks expired in an old snapshot.
+	// A producer that is still writing looks expired in an old snapshot. So count at least the producers that write in
+	// the segments but started before them, up to the number of entries in the snapshot.
 	return max(n, min(g.Producers-g.began(), s.Entries))
 }
 
@@ -179,7 +181,8 @@ func newestWrite(e *Evidence) (newest int64) {
 	return newest
 }
 
-// stayOf returns the longest time that an entry remains on the heap, in any version that the broker may run.
+// stayOf returns the longest time that an idle producer's entry remains on the heap, in any Kafka version that the
+// broker may run.
 func stayOf(life diagnose.StateLife) time.Duration {
 	return max(life.Stay(), time.Duration(life.Longest*float64(time.Second)))
 }
@@ -218,7 +221,8 @@ func (h *holding) fromDump(d *Dump, p *DumpPartition) {
 	}
 }
 
-// withBatches estimates how many entries have a batch. It returns at least 1.
+// withBatches estimates how many producer entries in the dump retain the metadata of at least one batch. The result is
+// at least 1, so it is safe to divide by.
 func (d *Dump) withBatches() float64 {
 	n := float64(d.All.Entries)
 	for i := range d.Partitions {
@@ -249,7 +253,7 @@ func (h *holding) fromFiles(p *Partition, stay time.Duration) {
 	}
 }
 
-// singleLeast is the minimum number of producers for a meaningful share of single-use ones.
+// singleLeast is the minimum number of producers needed to judge what fraction of them were used only once.
 const singleLeast = 50
 
 func (h *holding) fromSnapshot(last *Snapshot) {
@@ -291,7 +295,7 @@ func (h *holding) fromLog(path string, p *LoggedPartition) {
 	if h.first.At.IsZero() || first.At.Before(h.first.At) {
 		h.first = first
 	}
-	if !last.At.Before(h.last.At) { // keep the newest count of all logs
+	if !last.At.Before(h.last.At) { // if several logs have an entry count, keep the newest
 		if h.last = last; h.Entries < 0 || h.Source == "" || h.logged {
 			h.Entries, h.Source, h.logged = last.Entries, "snapshot message in "+path, true
 			h.LowerBound, h.loggedOffset = true, p.Offset

@@ -23,7 +23,7 @@ type document struct {
 	Exit     int            `json:"exit"`
 	Sentence string         `json:"sentence"` // the verdict; the other fields support it
 	Details  []string       `json:"details,omitempty"`
-	// Holding is a sentence on how much of the heap the state of short-lived clients takes.
+	// Holding is a sentence that says how much of the heap is occupied by state left behind by short-lived clients.
 	Holding string `json:"holding,omitempty"`
 
 	Version Version `json:"version"`

@@ -30,8 +30,8 @@ const (
 	// prefixesMax limits the number of distinct prefixes that are counted, and prefixBytesMax the length of each.
 	prefixesMax    = 1_000
 	prefixBytesMax = 32
-	// nameLife is how long a coordinator keeps an idle name, by the defaults of transactional.id.expiration.ms and
-	// offsets.retention.minutes.
+	// nameLife is how long a coordinator keeps an idle transactional id or group. It is the default of both
+	// transactional.id.expiration.ms and offsets.retention.minutes.
 	nameLife = 7 * 24 * time.Hour
 	// The rate of new transactional ids or groups is measured over the second half of the period that the files cover,
 	// but over at most rateWindowMax. If that window is shorter than rateWindowMin, no rate is reported, because many
@@ -49,7 +49,7 @@ type names struct {
 	partial     bool  // some records were not read
 }
 
-// use is the first and the last mention of a name, in ms since 1970.
+// use holds the times at which a transactional id or group was first and last seen, in Unix ms.
 type use struct {
 	first, last int64
 	deleted     bool // the last mention was a tombstone
@@ -85,16 +85,16 @@ func (n *names) add(name []byte, ms int64, deleted bool) {
 	}
 }
 
-// prefixOf returns the start of a name, up to its first digit or random part. It returns "" for a name without such
-// a part, so that no whole name is shown.
+// prefixOf returns the start of a transactional id or group id, up to its first digit or random part. It returns "" if
+// the id has neither, so that the report never reveals a whole id.
 func prefixOf(name string) string {
 	name = clients.WithoutRandom(name[:min(len(name), 4*prefixBytesMax)])
 	end := max(strings.IndexAny(name, "0123456789*"), 0)
 	return strings.ToValidUTF8(name[:min(end, prefixBytesMax)], "")
 }
 
-// addKeys counts the names in the batch at the start of w. In both of the coordinators' topics, a key starts with a
-// 16-bit type and the name.
+// addKeys counts the transactional ids or group ids in the record keys of the batch at the start of w. In both
+// __transaction_state and __consumer_offsets, a key starts with a 16-bit type followed by the id.
 func (n *names) addKeys(w *window, h batch.Header, size int64) error {
 	if size > headerWindow || h.Codec() != batch.CodecNone {
 		n.partial = true
@@ -161,9 +161,9 @@ func (c *coordinated) ofTopic(topic string) *names {
 	return nil
 }
 
-// These match the lines that coordinators log for a new name. A transactional id that was used before gets an epoch
-// above 0. Lines about groups with members are ignored, because such a group is removed within minutes if it commits
-// nothing.
+// These patterns match the lines that coordinators log for a new transactional id or group. The first requires epoch 0,
+// because a reused transactional id gets a higher epoch. The second matches only groups without members, because a
+// group created by joining members is removed within minutes of their leaving if it committed no offsets.
 var (
 	newTransactionalID = regexp.MustCompile(`Initialized transactionalId (.+) with producerId \d+ and producer epoch 0 on`)
 	newSimpleGroup     = regexp.MustCompile(`\[GroupId (.+)\] Creating a simple consumer group`)

@@ -22,7 +22,8 @@ func (d *document) leftover(kind evidence.Kind) diagnose.Leftover {
 	return diagnose.Leftover{}
 }
 
-// Each kind of file contains 3,000 transactions from one hour, or 3,000 entries.
+// Short-lived transactional producers are reported as a leak, and reused ones are not. Each case is either a segment
+// with 3,000 transactions from one hour, or a snapshot or heap dump with 3,000 producer entries.
 func TestTransactionalProducers(t *testing.T) {
 	const n = 3000
 	log := func(header func(i int64) batch.Header) []byte {
@@ -86,7 +87,8 @@ func TestTransactionsOverSeveralPartitions(t *testing.T) {
 	}
 }
 
-// keys returns a segment of a coordinator's topic with a record each second. A name that starts with "-" is deleted.
+// keys returns a log segment of __transaction_state or __consumer_offsets with one record for each given id, a second
+// apart. An id prefixed with "-" is written as a tombstone.
 func keys(t *testing.T, names []string) (out []byte) {
 	t.Helper()
 	for i, name := range names {

@@ -15,8 +15,8 @@ import (
 // sensor for each client that wrote within the last hour.
 
 const (
-	// rootsMax limits the samples of requests, of connections and of sensors. A full heap can contain a million of
-	// them.
+	// rootsMax is the maximum number of objects sampled of each kind: requests, connections and quota sensors. A full
+	// heap can contain a million such objects.
 	rootsMax = 1 << 12
 	// A request with a correlation id of at most earlyMax comes from a client that has just connected. Clients count
 	// from 0 or 1, and a new producer first sends ApiVersions, SASL, Metadata and InitProducerId requests.
@@ -39,7 +39,7 @@ var leadingFields = map[objectKind][]string{
 	kindRequest:   {"header", "connectionId", "principal", "clientInformation"},
 	kindChannel:   {"id", "metadataRegistry"},
 	kindSensor:    {"name"},
-	kindHeader:    {"data", "apiKey", "clientId"}, // data since Kafka 2.4, the other two before that
+	kindHeader:    {"data", "apiKey", "clientId"}, // Kafka 2.4 moved apiKey and clientId into data
 	kindData:      {"clientId"},
 	kindPrincipal: {"principalType", "name"},
 	kindSoftware:  {"softwareName", "softwareVersion"},
@@ -80,8 +80,9 @@ func (r *roots) add(id uint64, o *object) {
 	}
 }
 
-// clientResolver follows references from the sampled roots to the names of clients, one level in each pass over the
-// dump. Its memory use is independent of the size of the dump.
+// clientResolver identifies the clients behind a sample of the requests, connections and quota sensors in a heap dump.
+// It follows references from these objects (the roots) to strings such as the client id, one level in each pass over
+// the dump. Its memory use is independent of the size of the dump.
 type clientResolver struct {
 	requests, channels, sensors roots
 	objects                     map[uint64]*object // the objects reachable from the roots, by address

@@ -40,7 +40,9 @@ type remains struct {
 func remainsOf(e *Evidence) *remains {
 	r := &remains{e: e, version: versionOf(e)}
 	r.scan = &evidence.Scan{Schema: evidence.SchemaVersion, Tool: e.Tool, Remains: true}
-	if len(e.Dumps) == 0 { // UsedOnce must be an upper bound, but OneBatchIDs omits producers from heap dumps
+	// UsedOnce must be an upper bound on the number of producers that wrote one batch. Leave it unset if there are heap
+	// dumps, because OneBatchIDs omits their producers.
+	if len(e.Dumps) == 0 {
 		r.scan.UsedOnce = e.OneBatchIDs
 	}
 	r.cluster()
@@ -224,7 +226,9 @@ func (r *remains) addPartitions() {
 			r.scan.Sets = append(r.scan.Sets, h.set(id))
 		}
 		if t, seen := h.tail(); seen {
-			if h.current && newest.Sub(t.At) > stoppedAfter { // the broker was still writing to other partitions
+			// If the broker kept writing to other partitions long after this one fell idle, date the summary at the
+			// broker's last write, so that a leak in this partition counts as stopped.
+			if h.current && newest.Sub(t.At) > stoppedAfter {
 				t.At = newest
 			}
 			r.scan.Tails = append(r.scan.Tails, t)
@@ -320,7 +324,9 @@ func (r *remains) addReadings() {
 		r.gap = r.heapGap()
 		r.addReading(evidence.BrokerMetrics{URL: "histograms", At: r.hist.At, AtLeast: r.gap != "", AtOfFile: r.hist.AtHow == fileTime}, entries)
 		r.heap.Source = source
-		if r.fromHeap = r.gap == "" || entries >= sum; r.fromHeap { // of two lower bounds, the larger one is better
+		// Use the histogram's count if it is complete. If it is only a lower bound, use it unless the sum over the
+		// partitions is larger.
+		if r.fromHeap = r.gap == "" || entries >= sum; r.fromHeap {
 			return
 		}
 	}
@@ -352,9 +358,9 @@ func (r *remains) firstHistogram() (first *Histogram) {
 	return first
 }
 
-// held counts the entries on the heap. For a complete dump, it counts only those that partitions refer to. A dump taken
-// without garbage collection includes unreachable entries, since each append creates a temporary one
-// (ProducerAppendInfo).
+// held returns the number of producer entries on the heap, and the source of that number. For a complete dump, it
+// counts only the entries that partitions refer to. The others are garbage: each append creates a temporary entry
+// (ProducerAppendInfo), which a dump taken without garbage collection may still contain.
 func (r *remains) held() (entries int64, source string) {
 	entries, source = r.hist.Entries().Objects, r.hist.Source
 	for i := range r.e.Dumps {
@@ -416,7 +422,8 @@ func (h *Histogram) simple(names ...string) (c Count) {
 	return c
 }
 
-// addClock builds the history of producer ids from the id blocks that were allocated to brokers.
+// addClock fills in scan.Clock, which records how far producer ids had advanced at each point in time. It uses the
+// blocks of ids that were allocated to brokers.
 func (r *remains) addClock() {
 	var blocks []Block
 	if r.e.Metadata != nil {
@@ -500,8 +507,9 @@ func (r *remains) entryBytes(batches float64) float64 {
 	return diagnose.EntryBytes(cmp.Or(r.version.Most, r.version.Least), batches, heapMax, compact)
 }
 
-// The size in bytes of an entry, and of each of its batches, in Kafka before 3.5 built with Scala 2.13, whose
-// collections differ from those of 2.12. The parts are: entry 48, node 32, key 24, queue 24, its array 80, slots 8.
+// The size in bytes of a producer entry, and of each of its batches, in Kafka before 3.5 built with Scala 2.13, whose
+// collections differ from those of 2.12. An entry consists of the object itself (48), its map node (32), its key (24),
+// its queue of batches (24), the queue's array (80) and its share of the hash table (8).
 const (
 	scala213Entry     = 216
 	scala213Batch     = 40

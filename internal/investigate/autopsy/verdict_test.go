@@ -123,8 +123,8 @@ func TestGrownUntilItDied(t *testing.T) {
 	}
 }
 
-// A histogram filtered to the entry class does not show how often each producer was used, but it does show that they
-// fill the heap.
+// The report recommends freeing memory even if the histogram lists only the class of producer entries. Such a histogram
+// does not show how often each producer was used, but it does show that the entries fill the heap.
 func TestAFullHeapIsFreed(t *testing.T) {
 	h := Histogram{At: testNow, Cut: true, Classes: map[string]Count{classEntryLog: {3_000_000, 144_000_000}}}
 	r := checkReport(t, &Evidence{At: testNow, Given: Given{HeapBytes: 1 << 30}, Histograms: []Histogram{h}})
