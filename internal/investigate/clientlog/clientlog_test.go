@@ -91,7 +91,7 @@ func TestATallyStaysBounded(t *testing.T) {
 	}
 }
 
-// JSON syntax inside a client id is not mistaken for a member, and a truncated line is rejected.
+// JSON syntax inside a client id is not mistaken for a field of the request, and a truncated line is rejected.
 func TestRequestAsJSON(t *testing.T) {
 	const line = `Completed request:{"requestHeader":{"requestApiKey":22,"clientId":"a\",\"principal\":\"User:b}{","x":[1,{"clientId":"c"}]}, "request" : {"principal":"d"},"response":{"errorCode":0,"producerId":7},"principal":"User:é","connection":"1:2-10.0.0.7:3-4"} (kafka.request.logger)`
 	want := Request{Client: Client{ClientID: `a","principal":"User:b}{`, Principal: "User:é", Address: "10.0.0.7"}, Init: true, PID: 7}
