@@ -121,8 +121,8 @@ func (c *census) find(sh *shard, id string) *name {
 	return n
 }
 
-// addRecord counts one record of the log. A key starts with a 16-bit type and the name, as a string with a 16-bit
-// length.
+// addRecord counts one record of __transaction_state or __consumer_offsets. The record's key starts with a 16-bit type,
+// a 16-bit length, and the transactional id or group id of that length.
 func (c *census) addRecord(sh *shard, w *window, key []byte, tombstone bool) {
 	if len(key) < 4 {
 		return

@@ -74,8 +74,9 @@ func (c *coordinators) list(code *int16) []string {
 	return c.names[c.CurrentNode()]
 }
 
-// add writes two records for each name to both logs; for a group, they are two committed offsets. If tombstone is set,
-// it writes tombstones instead, and empties the brokers' lists.
+// add writes two records for each given id to both __transaction_state and __consumer_offsets. For a group, they
+// represent two committed offsets. If tombstone is set, add writes tombstones instead, and clears the ids that the
+// brokers return to list requests.
 func (c *coordinators) add(names []string, tombstone bool) {
 	var byShard [2][]string
 	census := census{shards: []*shard{{}, {}}}
@@ -185,7 +186,8 @@ func TestManyNamesAreNeverListed(t *testing.T) {
 	}
 }
 
-// The last record of a short-lived name may be written much later than its first.
+// The number of short-lived transactional ids or groups is extrapolated from the sample even if each id's last record
+// is written much later than its first.
 func TestNamesWithLateRecordsAreExtrapolated(t *testing.T) {
 	c := newCoordinators(t)
 	const n, lag = 16_000, 3_600

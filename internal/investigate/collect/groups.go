@@ -22,7 +22,7 @@ const (
 	groupsMax        = 2_000 // groups described per broker
 	groupsPerRequest = 50    // groups per request
 	groupListBytes   = 1 << 20
-	groupsBytes      = 1 << 20  // budget reserved for one describe response
+	groupsBytes      = 1 << 20  // bytes of the scan's read budget reserved for one describe response
 	groupNameBytes   = 200      // bytes kept of each name
 	groupsPlanBytes  = 64 << 10 // estimated response bytes per broker, for the scan plan
 )
@@ -40,7 +40,7 @@ var sourceGroups = source{
 	},
 }
 
-// groupsRun gathers members from all brokers.
+// groupsRun accumulates the consumer group members that the brokers report during one call of runGroups.
 type groupsRun struct {
 	*step
 	sync.Mutex
@@ -97,8 +97,9 @@ func runGroups(ctx context.Context, s *step) error {
 	return nil
 }
 
-// mayListMembers reports whether a broker's list of the groups with members is bounded. A broker without the filter by
-// state also lists the empty groups, which are the ones that pile up.
+// mayListMembers reports whether it is safe to ask a broker for its non-empty groups. That requires a broker that can
+// filter ListGroups by state, or is known to have few groups. Without the filter, the response also contains the empty
+// groups, which a leak can pile up without limit.
 func (s *step) mayListMembers(broker int32) bool {
 	const stateFilterVersion = 4
 	c := s.censuses[evidence.ConsumerGroups]

@@ -28,7 +28,7 @@ const (
 // onsetSearch is the state of the search for the start of one topic's leak, in one partition.
 type onsetSearch struct {
 	part  *evidence.Partition
-	share float64 // current ratio of new producers to batches
+	share float64 // new producers per batch, among the partition's newest batches
 	bytes int32   // size of each read
 	next  int64   // next offset to read
 	reads int
@@ -74,8 +74,8 @@ func (s *step) datePast(ctx context.Context, first map[*evidence.Partition]int64
 	all := s.onsetSearches(first)
 	left := slices.Clone(all)
 	for len(left) > 0 && ctx.Err() == nil {
-		// Only the first partition of a fetch gets a batch that exceeds the requested size, so put the search with the
-		// least progress first.
+		// A broker returns a batch that exceeds the requested size only for the first partition of a fetch. Put the
+		// search with the least progress first, so that large batches do not stall it.
 		slices.SortStableFunc(left, func(a, b *onsetSearch) int { return cmp.Compare(len(a.past), len(b.past)) })
 		work := map[int32][][]*onsetSearch{}
 		for _, d := range left {
@@ -122,7 +122,8 @@ func (s *step) readPast(ctx context.Context, broker int32, some []*onsetSearch) 
 	})
 }
 
-// pastOf summarizes the batches of a fetch response.
+// pastOf summarizes one fetched range of batches for the search for a leak's start. The share parameter is
+// onsetSearch.share. It returns false if the range has no data batch with a timestamp.
 func pastOf(f fetched, share float64) (evidence.Past, bool) {
 	p := evidence.Past{Topic: f.part.Topic, Partition: f.part.Index, From: f.from}
 	var runs []diagnose.Run

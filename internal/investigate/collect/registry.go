@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	registryClientsMax    = 100     // number of producer sources to request
-	registryResponseBytes = 1 << 20 // budget reserved for a response
+	registryClientsMax    = 100     // maximum number of clients that the broker is asked to report
+	registryResponseBytes = 1 << 20 // bytes of the scan's read budget reserved for one response
 	// registryIDsMin is the number of producer ids that some client must obtain during the scan for the report to use
 	// the counts from that period, instead of the broker's running totals.
 	registryIDsMin     = 10
@@ -93,7 +93,8 @@ func since(before, now []evidence.Attribution) (out []evidence.Attribution) {
 		i := slices.IndexFunc(before, func(b evidence.Attribution) bool {
 			return b.From == a.From && b.ClientID == a.ClientID && b.Principal == a.Principal && b.Address == a.Address && b.Software == a.Software
 		})
-		// a lower count means that the broker evicted the source and restarted from zero
+		// Subtract the earlier counts, unless the counter has decreased. A decrease means that the broker evicted this
+		// client's counters and began counting again from zero.
 		if i >= 0 && before[i].Inits <= a.Inits {
 			old := &before[i]
 			a.Inits, a.Seconds = a.Inits-old.Inits, max(a.Seconds-old.Seconds, 0)

@@ -51,7 +51,7 @@ func TestBrokerFreezesBetweenTheRounds(t *testing.T) {
 		write(t, c, "leak", 1, leak(300, 30, now, 1)...)
 		c.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
 			c.KeepControl()
-			return nil, nil, c.CurrentNode() == 0 // handled, but without a response
+			return nil, nil, c.CurrentNode() == 0 // broker 0 accepts requests but never responds
 		})
 	})
 	wantState(t, scan, evidence.SourceTails, evidence.Partly)
@@ -60,7 +60,8 @@ func TestBrokerFreezesBetweenTheRounds(t *testing.T) {
 	}
 }
 
-// If the partition that grew cannot be read, the idle one must not make the whole topic look idle.
+// One of a topic's two partitions grows between the scan's two samples, but then cannot be fetched. The other
+// partition, which is idle, must not make the whole topic look idle.
 func TestFailedSecondReadingIsAbsent(t *testing.T) {
 	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(2, "leak"))
 	now := time.Now().UnixMilli()
