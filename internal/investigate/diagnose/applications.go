@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// idsMany is the number of similar client ids, such as job-1 and job-2, from which each id is assumed to stand for
-	// one new producer. Fewer ids may belong to a fixed set of instances.
+	// If an application has at least idsMany similar client ids, such as job-1 and job-2, each id counts as one new
+	// producer. Fewer ids may belong to a fixed set of instances.
 	idsMany = 50
 	// A client with fewer than birthsFew new producers may simply have just started.
 	birthsFew = 3
@@ -30,9 +30,9 @@ type application struct {
 	ids        string // the pattern of the library's default client ids, such as producer-*
 
 	clientIDs, inits, early, produces, connections int64
-	// waiting counts the requests that the application sent right after connecting. It stands in for the number of new
-	// producers if no client was seen writing, and is 0 otherwise. That happens when a broker's heap is so full that it
-	// no longer responds.
+	// waiting is a fallback estimate of the number of new producers: the number of requests that the application sent
+	// right after connecting. It is set only if no client at all was seen writing, which happens when a broker's heap
+	// is so full that the broker no longer responds.
 	waiting int64
 
 	addresses, principals, software, from []string
@@ -132,7 +132,7 @@ func bestName(a *evidence.Attribution) (what, name string) {
 func (b *application) births() float64 {
 	n := max(b.inits, b.waiting)
 	if b.inits+b.produces > 0 {
-		n = max(n, b.early) // New connections suggest new producers only if the client also writes.
+		n = max(n, b.early) // The client writes, so count its requests on new connections as new producers.
 	}
 	if b.clientIDs >= idsMany {
 		n = max(n, b.clientIDs)
@@ -245,7 +245,8 @@ func Applications(seen []evidence.Attribution, topic string) []Suspect {
 		case b.births() < birthsFew, b.waiting > 0:
 		case b.direct && part >= 0.5:
 			s.Confidence = Confirmed
-		case b.direct || part >= 0.5 || b.inits >= youngBirths: // A restart does not request this many producer ids.
+		case b.direct || part >= 0.5 || b.inits >= youngBirths:
+			// An application restart needs fewer than youngBirths producer ids.
 			s.Confidence = Likely
 		}
 		out = append(out, s)

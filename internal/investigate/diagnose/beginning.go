@@ -158,7 +158,8 @@ func (f *findings) pastOf(t *topicFacts) *Onset {
 			continue
 		}
 		o := onsetBy(past, i)
-		// A partition that was added later starts with new producers, however old the leak is.
+		// Treat the leak's start as unknown if this partition seems to have been added to the topic later. Such a
+		// partition has new producers from its first record on, however old the leak is.
 		if first := &past[i]; first.From == 0 && first.Through && t.topic != nil && t.topic.FirstTime > 0 && first.Since-t.topic.FirstTime > 2*beginningExact &&
 			len(f.partitions[t.name]) > len(byPartition) {
 			o.Known, o.At, o.Earliest = false, time.Time{}, time.Time{}

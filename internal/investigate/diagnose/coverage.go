@@ -52,9 +52,9 @@ type Leftover struct {
 	HeapShare    float64 `json:"heap_share,omitempty"`
 
 	seconds float64 // how long the scan measured the rate at the coordinators; 0 if it did not
-	settled float64 // how many ids or groups have a name prefix that none of the new ones has
+	settled float64 // ids or groups that are no sign of a leak, because no new one shares their name prefix
 	growing bool    // new ids or groups were seen, so the heap forecast uses PerSecond
-	suspect bool    // the growth is fast enough for a leak, although it may not prove one
+	suspect bool    // ids or groups are created fast enough to suspect a leak, even if Leaks is false
 }
 
 // Stopped reports whether the scan could have seen new ids or groups, and saw none.
@@ -81,5 +81,5 @@ type MissingBroker struct {
 // Certainty is one line of the report's section on how certain the verdict is.
 type Certainty struct {
 	Basis evidence.Basis `json:"basis"` // counted, estimated or unchecked
-	What  string         `json:"what"`  // the figures that have this basis, as a lower-case phrase
+	What  string         `json:"what"`  // a lower-case phrase that lists what was counted, estimated or not checked
 }

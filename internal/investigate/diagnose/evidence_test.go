@@ -142,7 +142,8 @@ func TestLeftoversWithoutATopic(t *testing.T) {
 			{12_000, 10, evidence.Counted, Storm},
 			{5e8, 10, evidence.AtMost, Storm},
 			{300, 10, evidence.Counted, Storm},
-			{150, 5, evidence.Counted, Armed}, // Many applications may just be starting.
+			// Only a warning: 150 ids or groups may come from applications starting up.
+			{150, 5, evidence.Counted, Armed},
 			{900, 0.9, evidence.Counted, Armed},
 			{300, 0.1, evidence.Counted, Healthy},
 			{5_000, 0, evidence.Counted, Healthy},

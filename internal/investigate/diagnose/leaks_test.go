@@ -70,7 +70,8 @@ func TestTwoLeaks(t *testing.T) {
 	}
 }
 
-// If two topics leak, clients whose topics are unknown are only possible suspects for either.
+// If two topics leak and it is unknown which topic a client writes to, the client is a suspect for both, but only with
+// the confidence Possible.
 func TestClientsWithoutTopicsAreOnlyPossible(t *testing.T) {
 	s := twoLeaks().scan()
 	s.Given.HeapBytes = 512 << 20

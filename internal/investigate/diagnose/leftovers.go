@@ -20,8 +20,8 @@ const (
 	keyOffsetsRetention = "offsets.retention.minutes"
 	// coordinatorPartitions is the default number of partitions of both coordinator topics.
 	coordinatorPartitions = 50
-	// namesMany is the number of transactional ids or groups from which continued growth suggests a leak. Deploying a
-	// new application creates fewer, and a restart creates none.
+	// Continued growth suggests a leak once there are at least namesMany transactional ids or groups. Deploying a new
+	// application creates fewer, and a restart creates none.
 	namesMany = 200
 )
 
@@ -122,7 +122,8 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		}
 		f.addTally(&l)
 		count, rate := l.Count, 0.0
-		// The real count may be far below an upper bound, so use the estimate from the topics.
+		// If l.Count is only an upper bound, the real count may be far lower. Use the estimate from the sampled topics'
+		// records instead (0 for groups).
 		if l.Basis == evidence.AtMost {
 			count = math.Min(ofTopics.count, l.Count)
 		}
@@ -131,15 +132,16 @@ func (f *findings) addLeftovers(loads map[int32]*load) {
 		}
 		all := pileOf(count, rate, l.LifeSeconds, l.BytesEach)
 		f.spread(loads, kind, all)
-		// Deploying an application also creates ids or groups. Growth therefore proves a leak only if many existing
-		// names have the same prefix as the new ones. Without growth, the total must already take much of a heap.
+		// Deploying an application also creates transactional ids or groups. Growth therefore proves a leak only if
+		// many existing ids or groups share a name prefix with the new ones. Without growth, they count as a leak only
+		// if they already take much of a heap.
 		many := count-l.settled >= youngBirths || rate*l.seconds >= counterEnough && (l.Count-l.settled >= namesMany || !complete(l.Basis))
 		proven := many && f.matters(&l, count, rate) || count >= youngBirths && f.matters(&l, count, 0)
 		l.suspect = (l.growing || many && l.PerSecond > 0) && f.matters(&l, count, l.PerSecond)
 		i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.transactional })
 		attributed := i >= 0 && ofTopics.at(math.Inf(1)) >= explainedEnough*all.at(math.Inf(1))
 		if proven && attributed && !l.Leaks {
-			f.ranked[i].leak = realLeak // A restart reuses its transactional ids, so it cannot explain this many.
+			f.ranked[i].leak = realLeak // Too many ids for an application restart, which reuses its transactional ids.
 		}
 		l.Leaks = l.Leaks || proven
 		if l.Unattributed = l.Leaks && !attributed; l.Unattributed {
@@ -185,7 +187,8 @@ func (f *findings) addTally(l *Leftover) {
 	if t.OffsetsEach > 0 {
 		l.BytesEach = groupBytes + bounded(t.OffsetsEach)*offsetBytes
 	}
-	// Coordinators remove an empty group without offsets at their next expiry check, which shortens the mean lifetime.
+	// Lower the mean lifetime to account for groups without committed offsets. Once such a group is empty, its
+	// coordinator removes it at the next expiry check.
 	uncommitted := math.Min(bounded(t.Uncommitted), 1)
 	l.LifeSeconds = math.Min(l.LifeSeconds, (1-uncommitted)*l.LifeSeconds+uncommitted*checkInterval.Seconds())
 	if t.Basis == evidence.Counted || t.Basis == evidence.Estimated || t.Basis == evidence.AtLeast && t.Count >= l.Count ||

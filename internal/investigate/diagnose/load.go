@@ -12,8 +12,9 @@ type pile struct {
 	count, bytes   float64 // the current number of items, and their total size
 	rate, byteRate float64 // growth per second
 	plateau        float64 // the size in bytes at which expiry balances growth
-	peak           float64 // the largest size in bytes, now or in the future; add sums the peaks
-	meanRate       float64 // mean new items per second since the leak started
+	// the largest size in bytes, now or in the future; for combined piles, the sum of their peaks
+	peak     float64
+	meanRate float64 // mean new items per second since the leak started
 }
 
 // pileOf returns a pile that starts with the given number of items. The parameter rate is in new items per second, life
@@ -90,8 +91,9 @@ func (l *load) until(limit float64) float64 {
 	return low
 }
 
-// parts breaks a broker's client state down by kind. Producer entries always come first, with the given basis.
-// Transactional ids and groups follow if there are any.
+// parts splits the heap usage in l by kind of state. Producer entries always come first, followed by transactional ids
+// and groups if there are any. basis says how the number of producer entries was obtained, such as counted or
+// estimated.
 func (f *findings) parts(l *load, basis evidence.Basis) (out []HeapPart) {
 	for _, kind := range kinds {
 		p := l.of(kind)

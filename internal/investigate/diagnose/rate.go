@@ -146,7 +146,8 @@ func (f *findings) accumulated(t *topicFacts) (count, seconds float64) {
 	live := f.live(t)
 	if o := f.pastOf(t); o != nil {
 		count, seconds = live.count, min(f.scan.Ended.Sub(o.Latest).Seconds(), f.life.of(t.topic))
-		// live.count was estimated from a steady rate, so it cannot reveal bursts.
+		// In this case live.count assumes a steady rate, so it cannot reveal bursts. Estimate the count from live.bound
+		// instead, which is derived from the partitions' offsets.
 		if !live.exact && f.entriesPerRecord(t) == 0 {
 			count = live.bound * t.fanOut() / max(t.batchesMedian, 1)
 		}
@@ -167,7 +168,8 @@ func (f *findings) accumulated(t *topicFacts) (count, seconds float64) {
 // It returns the prediction, its variance, and the seconds between the samples (0 if there was only one). The given
 // outage does not count as elapsed time.
 //
-// It also sets f.between, the interval in f.pace, and each partition's active rate.
+// It also stores the observed number of new entries in f.between, the times of the samples in f.pace, and each
+// partition's rate while the leak was running in f.entryRates.
 func (f *topicFacts) history(outage pause) (expected, variance, seconds float64) {
 	for i := range f.entryRates {
 		r := &f.entryRates[i]

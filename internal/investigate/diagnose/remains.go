@@ -32,8 +32,8 @@ type Growth struct {
 	To        int64   `json:"to"`
 	Seconds   float64 `json:"seconds"`
 	PerSecond float64 `json:"per_second"`
-	// Guessed is set if Seconds is unreliable. It then comes from the modification times of two files, which are so
-	// close that they may only show when the files were copied.
+	// Guessed is set if Seconds is unreliable: it is the difference between two files' modification times, and is so
+	// small that those times may only show when the files were copied.
 	Guessed bool   `json:"guessed,omitempty"`
 	Source  string `json:"source"`
 }
@@ -103,7 +103,8 @@ func (f *findings) unproven(hs []Horseman) []Horseman {
 	}
 	for i := range hs {
 		h := &hs[i]
-		// The finding "no stable id" concerns only known leaks, so missing files do not weaken it.
+		// H4 checks whether the producers of the suspect topics lack a transactional id. If there are such topics, keep
+		// its status, because it does not depend on the missing files.
 		ofLeaks := h.ID == "H4" && len(f.ranked) > 0
 		if h.Status == Absent && !ofLeaks {
 			h.Status, h.Why = NotChecked, whyPartial
@@ -290,8 +291,9 @@ func (f *topicFacts) addSummaries() {
 	for _, t := range f.summaries {
 		f.sampleOf(t.Partition).active = float64(t.NewbornLeftOut) / f.span
 	}
-	// Estimate the number of distinct producers, since one producer can have entries in many partitions. It cannot
-	// exceed the range of the producer ids, or f.usedOnce if that is known.
+	// Estimate the number of distinct producers, since one producer can have entries in many partitions. Cap the
+	// estimate at the size of the producer id range and, if known, at the number of producers that wrote only one batch
+	// (f.usedOnce).
 	ids := math.Min(float64(entries), math.Max(float64(f.most)-float64(f.least)+1, 1))
 	if f.usedOnce > 0 {
 		ids = math.Min(ids, float64(f.usedOnce))

@@ -52,7 +52,7 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 func (f *findings) leakName(v *Verdict) string {
 	what := f.leakedKinds()
 	if len(f.leakTopics()) == 0 && statusOf(v.Horsemen, "H1") == Found || what == nil && v.Level == Storm {
-		// The broker's totals show a leak, although no leaking topic is known.
+		// No leaking topic is known, but broker-wide evidence, such as the number of producer entries, shows a leak.
 		what = slices.Insert(what, 0, "producers")
 	}
 	if what == nil {

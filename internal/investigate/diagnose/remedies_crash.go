@@ -59,7 +59,8 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 	wait := checkInterval
 	r.Title = "Start a broker that keeps dying with twice the heap."
 	for _, x := range t.expiries() {
-		// A shorter retention for groups would lose offsets, so it is a separate remedy.
+		// Skip expirations that cannot be lowered. Also skip consumer groups: shortening their retention loses
+		// committed offsets, so it is offered as a separate remedy.
 		if x.least >= x.now || x.kind == evidence.ConsumerGroups {
 			continue
 		}

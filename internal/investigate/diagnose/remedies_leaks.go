@@ -110,7 +110,8 @@ func (t *treatment) suspectAppOf(topic string, who []Suspect) (c suspectApp) {
 			continue
 		case done, w.Confidence != Likely && w.Confidence != Confirmed:
 			continue
-		case w.What == clientID && clients.DefaultOf(w.Name) == "": // Other applications may share a default client id.
+		case w.What == clientID && clients.DefaultOf(w.Name) == "":
+			// Use only an explicit client id, because other applications may share a default one.
 			c.client = w.Name
 		case w.What == "principal":
 			c.principal = cmp.Or(c.principal, w.Name)

@@ -13,8 +13,8 @@ import (
 const (
 	// remedyPartitionsMax is the maximum number of partitions listed in a suggested kafka-delete-records.sh command.
 	remedyPartitionsMax = 200
-	// trimKeeps is the fraction of recent records that the remedy of deleting old records keeps. Records are recent if
-	// their producers have not expired.
+	// trimKeeps determines how much of a partition is left by the remedy that deletes old records. It is a fraction of
+	// the records whose producers have not yet expired.
 	trimKeeps = 0.1
 	// markerBytes is the size of the batch that ends a transaction. With a lower max.message.bytes, a transaction stays
 	// open until its coordinator restarts, even after the limit is raised again.
@@ -77,7 +77,8 @@ func (t *treatment) block(l *leaker) []Remedy {
 		return nil
 	}
 	r := Remedy{Kind: kindThrottle, Effect: t.spares(sumParts(l.parts, evidence.ProducerEntries).BytesPerSecond)}
-	// With allow.everyone.if.no.acl.found, the first ACL on a topic shuts out every client that no ACL allows.
+	// Suggest a deny ACL only if the topic already has ACLs. With allow.everyone.if.no.acl.found, adding the first one
+	// would shut out every client that no ACL allows.
 	ruled := t.s.ACLs != nil && !t.s.ACLs.NoAuthorizer &&
 		slices.ContainsFunc(t.s.ACLs.ACLs, func(a evidence.ACL) bool { return covers(&a, l.name) })
 	switch {
@@ -88,7 +89,7 @@ func (t *treatment) block(l *leaker) []Remedy {
 		r.Command, r.Undo = t.kafka("kafka-acls.sh", "--add"+rule), t.kafka("kafka-acls.sh", "--remove --force"+rule)
 		r.Check = t.kafka("kafka-acls.sh", "--list --topic"+value(l.name)) + " | grep DENY"
 	case l.kind == evidence.TransactionalIDs:
-		return nil // Blocking would not help, because each abort marker still creates a producer entry.
+		return nil // Blocked transactions would abort, and each abort marker still creates a producer entry.
 	case t.versions.someBelow(2, 6):
 		return nil // Lowering max.message.bytes could stop a lagging replica permanently (KAFKA-9617).
 	default:

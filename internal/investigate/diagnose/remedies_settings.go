@@ -158,7 +158,7 @@ func (t *treatment) setRedpanda(key string, n int64, check string, r Remedy) Rem
 	return r
 }
 
-// wasSet returns a key's value, or "" if all brokers use the default.
+// wasSet returns the value of a config key on the first broker that overrides its default, or "" if none does.
 func (t *treatment) wasSet(key string) string {
 	for i := range t.s.Brokers {
 		if was := t.s.Brokers[i].Configs[key]; was.Value != "" && was.Source != "default" {

@@ -36,7 +36,8 @@ func (t *treatment) throttle() (out []Remedy) {
 	return slices.Concat(t.limitConnections(fasterThan(leaks, leftByConnections)), t.limitRequests(fasterThan(leaks, leftByRequests)))
 }
 
-// fasterThan omits the leaks that are known to be too slow for a throttle to affect them.
+// fasterThan returns the leaks that create more than perSecond producers a second, or whose rate is unknown. A throttle
+// that allows perSecond would not affect the others.
 func fasterThan(leaks []leaker, perSecond float64) []leaker {
 	return slices.DeleteFunc(slices.Clone(leaks), func(l leaker) bool {
 		return l.topic != nil && l.topic.BirthsPerSecond > 0 && l.topic.BirthsPerSecond <= perSecond

@@ -9,7 +9,8 @@ import (
 
 // unnamed returns the largest running leak of producers whose application is unknown, or nil.
 func (t *treatment) unnamed() *leaker {
-	// If a log already yielded suspects, reading it again would not help, even if none of them stands out.
+	// Skip leaks that already have suspects from a broker log, even if no suspect stands out. The remedy would only
+	// advise reading the request log, which would add nothing.
 	logged := func(w Suspect) bool { return w.Source == evidence.SourceLogs && w.identifies() }
 	for _, l := range t.running() {
 		named := l.application != "" || l.prefix != "" || l.client != "" || l.principal != "" || l.address != ""
@@ -58,7 +59,7 @@ func (t *treatment) who() []Remedy {
 
 // logRequests gives a remedy the commands that turn a broker's request log on, and read it.
 func (t *treatment) logRequests(r *Remedy, broker int32) {
-	// LOG_DIR is a variable of Kafka's own scripts.
+	// Kafka's start scripts use LOG_DIR as the directory for the broker's own log files.
 	read := t.look() + ` --logs "${LOG_DIR:-/opt/kafka/logs}/kafka-request.log"`
 	r.Title += fmt.Sprintf(" Run this on the machine of broker %d.", broker)
 	r.Risk = "A busy broker writes several hundred megabytes of log."

@@ -19,12 +19,13 @@ const (
 
 	mib = 1 << 20
 
-	// The sizes of state on the heap of Kafka 4.3, in bytes.
+	// The heap bytes that Kafka 4.3 uses for a producer entry, each additional batch cached in that entry, a
+	// transactional id and a consumer group.
 	entryBytes, furtherBatchBytes = 264, 40
 	transactionalIDBytes          = 340
 	groupBytes                    = 1370
 
-	expiryCheck = 10 * minute // the interval at which brokers remove expired entries
+	expiryCheck = 10 * minute // the interval at which brokers remove expired producer entries
 	idsLife     = 7 * day     // the retention of an idle transactional id, and of an empty group
 )
 
@@ -135,11 +136,11 @@ type batch struct {
 
 type topic struct {
 	name       string
-	replicas   [][]int32 // by partition
+	replicas   [][]int32 // the broker ids of each partition's replicas
 	series     []*series
 	batchBytes int64
 	retention  float64 // seconds after which records are deleted; 0 keeps them
-	restarting bool    // many of its long-lived producers were replaced within the last hour
+	restarting bool    // a rolling restart of the topic's long-lived producers began within the last hour
 }
 
 // leak returns the topic's most recent series of leaked clients, or nil if the topic is healthy.
@@ -212,7 +213,7 @@ type cluster struct {
 	seed    uint64
 	brokers int32
 	topics  []*topic
-	groups  []*series // each client is a consumer group
+	groups  []*series // the consumer groups; each client in these series stands for one group
 
 	heap, cleanerBuffer float64
 	rest                float64 // the bytes on each heap that are not client state
@@ -220,7 +221,7 @@ type cluster struct {
 	metrics             bool    // the scan is given the brokers' metrics
 
 	expiration  float64 // producer.id.expiration.ms, in seconds
-	shortenedAt float64 // the time at which the expiration was set to ten minutes
+	shortenedAt float64 // when producer.id.expiration.ms is lowered to ten minutes; forever if it never is
 }
 
 func (c *cluster) expirationAt(t float64) float64 {
@@ -271,7 +272,8 @@ func transactional(topics ...*topic) (out []*series) {
 	return out
 }
 
-// topicBytes returns the heap that the clients of a topic take on a broker. Coordinators are spread evenly.
+// topicBytes returns the heap bytes that a topic's producer entries and transactional ids take on a broker. It assumes
+// that the transactional ids are spread evenly over the brokers.
 func (c *cluster) topicBytes(t *topic, broker int32, at float64) float64 {
 	_, bytes := c.entries(t, broker, at)
 	return bytes + kept(transactional(t), at)*transactionalIDBytes/float64(c.brokers)

@@ -101,7 +101,8 @@ func (g generator) addHealthy() {
 		g.addInstances(t, n, at, gap)
 		t.restarting = true
 	}
-	if g.IntN(3) > 0 { // Healthy short jobs. Each writes several batches, or they would count as a slow leak.
+	// Add healthy short jobs. Each writes several batches, because single-batch jobs would look like a slow leak.
+	if g.IntN(3) > 0 {
 		t, jobs := g.addTopic("exports"), g.clients(-between(g.Rand, 2*minute, 5*day), between(g.Rand, 10, 300))
 		jobs.batches, jobs.every, jobs.width = pick[int64](g.Rand, 2, 3, 30, 100), between(g.Rand, 0.01, 0.3), int64(len(t.replicas))
 		t.series = append(t.series, jobs)
@@ -150,8 +151,8 @@ func addPartitions(r *rand.Rand, c *cluster, at float64) *cluster {
 }
 
 // inBursts returns a copy of c whose producer leaks run in bursts, at the same mean rate. The first scan falls between
-// two bursts. A topic is unchanged if it has both healthy writers and too many producers to list, because Diagnose can
-// miss bursts there.
+// two bursts. A leak stays steady if its topic has healthy writers and also more producers than a scan can list,
+// because Diagnose can miss bursts in such a topic.
 func inBursts(r *rand.Rand, c *cluster) *cluster {
 	c = c.clone()
 	for _, t := range c.topics {
@@ -163,7 +164,8 @@ func inBursts(r *rand.Rand, c *cluster) *cluster {
 	return c
 }
 
-// trimmed gives the leaking topics a retention that is shorter than the life of their entries.
+// trimmed returns a copy of c in which the leaking topics have such a short retention that records are deleted before
+// their producer entries expire.
 func trimmed(r *rand.Rand, c *cluster) *cluster {
 	c = c.clone()
 	for _, t := range c.topics {
@@ -183,7 +185,8 @@ func deploying(r *rand.Rand, c *cluster) *cluster {
 	return g.cluster
 }
 
-// stall returns a copy of c in which all writes that depend on the frozen broker stop when it fails.
+// stall returns a copy of c in which clients stop writing at the moment when broker l.missing[0] freezes. This affects
+// all consumer groups, and every topic that has a replica on that broker.
 func stall(c *cluster, l loss) *cluster {
 	c = c.clone()
 	for _, t := range append(slices.Clone(c.topics), &topic{series: c.groups, replicas: [][]int32{l.missing}}) {

@@ -297,7 +297,8 @@ func (s *scanner) secondTails() {
 	})
 }
 
-// clock samples past producer ids in one partition of each topic, and dates the leaks of the suspect topics.
+// clock simulates reading old records from one partition of each topic, to learn how producer ids grew over time. For
+// each suspect topic, it also collects evidence of when the leak began.
 func (s *scanner) clock() {
 	suspects := diagnose.SuspectTopics(s.scan, 5)
 	if len(suspects) == 0 {
@@ -431,7 +432,7 @@ func (s *scanner) transactions() {
 	}
 }
 
-// tallies counts the transactional ids and groups at the coordinators that respond.
+// tallies simulates counting the transactional ids and consumer groups on the coordinators that respond.
 func (s *scanner) tallies(started float64) {
 	for _, kind := range []struct {
 		evidence.Kind

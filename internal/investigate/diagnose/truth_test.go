@@ -26,7 +26,8 @@ const (
 	timeTolerance = 0.4
 	// A leak must be ranked above another if it takes rankFactor times as much heap, both now and in a week.
 	rankFactor = 2
-	// A leak that will take this share of the heap must be reported. A smaller one may count as short jobs.
+	// A leak must be reported if it takes more than this fraction of the heap, now or in a week. Diagnose may treat a
+	// smaller leak as healthy short-lived jobs.
 	matters = 0.05
 )
 
@@ -133,7 +134,8 @@ func TestHardClustersAgainstTruth(t *testing.T) {
 	}
 }
 
-// countsEntries checks that entries which take much of a heap are either reported, or said to be uncounted.
+// countsEntries checks the verdict when producer entries take a large part of a heap. The verdict must not present a
+// far smaller size as exact, or call the cluster healthy without saying that the entries were not counted.
 func (tr *trial) countsEntries(v *diagnose.Verdict) {
 	truth, part := 0.0, v.Worst.Parts[0]
 	for _, t := range tr.topics {
@@ -244,7 +246,8 @@ func (tr *trial) knowsWhatRuns(v *diagnose.Verdict) {
 func (tr *trial) hasLevelAndTime(v *diagnose.Verdict) {
 	restarting := slices.ContainsFunc(v.Suspects, func(s diagnose.Topic) bool { return s.Maybe })
 	running := slices.ContainsFunc(slices.Collect(maps.Values(tr.leaks())), tr.running)
-	roomy := tr.fullest(tr.now) < 0.6*tr.heap // Leave a margin, because Diagnose only estimates other heap usage.
+	// The limit is only 60 %, because Diagnose has to estimate how much heap the broker uses apart from client state.
+	roomy := tr.fullest(tr.now) < 0.6*tr.heap
 	switch {
 	case v.Level == diagnose.Inconclusive,
 		tr.left < 5*day && v.Level != diagnose.Storm,
@@ -256,9 +259,9 @@ func (tr *trial) hasLevelAndTime(v *diagnose.Verdict) {
 	if tr.left > 5*day {
 		return
 	}
-	// Two cases do not count as a forecast that is too early. The first is a range that ends in "never", because the
-	// leaks may level off just below the heap size. The second is a topic that gained partitions, because the forecast
-	// ignores that its old partitions lose entries.
+	// Check the forecast of when the heap is full. It may be too early in two cases. If its range ends in "never", the
+	// leaks may level off just below the heap size. If a topic gained partitions, the old partitions will hold fewer
+	// producer entries over time, which the forecast ignores.
 	w := v.Worst
 	early := w.UntilFullMost >= 0 && tr.left > w.UntilFullMost*(1+timeTolerance) && !tr.widened
 	early = early && tr.fullest(tr.now+w.UntilFullMost) < 0.9*tr.heap
@@ -281,7 +284,7 @@ func (tr *trial) hasLeaks(v *diagnose.Verdict) {
 			}
 		}
 		if tr.widened && rate*leak.gap > 1 && rate*leak.gap < 2 {
-			continue // The rate may be overestimated, because some sampled records predate the new partitions.
+			continue // Accept up to twice the true rate, because some sampled records predate the new partitions.
 		}
 		if math.Abs(rate*leak.gap-1) > max(rateTolerance, 4*math.Sqrt(leak.gap/interval)) {
 			tr.wrong("%q leaks %.2f/s, but the verdict has %.2f/s", name, 1/leak.gap, rate)
@@ -332,8 +335,9 @@ func TestVerifyFixAgainstTruth(t *testing.T) {
 	}
 }
 
-// judgeFix checks the result of VerifyFix. earlier lists the significant leaks that ran during the first, complete
-// scan.
+// judgeFix checks the result of VerifyFix, which compares the scans before and after a fix. The parameter earlier lists
+// the leaks that were running during the first scan and were large enough to require a report. That scan is always
+// complete.
 func (tr *trial) judgeFix(fix *diagnose.Fix, earlier []string) {
 	tr.said = fmt.Sprintf("%s %s %v", fix.Sentence, strings.Join(fix.Details, " "), fix.Rows)
 	leaks := tr.leaks()

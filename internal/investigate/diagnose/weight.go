@@ -10,9 +10,11 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// weigh computes each leak's share of the leaked memory, and sorts f.ranked by it, with definite leaks before possible
-// ones. To reflect both size and growth, it compares the leaks at the moment when the first heap fills up, or at their
-// peaks if none does.
+// weigh computes each leak's share of the leaked memory. It then sorts f.ranked: definite leaks come before possible
+// ones, and within each group the largest share comes first.
+//
+// So that growth counts as well as current size, the shares use each leak's projected size at the time when the first
+// broker runs out of heap. If no broker will run out, they use each leak's peak size.
 func (f *findings) weigh() {
 	horizon, total := math.Inf(1), 0.0
 	if len(f.heap) > 0 {
@@ -49,8 +51,8 @@ func order(first bool) int {
 	return 0
 }
 
-// freedBy returns the heap that is freed on the fullest broker once the topic's leak has stopped and its entries have
-// expired. It returns nil if the amount is unknown.
+// freedBy returns how much heap the fullest broker regains once the topic's leak has stopped and its producer entries
+// have expired. It returns nil if the amount is unknown.
 func (f *findings) freedBy(t *topicFacts) *Relief {
 	if len(f.heap) == 0 || f.heap[0].Bytes <= 0 {
 		return nil
@@ -64,9 +66,9 @@ func (f *findings) freedBy(t *topicFacts) *Relief {
 	return &Relief{Broker: h.Broker, Bytes: bytes, Share: shareOf(bytes, h.HeapMax), Seconds: t.stay}
 }
 
-// demoteAmbiguous handles clusters in which several topics leak. It lowers the confidence of each observed client to
-// Possible unless the client was seen writing to this topic. Otherwise the busiest application would be blamed for
-// every leak.
+// demoteAmbiguous keeps the busiest application from being blamed for every leak when several topics leak. In that
+// case, it lowers the confidence to Possible for each suspect that was found in logs, a heap dump or metrics, but was
+// not seen writing to the given topic.
 func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 	if !slices.ContainsFunc(f.ranked, func(t *topicFacts) bool { return t.name != topic }) {
 		return who
@@ -84,7 +86,7 @@ func (f *findings) demoteAmbiguous(topic string, who []Suspect) []Suspect {
 	return who
 }
 
-// is reports whether s refers to the client observed in a.
+// is reports whether the suspect and the attribution refer to the same client.
 func (s *Suspect) is(a *evidence.Attribution) bool {
 	what, name := bestName(a)
 	return what == s.What && (name == s.Name || what == clientID && clients.Family(name) == clients.Family(s.Name))
