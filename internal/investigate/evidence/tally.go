@@ -18,11 +18,11 @@ type Basis string
 
 // The values of Basis, from the most certain to the least.
 const (
-	Counted   Basis = "counted"   // from complete evidence
+	Counted   Basis = "counted"   // an exact figure, from complete evidence
 	Estimated Basis = "estimated" // from a sample or a rate; the true value may be higher or lower
-	AtMost    Basis = "at most"   // an upper bound, which can rule a cause out but cannot prove it
-	AtLeast   Basis = "at least"  // a lower bound, which can prove a cause but cannot rule it out
-	Unchecked Basis = "unchecked" // there is no figure
+	AtMost    Basis = "at most"   // an upper bound; it can rule out a suspected leak, but not prove one
+	AtLeast   Basis = "at least"  // a lower bound; it can prove a suspected leak, but not rule one out
+	Unchecked Basis = "unchecked" // the figure was not measured
 )
 
 // TalliesMax is the maximum length of Scan.Tallies, which needs only one element for each Kind.
@@ -40,8 +40,8 @@ type Tally struct {
 	PerSecond float64 `json:"per_second"`
 	Seconds   float64 `json:"seconds"`
 	RateBasis Basis   `json:"rate_basis,omitempty"`
-	// Settled is the number of ids or groups whose name prefix differs from those of all newly created ones. They are
-	// included in Count, but are no evidence of a leak.
+	// Settled is the part of Count that is no evidence of a leak: the ids or groups that share no name prefix with any
+	// newly created id or group.
 	Settled float64 `json:"settled,omitempty"`
 	// OffsetsEach is the mean number of committed offsets of a new group, or 0 if that is unknown.
 	OffsetsEach float64 `json:"offsets_each,omitempty"`
