@@ -12,8 +12,9 @@ import (
 	"ottla/internal/investigate/evidence"
 )
 
-// sweeper returns a function that advances the clock by an hour and then runs a level 0 scan of a fake cluster. Its
-// arguments are the producer ids that the brokers return.
+// sweeper returns a function that advances the clock by an hour and then sweeps a fake cluster. A sweep is a minimal
+// scan that sends only one InitProducerId request to each broker. The function's arguments are the producer ids that
+// the brokers return.
 func sweeper(t *testing.T, vendor evidence.Vendor) func(pids ...int64) Row {
 	state, err := OpenState(t.TempDir())
 	if err != nil {
