@@ -157,7 +157,7 @@ func (d *dateLine) takeNumber(s string) bool {
 	switch {
 	case strings.ContainsRune("年月日년월일", joint):
 		d.chinese, d.rest = d.chinese || joint == '年', s[n+size:]
-	case joint == ':' && n == 4: // 14/Dec/2026:08:00:00
+	case joint == ':' && n == 4: // skip the colon after the year in 14/Dec/2026:08:00:00
 		d.rest = s[n+size:]
 	}
 	return true
@@ -183,8 +183,8 @@ func (d *dateLine) takeClock(s string) (m moment, ok bool) {
 	return m, digits(m.rest) == 0
 }
 
-// takeZone consumes a zone name of n letters, such as CET, or an offset such as +01 if n is 0. Some locales put the
-// zone first.
+// takeZone consumes a time zone: a name of n letters, such as CET, or an offset such as +01 if n is 0. The zone must
+// come after the time of day or, as in some locales, before the whole date.
 func (d *dateLine) takeZone(s string, n int) bool {
 	m := moment{rest: s}
 	if m.zone(); !m.zoned || n > 0 && len(s)-len(m.rest) != n || !d.clock && len(d.numbers)+len(d.names) > 0 {

@@ -43,8 +43,10 @@ func (m meaning) month(n int) bool { return m&(1<<(n-1)) != 0 }
 
 func (m meaning) day(weekday int) bool { return m&(1<<(monthsOfYear+weekday)) != 0 }
 
-// meanings maps each name and its prefixes to their meaning. A prefix has at least two letters for a weekday, and three
-// for a month. A whole name overrides a prefix: "mar" is March, and Tuesday in French, but not short for "marraskuu".
+// meanings maps each month or weekday name, and its prefixes, to the months and weekdays that it may denote. A prefix
+// has at least two letters for a weekday, and three for a month. A word that is itself listed in nameRows is not
+// treated as a prefix. For example, "mar" denotes March or the French Tuesday, but not the Finnish "marraskuu"
+// (November).
 var meanings = sync.OnceValue(func() map[string]meaning {
 	whole, begun := map[string]meaning{}, map[string]meaning{}
 	for row, names := range nameRows {

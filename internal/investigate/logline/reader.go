@@ -17,8 +17,8 @@ import (
 // Line is one line of a log as its program wrote it.
 type Line struct {
 	Text []byte // without the newline; valid until the next call of Next
-	// At is the line's own timestamp, or else that of its wrapping. It is zero if neither has one. A time without a
-	// zone is taken as UTC.
+	// At is the line's own timestamp, or else the one that a program such as Docker or journald added. It is zero if
+	// there is neither. A time without a zone is taken as UTC.
 	At time.Time
 	// Uptime is the time since the JVM started, if the line is from a GC log that includes it.
 	Uptime time.Duration
@@ -188,7 +188,7 @@ type envelope struct {
 // layersMax limits the nested wrappings of one line, such as a Compose prefix, a timestamp and JSON.
 const layersMax = 8
 
-// unwrap removes all wrappings from a line, and queues the result.
+// unwrap removes the prefixes and JSON that other programs put around a log line, and queues the result for Next.
 func (r *Reader) unwrap(b []byte, o envelope, depth int) {
 	b = plain(b)
 	for ; depth < layersMax; depth++ {

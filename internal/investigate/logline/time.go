@@ -129,7 +129,7 @@ func epoch(s string) (moment, bool) {
 		size := fraction(rest)
 		t, rest = t.Add(time.Duration(nanos(rest[1:size]))), rest[size:]
 	case n == 10 && strings.TrimSpace(rest) != "":
-		return moment{}, false // ten digits followed by text could be any number
+		return moment{}, false // reject ten digits followed by text, which need not be a timestamp
 	case rest != "" && strings.IndexByte(" ]\t|,:", rest[0]) < 0:
 		return moment{}, false
 	}

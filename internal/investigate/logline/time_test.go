@@ -78,8 +78,8 @@ func TestDatesOfAllLocales(t *testing.T) {
 		}
 	}
 	for _, s := range []string{
-		"Kam 01 Jan 2026 08:05:06  UTC", // Indonesian, morning or evening
-		"26-12-31 12:05:06 UTC",         // Basque: 2026 or 2031
+		"Kam 01 Jan 2026 08:05:06  UTC", // Indonesian prints no AM or PM, so this is 08:05 or 20:05
+		"26-12-31 12:05:06 UTC",         // Basque puts the year first, but this could also be 26 December 2031
 		"14 jui 2026 08:05:06", "05/03/2026 10:00:00", "05-03-2026 10:00:00",
 	} {
 		if lines := readAll(t, s); len(lines) != 1 || !lines[0].Unclear || !lines[0].At.IsZero() {

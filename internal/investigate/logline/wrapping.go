@@ -71,7 +71,8 @@ var (
 	dateOrClock  = regexp.MustCompile(`^\d+[:-]\d`)
 )
 
-// notNumbered reports whether a leading number is a rank in a histogram or part of a time, rather than a line number.
+// notNumbered reports whether the number at the start of a line is a row's rank in a JVM class histogram or part of a
+// timestamp, rather than a line number added by grep -n.
 func notNumbered(line, text []byte) bool {
 	if histogramRow.Match(line) {
 		return true
@@ -117,13 +118,15 @@ func firstOf(b []byte) byte {
 	}
 }
 
-// wrappingMax is the maximum length of one wrapping in bytes. It bounds the cost of the regular expressions.
+// wrappingMax is the maximum length in bytes of a prefix that another program added to a log line. It bounds the cost
+// of the regular expressions.
 const wrappingMax = 1 << 10
 
 // peel removes the outermost prefix that another program, such as Docker or grep, added to a log line.
 func (r *Reader) peel(b []byte, o *envelope) (text []byte, ok bool) {
 	begin := bytes.TrimLeft(b, " ")
-	// "[2026-12-14 " starts Kafka's own layout
+	// Skip lines that have no prefix: blank lines, indented lines (unless a number follows the spaces), and lines that
+	// start with Kafka's own timestamp, such as "[2026-12-14 ".
 	if len(begin) == 0 || begin[0] == '\t' || len(begin) < len(b) && digits(string(begin[:1])) == 0 || len(b) > 11 && b[0] == '[' && b[11] == ' ' {
 		return b, false
 	}
@@ -163,7 +166,8 @@ func (r *Reader) peelOther(b []byte) (text []byte, ok bool) {
 	return text, true
 }
 
-// clock parses the time of a wrapping, which is a date or the JVM's uptime, and stores it in o.
+// clock parses s, the timestamp in a log line's prefix, and stores it in o. The timestamp is either a date and time or
+// the JVM's uptime.
 func (r *Reader) clock(s string, o *envelope) {
 	if at, _, _, ok := Time([]byte(s)); ok {
 		o.at = at
