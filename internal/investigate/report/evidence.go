@@ -171,7 +171,8 @@ func leftoverTable(v *diagnose.Verdict) Table {
 	return t
 }
 
-// heapTable returns a row for each broker, the fullest first. The sizes include entries, transactional ids and groups.
+// heapTable returns a table of heap usage with a row for each broker, the fullest first. The leaked bytes include
+// producer entries, transactional ids and consumer groups.
 func heapTable(v *diagnose.Verdict) Table {
 	t := Table{Title: "Heap", Head: []string{"Broker", "Entries", "Leaked", "Per hour", "Levels off at", "Heap", "Full in"}}
 	if v.Life.Bounded != "" {

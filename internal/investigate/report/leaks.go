@@ -13,8 +13,9 @@ import (
 
 const noTopic = "(none)"
 
-// leakTable returns one row for each leak, the largest first. If a leak's application is unknown, its row refers the
-// reader to step number finds[name] of the report.
+// leakTable returns one row for each leak, the largest first. The finds parameter maps a leak's name to the number of
+// the report step that shows how to identify the leaking application. A row refers to that step if the application is
+// unknown.
 func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 	t := Table{Head: []string{"Topic", "Application", "Since", "New producers", "Share of leak"}}
 	var shares []float64
@@ -27,7 +28,8 @@ func leakTable(v *diagnose.Verdict, finds map[string]int) Table {
 			row[4] = phrase.Percent(share)
 		}
 		at := len(shares)
-		// Topics arrive sorted; insert other leaks by their share.
+		// Leaking topics are already sorted, so append them. Insert a leak that has no topic, such as one of consumer
+		// groups, in order of its share of the leaked memory.
 		for topic == noTopic && at > 0 && shares[at-1] < share {
 			at--
 		}

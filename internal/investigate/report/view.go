@@ -21,7 +21,7 @@ type View struct {
 	Leaks    Table
 	Holding  string
 	Steps    []Step
-	Useless  string  // a sentence such as "Restarting brokers does not help."
+	Useless  string  // a sentence that lists ineffective remedies, such as "Restarting brokers does not help."
 	Tables   []Table // the tables shown by default, such as "Also found"
 	Footer   string
 
@@ -131,7 +131,7 @@ func footer(v *diagnose.Verdict, files Files) string {
 	}
 	all, answered := v.Brokers, v.Brokers
 	for _, m := range v.Missing {
-		if m.Down { // v.Brokers does not include brokers that are down.
+		if m.Down { // Add the broker to the total, because v.Brokers omits brokers that are down.
 			all++
 		} else {
 			answered--
