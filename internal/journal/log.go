@@ -19,8 +19,8 @@ const (
 	FileBytesDefault = 16 << 20
 	// fileBytesMin and fileBytesMax bound Options.FileBytes. Crash recovery reads both files into memory.
 	fileBytesMin, fileBytesMax = 8 << 10, 128 << 20
-	// firstBytes is the initial size of a file. The size doubles with each generation, so the files of an idle broker
-	// remain small.
+	// firstBytes is the initial size of a journal file. Files start small, so that an idle broker uses little disk
+	// space. The size doubles with each switch between the files, up to Options.FileBytes.
 	firstBytes = 512 << 10
 	// If a record does not fit into a file, the file is grown to hold recordsMin records of that size.
 	recordsMin = 8
@@ -142,8 +142,8 @@ func (w *Log) placeLocked(need int64) bool {
 	}
 	w.mu.generation, w.mu.at, w.mu.free = w.mu.generation+1, 0, false
 	w.o.Full()
-	// If the record does not fit the new file, it is rejected. The previous file is large enough for such records, and
-	// will be released soon.
+	// Reject the record if it does not fit the file that just became active. The previous file is large enough for
+	// records of this size, and Release will soon make it available again.
 	return need <= other
 }
 
@@ -223,16 +223,18 @@ func (w *Log) Append(r *Builder) error {
 	return err
 }
 
-// write uses direct I/O if available. For 32 KiB, that took 0.12 ms and 46 us of CPU, compared with 0.19 ms and 114 us
-// for a write and fdatasync. After an error, the record may still be complete on disk. That is harmless, because its
-// data is valid, and the next record overwrites it.
+// write durably writes the record b at the given position, with direct I/O if available. A direct write of 32 KiB was
+// measured at 0.12 ms (46 us of CPU time), compared with 0.19 ms (114 us) for a write and fdatasync.
+//
+// After an error, the record may still be complete on disk. That is harmless, because its data is valid, and the next
+// record overwrites it.
 func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 	if *direct != nil {
 		_, err := (*direct).WriteAt(b, at)
 		switch {
 		case err == nil:
 			return nil
-		case disk.NoSpaceLeft(err): // possible on a copy-on-write file system
+		case disk.NoSpaceLeft(err): // even an overwrite needs free space on a copy-on-write file system
 			return errNotWritten
 		case !errors.Is(err, syscall.EINVAL):
 			return fmt.Errorf("write journal: %w", err)
@@ -245,7 +247,7 @@ func (w *Log) write(f disk.File, direct *disk.File, b []byte, at int64) error {
 		return errNotWritten
 	}
 	if err := f.Sync(); disk.NoSpaceLeft(err) {
-		return errNotWritten // not fatal, because this record was the only unsynced data in the file
+		return errNotWritten // not fatal: earlier records are durable, so the failed fsync affects only this one
 	} else if err != nil {
 		return fmt.Errorf("fsync journal: %w", err)
 	}
@@ -296,8 +298,9 @@ func (w *Log) Release() error {
 	return nil
 }
 
-// Close closes the journal files. Pass true if all appended data is durable elsewhere; Close then erases the files
-// first. Otherwise they are kept for the next startup. Append and Release must not be called during or after Close.
+// Close closes the journal files. The parameter "all" states that all appended data is durable elsewhere. If it is
+// true, Close erases the files first; otherwise their records are kept for the next startup. Append and Release must
+// not be called during or after Close.
 func (w *Log) Close(all bool) (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

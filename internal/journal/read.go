@@ -21,8 +21,8 @@ var (
 	ErrMixed = errors.New("journal: the two files are from different runs of the broker")
 )
 
-// Read returns the records of both files in the order in which they were written. corrupt reports that records are lost
-// although later ones are intact. The files must not be written concurrently.
+// Read returns the records of both files in the order in which they were written. corrupt is true if a file has an
+// intact record after a missing or damaged one. The files must not be written concurrently.
 func Read(fsys disk.FS, dir string) (records []Record, corrupt bool, err error) {
 	var files [2][]Record
 	for i, name := range Names {
@@ -54,9 +54,11 @@ func ReadFile(fsys disk.FS, name string) (records []Record, corrupt bool, err er
 	return records, corrupt, nil
 }
 
-// decodeFile returns the records of one generation, up to the first invalid one. The rest of the file is left over from
-// older generations and may hold anything, including a client's bytes, so an unknown version is an error only in the
-// first record. corrupt reports that an intact record of the same generation follows a gap.
+// decodeFile returns the records of a journal file, up to the first one that is invalid or out of sequence. corrupt is
+// true if a later record of the same generation is intact, which means that records were lost.
+//
+// An unknown format version is an error only in the first record. Later bytes may be left over from older generations
+// and can hold anything, including client data that looks like a record header.
 func decodeFile(b []byte) (records []Record, corrupt bool, err error) {
 	ended := false
 	for at := int64(0); at < int64(len(b)); {

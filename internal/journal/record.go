@@ -128,7 +128,7 @@ func padded(size int64) int64 { return (size + block - 1) / block * block }
 // aligned returns bytes whose address is a multiple of disk.DirectAlignment.
 func aligned(n int64) []byte {
 	b := make([]byte, n+disk.DirectAlignment)
-	// The alignment lasts because Go does not move heap objects.
+	// Skip to the first aligned address. The slice stays aligned, because Go does not move heap objects.
 	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) & (disk.DirectAlignment - 1)
 	return b[skip : int64(skip)+n : int64(skip)+n]
 }
