@@ -36,7 +36,8 @@ var oddWords = []struct {
 // vagueStart matches a message that starts without naming its subject.
 var vagueStart = regexp.MustCompile(`(?i)^(%w: )?(it|what) `)
 
-// publishedTexts cannot be reworded, because the manual lets programs compare them.
+// publishedTexts lists messages that cannot be reworded, because they are documented and programs may match them
+// exactly.
 var publishedTexts = []string{"It does not work"}
 
 func anyWord(alternatives string) *regexp.Regexp {
@@ -119,7 +120,7 @@ func TestCommentWording(t *testing.T) {
 	}
 }
 
-// TestMessageWording checks the messages of the product, in files of any age.
+// TestMessageWording checks the wording of the messages in all Go files except tests and benchmarks.
 func TestMessageWording(t *testing.T) {
 	fset, sources := load(t)
 	for _, s := range sources {
