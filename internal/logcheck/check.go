@@ -45,8 +45,9 @@ type Checked struct {
 	Start    int64 // the log start, or the first segment's base offset if the log start is lost
 	End      int64 // the offset after the last batch
 	Holes    int64 // compaction may have left gaps below this offset
-	// Salvaged is the offset below which an earlier Salvage may have removed corrupt batches. It is set only if the log
-	// permits offset gaps in a range that no completed compaction has covered.
+	// Salvaged is the offset below which an earlier Salvage may have removed corrupt batches, or 0. It is set to Holes
+	// if Holes is past the offset up to which the log has been compacted, because a completed compaction cannot explain
+	// gaps there.
 	Salvaged int64
 
 	log       Log
@@ -58,7 +59,8 @@ type Checked struct {
 	ended     bool // an unreadable header was found, so no further batches are visited
 }
 
-// Check returns the problems of the log in dir. It checks neither the topic id nor an upper bound for leader epochs.
+// Check returns the problems of the log in dir. It is like Log.Check, but accepts any topic id and sets no upper limit
+// on leader epochs.
 func Check(fsys disk.FS, dir string) ([]Problem, error) {
 	c, err := Log{FS: fsys, Dir: dir, EpochMax: math.MaxInt32}.Check()
 	return c.Problems, err
@@ -109,8 +111,8 @@ func (c *Checked) report(file string, repairable bool, format string, args ...an
 	c.reportAt(file, 0, math.MaxInt64, repairable, format, args...)
 }
 
-// reportAt reports a problem in the bytes [from, to) of a file. On a volume, it adds the names of the objects that hold
-// them.
+// reportAt reports a problem in the bytes [from, to) of a file. If the file is in a cluster's object store, the report
+// also names the objects that hold these bytes.
 func (c *Checked) reportAt(file string, from, to int64, repairable bool, format string, args ...any) {
 	if len(c.Problems) < problemsMax {
 		c.Problems = append(c.Problems, Problem{File: file, Text: fmt.Sprintf(format, args...) + c.place(file, from, to), Repairable: repairable})
@@ -124,8 +126,8 @@ func (c *Checked) place(file string, from, to int64) string {
 	return " (in " + disk.LocateDamage(c.log.FS, filepath.Join(c.log.Dir, file), from, to) + ")"
 }
 
-// unlessUnreadable records disk.ErrDamaged, which means a missing or truncated object, as a problem with file. It
-// returns any other error.
+// unlessUnreadable records err as a problem with file, and returns nil, if err is disk.ErrDamaged. That error means
+// that an object in the cluster's object store is missing or truncated. Any other error is returned unchanged.
 func (c *Checked) unlessUnreadable(file string, err error) error {
 	if !errors.Is(err, disk.ErrDamaged) {
 		return err
@@ -232,10 +234,10 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 	case next <= c.Start: // the segment is below the log start and awaits removal
 		return -1, c.visitRest(sc)
 	case active && size == 0:
-		if base <= c.Salvaged { // Salvage removed the last batches
+		if base <= c.Salvaged { // Salvage may have removed the preceding batches, but the log still ends at base
 			c.End = max(c.End, base)
 		}
-		return base, nil // a power loss may have left stale indexes, which the first append replaces
+		return base, nil // skip the indexes: a power loss may leave stale ones, which the first append replaces
 	}
 	ix := indexChecker{c: c, base: base}
 	if err := ix.read(size); err != nil {

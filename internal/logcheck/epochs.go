@@ -64,8 +64,8 @@ func (c *Checked) checkEpochs() error {
 	return nil
 }
 
-// keptRuns returns c.runs without the offsets below the log start, which the epoch file need not cover. If the log
-// start is lost, it uses the file's first offset instead.
+// keptRuns returns c.runs without the offsets below the log start, because the epoch file need not cover them. If the
+// log-start-offset file is unreadable, the first offset in the epoch file (found) serves as the log start.
 func (c *Checked) keptRuns(found []logfile.EpochStart) []epochRun {
 	start := c.Start
 	if c.startLost && len(found) > 0 {

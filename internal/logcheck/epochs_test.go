@@ -26,8 +26,9 @@ func epochLog(t *testing.T) (*disk.Mem, []logfile.EpochStart) {
 	return mem, starts
 }
 
-// TestEpochFileIsComparedWithBatches checks that epochs without batches and a missing file are accepted. Entries that
-// contradict the batches are reported, and Repair changes only those.
+// TestEpochFileIsComparedWithBatches checks that Check reports the entries of leader-epoch-checkpoint that contradict
+// the batches, and that Repair changes only those entries. A missing file is accepted, and so is an epoch that has no
+// batches.
 func TestEpochFileIsComparedWithBatches(t *testing.T) {
 	for name, c := range map[string]struct {
 		file, repaired []logfile.EpochStart // repaired is nil if the file is valid

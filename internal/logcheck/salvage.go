@@ -31,11 +31,15 @@ type Salvaged struct {
 	StartLost bool
 }
 
-// Salvage removes the corrupt bytes from a log that has no torn writes. Every intact batch keeps its offsets, and the
-// log continues after all offsets that it may have used. checkpoint is an offset at or after the log start, or -1.
+// Salvage removes the corrupt bytes from a log, which must not contain torn writes. Every intact batch keeps its
+// offsets, and new records get offsets above any that the log may have used.
 //
-// A segment is split at each corrupt range, so that a saved file position is either still valid or outside its segment.
-// An interrupted Salvage leaves an unusable directory, so use it on a copy.
+// checkpoint is an offset known to be at or after the log start, or -1 if none is known. The log continues at that
+// offset if it has no segments and its log-start-offset file is corrupt.
+//
+// Intact batches that follow a corrupt range move to a new segment. A file position that was saved earlier is therefore
+// either still valid or past the end of its segment. An interrupted Salvage leaves an unusable directory, so run it on
+// a copy.
 func (l Log) Salvage(checkpoint int64) (Salvaged, error) {
 	s := &salvage{Log: l}
 	names, err := l.FS.List(l.Dir)
@@ -130,7 +134,7 @@ func (s *salvage) segments(checkpoint int64) error {
 
 // continueAt starts a new segment, and records that offsets before it may be missing.
 func (s *salvage) continueAt(end int64, bases []int64) error {
-	if len(bases) > 0 { // the indexes of the active segment may be incomplete
+	if len(bases) > 0 { // remove the indexes of the old active segment, because they may be incomplete
 		if err := logfile.RemoveIndexes(s.FS, s.Dir, bases[len(bases)-1]); err != nil {
 			return err
 		}
@@ -143,8 +147,8 @@ func (s *salvage) continueAt(end int64, bases []int64) error {
 	return errors.Join(f.Close(), disk.WriteFileAtomic(s.FS, s.path(logfile.StartFileName), logfile.EncodeStart(s.start)))
 }
 
-// segment salvages the segment whose offsets are in [base, limit). It returns an offset above all that the segment may
-// have used.
+// segment salvages the segment whose offsets are in [base, limit). It returns the offset after the segment's last
+// batch, or limit if the end of the segment is corrupt.
 func (s *salvage) segment(base, limit int64, last bool) (end int64, err error) {
 	f, err := s.FS.OpenReadWrite(s.segmentPath(base), false)
 	if err != nil {
@@ -197,7 +201,7 @@ func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, erro
 		case err != nil:
 			return r, err
 		case h.BaseOffset < r.end || h.BaseOffset > max(r.end, s.start.Holes) || h.LastOffset() >= limit:
-			return r, nil // no checksum covers the base offset
+			return r, nil // the base offset is corrupt, which the batch's checksum cannot detect
 		}
 		r.to, r.end = sc.Pos, h.LastOffset()+1
 	}

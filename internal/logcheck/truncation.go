@@ -18,8 +18,8 @@ type Truncation struct {
 	File     string // the segment with the first removed byte, relative to the log's directory
 	Position int64
 	Bytes    int64 // total over all segments
-	// Readable is the offset of the first intact batch in the removed bytes, or -1 if there is none. A write that was
-	// torn by killing the broker is never followed by an intact batch.
+	// Readable is the offset of the first intact batch in the removed bytes, or -1 if there is none. Such a batch
+	// indicates corruption, because killing the broker never leaves an intact batch after a torn write.
 	Readable int64
 }
 
