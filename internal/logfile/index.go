@@ -103,8 +103,9 @@ type BatchSource interface {
 	NextBatch(sc *Scanner) (batch.Header, error)
 }
 
-// AddBatches adds the batches of f in [from, size). It stops without an error at ErrCorrupt, because an index can only
-// cover the bytes before that. A BatchSource that needs a complete index returns another error.
+// AddBatches calls Add for each batch in the bytes [from, size) of f. If reading a batch fails with ErrCorrupt, it
+// stops and returns nil, because an index can cover only the batches before that one. To make corruption an error
+// instead, pass a BatchSource whose NextBatch returns an error other than ErrCorrupt.
 func (b *IndexBuilder) AddBatches(f io.ReaderAt, from, size int64) error {
 	sc := NewScanner(f, from, size)
 	defer sc.Close()
@@ -205,9 +206,9 @@ func ValidTimes(b []byte, entriesMax int) []TimeEntry {
 	return out
 }
 
-// ReadIndexAround searches an index of n entries for the last entry that satisfies atMost. It fills buf with
-// consecutive entries from that area, and returns the filled part. The matching entry is among the first indexProbe
-// entries returned, so buf must have space for at least that many.
+// ReadIndexAround reads the part of an index file that contains the last entry that satisfies atMost. The file has n
+// entries. It fills buf with consecutive entries, and returns the filled part. The wanted entry is among the first
+// indexProbe entries returned, so buf must have space for at least that many.
 func ReadIndexAround(f disk.File, n, entryBytes int, buf []byte, atMost func(entry []byte) bool) ([]byte, error) {
 	lo, hi := 0, n // The last entry that satisfies atMost is in [lo-1, hi-1].
 	for hi-lo >= indexProbe {

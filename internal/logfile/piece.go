@@ -37,11 +37,12 @@ type Piece struct {
 	TopicID        [16]byte
 	Base, Position int64
 	Data           []byte
-	// Create means that the segment file may never have been durable. If it is false, a missing file was deleted on
-	// purpose.
+	// Create is set if the segment file may not have been durable when the entry was written, so replay must create the
+	// file if it is missing. If Create is false, a missing file was deleted on purpose.
 	Create bool
-	// Old marks an entry in journal format 1 or 2. Such an entry cannot belong to an earlier file of the same name,
-	// because brokers that wrote these formats erased the journal before reusing a name.
+	// Old marks an entry in journal format 1 or 2, which is replayed without checking the topic id or the recovery
+	// point. That is safe because brokers that wrote these formats erased the journal before reusing a file name, so
+	// the entry cannot belong to an earlier file of the same name.
 	Old bool
 }
 
