@@ -27,8 +27,9 @@ type Failure struct {
 	Client              string // client id
 }
 
-// failureKind is the key by which failures are counted. A key with only an address collects the overflow from that
-// address, and the zero key collects all remaining failures.
+// failureKind is the key by which failed authentications are counted. Once there are failureKindsMax keys, new kinds of
+// failures are counted under a key with only the client address. Once there are too many of those as well, they are
+// counted under the zero key.
 type failureKind struct {
 	user, mechanism, listener string
 	address                   netip.Addr

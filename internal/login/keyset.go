@@ -80,11 +80,11 @@ func newKeySet(from keySource, client *http.Client, log *slog.Logger) (*keySet, 
 	return k, nil
 }
 
-// keyClient returns an HTTP client that also reads file URLs, so that the same limits apply to both. It follows
-// redirects only to https.
+// keyClient returns the HTTP client that fetches key sets. It also reads file:// URLs, so that files and downloads are
+// subject to the same limits. It follows redirects only to https.
 func keyClient() *http.Client {
 	t := certs.Transport()
-	t.DisableKeepAlives = true // by default, the connection would be idle for an hour until the next fetch
+	t.DisableKeepAlives = true // fetches are an hour apart by default, so keep no idle connection
 	t.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 	return &http.Client{Transport: t, Timeout: keySetTimeMax, CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if r.URL.Scheme != "https" || len(via) > redirectsMax {

@@ -268,7 +268,8 @@ func TestKnownPasswordsDoNotWait(t *testing.T) {
 	}
 }
 
-// TestOldPasswordIsForgotten checks that the old password is not cached if it changes during its check.
+// TestOldPasswordIsForgotten changes a user's password while the old one is being verified, and checks that the old
+// password is not accepted from the cache afterwards.
 func TestOldPasswordIsForgotten(t *testing.T) {
 	s := newTestService(t, newMemory())
 	addUser(t, s, "alice", ScramSHA256, aliceSecret, []byte("salt"), 4096)

@@ -76,9 +76,10 @@ func configured(passwords map[string]string, name, password string) bool {
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1 && found
 }
 
-// checkStored verifies a password against the stored credentials, which takes milliseconds. The last correct password
-// is cached, so that applications can still authenticate during a brute-force attack. A wrong password costs the same
-// for every name: as much as the most expensive credential of any user.
+// checkStored verifies a password against the stored credentials, which takes milliseconds. Each user's last correct
+// password is cached and accepted without waiting, so that applications can still authenticate while a brute-force
+// attack occupies s.checks. Rejecting a password always takes as long as checking the most expensive credential of any
+// user, so the timing does not reveal whether the user exists.
 func (s *Service) checkStored(ctx context.Context, mechanisms []string, from netip.Addr, name, password string) (right bool, err error) {
 	if s.users.get(name).cache.matches(mechanisms, password) {
 		return true, nil

@@ -13,10 +13,12 @@ import (
 	"strings"
 )
 
-// scram implements the server side of SCRAM (RFC 5802), like Kafka's ScramSaslServer. Names are compared without
-// SASLprep, and extensions are ignored. Channel binding is not supported: the client's channel binding field is signed,
-// but not validated. SCRAM libraries do validate it, and therefore reject Kafka clients that request an authorization
-// id.
+// scram implements the server side of SCRAM (RFC 5802), like Kafka's ScramSaslServer. User names are compared without
+// SASLprep, and extensions are ignored.
+//
+// Channel binding is not supported: the client's proof covers the channel binding field (c=), but the field's value is
+// not validated. A SCRAM library cannot be used here, because libraries do validate that value, and as a result reject
+// Kafka clients that request an authorization id.
 type scram struct {
 	users     *users
 	mechanism string

@@ -168,7 +168,8 @@ func (u *users) fakeCredential(name, mechanism string) Credential {
 	keys, _ := hkdf.Expand(sha256.New, u.secret, "keys of "+mechanism+" "+name, 2*size)
 	salt, _ := hkdf.Expand(sha256.New, u.secret, "salt of "+mechanism+" "+name, max(min(f.saltBytes, saltBytesMax), saltBytesDefault))
 	if f.saltBytes == saltText {
-		// Use 130 bits, like Kafka's ScramFormatter.secureRandomString.
+		// Format a 130-bit number in base 36, so that the salt looks like one from Kafka's
+		// ScramFormatter.secureRandomString.
 		salt = []byte(new(big.Int).Rsh(new(big.Int).SetBytes(salt[:17]), 17*8-130).Text(36))
 	} else {
 		salt = salt[:min(f.saltBytes, len(salt))]
