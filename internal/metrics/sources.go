@@ -19,7 +19,8 @@ type SourceUse struct {
 	Leaked float64
 }
 
-// Sources exports which clients create producers, as of the last call to Set.
+// Sources exports the number of new and unexpired producers, in total and per source (user and client id). The values
+// are those of the last call to Set.
 type Sources struct {
 	births, living, sourceBirths, sourceLiving, sourceLeaked *prometheus.Desc
 	mu                                                       struct {
@@ -44,8 +45,9 @@ func newSources(r prometheus.Registerer) *Sources {
 	return s
 }
 
-// Set replaces the totals and the per-source values. Only the first SourceSeriesMax sources are exported. Each must
-// have a distinct pair of user and client id.
+// Set replaces the exported values. births is the broker's total count of new producers, and living is its count of
+// unexpired ones. Only the first SourceSeriesMax elements of largest are exported. Each must have a distinct pair of
+// user and client id.
 func (s *Sources) Set(births, living float64, largest []SourceUse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -63,7 +63,7 @@ func NewStore() *Store {
 	return s
 }
 
-// SetServes records whether this broker is the serving one.
+// SetServes records whether this broker serves the cluster's clients, as opposed to being a standby.
 func (s *Store) SetServes(serves bool) { s.serves.Store(serves) }
 
 // AddTo registers the store's metrics with m.
