@@ -54,9 +54,10 @@ func (n *Node) consoleRequiresLogin() bool {
 const consoleLogin = "Log in with credentials that a Kafka listener of this broker accepts: the name and password of a user, and a client certificate if it requires one.\n" +
 	"If your browser cannot send them, as with a token, run the console on your own machine: ottla console --config client.properties"
 
-// consoleUser implements console.Options.User. The user's requests reach the broker within this process, with the
-// browser's address, so ACLs and quotas apply. Like any client, the console authenticates for each connection and each
-// session.
+// consoleUser implements console.Options.User. It authenticates an HTTP request, and returns a user whose Kafka
+// requests reach the broker over an in-process connection. That connection carries the user's principal and the
+// browser's address, so ACLs and quotas apply. As for any client, the credentials are checked again for each new
+// connection and each new session.
 func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.User, known bool) {
 	c := credentialsOf(r)
 	who, refused := n.consoleIdentity(r.Context(), &c)
@@ -89,9 +90,9 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 	return u, true
 }
 
-// consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. If
-// http.listener requires a password, that is an additional check, which can restrict the user's permissions but never
-// extends them.
+// consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. If no
+// Kafka listener takes this client's password but http.listener requires one, the password is checked as well. That
+// check can restrict the user's permissions, but never extends them.
 func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Identity, *login.Refusal) {
 	var withPassword []string
 	for _, l := range n.config.Listeners() {
@@ -112,8 +113,9 @@ func (n *Node) consoleIdentity(ctx context.Context, c *credentials) (*login.Iden
 		if refused := n.logins.CheckPassword(ctx, httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
 			return nil, refused
 		}
-		// A listener without authentication may be reachable only locally. So do not give a console user the anonymous
-		// user's full access; apply the user's own ACLs.
+		// If the anonymous principal is a super user, use the console user's own principal, so that its ACLs apply. The
+		// unauthenticated Kafka listener may be reachable only locally, and the console must not extend its full access
+		// to remote users.
 		if who.Principal == wire.Anonymous && slices.Contains(n.config.SuperUsers(), wire.Anonymous) {
 			who.Principal = "User:" + c.name
 		}

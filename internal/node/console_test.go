@@ -54,7 +54,8 @@ func TestConsoleAdmitsLikeKafkaListeners(t *testing.T) {
 			"ssl.keystore.location=" + file, "ssl.truststore.location=" + trustedFile, "connection.failed.authentication.delay.ms=0",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ann;User:CN=trusted,O=Example",
 		}, c.set...)...)
-		// This request also caches the password as correct. The cache entry must not apply to another SASL mechanism.
+		// This request also puts ann's password into the cache of verified passwords. The attempts below check that the
+		// cached password is not accepted for another SASL mechanism.
 		if status, _ := getWith(t, n, broker, "/metrics", "ann:short", nil); status != http.StatusOK {
 			t.Errorf("%s: the metrics respond with %d", name, status)
 		}

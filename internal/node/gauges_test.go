@@ -16,7 +16,8 @@ import (
 	"ottla/internal/metrics"
 )
 
-// unlistable is a store in which garbage collections fail while denied is set.
+// unlistable is an object store that fails to list "base/" while denied is set. This makes the garbage collection of
+// unneeded objects fail.
 type unlistable struct {
 	objects.Store
 	denied atomic.Bool
@@ -29,7 +30,8 @@ func (s *unlistable) List(ctx context.Context, prefix, after string, limit int) 
 	return s.Store.List(ctx, prefix, after, limit)
 }
 
-// TestVolumeGauges checks that the size of the store is unknown, not 0, until a garbage collection succeeds.
+// TestVolumeGauges checks that the metric for the object store's size is absent, rather than 0, until a garbage
+// collection of that store succeeds.
 func TestVolumeGauges(t *testing.T) {
 	store := &unlistable{Store: objects.NewMem()}
 	store.denied.Store(true)

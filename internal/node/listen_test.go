@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// With the network "tcp", Go binds 0.0.0.0 for both IPv4 and IPv6, or for IPv4 only on a host without IPv6.
+// TestNetworksOfListeners checks that 0.0.0.0 is bound with the network "tcp", or with "tcp4" if its port is also used
+// on an IPv6 address. With "tcp", Go listens on both IPv4 and IPv6, if the host supports IPv6.
 func TestNetworksOfListeners(t *testing.T) {
 	for _, c := range []struct {
 		listeners, http string

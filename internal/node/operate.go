@@ -50,10 +50,10 @@ const (
 	pricePerRead    = 0.0004 / 1000
 	secondsPerDay   = 24 * 60 * 60
 	bytesPerGB      = 1 << 30
-	costsAfter      = 60 // minimum uptime in seconds, since startup inflates the request rate
+	costsAfter      = 60 // seconds of uptime before a broker counts in Cost; startup inflates its request rate
 	pollInterval    = 500 * time.Millisecond
 	heartbeatWait   = 4 * time.Second // each broker writes a heartbeat every 3 s
-	inspectionBytes = 1 << 30         // size limit of the local copy in InspectStore
+	inspectionBytes = 1 << 30         // size limit of InspectStore's cache on the local disk
 )
 
 // openCluster opens the object store for a command. It needs only read permission.
@@ -124,7 +124,7 @@ func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (e
 			if _, known := before[e.ID]; !known {
 				before[e.ID] = e.Beat
 			}
-			e.Settings = nil // only DescribeConfigs uses the settings
+			e.Settings = nil // omit the settings from the status; they are published only for DescribeConfigs
 			b := BrokerStatus{Entry: e, Lives: e.Beat != before[e.ID]}
 			if b.Lives {
 				live++

@@ -96,7 +96,7 @@ func TestCommandsOnlyRead(t *testing.T) {
 func TestCommandOutlastsOutage(t *testing.T) {
 	var requests atomic.Int32
 	s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Connection", "close") // an idle connection would stop the fake clock
+		w.Header().Set("Connection", "close") // an idle connection would keep the synctest clock from advancing
 		if requests.Add(1) <= 30 {            // 30 retries take 18 to 25 seconds
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return

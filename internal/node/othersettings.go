@@ -11,8 +11,8 @@ import (
 	"ottla/internal/config"
 )
 
-// The serving broker responds to DescribeConfigs for the standby brokers too. So each broker publishes its settings in
-// its status entry in the store.
+// In a cluster, one broker serves all requests, including a DescribeConfigs request about a standby broker. To make
+// that possible, each broker publishes its settings in its status entry in the object store.
 
 // publishedBytesMax limits the total size of the keys and values that a broker publishes. JSON escaping can turn one
 // byte into six, and the entry must stay below the 64 KiB that other brokers read.
@@ -36,7 +36,8 @@ func publishedSettings(c *config.Config) map[string]string {
 	return out
 }
 
-// otherSettings implements broker.Options.OtherSettings.
+// otherSettings returns the configuration of another broker of the cluster, or false if id is unknown. It implements
+// broker.Options.OtherSettings.
 func (n *Node) otherSettings(id int32) ([]catalog.StaticConfig, bool) {
 	for _, o := range n.shared.View.Others() {
 		if o.ID == id {
@@ -50,7 +51,8 @@ func (n *Node) otherSettings(id int32) ([]catalog.StaticConfig, bool) {
 // template.
 func settingsOf(e *member.Entry, own []catalog.StaticConfig) []catalog.StaticConfig {
 	given := maps.Clone(e.Settings)
-	// Earlier versions publish no settings. Assume this broker's, except for those that usually differ.
+	// A broker that runs an earlier Ottla version publishes no settings. Assume that it has the same settings as this
+	// broker, except for those that usually differ between brokers.
 	if given == nil {
 		var addresses []string
 		for _, name := range slices.Sorted(maps.Keys(e.Listeners)) {

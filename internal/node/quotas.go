@@ -25,7 +25,8 @@ func (n *Node) openQuotas() error {
 	return nil
 }
 
-// connectionWait implements server.Options.ConnectionWait.
+// connectionWait returns how long the connection rate quota of an IP address delays a new connection, or 0 if the
+// connection is admitted. It implements server.Options.ConnectionWait.
 func (n *Node) connectionWait(from netip.Addr) time.Duration {
 	if wait, admitted := n.quotas.Admit(quota.Client{IP: from.String()}, quota.Connections, 1, time.Now()); !admitted {
 		return wait

@@ -17,8 +17,9 @@ import (
 	"ottla/internal/sources"
 )
 
-// A single broker that was killed, or lost power, leaves torn writes in its data directory. A volume must not contain
-// any, because brokers treat them as corruption there. An import therefore recovers such a directory first.
+// A standalone broker that was killed, or lost power, leaves torn writes in its data directory. A volume (a cluster's
+// data directory in the object store) must not contain torn writes, because the cluster treats them as corruption. An
+// import therefore runs crash recovery on such a directory first.
 
 // importRecoveryBytesMax limits the changes that the recovery of an import keeps in memory.
 const importRecoveryBytesMax = 1 << 30
@@ -50,16 +51,17 @@ func recoveredView(ctx context.Context, fsys disk.FS, dir string, logger *slog.L
 	return view, nil
 }
 
-// IsUnrecoveredImport reports whether a volume may contain the torn writes of a single broker. Earlier versions
-// imported a directory without recovering it. A cluster writes no journal, so a non-empty journal shows that no broker
-// has started since the import.
+// IsUnrecoveredImport reports whether a cluster's data may contain the torn writes of a standalone broker. That is
+// possible because earlier Ottla versions imported a data directory without running crash recovery. A cluster removes
+// the imported journal at startup and writes none of its own, so a non-empty journal shows that no broker has started
+// since the import.
 func IsUnrecoveredImport(fsys disk.FS, dir string) (bool, error) {
 	records, err := logcheck.JournalRecords(fsys, dir)
 	return records > 0, err
 }
 
-// finishImport recovers data that an earlier version imported without recovery. It also removes the journal, which
-// every takeover would otherwise download.
+// finishImport runs crash recovery on data that an earlier Ottla version imported into the object store without it. It
+// also removes the imported journal, which a standby would otherwise download each time that it takes over.
 func (n *Node) finishImport() error {
 	if n.shared == nil {
 		return nil
@@ -119,8 +121,8 @@ func (n *Node) recoverPartitions(ctx context.Context) (names []string, err error
 	return names, nil
 }
 
-// keptJournal is a file system that looks like a local disk and prevents the journal from being erased. If a recovery
-// on a volume is interrupted, IsUnrecoveredImport therefore still reports true.
+// keptJournal wraps a file system so that crash recovery treats it as a local disk, but cannot erase the journal. If
+// the recovery of imported data is interrupted, the journal remains, so IsUnrecoveredImport still reports true.
 type keptJournal struct{ disk.FS }
 
 func (k keptJournal) OpenReadWrite(name string, create bool) (disk.File, error) {

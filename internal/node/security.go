@@ -224,7 +224,8 @@ func (n *Node) openACLs() error {
 	}
 	supers, anyIfNone := n.config.SuperUsers(), n.config.Bool("allow.everyone.if.no.acl.found")
 	n.rules = acl.NewAuthorizer(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
-	for _, principal := range n.logins.SuperUsers() { // unlike super.users, this is revoked if the user is deleted
+	// unlike those in super.users, they lose the privilege when deleted
+	for _, principal := range n.logins.SuperUsers() {
 		n.rules.SetSuperUser(principal, true)
 		supers = append(supers, principal)
 	}

@@ -39,13 +39,14 @@ func (f countedFile) SendTo(conn syscall.RawConn, offset, length int64) (int64, 
 	return f.Sender.SendTo(conn, offset, length)
 }
 
-// A fetch response can mix file ranges with copied records, and a range may need several writes.
+// TestBacklogIsSentFromFiles checks that a large backlog is sent directly from the log files to the socket. One Fetch
+// response can mix such file ranges with records that were copied into memory, and a range may need several writes.
 func TestBacklogIsSentFromFiles(t *testing.T) {
 	const large, valueBytes = 300, 10_000
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	fsys := sendCounter{disk.OS(), new(atomic.Int64)}
-	// Killable is not set, because it would wrap the files.
+	// Leave Options.Killable unset: it would wrap the files for fault injection, and this test needs the real ones.
 	n, err := Start(t.Context(), Options{Config: testConfig(t, "log.dirs="+t.TempDir()), FS: fsys})
 	if err != nil {
 		t.Fatal(err)

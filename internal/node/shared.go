@@ -78,7 +78,7 @@ type clusterProcess struct {
 	store    objects.Store
 	clients  map[string]config.Listener // advertised addresses, keyed by listener name
 	started  time.Time
-	dir      string            // the local directory
+	dir      string            // absolute path of the directory that caches the store's data
 	settings map[string]string // the result of publishedSettings
 	logger   *slog.Logger      // rate-limited, for messages that clients can trigger
 }
@@ -147,8 +147,8 @@ func observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objec
 	return o
 }
 
-// runMember calls member.Run on the local directory. If log.dirs is unset and the default directory is locked, it tries
-// numbered ones, so that several brokers can run on one machine.
+// runMember calls member.Run with log.dirs as the broker's cache directory. If log.dirs is unset and the default
+// directory is locked, it tries the suffixes -2, -3 and so on, so that several brokers can run on one machine.
 func (s *clusterProcess) runMember(ctx context.Context, m member.Options, c *config.Config) error {
 	dir, _ := c.Lookup("log.dirs")
 	for i := 1; ; i++ {
@@ -196,8 +196,9 @@ func deleteDelay(c *config.Config) time.Duration {
 	return storeTime(c, "store.delete.delay.ms", volume.KeepDefault, directoryKeep)
 }
 
-// storeTime returns the value of a millisecond key for use in volume.Options, where a negative duration means no wait.
-// The default depends on whether the store is a bucket or a directory.
+// storeTime reads a setting in milliseconds as a duration for volume.Options. If the setting is unset, it uses
+// forBucket or forDirectory, depending on the kind of object store. It converts zero to -1, which means "no wait" in
+// volume.Options.
 func storeTime(c *config.Config, key string, forBucket, forDirectory time.Duration) time.Duration {
 	d := forDirectory
 	if c.Text(key) != "" {

@@ -7,8 +7,8 @@ import (
 	"ottla/internal/sources"
 )
 
-// openSources loads the table that records which client created each producer. Its files use the same file system as
-// the cold stores, because no request waits for them to be durable.
+// openSources loads the table that records which client created each producer. No request waits for the table's files
+// to be durable, so they use coldFS, which in a cluster is the file system for background writes.
 func (n *Node) openSources() error {
 	n.sources = sources.Open(sources.Options{
 		FS: n.coldFS, Dir: n.dir, NextID: n.ids.Issued(), Age: n.producers.Age, Expiration: n.config.Millis("producer.id.expiration.ms"), Logger: n.logger,
@@ -17,7 +17,8 @@ func (n *Node) openSources() error {
 	return nil
 }
 
-// describeBroker implements broker.Options.Describe.
+// describeBroker adds the broker's counters to r, along with the memory use and budget of its producer state. It
+// implements broker.Options.Describe.
 func (n *Node) describeBroker(r *sources.Report) {
 	stats := n.producers.Stats()
 	r.MemoryBytes, r.BudgetBytes = stats.HotBytes+stats.OverlayBytes+n.cold.MemoryInUse().Total(), n.config.Int("producer.state.memory.bytes")

@@ -13,8 +13,8 @@ import (
 	"ottla/internal/txn"
 )
 
-// openTransactions starts the transaction coordinator. It shares a cold store with the group coordinator, since both
-// keep their state per partition of a separate internal topic.
+// openTransactions starts the transaction coordinator. It can share a cold store with the group coordinator, because
+// the store is keyed by partition and each coordinator uses the partitions of its own internal topic.
 func (n *Node) openTransactions() error {
 	n.transactions = transactor.New(transactor.Options{
 		Topic: n.internalTopic(transactor.Topic, n.ensureTransactionsTopic),

@@ -80,7 +80,7 @@ func TestOpenTransactionIsMeasured(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader := client(t, n, kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err := reader.PollFetches(t.Context()).Err(); err != nil { // returns when the commit is in the log
+	if err := reader.PollFetches(t.Context()).Err(); err != nil { // blocks until the commit marker is in the log
 		t.Fatal(err)
 	}
 	for _, name := range []string{lag, stuck} {

@@ -14,7 +14,7 @@ import (
 	"ottla/internal/metrics"
 )
 
-// importCacheBytes limits the temporary local copy that an import creates next to the source directory.
+// importCacheBytes limits the size of the temporary cache directory that Import creates next to the source directory.
 const importCacheBytes = 1 << 30
 
 // Import copies the data directory of a stopped broker into an empty object store.
@@ -63,7 +63,7 @@ type ExportOptions struct {
 	Logger   *slog.Logger
 	// ZeroMissing writes zeros in place of missing or truncated objects. Finish must then salvage the copy.
 	ZeroMissing bool
-	// Finish verifies or salvages the complete copy; see volume.Export.
+	// Finish is called after all files have been copied, to verify them or to repair damage; see volume.Export.
 	Finish func(copied disk.FS) error
 }
 
