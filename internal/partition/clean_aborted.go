@@ -6,8 +6,8 @@ import (
 	"ottla/internal/batch"
 )
 
-// abortedProducersMax limits the producers whose next aborted transaction a compaction caches, to about 3 MiB. A full
-// cache is cleared.
+// abortedProducersMax is the maximum number of producers in the cache of abortedBatches, which then takes about 3 MiB.
+// A full cache is cleared.
 const abortedProducersMax = 1 << 16
 
 // abortedBatches determines for compaction whether a batch belongs to an aborted transaction, in bounded memory.

@@ -254,8 +254,8 @@ func (c *cleanedTxns) markers(pid int64) (full, empty int) {
 func TestMarkersAreRemoved(t *testing.T) {
 	for _, commit := range []bool{true, false} {
 		t.Run(fmt.Sprintf("commit %v", commit), func(t *testing.T) {
-			// With a delete.retention.ms of 40 days and a compaction every month, a delete horizon passes before the
-			// second compaction after it was set.
+			// delete.retention.ms is 40 days, and the test compacts once a month. So after one compaction sets a
+			// marker's delete horizon, the next keeps the marker, and the one after that may remove it.
 			c := newCleanedTxns(t, 40*24*time.Hour)
 			const pid = 5001
 			c.put(pid, 0, "key", "old")

@@ -18,7 +18,7 @@ func TestRetriesOnAFullDisk(t *testing.T) {
 	p := s.partition(Options{Num: 1})
 	mustAppend(t, p, 7, 0, 1)
 	faults.Add(disk.Fault{Kind: disk.FaultNoSpace, Ops: disk.OpWrite | disk.OpCreate, Times: disk.Forever})
-	// The journal cannot be written either, so the commit of this batch is deferred.
+	// The disk is full for the journal too, so this batch is accepted but cannot become durable yet.
 	waits, err := p.Append(t.Context(), parsed(t, 7, 1, 1), AppendOptions{AcksAll: true, Hurry: true, Now: time.Unix(1, 0)})
 	if err != nil {
 		t.Fatal(err)

@@ -224,14 +224,15 @@ func TestLogStartInTransaction(t *testing.T) {
 	}
 }
 
-// TestWakeAtEndOfTransaction checks that waiting fetches are woken after a transaction completes, even if its marker
-// was committed before Append returned. At the time of that commit, the transaction was still open.
+// TestWakeAtEndOfTransaction checks that waiting fetches are woken after a transaction completes, even if the high
+// watermark passed its marker before Append returned. A wakeup at that moment is too early, because the transaction
+// still counts as open.
 func TestWakeAtEndOfTransaction(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
 	p := s.partition(Options{Num: 1})
 	settings := *p.Settings()
-	settings.Log.FlushMessages = 1000 // batches are committed as soon as they are written
+	settings.Log.FlushMessages = 1000 // the high watermark advances without waiting for an fsync
 	p.SetSettings(&settings)
 	pid, err := s.ids.Next()
 	if err != nil {

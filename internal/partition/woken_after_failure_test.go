@@ -7,8 +7,8 @@ import (
 	"ottla/internal/producer"
 )
 
-// TestWokenAfterFailedBegin checks that a read_committed consumer is woken when a transaction is cancelled because its
-// first append failed, if another batch was committed in the meantime.
+// TestWokenAfterFailedBegin covers a transaction that is cancelled because its first append failed. If another
+// producer's batch advanced the high watermark in the meantime, the cancellation must wake read_committed consumers.
 func TestWokenAfterFailedBegin(t *testing.T) {
 	s := newStack(t, disk.NewMem())
 	defer s.close(t)
@@ -18,7 +18,8 @@ func TestWokenAfterFailedBegin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Reproduce the state of appendIdempotent after a failed append: it has released the lock, but not yet the pin.
+	// Reproduce the state of appendIdempotent after a failed append: it has released the lock, but the producer's entry
+	// is still pinned in memory. Releasing that pin cancels the transaction.
 	pin, err := p.prod.Lookup(t.Context(), pid)
 	if err != nil {
 		t.Fatal(err)
