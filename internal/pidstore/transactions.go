@@ -53,13 +53,13 @@ func producerKey(pid, last int64) []byte {
 	return binary.BigEndian.AppendUint64(txnKey(spaceAbortedByProducer, pid), uint64(last))
 }
 
-// put adds the transaction to a batch, under both of its keys.
+// put adds the aborted transaction to a cold store batch under two keys: by marker offset, and by producer id.
 func (a *Aborted) put(b *coldstate.Batch, num uint64) {
 	b.PutBytes(num, txnKey(spaceAborted, a.Last), a.encode())
 	b.PutBytes(num, producerKey(a.PID, a.Last), binary.BigEndian.AppendUint64(nil, uint64(a.First)))
 }
 
-// remove adds the deletion of both keys of the transaction to a batch.
+// remove makes a cold store batch delete the two keys that put wrote.
 func (a *Aborted) remove(b *coldstate.Batch, num uint64) {
 	b.DeleteBytes(num, txnKey(spaceAborted, a.Last))
 	b.DeleteBytes(num, producerKey(a.PID, a.Last))
@@ -73,15 +73,17 @@ func decodeAborted(key, val []byte) (a Aborted, err error) {
 	return Aborted{PID: at(val), First: at(val[8:]), Last: at(key[1:]), Stable: at(val[16:])}, nil
 }
 
-// transactions tracks a partition's undecided and aborted transactions for read_committed consumers.
+// transactions tracks a partition's undecided and aborted transactions for read_committed consumers. A transaction is
+// undecided until its marker is below the high watermark.
 //
 // Only some open transactions are in memory: the oldest, which determine the last stable offset, and those that are not
 // in the cold store yet. The others are evicted, and reloaded from the cold store when the oldest have completed.
 type transactions struct {
 	spans []span
 	// evictedFrom is the offset from which open transactions may have been evicted from memory to the cold store, or
-	// noneEvicted. Every undecided transaction that starts below this offset is in t.spans. A later one may be missing,
-	// unless it has completed while the cold store still lists it as open.
+	// noneEvicted. Every undecided transaction that starts below this offset is in t.spans. One that starts at or after
+	// it may be missing from t.spans while it is open. Its marker puts it back there until the cold store no longer
+	// lists it as open.
 	evictedFrom int64
 	aborted     []Aborted // not yet in the cold store; sorted by Last
 }
@@ -94,8 +96,8 @@ const (
 )
 
 // span is the offset range of a transaction. first is the offset of its first batch, and end is the offset after its
-// marker, or 0 while it is open. It is undecided until the marker is committed. Spans are sorted by first; two can have
-// the same first offset after a failed append.
+// marker, or 0 while it is open. The transaction is undecided until its marker is below the high watermark. Spans are
+// sorted by first; two can have the same first offset after a failed append.
 type span struct{ first, end int64 }
 
 // search returns the index of the first span that starts at or after the given offset.
@@ -137,8 +139,8 @@ func (t *transactions) finish(first, last int64) (stable int64) {
 	return stable
 }
 
-// stable returns the last stable offset for the given committed offset, and drops the leading spans that are decided.
-// The result may be too low while the oldest open transactions are evicted.
+// stable returns the last stable offset, given the high watermark (committed). It also drops the leading spans whose
+// markers are below the high watermark. The result may be too low while the oldest open transactions are evicted.
 func (t *transactions) stable(committed int64) int64 {
 	for len(t.spans) > 0 && t.spans[0].first < t.evictedFrom {
 		if s := t.spans[0]; s.end == 0 || s.end > committed {
@@ -160,7 +162,7 @@ func (t *transactions) oldestEvicted() bool {
 // reachedCold is called when the cold store is up to date below the given offset. If at least 2*kept transactions are
 // in memory, it evicts all except the oldest and those whose current state is not in the cold store yet.
 func (t *transactions) reachedCold(end int64, kept int) {
-	t.stable(end) // oldestEvicted requires the first span to be undecided
+	t.stable(end) // drop the leading decided spans, which would mislead oldestEvicted
 	if len(t.spans) < 2*kept {
 		return
 	}
@@ -181,7 +183,7 @@ func (t *transactions) reachedCold(end int64, kept int) {
 // argument next is the offset from which transactions remain evicted.
 func (t *transactions) restore(open []int64, next int64) {
 	for _, first := range open {
-		// Keep an existing span, because it may have completed since.
+		// Do not replace a span that is already in memory. It may record a marker that has not reached the cold store.
 		if i := t.search(first); i == len(t.spans) || t.spans[i].first != first {
 			t.spans = slices.Insert(t.spans, i, span{first: first})
 		}
@@ -189,9 +191,9 @@ func (t *transactions) restore(open []int64, next int64) {
 	t.evictedFrom = next
 }
 
-// Stable returns the last stable offset for the given committed offset: every transaction before it is decided. It does
-// no I/O. If the exact result requires the cold store, it returns a lower offset, and the owner's StableMoved is called
-// after a background read.
+// Stable returns the last stable offset, given the high watermark (committed). It does no I/O. If the exact result
+// requires a read of the cold store, Stable returns a lower offset and schedules that read in the background. When the
+// read is done, StableMoved is called on the owner that was registered with SetOwner.
 func (p *Partition) Stable(committed int64) int64 {
 	offset, _ := p.stable(committed)
 	return offset
@@ -211,8 +213,8 @@ func (p *Partition) stable(committed int64) (offset int64, exact bool) {
 	return offset, exact
 }
 
-// AwaitStable waits until Stable returns the exact result for committed. It returns early if ctx is done, the partition
-// is dropped, or the store fails.
+// AwaitStable waits until Stable can return the exact last stable offset for the given high watermark (committed),
+// rather than a lower bound. It returns early if ctx is done, the partition is dropped, or the store fails.
 func (p *Partition) AwaitStable(ctx context.Context, committed int64) {
 	for {
 		progress := p.s.applier.progress.wait()
@@ -448,8 +450,9 @@ func (p *Partition) NextAborted(pid, offset int64) (a Aborted, found bool, err e
 	return a, found, nil
 }
 
-// ForgettingAborted increments the counter returned by Forgetting. Call it after the batches of aborted transactions
-// have become unreadable, and before ForgetAborted.
+// ForgettingAborted signals to concurrent readers that aborted transactions are about to be deleted, by incrementing
+// the counter that Forgetting returns. Call it once the batches of those transactions can no longer be read from the
+// log, and before ForgetAborted.
 func (p *Partition) ForgettingAborted() { p.forgetting.Add(1) }
 
 // Forgetting returns a counter that ForgettingAborted increments. A caller that reads batches and then looks up their

@@ -160,8 +160,8 @@ func (p *txnModel) compare() error {
 	return p.compareNext(from, aborted)
 }
 
-// compareStable checks the last stable offset, which may be too low until the applier has reloaded the open
-// transactions.
+// compareStable checks that the last stable offset equals want. Stable may first return a lower offset, until the
+// evicted open transactions have been reloaded in the background. StableMoved must then be called.
 func (p *txnModel) compareStable(want int64) error {
 	moved := p.moved.Load()
 	got := p.l.p.Stable(p.l.durable)
@@ -283,8 +283,8 @@ func TestStableAtRest(t *testing.T) {
 	}
 }
 
-// TestForgetAborted checks that an aborted transaction is deleted from both key spaces once its marker is below the log
-// start.
+// TestForgetAborted checks that once an aborted transaction's marker is below the log start, both of its cold store
+// keys (by marker offset and by producer id) are deleted.
 func TestForgetAborted(t *testing.T) {
 	const transactions, kept = 700, 3 // too many to delete in one step
 	w := newWorld(t, tinyBytes, 1)
@@ -310,12 +310,12 @@ func TestForgetAborted(t *testing.T) {
 	if got, want := count(), [2]int{transactions, transactions}; got != want {
 		t.Fatalf("%v keys, want %v", got, want)
 	}
-	w.trim(l, l.end-2*kept) // at the first batch of a transaction
+	w.trim(l, l.end-2*kept) // move the log start to the first batch of a transaction
 	c.pass(20 * time.Second)
 	if got, want := count(), [2]int{kept, kept}; got != want {
 		t.Fatalf("%v keys are left, want %v", got, want)
 	}
-	w.trim(l, l.end-1) // between a batch and its marker
+	w.trim(l, l.end-1) // move the log start between the last batch and its marker
 	c.pass(20 * time.Second)
 	if got, want := count(), [2]int{1, 1}; got != want {
 		t.Fatalf("%v keys remain with one marker in the log, want %v", got, want)
