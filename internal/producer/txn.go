@@ -17,7 +17,7 @@ type Txn struct {
 	// End is the offset after the newest transactional batch or marker that was applied. Earlier batches are ignored if
 	// they are replayed.
 	End              int64
-	Timestamp        int64 // timestamp of the newest batch or marker, as in Stored; 0 if unknown
+	Timestamp        int64 // maximum timestamp or log append time of the newest batch or marker; 0 if unknown
 	CoordinatorEpoch int32 // from the last marker
 	Open             bool
 	Marked           bool // at least one marker was applied
