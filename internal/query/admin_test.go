@@ -64,7 +64,7 @@ func offsetsOfT(offsets ...int64) kadm.Offsets {
 	return out
 }
 
-// group commits offsets for the first partitions of t, and describes the group.
+// group commits offsets[i] for partition i of the topic "t" on behalf of the named group, and describes that group.
 func (f *adminFixture) group(name string, offsets ...int64) *GroupDetail {
 	f.t.Helper()
 	f.must(f.admin.CommitAllOffsets(f.t.Context(), name, offsetsOfT(offsets...)))

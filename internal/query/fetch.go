@@ -97,7 +97,7 @@ func (r *reader) round(ctx context.Context) (moved bool, err error) {
 			}
 		}
 	}
-	if len(r.cursors) > 1 { // Rotate for fairness, because a full response covers only the first partitions.
+	if len(r.cursors) > 1 { // Rotate the order, or the first partitions could fill every response and starve the rest.
 		r.cursors = append(r.cursors[1:], r.cursors[0])
 	}
 	if lost == nil {
@@ -224,8 +224,8 @@ func (r *reader) deliver(ctx context.Context, c *cursor, p *kmsg.FetchResponseTo
 			return nil
 		}
 	}
-	// Skip a failed batch only if it came first. A later batch may merely have exceeded the shared decompression limit,
-	// and will come first in the next response.
+	// Skip a batch that cannot be decoded only if it is the first of the partition's response. A later batch may have
+	// failed merely because the earlier ones used up the decompression limit. It will come first in the next response.
 	if read.Err != nil && next == c.next {
 		next = offsetAfter(p.RecordBatches, c.next)
 		r.problem(fmt.Errorf("partition %d, offsets %d to %d cannot be decoded and were skipped: %w", c.partition, c.next, next-1, read.Err))

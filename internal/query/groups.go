@@ -131,7 +131,7 @@ func (c *Client) DescribeGroups(ctx context.Context, names ...string) (out []*Gr
 // AwaitGroups is like DescribeGroups, but retries while a coordinator is unavailable. A new Kafka cluster creates its
 // coordinators only when the first group is requested.
 func (c *Client) AwaitGroups(ctx context.Context, names ...string) (out []*GroupDetail, err error) {
-	_ = Retry(ctx, func() error { // the last failure remains in the Err of its group
+	_ = Retry(ctx, func() error { // if the retries run out, GroupDetail.Err still holds the error
 		out, err = c.DescribeGroups(ctx, names...)
 		for _, d := range out {
 			if errors.Is(d.Err, kerr.CoordinatorNotAvailable) || errors.Is(d.Err, kerr.CoordinatorLoadInProgress) || errors.Is(d.Err, kerr.NotCoordinator) {
@@ -175,7 +175,8 @@ func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDe
 	return out
 }
 
-// describeEach calls one of kadm's functions that describe groups, and returns the error of each group that is missing.
+// describeEach calls describe, which is one of kadm's functions that describe groups. It returns the descriptions, and
+// the error for each requested group that is missing from them.
 func describeEach[M ~map[string]G, G any](ctx context.Context, names []string, describe func(context.Context, ...string) (M, error)) (M, map[string]error) {
 	found, errs := M{}, map[string]error{}
 	if len(names) == 0 {
@@ -237,7 +238,7 @@ func (c *Client) findOtherTypes(ctx context.Context, groups []*GroupDetail) {
 	if !slices.ContainsFunc(groups, notFound) {
 		return
 	}
-	others, _ := c.listGroups(ctx, nil, []string{"share", "streams"}) // this only improves an error message
+	others, _ := c.listGroups(ctx, nil, []string{"share", "streams"}) // ignore failure: the list only refines an error
 	for _, d := range groups {
 		if i := slices.IndexFunc(others, func(g Group) bool { return g.Name == d.Name }); i >= 0 && notFound(d) && !others[i].Describable() {
 			d.Group, d.Err = others[i], ErrGroupType

@@ -33,8 +33,9 @@ type RecordJSON struct {
 
 // HeaderJSON is a header of a RecordJSON.
 type HeaderJSON struct {
-	Key      string  `json:"key"`
-	KeyBytes []byte  `json:"key_base64,omitempty"` // Set if the name is not UTF-8. Key then has replacement characters.
+	Key string `json:"key"`
+	// the raw key if it is not UTF-8; Key then has replacement characters
+	KeyBytes []byte  `json:"key_base64,omitempty"`
 	Value    *string `json:"value"`
 	ValBytes []byte  `json:"value_base64,omitempty"`
 }

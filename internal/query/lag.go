@@ -193,7 +193,7 @@ func complete(positions []Position, subscribed []string, topics map[string]*Topi
 	for i := range all {
 		p := &all[i]
 		p.setBounds(topics[p.Topic])
-		if p.Err == nil && p.Committed > p.End { // the log was truncated; the consumer will not continue from there
+		if p.Err == nil && p.Committed > p.End { // the log was truncated, so the group cannot resume at its offset
 			p.Err = ErrPastEnd
 		}
 	}

@@ -14,8 +14,8 @@ const (
 	// windowMax limits the growth of the offset range that is read in one step of the backward search for a partition's
 	// last records. A wider range would waste reads if it reached a part of the log that is dense with records.
 	windowMax = 1 << 20
-	// skippedMax limits the backward search for a partition's last records. The search stops once it has skipped this
-	// many more transaction markers and uncommitted records than the number of records requested.
+	// skippedMax limits the backward search for a partition's last records. The search stops when the number of skipped
+	// transaction markers and uncommitted records reaches skippedMax plus the number of records requested.
 	skippedMax = 2_000_000
 )
 
@@ -108,8 +108,8 @@ func (r *reading) widen() bool {
 	return len(r.cursors) > 0
 }
 
-// rewind first scans backwards, without reporting records, to find the start offset of each partition. It then resets
-// the cursors to read forward from there.
+// rewind first scans each partition backwards, without reporting records, to find an offset that has enough records
+// after it. It then resets the cursors to read forward from those offsets.
 func (r *reading) rewind(ctx context.Context) error {
 	r.cursors, r.counting = nil, true
 	for _, c := range r.all {

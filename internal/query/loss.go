@@ -25,7 +25,7 @@ type Loss struct {
 	Records, Bytes int64
 
 	ByAge      bool      // retention.ms is shorter, or starts to apply
-	Before     time.Time // records older than this are deleted; zero if it is unknown
+	Before     time.Time // records older than this time are deleted; zero if the time is unknown
 	OldRecords int64
 
 	BySize      bool  // retention.bytes is smaller, or starts to apply
@@ -263,9 +263,9 @@ func (c *Client) firstOffsetsAt(ctx context.Context, t *Topic, at time.Time) map
 	return offsets
 }
 
-// count computes the record and byte counts from a topic that Measure has filled in. kept holds each partition's first
-// offset within the retention time. The sizes of a tiered topic remain unknown, because brokers report only its local
-// part.
+// count sets the record and byte counts of l from t, which Measure must have filled in. kept holds each partition's
+// first offset within the new retention time. The byte counts of a topic with tiered storage remain Unknown, because
+// brokers report only the size of its local segments.
 func (l *Loss) count(t *Topic, kept map[TopicPartition]int64, tiered bool) {
 	l.Records = t.Records()
 	l.OldRecords = t.sum(func(p *Partition) int64 {

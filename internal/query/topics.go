@@ -232,7 +232,7 @@ func (c *Client) Settings(ctx context.Context, topic string) ([]Setting, error) 
 			s.Value = *k.Value
 		}
 		if s.Own && !s.Masked && len(k.ConfigSynonyms) > 1 && k.ConfigSynonyms[1].Value != nil {
-			// Include the broker's key, because its unit may differ from that of the topic's key.
+			// Include the name of the broker setting, because its unit may differ from that of the topic setting.
 			s.Otherwise = k.ConfigSynonyms[1].Name + "=" + *k.ConfigSynonyms[1].Value
 		}
 		out = append(out, s)
@@ -250,7 +250,8 @@ type NewTopics struct {
 	Settings   map[string]*string
 }
 
-// CreateTopics creates topics, and returns the result for each name. Its Err is a *Refusal.
+// CreateTopics creates topics, and returns the result for each name. If the broker rejects a topic, the Err of that
+// result is a *Refusal.
 func (c *Client) CreateTopics(ctx context.Context, n NewTopics) (kadm.CreateTopicResponses, error) {
 	created, err := c.createTopics(ctx, n)
 	if err != nil {

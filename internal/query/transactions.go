@@ -17,7 +17,8 @@ import (
 	"ottla/internal/sources"
 )
 
-// RequestError is the failure of a request that older brokers do not support.
+// RequestError wraps the error of a failed request. It records which Kafka version introduced the request, so that the
+// caller can explain the failure if the broker is too old.
 type RequestError struct {
 	What    string // the operation that failed
 	Request string
@@ -52,12 +53,12 @@ type OpenTransaction struct {
 	Source *sources.Source `json:"source,omitempty"`
 }
 
-// OpenTransactions returns the open transactions on partitions whose last write is more than idleFor ago, and marks
-// those that are hanging. errs holds the per-partition errors.
+// OpenTransactions returns the open transactions on the given partitions, and marks those that are hanging. It omits a
+// transaction whose producer wrote to the partition within the last idleFor. errs holds the per-partition errors.
 //
 // A coordinator registers a partition before the transaction's first record is written to it, and removes it only after
 // the marker is written. A transaction is therefore hanging if the coordinator does not list the partition and a second
-// query shows that it is still open.
+// query shows that the transaction is still open.
 func (c *Client) OpenTransactions(ctx context.Context, partitions []TopicPartition, idleFor time.Duration) (out []OpenTransaction, errs []error, err error) {
 	waiting, errs, err := c.unstablePartitions(ctx, partitions)
 	if err != nil {
