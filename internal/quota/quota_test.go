@@ -70,7 +70,8 @@ func TestMeters(t *testing.T) {
 	}
 }
 
-// TestRetriesAreFree checks that clients which retry all the time get the rate of their quota, and leave no debt.
+// TestRetriesAreFree checks that rejected attempts are not charged. A client that retries constantly is admitted at the
+// rate of its quota, and is not throttled afterwards.
 func TestRetriesAreFree(t *testing.T) {
 	b, c := NewManager(map[Entity]Limits{{IP: every}: {Connections: 2}}), Client{IP: "10.0.0.1"}
 	start, admitted := time.Unix(1_000_000, 0), 0
