@@ -13,10 +13,10 @@ import (
 	"ottla/internal/logfile"
 )
 
-// On a local disk, bytes that fail a check may be a torn write, and ErrCorrupt leads to a truncation or a rebuild. An
-// ordered file system (a cluster's volume) has no torn writes: such bytes were committed intact, and the operator can
-// restore them. On a volume, this file therefore converts ErrCorrupt to ErrDamaged, which every caller returns without
-// changing a file.
+// On a local disk, bytes that fail a check may be a torn write, and ErrCorrupt leads to a truncation or a rebuild. A
+// cluster keeps its logs on a volume, a file system backed by an object store (see disk.Ordered). A volume has no torn
+// writes: corrupt bytes were once stored intact, and the operator can restore them. On a volume, the functions below
+// therefore convert ErrCorrupt to ErrDamaged, which every caller returns without changing a file.
 
 // ErrDamaged reports that committed bytes of a volume are missing or corrupt. The error has already been logged.
 var ErrDamaged = disk.ErrDamaged
@@ -67,8 +67,8 @@ func (s *segment) batchDamage(from, to int64, err error) error {
 	return disk.Damaged(s.log.store.fs.FS, s.path(logfile.LogSuffix), from, max(to, from+batch.HeaderSize), err)
 }
 
-// textDamage converts a format error in one of the log's text files to ErrDamaged, but only on a cluster's volume (see
-// disk.Ordered).
+// textDamage converts a format error in partition.metadata, log-start-offset or leader-epoch-checkpoint to ErrDamaged,
+// but only on a cluster's volume (see disk.Ordered).
 func (l *Log) textDamage(name string, err error) error {
 	if !l.store.ordered || !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrTopicID) {
 		return err
@@ -120,8 +120,8 @@ func (l *Log) guard(name string, argument int64, run func() error) error {
 	return err
 }
 
-// guardRead is like guard, for an operation that is safe to repeat. It confirms a failure with a second attempt,
-// because the first may have read bytes that were cached before the object was restored.
+// guardRead is like guard, for an operation that is safe to repeat. After ErrDamaged it calls run once more, because
+// the first call may have read a stale cached copy of data that has since been restored in the object store.
 func (l *Log) guardRead(name string, argument int64, run func() error) error {
 	return l.guard(name, argument, func() error {
 		err := run()

@@ -78,21 +78,23 @@ func (l *Log) viewReaching(from, ts int64) (v view, err error) {
 func (l *Log) readableLocked(i int) view {
 	v := l.viewLocked(i)
 	if v.s != nil && v.limit == 0 {
-		v.s.refs.Add(-1) // no cleanup is needed, because the segment is still part of the log
+		// Drop the view's reference. No cleanup is needed, because the segment is still part of the log.
+		v.s.refs.Add(-1)
 		return view{}
 	}
 	return v
 }
 
-// largestTimestamp returns the largest timestamp of the readable records. It takes most segments from maxima, and
-// examines two separately: the first, which may hold deleted records, and the last one with committed data, which may
-// also hold uncommitted records.
+// largestTimestamp returns the largest timestamp of the readable records. Log.mu.maxima provides the maximum over most
+// segments. Two are examined separately: the first, which may hold deleted records, and the last one with committed
+// data, which may also hold uncommitted records.
 func (l *Log) largestTimestamp() (int64, error) {
 	largest := batch.NoTimestamp
 	var views [2]view
 	err := l.withMaxima(math.MaxInt64, func() {
 		last := l.findLocked(l.mu.committed.SegmentBase)
-		// The list may not cover all closed segments, because it is not extended past a timestamp of math.MaxInt64.
+		// maxima may not cover all closed segments: it ends early if a segment has the timestamp math.MaxInt64. No
+		// later segment can exceed that, so the last entry is still the maximum.
 		if known := min(last-1, len(l.mu.maxima)); known > 0 {
 			largest = l.mu.maxima[known-1]
 		}

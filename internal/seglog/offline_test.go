@@ -34,7 +34,7 @@ func TestJournalSurvivesTwoFailures(t *testing.T) {
 	mem, faults := disk.NewMem(), disk.NewFaults()
 	s := openStore(t, disk.NewFaulty(mem, faults))
 	l := openLog(t, s, OpenOptions{})
-	for i := range int64(4) { // the last append starts the journal's second generation
+	for i := range int64(4) { // the last append makes the journal switch to its second file
 		_, tk, err := l.Append(mkBatch(t, 1, testEpochTime, 20, i), AppendOptions{Hurry: true, AcksAll: true, Now: now()})
 		if err != nil {
 			t.Fatal(err)

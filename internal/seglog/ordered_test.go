@@ -135,7 +135,7 @@ func TestRecoveryOnAVolumeChangesNothing(t *testing.T) {
 }
 
 // TestRecoveryOnAVolumeNamesDamage flips a bit in each byte of the last segment, except in leader epochs. Recovery must
-// fail with the name of the object, and change no file.
+// change no file, and fail with an error that identifies the corrupt object in the object store.
 func TestRecoveryOnAVolumeNamesDamage(t *testing.T) {
 	mem, _ := killedVolume(t)
 	whole, name := logFiles(t, mem), ""
@@ -209,13 +209,14 @@ func flipped(t *testing.T, at int) (mem *disk.Mem, end Position, restore func())
 
 var firstSegment = logfile.SegmentName(0, logfile.LogSuffix)
 
-// TestReadsOnAVolumeNameDamage corrupts each checksummed byte of a batch in turn. Reads must fail with the name of the
-// object until the byte is restored.
+// TestReadsOnAVolumeNameDamage corrupts each checksummed byte of a batch in turn. Until the byte is restored, reads
+// must fail with an error that identifies the corrupt object in the object store.
 func TestReadsOnAVolumeNameDamage(t *testing.T) {
 	for at := 17; at < mkBatch(t, 3, 0, 20, 0).Size(); at++ {
 		synctest.Test(t, func(t *testing.T) {
 			mem, end, restore := flipped(t, at)
-			if at%2 == 0 { // the indexes must not be rebuilt from corrupt batches
+			// In half of the cases, remove the indexes, to check that they are not rebuilt from corrupt batches.
+			if at%2 == 0 {
 				if err := logfile.RemoveIndexes(mem, "data/t-0", 0); err != nil {
 					t.Fatal(err)
 				}

@@ -66,8 +66,8 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 		start, err := logfile.ReadStart(s.fs, filepath.Join(dir, logfile.StartFileName))
 		switch {
 		case errors.Is(err, ErrCorrupt), errors.Is(err, ErrVersion): // OpenLog reports these errors
-			// Without the recovery point, any closed segment may have been compacted since, so restore only the newest
-			// segment.
+			// The recovery point, below which segments need no replay, is unreadable. Restore only the newest segment
+			// in the journal, because older ones may have been compacted since the journal records were written.
 			start.Recovery = slices.MaxFunc(pieces, func(a, b logfile.Piece) int { return cmp.Compare(a.Base, b.Base) }).Base
 		case err != nil:
 			return err
@@ -80,7 +80,8 @@ func (s *Store) restore(logs map[string][]logfile.Piece, records int) error {
 				}
 			}
 			if !p.Old {
-				// Either the catalog or the directory may have been restored from an older backup.
+				// Skip the data if the directory has a different topic id. That can happen if the catalog or the
+				// directory was restored from an older backup.
 				if _, err := logfile.CheckTopicID(s.fs, dir, p.TopicID); errors.Is(err, ErrTopicID) {
 					continue
 				}
@@ -125,8 +126,9 @@ func removeCorruptMetadata(fsys disk.FS, name string) error {
 	return nil
 }
 
-// writeBack writes the journal's data for one segment. It creates a missing segment file only if the file may never
-// have been durable. Otherwise the segment was deleted, and its data is skipped.
+// writeBack writes the journal's data for one segment to the segment's file. If the file is missing, it is created only
+// if a piece has Create set, which means that a crash may have lost the new file. Otherwise the file is missing because
+// the segment was deleted, and the data is skipped.
 func writeBack(fsys disk.FS, dir string, base int64, pieces []logfile.Piece, logger *slog.Logger) (bytes int64, err error) {
 	name := filepath.Join(dir, logfile.SegmentName(base, logfile.LogSuffix))
 	create := slices.ContainsFunc(pieces, func(p logfile.Piece) bool { return p.Create })

@@ -8,13 +8,15 @@ import (
 	"ottla/internal/logfile"
 )
 
-// TestTakeoverResumesTheIndex checks that a new owner reads only the ends of a long active segment, waits for no
-// commit, and still ends up with the index that an uninterrupted broker writes.
+// TestTakeoverResumesTheIndex checks that a broker that takes over a log reads only the start and the end of a long
+// active segment, and syncs nothing while opening it. It must still end up with the index that an uninterrupted broker
+// writes.
 func TestTakeoverResumesTheIndex(t *testing.T) {
 	const before, after = 600, 5
 	grow := func(l *Log, n int) {
 		for range n {
-			// Timestamps rise and fall, so the time index would differ if the takeover lost the running maximum.
+			// Timestamps rise and fall, so the time index would differ if the new broker lost track of the largest
+			// timestamp so far.
 			mustAppend(t, l, mkBatch(t, 1, testEpochTime+l.End()*7919%1000, 1500, l.End()))
 		}
 	}

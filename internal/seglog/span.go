@@ -19,9 +19,9 @@ const (
 	// spanHeadersMax is the break-even point for using the offset index: reading this many batch headers takes as long
 	// as one index search.
 	spanHeadersMax = 16
-	// loadsAfterMiss applies after a page cache miss in a segment: this many of its next Spans are loaded without first
-	// checking whether they are cached. Loading bytes that are already cached costs 10% more CPU time, but a check that
-	// misses disturbs the kernel's read-ahead.
+	// loadsAfterMiss is the number of Spans for which a segment skips the page cache check after a cache miss, and
+	// loads their bytes unconditionally. Loading bytes that are already cached costs 10% more CPU time, but a check
+	// that misses disturbs the kernel's read-ahead.
 	loadsAfterMiss = 64
 	// stopsMax limits the offset index entries that are cached from one index search, which reads indexWindowBytes of
 	// the index. Each such entry, called a stop, is near the position where one of the consumer's next fetches should
@@ -51,8 +51,9 @@ func (p *Span) Len() int64 { return p.size }
 // SendTo writes the bytes [from, from+length) of the span to a socket.
 func (p *Span) SendTo(conn syscall.RawConn, from, length int64) (int64, error) {
 	n, err := p.file.SendTo(conn, p.pos+from, length)
-	// In the middle of a response, an error can only close the connection. The client's retry must go through Read,
-	// which reports the error for this partition alone.
+	// After a file error, disable spans for this segment. The response is already partly sent, so the server can only
+	// close the connection. The client's retry then goes through Read, which reports the error for this partition
+	// alone.
 	if _, ofFile := errors.AsType[*fs.PathError](err); ofFile {
 		p.s.sendFailed.Store(true)
 	}
@@ -72,7 +73,8 @@ func (p *Span) Release() {
 // It returns nil if the batches total less than SpanBytesMin, if the file does not support direct sending, if too many
 // spans exist, and after any error. The caller then uses Read, which reports the error.
 func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
-	if l.store.ordered || bytesMax < SpanBytesMin { // A cluster's volume must use Read, which verifies checksums there.
+	// In a cluster, batch checksums must be verified on reading. Only Read does that, so return no span.
+	if l.store.ordered || bytesMax < SpanBytesMin {
 		return nil
 	}
 	l.touched.Store(true)
@@ -97,7 +99,7 @@ func (l *Log) Locate(offset, end int64, bytesMax int) *Span {
 
 func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 	inFile := min(v.limit, v.s.inFile.Load())
-	// A consumer that has caught up needs no I/O here.
+	// Return before any I/O if too few bytes remain for a span, as for a consumer that has caught up.
 	if inFile-max(v.hint, 0) < SpanBytesMin || v.s.sendFailed.Load() {
 		return nil
 	}
@@ -148,8 +150,8 @@ func (l *Log) locate(v *view, offset, end, bytesMax int64) *Span {
 // than end. It uses a cached entry if that lies in [pos-slack, pos], and otherwise searches the index for the closest
 // one.
 //
-// An index search takes a tenth of a span's CPU time, so it also caches entries for the consumer's next spans. The
-// argument step is their expected size in bytes.
+// An index search takes a tenth of the CPU time spent on a span, so stopNear also caches entries for the consumer's
+// next spans. The argument step is the expected size of each of those spans, in bytes.
 func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool) {
 	within := func(e logfile.OffsetEntry) bool { return int64(e.Pos) <= pos && v.s.base+int64(e.Rel) < end }
 	if len(v.stops) == 0 || !within(v.stops[0]) || int64(v.stops[0].Pos) < pos-slack {
@@ -175,9 +177,9 @@ func (v *view) stopNear(pos, slack, step, end int64) (logfile.OffsetEntry, bool)
 	return e, true
 }
 
-// stopsIn selects the offset index entries to cache from the encoded entries in window. It starts with the last entry e
-// for which within(e) is true. It then adds later entries, up to stopsMax in total, spaced as widely as possible
-// without exceeding step bytes of the segment where the index allows.
+// stopsIn selects up to stopsMax offset index entries to cache from the encoded entries in window. The first is the
+// last entry e for which within(e) is true. Each further one is the last entry that points at most step bytes past the
+// previously selected one. If no entry is that close, the next entry is selected.
 func stopsIn(window []byte, within func(logfile.OffsetEntry) bool, step int64) []logfile.OffsetEntry {
 	var stops []logfile.OffsetEntry
 	for b := range slices.Chunk(window, logfile.OffsetEntryBytes) {
@@ -197,8 +199,8 @@ func stopsIn(window []byte, within func(logfile.OffsetEntry) bool, step int64) [
 	return stops
 }
 
-// load reads a range into the page cache unless it is already cached. This keeps disk reads sequential, whereas reading
-// only the headers would not.
+// load reads the bytes [from, to) of the file into the page cache unless they are already cached. The caller needs only
+// the batch headers, but loading the whole range keeps disk reads sequential.
 func (s *segment) load(file disk.Sender, from, to int64) error {
 	if s.loadsLeft.Load() > 0 {
 		s.loadsLeft.Add(-1)

@@ -94,7 +94,8 @@ func TestSpanStops(t *testing.T) {
 	if p.Next != 60 {
 		t.Errorf("a span before offset 60 ends at %d", p.Next)
 	}
-	// No checksum covers the base offset, so a client would believe a corrupt one.
+	// Corrupt the base offset of the next batch. Spans must end before that batch, because no checksum covers the base
+	// offset, so a client could not detect the corruption.
 	f, err := os.OpenFile(l.mu.segments[0].path(logfile.LogSuffix), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
