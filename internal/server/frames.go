@@ -129,8 +129,8 @@ func (m *frameMemory) grantLocked() {
 		return
 	}
 	left, full, fullForLarge := m.mu.waiting[:0], false, false
-	// Once a partly read frame is refused memory, the loop skips partly read frames that have even more bytes left to
-	// read. This variable holds that threshold.
+	// refused is the smallest remaining size of any partly read frame that this loop has refused memory. The loop skips
+	// partly read frames that have more bytes left than that.
 	refused := int64(math.MaxInt64)
 	for _, f := range m.mu.waiting {
 		skip := full || fullForLarge && f.large()
@@ -175,7 +175,7 @@ func (m *frameMemory) spareLocked(f *frame) int64 {
 		free += o.held // o frees its memory when it completes
 	}
 	if f.held == 0 && f.size > free {
-		return 0 // f itself could not complete
+		return 0 // f would not fit even after the frames ahead of it have freed their memory
 	}
 	return spare
 }
