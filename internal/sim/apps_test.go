@@ -38,8 +38,8 @@ func newApps(r *walk) *apps {
 	r.createCompacted(map[string]string{"delete.retention.ms": "0"})
 	delete(r.models, compacted) // this topic is checked against the transaction model in apps.txn instead
 	r.create(input)
-	for _, kind := range []int8{0, 1} { // group and transaction coordinator
-		req := kmsg.NewPtrFindCoordinatorRequest() // creates the internal topic
+	for _, kind := range []int8{0, 1} { // the coordinator types: 0 for groups, 1 for transactions
+		req := kmsg.NewPtrFindCoordinatorRequest() // makes the broker create the coordinator's internal topic
 		req.CoordinatorKey, req.CoordinatorType = "any", kind
 		r.do(req, 3)
 	}

@@ -60,7 +60,8 @@ func (a *acked) shards() []shard {
 	return slices.SortedFunc(maps.Keys(a.ends), func(p, q shard) int { return bytes.Compare([]byte(p.String()), []byte(q.String())) })
 }
 
-// createAcked creates the topics and the producer.
+// createAcked creates the test's topics and its idempotent producer, and writes and deletes the batch acked.trimmed. It
+// returns the record of what the broker has acknowledged so far.
 func (n *wholeNode) createAcked() *acked {
 	a := &acked{batches: map[shard][]ackedBatch{}, ends: map[shard]int64{}, sequences: map[shard]int64{}}
 	req := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: 1000}
@@ -202,7 +203,8 @@ func (n *wholeNode) fetchAt(p shard, offset int64, isolation int8) kmsg.FetchRes
 // servedBy reports whether a response starts with the batch.
 func (b ackedBatch) servedBy(records []byte) bool {
 	got, err := batch.Parse(records)
-	const checksumAt = 17 // compare from the checksum on, because the broker sets the offset and leader epoch before it
+	// Compare from the checksum on, because the broker overwrites two earlier fields: base offset and leader epoch.
+	const checksumAt = 17
 	return err == nil && got.Header().BaseOffset == b.offset && bytes.Equal(got.Bytes()[checksumAt:], b.bytes[checksumAt:])
 }
 

@@ -154,7 +154,7 @@ func storeCorruptions(t *testing.T, store *objects.Mem) (corruptions []corruptio
 	newest := objectNames(t, store, "log/")[0]
 	for _, name := range objectNames(t, store, "") {
 		if corruptions = append(corruptions, removeAndShorten(name)...); name == newest {
-			// Do not remove the newest object: the result would be a valid, older store.
+			// Skip the case that removes the newest log/ object. The result would look like a valid, older store.
 			corruptions = slices.Delete(corruptions, len(corruptions)-2, len(corruptions)-1)
 		}
 		if !strings.HasPrefix(name, "data/") {
@@ -265,12 +265,14 @@ func localFiles(t *testing.T, fsys disk.FS, dir string) map[string][]byte {
 	return files
 }
 
-// TestDamagedLocalCopy corrupts each file of the local copy in turn. The broker must serve the right records or log the
-// file's name, and the corruption must never reach the object store.
+// TestDamagedLocalCopy corrupts, in turn, each file on the local disk of a broker whose durable data is in an object
+// store. The broker must serve the right records or log the file's name, and the corruption must never reach the object
+// store.
 func TestDamagedLocalCopy(t *testing.T) {
 	t.Parallel()
 	filled, before := filledStore(t)
-	// The local copy holds both bytes fetched from the object store and bytes that are in no checkpoint yet.
+	// serving starts a broker, and reads and writes through it. Its local files then hold both bytes fetched from the
+	// object store and new bytes that are in no checkpoint yet.
 	serving := func(t *testing.T) (*objects.Mem, *acked, *wholeNode) {
 		store, a := filled.Clone(), before.clone()
 		n := mustTakeOverStore(t, store)

@@ -10,8 +10,8 @@ import (
 )
 
 // In this test, many clients write concurrently to several partitions while the disk fails permanently. Several parts
-// of the broker then get an error while others are still handling theirs. The crash loops cannot reach these states,
-// because they run one client at a time.
+// of the broker then get an error while others are still handling theirs. Tests such as TestCrashAtEveryOperation
+// cannot reach these states, because they run one client at a time.
 
 // dyingClient is a producer that sends batches in bursts, and retries each failed batch once.
 type dyingClient struct {

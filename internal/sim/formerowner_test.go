@@ -11,7 +11,8 @@ import (
 	"ottla/internal/disk"
 )
 
-// staleQuery is a request that changes nothing, or that a former owner rejects.
+// staleQuery is a request to which a replaced broker would give an outdated response. It changes nothing on that
+// broker, because it is either read-only or rejected there.
 type staleQuery struct {
 	what    string
 	version int16

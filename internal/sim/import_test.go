@@ -78,7 +78,8 @@ func TestImportAfterPowerLoss(t *testing.T) {
 	})
 }
 
-// TestImportOfEarlierVersion checks that the first broker recovers a directory that was imported with its torn writes.
+// TestImportOfEarlierVersion imports a data directory into an object store without first repairing its torn writes. The
+// first broker that opens the store must repair them, and serve all acknowledged data.
 func TestImportOfEarlierVersion(t *testing.T) {
 	t.Parallel()
 	left, a := tornDirectory(t)

@@ -16,10 +16,11 @@ import (
 	"ottla/internal/wire"
 )
 
-// step is the virtual duration of one commit or one ownership check in these tests.
+// step is the virtual duration of one commit or one ownership check in these tests. A commit writes the broker's file
+// changes to the object store. An ownership check confirms that no other broker has taken over the data.
 const step = 100 * time.Millisecond
 
-// steppingStore delays each commit by one step while slow is set.
+// steppingStore delays the creation of each object by one step while slow is set.
 type steppingStore struct {
 	objects.Store
 	slow atomic.Bool
@@ -50,7 +51,7 @@ func newCoordinating(t *testing.T, unproved bool) *coordinating {
 		}
 		return v.ConfirmOwnership(ctx)
 	}}
-	// Disable the journal, as in a cluster, because its flushes would add commits.
+	// Disable the journal, as in a cluster, because its flushes would add writes to the object store.
 	c.world = newWrappedWorld(t, map[string]string{"log.journal.bytes": "-1"}, func(disk.FS) disk.FS { return fs })
 	t.Cleanup(func() {
 		c.store.slow.Store(false)
@@ -61,7 +62,7 @@ func newCoordinating(t *testing.T, unproved bool) *coordinating {
 	for _, kind := range []int8{0, 1} { // creates the internal topics for groups and transactions
 		c.do(&kmsg.FindCoordinatorRequest{CoordinatorKey: "any", CoordinatorType: kind}, 3)
 	}
-	c.do(&kmsg.DescribeGroupsRequest{Groups: []string{"g"}}, 5) // starts to load the group's shard
+	c.do(&kmsg.DescribeGroupsRequest{Groups: []string{"g"}}, 5) // makes the coordinator load the group's state
 	c.quiesce()
 	c.producer = c.ok(initRequest()).(*kmsg.InitProducerIDResponse)
 	return c
@@ -73,11 +74,12 @@ func own(t *testing.T, store objects.Store) *volume.Volume {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = v.Close(context.Background()) }) // fails for a former owner
+	t.Cleanup(func() { _ = v.Close(context.Background()) }) // Close fails if another broker has taken over
 	return v
 }
 
-// quiesce waits for background work, such as writing markers, and commits it.
+// quiesce waits for background work, such as writing transaction markers, and then syncs the resulting file changes to
+// the object store.
 func (c *coordinating) quiesce() {
 	<-time.After(5 * step)
 	if err := c.b.fs.SyncDir(dataDir); err != nil {
@@ -160,7 +162,8 @@ func (c *coordinating) end() kmsg.Request {
 	return &kmsg.EndTxnRequest{Version: 3, TransactionalID: "x", ProducerID: c.producer.ProducerID, ProducerEpoch: c.producer.ProducerEpoch, Commit: true}
 }
 
-// ownershipCase is a coordinator request, with the numbers of commits and ownership checks that its response waits for.
+// ownershipCase is a coordinator request, with the numbers of object store writes (commits) and ownership checks that
+// its response waits for.
 type ownershipCase struct {
 	name            string
 	commits, checks int64
@@ -224,7 +227,7 @@ func ownershipCases() []ownershipCase {
 	}
 }
 
-// TestCoordinatorSteps counts the commits and ownership checks that a coordinator's response waits for.
+// TestCoordinatorSteps counts the object store writes and ownership checks that a coordinator's response waits for.
 func TestCoordinatorSteps(t *testing.T) {
 	for _, x := range ownershipCases() {
 		t.Run(x.name, func(t *testing.T) {
@@ -244,9 +247,10 @@ func TestCoordinatorSteps(t *testing.T) {
 	}
 }
 
-// TestEarlierRecordIsNoProof repeats a SyncGroup while the record of the first one is being committed. Both responses
-// wait for that record. The second also needs an ownership check, because the record may have reached the object store
-// before its request arrived.
+// TestEarlierRecordIsNoProof repeats a SyncGroup while the group metadata record of the first request is being written
+// to the object store. Both responses wait for that write. For the first, its success proves that the broker has not
+// been replaced. The second needs a separate ownership check, because the record may have been stored before the second
+// request arrived.
 func TestEarlierRecordIsNoProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinating(t, false)
@@ -267,9 +271,9 @@ func TestEarlierRecordIsNoProof(t *testing.T) {
 	})
 }
 
-// TestFormerCoordinatorDoesNotRespond sends each request to a broker that was replaced and has not noticed. It must not
-// respond. With ownership checks disabled, it does respond, and reports success unless the response depends on a
-// commit.
+// TestFormerCoordinatorDoesNotRespond sends each request to a broker that was replaced and has not noticed. The broker
+// must not respond. With ownership checks disabled, it does respond, and a valid request succeeds unless it needs a
+// write to the object store.
 func TestFormerCoordinatorDoesNotRespond(t *testing.T) {
 	for _, x := range ownershipCases() {
 		t.Run(x.name, func(t *testing.T) {

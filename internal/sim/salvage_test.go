@@ -28,8 +28,8 @@ func TestAcceptLoss(t *testing.T) {
 			h.apply(t, store)
 			local := exportStore(t, store)
 			exported := localFiles(t, local, "/export")
-			// Expect the check to report the object only if the corruption changes the export. It does not if a later
-			// commit has replaced the corrupt bytes.
+			// Expect the check to report the object only if the corruption changes the export. The export is unchanged
+			// if a later write has superseded the corrupt bytes.
 			if !maps.EqualFunc(exported, localFiles(t, exportStore(t, filled), "/export"), bytes.Equal) {
 				wantCheckToName(t, store, h.target)
 			}
@@ -130,8 +130,8 @@ func salvageExport(t *testing.T, backup objects.Store, local disk.FS) {
 		}
 		report, err = inspect.Check(t.Context(), local, "/export", true)
 	}
-	// Only repaired index files are expected. The corrupt object may hold the indexes of intact segments, which are
-	// then exported as zeros and rebuilt. Any other repair would drop valid producer entries.
+	// The report may list only repaired index files. The corrupt object may hold the indexes of intact segments. Those
+	// indexes are exported as zeros and then rebuilt. Any other repair would drop valid producer state.
 	unexpected := func(p inspect.Problem) bool { return !p.Repaired || !strings.HasSuffix(p.Where, "index") }
 	if err != nil || slices.ContainsFunc(report.Problems, unexpected) {
 		t.Fatalf("salvage: %v\n%+v", err, report)

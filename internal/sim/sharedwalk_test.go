@@ -41,8 +41,8 @@ type formerOwner struct {
 	offsets   []int64       // offsets of the batches, according to the next owner
 	responses []outcome     // this broker's responses to the batches
 	errs      []error       // non-nil for each batch that got no response
-	call      string        // description of the application's request, if it got a response
-	code      int16         // error code in the response to the application's request
+	call      string        // name of the clientCall passed to send; empty if it got no response
+	code      int16         // error code in the response to that clientCall
 	done      chan struct{} // closed when all requests have finished
 }
 
@@ -65,7 +65,8 @@ func newSharedWalk(t *testing.T, seed uint64) *sharedWalk {
 // pause waits for a short random time, so that requests in flight make a varying amount of progress.
 func (r *sharedWalk) pause() { <-time.After(time.Duration(r.rng.Int64N(int64(10 * time.Millisecond)))) }
 
-// send sends the batches and the call in the background, and closes f.done when all have finished.
+// send produces the batches and sends the request e to this broker, both in the background. It closes f.done when all
+// requests have finished.
 func (f *formerOwner) send(batches []sent, e clientCall) {
 	f.batches, f.done = batches, make(chan struct{})
 	f.responses, f.errs = make([]outcome, len(batches)), make([]error, len(batches))
@@ -134,7 +135,7 @@ func (r *sharedWalk) startSuccessor() {
 			r.seen["two took over at once"]++
 			rival.Go(func() { r.takeOverAndExit() })
 		}
-		if r.rng.IntN(4) == 0 { // the same machine restarts after a power loss, with its old local copy
+		if r.rng.IntN(4) == 0 { // the same machine restarts after a power loss, with what survived on its disk
 			r.mem = r.mem.CrashClone(r.rng.Float64(), r.rng.Int64())
 		} else {
 			r.mem = disk.NewMem()
@@ -240,7 +241,8 @@ func (r *sharedWalk) stopFormer(i int) {
 	}
 }
 
-// failures returns the walk's additional operations: failures of the owner and the object store, and application steps.
+// failures returns the operations that this test adds to the random mix: failures of the volume's owner and of the
+// object store, and the actions of the simulated transactional applications.
 func (r *sharedWalk) failures() []walkOp {
 	replaced := func(weight int, what string, inject func(old *formerOwner)) walkOp {
 		return walkOp{weight, func() { r.replaceOwner(what, inject) }}

@@ -202,8 +202,9 @@ func (w *txnWorld) compare() error {
 	return nil
 }
 
-// readCommitted returns the last value of each key. Like a client, it skips a producer's batches from the start of an
-// aborted transaction up to the abort marker's record.
+// readCommitted returns the last committed value of each key. Like a client, it skips a producer's batches from the
+// start of an aborted transaction up to the abort marker. A control batch whose marker record was compacted away does
+// not end the skipping.
 func (w *txnWorld) readCommitted(s partition.State) map[string]string {
 	w.t.Helper()
 	values := map[string]string{}
@@ -329,7 +330,7 @@ func TestTransactionWalk(t *testing.T) {
 					trace = append(trace, "restart")
 					w.restart()
 				default:
-					way := ways[2+rng.IntN(3)] // lose in-memory state, but not by eviction, which is too slow
+					way := ways[2+rng.IntN(3)] // crash, or delete the cold store; ways[1], eviction, is too slow
 					trace = append(trace, way.name)
 					way.disturb(w.world)
 				}

@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	// wholeNodeDir is the data directory, or the local copy, of a wholeNode.
+	// wholeNodeDir is the data directory of a wholeNode. With an object store, it holds the broker's cache of the
+	// volume's files.
 	wholeNodeDir = "/copy"
 	// wholeNodeCheckpointAge is the interval between the volume checkpoints of a wholeNode.
 	wholeNodeCheckpointAge = 20 * time.Second
@@ -34,8 +35,8 @@ const (
 type wholeNode struct {
 	t     *testing.T
 	local *disk.Mem
-	link  *link          // nil for a single broker
-	v     *volume.Volume // nil for a single broker
+	link  *link          // connection to the object store; nil if the broker uses none
+	v     *volume.Volume // nil if the broker uses no object store
 	node  *node.Node
 	conn  net.Conn
 	log   *errorLog
@@ -90,7 +91,8 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092} }
 
-// takeOverStore starts a broker on an object store, with an empty local copy. It returns the broker even on error.
+// takeOverStore starts a broker with an empty local disk, which takes over the volume in an object store. It returns
+// the broker even on error.
 func takeOverStore(t *testing.T, store objects.Store) (*wholeNode, error) {
 	n := &wholeNode{t: t, local: disk.NewMem(), link: &link{Store: store, o: &owners{}}, log: &errorLog{}}
 	t.Cleanup(n.kill)
