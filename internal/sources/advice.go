@@ -15,8 +15,9 @@ const anonymous = "ANONYMOUS"
 type Advice struct {
 	Finding  string // identifies the leaking application
 	Affected string // describes the other clients to which the quota applies
-	// Trial and Enforce are shell-quoted ottla arguments that set a trial quota and an enforced quota. Enforce is empty
-	// if no quota can target the leak.
+	// Trial and Enforce are shell-quoted arguments for the ottla command. Trial sets a quota that only counts the
+	// batches that it would throttle, and Enforce sets one that throttles them. Enforce is empty if the leak cannot be
+	// attributed to a user or client id.
 	Trial, Enforce string
 }
 
@@ -114,7 +115,7 @@ func (a *Application) Where() string {
 // preferred, because a client can change its client id freely.
 func (a *Application) quotaIsOnClientID() bool { return a.User == anonymous && a.ClientID != "" }
 
-// quotaSelects reports whether the quota suggested for a applies to the application other.
+// quotaSelects reports whether the quota suggested for this application would apply to the given source.
 func (a *Application) quotaSelects(other Source) bool {
 	if a.quotaIsOnClientID() {
 		return other.ClientID == a.ClientID

@@ -11,9 +11,9 @@ const (
 	// leaksDetailedMax is the maximum number of leaks for which a report lists the other clients that the suggested
 	// quota would affect. For further leaks, the report contains only the number of such clients.
 	leaksDetailedMax = 20
-	// leakSourceRepeats helps to decide which clients of a leaking application take part in the leak. A client that has
-	// recently created this many producers, not counting those of its startup, is included whichever topics it writes
-	// to.
+	// leakSourceRepeats is the number of new producers in the last PaceMinutes at which a client of a leaking
+	// application counts as part of the leak, regardless of its topics. Producers that the client created at startup
+	// are not counted.
 	leakSourceRepeats = 5
 )
 
@@ -24,8 +24,8 @@ const (
 	VerdictLeak  = "leak"
 )
 
-// Application aggregates all sources with the same user and folded client id. Only those two fields of its Source are
-// set.
+// Application aggregates all sources with the same user and the same client id, as normalised by Fold. Only those two
+// fields of its Source are set.
 type Application struct {
 	Usage
 	Addresses    []string `json:"addresses,omitempty"` // at most NamesMax, the most active first
@@ -33,8 +33,8 @@ type Application struct {
 	Libraries    []string `json:"libraries,omitempty"` // names and versions; up to NamesMax, most active first
 	RecentIDs    int64    `json:"recent_ids"`          // producer ids issued within PaceMinutes
 	Leaks        bool     `json:"leaks"`
-	// Bystanders are the sources that are not part of the leak, but to which the suggested quota would apply too. At
-	// most NamesMax of BystanderCount are listed.
+	// Bystanders lists up to NamesMax sources that are not part of the leak, but to which the suggested quota would
+	// apply too. BystanderCount is the total number of such sources.
 	Bystanders     []Usage `json:"bystanders,omitempty"`
 	BystanderCount int     `json:"bystander_count,omitempty"`
 }
@@ -179,9 +179,10 @@ func (g *group) findBystanders(all []row) {
 	}
 }
 
-// includes reports whether a client of a leaking application takes part in the leak. Unrelated programs appear as one
-// application if they all use a library's default client id. In that case, a client is included if it keeps creating
-// producers, or if it behaves like the most active client and writes to the same topic.
+// includes reports whether a client of a leaking application takes part in the leak. Normally all its clients do. But
+// unrelated programs appear as one application if they share a generic client id, such as a library's default. In that
+// case, the leak consists of the most active client, the clients that keep creating producers, and those that create
+// producers in the leak's pattern and write to the most active client's main topic.
 func (g *group) includes(s *row) bool {
 	first := g.rows[0]
 	if !g.sharesClientID() || s == first || s.repeats >= leakSourceRepeats {

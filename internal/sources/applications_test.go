@@ -92,8 +92,9 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// A leak that comes from more addresses than the table can hold must keep its counts. Its entries are the first to be
-// evicted, because each has lower counts than any other client.
+// TestLeakCannotEvictItself checks that a leaking application keeps its producer counts if it has more addresses than
+// the table can hold. Its entries, one per address, are the first to be evicted, because each has lower counts than any
+// other client.
 func TestLeakCannotEvictItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 0)
@@ -113,8 +114,8 @@ func TestLeakCannotEvictItself(t *testing.T) {
 		<-time.After(time.Second)
 		r := b.Top(1, time.Now())
 		a := r.Applications[0]
-		// The application's count lacks 2*perInterval producers. They were created while the table was full and had no
-		// entry for the application as a whole, so they were counted as "other sources".
+		// Expect the application's count to be short by 2*perInterval. Those producers were created while the table was
+		// full and had no aggregate entry for the application, so they were counted as "other sources".
 		if !a.Leaks || a.ClientID != "mailer" || a.Births != producers-2*perInterval || a.Topics[0].Births != a.Births || r.Sources > TableMax {
 			t.Errorf("of %d sources, the first application is %s with %d births in %v; leaks: %t", r.Sources, a.Source, a.Births, a.Topics, a.Leaks)
 		}
@@ -155,7 +156,9 @@ func TestAdviceNamesBystanders(t *testing.T) {
 	}
 }
 
-// Sources stored by an older version keep their names and producer ids, and are included in their application's totals.
+// TestStoredSourcesAreAddedUp loads a source whose client id an older version normalised only in part. Looking up its
+// producer id must return the source unchanged, and its producers must count towards the application with the fully
+// normalised client id.
 func TestStoredSourcesAreAddedUp(t *testing.T) {
 	b := newBench(t, 0)
 	old := keyOf(Source{User: "u", ClientID: "mailer-*-x2k4q", Address: address(1)})

@@ -24,7 +24,7 @@ const (
 	// saveInterval is the time between saves. A crash loses the changes since the last save.
 	saveInterval = 2 * time.Second
 	// tableBytesMax is the size limit for the file of producer statistics. A valid file is always smaller, even if JSON
-	// escapes make every name six times as long.
+	// escapes make every client id and every other string six times as long.
 	tableBytesMax = 64 << 20
 )
 
@@ -33,8 +33,8 @@ type files struct {
 	ioLock  chan struct{} // ioLock is held during I/O on the ring file.
 	wake    chan struct{}
 	failing bool // failing is set if the last save failed. Only Run uses it.
-	// frozen is set by Open if the table file in a cluster's object store is corrupt. It disables all writes, so that
-	// the files are consistent again once the operator restores the object.
+	// frozen is set by Open if the table file in a cluster's object store is corrupt. It disables writes to both the
+	// table file and the ring file, so that the two still match when the operator restores the table file.
 	frozen bool
 }
 
@@ -194,7 +194,7 @@ func (r *Registry) withRing(read func(disk.File) error) error {
 		return err
 	}
 	if err = writeSlots(f, pending); read != nil {
-		err = read(f) // older ids are readable even if the write failed on a full disk
+		err = read(f) // ignore a write error such as a full disk, because older ids are still readable
 	}
 	return errors.Join(err, f.Close())
 }

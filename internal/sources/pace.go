@@ -13,15 +13,19 @@ const (
 	paceStepSeconds = 30
 	paceSteps       = PaceMinutes * 60 / paceStepSeconds
 
-	// It is normal for an application instance to create up to startIDsMax producers in its first moments, which last
-	// for startTime. Producers beyond either limit suggest a leak, and are counted as "repeats".
+	// An application instance normally creates up to startIDsMax producers at startup, all within startTime of the
+	// first. Any additional or later producers suggest a leak, and are counted in pace.repeats.
 	startTime   = 2 * time.Second
 	startIDsMax = 16
 
-	// Thresholds for reporting an application as a producer leak. Each is a number of new producers in a period of
-	// PaceMinutes, and reaching one is enough while the application is still creating producers. leakRepeats excludes
-	// the producers that instances create at startup. churnIDs and floodIDs include them, to catch instances that
-	// create one producer and exit. churnIDs must be reached in two successive periods, and floodIDs in one.
+	// An application is reported as a producer leak if it is still creating producers, and has reached one of these
+	// numbers of new producers:
+	//
+	//	leakRepeats  in the last PaceMinutes, not counting those that its instances create at startup
+	//	churnIDs     in each of the last two periods of PaceMinutes
+	//	floodIDs     in the last PaceMinutes
+	//
+	// The last two thresholds count all producers, to catch instances that create one producer and exit.
 	leakRepeats = 100
 	churnIDs    = PaceMinutes * 60
 	floodIDs    = 2000
@@ -42,7 +46,8 @@ const (
 // has a first batch on every partition that it writes to. It is not persisted.
 type pace struct {
 	bySecond window
-	// The number of new producer ids in each step of paceStepSeconds: in total, and beyond a normal startup.
+	// ids counts the new producer ids in each step of paceStepSeconds. repeats does the same, but omits the ids that a
+	// client requests during a normal startup (see startIDsMax).
 	ids, repeats window
 	// started and last are the times of the first and the latest producer id in the client's current period of
 	// activity. A pause of more than PaceMinutes starts a new period.
@@ -65,7 +70,8 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	switch {
 	case !oneInstance:
 	case p.sinceStart == startIDsMax+1 && at-p.started < startTime:
-		// A normal startup does not create this many producers, so count the earlier ones as signs of a leak too.
+		// The client has just exceeded startIDsMax, so this is not a normal startup. Count the producers that were
+		// exempt until now as signs of a leak.
 		p.repeats.add(second/paceStepSeconds, startIDsMax)
 	case p.sinceStart > startIDsMax || at-p.started >= startTime:
 		p.repeats.add(second/paceStepSeconds, 1)
@@ -82,7 +88,7 @@ func (p *pace) merge(other *pace) {
 type activity struct {
 	latest          int64                // ids issued in the last RateSeconds
 	steps           [2 * paceSteps]int64 // ids issued in each time step, the current step first
-	recent, repeats int64                // ids in the last PaceMinutes: all, and those beyond a normal startup
+	recent, repeats int64                // ids issued in the last PaceMinutes; repeats omits those of client startups
 	earlier         int64                // ids issued between 2*PaceMinutes and PaceMinutes ago
 }
 

@@ -35,7 +35,7 @@ type Question struct {
 
 // Report is the response to a Question.
 type Report struct {
-	BirthsPerSecond  float64   `json:"births_per_second"` // in the last RateSeconds
+	BirthsPerSecond  float64   `json:"births_per_second"` // new producer-partition pairs, averaged over RateSeconds
 	Births           int64     `json:"births"`
 	Living           int64     `json:"living"`
 	Sources          int       `json:"sources"` // number of tracked sources
@@ -46,7 +46,7 @@ type Report struct {
 	Top              []Usage   `json:"top"`
 	OfIDs            []*Source `json:"of_ids,omitempty"` // the client that created each requested producer id
 
-	// Older brokers send none of the following.
+	// Older versions of Ottla do not send the fields below.
 	Applications []Application `json:"applications"` // leaking applications first, then sorted like Top
 	RecentIDs    int64         `json:"recent_ids"`   // producer ids issued within PaceMinutes
 	Verdict      string        `json:"verdict,omitempty"`

@@ -20,8 +20,9 @@ const (
 	RateSeconds = 5
 	// dropCount is the number of sources evicted at a time when the table is too full for a new one.
 	dropCount = TableMax / 8
-	// recentWeight is used to choose which sources to evict from a full table. In that ranking, a recently created
-	// producer counts as much as this many active producers.
+	// recentWeight is a factor in the score by which sources are evicted from a full table, lowest score first. A
+	// source scores 1 for each unexpired producer on a partition, plus recentWeight for each that started writing there
+	// in the last RateSeconds.
 	recentWeight = 100
 )
 
@@ -31,7 +32,8 @@ type Options struct {
 	Dir string
 	// NextID is the first producer id that this process will issue.
 	NextID int64
-	// Age returns the seconds for which the data directory has been served. It is the clock by which producers expire.
+	// Age returns the total time, in seconds, for which a broker has run on this data directory. Producer expiration is
+	// measured on this clock.
 	Age        func() uint32
 	Expiration time.Duration // producer.id.expiration.ms
 	Logger     *slog.Logger
@@ -39,12 +41,12 @@ type Options struct {
 
 // Registry counts the producers of each source. It is safe for concurrent use.
 //
-// A birth is the first batch of a producer id on a partition. In Apache Kafka, each birth adds an entry to the heap.
-// The producer is counted as living on that partition until it has been idle for Options.Expiration, plus at most 1/24
-// of that time.
+// Its two main counters are Births and Living. A birth is the first batch of a producer id on a partition. In Apache
+// Kafka, each birth adds a producer state entry to the JVM heap. The producer then counts as living on that partition
+// until it has been idle for Options.Expiration. The Living count can lag behind by up to 1/24 of that time.
 type Registry struct {
 	o           Options
-	stepSeconds uint32 // time resolution of entry.Living
+	stepSeconds uint32 // length of one time step in the sliding window entry.Living
 	started     time.Time
 	files       files
 
@@ -69,7 +71,7 @@ type entry struct {
 	Topics     []Topic   `json:"topics,omitempty"`
 	MoreTopics bool      `json:"more_topics,omitempty"`
 	Living     window    `json:"living"` // producer-partition pairs, by the time of their last batch
-	recent     window    // first batches in each second since the process started
+	recent     window    // producers' first batches on a partition, per second
 	pace       pace
 	app        Source // the application to which the source belongs
 }
@@ -92,9 +94,9 @@ func Open(o Options) *Registry {
 	return r
 }
 
-// entryLocked returns the table entry in which a source is counted, and the entry's key. If the table is full or
-// another source has the same key, it returns the shared entry of the source's application. If that fails too, it
-// returns the catch-all entry.
+// entryLocked returns the entry in which a source is counted, and the number that identifies the entry. A source gets
+// no entry of its own if the table is full or its checksum collides with another source's. It is then counted in the
+// aggregate entry for its user and client id or, if that cannot be added either, in the catch-all entry r.mu.others.
 func (r *Registry) entryLocked(k *Key, now time.Time) (*entry, uint32) {
 	r.mu.changed = true
 	if e := r.findOrAddLocked(k, now); e != nil {
@@ -111,8 +113,8 @@ func (r *Registry) entryLocked(k *Key, now time.Time) (*entry, uint32) {
 	return &r.mu.others, othersNumber
 }
 
-// findOrAddLocked returns the entry of a source, creating it if needed. It returns nil if the table is full or another
-// source has the same number.
+// findOrAddLocked returns the entry of a source, creating it if needed. It returns nil if the table has no room for a
+// new entry, or if the source's checksum, k.number, collides with that of another source.
 func (r *Registry) findOrAddLocked(k *Key, now time.Time) *entry {
 	e := r.mu.table[k.number]
 	switch {
@@ -147,7 +149,7 @@ func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
 // Birth is the first batch of a producer on a partition.
 type Birth struct {
 	Topic     string
-	Age       uint32 // the value of Options.Age when the batch was appended
+	Age       uint32 // time of the append, in seconds on the Options.Age clock
 	Slowed    bool   // a quota delayed the response
 	WouldSlow bool   // a trial quota would have delayed the response
 }
@@ -171,10 +173,12 @@ func (r *Registry) Born(k *Key, b Birth, now time.Time) {
 }
 
 // Wrote records that an existing producer has written again, so that it continues to be counted as active. The
-// arguments before and age are the values of Options.Age at its previous and its current write. Active producers are
-// counted by the time step of their last write, so Wrote moves one count between the two steps. If the previous write
-// was a transaction marker, which the registry does not see, the count may come from an earlier step. Almost all calls
-// stay within one step, and return without locking.
+// arguments before and age are the times of its previous and its current write, on the Options.Age clock.
+//
+// Each active producer is counted in the time step of its last write, so Wrote decrements the old step and increments
+// the new one. The previous write may have been a transaction marker, which the registry does not see. The old step can
+// then be empty, in which case an earlier step is decremented. In almost all calls both writes are in the same step,
+// and Wrote returns without locking.
 func (r *Registry) Wrote(k *Key, before, age uint32, now time.Time) {
 	if r.step(before) == r.step(age) {
 		return
@@ -210,9 +214,10 @@ func (e *entry) countTopic(name string, births int64) {
 	e.Topics[fewest], e.MoreTopics = Topic{name, births}, true
 }
 
-// evictLocked evicts the smallest sources if a new source did not fit in the table, so that a new leak is soon tracked.
-// The counts of an evicted source move to its application's aggregate entry. Only an application's last entry is merged
-// into the catch-all entry, so a leak keeps its counts even if it spans more addresses than the table holds.
+// evictLocked evicts the least active sources if a new source did not fit in the table, so that a new leak is soon
+// tracked. The counts of an evicted source move to its application's aggregate entry, so a leak keeps its counts even
+// if it spans more addresses than the table holds. If the application has no other entry in the table, the counts move
+// to the catch-all entry instead.
 func (r *Registry) evictLocked(now time.Time) {
 	if missed := r.mu.missed; !missed || len(r.mu.table) < TableMax {
 		r.mu.missed = false
@@ -235,8 +240,9 @@ func (r *Registry) evictLocked(now time.Time) {
 			return
 		}
 		e, into := r.mu.table[s.number], &r.mu.others
-		// The entries map is deliberately not updated in this loop. Otherwise an aggregate entry that has just grown
-		// could be evicted based on its old weight.
+		// Keep an application's aggregate entry if the application had other entries when the loop started. It may have
+		// absorbed their counts since then, which would make its weight in sizes too low. For that reason, the loop
+		// does not decrement the counts in the entries map.
 		if entries[e.app] > 1 && e.isRemainder() {
 			continue
 		}

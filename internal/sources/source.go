@@ -53,14 +53,16 @@ func (s Source) Software() string { return strings.TrimSpace(s.Library + " " + s
 // application returns the fields that all instances of the source's application share.
 func (s Source) application() Source { return Source{User: s.User, ClientID: s.ClientID} }
 
-// Key is a source with its precomputed lookup number. It is computed once per connection.
+// Key is a normalised Source together with the checksum by which the Registry looks it up. It is computed once per
+// connection.
 type Key struct {
 	Source
 	NarrowID string // the client id normalised by FoldNumbers, for matching quotas
 	number   uint32 // a checksum of the Source, and therefore stable across crashes and evictions
 }
 
-// NewKey returns the key of a source. It folds the client id, truncates the names and replaces unprintable characters.
+// NewKey returns the key of a source. It normalises the client id with Fold. It also truncates the user, the library
+// name and the library version, and replaces their unprintable characters.
 func NewKey(s Source) Key {
 	k := keyOf(Source{printable(s.User), Fold(s.ClientID), s.Address, printable(s.Library), printable(s.Version)})
 	k.NarrowID = FoldNumbers(s.ClientID)
@@ -72,7 +74,8 @@ func keyOf(s Source) Key {
 	return Key{Source: s, number: max(number, othersNumber+1)}
 }
 
-// othersNumber is the source number of the catch-all entry. The number 0 marks an empty slot in the ring file.
+// othersNumber takes the place of Key.number for the catch-all entry, which counts all untracked sources. It cannot be
+// 0, because 0 marks an empty slot in the ring file.
 const othersNumber = 1
 
 // printable truncates a name to nameBytesMax, and replaces unprintable characters with question marks.
@@ -86,8 +89,9 @@ func printable(name string) string {
 	}, name))
 }
 
-// Fold normalises a client id for use in a Source. It truncates the id, makes it printable, and applies clients.Fold.
+// Fold normalises a client id for use in a Source. It truncates the id, makes it printable, and replaces its numbers
+// and random parts with stars, so that "producer-17" becomes "producer-*".
 func Fold(clientID string) string { return clients.Fold(printable(clientID)) }
 
-// FoldNumbers is like Fold, but applies clients.FoldNumbers.
+// FoldNumbers is like Fold, but puts stars only in place of decimal numbers, UUIDs and long hexadecimal numbers.
 func FoldNumbers(clientID string) string { return clients.FoldNumbers(printable(clientID)) }

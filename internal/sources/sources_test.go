@@ -17,7 +17,7 @@ import (
 
 const day = 24 * 3600
 
-// bench is a registry on an in-memory disk, with a broker age that the test controls.
+// bench is a registry on an in-memory disk. Tests set age to advance the clock by which producers expire.
 type bench struct {
 	*Registry
 	t   *testing.T
@@ -79,8 +79,8 @@ func TestFold(t *testing.T) {
 	}
 }
 
-// FuzzFold checks that a folded client id is printable and unchanged by folding again, so that the output of `producers
-// top` can be used in a quota.
+// FuzzFold checks that Fold is idempotent and returns printable text, so that a client id shown by `producers top` can
+// be used in a quota.
 func FuzzFold(f *testing.F) {
 	for _, seed := range []string{"producer-1", "a-0123456789abcdefg-1", "abcdefabcdef1", strings.Repeat("é", 101), "1\x001"} {
 		f.Add(seed)
@@ -143,7 +143,8 @@ func TestLiving(t *testing.T) {
 		if got := b.Top(1, now); got.Living != want || got.Top[0].Living != want || got.Births != 3 {
 			t.Fatalf("at age %d: %+v, want %d living", b.age, got, want)
 		}
-		// Every second step starts with a transaction marker, which the registry does not see.
+		// In every other hour, omit the call that would move the producer into the next one-hour time step. This
+		// simulates a transaction marker, which is a write that the registry does not see.
 		if b.age%(2*3600) != 3000 {
 			b.Wrote(k, b.age, b.age+600, now)
 		}
