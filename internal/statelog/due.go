@@ -8,11 +8,12 @@ import (
 )
 
 // Due is an entry of the deadline index: the time, in Unix milliseconds, at which a group or transactional id must next
-// be checked. It is stored as a key without a value, in a key space that the caller chooses:
+// be checked. It is stored as a key without a value. The key starts with a prefix byte, space, that the caller chooses
+// (sizes in bytes):
 //
 //	space(1) at(8) id
 //
-// The index may hold stale entries, but never lacks one.
+// The index may hold stale entries, but every id that has a deadline has an entry.
 type Due struct {
 	At int64
 	ID string

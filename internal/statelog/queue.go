@@ -35,8 +35,8 @@ type Item interface{ InLog() *Record }
 // QueueOptions configure a Queue. All fields are required.
 type QueueOptions[T Item] struct {
 	Store *coldstate.Store
-	// Put adds an item's changes to a cold store batch. It may commit the batch before the checkpoint is updated,
-	// because replaying those changes after a crash is harmless.
+	// Put adds an item's changes to the cold store batch b. It may call b.Commit, although the queue has not yet
+	// advanced the checkpoint past the item. After a crash the changes are then applied again, which is harmless.
 	Put func(b *coldstate.Batch, item T) error
 	// Done is called, with the shard's lock held, when an item has been applied to the cold store or discarded.
 	Done func(item T, failed bool)

@@ -9,11 +9,12 @@ import (
 )
 
 // Replay brings the cold store up to date with a partition's log. It calls fold for each record batch after the
-// checkpoint. fold must add the changes to b, which the caller owns.
+// checkpoint. fold must add the batch's changes to b, which the caller owns.
 //
 // The log can end before the checkpoint if the disk lost synced data, or if an older version did not wait for fsync.
-// New records will then reuse the offsets from end on. In that case, Replay calls forget to remove the entries that a
-// replay would not overwrite, and replays the whole log.
+// New records will then reuse the offsets of the lost ones. In that case, Replay first calls forget with the log's end
+// offset, and then replays the whole log. forget must remove the cold store entries that the replay would not
+// overwrite.
 func (h *Host[S]) Replay(ctx context.Context, p *partition.Partition, b *coldstate.Batch, fold func(batch.Batch) error, forget func(end int64) error) error {
 	num := p.Num()
 	check, known, err := h.o.Store.Checkpoint(num)
