@@ -2,8 +2,9 @@ package storm
 
 import "testing"
 
-// TestClaimedTurn checks that a connection still starts a producer that it has already reserved, if another connection
-// then reaches --max-bytes. If --max-seconds is reached instead, the producer is not started.
+// TestClaimedTurn stops the load after a connection has reserved its next producer, but before it has started that
+// producer. The producer must still start if the load stopped because of --max-bytes, but not if it stopped because of
+// --max-seconds.
 func TestClaimedTurn(t *testing.T) {
 	for reason, want := range map[string]int64{EndedBytes: 1, EndedSeconds: 0} {
 		l := &load{o: &Options{Batches: 1}, stopping: make(chan struct{})}

@@ -49,7 +49,7 @@ func (l *load) checkTransactions(ctx context.Context) error {
 		produce: l.produce, addPartitions: lowest(func(v versions) int16 { return v.addPartitions }), addOffsets: lowest(func(v versions) int16 { return v.addOffsets }),
 		commitOffsets: lowest(func(v versions) int16 { return v.commitOffsets }), endTxn: lowest(func(v versions) int16 { return v.endTxn }),
 	}
-	if feature < txnVersion2 { // higher versions of these requests imply KIP-890
+	if feature < txnVersion2 { // TxnOffsetCommit and EndTxn above v4 imply transaction version 2 (KIP-890)
 		l.txn.commitOffsets, l.txn.endTxn = min(l.txn.commitOffsets, 4), min(l.txn.endTxn, 4)
 	} else {
 		l.txn.produce = lowest(func(v versions) int16 { return v.produceTxn })
