@@ -58,14 +58,14 @@ func (l *live) complete() error {
 		return kerr.ConcurrentTransactions
 	case len(left) > 0:
 		if _, err := l.write(t.Await(left)); err != nil {
-			return err // the retry then writes all markers again, which is harmless
+			return err // the progress was not saved, so the retry writes all markers again, which is harmless
 		}
 		return kerr.ConcurrentTransactions
 	}
 	c.o.Metrics.Ended(m.Commit)
-	// Do not wait until the completion record is durable. Any later record of this transactional id follows it in the
-	// log, and if a crash loses it, the markers are simply written again. Init does wait for it before rejecting a
-	// producer.
+	// Do not wait until the completion record is durable. Later records of this transactional id follow it in the log,
+	// so they cannot become durable without it. If a crash loses the record, the markers are simply written again. Init
+	// does wait for the record if it aborts a transaction and then rejects the producer.
 	_, err = l.write(t.Complete(time.Now().UnixMilli()))
 	return err
 }
@@ -161,7 +161,8 @@ func (c *Coordinator) appendMarker(ctx context.Context, to txn.Partition, who tx
 	}
 	a, err := p.Append(ctx, marker, partition.AppendOptions{
 		AcksAll: true, Now: now, Coordinated: true,
-		// From version 2 on, a marker that does not bump the producer epoch is rejected.
+		// From transaction version 2 on, set FromZero so that the partition rejects a marker that does not bump the
+		// producer epoch.
 		Txn: partition.Txn{FromZero: version >= txn.VersionBumps},
 	})
 	return a.Ticket, err

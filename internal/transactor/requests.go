@@ -135,7 +135,8 @@ func (c *Coordinator) VerifyAll(ctx context.Context, id string, who txn.Producer
 type Ended struct {
 	// Next is the producer id and epoch of the next transaction.
 	Next txn.Producer
-	// Recorded reports whether this call has appended the decision, which is durable by now. A retry appends nothing.
+	// Recorded reports whether End durably appended the decision to commit or abort to __transaction_state. It is false
+	// for a retried request, which appends nothing.
 	Recorded bool
 }
 

@@ -78,7 +78,7 @@ func (c *Coordinator) WhileIdle(ctx context.Context, do func()) error {
 		return nil
 	})
 	if errors.Is(err, kerr.CoordinatorLoadInProgress) && ctx.Err() == nil {
-		err = nil // part of the topic is corrupt, and deleting it is the way to recover
+		err = nil // a partition failed to load; allow the deletion, which is how to recover from corruption
 	}
 	if err == nil {
 		do()

@@ -315,8 +315,8 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	}
 	h := batch.Header{ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: batch.NoSequence}
 	p := &pending{l: l, state: next, value: coldValue(next), before: c.due(l.state), due: c.due(next)}
-	// Exempt all records except those of an ongoing transaction from the batch size limit. A transaction can then
-	// always complete, however many partitions it has.
+	// Apply the batch size limit only to records with the state Ongoing. A transaction can then always commit or abort,
+	// however many partitions it has.
 	ends := next == nil || next.State != txn.Ongoing
 	l.s.Lock()
 	defer l.s.Unlock()

@@ -13,10 +13,13 @@ import (
 	"ottla/internal/txn"
 )
 
-// The cold store holds these entries for each partition of __transaction_state:
+// The cold store holds two entries for each transactional id, under the id's partition of __transaction_state. Sizes in
+// bytes are in parentheses.
 //
-//	't' id          -> last epoch(2), then the id's record value in format 1, which lacks txn.Txn.LastEpoch
-//	'd' due(8) id   -> empty; the id's next deadline, see statelog.Due
+//	't' id          -> LastEpoch(2), then the id's state as a log record value of version 1
+//	'd' due(8) id   -> no value; due is the id's next deadline, see statelog.Due
+//
+// txn.Txn.LastEpoch is stored separately because log records do not contain it.
 const (
 	spaceState = 't'
 	spaceDue   = 'd'
@@ -25,8 +28,9 @@ const (
 
 	// scanChunk is the number of entries that a scan reads before it reopens its iterator.
 	scanChunk = 500
-	// The expiry time of an idle id is rounded up to a multiple of Expiration/expirationSteps. Otherwise every
-	// transaction would write a different deadline key.
+	// expirationSteps sets the precision of an idle transactional id's expiry time, which is rounded up to a multiple
+	// of Expiration/expirationSteps. Without rounding, each of the id's transactions would write a different key to the
+	// deadline index.
 	expirationSteps = 64
 	never           = int64(-1)
 )

@@ -77,7 +77,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 	switch {
 	case l.p != p:
 	case c.due(t) != d.At:
-		c.correctDue(p, d, c.due(t)) // the deadline belongs to an earlier state
+		c.correctDue(p, d, c.due(t)) // the index entry is stale: the id's deadline has changed
 	case t.Decided():
 		_ = l.complete()
 	case t.State == txn.Ongoing:
@@ -93,8 +93,8 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 	}
 }
 
-// correctDue replaces a stale deadline key with the current one, which may be missing if the expiration setting has
-// changed.
+// correctDue deletes the stale entry d from the deadline index, and writes an entry for the id's current deadline, due,
+// if it has one. That entry usually exists already, but may not if the expiration setting has changed.
 func (c *Coordinator) correctDue(p *partition.Partition, d statelog.Due, due int64) {
 	b := c.o.Store.NewBatch()
 	defer b.Close()
