@@ -79,7 +79,7 @@ func ParseValue(value []byte) (*Txn, error) {
 	slices.SortFunc(t.Partitions, comparePartitions)
 	switch {
 	case t.State == Ongoing:
-		t.PreviousID = t.ProducerID // older versions stored a stale PreviousID here
+		t.PreviousID = t.ProducerID // older Ottla versions stored a stale PreviousID in this state
 	case t.Version < VersionBumps || t.State == Empty:
 	case t.Epoch == 0: // the previous producer id ran out of epochs
 		t.LastEpoch = epochExhausted

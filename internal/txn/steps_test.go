@@ -252,7 +252,7 @@ func checkReload(t *testing.T, s *Txn) {
 		t.Fatal(err)
 	}
 	want := *s
-	want.LastEpoch = min(s.LastEpoch, epochExhausted) // higher epochs are never issued
+	want.LastEpoch = min(s.LastEpoch, epochExhausted) // no producer is issued an epoch above epochExhausted
 	ended := s.Decided() || s.State == CompleteCommit || s.State == CompleteAbort
 	if !ended || s.Version < VersionBumps {
 		want.LastEpoch = noEpoch

@@ -134,8 +134,8 @@ func Init(t *Txn, producer Producer, timeoutMillis int32, now int64, newID NewID
 		}
 		t = &Txn{ProducerID: id, PreviousID: noID, NextID: noID, Epoch: noEpoch, LastEpoch: noEpoch}
 	}
-	// A producer sends its id when it recovers from an error. If that id ran out of epochs, it may already have been
-	// replaced.
+	// A producer that is recovering from an error sends its producer id. Accept the previous id too if it ran out of
+	// epochs, because the producer may not have learned of its replacement.
 	known := producer.ID == noID || t.Epoch == noEpoch || producer.ID == t.ProducerID || producer.ID == t.PreviousID && producer.Epoch >= epochExhausted
 	switch {
 	case t.Decided():
@@ -225,7 +225,8 @@ func (t *Txn) End(producer Producer, version int16, commit bool, now int64, newI
 	case t.Decided():
 		return nil, kerr.ConcurrentTransactions
 	}
-	// Every transaction bumps the epoch, so the epoch distinguishes a retry from a new request.
+	// Every commit or abort bumps the epoch, so a retried request has an epoch one below the current one. If the epochs
+	// ran out and the producer id was replaced, a retry has the previous id and its last epoch instead.
 	replaced := t.PreviousID == producer.ID && producer.Epoch == epochExhausted && t.Epoch == 0
 	isRetry := t.Version >= VersionBumps && (replaced || t.ProducerID == producer.ID && t.Epoch == producer.Epoch+1)
 	complete := t.State == CompleteCommit || t.State == CompleteAbort
@@ -245,7 +246,8 @@ func (t *Txn) End(producer Producer, version int16, commit bool, now int64, newI
 	if err != nil {
 		return nil, err
 	}
-	// An empty transaction may be aborted, because the producer cannot be sure that its first batch did not arrive.
+	// The producer is aborting a transaction that never started, so set its start time now. Such an abort is allowed
+	// because a producer may not know whether its first batch reached the broker.
 	if t.State != Ongoing {
 		next.StartMillis = now
 	}
@@ -323,7 +325,8 @@ func (t *Txn) Complete(now int64) *Txn {
 	}
 	next := t.step(state, now)
 	next.Partitions = nil
-	// Keep LastEpoch, which must be the epoch that the producer has, not the bumped epoch of the markers.
+	// Switch to the new producer id if the old one ran out of epochs. Leave LastEpoch unchanged: a retry carries the
+	// epoch from before the bump, not the bumped epoch of the markers.
 	if t.NextID != noID {
 		next.ProducerID, next.Epoch = t.NextID, 0
 	}

@@ -88,7 +88,8 @@ func TestEpochs(t *testing.T) {
 			if next.Epoch < 0 || next.Epoch == math.MaxInt16 && (next.State == Empty || next.State == Ongoing) {
 				t.Fatalf("seed %d step %d: epoch %d in state %s", seed, step, next.Epoch, next.State)
 			}
-			// this epoch is never returned to a producer
+			// Skip the uniqueness check in a Prepare state, and for the epoch MaxInt16, which no producer is ever
+			// given.
 			if state = next; state.Decided() || state.Epoch == math.MaxInt16 {
 				continue
 			}
