@@ -109,7 +109,7 @@ func (r *release) image(commands []instructions.Command) (v1.Image, error) {
 
 // copyInto adds the file or directory that a COPY command would take from the build stage.
 func (r *release) copyInto(files *archive, c *instructions.CopyCommand) error {
-	by, mode := byRoot, int64(0o755) // a container engine's defaults for a directory
+	by, mode := byRoot, int64(0o755) // the owner and mode that a container engine gives a directory by default
 	if c.Chown != "" {
 		if _, err := fmt.Sscanf(c.Chown, "%d:%d", &by.user, &by.group); err != nil {
 			return fmt.Errorf("COPY to %s: --chown=%s: want USER:GROUP in numbers: %w", c.DestPath, c.Chown, err)

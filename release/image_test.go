@@ -94,7 +94,7 @@ func runBroker(t *testing.T, root string, image v1.Config, user *syscall.Credent
 		t.Fatal(err)
 	}
 	address := ready(t, log)
-	go func() { _, _ = io.Copy(io.Discard, log) }() // otherwise the broker would block on the pipe
+	go func() { _, _ = io.Copy(io.Discard, log) }() // drain the log, or the broker would block on the pipe
 
 	check := slices.Clone(image.Healthcheck.Test[1:])
 	check[len(check)-1] = address
