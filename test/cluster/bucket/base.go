@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// checkBase reads the checkpoint that the newest log object refers to, and initializes the directory from it.
+// checkBase reads the checkpoint that the newest log object refers to, and adds the checkpoint's directories and files
+// to c.tree.
 func (c *checker) checkBase(ctx context.Context) error {
 	object := c.newest.Base
 	if object == "" {

@@ -64,7 +64,7 @@ func (c *checker) checkBrokers() {
 const secretBytes = 32
 
 // checkIDs checks that the allocated broker ids have no gap, since a missing id could be allocated twice. It also
-// checks the length of the secret.
+// checks the length of the secret with which brokers authenticate each other.
 func (c *checker) checkIDs(ctx context.Context) error {
 	if size, there := c.objects["secret"]; there && size != secretBytes {
 		_ = c.note("secret", faultf("the secret has %d bytes, want %d", size, secretBytes))

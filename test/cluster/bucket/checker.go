@@ -149,7 +149,8 @@ func (c *checker) need(ctx context.Context, object string) (int64, error) {
 	return list[0].Size, nil
 }
 
-// standaloneKinds are the kinds of objects that are not part of the volume, and so are never referenced.
+// standaloneKinds are the kinds of objects that hold no part of the data directory, so neither the log nor a checkpoint
+// refers to them.
 var standaloneKinds = []string{"b", "id", "drain", "secret"}
 
 // checkUnneeded checks the unreferenced objects. Most are harmless: they await deletion, or belong to a commit or

@@ -69,7 +69,7 @@ func written(do func([]byte) []byte) func([]byte) []byte {
 }
 
 func otherOwner(b []byte) []byte {
-	b[regexp.MustCompile(`"owner":\d+`).FindIndex(b)[1]-1] ^= 1 // the result is still a digit
+	b[regexp.MustCompile(`"owner":\d+`).FindIndex(b)[1]-1] ^= 1 // change the owner's last digit to another digit
 	return b
 }
 
@@ -138,8 +138,8 @@ func text(t *testing.T, store objects.Store, object string) string {
 	return string(b)
 }
 
-// TestEachObjectIsNeeded checks that, in a store without garbage, the loss of any object except the last commit is
-// detected.
+// TestEachObjectIsNeeded checks that, in a store without unused objects, the loss of any object except the newest log
+// object is detected.
 func TestEachObjectIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sound := objects.NewMem()

@@ -129,7 +129,8 @@ func (e entry) follows(before entry) error {
 		return faultf("%q is not a checkpoint name", e.Base)
 	}
 	last, _ := parseName(before.Base)
-	// The checkpoint must come from the owner that wrote the previous object.
+	// A new checkpoint must have the epoch of the previous log object, which means that the same broker wrote both.
+	// Within an epoch, checkpoint numbers must increase.
 	if now.epoch != before.Epoch || now.epoch == last.epoch && now.i <= last.i {
 		return faultf("checkpoint %s comes after %q in epoch %d", e.Base, before.Base, before.Epoch)
 	}

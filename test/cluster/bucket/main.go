@@ -63,7 +63,7 @@ func (c *checker) open(args []string, dir string) (err error) {
 	if len(args) != 1 {
 		return fmt.Errorf("want one store, a directory or s3://BUCKET/PREFIX, and got %d arguments", len(args))
 	}
-	if !strings.HasPrefix(args[0], objects.S3Prefix) { // Open would create a missing directory
+	if !strings.HasPrefix(args[0], objects.S3Prefix) { // reject a missing directory, which objects.Open would create
 		if _, err := os.Stat(args[0]); err != nil {
 			return err
 		}

@@ -61,8 +61,9 @@ func (u user) close() {
 	u.do(u.v.Close(u.t.Context()))
 }
 
-// fill writes test data to a store through three successive owners. The data includes checkpoints, a commit that spans
-// several objects, and files and directories that were renamed, replaced or removed.
+// fill writes test data to a store through three writers, each of which takes over from the previous one. The data
+// includes checkpoints, a log entry that spans several objects, and files and directories that were renamed, replaced
+// or removed.
 func fill(t *testing.T, store objects.Store) {
 	first := own(t, store, 1000)
 	for i := range 30 {

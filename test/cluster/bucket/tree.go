@@ -37,7 +37,7 @@ func newTree() *tree {
 	return &tree{root: &node{children: map[string]*node{}}, files: map[uint64]*node{}}
 }
 
-// cacheMarker is a file name that brokers reserve for marking their local copies.
+// cacheMarker is the reserved name of the file with which a broker marks a local directory as a cache of the store.
 const cacheMarker = "volume-cache"
 
 // find returns the node with the given path, or nil if there is none, and its parent directory.
