@@ -118,7 +118,7 @@ func (g *Group) Kill() {
 // violation.
 func (g *Group) Finish(out io.Writer) (faults int, err error) {
 	g.stop()
-	for _, names := range [][]string{producers, copiers} { // A copier must see the last record of its producer.
+	for _, names := range [][]string{producers, copiers} { // Stop producers first, so that copiers see all records.
 		for _, name := range names {
 			if err := os.WriteFile(filepath.Join(g.dir, name+".stop"), nil, 0o644); err != nil {
 				return faults, err
