@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// tempPrefix starts the names of unfinished files at the top of the directory, as in a directory store.
+// tempPrefix is the name prefix of files that are still being written. They are at the top of the directory, as in
+// Ottla's own directory-backed store.
 const tempPrefix = "new-"
 
 type object struct {

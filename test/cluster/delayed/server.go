@@ -34,7 +34,7 @@ const AccessKey, SecretKey = "test-access-key", "test-secret-key"
 type Delays struct {
 	Put       time.Duration // for each PUT
 	PutPerMiB time.Duration // added to Put for each MiB of the object
-	Other     time.Duration // for each other request
+	Other     time.Duration // for each request other than a PUT
 }
 
 // S3 returns the delays that Ottla's documented limits assume for S3.
@@ -121,7 +121,7 @@ func invalidArgument(message string) error {
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodPut { // The delay of a PUT depends on its body.
+	if r.Method != http.MethodPut { // A PUT is delayed later, once the size of its body is known.
 		wait(s.delays.Other)
 	}
 	err := s.route(w, r)
@@ -140,7 +140,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 func (s *Server) route(w http.ResponseWriter, r *http.Request) error {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	query := r.URL.Query()
-	query.Del("x-id") // The AWS SDKs add the name of the operation.
+	query.Del("x-id") // Ignore this parameter, in which the AWS SDKs send the name of the operation.
 	switch {
 	case bucket != Bucket:
 		return errNoSuchBucket
@@ -191,7 +191,8 @@ func writeXML(w http.ResponseWriter, status int, document any) {
 	_ = xml.NewEncoder(w).Encode(document)
 }
 
-// wait does not return early if the client goes away: S3, too, completes a request that it has received.
+// wait sleeps for d. It does not return early if the client disconnects, because S3 also completes a request that it
+// has received.
 func wait(d time.Duration) {
 	if d > 0 {
 		<-time.After(d)
