@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	// cacheMarginMiB is the disk space that the local copy may use beyond store.cache.bytes.
+	// cacheMarginMiB is the space that a broker's disk cache may use beyond store.cache.bytes.
 	cacheMarginMiB = 1024
 	samplePause    = 50 * time.Millisecond
 )
 
-// cache measures the largest disk usage of the local copy, while data is produced and while it is read from the start.
+// cache measures the peak size of a broker's disk cache, while data is produced and while that data is read from the
+// start.
 func cache(ctx context.Context, r *run) error {
 	b, err := r.startBroker(ctx, append([]string{fmt.Sprint("store.cache.bytes=", r.cacheMiB*mib)}, deleteSoon...)...)
 	if err != nil {
@@ -44,7 +45,8 @@ func cache(ctx context.Context, r *run) error {
 	return r.limitUsage("consuming old data", b, func() error { return l.verify(ctx) })
 }
 
-// limitUsage samples the disk usage of a broker's local copy while work runs. A peak between two samples is missed.
+// limitUsage samples the size of a broker's disk cache while work runs, and records a failure if it exceeds
+// store.cache.bytes by more than cacheMarginMiB. A peak between two samples is missed.
 func (r *run) limitUsage(name string, b *harness.Broker, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
@@ -72,8 +74,8 @@ func (r *run) limitUsage(name string, b *harness.Broker, work func() error) erro
 	}
 }
 
-// diskUsage returns the bytes of the blocks that are allocated to the local copy. This includes files that are deleted
-// but still open.
+// diskUsage returns the disk space, in bytes, that is allocated to the broker's cache of the store. This includes files
+// that are deleted but still open.
 func diskUsage(b *harness.Broker) (bytes int64, err error) {
 	err = filepath.WalkDir(b.Data, func(path string, d fs.DirEntry, err error) error {
 		var info fs.FileInfo

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// samplePauseMin is the shortest pause between two samples. It equals the default commit interval, so that one sample's
-// commit does not delay the next sample. Random jitter is added, so that the samples do not synchronize with the
-// commits of a busy volume.
+// samplePauseMin is the shortest pause between two latency samples. It equals the default of store.commit.interval.ms,
+// so that the broker's write to the store for one sample does not delay the next sample. Random jitter is added, so
+// that the samples do not synchronize with the periodic writes of a busy broker.
 const samplePauseMin = 100 * time.Millisecond
 
-// latency measures single records and transactions with franz-go, at the default commit interval. It only reports, and
-// checks no limits.
+// latency measures how long franz-go takes to write a single record and to run a transaction, with the default
+// store.commit.interval.ms. It only prints the results, and checks no limits.
 func latency(ctx context.Context, r *run) error {
 	if _, err := r.startBroker(ctx, deleteSoon...); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (r *run) sampleLatencies(ctx context.Context, volume string) error {
 	}, kgo.TransactionalID(volume))
 }
 
-// sample prints the median and the 99th percentile of an operation.
+// sample runs an operation repeatedly, and prints the median and the 99th percentile of its duration.
 func (r *run) sample(ctx context.Context, name string, operation func(*kgo.Client) error, opts ...kgo.Opt) error {
 	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.cluster.Addresses()...), kgo.DefaultProduceTopic("latency"), kgo.ProducerLinger(0))...)
 	if err != nil {

@@ -102,7 +102,8 @@ func parseFlags() (o options) {
 	return o
 }
 
-// choose validates the options, and returns the sections with the given names.
+// choose validates the options, and returns the measurements (sections) with the given names, or all of them if names
+// is empty.
 func (o options) choose(names []string) (chosen []section, err error) {
 	if len(names) == 0 {
 		chosen = sections

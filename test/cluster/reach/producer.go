@@ -126,7 +126,8 @@ func (p *producer) produce(ctx context.Context, next func() []byte) error {
 	})
 }
 
-// extendWindow adds a request to the window, and reports whether it did.
+// extendWindow appends a request for the next batch to p.window, the queue of unacknowledged requests. It returns false
+// if the queue is full or next returns nil.
 func (p *producer) extendWindow(next func() []byte) bool {
 	if len(p.window) == p.inFlight {
 		return false
@@ -156,7 +157,7 @@ func (p *producer) encode(r request) *kmsg.ProduceRequest {
 	return &kmsg.ProduceRequest{Version: produceVersion, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{topic}}
 }
 
-// receiveAck reads the response to the oldest request of the window.
+// receiveAck reads the response to the oldest unacknowledged request.
 func (p *producer) receiveAck(c *conn) error {
 	r, resp := p.window[0], &kmsg.ProduceResponse{Version: produceVersion}
 	if err := c.receive(resp); err != nil {

@@ -14,10 +14,10 @@ import (
 	"ottla/test/harness"
 )
 
-// freeBytesMin is the free disk space below which a section is aborted.
+// freeBytesMin is the free disk space below which a measurement is aborted.
 const freeBytesMin = 2 << 30
 
-// run is one section in progress, with its store and its brokers.
+// run is one measurement in progress, with its store and its brokers.
 type run struct {
 	options
 	dir     string
@@ -91,8 +91,8 @@ func (r *run) watchFreeSpace(ctx context.Context) {
 	}
 }
 
-// startBroker starts a broker with an empty local copy, and waits until it serves or stands by. The flag -set overrides
-// the settings. If the broker exits without being killed, the section is aborted.
+// startBroker starts a broker with an empty disk cache, and waits until it serves or stands by. The flag -set overrides
+// the given settings. If the broker exits without being killed, the measurement is aborted.
 func (r *run) startBroker(ctx context.Context, settings ...string) (*harness.Broker, error) {
 	b, err := r.cluster.Add(ctx, append(settings, r.settings...)...)
 	if err != nil {

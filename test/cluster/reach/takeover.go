@@ -17,7 +17,7 @@ const (
 	loadedText      = "all partitions are loaded"
 )
 
-// takeover kills the serving broker under load, and measures how the standby, whose local copy is empty, takes over.
+// takeover kills the serving broker under load, and measures the takeover by a standby whose disk cache is empty.
 func takeover(ctx context.Context, r *run) error {
 	first, err := r.startBroker(ctx)
 	if err != nil {

@@ -26,20 +26,22 @@ import (
 const (
 	singles     = 500 // the number of records or objects that are written sequentially
 	recordBytes = 1 << 10
-	uploadBytes = 8 << 20 // the size of one part of a commit
+	uploadBytes = 8 << 20 // the size of the objects into which a broker splits a large upload
 	uploads     = 16      // concurrent uploads
-	bulkClients = 8       // one client is too slow, because its few requests in flight all wait for a commit
+	bulkClients = 8       // one client is too slow: its few requests in flight all wait for a store write
 	waitMax     = 2 * time.Minute
-	// aloneMax limits how long the store is measured without a broker. With no checkpoints, a short run suffices.
+	// aloneMax limits how long the store is measured without a broker. A short run suffices, because there are no
+	// periodic broker checkpoints to average over.
 	aloneMax = 30 * time.Second
 )
 
-// retention keeps 3 GiB, so that a long run does not fill the store.
+// retention is a topic configuration that keeps up to about 3 GiB in 12 partitions, so that a long run does not fill
+// the store.
 var retention = map[string]*string{"segment.bytes": new("134217728"), "retention.bytes": new("134217728")}
 
-// throughput measures the broker, and then the store alone with objects of the same size. The store is measured twice:
-// through minio-go with its defaults, and with the broker's requests, which cost less processor time. The section
-// checks no limits.
+// throughput measures the broker's write throughput, and then that of the store alone, with objects as large as the
+// broker's. The store is measured twice: through minio-go with its defaults, and through the broker's own S3 client,
+// which uses less processor time. The results are only printed, not checked against limits.
 func throughput(ctx context.Context, r *run) error {
 	// Old data is deleted soon, so that the disk does not fill up.
 	b, err := r.startBroker(ctx, "store.commit.interval.ms=0", "store.delete.delay.ms=0",

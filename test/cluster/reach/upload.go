@@ -16,7 +16,8 @@ const (
 	ackWaitMax     = 3 * time.Second
 	// retainedShare sets the retention, which keeps 1/retainedShare of the produced bytes.
 	retainedShare = 8
-	// settleTime is longer than the sum of the delays in deleteSoon.
+	// settleTime is how long to wait for the deletion of old data before the store's size is measured. It is longer
+	// than the sum of the delays in deleteSoon.
 	settleTime = 15 * time.Second
 )
 
