@@ -30,8 +30,9 @@ const (
 	sameNames = `\b(?:top|grp|txn|usr)[-.]\w+|__\w+`
 )
 
-// adminCase is a command line that must have the same effect with and without "ottla" before it, or else fail. Each
-// case starts from the state that twin.populate creates.
+// adminCase is a command line for one of Kafka's administrative scripts. It is run with the script and with ottla's
+// version of the script, and want specifies how the results must compare. Each case starts from the state that
+// twin.populate creates.
 type adminCase struct {
 	args   string // FILE is a file with the input
 	input  string

@@ -132,7 +132,7 @@ func (s *suite) consoleEffect(ctx context.Context, c consoleCase, name string, o
 		return "", fmt.Errorf("%s exits with %d: %.1000s", name, r.Exit, r.Stderr)
 	case !writes && c.fails:
 		return "", nil
-	case !writes: // The script prints a warning about each deprecated option on its standard output.
+	case !writes: // Drop the warnings about deprecated options, which Kafka's script prints on standard output.
 		lines := strings.SplitAfter(r.Stdout, "\n")
 		return strings.Join(slices.DeleteFunc(lines, func(l string) bool { return strings.Contains(l, "deprecated") }), ""), nil
 	}

@@ -17,7 +17,7 @@ import (
 const (
 	copyGap  = 25 * time.Millisecond // the pause between two rounds of input records
 	copyEach = 4                     // input records per partition and round
-	// The number of times that the clients and the broker are killed, without and with the slow checks.
+	// copyRounds is how many times the clients and the broker are killed. With -slow, copyRoundsSlow applies.
 	copyRounds     = 1
 	copyRoundsSlow = 6
 	killDelayMax   = 300 * time.Millisecond
@@ -46,8 +46,9 @@ func (s *suite) copies(ctx context.Context) {
 		return
 	}
 	all, err := findDrivers(s.options.drivers, s.options.clients)
-	// With the group protocol "classic", a restarted process with the same instance id gets its partitions immediately.
-	// With "consumer", it would have to wait for 45 s after each kill.
+	// Skip clients without transactions, and those that use the group protocol "consumer". With that protocol, a
+	// restarted process would wait 45 s for its partitions after each kill. With "classic", it gets them immediately,
+	// because it has the same instance id.
 	all = slices.DeleteFunc(all, func(d *driver) bool { return d.transactions == "" || d.protocol == "consumer" })
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("%w: no such client", errSkip)
@@ -170,8 +171,8 @@ func (c *copier) finish(ctx context.Context) error {
 	return errors.Join(err, c.leave(ctx))
 }
 
-// level checks that the client uses the expected transaction.version, which it infers from the producer epoch. With
-// version 2, each transaction increments the epoch. With lower versions, only a restart of the client does.
+// level infers from the producer epoch which transaction.version the client uses, and checks that it is the expected
+// one. With version 2, each transaction increments the epoch. With lower versions, only a restart of the client does.
 func (c *copier) level(ctx context.Context) error {
 	return c.s.admin(ctx, func(a *kadm.Client) error {
 		described, err := a.DescribeTransactions(ctx, c.group)

@@ -98,7 +98,7 @@ func (s *suite) idle(ctx context.Context) {
 		if err := s.writeValues(ctx, topic, "old-1", "old-2"); err != nil {
 			return err
 		}
-		if err := s.killed(ctx); err != nil { // the consumers will see a leader epoch without records
+		if err := s.killed(ctx); err != nil { // the restart begins a leader epoch that has no records
 			return err
 		}
 		err := s.admin(ctx, func(a *kadm.Client) error {

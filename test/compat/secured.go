@@ -39,7 +39,7 @@ const (
 	privateTopic             = "private"
 )
 
-// These patterns match the error messages of all clients.
+// These patterns match the ways in which the tested clients report authorization and authentication failures.
 var (
 	deniedPattern        = regexp.MustCompile(`(?i)topic[ _]?authorization|not authorized`)
 	wrongPasswordPattern = regexp.MustCompile(`(?i)authentication[ _]?failed`)

@@ -19,8 +19,8 @@ import (
 // twin is one of the two equal brokers on which adminTools runs a command line. The broker is replaced after every
 // change, so the cases are independent.
 type twin struct {
-	suite suite // a copy, whose broker is this one
-	ottla bool  // whether ottla runs in place of the script
+	suite suite // a copy of the suite that points at this twin's broker
+	ottla bool  // whether this twin runs ottla instead of Kafka's script
 
 	dir     string
 	process *harness.Broker // nil while stopped
@@ -54,7 +54,8 @@ func diffLines(before, after []string) (out []string) {
 
 func (t *twin) run(ctx context.Context, tool adminTool, args []string) (e adminEffect, err error) {
 	defer func() {
-		// An old broker is replaced too, before its open transaction times out.
+		// Stop the broker after an error or a change, so that the next case gets a new one. Also stop it well before
+		// the transaction that populate left open times out.
 		if err != nil || len(e.changed) > 0 || time.Since(t.started) > leftOpenMax/4 {
 			t.stop()
 		}
@@ -141,7 +142,8 @@ func (t *twin) populate(ctx context.Context) error {
 	return err
 }
 
-// populateAccess creates ACLs, a quota and a user. The cases that remove them fail if the broker rejects one.
+// populateAccess creates ACLs, a quota and a SCRAM user. It ignores the per-item error codes in the responses: if the
+// broker rejects an item, the test case that removes that item fails.
 func (t *twin) populateAccess(ctx context.Context) error {
 	a := kadm.NewClient(t.client)
 	for _, acls := range []*kadm.ACLBuilder{

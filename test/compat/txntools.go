@@ -44,7 +44,7 @@ func (s *suite) transactionTools(ctx context.Context) {
 		{"kafka-transactions describe", kafkaTransactions, "BOOTSTRAP describe --transactional-id tool-open", 0, []string{row + `Ongoing\s+\d+\s+\d{13}\s+\d+\s+transactional-1\s*$`}},
 		{"kafka-transactions describe, unknown", kafkaTransactions, "BOOTSTRAP describe --transactional-id nobody", 1, []string{`nobody. failed because the ID could not be found`}},
 		{"kafka-transactions describe-producers, committed", kafkaTransactions, producers + "0", 0,
-			// the commit started a new epoch, which has no batches yet
+			// Expect epoch 1 and last sequence -1: the commit started a new producer epoch, which has no batches yet.
 			[]string{`^\d+\s+1\s+\d+\s+-1\s+\S+\s+None\s*$`}},
 		{"kafka-transactions describe-producers, time of the commit", kafkaTransactions, producers + "0", 0, []string{`\s\d{13}\s+None\s*$`}},
 		{"kafka-transactions describe-producers, open", kafkaTransactions, producers + "1", 0, []string{`^\d+\s+0\s+-1\s+0\s+\d{13}\s+0\s*$`}},
