@@ -122,7 +122,8 @@ func short(res result) string {
 	return res.What
 }
 
-// skippedByWord reports whether the reason marks a check as skipped. Some runners do not set the Skip field.
+// skippedByWord reports whether a check did not pass and its Why text starts with "skipped". Some test runners report a
+// skipped check in this way instead of setting Skip.
 func skippedByWord(res result) bool {
 	return !res.OK && strings.HasPrefix(res.Why, "skipped")
 }
@@ -130,7 +131,7 @@ func skippedByWord(res result) bool {
 func (c card) encode() ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false) // people read the file, too
+	e.SetEscapeHTML(false) // keep <, > and & readable in the file
 	e.SetIndent("", " ")
 	err := e.Encode(c)
 	return b.Bytes(), err
@@ -142,7 +143,7 @@ func load(name string) (c card, err error) {
 		return c, err
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields() // a mistyped "failed" would hide failures
+	d.DisallowUnknownFields() // otherwise a typo in the JSON key "failed" would hide failures
 	if err := d.Decode(&c); err != nil {
 		return c, fmt.Errorf("%s: %w", name, err)
 	}

@@ -11,7 +11,8 @@ single broker. The details of each row are in the data file, [%[1]s](%[1]s).
 - Result: **%[2]d checks passed, %[3]d failed, %[4]d were left out**
 `
 
-// sections lists the known groups in the order of the page. Unknown groups come after them.
+// sections lists the known groups of checks, in the order in which the report shows them. Unknown groups come after
+// them.
 var sections = []section{
 	{"clients", "Clients", `Each client runs with its default settings. The table shows the scenarios that ran for it. A missing scenario was not tested with that client.
 
