@@ -46,7 +46,8 @@ docker run ottla no`)
 // TestPages checks and runs small pages, in which ~~~ stands for a code fence. An empty want means that the page
 // passes.
 func TestPages(t *testing.T) {
-	// A test that is started in the background ignores Ctrl-C, and so would its children, unless it handles the signal.
+	// Handle SIGINT, so that child processes can be stopped with it. A test that is started in the background ignores
+	// SIGINT, and its children would otherwise inherit that.
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	defer stop()
 	const server = "~~~sh serve\ntrap 'touch stopped; exit' INT; echo msg=ready; while :; do sleep 0.02 || true; done\n~~~\n"

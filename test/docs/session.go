@@ -21,7 +21,8 @@ const (
 	inputLines = 100
 )
 
-// The file $1 carries variables from one block to the next, as a terminal would, and the file $2 the working directory.
+// These shell fragments carry state from one code block to the next, as if all ran in one terminal. The file $1 holds
+// the variables. session.start also saves the working directory, in the file $2.
 const (
 	prelude       = `set -aeuo pipefail; source "$1"; `
 	saveVariables = `export -p | grep -vE "^declare -x (PWD|OLDPWD|SHLVL)\b" >"$1"`
@@ -102,7 +103,7 @@ func (s *session) start(b block, dir string) (*process, error) {
 	switch {
 	case b.clone && b.serve: // the broker must not open a developer's data in the clone
 		dir, env = s.root, append(slices.Clone(env), "OTTLA_LOG_DIRS="+s.path("data"))
-	case b.clone: // the next block returns to the page's directory
+	case b.clone: // do not save the working directory, so that the next block does not run in the repository
 		dir, script = s.root, script+`trap '`+saveVariables+`' EXIT; `
 	case !b.serve:
 		script += `trap '` + saveVariables + `; printf %s "$PWD" >"$2"' EXIT; `
@@ -147,7 +148,8 @@ func (s *session) stop() error {
 	return p.wait(ctx)
 }
 
-func (p *process) signal(sig syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, sig) } // the group may be gone
+// signal sends sig to the process group. It ignores errors, because all its processes may have exited.
+func (p *process) signal(sig syscall.Signal) { _ = syscall.Kill(-p.cmd.Process.Pid, sig) }
 
 // wait waits for the block to exit, checks its exit code, and kills any processes that it left running.
 func (p *process) wait(ctx context.Context) error {
@@ -187,7 +189,7 @@ func accepts(port int) bool {
 }
 
 func (p *process) output() string {
-	text, _ := os.ReadFile(p.log) // the file was created when the process started
+	text, _ := os.ReadFile(p.log) // the file exists, because session.start created it
 	return string(text)
 }
 
