@@ -18,8 +18,9 @@ import (
 
 const (
 	topic, group, retention = "orders", "billing", "123456789000"
-	// Each run writes this many batches of batchBytes sequentially. That fills several segments, and exceeds the 1,000
-	// commits after which a store gets a checkpoint.
+	// Each run writes batches of batchBytes, one at a time. The first count is for a data directory, and fills several
+	// segments. The second is for a cluster's store, and exceeds the 1,000 writes to the store's log after which a
+	// broker makes a checkpoint.
 	batches, storeBatches, batchBytes = 150, 1100, 16 << 10
 )
 

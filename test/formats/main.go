@@ -21,7 +21,7 @@ import (
 	"ottla/test/harness"
 )
 
-// format is a stored format, with a commit that writes it.
+// format is a version of the storage format, with a Git commit of Ottla that writes it.
 type format struct {
 	name, commit string
 	transactions bool // whether the commit supports transactions
