@@ -15,9 +15,9 @@ import (
 // Options describe an Ottla broker.
 type Options struct {
 	Binary    string
-	Data      string   // its data directory, or its local copy of Store
+	Data      string   // its data directory; if Store is set, its disk cache of the store
 	Log       string   // the file to which its output is appended
-	Store     string   // empty for a single broker
+	Store     string   // the location of a cluster's shared store; empty for a single broker
 	Address   string   // the address of the plaintext listener; a free one by default
 	Listeners []string // as PROTOCOL://HOST:PORT; they replace the listener at Address
 	HTTP      string   // the address of its HTTP listener; off by default

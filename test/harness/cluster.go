@@ -12,7 +12,7 @@ import (
 // Cluster is a number of brokers on one store. The caller must close it. It is not safe for concurrent use.
 type Cluster struct {
 	Binary  string // the path of ottla; changing it affects only brokers that start later
-	Dir     string // holds a log for each broker, and their local copies below local/
+	Dir     string // holds each broker's log file, and the brokers' data directories below local/
 	Store   string // the value for --store; if it is empty, the cluster can have only one broker
 	Brokers []*Broker
 
@@ -42,8 +42,8 @@ func (c *Cluster) Addresses() (addresses []string) {
 	return addresses
 }
 
-// Relaunch kills broker i if it still runs, and replaces it by one with the same address and data. It does not wait
-// for the new broker, so that several can race for the store.
+// Relaunch kills broker i if it still runs, and replaces it by one with the same address and data. It does not wait for
+// the new broker, so that several relaunched brokers can race to become the one that serves.
 func (c *Cluster) Relaunch(i int) error {
 	c.kill(c.Brokers[i])
 	o := c.Brokers[i].Options

@@ -50,7 +50,8 @@ func TestFreeAddressesDiffer(t *testing.T) {
 	}
 }
 
-// TestChildDiesWithParent kills a copy of this test. The copy's child holds a pipe, which closes when it exits.
+// TestChildDiesWithParent checks that a process from StartProcess dies when its parent is killed. The parent is a
+// second instance of this test binary. The test detects the child's exit by the EOF on its standard output.
 func TestChildDiesWithParent(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux kills a child with its parent")

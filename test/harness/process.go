@@ -59,7 +59,7 @@ func StartProcess(cmd *exec.Cmd, log string) (*Process, error) {
 	dieWithParent(cmd)
 	started := make(chan error)
 	go func() {
-		// Linux kills the child when the thread that started it exits, so the thread is kept until then.
+		// Linux kills the child when the thread that started it exits, so hold this thread until the child has exited.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		p.Started = time.Now()

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// buildScript builds the commit $1 in the empty directory $2. A flag such as -trimpath would make Go compile all
-// dependencies a second time.
+// buildScript builds the Git commit $1 in the empty directory $2. It avoids flags such as -trimpath, which would make
+// Go compile all dependencies a second time.
 const buildScript = `
 git cat-file -e "$1^{commit}" 2>/dev/null || git fetch --quiet --unshallow
 git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"

@@ -86,7 +86,7 @@ func (s *Store) startVersitygw(ctx context.Context, data string) error {
 	// Never add --nometa, which makes the server ignore If-None-Match.
 	cmd := exec.Command(binary, "--port", s.address.String(), "--access", delayed.AccessKey, "--secret", delayed.SecretKey,
 		"--keep-alive", "--quiet", "posix", data)
-	cmd.Env = []string{} // versitygw would read many environment variables as settings.
+	cmd.Env = []string{} // Pass no environment, because versitygw reads many variables as settings.
 	if s.versitygw, err = StartProcess(cmd, filepath.Join(s.Dir, "versitygw.log")); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func installVersitygw(ctx context.Context) (string, error) {
 	return binary, nil
 }
 
-// setEnv replaces all settings of AWS and Ottla in the environment.
+// setEnv removes all AWS_* and OTTLA_* variables from the environment of this process, and then sets those in env.
 func setEnv(env []string) (err error) {
 	for _, variable := range os.Environ() {
 		if key, _, _ := strings.Cut(variable, "="); strings.HasPrefix(key, "AWS_") || strings.HasPrefix(key, "OTTLA_") {
