@@ -119,7 +119,8 @@ func resume(ctx context.Context, dir string) error {
 	return nil
 }
 
-// keep starts the broker, prints "ready" or an error, and closes its output. It kills the broker when ctx is done.
+// keep is the main function of the process that supervises a daemon. It starts the broker, prints "ready" or an error,
+// and closes standard output. It kills the broker when ctx is done.
 func keep(ctx context.Context, dir string) error {
 	lock, err := os.Create(filepath.Join(dir, keeperFile))
 	if err == nil {
