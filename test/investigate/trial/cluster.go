@@ -35,7 +35,7 @@ var settings = slices.Concat(harness.KafkaSmall, []string{
 	"transaction.state.log.min.isr=2", "min.insync.replicas=2",
 	"broker.session.timeout.ms=30000",    // Keep a frozen broker in the metadata long enough to scan it.
 	"auto.leader.rebalance.enable=false", // Prevent leader changes during a scan.
-	// Delete files quickly, because a deleted topic's producer entries stay on the heap until then.
+	// Remove a deleted topic's files quickly, because its producer entries stay on the heap until the files are gone.
 	"log.segment.delete.delay.ms=1000",
 	"log.index.size.max.bytes=65536",
 	"offsets.load.buffer.size=1048576", "transaction.state.log.load.buffer.size=1048576",

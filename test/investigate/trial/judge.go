@@ -21,8 +21,8 @@ const (
 	// expected time is computed from approximate object sizes.
 	timeFactor = 3
 	onsetSlack = 30 * time.Second
-	// restartMax is the number of leaked transactional ids or groups from which a report must diagnose a leak. Fewer
-	// could come from many applications starting together.
+	// restartMax is the threshold for a leak of transactional ids or groups: once this many have leaked, the report
+	// must diagnose the leak. A smaller number could come from many applications starting together.
 	restartMax = 1000
 )
 
@@ -115,7 +115,8 @@ func judgeBrokers(p *phase, r *report) row {
 		missing = append(missing, describe(b.ID, b.Down))
 	}
 	out.verdict = cmp.Or(strings.Join(missing, ", "), "all up")
-	// The controller may fence a frozen broker before the scan reads the metadata.
+	// Also accept a frozen broker being reported as down, because the controller may fence it before the scan reads the
+	// metadata.
 	out.faultIf(out.verdict != out.truth && (!p.Frozen || out.verdict != describe(p.Missing, true)), "wrong broker status, want: %s", out.truth)
 	return out
 }
@@ -147,8 +148,8 @@ func find(topics []topic, name string) *topic {
 
 func judgeTopic(p *phase, topics []topic, name string, truth leak) row {
 	out := row{subject: name, truth: describe(p, truth), verdict: "not listed"}
-	// A blocked topic receives only transaction markers, so the report need not list it as leaking. Its transactional
-	// ids are checked separately.
+	// Once a remedy has blocked writes to a topic, only transaction abort markers reach it, so the report need not list
+	// it as leaking. The leaked transactional ids are checked separately.
 	mustRun := truth.running() && !truth.Blocked
 	t := find(topics, name)
 	if t == nil {
@@ -279,7 +280,8 @@ func judgeAutopsy(p *phase, r *report) []row {
 	}
 	entries.verdict = number(h.Entries) + " " + basis
 	if !p.Partial {
-		basis = "counted" // A heap dump or log directory contains all entries, so a lower bound is not good enough.
+		// Check the count as exact, not as a lower bound: a heap dump or log directory has all producer entries.
+		basis = "counted"
 	}
 	entries.compare("count", h.Entries, basis, truth, countSlack)
 
@@ -287,7 +289,8 @@ func judgeAutopsy(p *phase, r *report) []row {
 }
 
 // judgeRemains checks the number of transactional ids or groups that ottla autopsy found in a dead broker's files. The
-// heap dump holds a third of those in the cluster, and the log directory holds replicas of all.
+// parameter all is the true number in the cluster. A heap dump holds only the third that this broker coordinated. A log
+// directory holds them all, because every broker replicates the coordinators' internal topics.
 func judgeRemains(p *phase, r *report, kind string, all span) row {
 	truth, l := span{all.Low / brokers, all.High}, r.leftover(kind)
 	dump := slices.ContainsFunc(p.Remains, func(path string) bool { return strings.HasSuffix(path, dumpFile) })

@@ -94,7 +94,8 @@ func (l *load) every(ctx context.Context, d time.Duration, f func()) {
 // an IP quota on one application does not affect the others.
 func (l *load) client(ctx context.Context, id string, host byte) (*kgo.Client, error) {
 	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12) // Later versions identify topics by id.
+	// Use the last versions that identify topics by name, not by id.
+	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 12)
 	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 9)
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}, Timeout: taskMax}
 	client, err := kgo.NewClient(l.cluster.seeds(), kgo.ClientID(id), kgo.Dialer(dialer.DialContext),
@@ -207,7 +208,7 @@ func (l *load) writeInvoice(ctx context.Context, w worker, leak bool) {
 // until the offset expires.
 func (l *load) readReport(ctx context.Context, w worker, leak bool) {
 	if !leak {
-		_ = w.consume(ctx, w.name) // Reused groups are not counted, so the error does not matter.
+		_ = w.consume(ctx, w.name) // Ignore the error, because the test counts only leaked groups.
 	} else if w.consume(ctx, readerClient+"-"+uuid()) == nil {
 		l.groups.add(nil)
 	} else {

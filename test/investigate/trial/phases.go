@@ -134,8 +134,8 @@ func (s *session) failBroker(ctx context.Context) error {
 		return err
 	}
 	err := s.scan(ctx, "broker 3 frozen", func(p *phase) {
-		// The frozen replica blocks writes, but the applications are not fixed. Expect the leak rates from before the
-		// freeze.
+		// The frozen broker stalls writes, which only pauses the leaks. The report must therefore give the leak rates
+		// from before the freeze.
 		p.Missing, p.Frozen = 3, true
 		p.Mail.Rate, p.Invoices.Rate, p.IDs.Rate, p.Groups.Rate = up.Mail.Rate, up.Invoices.Rate, up.IDs.Rate, up.Groups.Rate
 	})
@@ -182,8 +182,9 @@ func (s *session) treat(ctx context.Context) error {
 	return s.scan(ctx, "partitions added")
 }
 
-// block blocks writes to each leaking topic in turn, and scans the cluster. ottla suggests this only for mailTopic,
-// because it does not stop a leak of transactional ids. The test adapts the same commands for invoicesTopic.
+// block makes each leaking topic in turn reject writes, and scans the cluster. ottla suggests this remedy only for
+// mailTopic, because rejecting writes would not stop the producers of invoicesTopic from leaking transactional ids. The
+// test adapts the same commands for invoicesTopic.
 func (s *session) block(ctx context.Context) error {
 	for _, r := range s.remedies(ctx, s.last(), mailTopic, func(r remedy) bool { return r.ID == "R2-refuse" }) {
 		for _, topic := range []string{mailTopic, invoicesTopic} {
@@ -197,8 +198,8 @@ func (s *session) block(ctx context.Context) error {
 	return nil
 }
 
-// repair scans the cluster while only transactional ids leak, while only groups leak, with all applications fixed, and
-// with the fixed applications stopped.
+// repair scans the cluster in four states: only transactional ids leak, only groups leak, all leaking applications are
+// fixed, and those applications are stopped.
 func (s *session) repair(ctx context.Context) error {
 	for _, step := range []struct {
 		name                     string
@@ -220,7 +221,7 @@ func (s *session) repair(ctx context.Context) error {
 // lastResorts restarts the leaks, applies the remedies that need a rolling restart, and deletes a topic.
 func (s *session) lastResorts(ctx context.Context) error {
 	s.load.set(leaking, leaking, leaking)
-	// A restarted leak has two start times, and a report may give either.
+	// Skip the check of the reported start time, because a restarted leak has two and a report may give either.
 	again := func(p *phase) { p.Mail.Began, p.Invoices.Began = time.Time{}, time.Time{} }
 	if err := s.scan(ctx, "leaks return", again); err != nil {
 		return err

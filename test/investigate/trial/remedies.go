@@ -35,8 +35,9 @@ func (r remedy) treats() bool {
 	return (r.Kind == "free memory" || r.Kind == "throttle") && r.Command != "" && !r.losesRecords() && r.ID != "R1-crash-loop"
 }
 
-// remedies replays the scan of p, and returns the suggested remedies for which wanted returns true. It records a
-// failure if there are none. If topic is set, it is passed as --remedies-for, which adds the destructive remedies.
+// remedies runs ottla on the scan that was recorded in phase p, and returns the suggested remedies for which wanted
+// returns true. It records a failure if there are none. If topic is set, it is passed as --remedies-for, which makes
+// ottla also suggest destructive remedies for that topic.
 func (s *session) remedies(ctx context.Context, p *phase, topic string, wanted func(remedy) bool) []remedy {
 	args := p.replayArguments()
 	if topic != "" {
@@ -116,7 +117,8 @@ func (s *session) paste(ctx context.Context, text string, variables ...string) {
 		var out []byte
 		err := retry(ctx, 20*time.Second, func(context.Context) (err error) {
 			cmd := exec.CommandContext(ctx, "bash", "-c", line)
-			// The commands expect the operator to supply an address, and the list of groups that may be deleted.
+			// Set the variables that the commands expect from the operator: ADDRESS is an IP address, and REVIEWED is a
+			// file that lists the groups that may be deleted.
 			cmd.Env = append([]string{"PATH=" + s.dir + ":" + os.Getenv("PATH"), "ADDRESS=127.0.0.2", "REVIEWED=" + groupsFile}, variables...)
 			cmd.Dir = s.dir
 			out, err = cmd.CombinedOutput()

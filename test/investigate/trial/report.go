@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A report holds the JSON fields that the trial checks in the output of investigate, --verify-fix and autopsy. It does
-// not use Ottla's own types, so that a renamed field fails the trial as it would fail a user's script.
+// A report holds the JSON fields that this test checks in the output of ottla investigate (with or without
+// --verify-fix) and ottla autopsy. It does not use Ottla's own types, so that renaming a field breaks the test just as
+// it would break a user's script.
 type report struct {
 	Level     string
 	Sentence  string

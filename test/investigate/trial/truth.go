@@ -49,7 +49,7 @@ type leak struct {
 	Rate  span      // new entries, ids or groups per second
 	Life  float64   // seconds until an idle item expires
 	Began time.Time // when the leak started; zero disables the check of the reported start time
-	// Blocked is set if only the markers of aborted transactions reach the topic.
+	// Blocked is set while the topic rejects writes, so that it receives only the markers of aborted transactions.
 	Blocked bool
 }
 
