@@ -144,12 +144,12 @@ func (o *overlay) build(root string, args, packages []string) error {
 // sim, whose tests do so through helpers.
 var faultWords = regexp.MustCompile(`^package sim\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
 
-// canaries matches the tests that expect a crash loop to detect a deliberately unreliable disk. They are skipped,
-// because such a disk does no harm in some goroutine orders.
+// canaries matches the names of tests that crash a deliberately unreliable disk repeatedly, and expect to detect
+// damage. They are skipped, because such a disk does no harm under some goroutine schedules.
 var canaries = regexp.MustCompile(`Canary|Caught|Noticed`)
 
-// tests returns the names of a package's tests, except canaries. If underFaults is set, it skips files that do not
-// match faultWords.
+// tests returns the names of a package's tests, except those that match the pattern canaries. If underFaults is set, it
+// considers only the files that inject faults or use a shared store (see faultWords).
 func (b *builder) tests(pkg string, underFaults bool) (names []string, err error) {
 	files, err := filepath.Glob(filepath.Join(b.packageDir(pkg), "*_test.go"))
 	if err != nil {

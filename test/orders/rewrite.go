@@ -47,7 +47,7 @@ func (w *rewriter) file(name string, source []byte) ([]byte, error) {
 	case w.places > point.PlacesMax:
 		return nil, fmt.Errorf("more than %d statements: choose fewer packages", point.PlacesMax)
 	case len(insertions) == 1:
-		return source, nil // the import would not be used
+		return source, nil // no yield points, so do not add an import that would be unused
 	}
 	return insert(source, insertions), nil
 }
