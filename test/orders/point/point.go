@@ -17,7 +17,8 @@ const SeedVariable = "ORDERS_SEED"
 const PlacesMax = 1 << 16
 
 const (
-	// procsMax is the largest GOMAXPROCS: more threads than CPUs let the kernel stop a goroutine at any instruction.
+	// procsMax is the largest GOMAXPROCS that a seed can select. It may exceed the number of CPUs, which is useful: the
+	// kernel then preempts threads, and so can stop a goroutine at any instruction.
 	procsMax = 4
 	// longPause is a number of yields that takes a few hundred microseconds if no other goroutine is runnable. A pause
 	// cannot sleep, because that would advance the fake clock of testing/synctest.
@@ -74,7 +75,8 @@ func At(n uint16) {
 	}
 }
 
-// maybeYield decides from the seed and the visit count whether point n pauses, and then yields.
+// maybeYield yields to other goroutines if the seed selects this visit of point n, and the point has not used up its
+// budget of yields.
 func maybeYield(n uint16) {
 	p, visit := places[n], visits[n].Add(1)
 	if mix(seed^uint64(n)<<48^visit)&uint64(p.oneIn-1) != 0 || spent[n].Load() > budget+visit/visitsPerYield {
