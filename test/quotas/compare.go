@@ -15,7 +15,7 @@ import (
 	"ottla/internal/batch"
 )
 
-// scenario is one kind of client under one quota. Its name is the client id and the topic.
+// scenario is one kind of client under one quota. Its name is also used as the client id and as the topic name.
 type scenario struct {
 	name, client string
 	key          string
@@ -134,14 +134,14 @@ func (c *client) setQuota(kind, name string) {
 // prepare creates the topic, writes batches of the given size to it, and sets the quota for the client id.
 func (c *client) prepare(batches, bytes int) {
 	c.create(false, 1, c.name)
-	<-time.After(5 * time.Second) // Kafka elects the leader after its response.
+	<-time.After(5 * time.Second) // Wait for a leader, which Kafka elects only after it responds to CreateTopics.
 	for range batches {
 		c.produce(bytes)
 	}
 	c.setQuota("client-id", c.name)
 }
 
-// create sends one request for topics, and returns how many were accepted and the throttle time in seconds.
+// create sends one CreateTopics request. It returns the number of accepted topics, and the throttle time in seconds.
 func (c *client) create(validateOnly bool, partitions int32, names ...string) (accepted, throttle float64) {
 	req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 30_000, ValidateOnly: validateOnly}
 	for _, name := range names {
