@@ -123,7 +123,7 @@ func (s *Script) fetched(topic string, p kmsg.FetchResponseTopicPartition) (line
 		var aborted []string
 		for _, t := range p.AbortedTransactions {
 			if t.FirstOffset > lastOffset(p.RecordBatches) {
-				continue // a broker is free to list aborted transactions past the returned batches
+				continue // omit transactions that start after the returned batches; listing them is optional
 			}
 			aborted = append(aborted, fmt.Sprintf("%s@%d", s.names.pid(t.ProducerID), t.FirstOffset))
 		}

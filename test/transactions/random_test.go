@@ -169,7 +169,8 @@ func (p *pair) runRandom(ctx context.Context, r *rand.Rand, id, first string) er
 	return nil
 }
 
-// randomCommand returns a random command, which usually uses the last of the producers.
+// randomCommand returns a random script command for a transactional id. The command takes its producer id and epoch
+// from producers, usually from the last element.
 func randomCommand(r *rand.Rand, id string, producers []string) string {
 	who := producers[len(producers)-1]
 	if r.IntN(3) == 0 {

@@ -89,7 +89,7 @@ func (s *Script) writeRecord(ctx context.Context, a *args) (string, error) {
 	return codeName(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode), nil
 }
 
-// showRecords shows the last records of a transactional id.
+// showRecords shows the last records that __transaction_state holds for a transactional id.
 func (s *Script) showRecords(ctx context.Context, a *args) (string, error) {
 	id, last := a.name("id"), int(a.number("last", 1))
 	if err := a.done(); err != nil {
