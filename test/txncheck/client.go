@@ -21,7 +21,7 @@ import (
 // readers can detect the end.
 const endMark = "end"
 
-// client is one worker of the load. It uses one session at a time.
+// client is a worker that runs transactions. It uses one Kafka client instance (a session) at a time.
 type client struct {
 	*load
 	name         string

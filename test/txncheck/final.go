@@ -61,8 +61,8 @@ func (l *load) markEnds(ctx context.Context, topic string) (map[string]int64, er
 	return ends, nil
 }
 
-// awaitCopies waits until the group has consumed all inputs. If the group stops making progress, that is recorded in
-// the history.
+// awaitCopies waits until the consumer group that copies the input topic has reached the end of that topic. If the
+// group stops making progress, that is recorded in the history.
 func (l *load) awaitCopies(ctx context.Context) error {
 	ends, err := l.markEnds(ctx, l.inputs)
 	if err != nil {

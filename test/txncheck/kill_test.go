@@ -18,7 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// TestMain makes this program a broker if it is started like ottla serve.
+// TestMain runs a deliberately faulty broker instead of the tests if the first argument is "serve". The test binary can
+// then stand in for ottla.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != "serve" {
 		os.Exit(m.Run())
