@@ -65,7 +65,7 @@ const Unacknowledged = -1
 type Operation struct {
 	Kind    Kind          `json:"kind"`
 	Name    string        `json:"name"`
-	Client  string        `json:"client,omitempty"` // its transactional id
+	Client  string        `json:"client,omitempty"` // the client's transactional id
 	Begin   time.Duration `json:"begin"`
 	End     time.Duration `json:"end"`
 	Outcome Outcome       `json:"outcome"`

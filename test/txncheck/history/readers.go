@@ -105,7 +105,8 @@ func (ck *checker) checkGroupOffsets() {
 		o := &ck.operations[i]
 		if o.Kind == GroupOffsets && o.Outcome != OK {
 			ck.report(Stuck, o.Name, "the group that copies does not get to the end of its inputs, %v to %v: %s", round(o.Begin), round(o.End), o.Error)
-		} else if o.Outcome == OK && len(o.Offsets) > 0 { // a successful final read has no Offsets
+		} else if o.Outcome == OK && len(o.Offsets) > 0 {
+			// this excludes final reads, which set Offsets only on failure
 			known = append(known, o)
 		}
 	}
@@ -132,8 +133,8 @@ func (ck *checker) checkGroupOffsets() {
 	}
 }
 
-// checkCopies checks that each input below the group's last offset has exactly one copy, and that later inputs have
-// none.
+// checkCopies checks that each record of the input topic below the group's last committed offset was copied to the
+// output topic exactly once, and that later records were not copied.
 func (ck *checker) checkCopies() {
 	var ends map[string]int64
 	last := true // whether the map "ends" holds the group's final offsets
@@ -166,7 +167,8 @@ func (ck *checker) checkCopies() {
 	}
 }
 
-// copies returns the visible copies of each input, and the inputs with a copy that is hidden by an open transaction.
+// copies maps each record of the input topic to its committed copies in the output topic. It also returns the input
+// records with a copy that an open transaction hides from read_committed readers.
 func (ck *checker) copies() (visible map[Place][]string, open map[Place]bool) {
 	visible, open = map[Place][]string{}, map[Place]bool{}
 	for _, records := range ck.uncommitted.records {
