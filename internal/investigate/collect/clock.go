@@ -25,7 +25,7 @@ const (
 
 var sourceClock = source{
 	name:        evidence.SourceClock,
-	what:        "if there is a leak, the time when it began, from older batch headers of the suspect topics",
+	what:        "older batch headers of the suspect topics, to find out when a leak began",
 	permissions: permissionTopic + ", " + permissionRead,
 	run:         runClock,
 	most: func(s *step) (int64, int64) {

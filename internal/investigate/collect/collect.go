@@ -193,7 +193,7 @@ func (s *session) readAgain(ctx context.Context, lines map[string]*step) {
 			}
 			step.runRound(ctx, 1)
 		default:
-			step.leftOut("there was no second reading: " + plain(context.Cause(ctx)))
+			step.leftOut("the scan ended before its second measurement: " + plain(context.Cause(ctx)))
 		}
 	}
 }

@@ -569,7 +569,7 @@ func TestInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{evidence.SourceCounter, evidence.SourceTails} {
-		if line := wantState(t, scan, name, evidence.Partly); !strings.Contains(line.Why, "no second reading: interrupted") {
+		if line := wantState(t, scan, name, evidence.Partly); !strings.Contains(line.Why, "ended before its second measurement: interrupted") {
 			t.Errorf("%s: %s", name, line.Why)
 		}
 	}

@@ -25,7 +25,7 @@ const (
 var sourceCoordinators = source{
 	name:        evidence.SourceCoordinators,
 	twice:       true,
-	what:        "the number of transactional ids and consumer groups, and its growth; they are listed only if their logs show that they are few",
+	what:        "the number of transactional ids and consumer groups, and its growth; the scan lists them only if the internal topics show that the list is short",
 	permissions: "DESCRIBE and READ on __transaction_state and __consumer_offsets, " + permissionTransactions + ", " + permissionGroups,
 	run:         runCoordinators,
 	most: func(s *step) (int64, int64) {

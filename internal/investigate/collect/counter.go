@@ -148,7 +148,7 @@ func idModel(vendor evidence.Vendor, probes []evidence.CounterProbe) (evidence.I
 	}
 	last := first[len(first)-1]
 	if len(first) > calibrationProbes && last > second[len(second)-1] && first[calibrationProbes-1] < second[0] && vendor != evidence.VendorKafka {
-		return evidence.IDsGlobal, fmt.Sprintf("ids increased from broker to broker, and again on returning to broker %d", order[0])
+		return evidence.IDsGlobal, fmt.Sprintf("producer ids kept increasing across requests to two brokers, starting and ending with broker %d", order[0])
 	}
 	return evidence.IDsInBlocks, fmt.Sprintf("broker %d assigns ids from the block at %d, and broker %d from the block at %d", order[0], last/idsBlock*idsBlock, order[1], second[0]/idsBlock*idsBlock)
 }

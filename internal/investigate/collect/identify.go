@@ -80,7 +80,7 @@ func rangeOf(apis map[int16]int16, foreign bool) versionRange {
 		case r.in(apis):
 			if missing >= 0 && out.odd == "" {
 				m := releases[missing]
-				out.odd = fmt.Sprintf("%s version %d of Kafka %s, but not %s version %d of Kafka %s",
+				out.odd = fmt.Sprintf("%s version %d (added in Kafka %s), but not %s version %d (added in Kafka %s)",
 					r.key.Name(), r.version, r.name, m.key.Name(), m.version, m.name)
 			}
 			if missing < 0 {
@@ -144,7 +144,7 @@ func nameVersion(scan *evidence.Scan, r versionRange) {
 	why := fmt.Sprintf("supports %s version %d", shown.key.Name(), shown.version)
 	if r.most+1 < len(releases) {
 		next := releases[r.most+1]
-		why += fmt.Sprintf(", not %s version %d of Kafka %s", next.key.Name(), next.version, next.name)
+		why += fmt.Sprintf(", not %s version %d (added in Kafka %s)", next.key.Name(), next.version, next.name)
 	}
 	border := slices.IndexFunc(releases, func(r release) bool { return r.name == expirationRelease })
 	if known, asked := knowsExpiration(scan); asked && c.Vendor == evidence.VendorKafka {

@@ -17,7 +17,7 @@ import (
 
 var sourceMetadata = source{
 	name: evidence.SourceMetadata, always: true,
-	what: "all topics and partitions, with their leaders and replicas; refreshed before the second reading", permissions: "DESCRIBE on the topics; others are not listed",
+	what: "all topics and partitions, with their leaders and replicas; refreshed during the scan", permissions: "DESCRIBE on the topics; topics without it are not listed",
 	run:  askMetadata,
 	most: func(s *step) (int64, int64) { return 2, 2 * (1<<10 + 64*int64(len(s.scan.Partitions))) },
 }
@@ -207,10 +207,10 @@ func (s *step) keepTopics(resp *kmsg.MetadataResponse) {
 		}
 	})
 	if topicsLeftOut > 0 {
-		s.leftOut(fmt.Sprintf("%d topics above the limit of %d were skipped", topicsLeftOut, evidence.TopicsMax))
+		s.leftOut(fmt.Sprintf("%d topics were skipped, because a scan covers at most %d topics", topicsLeftOut, evidence.TopicsMax))
 	}
 	if n := s.scan.PartitionsLeftOut; n > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions above the limits were skipped", n))
+		s.leftOut(fmt.Sprintf("%d partitions were skipped, because the cluster has more topics or partitions than a scan can hold", n))
 	}
 	if offline > 0 {
 		s.leftOut(fmt.Sprintf("%d partitions have no leader", offline))

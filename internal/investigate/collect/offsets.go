@@ -22,7 +22,7 @@ const (
 
 var sourceOffsets = source{
 	name:        evidence.SourceOffsets,
-	what:        "the offsets of each partition, which limit its number of producers, and the time of each topic's oldest record",
+	what:        "the offsets of each partition (for an upper bound on its producers), and the time of each topic's oldest record",
 	permissions: permissionTopic,
 	run:         askOffsets,
 	most: func(s *step) (int64, int64) {

@@ -33,7 +33,7 @@ const defaultExpiration = 24 * time.Hour
 
 var sourceSets = source{
 	name:        evidence.SourceSets,
-	what:        "the exact number of producer entries, in partitions that cannot have many",
+	what:        "the exact number of producer entries, in partitions with few recent records",
 	permissions: permissionRead,
 	run:         runSets,
 	most: func(s *step) (int64, int64) {
@@ -149,7 +149,7 @@ func (s *step) setsWanted() []*evidence.Partition {
 		s.leftOut(fmt.Sprintf("%d partitions were skipped because their offsets are unknown", unknown))
 	}
 	if n := len(parts) - len(out); n > 0 {
-		s.leftOut(fmt.Sprintf("%d partitions were skipped; the limit is %d partitions with %d producers in total", n, setsMax, setsTotalMax))
+		s.leftOut(fmt.Sprintf("%d partitions were skipped, because a scan lists the producers of at most %d partitions, and at most %d producers in total", n, setsMax, setsTotalMax))
 	}
 	return out
 }

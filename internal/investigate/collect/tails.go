@@ -42,7 +42,7 @@ const (
 
 var sourceTails = source{
 	name: evidence.SourceTails, twice: true,
-	what:        "the newest batch headers of the partitions, read twice: new producers, idempotence, and dates in the future",
+	what:        "the newest batch headers of the partitions, read twice to find new producers, idempotent writes and future timestamps",
 	permissions: permissionRead,
 	run:         runTails,
 	most: func(s *step) (int64, int64) {
@@ -178,7 +178,7 @@ func (r *tailsRun) second(ctx context.Context) {
 		}
 	}
 	if left > 0 {
-		r.leftOut(fmt.Sprintf("%d partitions were not read a second time, because of the byte limit", left))
+		r.leftOut(fmt.Sprintf("%d partitions were not read a second time, to stay within the scan's byte limit", left))
 	}
 }
 
@@ -338,7 +338,7 @@ func (r *tailsRun) keep() {
 	r.write(func(scan *evidence.Scan) {
 		if left := len(scan.Tails) + len(parts) - evidence.TailsMax; left > 0 {
 			parts = parts[:len(parts)-left]
-			r.leftOut(fmt.Sprintf("the samples of %d partitions were dropped, because the limit is %d", left, evidence.TailsMax))
+			r.leftOut(fmt.Sprintf("the samples of %d partitions were dropped, because a scan keeps at most %d samples", left, evidence.TailsMax))
 		}
 		for _, p := range parts {
 			t := r.mu.got[p].take(min(r.mu.room, tailProducersMax))
