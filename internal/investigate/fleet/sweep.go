@@ -48,18 +48,18 @@ func (r *Row) sweep(s *evidence.Scan, earlier *Record, most float64) {
 		b.AtLeast = b.AtLeast || missed
 		r.births(&b, most)
 	case b.Restarted:
-		r.inconclusive("the cluster was restarted or recreated since the last reading; the next sweep gives a rate")
+		r.inconclusive("the cluster was restarted or recreated since the previous sweep; the next sweep gives a rate")
 	case missed:
 		r.inconclusive("some brokers returned no producer id" + sourceWhy(s, evidence.SourceCounter))
 	case r.Ever >= 0 && float64(r.Ever) <= most:
 		r.Level, r.UntilFull = diagnose.Healthy, Never
 		r.Sentence = fmt.Sprintf("This cluster has had at most about %d producers.", r.Ever)
 	case earlier == nil:
-		r.inconclusive("first reading; the next sweep gives a rate")
+		r.inconclusive("this is the first sweep; the next sweep gives a rate")
 	case s.Ended.Sub(earlier.At).Seconds() < sweepLeast:
-		r.inconclusive("the last reading is less than a minute old, which is too short for a rate")
+		r.inconclusive("the previous sweep was less than a minute ago, which is too recent to compute a rate")
 	default:
-		r.inconclusive("no broker returned a producer id in both readings")
+		r.inconclusive("no broker returned a producer id in both this sweep and the previous one")
 	}
 	// On Ottla the rate does not decide the verdict, so neither does the lack of one after a takeover.
 	if s.Cluster.Vendor == evidence.VendorOttla && (r.Level == diagnose.Armed || b.Restarted) {
@@ -85,7 +85,7 @@ func (r *Row) births(b *diagnose.CounterBirths, most float64) {
 		r.Level = diagnose.Armed
 		r.Sentence = fmt.Sprintf("%s The limit is %.0f. A scan at level 1 finds the application.", r.perDay(), most)
 	case b.AtLeast:
-		r.inconclusive("some brokers were not read twice, so the rate may be higher")
+		r.inconclusive("some brokers are missing from this sweep or the previous one, so the rate may be higher")
 	default:
 		r.Level, r.UntilFull, r.Sentence = diagnose.Healthy, Never, r.perDay()
 	}
@@ -102,7 +102,7 @@ func (r *Row) perDay() string {
 // harmless gives the verdict that a full scan of Ottla gives.
 func (r *Row) harmless() {
 	r.Level, r.UntilFull = diagnose.Healthy, Never
-	r.Sentence, r.Why = "The rate of new producers is unknown.", "a restart or takeover hides the rate; memory is not at risk"
+	r.Sentence, r.Why = "The rate of new producers is unknown.", "the rate cannot be measured across a restart or takeover; memory is not at risk"
 	if r.BirthsKnown {
 		r.Sentence, r.Why = r.perDay(), "many new producers, but memory does not grow with them"
 	}
