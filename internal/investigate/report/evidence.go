@@ -295,7 +295,7 @@ var figureLabels = strings.NewReplacer(
 	": plateau", ": bytes when it levels off",
 	"newborn share of ", "share of new producers in ",
 	"life of a producer, median, at least", "median producer lifetime (lower bound)",
-	"newborns that wrote again in the next round", "new producers that wrote again in the second reading",
+	"newborns that wrote again in the next round", "new producers that wrote again later in the scan",
 	"plateau on the fullest broker", "peak on the fullest broker",
 	"newborn without a stable id", "new producers without a stable id",
 	"live entries with such a date", "entries dated over an hour ahead",
