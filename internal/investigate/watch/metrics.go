@@ -58,9 +58,9 @@ func newDescs() *descs {
 	}
 	return &descs{
 		births:         d(MetricPIDBirths, "Producer ids handed out since the watch started, excluding its own probes."),
-		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, from the latest readings of the id counter or the last scan."),
+		perSecond:      d(MetricBirthsPerSecond, "Producer ids handed out per second, as last measured by polling the producer id counter or by a full scan."),
 		newborn:        d(MetricNewbornRatio, "Share of new producers among the sampled producers of a topic.", labelTopic),
-		explained:      d(MetricExplainedRatio, "Share of the cluster's new producers that a topic explains.", labelTopic),
+		explained:      d(MetricExplainedRatio, "Share of the cluster's new producers that write to a topic.", labelTopic),
 		state:          d(MetricStateHeapBytes, "Heap that producer entries take on a broker now.", labelBroker),
 		plateau:        d(MetricPlateauHeapBytes, "Heap that producer entries will take on a broker if new producers keep their current rate.", labelBroker),
 		heapMax:        d(MetricHeapMaxBytes, "Maximum heap size of a broker. With known=\"false\", the size is unknown and 6 GiB is assumed.", labelBroker, "known"),
@@ -72,7 +72,7 @@ func newDescs() *descs {
 		duration:       d(MetricScanDuration, "How long the last full scan took."),
 		bytes:          d(MetricScanBytes, "Bytes that scans have read from the cluster."),
 		scans:          d(MetricScans, "Scans by kind (full or counter) and result.", "kind", "result"),
-		source:         d(MetricSourceState, "1 for the state of each evidence source in the last full scan.", "source", "state"),
+		source:         d(MetricSourceState, "State of each evidence source in the last full scan, given in the state label. The value is 1.", "source", "state"),
 		leftovers:      d(MetricLeftovers, "Transactional ids or consumer groups that the coordinators keep.", "kind", "basis"),
 		leftoverRate:   d(MetricLeftoversPerSecond, "New transactional ids or consumer groups per second.", "kind", "basis"),
 		initPerProduce: d(MetricInitPerProduce, "InitProducerId requests per Produce request, from the brokers' metrics. Near 0 is healthy; above 0.05, producers are being recreated."),
