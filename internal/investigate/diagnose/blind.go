@@ -12,7 +12,7 @@ var sourceFacts = []struct{ name, matters, permission string }{
 	{evidence.SourceMetadata, "the topics and replicas are unknown", "DESCRIBE on the topics"},
 	{evidence.SourceConfigs, "the producer expiration is assumed to be the default", "DESCRIBE_CONFIGS on Cluster"},
 	{evidence.SourceOffsets, "the number of producers has no known upper bound, so expensive requests are skipped", "DESCRIBE on the topics"},
-	{evidence.SourceCounter, "the cluster's rate of new producers is unknown, and so is the share that the suspect topics explain", "IDEMPOTENT_WRITE on Cluster"},
+	{evidence.SourceCounter, "the cluster's rate of new producers is unknown, and so is the share of them that write to the suspect topics", "IDEMPOTENT_WRITE on Cluster"},
 	{evidence.SourceTails, "the rate of new producers in each topic is unknown", "READ on the topics"},
 	{evidence.SourceClock, "the start of the leak is unknown", "READ on the topics"},
 	{evidence.SourceSets, "producer entries are estimated from rates, not counted", "READ on the topics"},
@@ -64,10 +64,10 @@ func (f *findings) blind() []Blind {
 		out = append(out, b)
 	}
 	if ids := f.missingIDs(true); len(ids) > 0 {
-		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "is", "are") + " down", Matters: "the figures for such a broker come from the other replicas"})
+		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "is", "are") + " down", Matters: "the figures for a broker that is down come from the other replicas"})
 	}
 	if ids := f.missingIDs(false); len(ids) > 0 {
-		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "did", "did") + " not respond", Matters: "the partitions that such a broker leads were not read"})
+		out = append(out, Blind{Source: evidence.SourceMetadata, State: evidence.Partly, Why: brokersWords(ids, "did", "did") + " not respond", Matters: "partitions whose leader did not respond were not read"})
 	}
 	return out
 }

@@ -96,7 +96,7 @@ func fitClock(points []evidence.ClockPoint, idsOff int64) kink {
 	k := kink{curve: runningMax(points)}
 	n := len(k.curve)
 	if n < 2 || k.curve[0].Time == k.curve[n-1].Time {
-		k.why = "fewer than two past producer ids were sampled, because no older first batches of producers were found"
+		k.why = "the older records show too few new producers to estimate their past rate"
 		return k
 	}
 	x, y := make([]float64, n), make([]float64, n)
@@ -111,7 +111,7 @@ func fitClock(points []evidence.ClockPoint, idsOff int64) kink {
 		return k
 	}
 	if rise <= 2*float64(idsOff) {
-		k.why = fmt.Sprintf("producer ids rose by %.0f over all retained records, which is within the error of %d", rise, idsOff)
+		k.why = fmt.Sprintf("producer ids rose by %.0f over all retained records, which is too little given a measurement error of %d ids", rise, idsOff)
 		return k
 	}
 	h := bestHinge(x, y)
@@ -126,7 +126,7 @@ func fitClock(points []evidence.ClockPoint, idsOff int64) kink {
 
 func steady(slope float64, since int64) string {
 	if slope < birthsPerSecondMin {
-		return "producer ids rose by less than one a minute over all retained records, so there is no leak to date"
+		return "producer ids rose by less than one a minute over all retained records, so they show no start of a leak"
 	}
 	return fmt.Sprintf("producer ids have risen by %s since the oldest retained record (%s), so any leak started before that",
 		phrase.RateInWords(slope, ""), time.UnixMilli(since).UTC().Format("2 Jan 2006"))

@@ -89,7 +89,7 @@ func examine(s *evidence.Scan) *findings {
 func (f *findings) clock(most, off int64) kink {
 	switch {
 	case f.counter.Model == evidence.IDsRandom:
-		return kink{why: "this cluster assigns random producer ids, which cannot date a leak"}
+		return kink{why: "this cluster assigns random producer ids, so the ids do not show when a leak began"}
 	case len(f.scan.Clock) == 0 && f.counter.Model == evidence.IDsUnknown:
 		return kink{why: "the way this cluster assigns producer ids is unknown"}
 	case len(f.scan.Clock) == 0:

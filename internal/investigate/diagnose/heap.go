@@ -210,7 +210,7 @@ func (f *findings) fill(h *Heap, l *load, m brokerMetric) {
 	if e := &l.entries; h.UntilFull == 0 && e.rate > 0 && e.meanRate > e.rate {
 		faster := e.meanRate / e.rate
 		e.rate, e.byteRate, e.plateau = e.meanRate, e.byteRate*faster, e.plateau*faster
-		h.Slowed, h.Source = true, h.Source+"; rate: the mean since the leak began, as a full heap slows a broker down"
+		h.Slowed, h.Source = true, h.Source+"; uses the mean rate since the leak began, because the full heap has lowered the current rate"
 		h.UntilFull, h.UntilFullMost = rest.untilFull(l, h.HeapMax)
 	}
 }

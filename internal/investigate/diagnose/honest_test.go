@@ -277,7 +277,7 @@ func TestLivesBeyondTheSample(t *testing.T) {
 	h.run(ev)
 	s := h.scan()
 	v := Diagnose(s)
-	if h1 := v.Horsemen[0]; v.Level != Armed || h1.Status != Half || len(v.Suspects) != 1 || v.Suspects[0].Name != "functions" || !strings.Contains(h1.Sentence, "longer than a restart takes") {
+	if h1 := v.Horsemen[0]; v.Level != Armed || h1.Status != Half || len(v.Suspects) != 1 || v.Suspects[0].Name != "functions" || !strings.Contains(h1.Sentence, "longer than an application restart takes") {
 		t.Errorf("%s: %s %+v", v.Level, v.Sentence, h1)
 	}
 	s.Clock = slices.DeleteFunc(s.Clock, func(p evidence.ClockPoint) bool {

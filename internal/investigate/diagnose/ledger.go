@@ -26,11 +26,11 @@ func (f *findings) ledger(v *Verdict) []Number {
 	}
 	if v.Onset.Known {
 		out = append(out,
-			Number{Name: "births before the onset", Value: v.Onset.Before * 60, Unit: "/min", Source: evidence.SourceClock, How: "fitted growth of producer ids before the leak"},
-			Number{Name: "births since the onset", Value: v.Onset.After * 60, Unit: "/min", Source: evidence.SourceClock, How: "fitted growth of producer ids during the leak"},
+			Number{Name: "births before the onset", Value: v.Onset.Before * 60, Unit: "/min", Source: evidence.SourceClock, How: "slope of a line fitted to the producer ids before the leak"},
+			Number{Name: "births since the onset", Value: v.Onset.After * 60, Unit: "/min", Source: evidence.SourceClock, How: "slope of a line fitted to the producer ids during the leak"},
 			Number{Name: "error of the onset", Value: v.Onset.Latest.Sub(v.Onset.Earliest).Seconds() / 2, Unit: "s", Source: evidence.SourceClock, How: "from the error of the sampled ids and the time between samples"})
 	}
-	covered := Number{Name: "covered by sampled topics", Value: f.covered, Unit: "share", Source: evidence.SourceOffsets, How: "records written within the expiration + 10 min, excluding internal topics"}
+	covered := Number{Name: "covered by sampled topics", Value: f.covered, Unit: "share", Source: evidence.SourceOffsets, How: "share of the records recent enough to still have a producer entry, excluding internal topics"}
 	if f.scan.Remains {
 		covered = Number{Name: "entries that were looked into", Value: f.covered, Unit: "share", Source: "computed", How: "entries found in snapshots, segments and heap dumps, divided by all entries"}
 	}
@@ -46,11 +46,11 @@ func (f *findings) ledger(v *Verdict) []Number {
 			out = append(out, Number{Name: t.Name + ": live entries", Value: float64(t.Live), Unit: "ids", Source: t.LiveSource})
 		}
 		if t.LiveBound >= 0 {
-			out = append(out, Number{Name: t.Name + ": live entries at most", Value: float64(t.LiveBound), Unit: "ids", Source: evidence.SourceOffsets, How: "records written within the expiration + 10 min"})
+			out = append(out, Number{Name: t.Name + ": live entries at most", Value: float64(t.LiveBound), Unit: "ids", Source: evidence.SourceOffsets, How: "number of records recent enough to still have a producer entry"})
 		}
 	}
 	if w := v.Worst; w != nil {
-		entry := Number{Name: "bytes an entry", Value: w.EntryBytes, Unit: "bytes", Source: "computed", How: "measured on Kafka " + f.version.taken().String() + ", adjusted for the batches per entry"}
+		entry := Number{Name: "bytes an entry", Value: w.EntryBytes, Unit: "bytes", Source: "computed", How: "measured on Kafka " + f.version.taken().String() + ", and adjusted for the number of batches that each entry holds"}
 		if w.EntryBytesBound {
 			entry.How += "; an upper bound, because some producers were counted but not inspected"
 		}

@@ -111,7 +111,7 @@ func (f *findings) live(t *topicFacts) liveEntries {
 		case bound == 0:
 			continue
 		case bound > 0 && density > 0:
-			out.each[i], source = bound*density, evidence.SourceOffsets+": records written within the expiration + 10 min, times the producers per record"
+			out.each[i], source = bound*density, evidence.SourceOffsets+": number of records recent enough to still have a producer entry, multiplied by the producers per record"
 		default:
 			out.each[i], source = byRate*t.partOf(p), "computed: rate x min(age of the leak, entry lifetime)"
 			// The offsets were read before the tails, so what came since is allowed on top.

@@ -200,7 +200,7 @@ func (f *findings) judge(t *topicFacts) {
 	case t.span > 0 && (t.newborn < newbornEnough || t.newborn < youngBirths && t.span < restartSpan) && !fills:
 		t.why = "its few new producers appeared within an hour, as in a rolling restart"
 	case t.livesOn() && sustained && t.newborn >= newbornEnough:
-		t.leak, t.why = maybeLeak, "its new producers outlive the sample, but they have kept appearing for longer than a restart takes"
+		t.leak, t.why = maybeLeak, "its producers are reused, but new ones have kept appearing for longer than an application restart takes"
 	case t.livesOn():
 		t.why = "its new producers are reused"
 	case float64(t.rose) >= survivalHealthy*float64(t.newborn):
@@ -213,7 +213,7 @@ func (f *findings) judge(t *topicFacts) {
 	case t.harmless && t.batchesMedian > 1:
 		t.minor, t.why = true, "its producers are short jobs, and too few to matter"
 	case unproven, f.age(t, true) < youngAge && few && !sustained && !fills:
-		t.why = "the scan came too early to distinguish a leak from a rolling restart"
+		t.why = "too few new producers have appeared so far to distinguish a leak from a rolling restart"
 		// The producers of a restart would write again, so a few that do not are reason enough for another scan.
 		if !few || t.newborn >= newbornEnough || t.survival >= 0 && t.between >= newbornFew {
 			t.leak = maybeLeak

@@ -91,7 +91,7 @@ func (f *topicFacts) measure(intact bool) {
 	change := (f.between - expected) / math.Sqrt(variance+1)
 
 	rate := func(r *partitionRate) float64 { return r.active }
-	f.pace.Activity, f.how = Running, "new producers in the sampled records, confirmed by the second reading"
+	f.pace.Activity, f.how = Running, "new producers in the sampled records, confirmed by a second sample"
 	switch {
 	case f.over && (f.quiet() > longQuiet || seconds > 0 && intact):
 		f.pace.Activity, f.pace.Last, f.how = Stopped, momentOf(float64(f.lastBirth)), "new producers no longer appear"
@@ -100,7 +100,7 @@ func (f *topicFacts) measure(intact bool) {
 		f.pace = Pace{Activity: Unmeasured, From: momentOf(float64(f.firstBirth)), To: momentOf(float64(f.lastBirth))}
 		f.how = "new producers in the sampled records; the current rate was not measured"
 	case change > changeSigmas || change < -changeSigmas && !waves:
-		f.how = "new producers between the two readings"
+		f.how = "new producers between the scan's two samples"
 		rate = func(r *partitionRate) float64 {
 			if r.seconds() <= 0 {
 				return r.active * f.between / math.Max(expected, 1)

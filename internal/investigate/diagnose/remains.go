@@ -210,7 +210,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		h.Status, h.Confidence, h.Sentence = Half, Possible, r.growth.words()
 		h.Why = "many applications starting together could also cause this"
 		if r.growth.Seconds >= restartSpan && !r.growth.Guessed {
-			h.Confidence, h.Why = Likely, "the growth lasted too long for a restart"
+			h.Confidence, h.Why = Likely, "the growth lasted too long to be caused by applications restarting"
 		}
 	case r.entries >= manyEntries && once >= newbornShareNone, once >= newbornShareFound && r.entries >= fewEntries && f.largestShare(f.loaded, 0) >= shareAbsent:
 		h.Status, h.Confidence = Half, Possible
@@ -224,7 +224,7 @@ func (f *findings) byNumbers(h *Horseman) bool {
 		}
 	case once >= newbornShareFound:
 		h.Sentence = fmt.Sprintf("at least %s of %s entries have one batch", phrase.Percent(once), entries)
-		h.Why = "a restart of the broker also causes that; add snapshots, or a second histogram from an hour later"
+		h.Why = "entries also have only one batch after a restart of the broker; add snapshots, or a second histogram from an hour later"
 	case once < 0:
 		h.Why = "add snapshots, segments or a heap dump to see how often each producer was used"
 	default:

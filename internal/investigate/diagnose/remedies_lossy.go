@@ -67,7 +67,7 @@ func (t *treatment) whyWithheld(topic string) string {
 	case t.v.Suspects[i].Pace.Activity == Stopped:
 		return "Its leak has stopped. A shorter expiration frees its entries without losing records."
 	}
-	return "Its leak is not confirmed. That requires two readings that show it running, and a broker's count of its entries."
+	return "Its leak is not confirmed. The scan must see new producers in both of its samples, and a broker must count the topic's entries."
 }
 
 // block returns a remedy that stops the leak's writes, or nil if none applies. It uses a deny ACL if the application's

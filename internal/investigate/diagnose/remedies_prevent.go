@@ -76,7 +76,7 @@ func (t *treatment) useless() (out []Remedy) {
 		return out
 	}
 	if entries && t.s.Cluster.Vendor == evidence.VendorAutoMQ {
-		add("R0-move", true, "moving partitions", "A partition takes its entries along in its snapshot.")
+		add("R0-move", true, "moving partitions", "A partition's producer entries move with it.")
 	} else if entries {
 		add("R0-move", true, "moving partitions", "A new replica replays the whole log, and loads even expired producers for up to 10 minutes.")
 	}

@@ -69,7 +69,7 @@ func (t *treatment) logRequests(r *Remedy, broker int32) {
 			const key = "log4j.logger.kafka.request.logger="
 			return "sed -i 's/^" + key + from + "/" + key + to + `/' "${KAFKA_HOME:-/opt/kafka}/config/log4j.properties"`
 		}
-		r.Effect = "Restart the broker after the first line, or set the level with JMX (kafka:type=kafka.Log4jController)."
+		r.Effect = "Restart the broker after the sed command, or set the log level with JMX (kafka:type=kafka.Log4jController)."
 		r.Command, r.Undo = lines(level("WARN", "DEBUG"), read), level("DEBUG", "WARN")
 		return
 	}

@@ -70,8 +70,8 @@ func (c *cluster) scan(at float64, l loss) *evidence.Scan {
 		s.run(evidence.SourceMetrics, s.brokerMetrics)
 	}
 	if l.oneRound {
-		s.partly[evidence.SourceCounter] = "there was no second reading"
-		s.partly[evidence.SourceTails] = "there was no second reading"
+		s.partly[evidence.SourceCounter] = "the scan ended before its second measurement"
+		s.partly[evidence.SourceTails] = "the scan ended before its second measurement"
 	} else {
 		s.now += interval
 		s.run(evidence.SourceCounter, s.counter)
