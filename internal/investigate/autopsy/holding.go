@@ -268,7 +268,7 @@ func (h *holding) fromSnapshot(last *Snapshot) {
 	h.pids(c, "snapshot "+last.Path)
 	h.SingleUse, h.SingleOf, h.SingleHow = once, c.Entries, "entries of the snapshot with one batch or one transaction"
 	if span := c.TimeMax - c.TimeMin; span >= 1000 && c.Entries >= singleLeast && h.SingleUse >= 0.5 {
-		h.PerSecond, h.PerSecondHow = float64(c.Entries-c.Future)/(float64(span)/1000), "single-use entries divided by the time span of their writes"
+		h.PerSecond, h.PerSecondHow = float64(c.Entries-c.Future)/(float64(span)/1000), "number of producer entries divided by the time between the oldest and the newest"
 	}
 }
 
@@ -305,6 +305,6 @@ func (h *holding) fromLog(path string, p *LoggedPartition) {
 		h.First, h.Last = h.first.At, h.last.At
 	}
 	if seconds := h.last.At.Sub(h.first.At).Seconds(); (h.PerSecond < 0 || h.logged) && seconds > 0 && h.last.Entries > h.first.Entries {
-		h.PerSecond, h.PerSecondHow = float64(h.last.Entries-h.first.Entries)/seconds, "growth between snapshot messages in the log"
+		h.PerSecond, h.PerSecondHow = float64(h.last.Entries-h.first.Entries)/seconds, "growth of the producer counts that the broker logged with its snapshots"
 	}
 }

@@ -163,7 +163,7 @@ func (r *remains) heapSize() {
 	if h.Max > 0 && h.Used > h.Max {
 		r.tooSmall = fmt.Sprintf("The heap size of %s (%s) is too small for its objects, which take %s (%s). The report uses the larger value.",
 			phrase.Bytes(float64(h.Max)), h.MaxSource, phrase.Bytes(float64(h.Used)), h.UsedSource)
-		h.Max, h.MaxSource = h.Used, "a lower bound, from the heap in use"
+		h.Max, h.MaxSource = h.Used, "a lower bound, taken from the amount of heap in use"
 		if r.scan.Given.HeapBytes > 0 {
 			r.scan.Given.HeapBytes = h.Max
 		}
