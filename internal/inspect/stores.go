@@ -163,7 +163,7 @@ func (c *check) noteAbsentPartitions() {
 		return
 	}
 	slices.Sort(names)
-	c.note("these partitions have no directory; without the producer entries, it is unknown whether they were never written or were lost: %s", someOf(names))
+	c.note("these partitions have no directory, so they were either never written or lost (the store of producer entries is needed to find out which): %s", someOf(names))
 }
 
 // compare calls the callback "one" for each partition of topics. It then calls "unknown" for every other partition that
@@ -280,7 +280,7 @@ func (c *check) checkGroups(ctx context.Context) error {
 	}
 	topics := slices.DeleteFunc(slices.Clone(c.view.Topics), func(t catalog.TopicView) bool { return groupEntryTexts[t.Name] == nil })
 	err := c.compare(ctx, &c.groups, topics, c.compareGroups, func(num uint64) {
-		c.forget(&c.groups, num, node.GroupsDir, "group entries for a partition that does not exist (internal number %d)", num)
+		c.forget(&c.groups, num, node.GroupsDir, "consumer group state is stored for a partition that does not exist (internal number %d)", num)
 	})
 	if err = errors.Join(err, c.groups.close()); err != nil {
 		return c.unlessCorrupt(&c.groups, err)
