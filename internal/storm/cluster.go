@@ -173,7 +173,7 @@ func loopbackDial(dial func(context.Context, string, string) (net.Conn, error)) 
 }
 
 // errCap: a storm never has more connections than its cap.
-var errCap = errors.New("the cap on connections is reached")
+var errCap = errors.New("the limit set by --max-connections is reached")
 
 // lane opens a connection for data. It is closed when ctx ends.
 func (c *cluster) lane(ctx context.Context, broker *brokerInfo, readBytes int) (*lane, error) {

@@ -25,7 +25,7 @@ func (r *run) retry(ctx context.Context, progress func(Progress), stormErr error
 		}
 	}
 	if stormErr != nil {
-		r.summary.Notes = append(r.summary.Notes, "the sample was not retried, because the storm failed or was interrupted")
+		r.summary.Notes = append(r.summary.Notes, "the sampled batches (--retry-sample) were not retried, because the storm failed or was interrupted")
 		return nil
 	}
 	progress(Progress{Phase: PhaseRetry})
