@@ -87,7 +87,7 @@ func (p *probe) run(ctx context.Context, r *run) error {
 			return err
 		}
 		if code != 0 {
-			return fmt.Errorf("Produce failed with error %s", codeName(code))
+			return fmt.Errorf("the Produce request failed with error %s", codeName(code))
 		}
 		p.latency.Record(time.Since(begun))
 		id.sequence++

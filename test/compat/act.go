@@ -30,7 +30,7 @@ func (a *act) until(ctx context.Context, holds func() bool, otherwise func() str
 	for !holds() {
 		for _, p := range a.members {
 			if !p.running() && !p.asked {
-				return fmt.Errorf("the %s member exited unexpectedly: %v: %s", p.name, p.err, p.stderr.String())
+				return fmt.Errorf("the %s member exited unexpectedly: %s: %s", p.name, fmt.Sprint(p.err), p.stderr.String())
 			}
 		}
 		select {

@@ -170,7 +170,7 @@ type stateReader struct {
 	err    error
 }
 
-func (r *stateReader) add(fields ...any) { r.lines = append(r.lines, fmt.Sprint(fields)) }
+func (r *stateReader) add(fields ...any) { r.lines = append(r.lines, fmt.Sprintf("%v", fields)) }
 
 func (r *stateReader) fail(errs ...error) { r.err = errors.Join(append(errs, r.err)...) }
 
