@@ -139,6 +139,16 @@ func TestCommandsAvoidMissingBrokers(t *testing.T) {
 	wantRemedy(t, got, "R1-crash-loop", "twice the heap")
 }
 
+func TestRecoveryExpiresOnlyLargeState(t *testing.T) {
+	s, v := illWithTwoLeaks()
+	v.Missing = []MissingBroker{{ID: 1}}
+	idBytes := sumParts(v.Worst.Parts, evidence.TransactionalIDs).Bytes
+	v.Worst.Bytes = 2 * idBytes
+	wantRemedy(t, remedies(s, v), "R1-crash-loop", keyProducerExpiration, keyTransactionalExpiration)
+	v.Worst.Bytes = 60 * idBytes
+	wantRemedy(t, remedies(s, v), "R1-crash-loop", keyProducerExpiration, "!"+keyTransactionalExpiration)
+}
+
 func TestQuotasNameBystanders(t *testing.T) {
 	s, v := ill("4.3")
 	s.Attributions = []evidence.Attribution{
