@@ -73,10 +73,8 @@ func VerifyFix(scans []*evidence.Scan) *Fix {
 		r := &reading{findings: examine(s)}
 		r.read(first, last)
 		fix.Stopped = !slices.ContainsFunc(r.changes, func(c change) bool { return !c.added && c.activity != Stopped })
-		if !fix.Stopped {
+		if stopped = min(stopped, max(r.lastNew, first.at())); !fix.Stopped {
 			stopped = math.Inf(1)
-		} else {
-			stopped = min(stopped, max(r.lastNew, first.at()))
 		}
 		predicted := r.predicted(first, stopped)
 		fix.Falling = r.basis != evidence.Unchecked && r.entries < highest*(1-fixNoise) && r.entries <= predicted*(1+fixTolerance)+newbornEnough
@@ -133,6 +131,12 @@ type change struct {
 
 // slowed reports whether a leak continues at a much lower rate, as under a throttle. Chance can halve a low rate.
 func (c change) slowed() bool { return c.activity == Running && c.after < c.before/3 }
+
+// improved reports whether c has slowed, and no other leak has clearly grown to more than c's former rate.
+func (r *reading) improved(c change) bool {
+	outgrew := func(o change) bool { return o.after > max(nearlySame*o.before, c.before) }
+	return c.slowed() && !slices.ContainsFunc(r.changes, outgrew)
+}
 
 func (f *findings) at() float64 { return float64(f.scan.Ended.UnixMilli()) / 1000 }
 

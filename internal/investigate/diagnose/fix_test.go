@@ -327,3 +327,23 @@ func TestVerifyFixNeedsEvidence(t *testing.T) {
 		}
 	}
 }
+
+// Slowing one leak is no progress if a larger one grows.
+func TestVerifyFixWhileLargerLeakGrows(t *testing.T) {
+	scan := func(later time.Duration, small, large float64) *evidence.Scan {
+		h := newHistory(5, 1)
+		h.now = h.now.Add(later)
+		h.topic("small", 1)
+		h.topic("large", 1)
+		began := h.now.Add(-20*time.Minute - later)
+		h.run(append(h.leak("small", small, began, 1, 1), h.leak("large", large, began, 1, 1)...))
+		s := h.scan()
+		s.Given.HeapBytes = 128 << 20
+		return s
+	}
+	for large, want := range map[float64]string{20: "PARTLY FIXED", 40: "NOT FIXED"} {
+		if fix := VerifyFix([]*evidence.Scan{scan(0, 10, 20), scan(20*time.Minute, 2, large)}); fix.Word != want {
+			t.Errorf("at %v a second, want %s: %s", large, want, wordsOf(fix))
+		}
+	}
+}

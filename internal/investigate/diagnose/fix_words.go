@@ -40,7 +40,7 @@ func (fix *Fix) judge(first, last *reading) *Fix {
 	case running != "" && shortened >= 0 && !last.forever:
 		kind := last.leftovers[shortened].Kind
 		return fix.say(1, fmt.Sprintf("%s now expire after %s, but %s", kind, phrase.SpanInWords(lifeOfKind(last.scan, kind)), running))
-	case slices.ContainsFunc(last.changes, change.slowed):
+	case slices.ContainsFunc(last.changes, last.improved):
 		return fix.say(1, "the rate has fallen, but "+running)
 	case running != "" && fix.Falling:
 		return fix.say(1, "there are fewer entries, but "+running)

@@ -124,3 +124,42 @@ func TestBeginning(t *testing.T) {
 		}
 	}
 }
+
+// A scan cannot distinguish a leak that has stopped from a job between two runs.
+func TestStoppedLeakMayBeAJob(t *testing.T) {
+	p := patient{perSecond: 2, onset: simulatedNow.Add(-3 * time.Hour), fixed: simulatedNow.Add(-30 * time.Minute), life: day}
+	v := Diagnose(p.scan(simulatedNow))
+	if !strings.Contains(strings.Join(v.Details, " "), "30 minutes ago. A job that runs less often looks the same.") {
+		t.Errorf("%s %q", v.Sentence, v.Details)
+	}
+}
+
+// Some settings take effect only after a restart, so a report must not call every restart useless.
+func TestOnlyARestartAloneIsUseless(t *testing.T) {
+	if r := find(Diagnose(twoLeaks().scan()).Remedies, "R0-restart"); r == nil || r.Title != "a restart alone" {
+		t.Errorf("%+v", r)
+	}
+}
+
+// Files without a count of producer entries do not show that a leak of transactional ids is what fills the heap.
+func TestFilesWithOnlyTransactionalIDs(t *testing.T) {
+	s := &evidence.Scan{Remains: true, Ended: simulatedNow, Brokers: []evidence.Broker{{ID: 1, Answered: true}}}
+	s.Given.HeapBytes = 128 << 20
+	s.Tallies = []evidence.Tally{{Kind: evidence.TransactionalIDs, Count: 5000, Basis: evidence.AtLeast, PerSecond: 5, Seconds: 1000}}
+	v := Diagnose(s)
+	if strings.Contains(v.Sentence, "because") || !strings.Contains(strings.Join(v.Details, " "), "producer entries is unknown") {
+		t.Errorf("%s %q", v.Sentence, v.Details)
+	}
+}
+
+func TestNoRestartForFewTransactionalIDs(t *testing.T) {
+	for plateau, want := range map[float64]Priority{5 << 20: "", 4 << 30: Now} {
+		s, v := ill("4.3")
+		v.Suspects, v.Horsemen, v.Worst.Bytes, v.Worst.UntilFull = nil, nil, 0, 3600
+		v.Leftovers = []Leftover{{Kind: evidence.TransactionalIDs, Leaks: true, Unattributed: true}}
+		v.Worst.Parts = []HeapPart{{Kind: evidence.TransactionalIDs, Bytes: 1 << 20, Plateau: plateau}}
+		if r := find(remedies(s, v), "R1-transactional"); r == nil || r.Priority != want {
+			t.Errorf("%v bytes: want priority %q, got %+v", plateau, want, r)
+		}
+	}
+}

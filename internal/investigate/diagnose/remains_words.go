@@ -39,12 +39,17 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 		return fmt.Sprintf("The broker ran out of memory during %s.", leak)
 	case v.Level == Armed && len(f.leakTopics()) > 0 && !f.running():
 		return fmt.Sprintf("The files show %s that has stopped.", leak)
-	case v.Level == Storm && f.fullWords(v) != "":
+	case v.Level == Storm && f.fullWords(v) != "" && !f.mayMissCause(v):
 		return fmt.Sprintf("The heap %s because of %s.", f.fullWords(v), leak)
 	case share > shareFound:
 		return fmt.Sprintf("The heap is filling up because of %s.", leak)
 	}
 	return fmt.Sprintf("The files show %s.", leak)
+}
+
+// mayMissCause reports whether the files show a leak, but cannot rule out a larger one of producers.
+func (f *findings) mayMissCause(v *Verdict) bool {
+	return f.leaks() && statusOf(v.Horsemen, "H1") == NotChecked && (!f.remembered.known || f.remembered.atLeast)
 }
 
 // leakName describes the definite leaks, as in "a leak of producers and consumer groups". It returns "" if there are
@@ -167,7 +172,7 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 	}
 	add(otherWords(v))
 	add(f.numbersWords(v))
-	if full := f.fullWords(v); full != "" && v.Level == Armed {
+	if full := f.fullWords(v); full != "" && (v.Level == Armed || f.mayMissCause(v)) {
 		add("The heap " + full + ".")
 	}
 	switch b, g := &v.Births, f.remembered.growth; {
@@ -188,14 +193,14 @@ func (f *findings) remainsDetails(v *Verdict) (out []string) {
 func (f *findings) numbersWords(v *Verdict) string {
 	h1, r := &v.Horsemen[0], &f.remembered
 	switch {
-	case len(v.Suspects) > 0 || h1.Status == Absent || f.historyShowsLeak() && !f.manyUsedOnce():
+	case f.mayMissCause(v):
+		return "The total of producer entries is unknown. They may take far more heap than this leak."
+	case len(v.Suspects) > 0 || h1.Status == Absent || (f.historyShowsLeak() || f.growing()) && !f.manyUsedOnce():
 		return ""
 	case f.manyUsedOnce() && r.usedOnce() >= allNewborn:
 		return "Nearly all of the producers wrote only one batch."
 	case f.manyUsedOnce():
 		return fmt.Sprintf("At least %s of the producers wrote only one batch.", phrase.Percent(r.usedOnce()))
-	case f.growing():
-		return ""
 	case h1.Status != NotChecked:
 		return strings.ToUpper(h1.Sentence[:1]) + h1.Sentence[1:] + "."
 	case r.known && !r.atLeast && r.usedOnce() >= newbornShareFound:

@@ -34,16 +34,13 @@ const (
 // remedies returns what to do about a verdict, in the order of doing. None of them loses records: see AddRemediesFor.
 func remedies(s *evidence.Scan, v *Verdict) []Remedy {
 	t := newTreatment(s, v)
-	if v.Level == Healthy && (s.Cluster.Vendor != evidence.VendorOttla || len(t.running()) == 0) {
+	healthy := v.Level == Healthy && (s.Cluster.Vendor != evidence.VendorOttla || len(t.running()) == 0)
+	switch unknown := len(t.leaks) == 0 && v.Level == Inconclusive; {
+	case unknown && t.died():
+		return t.crashLoop()
+	case unknown, healthy:
 		return nil
-	}
-	if len(t.leaks) == 0 {
-		if v.Level == Inconclusive && t.died() {
-			return t.crashLoop()
-		}
-		if v.Level == Inconclusive {
-			return nil
-		}
+	case len(t.leaks) == 0:
 		return t.prevent()
 	}
 	free, revive := t.free(), t.crashLoop()

@@ -132,7 +132,9 @@ func (t *treatment) free() (out []Remedy) {
 		first := t.pressing() && (x.kind == largest[0].kind || x.versions != "" || x.dynamic && t.died())
 		if target := t.target(&x); target < x.now {
 			r := t.shorten(&x, target)
-			r.Priority = nextIf(first && x.kind != evidence.ConsumerGroups)
+			// Transactional ids that stay small are not worth a restart, unless their key also covers producer entries.
+			small := x.part.Plateau > 0 && max(x.part.Bytes, x.part.Plateau) < heapWanted*t.v.Worst.HeapMax
+			r.Priority = nextIf(first && (!small || x.key == t.life.Key || x.kind == evidence.ProducerEntries) && x.kind != evidence.ConsumerGroups)
 			out = append(out, r)
 		}
 		if x.kind == evidence.ConsumerGroups {
@@ -174,7 +176,7 @@ func (t *treatment) levelsOff(x *expiry, target time.Duration, frees *Relief) st
 	if frees == nil || bytes <= 0 || bytes >= x.part.Plateau {
 		return frees.words()
 	}
-	s := fmt.Sprintf("They then level off at %s instead of %s. It takes up to %s.",
+	s := fmt.Sprintf("Their heap use then levels off at %s instead of %s. It takes up to %s.",
 		phrase.Bytes(bytes), phrase.Bytes(x.part.Plateau), phrase.SpanInWords(frees.Seconds))
 	if heap := t.v.Worst.HeapMax; heap > 0 && bytes > shareFound*heap {
 		s += " That is still too much, so slow or repair the application too."

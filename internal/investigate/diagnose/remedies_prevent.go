@@ -67,7 +67,7 @@ func (t *treatment) useless() (out []Remedy) {
 	}
 	entries := t.leaking(evidence.ProducerEntries) != nil
 	if t.isKafka() {
-		add("R0-restart", true, "restarting brokers", "A broker loads the same state from disk again.")
+		add("R0-restart", true, "a restart alone", "A broker loads the same state from disk again.")
 	}
 	if entries && (t.isKafka() && !t.life.TrimmingHelps || t.s.Cluster.Vendor == evidence.VendorRedpanda) {
 		add("R0-trim", true, "lowering retention", "An entry stays until it has been idle for "+t.life.Key+", even if its records are deleted.")

@@ -180,7 +180,7 @@ func TestUndoIsWhatWas(t *testing.T) {
 func TestRemediesSayWhatTheyDo(t *testing.T) {
 	s, v := ill("4.3")
 	got := remediesFor(s, v, "payments.audit")
-	if r := find(got, "R1-expiration"); r == nil || r.Effect != "They then level off at 144 MiB instead of 5.66 GiB. It takes up to 10 minutes." ||
+	if r := find(got, "R1-expiration"); r == nil || r.Effect != "Their heap use then levels off at 144 MiB instead of 5.66 GiB. It takes up to 10 minutes." ||
 		int(r.Frees.Bytes)>>20 != 886 || !strings.Contains(r.Undo, "# The configuration was not read") {
 		t.Errorf("%+v", r)
 	}

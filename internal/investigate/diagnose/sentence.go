@@ -30,11 +30,10 @@ func (f *findings) sentence(v *Verdict) (string, []string) {
 func (f *findings) headline(v *Verdict) (first string, then []string) {
 	h1 := &v.Horsemen[0]
 	switch {
+	case v.Level == Storm && f.leaks() && !f.running():
+		first, then = f.stoppedWords()
+		return f.forecast(), append([]string{first}, then...)
 	case v.Level == Storm:
-		if !f.running() && f.leaks() {
-			first, then = f.stoppedWords()
-			return f.forecast(), append([]string{first}, then...)
-		}
 		return f.forecast(), f.causeWords(v)
 	case f.leaks() && !f.running():
 		return f.stoppedWords()
@@ -219,6 +218,7 @@ func (f *findings) stoppedWords() (first string, then []string) {
 		return "The coordinators keep many " + phrase.List(f.leakedKinds()) + ".", nil
 	}
 	then = []string{subjectOf(names, "has", "have") + " had no new producer since " + phrase.Moment(last, f.scan.Ended) + "."}
+	then[0] += " That was " + inWords(max(f.scan.Ended.Sub(last), 0)) + " ago. A job that runs less often looks the same."
 	if !f.life.keptWithRecords {
 		then = append(then, "The producer entries expire within "+phrase.SpanInWords(topics[0].stay)+".")
 	}

@@ -21,7 +21,7 @@ type View struct {
 	Leaks    Table
 	Holding  string
 	Steps    []Step
-	Useless  string  // a sentence that lists ineffective remedies, such as "Restarting brokers does not help."
+	Useless  string  // a sentence that lists ineffective remedies, such as "A restart alone does not help."
 	Tables   []Table // the tables shown by default, such as "Also found"
 	Footer   string
 
