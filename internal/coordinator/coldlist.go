@@ -8,9 +8,9 @@ import (
 	"ottla/internal/group"
 )
 
-// eachCold calls fn for each group in the cold store, including groups that have only offsets. It merges paged scans of
-// the group records and of the offsets in key order, which is many times faster than a lookup per group. fn may use the
-// store.
+// eachCold calls fn for each group of partition num in the cold store, including groups that have only offsets. It
+// merges paged scans of the group records and of the offsets in key order, which is many times faster than a lookup per
+// group. fn may use the store.
 func (c *Coordinator) eachCold(ctx context.Context, num uint64, fn func(group.Listing) error) error {
 	groups := pages[group.Listing]{read: c.coldListings(num)}
 	offsets := c.offsetGroups(num)

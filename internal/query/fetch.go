@@ -44,7 +44,7 @@ type cursor struct {
 	heldAt    int64
 	heldSince time.Time
 	// The remaining fields are used by reads that need a fixed number of records from each partition.
-	start, top       int64 // the partition's start and end offsets when the read started
+	start, top       int64 // the requested range of offsets, before it is narrowed
 	from             int64 // the first offset that is read
 	seen, seenBefore int64 // number of records found: in total, and before the current offset range
 	partial          bool  // the partition has records outside the range that is read

@@ -86,10 +86,12 @@ func (p *pace) merge(other *pace) {
 
 // activity is a snapshot of the number of producer ids recently issued to one or more sources.
 type activity struct {
-	latest          int64                // ids issued in the last RateSeconds
-	steps           [2 * paceSteps]int64 // ids issued in each time step, the current step first
-	recent, repeats int64                // ids issued in the last PaceMinutes; repeats omits those of client startups
-	earlier         int64                // ids issued between 2*PaceMinutes and PaceMinutes ago
+	latest int64                // ids issued in the last RateSeconds
+	steps  [2 * paceSteps]int64 // ids issued in each time step, the current step first
+	// recent counts the ids issued in the last PaceMinutes. repeats counts only those that a client requested after its
+	// startup.
+	recent, repeats int64
+	earlier         int64 // ids issued between 2*PaceMinutes and PaceMinutes ago
 }
 
 func (p *pace) at(second int64) activity {

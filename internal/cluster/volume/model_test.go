@@ -50,7 +50,7 @@ const (
 type modelBroker struct {
 	phase       modelPhase
 	next, epoch uint8
-	pending     modelObject // the object that the broker is trying to create at position next
+	pending     modelObject // the log object that the broker is trying to create; the field next holds its position
 	refused     bool        // the create found an existing object, which the broker has yet to read
 	asked       bool        // an ownership check is pending
 	owned       bool        // the broker was the owner when the ownership check was requested

@@ -40,8 +40,9 @@ var senderHeaders = map[string]senderHeader{
 	"baggage":                         {evidence.SenderUpstream, baggageService}, // OpenTelemetry, Sentry
 	"__debezium.context.connectorlogicalname": {evidence.SenderConnector, asIs},
 	"__connect.errors.connector.name":         {evidence.SenderConnector, asIs}, // Kafka Connect, in dead letters
-	"kafka_dlt-original-consumer-group":       {evidence.SenderGroup, asIs},     // Spring, in dead letters
-	"__typeid__":                              {evidence.SenderClass, asIs},     // Spring's JsonSerializer
+	// set by Spring Kafka on dead-letter records
+	"kafka_dlt-original-consumer-group": {evidence.SenderGroup, asIs},
+	"__typeid__":                        {evidence.SenderClass, asIs}, // Spring's JsonSerializer
 }
 
 // ownHeaders lists common keys of custom headers that identify the sender, in lower case and without separators or a

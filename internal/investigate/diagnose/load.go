@@ -12,7 +12,7 @@ type pile struct {
 	count, bytes   float64 // the current number of items, and their total size
 	rate, byteRate float64 // growth per second
 	plateau        float64 // the size in bytes at which expiry balances growth
-	// the largest size in bytes, now or in the future; for combined piles, the sum of their peaks
+	// the largest size in bytes, now or in the future; adding two values adds their peaks
 	peak     float64
 	meanRate float64 // mean new items per second since the leak started
 }

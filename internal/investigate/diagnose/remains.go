@@ -19,8 +19,8 @@ const (
 	// grownShare.
 	grownLeast = youngBirths
 	grownShare = 0.1
-	// spanLeast is the shortest observation, in seconds, on which a forecast is based. Shorter growth may come from
-	// many applications that start together.
+	// spanLeast is the shortest observation, in seconds, on which a forecast is based. Over a shorter time, many
+	// applications that start together can look like a leak.
 	spanLeast = 600.0
 	// Fewer than youngBirths new producers within restartSpan seconds may be a rolling restart.
 	restartSpan = 3600.0

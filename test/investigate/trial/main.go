@@ -118,7 +118,7 @@ const rowFormat = "%-24s %-18s %-44s %s\n"
 func (t *trial) check(ctx context.Context, p *phase, r *report) error {
 	rows := judge(p, r)
 	if p.Scan != "" {
-		// ottla may reject --remedies-for with a healthy topic. There are then no remedies to check.
+		// If the topic is healthy, ottla may reject --remedies-for. There are then no remedies to check.
 		if asked, err := t.report(ctx, append(p.replayArguments(), "--remedies-for", jobsTopic)...); err == nil {
 			rows = append(rows, judgeRequest(asked))
 		}

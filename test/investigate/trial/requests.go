@@ -1,7 +1,7 @@
 package main
 
-// The leaking applications send raw requests over long-lived connections. Creating a client for each task would leave
-// the brokers too little processor time.
+// The leaking applications send raw requests over long-lived connections. They share the machine with the brokers, and
+// creating a real client for every write would take most of its processor time.
 
 import (
 	"context"
