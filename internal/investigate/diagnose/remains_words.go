@@ -49,7 +49,7 @@ func (f *findings) remainsHeadline(v *Verdict) string {
 
 // mayMissCause reports whether the files show a leak, but cannot rule out a larger one of producers.
 func (f *findings) mayMissCause(v *Verdict) bool {
-	return f.leaks() && statusOf(v.Horsemen, "H1") == NotChecked && (!f.remembered.known || f.remembered.atLeast)
+	return f.leaks() && !slices.Contains([]Status{Found, Absent}, statusOf(v.Horsemen, "H1")) && (!f.remembered.known || f.remembered.atLeast)
 }
 
 // leakName describes the definite leaks, as in "a leak of producers and consumer groups". It returns "" if there are
