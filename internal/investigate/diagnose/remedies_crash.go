@@ -60,8 +60,8 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 	r.Title = "Start a broker that keeps dying with twice the heap."
 	for _, x := range t.expiries() {
 		// Skip expirations that cannot be lowered. Also skip consumer groups: shortening their retention loses
-		// committed offsets, so it is offered as a separate remedy. State that is small next to the producer entries did
-		// not fill the heap, so expiring it would add a risk without helping.
+		// committed offsets, so it is offered as a separate remedy. State that is small next to the producer entries
+		// did not fill the heap, so expiring it would add a risk without helping.
 		if x.least >= x.now || x.kind == evidence.ConsumerGroups || x.part.Bytes < t.onHeap(evidence.ProducerEntries).Bytes/10 {
 			continue
 		}
