@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ottla/internal/disk"
@@ -42,6 +43,10 @@ func (f *heldFile) WriteAt(b []byte, at int64) (int, error) {
 
 // TestDeletedWhileFlushed checks that deleting a log just before a flush writes to it does not take the store offline.
 func TestDeletedWhileFlushed(t *testing.T) {
+	synctest.Test(t, testDeletedWhileFlushed) // With a real clock, the janitor could write the batches first.
+}
+
+func testDeletedWhileFlushed(t *testing.T) {
 	fsys := &heldWrites{FS: disk.NewMem(), path: "a-0/", entered: make(chan struct{}), proceed: make(chan struct{})}
 	s := openStoreWith(t, fsys, 1<<20)
 	logs := make([]*Log, 2)

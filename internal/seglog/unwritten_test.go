@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ottla/internal/disk"
@@ -64,6 +65,10 @@ func wantBatches(t *testing.T, mem *disk.Mem, want int) {
 // TestHeldWithoutFile: what is durable by the journal needs none to be read and to be found again; the janitor makes it, and its names
 // durable.
 func TestHeldWithoutFile(t *testing.T) {
+	synctest.Test(t, testHeldWithoutFile) // With a real clock, the janitor could write the batches first.
+}
+
+func testHeldWithoutFile(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStore(t, mem)
 	l := openHeld(t, s)
@@ -310,6 +315,10 @@ func TestHeldTail(t *testing.T) {
 // TestHeldTailsShareTheMemory: one that is alone grows to many batches for one write; where others have half of the memory each begins
 // with little and writes more often, and a batch that needs more gets it.
 func TestHeldTailsShareTheMemory(t *testing.T) {
+	synctest.Test(t, testHeldTailsShareTheMemory) // With a real clock, the janitor could write the batches first.
+}
+
+func testHeldTailsShareTheMemory(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		taken       int64
