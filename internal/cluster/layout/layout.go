@@ -1,0 +1,69 @@
+// Package layout describes which brokers a cluster has, and which of them serves each partition. It is pure.
+//
+// A layout is only advice for clients and for calls between brokers. The log of a volume decides who owns it, so an
+// outdated layout costs a retry and no data.
+package layout
+
+import (
+	"cmp"
+	"slices"
+)
+
+// None stands for a broker or a leader epoch that is unknown.
+const None int32 = -1
+
+// Share identifies a volume and its partitions: those whose internal number modulo Modulus is Number.
+type Share struct {
+	Number  uint32 `json:"number"`
+	Modulus uint32 `json:"modulus"`
+}
+
+// Whole is the share of a single broker, and of a cluster with one volume.
+var Whole = Share{Modulus: 1}
+
+// Has reports whether the share includes the partition with the given internal number.
+func (s Share) Has(partition uint64) bool {
+	return s.Modulus <= 1 || partition%uint64(s.Modulus) == uint64(s.Number)
+}
+
+// Volume is a volume with the last broker that is known to have served it.
+type Volume struct {
+	Share
+	Owner int32 `json:"owner"`
+	Run   int32 `json:"run"` // the leader epoch of the volume's partitions; it increases with each owner
+}
+
+// Broker is a member of the cluster.
+type Broker struct {
+	ID        int32             `json:"id"`
+	Rack      string            `json:"rack,omitempty"`
+	Address   string            `json:"address"`           // the host and port for calls from other brokers
+	Listeners map[string]string `json:"listeners"`         // advertised addresses, keyed by listener name
+	Offline   bool              `json:"offline,omitempty"` // clients must not be sent to this broker
+}
+
+// Layout is the cluster at one moment. It must not be modified once it is shared.
+type Layout struct {
+	Controller int32    `json:"controller"`
+	Brokers    []Broker `json:"brokers"` // ordered by id
+	// Slots maps partitions to volumes: a partition belongs to the element at its internal number modulo the length.
+	// A volume that has yet to be split fills several slots.
+	Slots []Volume `json:"slots"`
+}
+
+// VolumeOf returns the volume of the partition with the given internal number. Its Owner and Run may be None.
+func (l *Layout) VolumeOf(partition uint64) Volume {
+	if len(l.Slots) == 0 {
+		return Volume{Share: Whole, Owner: None, Run: None}
+	}
+	return l.Slots[partition%uint64(len(l.Slots))]
+}
+
+// Broker returns the broker with the given id.
+func (l *Layout) Broker(id int32) (b Broker, found bool) {
+	at, found := slices.BinarySearchFunc(l.Brokers, id, func(b Broker, id int32) int { return cmp.Compare(b.ID, id) })
+	if found {
+		b = l.Brokers[at]
+	}
+	return b, found
+}
