@@ -19,7 +19,8 @@ type Cleaner struct {
 	BufferUtilization prometheus.Gauge     // of the buffer for keys, in the last cleaning, 0 to 1
 }
 
-func newCleaner(f promauto.Factory) *Cleaner {
+func newCleaner(r prometheus.Registerer) *Cleaner {
+	f := promauto.With(r)
 	return &Cleaner{
 		Runs:           f.NewCounter(counterOpts("cleaner", "runs_total", "Completed compactions of a partition.")),
 		Errors:         f.NewCounter(counterOpts("cleaner", "errors_total", "Compactions that failed.")),
@@ -28,9 +29,9 @@ func newCleaner(f promauto.Factory) *Cleaner {
 		RecordsRemoved: f.NewCounter(counterOpts("cleaner", "removed_records_total", "Records that compaction has removed.")),
 		Seconds: f.NewHistogram(prometheus.HistogramOpts{Namespace: namespace, Subsystem: "cleaner", Name: "seconds",
 			Help: "Duration of one compaction of a partition.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 12)}),
-		MaxDirtyRatio:     f.NewGauge(gaugeOpts("cleaner", "max_dirty_ratio", "Largest share of a compacted partition that awaits compaction, from 0 to 1.")),
-		Uncleanable:       f.NewGauge(gaugeOpts("cleaner", "uncleanable_partitions", "Partitions that are not compacted until a restart, because they are corrupt or the key buffer is too small.")),
-		LastLookSeconds:   f.NewGauge(gaugeOpts("cleaner", "last_look_timestamp_seconds", "Unix time of the last search for a partition to compact.")),
-		BufferUtilization: f.NewGauge(gaugeOpts("cleaner", "buffer_utilization_ratio", "Share of the key buffer that the last compaction used, from 0 to 1.")),
+		MaxDirtyRatio:     newCombined(r, highest, gaugeOpts("cleaner", "max_dirty_ratio", "Largest share of a compacted partition that awaits compaction, from 0 to 1.")),
+		Uncleanable:       newCombined(r, sum, gaugeOpts("cleaner", "uncleanable_partitions", "Partitions that are not compacted until a restart, because they are corrupt or the key buffer is too small.")),
+		LastLookSeconds:   newCombined(r, lowest, gaugeOpts("cleaner", "last_look_timestamp_seconds", "Unix time of the last search for a partition to compact.")),
+		BufferUtilization: newCombined(r, highest, gaugeOpts("cleaner", "buffer_utilization_ratio", "Share of the key buffer that the last compaction used, from 0 to 1.")),
 	}
 }

@@ -22,13 +22,14 @@ type Cold struct {
 	Entries prometheus.Gauge
 }
 
-func newCold(f promauto.Factory) *Cold { return newColdNamed(f, "cold", "the cold store") }
+func newCold(r prometheus.Registerer) *Cold { return newColdNamed(r, "cold", "the cold store") }
 
 // newColdNamed makes the metrics of one cold store: each has a subsystem s of its own.
-func newColdNamed(f promauto.Factory, s, store string) *Cold {
+func newColdNamed(r prometheus.Registerer, s, store string) *Cold {
+	f := promauto.With(r)
 	return &Cold{
-		MemoryBytes:  f.NewGauge(gaugeOpts(s, "memory_bytes", "Memory used by "+store+".")),
-		DiskBytes:    f.NewGauge(gaugeOpts(s, "disk_bytes", "Disk space used by "+store+".")),
+		MemoryBytes:  newCombined(r, sum, gaugeOpts(s, "memory_bytes", "Memory used by "+store+".")),
+		DiskBytes:    newCombined(r, sum, gaugeOpts(s, "disk_bytes", "Disk space used by "+store+".")),
 		Commits:      f.NewCounter(counterOpts(s, "commits_total", "Write batches applied to "+store+".")),
 		Reads:        f.NewCounter(counterOpts(s, "reads_total", "Keys looked up in "+store+".")),
 		ReadSeconds:  f.NewHistogram(latencyOpts(s, "read_seconds", "Duration of a lookup in "+store+".")),
@@ -37,6 +38,6 @@ func newColdNamed(f promauto.Factory, s, store string) *Cold {
 		Compactions:  f.NewCounter(counterOpts(s, "compactions_total", "Compactions of "+store+".")),
 		CompactionWaits: f.NewCounter(counterOpts(s, "compaction_waits_total",
 			"Times a batch waited because "+store+" had too much to compact.")),
-		Entries: f.NewGauge(gaugeOpts(s, "entries", "Estimated number of entries in the files of "+store+".")),
+		Entries: newCombined(r, sum, gaugeOpts(s, "entries", "Estimated number of entries in the files of "+store+".")),
 	}
 }

@@ -24,10 +24,10 @@ const documentHead = `<!-- Generated from internal/metrics: go generate ./intern
 This page lists every metric that a broker exports at ~/metrics~, for people who write dashboards and alerts.
 [operate.md](operate.md#metrics) names the few to watch first. The metrics of ~ottla investigate watch~ are in [fleet.md](fleet.md).
 
-- Counters start at 0 when the broker starts. The ~ottla_~ counters outside [Cluster](#cluster) also start at 0 when it takes over from another broker.
+- Counters start at 0 when the broker starts.
 - A histogram ~NAME~ has the series ~NAME_bucket~, ~NAME_sum~ and ~NAME_count~.
 - A label with fixed values is shown with them. A metric with any other label appears only once it has a value.
-- A broker that stands by reports 0 for all ~ottla_~ metrics outside [Cluster](#cluster), or omits them.
+- The gauges of topics, logs, producers, groups and transactions describe the data that this broker serves. A broker that stands by reports 0 for them, or omits them.
 `
 
 // sections lists the sections of docs/metrics.md. A metric belongs to the section with the longest matching prefix.
@@ -44,7 +44,7 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
 	{"Transactions", "transaction_", ""},
 	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
-	{"Cluster", "cluster_ store_", "Only brokers that [share a store](cluster.md) export these."},
+	{"Cluster", "catalog_ cluster_ controller_ peer_ store_ volumes_", "Only brokers that [share a store](cluster.md) export these."},
 }
 
 // anyValue is the placeholder for a label that has no fixed set of values.
@@ -54,7 +54,9 @@ const anyValue = "any"
 // gathered, so its type would be unknown.
 func allMetrics() *Metrics {
 	m := New()
-	NewStore().AddTo(m)
+	store := NewStore()
+	store.AddTo(m)
+	store.Peers.Called(anyValue, nil)
 	NewVolume(m).SetSweep(time.Unix(1, 0), 0)
 	m.Certificates.Set(anyValue, time.Time{}, time.Time{}, time.Time{})
 	m.Quota.Throttled(anyValue, 0)

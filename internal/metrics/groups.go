@@ -29,15 +29,16 @@ type Groups struct {
 	BadRecords     prometheus.Counter
 }
 
-func newGroups(f promauto.Factory) *Groups {
+func newGroups(r prometheus.Registerer) *Groups {
+	f := promauto.With(r)
 	const s = "group"
 	return &Groups{
-		Cold:           newColdNamed(f, "group_cold", "the cold store of groups"),
-		Live:           f.NewGauge(gaugeOpts(s, "live", "Groups in memory.")),
-		Members:        f.NewGauge(gaugeOpts(s, "members", "Members of groups.")),
-		MemberBytes:    f.NewGauge(gaugeOpts(s, "member_bytes", "Bytes of the ids, metadata and assignments of all members.")),
-		ParkedCalls:    f.NewGauge(gaugeOpts(s, "parked_calls", "Group requests that are waiting for other members or for the disk.")),
-		PendingBytes:   f.NewGauge(gaugeOpts(s, "pending_bytes", "Bytes of group records that are appended but not yet durable and applied.")),
+		Cold:           newColdNamed(r, "group_cold", "the cold store of groups"),
+		Live:           newCombined(r, sum, gaugeOpts(s, "live", "Groups in memory.")),
+		Members:        newCombined(r, sum, gaugeOpts(s, "members", "Members of groups.")),
+		MemberBytes:    newCombined(r, sum, gaugeOpts(s, "member_bytes", "Bytes of the ids, metadata and assignments of all members.")),
+		ParkedCalls:    newCombined(r, sum, gaugeOpts(s, "parked_calls", "Group requests that are waiting for other members or for the disk.")),
+		PendingBytes:   newCombined(r, sum, gaugeOpts(s, "pending_bytes", "Bytes of group records that are appended but not yet durable and applied.")),
 		Requests:       f.NewCounter(counterOpts(s, "requests_total", "Group membership requests and offset commits.")),
 		Refused:        f.NewCounter(counterOpts(s, "refused_total", "Requests rejected because the group coordinator reached a limit.")),
 		Offsets:        f.NewCounter(counterOpts(s, "offsets_committed_total", "Offsets committed.")),

@@ -41,10 +41,8 @@ func NewLog(reg prometheus.Registerer) *Log {
 		reg.MustRegister(c)
 		return c
 	}
-	gauge := func(name, help string) prometheus.Gauge {
-		g := prometheus.NewGauge(prometheus.GaugeOpts{Name: "ottla_log_" + name, Help: help})
-		reg.MustRegister(g)
-		return g
+	gauge := func(by combination, name, help string) prometheus.Gauge {
+		return newCombined(reg, by, gaugeOpts("log", name, help))
 	}
 	histogram := func(name, help string, buckets []float64) prometheus.Histogram {
 		h := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "ottla_log_" + name, Help: help, Buckets: buckets})
@@ -65,12 +63,12 @@ func NewLog(reg prometheus.Registerer) *Log {
 		JournalCheckpoints: counter("journal_checkpoints_total", "Times that journal space was released because its records were durable in the segments."),
 		FsyncSeconds:       histogram("fsync_seconds", "Time taken to sync one group of appends to disk (a group commit).", prometheus.ExponentialBuckets(0.0001, 2, 16)),
 		DirtyLogs:          histogram("commit_pass_logs", "Number of partitions whose appends were made durable together in one group commit.", prometheus.ExponentialBuckets(1, 4, 8)),
-		OpenFiles:          gauge("open_files", "Segment files held open."),
-		SizeBytes:          gauge("size_bytes", "Bytes in the segments of all loaded partitions."),
-		FreeBytes:          gauge("free_bytes", "Free space on the file system of the data directory."),
-		FreeBytesMin:       gauge("free_min_bytes", "Free space below which appends are rejected (log.free.disk.min.bytes); 0 means no limit."),
-		Refusing:           gauge("appends_refused", "1 while appends are rejected, usually because the disk is full. /readyz gives the reason."),
-		Offline:            gauge("offline", "1 after a failed write or fsync took the data directory offline."),
+		OpenFiles:          gauge(sum, "open_files", "Segment files held open."),
+		SizeBytes:          gauge(sum, "size_bytes", "Bytes in the segments of all loaded partitions."),
+		FreeBytes:          gauge(lowest, "free_bytes", "Free space on the file system of the data directory."),
+		FreeBytesMin:       gauge(highest, "free_min_bytes", "Free space below which appends are rejected (log.free.disk.min.bytes); 0 means no limit."),
+		Refusing:           gauge(highest, "appends_refused", "1 while appends are rejected, usually because the disk is full. /readyz gives the reason."),
+		Offline:            gauge(highest, "offline", "1 after a failed write or fsync took the data directory offline."),
 		RecoveredBytes:     counter("recovered_bytes_total", "Bytes at the ends of partitions that were checked and rewritten after a crash."),
 		TruncatedBytes:     counter("truncated_bytes_total", "Bytes of incomplete writes that were truncated from partitions after a crash."),
 		MissingOffsets:     counter("missing_offsets_total", "Offsets that were durable but are missing from the disk. Above 0 means data loss."),
@@ -78,7 +76,7 @@ func NewLog(reg prometheus.Registerer) *Log {
 		IndexRebuilds:      counter("index_rebuilds_total", "Segment indexes rebuilt from the log."),
 		IndexWriteErrors:   counter("index_write_errors_total", "Failed writes of index files, which can be rebuilt."),
 		BackgroundErrors:   counter("background_errors_total", "Failures of background work, such as removing files or writing the journal."),
-		PendingDeleteDirs:  gauge("pending_delete_directories", "Deleted partitions whose files are not removed yet."),
+		PendingDeleteDirs:  gauge(sum, "pending_delete_directories", "Deleted partitions whose files are not removed yet."),
 		Deleted:            newDeleted(reg),
 	}
 }

@@ -38,6 +38,8 @@ type Metrics struct {
 	Certificates *Certificates
 
 	registry *prometheus.Registry
+	volumes  *volumes
+	volume   func() *Volume // the result of NewVolume
 }
 
 // New makes a set of metrics with a registry of its own: two brokers in one test process do not collide.
@@ -48,23 +50,26 @@ func New() *Metrics {
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	factory := promauto.With(registry)
+	volumes := newVolumes(registry)
 	return &Metrics{
 		Server:     newServer(factory),
 		Log:        NewLog(registry),
-		Cleaner:    newCleaner(factory),
-		Cold:       newCold(factory),
-		Producers:  newProducers(factory),
+		Cleaner:    newCleaner(registry),
+		Cold:       newCold(registry),
+		Producers:  newProducers(registry),
 		Sources:    newSources(registry),
-		Partitions: newPartitions(factory),
-		Groups:     newGroups(factory),
+		Partitions: newPartitions(registry),
+		Groups:     newGroups(registry),
 		Logins:     newLogins(factory),
 		Access:     newAccess(factory),
 		Quota:      newQuota(factory),
 
-		Transactions: newTransactions(factory),
+		Transactions: newTransactions(registry),
 		Certificates: newCertificates(factory),
 
 		registry: registry,
+		volumes:  volumes,
+		volume:   volumes.onDemand(&scope{}),
 	}
 }
 

@@ -15,13 +15,14 @@ type Partitions struct {
 	Waiters     prometheus.Gauge // fetches that wait for data
 }
 
-func newPartitions(f promauto.Factory) *Partitions {
+func newPartitions(r prometheus.Registerer) *Partitions {
+	f := promauto.With(r)
 	return &Partitions{
-		Topics:      f.NewGauge(gaugeOpts("", "topics", "Number of topics.")),
-		Count:       f.NewGauge(gaugeOpts("", "partitions", "Number of partitions.")),
-		Loaded:      f.NewGauge(gaugeOpts("partition", "loaded", "Partitions that are loaded.")),
+		Topics:      newCombined(r, highest, gaugeOpts("", "topics", "Number of topics.")),
+		Count:       newCombined(r, sum, gaugeOpts("", "partitions", "Number of partitions.")),
+		Loaded:      newCombined(r, sum, gaugeOpts("partition", "loaded", "Partitions that are loaded.")),
 		LoadSeconds: f.NewHistogram(latencyOpts("partition", "load_seconds", "Duration of loading a partition.")),
 		LoadErrors:  f.NewCounter(counterOpts("partition", "load_errors_total", "Partitions that failed to load.")),
-		Waiters:     f.NewGauge(gaugeOpts("partition", "waiters", "Fetches waiting for data.")),
+		Waiters:     newCombined(r, sum, gaugeOpts("partition", "waiters", "Fetches waiting for data.")),
 	}
 }

@@ -24,25 +24,26 @@ type Producers struct {
 	StateLostOffsets     prometheus.Counter
 }
 
-func newProducers(f promauto.Factory) *Producers {
+func newProducers(r prometheus.Registerer) *Producers {
+	f := promauto.With(r)
 	const s = "producer"
-	entries := f.NewGaugeVec(gaugeOpts(s, "entries", "Producer state entries, by where they are stored. An entry can be in several places; the cold count is an estimate."), []string{"place"})
-	memory := f.NewGaugeVec(gaugeOpts(s, "memory_bytes", "Memory reserved for producer entries, without the cold store (ottla_cold_memory_bytes)."), []string{"share"})
+	entries := newSumVec(r, gaugeOpts(s, "entries", "Producer state entries, by where they are stored. An entry can be in several places; the cold count is an estimate."), "place")
+	memory := newSumVec(r, gaugeOpts(s, "memory_bytes", "Memory reserved for producer entries, without the cold store (ottla_cold_memory_bytes)."), "share")
 	lookups := f.NewCounterVec(counterOpts(s, "lookups_total", "Lookups of producer entries: in memory (hot), known to be new (new), or in the cold store."), []string{"outcome"})
 	return &Producers{
-		EntriesHot:           entries.WithLabelValues("hot"),
-		EntriesOverlay:       entries.WithLabelValues("overlay"),
-		EntriesCold:          entries.WithLabelValues("cold"),
+		EntriesHot:           entries.with("hot"),
+		EntriesOverlay:       entries.with("overlay"),
+		EntriesCold:          entries.with("cold"),
 		Forgotten:            f.NewCounter(counterOpts(s, "forgotten_total", "Producer entries removed because they expired.")),
 		LookupHot:            lookups.WithLabelValues("hot"),
 		LookupNew:            lookups.WithLabelValues("new"),
 		LookupColdHit:        lookups.WithLabelValues("cold_hit"),
 		LookupColdMiss:       lookups.WithLabelValues("cold_miss"),
 		Duplicates:           f.NewCounter(counterOpts(s, "duplicates_total", "Retried batches that were recognised and not stored again.")),
-		CheckpointAgeSeconds: f.NewGauge(gaugeOpts(s, "checkpoint_age_seconds", "Age of the oldest producer state that is not yet flushed to the cold store.")),
-		MemoryHotBytes:       memory.WithLabelValues("hot"),
-		MemoryOverlayBytes:   memory.WithLabelValues("overlay"),
-		MemoryBudgetBytes:    f.NewGauge(gaugeOpts(s, "memory_budget_bytes", "Memory limit for all producer state (producer.state.memory.bytes).")),
+		CheckpointAgeSeconds: newCombined(r, highest, gaugeOpts(s, "checkpoint_age_seconds", "Age of the oldest producer state that is not yet flushed to the cold store.")),
+		MemoryHotBytes:       memory.with("hot"),
+		MemoryOverlayBytes:   memory.with("overlay"),
+		MemoryBudgetBytes:    newCombined(r, highest, gaugeOpts(s, "memory_budget_bytes", "Memory limit for all producer state (producer.state.memory.bytes).")),
 		IDsIssued:            f.NewCounter(counterOpts(s, "ids_issued_total", "Producer ids handed out.")),
 		StateLostOffsets: f.NewCounter(counterOpts(s, "state_lost_offsets_total",
 			"Offsets whose producer state was lost. Retries of their batches are not recognised.")),

@@ -1,6 +1,9 @@
 package metrics
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,54 +25,84 @@ type SourceUse struct {
 // Sources exports the number of new and unexpired producers, in total and per source (user and client id). The values
 // are those of the last call to Set.
 type Sources struct {
-	births, living, sourceBirths, sourceLiving, sourceLeaked *prometheus.Desc
-	mu                                                       struct {
+	all *allSources
+	mu  struct {
 		sync.Mutex
 		births, living float64
 		largest        []SourceUse
 	}
 }
 
+// allSources combines the Sources of all open homes.
+type allSources struct {
+	births                                           prometheus.Counter
+	living, sourceBirths, sourceLiving, sourceLeaked *prometheus.Desc
+	parts                                            parts[*Sources]
+}
+
+func (a *allSources) add(s *scope) *Sources { return a.parts.add(s, &Sources{all: a}) }
+
 func newSources(r prometheus.Registerer) *Sources {
 	describe := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "producer", name), help, labels, nil)
 	}
-	s := &Sources{
-		births:       describe("births_total", "New producers, counted at the first batch of a producer id on each partition."),
+	a := &allSources{
+		births:       prometheus.NewCounter(counterOpts("producer", "births_total", "New producers, counted at the first batch of a producer id on each partition.")),
 		living:       describe("living", "Pairs of partition and producer id that have written within producer.id.expiration.ms."),
 		sourceBirths: describe("source_births_per_second", "Recent rate of new producers per second, for the 10 most active sources (user and client id).", "user", "client_id"),
 		sourceLiving: describe("source_living", "The part of ottla_producer_living that belongs to each of the 10 most active sources.", "user", "client_id"),
 		sourceLeaked: describe("source_leaked", "Producers that an application created in the last 5 minutes if it leaks, and 0 if it does not.", "user", "client_id"),
 	}
-	r.MustRegister(s)
-	return s
+	r.MustRegister(a, a.births)
+	return a.add(&scope{})
 }
 
-// Set replaces the exported values. births is the broker's total count of new producers, and living is its count of
-// unexpired ones. Only the first SourceSeriesMax elements of largest are exported. Each must have a distinct pair of
-// user and client id.
+// Set replaces the exported values. births is the count of new producers since the home was opened, and living is the
+// count of unexpired ones. Only the first SourceSeriesMax elements of largest are exported.
 func (s *Sources) Set(births, living float64, largest []SourceUse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	births = max(births, s.mu.births) // concurrent scrapes can call Set out of order
+	s.all.births.Add(births - s.mu.births)
 	s.mu.births, s.mu.living, s.mu.largest = births, living, largest[:min(len(largest), SourceSeriesMax)]
 }
 
 // Describe implements prometheus.Collector.
-func (s *Sources) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{s.births, s.living, s.sourceBirths, s.sourceLiving, s.sourceLeaked} {
+func (a *allSources) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{a.living, a.sourceBirths, a.sourceLiving, a.sourceLeaked} {
 		to <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (s *Sources) Collect(to chan<- prometheus.Metric) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	to <- prometheus.MustNewConstMetric(s.births, prometheus.CounterValue, s.mu.births)
-	to <- prometheus.MustNewConstMetric(s.living, prometheus.GaugeValue, s.mu.living)
-	for _, u := range s.mu.largest {
-		to <- prometheus.MustNewConstMetric(s.sourceBirths, prometheus.GaugeValue, u.BirthsPerSecond, u.User, u.ClientID)
-		to <- prometheus.MustNewConstMetric(s.sourceLiving, prometheus.GaugeValue, u.Living, u.User, u.ClientID)
-		to <- prometheus.MustNewConstMetric(s.sourceLeaked, prometheus.GaugeValue, u.Leaked, u.User, u.ClientID)
+func (a *allSources) Collect(to chan<- prometheus.Metric) {
+	living, largest := a.combine()
+	to <- prometheus.MustNewConstMetric(a.living, prometheus.GaugeValue, living)
+	for _, u := range largest {
+		to <- prometheus.MustNewConstMetric(a.sourceBirths, prometheus.GaugeValue, u.BirthsPerSecond, u.User, u.ClientID)
+		to <- prometheus.MustNewConstMetric(a.sourceLiving, prometheus.GaugeValue, u.Living, u.User, u.ClientID)
+		to <- prometheus.MustNewConstMetric(a.sourceLeaked, prometheus.GaugeValue, u.Leaked, u.User, u.ClientID)
 	}
+}
+
+// combine adds up the homes. If they have too many sources, it prefers those that leak, because an alert needs them.
+func (a *allSources) combine() (living float64, largest []SourceUse) {
+	sums := map[[2]string]SourceUse{}
+	for _, s := range a.parts.list() {
+		s.mu.Lock()
+		living += s.mu.living
+		for _, u := range s.mu.largest {
+			key := [2]string{u.User, u.ClientID}
+			u.BirthsPerSecond += sums[key].BirthsPerSecond
+			u.Living += sums[key].Living
+			u.Leaked += sums[key].Leaked
+			sums[key] = u
+		}
+		s.mu.Unlock()
+	}
+	largest = slices.SortedFunc(maps.Values(sums), func(x, y SourceUse) int {
+		return cmp.Or(cmp.Compare(y.Leaked, x.Leaked), cmp.Compare(y.BirthsPerSecond, x.BirthsPerSecond),
+			cmp.Compare(y.Living, x.Living), cmp.Compare(x.User, y.User), cmp.Compare(x.ClientID, y.ClientID))
+	})
+	return living, largest[:min(len(largest), SourceSeriesMax)]
 }

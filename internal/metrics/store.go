@@ -30,6 +30,8 @@ const servesFailingMax = time.Minute
 
 // Store holds the metrics for requests to a cluster's object store. Providers charge for these requests.
 type Store struct {
+	Peers *Peers
+
 	seconds  [storeRequests]prometheus.Observer
 	failures [storeRequests]prometheus.Counter
 	sent     prometheus.Counter
@@ -40,14 +42,14 @@ type Store struct {
 	failing  atomic.Int64 // start of the current outage in Unix nanoseconds, or 0
 }
 
-// NewStore creates the metrics of an object store. They are separate from Metrics, because they must survive when the
-// broker switches between standby and serving, which recreates its Metrics. Use AddTo to register them.
+// NewStore creates the metrics of an object store. They are separate from Metrics, because only the brokers of a
+// cluster export them. Use AddTo to register them.
 func NewStore() *Store {
 	requests := prometheus.NewHistogramVec(latencyOpts("store", "request_seconds", "Duration of a request to the shared store, by kind."), []string{"request"})
 	failures := prometheus.NewCounterVec(counterOpts("store", "request_failures_total", "Failed requests to the shared store. They are retried."), []string{"request"})
 	moved := prometheus.NewCounterVec(counterOpts("store", "bytes_total", "Bytes sent to the store, and received from it."), []string{"direction"})
 	s := &Store{
-		sent: moved.WithLabelValues("sent"), received: moved.WithLabelValues("received"),
+		Peers: newPeers(), sent: moved.WithLabelValues("sent"), received: moved.WithLabelValues("received"),
 	}
 	help := "1 if this broker serves, 0 if it stands by or its store has failed for a minute. If no broker reports 1, the cluster is down."
 	serves := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: namespace, Subsystem: "cluster", Name: "serves", Help: help}, func() float64 {
@@ -56,7 +58,8 @@ func NewStore() *Store {
 		}
 		return 0
 	})
-	s.all = []prometheus.Collector{requests, failures, moved, serves}
+	p := s.Peers
+	s.all = []prometheus.Collector{requests, failures, moved, serves, p.calls, p.ContactAge, p.Revision, p.Volumes, p.Unserved}
 	for r := range storeRequests {
 		s.seconds[r], s.failures[r] = requests.WithLabelValues(r.String()), failures.WithLabelValues(r.String())
 	}

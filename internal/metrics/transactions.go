@@ -20,7 +20,8 @@ type Transactions struct {
 	TimeoutMax    prometheus.Gauge // transaction.max.timeout.ms, in seconds
 }
 
-func newTransactions(f promauto.Factory) *Transactions {
+func newTransactions(r prometheus.Registerer) *Transactions {
+	f := promauto.With(r)
 	const s = "transaction"
 	return &Transactions{
 		Committed:     f.NewCounter(counterOpts(s, "committed_total", "Transactions committed.")),
@@ -29,11 +30,11 @@ func newTransactions(f promauto.Factory) *Transactions {
 		Expired:       f.NewCounter(counterOpts(s, "ids_expired_total", "Transactional ids removed because they were not used.")),
 		LoadErrors:    f.NewCounter(counterOpts(s, "load_errors_total", "Partitions of __transaction_state that could not be loaded.")),
 		BadRecords:    f.NewCounter(counterOpts(s, "bad_records_total", "Records in __transaction_state that could not be read.")),
-		Open:          f.NewGauge(gaugeOpts(s, "open", "Open transactions.")),
-		OldestSeconds: f.NewGauge(gaugeOpts(s, "oldest_open_seconds", "Age of the oldest open transaction. Consumers with read_committed wait for it.")),
-		StableLagMax:  f.NewGauge(gaugeOpts(s, "stable_lag_max_offsets", "Largest number of offsets in one partition that an open transaction hides from consumers with read_committed.")),
-		StuckSeconds:  f.NewGauge(gaugeOpts(s, "stable_stuck_seconds", "Longest time that an open transaction has blocked consumers with read_committed on a partition, counted from the first scrape that saw it.")),
-		TimeoutMax:    f.NewGauge(gaugeOpts(s, "timeout_max_seconds", "Longest timeout that a transaction may have (transaction.max.timeout.ms).")),
+		Open:          newCombined(r, sum, gaugeOpts(s, "open", "Open transactions.")),
+		OldestSeconds: newCombined(r, highest, gaugeOpts(s, "oldest_open_seconds", "Age of the oldest open transaction. Consumers with read_committed wait for it.")),
+		StableLagMax:  newCombined(r, highest, gaugeOpts(s, "stable_lag_max_offsets", "Largest number of offsets in one partition that an open transaction hides from consumers with read_committed.")),
+		StuckSeconds:  newCombined(r, highest, gaugeOpts(s, "stable_stuck_seconds", "Longest time that an open transaction has blocked consumers with read_committed on a partition, counted from the first scrape that saw it.")),
+		TimeoutMax:    newCombined(r, highest, gaugeOpts(s, "timeout_max_seconds", "Longest timeout that a transaction may have (transaction.max.timeout.ms).")),
 	}
 }
 

@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"math"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,26 +13,40 @@ type Volume struct {
 	Needed, Local, DeleteDelay prometheus.Gauge
 
 	swept prometheus.Gauge
-	// size is a vector without labels, so that the metric is absent until the size of the object store has been
-	// measured.
-	size *prometheus.GaugeVec
+	size  prometheus.Gauge // NaN until the size of the volume's objects has been measured
 }
 
-// NewVolume creates the gauges for a cluster's storage space, and registers them with m.
-func NewVolume(m *Metrics) *Volume {
-	opts := func(name, help string) prometheus.GaugeOpts {
-		return prometheus.GaugeOpts{Namespace: namespace, Subsystem: "store", Name: name, Help: help + " Only the serving broker exports it."}
+// NewVolume returns the gauges for the storage space of m's volume. They are exported from the first call until m is
+// released.
+func NewVolume(m *Metrics) *Volume { return m.volume() }
+
+// volumes combines the gauges of all open volumes.
+type volumes struct{ needed, local, deleteDelay, swept, size *combinedGauge }
+
+func newVolumes(r prometheus.Registerer) *volumes {
+	gauge := func(by combination, name, help string) *combinedGauge {
+		g := newCombined(r, by, gaugeOpts("store", name, help+" Only the serving broker exports it."))
+		g.optional = true
+		return g
 	}
-	v := &Volume{
-		Needed:      prometheus.NewGauge(opts("needed_bytes", "Size of the files of the data directory, which the store must keep.")),
-		Local:       prometheus.NewGauge(opts("local_bytes", "Size of this broker's local copy of the data in the shared store.")),
-		DeleteDelay: prometheus.NewGauge(opts("delete_delay_seconds", "The value of store.delete.delay.ms that is in effect, in seconds.")),
-		swept: prometheus.NewGauge(opts("last_sweep_timestamp_seconds",
-			"Unix time of the last successful sweep, which lists the store and deletes the objects that are no longer needed. 0 if there was none since the takeover.")),
-		size: prometheus.NewGaugeVec(opts("size_bytes", "Size of the objects in the store at the last successful sweep. Absent if there was none since the takeover."), nil),
+	return &volumes{
+		needed:      gauge(sum, "needed_bytes", "Size of the files of the data directory, which the store must keep."),
+		local:       gauge(sum, "local_bytes", "Size of this broker's local copy of the data in the shared store."),
+		deleteDelay: gauge(highest, "delete_delay_seconds", "The value of store.delete.delay.ms that is in effect, in seconds."),
+		swept: gauge(lowest, "last_sweep_timestamp_seconds",
+			"Unix time of the last successful sweep, which lists the store and deletes the objects that are no longer needed. 0 if there was none since the takeover."),
+		size: gauge(sum, "size_bytes", "Size of the objects in the store at the last successful sweep. Absent if there was none since the takeover."),
 	}
-	m.registry.MustRegister(v.Needed, v.Local, v.DeleteDelay, v.swept, v.size)
-	return v
+}
+
+// onDemand returns a function that adds a volume at its first call.
+func (v *volumes) onDemand(s *scope) func() *Volume {
+	return sync.OnceValue(func() *Volume {
+		return &Volume{
+			Needed: v.needed.add(s, 0), Local: v.local.add(s, 0), DeleteDelay: v.deleteDelay.add(s, 0),
+			swept: v.swept.add(s, 0), size: v.size.add(s, math.NaN()),
+		}
+	})
 }
 
 // SetSweep records when the object store was last swept for unneeded objects, and its size at that time. It does
@@ -38,6 +54,6 @@ func NewVolume(m *Metrics) *Volume {
 func (v *Volume) SetSweep(at time.Time, storeBytes int64) {
 	if !at.IsZero() {
 		v.swept.Set(float64(at.Unix()))
-		v.size.WithLabelValues().Set(float64(storeBytes))
+		v.size.Set(float64(storeBytes))
 	}
 }
