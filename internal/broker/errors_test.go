@@ -26,6 +26,7 @@ var sentinelPackages = []string{"batch", "catalog", "coordinator", "group", "par
 var neverAnswered = map[string]bool{
 	"catalog.ErrNewerFormat":      true,
 	"catalog.ErrForeignDirectory": true,
+	"catalog.ErrOtherCluster":     true,
 	"seglog.ErrMapTooSmall":       true, // compaction runs for no client
 	"group.ErrRecord":             true, // the coordinator leaves such a record out
 }

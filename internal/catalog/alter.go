@@ -371,6 +371,8 @@ func (c *Catalog) publishBrokerConfigLocked(x *change) {
 		next.general = applySettings(next.general, x.settings)
 	case c.nodeName():
 		next.own = applySettings(next.own, x.settings)
+	default:
+		return // the settings of another broker take effect in its copy
 	}
 	c.brokers.Store(&next)
 

@@ -4,6 +4,8 @@
 // All of it is durable in one change log (see changeLog) and changes in atomic steps with revisions. The package also
 // holds the live partitions of every topic and puts changed settings in force. It must not know requests, error
 // codes, connections, or how a partition stores its records.
+//
+// In a cluster, each broker also has a copy in memory, which follows the controller's catalog (see NewCopy).
 package catalog
 
 import (
@@ -15,6 +17,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,13 +58,17 @@ type Options struct {
 	OnBrokerConfig func(name, value string)
 	// Registered says whether a broker is one of those that share the data. Nil: there is one broker.
 	Registered func(id int32) bool
+	// OnTable receives the entries that Apply is about to change on a copy, each key at most once. Calls are serialized.
+	// If it returns an error, it must have changed nothing, and Apply fails. It must not call the catalog. It may be nil.
+	OnTable func(Table, []Entry) error
 }
 
-// Catalog is the one catalog of a data directory. All methods are safe for concurrent use.
+// Catalog is the one catalog of a data directory, or a copy of one. All methods are safe for concurrent use.
 type Catalog struct {
 	o         Options
 	fresh     bool // the directory was empty: there is no run to be cleaned up after
-	clusterID string
+	clusterID atomic.Pointer[[16]byte]
+	history   history
 	run       atomic.Int32
 	static    map[string]StaticConfig
 	committer committer
@@ -98,7 +105,7 @@ type Catalog struct {
 type Topic struct {
 	Name       string
 	ID         [16]byte
-	Partitions []*partition.Partition // nil before Attach
+	Partitions []*partition.Partition // nil before Attach, and on a copy
 	Internal   bool
 
 	ranges    partitionRanges
@@ -106,8 +113,17 @@ type Topic struct {
 	settings  *partition.Settings
 }
 
-// Open reads the catalog of a data directory, or makes a new one in an empty directory.
-func Open(o Options) (*Catalog, error) {
+// Number returns the internal number of a partition. The index must be in [0, PartitionCount()).
+func (t *Topic) Number(index int32) uint64 {
+	if index < 0 || index >= t.ranges.count() {
+		panic(fmt.Sprintf("BUG: topic %s has no partition %d", t.Name, index))
+	}
+	r := t.ranges[sort.Search(len(t.ranges), func(i int) bool { return t.ranges[i].from > index })-1]
+	return r.first + uint64(index-r.from)
+}
+
+// newCatalog returns a catalog without a state. The caller must call load.
+func newCatalog(o Options) (*Catalog, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -118,7 +134,24 @@ func Open(o Options) (*Catalog, error) {
 	for _, s := range o.Static {
 		c.static[s.Name] = s
 	}
-	if err := c.checkStatic(); err != nil {
+	return c, c.checkStatic()
+}
+
+// load sets the initial state and publishes it.
+func (c *Catalog) load(s *state) {
+	c.committer.write.staged = s
+	c.storeClusterID(s.clusterID)
+	c.run.Store(s.run)
+	c.storeMarks(s.marks)
+	c.brokers.Store(c.brokerConfigsOf(s.brokers))
+	c.groups.configs = maps.Clone(s.groups)
+	c.buildLive(s)
+}
+
+// Open reads the catalog of a data directory, or creates one in an empty directory.
+func Open(o Options) (*Catalog, error) {
+	c, err := newCatalog(o)
+	if err != nil {
 		return nil, err
 	}
 	j, s, err := openChangeLog(o.FS, o.Dir)
@@ -128,16 +161,12 @@ func Open(o Options) (*Catalog, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open catalog: %w", err)
 	}
-	c.committer.write.log, c.committer.write.staged = j, s
-	c.committer.publish = c.publish
-	c.committer.compactFailed = func(err error) { o.Logger.Warn("failed to compact catalog.log; will retry", "err", err) }
-	c.clusterID = formatID(s.clusterID)
-	c.run.Store(s.run)
-	c.storeMarks(s.marks)
-	c.brokers.Store(c.brokerConfigsOf(s.brokers))
-	c.groups.configs = maps.Clone(s.groups)
+	c.committer.write.log = j
+	c.committer.publish = func(t *tx) { c.publish(t.changes, j.revision+1, t.encoded) }
+	c.committer.compactFailed = func(err error) { c.o.Logger.Warn("failed to compact catalog.log; will retry", "err", err) }
+	c.history.advance(j.revision+1, nil)
 	c.setFloors(s)
-	c.buildLive(s)
+	c.load(s)
 	if err := c.writeMetaProperties(s); err != nil {
 		return nil, errors.Join(fmt.Errorf("open catalog: %w", err), c.committer.close())
 	}
@@ -216,10 +245,21 @@ func (c *Catalog) putLocked(t *Topic) {
 	c.changedLocked(t)
 }
 
+// changedNamesSlack limits by how many the names in live.changed may outnumber the topics. Without it, the names of
+// deleted topics would accumulate in a catalog whose topics are never listed.
+const changedNamesSlack = 4096
+
 func (c *Catalog) changedLocked(t *Topic) { c.live.changed[t.Name] = struct{}{} }
 
-// ClusterID returns the id of the cluster, as Kafka writes it: 22 characters.
-func (c *Catalog) ClusterID() string { return c.clusterID }
+// ClusterID returns the id of the cluster in Kafka's form of 22 characters, or "" for an empty copy.
+func (c *Catalog) ClusterID() string {
+	if id := *c.clusterID.Load(); id != [16]byte{} {
+		return formatID(id)
+	}
+	return ""
+}
+
+func (c *Catalog) storeClusterID(id [16]byte) { c.clusterID.Store(&id) }
 
 // Run returns the run number, which serves as leader epoch of every partition.
 func (c *Catalog) Run() int32 { return c.run.Load() }

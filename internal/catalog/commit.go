@@ -31,12 +31,12 @@ type committer struct {
 	}
 	write struct {
 		sync.Mutex
-		log    *changeLog
+		log    *changeLog // nil on a copy
 		staged *state
 		reload bool // staged is ahead of the change log: fold it again first
 	}
-	publish       func([]change) // called in the order of the change log, after the fsync
-	compactFailed func(error)    // a compaction failed, nothing is lost
+	publish       func(*tx)   // called in the order of the change log, after the fsync
+	compactFailed func(error) // a compaction failed, nothing is lost
 }
 
 // proposal is one request for changes. evaluate checks it and adds its changes; after an error it must have added none.
@@ -56,9 +56,7 @@ type tx struct {
 
 // add makes a change. It must be one that apply accepts.
 func (t *tx) add(c change) {
-	if err := t.apply(&c); err != nil {
-		panic("BUG: catalog change does not apply: " + err.Error())
-	}
+	t.mustApply(&c)
 	t.changes = append(t.changes, c)
 	t.encoded = c.encode(t.encoded)
 }
@@ -112,7 +110,7 @@ func (c *committer) leadLocked() {
 			c.failLocked(group, err)
 			return
 		}
-		c.publish(t.changes)
+		c.publish(t)
 		if c.write.log.compactionDue() {
 			if err := c.write.log.rewrite(c.write.staged); err != nil {
 				c.compactFailed(err)
@@ -156,6 +154,9 @@ func (c *committer) failLocked(group []*proposal, err error) {
 // reloadLocked makes the staged state equal to the change log again after a failed write.
 func (c *committer) reloadLocked() error {
 	j := c.write.log
+	if j == nil {
+		return errCopy
+	}
 	if j.broken != nil {
 		return fmt.Errorf("%w: %w", ErrBroken, j.broken)
 	}
@@ -176,6 +177,19 @@ func (c *committer) reloadLocked() error {
 	return nil
 }
 
+// read calls f with the published state, which f must not modify or retain. It waits for a commit in progress.
+func (c *committer) read(f func(*state)) error {
+	c.write.Lock()
+	defer c.write.Unlock()
+	if c.write.log != nil {
+		if err := c.reloadLocked(); err != nil {
+			return err
+		}
+	}
+	f(c.write.staged)
+	return nil
+}
+
 // compact rewrites the change log now.
 func (c *committer) compact() error {
 	c.write.Lock()
@@ -189,7 +203,7 @@ func (c *committer) compact() error {
 func (c *committer) close() error {
 	c.write.Lock()
 	defer c.write.Unlock()
-	if errors.Is(c.write.log.broken, ErrClosed) {
+	if c.write.log == nil || errors.Is(c.write.log.broken, ErrClosed) {
 		return nil
 	}
 	return c.write.log.close()

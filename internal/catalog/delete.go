@@ -63,6 +63,9 @@ const (
 // interrupted, and sets aside directories that look like partitions but belong to no topic: after a restored backup of
 // the catalog they may hold the only copy of something, so they are never removed.
 func (c *Catalog) Attach(logs *seglog.Store, producers *pidstore.Store, unclean bool) error {
+	if c.isCopy() {
+		return errCopy
+	}
 	names, err := c.o.FS.List(c.o.Dir)
 	if err != nil {
 		return fmt.Errorf("attach catalog: %w", err)

@@ -39,7 +39,9 @@ var (
 	ErrCorrupt = errors.New("catalog: corrupt")
 	// ErrForeignDirectory says that a directory holds something but no catalog: it is not ours to write to, or the catalog was lost.
 	ErrForeignDirectory = errors.New("the directory is neither empty nor an Ottla data directory")
-	// ErrStale says that somebody else changed the catalog first (compare-and-swap of the revision).
+	// ErrOtherCluster means that an update comes from a catalog with another cluster id.
+	ErrOtherCluster = errors.New("catalog: the update belongs to another cluster")
+	// ErrStale means that a step or an update does not start at the catalog's revision.
 	ErrStale = errors.New("catalog: revision is stale")
 	// ErrBroken says that an earlier fsync of the change log failed: nothing is written until the next start.
 	ErrBroken = errors.New("catalog: offline after a failed write")

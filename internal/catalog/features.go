@@ -15,18 +15,21 @@ func (c *Catalog) Feature(name string) (level int16, found bool) {
 }
 
 // FeaturesEpoch returns a counter that increases whenever feature levels change.
-func (c *Catalog) FeaturesEpoch() int64 {
-	n, _ := strconv.ParseInt(c.brokers.Load().features[featuresEpochKey], 10, 64)
+func (c *Catalog) FeaturesEpoch() int64 { return featuresEpoch(c.brokers.Load().features) }
+
+func featuresEpoch(features map[string]string) int64 {
+	n, _ := strconv.ParseInt(features[featuresEpochKey], 10, 64)
 	return n
 }
 
 // SetFeatures changes feature levels atomically and durably.
 func (c *Catalog) SetFeatures(levels map[string]int16) error {
-	settings := []setting{{key: featuresEpochKey, value: strconv.FormatInt(c.FeaturesEpoch()+1, 10)}}
-	for name, level := range levels {
-		settings = append(settings, setting{key: name, value: strconv.Itoa(int(level))})
-	}
 	return c.committer.propose(func(t *tx) error {
+		epoch := featuresEpoch(t.brokers[featuresName]) + 1
+		settings := []setting{{key: featuresEpochKey, value: strconv.FormatInt(epoch, 10)}}
+		for name, level := range levels {
+			settings = append(settings, setting{key: name, value: strconv.Itoa(int(level))})
+		}
 		t.add(change{kind: kindBrokerConfig, name: featuresName, settings: settings})
 		return nil
 	})

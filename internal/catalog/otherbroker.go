@@ -9,11 +9,9 @@ import (
 // configuration with which that broker was started.
 func (c *Catalog) OtherBrokerConfig(id int32, static []StaticConfig) ([]ConfigEntry, error) {
 	var layers brokerConfigs
-	// This proposal changes nothing. It reads the committer's state, the only place that holds the settings of other
-	// brokers.
-	err := c.committer.propose(func(t *tx) error {
-		layers.own, layers.general = maps.Clone(t.state.brokers[strconv.Itoa(int(id))]), maps.Clone(t.state.brokers[""])
-		return nil
+	// Only the committer's state holds the settings of other brokers.
+	err := c.committer.read(func(s *state) {
+		layers.own, layers.general = maps.Clone(s.brokers[strconv.Itoa(int(id))]), maps.Clone(s.brokers[""])
 	})
 	if err != nil {
 		return nil, err

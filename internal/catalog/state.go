@@ -87,6 +87,7 @@ func newState() *state {
 }
 
 // apply makes one change. An error means that the change cannot follow what was before: the change log is corrupt.
+// Every field on which an error depends must also be copied by excerpt.
 func (s *state) apply(c *change) error {
 	switch c.kind {
 	case kindIdentity:
@@ -137,6 +138,13 @@ func (s *state) apply(c *change) error {
 		return s.setMarks(c.marks)
 	}
 	return nil
+}
+
+// mustApply makes a change that is known to be valid.
+func (s *state) mustApply(c *change) {
+	if err := s.apply(c); err != nil {
+		panic("BUG: catalog change does not apply: " + err.Error())
+	}
 }
 
 func (s *state) configureGroup(c *change) {
@@ -286,7 +294,7 @@ func (s *state) snapshot() []change {
 // topicChanges writes the ranges of all topics, deleted ones too, by ascending number: apply refuses any other order.
 // A topic's first range makes it.
 func (s *state) topicChanges() []change {
-	var out []change
+	out := make([]change, 0, len(s.topics)+len(s.deleting))
 	for _, all := range []map[[16]byte]*topicState{s.topics, s.deleting} {
 		for _, t := range all {
 			for i, r := range t.ranges {

@@ -281,16 +281,24 @@ func checkNullConfigs(configs map[string]*string) error {
 }
 
 // publish makes durable changes visible. It runs under the committer's lock, in the order of the change log.
-func (c *Catalog) publish(changes []change) {
+// The revision advances under the same lock as the topics, so it is never older than a topic that a reader has seen.
+// See history.advance for steps.
+func (c *Catalog) publish(changes []change, revision uint64, steps ...[]byte) {
 	c.live.Lock()
 	defer c.live.Unlock()
 	for i := range changes {
 		c.publishLocked(&changes[i])
 	}
+	if len(c.live.changed) > len(c.live.byName)+changedNamesSlack {
+		c.sortLocked()
+	}
+	c.history.advance(revision, steps)
 }
 
 func (c *Catalog) publishLocked(x *change) {
 	switch x.kind {
+	case kindIdentity:
+		c.storeClusterID(x.id)
 	case kindRun:
 		c.run.Store(x.count)
 	case kindTopicCreated:

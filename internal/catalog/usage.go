@@ -14,6 +14,9 @@ const segmentSuffix = ".log"
 
 // SizeBytes returns the size of a partition's segments, without loading it.
 func (c *Catalog) SizeBytes(ctx context.Context, p *partition.Partition) (int64, error) {
+	if c.isCopy() {
+		return 0, errCopy
+	}
 	if p.Loaded() {
 		return p.SizeBytes(ctx)
 	}
@@ -45,6 +48,9 @@ const unknownBytes = -1
 // DiskBytes returns the size of the volume and what is usable of it; -1 where that is unknown.
 func (c *Catalog) DiskBytes() (total, usable int64) {
 	total, usable = unknownBytes, unknownBytes
+	if c.isCopy() {
+		return total, usable
+	}
 	if free, err := c.o.FS.FreeBytes(c.o.Dir); err == nil {
 		usable = free
 	}
