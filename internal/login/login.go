@@ -51,6 +51,7 @@ type Listener struct {
 
 // Options configure a Service.
 type Options struct {
+	// Store holds the users. If it is nil, the service starts without users, and only Update can change them.
 	Store       Store
 	Listeners   map[string]Listener // the SASL listeners by name; if empty, the service only manages users
 	FailedDelay time.Duration       // delay of the response to a failed authentication

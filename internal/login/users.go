@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 const (
@@ -53,8 +54,8 @@ type user struct {
 // users is the in-memory copy of the users in a Store.
 type users struct {
 	store  Store
-	secret []byte     // key for deriving the fake salts of unknown users
-	change sync.Mutex // serializes updates of users; held until the update is durable
+	secret atomic.Pointer[string] // key for deriving the fake salts of unknown users
+	change sync.Mutex             // serializes updates of users; held until the update is durable
 	mu     struct {
 		sync.RWMutex
 		by     map[string]user
@@ -78,31 +79,32 @@ func paramsOf(c Credential) scramParams {
 	return scramParams{c.Iterations, len(c.Salt)}
 }
 
-// loadUsers reads the users from s. It creates the secret for fake salts only if SASL is enabled, so that an unused
-// Store is not written to.
+// loadUsers reads the users from s. It stores a secret for fake salts only if SASL is enabled, so that an unused
+// Store is not written to. Without a stored secret it uses a temporary one, so that fake salts are never predictable.
 func loadUsers(s Store, saslEnabled bool) (*users, error) {
 	u := &users{store: s}
 	u.mu.by, u.mu.params = map[string]user{}, map[string]map[scramParams]int{}
-	entries := s.Entries()
-	for key, value := range entries {
-		name, found := strings.CutPrefix(key, keyOfUser)
-		if !found {
-			continue
-		}
-		var x user
-		if err := json.Unmarshal([]byte(value), &x); err != nil {
-			return nil, fmt.Errorf("login: failed to parse the stored credentials of user %q: %w", name, err)
-		}
+	var entries map[string]string
+	if s != nil {
+		entries = s.Entries()
+	}
+	all, err := parseUsers(entries)
+	if err != nil {
+		return nil, err
+	}
+	for name, x := range all {
 		u.put(name, x)
 	}
 	secret := entries[keyOfSecret]
-	if secret == "" && saslEnabled {
+	if secret == "" {
 		secret = rand.Text() + rand.Text()
-		if err := s.Set(keyOfSecret, secret); err != nil {
-			return nil, fmt.Errorf("login: failed to save the secret for SCRAM salts: %w", err)
+		if saslEnabled && s != nil {
+			if err := s.Set(keyOfSecret, secret); err != nil {
+				return nil, fmt.Errorf("login: failed to save the secret for SCRAM salts: %w", err)
+			}
 		}
 	}
-	u.secret = []byte(secret)
+	u.secret.Store(&secret)
 	return u, nil
 }
 
@@ -164,9 +166,10 @@ func (u *users) find(name, mechanism string) (c Credential, known bool) {
 func (u *users) fakeCredential(name, mechanism string) Credential {
 	f, _ := u.commonParams(mechanism)
 	size := hashOf(mechanism)().Size()
+	secret := []byte(*u.secret.Load())
 	// Expand cannot fail, because the lengths are far below HKDF's limit.
-	keys, _ := hkdf.Expand(sha256.New, u.secret, "keys of "+mechanism+" "+name, 2*size)
-	salt, _ := hkdf.Expand(sha256.New, u.secret, "salt of "+mechanism+" "+name, max(min(f.saltBytes, saltBytesMax), saltBytesDefault))
+	keys, _ := hkdf.Expand(sha256.New, secret, "keys of "+mechanism+" "+name, 2*size)
+	salt, _ := hkdf.Expand(sha256.New, secret, "salt of "+mechanism+" "+name, max(min(f.saltBytes, saltBytesMax), saltBytesDefault))
 	if f.saltBytes == saltText {
 		// Format a 130-bit number in base 36, so that the salt looks like one from Kafka's
 		// ScramFormatter.secureRandomString.
@@ -185,6 +188,9 @@ func (u *users) edit(name string, to func(*user)) error {
 }
 
 func (u *users) editLocked(name string, to func(*user)) error {
+	if u.store == nil {
+		return errors.New("login: users cannot be changed without a store")
+	}
 	x := u.get(name)
 	x.Credentials = maps.Clone(x.Credentials)
 	if x.Credentials == nil {
