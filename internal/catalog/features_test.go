@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"runtime"
 	"testing"
 
 	"ottla/internal/disk"
@@ -31,5 +32,25 @@ func TestFeatures(t *testing.T) {
 		if c, err = openTest(fs); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// TestConcurrentFeatureChanges checks that two changes in one commit each increment the epoch.
+func TestConcurrentFeatureChanges(t *testing.T) {
+	c := mustOpen(t)
+	done := make(chan error, 2)
+	c.committer.write.Lock()
+	for range 2 {
+		go func() { done <- c.SetFeatures(map[string]int16{"transaction.version": 1}) }()
+	}
+	for waiting := 0; waiting < 2; runtime.Gosched() {
+		c.committer.queue.Lock()
+		waiting = len(c.committer.queue.pending)
+		c.committer.queue.Unlock()
+	}
+	c.committer.write.Unlock()
+	noErrors(t, <-done, <-done)
+	if got := c.FeaturesEpoch(); got != 2 {
+		t.Errorf("got epoch %d, want 2", got)
 	}
 }
