@@ -3,57 +3,35 @@ package peers
 import (
 	"context"
 	"crypto/tls"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
-	"net/netip"
 	"sync"
 	"time"
 )
 
 const (
-	// helloMax is the timeout for a TLS handshake and, between brokers, for the hello message that identifies the
-	// client.
+	// helloMax is the timeout for the TLS handshake and the first message of an incoming connection.
 	helloMax = 10 * time.Second
-	// hellosMax is the maximum number of connections from other brokers that are being set up concurrently.
+	// hellosMax is the maximum number of incoming connections that are being set up concurrently.
 	hellosMax = 1000
+	// callConnsMax and streamsMax limit the authenticated incoming connections. The former leaves room for many kinds
+	// of calls that are all at handlersMax.
+	callConnsMax, streamsMax = 16 * handlersMax, 1024
+	// dialMax is the timeout for connecting, including the TLS handshake. probeMax is that of a probe.
+	dialMax, probeMax = 3 * time.Second, 500 * time.Millisecond
 	// acceptPause is the delay after a failed accept, for example when the process is out of file descriptors.
 	acceptPause = 100 * time.Millisecond
 )
 
-// Client describes the client of a forwarded connection.
-type Client struct {
-	Listener  string `json:"listener"`            // the name of the listener that the client connected to
-	Address   string `json:"address"`             // the client's IP address and port
-	Principal string `json:"principal,omitempty"` // derived from the client's certificate
-	Dir       string `json:"dir,omitempty"`       // the data directory of the forwarding broker
-}
+// The ALPN names. Brokers of different versions exchange them, so they must not change.
+const callProtocol, streamProtocol = "ottla-call/1", "ottla-stream/1"
 
-// writeHello sends the first message of a forwarded connection, which identifies the client.
-func writeHello(w io.Writer, c *Client) error {
-	text, err := json.Marshal(c)
-	if err == nil {
-		_, err = w.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(text))), text...))
-	}
-	return err
-}
+// keepAlive ends idle connections and long polls soon after the other host has vanished.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 4}
 
-func readHello(r io.Reader) (c Client, err error) {
-	var size [2]byte
-	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return c, err
-	}
-	text := make([]byte, binary.BigEndian.Uint16(size[:]))
-	if _, err := io.ReadFull(r, text); err != nil {
-		return c, err
-	}
-	return c, json.Unmarshal(text, &c)
-}
-
-// Port accepts connections from other brokers. It is open for the lifetime of the process.
+// Port implements Network with TCP. It is open for the lifetime of the process.
 type Port struct {
 	listener net.Listener
 	tls      *tls.Config
@@ -61,12 +39,29 @@ type Port struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
-	hellos   chan struct{}
-	mu       struct {
-		sync.Mutex
-		listeners map[string]*chanListener // keyed by listener name; empty until this broker first serves
+	mux      Mux
+	calls    *chanListener // passes authenticated connections to the HTTP server
+	pools    pools
+	relayed  relayed
+
+	hellos, callConns, streams slots
+}
+
+var _ Network = (*Port)(nil)
+
+// slots is a semaphore that never waits.
+type slots chan struct{}
+
+func (s slots) take() bool {
+	select {
+	case s <- struct{}{}:
+		return true
+	default:
+		return false
 	}
 }
+
+func (s slots) free() { <-s }
 
 // Listen opens a Port that accepts brokers with the same secret.
 func Listen(address string, secret []byte, logger *slog.Logger) (*Port, error) {
@@ -74,152 +69,147 @@ func Listen(address string, secret []byte, logger *slog.Logger) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
+	config.NextProtos = []string{callProtocol, streamProtocol}
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{listener: l, tls: config, logger: logger, hellos: make(chan struct{}, hellosMax)}
+	p := &Port{
+		listener: l, tls: config, logger: logger, calls: newChanListener(l.Addr()),
+		hellos: make(slots, hellosMax), callConns: make(slots, callConnsMax), streams: make(slots, streamsMax),
+	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.mux.life, p.mux.logger = p.ctx, logger
 	p.running.Go(p.accept)
+	p.running.Go(p.serveCalls)
 	return p, nil
 }
 
-// Addr returns the address on which the port listens.
+// Addr implements Network.
 func (p *Port) Addr() *net.TCPAddr { return p.listener.Addr().(*net.TCPAddr) }
 
-// Close closes the port. Connections that the server has already accepted remain open.
+// Mux implements Network.
+func (p *Port) Mux() *Mux { return &p.mux }
+
+// Close implements Network. Forwarded client connections that were already accepted remain open.
 func (p *Port) Close() {
 	p.cancel()
 	_ = p.listener.Close()
+	_ = p.calls.Close()
 	p.Listeners(nil)
 	p.running.Wait()
+	p.mux.drain()
+}
+
+// Probe implements Network.
+func (p *Port) Probe(ctx context.Context, address string) error {
+	nc, err := (&net.Dialer{Timeout: probeMax}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	return nc.Close()
 }
 
 func (p *Port) accept() {
-	for {
+	for p.ctx.Err() == nil {
 		nc, err := p.listener.Accept()
 		switch {
-		case err == nil:
-			select {
-			case p.hellos <- struct{}{}:
-				p.running.Go(func() {
-					p.receive(nc)
-					<-p.hellos
-				})
-			default:
-				_ = nc.Close()
-			}
-		case p.ctx.Err() != nil:
-			return
+		case err != nil:
+			pause(p.ctx, acceptPause)
+		case p.hellos.take():
+			p.running.Go(func() {
+				defer p.hellos.free()
+				if err := p.receive(nc); err != nil {
+					p.reject(nc, err)
+				}
+			})
 		default:
-			select {
-			case <-time.After(acceptPause):
-			case <-p.ctx.Done():
-			}
+			p.reject(nc, errors.New("too many connections are being set up"))
 		}
 	}
 }
 
-// receive authenticates a forwarded connection and delivers it to the matching listener. If this broker is not serving
-// that listener, it closes the connection.
-func (p *Port) receive(nc net.Conn) {
-	ctx, cancel := context.WithTimeout(p.ctx, helloMax)
-	defer cancel()
-	ended := context.AfterFunc(ctx, func() { _ = nc.Close() })
+func (p *Port) reject(nc net.Conn, err error) {
+	_ = nc.Close()
+	if !errors.Is(err, io.EOF) && p.ctx.Err() == nil { // probes disconnect without sending data
+		p.logger.Debug("rejected a connection on the port for other brokers", "from", nc.RemoteAddr(), "error", err)
+	}
+}
+
+// receive authenticates a connection and passes it on. After an error, the caller must close it.
+func (p *Port) receive(nc net.Conn) error {
 	secure := tls.Server(nc, p.tls)
-	client, err := Client{}, secure.HandshakeContext(ctx)
-	if err == nil {
-		client, err = readHello(secure)
-	}
-	var from netip.AddrPort
-	if err == nil {
-		from, err = netip.ParseAddrPort(client.Address)
-	}
-	if !ended() || err != nil {
-		_ = nc.Close()
-		// liveness probes disconnect without sending data
-		if err != nil && !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
-			p.logger.Debug("rejected a connection on the port for other brokers", "from", nc.RemoteAddr(), "error", err)
+	var protocol string
+	var hello []byte
+	err := exchange(p.ctx, nc, helloMax, func() error {
+		err := secure.Handshake()
+		if protocol = secure.ConnectionState().NegotiatedProtocol; err == nil && protocol != callProtocol {
+			hello, err = readFrame(secure)
 		}
-		return
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case protocol == callProtocol:
+		return p.receiveCalls(secure)
+	case protocol == streamProtocol:
+		return p.receiveStream(secure, hello)
 	}
-	p.mu.Lock()
-	l, hasServed := p.mu.listeners[client.Listener], len(p.mu.listeners) > 0
-	p.mu.Unlock()
-	if l == nil && hasServed {
-		p.logger.Warn("connection closed: a standby broker forwarded a client for a listener that this broker does not have",
-			"listener", client.Listener, "from", client.Address, "standby", nc.RemoteAddr())
-	}
-	if l == nil || !l.deliver(&Conn{secure, client, net.TCPAddrFromAddrPort(from)}) {
-		_ = nc.Close()
-	}
+	return p.receiveRelayed(secure, hello)
 }
 
-// Listeners returns a net.Listener for each name, which accepts the connections that standbys forward from their
-// listener of that name. It closes the listeners of the previous call.
-func (p *Port) Listeners(names []string) map[string]net.Listener {
-	out, listeners := map[string]net.Listener{}, map[string]*chanListener{}
-	for _, name := range names {
-		l := &chanListener{address: p.listener.Addr(), accepted: make(chan net.Conn), closed: make(chan struct{})}
-		out[name], listeners[name] = l, l
+// exchange runs f, which uses nc. It closes nc to interrupt f after the timeout, or when ctx ends.
+func exchange(ctx context.Context, nc net.Conn, timeout time.Duration, f func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
+	err := f()
+	if !stop() {
+		return ctx.Err()
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, l := range p.mu.listeners {
-		_ = l.Close() // also closes the connections that are waiting to be accepted
+	return err
+}
+
+// dial opens an authenticated connection.
+func (p *Port) dial(ctx context.Context, address, protocol string) (net.Conn, error) {
+	ctx, cancel := within(ctx, p.ctx)
+	defer cancel()
+	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialMax}, Config: p.tls.Clone()}
+	d.Config.NextProtos = []string{protocol}
+	nc, err := d.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
 	}
-	p.mu.listeners = listeners
-	return out
-}
-
-// chanListener is a net.Listener that receives its connections from a channel.
-type chanListener struct {
-	address  net.Addr
-	accepted chan net.Conn
-	once     sync.Once
-	closed   chan struct{}
-}
-
-func (l *chanListener) deliver(c net.Conn) bool {
-	select {
-	case l.accepted <- c:
-		return true
-	case <-l.closed:
-		return false
+	secure := nc.(*tls.Conn)
+	if secure.ConnectionState().NegotiatedProtocol != protocol {
+		_ = secure.NetConn().Close()
+		return nil, errors.New("the broker runs an older version, which accepts no calls")
 	}
+	return p.own(secure, func() {}), nil
 }
 
-// Accept implements net.Listener.
-func (l *chanListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.accepted:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
+// ownedConn is a connection that is closed with its Port. It hides the type tls.Conn, because net/http would drop a
+// connection with an ALPN name that it does not support.
+type ownedConn struct {
+	net.Conn
+	close func() error
+	stop  func() bool
 }
 
-// Close implements net.Listener.
-func (l *chanListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
+// own ties a connection to the port. closed is called once, when the connection is closed.
+func (p *Port) own(secure *tls.Conn, closed func()) net.Conn {
+	tcp := secure.NetConn().(*net.TCPConn)
+	_ = tcp.SetKeepAliveConfig(keepAlive) // without it, the timeouts of calls still apply
+	closeOnce := sync.OnceValue(func() error {
+		closed()
+		return tcp.Close() // secure.Close writes an alert, which blocks if the peer does not read
+	})
+	return &ownedConn{secure, closeOnce, context.AfterFunc(p.ctx, func() { _ = closeOnce() })}
 }
 
-// Addr implements net.Listener.
-func (l *chanListener) Addr() net.Addr { return l.address }
-
-// Conn is a client connection that a standby broker forwards.
-type Conn struct {
-	*tls.Conn
-	client Client
-	from   *net.TCPAddr
+// Close implements net.Conn.
+func (c *ownedConn) Close() error {
+	c.stop()
+	return c.close()
 }
-
-// RemoteAddr returns the address of the client, not that of the standby.
-func (c *Conn) RemoteAddr() net.Addr { return c.from }
-
-// CertifiedPrincipal returns the principal derived from the client's certificate, or "" if there is none.
-func (c *Conn) CertifiedPrincipal() string { return c.client.Principal }
-
-// StandbyDir returns the data directory of the forwarding broker, or "" if that broker's version does not send it.
-func (c *Conn) StandbyDir() string { return c.client.Dir }

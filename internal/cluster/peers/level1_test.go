@@ -16,15 +16,6 @@ import (
 	"ottla/internal/cluster/objects"
 )
 
-func listen(t *testing.T) net.Listener {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l
-}
-
 // TestRelay checks that a client that connects to a standby is forwarded to the serving broker, even after a takeover.
 // The serving broker must see the client's address, not the standby's.
 func TestRelay(t *testing.T) {

@@ -1,0 +1,96 @@
+package peers
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// poolsMax is the number of addresses to which idle connections are kept, and idleConnsMax the number for each.
+	poolsMax, idleConnsMax = 1024, 512
+	// idleMax is how long an idle connection is kept.
+	idleMax = time.Minute
+)
+
+// pools holds the connections for calls. Each address has its own pool, which can be emptied without affecting others.
+type pools struct {
+	sync.Mutex
+	byAddress map[string]*http.Transport
+}
+
+func (p *Port) pool(address string) *http.Transport {
+	p.pools.Lock()
+	defer p.pools.Unlock()
+	if t := p.pools.byAddress[address]; t != nil {
+		return t
+	}
+	if p.pools.byAddress == nil || len(p.pools.byAddress) >= poolsMax {
+		// Most addresses belong to former brokers by now. The others get a new pool at their next call.
+		for _, t := range p.pools.byAddress {
+			t.CloseIdleConnections()
+		}
+		p.pools.byAddress = map[string]*http.Transport{}
+	}
+	// Proxy is nil, so the environment has no effect. MaxConnsPerHost is 0, so a call never waits for another.
+	t := &http.Transport{
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx, address, callProtocol) },
+		MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleMax,
+		DisableCompression: true, MaxResponseHeaderBytes: headerBytesMax,
+	}
+	p.pools.byAddress[address] = t
+	return t
+}
+
+// Call implements Transport.
+func (p *Port) Call(ctx context.Context, address, name string, request []byte, responseBytesMax int64) ([]byte, error) {
+	ctx, cancel := within(ctx, p.ctx)
+	defer cancel()
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	pool := p.pool(address)
+	status, body, err := post(ctx, pool, name, request, responseBytesMax)
+	switch {
+	case err != nil && !connected.Load():
+		return nil, notSent(err)
+	case err != nil:
+		if !errors.Is(ctx.Err(), context.Canceled) {
+			pool.CloseIdleConnections() // they may be dead too, and each would fail one more call
+		}
+		return nil, err
+	case status == statusNotSent:
+		return nil, notSent(errors.New(string(body)))
+	case status != http.StatusOK:
+		return nil, errors.New(string(body))
+	}
+	return body, nil
+}
+
+func post(ctx context.Context, pool *http.Transport, name string, request []byte, bytesMax int64) (status int, body []byte, err error) {
+	// The pool ignores the host, and provides TLS itself. net/http never repeats a POST of which it has written a byte,
+	// unless it has an Idempotency-Key header.
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://peer/"+url.PathEscape(name), bytes.NewReader(request))
+	if err != nil {
+		return 0, nil, err
+	}
+	resp, err := pool.RoundTrip(req)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		bytesMax = errorBytesMax
+	}
+	if err := checkSize("response", resp.ContentLength, bytesMax); err != nil {
+		return 0, nil, err
+	}
+	body, err = readBytes(resp.Body, resp.ContentLength)
+	return resp.StatusCode, body, err
+}
