@@ -38,8 +38,11 @@ import (
 //
 // The first batch of a transaction on a partition asks the coordinator of transactions (transactions.go); the others cost nothing
 // more than plain ones. A transactional batch without the id is TRANSACTIONAL_ID_AUTHORIZATION_FAILED, as in
-// Kafka, here for its partition alone; plain batches may come with an id. KIP-951's current leader is this broker, and
-// is named only beside NOT_LEADER_OR_FOLLOWER.
+// Kafka, here for its partition alone; plain batches may come with an id. KIP-951's current leader is named only with
+// NOT_LEADER_OR_FOLLOWER.
+//
+// If a front cannot determine whether a partition exists, it closes the connection. After an error code, the producer's
+// next batch might be accepted without this one.
 //
 // Rights: WRITE on each topic, and on the transactional id if there is a transactional batch: without that nothing is written.
 
@@ -70,17 +73,21 @@ func (b *Broker) handleProduce(ctx context.Context, r *wire.Request) wire.Reply 
 	next, mayTxn := 0, b.mayProduceInTxn(r, req)
 	for i := range req.Topics {
 		rt := &req.Topics[i]
-		t, code := (*catalog.Topic)(nil), codeTransactionalIDAuth
+		ref := topicRef{code: codeTransactionalIDAuth}
 		if mayTxn {
-			t, code = b.topicFor(r, opWrite, r.Version >= produceTopicIDMin, rt.Topic, rt.TopicID)
+			ref = b.topicFor(r, opWrite, r.Version >= produceTopicIDMin, rt.Topic, rt.TopicID)
 		}
 		reply.topics = append(reply.topics, producedTopic{name: rt.Topic, id: rt.TopicID, parts: len(rt.Partitions)})
 		for j := range rt.Partitions {
 			out := &reply.parts[next]
 			next++
-			*out = produced{index: rt.Partitions[j].Partition, code: code, baseOffset: -1, logAppendTime: -1, logStart: -1, leaderEpoch: noEpoch}
-			if seen := b.produceOne(&load, r, req, t, rt.Partitions[j].Records, how, out); t != nil {
-				reply.hold = max(reply.hold, b.countBatch(r, t.Name, seen, now))
+			*out = produced{index: rt.Partitions[j].Partition, baseOffset: -1, logAppendTime: -1, logStart: -1}
+			if seen := b.produceOne(&load, r, req, &ref, rt.Partitions[j].Records, how, out); out.home != nil {
+				reply.hold = max(reply.hold, b.countBatch(r, out.home, ref.t.Name, seen, now))
+			}
+			if reply.visit.isUncertain() {
+				reply.hurry()
+				return disconnect(r)
 			}
 		}
 	}
@@ -120,13 +127,17 @@ func (b *Broker) partitionText(t producedTopic, index int32) string {
 	return fmt.Sprintf("%s-%d", name, index)
 }
 
-// produceOne checks and appends what the request holds for one partition. Where there is no topic, out.code says why.
-func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic, records []byte, how partition.AppendOptions, out *produced) (seen pidstore.Seen) {
-	p := partitionOf(t, out.index)
-	if code, why := produceRefusal(r, req, t, p, out.code); code != codeNone {
-		out.fail(code, why)
-		if code == codeNotLeaderOrFollower {
-			out.leaderEpoch = p.LeaderEpoch()
+// produceOne checks and appends what the request holds for one partition.
+func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, ref *topicRef, records []byte, how partition.AppendOptions, out *produced) (seen pidstore.Seen) {
+	p, home, code := b.livePartition(r, ref, out.index)
+	out.home = home
+	if code, why := produceRefusal(r, req, ref.t, code); code != codeNone {
+		switch out.fail(code, why); {
+		case code != codeNotLeaderOrFollower:
+		case p == nil:
+			out.leader = b.hintElsewhere(r.Session, ref.t, out.index)
+		default:
+			out.leader = b.hintHere(r.Session, p.LeaderEpoch())
 		}
 		return seen
 	}
@@ -138,16 +149,16 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	var a partition.Appended
 	var err error
 	if h := bt.Header(); h.Transactional() && h.HasProducer() {
-		if req.TransactionID == nil || b.o.Transactions == nil {
+		if req.TransactionID == nil || home.Transactions == nil {
 			out.fail(codeTransactionalIDAuth, "a transactional batch needs a transactional id")
 			return seen
 		}
-		a, err = b.produceInTxn(load, r, req, p, bt, how)
+		a, err = b.produceInTxn(load, r, req, home, p, bt, how)
 	} else {
 		a, err = p.Append(load.of(p), bt, how)
 	}
 	if err != nil {
-		b.produceFailed(load, p, out, err)
+		b.produceFailed(load, r.Session, p, out, err)
 		b.logRejectedBatch(r, out.code, err)
 		if how.AcksAll && out.code == codeDuplicateSequence {
 			out.ticket, out.waits = a.Ticket, true // clients take it for stored
@@ -160,15 +171,13 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 }
 
 // produceRefusal makes the checks that need no look at the records.
-func produceRefusal(r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic, p *partition.Partition, noTopic int16) (code int16, why string) {
+func produceRefusal(r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic, lookup int16) (code int16, why string) {
 	switch {
 	case r.Version < produceRecordBatchMin:
 		return codeUnsupportedVersion, ""
-	case t == nil:
-		return noTopic, ""
-	case p == nil:
-		return codeUnknownTopicOrPartition, ""
-	case isForwarded(r):
+	case lookup != codeNone:
+		return lookup, ""
+	case isRelayed(r):
 		return codeNotLeaderOrFollower, ""
 	case req.Acks != acksAll && req.Acks != acksNone && req.Acks != acksLeader:
 		return codeInvalidRequiredAcks, ""
@@ -201,10 +210,12 @@ func produceBatch(version int16, records []byte) (bt batch.Batch, code int16, wh
 // errors that speak of the records or of their producer, and only then
 // (ReplicaManager.appendRecordsToLeader): a producer compares it with the last
 // offset it knows.
-func (b *Broker) produceFailed(load *loadBound, p *partition.Partition, out *produced, err error) {
+func (b *Broker) produceFailed(load *loadBound, session *wire.Session, p *partition.Partition, out *produced, err error) {
 	out.code = b.code("append to "+p.Dir(), err)
 	out.message = clientMessage(out.code, err)
-	out.leaderEpoch = p.LeaderEpoch()
+	if out.code == codeNotLeaderOrFollower {
+		out.leader = b.hintHere(session, p.LeaderEpoch())
+	}
 	var rejected *batch.RejectedError
 	if errors.As(err, &rejected) {
 		for _, r := range rejected.Records {
@@ -225,8 +236,9 @@ func (b *Broker) produceFailed(load *loadBound, p *partition.Partition, out *pro
 type produced struct {
 	index                               int32
 	code                                int16
-	waits                               bool // for the ticket
-	leaderEpoch                         int32
+	waits                               bool        // for the ticket
+	home                                *openHome   // nil if the partition is not served here
+	leader                              *leaderHint // may be nil
 	baseOffset, logAppendTime, logStart int64
 	message                             *string
 	recordErrors                        []recordError
@@ -260,6 +272,7 @@ type produceReply struct {
 	version  int16
 	timeout  time.Duration
 	session  *wire.Session
+	visit    *visit
 	topics   []producedTopic
 	parts    []produced // of all topics, in their order
 	oneTopic [1]producedTopic
@@ -270,7 +283,7 @@ type produceReply struct {
 }
 
 func newProduceReply(b *Broker, r *wire.Request, req *kmsg.ProduceRequest) *produceReply {
-	p := &produceReply{b: b, version: r.Version, session: r.Session, received: r.Received, timeout: time.Duration(req.TimeoutMillis) * time.Millisecond}
+	p := &produceReply{b: b, version: r.Version, session: r.Session, visit: visitOf(r), received: r.Received, timeout: time.Duration(req.TimeoutMillis) * time.Millisecond}
 	n := 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
@@ -343,7 +356,7 @@ func (p *produceReply) Wait(ctx context.Context) (wire.Response, error) {
 		p.settle(part)
 	}
 	if p.hold > 0 {
-		if err := holdUntil(ctx, p.session, p.received.Add(p.hold)); err != nil {
+		if err := holdUntil(ctx, p.session, p.visit, p.received.Add(p.hold)); err != nil {
 			return nil, err
 		}
 	}
@@ -375,7 +388,7 @@ func (p *produceReply) IsFlexible() bool { return p.version >= 9 }
 func (p *produceReply) AppendTo(dst []byte) []byte {
 	e := encoder{b: dst, flexible: p.IsFlexible()}
 	e.arrayLen(len(p.topics))
-	parts, namesLeader := p.parts, false
+	parts := p.parts
 	for i := range p.topics {
 		t := &p.topics[i]
 		if p.version >= produceTopicIDMin {
@@ -385,7 +398,7 @@ func (p *produceReply) AppendTo(dst []byte) []byte {
 		}
 		e.arrayLen(t.parts)
 		for j := range t.parts {
-			namesLeader = p.appendPart(&e, &parts[j]) || namesLeader
+			p.appendPart(&e, &parts[j])
 		}
 		parts = parts[t.parts:]
 		e.noTags()
@@ -393,17 +406,11 @@ func (p *produceReply) AppendTo(dst []byte) []byte {
 	if p.version >= 1 {
 		e.int32(p.throttle)
 	}
-	if namesLeader {
-		e.uvarint(1)
-		e.nodeTag(0, p.b.node(p.session))
-	} else {
-		e.noTags()
-	}
+	e.endpointTags()
 	return e.b
 }
 
-// appendPart says whether it named the leader.
-func (p *produceReply) appendPart(e *encoder, part *produced) bool {
+func (p *produceReply) appendPart(e *encoder, part *produced) {
 	e.int32(part.index)
 	e.int16(part.code)
 	e.int64(part.baseOffset)
@@ -422,11 +429,10 @@ func (p *produceReply) appendPart(e *encoder, part *produced) bool {
 		}
 		e.nullableString(part.message)
 	}
-	if p.version >= produceLeaderMin && part.code == codeNotLeaderOrFollower {
+	if p.version >= produceLeaderMin && part.code == codeNotLeaderOrFollower && part.leader != nil {
 		e.uvarint(1)
-		e.leaderTag(0, p.b.o.NodeID, part.leaderEpoch)
-		return true
+		e.leaderTag(0, part.leader)
+		return
 	}
 	e.noTags()
-	return false
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
 	"ottla/internal/partition"
 	"ottla/internal/pidstore"
 	"ottla/internal/seglog"
@@ -70,10 +69,11 @@ type fetchPart struct {
 	want fetchWant
 
 	p            *partition.Partition // nil: not found, and code says why
+	home         *openHome            // of p
 	resolvedName string
 
 	code                int16
-	leaderEpoch         int32 // in force; beside an error that names the leader
+	leader              *leaderHint // for an error that names the leader; may be nil
 	highWater, logStart int64
 	stable              int64 // the last stable offset
 	data                []byte
@@ -101,6 +101,8 @@ type fetch struct {
 	b             *Broker
 	version       int16
 	session       *wire.Session
+	visit         *visit
+	holdsHomes    bool // Release also releases the visit, because the response is sent from files
 	readCommitted bool // isolation level
 	bytesMin      int64
 	bytesMax      int64
@@ -123,6 +125,7 @@ func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
 		b:             b,
 		version:       r.Version,
 		session:       r.Session,
+		visit:         visitOf(r),
 		readCommitted: req.IsolationLevel == isolationCommitted,
 		bytesMax:      int64(bytesMax),
 		bytesMin:      int64(min(req.MinBytes, bytesMax)),
@@ -149,61 +152,45 @@ func requestedParts(req *kmsg.FetchRequest) int {
 // resolve finds the partitions that a fetch names. Those of one topic mostly come
 // one after the other: it is looked up once.
 func (f *fetch) resolve(r *wire.Request, replica int32) {
-	var t *catalog.Topic
-	may := true
+	var ref topicRef
 	for i := range f.parts {
 		part := &f.parts[i]
 		part.highWater, part.stable, part.logStart = -1, -1, -1
 		if i == 0 || part.key.id != f.parts[i-1].key.id || part.key.topic != f.parts[i-1].key.topic {
-			t = f.topic(&part.key)
-			may = f.may(r, replica, t, &part.key)
+			ref = f.topic(r, replica, &part.key)
 		}
-		switch {
-		case !may:
-			part.code = codeTopicAuthorizationFailed
-			continue
-		case t == nil:
+		p, home, code := f.b.livePartition(r, &ref, part.key.index)
+		if ref.t != nil {
+			part.resolvedName = ref.t.Name
+		}
+		switch part.code = code; {
+		case code == codeUnknownTopicID:
 			part.code = f.unknownTopic(part)
-			continue
-		}
-		part.resolvedName = t.Name
-		p := partitionOf(t, part.key.index)
-		switch {
-		case p == nil:
-			part.code = codeUnknownTopicOrPartition
-		case replica >= 0 || isForwarded(r):
-			part.code, part.leaderEpoch = codeNotLeaderOrFollower, p.LeaderEpoch()
+		case code == codeNotLeaderOrFollower:
+			f.failed, part.leader = true, f.b.hintElsewhere(f.session, ref.t, part.key.index)
+		case code != codeNone:
+		case replica >= 0 || isRelayed(r):
+			part.code, part.leader = codeNotLeaderOrFollower, f.b.hintHere(f.session, p.LeaderEpoch())
 		default:
-			part.p = p
+			part.p, part.home = p, home
 		}
 	}
 }
 
-// may says whether whoever fetches may read a topic; that nobody has an id is told to everybody.
-func (f *fetch) may(r *wire.Request, replica int32, t *catalog.Topic, key *fetchKey) bool {
-	switch {
-	case replica >= 0:
-		return f.b.mayCluster(r, opClusterAction)
-	case t != nil:
-		return f.b.may(r, opRead, ofTopic, t.Name)
+// topic looks up a topic, and checks that the client may fetch from it.
+func (f *fetch) topic(r *wire.Request, replica int32, key *fetchKey) topicRef {
+	switch byID := f.version >= fetchTopicIDMin; {
+	case replica < 0:
+		return f.b.topicFor(r, opRead, byID, key.topic, key.id)
+	case f.b.mayCluster(r, opClusterAction):
+		return f.b.findTopic(r, byID, key.topic, key.id)
 	}
-	return f.version >= fetchTopicIDMin || f.b.may(r, opRead, ofTopic, key.topic)
+	return topicRef{code: codeTopicAuthorizationFailed}
 }
 
-func (f *fetch) topic(key *fetchKey) *catalog.Topic {
-	if f.version < fetchTopicIDMin {
-		return f.b.topicByName(key.topic)
-	}
-	t, _ := f.b.o.Catalog.TopicByID(key.id)
-	return t
-}
-
-// unknownTopic tells a topic that nobody knows from one that was known to this
-// session: deleted, or created again under the same name.
+// unknownTopic returns the code for an unknown topic id. It differs if the fetch session has seen the topic, which was
+// then deleted, and possibly created again under the same name.
 func (f *fetch) unknownTopic(part *fetchPart) int16 {
-	if f.version < fetchTopicIDMin {
-		return codeUnknownTopicOrPartition
-	}
 	if part.resolvedName == "" {
 		return codeUnknownTopicID
 	}
@@ -272,6 +259,11 @@ func (f *fetch) readAll(load *loadBound) error {
 func (f *fetch) read(load *loadBound, part *fetchPart, left int64, first bool) error {
 	part.data, part.aborted, part.readable, part.code, part.diverges = nil, nil, 0, codeNone, false
 	part.next = part.want.offset
+	if part.home.removed.Load() {
+		f.fail(part, codeNotLeaderOrFollower)
+		part.p, part.home, part.leader = nil, nil, nil
+		return nil
+	}
 	if code := checkLeaderEpoch(part.p, part.want.leaderEpoch); code != codeNone {
 		f.fail(part, code)
 		return nil
@@ -415,7 +407,9 @@ func (f *fetch) fail(part *fetchPart, code int16) {
 	}
 	f.failed = true
 	part.code, part.data, part.highWater, part.stable, part.logStart = code, nil, -1, -1, -1
-	part.leaderEpoch = part.p.LeaderEpoch()
+	if namesLeader(code) {
+		part.leader = f.b.hintHere(f.session, part.p.LeaderEpoch())
+	}
 }
 
 // checkDivergence compares the epoch of the client's last record with the log
@@ -480,4 +474,7 @@ func (f *fetch) Release() {
 		part.data, part.span = nil, nil
 	}
 	f.giveBack(f.acquired)
+	if f.holdsHomes {
+		f.visit.release()
+	}
 }

@@ -53,17 +53,11 @@ func (f *fetch) encode(dst []byte, records func(*encoder, *fetchPart)) []byte {
 		e.int16(f.use.code)
 		e.int32(f.sessionID)
 	}
-	namesLeader := false
 	e.arrayLen(f.eachTopic(func([]fetchPart) {}))
 	f.eachTopic(func(parts []fetchPart) {
-		namesLeader = f.encodeTopic(e, parts, records) || namesLeader
+		f.encodeTopic(e, parts, records)
 	})
-	if f.version >= fetchLeaderMin && namesLeader {
-		e.uvarint(1)
-		e.nodeTag(0, f.b.node(f.session))
-	} else {
-		e.noTags()
-	}
+	e.endpointTags()
 	return e.b
 }
 
@@ -85,13 +79,13 @@ func (f *fetch) eachTopic(fn func([]fetchPart)) int {
 	return runs
 }
 
-func (f *fetch) encodeTopic(e *encoder, parts []fetchPart, records func(*encoder, *fetchPart)) bool {
+func (f *fetch) encodeTopic(e *encoder, parts []fetchPart, records func(*encoder, *fetchPart)) {
 	if f.version >= fetchTopicIDMin {
 		e.id(parts[0].key.id)
 	} else {
 		e.string(parts[0].key.topic)
 	}
-	n, namesLeader := 0, false
+	n := 0
 	for i := range parts {
 		if !parts[i].omit {
 			n++
@@ -100,11 +94,10 @@ func (f *fetch) encodeTopic(e *encoder, parts []fetchPart, records func(*encoder
 	e.arrayLen(n)
 	for i := range parts {
 		if !parts[i].omit {
-			namesLeader = f.encodePart(e, &parts[i], records) || namesLeader
+			f.encodePart(e, &parts[i], records)
 		}
 	}
 	e.noTags()
-	return namesLeader
 }
 
 // listsAborted says whether there is a list of aborted transactions rather than
@@ -117,8 +110,12 @@ func (f *fetch) listsAborted(p *fetchPart) bool {
 	return p.p == nil && p.code != codeNotLeaderOrFollower
 }
 
-// encodePart says whether it named the leader.
-func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, *fetchPart)) bool {
+// namesLeader reports whether an error code comes with the current leader (KIP-951).
+func namesLeader(code int16) bool {
+	return code == codeNotLeaderOrFollower || code == codeFencedLeaderEpoch
+}
+
+func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, *fetchPart)) {
 	e.int32(p.key.index)
 	e.int16(p.code)
 	e.int64(p.highWater)
@@ -142,11 +139,11 @@ func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, *fet
 	e.bytesLen(int(p.size()))
 	records(e, p)
 	if !f.IsFlexible() {
-		return false
+		return
 	}
-	namesLeader := f.version >= fetchLeaderMin && (p.code == codeNotLeaderOrFollower || p.code == codeFencedLeaderEpoch)
+	hasHint := f.version >= fetchLeaderMin && namesLeader(p.code) && p.leader != nil
 	tags := 0
-	for _, there := range []bool{p.diverges, namesLeader} {
+	for _, there := range []bool{p.diverges, hasHint} {
 		if there {
 			tags++
 		}
@@ -159,8 +156,7 @@ func (f *fetch) encodePart(e *encoder, p *fetchPart, records func(*encoder, *fet
 			e.noTags()
 		})
 	}
-	if namesLeader {
-		e.leaderTag(1, f.b.o.NodeID, p.leaderEpoch)
+	if hasHint {
+		e.leaderTag(1, p.leader)
 	}
-	return namesLeader
 }

@@ -62,7 +62,7 @@ func (f *fetch) catchUp(load *loadBound) {
 	}
 }
 
-// await returns when there is enough, the time is up, the server stops or ctx ends.
+// await returns when there is enough, the time is up, a home is removed, the server stops or ctx ends.
 func (f *fetch) await(load *loadBound) {
 	w := partition.NewWaiter()
 	for i := range f.parts {
@@ -86,6 +86,8 @@ func (f *fetch) await(load *loadBound) {
 		select {
 		case <-w.C:
 		case <-timer.C:
+			return
+		case <-f.visit.homeRemoved():
 			return
 		case <-draining:
 			return

@@ -92,7 +92,7 @@ func (b *Broker) listOffsets(ctx context.Context, r *wire.Request, req *kmsg.Lis
 			case twice[topicPartition{rt.Topic, rp.Partition}]:
 				p.ErrorCode = codeInvalidRequest
 			default:
-				b.listOffset(&load, req, rt.Topic, rp, &p)
+				b.listOffset(&load, r, req, rt.Topic, rp, &p)
 			}
 			t.Partitions = append(t.Partitions, p)
 		}
@@ -121,14 +121,14 @@ func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[topicPartition]bool {
 }
 
 // listOffset answers one partition.
-func (b *Broker) listOffset(load *loadBound, req *kmsg.ListOffsetsRequest, topic string, rp *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+func (b *Broker) listOffset(load *loadBound, r *wire.Request, req *kmsg.ListOffsetsRequest, topic string, rp *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
 	if since, known := timestampSince(rp.Timestamp); !known || req.Version < since {
 		out.ErrorCode = codeUnsupportedVersion
 		return
 	}
-	p := b.partitionByName(topic, rp.Partition)
+	p, _, code := b.partitionByName(r, topic, rp.Partition)
 	if p == nil {
-		out.ErrorCode = codeUnknownTopicOrPartition
+		out.ErrorCode = code
 		return
 	}
 	if out.ErrorCode = checkLeaderEpoch(p, rp.CurrentLeaderEpoch); out.ErrorCode != codeNone {

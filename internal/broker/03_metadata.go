@@ -1,10 +1,9 @@
 package broker
 
 import (
+	"cmp"
 	"context"
-	"errors"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/catalog"
@@ -23,7 +22,8 @@ import (
 // UNKNOWN_TOPIC_OR_PARTITION while its controller works; here the creation is durable
 // before the answer, which holds the new topic. Internal topics are not created: they come with what they serve.
 //
-// The broker that answers leads everything, and is the controller; others are named if they share its data. Each has the
+// Leaders and the controller come from nodes.go. A partition without a leader has LEADER_NOT_AVAILABLE, and from
+// version 6 LISTENER_NOT_FOUND if the leader lacks the listener. Each broker has the
 // address that is advertised for the listener the client came through. The cluster's operations (KIP-430) are told in versions 8 to
 // 10 (KIP-700).
 //
@@ -31,28 +31,29 @@ import (
 // or on the topic.
 
 const (
-	metadataNullMin         = 1
-	metadataAutoCreateMin   = 4
-	metadataTopicIDMin      = 12
-	metadataErrorCodeMin    = 13
-	metadataOperationsMin   = 8
-	metadataClusterLastOper = 10
+	metadataNullMin          = 1
+	metadataAutoCreateMin    = 4
+	metadataListenerErrorMin = 6
+	metadataTopicIDMin       = 12
+	metadataErrorCodeMin     = 13
+	metadataOperationsMin    = 8
+	metadataClusterLastOper  = 10
 )
 
 // autoCreateTopicsMax bounds the topics that one request creates; the client asks
 // again for the rest.
 const autoCreateTopicsMax = 1000
 
-func (b *Broker) handleMetadata(_ context.Context, r *wire.Request) wire.Reply {
+func (b *Broker) handleMetadata(ctx context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.MetadataRequest)
 	if code := metadataRefusal(req); code != codeNone {
 		return wire.Ready(metadataRefused(req, code))
 	}
 	// Creating a topic waits for the disk: that is for the second phase.
 	if !b.mayCreate(req) {
-		return wire.Ready(b.metadata(r, req))
+		return wire.Ready(b.metadata(ctx, r, req))
 	}
-	return replyFunc(func(context.Context) (wire.Response, error) { return b.metadata(r, req), nil })
+	return replyFunc(func(ctx context.Context) (wire.Response, error) { return b.metadata(ctx, r, req), nil })
 }
 
 func metadataRefusal(req *kmsg.MetadataRequest) int16 {
@@ -94,33 +95,33 @@ func allTopics(req *kmsg.MetadataRequest) bool {
 	return req.Topics == nil || (req.Version < metadataNullMin && len(req.Topics) == 0)
 }
 
-func (b *Broker) metadata(r *wire.Request, req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
+func (b *Broker) metadata(ctx context.Context, r *wire.Request, req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
-	for _, n := range b.nodes(r.Session) {
+	w := b.view(r.Session)
+	for _, n := range w.nodes() {
 		broker := kmsg.NewMetadataResponseBroker()
 		broker.NodeID, broker.Host, broker.Port, broker.Rack = n.id, n.host, n.port, n.rack
 		resp.Brokers = append(resp.Brokers, broker)
 	}
-	resp.ClusterID = &b.o.ClusterID
-	resp.ControllerID = b.o.NodeID
+	resp.ClusterID = new(b.clusterID())
+	resp.ControllerID = w.controller()
 	if req.Version >= metadataOperationsMin && req.Version <= metadataClusterLastOper && req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = b.clusterOperations(r)
 	}
-	sets := b.replicaSets(r.Session)
 	if allTopics(req) {
 		for _, t := range b.o.Catalog.Topics() {
 			if b.allowed(r, opDescribe, ofTopic, t.Name) {
-				resp.Topics = append(resp.Topics, b.metadataTopic(r, req, sets, t))
+				resp.Topics = append(resp.Topics, b.metadataTopic(r, req, w, t))
 			}
 		}
 		return resp
 	}
-	b.namedTopics(r, req, sets, resp)
+	b.namedTopics(ctx, r, req, w, resp)
 	return resp
 }
 
 // namedTopics answers the topics of the request, each once.
-func (b *Broker) namedTopics(r *wire.Request, req *kmsg.MetadataRequest, sets replicaSets, resp *kmsg.MetadataResponse) {
+func (b *Broker) namedTopics(ctx context.Context, r *wire.Request, req *kmsg.MetadataRequest, w *clusterView, resp *kmsg.MetadataResponse) {
 	byID := false
 	for i := range req.Topics {
 		byID = byID || req.Topics[i].TopicID != [16]byte{}
@@ -130,7 +131,8 @@ func (b *Broker) namedTopics(r *wire.Request, req *kmsg.MetadataRequest, sets re
 		name string
 	}
 	seen := make(map[asked]bool, len(req.Topics))
-	created := 0
+	var missing []string // the topics to create
+	var places []int     // their indexes in resp.Topics
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		key := asked{id: rt.TopicID}
@@ -142,83 +144,79 @@ func (b *Broker) namedTopics(r *wire.Request, req *kmsg.MetadataRequest, sets re
 		}
 		seen[key] = true
 		if byID {
-			resp.Topics = append(resp.Topics, b.metadataByID(r, req, sets, rt.TopicID))
-		} else {
-			resp.Topics = append(resp.Topics, b.metadataByName(r, req, sets, key.name, &created))
+			resp.Topics = append(resp.Topics, b.metadataByID(r, req, w, rt.TopicID))
+			continue
+		}
+		out, create := b.metadataByName(r, req, w, key.name)
+		if create && len(missing) < autoCreateTopicsMax {
+			missing, places = append(missing, key.name), append(places, len(resp.Topics))
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	if len(missing) == 0 {
+		return
+	}
+	codes := b.autoCreate(ctx, r, missing)
+	for i, name := range missing {
+		out := &resp.Topics[places[i]]
+		if t := b.topicByName(name); t != nil {
+			*out = b.metadataTopic(r, req, w, t)
+		} else { // Without an error, another request has already deleted the topic again.
+			out.ErrorCode = cmp.Or(codes[name], codeUnknownTopicOrPartition)
 		}
 	}
 }
 
-func (b *Broker) metadataByID(r *wire.Request, req *kmsg.MetadataRequest, sets replicaSets, id [16]byte) kmsg.MetadataResponseTopic {
-	t, code := b.topicFor(r, opDescribe, true, "", id)
-	if t != nil {
-		return b.metadataTopic(r, req, sets, t)
+func (b *Broker) metadataByID(r *wire.Request, req *kmsg.MetadataRequest, w *clusterView, id [16]byte) kmsg.MetadataResponseTopic {
+	ref := b.topicFor(r, opDescribe, true, "", id)
+	if ref.t != nil {
+		return b.metadataTopic(r, req, w, ref.t)
 	}
 	out := kmsg.NewMetadataResponseTopic() // without a name
-	out.ErrorCode, out.TopicID = code, id
+	out.ErrorCode, out.TopicID = ref.code, id
 	return out
 }
 
-// metadataByName counts in created the topics it made.
-func (b *Broker) metadataByName(r *wire.Request, req *kmsg.MetadataRequest, sets replicaSets, name string, created *int) kmsg.MetadataResponseTopic {
-	out := kmsg.NewMetadataResponseTopic()
-	out.Topic = &name
-	if !b.may(r, opDescribe, ofTopic, name) {
-		out.ErrorCode = codeTopicAuthorizationFailed
-		return out
+// metadataByName describes a topic, and reports whether it is missing and should be created.
+func (b *Broker) metadataByName(r *wire.Request, req *kmsg.MetadataRequest, w *clusterView, name string) (out kmsg.MetadataResponseTopic, create bool) {
+	ref := b.topicFor(r, opDescribe, false, name, [16]byte{})
+	if ref.t != nil {
+		return b.metadataTopic(r, req, w, ref.t), false
 	}
-	t, found := b.o.Catalog.Topic(name)
-	if found {
-		return b.metadataTopic(r, req, sets, t)
+	out = kmsg.NewMetadataResponseTopic()
+	if out.Topic, out.ErrorCode = new(name), ref.code; ref.code != codeUnknownTopicOrPartition {
+		return out, false
 	}
 	out.IsInternal = catalog.IsInternal(name)
-	creates := b.mayCreate(req)
-	if creates && !b.mayCreateTopic(r, name) {
+	create = b.mayCreate(req)
+	if create && !b.mayCreateTopic(r, name) {
 		out.ErrorCode = codeTopicAuthorizationFailed
-		return out
+		return out, false
 	}
 	if err := catalog.ValidateTopicName(name); err != nil {
 		out.ErrorCode = codeOf(err)
-		return out
+		return out, false
 	}
-	out.ErrorCode = codeUnknownTopicOrPartition
-	if out.IsInternal || *created >= autoCreateTopicsMax || !creates {
-		return out
-	}
-	*created++
-	spec := catalog.TopicSpec{Name: name, Partitions: catalog.UseDefault, ReplicationFactor: catalog.UseDefault}
-	made := b.createWithinQuota(r, []catalog.TopicSpec{spec}, false)[0]
-	t, err := made.Topic, made.Err
-	switch {
-	case errors.Is(err, kerr.ThrottlingQuotaExceeded):
-		return out // The topic is still unknown, so the client asks again.
-	case err == nil:
-		b.log.Info("created topic on first use", "topic", name, "partitions", len(t.Partitions),
-			"client", r.ClientID, "address", r.Session.RemoteAddr.String())
-	case !errors.Is(err, catalog.ErrTopicExists):
-		out.ErrorCode = b.code("create topic "+name, err)
-		return out
-	default: // another request has created it meanwhile
-		if t = b.topicByName(name); t == nil {
-			return out // and another one deleted it
-		}
-	}
-	return b.metadataTopic(r, req, sets, t)
+	return out, create && !out.IsInternal
 }
 
-func (b *Broker) metadataTopic(r *wire.Request, req *kmsg.MetadataRequest, sets replicaSets, t *catalog.Topic) kmsg.MetadataResponseTopic {
+func (b *Broker) metadataTopic(r *wire.Request, req *kmsg.MetadataRequest, w *clusterView, t *catalog.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
 	if req.Version >= metadataOperationsMin && req.IncludeTopicAuthorizedOperations {
 		out.AuthorizedOperations = b.operations(r, ofTopic, t.Name)
 	}
-	replicas, inSync, offline := sets.of(t.Replicas())
-	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
-	for i, p := range t.Partitions {
+	factor := t.Replicas()
+	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, t.PartitionCount())
+	for i := range out.Partitions {
 		rp := &out.Partitions[i]
 		rp.Default()
-		rp.Partition, rp.Leader, rp.LeaderEpoch = int32(i), b.o.NodeID, p.LeaderEpoch()
-		rp.Replicas, rp.ISR, rp.OfflineReplicas = replicas, inSync, offline
+		at, epoch := w.place(t, int32(i))
+		rp.Partition, rp.Leader, rp.LeaderEpoch, rp.ErrorCode = int32(i), at.leader, epoch, at.code
+		if at.code == codeListenerNotFound && req.Version < metadataListenerErrorMin {
+			rp.ErrorCode = codeLeaderNotAvailable
+		}
+		rp.Replicas, rp.ISR, rp.OfflineReplicas = at.replicas(factor)
 	}
 	return out
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
 	"ottla/internal/coordinator"
 	"ottla/internal/wire"
 )
@@ -27,15 +26,15 @@ const offsetCommitTopicIDMin = 10
 
 func (b *Broker) handleOffsetCommit(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.OffsetCommitRequest)
-	commit := b.offsetCommit(r, req)
+	commit, h := b.offsetCommit(r, req)
 	if len(commit.Partitions) == 0 {
 		return wire.Ready(commit.Response)
 	}
-	return coordinated{b.o.Groups.CommitOffsets(commit, b.clientOf(r))}
+	return coordinated{h.Groups.CommitOffsets(commit, b.clientOf(r))}
 }
 
 // offsetCommit answers what cannot be committed and names the rest.
-func (b *Broker) offsetCommit(r *wire.Request, req *kmsg.OffsetCommitRequest) coordinator.Commit {
+func (b *Broker) offsetCommit(r *wire.Request, req *kmsg.OffsetCommitRequest) (coordinator.Commit, *openHome) {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	commit := coordinator.Commit{Request: req, Response: resp}
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
@@ -44,29 +43,25 @@ func (b *Broker) offsetCommit(r *wire.Request, req *kmsg.OffsetCommitRequest) co
 		count += len(req.Topics[i].Partitions)
 	}
 	commit.Partitions = make([]coordinator.CommitPartition, 0, count)
-	mayGroup := b.may(r, opRead, ofGroup, req.Group)
+	h, refusal := b.groupFor(r, opRead, req.Group)
 	for i := range req.Topics {
 		rt, out := &req.Topics[i], &resp.Topics[i]
 		out.Default()
 		out.Topic, out.TopicID = rt.Topic, rt.TopicID
 		out.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(rt.Partitions))
-		t, code := (*catalog.Topic)(nil), codeGroupAuth
-		if mayGroup {
-			t, code = b.topicFor(r, opRead, req.Version >= offsetCommitTopicIDMin, rt.Topic, rt.TopicID)
+		ref := topicRef{code: refusal}
+		if refusal == codeNone {
+			ref = b.topicFor(r, opRead, req.Version >= offsetCommitTopicIDMin, rt.Topic, rt.TopicID)
 		}
 		for j := range rt.Partitions {
 			p := &out.Partitions[j]
 			p.Default()
-			p.Partition, p.ErrorCode = rt.Partitions[j].Partition, code
-			switch {
-			case code != codeNone:
-			case partitionOf(t, p.Partition) == nil:
-				p.ErrorCode = codeUnknownTopicOrPartition
-			default:
+			p.Partition = rt.Partitions[j].Partition
+			if p.ErrorCode = b.checkStored(r, h, &ref, p.Partition); p.ErrorCode == codeNone {
 				commit.Partitions = append(commit.Partitions, coordinator.CommitPartition{
-					Topic: t.Name, TopicID: t.ID, Request: &rt.Partitions[j], Code: &p.ErrorCode})
+					Topic: ref.t.Name, TopicID: ref.t.ID, Request: &rt.Partitions[j], Code: &p.ErrorCode})
 			}
 		}
 	}
-	return commit
+	return commit, h
 }

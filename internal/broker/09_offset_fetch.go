@@ -159,19 +159,23 @@ func (b *Broker) fetchOffsets(ctx context.Context, r *wire.Request, g *kmsg.Offs
 	if !held.take(groupAnswerBytes + int64(len(g.Group))) {
 		return refusedGroup(g.Group, codeCoordinatorLoadInProgress), nil
 	}
-	if !b.may(r, opDescribe, ofGroup, g.Group) {
-		return refusedGroup(g.Group, codeGroupAuth), nil
+	h, code := b.groupFor(r, opDescribe, g.Group)
+	if code != codeNone {
+		return refusedGroup(g.Group, code), nil
+	}
+	if !b.awaitCatalog(r, h) { // The home must not return the offsets of a topic that was deleted.
+		return refusedGroup(g.Group, codeCoordinatorLoadInProgress), nil
 	}
 	before := held.bytes
 	asked, refused, byID := g, []kmsg.OffsetFetchResponseGroupTopic(nil), r.Version >= offsetFetchTopicIDMin
 	if (byID || b.o.Rules != nil) && g.Topics != nil {
-		var fits bool
-		if asked, refused, fits = b.askedTopics(r, g, held); !fits {
+		var ok bool
+		if asked, refused, ok = b.askedTopics(r, h, g, held); !ok {
 			held.giveBackTo(before)
 			return refusedGroup(g.Group, codeCoordinatorLoadInProgress), nil
 		}
 	}
-	out, err := b.o.Groups.FetchOffsets(ctx, asked, stable, held.take)
+	out, err := h.Groups.FetchOffsets(ctx, asked, stable, held.take)
 	if err != nil {
 		return out, err
 	}
@@ -183,7 +187,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, r *wire.Request, g *kmsg.Offs
 	if g.Topics == nil {
 		out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool { return !b.allowed(r, opDescribe, ofTopic, t.Topic) })
 		if byID {
-			out.Topics = b.identifyTopics(out.Topics)
+			out.Topics = h.identifyTopics(out.Topics)
 		}
 	}
 	out.Topics = append(out.Topics, refused...)
@@ -196,19 +200,20 @@ func (a *allowance) giveBackTo(bytes int64) {
 	a.bytes = bytes
 }
 
-// askedTopics finds the names of the topics that a group is asked about, and answers those that have none or that somebody may not know
-// of, as long as there is memory for the answer.
-func (b *Broker) askedTopics(r *wire.Request, g *kmsg.OffsetFetchRequestGroup, held *allowance) (asked *kmsg.OffsetFetchRequestGroup, refused []kmsg.OffsetFetchResponseGroupTopic, fits bool) {
+// askedTopics resolves the topics of a request, and returns the responses for those that are unknown or denied. ok is
+// false if the client must retry, because memory is short or a lookup could not be decided.
+func (b *Broker) askedTopics(r *wire.Request, h *openHome, g *kmsg.OffsetFetchRequestGroup, held *allowance) (asked *kmsg.OffsetFetchRequestGroup, refused []kmsg.OffsetFetchResponseGroupTopic, ok bool) {
 	named := *g
 	named.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(g.Topics))
 	none := ""
 	for i := range g.Topics {
 		rt, code := g.Topics[i], codeNone
 		if r.Version >= offsetFetchTopicIDMin {
-			if t, found := b.o.Catalog.TopicByID(rt.TopicID); found {
-				rt.Topic = t.Name
-			} else {
-				code = codeUnknownTopicID
+			ref := b.findTopic(r, true, "", rt.TopicID)
+			if code = b.checkStored(r, h, &ref, 0); code == codeNone {
+				rt.Topic = ref.t.Name
+			} else if code != codeUnknownTopicID {
+				return nil, nil, false
 			}
 		}
 		if code == codeNone && !b.may(r, opDescribe, ofTopic, rt.Topic) {
@@ -234,10 +239,10 @@ func (b *Broker) askedTopics(r *wire.Request, g *kmsg.OffsetFetchRequestGroup, h
 }
 
 // identifyTopics finds the ids of topics, and leaves out those that do not exist any more.
-func (b *Broker) identifyTopics(topics []kmsg.OffsetFetchResponseGroupTopic) []kmsg.OffsetFetchResponseGroupTopic {
+func (h *openHome) identifyTopics(topics []kmsg.OffsetFetchResponseGroupTopic) []kmsg.OffsetFetchResponseGroupTopic {
 	kept := topics[:0]
 	for i := range topics {
-		if t := b.topicByName(topics[i].Topic); t != nil {
+		if t, found := h.Catalog.Topic(topics[i].Topic); found {
 			topics[i].TopicID = t.ID
 			kept = append(kept, topics[i])
 		}

@@ -6,12 +6,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/catalog"
 	"ottla/internal/wire"
 )
 
 // FindCoordinator, versions 0 to 6.
 //
-// This broker is the coordinator of every group. The first who asks makes __consumer_offsets;
+// A group's coordinator is the leader of its partition of __consumer_offsets. The first request creates that topic;
 // Kafka answers COORDINATOR_NOT_AVAILABLE until it is there, here the answer waits for it. Any
 // key is a group's, the empty one too.
 //
@@ -34,25 +35,26 @@ const (
 
 func (b *Broker) handleFindCoordinator(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.FindCoordinatorRequest)
-	if why := b.coordinatorRefusal(req); why != "" {
-		return wire.Ready(b.coordinatorAnswer(r, req, &coordinatorAt{code: codeInvalidRequest, message: why}))
+	keys := req.CoordinatorKeys
+	if req.Version < findCoordinatorBatchMin {
+		keys = []string{req.CoordinatorKey}
 	}
-	n := b.node(r.Session)
-	resp := b.coordinatorAnswer(r, req, &coordinatorAt{node: n})
-	ready, ensure, what := b.o.Groups.PartitionFor("") >= 0, b.o.Groups.EnsureTopic, "create the topic __consumer_offsets"
-	if req.CoordinatorType == coordinatorTransaction {
-		ready, ensure, what = b.o.Transactions.Ready(), b.o.Transactions.EnsureTopic, "create the topic __transaction_state"
+	found := make([]coordinatorAt, len(keys))
+	for i, key := range keys {
+		found[i] = b.checkCoordinatorKey(r, req, key)
 	}
-	if ready || resp.ErrorCode != codeNone || len(resp.Coordinators) > 0 && !slices.ContainsFunc(resp.Coordinators, coordinatorFound) {
-		return wire.Ready(resp)
+	first := slices.IndexFunc(found, func(c coordinatorAt) bool { return c.code == codeNone })
+	if first < 0 {
+		return wire.Ready(coordinatorResponse(req, found))
 	}
-	// Making the topic waits for the disk: that is for the second phase.
-	return replyFunc(func(context.Context) (wire.Response, error) {
-		if err := ensure(); err != nil {
-			b.code(what, err)
-			return b.coordinatorAnswer(r, req, &coordinatorAt{code: codeCoordinatorNotAvailable, message: "The coordinator is not available."}), nil
-		}
-		return resp, nil
+	if t := b.topicByName(internalTopic(req.CoordinatorType)); t != nil {
+		b.locateCoordinators(r, t, found)
+		return wire.Ready(coordinatorResponse(req, found))
+	}
+	// Creating the topic waits for the disk, so it belongs in the second phase.
+	return replyFunc(func(ctx context.Context) (wire.Response, error) {
+		b.locateCoordinators(r, b.ensureInternalTopic(ctx, r, req.CoordinatorType, keys[first]), found)
+		return coordinatorResponse(req, found), nil
 	})
 }
 
@@ -65,9 +67,9 @@ func (b *Broker) coordinatorRefusal(req *kmsg.FindCoordinatorRequest) string {
 		return "share groups need version 6 of FindCoordinator"
 	case kind == coordinatorShare:
 		return "this broker does not support share groups"
-	case kind == coordinatorTransaction && b.o.Transactions == nil:
+	case kind == coordinatorTransaction && !b.has(needsTransactions):
 		return "this broker does not serve transactions"
-	case b.o.Groups == nil:
+	case !b.has(needsGroups):
 		return "this broker does not serve consumer groups: assign partitions instead of subscribing"
 	}
 	return ""
@@ -75,31 +77,48 @@ func (b *Broker) coordinatorRefusal(req *kmsg.FindCoordinatorRequest) string {
 
 // coordinatorAt is what is known of a coordinator: where it is, or why there is none.
 type coordinatorAt struct {
+	key     string
 	node    node
 	code    int16
 	message string
 }
 
-// coordinatorFor is f for a key, unless somebody may not know of it.
-func (b *Broker) coordinatorFor(r *wire.Request, req *kmsg.FindCoordinatorRequest, key string, f *coordinatorAt) *coordinatorAt {
-	switch {
+// checkCoordinatorKey returns an entry without a node. It has an error code if the key is rejected.
+func (b *Broker) checkCoordinatorKey(r *wire.Request, req *kmsg.FindCoordinatorRequest, key string) coordinatorAt {
+	c := coordinatorAt{key: key, node: node{id: -1, port: -1}}
+	switch why := b.coordinatorRefusal(req); {
 	case req.CoordinatorType == coordinatorGroup && !b.may(r, opDescribe, ofGroup, key):
-		f = &coordinatorAt{code: codeGroupAuth, message: errGroupAuth.Error()}
+		c.code, c.message = codeGroupAuth, errGroupAuth.Error()
 	case req.CoordinatorType == coordinatorTransaction && !b.may(r, opDescribe, ofTxn, key):
-		f = &coordinatorAt{code: codeTransactionalIDAuth, message: "Transactional Id authorization failed."}
+		c.code, c.message = codeTransactionalIDAuth, "Transactional Id authorization failed."
+	case why != "":
+		c.code, c.message = codeInvalidRequest, why
 	}
-	if f.code != codeNone {
-		f.node = node{id: -1, port: -1}
-	}
-	return f
+	return c
 }
 
-func coordinatorFound(c kmsg.FindCoordinatorResponseCoordinator) bool { return c.ErrorCode == codeNone }
+// locateCoordinators completes the entries that have no error. t is the internal topic, or nil if it is missing.
+func (b *Broker) locateCoordinators(r *wire.Request, t *catalog.Topic, found []coordinatorAt) {
+	w := b.view(r.Session)
+	for i := range found {
+		c := &found[i]
+		if c.code != codeNone {
+			continue
+		}
+		if t != nil {
+			if n := w.node(w.leader(t.Number(shardOf(t, c.key))).id); n != nil {
+				c.node = *n
+				continue
+			}
+		}
+		c.code, c.message = codeCoordinatorNotAvailable, "The coordinator is not available."
+	}
+}
 
-func (b *Broker) coordinatorAnswer(r *wire.Request, req *kmsg.FindCoordinatorRequest, at *coordinatorAt) *kmsg.FindCoordinatorResponse {
+func coordinatorResponse(req *kmsg.FindCoordinatorRequest, found []coordinatorAt) *kmsg.FindCoordinatorResponse {
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
 	if req.Version < findCoordinatorBatchMin {
-		f := b.coordinatorFor(r, req, req.CoordinatorKey, at)
+		f := &found[0]
 		resp.ErrorCode, resp.NodeID, resp.Host, resp.Port = f.code, f.node.id, f.node.host, f.node.port
 		message := f.message
 		if f.code == codeNone {
@@ -110,10 +129,10 @@ func (b *Broker) coordinatorAnswer(r *wire.Request, req *kmsg.FindCoordinatorReq
 		}
 		return resp
 	}
-	for _, key := range req.CoordinatorKeys {
-		f := b.coordinatorFor(r, req, key, at)
+	for i := range found {
+		f := &found[i]
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
-		c.Key, c.NodeID, c.Host, c.Port = key, f.node.id, f.node.host, f.node.port
+		c.Key, c.NodeID, c.Host, c.Port = f.key, f.node.id, f.node.host, f.node.port
 		c.ErrorCode, c.ErrorMessage = f.code, &f.message
 		resp.Coordinators = append(resp.Coordinators, c)
 	}

@@ -16,10 +16,7 @@ import (
 
 func (b *Broker) handleJoinGroup(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.JoinGroupRequest)
-	if code := b.checkMemberRequest(r, req.Group); code != codeNone {
-		return wire.Ready(joinRefused(req, code))
-	}
-	return b.parked(r, req.Group, func() kmsg.Response { return joinRefused(req, codeCoordinatorNotAvailable) })
+	return b.parked(r, req.Group, func(code int16) kmsg.Response { return joinRefused(req, code) })
 }
 
 // joinProtocolNullMin is the version from which the protocol of a refused join is null.

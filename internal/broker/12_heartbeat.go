@@ -12,9 +12,9 @@ import (
 
 func (b *Broker) handleHeartbeat(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.HeartbeatRequest)
-	code := b.checkMemberRequest(r, req.Group)
+	h, code := b.namedGroupFor(r, opRead, req.Group)
 	if code == codeNone {
-		return coordinated{b.o.Groups.Group(req, req.Group, b.clientOf(r))}
+		return coordinated{h.Groups.Group(req, req.Group, b.clientOf(r))}
 	}
 	resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
 	resp.ErrorCode = code

@@ -15,9 +15,9 @@ import (
 
 func (b *Broker) handleLeaveGroup(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.LeaveGroupRequest)
-	code := b.checkMemberRequest(r, req.Group)
+	h, code := b.namedGroupFor(r, opRead, req.Group)
 	if code == codeNone {
-		return coordinated{b.o.Groups.Group(req, req.Group, b.clientOf(r))}
+		return coordinated{h.Groups.Group(req, req.Group, b.clientOf(r))}
 	}
 	resp := req.ResponseKind().(*kmsg.LeaveGroupResponse)
 	resp.ErrorCode = code

@@ -23,10 +23,7 @@ func (b *Broker) handleSyncGroup(_ context.Context, r *wire.Request) wire.Reply 
 	if req.Version >= syncProtocolMin && (req.ProtocolType == nil || req.Protocol == nil) {
 		return wire.Ready(syncRefused(req, codeInconsistentGroupProtocol))
 	}
-	if code := b.checkMemberRequest(r, req.Group); code != codeNone {
-		return wire.Ready(syncRefused(req, code))
-	}
-	return b.parked(r, req.Group, func() kmsg.Response { return syncRefused(req, codeCoordinatorNotAvailable) })
+	return b.parked(r, req.Group, func(code int16) kmsg.Response { return syncRefused(req, code) })
 }
 
 func syncRefused(req *kmsg.SyncGroupRequest, code int16) *kmsg.SyncGroupResponse {

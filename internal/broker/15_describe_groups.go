@@ -32,11 +32,12 @@ func (b *Broker) handleDescribeGroups(_ context.Context, r *wire.Request) wire.R
 				held.release()
 				return nil, err
 			}
-			if !b.may(r, opDescribe, ofGroup, req.Groups[i]) {
-				resp.Groups = append(resp.Groups, groupUndescribed(req.Groups[i], codeGroupAuth))
+			h, code := b.groupFor(r, opDescribe, req.Groups[i])
+			if code != codeNone {
+				resp.Groups = append(resp.Groups, groupUndescribed(req.Groups[i], code))
 				continue
 			}
-			for _, g := range b.o.Groups.Describe(ctx, req.Groups[i:i+1]) {
+			for _, g := range h.Groups.Describe(ctx, req.Groups[i:i+1]) {
 				resp.Groups = append(resp.Groups, b.describedGroup(r, req, g, held))
 			}
 		}

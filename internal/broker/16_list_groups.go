@@ -47,12 +47,9 @@ func (b *Broker) handleListGroups(_ context.Context, r *wire.Request) wire.Reply
 var errTooManyGroups = errors.New("the list of groups exceeds the available response memory")
 
 func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.ListGroupsRequest, held *allowance) (wire.Response, error) {
-	if isForwarded(r) {
-		return &listedGroups{version: req.Version}, nil
-	}
 	list := encoder{flexible: req.Version >= listGroupsFlexibleMin}
 	n, all := 0, b.allowedOnCluster(r, opDescribe)
-	err := b.o.Groups.List(ctx, req.StatesFilter, req.TypesFilter, func(g group.Listing) error {
+	add := func(g group.Listing) error {
 		if !all && !b.allowed(r, opDescribe, ofGroup, g.ID) {
 			return nil
 		}
@@ -64,7 +61,8 @@ func (b *Broker) listGroups(ctx context.Context, r *wire.Request, req *kmsg.List
 		encodeListing(&list, req.Version, &g)
 		n++
 		return nil
-	})
+	}
+	err := b.listCoordinators(r, func(h *openHome) error { return h.Groups.List(ctx, req.StatesFilter, req.TypesFilter, add) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)

@@ -66,11 +66,11 @@ func (b *Broker) deleteTopics(ctx context.Context, r *wire.Request, req *kmsg.De
 		}
 	}
 	state := slices.IndexFunc(doomed, func(id [16]byte) bool { return d.name[id] == transactor.Topic })
-	if state < 0 || b.o.Transactions == nil {
+	if state < 0 || b.home.Transactions == nil {
 		d.remove(doomed)
 		return d.resp
 	}
-	err := b.o.Transactions.WhileIdle(ctx, func() { d.remove(doomed) })
+	err := b.home.Transactions.WhileIdle(ctx, func() { d.remove(doomed) })
 	if errors.Is(err, transactor.ErrInProgress) {
 		err = errTransactions
 	}
@@ -96,8 +96,8 @@ func (d *topicDeletion) remove(ids [][16]byte) {
 	}
 	for i, err := range d.b.o.Catalog.DeleteTopics(admitted) {
 		name := d.name[admitted[i]]
-		if err == nil && d.b.o.Groups != nil {
-			d.b.o.Groups.TopicDeleted(name, admitted[i])
+		if err == nil && d.b.home.Groups != nil {
+			d.b.home.Groups.TopicDeleted(name, admitted[i])
 		}
 		d.answer(&name, admitted[i], err)
 	}

@@ -32,14 +32,11 @@ func (b *Broker) deleteRecords(ctx context.Context, r *wire.Request, req *kmsg.D
 		rt := &req.Topics[i]
 		t := kmsg.NewDeleteRecordsResponseTopic()
 		t.Topic = rt.Topic
-		topic, may := b.topicByName(rt.Topic), b.may(r, opDelete, ofTopic, rt.Topic)
+		ref := b.topicFor(r, opDelete, false, rt.Topic, [16]byte{})
 		for _, rp := range rt.Partitions {
 			p := kmsg.NewDeleteRecordsResponseTopicPartition()
 			p.Partition, p.LowWatermark = rp.Partition, -1
-			low, moved, err := int64(-1), false, errTopicAuth
-			if may {
-				low, moved, err = b.deletePartitionRecords(&bound, topic, rp.Partition, rp.Offset)
-			}
+			low, moved, err := b.deletePartitionRecords(&bound, r, &ref, rp.Partition, rp.Offset)
 			if err == nil {
 				p.LowWatermark = low
 			}
@@ -55,13 +52,13 @@ func (b *Broker) deleteRecords(ctx context.Context, r *wire.Request, req *kmsg.D
 	return resp
 }
 
-func (b *Broker) deletePartitionRecords(bound *loadBound, topic *catalog.Topic, index int32, offset int64) (low int64, moved bool, err error) {
-	p := partitionOf(topic, index)
+func (b *Broker) deletePartitionRecords(bound *loadBound, r *wire.Request, ref *topicRef, index int32, offset int64) (low int64, moved bool, err error) {
+	p, _, code := b.livePartition(r, ref, index)
 	switch {
 	case p == nil:
-		return -1, false, catalog.ErrUnknownTopic
-	case topic.Internal:
-		return -1, false, catalog.Refuse(catalog.ErrInvalidTopicName, "Cannot delete records of internal topic %s", topic.Name)
+		return -1, false, lookupError(code)
+	case ref.t.Internal:
+		return -1, false, catalog.Refuse(catalog.ErrInvalidTopicName, "Cannot delete records of internal topic %s", ref.t.Name)
 	case !p.Settings().Log.Delete:
 		return -1, false, catalog.Refuse(catalog.ErrPolicyViolation, "Records of partition %s can not be deleted due to the configured cleanup.policy", p.Dir())
 	}

@@ -30,11 +30,10 @@ const (
 	initProducerFencedMin = 4
 )
 
-func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.Reply {
+func (b *Broker) handleInitProducerId(ctx context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = noProducerID, noProducerEpoch
-	source := sourceOf(r)
 	switch {
 	case req.TransactionalID != nil && !b.may(r, opWrite, ofTxn, *req.TransactionalID):
 		resp.ErrorCode = codeTransactionalIDAuth
@@ -43,36 +42,90 @@ func (b *Broker) handleInitProducerId(_ context.Context, r *wire.Request) wire.R
 	case (req.ProducerID == noProducerID) != (req.ProducerEpoch == noProducerEpoch):
 		resp.ErrorCode = codeInvalidRequest
 	case req.TransactionalID == nil:
-		if id, ok := b.o.IDs.TryNext(); ok {
-			resp.ProducerID, resp.ProducerEpoch = id, 0
-			b.issued(source, resp, r.Received)
-			break
-		}
-		return replyFunc(func(context.Context) (wire.Response, error) {
-			b.newProducerID(resp)
-			b.issued(source, resp, r.Received)
-			return resp, nil
-		})
-	case b.o.Transactions == nil:
+		return b.newProducerID(ctx, r, resp)
+	case !b.has(needsTransactions):
 		resp.ErrorCode = codeInvalidRequest // which clients do not try again
 	default:
+		source := sourceOf(r)
 		return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
-			who, err := b.o.Transactions.Init(ctx, *req.TransactionalID, txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, req.TransactionTimeoutMillis)
+			h, code := b.txnHome(r, *req.TransactionalID)
+			if resp.ErrorCode = code; code != codeNone {
+				return resp, false, nil
+			}
+			who, err := h.Transactions.Init(ctx, *req.TransactionalID, txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, req.TransactionTimeoutMillis)
 			if resp.ErrorCode = fencedBefore(req.Version, initProducerFencedMin, codeOf(err)); err == nil {
 				resp.ProducerID, resp.ProducerEpoch = who.ID, who.Epoch
 			}
-			b.issued(source, resp, r.Received)
+			h.issued(source, resp, r.Received)
 			return resp, err == nil, nil
 		}}
 	}
 	return wire.Ready(resp)
 }
 
-func (b *Broker) newProducerID(resp *kmsg.InitProducerIDResponse) {
-	id, err := b.o.IDs.Next()
-	if err != nil {
-		resp.ErrorCode = b.code("issue a producer id", err)
-		return
+// newProducerID issues an id to a producer without a transactional id.
+func (b *Broker) newProducerID(ctx context.Context, r *wire.Request, resp *kmsg.InitProducerIDResponse) wire.Reply {
+	h := b.homeOf(r, inVolumeZero)
+	if h == nil {
+		return b.forwardProducerID(ctx, r, resp)
 	}
-	resp.ProducerID, resp.ProducerEpoch = id, 0
+	source := sourceOf(r)
+	if id, ok := h.IDs.TryNext(); ok {
+		resp.ProducerID, resp.ProducerEpoch = id, 0
+		h.issued(source, resp, r.Received)
+		return wire.Ready(resp)
+	}
+	return replyFunc(func(context.Context) (wire.Response, error) {
+		id, err := h.IDs.Next()
+		if resp.ErrorCode = b.code("issue a producer id", err); err == nil {
+			resp.ProducerID, resp.ProducerEpoch = id, 0
+		}
+		h.issued(source, resp, r.Received)
+		return resp, nil
+	})
+}
+
+// idCallsMax is how many requests for producer ids a front forwards ahead of their turn, so that pipelined requests
+// overlap. Any further request is forwarded in its second phase, that is, one at a time for each connection.
+const idCallsMax = 64
+
+// forwardProducerID gets an id from the controller. An id that is lost on the way does no harm, so after any failure
+// the client retries.
+func (b *Broker) forwardProducerID(ctx context.Context, r *wire.Request, failure *kmsg.InitProducerIDResponse) wire.Reply {
+	f := newForwarded(r, r.Body)
+	f.SoftwareName, f.SoftwareVersion = r.Session.SoftwareName, r.Session.SoftwareVersion
+	call := func(ctx context.Context) wire.Response {
+		if resp, _, err := b.forward(ctx, f); err == nil {
+			return resp
+		}
+		failure.ErrorCode = codeCoordinatorLoadInProgress
+		return failure
+	}
+	select {
+	case b.idCalls <- struct{}{}:
+	default:
+		return replyFunc(func(ctx context.Context) (wire.Response, error) { return call(ctx), nil })
+	}
+	reply := make(pendingReply, 1)
+	go func() {
+		defer func() { <-b.idCalls }()
+		reply <- call(ctx)
+	}()
+	return reply
+}
+
+// pendingReply receives a response that another goroutine computes.
+type pendingReply chan wire.Response
+
+// Done implements wire.Poller.
+func (p pendingReply) Done() bool { return len(p) > 0 }
+
+// Wait implements wire.Reply.
+func (p pendingReply) Wait(ctx context.Context) (wire.Response, error) {
+	select {
+	case resp := <-p:
+		return resp, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }

@@ -38,7 +38,7 @@ func (b *Broker) offsetForLeaderEpoch(ctx context.Context, r *wire.Request, req 
 			out := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			out.Partition = rp.Partition
 			if may {
-				b.endOfEpoch(&load, rt.Topic, rp, &out)
+				b.endOfEpoch(&load, r, rt.Topic, rp, &out)
 			} else {
 				out.ErrorCode = codeTopicAuthorizationFailed
 			}
@@ -49,10 +49,10 @@ func (b *Broker) offsetForLeaderEpoch(ctx context.Context, r *wire.Request, req 
 	return resp
 }
 
-func (b *Broker) endOfEpoch(load *loadBound, topic string, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, out *kmsg.OffsetForLeaderEpochResponseTopicPartition) {
-	p := b.partitionByName(topic, rp.Partition)
+func (b *Broker) endOfEpoch(load *loadBound, r *wire.Request, topic string, rp *kmsg.OffsetForLeaderEpochRequestTopicPartition, out *kmsg.OffsetForLeaderEpochResponseTopicPartition) {
+	p, _, code := b.partitionByName(r, topic, rp.Partition)
 	if p == nil {
-		out.ErrorCode = codeUnknownTopicOrPartition
+		out.ErrorCode = code
 		return
 	}
 	if out.ErrorCode = checkLeaderEpoch(p, rp.CurrentLeaderEpoch); out.ErrorCode != codeNone {

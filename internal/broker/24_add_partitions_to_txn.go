@@ -75,11 +75,19 @@ func (b *Broker) addPartitionsToTxn(ctx context.Context, r *wire.Request, req *k
 func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.AddPartitionsToTxnRequestTransaction) (_ kmsg.AddPartitionsToTxnResponseTransaction, recorded bool) {
 	producer := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
 	byBroker := r.Version >= addPartitionsBatchMin
-	all, codes := b.txnPartitions(r, byBroker, x.Topics)
+	h, refusal := (*openHome)(nil), codeTransactionalIDAuth
+	if byBroker || b.may(r, opWrite, ofTxn, x.TransactionalID) {
+		h, refusal = b.txnHome(r, x.TransactionalID)
+	}
+	var all []txn.Partition
+	var codes map[txn.Partition]int16
+	if refusal == codeNone {
+		all, codes = b.txnPartitions(r, h, byBroker, x.Topics)
+	}
 	code := func(p txn.Partition) int16 { return codes[p] }
 	switch {
-	case !byBroker && !b.may(r, opWrite, ofTxn, x.TransactionalID):
-		code = func(txn.Partition) int16 { return codeTransactionalIDAuth }
+	case refusal != codeNone:
+		code = func(txn.Partition) int16 { return refusal }
 	case len(codes) > 0:
 		code = func(p txn.Partition) int16 {
 			if c, found := codes[p]; found {
@@ -88,7 +96,7 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 			return codeOperationNotAttempted
 		}
 	case x.VerifyOnly:
-		for i, err := range b.o.Transactions.VerifyAll(ctx, x.TransactionalID, producer, all) {
+		for i, err := range h.Transactions.VerifyAll(ctx, x.TransactionalID, producer, all) {
 			codes[all[i]] = codeOf(err)
 		}
 	default:
@@ -97,7 +105,7 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 			version = txn.VersionBumps
 		}
 		var err error
-		recorded, err = b.o.Transactions.Add(ctx, x.TransactionalID, producer, version, all)
+		recorded, err = h.Transactions.Add(ctx, x.TransactionalID, producer, version, all)
 		result := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
 		code = func(txn.Partition) int16 { return result }
 	}
@@ -115,18 +123,17 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 }
 
 // txnPartitions returns all partitions in topics, and the error codes of those that cannot join a transaction.
-func (b *Broker) txnPartitions(r *wire.Request, byBroker bool, topics []kmsg.AddPartitionsToTxnRequestTransactionTopic) (all []txn.Partition, refused map[txn.Partition]int16) {
+func (b *Broker) txnPartitions(r *wire.Request, h *openHome, byBroker bool, topics []kmsg.AddPartitionsToTxnRequestTransactionTopic) (all []txn.Partition, refused map[txn.Partition]int16) {
 	refused = map[txn.Partition]int16{}
 	for i := range topics {
-		t := b.topicByName(topics[i].Topic)
-		may := !catalog.IsInternal(topics[i].Topic) && (byBroker || b.may(r, opWrite, ofTopic, topics[i].Topic))
+		ref := topicRef{code: codeTopicAuthorizationFailed}
+		if name := topics[i].Topic; !catalog.IsInternal(name) && (byBroker || b.may(r, opWrite, ofTopic, name)) {
+			ref = b.findNamed(r, name)
+		}
 		for _, index := range topics[i].Partitions {
 			p := txn.Partition{Topic: topics[i].Topic, Index: index}
-			switch {
-			case !may:
-				refused[p] = codeTopicAuthorizationFailed
-			case partitionOf(t, index) == nil:
-				refused[p] = codeUnknownTopicOrPartition
+			if code := b.checkStored(r, h, &ref, index); code != codeNone {
+				refused[p] = code
 			}
 			all = append(all, p)
 		}

@@ -31,12 +31,16 @@ func (b *Broker) handleAddOffsetsToTxn(_ context.Context, r *wire.Request) wire.
 			resp.ErrorCode = codeGroupAuth
 			return resp, false, nil
 		}
+		h, code := b.txnHome(r, req.TransactionalID)
+		if resp.ErrorCode = code; code != codeNone {
+			return resp, false, nil
+		}
 		var p txn.Partition
-		if p, resp.ErrorCode = b.offsetsPartition(req.Group); resp.ErrorCode != codeNone {
+		if p, resp.ErrorCode = b.offsetsPartition(ctx, r, h, req.Group); resp.ErrorCode != codeNone {
 			return resp, false, nil
 		}
 		producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
-		recorded, err := b.o.Transactions.Add(ctx, req.TransactionalID, producer, 0, []txn.Partition{p})
+		recorded, err := h.Transactions.Add(ctx, req.TransactionalID, producer, 0, []txn.Partition{p})
 		resp.ErrorCode = fencedBefore(req.Version, addOffsetsFencedMin, codeOf(err))
 		return resp, recorded, nil
 	}}

@@ -26,8 +26,8 @@ func (b *Broker) handleEndTxn(_ context.Context, r *wire.Request) wire.Reply {
 	return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
 		resp := req.ResponseKind().(*kmsg.EndTxnResponse)
 		resp.ProducerID, resp.ProducerEpoch = noProducerID, noProducerEpoch
-		if !b.may(r, opWrite, ofTxn, req.TransactionalID) {
-			resp.ErrorCode = codeTransactionalIDAuth
+		h, code := b.txnFor(r, opWrite, req.TransactionalID)
+		if resp.ErrorCode = code; code != codeNone {
 			return resp, false, nil
 		}
 		version := int16(0)
@@ -35,7 +35,7 @@ func (b *Broker) handleEndTxn(_ context.Context, r *wire.Request) wire.Reply {
 			version = txn.VersionBumps
 		}
 		producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
-		ended, err := b.o.Transactions.End(ctx, req.TransactionalID, producer, version, req.Commit)
+		ended, err := h.Transactions.End(ctx, req.TransactionalID, producer, version, req.Commit)
 		resp.ErrorCode = fencedBefore(req.Version, endTxnFencedMin, codeOf(err))
 		if err == nil {
 			resp.ProducerID, resp.ProducerEpoch = ended.Next.ID, ended.Next.Epoch

@@ -32,6 +32,7 @@ func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	may := b.allowedOnCluster(r, opAlter) || b.mayCluster(r, opClusterAction)
 	type written struct {
+		home   *openHome
 		ticket seglog.Ticket
 		code   *int16
 	}
@@ -48,12 +49,16 @@ func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg
 			for i, index := range rt.Partitions {
 				p := &t.Partitions[i]
 				p.Partition = index
-				ticket, err := seglog.Ticket{}, errClusterAuth
-				if may {
-					ticket, err = b.o.Transactions.WriteMarker(ctx, txn.Partition{Topic: rt.Topic, Index: index}, producer, marker, int16(m.TransactionVersion))
+				var h *openHome
+				if p.ErrorCode = codeClusterAuth; may {
+					_, h, p.ErrorCode = b.partitionByName(r, rt.Topic, index)
 				}
+				if h == nil {
+					continue
+				}
+				ticket, err := h.Transactions.WriteMarker(ctx, txn.Partition{Topic: rt.Topic, Index: index}, producer, marker, int16(m.TransactionVersion))
 				if p.ErrorCode = b.code(writeMarker, err); err == nil {
-					all = append(all, written{ticket, &p.ErrorCode})
+					all = append(all, written{h, ticket, &p.ErrorCode})
 				}
 			}
 			out.Topics = append(out.Topics, t)
@@ -61,7 +66,7 @@ func (b *Broker) writeTxnMarkers(ctx context.Context, r *wire.Request, req *kmsg
 		resp.Markers = append(resp.Markers, out)
 	}
 	for _, w := range all {
-		*w.code = b.code(writeMarker, b.o.Transactions.AwaitMarker(ctx, w.ticket))
+		*w.code = b.code(writeMarker, w.home.Transactions.AwaitMarker(ctx, w.ticket))
 	}
 	return resp
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
 	"ottla/internal/coordinator"
 	"ottla/internal/txn"
 	"ottla/internal/wire"
@@ -27,19 +26,19 @@ const (
 
 func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
-	commit := b.txnOffsetCommit(r, req)
+	commit, h := b.txnOffsetCommit(r, req)
 	if len(commit.Partitions) == 0 {
 		return wire.Ready(commit.Response)
 	}
 	return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
-		written, code := b.beginOffsets(ctx, req)
+		written, code := b.beginOffsets(ctx, r, h, req)
 		if code != codeNone {
 			for i := range commit.Partitions {
 				*commit.Partitions[i].Code = code
 			}
 			return commit.Response, false, nil
 		}
-		future := b.o.Groups.CommitTxnOffsets(commit, b.clientOf(r))
+		future := h.Groups.CommitTxnOffsets(commit, b.clientOf(r))
 		written()
 		resp, err := future.Wait(ctx)
 		if err != nil {
@@ -51,17 +50,20 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 
 // beginOffsets ensures that the group's partition of __consumer_offsets is part of the transaction. The transaction
 // cannot complete until the caller calls the returned function.
-func (b *Broker) beginOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequest) (written func(), code int16) {
-	p, code := b.offsetsPartition(req.Group)
+func (b *Broker) beginOffsets(ctx context.Context, r *wire.Request, h *openHome, req *kmsg.TxnOffsetCommitRequest) (written func(), code int16) {
+	p, code := b.offsetsPartition(ctx, r, h, req.Group)
 	if code != codeNone {
 		return nil, code
 	}
 	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
-	var err error
+	c, err := b.transactorFor(r, h, req.TransactionalID)
+	if err != nil {
+		return nil, codeOf(err)
+	}
 	if req.Version >= txnCommitBeginsMin {
-		written, err = b.o.Transactions.Begin(ctx, req.TransactionalID, producer, txn.VersionBumps, []txn.Partition{p})
+		written, err = c.Begin(ctx, req.TransactionalID, producer, txn.VersionBumps, []txn.Partition{p})
 	} else {
-		written, err = b.o.Transactions.Verify(ctx, req.TransactionalID, producer, p)
+		written, err = c.Verify(ctx, req.TransactionalID, producer, p)
 	}
 	switch code = codeOf(err); {
 	case code == codeProducerFenced:
@@ -74,39 +76,32 @@ func (b *Broker) beginOffsets(ctx context.Context, req *kmsg.TxnOffsetCommitRequ
 
 // txnOffsetCommit prepares the response with error codes for the offsets that cannot be committed, and collects the
 // remaining offsets for the coordinator.
-func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitRequest) coordinator.TxnCommit {
+func (b *Broker) txnOffsetCommit(r *wire.Request, req *kmsg.TxnOffsetCommitRequest) (coordinator.TxnCommit, *openHome) {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	commit := coordinator.TxnCommit{Request: req, Response: resp}
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
-	refusal := codeNone
-	switch {
-	case !b.may(r, opWrite, ofTxn, req.TransactionalID):
-		refusal = codeTransactionalIDAuth
-	case !b.may(r, opRead, ofGroup, req.Group):
-		refusal = codeGroupAuth
+	h, refusal := (*openHome)(nil), codeTransactionalIDAuth
+	if b.may(r, opWrite, ofTxn, req.TransactionalID) {
+		h, refusal = b.groupFor(r, opRead, req.Group)
 	}
 	for i := range req.Topics {
 		rt, out := &req.Topics[i], &resp.Topics[i]
 		out.Default()
 		out.Topic = rt.Topic
 		out.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(rt.Partitions))
-		t, code := (*catalog.Topic)(nil), refusal
+		ref := topicRef{code: refusal}
 		if refusal == codeNone {
-			t, code = b.topicFor(r, opRead, false, rt.Topic, [16]byte{})
+			ref = b.topicFor(r, opRead, false, rt.Topic, [16]byte{})
 		}
 		for j := range rt.Partitions {
 			p := &out.Partitions[j]
 			p.Default()
-			p.Partition, p.ErrorCode = rt.Partitions[j].Partition, code
-			switch {
-			case code != codeNone:
-			case partitionOf(t, p.Partition) == nil:
-				p.ErrorCode = codeUnknownTopicOrPartition
-			default:
+			p.Partition = rt.Partitions[j].Partition
+			if p.ErrorCode = b.checkStored(r, h, &ref, p.Partition); p.ErrorCode == codeNone {
 				commit.Partitions = append(commit.Partitions, coordinator.TxnCommitPartition{
-					Topic: t.Name, TopicID: t.ID, Request: &rt.Partitions[j], Code: &p.ErrorCode})
+					Topic: ref.t.Name, TopicID: ref.t.ID, Request: &rt.Partitions[j], Code: &p.ErrorCode})
 			}
 		}
 	}
-	return commit
+	return commit, h
 }

@@ -45,7 +45,7 @@ func (b *Broker) describeConfigs(r *wire.Request, req *kmsg.DescribeConfigsReque
 		typ := catalog.ResourceType(rr.ResourceType)
 		err := b.authorizeConfig(r, opDescribeConfigs, typ, rr.ResourceName)
 		if err == nil {
-			entries, err = b.configOf(typ, rr.ResourceName)
+			entries, err = b.configOf(r, typ, rr.ResourceName)
 		}
 		if left -= len(entries); left < 0 {
 			entries, err = nil, errTooManyConfigs
@@ -66,9 +66,12 @@ func (b *Broker) describeConfigs(r *wire.Request, req *kmsg.DescribeConfigsReque
 
 var errTooManyConfigs = catalog.Refuse(catalog.ErrPolicyViolation, "Too many resources for one request.")
 
-func (b *Broker) configOf(typ catalog.ResourceType, name string) ([]catalog.ConfigEntry, error) {
+func (b *Broker) configOf(r *wire.Request, typ catalog.ResourceType, name string) ([]catalog.ConfigEntry, error) {
 	switch typ {
 	case catalog.ResourceTopic:
+		if ref := b.findNamed(r, name); ref.t == nil && ref.code != codeUnknownTopicOrPartition {
+			return nil, lookupError(ref.code)
+		}
 		return b.o.Catalog.TopicConfig(name)
 	case catalog.ResourceBroker:
 		if name == "" {
@@ -93,7 +96,7 @@ func (b *Broker) configOf(typ catalog.ResourceType, name string) ([]catalog.Conf
 		if name == "" {
 			return nil, catalog.Refuse(catalog.ErrInvalidRequest, "Group name must not be empty")
 		}
-		if b.o.Groups == nil {
+		if !b.has(needsGroups) {
 			return nil, nil
 		}
 		return b.o.Catalog.GroupConfig(name), nil
@@ -104,14 +107,10 @@ func (b *Broker) configOf(typ catalog.ResourceType, name string) ([]catalog.Conf
 // brokerConfig describes the broker with an id that checkOwnID has accepted: this one, or one that stands by.
 func (b *Broker) brokerConfig(name string) ([]catalog.ConfigEntry, error) {
 	id, _ := strconv.ParseInt(name, 10, 32)
-	if int32(id) == b.o.NodeID || b.o.OtherSettings == nil {
+	if int32(id) == b.o.NodeID {
 		return b.o.Catalog.BrokerConfig(), nil
 	}
-	static, found := b.o.OtherSettings(int32(id))
-	if !found {
-		return nil, catalog.Refuse(catalog.ErrInvalidRequest, "Broker %d has left the cluster", id)
-	}
-	return b.o.Catalog.OtherBrokerConfig(int32(id), static)
+	return b.standbyConfig(int32(id))
 }
 
 // withSuperUsers adds to super.users whoever is one without it: the first user (bootstrap.user).
@@ -137,7 +136,7 @@ func (b *Broker) checkOwnID(name, or string) error {
 	if err != nil {
 		return catalog.Refuse(catalog.ErrInvalidRequest, "Broker id must be an integer, but it is: %s", name)
 	}
-	if !b.isBroker(int32(id)) {
+	if int32(id) != b.o.NodeID && !b.isStandby(int32(id)) {
 		return catalog.Refuse(catalog.ErrInvalidRequest, "Unexpected broker id, expected %d%s but received %s", b.o.NodeID, or, name)
 	}
 	return nil

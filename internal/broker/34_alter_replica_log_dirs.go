@@ -44,7 +44,7 @@ func (b *Broker) handleAlterReplicaLogDirs(_ context.Context, r *wire.Request) w
 				}
 				code := codeClusterAuth
 				if may {
-					code = b.moveTo(dir.Dir, rt.Topic, index)
+					code = b.moveTo(r, dir.Dir, rt.Topic, index)
 				}
 				out.Partitions[n].ErrorCode = code
 			}
@@ -59,12 +59,10 @@ type topicIndex struct {
 	index int32
 }
 
-func (b *Broker) moveTo(dir, topic string, index int32) int16 {
-	switch {
-	case dir != b.o.DataDir:
+func (b *Broker) moveTo(r *wire.Request, dir, topic string, index int32) int16 {
+	if dir != b.o.DataDir {
 		return codeLogDirNotFound
-	case b.partitionByName(topic, index) == nil:
-		return codeUnknownTopicOrPartition
 	}
-	return codeNone
+	ref := b.findNamed(r, topic)
+	return b.checkExists(r, &ref, index)
 }

@@ -1,13 +1,11 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ottla/internal/catalog"
 	"ottla/internal/wire"
 )
 
@@ -18,6 +16,9 @@ import (
 // not in use yet is read from its files: asking does not load it. From version 4 the
 // answer has the space of the volume (KIP-827), from version 5 whether the directory
 // is cordoned (KIP-1066), which it never is.
+//
+// In a cluster, the directory holds the partitions of all local homes. It has LEADER_NOT_AVAILABLE while a volume is
+// not served.
 
 func (b *Broker) handleDescribeLogDirs(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.DescribeLogDirsRequest)
@@ -31,17 +32,20 @@ func (b *Broker) describeLogDirs(ctx context.Context, r *wire.Request, req *kmsg
 		return resp
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir = b.o.DataDir
-	dir.TotalBytes, dir.UsableBytes = b.o.Catalog.DiskBytes()
-	if isForwarded(r) {
-		dir.Dir = cmp.Or(r.Session.StandbyDir, dir.Dir)
-		dir.TotalBytes, dir.UsableBytes = -1, -1 // the standby's disk is unknown here
+	dir.Dir = b.dataDir(r)
+	dir.TotalBytes, dir.UsableBytes = -1, -1
+	homes, complete := b.listedHomes(r)
+	if !complete {
+		dir.ErrorCode = codeLeaderNotAvailable
+	}
+	if len(homes) == 0 {
 		resp.Dirs = append(resp.Dirs, dir)
 		return resp
 	}
+	dir.TotalBytes, dir.UsableBytes = homes[0].Catalog.DiskBytes()
 	if req.Topics == nil {
 		for _, t := range b.o.Catalog.Topics() {
-			b.addLogDirTopic(ctx, &dir, t, nil)
+			b.addLogDirTopic(ctx, r, &dir, topicRef{name: t.Name, t: t}, nil)
 		}
 	}
 	wanted := make(map[string][]int32, len(req.Topics))
@@ -54,31 +58,35 @@ func (b *Broker) describeLogDirs(ctx context.Context, r *wire.Request, req *kmsg
 		wanted[rt.Topic] = append(wanted[rt.Topic], rt.Partitions...)
 	}
 	for _, name := range order {
-		if t := b.topicByName(name); t != nil {
-			b.addLogDirTopic(ctx, &dir, t, wanted[name])
-		}
+		b.addLogDirTopic(ctx, r, &dir, b.findNamed(r, name), wanted[name])
+	}
+	if visitOf(r).isUncertain() {
+		dir.ErrorCode = codeLeaderNotAvailable
 	}
 	resp.Dirs = append(resp.Dirs, dir)
 	return resp
 }
 
 // addLogDirTopic adds the partitions of a topic, of nil all, each once.
-func (b *Broker) addLogDirTopic(ctx context.Context, dir *kmsg.DescribeLogDirsResponseDir, t *catalog.Topic, indexes []int32) {
+func (b *Broker) addLogDirTopic(ctx context.Context, r *wire.Request, dir *kmsg.DescribeLogDirsResponseDir, ref topicRef, indexes []int32) {
+	if ref.t == nil {
+		return
+	}
 	if indexes == nil {
-		for i := range t.Partitions {
+		for i := range ref.t.PartitionCount() {
 			indexes = append(indexes, int32(i))
 		}
 	} else {
 		indexes = slices.Compact(slices.Sorted(slices.Values(indexes)))
 	}
 	out := kmsg.NewDescribeLogDirsResponseDirTopic()
-	out.Topic = t.Name
+	out.Topic = ref.name
 	for _, index := range indexes {
-		p := partitionOf(t, index)
+		p, h, _ := b.livePartition(r, &ref, index)
 		if p == nil {
 			continue
 		}
-		size, err := b.o.Catalog.SizeBytes(ctx, p)
+		size, err := h.Catalog.SizeBytes(ctx, p)
 		if err != nil {
 			// The partition fails, not the volume; its next use says why.
 			dir.ErrorCode = b.code("size of "+p.Dir(), err)

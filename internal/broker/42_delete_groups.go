@@ -18,21 +18,26 @@ func (b *Broker) handleDeleteGroups(_ context.Context, r *wire.Request) wire.Rep
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {
 		resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
-		var allowed []string
+		var homes []*openHome // in the order of their first group
+		allowed := map[*openHome][]string{}
 		for _, name := range distinct(req.Groups) {
-			if b.may(r, opDelete, ofGroup, name) {
-				allowed = append(allowed, name)
+			h, code := b.groupFor(r, opDelete, name)
+			if code != codeNone {
+				resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: code})
 				continue
 			}
-			g := kmsg.NewDeleteGroupsResponseGroup()
-			g.Group, g.ErrorCode = name, codeGroupAuth
-			resp.Groups = append(resp.Groups, g)
+			if allowed[h] == nil {
+				homes = append(homes, h)
+			}
+			allowed[h] = append(allowed[h], name)
 		}
-		results, err := b.o.Groups.DeleteGroups(ctx, allowed)
-		if err != nil {
-			return nil, err
+		for _, h := range homes {
+			results, err := h.Groups.DeleteGroups(ctx, allowed[h])
+			if err != nil {
+				return nil, err
+			}
+			resp.Groups = append(resp.Groups, results...)
 		}
-		resp.Groups = append(resp.Groups, results...)
 		return resp, nil
 	})
 }

@@ -53,7 +53,7 @@ func (b *Broker) reassign(topic string, index int32, replicas []int32) (code int
 	switch {
 	case t == nil:
 		return codeUnknownTopicOrPartition, fmt.Sprintf("Unable to find a topic named %s.", topic)
-	case partitionOf(t, index) == nil:
+	case !hasPartition(t, index):
 		return codeUnknownTopicOrPartition, fmt.Sprintf("Unable to find partition %s:%d.", topic, index)
 	case replicas == nil:
 		return codeNoReassignmentInProgress, ""

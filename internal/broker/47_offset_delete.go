@@ -19,21 +19,18 @@ import (
 
 func (b *Broker) handleOffsetDelete(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.OffsetDeleteRequest)
-	refusal := codeNone
-	switch {
-	case !b.may(r, opDelete, ofGroup, req.Group):
-		refusal = codeGroupAuth
-	case req.Group == "":
-		refusal = codeInvalidGroupID
-	}
+	h, refusal := b.namedGroupFor(r, opDelete, req.Group)
 	if refusal != codeNone {
 		resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
 		resp.ErrorCode = refusal
 		return wire.Ready(resp)
 	}
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {
-		known, refused := b.splitOffsetDelete(r, req)
-		resp, err := b.o.Groups.DeleteOffsets(ctx, known)
+		known, refused := b.splitOffsetDelete(r, h, req)
+		if visitOf(r).isUncertain() { // Clients retry only after an error of the whole group.
+			return &kmsg.OffsetDeleteResponse{Version: req.Version, ErrorCode: codeCoordinatorLoadInProgress}, nil
+		}
+		resp, err := h.Groups.DeleteOffsets(ctx, known)
 		if err != nil {
 			return nil, err
 		}
@@ -48,20 +45,18 @@ func (b *Broker) handleOffsetDelete(_ context.Context, r *wire.Request) wire.Rep
 }
 
 // splitOffsetDelete takes the partitions out of a request that do not exist, or that somebody may not read, and answers them.
-func (b *Broker) splitOffsetDelete(r *wire.Request, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteRequest, []kmsg.OffsetDeleteResponseTopic) {
+func (b *Broker) splitOffsetDelete(r *wire.Request, h *openHome, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteRequest, []kmsg.OffsetDeleteResponseTopic) {
 	known := *req
 	known.Topics = nil
 	var refused []kmsg.OffsetDeleteResponseTopic
 	for i := range req.Topics {
 		rt := &req.Topics[i]
-		t, code := b.topicFor(r, opRead, false, rt.Topic, [16]byte{})
-		if code == codeNone {
-			code = codeUnknownTopicOrPartition // of the partitions that are not there
-		}
+		ref := b.topicFor(r, opRead, false, rt.Topic, [16]byte{})
 		kept, bad := kmsg.NewOffsetDeleteRequestTopic(), kmsg.NewOffsetDeleteResponseTopic()
 		kept.Topic, bad.Topic = rt.Topic, rt.Topic
 		for _, p := range rt.Partitions {
-			if partitionOf(t, p.Partition) != nil {
+			code := b.checkStored(r, h, &ref, p.Partition)
+			if code == codeNone {
 				kept.Partitions = append(kept.Partitions, p)
 				continue
 			}
@@ -72,7 +67,7 @@ func (b *Broker) splitOffsetDelete(r *wire.Request, req *kmsg.OffsetDeleteReques
 		if len(kept.Partitions) > 0 {
 			known.Topics = append(known.Topics, kept)
 		}
-		if len(bad.Partitions) > 0 || t == nil {
+		if len(bad.Partitions) > 0 || ref.t == nil {
 			refused = append(refused, bad)
 		}
 	}

@@ -39,12 +39,13 @@ func (b *Broker) handleDescribeCluster(_ context.Context, r *wire.Request) wire.
 		resp.ErrorCode, resp.ErrorMessage = code, &message
 		return wire.Ready(resp)
 	}
-	for _, n := range b.nodes(r.Session) {
+	w := b.view(r.Session)
+	for _, n := range w.nodes() {
 		broker := kmsg.NewDescribeClusterResponseBroker()
 		broker.NodeID, broker.Host, broker.Port, broker.Rack = n.id, n.host, n.port, n.rack
 		resp.Brokers = append(resp.Brokers, broker)
 	}
-	resp.ClusterID, resp.ControllerID = b.o.ClusterID, b.o.NodeID
+	resp.ClusterID, resp.ControllerID = b.clusterID(), w.controller()
 	resp.ClusterAuthorizedOperations = operationsNotAsked
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperations(r)
@@ -61,8 +62,15 @@ func (b *Broker) withSources(r *wire.Request, req *kmsg.DescribeClusterRequest, 
 	case !b.mayCluster(r, opDescribe):
 		resp.ErrorCode = codeClusterAuth
 	default:
+		h := b.homeOf(r, inVolumeZero)
+		if h == nil {
+			return b.forwardSources(r, resp)
+		}
+		if h.Sources == nil {
+			break
+		}
 		return replyFunc(func(context.Context) (wire.Response, error) {
-			report, err := b.sourcesReport(r, q)
+			report, err := b.sourcesReport(r, h, q)
 			if resp.ErrorCode = b.code("read the sources of producers", err); err == nil {
 				resp.UnknownTags.Set(sources.Tag, sources.Encode(report))
 			}
@@ -70,4 +78,18 @@ func (b *Broker) withSources(r *wire.Request, req *kmsg.DescribeClusterRequest, 
 		})
 	}
 	return wire.Ready(resp)
+}
+
+// forwardSources adds the controller's report on sources to resp.
+func (b *Broker) forwardSources(r *wire.Request, resp *kmsg.DescribeClusterResponse) wire.Reply {
+	f := newForwarded(r, r.Body)
+	return replyFunc(func(ctx context.Context) (wire.Response, error) {
+		if got, _, err := b.forward(ctx, f); err != nil {
+			resp.ErrorCode, resp.ErrorMessage = codeRequestTimedOut, new("The controller did not respond.")
+		} else {
+			from := got.(*kmsg.DescribeClusterResponse)
+			resp.ErrorCode, resp.ErrorMessage, resp.UnknownTags = from.ErrorCode, from.ErrorMessage, from.UnknownTags
+		}
+		return resp, nil
+	})
 }

@@ -34,7 +34,7 @@ const (
 func (b *Broker) handleDescribeProducers(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.DescribeProducersRequest)
 	var named *sourceList
-	if _, asked := sources.Field(&req.UnknownTags); asked && b.o.Sources != nil {
+	if _, asked := sources.Field(&req.UnknownTags); asked && b.tracksSources() {
 		named = &sourceList{indexes: map[*sources.Source]uint32{}}
 	}
 	return replyFunc(func(ctx context.Context) (wire.Response, error) { return b.describeProducers(ctx, r, req, named) })
@@ -60,7 +60,7 @@ func (b *Broker) describeProducers(ctx context.Context, r *wire.Request, req *km
 			if err := context.Cause(ctx); err != nil {
 				return nil, err
 			}
-			b.describePartition(&load, e, rt.Topic, index, refusal, &left, named)
+			b.describePartition(&load, r, e, rt.Topic, index, refusal, &left, named)
 		}
 		e.noTags()
 	}
@@ -74,16 +74,16 @@ func (b *Broker) describeProducers(ctx context.Context, r *wire.Request, req *km
 }
 
 // describePartition encodes one partition and takes what it told from left.
-func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, index int32, refusal error, left *int, named *sourceList) {
+func (b *Broker) describePartition(load *loadBound, r *wire.Request, e *encoder, topic string, index int32, refusal error, left *int, named *sourceList) {
 	e.int32(index)
-	p := b.partitionByName(topic, index)
-	if refusal != nil || p == nil {
-		err := refusal
-		if err == nil {
-			err = catalog.ErrUnknownTopic
-		}
-		code := codeOf(err)
-		encodeNoProducers(e, code, clientMessage(code, err))
+	if refusal != nil {
+		code := codeOf(refusal)
+		encodeNoProducers(e, code, clientMessage(code, refusal))
+		return
+	}
+	p, h, code := b.partitionByName(r, topic, index)
+	if p == nil {
+		encodeNoProducers(e, code, clientMessage(code, lookupError(code)))
 		return
 	}
 	if *left == 0 {
@@ -97,7 +97,7 @@ func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, in
 		return
 	}
 	list := encoder{flexible: true}
-	n, err := b.encodeProducers(load.of(p), &list, p, min(*left, describeProducersPartitionMax), named)
+	n, err := b.encodeProducers(load.of(p), &list, h, p, min(*left, describeProducersPartitionMax), named)
 	if err != nil {
 		encodeNoProducers(e, b.code("describe the producers of "+p.Dir(), err), nil)
 		return
@@ -113,7 +113,7 @@ func (b *Broker) describePartition(load *loadBound, e *encoder, topic string, in
 var errEnough = errors.New("reached the limit of producers per response")
 
 // encodeProducers encodes at most limit producers and returns how many.
-func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.Partition, limit int, named *sourceList) (n int, err error) {
+func (b *Broker) encodeProducers(ctx context.Context, e *encoder, h *openHome, p *partition.Partition, limit int, named *sourceList) (n int, err error) {
 	var ids []int64 // whose sources are wanted
 	var ends []int  // of their fields in e
 	// One more is asked for, to know whether any are left out.
@@ -122,7 +122,7 @@ func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.P
 			return errEnough
 		}
 		n++
-		if encodeProducer(e, pid, &entry); named == nil {
+		if encodeProducer(e, pid, &entry); named == nil || h.Sources == nil {
 			e.noTags()
 		} else {
 			ids, ends = append(ids, pid), append(ends, len(e.b))
@@ -136,7 +136,7 @@ func (b *Broker) encodeProducers(ctx context.Context, e *encoder, p *partition.P
 	if err != nil || len(ids) == 0 {
 		return n, err
 	}
-	found, err := b.o.Sources.Find(ids)
+	found, err := h.Sources.Find(ids)
 	fields, from := e.b, 0
 	e.b = nil
 	for i, end := range ends {

@@ -36,17 +36,17 @@ func (b *Broker) handleDescribeTransactions(_ context.Context, r *wire.Request) 
 func (b *Broker) describeTransaction(ctx context.Context, r *wire.Request, id string, held *allowance) kmsg.DescribeTransactionsResponseTransactionState {
 	x := kmsg.NewDescribeTransactionsResponseTransactionState()
 	x.TransactionalID = id
-	if !b.may(r, opDescribe, ofTxn, id) {
-		x.ErrorCode = codeTransactionalIDAuth
+	h, code := b.txnFor(r, opDescribe, id)
+	if x.ErrorCode = code; code != codeNone {
 		return x
 	}
-	if b.o.Transactions == nil {
+	if h.Transactions == nil {
 		if x.ErrorCode = codeTransactionalIDNotFound; id == "" {
 			x.ErrorCode = codeInvalidRequest
 		}
 		return x
 	}
-	t, err := b.o.Transactions.Describe(ctx, id)
+	t, err := h.Transactions.Describe(ctx, id)
 	if err != nil {
 		x.ErrorCode = codeOf(err)
 		return x

@@ -50,11 +50,11 @@ func (b *Broker) listTransactions(ctx context.Context, r *wire.Request, req *kms
 		resp.ErrorCode = codeInvalidRegularExpression
 		return resp, nil
 	}
-	if b.o.Transactions == nil || isForwarded(r) {
+	if !b.has(needsTransactions) {
 		return resp, nil
 	}
 	bytes := int64(0)
-	err = b.o.Transactions.List(ctx, func(id string, t *txn.Txn) error {
+	add := func(id string, t *txn.Txn) error {
 		if !passes(id, t) || !b.allowed(r, opDescribe, ofTxn, id) {
 			return nil
 		}
@@ -70,7 +70,8 @@ func (b *Broker) listTransactions(ctx context.Context, r *wire.Request, req *kms
 		}
 		resp.TransactionStates = append(resp.TransactionStates, x)
 		return nil
-	})
+	}
+	err = b.listCoordinators(r, func(h *openHome) error { return h.Transactions.List(ctx, add) })
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)

@@ -29,7 +29,10 @@ func (b *Broker) handleConsumerGroupHeartbeat(_ context.Context, r *wire.Request
 	case req.Group == "": // the coordinator's first check
 		code, why = codeInvalidRequest, kmsg.StringPtr("GroupId can't be empty.")
 	default:
-		return coordinated{b.o.Groups.Group(req, req.Group, b.clientOf(r))}
+		var h *openHome
+		if h, code = b.groupHome(r, req.Group); code == codeNone {
+			return coordinated{h.Groups.Group(req, req.Group, b.clientOf(r))}
+		}
 	}
 	resp := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
 	resp.ErrorCode, resp.ErrorMessage = code, why

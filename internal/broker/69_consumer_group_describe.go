@@ -29,15 +29,12 @@ func (b *Broker) handleConsumerGroupDescribe(_ context.Context, r *wire.Request)
 				held.release()
 				return nil, err
 			}
-			if !b.may(r, opDescribe, ofGroup, name) {
-				resp.Groups = append(resp.Groups, consumerGroupRefused(name, codeGroupAuth))
+			h, code := b.namedGroupFor(r, opDescribe, name)
+			if code != codeNone {
+				resp.Groups = append(resp.Groups, consumerGroupRefused(name, code))
 				continue
 			}
-			if name == "" {
-				resp.Groups = append(resp.Groups, consumerGroupRefused(name, codeInvalidGroupID))
-				continue
-			}
-			for _, g := range b.o.Groups.DescribeConsumer(ctx, req.Groups[i:i+1]) {
+			for _, g := range h.Groups.DescribeConsumer(ctx, req.Groups[i:i+1]) {
 				if !held.take(consumerGroupBytes(&g)) {
 					g = consumerGroupRefused(g.Group, codeCoordinatorLoadInProgress)
 				}

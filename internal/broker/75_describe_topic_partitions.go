@@ -91,26 +91,27 @@ func (b *Broker) topicsToDescribe(req *kmsg.DescribeTopicPartitionsRequest) ([]s
 
 func (b *Broker) describeTopics(r *wire.Request, req *kmsg.DescribeTopicPartitionsRequest, resp *kmsg.DescribeTopicPartitionsResponse, names []string) {
 	left := int(max(min(req.ResponsePartitionLimit, describePartitionsMax), 1))
-	sets := b.replicaSets(r.Session)
+	w := b.view(r.Session)
 	for _, name := range names {
 		if left == 0 {
 			resp.NextCursor = nextCursor(name, 0)
 			return
 		}
-		t := b.topicByName(name)
+		ref := b.findNamed(r, name)
+		t := ref.t
 		if t == nil {
 			if len(req.Topics) > 0 {
-				resp.Topics = append(resp.Topics, b.undescribed(r, name))
+				resp.Topics = append(resp.Topics, b.undescribed(r, name, ref.code))
 			}
 			continue
 		}
 		first := 0
 		if req.Cursor != nil && req.Cursor.Topic == name {
-			first = min(int(req.Cursor.Partition), len(t.Partitions))
+			first = min(int(req.Cursor.Partition), t.PartitionCount())
 		}
-		end := min(first+left, len(t.Partitions))
-		resp.Topics = append(resp.Topics, b.describedTopic(r, sets, t, first, end))
-		if end < len(t.Partitions) {
+		end := min(first+left, t.PartitionCount())
+		resp.Topics = append(resp.Topics, b.describedTopic(r, w, t, first, end))
+		if end < t.PartitionCount() {
 			resp.NextCursor = nextCursor(name, int32(end))
 			return
 		}
@@ -124,29 +125,30 @@ func nextCursor(name string, index int32) *kmsg.DescribeTopicPartitionsResponseN
 	return &c
 }
 
-func (b *Broker) undescribed(r *wire.Request, name string) kmsg.DescribeTopicPartitionsResponseTopic {
+func (b *Broker) undescribed(r *wire.Request, name string, code int16) kmsg.DescribeTopicPartitionsResponseTopic {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	out.Topic, out.IsInternal = &name, catalog.IsInternal(name)
 	out.AuthorizedOperations = b.operations(r, ofTopic, name)
 	err := catalog.ValidateTopicName(name)
 	if err == nil {
-		err = catalog.ErrUnknownTopic
+		err = lookupError(code)
 	}
 	out.ErrorCode = codeOf(err)
 	return out
 }
 
-func (b *Broker) describedTopic(r *wire.Request, sets replicaSets, t *catalog.Topic, first, end int) kmsg.DescribeTopicPartitionsResponseTopic {
+func (b *Broker) describedTopic(r *wire.Request, w *clusterView, t *catalog.Topic, first, end int) kmsg.DescribeTopicPartitionsResponseTopic {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
 	out.AuthorizedOperations = b.operations(r, ofTopic, t.Name)
-	replicas, inSync, offline := sets.of(t.Replicas())
+	factor := t.Replicas()
 	out.Partitions = make([]kmsg.DescribeTopicPartitionsResponseTopicPartition, end-first)
 	for i := range out.Partitions {
 		p := &out.Partitions[i]
 		p.Default()
-		p.Partition, p.LeaderID, p.LeaderEpoch = int32(first+i), b.o.NodeID, t.Partitions[first+i].LeaderEpoch()
-		p.Replicas, p.ISR, p.OfflineReplicas = replicas, inSync, offline
+		at, epoch := w.place(t, int32(first+i)) // Unlike Metadata, this API has no error code for a missing leader.
+		p.Partition, p.LeaderID, p.LeaderEpoch = int32(first+i), at.leader, epoch
+		p.Replicas, p.ISR, p.OfflineReplicas = at.replicas(factor)
 		p.EligibleLeaderReplicas, p.LastKnownELR = []int32{}, []int32{}
 	}
 	return out

@@ -15,18 +15,14 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ottla/internal/acl"
 	"ottla/internal/catalog"
-	"ottla/internal/coordinator"
+	"ottla/internal/cluster/layout"
 	"ottla/internal/login"
 	"ottla/internal/metrics"
-	"ottla/internal/pidstore"
 	"ottla/internal/quota"
-	"ottla/internal/sources"
-	"ottla/internal/transactor"
 	"ottla/internal/wire"
 )
 
@@ -50,19 +46,21 @@ type Limits struct {
 
 // Options say what a broker serves and who it says it is.
 type Options struct {
-	Catalog   *catalog.Catalog
-	Producers *pidstore.Store
-	IDs       *pidstore.IDs
-	// Groups hosts consumer groups; nil: their APIs are not served.
-	Groups *coordinator.Coordinator
-	// Transactions hosts transactions, and needs Groups; nil: their APIs are not served.
-	Transactions *transactor.Coordinator
+	// Catalog is the catalog of Home, or in a front a copy of the controller's.
+	Catalog *catalog.Catalog
+	// Home is the permanent home. It is nil in a front, which gets its homes from AddHome.
+	Home *Home
+	// Cluster is set only in a front.
+	Cluster Cluster
+	// Layout returns the brokers and volumes of the cluster. A front calls it for each partition of a request, so it
+	// must be cheap there. nil means that this broker is alone.
+	Layout func() *layout.Layout
 	// Rules say who may do what; nil: everybody may do everything.
 	Rules *acl.Authorizer
 	// Logins judges who logs in, and keeps the users, also where no listener asks for a login yet; nil: the APIs of users are not served.
 	Logins    *login.Service
 	NodeID    int32
-	ClusterID string
+	ClusterID string // unused in a front, which reads it from Catalog
 	Rack      string // empty: none
 	// Advertised gives the address that clients of a listener are told to use.
 	Advertised func(listener string) (host string, port int32)
@@ -70,20 +68,13 @@ type Options struct {
 	AutoCreate func() bool
 	// Quotas are the limits of clients; nil: there are none yet.
 	Quotas *quota.Manager
-	// Sources knows who has made which producer; nil: that is not counted, and new producers have no quota.
-	Sources *sources.Registry
-	// Describe adds to a report on sources what only the whole process knows: memory and counters. Nil: they are not told.
-	Describe func(*sources.Report)
-	// Others are the other brokers that share the data, by their ids, with the addresses for the clients of a listener. Nil: there is none.
-	Others func(listener string) []Node
-	// OtherSettings returns the configuration that another broker was started with, or false if id is not one. It may be nil.
+	// OtherSettings returns the configuration that a standby was started with, or false if id is not one. It is set
+	// only at level 1.
 	OtherSettings func(id int32) ([]catalog.StaticConfig, bool)
-	// Prove returns nil if this broker still owned its data at a moment after the call. Nil: nobody else can.
-	Prove   func(context.Context) error
-	DataDir string
-	Limits  Limits
-	Metrics *metrics.Metrics
-	Logger  *slog.Logger
+	DataDir       string
+	Limits        Limits
+	Metrics       *metrics.Metrics
+	Logger        *slog.Logger
 }
 
 // Broker serves Kafka's APIs over a catalog of partitions. It implements
@@ -100,7 +91,11 @@ type Broker struct {
 	userLog    userLog
 	userChange sync.Mutex // held by changeUser
 	rules      ruleChanges
-	provedAt   atomic.Pointer[time.Time] // start of the last successful check; see ownership.go
+
+	home             *openHome     // Options.Home; nil in a front
+	homes            homeList      // includes home
+	idCalls          chan struct{} // a semaphore; see idCallsMax
+	forwardedDecoder func() (*wire.Decoder, error)
 
 	featureChange sync.Mutex // held by updateFeatures
 	quotaChange   sync.Mutex // held by alterQuotas
@@ -126,12 +121,20 @@ func New(o Options) *Broker {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	if o.Home == nil && o.Cluster == nil {
+		o.Home = &Home{Catalog: o.Catalog}
+	}
 	b := &Broker{
 		o:         o,
 		log:       o.Logger,
 		handlers:  make(map[int16]api, len(apiTable)),
 		sessions:  newSessionCache(o.Limits.FetchSessionSlots, sessionPartitionsMax),
 		telemetry: newTelemetry(),
+		idCalls:   make(chan struct{}, idCallsMax),
+	}
+	b.forwardedDecoder = sync.OnceValues(b.newForwardedDecoder)
+	if o.Home != nil {
+		b.home = b.homes.add(o.Home)
 	}
 	for _, a := range apiTable {
 		if !b.has(a.needs) {
@@ -143,13 +146,13 @@ func New(o Options) *Broker {
 	return b
 }
 
-// has says whether there is what something needs.
+// has reports whether a need is met. A front serves the APIs of coordinators even while it has no home.
 func (b *Broker) has(n need) bool {
 	switch n {
 	case needsGroups:
-		return b.o.Groups != nil
+		return b.home == nil || b.home.Groups != nil
 	case needsTransactions:
-		return b.o.Transactions != nil
+		return b.home == nil || b.home.Transactions != nil
 	case needsLogins:
 		return b.o.Logins != nil
 	}
@@ -170,8 +173,13 @@ func (b *Broker) Handle(ctx context.Context, r *wire.Request) wire.Reply {
 	if b.o.Logins != nil && !b.admits(r) {
 		return wire.Close()
 	}
-	reply := b.loggingChanges(r, b.withOwnershipCheck(a.handle(b, ctx, r)))
-	return b.throttled(r, reply, time.Since(r.Received))
+	var reply wire.Reply
+	if b.o.Cluster != nil {
+		reply = b.handleInFront(ctx, &a, r)
+	} else {
+		reply = b.loggingChanges(r, b.withOwnershipCheck(r, a.handle(b, ctx, r)))
+	}
+	return b.throttled(r, reply, time.Since(r.Received)-visitOf(r).waited())
 }
 
 // replyFunc is a reply that is computed on the connection's writer.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"ottla/internal/wire"
 )
@@ -14,6 +15,7 @@ import (
 type encoder struct {
 	b        []byte
 	flexible bool
+	leaders  []node // the distinct brokers that leaderTag has written
 }
 
 func (e *encoder) int8(v int8)   { e.b = append(e.b, byte(v)) }
@@ -83,15 +85,18 @@ func (e *encoder) tag(number uint32, body func(*encoder)) {
 }
 
 // leaderTag writes who leads a partition, a LeaderIdAndEpoch.
-func (e *encoder) leaderTag(number uint32, nodeID, epoch int32) {
+func (e *encoder) leaderTag(number uint32, hint *leaderHint) {
+	if !slices.ContainsFunc(e.leaders, func(n node) bool { return n.id == hint.id }) {
+		e.leaders = append(e.leaders, hint.node)
+	}
 	e.tag(number, func(e *encoder) {
-		e.int32(nodeID)
-		e.int32(epoch)
+		e.int32(hint.id)
+		e.int32(hint.epoch)
 		e.noTags()
 	})
 }
 
-// node is where this broker is reached, as told to the clients of one listener.
+// node is the address of a broker for the clients of one listener.
 type node struct {
 	id   int32
 	host string
@@ -101,14 +106,17 @@ type node struct {
 
 func (b *Broker) node(s *wire.Session) node {
 	n := node{id: b.o.NodeID, rack: b.rack()}
-	listener := ""
-	if s != nil {
-		listener = s.Listener
-	}
 	if b.o.Advertised != nil {
-		n.host, n.port = b.o.Advertised(listener)
+		n.host, n.port = b.o.Advertised(listenerOf(s))
 	}
 	return n
+}
+
+func listenerOf(s *wire.Session) string {
+	if s == nil {
+		return ""
+	}
+	return s.Listener
 }
 
 // rack returns the broker's rack, nil if it has none.
@@ -120,14 +128,22 @@ func (b *Broker) rack() *string {
 	return &rack
 }
 
-// nodeTag writes the endpoints of the leaders that an answer names: this broker.
-func (e *encoder) nodeTag(number uint32, n node) {
-	e.tag(number, func(e *encoder) {
-		e.arrayLen(1)
-		e.int32(n.id)
-		e.string(n.host)
-		e.int32(n.port)
-		e.nullableString(n.rack)
+// endpointTags ends a Produce or Fetch response with the addresses of the leaders that it names, if any.
+func (e *encoder) endpointTags() {
+	leaders := e.leaders
+	if len(leaders) == 0 {
 		e.noTags()
+		return
+	}
+	e.uvarint(1)
+	e.tag(0, func(e *encoder) {
+		e.arrayLen(len(leaders))
+		for _, n := range leaders {
+			e.int32(n.id)
+			e.string(n.host)
+			e.int32(n.port)
+			e.nullableString(n.rack)
+			e.noTags()
+		}
 	})
 }

@@ -58,7 +58,7 @@ func randomProducedTopic(r *rand.Rand, p *produceReply, want *kmsg.ProduceRespon
 	wt.Topic, wt.TopicID = topic.name, topic.id
 	for range topic.parts {
 		part := produced{index: r.Int32(), code: randomCode(r), baseOffset: r.Int64(), logAppendTime: r.Int64() - 5,
-			logStart: -1, message: randomText(r), leaderEpoch: int32(r.IntN(3)) - 1}
+			logStart: -1, message: randomText(r), leader: p.b.hintHere(p.session, int32(r.IntN(3))-1)}
 		wp := kmsg.NewProduceResponseTopicPartition()
 		wp.Partition, wp.ErrorCode, wp.BaseOffset, wp.LogAppendTime = part.index, part.code, part.baseOffset, part.logAppendTime
 		wp.ErrorMessage = part.message
@@ -70,7 +70,7 @@ func randomProducedTopic(r *rand.Rand, p *produceReply, want *kmsg.ProduceRespon
 			wp.ErrorRecords = append(wp.ErrorRecords, we)
 		}
 		if p.version >= produceLeaderMin && part.code == codeNotLeaderOrFollower {
-			wp.CurrentLeader.LeaderID, wp.CurrentLeader.LeaderEpoch = 7, part.leaderEpoch
+			wp.CurrentLeader.LeaderID, wp.CurrentLeader.LeaderEpoch = 7, part.leader.epoch
 			rack := "a"
 			want.Brokers = []kmsg.ProduceResponseBroker{{NodeID: 7, Host: "host.OUTSIDE", Port: 9092, Rack: &rack}}
 		}
@@ -125,7 +125,7 @@ func randomFetchTopic(r *rand.Rand, f *fetch, want *kmsg.FetchResponse, number b
 	wt.Topic, wt.TopicID = key.topic, key.id
 	for range r.IntN(4) {
 		key.index = r.Int32()
-		part := fetchPart{key: key, code: randomCode(r), leaderEpoch: r.Int32(), highWater: r.Int64(), stable: r.Int64(), logStart: r.Int64(), omit: r.IntN(3) == 0}
+		part := fetchPart{key: key, code: randomCode(r), leader: f.b.hintHere(f.session, r.Int32()), highWater: r.Int64(), stable: r.Int64(), logStart: r.Int64(), omit: r.IntN(3) == 0}
 		part.data = make([]byte, []int{0, 10, 200, 3 * segmentBytesMin}[r.IntN(4)])
 		if r.IntN(5) == 0 {
 			part.diverges, part.divergingEpoch, part.divergingEnd = true, 3, 77
@@ -152,7 +152,7 @@ func randomFetchTopic(r *rand.Rand, f *fetch, want *kmsg.FetchResponse, number b
 			wp.DivergingEpoch.Epoch, wp.DivergingEpoch.EndOffset = 3, 77
 		}
 		if f.version >= fetchLeaderMin && (part.code == codeNotLeaderOrFollower || part.code == codeFencedLeaderEpoch) {
-			wp.CurrentLeader.LeaderID, wp.CurrentLeader.LeaderEpoch = 7, part.leaderEpoch
+			wp.CurrentLeader.LeaderID, wp.CurrentLeader.LeaderEpoch = 7, part.leader.epoch
 			rack := "a"
 			want.Brokers = []kmsg.FetchResponseBroker{{NodeID: 7, Host: "host.OUTSIDE", Port: 9092, Rack: &rack}}
 		}

@@ -49,6 +49,7 @@ const (
 	codeInvalidReplicationFactor  int16 = 38
 	codeInvalidReplicaAssignment  int16 = 39
 	codeInvalidConfig             int16 = 40
+	codeNotController             int16 = 41
 	codeInvalidRequest            int16 = 42
 	codePolicyViolation           int16 = 44
 	codeOutOfOrderSequence        int16 = 45
@@ -66,11 +67,14 @@ const (
 	codeGroupIDNotFound           int16 = 69
 	codeFetchSessionIDNotFound    int16 = 70
 	codeInvalidFetchSessionEpoch  int16 = 71
+	codeListenerNotFound          int16 = 72
 	codeTopicDeletionDisabled     int16 = 73
 	codeFencedLeaderEpoch         int16 = 74
 	codeUnknownLeaderEpoch        int16 = 75
 	codeUnsupportedCompression    int16 = 76
 	codeOffsetNotAvailable        int16 = 78
+	codeNoPreferredLeader         int16 = 80
+	codeNoEligibleLeader          int16 = 83
 	codeElectionNotNeeded         int16 = 84
 	codeNoReassignmentInProgress  int16 = 85
 	codeInvalidRecord             int16 = 87
@@ -158,6 +162,14 @@ var errorCodes = []struct {
 
 	{context.DeadlineExceeded, codeRequestTimedOut},
 	{context.Canceled, codeRequestTimedOut},
+}
+
+// lookupError returns the error for a code from lookup.go.
+func lookupError(code int16) error {
+	if code == codeUnknownTopicOrPartition {
+		return catalog.ErrUnknownTopic
+	}
+	return kerr.ErrorForCode(code)
 }
 
 // codeOf returns the code of an error; that of nil is codeNone.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/coordinator"
@@ -57,38 +58,46 @@ func (c coordinated) Done() bool { return c.future.Done() }
 
 func (c coordinated) recorded() bool { return c.future.Recorded() }
 
-// parked is an answer that waits for other members, for minutes if need be. A server that stops does not wait for them.
+// parked is a reply that waits for other members, possibly for minutes. It stops waiting when the server stops or the
+// home is removed. The client then finds its coordinator again and retries.
 type parked struct {
 	coordinated
 	draining <-chan struct{} // nil: never
-	// drained is the answer of a server that stops; the client finds its coordinator again and tries once more.
-	drained func() kmsg.Response
+	visit    *visit
+	refused  func(code int16) kmsg.Response
 }
 
-// Wait returns the answer, or what there is to say when the server stops.
+// Wait implements wire.Reply.
 func (p parked) Wait(ctx context.Context) (wire.Response, error) {
-	if p.draining == nil || p.Done() {
+	if p.draining == nil && p.visit == nil || p.Done() {
 		return p.coordinated.Wait(ctx)
 	}
-	bounded, cancel := context.WithCancel(ctx)
-	defer cancel()
+	bounded, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	go func() {
 		select {
 		case <-p.draining:
-			cancel()
+			cancel(kerr.CoordinatorNotAvailable)
+		case <-p.visit.homeRemoved():
+			cancel(kerr.NotCoordinator)
 		case <-bounded.Done():
 		}
 	}()
 	resp, err := p.coordinated.Wait(bounded)
 	if err != nil && ctx.Err() == nil {
-		return p.drained(), nil
+		p.visit.release() // The response does not depend on the home, so it needs no ownership check.
+		return p.refused(codeOf(context.Cause(bounded))), nil
 	}
 	return resp, err
 }
 
-// parked makes the reply to a call that may wait for other members.
-func (b *Broker) parked(r *wire.Request, groupID string, drained func() kmsg.Response) wire.Reply {
-	p := parked{coordinated: coordinated{b.o.Groups.Group(r.Body, groupID, b.clientOf(r))}, drained: drained}
+// parked handles a member's request that may wait for other members. refused builds an error response.
+func (b *Broker) parked(r *wire.Request, groupID string, refused func(code int16) kmsg.Response) wire.Reply {
+	h, code := b.namedGroupFor(r, opRead, groupID)
+	if code != codeNone {
+		return wire.Ready(refused(code))
+	}
+	p := parked{coordinated: coordinated{h.Groups.Group(r.Body, groupID, b.clientOf(r))}, visit: visitOf(r), refused: refused}
 	if r.Session != nil {
 		p.draining = r.Session.Draining
 	}

@@ -1,86 +1,200 @@
 package broker
 
 import (
+	"cmp"
+	"net"
 	"slices"
+	"strconv"
 
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
 	"ottla/internal/wire"
 )
 
-// Brokers that share a store present themselves as a Kafka cluster. Metadata lists all of them, with the serving broker
-// as the leader of every partition and the standbys as replicas. A client may connect to any broker, because standbys
-// forward connections. Produce and Fetch requests on a forwarded connection are redirected to the leader. If an admin
-// client queries each broker for the resources that it hosts, the standbys report none.
+// Brokers that share a store present themselves as a Kafka cluster. The owner of a volume is the leader of its
+// partitions, and the volume's run number is their leader epoch. The other brokers appear as replicas.
 
-// Node describes another broker that shares the store.
-type Node struct {
-	ID      int32
-	Rack    string
-	Host    string // Host and Port are the advertised address for one listener.
-	Port    int32
-	Offline bool // the broker has not been seen recently
+// clusterView is the cluster as the clients of one listener see it at one moment.
+type clusterView struct {
+	b       *Broker
+	session *wire.Session
+	layout  *layout.Layout
+	homes   []*openHome
+	placed  map[int32]*placement // keyed by the leader's id
 }
 
-// others returns the other brokers of the cluster, ordered by id.
-func (b *Broker) others(s *wire.Session) []Node {
-	if b.o.Others == nil {
+var noLayout = &layout.Layout{Controller: layout.None}
+
+func (b *Broker) layout() *layout.Layout {
+	if b.o.Layout == nil {
+		return noLayout
+	}
+	return cmp.Or(b.o.Layout(), noLayout)
+}
+
+func (b *Broker) view(s *wire.Session) *clusterView {
+	return &clusterView{b: b, session: s, layout: b.layout(), homes: b.homes.all()}
+}
+
+func (b *Broker) clusterID() string {
+	if b.o.Cluster != nil {
+		return b.o.Catalog.ClusterID()
+	}
+	return b.o.ClusterID
+}
+
+// home returns the local home of the partition with the given internal number, or nil. Of a home and the layout, the
+// higher run number wins: the layout may not list a new home yet, and a home may not have noticed a takeover.
+func (w *clusterView) home(number uint64) *openHome {
+	run := w.layout.VolumeOf(number).Run
+	for _, h := range w.homes {
+		if h.Share.Has(number) && (run == layout.None || run <= h.Catalog.Run()) {
+			return h
+		}
+	}
+	return nil
+}
+
+// leader is the broker that serves a partition. Its id is layout.None if there is none.
+type leader struct{ id, epoch int32 }
+
+func (w *clusterView) leader(number uint64) leader {
+	if h := w.home(number); h != nil {
+		return leader{w.b.o.NodeID, h.Catalog.Run()}
+	}
+	v := w.layout.VolumeOf(number)
+	if !w.isOtherOnline(v.Owner) {
+		return leader{layout.None, v.Run}
+	}
+	return leader{v.Owner, v.Run}
+}
+
+func (w *clusterView) isOtherOnline(id int32) bool {
+	o, found := w.layout.Broker(id)
+	return found && !o.Offline && id != w.b.o.NodeID
+}
+
+// controller returns the broker to which clients should send changes, or layout.None.
+func (w *clusterView) controller() int32 {
+	id := w.layout.Controller
+	switch {
+	case w.home(inVolumeZero) != nil:
+		return w.b.o.NodeID
+	case !w.isOtherOnline(id):
+		return layout.None
+	case w.node(id) == nil:
+		return w.b.o.NodeID // The controller lacks the client's listener, but this broker forwards to it.
+	}
+	return id
+}
+
+// node returns the address of a broker. It is nil if the broker is unknown or offline, or lacks the client's listener.
+func (w *clusterView) node(id int32) *node {
+	if id == w.b.o.NodeID {
+		return new(w.b.node(w.session))
+	}
+	o, found := w.layout.Broker(id)
+	if !found || o.Offline {
 		return nil
 	}
-	listener := ""
-	if s != nil {
-		listener = s.Listener
+	host, port, err := net.SplitHostPort(o.Listeners[listenerOf(w.session)])
+	number, badPort := strconv.ParseUint(port, 10, 16)
+	if err != nil || badPort != nil || host == "" {
+		return nil
 	}
-	return b.o.Others(listener)
+	n := &node{id: id, host: host, port: int32(number)}
+	if o.Rack != "" {
+		n.rack = new(o.Rack)
+	}
+	return n
 }
 
-// nodes returns all brokers that a client of the session's listener can connect to.
-func (b *Broker) nodes(s *wire.Session) []node {
-	out := []node{b.node(s)}
-	for _, o := range b.others(s) {
-		if o.Offline || o.Host == "" {
-			continue
+// nodes returns all brokers that the client can connect to, ordered by id.
+func (w *clusterView) nodes() []node {
+	out := []node{w.b.node(w.session)}
+	for _, o := range w.layout.Brokers {
+		if n := w.node(o.ID); n != nil && o.ID != w.b.o.NodeID {
+			out = append(out, *n)
 		}
-		n := node{id: o.ID, host: o.Host, port: o.Port}
-		if o.Rack != "" {
-			n.rack = &o.Rack
-		}
-		out = append(out, n)
 	}
-	slices.SortFunc(out, func(x, y node) int { return int(x.id) - int(y.id) })
+	slices.SortFunc(out, func(x, y node) int { return cmp.Compare(x.id, y.id) })
 	return out
 }
 
-// replicaSets derives a topic's replica lists from its replication factor. It is built once per response.
-type replicaSets struct {
-	all    []int32 // broker ids: this broker first, then online brokers, then offline ones
+// leaderHint tells a client where to retry (KIP-951).
+type leaderHint struct {
+	node
+	epoch int32
+}
+
+// hintHere returns a hint that names this broker.
+func (b *Broker) hintHere(s *wire.Session, epoch int32) *leaderHint {
+	return &leaderHint{b.node(s), epoch}
+}
+
+// hintElsewhere returns a hint for a partition that is not served here, or nil if no other leader is known.
+func (b *Broker) hintElsewhere(s *wire.Session, t *catalog.Topic, index int32) *leaderHint {
+	if !hasPartition(t, index) {
+		return nil
+	}
+	w := b.view(s)
+	l := w.leader(t.Number(index))
+	if n := w.node(l.id); n != nil && l.id != b.o.NodeID {
+		return &leaderHint{*n, l.epoch}
+	}
+	return nil
+}
+
+// placement describes the partitions of one leader. It is built once per response.
+type placement struct {
+	leader int32   // layout.None if the client cannot reach it
+	code   int16   // the reason for that
+	all    []int32 // broker ids: the leader first, then online brokers, then offline ones
 	online int
 }
 
-func (b *Broker) replicaSets(s *wire.Session) replicaSets {
-	out, offline := replicaSets{all: []int32{b.o.NodeID}}, []int32(nil)
-	for _, o := range b.others(s) {
-		if o.Offline {
+// place returns the placement and the leader epoch of a partition.
+func (w *clusterView) place(t *catalog.Topic, index int32) (*placement, int32) {
+	l := w.leader(t.Number(index))
+	p := w.placed[l.id]
+	if p == nil {
+		if p = w.newPlacement(l.id); w.placed == nil {
+			w.placed = map[int32]*placement{}
+		}
+		w.placed[l.id] = p
+	}
+	return p, l.epoch
+}
+
+func (w *clusterView) newPlacement(leader int32) *placement {
+	p, self := &placement{leader: leader}, w.b.o.NodeID
+	online, offline := []int32{self}, []int32(nil)
+	for _, o := range w.layout.Brokers {
+		switch {
+		case o.ID == self:
+		case o.Offline:
 			offline = append(offline, o.ID)
-		} else {
-			out.all = append(out.all, o.ID)
+		default:
+			online = append(online, o.ID)
 		}
 	}
-	out.online = len(out.all)
-	out.all = append(out.all, offline...)
-	return out
+	slices.Sort(online) // All brokers must report the same order.
+	if at := slices.Index(online, leader); at > 0 {
+		online = slices.Insert(slices.Delete(online, at, at+1), 0, leader)
+	}
+	p.all, p.online = append(online, offline...), len(online)
+	if leader == layout.None {
+		p.code = codeLeaderNotAvailable
+	} else if w.node(leader) == nil {
+		p.leader, p.code = layout.None, codeListenerNotFound
+	}
+	return p
 }
 
-// The of method returns the replicas, in-sync replicas and offline replicas for a replication factor. The slices are
-// shared by all partitions and must not be modified.
-func (r replicaSets) of(factor int) (replicas, inSync, offline []int32) {
-	n := min(factor, len(r.all))
-	online := min(n, r.online)
-	return r.all[:n:n], r.all[:online:online], r.all[online:n:n]
-}
-
-// isForwarded reports whether the request arrived on a connection that a standby broker forwarded.
-func isForwarded(r *wire.Request) bool { return r.Session != nil && r.Session.PassedOn }
-
-// isBroker reports whether id belongs to a broker of this cluster.
-func (b *Broker) isBroker(id int32) bool {
-	return id == b.o.NodeID || slices.ContainsFunc(b.others(nil), func(o Node) bool { return o.ID == id })
+// replicas returns the replicas, in-sync replicas and offline replicas for a replication factor. The slices are shared
+// by all partitions and must not be modified.
+func (p *placement) replicas(factor int) (replicas, inSync, offline []int32) {
+	n := min(factor, len(p.all))
+	online := min(n, p.online)
+	return p.all[:n:n], p.all[:online:online], p.all[online:n:n]
 }

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,7 +14,7 @@ import (
 // Only one of the brokers that share a store owns the data at a time, and a former owner may not have noticed the
 // takeover yet. It can safely return records, because committed records never change and it cannot commit new ones. Any
 // other response may be stale: a rejected batch, a log end offset, a group's committed offsets, a partition's leader.
-// Such a response waits for an ownership check (Options.Prove), which confirms that this broker was still the owner
+// Such a response waits for an ownership check (Home.Confirm), which confirms that this broker was still the owner
 // after the response was computed. The check plays the role of a read index in Raft.
 //
 // A former owner that cannot reach the store would never notice the takeover, and its clients would never leave it. So
@@ -22,6 +24,9 @@ import (
 // A commit confirms ownership too, because only the owner can commit. A coordinator's response therefore needs no check
 // if it reports success and has waited for a record that was appended after the response was computed (see recorder). A
 // retry whose work is already done appends nothing, so it needs a check like any read.
+//
+// A front checks exactly the homes that a request has used, so a response from its copy of the catalog needs no check.
+// With a permanent home, every request counts as using it, because the catalog is that home's.
 
 const (
 	// ownershipCheckTimeout is how long a response waits for an ownership check. After that the connection is closed,
@@ -41,16 +46,19 @@ const (
 	noCheck
 )
 
-// checkRequirer is implemented by responses that determine their own ownership check.
-type checkRequirer interface{ requiredCheck() ownershipCheck }
+// checkRequirer is implemented by responses that determine their own ownership check, from their partitions in h. If h
+// is nil, all partitions count.
+type checkRequirer interface {
+	requiredCheck(h *openHome) ownershipCheck
+}
 
 // requiredCheckFor returns the ownership check that a response needs. An error that depends on the data always needs a
 // fresh check, because it may be fatal to the client.
-func requiredCheckFor(resp wire.Response) ownershipCheck {
+func requiredCheckFor(resp wire.Response, h *openHome) ownershipCheck {
 	code, otherwise := codeNone, freshCheck
 	switch x := resp.(type) {
 	case checkRequirer:
-		return x.requiredCheck()
+		return x.requiredCheck(h)
 	case *kmsg.HeartbeatResponse:
 		code, otherwise = x.ErrorCode, recentCheck
 	case *kmsg.ConsumerGroupHeartbeatResponse:
@@ -143,80 +151,131 @@ func succeeded(resp wire.Response) bool {
 
 // withOwnershipCheck wraps a reply so that it waits for an ownership check. On a single broker it returns the reply
 // unchanged.
-func (b *Broker) withOwnershipCheck(reply wire.Reply) wire.Reply {
-	if b.o.Prove == nil {
+func (b *Broker) withOwnershipCheck(r *wire.Request, reply wire.Reply) wire.Reply {
+	if b.home.Confirm == nil {
 		return reply
 	}
-	return checkedReply{reply, b}
+	return checkedReply{Reply: reply, b: b, r: r}
 }
 
 type checkedReply struct {
 	wire.Reply
 	b *Broker
+	r *wire.Request
+	// recentIDs lets a new producer id without a transactional id pass with a recent check. A former controller takes
+	// the id from a block that it reserved durably, so no other broker issues it. The id is then indistinguishable from
+	// one that was issued just before the takeover and is used late, which partitions must handle anyway.
+	recentIDs bool
 }
 
-// Done implements wire.Poller, so that the server can send several Produce responses in one write.
+// Done implements wire.Poller, so that the server can send several responses in one write.
 func (p checkedReply) Done() bool {
-	x, can := p.Reply.(*produceReply)
-	return can && x.Done() && x.requiredCheck() == noCheck
+	if x, is := p.Reply.(*produceReply); is {
+		return x.Done() && x.requiredCheck(nil) == noCheck
+	}
+	x, can := p.Reply.(wire.Poller)
+	v := visitOf(p.r)
+	return can && v != nil && len(v.homes) == 0 && x.Done()
 }
 
 // Wait implements wire.Reply.
 func (p checkedReply) Wait(ctx context.Context) (wire.Response, error) {
 	resp, err := p.Reply.Wait(ctx)
 	// Check ownership even if err is set, because the server sends resp before it closes the connection.
-	if resp == nil || p.b.confirmOwnership(ctx, p.needs(resp)) {
+	if resp == nil || confirmAll(ctx, p.unconfirmed(resp)) {
 		return resp, err
 	}
 	if x, holds := resp.(wire.Releaser); holds {
 		x.Release()
 	}
+	if visitOf(p.r) != nil {
+		p.r.Session.Abort()
+	}
 	return nil, wire.ErrCloseConnection
 }
 
+// unconfirmed returns the homes that need a new ownership check before resp is sent.
+func (p checkedReply) unconfirmed(resp wire.Response) (homes []*openHome) {
+	if h := p.b.home; h != nil {
+		if h.satisfies(p.needs(resp, nil)) {
+			return nil
+		}
+		return []*openHome{h}
+	}
+	for _, h := range visitOf(p.r).homes {
+		if !h.satisfies(p.needs(resp, h)) {
+			homes = append(homes, h)
+		}
+	}
+	return homes
+}
+
 // needs returns the ownership check that resp needs. It is noCheck if the request succeeded and the coordinator durably
-// appended a record for it, which already proves ownership (see recorder).
-func (p checkedReply) needs(resp wire.Response) ownershipCheck {
+// appended a record for it, which already proves ownership (see recorder). Such a request has used only one home.
+func (p checkedReply) needs(resp wire.Response, h *openHome) ownershipCheck {
 	if r, ok := p.Reply.(recorder); ok && r.recorded() && succeeded(resp) {
 		return noCheck
 	}
-	return requiredCheckFor(resp)
+	if req, is := p.r.Body.(*kmsg.InitProducerIDRequest); is && p.recentIDs && req.TransactionalID == nil && succeeded(resp) {
+		return recentCheck
+	}
+	return requiredCheckFor(resp, h)
 }
 
-// confirmOwnership reports whether this broker still owns its data. It runs a new check if p requires one.
-func (b *Broker) confirmOwnership(ctx context.Context, p ownershipCheck) bool {
-	now := time.Now()
-	last := b.provedAt.Load()
-	if p == noCheck || p == recentCheck && last != nil && now.Sub(*last) < ownershipCheckAgeMax {
+// satisfies reports whether a requirement is met without a new check.
+func (h *openHome) satisfies(c ownershipCheck) bool {
+	last := h.confirmedAt.Load()
+	return h.Confirm == nil || c == noCheck || c == recentCheck && last != nil && time.Since(*last) < ownershipCheckAgeMax
+}
+
+// confirmAll checks the homes concurrently, and reports whether this broker still owns all of them.
+func confirmAll(ctx context.Context, homes []*openHome) bool {
+	if len(homes) == 0 {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownershipCheckTimeout)
+	start := time.Now()
+	bounded, cancel := context.WithTimeout(ctx, ownershipCheckTimeout)
 	defer cancel()
-	if b.o.Prove(ctx) != nil {
-		return false
+	var failed atomic.Bool
+	confirm := func(h *openHome) {
+		if h.Confirm(bounded) != nil {
+			failed.Store(true)
+			cancel()
+			return
+		}
+		h.confirmedAt.Store(&start)
 	}
-	b.provedAt.Store(&now)
-	return true
+	var others sync.WaitGroup
+	for _, h := range homes[1:] {
+		others.Go(func() { confirm(h) })
+	}
+	confirm(homes[0])
+	others.Wait()
+	return !failed.Load()
 }
 
-func (p *produceReply) requiredCheck() ownershipCheck {
+func (p *produceReply) requiredCheck(h *openHome) ownershipCheck {
 	for i := range p.parts {
-		if p.parts[i].code != codeNone {
+		if part := &p.parts[i]; part.code != codeNone && (h == nil || part.home == h) {
 			return freshCheck
 		}
 	}
 	return noCheck
 }
 
-func (f *fetch) requiredCheck() ownershipCheck {
-	needed := recentCheck
+func (f *fetch) requiredCheck(h *openHome) ownershipCheck {
+	used, hasRecords := h == nil, false
 	for i := range f.parts {
 		switch part := &f.parts[i]; {
+		case h != nil && part.home != h:
 		case part.code != codeNone || part.diverges:
 			return freshCheck
-		case len(part.data) > 0:
-			needed = noCheck
+		default:
+			used, hasRecords = true, hasRecords || len(part.data) > 0
 		}
 	}
-	return needed
+	if used && !hasRecords {
+		return recentCheck
+	}
+	return noCheck
 }

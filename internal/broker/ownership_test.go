@@ -15,7 +15,7 @@ import (
 
 // loseOwnership makes all ownership checks fail, as on a broker that has not noticed a takeover yet.
 func (s *stack) loseOwnership() {
-	s.b.o.Prove = func(context.Context) error { return errors.New("lost") }
+	s.b.home.Confirm = func(context.Context) error { return errors.New("lost") }
 }
 
 // withheld sends a request and reports whether the connection was closed without a response.
@@ -53,7 +53,7 @@ func TestFormerOwnerIsSilent(t *testing.T) {
 				if got := w.withheld(req, version); got == constant[a.name] {
 					t.Errorf("%s: withheld %v", name, got)
 				}
-				w.b.o.Prove = nil
+				w.b.home.Confirm = nil
 				continue
 			}
 			for _, refused := range []bool{true, false} {
@@ -68,7 +68,7 @@ func TestFormerOwnerIsSilent(t *testing.T) {
 				if got := w.withheld(req, version); got == free {
 					t.Errorf("%s: refused %v, withheld %v", name, refused, got)
 				}
-				w.b.o.Rules, w.b.o.Prove = nil, nil
+				w.b.o.Rules, w.b.home.Confirm = nil, nil
 			}
 		}
 	}
@@ -81,7 +81,7 @@ func TestRecentOwnershipCheck(t *testing.T) {
 		s := newStack(t)
 		topic := s.topic("a", 1)
 		checks := 0
-		s.b.o.Prove = func(context.Context) error { checks++; return nil }
+		s.b.home.Confirm = func(context.Context) error { checks++; return nil }
 		s.fill(topic, 0, 1, "v")
 		look := func(offset int64, want int, withheld bool) {
 			t.Helper()

@@ -22,35 +22,40 @@ var (
 // topicFor looks up a topic by id or by name, and checks that the client may perform op on it. Only an authorized
 // client learns whether a topic with a given name exists. Any client can get UNKNOWN_TOPIC_ID, because that error
 // reveals nothing.
-func (b *Broker) topicFor(r *wire.Request, op kmsg.ACLOperation, byID bool, name string, id [16]byte) (*catalog.Topic, int16) {
-	var t *catalog.Topic
-	if byID {
-		if t, _ = b.o.Catalog.TopicByID(id); t == nil {
-			return nil, codeUnknownTopicID
-		}
-		name = t.Name
-	} else {
-		t = b.topicByName(name)
+func (b *Broker) topicFor(r *wire.Request, op kmsg.ACLOperation, byID bool, name string, id [16]byte) topicRef {
+	if !byID && !b.may(r, op, ofTopic, name) {
+		return topicRef{code: codeTopicAuthorizationFailed}
 	}
-	switch {
-	case !b.may(r, op, ofTopic, name):
-		return nil, codeTopicAuthorizationFailed
-	case t == nil:
-		return nil, codeUnknownTopicOrPartition
+	ref := b.findTopic(r, byID, name, id)
+	if byID && ref.t != nil && !b.may(r, op, ofTopic, ref.t.Name) {
+		return topicRef{code: codeTopicAuthorizationFailed}
 	}
-	return t, codeNone
+	return ref
 }
 
-// checkMemberRequest returns the error code for a group member's request that must not reach the coordinator, or
-// codeNone.
-func (b *Broker) checkMemberRequest(r *wire.Request, group string) int16 {
-	switch {
-	case !b.may(r, opRead, ofGroup, group):
-		return codeGroupAuth
-	case group == "":
-		return codeInvalidGroupID
+// groupFor checks that the client may perform op on a group. It returns the home of the group's coordinator, or an
+// error code.
+func (b *Broker) groupFor(r *wire.Request, op kmsg.ACLOperation, group string) (*openHome, int16) {
+	if !b.may(r, op, ofGroup, group) {
+		return nil, codeGroupAuth
 	}
-	return codeNone
+	return b.groupHome(r, group)
+}
+
+// namedGroupFor is like groupFor, but rejects the empty group id.
+func (b *Broker) namedGroupFor(r *wire.Request, op kmsg.ACLOperation, group string) (*openHome, int16) {
+	if group == "" && b.allowed(r, op, ofGroup, group) {
+		return nil, codeInvalidGroupID
+	}
+	return b.groupFor(r, op, group)
+}
+
+// txnFor is like groupFor for a transactional id.
+func (b *Broker) txnFor(r *wire.Request, op kmsg.ACLOperation, id string) (*openHome, int16) {
+	if !b.may(r, op, ofTxn, id) {
+		return nil, codeTransactionalIDAuth
+	}
+	return b.txnHome(r, id)
 }
 
 // allowedOnCluster is like mayCluster, but does not log a denial. It is for callers that then check an alternative

@@ -105,7 +105,7 @@ func (w *permissionFixture) renew() {
 		w.tb.Fatalf("%+v", resp)
 	}
 	var err error
-	if w.producer, err = w.b.o.Transactions.Init(w.tb.Context(), "t", txn.Producer{ID: -1, Epoch: -1}, 60_000); err != nil {
+	if w.producer, err = w.b.home.Transactions.Init(w.tb.Context(), "t", txn.Producer{ID: -1, Epoch: -1}, 60_000); err != nil {
 		w.tb.Fatal(err)
 	}
 }
@@ -335,7 +335,7 @@ var permissionCases = map[string][]permissionCase{
 		return &kmsg.AddOffsetsToTxnRequest{TransactionalID: "t", ProducerID: w.producer.ID, ProducerEpoch: w.producer.Epoch, Group: "g"}
 	}}},
 	"EndTxn": {{needs: []permission{writeTxn}, version: 4, request: func(w *permissionFixture) kmsg.Request {
-		if _, err := w.b.o.Transactions.Add(w.tb.Context(), "t", w.producer, 0, []txn.Partition{{Topic: "orders"}}); err != nil {
+		if _, err := w.b.home.Transactions.Add(w.tb.Context(), "t", w.producer, 0, []txn.Partition{{Topic: "orders"}}); err != nil {
 			w.tb.Fatal(err)
 		}
 		return &kmsg.EndTxnRequest{TransactionalID: "t", ProducerID: w.producer.ID, ProducerEpoch: w.producer.Epoch}
@@ -415,10 +415,10 @@ var permissionCases = map[string][]permissionCase{
 		return &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"t"}}
 	}}},
 	"ListTransactions": {{needs: []permission{{opDescribe, ofTxn, "listed"}}, lists: "listed", request: func(w *permissionFixture) kmsg.Request {
-		_, err := w.b.o.Transactions.Init(w.tb.Context(), "listed", txn.Producer{ID: -1, Epoch: -1}, 60_000)
+		_, err := w.b.home.Transactions.Init(w.tb.Context(), "listed", txn.Producer{ID: -1, Epoch: -1}, 60_000)
 		// Poll, because the list of transactions is updated only after Init has returned.
 		for listed := false; err == nil && !listed; runtime.Gosched() {
-			err = w.b.o.Transactions.List(w.tb.Context(), func(id string, _ *txn.Txn) error {
+			err = w.b.home.Transactions.List(w.tb.Context(), func(id string, _ *txn.Txn) error {
 				listed = listed || id == "listed"
 				return nil
 			})

@@ -13,7 +13,7 @@ const noEpoch int32 = -1
 // operationsNotAsked stands for the authorized operations (KIP-430) that were not asked for.
 const operationsNotAsked int32 = -2147483648
 
-// partitionOf returns partition index of a topic, which may be nil, or nil.
+// partitionOf returns a live partition of t. It is nil if t is nil, or its catalog does not hold the partition.
 func partitionOf(t *catalog.Topic, index int32) *partition.Partition {
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
 		return nil
@@ -21,15 +21,10 @@ func partitionOf(t *catalog.Topic, index int32) *partition.Partition {
 	return t.Partitions[index]
 }
 
-// topicByName returns nil for a topic that does not exist.
+// topicByName returns nil if the catalog lacks the topic. In a front, the topic may exist anyway; see findTopic.
 func (b *Broker) topicByName(name string) *catalog.Topic {
 	t, _ := b.o.Catalog.Topic(name)
 	return t
-}
-
-// partitionByName returns nil for a partition that does not exist.
-func (b *Broker) partitionByName(topic string, index int32) *partition.Partition {
-	return partitionOf(b.topicByName(topic), index)
 }
 
 // checkLeaderEpoch compares the leader epoch a client knows with the one in force

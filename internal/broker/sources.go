@@ -36,22 +36,22 @@ func sourceOf(r *wire.Request) *sources.Key {
 }
 
 // issued notes which client received the producer id in resp, unless the request failed.
-func (b *Broker) issued(to *sources.Key, resp *kmsg.InitProducerIDResponse, now time.Time) {
-	if b.o.Sources != nil && resp.ErrorCode == codeNone {
-		b.o.Sources.Issued(to, resp.ProducerID, resp.ProducerEpoch, now)
+func (h *openHome) issued(to *sources.Key, resp *kmsg.InitProducerIDResponse, now time.Time) {
+	if h.Sources != nil && resp.ErrorCode == codeNone {
+		h.Sources.Issued(to, resp.ProducerID, resp.ProducerEpoch, now)
 	}
 }
 
 // countBatch attributes a batch to the client that sent it. For a producer's first batch on a partition, it charges the
 // producer_birth_rate quota and returns how long to delay the response. Muting the connection instead would not slow
 // down a producer that writes once and disconnects.
-func (b *Broker) countBatch(r *wire.Request, topic string, seen pidstore.Seen, now time.Time) (hold time.Duration) {
-	if b.o.Sources == nil || seen == (pidstore.Seen{}) {
+func (b *Broker) countBatch(r *wire.Request, h *openHome, topic string, seen pidstore.Seen, now time.Time) (hold time.Duration) {
+	if h.Sources == nil || seen == (pidstore.Seen{}) {
 		return 0
 	}
 	source := sourceOf(r)
 	if !seen.Born {
-		b.o.Sources.Wrote(source, seen.Before, seen.Age, now)
+		h.Sources.Wrote(source, seen.Before, seen.Age, now)
 		return 0
 	}
 	birth := sources.Birth{Topic: topic, Age: seen.Age}
@@ -60,7 +60,7 @@ func (b *Broker) countBatch(r *wire.Request, topic string, seen pidstore.Seen, n
 		hold = b.countBirth(client, quota.Births, now)
 		birth.Slowed, birth.WouldSlow = hold > 0, b.countBirth(client, quota.BirthsTrial, now) > 0
 	}
-	b.o.Sources.Born(source, birth, now)
+	h.Sources.Born(source, birth, now)
 	return hold
 }
 
@@ -81,11 +81,14 @@ func (b *Broker) logRejectedBatch(r *wire.Request, code int16, err error) {
 	}
 }
 
+// tracksSources reports whether clients can query the sources of producers.
+func (b *Broker) tracksSources() bool { return b.home == nil || b.home.Sources != nil }
+
 // sourcesQuestion decodes the query for producer sources from the tagged fields of a DescribeCluster request. It
 // returns nil if there is none. It must be called within Handle, because the tags alias the request frame.
 func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 	text, asked := sources.Field(tags)
-	if !asked || b.o.Sources == nil {
+	if !asked || !b.tracksSources() {
 		return nil, nil
 	}
 	q := &sources.Question{}
@@ -99,14 +102,14 @@ func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 }
 
 // sourcesReport builds the report on producer sources for q. It omits topics that the client may not describe.
-func (b *Broker) sourcesReport(r *wire.Request, q *sources.Question) (report sources.Report, err error) {
-	report = b.o.Sources.Top(q.Top, time.Now())
-	if b.o.Describe != nil {
-		b.o.Describe(&report)
+func (b *Broker) sourcesReport(r *wire.Request, h *openHome, q *sources.Question) (report sources.Report, err error) {
+	report = h.Sources.Top(q.Top, time.Now())
+	if h.Describe != nil {
+		h.Describe(&report)
 	}
 	report.HideTopics(func(topic string) bool { return !b.allowed(r, opDescribe, ofTopic, topic) })
 	if len(q.IDs) > 0 {
-		report.OfIDs, err = b.o.Sources.Find(q.IDs)
+		report.OfIDs, err = h.Sources.Find(q.IDs)
 	}
 	return report, err
 }

@@ -23,7 +23,7 @@ import (
 func newStackWithSources(t *testing.T) *stack {
 	fs := disk.NewMem()
 	s := newStackOn(t, fs)
-	s.b.o.Sources = sources.Open(sources.Options{FS: fs, Dir: stackDir, NextID: s.b.o.IDs.Issued(), Age: s.b.o.Producers.Age, Expiration: 24 * time.Hour})
+	s.b.home.Sources = sources.Open(sources.Options{FS: fs, Dir: stackDir, NextID: s.b.home.IDs.Issued(), Age: s.b.home.Producers.Age, Expiration: 24 * time.Hour})
 	return s
 }
 
@@ -165,7 +165,7 @@ func TestBirthQuota(t *testing.T) {
 			}
 		}
 		counts := map[string][2]int64{}
-		for _, u := range s.b.o.Sources.Top(10, time.Now()).Top {
+		for _, u := range s.b.home.Sources.Top(10, time.Now()).Top {
 			counts[u.ClientID] = [2]int64{u.Slowed, u.WouldSlow}
 		}
 		if got := fmt.Sprint(counts); got != "map[other:[0 0] producer-*:[20 0] rare:[2 0] tried:[0 10]]" {

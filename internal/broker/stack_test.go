@@ -80,7 +80,8 @@ func newStackWith(tb testing.TB, fs disk.FS, sizes stackSizes) *stack {
 	s.groups, closeGroups = newGroups(tb, fs, cat, m)
 	logins, err := login.New(login.Options{Store: userStore{}})
 	must(err)
-	s.b = New(Options{Catalog: cat, Logins: logins, Producers: pids, IDs: ids, Groups: s.groups, NodeID: 1, ClusterID: cat.ClusterID(), DataDir: stackDir, Metrics: m,
+	s.b = New(Options{Catalog: cat, Logins: logins, Home: &Home{Catalog: cat, Producers: pids, IDs: ids, Groups: s.groups},
+		NodeID: 1, ClusterID: cat.ClusterID(), DataDir: stackDir, Metrics: m,
 		Quotas:     quota.NewManager(nil),
 		AutoCreate: func() bool { return s.auto },
 		Advertised: func(string) (string, int32) { return "localhost", 9092 }})

@@ -18,7 +18,7 @@ import (
 
 // withGroups is a broker that says it serves groups and must not be asked to.
 func withGroups() *Broker {
-	return New(Options{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator), Logins: new(login.Service)})
+	return New(Options{Home: &Home{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator)}, Logins: new(login.Service)})
 }
 
 func TestTable(t *testing.T) {
@@ -74,7 +74,7 @@ func TestAPIVersions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := New(Options{Catalog: cat, Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator), Logins: new(login.Service)})
+	b := New(Options{Catalog: cat, Home: &Home{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator)}, Logins: new(login.Service)})
 	answer := func(r *wire.Request) *kmsg.ApiVersionsResponse {
 		t.Helper()
 		r.Key, r.Session = 18, &wire.Session{}

@@ -47,12 +47,14 @@ func isTimeExempt(r *wire.Request) bool {
 // As in Kafka, the response is sent immediately, and the server does not read the next request until the throttle time
 // has passed (KIP-219).
 func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration) wire.Reply {
-	if b.o.Quotas.Empty() {
+	// The controller meters mutations, and may have a quota that has not reached this front yet.
+	remote := b.o.Cluster != nil && quotaOf(r.Key) == quota.Mutations
+	if !remote && b.o.Quotas.Empty() {
 		return reply
 	}
 	client, key := quotaClient(r), quotaOf(r.Key)
 	timed := !isTimeExempt(r) && b.o.Quotas.Limited(client, quota.RequestTime)
-	if !timed && !b.o.Quotas.Limited(client, key) {
+	if !remote && !timed && !b.o.Quotas.Limited(client, key) {
 		return reply
 	}
 	// Charge produced bytes and request time now, not in Wait, because the client may disconnect while its response is
@@ -105,13 +107,15 @@ func (t *throttledReply) throttle(key string, wait time.Duration) {
 	}
 }
 
-// holdUntil delays a response. It returns early when the server stops, and with an error when ctx is cancelled.
-func holdUntil(ctx context.Context, s *wire.Session, until time.Time) error {
+// holdUntil delays a response. It returns early when the server stops or a home of the request is removed, and with an
+// error when ctx is cancelled.
+func holdUntil(ctx context.Context, s *wire.Session, v *visit, until time.Time) error {
 	timer := time.NewTimer(time.Until(until))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-s.Draining:
+	case <-v.homeRemoved():
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -11,6 +11,7 @@ import (
 	"ottla/internal/catalog"
 	"ottla/internal/coordinator"
 	"ottla/internal/partition"
+	"ottla/internal/transactor"
 	"ottla/internal/txn"
 	"ottla/internal/wire"
 )
@@ -24,13 +25,22 @@ func fencedBefore(version, since, code int16) int16 {
 }
 
 // offsetsPartition returns the partition of __consumer_offsets that holds a group. It creates the topic if necessary,
-// and waits for that.
-func (b *Broker) offsetsPartition(group string) (txn.Partition, int16) {
-	if err := b.o.Groups.EnsureTopic(); err != nil {
-		b.code("create the topic __consumer_offsets", err)
+// and waits until h has stored it.
+func (b *Broker) offsetsPartition(ctx context.Context, r *wire.Request, h *openHome, group string) (txn.Partition, int16) {
+	t := b.ensureInternalTopic(ctx, r, coordinatorGroup, group)
+	if t == nil || b.storedTopic(r, h, t, 0) == nil {
 		return txn.Partition{}, codeCoordinatorNotAvailable
 	}
-	return txn.Partition{Topic: coordinator.Topic, Index: b.o.Groups.PartitionFor(group)}, codeNone
+	return txn.Partition{Topic: coordinator.Topic, Index: shardOf(t, group)}, codeNone
+}
+
+// transactorFor returns the coordinator that admits a transaction's batches or offsets to a partition of h. A
+// coordinator writes markers only within its own home, so a write to any other home gets a retriable error.
+func (b *Broker) transactorFor(r *wire.Request, h *openHome, id string) (*transactor.Coordinator, error) {
+	if own, _ := b.txnHome(r, id); own != h {
+		return nil, kerr.CoordinatorNotAvailable
+	}
+	return h.Transactions, nil
 }
 
 // produceTxn joins the batches of a Produce request to their transaction. With transaction version 2 (Produce version
@@ -38,6 +48,7 @@ func (b *Broker) offsetsPartition(group string) (txn.Partition, int16) {
 // their partitions beforehand.
 type produceTxn struct {
 	b    *Broker
+	home *openHome
 	load *loadBound
 	r    *wire.Request
 	req  *kmsg.ProduceRequest
@@ -59,7 +70,11 @@ func (x *produceTxn) begin(p *partition.Partition, h batch.Header) func(context.
 }
 
 func (x *produceTxn) enter(ctx context.Context, producer txn.Producer, p txn.Partition) (written func(), err error) {
-	c, id := x.b.o.Transactions, *x.req.TransactionID
+	id := *x.req.TransactionID
+	c, err := x.b.transactorFor(x.r, x.home, id)
+	if err != nil {
+		return nil, err
+	}
 	if x.r.Version < produceBeginsMin {
 		return c.Verify(ctx, id, producer, p)
 	}
@@ -71,8 +86,8 @@ func (x *produceTxn) enter(ctx context.Context, producer txn.Producer, p txn.Par
 	return c.Begin(ctx, id, producer, txn.VersionBumps, x.partitions())
 }
 
-// partitions returns all partitions to which the request writes transactional batches, so that the coordinator can add
-// them all to the transaction with a single record in its log.
+// partitions returns the home's partitions to which the request writes transactional batches, so that the coordinator
+// can add them all to the transaction with a single record in its log.
 func (x *produceTxn) partitions() []txn.Partition {
 	var out []txn.Partition
 	for i := range x.req.Topics {
@@ -92,9 +107,9 @@ func (x *produceTxn) partitions() []txn.Partition {
 // topic looks up the topic that rt refers to by name or id. It returns nil if the topic does not exist or the client
 // may not write to it.
 func (x *produceTxn) topic(rt *kmsg.ProduceRequestTopic) *catalog.Topic {
-	t := x.b.topicByName(rt.Topic)
+	t, _ := x.home.Catalog.Topic(rt.Topic)
 	if x.r.Version >= produceTopicIDMin {
-		t, _ = x.b.o.Catalog.TopicByID(rt.TopicID)
+		t, _ = x.home.Catalog.TopicByID(rt.TopicID)
 	}
 	if t == nil || !x.b.allowed(x.r, opWrite, ofTopic, t.Name) {
 		return nil
@@ -136,8 +151,8 @@ func (x *produceTxn) code(code int16) int16 {
 const produceAbortableMin = 11
 
 // produceInTxn appends a transactional batch.
-func (b *Broker) produceInTxn(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, p *partition.Partition, bt batch.Batch, how partition.AppendOptions) (partition.Appended, error) {
-	x := &produceTxn{b: b, load: load, r: r, req: req}
+func (b *Broker) produceInTxn(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, h *openHome, p *partition.Partition, bt batch.Batch, how partition.AppendOptions) (partition.Appended, error) {
+	x := &produceTxn{b: b, home: h, load: load, r: r, req: req}
 	how.Txn = partition.Txn{FromZero: r.Version >= produceBeginsMin, Begin: x.begin(p, bt.Header())}
 	a, err := p.Append(load.of(p), bt, how)
 	var kafkaErr *kerr.Error

@@ -40,14 +40,14 @@ func (s *stack) withTransactions() *transactor.Coordinator {
 			found, _ := s.catalog.Partition(p.Topic, p.Index) // found is nil on error
 			return found
 		},
-		EndOffsets: s.groups.EndTransaction, NewID: s.b.o.IDs.Next, Level: func() int16 { return txn.VersionBumps },
+		EndOffsets: s.groups.EndTransaction, NewID: s.b.home.IDs.Next, Level: func() int16 { return txn.VersionBumps },
 		Config:  transactor.Config{TimeoutMillisMax: 900_000, Expiration: time.Hour, CheckInterval: 10 * time.Second},
 		Metrics: m.Transactions,
 	})
 	if err := s.catalog.EnsureInternalTopic(catalog.TopicSpec{Name: transactor.Topic, Partitions: 1, ReplicationFactor: 1}); err != nil {
 		s.tb.Fatal(err)
 	}
-	s.b.o.Transactions = c
+	s.b.home.Transactions = c
 	c.Start()
 	s.tb.Cleanup(func() {
 		c.Close()

@@ -298,8 +298,11 @@ func (n *Node) attach() error {
 func (n *Node) serve() error {
 	n.advertised = n.resolveAdvertised()
 	o := broker.Options{
-		Catalog: n.catalog, Producers: n.producers, IDs: n.ids, Groups: n.groups, Transactions: n.transactions, Logins: n.logins, Rules: n.rules,
-		Quotas: n.quotas, Sources: n.sources, Describe: n.describeBroker,
+		Catalog: n.catalog, Logins: n.logins, Rules: n.rules, Quotas: n.quotas,
+		Home: &broker.Home{
+			Catalog: n.catalog, Producers: n.producers, IDs: n.ids, Groups: n.groups, Transactions: n.transactions,
+			Sources: n.sources, Describe: n.describeBroker,
+		},
 		NodeID: int32(n.config.Int("node.id")), ClusterID: n.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
 		Advertised: n.advertisedAddr,
 		AutoCreate: func() bool { return n.catalog.BrokerValue("auto.create.topics.enable") == "true" },
@@ -312,7 +315,7 @@ func (n *Node) serve() error {
 		Metrics: n.metrics, Logger: n.logger,
 	}
 	if n.shared != nil {
-		o.Prove, o.Others, o.OtherSettings = n.shared.Volume.ConfirmOwnership, n.shared.others, n.otherSettings
+		o.Home.Confirm, o.Layout, o.OtherSettings = n.shared.Volume.ConfirmOwnership, n.shared.layout, n.otherSettings
 	}
 	return n.startServer(broker.New(o))
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/broker"
+	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
@@ -55,17 +55,14 @@ func (s *Shared) isBroker(id int32) bool {
 	return slices.ContainsFunc(s.View.Others(), func(o member.Other) bool { return o.ID == id })
 }
 
-// others returns the other brokers, with the addresses that they advertise for the given listener.
-func (s *Shared) others(listener string) (out []broker.Node) {
+// layout returns the other brokers. It lists no volume, because this broker serves the only one.
+func (s *Shared) layout() *layout.Layout {
+	l := &layout.Layout{Controller: layout.None}
 	for _, o := range s.View.Others() {
-		n := broker.Node{ID: o.ID, Rack: o.Rack, Offline: o.Offline}
-		if host, port, err := net.SplitHostPort(o.Listeners[listener]); err == nil {
-			number, _ := strconv.Atoi(port) // a broker wrote the port, so it is numeric
-			n.Host, n.Port = host, int32(number)
-		}
-		out = append(out, n)
+		l.Brokers = append(l.Brokers, layout.Broker{ID: o.ID, Rack: o.Rack, Address: o.Address, Listeners: o.Listeners, Offline: o.Offline})
 	}
-	return out
+	slices.SortFunc(l.Brokers, func(x, y layout.Broker) int { return cmp.Compare(x.ID, y.ID) })
+	return l
 }
 
 // clusterProcess is the state of a cluster's broker that is kept across its standby and serving phases.

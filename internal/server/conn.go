@@ -108,7 +108,7 @@ func newConn(s *Server, nc net.Conn, l *Listener) *conn {
 		Draining:   s.drainCtx.Done(),
 		Responses:  s.responses,
 	}
-	c.session.Muter = c
+	c.session.Muter, c.session.OnAbort = c, c.abort
 	_, plain := nc.(*net.TCPConn)
 	c.session.SendsFiles = plain && c.input.raw != nil
 	if p, is := nc.(PassedOn); is {
@@ -180,11 +180,19 @@ func (c *conn) finish(reason metrics.CloseReason, err error) {
 // end closes the connection for good; both loops notice. It reports whether it was open before: the first
 // reason is the one that counts.
 func (c *conn) end(reason metrics.CloseReason) bool {
+	return c.close(reason, reason == metrics.CloseShutdown)
+}
+
+// abort implements wire.Session.Abort.
+func (c *conn) abort() { c.close(metrics.CloseHandler, true) }
+
+// close implements end. retry specifies that the client has done nothing wrong, and should connect again.
+func (c *conn) close(reason metrics.CloseReason, retry bool) bool {
 	if !c.reason.CompareAndSwap(0, int32(reason)+1) {
 		return false
 	}
 	c.cancel()
-	if reason == metrics.CloseShutdown && !c.answered.Load() {
+	if retry && !c.answered.Load() {
 		// Clients take an end before the first answer, and franz-go before the first that is not about versions or a login, for a sign that
 		// they should encrypt or log in, and then give their records up. After a reset they connect again.
 		reset(c.nc)

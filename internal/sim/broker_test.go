@@ -142,16 +142,16 @@ func (b *testBroker) open(settings map[string]string) (err error) {
 
 func (b *testBroker) serve() error {
 	o := broker.Options{
-		Catalog: b.catalog, Producers: b.pids, IDs: b.ids, NodeID: 1, ClusterID: b.catalog.ClusterID(),
+		Catalog: b.catalog, Home: &broker.Home{Catalog: b.catalog, Producers: b.pids, IDs: b.ids}, NodeID: 1, ClusterID: b.catalog.ClusterID(),
 		Advertised: func(string) (string, int32) { return "127.0.0.1", 9092 }, DataDir: dataDir, Metrics: b.m, Logger: quiet,
 	}
 	if shared, on := b.fs.(sharedFS); on {
 		if err := b.openCoordinators(); err != nil {
 			return err
 		}
-		if o.Groups, o.Transactions = b.groups, b.transactions; !shared.unproved {
-			if o.Prove = shared.prove; o.Prove == nil {
-				o.Prove = shared.v.ConfirmOwnership
+		if o.Home.Groups, o.Home.Transactions = b.groups, b.transactions; !shared.unproved {
+			if o.Home.Confirm = shared.prove; o.Home.Confirm == nil {
+				o.Home.Confirm = shared.v.ConfirmOwnership
 			}
 		}
 	}

@@ -156,19 +156,44 @@ func (d *Decoder) Header(frame []byte, r *Request) (body []byte, decodedBytes in
 			r.Unsupported = true
 			return nil, 0, nil
 		}
-		return nil, 0, fmt.Errorf("%w: %s version %d, want %d to %d",
-			ErrUnsupportedVersion, kmsg.NameForKey(r.Key), r.Version, a.min, a.max)
+		return nil, 0, a.versionError(r)
 	}
 	if r.Version >= a.schema.flexible && !w.tags(nil) {
 		return nil, 0, fmt.Errorf("%w: invalid tagged fields in the request header", ErrMalformed)
 	}
+	return a.checkBody(w.rest, r)
+}
+
+func (a *served) versionError(r *Request) error {
+	return fmt.Errorf("%w: %s version %d, want %d to %d", ErrUnsupportedVersion, kmsg.NameForKey(r.Key), r.Version, a.min, a.max)
+}
+
+// checkBody checks the shape of the body at the start of b. Its results are those of Header.
+func (a *served) checkBody(b []byte, r *Request) (body []byte, decodedBytes int64, err error) {
 	// Bytes after the body are ignored, as Kafka does.
-	elements, bytes, rest, ok := a.schema.walk(w.rest, r.Version)
+	elements, bytes, rest, ok := a.schema.walk(b, r.Version)
 	if !ok {
 		return nil, 0, fmt.Errorf("%w: %s version %d: the body of %d bytes is invalid or has too many elements (%d, limit %d); parsing stopped %d bytes before its end",
-			ErrMalformed, kmsg.NameForKey(r.Key), r.Version, len(w.rest), elements, elementsMax, rest)
+			ErrMalformed, kmsg.NameForKey(r.Key), r.Version, len(b), elements, elementsMax, rest)
 	}
-	return w.rest[:len(w.rest)-rest], int64(elements)*elementBytes + int64(bytes), nil
+	return b[:len(b)-rest], int64(elements)*elementBytes + int64(bytes), nil
+}
+
+// DecodeBody checks and decodes a body that has arrived without a frame. The caller sets r.Key and r.Version.
+func (d *Decoder) DecodeBody(body []byte, r *Request) error {
+	a, err := d.served(r.Key)
+	switch {
+	case err != nil:
+		return err
+	case r.Version < a.min || r.Version > a.max:
+		return a.versionError(r)
+	case len(body) > int(a.frameBytesMax):
+		return fmt.Errorf("%w: %s requests are limited to %d bytes, got %d", ErrFrameSize, kmsg.NameForKey(r.Key), a.frameBytesMax, len(body))
+	}
+	if body, _, err = a.checkBody(body, r); err != nil {
+		return err
+	}
+	return d.Body(body, r)
 }
 
 // Body decodes what Header returned into r.Body. Its byte slices alias the frame.

@@ -62,7 +62,20 @@ type Session struct {
 	// Muter puts off the next request of the client. Nil in tests that do not care.
 	Muter Muter
 
+	// OnAbort implements Abort. It may be nil in tests.
+	OnAbort func()
+	// State is any other state that the handler keeps for the connection.
+	State any
+
 	clientID string // of the last request
+}
+
+// Abort closes the connection in a way after which clients retry, and cancels the contexts of its requests. Responses
+// that have not been sent are dropped. It may be called from any goroutine.
+func (s *Session) Abort() {
+	if s != nil && s.OnAbort != nil {
+		s.OnAbort()
+	}
 }
 
 // Muter is a connection that can be told not to read.
@@ -93,6 +106,8 @@ type Request struct {
 	Bytes    int       // with its header
 	// Throttle is set by a reply that has charged a quota, and is the time that the client has to wait.
 	Throttle time.Duration
+	// State is any state that the handler keeps for the request.
+	State any
 }
 
 // ForLogin says whether the request is one of those that a login is made of. They are served also when the login before has ended.
