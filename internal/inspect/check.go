@@ -133,7 +133,25 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 	if err := errors.Join(c.all(ctx), c.producers.close()); err != nil {
 		return nil, err
 	}
+	if err := c.verifyUnread(); err != nil {
+		return nil, err
+	}
 	return &c.report, c.repairStores()
+}
+
+// verifyUnread has a cluster's store verify the bytes that no other check has read.
+func (c *check) verifyUnread() error {
+	store, ok := c.fs.(interface {
+		VerifyUnread(damaged func(file string, err error)) error
+	})
+	if !ok {
+		return nil
+	}
+	return store.VerifyUnread(func(file string, err error) {
+		if !slices.ContainsFunc(c.report.Problems, func(p Problem) bool { return strings.Contains(p.Text, err.Error()) }) {
+			c.problem(file, "%v", err)
+		}
+	})
 }
 
 func inUse(name string) error { return fmt.Errorf("%s is in use: stop the broker first", name) }

@@ -61,7 +61,7 @@ type ExportOptions struct {
 	Location string // the bucket URL or directory of the object store
 	Dir      string
 	Logger   *slog.Logger
-	// ZeroMissing writes zeros in place of missing or truncated objects. Finish must then salvage the copy.
+	// ZeroMissing writes zeros in place of missing bytes and corrupt blocks. Finish must then salvage the copy.
 	ZeroMissing bool
 	// Finish is called after all files have been copied, to verify them or to repair damage; see volume.Export.
 	Finish func(copied disk.FS) error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -146,7 +147,7 @@ func TestCheckpointsUploadOnlyNewBytes(t *testing.T) {
 			}
 			<-time.After(time.Second) // wait for the checkpoint
 		}
-		if got := store.bytes.Load(); got != step*steps {
+		if got := store.bytes.Load(); got != step*steps+step*steps/storedBlockBytes*crc32.Size {
 			t.Errorf("checkpoints uploaded %d bytes of a file of %d", got, step*steps)
 		}
 		if err := v.Close(t.Context()); err != nil {

@@ -51,7 +51,9 @@ func mustHave(t *testing.T, v *Volume, name string, want []byte) {
 }
 
 // TestLocalDamage checks that any use of a corrupt local file fails the volume and leaves the store intact.
-func TestLocalDamage(t *testing.T) {
+func TestLocalDamage(t *testing.T) { atEachLevel(t, testLocalDamage) }
+
+func testLocalDamage(t *testing.T, level int) {
 	name, content := filepath.Join(dir, "t", "segment"), randomBytes(1, 3*blockBytes)
 	damages := map[string]func(local disk.FS) error{
 		"removed":           func(local disk.FS) error { return local.Remove(name) },
@@ -82,7 +84,7 @@ func TestLocalDamage(t *testing.T) {
 			t.Run(damageName+"/"+useName, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					store, local := objects.NewMem(), disk.NewMem()
-					v, err := Open(t.Context(), Options{Store: store, Local: local, Dir: dir, Keep: -1})
+					v, err := Open(t.Context(), Options{Level: level, Store: store, Local: local, Dir: dir, Keep: -1})
 					must(t, err)
 					must(t, v.FS().MkdirAll(filepath.Dir(name)), writeAt(v.FS(), name, content, 0), damage(local))
 					names, err := v.FS().List(filepath.Dir(name))
@@ -127,7 +129,9 @@ func TestNoTornWrite(t *testing.T) {
 
 // TestRestoredObject checks that a corrupt data object does not block checkpoints, and that restoring it repairs the
 // file.
-func TestRestoredObject(t *testing.T) {
+func TestRestoredObject(t *testing.T) { atEachLevel(t, testRestoredObject) }
+
+func testRestoredObject(t *testing.T, level int) {
 	const object = "data/1/1"
 	name, content := filepath.Join(dir, "segment"), randomBytes(2, 9000)
 	for kind, damage := range map[string]func(whole []byte) []byte{
@@ -138,7 +142,7 @@ func TestRestoredObject(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := objects.NewMem()
-				v := openWith(t, Options{Store: store, Local: disk.NewMem(), CacheBytes: 1})
+				v := openWith(t, Options{Level: level, Store: store, Local: disk.NewMem(), CacheBytes: 1})
 				defer kill(v)
 				must(t, writeAt(v.FS(), name, content[:1000], 0))
 				<-time.After(time.Second) // Wait for the checkpoint and the eviction of the file.
@@ -147,9 +151,10 @@ func TestRestoredObject(t *testing.T) {
 				if damaged := damage(slices.Clone(whole)); damaged != nil {
 					must(t, store.Put(t.Context(), object, damaged))
 				}
-				// Data objects have no checksums, so the volume cannot detect a flipped bit. The code that reads the
-				// file must report it by calling disk.Damaged, as the test does here.
-				if kind == "flipped" {
+				// At level 1, the volume cannot detect a flipped bit. The code that reads the file must report it by
+				// calling disk.Damaged, as the test does here.
+				unnoticed := kind == "flipped" && level == 1
+				if unnoticed {
 					_, err := disk.ReadFile(v.FS(), name, 1<<20)
 					must(t, err)
 					if err := disk.Damaged(v.FS(), name, 600, 601, io.EOF); !strings.Contains(err.Error(), object) {
@@ -165,7 +170,7 @@ func TestRestoredObject(t *testing.T) {
 				if s, err := Look(t.Context(), store); s.LogBytes > 1000 || err != nil {
 					t.Errorf("%d bytes of the log follow the last checkpoint, %v", s.LogBytes, err)
 				}
-				if _, err := disk.ReadFile(v.FS(), name, 1<<20); kind != "flipped" {
+				if _, err := disk.ReadFile(v.FS(), name, 1<<20); !unnoticed {
 					if !errors.Is(err, disk.ErrDamaged) || !strings.Contains(err.Error(), object) {
 						t.Errorf("got %v, want damage to %s", err, object)
 					}
@@ -194,12 +199,14 @@ func (s archived) Get(ctx context.Context, name string, off, n int64) ([]byte, e
 
 // TestUnreadableObject checks that an object that the store never returns blocks only its own readers, even when a
 // checkpoint tries to move its data.
-func TestUnreadableObject(t *testing.T) {
+func TestUnreadableObject(t *testing.T) { atEachLevel(t, testUnreadableObject) }
+
+func testUnreadableObject(t *testing.T, level int) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 2 * smallFetchBytes
 		store, content := objects.NewMem(), randomBytes(6, size)
 		name := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }
-		o := Options{Store: store, Local: disk.NewMem(), Dir: dir, CheckpointBytes: 4 * fetchesMax * size, Keep: -1}
+		o := Options{Level: level, Store: store, Local: disk.NewMem(), Dir: dir, CheckpointBytes: 4 * fetchesMax * size, Keep: -1}
 		v, err := Open(t.Context(), o)
 		must(t, err)
 		for i := range fetchesMax {
@@ -237,11 +244,14 @@ func TestUnreadableObject(t *testing.T) {
 }
 
 // TestExtents compares a file of several blocks with a model, under random writes, truncations and evictions.
-func TestExtents(t *testing.T) {
+func TestExtents(t *testing.T) { atEachLevel(t, testExtents) }
+
+func testExtents(t *testing.T, level int) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 6 * blockBytes
 		random, store, name := rand.New(rand.NewPCG(3, 4)), objects.NewMem(), filepath.Join(dir, "f")
 		v, err := Open(t.Context(), Options{
+			Level: level, wholeBytes: -1, listPieces: 1,
 			Store: distant{store}, Local: disk.NewMem(), Dir: dir, Interval: -1, CheckpointBytes: size, CacheBytes: 1, Keep: -1,
 		})
 		must(t, err)

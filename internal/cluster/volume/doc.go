@@ -10,11 +10,14 @@
 //
 //	log/{^n}             log position n, as 16 hexadecimal digits of its complement, so that the newest sorts first
 //	part/{epoch}/{n}/{i} a part of a commit that is too large for one object
-//	data/{epoch}/{i}     a pack: ranges of files, called pieces, that a checkpoint uploaded
+//	data/{epoch}/{i}     a pack: ranges of files, called pieces, that a checkpoint uploaded; or lists of pieces
 //	base/{epoch}/{i}     a checkpoint: the list of all files and their pieces
 //
 // Each log object starts with a header (see head) that a takeover starts from. It identifies the owner, the latest
 // checkpoint, and the last position that this checkpoint covers.
+//
+// A store has a level, which never changes while a volume is open. Level 2 adds checksums to packs (block.go), and
+// keeps the pieces of unchanged files out of checkpoints (list.go). Packs of level 1 remain in use after an upgrade.
 //
 // # Rules
 //
@@ -34,7 +37,7 @@
 //  8. The local copy is not trusted. Names and sizes come from the file table (table.go), and every local read is
 //     verified against checksums in memory (extent.go). If the copy differs, the volume fails, and the next owner
 //     starts from the store.
-//  9. A write is recorded whole or not at all, and a missing or truncated object is an error that wraps
+//  9. A write is recorded whole or not at all, and a missing, truncated or corrupt object is an error that wraps
 //     disk.ErrDamaged. A failure of the store or the local copy never appears as a missing file, a short file or a torn
 //     write.
 //

@@ -41,6 +41,9 @@ func (v *Volume) read(f *file, local disk.File, p []byte, off int64, cache bool)
 		}
 		n += more
 	}
+	if v.inspected {
+		f.noteRead(span{off, off + int64(n)})
+	}
 	if v.fetched.Load() >= evictBytes {
 		v.fetched.Store(0)
 		v.evict()
@@ -123,7 +126,7 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 	wanted := slicePieces(pieces, s)
 	parts, errs := make([][]byte, len(wanted)), make([]error, len(wanted))
 	_ = each(len(wanted), requestsMax, func(i int) error {
-		parts[i], errs[i] = v.getPiece(v.ctx, wanted[i], tries)
+		parts[i], errs[i] = v.getPiece(wanted[i], tries)
 		return nil
 	})
 	var data []byte
@@ -143,12 +146,29 @@ func (v *Volume) assemble(pieces []piece, s span, tries int) ([]byte, error) {
 	return data, nil
 }
 
-// getPiece reads a byte range of an object from the store. If the object is too short, it returns the existing bytes
-// along with the error. tries limits the number of attempts; 0 means no limit. The store's error is never wrapped,
-// because callers would take fs.ErrNotExist or io.EOF to be about their file.
-func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte, err error) {
+// getPiece reads and verifies the content of a piece. If an object is short or corrupt, it returns the bytes before the
+// damage along with the error.
+func (v *Volume) getPiece(p piece, tries int) ([]byte, error) {
+	if p.isList() {
+		pieces, err := v.readList(p, tries)
+		if err != nil {
+			return nil, err
+		}
+		return v.assemble(pieces, span{0, p.Bytes}, tries)
+	}
+	data, err := v.getRange(v.ctx, p.Object, p.stored(), tries)
+	if err != nil {
+		return nil, err
+	}
+	return p.decode(data)
+}
+
+// getRange reads a byte range of an object, or as much of it as exists. tries limits the number of attempts; 0 means no
+// limit. The store's error is never wrapped, because callers would take fs.ErrNotExist or io.EOF to be about their
+// file.
+func (v *Volume) getRange(ctx context.Context, object string, s span, tries int) (data []byte, err error) {
 	slots := v.smallFetches
-	if p.Bytes > smallFetchBytes {
+	if s.bytes() > smallFetchBytes+2*storedBlockBytes { // allow for partial blocks and checksums
 		slots = v.fetches
 	}
 	limited, giveUp := context.WithCancel(ctx)
@@ -162,7 +182,7 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte,
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		data, err = v.o.Store.Get(ctx, p.Object, p.At, p.Bytes)
+		data, err = v.o.Store.Get(ctx, object, s.from, s.bytes())
 		if tries--; tries == 0 {
 			giveUp()
 		}
@@ -172,16 +192,14 @@ func (v *Volume) getPiece(ctx context.Context, p piece, tries int) (data []byte,
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, &objectError{p.Object, "is missing"}
+		return nil, &objectError{object, "is missing"}
 	case err != nil:
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.mu.unreadable[p.Object] = true
-		return nil, fmt.Errorf("%w %s: %s", errUnreadable, p.Object, err.Error())
-	case int64(len(data)) < p.Bytes:
-		return data, &objectError{p.Object, fmt.Sprintf("has fewer than %d bytes", p.At+p.Bytes)}
+		v.mu.unreadable[object] = true
+		return nil, fmt.Errorf("%w %s: %s", errUnreadable, object, err.Error())
 	}
-	return data[:p.Bytes], nil
+	return data, nil
 }
 
 // markDamagedLocked logs a corrupt object once and keeps checkpoints from copying its data, so that restoring the
@@ -207,9 +225,9 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	saved := f.savedLocked()
+	saved, pieces := f.savedLocked(), v.expandCached(f.pieces)
 	var places []string
-	for _, p := range slicePieces(f.pieces, span{from, min(max(to, from+1), saved)}) {
+	for _, p := range slicePieces(pieces, span{from, min(max(to, from+1), saved)}) {
 		if len(places) < placesMax && !slices.Contains(places, p.Object) {
 			places = append(places, p.Object)
 			v.markDamagedLocked(p.Object, rel, "holds bytes that failed a check")
@@ -227,7 +245,7 @@ func (d directory) LocateDamage(name string, from, to int64) string {
 		saved = min(saved, f.local.list[i].from)
 	}
 	at := int64(0)
-	for _, p := range f.pieces {
+	for _, p := range pieces {
 		if at < saved && slices.Contains(places, p.Object) {
 			f.local.drop(span{at, min(at+p.Bytes, saved)})
 		}

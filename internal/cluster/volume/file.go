@@ -32,7 +32,8 @@ type file struct {
 	// low is the lowest offset that may have changed since the latest checkpoint started. While that checkpoint is in
 	// progress, saving holds the previous value of low; otherwise it is math.MaxInt64.
 	low, saving int64
-	drops       int // counts how often bytes were dropped from the local copy
+	drops       int   // counts how often bytes were dropped from the local copy
+	verified    int64 // the length of the prefix that has been read; maintained only for Inspect
 
 	// fetching is held during a read from the store, so that concurrent readers fetch each range once. It is a channel,
 	// because testing/synctest does not advance its clock while a goroutine waits for a mutex. It guards lastFetch.

@@ -18,12 +18,14 @@ import (
 )
 
 // TestCacheEvictsGrowingFiles checks that the limit of the local copy also holds for files that are being written.
-func TestCacheEvictsGrowingFiles(t *testing.T) {
+func TestCacheEvictsGrowingFiles(t *testing.T) { atEachLevel(t, testCacheEvictsGrowingFiles) }
+
+func testCacheEvictsGrowingFiles(t *testing.T, level int) {
 	synctest.Test(t, func(t *testing.T) {
 		const checkpoint, cache, files, step, steps = 200_000, 100_000, 4, 10_000, 100
 		v, err := Open(t.Context(), Options{
 			Store: distant{objects.NewMem()}, Local: disk.NewMem(), Dir: dir, Interval: -1,
-			CheckpointBytes: checkpoint, CacheBytes: cache,
+			CheckpointBytes: checkpoint, CacheBytes: cache, Level: level,
 		})
 		must(t, err)
 		defer kill(v)

@@ -67,13 +67,6 @@ func (v *Volume) restore(b *base) error {
 	}
 	now := time.Now()
 	for _, s := range b.Files {
-		saved := int64(0)
-		for _, p := range s.Pieces {
-			saved += p.Bytes
-		}
-		if saved < s.Size {
-			return &objectError{b.name, "lacks a part of " + s.Name}
-		}
 		f := newFile(s.ID, s.Name, now)
 		f.size, f.low, f.pieces = s.Size, s.Size, s.Pieces
 		v.mu.t.add(f)
@@ -104,14 +97,16 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 		}
 		at := int64(0)
 		for _, p := range s.Pieces {
-			small = append(small, filePiece{p, v.mu.t.files[s.ID], at})
+			if !p.isList() {
+				small = append(small, filePiece{p, v.mu.t.files[s.ID], at})
+			}
 			at += p.Bytes
 		}
 	}
 	requests := coalesce(small)
 	total = 0
 	requests = slices.DeleteFunc(requests, func(r []filePiece) bool {
-		total += covering(r).Bytes
+		total += covering(r).bytes()
 		return total > 2*prefetchBytes
 	})
 	return each(len(requests), readsMax, func(i int) error { return v.prefetchPieces(ctx, requests[i]) })
@@ -121,7 +116,7 @@ func (v *Volume) prefetch(ctx context.Context, b *base) error {
 func coalesce(all []filePiece) (requests [][]filePiece) {
 	slices.SortFunc(all, func(a, b filePiece) int { return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.At, b.At)) })
 	for i, w := range all {
-		if i > 0 && w.Object == all[i-1].Object && w.At-(all[i-1].At+all[i-1].Bytes) <= gapMax {
+		if i > 0 && w.Object == all[i-1].Object && w.stored().from-all[i-1].stored().to <= gapMax {
 			requests[len(requests)-1] = append(requests[len(requests)-1], w)
 		} else {
 			requests = append(requests, []filePiece{w})
@@ -131,14 +126,13 @@ func coalesce(all []filePiece) (requests [][]filePiece) {
 }
 
 // covering returns the range of an object that one request reads.
-func covering(request []filePiece) piece {
-	first, last := request[0], request[len(request)-1]
-	return piece{first.Object, first.At, last.At + last.Bytes - first.At}
+func covering(request []filePiece) span {
+	return span{request[0].stored().from, request[len(request)-1].stored().to}
 }
 
 func (v *Volume) prefetchPieces(ctx context.Context, request []filePiece) error {
 	all := covering(request)
-	data, err := v.getPiece(ctx, all, optionalTries)
+	data, err := v.getRange(ctx, request[0].Object, all, optionalTries)
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, errUnreadable) {
 		return nil // Do not fail the takeover. Only later reads of the affected files will fail.
 	}
@@ -146,12 +140,18 @@ func (v *Volume) prefetchPieces(ctx context.Context, request []filePiece) error 
 		return err
 	}
 	for _, w := range request {
+		// Decode a copy, because two pieces of a file may share a block.
+		s, size := w.stored(), int64(len(data))
+		content, err := w.decode(slices.Clone(data[min(s.from-all.from, size):min(s.to-all.from, size)]))
+		if err != nil {
+			continue // A read of this file will report the damage.
+		}
 		local, err := v.o.Local.OpenReadWrite(v.path(w.file.name), false)
 		if err != nil {
 			return err
 		}
 		w.file.mu.Lock()
-		w.file.fillLocked(local, data[w.At-all.At:][:w.Bytes], w.at)
+		w.file.fillLocked(local, content, w.at)
 		w.file.mu.Unlock()
 		if err := local.Close(); err != nil {
 			return err

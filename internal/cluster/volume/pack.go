@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// packBytes is the maximum size of a pack, an object in data/ that holds ranges of files.
+	// packBytes is the maximum content of a pack, an object in data/ that holds ranges of files.
 	packBytes = 16 << 20
 	// packsMax is the number of data objects that a checkpoint uploads concurrently. Over a single connection to a
 	// bucket, checkpoints could not upload data as fast as it is written to the volume.
@@ -20,15 +20,16 @@ const (
 // pack is an object that a checkpoint has to upload.
 type pack struct {
 	name   string
-	bytes  int64
+	bytes  int64 // the size of the content
+	stored int64 // the size of the object, including checksums
 	ranges []packRange
 }
 
-// packRange is a range of a file, and its offset in the data object that will hold it.
+// packRange is a new piece, and the place in a file that its content comes from.
 type packRange struct {
+	piece
 	file *file
-	span
-	at int64
+	from int64
 }
 
 // nextName returns the name of a new object in data/ or base/.
@@ -59,8 +60,12 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 				}
 				last := packs[len(packs)-1]
 				n := min(run.bytes(), packBytes-last.bytes)
-				last.ranges = append(last.ranges, packRange{s.file, span{run.from, run.from + n}, last.bytes})
-				pieces = append(pieces, piece{last.name, last.bytes, n})
+				added := piece{Object: last.name, At: last.stored, Bytes: n}
+				if v.o.Level >= 2 {
+					added.Block = storedBlockBytes
+				}
+				last.ranges, last.stored = append(last.ranges, packRange{added, s.file, run.from}), added.stored().to
+				pieces = append(pieces, added)
 				last.bytes, run.from = last.bytes+n, run.from+n
 			}
 		}
@@ -73,10 +78,15 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 func (v *Volume) upload(packs []*pack) error {
 	return each(len(packs), packsMax, func(i int) error {
 		p := packs[i]
-		data := make([]byte, p.bytes)
+		data := make([]byte, p.stored)
 		err := each(len(p.ranges), packReadsMax, func(j int) error {
 			r := p.ranges[j]
-			return v.readNow(r.file, data[r.at:r.at+r.bytes()], r.from)
+			end := r.stored().to
+			if err := v.readNow(r.file, data[end-r.Bytes:end], r.from); err != nil {
+				return err
+			}
+			r.encode(data[r.At:end])
+			return nil
 		})
 		if err != nil {
 			return err

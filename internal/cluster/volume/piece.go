@@ -2,6 +2,7 @@ package volume
 
 import (
 	"fmt"
+	"hash/crc32"
 	"strconv"
 	"strings"
 )
@@ -14,6 +15,58 @@ type piece struct {
 	Object string `json:"object"`
 	At     int64  `json:"at,omitempty"`
 	Bytes  int64  `json:"bytes"`
+	// Block is the content size of the object's blocks (block.go). It is 0 if the object was written at level 1, and has
+	// no checksums. Skip and Rest are the bytes of the first and the last block that are outside the piece.
+	Block int32 `json:"block,omitempty"`
+	Skip  int32 `json:"skip,omitempty"`
+	Rest  int32 `json:"rest,omitempty"`
+	// If List is set, the object holds an encoded list of that length (list.go), and the piece stands for the content of
+	// the listed pieces, starting at the offset From.
+	List int32 `json:"list,omitempty"`
+	From int64 `json:"from,omitempty"`
+}
+
+// offsetMax limits the offsets and sizes in decoded pieces, so that arithmetic on them cannot overflow.
+const offsetMax = 1 << 56
+
+// valid reports whether a decoded piece follows the format.
+func (p piece) valid() bool {
+	switch {
+	case p.Object == "" || p.Bytes <= 0 || min(p.At, p.From) < 0 || max(p.At, p.From, p.Bytes) > offsetMax:
+		return false
+	case min(p.Block, p.Skip, p.Rest, p.List) < 0 || p.Block > storedBlockBytesMax:
+		return false
+	case p.isList():
+		return p.List <= listBytesMax && p.Block > 0 && p.Skip == 0 && p.Rest == 0
+	}
+	return p.From == 0 && max(p.Skip, p.Rest) < max(p.Block, 1) && int64(p.Skip) <= p.At
+}
+
+// measure returns the total size of pieces, and whether all are valid.
+func measure(pieces []piece) (bytes int64, valid bool) {
+	for _, p := range pieces {
+		if bytes += p.Bytes; !p.valid() || bytes > offsetMax {
+			return 0, false
+		}
+	}
+	return bytes, true
+}
+
+// slice returns the piece that holds the range s of p's content.
+func (p piece) slice(s span) piece {
+	switch block, skip := int64(p.Block), int64(p.Skip); {
+	case p.isList():
+		p.From += s.from
+	case block == 0:
+		p.At += s.from
+	default:
+		from, to := skip+s.from, skip+s.to // relative to the start of the first block
+		end := min((to+block-1)/block*block, skip+p.Bytes+int64(p.Rest))
+		p.At += s.from + from/block*crc32.Size
+		p.Skip, p.Rest = int32(from%block), int32(end-to)
+	}
+	p.Bytes = s.bytes()
+	return p
 }
 
 func (p piece) planned() bool { return p.Object == "" }
@@ -26,7 +79,7 @@ func slicePieces(pieces []piece, s span) (cut []piece) {
 			break
 		}
 		if from, to := max(s.from, at), min(s.to, at+p.Bytes); from < to {
-			cut = append(cut, piece{p.Object, p.At + from - at, to - from})
+			cut = append(cut, p.slice(span{from - at, to - at}))
 		}
 		at += p.Bytes
 	}

@@ -76,11 +76,13 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 		budget = CheckpointBytesDefault
 	}
 	// Merge only data that this broker has uploaded since its takeover, because it verified that data during the
-	// upload. It cannot verify the data objects of earlier owners, since data objects have no checksums.
+	// upload. The data objects of earlier owners have no checksums if they were written at level 1.
 	own := fmt.Sprintf("%s%d/", dataPrefix, v.epoch)
-	planMerges(b, budget, func(p piece) bool { return strings.HasPrefix(p.Object, own) && !damaged[p.Object] })
+	planMerges(b, budget, func(p piece) bool {
+		return strings.HasPrefix(p.Object, own) && !damaged[p.Object] && !p.isList()
+	})
 	sparse = slices.DeleteFunc(slices.Clone(sparse), func(object string) bool { return damaged[object] })
-	planMoves(b, max(budget/sparseShare, budget-changedBytes), sparse)
+	v.planMoves(b, max(budget/sparseShare, budget-changedBytes), sparse)
 }
 
 // merge is a candidate for defragmenting a file: its last few pieces, which a checkpoint can upload as a single piece.
@@ -125,31 +127,55 @@ func planMerges(b *base, budget int64, mergeable func(piece) bool) {
 
 // planMoves plans to copy the live data out of the given objects, which are mostly garbage, in order until the byte
 // budget is spent. Garbage collection later deletes the emptied objects.
-func planMoves(b *base, budget int64, sparse []string) {
-	type content struct {
-		pieces []*piece
-		cost   int64
+func (v *Volume) planMoves(b *base, budget int64, sparse []string) {
+	if len(sparse) == 0 {
+		return
 	}
-	contents := make(map[string]*content, len(sparse))
+	costs, chosen := v.moveCosts(b, sparse), map[string]bool{}
 	for _, object := range sparse {
-		contents[object] = &content{}
+		if budget > 0 {
+			budget, chosen[object] = budget-costs[object], true
+		}
+	}
+	moves := func(p piece) bool { return chosen[p.Object] }
+	for i := range b.Files {
+		s := &b.Files[i]
+		pieces := make([]piece, 0, len(s.Pieces))
+		for _, p := range s.Pieces {
+			// A list is dissolved if it or one of its pieces moves; writeLists then writes a new one. The garbage
+			// collection that found the sparse objects has read the lists.
+			if listed, ok := v.cachedList(p); ok && (moves(p) || slices.ContainsFunc(listed, moves)) {
+				pieces = append(pieces, listed...)
+			} else {
+				pieces = append(pieces, p)
+			}
+		}
+		for j, p := range pieces {
+			if moves(p) && !p.isList() {
+				pieces[j].Object = ""
+			}
+		}
+		s.Pieces = pieces
+	}
+}
+
+// moveCosts returns how much of the rewrite budget it takes to empty each of the given objects.
+func (v *Volume) moveCosts(b *base, sparse []string) map[string]int64 {
+	costs := make(map[string]int64, len(sparse))
+	for _, object := range sparse {
+		costs[object] = 0
 	}
 	for i := range b.Files {
 		s, at := &b.Files[i], int64(0)
-		for j, p := range s.Pieces {
-			if c := contents[p.Object]; c != nil {
-				c.pieces, c.cost = append(c.pieces, &s.Pieces[j]), c.cost+s.cost(p, at)
+		for _, p := range v.expandCached(s.Pieces) {
+			if _, found := costs[p.Object]; found && !p.isList() {
+				costs[p.Object] += s.cost(p, at)
 			}
 			at += p.Bytes
 		}
 	}
-	for _, object := range sparse {
-		if budget <= 0 {
-			return
-		}
-		budget -= contents[object].cost
-		for _, p := range contents[object].pieces {
-			p.Object = ""
-		}
+	for _, p := range b.lists() {
+		costs[p.Object] += int64(p.List)
 	}
+	return costs
 }

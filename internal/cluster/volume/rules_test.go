@@ -224,13 +224,15 @@ func TestLargeCommit(t *testing.T) {
 }
 
 // TestChangedObject checks that a takeover detects a flipped bit in a checkpoint, a log object or a part.
-func TestChangedObject(t *testing.T) {
+func TestChangedObject(t *testing.T) { atEachLevel(t, testChangedObject) }
+
+func testChangedObject(t *testing.T, level int) {
 	synctest.Test(t, func(t *testing.T) {
 		const mark = "marked"
 		sound := objects.NewMem()
 		// These sizes put the text "marked" into a checkpoint, a log object and a part of a large commit, respectively.
 		for i, size := range []int{600, 1, partBytes / 4} {
-			o := Options{Store: sound, Local: disk.NewMem(), Dir: dir, CheckpointBytes: -1, Keep: -1}
+			o := Options{Level: level, Store: sound, Local: disk.NewMem(), Dir: dir, CheckpointBytes: -1, Keep: -1}
 			if i == 0 {
 				o.CheckpointBytes = 500
 			}

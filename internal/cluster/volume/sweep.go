@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"ottla/internal/cluster/objects"
@@ -25,7 +26,7 @@ const (
 	// directory reads the whole directory on every call. A store backed by a bucket splits the call into many requests.
 	listMax = 100_000
 	// garbageBytesMin is the minimum amount of garbage in a data object for its live data to be moved. A smaller gain
-	// is not worth the risk, because data objects have no checksums, so copying could spread undetected corruption.
+	// is not worth the risk, because copying from an object of level 1 could spread undetected corruption.
 	garbageBytesMin = 256 << 10
 	// deletesMax is how many objects one request deletes.
 	deletesMax = 1000
@@ -62,11 +63,12 @@ func (v *Volume) sweepLoop() {
 // sweep deletes the objects that have been obsolete for Options.Keep, and records the data objects that are more than
 // half garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
-	s := &sweeper{v: v, current: b, needed: b.needs(), sparse: map[string]float64{}, old: v.oldPosition()}
-	if v.o.Keep <= 0 {
-		s.setHorizon(b)
-	}
+	s := &sweeper{v: v, current: b, sparse: map[string]float64{}, old: v.oldPosition()}
+	defer func() { v.forgetLists(s.horizon) }()
 	var err error
+	if s.needed, err = v.needs(b); err == nil && v.o.Keep <= 0 {
+		err = s.setHorizon(b)
+	}
 	for _, prefix := range []string{logPrefix, partPrefix, dataPrefix, basePrefix} {
 		if err == nil {
 			err = s.walk(prefix)
@@ -105,22 +107,39 @@ func (v *Volume) oldPosition() uint64 {
 	return v.marks[0].position
 }
 
-// needs returns the objects that a checkpoint refers to. For a data object, the map value is the number of bytes in
-// use.
-func (b *base) needs() map[string]int64 {
+// needs returns the objects that a checkpoint refers to, directly or through its lists. For a data object, the map
+// value is the number of bytes in use. It fails if a list cannot be read, because that list may refer to any object.
+func (v *Volume) needs(b *base) (map[string]int64, error) {
 	if b == nil {
-		return nil
+		return nil, nil
 	}
 	needed := map[string]int64{b.name: 0}
-	for i := range b.Files {
-		for _, p := range b.Files[i].Pieces {
-			needed[p.Object] += p.Bytes
+	var mu sync.Mutex
+	count := func(pieces []piece) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, p := range pieces {
+			if p.isList() {
+				p = p.text()
+			}
+			needed[p.Object] += p.stored().bytes()
 		}
+	}
+	for i := range b.Files {
+		count(b.Files[i].Pieces)
 	}
 	for _, n := range b.Fences {
 		needed[logName(n)] = 0
 	}
-	return needed
+	lists := b.lists()
+	if err := each(len(lists), listReadsMax, func(i int) error {
+		pieces, err := v.readList(lists[i], optionalTries)
+		count(pieces)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	return needed, nil
 }
 
 // sweeper is the state of one garbage collection (sweep). The horizon is the checkpoint that was current Options.Keep
@@ -143,7 +162,16 @@ type sweeper struct {
 	deleteErr error
 }
 
-func (s *sweeper) setHorizon(b *base) { s.decided, s.horizon, s.kept = true, b, b.needs() }
+// setHorizon ends the search for the horizon. After an error there is none, so nothing is deleted.
+func (s *sweeper) setHorizon(b *base) (err error) {
+	if s.decided, s.kept = true, s.needed; b != s.current {
+		s.kept, err = s.v.needs(b)
+	}
+	if err == nil {
+		s.horizon = b
+	}
+	return err
+}
 
 // walk lists the objects below a prefix, and deletes the obsolete ones of each page before it reads the next.
 func (s *sweeper) walk(prefix string) error {
@@ -208,7 +236,9 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	default:
 		b, err = readBase(v.ctx, v.o.Store, h.Base)
 	}
-	s.setHorizon(b)
+	if err := s.setHorizon(b); err != nil {
+		return err
+	}
 	// An earlier owner with a shorter Options.Keep has deleted this checkpoint. A later garbage collection will use a
 	// newer one.
 	if errors.Is(err, ErrCorrupt) {

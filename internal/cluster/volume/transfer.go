@@ -26,6 +26,9 @@ func Import(ctx context.Context, o Options, from disk.FS, dir string, skip func(
 	if err := o.checkEmpty(ctx); err != nil {
 		return err
 	}
+	if err := o.upgradeForImport(ctx); err != nil {
+		return err
+	}
 	v, err := takeOver(ctx, o)
 	if err != nil {
 		return err
@@ -186,28 +189,18 @@ func (o *Options) inspect(ctx context.Context) (*Volume, error) {
 // complete downloads all file data that is missing from the local directory. It records no checksums for that data,
 // because the files are afterwards read directly from the disk, not through v.
 func (v *Volume) complete() error {
-	type chunk struct {
-		file *file
-		span
-	}
-	var chunks []chunk
-	for _, f := range v.mu.t.files {
-		for _, gap := range f.local.gaps(span{0, f.size}) {
-			for at := gap.from; at < gap.to; at += fetchMax {
-				chunks = append(chunks, chunk{f, span{at, min(at+fetchMax, gap.to)}})
-			}
-		}
-	}
+	chunks := v.missingChunks()
 	return each(len(chunks), fetchesMax, func(i int) error {
 		c := chunks[i]
-		data, err := v.assemble(c.file.pieces, c.span, 0)
+		data, err := v.assemble(c.pieces, c.span, 0)
 		if errors.Is(err, disk.ErrDamaged) && v.o.ZeroMissing {
-			data, err = v.assembleWithZeros(c.file, c.span)
+			data = make([]byte, c.bytes())
+			err = v.salvage(data, c.name, slicePieces(c.pieces, c.span))
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", c.file.name, err)
+			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		local, err := v.o.Local.OpenReadWrite(v.path(c.file.name), false)
+		local, err := v.o.Local.OpenReadWrite(v.path(c.name), false)
 		if err != nil {
 			return err
 		}
@@ -216,18 +209,33 @@ func (v *Volume) complete() error {
 	})
 }
 
-// assembleWithZeros is like assemble, but returns zeros for the bytes of missing or truncated objects.
-func (v *Volume) assembleWithZeros(f *file, s span) (data []byte, err error) {
-	for _, p := range slicePieces(f.pieces, s) {
-		part, err := v.getPiece(v.ctx, p, 0)
-		if damaged := (*objectError)(nil); errors.As(err, &damaged) {
+// salvage copies the intact content of some pieces of the named file to data, and logs the objects that are damaged.
+func (v *Volume) salvage(data []byte, name string, pieces []piece) error {
+	for _, p := range pieces {
+		err := v.salvagePiece(data[:p.Bytes], name, p)
+		if damaged, ok := errors.AsType[*objectError](err); ok {
 			v.mu.Lock()
-			v.markDamagedLocked(damaged.object, f.name, damaged.problem)
+			v.markDamagedLocked(damaged.object, name, damaged.problem)
 			v.mu.Unlock()
 		} else if err != nil {
-			return nil, err
+			return err
 		}
-		data = append(append(data, part...), make([]byte, p.Bytes-int64(len(part)))...)
+		data = data[p.Bytes:]
 	}
-	return data, nil
+	return nil
+}
+
+func (v *Volume) salvagePiece(data []byte, name string, p piece) error {
+	if p.isList() {
+		pieces, err := v.readList(p, 0)
+		if err != nil {
+			return err
+		}
+		return v.salvage(data, name, pieces)
+	}
+	stored, err := v.getRange(v.ctx, p.Object, p.stored(), 0)
+	if err != nil {
+		return err
+	}
+	return p.salvage(data, stored)
 }

@@ -34,6 +34,18 @@ func openWith(t *testing.T, o Options) *Volume {
 	return v
 }
 
+func atEachLevel(t *testing.T, test func(t *testing.T, level int)) {
+	for level := 1; level <= LevelMax; level++ {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { test(t, level) })
+	}
+}
+
+func mustUpgrade(t *testing.T, store objects.Store) {
+	t.Helper()
+	last, err := Last(t.Context(), store)
+	must(t, err, Upgrade(t.Context(), store, last.Epoch))
+}
+
 // tree returns a recursive dump of a directory's names and file contents.
 func tree(t *testing.T, y disk.FS, name string) string {
 	t.Helper()
@@ -169,7 +181,7 @@ func (s distant) Create(ctx context.Context, name string, data []byte) error {
 }
 
 // TestSurvives checks that a new owner finds a state that the directory had at or after the last sync, even if the
-// store loses, delays or repeats requests.
+// store loses, delays or repeats requests. A third of the stores are at each level, and the rest are upgraded halfway.
 func TestSurvives(t *testing.T) {
 	for seed := range uint64(80) {
 		synctest.Test(t, func(t *testing.T) {
@@ -178,8 +190,11 @@ func TestSurvives(t *testing.T) {
 				store.SetFaults(20, seed, 300*time.Millisecond)
 			}
 			before := []string{""}
-			for range 6 {
-				o := Options{Store: distant{store}, Local: disk.NewMem()}
+			for owner := range 6 {
+				o := Options{Store: distant{store}, Local: disk.NewMem(), listPieces: 1}
+				if o.Level = []int{1, 2, 1 + owner/3}[seed%3]; o.Level == 2 && owner > 0 {
+					mustUpgrade(t, store)
+				}
 				if seed%2 > 0 { // disable prefetching, and evict as much as possible
 					o.wholeBytes, o.CacheBytes = -1, 1
 				}

@@ -1,0 +1,37 @@
+package volume
+
+import (
+	"context"
+	"errors"
+
+	"ottla/internal/cluster/objects"
+)
+
+// Upgrade raises a store from level 1 to level 2, which cannot be undone. It appends a fence of format 2 that has no
+// owner, so a broker that still owns the volume loses it. Upgrade returns ErrLost if the log is no longer in the given
+// epoch, and nil if the store is at level 2 already.
+func Upgrade(ctx context.Context, store objects.Store, epoch int32) error {
+	_, err := fence(ctx, store, noOwner, func(before head) (int, error) {
+		switch {
+		case before.Format >= 2:
+			return 0, ErrLevel
+		case before.Epoch != epoch:
+			return 0, ErrLost
+		}
+		return 2, nil
+	})
+	if errors.Is(err, ErrLevel) {
+		return nil
+	}
+	return err
+}
+
+// upgradeForImport upgrades a store without data that an earlier version has left at level 1, for example by an
+// interrupted import.
+func (o *Options) upgradeForImport(ctx context.Context) error {
+	last, err := Last(ctx, o.Store)
+	if err != nil || last.Level != 1 || o.Level == 1 {
+		return err
+	}
+	return Upgrade(ctx, o.Store, last.Epoch)
+}

@@ -1,0 +1,63 @@
+package volume
+
+import (
+	"errors"
+	"maps"
+	"slices"
+)
+
+// noteRead records that a range of the file was read successfully.
+func (f *file) noteRead(s span) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if s.from <= f.verified {
+		f.verified = max(f.verified, s.to)
+	}
+}
+
+// VerifyUnread reads the bytes that the user of Inspect has not read, so that a check covers all files without
+// downloading them twice. It calls damaged once for each file and corrupt object that it finds.
+func (d directory) VerifyUnread(damaged func(file string, err error)) error {
+	v := d.v
+	chunks := v.missingChunks()
+	found := make([]*objectError, len(chunks))
+	err := each(len(chunks), requestsMax, func(i int) error {
+		_, err := v.assemble(chunks[i].pieces, chunks[i].span, 0)
+		if errors.As(err, &found[i]) {
+			return nil
+		}
+		return err
+	})
+	reported := map[[2]string]bool{}
+	for i, e := range found {
+		if e != nil && !reported[[2]string{chunks[i].name, e.object}] {
+			reported[[2]string{chunks[i].name, e.object}] = true
+			damaged(chunks[i].name, e)
+		}
+	}
+	return err
+}
+
+// chunk is a range of a file that is fetched in one step.
+type chunk struct {
+	name   string
+	pieces []piece // of the whole file
+	span
+}
+
+// missingChunks returns the ranges of all files that are not in the local copy, and have not been read.
+func (v *Volume) missingChunks() (chunks []chunk) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(v.mu.t.names)) {
+		f := v.mu.t.names[name]
+		f.mu.Lock()
+		for _, gap := range f.local.gaps(span{f.verified, f.size}) {
+			for at := gap.from; at < gap.to; at += fetchMax {
+				chunks = append(chunks, chunk{name, f.pieces, span{at, min(at+fetchMax, gap.to)}})
+			}
+		}
+		f.mu.Unlock()
+	}
+	return chunks
+}
