@@ -15,8 +15,8 @@ import (
 )
 
 func newCluster(env *Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Inspect a cluster's shared store, import or export its data, and drain brokers", Args: wantSubcommand, RunE: showHelp}
-	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newTransfer(env, &cobra.Command{
+	cmd := &cobra.Command{Use: "cluster", Short: "Inspect or upgrade a cluster's shared store, import or export its data, and drain brokers", Args: wantSubcommand, RunE: showHelp}
+	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newClusterUpgrade(env), newTransfer(env, &cobra.Command{
 		Use: "import DIR", Short: "Import a single broker's data directory into an empty store",
 		Long: `Copies a whole data directory into the store: topics, offsets, producers, groups, transactions,
 users and ACLs. The directory is not changed.

@@ -65,6 +65,12 @@ func printClusterStatus(w io.Writer, s *node.ClusterStatus) {
 	}
 	printLine(w, "store: %d objects, %.1f MiB; epoch %d, position %d; a takeover reads %.1f MiB of the log",
 		s.Objects, float64(s.Bytes)/(1<<20), s.Epoch, s.Position, float64(s.LogBytes)/(1<<20))
+	switch {
+	case s.Level == 1:
+		printLine(w, "level 1; see: ottla cluster upgrade --help")
+	case s.Level > 1:
+		printLine(w, "level %d", s.Level)
+	}
 	requests := "unknown until the brokers have run for a minute"
 	if s.Cost.Requests > 0 {
 		requests = fmt.Sprintf("$%.2f", s.Cost.Requests)

@@ -52,6 +52,9 @@ func (m *member) awaitTakeover(ctx context.Context) (Entry, error) {
 			}
 			return last, nil
 		}
+		if err := m.checkUpgraded(ctx, last, now.Sub(seen)); err != nil {
+			return last, err
+		}
 		if reason != "" || last.Process != 0 {
 			m.started()
 		}
@@ -111,6 +114,8 @@ func (m *member) takeoverReason(e Entry, silent time.Duration) string {
 	switch {
 	case e.Epoch == 0:
 		return "no broker has served yet"
+	case e.Epoch == m.vacant:
+		return "the store was upgraded"
 	case e.State == Left, e.State == StandsBy, e.Process == m.process:
 		return "the previous owner has stopped serving"
 	case e.Process != 0 && e.Process == m.dir.last.Process:

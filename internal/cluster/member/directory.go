@@ -111,14 +111,14 @@ func (d *directory) discardCopy() error {
 	return nil
 }
 
-// checkStore returns ErrRestored if the store's log ends before the epoch or position that this broker has seen.
-func (d *directory) checkStore(ctx context.Context, s objects.Store, seen identity) error {
+// checkStore returns the end of the store's log, or ErrRestored if this broker has seen a later epoch or position.
+func (d *directory) checkStore(ctx context.Context, s objects.Store, seen identity) (volume.Status, error) {
 	now, err := volume.Last(ctx, s)
 	if err == nil && (now.Epoch < seen.Epoch || now.Position < seen.Position) {
 		err = fmt.Errorf("%w: its log ends at position %d in epoch %d, but this broker wrote position %d in epoch %d; records acknowledged in between are missing. To use the store anyway, delete %s",
 			ErrRestored, now.Position, now.Epoch, seen.Position, seen.Epoch, filepath.Join(d.path, identityName))
 	}
-	return err
+	return now, err
 }
 
 const idPrefix = "id/"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
 )
 
 const (
@@ -89,6 +90,7 @@ func (m *member) nextEntry() []byte {
 	}
 	m.beat++
 	e := m.o.Describe()
+	e.Formats, e.Level = volume.LevelMax, m.o.Level
 	m.mu.Lock()
 	e.Format, e.ID, e.Process, e.Beat, e.State, e.Epoch = formatVersion, m.id, m.process, m.beat, m.mu.state, m.mu.epoch
 	m.mu.Unlock()

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type Assignment struct {
 	Dir    string // the path of the data directory within Volume
 	Volume *volume.Volume
 	View   *View
+	Epoch  int32 // the epoch in which this broker owns Volume
 }
 
 // Server is a running broker, as started by Options.Serve.
@@ -46,9 +48,12 @@ type Server interface {
 	Offline() <-chan struct{}
 }
 
-// Options configure Run. All fields except ID, HasID, StopMax and Started are required.
+// Options configure Run. All fields except Level, ID, HasID, StopMax, Joined, StandBy and Started are required.
 type Options struct {
 	Store objects.Store
+	// Level is the level of the store that this call of Run serves; see ErrLevel. 0 selects the level that the store
+	// has at the start, or volume.LevelMax for a new store.
+	Level int
 	// Local is the local disk. The identity file is synced to it, but the cached files of the volume are not.
 	Local disk.FS
 	Path  string // the broker's local directory
@@ -59,6 +64,9 @@ type Options struct {
 	Describe func() Entry
 	Volume   volume.Options // tuning of the volume; Run fills in the locations and callbacks
 	StopMax  time.Duration  // how long requests in flight may take during a handover
+	// Joined is called once, when the broker's id is settled, and before StandBy or Serve. The returned function is
+	// called after the volume was handed over, before the heartbeats end and the local directory is unlocked.
+	Joined func(id int32, process uint64, view *View) (leave func(), err error)
 	// Serve starts the server that handles Kafka clients. It is called each time this broker takes over.
 	Serve func(context.Context, Assignment) (Server, error)
 	// StandBy is called whenever this broker becomes a standby. The returned function is called before the broker
@@ -71,6 +79,10 @@ type Options struct {
 	Started func()
 	Logger  *slog.Logger
 }
+
+// ErrLevel is returned by Run, after a clean stop, if the store is not at Options.Level. The caller should call Run
+// again with the store's level and the same Path.
+var ErrLevel = volume.ErrLevel
 
 // errStandBy sends this broker back to standby, because another broker owns the volume or serving has failed.
 var errStandBy = errors.New("member: return to standby")
@@ -85,9 +97,11 @@ type member struct {
 	owned   int32  // owned is the last epoch in which this broker was the owner. Only the run goroutine uses it.
 	reason  string // reason is the cause of the takeover, for the log. It is owned by the run goroutine.
 	// The following fields are owned by the run goroutine.
-	stale  map[int32]Entry // status entries to ignore, because their epoch is ahead of the volume's log
-	alone  bool            // there are no other brokers, apart from those in the state Left
-	served bool            // this process has served before
+	stale        map[int32]Entry // status entries to ignore, because their epoch is ahead of the volume's log
+	alone        bool            // there are no other brokers, apart from those in the state Left
+	served       bool            // this process has served before
+	vacant       int32           // an epoch that is known to have no owner, or 0
+	levelChecked time.Time       // when checkUpgraded last read the log
 	// The following fields are owned by the heartbeatLoop goroutine.
 	beat      uint64
 	duplicate Entry // the last entry seen from another process with the same broker id
@@ -127,7 +141,26 @@ func Run(ctx context.Context, o Options) error {
 	return errors.Join(err, m.dir.lock.Close())
 }
 
+// checkLevel verifies that this broker can serve the store. It runs before an id is allocated, which a failure would
+// waste.
+func (m *member) checkLevel(ctx context.Context) error {
+	last, err := m.dir.checkStore(ctx, m.o.Store, m.dir.last)
+	if err != nil {
+		return err
+	}
+	if m.o.Level = cmp.Or(m.o.Level, last.Level, volume.LevelMax); last.Level != 0 && last.Level != m.o.Level {
+		return fmt.Errorf("%w: %d instead of %d", ErrLevel, last.Level, m.o.Level)
+	}
+	if last.Vacant {
+		m.known, m.vacant = last.Epoch, last.Epoch
+	}
+	return nil
+}
+
 func (m *member) run(ctx context.Context) (err error) {
+	if err := m.checkLevel(ctx); err != nil {
+		return err
+	}
 	given := m.dir.last.ID
 	if m.id = m.o.ID; !m.o.HasID {
 		if given == 0 {
@@ -147,9 +180,6 @@ func (m *member) run(ctx context.Context) (err error) {
 	case m.isAlive(ctx, &before):
 		return duplicateIDError(m.id, &before)
 	}
-	if err := m.dir.checkStore(ctx, m.o.Store, m.dir.last); err != nil {
-		return err
-	}
 	// Remove the previous process's cached files before saving the identity, because they may have filled the disk.
 	if err := m.dir.discardCopy(); err != nil {
 		return err
@@ -160,19 +190,32 @@ func (m *member) run(ctx context.Context) (err error) {
 	}
 	m.mu.state, m.mu.epoch = StandsBy, m.owned
 	stopHeartbeats := m.startHeartbeats(ctx)
-	for err = errStandBy; errors.Is(err, errStandBy); {
-		select {
-		case err = <-m.failed:
-		default:
-			err = m.runCycle(ctx)
-		}
-	}
+	err = m.runCycles(ctx)
 	stopHeartbeats()
 	if err == nil && m.owned == 0 { // this broker never owned the volume, so no other broker needs its entry
 		last, cancel := context.WithTimeout(context.Background(), lastWriteMax)
 		defer cancel()
 		// If this fails, the serving broker deletes the status entry later.
 		_ = objects.Retrying(m.o.Store).Delete(last, []string{entryName(m.id)})
+	}
+	return err
+}
+
+// runCycles alternates between standing by and serving, until ctx is cancelled or an error ends Run.
+func (m *member) runCycles(ctx context.Context) (err error) {
+	if m.o.Joined != nil {
+		leave, err := m.o.Joined(m.id, m.process, &m.view)
+		if err != nil {
+			return err
+		}
+		defer leave()
+	}
+	for err = errStandBy; errors.Is(err, errStandBy); {
+		select {
+		case err = <-m.failed:
+		default:
+			err = m.runCycle(ctx)
+		}
 	}
 	return err
 }
@@ -198,16 +241,19 @@ func duplicateIDError(id int32, other *Entry) error {
 // runCycle waits as a standby, takes over, and serves for as long as possible. It returns nil only if ctx was
 // cancelled.
 func (m *member) runCycle(ctx context.Context) error {
-	end, err := m.o.StandBy(&m.view)
-	if err != nil {
-		return err
+	ended := func() {}
+	if m.o.StandBy != nil {
+		end, err := m.o.StandBy(&m.view)
+		if err != nil {
+			return err
+		}
+		ended = sync.OnceFunc(end)
 	}
-	ended := sync.OnceFunc(end)
 	defer ended()
 	m.setState(StandsBy, m.owned)
 	owner, err := m.awaitTakeover(ctx)
 	if err == nil && m.served { // As at startup, check that the store still has the data that this broker wrote.
-		err = m.dir.checkStore(ctx, m.o.Store, m.self)
+		_, err = m.dir.checkStore(ctx, m.o.Store, m.self)
 	}
 	if ctx.Err() != nil {
 		if m.owned > 0 {
@@ -230,7 +276,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	defer cancel()
 	o, epoch := m.o.Volume, int32(0)
 	o.Store, o.Local, o.Dir, o.Logger = m.o.Store, disk.NewUnsynced(m.o.Local), filepath.Join(m.dir.path, volumeDir), m.o.Logger
-	o.Replace = m.replaceOnly(owner)
+	o.Level, o.Replace = m.o.Level, m.replaceOnly(owner)
 	o.Taken = func(taken int32) {
 		epoch, m.known, m.owned = taken, taken, taken
 		m.o.Logger.Info("this broker is taking over", "reason", m.reason, "epoch", taken)
@@ -248,7 +294,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 		return m.handleFailure(ctx, epoch, err)
 	}
 	before()
-	server, err := m.o.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view})
+	server, err := m.o.Serve(ctx, Assignment{m.id, o.Dir, v, &m.view, epoch})
 	if err != nil {
 		failure := v.Err()
 		_ = v.Close(expired()) // Do not wait for pending changes to reach the store, because no client depends on them.
@@ -273,7 +319,9 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 			}
 		})
 	})
-	return m.serve(ctx, server, v, epoch, drained)
+	upgrade := make(chan struct{})
+	tasks.Go(func() { m.watchForUpgrade(owning, epoch, upgrade) })
+	return m.serve(ctx, server, v, epoch, drained, upgrade)
 }
 
 // replaceOnly returns a volume.Options.Replace function that permits one takeover attempt, and only if the volume's log
@@ -301,7 +349,7 @@ func (m *member) replaceOnly(owner Entry) func(epoch int32) error {
 }
 
 // serve blocks until this broker must stop serving, and then stops the server and closes the volume.
-func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epoch int32, drained <-chan struct{}) (err error) {
+func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epoch int32, drained, upgrade <-chan struct{}) (err error) {
 	saves := time.NewTicker(saveInterval)
 	defer saves.Stop()
 	defer m.savePosition(v, epoch)
@@ -321,6 +369,8 @@ func (m *member) serve(ctx context.Context, server Server, v *volume.Volume, epo
 				m.o.Logger.Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 			}
 			return errStandBy
+		case <-upgrade:
+			return m.upgrade(ctx, server, v, epoch)
 		case <-v.Lost():
 		case <-server.Offline():
 		}
@@ -389,6 +439,12 @@ func (m *member) stepDown(ctx context.Context, epoch int32, pause time.Duration)
 // handOver shuts the server down cleanly and writes all pending changes to the store, so that the next owner of the
 // volume sees them.
 func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
+	defer m.setState(Left, epoch)
+	return m.stopServing(server, v, epoch)
+}
+
+// stopServing is like handOver, but does not yet invite other brokers to take over.
+func (m *member) stopServing(server Server, v *volume.Volume, epoch int32) error {
 	m.setState(Stops, epoch)
 	clients, cancel := context.WithTimeout(context.Background(), m.o.StopMax)
 	defer cancel()
@@ -398,7 +454,6 @@ func (m *member) handOver(server Server, v *volume.Volume, epoch int32) error {
 	if closeErr := v.Close(last); closeErr != nil {
 		err = errors.Join(err, fmt.Errorf("commit the last changes before the handover: %w", closeErr))
 	}
-	m.setState(Left, epoch)
 	return err
 }
 

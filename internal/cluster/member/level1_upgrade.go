@@ -1,0 +1,128 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+)
+
+const (
+	// upgradeInterval is how often Upgrade reads the log and the status entries.
+	upgradeInterval = time.Second
+	// upgradeWaitMax is how long Upgrade waits for the owner, once no old broker is left.
+	upgradeWaitMax = 5 * time.Minute
+)
+
+// Upgrade raises a store to level 2, and returns when it is there. It waits for as long as a broker that cannot read
+// format 2 is running, and calls waiting once for each such process. During that wait, the store holds no request to
+// upgrade. Upgrade may be interrupted and repeated at any point.
+func Upgrade(ctx context.Context, store objects.Store, waiting func(old Entry)) error {
+	u := upgrader{store: objects.Retrying(store), waiting: waiting}
+	for {
+		last, err := volume.Last(ctx, store)
+		switch {
+		case err != nil || last.Level >= 2:
+			return err
+		case last.Level == 0:
+			return errors.New("no broker has served from this store; a new store needs no upgrade")
+		}
+		if done, err := u.step(ctx, last.Epoch); done || err != nil {
+			return err
+		}
+		select {
+		case <-time.After(upgradeInterval):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// upgrader is the state of one call of Upgrade. Its durations count only the pauses between steps, because a slow store
+// also delays the brokers.
+type upgrader struct {
+	store   objects.Store
+	waiting func(Entry)
+	brokers map[int32]watchedBroker
+	waited  time.Duration // since an old broker was last seen
+}
+
+type watchedBroker struct {
+	Entry
+	silent time.Duration
+}
+
+// step takes the next action on a store at level 1 whose log is in the given epoch.
+func (u *upgrader) step(ctx context.Context, epoch int32) (done bool, err error) {
+	all, err := Entries(ctx, u.store)
+	if err != nil {
+		return false, err
+	}
+	requested, err := isRequested(ctx, u.store, epoch)
+	if err != nil {
+		return false, err
+	}
+	before := u.brokers
+	old, owned := u.observe(all, epoch)
+	switch u.waited += upgradeInterval; {
+	case len(old) > 0:
+		if u.waited = 0; requested {
+			if err := withdrawRequest(ctx, u.store); err != nil {
+				return false, err
+			}
+		}
+		return false, u.awaitOld(ctx, old, before)
+	case u.waited > upgradeWaitMax:
+		err := fmt.Errorf("the serving broker has not upgraded the store within %s; see its log", upgradeWaitMax)
+		return false, errors.Join(err, withdrawRequest(ctx, u.store))
+	case !owned:
+		if err = volume.Upgrade(ctx, u.store, epoch); errors.Is(err, volume.ErrLost) {
+			return false, nil
+		}
+		return err == nil, err
+	case requested:
+		return false, nil
+	}
+	text, err := json.Marshal(upgradeRequest{formatVersion, epoch})
+	if err != nil {
+		return false, err
+	}
+	return false, u.store.Put(ctx, requestName, text)
+}
+
+// observe records the brokers' heartbeats. It returns the brokers that block the upgrade, and whether a broker that may
+// be running owns the given epoch or a later one.
+func (u *upgrader) observe(all []Entry, epoch int32) (old []watchedBroker, owned bool) {
+	brokers := make(map[int32]watchedBroker, len(all))
+	for _, e := range all {
+		b := watchedBroker{Entry: e}
+		if before, known := u.brokers[e.ID]; known && !e.changedSince(&before.Entry) {
+			b.silent = before.silent + upgradeInterval
+		}
+		if brokers[e.ID] = b; blocksUpgrade(e) {
+			old = append(old, b)
+		}
+		owned = owned || e.Epoch >= epoch && e.State != StandsBy && e.State != Left && b.silent < silenceMax
+	}
+	u.brokers = brokers
+	return old, owned
+}
+
+// awaitOld reports the old brokers that the previous step has not seen, and deletes the entries of the silent ones. A
+// broker that was only slow writes its entry again.
+func (u *upgrader) awaitOld(ctx context.Context, old []watchedBroker, before map[int32]watchedBroker) error {
+	var dead []string
+	for _, b := range old {
+		if last, known := before[b.ID]; !known || last.Process != b.Process || !blocksUpgrade(last.Entry) {
+			u.waiting(b.Entry)
+		}
+		if b.silent >= silenceMax {
+			dead = append(dead, entryName(b.ID))
+		}
+	}
+	return u.store.Delete(ctx, dead)
+}
