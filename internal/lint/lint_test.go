@@ -72,6 +72,7 @@ var imports = map[string][]string{
 	"member":      {"objects", "volume", "disk"},
 	"peers":       {"objects"},
 	"layout":      {},
+	"control":     {"layout", "peers", "member", "catalog", "broker"},
 	"quota":       {},
 	"query":       {"batch", "sources"},
 	"console":     {"query", "sources", "phrase", "collect", "diagnose", "evidence", "report"},

@@ -67,3 +67,21 @@ func (l *Layout) Broker(id int32) (b Broker, found bool) {
 	}
 	return b, found
 }
+
+// Announce records in slots that v is being served, and returns the updated slice. The highest run number wins, so
+// announcements may arrive in any order. The partitions that a split has taken from v keep their entry until their new
+// volume is announced.
+func Announce(slots []Volume, v Volume) []Volume {
+	if len(slots) == 0 {
+		slots = []Volume{{Share: Whole, Owner: None, Run: None}}
+	}
+	if int(v.Modulus) > len(slots) { // each modulus is a multiple of the earlier ones
+		slots = slices.Repeat(slots, int(v.Modulus)/len(slots))
+	}
+	for i := range slots {
+		if v.Has(uint64(i)) && v.Run > slots[i].Run {
+			slots[i] = v
+		}
+	}
+	return slots
+}

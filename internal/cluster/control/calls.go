@@ -1,0 +1,98 @@
+package control
+
+import (
+	"time"
+
+	"ottla/internal/broker"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/peers"
+)
+
+const (
+	// LeaseMax is how long a broker serves clients without contact with a controller. It bounds the life of a revoked
+	// permission.
+	LeaseMax = 30 * time.Second
+	// pollMax is how long the controller holds a follow call if nothing changes.
+	pollMax = time.Second
+	// callMax is the timeout of a call that needs neither the store nor a large transfer.
+	callMax = 3 * time.Second
+	// retryPause is the delay before a failed call is repeated.
+	retryPause = 100 * time.Millisecond
+
+	smallBytesMax   = 4 << 10
+	reportBytesMax  = 4 << 20
+	forwardBytesMax = 16 << 20  // the largest request that is forwarded has 4 MiB before it is encoded
+	largeBytesMax   = 512 << 20 // a snapshot of a catalog with full tables, or the response to a forwarded request
+)
+
+var (
+	followCall = peers.Call[report, news]{
+		Name: "follow", RequestBytesMax: reportBytesMax, ResponseBytesMax: reportBytesMax, Timeout: callMax,
+	}
+	// changesCall returns the result of Catalog.Since.
+	changesCall = peers.Call[uint64, []byte]{
+		Name: "changes", RequestBytesMax: smallBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
+	}
+	// revisionCall returns the catalog's revision after a new ownership check.
+	revisionCall = peers.Call[struct{}, uint64]{
+		Name: "revision", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
+	}
+	forwardCall = peers.Call[forwardRequest, forwardResponse]{
+		Name: "forward", RequestBytesMax: forwardBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
+	}
+	// announceCall goes from the controller to a broker that does not follow it.
+	announceCall = peers.Call[Location, struct{}]{
+		Name: "announce", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
+	}
+)
+
+// Location identifies a controller.
+type Location struct {
+	Epoch   int32  `json:"epoch"` // the epoch of volume 0
+	Address string `json:"address"`
+}
+
+// stamp is a moment on the clock of one controller.
+type stamp struct {
+	Epoch int32         `json:"epoch"`
+	Clock time.Duration `json:"clock"` // the time since the controller started
+}
+
+// Status is what a broker reports about itself.
+type Status struct {
+	layout.Broker
+	Volumes []layout.Volume `json:"volumes,omitempty"` // the volumes that the broker serves
+}
+
+// report is the request of a follow call.
+type report struct {
+	Status
+	Process  uint64 `json:"process"`
+	Sequence uint64 `json:"sequence"` // orders the reports of a process
+	Stamp    stamp  `json:"stamp"`    // from the last response
+	Revision uint64 `json:"revision"` // of the broker's copy of the catalog
+	Version  uint64 `json:"version"`  // of the broker's layout
+	Leaves   bool   `json:"leaves,omitempty"`
+}
+
+// news is the response of a follow call.
+type news struct {
+	Stamp stamp `json:"stamp"`
+	// Accepted is false if the report's stamp was not current. The other fields are then empty.
+	Accepted bool           `json:"accepted"`
+	CheckAge time.Duration  `json:"check_age"` // the time since the last successful ownership check started
+	Revision uint64         `json:"revision"`
+	Version  uint64         `json:"version"`
+	Layout   *layout.Layout `json:"layout,omitempty"` // nil if the broker has this version
+}
+
+type forwardRequest struct {
+	ID      uint64            `json:"id"` // random
+	Expires stamp             `json:"expires"`
+	Request *broker.Forwarded `json:"request"`
+}
+
+type forwardResponse struct {
+	Result   *broker.ForwardResult `json:"result"`   // nil if the broker is not the controller of that epoch
+	Revision uint64                `json:"revision"` // includes the request's changes
+}

@@ -1,0 +1,90 @@
+package control
+
+import (
+	"context"
+	"sync"
+)
+
+// catchUps lets concurrent callers of CatchUp share one call. A caller cannot join a call that is in progress, because
+// that call may have read the revision before a change that the caller's client knows of.
+type catchUps struct {
+	sync.Mutex
+	running bool
+	next    *catchUp // the call that starts when the running one has returned
+}
+
+type catchUp struct {
+	done     chan struct{}
+	revision uint64
+	err      error
+}
+
+// CatchUp implements broker.Cluster.
+func (f *Follower) CatchUp(ctx context.Context) error {
+	for {
+		c := f.joinCatchUp()
+		select {
+		case <-c.done:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if c.err == nil {
+			return f.awaitRevision(ctx, c.revision)
+		}
+		if !pause(ctx, retryPause) {
+			return c.err
+		}
+	}
+}
+
+func (f *Follower) awaitRevision(ctx context.Context, revision uint64) error {
+	return f.Await(ctx, func() bool { return f.o.Catalog.Revision() >= revision })
+}
+
+func (f *Follower) joinCatchUp() *catchUp {
+	x := &f.catchUps
+	x.Lock()
+	defer x.Unlock()
+	if x.next == nil {
+		x.next = &catchUp{done: make(chan struct{})}
+	}
+	if !x.running {
+		x.running = true
+		go f.runCatchUps()
+	}
+	return x.next
+}
+
+func (f *Follower) runCatchUps() {
+	for x := &f.catchUps; ; {
+		x.Lock()
+		c := x.next
+		x.next, x.running = nil, c != nil
+		x.Unlock()
+		if c == nil {
+			return
+		}
+		c.revision, c.err = f.askRevision()
+		close(c.done)
+	}
+}
+
+func (f *Follower) askRevision() (uint64, error) {
+	l := f.link()
+	if l.Address == "" {
+		return 0, errUnknownController
+	}
+	revision, err := revisionCall.Do(l.ctx, f.o.Transport, l.Address, &struct{}{})
+	if err != nil {
+		return 0, err
+	}
+	return *revision, nil
+}
+
+// revision handles revisionCall.
+func (c *Controller) revision(ctx context.Context, _ *struct{}) (*uint64, error) {
+	if err := c.checkOwnership(ctx); err != nil {
+		return nil, err
+	}
+	return new(c.o.Catalog.Revision()), nil
+}

@@ -1,0 +1,287 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/peers"
+)
+
+// FollowerOptions configure a Follower. All fields are required.
+type FollowerOptions struct {
+	Transport peers.Transport
+	Mux       *peers.Mux
+	Catalog   *catalog.Catalog // the copy
+	Process   uint64
+	// Status returns the state of this broker. Call Follower.Report when it has changed.
+	Status func() Status
+	// Published returns the controller according to the heartbeats in the store, or a zero Location.
+	Published func() Location
+	// Followed is called after each attempt to reach the controller, on the goroutine of Run.
+	Followed func()
+}
+
+// Follower is a broker's connection to the controller. It implements broker.Cluster, and is safe for concurrent use.
+type Follower struct {
+	o        FollowerOptions
+	layout   atomic.Pointer[layout.Layout]
+	complete atomic.Pointer[time.Time] // the copy has all changes that were acknowledged before this time
+	catchUps catchUps
+
+	// The following fields are owned by the goroutine of Run.
+	sequence, version uint64
+	published         Location
+	changesMax        time.Duration // the timeout of the next transfer of changes
+
+	mu struct {
+		sync.Mutex
+		link      link
+		epoch     int32              // the highest epoch of a controller that has responded
+		failure   error              // the result of the last attempt to reach the controller
+		interrupt context.CancelFunc // ends the follow call in progress
+		changed   signal
+	}
+}
+
+// link is the controller that a Follower calls.
+type link struct {
+	Location
+	ctx      context.Context // cancelled when the link is replaced
+	cancel   context.CancelFunc
+	stamp    stamp     // from the last response
+	received time.Time // when that response arrived
+}
+
+var errUnknownController = errors.New("no broker is known to be the controller")
+
+// fatalError wraps an error after which the copy can never be current again.
+type fatalError struct{ error }
+
+// NewFollower returns a Follower with an empty layout. It does nothing before Run.
+func NewFollower(o FollowerOptions) *Follower {
+	f := &Follower{o: o, changesMax: callMax}
+	f.layout.Store(&layout.Layout{Controller: layout.None})
+	f.complete.Store(&time.Time{})
+	f.mu.link.ctx, f.mu.link.cancel = context.WithCancel(context.Background())
+	f.mu.interrupt, f.mu.failure = func() {}, errUnknownController
+	announceCall.Handle(o.Mux, func(_ context.Context, at *Location) (*struct{}, error) {
+		f.Follow(*at)
+		return &struct{}{}, nil
+	})
+	return f
+}
+
+// Layout returns the latest layout.
+func (f *Follower) Layout() *layout.Layout { return f.layout.Load() }
+
+// Complete returns the last time at which the copy was known to be complete, or the zero time.
+func (f *Follower) Complete() time.Time { return *f.complete.Load() }
+
+// Current implements broker.Cluster.
+func (f *Follower) Current(now time.Time) bool { return now.Sub(f.Complete()) < LeaseMax }
+
+// Epoch returns the highest epoch of a controller that has responded.
+func (f *Follower) Epoch() int32 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.epoch
+}
+
+// Obstacle returns the reason why the lease is not being extended. It is meaningful only if Current is false.
+func (f *Follower) Obstacle() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.failure != nil {
+		return f.mu.failure
+	}
+	return fmt.Errorf("the controller at %s cannot reach the store", f.mu.link.Address)
+}
+
+// Follow switches to the given controller, unless a later one has responded.
+func (f *Follower) Follow(at Location) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if at.Address == "" || at.Epoch < f.mu.epoch || at == f.mu.link.Location {
+		return
+	}
+	f.mu.link.cancel()
+	f.mu.link = link{Location: at}
+	f.mu.link.ctx, f.mu.link.cancel = context.WithCancel(context.Background())
+	f.mu.changed.raise()
+}
+
+// Report sends the broker's status to the controller soon. It does not wait.
+func (f *Follower) Report() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.interrupt()
+}
+
+// Await blocks until done returns true. It calls done after each attempt to reach the controller.
+func (f *Follower) Await(ctx context.Context, done func() bool) error {
+	for {
+		f.mu.Lock()
+		changed := f.mu.changed.next()
+		f.mu.Unlock()
+		if done() {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (f *Follower) link() link {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.link
+}
+
+// Run follows the controller until ctx is cancelled, and then reports that this broker leaves. It returns an error only
+// if the copy cannot follow the controller's catalog.
+func (f *Follower) Run(ctx context.Context) error {
+	defer f.leave(context.WithoutCancel(ctx))
+	for ctx.Err() == nil {
+		if at := f.o.Published(); at != f.published {
+			f.published = at
+			f.Follow(at)
+		}
+		if err := f.attempt(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attempt makes one follow call, and pauses if it fails. It returns only fatal errors.
+func (f *Follower) attempt(ctx context.Context) error {
+	f.mu.Lock()
+	l := f.mu.link
+	ctx, cancel := either(ctx, l.ctx)
+	defer cancel()
+	polling, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	f.mu.interrupt = interrupt
+	f.mu.Unlock()
+
+	sent := time.Now()
+	n, err := f.poll(polling, &l)
+	if err == nil && n.Accepted {
+		err = f.apply(ctx, &l, n, sent)
+	}
+	if fatal, is := errors.AsType[fatalError](err); is {
+		return fatal.error
+	}
+	f.mu.Lock()
+	if polling.Err() == nil {
+		f.mu.failure = err
+	}
+	f.mu.Unlock()
+	f.o.Followed()
+	f.mu.Lock()
+	f.mu.changed.raise()
+	f.mu.Unlock()
+	if err != nil {
+		pause(polling, retryPause)
+	}
+	return nil
+}
+
+func (f *Follower) nextReport(l *link) *report {
+	f.sequence++
+	return &report{
+		Status: f.o.Status(), Process: f.o.Process, Sequence: f.sequence, Stamp: l.stamp,
+		Revision: f.o.Catalog.Revision(), Version: f.version,
+	}
+}
+
+// poll sends a report, and waits for news.
+func (f *Follower) poll(ctx context.Context, l *link) (*news, error) {
+	if l.Address == "" {
+		return nil, errUnknownController
+	}
+	n, err := followCall.Do(ctx, f.o.Transport, l.Address, f.nextReport(l))
+	if err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if n.Stamp.Epoch < f.mu.epoch {
+		return nil, fmt.Errorf("the broker at %s is a former controller", l.Address)
+	}
+	if f.mu.epoch = n.Stamp.Epoch; !n.Accepted {
+		f.version = 0 // each controller numbers its own layouts
+	}
+	if f.mu.link.Location == l.Location {
+		f.mu.link.stamp, f.mu.link.received = n.Stamp, time.Now()
+	}
+	return n, nil
+}
+
+// apply updates the copy and the layout, and extends the lease. sent is the time at which the call started.
+func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) error {
+	if own := f.o.Catalog.Revision(); own > n.Revision {
+		return fatalError{fmt.Errorf("%w: the controller's catalog has revision %d, but this broker has seen revision %d",
+			member.ErrRestored, n.Revision, own)}
+	}
+	for f.o.Catalog.Revision() < n.Revision {
+		if err := f.fetchChanges(ctx, l); err != nil {
+			return err
+		}
+	}
+	if n.Layout != nil {
+		f.version = n.Version
+		f.layout.Store(n.Layout)
+	}
+	if at := sent.Add(-n.CheckAge); at.After(f.Complete()) {
+		f.complete.Store(&at)
+	}
+	return nil
+}
+
+// fetchChanges applies one update to the copy. Its timeout starts short, so that a lost call costs little, and grows
+// until a large snapshot fits.
+func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
+	ctx, cancel := context.WithTimeout(ctx, f.changesMax)
+	defer cancel()
+	before := f.o.Catalog.Revision()
+	update, err := changesCall.Do(ctx, f.o.Transport, l.Address, &before)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		f.changesMax = min(2*f.changesMax, changesCall.Timeout)
+	}
+	if err != nil {
+		return err
+	}
+	f.changesMax = callMax
+	if len(*update) == 0 {
+		return fmt.Errorf("the controller at %s has no changes after revision %d", l.Address, before)
+	}
+	if err := f.o.Catalog.Apply(*update); err != nil {
+		return fatalError{fmt.Errorf("failed to apply the controller's changes to the copy of the catalog: %w", err)}
+	}
+	return nil
+}
+
+// leave removes this broker from the layout immediately. If the call fails, the controller notices the closed port.
+func (f *Follower) leave(ctx context.Context) {
+	l := f.link()
+	defer l.cancel()
+	if l.received.IsZero() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollMax)
+	defer cancel()
+	r := f.nextReport(&l)
+	r.Leaves = true
+	_, _ = followCall.Do(ctx, f.o.Transport, l.Address, r)
+}

@@ -1,0 +1,43 @@
+package control
+
+import (
+	"context"
+	"time"
+)
+
+// signal wakes the goroutines that wait for a change of some state. It is guarded by the lock of that state.
+type signal struct{ c chan struct{} }
+
+// next returns a channel that is closed by the next call of raise.
+func (s *signal) next() <-chan struct{} {
+	if s.c == nil {
+		s.c = make(chan struct{})
+	}
+	return s.c
+}
+
+func (s *signal) raise() {
+	if s.c != nil {
+		close(s.c)
+		s.c = nil
+	}
+}
+
+// pause waits for d, and reports whether ctx is still active.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// either returns a context that is cancelled when ctx or other is.
+func either(ctx, other context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(other, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
