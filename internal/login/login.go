@@ -51,6 +51,8 @@ type Listener struct {
 
 // Options configure a Service.
 type Options struct {
+	// Copied is set if other services authenticate clients with copies of Store. They need a common secret in it.
+	Copied bool
 	// Store holds the users. If it is nil, the service starts without users, and only Update can change them.
 	Store       Store
 	Listeners   map[string]Listener // the SASL listeners by name; if empty, the service only manages users
@@ -95,7 +97,7 @@ func New(o Options) (*Service, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	u, err := loadUsers(o.Store, len(o.Listeners) > 0)
+	u, err := loadUsers(o.Store, len(o.Listeners) > 0 || o.Copied)
 	if err != nil {
 		return nil, err
 	}

@@ -23,62 +23,62 @@ type recovery struct {
 	over chan struct{} // closed when the pass has ended
 }
 
-func (n *Node) startBackground() {
+func (h *home) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
-	n.background.cancel = cancel
-	n.background.load, n.background.cancelLoad = context.WithCancel(context.Background())
-	for _, task := range []func(context.Context){n.recoverAll, n.retainLoop, n.cleanLoop, n.sweepLoop, n.sources.Run, n.watchOffline} {
-		n.background.Go(func() { task(ctx) })
+	h.background.cancel = cancel
+	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
+	for _, task := range []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.sources.Run, h.watchOffline} {
+		h.background.Go(func() { task(ctx) })
 	}
 }
 
 // recoverAll brings every partition to life once, so that none waits for its first client, and the next stop can be clean.
-func (n *Node) recoverAll(ctx context.Context) {
-	defer close(n.recovered.over)
-	n.dropOrphans()
+func (h *home) recoverAll(ctx context.Context) {
+	defer close(h.recovered.over)
+	h.dropOrphans()
 	started := time.Now()
 	var loaded, failed atomic.Int64
-	n.eachPartitionInParallel(ctx, func(p *partition.Partition) {
-		switch err := p.Load(n.background.load); {
+	h.eachPartitionInParallel(ctx, func(p *partition.Partition) {
+		switch err := p.Load(h.background.load); {
 		case err == nil:
 			loaded.Add(1)
-		case errors.Is(err, partition.ErrDeleted) || n.background.load.Err() != nil:
+		case errors.Is(err, partition.ErrDeleted) || h.background.load.Err() != nil:
 		default:
 			failed.Add(1)
-			n.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
+			h.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
 		}
 	})
 	if ctx.Err() != nil {
 		return
 	}
-	n.recovered.done.Store(failed.Load() == 0)
-	n.logger.Info("all partitions are loaded", "partitions", loaded.Load(), "failed", failed.Load(),
+	h.recovered.done.Store(failed.Load() == 0)
+	h.logger.Info("all partitions are loaded", "partitions", loaded.Load(), "failed", failed.Load(),
 		"took", time.Since(started).Round(time.Millisecond))
 }
 
 // dropOrphans forgets what is kept of partitions that no longer exist.
-func (n *Node) dropOrphans() {
+func (h *home) dropOrphans() {
 	var known func(num uint64) bool
 	live := func(num uint64) bool {
 		if known == nil {
-			known = n.catalog.KnownPartitions() // once: it looks at all partitions
+			known = h.catalog.KnownPartitions() // once: it looks at all partitions
 		}
 		return known(num)
 	}
-	producers, err := n.producers.DropOrphans(live)
+	producers, err := h.producers.DropOrphans(live)
 	known = nil
-	groups, err2 := statelog.DropOrphans(n.groupsCold, live)
+	groups, err2 := statelog.DropOrphans(h.groupsCold, live)
 	if err = errors.Join(err, err2); err != nil {
-		n.logger.Warn("failed to remove the state of deleted partitions; will retry at the next startup", "error", err)
+		h.logger.Warn("failed to remove the state of deleted partitions; will retry at the next startup", "error", err)
 	}
 	if producers+groups > 0 {
-		n.logger.Info("removed the state of deleted partitions", "producers_of", producers, "groups_of", groups)
+		h.logger.Info("removed the state of deleted partitions", "producers_of", producers, "groups_of", groups)
 	}
 }
 
 // eachPartition visits the partitions one at a time until ctx ends.
-func (n *Node) eachPartition(ctx context.Context, visit func(*partition.Partition)) {
-	for _, t := range n.catalog.Topics() {
+func (h *home) eachPartition(ctx context.Context, visit func(*partition.Partition)) {
+	for _, t := range h.catalog.Topics() {
 		for _, p := range t.Partitions {
 			if ctx.Err() != nil {
 				return
@@ -93,9 +93,9 @@ const sharedVisitsMax = 128
 
 // eachPartitionInParallel is like eachPartition, for work that waits for requests and commits in a cluster. A single
 // broker's disk gains nothing from parallel visits.
-func (n *Node) eachPartitionInParallel(ctx context.Context, visit func(*partition.Partition)) {
+func (h *home) eachPartitionInParallel(ctx context.Context, visit func(*partition.Partition)) {
 	workers := 1
-	if n.shared != nil {
+	if h.volume != nil {
 		workers = sharedVisitsMax
 	}
 	next := make(chan *partition.Partition)
@@ -107,7 +107,7 @@ func (n *Node) eachPartitionInParallel(ctx context.Context, visit func(*partitio
 			}
 		})
 	}
-	n.eachPartition(ctx, func(p *partition.Partition) {
+	h.eachPartition(ctx, func(p *partition.Partition) {
 		select {
 		case next <- p:
 		case <-ctx.Done():
@@ -117,42 +117,42 @@ func (n *Node) eachPartitionInParallel(ctx context.Context, visit func(*partitio
 	visits.Wait()
 }
 
-func (n *Node) retainLoop(ctx context.Context) {
-	every(ctx, n.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
-		n.catalog.ResumeDeletions()
-		n.eachPartitionInParallel(ctx, func(p *partition.Partition) {
-			_, err := p.Retain(n.background.load, time.Now())
+func (h *home) retainLoop(ctx context.Context) {
+	every(ctx, h.config.Millis("log.retention.check.interval.ms"), func(time.Time) {
+		h.catalog.ResumeDeletions()
+		h.eachPartitionInParallel(ctx, func(p *partition.Partition) {
+			_, err := p.Retain(h.background.load, time.Now())
 			if err != nil && ctx.Err() == nil && !errors.Is(err, partition.ErrDeleted) && !errors.Is(err, seglog.ErrOffline) && !disk.NoSpaceLeft(err) {
-				n.logger.Warn("failed to apply retention; will retry at the next check", "partition", p.Dir(), "error", err)
+				h.logger.Warn("failed to apply retention; will retry at the next check", "partition", p.Dir(), "error", err)
 			}
 		})
 	})
 }
 
-func (n *Node) sweepLoop(ctx context.Context) {
-	every(ctx, pidstore.SweepInterval, n.producers.Sweep)
+func (h *home) sweepLoop(ctx context.Context) {
+	every(ctx, pidstore.SweepInterval, h.producers.Sweep)
 }
 
 // fullMax is how long a broker that shares its data waits for space on its disk. Its copy is made anew then, here or elsewhere, and takes less.
 const fullMax = 5 * time.Second
 
 // watchOffline tells everybody else when the log has gone offline on its own.
-func (n *Node) watchOffline(ctx context.Context) {
+func (h *home) watchOffline(ctx context.Context) {
 	full := time.Time{} // since when
 	every(ctx, offlineCheckInterval, func(now time.Time) {
-		if err := n.logs.Offline(); err != nil {
-			n.goOffline(err) // does nothing the second time
+		if err := h.logs.Offline(); err != nil {
+			h.goOffline(err) // does nothing the second time
 		}
-		if n.shared == nil {
+		if h.volume == nil {
 			return
 		}
-		if err := n.refusing(); err == nil {
+		if err := h.refusing(); err == nil {
 			full = time.Time{}
 		} else if full.IsZero() {
 			full = now
 		} else if now.Sub(full) >= fullMax {
-			n.logger.Error("the local disk is still full; this broker is stepping down so that another one can take over", "error", err)
-			n.goOffline(err)
+			h.logger.Error("the local disk is still full; this broker is stepping down so that another one can take over", "error", err)
+			h.goOffline(err)
 		}
 	})
 }

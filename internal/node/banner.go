@@ -9,10 +9,11 @@ import (
 	"time"
 
 	"ottla/internal/config"
+	"ottla/internal/pidstore"
 )
 
-// announce says what is served and warns of what an operator should know.
-func (n *Node) announce(banner io.Writer) {
+// warnOfSettings logs the settings that an operator should review.
+func (n *Node) warnOfSettings() {
 	if names := n.config.NotApplicable(); len(names) > 0 {
 		n.logger.Info("ignored Kafka configuration keys that do not apply to Ottla", "keys", strings.Join(names, " "))
 	}
@@ -27,13 +28,17 @@ func (n *Node) announce(banner io.Writer) {
 	if l, _ := n.config.HTTP(); n.console != nil && !l.Loopback() && (!l.TLS || !n.consoleRequiresLogin()) {
 		n.logger.Warn("the console is reachable from other machines but lacks TLS or authentication; set http.listener=SASL_SSL://HOST:PORT or console=off", "address", n.HTTPAddr())
 	}
-	if !n.directory.clean {
+}
+
+// announce reports that the broker serves data. h is its first home, which it started to open at the given time.
+func (n *Node) announce(banner io.Writer, h *home, started time.Time) {
+	if !h.directory.clean {
 		n.logger.Info("the last run did not stop cleanly; partitions will be recovered in the background or when first used")
 	}
 	if banner != nil {
 		fmt.Fprint(banner, n.banner())
 	}
-	n.logger.Info("ready", "listeners", strings.Join(n.Addrs(), " "), "data", absolute(n.dir), "took", time.Since(n.started).Round(time.Microsecond))
+	n.logger.Info("ready", "listeners", strings.Join(n.Addrs(), " "), "data", absolute(n.dir), "took", time.Since(started).Round(time.Microsecond))
 }
 
 // boundTo is where a listener listens.
@@ -58,7 +63,7 @@ func (n *Node) banner() string {
 		}
 		line("listening", "%s", text)
 	}
-	if n.shared == nil {
+	if n.requests == nil {
 		line("data", "%s", absolute(n.dir))
 	} else {
 		line("data", "%s, with a copy in %s", n.config.Text("store"), absolute(n.dir))
@@ -80,7 +85,7 @@ func (n *Node) banner() string {
 	if n.config.Authorizes() {
 		line("access", "ACLs are enforced")
 	}
-	shares := n.shares()
+	shares := pidstore.Split(n.config.Int("producer.state.memory.bytes"))
 	line("producers", "%s of memory: %s for active producers, %s for pending writes, %s for the on-disk store",
 		size(n.config.Int("producer.state.memory.bytes")), size(shares.HotBytes), size(shares.OverlayBytes), size(shares.ColdBytes))
 	line("", "producer state is kept while its records are retained, and for at least %s", millis(n.config.Int("producer.id.expiration.ms")))

@@ -15,7 +15,7 @@ import (
 
 // cleaner compacts logs: always the one with the largest share of what was not compacted yet, as Kafka's LogCleaner does.
 type cleaner struct {
-	n *Node
+	h *home
 	// Both may change while the node runs.
 	backoff func() time.Duration
 	rate    func() float64 // bytes a second, of all threads
@@ -33,25 +33,25 @@ type cleaner struct {
 }
 
 // cleanLoop runs log.cleaner.threads cleaners until ctx ends.
-func (n *Node) cleanLoop(ctx context.Context) {
-	if !n.config.Bool("log.cleaner.enable") {
+func (h *home) cleanLoop(ctx context.Context) {
+	if !h.config.Bool("log.cleaner.enable") {
 		return
 	}
-	c, threads := n.newCleaner(), n.config.Int("log.cleaner.threads")
+	c, threads := h.newCleaner(), h.config.Int("log.cleaner.threads")
 	var all sync.WaitGroup
 	for range threads {
-		all.Go(func() { c.run(ctx, n.config.Int("log.cleaner.dedupe.buffer.size")/threads) })
+		all.Go(func() { c.run(ctx, h.config.Int("log.cleaner.dedupe.buffer.size")/threads) })
 	}
 	all.Wait()
 }
 
-func (n *Node) newCleaner() *cleaner {
-	c := &cleaner{n: n}
+func (h *home) newCleaner() *cleaner {
+	c := &cleaner{h: h}
 	c.backoff = func() time.Duration {
-		millis := min(number(n, cleanerBackoff, n.config.Int, parseInt), math.MaxInt64/int64(time.Millisecond))
+		millis := min(number(h, cleanerBackoff, h.config.Int, parseInt), math.MaxInt64/int64(time.Millisecond))
 		return time.Duration(millis) * time.Millisecond
 	}
-	c.rate = func() float64 { return number(n, cleanerRate, n.config.Float, parseFloat) }
+	c.rate = func() float64 { return number(h, cleanerRate, h.config.Float, parseFloat) }
 	c.mu.busy, c.mu.uncleanable = map[*partition.Partition]bool{}, map[*partition.Partition]bool{}
 	c.mu.resting = map[*partition.Partition]time.Time{}
 	return c
@@ -88,7 +88,7 @@ func (c *cleaner) pick(ctx context.Context) *partition.Partition {
 	var best *partition.Partition
 	bestRatio, maxRatio := -1.0, 0.0
 	known := map[*partition.Partition]bool{}
-	c.n.eachPartition(ctx, func(p *partition.Partition) {
+	c.h.eachPartition(ctx, func(p *partition.Partition) {
 		if !p.Settings().Log.Compact {
 			return
 		}
@@ -96,7 +96,7 @@ func (c *cleaner) pick(ctx context.Context) *partition.Partition {
 		if c.mu.busy[p] || c.mu.uncleanable[p] || now.Before(c.mu.resting[p]) {
 			return
 		}
-		todo, due, err := p.Cleanable(c.n.background.load, now)
+		todo, due, err := p.Cleanable(c.h.background.load, now)
 		if err != nil {
 			c.failedLocked(ctx, p, err)
 			return
@@ -119,7 +119,7 @@ func (c *cleaner) pick(ctx context.Context) *partition.Partition {
 	if best != nil {
 		c.mu.busy[best] = true
 	}
-	m := c.n.metrics.Cleaner
+	m := c.h.metrics.Cleaner
 	m.MaxDirtyRatio.Set(maxRatio)
 	m.Uncleanable.Set(float64(len(c.mu.uncleanable)))
 	m.LastLookSeconds.Set(float64(now.Unix()))
@@ -140,9 +140,9 @@ func (c *cleaner) clean(ctx context.Context, p *partition.Partition, m *compact.
 	if err != nil {
 		return
 	}
-	c.n.metrics.Cleaner.Runs.Inc()
-	c.n.metrics.Log.Deleted.Add(p.Dir(), metrics.DeletedByCompaction, stats.BytesRead-stats.BytesWritten)
-	c.n.logger.Info("compacted", "partition", p.Dir(), "up_to", stats.FirstDirty, "keys", stats.Keys, "map_full", stats.MapFull,
+	c.h.metrics.Cleaner.Runs.Inc()
+	c.h.metrics.Log.Deleted.Add(p.Dir(), metrics.DeletedByCompaction, stats.BytesRead-stats.BytesWritten)
+	c.h.logger.Info("compacted", "partition", p.Dir(), "up_to", stats.FirstDirty, "keys", stats.Keys, "map_full", stats.MapFull,
 		"segments", stats.Segments, "bytes_before", stats.BytesRead, "bytes_after", stats.BytesWritten,
 		"records_kept", stats.Kept, "superseded", stats.Superseded, "tombstones", stats.Tombstones, "without_key", stats.KeyLess,
 		"aborted", stats.Aborted, "markers", stats.Markers,
@@ -150,7 +150,7 @@ func (c *cleaner) clean(ctx context.Context, p *partition.Partition, m *compact.
 }
 
 func (c *cleaner) count(stats seglog.CleanStats, took time.Duration, buffer *compact.OffsetMap) {
-	m := c.n.metrics.Cleaner
+	m := c.h.metrics.Cleaner
 	m.Seconds.Observe(took.Seconds())
 	m.BytesRead.Add(float64(stats.MapBytes + stats.BytesRead))
 	m.BytesWritten.Add(float64(stats.BytesWritten))
@@ -164,19 +164,19 @@ func (c *cleaner) failedLocked(ctx context.Context, p *partition.Partition, err 
 		c.mu.resting[p] = time.Now().Add(c.backoff())
 		return
 	}
-	c.n.metrics.Cleaner.Errors.Inc()
+	c.h.metrics.Cleaner.Errors.Inc()
 	if errors.Is(err, seglog.ErrCorrupt) || errors.Is(err, seglog.ErrMapTooSmall) {
 		remedy := "run `ottla check` to find the corrupt data"
 		if errors.Is(err, seglog.ErrMapTooSmall) {
 			remedy = "raise log.cleaner.dedupe.buffer.size"
 		}
 		c.mu.uncleanable[p] = true
-		c.n.metrics.Cleaner.Uncleanable.Set(float64(len(c.mu.uncleanable)))
-		c.n.logger.Error("failed to compact a partition; it will grow without compaction until the broker restarts", "partition", p.Dir(), "error", err, "hint", remedy)
+		c.h.metrics.Cleaner.Uncleanable.Set(float64(len(c.mu.uncleanable)))
+		c.h.logger.Error("failed to compact a partition; it will grow without compaction until the broker restarts", "partition", p.Dir(), "error", err, "hint", remedy)
 		return
 	}
 	c.mu.resting[p] = time.Now().Add(c.backoff())
-	c.n.logger.Warn("failed to compact a partition; will retry", "partition", p.Dir(), "error", err)
+	c.h.logger.Warn("failed to compact a partition; will retry", "partition", p.Dir(), "error", err)
 }
 
 // throttle returns how long to wait so that no more bytes a second are read and written than log.cleaner.io.max.bytes.per.second.

@@ -108,7 +108,7 @@ func TestCommittedOffsetsAreCompacted(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := n.groupsCold.Flush(); err != nil {
+		if err := n.home.groupsCold.Flush(); err != nil {
 			t.Fatal(err)
 		}
 		removed += cleanOffsets(t, n, time.Duration(i+2)*30*24*time.Hour).Tombstones

@@ -45,7 +45,7 @@ func TestCleanerPicks(t *testing.T) {
 	createTopic(t, n, "plain", 1)
 	compactTopic(t, n, "a")
 	compactTopic(t, n, "b")
-	c := n.newCleaner()
+	c := n.home.newCleaner()
 	seen := map[string]bool{}
 	for {
 		p := c.pick(t.Context())
@@ -83,7 +83,7 @@ func TestCleanerLeavesDamageAlone(t *testing.T) {
 	if _, err := f.WriteAt([]byte("damage"), 500); err != nil {
 		t.Fatal(err)
 	}
-	c := n.newCleaner()
+	c := n.home.newCleaner()
 	for p := c.pick(t.Context()); p != nil; p = c.pick(t.Context()) {
 		c.clean(t.Context(), p, compact.NewOffsetMap(0))
 	}
@@ -100,7 +100,7 @@ func TestCleanerLeavesDamageAlone(t *testing.T) {
 func TestCleanerRests(t *testing.T) {
 	n := start(t, disk.NewMem(), noCleaning)
 	compactTopic(t, n, "a")
-	c := n.newCleaner()
+	c := n.home.newCleaner()
 	n.faults.Add(disk.Fault{Kind: disk.FaultNoSpace, Ops: disk.OpCreate, Path: ".cleaned"})
 	p := c.pick(t.Context())
 	c.clean(t.Context(), p, compact.NewOffsetMap(0))
@@ -144,7 +144,7 @@ func testThrottle(t *testing.T) {
 // TestCleanLoopEnds: the cleaners end with the node, and do not begin where they are switched off.
 func TestCleanLoopEnds(t *testing.T) {
 	n := start(t, disk.NewMem(), "log.cleaner.enable=false")
-	n.cleanLoop(context.Background())
+	n.home.cleanLoop(context.Background())
 	stop(t, n)
 }
 
@@ -161,7 +161,7 @@ func TestCleanerIsToldAnew(t *testing.T) {
 		}
 		return r[0].Err
 	}
-	c := n.newCleaner()
+	c := n.home.newCleaner()
 	if c.backoff() != 24*time.Hour || c.rate() < maxPacedRate {
 		t.Errorf("at first %v, %v", c.backoff(), c.rate())
 	}

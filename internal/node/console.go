@@ -55,7 +55,7 @@ const consoleLogin = "Log in with credentials that a Kafka listener of this brok
 	"If your browser cannot send them, as with a token, run the console on your own machine: ottla console --config client.properties"
 
 // consoleUser implements console.Options.User. It authenticates an HTTP request, and returns a user whose Kafka
-// requests reach the broker over an in-process connection. That connection carries the user's principal and the
+// requests reach the brokers without a listener (see connect). Each connection carries the user's principal and the
 // browser's address, so ACLs and quotas apply. As for any client, the credentials are checked again for each new
 // connection and each new session.
 func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.User, known bool) {
@@ -72,6 +72,9 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 		u.Name = c.name
 	}
 	logIn := func(ctx context.Context) (string, time.Time, error) {
+		if err := n.outdated(); err != nil {
+			return "", time.Time{}, err
+		}
 		now, refused := n.consoleIdentity(ctx, &c)
 		switch {
 		case refused == nil && now.Principal == who.Principal:
@@ -83,8 +86,8 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 		}
 		return "", time.Time{}, console.ErrLoginEnded
 	}
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return n.server.Connect(ctx, n.config.Listeners()[0].Name, c.from, logIn)
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+		return n.connect(ctx, address, c.from, logIn)
 	}
 	u.Connect = []kgo.Opt{kgo.SeedBrokers(n.Addr()), kgo.Dialer(dial)}
 	return u, true

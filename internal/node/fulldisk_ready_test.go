@@ -90,7 +90,7 @@ func TestStopWhileAppendsWaitForSpace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for n.logs.Writable() == nil {
+	for n.home.logs.Writable() == nil {
 		runtime.Gosched()
 	}
 	err = n.Stop(t.Context())

@@ -25,7 +25,7 @@ func TestStopOnAFullDisk(t *testing.T) {
 	defer cancel()
 	acked := int32(0)
 	for {
-		pid, err := n.ids.Next()
+		pid, err := n.home.ids.Next()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,52 +7,48 @@ import (
 	"time"
 
 	"ottla/internal/coldstate"
-	"ottla/internal/metrics"
 	"ottla/internal/partition"
 )
 
-// scraped wraps the metrics page so that numbers which nobody has reason to keep current are brought up to date when somebody looks.
+// scraped wraps the metrics page, and updates the gauges that are computed only for a scrape.
 func (n *Node) scraped(page http.Handler) http.Handler {
-	var s standstills
-	refreshVolume := n.volumeGauges()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now()
-		n.refreshProducers()
-		_, _ = refreshStore(n.groupsCold) // after an error the gauge keeps its last value
-		n.refreshSources(now)
 		n.refreshCertificates(now)
-		refreshVolume()
-		n.metrics.Log.Refusing.Set(0)
-		if n.refusing() != nil {
-			n.metrics.Log.Refusing.Set(1)
+		if n.cluster != nil {
+			n.cluster.refreshGauges(now)
 		}
-		n.metrics.Log.SizeBytes.Set(float64(n.refreshPartitions(r.Context(), now, &s)))
+		for h := range n.homes.all {
+			h.refreshGauges(r.Context(), now)
+		}
 		page.ServeHTTP(w, r)
 	})
 }
 
-// volumeGauges registers the gauges of a cluster's volume, and returns a function that updates them. A single broker
-// has none.
-func (n *Node) volumeGauges() (refresh func()) {
-	if n.shared == nil {
-		return func() {}
-	}
-	m := metrics.NewVolume(n.metrics)
-	m.DeleteDelay.Set(max(deleteDelay(n.config), 0).Seconds())
-	return func() {
-		u := n.shared.Volume.Usage()
+func (h *home) refreshGauges(ctx context.Context, now time.Time) {
+	h.refreshProducers()
+	_, _ = refreshStore(h.groupsCold) // after an error the gauge keeps its last value
+	h.refreshSources(now)
+	if m := h.volumeMetrics; m != nil {
+		u := h.volume.Usage()
+		m.DeleteDelay.Set(max(deleteDelay(h.config), 0).Seconds())
 		m.Needed.Set(float64(u.NeededBytes))
 		m.Local.Set(float64(u.LocalBytes))
 		m.SetSweep(u.Swept, u.StoreBytes)
 	}
+	h.metrics.Log.Refusing.Set(0)
+	if h.refusing() != nil {
+		h.metrics.Log.Refusing.Set(1)
+	}
+	h.metrics.Log.SizeBytes.Set(float64(h.refreshPartitions(ctx, now, &h.standstills)))
 }
 
-func (n *Node) refreshProducers() {
-	stats, m := n.producers.Stats(), n.metrics
+func (h *home) refreshProducers() {
+	stats, m := h.producers.Stats(), h.metrics
 	m.Producers.EntriesHot.Set(float64(stats.HotEntries))
 	m.Producers.EntriesOverlay.Set(float64(stats.OverlayEntries))
 	m.Producers.CheckpointAgeSeconds.Set(float64(stats.CheckpointAgeSeconds))
-	if entries, err := refreshStore(n.cold); err == nil {
+	if entries, err := refreshStore(h.cold); err == nil {
 		m.Producers.EntriesCold.Set(float64(entries))
 	}
 }
@@ -97,8 +93,8 @@ func (s *standstills) replace(now time.Time, found map[*partition.Partition]stan
 }
 
 // refreshPartitions counts topics and partitions, looks how much of them waits for transactions, and returns the size of what is loaded.
-func (n *Node) refreshPartitions(ctx context.Context, now time.Time, still *standstills) (bytes int64) {
-	topics, partitions, waiting := n.catalog.Topics(), 0, int64(0)
+func (h *home) refreshPartitions(ctx context.Context, now time.Time, still *standstills) (bytes int64) {
+	topics, partitions, waiting := h.catalog.Topics(), 0, int64(0)
 	found := map[*partition.Partition]standstill{}
 	for _, t := range topics {
 		partitions += len(t.Partitions)
@@ -117,9 +113,9 @@ func (n *Node) refreshPartitions(ctx context.Context, now time.Time, still *stan
 			}
 		}
 	}
-	n.metrics.Partitions.Topics.Set(float64(len(topics)))
-	n.metrics.Partitions.Count.Set(float64(partitions))
-	n.metrics.Transactions.StableLagMax.Set(float64(waiting))
-	n.metrics.Transactions.StuckSeconds.Set(still.replace(now, found).Seconds())
+	h.metrics.Partitions.Topics.Set(float64(len(topics)))
+	h.metrics.Partitions.Count.Set(float64(partitions))
+	h.metrics.Transactions.StableLagMax.Set(float64(waiting))
+	h.metrics.Transactions.StuckSeconds.Set(still.replace(now, found).Seconds())
 	return bytes
 }

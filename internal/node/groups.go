@@ -21,50 +21,50 @@ const groupsDir = "groups"
 const groupMetadataBytesMax = 1 << 20
 
 // openGroups opens the store of groups and builds their coordinator.
-func (n *Node) openGroups() error {
-	if err := n.openGroupsStore(); err != nil {
+func (h *home) openGroups() error {
+	if err := h.openGroupsStore(); err != nil {
 		return err
 	}
-	n.groups = n.newCoordinator()
-	n.groups.Start()
-	n.tellOffline(n.groups.SetOffline)
+	h.groups = h.newCoordinator()
+	h.groups.Start()
+	h.tellOffline(h.groups.SetOffline)
 	return nil
 }
 
-func (n *Node) openGroupsStore() (err error) {
-	n.groupsCold, err = n.openStore(groupsDir, n.config.Int("group.state.memory.bytes"), n.metrics.Groups.Cold,
+func (h *home) openGroupsStore() (err error) {
+	h.groupsCold, err = h.openStore(groupsDir, h.config.Int("group.state.memory.bytes"), h.metrics.Groups.Cold,
 		"the consumer group state on disk is corrupt; it was moved aside and will be rebuilt from "+coordinator.Topic)
 	return err
 }
 
-func (n *Node) newCoordinator() *coordinator.Coordinator {
-	topics := &groupTopics{catalog: n.catalog}
+func (h *home) newCoordinator() *coordinator.Coordinator {
+	topics := &groupTopics{catalog: h.catalog}
 	return coordinator.New(coordinator.Options{
-		Topic:  n.internalTopic(coordinator.Topic, n.ensureOffsetsTopic),
+		Topic:  h.internalTopic(coordinator.Topic, h.ensureOffsetsTopic),
 		Topics: topics.now,
-		Config: n.configOfGroups(),
+		Config: h.configOfGroups(),
 		Offsets: coordinator.OffsetsConfig{
-			RetentionMillis:      n.config.Int("offsets.retention.minutes") * time.Minute.Milliseconds(),
-			RetentionCheckMillis: n.config.Millis("offsets.retention.check.interval.ms").Milliseconds(),
-			MetadataBytesMax:     int32(n.config.Int("offset.metadata.max.bytes")),
+			RetentionMillis:      h.config.Int("offsets.retention.minutes") * time.Minute.Milliseconds(),
+			RetentionCheckMillis: h.config.Millis("offsets.retention.check.interval.ms").Milliseconds(),
+			MetadataBytesMax:     int32(h.config.Int("offset.metadata.max.bytes")),
 		},
-		Metrics: n.metrics.Groups, Logger: n.logger,
+		Metrics: h.metrics.Groups, Logger: h.logger,
 	})
 }
 
 // internalTopic is a topic whose records make up a view in the store of groups.
-func (n *Node) internalTopic(name string, ensure func() error) statelog.Topic {
+func (h *home) internalTopic(name string, ensure func() error) statelog.Topic {
 	return statelog.Topic{
-		Store:       n.groupsCold,
-		Partition:   func(index int32) (*partition.Partition, error) { return n.catalog.Partition(name, index) },
-		Partitions:  func() int32 { return n.partitionsOf(name) },
+		Store:       h.groupsCold,
+		Partition:   func(index int32) (*partition.Partition, error) { return h.catalog.Partition(name, index) },
+		Partitions:  func() int32 { return h.partitionsOf(name) },
 		EnsureTopic: ensure,
 	}
 }
 
 // partitionsOf is how many partitions a topic has; 0: it does not exist.
-func (n *Node) partitionsOf(topic string) int32 {
-	if t, found := n.catalog.Topic(topic); found {
+func (h *home) partitionsOf(topic string) int32 {
+	if t, found := h.catalog.Topic(topic); found {
 		return int32(t.PartitionCount())
 	}
 	return 0
@@ -72,12 +72,12 @@ func (n *Node) partitionsOf(topic string) int32 {
 
 // configOfGroups returns what is in force for a group: what the catalog says of it alone, and what counts for all. As at Kafka
 // (GroupConfig.evaluate) a value that the broker allowed once counts as the nearest that it allows now.
-func (n *Node) configOfGroups() func(groupID string) *group.Config {
-	general := n.groupConfig()
-	sessionMin, sessionMax := n.config.Int("group.consumer.min.session.timeout.ms"), n.config.Int("group.consumer.max.session.timeout.ms")
-	heartbeatMin, heartbeatMax := n.config.Int("group.consumer.min.heartbeat.interval.ms"), n.config.Int("group.consumer.max.heartbeat.interval.ms")
+func (h *home) configOfGroups() func(groupID string) *group.Config {
+	general := h.groupConfig()
+	sessionMin, sessionMax := h.config.Int("group.consumer.min.session.timeout.ms"), h.config.Int("group.consumer.max.session.timeout.ms")
+	heartbeatMin, heartbeatMax := h.config.Int("group.consumer.min.heartbeat.interval.ms"), h.config.Int("group.consumer.max.heartbeat.interval.ms")
 	return func(groupID string) *group.Config {
-		told := n.catalog.GroupOverrides(groupID)
+		told := h.catalog.GroupOverrides(groupID)
 		if told == nil {
 			return general
 		}
@@ -97,28 +97,28 @@ func override(d *time.Duration, text string, low, high int64) {
 }
 
 // groupConfig is what the configuration says of all groups; it does not change while the node runs.
-func (n *Node) groupConfig() *group.Config {
-	millis := n.config.Millis
+func (h *home) groupConfig() *group.Config {
+	millis := h.config.Millis
 	return &group.Config{
 		InitialRebalanceDelay:     millis("group.initial.rebalance.delay.ms"),
 		SessionTimeoutMin:         millis("group.min.session.timeout.ms"),
 		SessionTimeoutMax:         millis("group.max.session.timeout.ms"),
-		MembersMax:                int(n.config.Int("group.max.size")),
+		MembersMax:                int(h.config.Int("group.max.size")),
 		MetadataBytesMax:          groupMetadataBytesMax,
 		ConsumerSessionTimeout:    millis("group.consumer.session.timeout.ms"),
 		ConsumerHeartbeatInterval: millis("group.consumer.heartbeat.interval.ms"),
-		ConsumerMembersMax:        int(n.config.Int("group.consumer.max.size")),
-		ConsumerAssignors:         n.config.List("group.consumer.assignors"),
-		MigrationPolicy:           n.config.Text("group.consumer.migration.policy"),
+		ConsumerMembersMax:        int(h.config.Int("group.consumer.max.size")),
+		ConsumerAssignors:         h.config.List("group.consumer.assignors"),
+		MigrationPolicy:           h.config.Text("group.consumer.migration.policy"),
 	}
 }
 
 // ensureOffsetsTopic makes __consumer_offsets as Kafka does (AutoTopicCreationManager, GroupCoordinator.groupMetadataTopicConfigs).
-func (n *Node) ensureOffsetsTopic() error {
+func (h *home) ensureOffsetsTopic() error {
 	policy, codec := "compact", "producer"
-	segment := strconv.FormatInt(n.config.Int("offsets.topic.segment.bytes"), 10)
-	return n.catalog.EnsureInternalTopic(catalog.TopicSpec{
-		Name: coordinator.Topic, Partitions: int32(n.config.Int("offsets.topic.num.partitions")), ReplicationFactor: n.replicationFactor("offsets.topic.replication.factor"),
+	segment := strconv.FormatInt(h.config.Int("offsets.topic.segment.bytes"), 10)
+	return h.catalog.EnsureInternalTopic(catalog.TopicSpec{
+		Name: coordinator.Topic, Partitions: int32(h.config.Int("offsets.topic.num.partitions")), ReplicationFactor: h.replicationFactor("offsets.topic.replication.factor"),
 		Configs: map[string]*string{"cleanup.policy": &policy, "compression.type": &codec, "segment.bytes": &segment},
 	})
 }

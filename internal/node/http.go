@@ -50,12 +50,12 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 			http.Error(w, "this broker is a standby and cannot authenticate users; send the request to the serving broker", http.StatusServiceUnavailable)
 		})
 	case l.Login:
-		rest = n.forUsers(mux)
+		rest = n.whileCurrent(n.forUsers(mux))
 	}
 	if n.console == nil {
 		open.Handle("/", rest)
 	} else { // which asks for a login by its own rule
-		open.Handle("/", n.console)
+		open.Handle("/", n.whileCurrent(n.console))
 		open.Handle("/metrics", rest)
 		open.Handle("/debug/pprof/", rest)
 	}
@@ -69,7 +69,7 @@ func (n *Node) servePages(page http.Handler, ready http.HandlerFunc) {
 		n.http.ErrorLog = slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug) // a line for each handshake that fails
 		serve = func(bound net.Listener) error { return n.http.ServeTLS(bound, "", "") }
 	}
-	n.background.Go(func() {
+	n.serving.Go(func() {
 		if err := serve(n.httpBound); !errors.Is(err, http.ErrServerClosed) {
 			n.logger.Error("the HTTP listener failed; metrics and health checks are unavailable until the broker restarts", "address", n.HTTPAddr(), "error", err)
 		}
@@ -140,31 +140,54 @@ func (n *Node) index(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// ready says whether clients should be sent here. The parts are complete by the time this is served.
+// whileCurrent rejects requests while the broker's copy of the users and ACLs may be outdated.
+func (n *Node) whileCurrent(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := n.outdated(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// outdated returns an error if the broker must not use its copy of the catalog.
+func (n *Node) outdated() error {
+	if n.cluster != nil && !n.cluster.follower.Current(time.Now()) {
+		return errors.New("this broker has no contact with a controller, and serves no clients; see its log")
+	}
+	return nil
+}
+
+// ready reports whether clients should be sent to this broker.
 func (n *Node) ready(w http.ResponseWriter, _ *http.Request) {
-	if err := n.logs.Offline(); err != nil {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "data directory is offline: %v\n", err)
-		return
+	text, err := "ready: stands by", n.outdated()
+	for h := range n.homes.all {
+		text, err = "ready", cmp.Or(n.unready(h), err)
 	}
-	if err := n.refusing(); err != nil {
+	if err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "writes are temporarily rejected, but reads still work: %v\n", err)
-		return
+		text = err.Error()
 	}
-	if n.shared != nil && n.shared.Requests.Failing() >= storeFailsMax {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintf(w, "requests to the object store have been failing for %s; writes cannot be acknowledged\n", n.shared.Requests.Failing().Round(time.Second))
-		return
+	fmt.Fprintln(w, text)
+}
+
+// unready returns the reason why a home accepts no writes, or nil.
+func (n *Node) unready(h *home) error {
+	if err := h.logs.Offline(); err != nil {
+		return fmt.Errorf("data directory is offline: %w", err)
 	}
-	fmt.Fprintln(w, "ready")
+	if err := h.refusing(); err != nil {
+		return fmt.Errorf("writes are temporarily rejected, but reads still work: %w", err)
+	}
+	if n.requests != nil && n.requests.Failing() >= storeFailsMax {
+		return fmt.Errorf("requests to the object store have been failing for %s; writes cannot be acknowledged", n.requests.Failing().Round(time.Second))
+	}
+	return nil
 }
 
 // storeFailsMax is for how long the store may fail before a broker is not ready.
 const storeFailsMax = 10 * time.Second
-
-// refusing is why nothing is appended for now; nil: appends go on.
-func (n *Node) refusing() error { return cmp.Or(n.logs.Full(), n.logs.Writable()) }
 
 // stopHTTP closes the page. Scrapes under way get a moment.
 func (n *Node) stopHTTP() {
@@ -181,4 +204,5 @@ func (n *Node) stopHTTP() {
 	if n.httpBound != nil {
 		_ = n.httpBound.Close() // a second close of the same listener does nothing
 	}
+	n.serving.Wait()
 }

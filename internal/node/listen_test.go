@@ -30,7 +30,7 @@ func TestNetworksOfListeners(t *testing.T) {
 	} {
 		var bound []string
 		var log output
-		n := &Node{config: testConfig(t, "listeners="+c.listeners, "http.listener="+c.http), logger: slog.New(slog.NewTextHandler(&log, nil))}
+		n := &Node{access: access{config: testConfig(t, "listeners="+c.listeners, "http.listener="+c.http), logger: slog.New(slog.NewTextHandler(&log, nil))}}
 		n.listen = func(network, _ string) (net.Listener, error) {
 			if slices.Contains(c.taken, network) {
 				return nil, syscall.EADDRINUSE

@@ -1,10 +1,16 @@
-// Package node is the composition root: it builds a broker from a checked configuration and a filesystem, and owns the order in
-// which the parts start and stop. It must not know requests, records or producers: it only wires.
+// Package node builds a broker from a checked configuration and a file system, and owns the order in which its parts
+// start and stop. It must not know about requests, records or producers.
 //
-// Start order: certificates, lock the data directory if there is one, bind the listeners, make the data directory if there is none, take the
-// clean marker away, catalog, cold store, log, producer store, live partitions, groups, transactions, users, access rules, broker, accept. Everything that takes longer the more data there is happens after that, in the
-// background. Stop is the reverse; the log's final pass comes before the producer store's, because what is durable in the log is
-// what the producer store may write.
+// A broker consists of a front and its homes. The front (Node) has the listeners, the handlers, authentication, ACLs,
+// quotas and the console. A home is an open data directory. A single broker has one home, and uses that home's catalog.
+// A broker of a cluster has a home for each volume that it owns, and a copy of the catalog (clusterfront.go).
+//
+// A single broker starts in this order: certificates, the lock of an existing data directory, the listeners' addresses,
+// the home, users, ACLs, quotas, and then accepting clients. Work that grows with the data runs in the background
+// afterwards. Shutdown is the reverse. The log closes before the producer store, which may write only the entries of
+// durable batches.
+//
+// Only a store at level 1 needs the files level1*.go.
 package node
 
 import (
@@ -12,7 +18,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
@@ -20,30 +25,23 @@ import (
 	"sync"
 	"time"
 
-	"ottla/internal/acl"
 	"ottla/internal/broker"
 	"ottla/internal/catalog"
 	"ottla/internal/certs"
-	"ottla/internal/coldstate"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/peers"
 	"ottla/internal/config"
 	"ottla/internal/console"
-	"ottla/internal/coordinator"
 	"ottla/internal/disk"
-	"ottla/internal/login"
 	"ottla/internal/metrics"
-	"ottla/internal/pidstore"
-	"ottla/internal/quota"
-	"ottla/internal/seglog"
 	"ottla/internal/server"
-	"ottla/internal/sources"
-	"ottla/internal/transactor"
 )
 
 // Options say what a node is made of.
 type Options struct {
 	Config *config.Config
 	FS     disk.FS
-	// Shared is set if other brokers can take the data over; FS does not count then.
+	// Shared is set for the serving broker of a store at level 1. FS is then ignored.
 	Shared *Shared
 	Logger *slog.Logger // nil: nothing is logged
 	Banner io.Writer    // where to say what is served, once it is; nil: nowhere
@@ -53,130 +51,100 @@ type Options struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Killable makes Kill possible, for tests.
 	Killable bool
+	// Store and Peers replace the configured store and the peer port of ServeShared, for simulations.
+	Store objects.Store
+	Peers peers.Network
 }
 
-// Node is a running broker.
+// Node is a running broker. The type itself is the broker's front.
 type Node struct {
-	config   *config.Config
-	fs       disk.FS
-	coldFS   disk.FS // the same for the cold stores
-	shared   *Shared // nil: the data is this broker's alone
+	access
 	dir      string
-	logger   *slog.Logger
 	logLimit *logLimit
 	version  string
 	listen   func(network, address string) (net.Listener, error)
 	started  time.Time
 	faults   *disk.Faults // nil unless killable
+	metrics  *metrics.Metrics
 
-	metrics   *metrics.Metrics
-	directory *directory // nil until it is locked
-	bound     []net.Listener
-	httpBound net.Listener
+	homes    homeSet
+	home     *home          // the home that is open as long as the front; nil at level 2
+	shared   *Shared        // set at level 1
+	cluster  *clusterFront  // set at level 2
+	requests *metrics.Store // nil on a single broker
 
-	catalog      *catalog.Catalog
-	cold         *coldstate.Store
-	logs         *seglog.Store
-	ids          *pidstore.IDs
-	producers    *pidstore.Store
-	sources      *sources.Registry
-	birthsBefore int64 // this start: a counter of the metrics begins at 0
-	groupsCold   *coldstate.Store
-	groups       *coordinator.Coordinator
-	transactions *transactor.Coordinator
+	certificates map[string]*certs.Server   // keyed by the names of the TLS listeners
+	advertised   map[string]config.Listener // keyed by listener name, with host and port filled in
+	bound        []net.Listener
+	httpBound    net.Listener
+	broker       *broker.Broker
 	server       *server.Server
 	http         *http.Server
-	console      *console.Console // nil: it is off
+	serving      sync.WaitGroup   // the goroutine of http
+	console      *console.Console // nil if it is off
 
-	certificates map[string]*certs.Server // by listener name, of those that encrypt
-	logins       *login.Service           // nil: nobody logs in
-	rules        *acl.Authorizer          // nil: everybody may do everything
-	quotas       *quota.Manager
-
-	advertised map[string]config.Listener // by listener name, complete
-	recovered  recovery
-
-	offline struct {
-		sync.Mutex
-		err   error         // why; nil while online
-		since chan struct{} // closed then
-		parts []func(error)
-	}
-
-	background struct {
-		sync.WaitGroup
-		cancel     context.CancelFunc // ends loops at their next step
-		load       context.Context    // bounds the recovery of one partition
-		cancelLoad context.CancelFunc
-	}
 	stopping sync.Once
 	stopErr  error
 }
 
-// Start builds a node and returns when it accepts connections. ctx bounds the start only.
-func Start(ctx context.Context, o Options) (*Node, error) {
-	n := &Node{config: o.Config, fs: o.FS, dir: o.Config.Text("log.dirs"), logger: o.Logger, version: o.Version, listen: o.Listen,
-		started: time.Now(), metrics: metrics.New(), shared: o.Shared}
-	n.recovered.over, n.offline.since = make(chan struct{}), make(chan struct{})
-	if o.Shared != nil {
-		n.fs = o.Shared.Volume.FS()
-		o.Shared.Requests.AddTo(n.metrics)
-	}
-	if n.logger == nil {
-		n.logger = slog.New(slog.DiscardHandler)
+func newFront(o Options) *Node {
+	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, started: time.Now(), metrics: metrics.New()}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if n.listen == nil {
 		n.listen = net.Listen
 	}
-	handler := newLogHandler(n.logger.Handler())
-	n.logger, n.logLimit = slog.New(handler), handler.limit
+	handler := newLogHandler(o.Logger.Handler())
+	n.config, n.logger, n.logLimit = o.Config, slog.New(handler), handler.limit
+	return n
+}
+
+// Start builds a front with one home, and returns when it accepts connections. ctx bounds only the startup.
+func Start(ctx context.Context, o Options) (*Node, error) {
+	n := newFront(o)
+	where := homeOptions{config: n.config, fs: o.FS, dir: n.dir, logger: n.logger}
+	if o.Shared != nil {
+		o.Shared.applyTo(n, &where)
+	}
 	if o.Killable {
 		n.faults = disk.NewFaults()
-		n.fs = disk.NewFaulty(n.fs, n.faults)
+		where.fs = disk.NewFaulty(where.fs, n.faults)
 	}
-	if n.coldFS = n.fs; o.Shared != nil {
-		n.coldFS = o.Shared.Volume.Background() // the logs have all that a cold store loses
+	h := newHome(where, n.metrics)
+	n.home = h
+	openHome := func() error {
+		if err := h.open(ctx); err != nil {
+			return err
+		}
+		n.homes.add(h)
+		n.catalog = h.catalog
+		return nil
 	}
-	for _, step := range []func() error{n.readCertificates, n.lockUsedDirectory, n.bind, n.lockDirectory, n.finishImport, n.openState, n.openProducers, n.openSources, n.attach, n.openGroups, n.openTransactions,
-		n.openLogins, n.openACLs, n.openQuotas, n.serve, n.openConsole, n.serveHTTP} {
-		err := ctx.Err()
-		if err == nil {
-			err = step()
+	err := runSteps(ctx, n.readCertificates, h.lockUsedDirectory, n.bind, openHome, n.openAccess, n.serve, n.openConsole, n.serveHTTP)
+	if err != nil {
+		if h.directory != nil && n.server == nil { // otherwise clients may have written to it
+			h.directory.failed = true
 		}
-		if err != nil && n.directory != nil && n.server == nil { // else clients may have data in it
-			n.directory.failed = true
-		}
-		if disk.NoSpaceLeft(err) {
-			_ = n.Stop(context.Background()) // for the same reason
-			free, _ := n.fs.FreeBytes(n.dir)
-			return nil, fmt.Errorf("the disk is full (%d bytes free in %s); free some space so that startup can recover the data: %w", free, n.dir, err)
-		}
-		if err != nil {
-			return nil, errors.Join(err, n.Stop(context.Background()))
-		}
+		return nil, h.startFailure(err, n.Stop(context.Background()))
 	}
-	n.startBackground()
-	n.announce(o.Banner)
+	h.startBackground()
+	n.warnOfSettings()
+	n.announce(o.Banner, h, n.started)
 	return n, nil
 }
 
-// lockUsedDirectory locks a data directory that a broker has used, so that a second one beside it is told of that and not of the ports, which are
-// taken too. Any other directory is looked at, and not changed before the ports are known to be free.
-func (n *Node) lockUsedDirectory() error {
-	if err := checkDirectory(n.fs, n.dir); err != nil {
-		return err
+// runSteps calls the steps in order, until one fails or ctx is cancelled.
+func runSteps(ctx context.Context, steps ...func() error) error {
+	for _, step := range steps {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := step(); err != nil {
+			return err
+		}
 	}
-	if _, err := n.fs.Stat(filepath.Join(n.dir, lockName)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return n.lockDirectory()
-}
-
-func (n *Node) lockDirectory() (err error) {
-	if n.directory == nil {
-		n.directory, err = openDirectory(n.fs, n.dir)
-	}
-	return err
+	return nil
 }
 
 // bind takes the addresses before anything in the data directory is touched, so that a port in use leaves a clean directory clean.
@@ -184,7 +152,7 @@ func (n *Node) bind() error {
 	for _, l := range n.config.Listeners() {
 		bound, err := n.listenOn(l)
 		if err != nil {
-			return fmt.Errorf("cannot listen on %s: %w (choose another address with --listen HOST:PORT)", l.Addr(), err)
+			return listenError(l, err)
 		}
 		n.bound = append(n.bound, bound)
 	}
@@ -202,110 +170,13 @@ func (n *Node) bindHTTP() (err error) {
 	return nil
 }
 
-func (n *Node) openState() error {
-	if err := n.directory.begin(); err != nil {
-		return err
-	}
-	var err error
-	o := catalog.Options{
-		FS: n.fs, Dir: n.dir, NodeID: int32(n.config.Int("node.id")), Static: staticConfigs(n.config),
-		Metrics: n.metrics.Partitions, Logger: n.logger,
-	}
-	if n.shared != nil {
-		o.Registered = n.shared.isBroker
-	}
-	n.catalog, err = catalog.Open(o)
-	if err != nil {
-		return fmt.Errorf("data directory %s: %w", n.dir, err)
-	}
-	n.directory.clean = n.directory.clean || n.catalog.IsNew()
-	if err := n.catalog.BeginRun(n.directory.clean); err != nil {
-		return fmt.Errorf("data directory %s: %w", n.dir, err)
-	}
-	return n.openCold()
-}
-
-// openCold opens the store of producer entries.
-func (n *Node) openCold() (err error) {
-	n.cold, err = n.openStore(producersDir, n.shares().ColdBytes, n.metrics.Cold,
-		"the producer state on disk is corrupt; it was moved aside, and partitions will respond slowly until it is rebuilt from their logs")
-	return err
-}
-
-// openStore opens a cold store in a directory of its own. One that is damaged is moved aside, with the words of damaged in the log: the
-// logs hold everything it had.
-func (n *Node) openStore(name string, memoryBytes int64, m *metrics.Cold, damaged string) (*coldstate.Store, error) {
-	dir := filepath.Join(n.dir, name)
-	if err := n.fs.MkdirAll(dir); err != nil {
-		return nil, err
-	}
-	o := coldstate.Options{
-		FS: n.coldFS, Dir: dir, MemoryBytes: memoryBytes, OnFatal: n.goOffline, Metrics: m, Logger: n.logger,
-		DeferCompactions: name == producersDir, // groups overwrite their keys and depend on fast scans
-	}
-	store, err := coldstate.Open(o)
-	if !errors.Is(err, coldstate.ErrCorrupt) {
-		return store, err
-	}
-	aside, moveErr := coldstate.MoveAside(n.fs, dir)
-	if moveErr != nil {
-		return nil, errors.Join(err, moveErr)
-	}
-	n.logger.Error(damaged, "error", err, "moved_to", aside)
-	if err := n.fs.MkdirAll(dir); err != nil {
-		return nil, err
-	}
-	return coldstate.Open(o)
-}
-
-func (n *Node) shares() pidstore.Shares {
-	return pidstore.Split(n.config.Int("producer.state.memory.bytes"))
-}
-
-func (n *Node) openProducers() error {
-	var err error
-	n.logs, err = seglog.OpenStore(seglog.Options{
-		FS: n.fs, Dir: n.dir, OpenFilesMax: openFilesMax(n.config), TopicID: n.catalog.TopicID,
-		FreeBytesMin: freeBytesMin(n.config), JournalBytes: n.journalBytes(), Metrics: n.metrics.Log, Logger: n.logger,
-	})
-	if err != nil {
-		return fmt.Errorf("data directory %s: %w", n.dir, err)
-	}
-	n.metrics.Log.FreeBytesMin.Set(float64(max(freeBytesMin(n.config), 0)))
-	n.tellOffline(n.logs.SetOffline)
-	if n.ids, err = pidstore.NewIDs(n.catalog, n.metrics.Producers); err != nil {
-		return err
-	}
-	n.catalog.SetIssued(n.ids.Issued)
-	shares := n.shares()
-	n.metrics.Producers.MemoryBudgetBytes.Set(float64(n.config.Int("producer.state.memory.bytes")))
-	n.producers, err = pidstore.Open(pidstore.Options{
-		Cold: n.cold, MemoryBytes: shares.HotBytes + shares.OverlayBytes,
-		ExpirationMillis: n.config.Int("producer.id.expiration.ms"), IDs: n.ids, SyncLog: n.catalog.RequestSync,
-		FlushLogBytes: n.flushLogBytes(), Metrics: n.metrics.Producers, Logger: n.logger,
-	})
-	if err != nil {
-		return err
-	}
-	n.tellOffline(n.producers.SetOffline)
-	return nil
-}
-
-func (n *Node) attach() error {
-	return n.catalog.Attach(n.logs, n.producers, !n.directory.clean)
-}
-
-func (n *Node) serve() error {
-	n.advertised = n.resolveAdvertised()
+// brokerOptions returns the options of handlers that use the catalog, users, ACLs and quotas of a.
+func (n *Node) brokerOptions(a *access) broker.Options {
 	o := broker.Options{
-		Catalog: n.catalog, Logins: n.logins, Rules: n.rules, Quotas: n.quotas,
-		Home: &broker.Home{
-			Catalog: n.catalog, Producers: n.producers, IDs: n.ids, Groups: n.groups, Transactions: n.transactions,
-			Sources: n.sources, Describe: n.describeBroker,
-		},
-		NodeID: int32(n.config.Int("node.id")), ClusterID: n.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
+		Catalog: a.catalog, Logins: a.logins, Rules: a.rules, Quotas: a.quotas,
+		NodeID: int32(n.config.Int("node.id")), ClusterID: a.catalog.ClusterID(), Rack: n.config.Text("broker.rack"),
 		Advertised: n.advertisedAddr,
-		AutoCreate: func() bool { return n.catalog.BrokerValue("auto.create.topics.enable") == "true" },
+		AutoCreate: func() bool { return a.catalog.BrokerValue("auto.create.topics.enable") == "true" },
 		DataDir:    absolute(n.dir),
 		Limits: broker.Limits{
 			FetchBytesMax:     int32(n.config.Int("fetch.max.bytes")),
@@ -314,15 +185,27 @@ func (n *Node) serve() error {
 		},
 		Metrics: n.metrics, Logger: n.logger,
 	}
-	if n.shared != nil {
-		o.Home.Confirm, o.Layout, o.OtherSettings = n.shared.Volume.ConfirmOwnership, n.shared.layout, n.otherSettings
+	switch {
+	case n.cluster != nil:
+		o.Layout = n.cluster.follower.Layout
+	case n.shared != nil:
+		o.Layout, o.OtherSettings = n.shared.layout, n.otherSettings
 	}
-	return n.startServer(broker.New(o))
+	return o
 }
 
-func (n *Node) startServer(b *broker.Broker) error {
+// serve builds the handlers, and starts to accept clients.
+func (n *Node) serve() (err error) {
+	n.advertised = resolveAdvertised(n.config, n.bound)
+	handlers := n.brokerOptions(&n.access)
+	if n.cluster != nil {
+		handlers.Cluster = n.cluster.follower
+	} else {
+		handlers.Home = n.home.parts
+	}
+	n.broker = broker.New(handlers)
 	o := server.Options{
-		Handler:             b,
+		Handler:             n.broker,
 		ConnectionsMax:      int(n.config.Int("max.connections")),
 		ConnectionsPerIPMax: int(n.config.Int("max.connections.per.ip")),
 		ConnectionWait:      n.connectionWait,
@@ -333,7 +216,6 @@ func (n *Node) startServer(b *broker.Broker) error {
 		LoginFrameBytesMax:  n.loginFrameBytesMax(),
 		Metrics:             n.metrics.Server, Logger: n.logger,
 	}
-	var err error
 	if o.Listeners, err = n.serverListeners(); err != nil {
 		return err
 	}
@@ -341,13 +223,16 @@ func (n *Node) startServer(b *broker.Broker) error {
 	return err
 }
 
+// Offline returns a channel that is closed when the data directory goes offline. A restart may help.
+func (n *Node) Offline() <-chan struct{} { return n.home.offline.since }
+
 // resolveAdvertised completes what clients are told with what is listened on, and with the name of the machine: with its domain where
 // advertised.listeners leaves the host out, and short where nothing is advertised, as clients of such brokers know it.
-func (n *Node) resolveAdvertised() map[string]config.Listener {
+func resolveAdvertised(c *config.Config, bound []net.Listener) map[string]config.Listener {
 	out, whole := map[string]config.Listener{}, sync.OnceValue(func() string { return qualifiedName(machineName()) })
-	for i, l := range n.config.Listeners() {
-		if i < len(n.bound) {
-			if tcp, ok := n.bound[i].Addr().(*net.TCPAddr); ok {
+	for i, l := range c.Listeners() {
+		if i < len(bound) {
+			if tcp, ok := bound[i].Addr().(*net.TCPAddr); ok {
 				l.Port = tcp.Port
 			}
 		}
@@ -356,7 +241,7 @@ func (n *Node) resolveAdvertised() map[string]config.Listener {
 		}
 		out[l.Name] = l
 	}
-	for _, a := range n.config.Advertised() {
+	for _, a := range c.Advertised() {
 		if a.Port == 0 {
 			a.Port = out[a.Name].Port
 		}
@@ -376,7 +261,7 @@ func (n *Node) advertisedAddr(listener string) (host string, port int32) {
 // EnsureTopic makes a topic, unless there is one of that name with as many partitions.
 func (n *Node) EnsureTopic(name string, partitions int32) error {
 	_, err := n.catalog.CreateTopic(catalog.TopicSpec{Name: name, Partitions: partitions, ReplicationFactor: catalog.UseDefault}, false)
-	if there := n.partitionsOf(name); errors.Is(err, catalog.ErrTopicExists) {
+	if there := n.home.partitionsOf(name); errors.Is(err, catalog.ErrTopicExists) {
 		if there == partitions {
 			return nil
 		}
@@ -387,37 +272,6 @@ func (n *Node) EnsureTopic(name string, partitions int32) error {
 	}
 	return nil
 }
-
-// goOffline is called when a part of the data directory can take no more: everything else stops writing too.
-func (n *Node) goOffline(err error) {
-	n.offline.Lock()
-	defer n.offline.Unlock()
-	if n.offline.err != nil {
-		return
-	}
-	n.offline.err = err
-	close(n.offline.since)
-	if n.shared == nil { // of a shared one package member says what becomes of it
-		n.logger.Error("the data directory is offline and accepts no more writes; check the disk, then restart the broker", "dir", n.dir, "error", err)
-	}
-	for _, tell := range n.offline.parts {
-		tell(err)
-	}
-}
-
-// tellOffline has a part told when the data directory goes offline, at once if it already is: the cold store may fail while
-// the parts above it are still being built.
-func (n *Node) tellOffline(tell func(error)) {
-	n.offline.Lock()
-	defer n.offline.Unlock()
-	n.offline.parts = append(n.offline.parts, tell)
-	if n.offline.err != nil {
-		tell(n.offline.err)
-	}
-}
-
-// Offline is closed when the data directory goes offline: a node that is started anew may do better.
-func (n *Node) Offline() <-chan struct{} { return n.offline.since }
 
 // Addr is the address of the first listener.
 func (n *Node) Addr() string { return n.Addrs()[0] }

@@ -172,8 +172,8 @@ func TestStopIsCleanAndIdentityPersists(t *testing.T) {
 	if n.ClusterID() != id {
 		t.Errorf("cluster id changed from %s to %s", id, n.ClusterID())
 	}
-	if !n.directory.clean || n.catalog.Run() != 0 {
-		t.Errorf("after a clean stop: clean=%t, run=%d", n.directory.clean, n.catalog.Run())
+	if !n.home.directory.clean || n.catalog.Run() != 0 {
+		t.Errorf("after a clean stop: clean=%t, run=%d", n.home.directory.clean, n.catalog.Run())
 	}
 	stop(t, n)
 }
@@ -189,15 +189,15 @@ func TestKill(t *testing.T) {
 	n.Kill()
 
 	n = start(t, killed)
-	if n.directory.clean || n.catalog.Run() != 1 {
-		t.Errorf("after a kill: clean=%t, run=%d, want false, 1", n.directory.clean, n.catalog.Run())
+	if n.home.directory.clean || n.catalog.Run() != 1 {
+		t.Errorf("after a kill: clean=%t, run=%d, want false, 1", n.home.directory.clean, n.catalog.Run())
 	}
 	c := client(t, n, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"a": {0: kgo.NewOffset().AtStart()}}))
 	fetches := c.PollRecords(t.Context(), 1)
 	if records := fetches.Records(); len(records) != 1 || string(records[0].Value) != "one" {
 		t.Fatalf("got %v, errors %v", records, fetches.Errors())
 	}
-	<-n.recovered.over
+	<-n.home.recovered.over
 	stop(t, n)
 	if !exists(t, killed, cleanName) {
 		t.Error("everything was recovered, but the stop was not marked as clean")
@@ -219,7 +219,7 @@ func TestFailedRecoveryIsNotClean(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = start(t, killed)
-	<-n.recovered.over
+	<-n.home.recovered.over
 	stop(t, n)
 	if exists(t, killed, cleanName) {
 		t.Error("marked as clean, though a partition was not recovered")
@@ -322,7 +322,7 @@ func TestRefusedStartIsNoCleanStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		n = start(t, mem)
-		if n.directory.clean {
+		if n.home.directory.clean {
 			t.Errorf("catalog %q: the refused start counts as a clean stop", content)
 		}
 		stop(t, n)
@@ -439,7 +439,7 @@ func TestHealth(t *testing.T) {
 		t.Error("the size of the log is not shown")
 	}
 
-	n.goOffline(errors.New("the disk is gone"))
+	n.home.goOffline(errors.New("the disk is gone"))
 	if code, body := get(t, n, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "the disk is gone") {
 		t.Errorf("offline: /readyz says %d %s", code, body)
 	}

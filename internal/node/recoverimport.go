@@ -62,50 +62,48 @@ func IsUnrecoveredImport(fsys disk.FS, dir string) (bool, error) {
 
 // finishImport runs crash recovery on data that an earlier Ottla version imported into the object store without it. It
 // also removes the imported journal, which a standby would otherwise download each time that it takes over.
-func (n *Node) finishImport() error {
-	if n.shared == nil {
+func (h *home) finishImport() error {
+	if h.volume == nil {
 		return nil
 	}
-	torn, err := IsUnrecoveredImport(n.fs, n.dir)
+	torn, err := IsUnrecoveredImport(h.fs, h.dir)
 	if torn {
-		_, err = recoverTornWrites(context.Background(), n.coldFS, n.dir, n.logger)
+		_, err = recoverTornWrites(context.Background(), h.coldFS, h.dir, h.logger)
 	}
 	if err != nil {
 		return fmt.Errorf("failed to recover the imported data: %w", err)
 	}
-	return removeJournal(n.fs, n.dir)
+	return removeJournal(h.fs, h.dir)
 }
 
 // recoverTornWrites runs the recovery of a single broker, and returns the names of the partitions. Nothing else runs:
 // retention, compaction and timeouts depend on a configuration that is unknown here.
 func recoverTornWrites(ctx context.Context, fsys disk.FS, dir string, logger *slog.Logger) (logs []string, err error) {
 	local := keptJournal{fsys}
-	n := &Node{
-		config: config.Default().With(map[string]string{"log.journal.bytes": "0", "log.free.disk.min.bytes": "0"}),
-		fs:     local, coldFS: local, dir: dir, directory: &directory{fs: local, dir: dir}, logger: logger, metrics: metrics.New(),
-	}
-	n.offline.since = make(chan struct{})
-	for _, step := range []func() error{n.openState, n.openProducers, n.attach, n.openGroupsStore} {
+	c := config.Default().With(map[string]string{"log.journal.bytes": "0", "log.free.disk.min.bytes": "0"})
+	h := newHome(homeOptions{config: c, fs: local, dir: dir, logger: logger}, metrics.New())
+	h.directory = &directory{fs: local, dir: dir}
+	for _, step := range []func() error{h.openState, h.openProducers, h.attach, h.openGroupsStore} {
 		if err == nil {
 			err = step()
 		}
 	}
-	n.endWaits()
+	h.endWaits()
 	if err == nil {
-		logs, err = n.recoverPartitions(ctx)
+		logs, err = h.recoverPartitions(ctx)
 	}
 	if err == nil {
-		err = errors.Join(n.cold.RenewManifest(), n.groupsCold.RenewManifest())
+		err = errors.Join(h.cold.RenewManifest(), h.groupsCold.RenewManifest())
 	}
-	if err := errors.Join(err, n.closeState()); err != nil {
+	if err := errors.Join(err, h.closeState()); err != nil {
 		return nil, err
 	}
 	return logs, errors.Join(sources.RemoveTorn(fsys, dir), removeJournal(fsys, dir))
 }
 
 // recoverPartitions loads all partitions. As at startup, a partition that fails to load is logged and skipped.
-func (n *Node) recoverPartitions(ctx context.Context) (names []string, err error) {
-	for _, t := range n.catalog.Topics() {
+func (h *home) recoverPartitions(ctx context.Context) (names []string, err error) {
+	for _, t := range h.catalog.Topics() {
 		for _, p := range t.Partitions {
 			switch err := p.Load(context.WithoutCancel(ctx)); {
 			case ctx.Err() != nil:
@@ -113,7 +111,7 @@ func (n *Node) recoverPartitions(ctx context.Context) (names []string, err error
 			case disk.NoSpaceLeft(err):
 				return nil, err
 			case err != nil:
-				n.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
+				h.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
 			}
 			names = append(names, p.Dir())
 		}

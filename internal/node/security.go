@@ -1,25 +1,16 @@
 package node
 
 import (
-	"bytes"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ottla/internal/acl"
-	"ottla/internal/catalog"
 	"ottla/internal/certs"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/config"
-	"ottla/internal/login"
 	"ottla/internal/server"
-	"ottla/internal/userfile"
 )
 
 // Check validates the store location, the listener settings and their certificate files without starting a broker. It
@@ -91,158 +82,7 @@ func listeners(c *config.Config) []config.Listener {
 	return out
 }
 
-// The users type keeps the user credentials of package login in the catalog.
-type users struct{ catalog *catalog.Catalog }
-
-func (u users) Entries() map[string]string { return u.catalog.Entries(catalog.TableUsers) }
-
-func (u users) Set(key, value string) error {
-	return u.catalog.SetEntries(catalog.TableUsers, []catalog.Entry{{Key: key, Value: value}})
-}
-
-func (u users) Remove(key string) error {
-	return u.catalog.SetEntries(catalog.TableUsers, []catalog.Entry{{Key: key, Removed: true}})
-}
-
-// httpLogins and consoleLogins are the listener names under which http.listener and the console authenticate users.
-// They cannot collide with the name of a Kafka listener.
-const httpLogins, consoleLogins = "http.listener", "http.console"
-
-// openLogins sets up authentication and user management. It does so even if no listener uses SASL, so that users can be
-// created in advance.
-func (n *Node) openLogins() (err error) {
-	o := login.Options{
-		Store: users{n.catalog}, Listeners: map[string]login.Listener{}, Logger: n.logger,
-		FailedDelay: n.config.Millis("connection.failed.authentication.delay.ms"),
-	}
-	for _, l := range n.config.Listeners() {
-		if !l.Login {
-			continue
-		}
-		if o.Listeners[l.Name], err = loginListener(n.config, l); err != nil {
-			return err
-		}
-	}
-	if l, _ := n.config.HTTP(); l.Login {
-		passwords, err := n.config.Passwords(l)
-		if err != nil {
-			return err
-		}
-		o.Listeners[httpLogins] = login.Listener{Mechanisms: []string{login.Plain}, Passwords: passwords}
-	}
-	if n.logins, err = login.New(o); err != nil {
-		return err
-	}
-	if err := n.createFirstUser(); err != nil {
-		return err
-	}
-	n.warnOfNoUsers(o.Listeners)
-	return nil
-}
-
-func loginListener(c *config.Config, l config.Listener) (login.Listener, error) {
-	key := func(key string) string { return c.For(l.Name, key) }
-	passwords, err := c.Passwords(l)
-	loginMax := map[string]time.Duration{}
-	for _, mechanism := range c.Mechanisms(l.Name) {
-		loginMax[mechanism] = c.LoginMax(l.Name, mechanism)
-	}
-	return login.Listener{
-		Mechanisms: c.Mechanisms(l.Name), Passwords: passwords, LoginMax: loginMax,
-		OAuth: login.OAuth{
-			JWKS: c.Text(key("sasl.oauthbearer.jwks.endpoint.url")), Refresh: c.Millis(key("sasl.oauthbearer.jwks.endpoint.refresh.ms")),
-			Audiences: c.List(key("sasl.oauthbearer.expected.audience")), Issuer: c.Text(key("sasl.oauthbearer.expected.issuer")),
-			Skew:      time.Duration(c.Int(key("sasl.oauthbearer.clock.skew.seconds"))) * time.Second,
-			UserClaim: c.Text(key("sasl.oauthbearer.sub.claim.name")),
-		},
-	}, err
-}
-
-// firstUserBytesMax is the maximum size of bootstrap.user.file, in bytes.
-const firstUserBytesMax = 4 << 10
-
-// createFirstUser creates the user given by bootstrap.user or bootstrap.user.file, if no user exists yet. Once users
-// exist, a missing file is not an error.
-func (n *Node) createFirstUser() error {
-	users := n.logins.Users()
-	text, key := n.config.Text("bootstrap.user"), "bootstrap.user"
-	path := n.config.Text("bootstrap.user.file")
-	if text == "" && path != "" && (len(users) == 0 || path != "-") { // reading stdin could block a restart forever
-		key = "bootstrap.user.file"
-		b, err := userfile.Read(path, firstUserBytesMax)
-		if err == nil {
-			text, err = userfile.Secret(bytes.TrimSpace(b))
-		}
-		if err != nil && len(users) == 0 {
-			return fmt.Errorf("bootstrap.user.file: %w", err)
-		}
-	}
-	if text == "" {
-		return nil
-	}
-	name, password, err := config.ParseUser(text)
-	made := false
-	if err == nil {
-		made, err = n.logins.Bootstrap(name, password)
-	}
-	switch {
-	case made:
-		n.logger.Info("created the first user as a super user", "user", name, "key", key)
-	case len(users) == 0:
-		return fmt.Errorf("%s: failed to create the first user: %w", key, err)
-	case err == nil && !slices.Contains(users, name):
-		n.logger.Warn("the bootstrap user was not created because other users exist; create it with `ottla user add`, and list it in super.users if it needs full access", "user", name, "key", key)
-	}
-	return nil
-}
-
-// warnOfNoUsers logs how to create the first user if a listener requires authentication but no credentials exist.
-func (n *Node) warnOfNoUsers(asking map[string]login.Listener) {
-	if len(n.logins.Users()) > 0 {
-		return
-	}
-	for _, name := range slices.Sorted(maps.Keys(asking)) {
-		if l := asking[name]; len(l.Passwords) == 0 && !slices.Contains(l.Mechanisms, login.OAuthBearer) {
-			n.logger.Error("clients cannot authenticate because no user exists; to create a super user, restart with OTTLA_BOOTSTRAP_USER=NAME:PASSWORD in the environment", "listener", name)
-		}
-	}
-}
-
-// openACLs loads the ACLs from the catalog if authorization is enabled.
-func (n *Node) openACLs() error {
-	if !n.config.Authorizes() {
-		return nil
-	}
-	var rules []acl.Rule
-	for key := range n.catalog.Entries(catalog.TableACLs) {
-		r, err := acl.ParseKey(key)
-		if err != nil {
-			// Skipping the ACL could allow an operation that it denies.
-			return fmt.Errorf("failed to parse an ACL in the catalog: %w", err)
-		}
-		rules = append(rules, r)
-	}
-	supers, anyIfNone := n.config.SuperUsers(), n.config.Bool("allow.everyone.if.no.acl.found")
-	n.rules = acl.NewAuthorizer(acl.Options{SuperUsers: supers, AllowIfNoRule: anyIfNone}, rules)
-	// unlike those in super.users, they lose the privilege when deleted
-	for _, principal := range n.logins.SuperUsers() {
-		n.rules.SetSuperUser(principal, true)
-		supers = append(supers, principal)
-	}
-	changes := func(r acl.Rule) bool {
-		return r.Permission == kmsg.ACLPermissionTypeAllow && r.Resource == kmsg.ACLResourceTypeCluster && (r.Operation == kmsg.ACLOperationAlter || r.Operation == kmsg.ACLOperationAll)
-	}
-	switch {
-	case len(supers) > 0 || anyIfNone:
-	case len(rules) == 0:
-		n.logger.Error("all access is denied because authorization is enabled without ACLs or super users; set super.users=User:NAME and restart")
-	case !slices.ContainsFunc(rules, changes):
-		n.logger.Warn("users and ACLs cannot be changed because there is no super user and no ACL allows it; set super.users=User:NAME and restart")
-	}
-	return nil
-}
-
-// serverListeners returns the bound Kafka listeners. In a cluster, each is followed by a listener for the connections
+// serverListeners returns the bound Kafka listeners. At level 1, each is followed by a listener for the connections
 // that standby brokers forward.
 func (n *Node) serverListeners() (out []server.Listener, err error) {
 	for i, l := range n.config.Listeners() {

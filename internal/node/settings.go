@@ -54,8 +54,8 @@ func inRange(k *config.Key) func(value string) error {
 
 // number is the value in force of a key that can be changed while the node runs. What another version has stored and cannot be read
 // counts as not there.
-func number[T any](n *Node, key string, atStart func(string) T, parse func(string) (T, error)) T {
-	if v, err := parse(n.catalog.BrokerValue(key)); err == nil {
+func number[T any](h *home, key string, atStart func(string) T, parse func(string) (T, error)) T {
+	if v, err := parse(h.catalog.BrokerValue(key)); err == nil {
 		return v
 	}
 	return atStart(key)
@@ -107,8 +107,8 @@ func segmentFilesMax(limit, connections int64) int {
 }
 
 // journalBytes is the size of each of the journal's two files; below zero there is none. A volume is a journal itself.
-func (n *Node) journalBytes() int64 {
-	if bytes := n.config.Int("log.journal.bytes"); bytes > 0 && n.shared == nil {
+func (h *home) journalBytes() int64 {
+	if bytes := h.config.Int("log.journal.bytes"); bytes > 0 && h.volume == nil {
 		return max(bytes/2, 1)
 	}
 	return -1
@@ -118,8 +118,8 @@ func (n *Node) journalBytes() int64 {
 // distance between the volume's checkpoints, so a takeover finds most batches to replay in the log that it reads anyway.
 const sharedFlushLogBytes = 32 << 20
 
-func (n *Node) flushLogBytes() int64 {
-	if n.shared != nil {
+func (h *home) flushLogBytes() int64 {
+	if h.volume != nil {
 		return sharedFlushLogBytes
 	}
 	return 0

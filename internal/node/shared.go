@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
@@ -32,109 +31,132 @@ const (
 // standby. After that a broker retries forever, even if access is denied, because an operator may fix the credentials.
 var storePatience = objects.Patience{Refusal: 2 * time.Second, Failure: 30 * time.Second}
 
-// Shared holds the additional state of a broker that is part of a cluster.
-type Shared struct {
-	Volume    *volume.Volume
-	View      *member.View
-	Forwarded map[string]net.Listener // connections forwarded by standby brokers, keyed by listener name
-	Requests  *metrics.Store
-}
-
-// internalReplicas is the replication factor that a cluster reports for internal topics, matching Kafka's default. The
-// actual redundancy comes from the object store.
-const internalReplicas = 3
-
-func (n *Node) replicationFactor(key string) int16 {
-	if n.shared != nil {
-		return internalReplicas
-	}
-	return int16(n.config.Int(key))
-}
-
-func (s *Shared) isBroker(id int32) bool {
-	return slices.ContainsFunc(s.View.Others(), func(o member.Other) bool { return o.ID == id })
-}
-
-// layout returns the other brokers. It lists no volume, because this broker serves the only one.
-func (s *Shared) layout() *layout.Layout {
-	l := &layout.Layout{Controller: layout.None}
-	for _, o := range s.View.Others() {
-		l.Brokers = append(l.Brokers, layout.Broker{ID: o.ID, Rack: o.Rack, Address: o.Address, Listeners: o.Listeners, Offline: o.Offline})
-	}
-	slices.SortFunc(l.Brokers, func(x, y layout.Broker) int { return cmp.Compare(x.ID, y.ID) })
-	return l
-}
-
-// clusterProcess is the state of a cluster's broker that is kept across its standby and serving phases.
+// clusterProcess is the state of a cluster's broker that does not depend on the level of the store.
 type clusterProcess struct {
 	o        Options
 	requests *metrics.Store
 	secret   []byte
-	port     *peers.Port
+	port     peers.Network
 	host     string // the host name at which other brokers reach this one
-	store    objects.Store
+	store    *objects.Observer
 	clients  map[string]config.Listener // advertised addresses, keyed by listener name
 	started  time.Time
-	dir      string            // absolute path of the directory that caches the store's data
+	dir      string            // the directory that caches the store's data
 	settings map[string]string // the result of publishedSettings
 	logger   *slog.Logger      // rate-limited, for messages that clients can trigger
 }
 
 // ServeShared runs one broker of the cluster that shares the configured store, until ctx is cancelled.
 func ServeShared(ctx context.Context, o Options) error {
-	location := o.Config.Text("store")
-	opened, local, err := objects.Open(location)
-	if err != nil { // omit the location, which may contain a secret
-		return fmt.Errorf("store: %w", err)
-	}
-	advertised := (&Node{config: o.Config}).resolveAdvertised()
-	if err := checkReachable(o.Config, advertised, local); err != nil {
-		return err
-	}
-	s := &clusterProcess{o: o, requests: metrics.NewStore(), started: time.Now()}
 	limited := newLogHandler(o.Logger.Handler())
 	defer limited.limit.flushAll()
-	s.logger = slog.New(limited)
-	store := observed(opened, s.requests, o.Logger)
-	if err := objects.Check(ctx, store); err != nil {
-		return fmt.Errorf("store=%s: %w", location, err)
-	}
-	if s.secret, err = peers.Secret(ctx, store); err != nil {
-		return fmt.Errorf("store=%s: %w", location, err)
-	}
-	reached := peerListener(o.Config, advertised)
-	s.host, s.store, s.clients = advertised[reached.Name].Host, store, advertised
-	if s.port, err = peers.Listen(net.JoinHostPort(reached.Host, o.Config.Text("store.peer.port")), s.secret, s.logger); err != nil {
-		return fmt.Errorf("cannot listen for other brokers: %w (choose another port with store.peer.port)", err)
+	s := &clusterProcess{o: o, requests: metrics.NewStore(), started: time.Now(), logger: slog.New(limited)}
+	if err := s.connect(ctx); err != nil {
+		return err
 	}
 	defer s.port.Close()
+	for {
+		last, err := volume.Last(ctx, s.store)
+		switch {
+		case err != nil:
+			return fmt.Errorf("store=%s: %w", o.Config.Text("store"), err)
+		case last.Level == 1:
+			err = s.runLevel1(ctx)
+		default:
+			err = s.runLevel2(ctx)
+		}
+		if !errors.Is(err, member.ErrLevel) {
+			return err
+		}
+	}
+}
+
+// connect checks the store, and opens the port for other brokers.
+func (s *clusterProcess) connect(ctx context.Context) (err error) {
+	c := s.o.Config
+	location, opened, local := c.Text("store"), s.o.Store, true
+	if opened == nil {
+		if opened, local, err = objects.Open(location); err != nil { // omit the location, which may contain a secret
+			return fmt.Errorf("store: %w", err)
+		}
+	}
+	s.clients = resolveAdvertised(c, nil)
+	if err := checkReachable(c, s.clients, local); err != nil {
+		return err
+	}
+	s.store = observed(opened, s.requests, s.o.Logger)
+	if err := objects.Check(ctx, s.store); err != nil {
+		return fmt.Errorf("store=%s: %w", location, err)
+	}
+	if s.secret, err = peers.Secret(ctx, s.store); err != nil {
+		return fmt.Errorf("store=%s: %w", location, err)
+	}
+	reached := peerListener(c, s.clients)
+	if s.host, s.port = s.clients[reached.Name].Host, s.o.Peers; s.port != nil {
+		return nil
+	}
+	if s.port, err = peers.Listen(net.JoinHostPort(reached.Host, c.Text("store.peer.port")), s.secret, s.logger); err != nil {
+		return fmt.Errorf("cannot listen for other brokers: %w (choose another port with store.peer.port)", err)
+	}
+	return nil
+}
+
+// memberOptions returns the options that both levels share.
+func (s *clusterProcess) memberOptions(level int) member.Options {
+	c := s.o.Config
 	m := member.Options{
-		Store: store, Local: o.FS, Describe: s.describe, StopMax: o.Config.Millis("shutdown.deadline.ms"),
+		Level: level, Store: s.store, Local: s.o.FS, Describe: s.describe, StopMax: c.Millis("shutdown.deadline.ms"),
 		Volume: volume.Options{
-			Interval:   storeTime(o.Config, "store.commit.interval.ms", volume.IntervalDefault, 0),
-			Keep:       deleteDelay(o.Config),
-			CacheBytes: o.Config.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(o.Config),
+			Interval:   storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0),
+			Keep:       deleteDelay(c),
+			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c),
 		},
-		StandBy: s.standBy, Serve: s.serve, Listens: member.Listens, Logger: o.Logger,
-		Started: func() { store.SetPatience(objects.Patience{}) },
+		Listens: s.port.Probe, Logger: s.o.Logger,
+		Started: func() { s.store.SetPatience(objects.Patience{}) },
 	}
-	if v, _ := o.Config.Lookup("node.id"); v.Origin != config.FromDefault {
-		m.ID, m.HasID = int32(o.Config.Int("node.id")), true
+	if v, _ := c.Lookup("node.id"); v.Origin != config.FromDefault {
+		m.ID, m.HasID = int32(c.Int("node.id")), true
 	}
-	return s.runMember(ctx, m, o.Config)
+	return m
+}
+
+// address returns the host and port at which other brokers reach this one.
+func (s *clusterProcess) address() string {
+	return net.JoinHostPort(s.host, strconv.Itoa(s.port.Addr().Port))
+}
+
+// addressesOf returns the host and port of each listener.
+func addressesOf(listeners map[string]config.Listener) map[string]string {
+	out := make(map[string]string, len(listeners))
+	for name, l := range listeners {
+		out[name] = net.JoinHostPort(l.Host, strconv.Itoa(l.Port))
+	}
+	return out
+}
+
+// sharesAddress reports whether another broker advertises one of this broker's addresses. Brokers on the same machine
+// may do so; the serving broker then holds the port.
+func (s *clusterProcess) sharesAddress() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), storePatience.Failure)
+	defer cancel()
+	all, err := member.Entries(ctx, s.store)
+	own := s.describe()
+	return err == nil && slices.ContainsFunc(all, func(e member.Entry) bool {
+		for name, address := range own.Listeners {
+			if e.Listeners[name] == address && e.Address != own.Address {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // describe returns the information that this broker publishes in its heartbeat, such as its addresses and settings.
 func (s *clusterProcess) describe() member.Entry {
-	e := member.Entry{
-		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Listeners: map[string]string{}, Settings: s.settings,
-		Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
+	return member.Entry{
+		Version: s.o.Version, Rack: s.o.Config.Text("broker.rack"), Address: s.address(), Listeners: addressesOf(s.clients),
+		Settings: s.settings, Requests: s.requests.Requests(), Seconds: int64(time.Since(s.started).Seconds()),
 	}
-	for name, l := range s.clients {
-		e.Listeners[name] = net.JoinHostPort(l.Host, strconv.Itoa(l.Port))
-	}
-	e.Address = net.JoinHostPort(s.host, strconv.Itoa(s.port.Addr().Port))
-	return e
 }
 
 // observed wraps store in an Observer with the retry limits for commands and starting brokers.
@@ -146,14 +168,15 @@ func observed(store objects.Store, m *metrics.Store, logger *slog.Logger) *objec
 
 // runMember calls member.Run with log.dirs as the broker's cache directory. If log.dirs is unset and the default
 // directory is locked, it tries the suffixes -2, -3 and so on, so that several brokers can run on one machine.
-func (s *clusterProcess) runMember(ctx context.Context, m member.Options, c *config.Config) error {
+func (s *clusterProcess) runMember(ctx context.Context, m member.Options) error {
+	c := s.o.Config
 	dir, _ := c.Lookup("log.dirs")
 	for i := 1; ; i++ {
 		m.Path = dir.Text
 		if i > 1 {
 			m.Path += "-" + strconv.Itoa(i)
 		}
-		s.dir, s.settings = absolute(m.Path), publishedSettings(c.With(map[string]string{"log.dirs": m.Path}))
+		s.dir, s.settings = m.Path, publishedSettings(c.With(map[string]string{"log.dirs": m.Path}))
 		err := member.Run(ctx, m)
 		switch {
 		case errors.Is(err, disk.ErrLocked) && dir.Origin == config.FromDefault && i < directoriesMax:
@@ -166,22 +189,6 @@ func (s *clusterProcess) runMember(ctx context.Context, m member.Options, c *con
 			return err
 		}
 	}
-}
-
-func (s *clusterProcess) serve(ctx context.Context, p member.Assignment) (member.Server, error) {
-	o := s.o
-	var names []string
-	for _, l := range o.Config.Listeners() {
-		names = append(names, l.Name)
-	}
-	o.Shared = &Shared{p.Volume, p.View, s.port.Listeners(names), s.requests}
-	o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(p.ID)), "log.dirs": p.Dir})
-	n, err := Start(ctx, o)
-	if err != nil {
-		return nil, err // returning n would give a non-nil interface that holds a nil pointer
-	}
-	s.requests.SetServes(true)
-	return n, nil
 }
 
 // directoryKeep is the default store.delete.delay.ms for a store in a directory. It is short because such a store

@@ -50,9 +50,10 @@ func startClusterBroker(t *testing.T, store, certificates string) *clusterBroker
 
 // TestShared checks that a client of a standby broker can authenticate, see the whole cluster, produce and consume, and
 // that it keeps working after the serving broker stops.
-func TestShared(t *testing.T) {
+func TestShared(t *testing.T) { atBothLevels(t, testShared) }
+
+func testShared(t *testing.T, store string, _ int) {
 	certificates, pair := certificate(t, "broker")
-	store := t.TempDir()
 	first := startClusterBroker(t, store, certificates)
 	connect := func(s *clusterBroker) *kgo.Client {
 		c, err := kgo.NewClient(kgo.SeedBrokers(s.address), kgo.DialTLSConfig(trusting(pair)), kgo.SASL(scram.Auth{User: "admin", Pass: "right"}.AsSha512Mechanism()),

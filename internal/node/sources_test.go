@@ -18,7 +18,7 @@ func TestLeakIsExported(t *testing.T) {
 	n := start(t, disk.NewMem())
 	for i := range 200 {
 		k := sources.NewKey(sources.Source{User: "u", ClientID: "mailer", Address: fmt.Sprint("10.0.0.", i%4)})
-		n.sources.Issued(&k, int64(i), 0, time.Now())
+		n.home.sources.Issued(&k, int64(i), 0, time.Now())
 	}
 	if _, page := get(t, n, "/metrics"); !strings.Contains(page, `ottla_producer_source_leaked{client_id="mailer",user="u"} 200`) {
 		t.Errorf("metrics: %s", page[strings.Index(page, "ottla_producer_births"):])
@@ -84,7 +84,7 @@ func TestStopEndsWaits(t *testing.T) {
 	}
 	answered := make(chan error, 1)
 	held.Produce(t.Context(), &kgo.Record{Topic: "t", Partition: 1}, func(_ *kgo.Record, err error) { answered <- err })
-	for n.sources.Top(0, time.Now()).Births < 3 {
+	for n.home.sources.Top(0, time.Now()).Births < 3 {
 		<-time.After(time.Millisecond)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second) // shorter than the quota's delay

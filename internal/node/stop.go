@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"ottla/internal/coldstate"
 	"ottla/internal/disk"
@@ -20,57 +21,73 @@ func (n *Node) Stop(ctx context.Context) error {
 	return n.stopErr
 }
 
-// stop gives clients time until drain ends, and the recovery of the partition that is under way until load ends.
+// stop lets requests finish until drain is done, and the recovery of a partition until load is done.
 func (n *Node) stop(drain, load context.Context) error {
-	n.endWaits()
+	if n.home != nil {
+		n.home.endWaits()
+	}
 	var cut error
 	if n.server != nil {
 		cut = n.server.Shutdown(drain)
 	}
-	if n.background.cancel != nil {
-		n.background.cancel()
-		defer context.AfterFunc(load, n.background.cancelLoad)()
-	}
 	n.stopHTTP()
-	if n.logins != nil {
-		n.logins.Close()
-	}
-	if n.transactions != nil {
-		n.transactions.Close() // before groups, which decide the offsets of transactions
-	}
-	if n.groups != nil {
-		// What members wait for becomes durable while the log is open.
-		n.groups.Close()
-	}
-	n.background.Wait()
+	n.closeAccess()
 	for _, l := range n.bound {
 		_ = l.Close() // closed already unless the start failed before the server owned it
 	}
-	err := n.closeState()
-	switch {
-	case n.directory == nil:
-	case n.directory.failed && len(n.directory.made) > 0:
-		n.directory.discard()
-	case err == nil && n.isRecovered():
-		err = n.directory.finish()
-	}
-	if n.directory != nil {
-		err = errors.Join(err, n.directory.unlock())
-	}
-	if err != nil {
-		return fmt.Errorf("stop: %w", err)
+	if n.home != nil {
+		n.homes.remove(n.home)
+		if err := n.home.close(load); err != nil {
+			return err
+		}
 	}
 	// Connections that were cut off lose no acknowledged record: the stop is clean.
 	return cut
 }
 
+// close makes everything durable, and marks the data directory as clean. No request may use the home. The recovery of
+// a partition may continue until load is done. It also works on a home that was opened only in part.
+func (h *home) close(load context.Context) error {
+	defer h.releaseMetrics()
+	h.endWaits()
+	if h.background.cancel != nil {
+		h.background.cancel()
+		defer context.AfterFunc(load, h.background.cancelLoad)()
+	}
+	if h.transactions != nil {
+		h.transactions.Close() // before groups, which decide the offsets of transactions
+	}
+	if h.groups != nil {
+		h.groups.Close() // before the log, so that the records that members wait for become durable
+	}
+	h.background.Wait()
+	if h.sources != nil {
+		h.refreshSources(time.Now()) // counts the births since the last scrape
+	}
+	err := h.closeState()
+	switch {
+	case h.directory == nil:
+	case h.directory.failed && len(h.directory.made) > 0:
+		h.directory.discard()
+	case err == nil && h.isRecovered():
+		err = h.directory.finish()
+	}
+	if h.directory != nil {
+		err = errors.Join(err, h.directory.unlock())
+	}
+	if err != nil {
+		return fmt.Errorf("stop: %w", err)
+	}
+	return nil
+}
+
 // endWaits has nobody wait for space any more: a disk that is full may be full for ever, and so long would clients wait for their answers, and
 // the stop for them. What is not written is recovered by the next start.
-func (n *Node) endWaits() {
-	if n.logs != nil {
-		n.logs.StopRetrying()
+func (h *home) endWaits() {
+	if h.logs != nil {
+		h.logs.StopRetrying()
 	}
-	for _, cold := range []*coldstate.Store{n.groupsCold, n.cold} {
+	for _, cold := range []*coldstate.Store{h.groupsCold, h.cold} {
 		if cold != nil {
 			cold.EndWaits()
 		}
@@ -78,22 +95,22 @@ func (n *Node) endWaits() {
 }
 
 // closeState closes from the top down. Everything is closed even after an error, but then the stop is not clean.
-func (n *Node) closeState() error {
+func (h *home) closeState() error {
 	var errs []error
-	if n.catalog != nil {
+	if h.catalog != nil {
 		// First: it waits for deletions under way, which need the stores below.
-		errs = append(errs, n.catalog.Close())
+		errs = append(errs, h.catalog.Close())
 	}
-	if n.logs != nil {
-		errs = append(errs, n.logs.Close())
+	if h.logs != nil {
+		errs = append(errs, h.logs.Close())
 	}
-	if n.producers != nil {
-		errs = append(errs, n.producers.Close())
+	if h.producers != nil {
+		errs = append(errs, h.producers.Close())
 	}
-	if n.ids != nil {
-		n.ids.Close()
+	if h.ids != nil {
+		h.ids.Close()
 	}
-	for _, cold := range []*coldstate.Store{n.groupsCold, n.cold} {
+	for _, cold := range []*coldstate.Store{h.groupsCold, h.cold} {
 		if cold != nil {
 			errs = append(errs, cold.Close())
 		}
@@ -101,17 +118,17 @@ func (n *Node) closeState() error {
 	err := errors.Join(errs...)
 	if disk.NoSpaceLeft(err) {
 		// Every part has an error of its own for the one reason.
-		free, _ := n.fs.FreeBytes(n.dir)
+		free, _ := h.fs.FreeBytes(h.dir)
 		first := errs[slices.IndexFunc(errs, disk.NoSpaceLeft)]
-		return fmt.Errorf("the disk is full (%d bytes free in %s); the next startup will recover all acknowledged records: %w", free, n.dir, first)
+		return fmt.Errorf("the disk is full (%d bytes free in %s); the next startup will recover all acknowledged records: %w", free, h.dir, first)
 	}
 	return err
 }
 
 // isRecovered says whether every partition may be trusted as it is. One that no use and no background pass has recovered
 // after an unclean start may still have a torn tail.
-func (n *Node) isRecovered() bool {
-	return n.directory.clean || n.recovered.done.Load()
+func (h *home) isRecovered() bool {
+	return h.directory.clean || h.recovered.done.Load()
 }
 
 // Kill ends the node as kill -9 would: nothing more reaches the disk, clients or the log. For tests, on a node that was started as Killable.

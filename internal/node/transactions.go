@@ -15,37 +15,37 @@ import (
 
 // openTransactions starts the transaction coordinator. It can share a cold store with the group coordinator, because
 // the store is keyed by partition and each coordinator uses the partitions of its own internal topic.
-func (n *Node) openTransactions() error {
-	n.transactions = transactor.New(transactor.Options{
-		Topic: n.internalTopic(transactor.Topic, n.ensureTransactionsTopic),
+func (h *home) openTransactions() error {
+	h.transactions = transactor.New(transactor.Options{
+		Topic: h.internalTopic(transactor.Topic, h.ensureTransactionsTopic),
 		Target: func(p txn.Partition) *partition.Partition {
-			found, err := n.catalog.Partition(p.Topic, p.Index)
+			found, err := h.catalog.Partition(p.Topic, p.Index)
 			if err != nil {
 				return nil
 			}
 			return found
 		},
 		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
-			return n.groups.EndTransaction(ctx, index, marker)
+			return h.groups.EndTransaction(ctx, index, marker)
 		},
-		NewID: n.ids.Next, Sources: n.sources,
-		Level: n.transactionLevel,
+		NewID: h.ids.Next, Sources: h.sources,
+		Level: h.transactionLevel,
 		Config: transactor.Config{
-			TimeoutMillisMax: int32(n.config.Int("transaction.max.timeout.ms")),
-			Expiration:       n.config.Millis("transactional.id.expiration.ms"),
-			CheckInterval:    n.config.Millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+			TimeoutMillisMax: int32(h.config.Int("transaction.max.timeout.ms")),
+			Expiration:       h.config.Millis("transactional.id.expiration.ms"),
+			CheckInterval:    h.config.Millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
 		},
-		Metrics: n.metrics.Transactions, Logger: n.logger,
+		Metrics: h.metrics.Transactions, Logger: h.logger,
 	})
-	n.metrics.Transactions.TimeoutMax.Set(n.config.Millis("transaction.max.timeout.ms").Seconds())
-	n.transactions.Start()
-	n.tellOffline(n.transactions.SetOffline)
+	h.metrics.Transactions.TimeoutMax.Set(h.config.Millis("transaction.max.timeout.ms").Seconds())
+	h.transactions.Start()
+	h.tellOffline(h.transactions.SetOffline)
 	return nil
 }
 
 // transactionLevel returns the current level of the feature transaction.version.
-func (n *Node) transactionLevel() int16 {
-	if level, found := n.catalog.Feature(broker.TransactionFeature); found {
+func (h *home) transactionLevel() int16 {
+	if level, found := h.catalog.Feature(broker.TransactionFeature); found {
 		return level
 	}
 	return broker.TransactionLevelMax
@@ -53,12 +53,12 @@ func (n *Node) transactionLevel() int16 {
 
 // ensureTransactionsTopic creates __transaction_state if it is missing, with the same settings as Kafka
 // (TransactionStateManager.transactionTopicConfigs).
-func (n *Node) ensureTransactionsTopic() error {
-	policy, codec, replicas := "compact", "uncompressed", strconv.FormatInt(n.config.Int("transaction.state.log.min.isr"), 10)
-	segment := strconv.FormatInt(n.config.Int("transaction.state.log.segment.bytes"), 10)
-	return n.catalog.EnsureInternalTopic(catalog.TopicSpec{
-		Name: transactor.Topic, Partitions: int32(n.config.Int("transaction.state.log.num.partitions")),
-		ReplicationFactor: n.replicationFactor("transaction.state.log.replication.factor"),
+func (h *home) ensureTransactionsTopic() error {
+	policy, codec, replicas := "compact", "uncompressed", strconv.FormatInt(h.config.Int("transaction.state.log.min.isr"), 10)
+	segment := strconv.FormatInt(h.config.Int("transaction.state.log.segment.bytes"), 10)
+	return h.catalog.EnsureInternalTopic(catalog.TopicSpec{
+		Name: transactor.Topic, Partitions: int32(h.config.Int("transaction.state.log.num.partitions")),
+		ReplicationFactor: h.replicationFactor("transaction.state.log.replication.factor"),
 		Configs: map[string]*string{
 			"cleanup.policy": &policy, "compression.type": &codec, "segment.bytes": &segment, "min.insync.replicas": &replicas,
 		},

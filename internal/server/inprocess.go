@@ -39,11 +39,17 @@ func (s *Server) Connect(ctx context.Context, listener string, from netip.AddrPo
 	return client, nil
 }
 
+// Adopt is like Connect, for a connection whose client another broker has authenticated. The server closes it when the
+// session has expired.
+func (s *Server) Adopt(nc net.Conn, listener string, from netip.AddrPort, principal string, expires time.Time) {
+	s.admit(inProcessConn{nc, principal, expires, nil, net.TCPAddrFromAddrPort(from)}, &Listener{Name: listener})
+}
+
 // reauthenticate renews the session of an in-process client, and reports whether it succeeded. Network clients must
 // reauthenticate themselves before their session expires.
 func (c *conn) reauthenticate() bool {
 	in, is := c.nc.(inProcessConn)
-	if !is {
+	if !is || in.logIn == nil {
 		return false
 	}
 	principal, expires, err := in.logIn(c.ctx)

@@ -11,7 +11,7 @@ import (
 	"ottla/internal/config"
 )
 
-// In a cluster, one broker serves all requests, including a DescribeConfigs request about a standby broker. To make
+// At level 1, one broker serves all requests, including a DescribeConfigs request about a standby broker. To make
 // that possible, each broker publishes its settings in its status entry in the object store.
 
 // publishedBytesMax limits the total size of the keys and values that a broker publishes. JSON escaping can turn one

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
 	"ottla/internal/disk"
 )
 
@@ -53,9 +55,40 @@ func poll(t *testing.T, what string, done func() bool) {
 }
 
 // A standby reports its own configuration. If a client connects to a listener that only the standby has, both brokers
-// log a warning.
+// log a warning at level 1.
 func TestStandbyWithOtherSettings(t *testing.T) {
-	store, first, second, added := "store="+t.TempDir(), freeAddress(t), freeAddress(t), freeAddress(t)
+	atBothLevels(t, testStandbyWithOtherSettings)
+}
+
+// atBothLevels runs a test with a new store at each level, in parallel.
+func atBothLevels(t *testing.T, test func(t *testing.T, dir string, level int)) {
+	for level := 1; level <= 2; level++ {
+		t.Run(fmt.Sprint("level", level), func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			store, _, err := objects.Open(dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if level == 1 {
+				v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: "/copy", Level: level})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := v.Close(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			test(t, dir, level)
+			if last, err := volume.Last(t.Context(), store); err != nil || last.Level != level {
+				t.Errorf("the store is at level %d, %v", last.Level, err)
+			}
+		})
+	}
+}
+
+func testStandbyWithOtherSettings(t *testing.T, dir string, level int) {
+	store, first, second, added := "store="+dir, freeAddress(t), freeAddress(t), freeAddress(t)
 	servingLog := serveShared(t, store, "listeners="+first, "broker.rack=a", "max.connections=500")
 	poll(t, "the first broker", func() bool { return strings.Contains(servingLog.String(), "msg=ready") })
 	listeners := "PLAINTEXT://" + second + ",ADDED://" + added
@@ -94,7 +127,9 @@ func TestStandbyWithOtherSettings(t *testing.T) {
 	if dirs, err := admin.DescribeBrokerLogDirs(t.Context(), 7, nil); err != nil || dirs[absolute("standby")].Dir == "" {
 		t.Errorf("the standby has the directories %+v, %v", dirs, err)
 	}
-
+	if level > 1 {
+		return
+	}
 	nc, err := net.Dial("tcp", added)
 	if err != nil {
 		t.Fatal(err)

@@ -1,26 +1,20 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"slices"
 	"syscall"
 
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
-	"ottla/internal/metrics"
 )
 
 // standBy forwards client connections to the serving broker until end is called. It also serves this broker's metrics
 // and health checks, unless the HTTP address is in use, for example by another broker on this machine.
 func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
-	n := &Node{config: s.o.Config, logger: s.logger, listen: s.o.Listen, metrics: metrics.New()}
-	if n.listen == nil {
-		n.listen = net.Listen
-	}
+	n := newFront(s.o)
+	n.logger = s.logger
 	s.requests.AddTo(n.metrics)
 	s.requests.SetServes(false)
 	if err := n.readCertificates(); err != nil {
@@ -42,31 +36,13 @@ func (s *clusterProcess) standBy(view *member.View) (end func(), err error) {
 			relay.Stop()
 		}
 		n.stopHTTP()
-		n.background.Wait()
 	}, nil
-}
-
-// sharesAddress reports whether another broker advertises one of this broker's addresses. Brokers on the same machine
-// may do so; the serving broker then holds the port.
-func (s *clusterProcess) sharesAddress() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), storePatience.Failure)
-	defer cancel()
-	all, err := member.Entries(ctx, s.store)
-	own := s.describe()
-	return err == nil && slices.ContainsFunc(all, func(e member.Entry) bool {
-		for name, address := range own.Listeners {
-			if e.Listeners[name] == address && e.Address != own.Address {
-				return true
-			}
-		}
-		return false
-	})
 }
 
 func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error) {
 	o := peers.RelayOptions{
 		Secret: s.secret, ConnectionsMax: int(n.config.Int("max.connections")), Logger: n.logger,
-		Owner: func() string { return view.Owner().Address }, Dir: s.dir,
+		Owner: func() string { return view.Owner().Address }, Dir: absolute(s.dir),
 		OwnerLacks: func(listener string) bool {
 			owner := view.Owner()
 			return owner.Address != "" && owner.Listeners[listener] == ""
@@ -85,7 +61,7 @@ func (s *clusterProcess) relay(n *Node, view *member.View) (*peers.Relay, error)
 			for _, bound := range o.Endpoints {
 				_ = bound.Listener.Close()
 			}
-			return nil, fmt.Errorf("cannot listen on %s: %w (choose another address with --listen HOST:PORT)", l.Addr(), err)
+			return nil, listenError(l, err)
 		}
 		o.Endpoints = append(o.Endpoints, e)
 	}

@@ -1,0 +1,102 @@
+package node
+
+import (
+	"net"
+	"sync"
+
+	"ottla/internal/config"
+)
+
+// gate is a net.Listener whose socket can be closed and bound again while a server accepts from it. A broker of a
+// cluster uses it to refuse connections while it cannot serve them. It is safe for concurrent use.
+type gate struct {
+	listen func(config.Listener) (net.Listener, error)
+
+	mu      sync.Mutex
+	changed sync.Cond
+	at      config.Listener // has the actual port once it was bound
+	addr    net.Addr
+	socket  net.Listener // nil if the address is not bound
+	admits  bool         // if false, clients wait in the socket's backlog
+	closed  bool
+}
+
+func newGate(at config.Listener, listen func(config.Listener) (net.Listener, error)) *gate {
+	g := &gate{listen: listen, at: at, addr: &net.TCPAddr{IP: net.ParseIP(at.Host), Port: at.Port}}
+	g.changed.L = &g.mu
+	return g
+}
+
+// bind binds the address, unless it is bound already.
+func (g *gate) bind() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.socket != nil || g.closed {
+		return nil
+	}
+	socket, err := g.listen(g.at)
+	if err != nil {
+		return err
+	}
+	g.socket, g.addr = socket, socket.Addr()
+	if tcp, is := g.addr.(*net.TCPAddr); is {
+		g.at.Port = tcp.Port
+	}
+	g.changed.Broadcast()
+	return nil
+}
+
+// admit lets Accept return connections whenever the address is bound.
+func (g *gate) admit() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.admits = true
+	g.changed.Broadcast()
+}
+
+// unbind closes the socket, and undoes admit. Connections that were accepted remain open.
+func (g *gate) unbind() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.socket != nil {
+		_ = g.socket.Close() // nothing is lost if a listener does not close cleanly
+	}
+	g.socket, g.admits = nil, false
+	g.changed.Broadcast()
+}
+
+// Accept implements net.Listener.
+func (g *gate) Accept() (net.Conn, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for !g.closed {
+		socket := g.socket
+		if socket == nil || !g.admits {
+			g.changed.Wait()
+			continue
+		}
+		g.mu.Unlock()
+		c, err := socket.Accept()
+		g.mu.Lock()
+		if err == nil || g.socket == socket {
+			return c, err
+		}
+	}
+	return nil, net.ErrClosed
+}
+
+// Close implements net.Listener.
+func (g *gate) Close() error {
+	g.mu.Lock()
+	g.closed = true
+	g.mu.Unlock()
+	g.unbind()
+	return nil
+}
+
+// Addr implements net.Listener.
+func (g *gate) Addr() net.Addr {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.addr
+}

@@ -1,0 +1,267 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"sync"
+
+	"ottla/internal/broker"
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/coldstate"
+	"ottla/internal/config"
+	"ottla/internal/coordinator"
+	"ottla/internal/disk"
+	"ottla/internal/metrics"
+	"ottla/internal/pidstore"
+	"ottla/internal/seglog"
+	"ottla/internal/sources"
+	"ottla/internal/transactor"
+)
+
+// homeOptions specify the data directory of a home.
+type homeOptions struct {
+	config *config.Config
+	fs     disk.FS
+	dir    string
+	logger *slog.Logger
+	// The following fields are nil on a single broker.
+	volume   *volume.Volume
+	isBroker func(id int32) bool
+}
+
+// home is an open data directory: that of a single broker, or one volume of a cluster. It has the catalog, the logs,
+// the cold stores and the coordinators, and is opened and closed as a whole.
+type home struct {
+	homeOptions
+	coldFS    disk.FS    // fs, for the cold stores
+	directory *directory // nil until it is locked
+
+	metrics        *metrics.Metrics
+	volumeMetrics  *metrics.Volume // nil on a single broker
+	releaseMetrics func()
+	standstills    standstills
+
+	catalog      *catalog.Catalog
+	cold         *coldstate.Store
+	logs         *seglog.Store
+	ids          *pidstore.IDs
+	producers    *pidstore.Store
+	sources      *sources.Registry
+	birthsBefore int64 // births before the home was opened, which the metrics do not count
+	groupsCold   *coldstate.Store
+	groups       *coordinator.Coordinator
+	transactions *transactor.Coordinator
+	parts        *broker.Home // the same, for the handlers of requests
+
+	recovered recovery
+	users     sync.WaitGroup // see homeSet
+
+	offline struct {
+		sync.Mutex
+		err   error         // the cause; nil while the home is online
+		since chan struct{} // closed when err is set
+		parts []func(error)
+	}
+
+	background struct {
+		sync.WaitGroup
+		cancel     context.CancelFunc // ends loops at their next step
+		load       context.Context    // bounds the recovery of one partition
+		cancelLoad context.CancelFunc
+	}
+}
+
+// newHome returns a home that is not open yet. The caller must close it, even if open fails.
+func newHome(o homeOptions, m *metrics.Metrics) *home {
+	h := &home{homeOptions: o, coldFS: o.fs}
+	h.metrics, h.releaseMetrics = m.ForHome()
+	h.recovered.over, h.offline.since = make(chan struct{}), make(chan struct{})
+	if o.volume != nil {
+		h.coldFS = o.volume.Background() // what a cold store loses is rebuilt from the logs
+		h.volumeMetrics = metrics.NewVolume(h.metrics)
+	}
+	return h
+}
+
+// open opens all parts, from the bottom up. Work that grows with the data is left to startBackground.
+func (h *home) open(ctx context.Context) error {
+	err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.openSources, h.attach,
+		h.openGroups, h.openTransactions)
+	if err != nil {
+		return err
+	}
+	h.parts = &broker.Home{
+		Share: layout.Whole, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
+		Transactions: h.transactions, Sources: h.sources, Describe: h.describeBroker,
+	}
+	if h.volume != nil {
+		h.parts.Confirm = h.volume.ConfirmOwnership
+	}
+	return nil
+}
+
+// startFailure returns the error of a startup that failed with err, and whose cleanup returned stopErr.
+func (h *home) startFailure(err, stopErr error) error {
+	if !disk.NoSpaceLeft(err) {
+		return errors.Join(err, stopErr)
+	}
+	free, _ := h.fs.FreeBytes(h.dir)
+	return fmt.Errorf("the disk is full (%d bytes free in %s); free some space so that startup can recover the data: %w", free, h.dir, err)
+}
+
+// lockUsedDirectory locks the data directory if a broker has used it before. A second broker then reports the locked
+// directory, and not the ports, which are in use too. Any other directory is only checked, so that it remains
+// unchanged if a port is in use.
+func (h *home) lockUsedDirectory() error {
+	if err := checkDirectory(h.fs, h.dir); err != nil {
+		return err
+	}
+	if _, err := h.fs.Stat(filepath.Join(h.dir, lockName)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return h.lockDirectory()
+}
+
+func (h *home) openState() (err error) {
+	if err := h.directory.begin(); err != nil {
+		return err
+	}
+	h.catalog, err = catalog.Open(catalog.Options{
+		FS: h.fs, Dir: h.dir, NodeID: int32(h.config.Int("node.id")), Static: staticConfigs(h.config),
+		Registered: h.isBroker, Metrics: h.metrics.Partitions, Logger: h.logger,
+	})
+	if err != nil {
+		return fmt.Errorf("data directory %s: %w", h.dir, err)
+	}
+	h.directory.clean = h.directory.clean || h.catalog.IsNew()
+	if err := h.catalog.BeginRun(h.directory.clean); err != nil {
+		return fmt.Errorf("data directory %s: %w", h.dir, err)
+	}
+	return h.openCold()
+}
+
+func (h *home) lockDirectory() (err error) {
+	if h.directory == nil {
+		h.directory, err = openDirectory(h.fs, h.dir)
+	}
+	return err
+}
+
+// openCold opens the store of producer entries.
+func (h *home) openCold() (err error) {
+	h.cold, err = h.openStore(producersDir, h.shares().ColdBytes, h.metrics.Cold,
+		"the producer state on disk is corrupt; it was moved aside, and partitions will respond slowly until it is rebuilt from their logs")
+	return err
+}
+
+// openStore opens the cold store in the named directory. If the store is corrupt, it is moved aside and the message
+// damaged is logged. Nothing is lost, because the store is rebuilt from the logs.
+func (h *home) openStore(name string, memoryBytes int64, m *metrics.Cold, damaged string) (*coldstate.Store, error) {
+	dir := filepath.Join(h.dir, name)
+	if err := h.fs.MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	o := coldstate.Options{
+		FS: h.coldFS, Dir: dir, MemoryBytes: memoryBytes, OnFatal: h.goOffline, Metrics: m, Logger: h.logger,
+		DeferCompactions: name == producersDir, // groups overwrite their keys and depend on fast scans
+	}
+	store, err := coldstate.Open(o)
+	if !errors.Is(err, coldstate.ErrCorrupt) {
+		return store, err
+	}
+	aside, moveErr := coldstate.MoveAside(h.fs, dir)
+	if moveErr != nil {
+		return nil, errors.Join(err, moveErr)
+	}
+	h.logger.Error(damaged, "error", err, "moved_to", aside)
+	if err := h.fs.MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	return coldstate.Open(o)
+}
+
+func (h *home) shares() pidstore.Shares {
+	return pidstore.Split(h.config.Int("producer.state.memory.bytes"))
+}
+
+func (h *home) openProducers() error {
+	var err error
+	h.logs, err = seglog.OpenStore(seglog.Options{
+		FS: h.fs, Dir: h.dir, OpenFilesMax: openFilesMax(h.config), TopicID: h.catalog.TopicID,
+		FreeBytesMin: freeBytesMin(h.config), JournalBytes: h.journalBytes(), Metrics: h.metrics.Log, Logger: h.logger,
+	})
+	if err != nil {
+		return fmt.Errorf("data directory %s: %w", h.dir, err)
+	}
+	h.metrics.Log.FreeBytesMin.Set(float64(max(freeBytesMin(h.config), 0)))
+	h.tellOffline(h.logs.SetOffline)
+	if h.ids, err = pidstore.NewIDs(h.catalog, h.metrics.Producers); err != nil {
+		return err
+	}
+	h.catalog.SetIssued(h.ids.Issued)
+	shares := h.shares()
+	h.metrics.Producers.MemoryBudgetBytes.Set(float64(h.config.Int("producer.state.memory.bytes")))
+	h.producers, err = pidstore.Open(pidstore.Options{
+		Cold: h.cold, MemoryBytes: shares.HotBytes + shares.OverlayBytes,
+		ExpirationMillis: h.config.Int("producer.id.expiration.ms"), IDs: h.ids, SyncLog: h.catalog.RequestSync,
+		FlushLogBytes: h.flushLogBytes(), Metrics: h.metrics.Producers, Logger: h.logger,
+	})
+	if err != nil {
+		return err
+	}
+	h.tellOffline(h.producers.SetOffline)
+	return nil
+}
+
+func (h *home) attach() error {
+	return h.catalog.Attach(h.logs, h.producers, !h.directory.clean)
+}
+
+// internalReplicas is the replication factor that a cluster reports for internal topics, matching Kafka's default. The
+// actual redundancy comes from the object store.
+const internalReplicas = 3
+
+func (h *home) replicationFactor(key string) int16 {
+	if h.volume != nil {
+		return internalReplicas
+	}
+	return int16(h.config.Int(key))
+}
+
+// refusing returns the reason why appends are temporarily rejected, or nil.
+func (h *home) refusing() error { return cmp.Or(h.logs.Full(), h.logs.Writable()) }
+
+// goOffline is called when one part can no longer write. It makes all other parts stop writing too.
+func (h *home) goOffline(err error) {
+	h.offline.Lock()
+	defer h.offline.Unlock()
+	if h.offline.err != nil {
+		return
+	}
+	h.offline.err = err
+	close(h.offline.since)
+	if h.volume == nil { // a cluster reopens the volume, and logs that
+		h.logger.Error("the data directory is offline and accepts no more writes; check the disk, then restart the broker", "dir", h.dir, "error", err)
+	}
+	for _, notify := range h.offline.parts {
+		notify(err)
+	}
+}
+
+// tellOffline registers a part that is notified when the home goes offline. It calls notify immediately if that has
+// already happened, because a cold store may fail while the parts above it are being built.
+func (h *home) tellOffline(notify func(error)) {
+	h.offline.Lock()
+	defer h.offline.Unlock()
+	h.offline.parts = append(h.offline.parts, notify)
+	if h.offline.err != nil {
+		notify(h.offline.err)
+	}
+}

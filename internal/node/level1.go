@@ -1,0 +1,74 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/peers"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/metrics"
+)
+
+// At level 1, the broker that owns the volume runs like a single broker, and the others relay connections to it.
+
+// Shared holds the additional state of the serving broker at level 1.
+type Shared struct {
+	Volume    *volume.Volume
+	View      *member.View
+	Forwarded map[string]net.Listener // connections forwarded by standby brokers, keyed by listener name
+	Requests  *metrics.Store
+}
+
+// applyTo makes a front and its home use the volume.
+func (s *Shared) applyTo(n *Node, where *homeOptions) {
+	n.shared, n.requests = s, s.Requests
+	s.Requests.AddTo(n.metrics)
+	where.fs, where.volume = s.Volume.FS(), s.Volume
+	where.isBroker = func(id int32) bool {
+		_, found := s.layout().Broker(id)
+		return found
+	}
+}
+
+// layout returns the other brokers. It lists no volume, because this broker serves the only one.
+func (s *Shared) layout() *layout.Layout {
+	l := &layout.Layout{Controller: layout.None}
+	for _, o := range s.View.Others() {
+		l.Brokers = append(l.Brokers, layout.Broker{ID: o.ID, Rack: o.Rack, Address: o.Address, Listeners: o.Listeners, Offline: o.Offline})
+	}
+	slices.SortFunc(l.Brokers, func(a, b layout.Broker) int { return cmp.Compare(a.ID, b.ID) })
+	return l
+}
+
+// runLevel1 stands by and serves in turn, until ctx is cancelled or the store is upgraded.
+func (s *clusterProcess) runLevel1(ctx context.Context) error {
+	port, relays := s.port.(*peers.Port)
+	if !relays {
+		return errors.New("a store at level 1 cannot be served on a simulated network")
+	}
+	defer port.Listeners(nil)
+	var names []string
+	for _, l := range s.o.Config.Listeners() {
+		names = append(names, l.Name)
+	}
+	m := s.memberOptions(1)
+	m.StandBy = s.standBy
+	m.Serve = func(ctx context.Context, p member.Assignment) (member.Server, error) {
+		o := s.o
+		o.Shared = &Shared{p.Volume, p.View, port.Listeners(names), s.requests}
+		o.Config = o.Config.With(map[string]string{"node.id": strconv.Itoa(int(p.ID)), "log.dirs": p.Dir})
+		n, err := Start(ctx, o)
+		if err != nil {
+			return nil, err // returning n would give a non-nil interface that holds a nil pointer
+		}
+		s.requests.SetServes(true)
+		return n, nil
+	}
+	return s.runMember(ctx, m)
+}
