@@ -120,7 +120,7 @@ func (c *clusterFront) Call(ctx context.Context, address, name string, request [
 
 // openHome opens the data directory in a volume. Clients cannot use it before addHome.
 func (c *clusterFront) openHome(ctx context.Context, v *volume.Volume, dir string) (*home, error) {
-	h := newHome(homeOptions{config: c.config, fs: v.FS(), dir: dir, logger: c.logger, volume: v, isBroker: c.isBroker}, c.metrics)
+	h := newHome(homeOptions{config: c.config, fs: v.FS(), dir: dir, logger: c.logger, front: c, volume: v, isBroker: c.isBroker}, c.metrics)
 	if err := runSteps(ctx, h.lockUsedDirectory, func() error { return h.open(ctx) }); err != nil {
 		return nil, h.startFailure(err, h.close(context.Background()))
 	}

@@ -31,7 +31,9 @@ type homeOptions struct {
 	fs     disk.FS
 	dir    string
 	logger *slog.Logger
+	share  layout.Share // zero means layout.Whole
 	// The following fields are nil on a single broker.
+	front    *clusterFront // also nil at level 1
 	volume   *volume.Volume
 	isBroker func(id int32) bool
 }
@@ -61,7 +63,9 @@ type home struct {
 	parts        *broker.Home // the same, for the handlers of requests
 
 	recovered recovery
-	users     sync.WaitGroup // see homeSet
+	users     sync.WaitGroup  // see homeSet
+	listed    context.Context // cancelled when the home leaves the homeSet
+	unlist    context.CancelFunc
 
 	offline struct {
 		sync.Mutex
@@ -81,6 +85,8 @@ type home struct {
 // newHome returns a home that is not open yet. The caller must close it, even if open fails.
 func newHome(o homeOptions, m *metrics.Metrics) *home {
 	h := &home{homeOptions: o, coldFS: o.fs}
+	h.share = cmp.Or(o.share, layout.Whole)
+	h.listed, h.unlist = context.WithCancel(context.Background())
 	h.metrics, h.releaseMetrics = m.ForHome()
 	h.recovered.over, h.offline.since = make(chan struct{}), make(chan struct{})
 	if o.volume != nil {
@@ -98,7 +104,7 @@ func (h *home) open(ctx context.Context) error {
 		return err
 	}
 	h.parts = &broker.Home{
-		Share: layout.Whole, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
+		Share: h.share, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
 		Transactions: h.transactions, Sources: h.sources, Describe: h.describeBroker,
 	}
 	if h.volume != nil {

@@ -24,6 +24,7 @@ func (s *homeSet) remove(h *home) {
 	s.mu.Lock()
 	s.open = slices.DeleteFunc(slices.Clone(s.open), func(other *home) bool { return other == h })
 	s.mu.Unlock()
+	h.unlist()
 	h.users.Wait()
 }
 
