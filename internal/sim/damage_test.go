@@ -7,12 +7,14 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ottla/internal/batch"
 	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
 	"ottla/internal/disk"
 	"ottla/internal/longtest"
 )
@@ -26,11 +28,25 @@ type storedCheckpoint struct {
 
 type storedFile struct {
 	Name   string
-	Pieces []struct {
-		Object    string
-		At, Bytes int
-	}
+	Pieces []storedPiece
 }
+
+// storedPiece is a piece that is not a list. The files of these tests are too small to get lists.
+type storedPiece struct {
+	Object                       string
+	At, Bytes, Block, Skip, Rest int
+}
+
+// offset returns where byte i of the piece is in its object.
+func (p storedPiece) offset(i int) int {
+	if p.Block == 0 {
+		return p.At + i
+	}
+	return p.At + i + (p.Skip+i)/p.Block*4
+}
+
+// end returns the offset after the checksum of the piece's last block.
+func (p storedPiece) end() int { return p.offset(p.Bytes-1) + 1 + p.Rest + 4 }
 
 func objectNames(t *testing.T, store objects.Store, prefix string) (names []string) {
 	t.Helper()
@@ -80,11 +96,59 @@ func inBubble(t *testing.T, name string, test func(t *testing.T)) {
 	})
 }
 
+// emptyStore returns a store of the given level that has no files.
+func emptyStore(t *testing.T, level int) *objects.Mem {
+	store := objects.NewMem()
+	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: wholeNodeDir, Level: level})
+	if err == nil {
+		err = v.Close(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+// storeKind is the history of a filled store's level. Each is filled once, and shared by all tests.
+type storeKind struct {
+	name        string
+	first, last int // the levels of the store's two brokers
+	mu          sync.Mutex
+	store       *objects.Mem
+	acked       *acked
+}
+
+var (
+	level1   = &storeKind{name: "level 1", first: 1, last: 1}
+	level2   = &storeKind{name: "level 2", first: 2, last: 2}
+	upgraded = &storeKind{name: "upgraded", first: 1, last: 2}
+)
+
+// withFilledStores runs a test on a filled store of each level, and in a long run also on an upgraded one.
+func withFilledStores(t *testing.T, test func(t *testing.T, filled *objects.Mem, before *acked)) {
+	t.Parallel()
+	for _, kind := range longtest.Or([]*storeKind{level1, level2}, []*storeKind{level1, level2, upgraded}) {
+		t.Run(kind.name, func(t *testing.T) {
+			filled, before := filledStore(t, kind)
+			test(t, filled, before)
+		})
+	}
+}
+
 // filledStore returns the object store of a killed broker, with objects of every kind. It holds a checkpoint with data
 // from two successive brokers, and later commits under log/. One commit is large enough to be split into part/ objects.
-func filledStore(t *testing.T) (store *objects.Mem, a *acked) {
+func filledStore(t *testing.T, kind *storeKind) (*objects.Mem, *acked) {
+	kind.mu.Lock()
+	defer kind.mu.Unlock()
+	if kind.store == nil {
+		kind.store, kind.acked = kind.fill(t)
+	}
+	return kind.store.Clone(), kind.acked.clone()
+}
+
+func (k *storeKind) fill(t *testing.T) (store *objects.Mem, a *acked) {
 	synctest.Test(t, func(t *testing.T) {
-		store = objects.NewMem()
+		store = emptyStore(t, k.first)
 		n := mustTakeOverStore(t, store)
 		a = n.createAcked()
 		n.work(a, 1)
@@ -92,6 +156,11 @@ func filledStore(t *testing.T) (store *objects.Mem, a *acked) {
 		n.awaitCheckpoint(store)
 		n.work(a, 2)
 		n.stop()
+		if k.last > k.first {
+			if err := volume.Upgrade(t.Context(), store, 2); err != nil {
+				t.Fatal(err)
+			}
+		}
 		n = mustTakeOverStore(t, store)
 		n.awaitCheckpoint(store)
 		n.work(a, 3)
@@ -130,7 +199,7 @@ func flipAt(target, what string, at int) corruption {
 	}}
 }
 
-// coveredBytes returns some positions in a file that are covered by a checksum.
+// coveredBytes returns some positions in a file that are covered by a checksum of the file's own format.
 func coveredBytes(name string, content []byte) (at []int) {
 	switch base := path.Base(name); {
 	case len(content) == 0:
@@ -149,6 +218,21 @@ func coveredBytes(name string, content []byte) (at []int) {
 	return at
 }
 
+// blockCorruptions returns a corruption for each block of a file that was written at level 2, and for the last checksum
+// of each such piece.
+func blockCorruptions(f storedFile) (corruptions []corruption) {
+	for _, p := range f.Pieces {
+		if p.Block == 0 {
+			continue
+		}
+		for i := -p.Skip; i < p.Bytes; i += p.Block {
+			corruptions = append(corruptions, flipAt(p.Object, " in "+f.Name, p.offset(max(i, 0))))
+		}
+		corruptions = append(corruptions, flipAt(p.Object, " in a checksum of "+f.Name, p.end()-1))
+	}
+	return corruptions
+}
+
 // storeCorruptions returns the corruptions to try for each object in the store.
 func storeCorruptions(t *testing.T, store *objects.Mem) (corruptions []corruption) {
 	newest := objectNames(t, store, "log/")[0]
@@ -163,6 +247,7 @@ func storeCorruptions(t *testing.T, store *objects.Mem) (corruptions []corruptio
 	}
 	files := readCheckpoint(t, store).Files
 	for _, f := range files {
+		corruptions = append(corruptions, blockCorruptions(f)...)
 		marks := func(m storedFile) bool {
 			return path.Dir(m.Name) == path.Dir(f.Name) && strings.HasSuffix(m.Name, "."+path.Base(f.Name))
 		}
@@ -171,12 +256,15 @@ func storeCorruptions(t *testing.T, store *objects.Mem) (corruptions []corruptio
 		}
 		var content []byte
 		for _, p := range f.Pieces {
-			content = append(content, objectBytes(t, store, p.Object)[p.At:p.At+p.Bytes]...)
+			object := objectBytes(t, store, p.Object)
+			for i := range p.Bytes {
+				content = append(content, object[p.offset(i)])
+			}
 		}
 		for _, at := range coveredBytes(f.Name, content) {
 			for _, p := range f.Pieces {
 				if at >= 0 && at < p.Bytes {
-					corruptions = append(corruptions, flipAt(p.Object, " in "+f.Name, p.At+at))
+					corruptions = append(corruptions, flipAt(p.Object, " in "+f.Name, p.offset(at)))
 				}
 				at -= p.Bytes
 			}
@@ -212,11 +300,11 @@ func (h corruption) apply(t *testing.T, store objects.Store) (restore func()) {
 // TestDamagedStore corrupts each object in turn, and starts a new owner. Each record must be served, or an error must
 // identify the object. Once the object is restored, all data must be served, both without a restart and by the next
 // owner.
-func TestDamagedStore(t *testing.T) {
-	t.Parallel()
-	filled, before := filledStore(t)
+func TestDamagedStore(t *testing.T) { withFilledStores(t, testDamagedStore) }
+
+func testDamagedStore(t *testing.T, filled *objects.Mem, before *acked) {
 	outcomes := map[string]int{}
-	for _, h := range sample(storeCorruptions(t, filled), 12) {
+	for _, h := range sample(storeCorruptions(t, filled), 6) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store, a := filled.Clone(), before.clone()
 			restore := h.apply(t, store)
@@ -268,9 +356,9 @@ func localFiles(t *testing.T, fsys disk.FS, dir string) map[string][]byte {
 // TestDamagedLocalCopy corrupts, in turn, each file on the local disk of a broker whose durable data is in an object
 // store. The broker must serve the right records or log the file's name, and the corruption must never reach the object
 // store.
-func TestDamagedLocalCopy(t *testing.T) {
-	t.Parallel()
-	filled, before := filledStore(t)
+func TestDamagedLocalCopy(t *testing.T) { withFilledStores(t, testDamagedLocalCopy) }
+
+func testDamagedLocalCopy(t *testing.T, filled *objects.Mem, before *acked) {
 	// serving starts a broker, and reads and writes through it. Its local files then hold both bytes fetched from the
 	// object store and new bytes that are in no checkpoint yet.
 	serving := func(t *testing.T) (*objects.Mem, *acked, *wholeNode) {
@@ -293,7 +381,7 @@ func TestDamagedLocalCopy(t *testing.T) {
 		}
 	})
 	gaveUp := 0
-	for _, h := range sample(corruptions, 6) {
+	for _, h := range sample(corruptions, 3) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store, a, n := serving(t)
 			h.applyToFile(t, n.local)

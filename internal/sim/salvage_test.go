@@ -18,11 +18,11 @@ import (
 
 // TestAcceptLoss corrupts each data/ object in turn, and never restores it. Check must identify the object, Salvage
 // must keep every intact batch, and no offset may be reused.
-func TestAcceptLoss(t *testing.T) {
-	t.Parallel()
-	filled, before := filledStore(t)
+func TestAcceptLoss(t *testing.T) { withFilledStores(t, testAcceptLoss) }
+
+func testAcceptLoss(t *testing.T, filled *objects.Mem, before *acked) {
 	corruptions := slices.DeleteFunc(storeCorruptions(t, filled), func(h corruption) bool { return !strings.HasPrefix(h.target, "data/") })
-	for _, h := range sample(corruptions, 5) {
+	for _, h := range sample(corruptions, 3) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store, a := filled.Clone(), before.clone()
 			h.apply(t, store)
@@ -41,9 +41,9 @@ func TestAcceptLoss(t *testing.T) {
 
 // TestExportOfDamagedStore corrupts each data/ object in turn. A plain export must fail with the object's name and
 // leave no file, unless a later commit has replaced the corrupt bytes.
-func TestExportOfDamagedStore(t *testing.T) {
-	t.Parallel()
-	filled, _ := filledStore(t)
+func TestExportOfDamagedStore(t *testing.T) { withFilledStores(t, testExportOfDamagedStore) }
+
+func testExportOfDamagedStore(t *testing.T, filled *objects.Mem, _ *acked) {
 	export := func(t *testing.T, store objects.Store) (map[string][]byte, error) {
 		local := disk.NewMem()
 		err := volume.Export(t.Context(), volume.Options{Store: store, Local: local, Dir: "/export"}, func(copied disk.FS) error {
@@ -61,7 +61,7 @@ func TestExportOfDamagedStore(t *testing.T) {
 	})
 	corruptions := slices.DeleteFunc(storeCorruptions(t, filled), func(h corruption) bool { return !strings.HasPrefix(h.target, "data/") })
 	refusedFlips := 0
-	for _, h := range sample(corruptions, 10) {
+	for _, h := range sample(corruptions, 5) {
 		inBubble(t, h.name, func(t *testing.T) {
 			store := filled.Clone()
 			h.apply(t, store)

@@ -168,9 +168,15 @@ func TestStalledRequestsKeepOwner(t *testing.T) {
 // TestOneWriteASecond uses a store that accepts one write per second to each object. A handover must be quick and
 // happen only once, regardless of its timing relative to the heartbeats.
 func TestOneWriteASecond(t *testing.T) {
+	testOneWriteASecond(t, 1)
+	testOneWriteASecond(t, 2)
+}
+
+func testOneWriteASecond(t *testing.T, level int) {
 	for after := time.Duration(0); after < heartbeatInterval; after += 250 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
+			c.level = level
 			var written sync.Map
 			c.hook(func(_ context.Context, kind, name string) error {
 				if at, ok := written.Load(name); kind == "put" && ok && time.Since(at.(time.Time)) < time.Second {

@@ -28,8 +28,10 @@ type cluster struct {
 	// total.
 	putAt map[string]time.Duration
 	// wrap, if set, wraps the store of each broker.
-	wrap func(objects.Store) objects.Store
-	mu   struct {
+	wrap      func(objects.Store) objects.Store
+	level     int  // the level at which brokers start
+	portsOpen bool // ports accept connections even while their brokers do not serve
+	mu        struct {
 		sync.Mutex
 		serving map[string]Assignment // keyed by broker address
 		past    []string              // addresses of the brokers that have served, in order
@@ -44,6 +46,7 @@ type broker struct {
 	local   *disk.Mem
 	cancel  context.CancelFunc
 	ended   chan error
+	member  bool // between Joined and its leave function
 	reach   struct {
 		sync.Mutex
 		cut  chan struct{} // non-nil while disconnected; closed on reconnection
@@ -173,8 +176,10 @@ func (c *cluster) start(address string, id int32, local *disk.Mem) *broker {
 	o := Options{
 		Store: remoteStore{c.store, b}, Local: local, Path: "/data", ID: id, HasID: id != 0, Describe: func() Entry { return Entry{Address: address} }, StopMax: time.Second,
 		Volume: volume.Options{Interval: -1}, Serve: c.serve(address), Logger: slog.New(slog.DiscardHandler),
-		StandBy: func(*View) (func(), error) { return func() {}, nil },
-		Listens: c.listens,
+		Listens: c.listens, Level: c.level, Joined: b.joined,
+	}
+	if c.level != 2 {
+		o.StandBy = func(*View) (func(), error) { return func() {}, nil }
 	}
 	if c.wrap != nil {
 		o.Store = c.wrap(o.Store)
@@ -182,15 +187,37 @@ func (c *cluster) start(address string, id int32, local *disk.Mem) *broker {
 	if observer, ok := o.Store.(*objects.Observer); ok {
 		o.Started = func() { observer.SetPatience(objects.Patience{}) }
 	}
-	go func() { b.ended <- Run(ctx, o) }()
+	go func() {
+		err := Run(ctx, o)
+		if errors.Is(err, ErrLevel) {
+			o.Level, o.StandBy = 2, nil
+			err = Run(ctx, o)
+		}
+		if b.member {
+			c.t.Errorf("%s has not left", address)
+		}
+		b.ended <- err
+	}()
 	c.t.Cleanup(b.cancel)
 	return b
+}
+
+// joined implements Options.Joined. The broker must not be serving when it joins or leaves.
+func (b *broker) joined(id int32, process uint64, view *View) (leave func(), err error) {
+	set := func(member bool) {
+		if b.member == member || b.c.assignment(b.address).View == view || id == 0 || process == 0 {
+			b.c.t.Errorf("%s joins or leaves out of order, as broker %d", b.address, id)
+		}
+		b.member = member
+	}
+	set(true)
+	return func() { set(false) }, nil
 }
 
 func (c *cluster) listens(_ context.Context, address string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, serves := c.mu.serving[address]; serves {
+	if _, serves := c.mu.serving[address]; serves || c.portsOpen {
 		return nil
 	}
 	return &syscallError{}
@@ -338,6 +365,7 @@ func TestIdleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const seconds = 300
 		c := newCluster(t)
+		c.level = 1 // which adds the check for a request to upgrade
 		var all []*broker
 		for _, address := range []string{"a:1", "b:1", "c:1"} {
 			all = append(all, c.start(address, 0, disk.NewMem()))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 
 	"ottla/internal/cluster/objects"
 	"ottla/internal/disk"
+	"ottla/internal/metrics"
 )
 
 // noBases is a store in which checkpoints never finish.
@@ -229,5 +231,37 @@ func TestFewPositions(t *testing.T) {
 		if last, h, err := newest(t.Context(), store); last-h.Covered > checkpointPositions+10 || err != nil {
 			t.Errorf("a takeover reads the positions %d to %d, %v", h.Covered+1, last, err)
 		}
+	})
+}
+
+// TestLogBytes checks that Look counts the parts of the commits after the checkpoint, and no others.
+func TestLogBytes(t *testing.T) {
+	store, last := objects.NewMem(), head{Format: 2, Epoch: 1, Covered: 4}.encode(nil)
+	must(t, store.Put(t.Context(), logName(5), last))
+	for name, size := range map[string]int{"part/1/4/0": 1, "part/1/5/0": 10, "part/1/5/1": 100, "part/1/6/0": 1000} {
+		must(t, store.Put(t.Context(), name, make([]byte, size)))
+	}
+	if s, err := Look(t.Context(), store); s.LogBytes != int64(len(last))+110 {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+// TestLongListing checks that old log objects are deleted even if their listing takes longer than one request may.
+func TestLongListing(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level int) {
+		synctest.Test(t, func(t *testing.T) {
+			const old = 3500
+			store := objects.NewMem()
+			for n := range uint64(old) {
+				must(t, store.Put(t.Context(), logName(n+1), nil))
+			}
+			must(t, store.Put(t.Context(), "base/1/1", seal(fmt.Appendf(nil, `{"format":%d,"covered":%d,"fences":[1]}`, level, old))),
+				store.Put(t.Context(), logName(old+1), head{Format: level, Epoch: 1, Base: "base/1/1", Covered: old}.encode(nil)))
+			v := openAt(t, objects.Observed(slowLists{store}, metrics.NewStore(), slog.New(slog.DiscardHandler)), disk.NewMem())
+			defer kill(v)
+			if <-time.After(time.Minute); len(storedNames(t, store)) != 4 {
+				t.Errorf("%d objects are left", len(storedNames(t, store)))
+			}
+		})
 	})
 }
