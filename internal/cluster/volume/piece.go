@@ -15,13 +15,13 @@ type piece struct {
 	Object string `json:"object"`
 	At     int64  `json:"at,omitempty"`
 	Bytes  int64  `json:"bytes"`
-	// Block is the content size of the object's blocks (block.go). It is 0 if the object was written at level 1, and has
-	// no checksums. Skip and Rest are the bytes of the first and the last block that are outside the piece.
+	// Block is the content size of the object's blocks (block.go). It is 0 if the object was written at level 1,
+	// without checksums. Skip and Rest are the bytes of the first and the last block that are outside the piece.
 	Block int32 `json:"block,omitempty"`
 	Skip  int32 `json:"skip,omitempty"`
 	Rest  int32 `json:"rest,omitempty"`
-	// If List is set, the object holds an encoded list of that length (list.go), and the piece stands for the content of
-	// the listed pieces, starting at the offset From.
+	// If List is set, the object holds an encoded list of that length (list.go), and the piece stands for the content
+	// of the listed pieces, starting at the offset From.
 	List int32 `json:"list,omitempty"`
 	From int64 `json:"from,omitempty"`
 }
