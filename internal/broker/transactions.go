@@ -49,7 +49,6 @@ func (b *Broker) transactorFor(r *wire.Request, h *openHome, id string) (*transa
 type produceTxn struct {
 	b    *Broker
 	home *openHome
-	load *loadBound
 	r    *wire.Request
 	req  *kmsg.ProduceRequest
 }
@@ -57,11 +56,11 @@ type produceTxn struct {
 const produceBeginsMin = 12 // first Produce version that adds partitions to a transaction (KIP-890)
 
 // begin returns the partition.Txn.Begin callback for a batch on p. All partitions of a request share one deadline for
-// acquiring the lock of the transactional id.
-func (x *produceTxn) begin(p *partition.Partition, h batch.Header) func(context.Context) (func(), error) {
+// acquiring the lock of the transactional id. As a field of x, load would escape to the heap in every Produce request.
+func (x *produceTxn) begin(load *loadBound, p *partition.Partition, h batch.Header) func(context.Context) (func(), error) {
 	producer := txn.Producer{ID: h.ProducerID, Epoch: h.ProducerEpoch}
 	return func(context.Context) (written func(), err error) {
-		written, err = x.enter(x.load.limited(), producer, txn.Partition{Topic: p.Topic(), Index: p.Index()})
+		written, err = x.enter(load.limited(), producer, txn.Partition{Topic: p.Topic(), Index: p.Index()})
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = kerr.ConcurrentTransactions
 		}
@@ -152,8 +151,8 @@ const produceAbortableMin = 11
 
 // produceInTxn appends a transactional batch.
 func (b *Broker) produceInTxn(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, h *openHome, p *partition.Partition, bt batch.Batch, how partition.AppendOptions) (partition.Appended, error) {
-	x := &produceTxn{b: b, home: h, load: load, r: r, req: req}
-	how.Txn = partition.Txn{FromZero: r.Version >= produceBeginsMin, Begin: x.begin(p, bt.Header())}
+	x := &produceTxn{b: b, home: h, r: r, req: req}
+	how.Txn = partition.Txn{FromZero: r.Version >= produceBeginsMin, Begin: x.begin(load, p, bt.Header())}
 	a, err := p.Append(load.of(p), bt, how)
 	var kafkaErr *kerr.Error
 	if errors.As(err, &kafkaErr) {
