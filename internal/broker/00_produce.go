@@ -157,6 +157,10 @@ func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceR
 	} else {
 		a, err = p.Append(load.of(p), bt, how)
 	}
+	if errors.Is(err, pidstore.ErrNoIssuer) {
+		out.fail(uncertain(r), "")
+		return seen
+	}
 	if err != nil {
 		b.produceFailed(load, r.Session, p, out, err)
 		b.logRejectedBatch(r, out.code, err)

@@ -120,6 +120,7 @@ var errorCodes = []struct {
 	{pidstore.ErrColdRead, codeKafkaStorageError},
 	{pidstore.ErrIDsReserved, codeKafkaStorageError},
 	{pidstore.ErrLoaded, codeKafkaStorageError},
+	{pidstore.ErrNoIssuer, codeRequestTimedOut}, // Produce closes the connection instead
 	{pidstore.ErrNotLoaded, codeNotLeaderOrFollower},
 	{pidstore.ErrClosed, codeNotLeaderOrFollower},
 	{pidstore.ErrDropped, codeUnknownTopicOrPartition},
@@ -141,6 +142,7 @@ var errorCodes = []struct {
 	{seglog.ErrTopicID, codeKafkaStorageError},
 
 	{catalog.ErrUnknownTopic, codeUnknownTopicOrPartition},
+	{catalog.ErrOtherVolume, codeNotLeaderOrFollower},
 	{catalog.ErrTopicExists, codeTopicAlreadyExists},
 	{catalog.ErrInvalidTopicName, codeInvalidTopic},
 	{catalog.ErrInvalidPartitions, codeInvalidPartitions},

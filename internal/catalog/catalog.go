@@ -9,6 +9,7 @@
 package catalog
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -22,6 +23,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ottla/internal/cluster/layout"
 	"ottla/internal/disk"
 	"ottla/internal/metrics"
 	"ottla/internal/partition"
@@ -61,6 +63,13 @@ type Options struct {
 	// OnTable receives the entries that Apply is about to change on a copy, each key at most once. Calls are serialized.
 	// If it returns an error, it must have changed nothing, and Apply fails. It must not call the catalog. It may be nil.
 	OnTable func(Table, []Entry) error
+	// Share is the volume that the directory holds. The zero value means layout.Whole. See share.go.
+	Share layout.Share
+	// OnTopicDeleted is called when Apply has deleted a topic. It may be nil.
+	OnTopicDeleted func(name string, id [16]byte)
+	// OnRemoved is called when the result of Removed may have advanced. It must not block, or call the catalog. It may
+	// be nil.
+	OnRemoved func()
 }
 
 // Catalog is the one catalog of a data directory, or a copy of one. All methods are safe for concurrent use.
@@ -73,6 +82,7 @@ type Catalog struct {
 	static    map[string]StaticConfig
 	committer committer
 	marks     atomic.Pointer[[]pidstore.IssueMark]
+	pidEnd    atomic.Int64
 	brokers   atomic.Pointer[brokerConfigs]
 	issued    atomic.Pointer[func() int64]
 	loads     chan struct{}
@@ -105,7 +115,7 @@ type Catalog struct {
 type Topic struct {
 	Name       string
 	ID         [16]byte
-	Partitions []*partition.Partition // nil before Attach, and on a copy
+	Partitions []*partition.Partition // nil before Attach; an element is nil if another volume has it
 	Internal   bool
 
 	ranges    partitionRanges
@@ -127,6 +137,7 @@ func newCatalog(o Options) (*Catalog, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	o.Share = cmp.Or(o.Share, layout.Whole)
 	c := &Catalog{o: o, static: map[string]StaticConfig{}, loads: make(chan struct{}, loadsMax)}
 	if disk.IsOrdered(o.FS) {
 		c.loads = make(chan struct{}, sharedLoadsMax)
@@ -142,7 +153,7 @@ func (c *Catalog) load(s *state) {
 	c.committer.write.staged = s
 	c.storeClusterID(s.clusterID)
 	c.run.Store(s.run)
-	c.storeMarks(s.marks)
+	c.storeIDs(s)
 	c.brokers.Store(c.brokerConfigsOf(s.brokers))
 	c.groups.configs = maps.Clone(s.groups)
 	c.buildLive(s)
@@ -155,16 +166,19 @@ func Open(o Options) (*Catalog, error) {
 		return nil, err
 	}
 	j, s, err := openChangeLog(o.FS, o.Dir)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && c.o.Share == layout.Whole {
 		j, s, err = c.create()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open catalog: %w", err)
 	}
-	c.committer.write.log = j
-	c.committer.publish = func(t *tx) { c.publish(t.changes, j.revision+1, t.encoded) }
+	if err := c.adoptShare(j, s); err != nil {
+		return nil, errors.Join(fmt.Errorf("open catalog: %w", err), j.close())
+	}
+	c.committer.write.log, c.committer.follows = j, c.isStoredCopy()
+	c.committer.publish = func(t *tx) { c.publish(t.changes, c.revisionOf(j, t.state), t.encoded) }
 	c.committer.compactFailed = func(err error) { c.o.Logger.Warn("failed to compact catalog.log; will retry", "err", err) }
-	c.history.advance(j.revision+1, nil)
+	c.history.advance(c.revisionOf(j, s), nil)
 	c.setFloors(s)
 	c.load(s)
 	if err := c.writeMetaProperties(s); err != nil {
@@ -228,7 +242,7 @@ func (c *Catalog) buildLive(s *state) {
 		c.putLocked(c.newTopicLocked(t.name, t.id, t.ranges, t.configs))
 	}
 	for _, t := range s.deleting {
-		c.live.deletions.add(c.newTopicLocked(t.name, t.id, t.ranges, nil))
+		c.live.deletions.add(c.newTopicLocked(t.name, t.id, t.ranges, nil), 0, c.Revision())
 	}
 }
 
@@ -275,7 +289,7 @@ func (c *Catalog) BeginRun(clean bool) error {
 	if c.fresh || clean && !disk.IsOrdered(c.o.FS) {
 		return nil
 	}
-	return c.committer.propose(func(t *tx) error {
+	return c.committer.proposeLocal(func(t *tx) error {
 		t.add(change{kind: kindRun, count: t.run + 1})
 		return nil
 	})
@@ -333,6 +347,9 @@ func (c *Catalog) Partition(name string, index int32) (*partition.Partition, err
 	t, found := c.Topic(name)
 	if !found || index < 0 || int(index) >= len(t.Partitions) {
 		return nil, ErrUnknownTopic
+	}
+	if t.Partitions[index] == nil {
+		return nil, ErrOtherVolume
 	}
 	return t.Partitions[index], nil
 }

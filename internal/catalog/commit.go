@@ -35,6 +35,7 @@ type committer struct {
 		staged *state
 		reload bool // staged is ahead of the change log: fold it again first
 	}
+	follows       bool        // the catalog is a stored copy
 	publish       func(*tx)   // called in the order of the change log, after the fsync
 	compactFailed func(error) // a compaction failed, nothing is lost
 }
@@ -66,6 +67,14 @@ var errPanicked = errors.New("catalog: another change in the same commit failed"
 
 // propose returns when the changes are durable and published.
 func (c *committer) propose(evaluate func(*tx) error) error {
+	if c.follows {
+		return errCopy
+	}
+	return c.proposeLocal(evaluate)
+}
+
+// proposeLocal is like propose, for changes that a stored copy may make too.
+func (c *committer) proposeLocal(evaluate func(*tx) error) error {
 	p := &proposal{evaluate: evaluate}
 	c.queue.Lock()
 	c.queue.pending = append(c.queue.pending, p)

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -50,7 +51,7 @@ func (c *Catalog) startDeletionLocked(t *Topic) {
 	c.changedLocked(t)
 	delete(c.live.byName, t.Name)
 	delete(c.live.byID, t.ID)
-	c.resumeLocked(c.live.deletions.add(t))
+	c.resumeLocked(c.live.deletions.add(t, c.Revision(), c.Revision()+1))
 }
 
 const (
@@ -75,7 +76,7 @@ func (c *Catalog) Attach(logs *seglog.Store, producers *pidstore.Store, unclean 
 	if c.live.logs != nil {
 		panic("BUG: catalog attached twice")
 	}
-	if err := c.setStraysAsideLocked(names); err != nil {
+	if err := errors.Join(c.setStraysAsideLocked(names), c.removeOtherSharesLocked(names)); err != nil {
 		return fmt.Errorf("attach catalog: %w", err)
 	}
 	c.live.logs, c.live.producers, c.live.unclean = logs, producers, unclean
@@ -92,7 +93,7 @@ func (c *Catalog) setStraysAsideLocked(names []string) error {
 	moved := false
 	for _, name := range names {
 		topic, index, ok := parsePartitionDir(name)
-		if !ok || c.ownedLocked(topic, index) || !c.isDir(name) {
+		if !ok || c.ownerLocked(topic, index) != nil || !c.isDir(name) {
 			continue
 		}
 		suffix := fmt.Sprintf(".%x%s", newID(), strayDirSuffix)
@@ -127,16 +128,21 @@ func IsPartitionDir(name string) bool {
 	return ok
 }
 
-func (c *Catalog) ownedLocked(topic string, index int32) bool {
+// ownerLocked returns the topic that has a partition, even if it is being deleted, or nil.
+func (c *Catalog) ownerLocked(topic string, index int32) *Topic {
 	t := c.live.byName[topic]
 	if d := c.live.deletions.byName[topic]; t == nil && d != nil {
 		t = d.topic
 	}
-	return t != nil && index < t.ranges.count()
+	if t == nil || index >= t.ranges.count() {
+		return nil
+	}
+	return t
 }
 
 // KnownPartitions returns a function that says whether an internal number belongs to a topic, or to one whose deletion
-// is not finished. What a store holds of any other number is left over from a deletion that a crash undid.
+// is not finished. What a store holds of any other number is left over from a deletion that a crash undid, or from a
+// split.
 func (c *Catalog) KnownPartitions() func(num uint64) bool {
 	c.live.RLock()
 	defer c.live.RUnlock()
@@ -150,7 +156,7 @@ func (c *Catalog) KnownPartitions() func(num uint64) bool {
 	slices.SortFunc(all, func(a, b numRange) int { return cmp.Compare(a.first, b.first) })
 	return func(num uint64) bool {
 		i, exact := slices.BinarySearchFunc(all, num, func(r numRange, n uint64) int { return cmp.Compare(r.first, n) })
-		return exact || i > 0 && num < all[i-1].first+uint64(all[i-1].count)
+		return c.o.Share.Has(num) && (exact || i > 0 && num < all[i-1].first+uint64(all[i-1].count))
 	}
 }
 

@@ -39,7 +39,8 @@ func (s *state) unpurged(id [16]byte) *topicState { return cmp.Or(s.topics[id], 
 
 // checkPrecedes verifies that next has undone nothing that is irreversible in s.
 func (s *state) checkPrecedes(next *state) error {
-	if next.run < s.run || next.nextNum < s.nextNum || next.pidEnd < s.pidEnd {
+	sameRuns := s.share.Number == 0 // a stored copy counts its own runs
+	if sameRuns && next.run < s.run || next.nextNum < s.nextNum || next.pidEnd < s.pidEnd {
 		return fmt.Errorf("%w: the snapshot has a higher revision than the copy, but lower counters", ErrCorrupt)
 	}
 	for _, all := range []map[[16]byte]*topicState{next.topics, next.deleting} {

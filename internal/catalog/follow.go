@@ -38,6 +38,9 @@ func (c *Catalog) Since(revision uint64) (update []byte, err error) {
 	if c.closing.Load() {
 		return nil, ErrClosed
 	}
+	if c.isStoredCopy() {
+		return nil, errors.New("catalog: a stored copy has no tables, and cannot be followed")
+	}
 	frames, complete := c.history.since(revision)
 	switch {
 	case !complete:
@@ -53,7 +56,7 @@ func (c *Catalog) Since(revision uint64) (update []byte, err error) {
 // ids differ, ErrStale if the update starts after the copy's revision, and ErrCorrupt if it is invalid or belongs to
 // another history.
 func (c *Catalog) Apply(update []byte) error {
-	if !c.isCopy() {
+	if !c.isCopy() && !c.isStoredCopy() {
 		return errors.New("catalog: only a copy can apply updates")
 	}
 	if len(update) == 0 {
@@ -73,6 +76,11 @@ func (c *Catalog) Apply(update []byte) error {
 func (c *Catalog) follow(u *update) error {
 	c.committer.write.Lock()
 	defer c.committer.write.Unlock()
+	if c.isStoredCopy() {
+		if err := c.committer.reloadLocked(); err != nil {
+			return err
+		}
+	}
 	s, revision := c.committer.write.staged, c.Revision()
 	switch {
 	case c.closing.Load():
@@ -88,6 +96,9 @@ func (c *Catalog) follow(u *update) error {
 	}
 	if err := s.check(changes); err != nil {
 		return err
+	}
+	if c.isStoredCopy() {
+		return c.storeLocked(changes, u.to)
 	}
 	if err := c.notifyTables(s, changes); err != nil {
 		return err

@@ -83,7 +83,13 @@ func (c *Catalog) SetIssueMarks(marks []pidstore.IssueMark) error {
 	})
 }
 
-func (c *Catalog) storeMarks(marks []pidstore.IssueMark) { c.marks.Store(&marks) }
+func (c *Catalog) storeIDs(s *state) {
+	c.marks.Store(new(s.marks))
+	c.pidEnd.Store(s.pidEnd)
+}
+
+// ProducerIDEnd returns the end of the last reserved block of producer ids.
+func (c *Catalog) ProducerIDEnd() int64 { return c.pidEnd.Load() }
 
 // SetIssued tells how to learn the next producer id, so that a new partition knows exactly which ids are older than
 // itself. Before, all reserved ids count as older.

@@ -22,7 +22,7 @@ func (c *Catalog) partitionByNumber(num uint64) *partition.Partition {
 	}
 	x.partitions = map[uint64]*partition.Partition{}
 	for _, t := range c.Topics() {
-		for _, p := range t.Partitions {
+		for p := range t.Local {
 			x.partitions[p.Num()] = p
 		}
 	}

@@ -33,6 +33,11 @@ type deletion struct {
 	busy   int                    // the number of partitions that are being removed
 	failed []*partition.Partition // partitions to remove in the next attempt; nil means all of the topic's
 	err    error                  // the error of the last attempt
+
+	// The following fields matter only with several volumes.
+	after   uint64 // a revision that does not include the deletion
+	by      uint64 // on the controller, a revision that includes it
+	removed bool   // a stored copy has removed its partitions, and waits for the controller's purge
 }
 
 // deletions tracks the deleted topics whose data has not been removed yet. No operation scans all of them, so the cost
@@ -46,10 +51,13 @@ type deletions struct {
 	awaited []*deletion   // deletions that block a topic creation; workers take these first
 	failed  []*deletion   // deletions whose last attempt failed
 	workers int
+
+	parked    []*deletion // deletions that wait only for other volumes
+	elsewhere uint64      // see RemovedElsewhere
 }
 
-func (x *deletions) add(t *Topic) *deletion {
-	d := &deletion{topic: t}
+func (x *deletions) add(t *Topic, after, by uint64) *deletion {
+	d := &deletion{topic: t, after: after, by: by}
 	x.byID[t.ID], x.byName[t.Name] = d, d
 	x.count += t.PartitionCount()
 	return d
@@ -90,7 +98,7 @@ func (x *deletions) next() (*deletion, *partition.Partition) {
 // resumeLocked queues an attempt to remove a deleted topic, unless one is in progress.
 func (c *Catalog) resumeLocked(d *deletion) {
 	x := &c.live.deletions
-	if d.done != nil || c.live.logs == nil || c.closing.Load() {
+	if d.done != nil || d.removed || c.live.logs == nil || c.closing.Load() {
 		return
 	}
 	if d.topic.Partitions == nil {
@@ -137,6 +145,9 @@ func (c *Catalog) purgePartition(p *partition.Partition) error {
 	if c.closing.Load() {
 		return ErrClosed
 	}
+	if p == nil { // the partition is in another volume
+		return nil
+	}
 	if err := p.Delete(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -147,8 +158,14 @@ func (c *Catalog) purgePartition(p *partition.Partition) error {
 // records that in the change log. Otherwise it keeps d for a retry. It temporarily unlocks c.live.
 func (c *Catalog) endAttemptLocked(d *deletion) {
 	err := d.err
+	if err == nil && c.awaitsOthersLocked(d) {
+		c.live.deletions.parked = append(c.live.deletions.parked, d)
+		return
+	}
 	c.live.Unlock()
-	if err == nil {
+	if err == nil && c.isStoredCopy() {
+		err = c.o.FS.SyncDir(c.o.Dir) // On a volume, this commits all earlier changes.
+	} else if err == nil {
 		err = c.committer.propose(func(tx *tx) error {
 			if tx.deleting[d.topic.ID] != nil {
 				tx.add(change{kind: kindTopicPurged, id: d.topic.ID})
@@ -162,6 +179,9 @@ func (c *Catalog) endAttemptLocked(d *deletion) {
 	c.live.Lock()
 	if d.err = err; err != nil {
 		c.live.deletions.failed = append(c.live.deletions.failed, d)
+	}
+	if d.removed = err == nil && c.isStoredCopy(); d.removed && c.o.OnRemoved != nil {
+		c.o.OnRemoved()
 	}
 	close(d.done)
 	d.done = nil
@@ -233,7 +253,7 @@ func (c *Catalog) purgedIfFull() chan struct{} {
 	c.live.Lock()
 	defer c.live.Unlock()
 	x := &c.live.deletions
-	if x.count <= DeletedPartitionsMax || x.workers == 0 {
+	if x.count <= DeletedPartitionsMax || x.workers+len(x.parked) == 0 {
 		return nil
 	}
 	if x.purged == nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"ottla/internal/cluster/layout"
 	"ottla/internal/pidstore"
 )
 
@@ -25,13 +26,14 @@ const (
 	kindIssueMarks      kind = 11 // all issue marks, in place of those before
 	kindGroupConfig     kind = 12 // configuration of one group, keys set and removed
 	kindTable           kind = 13 // entries of a table, set and removed
+	kindShare           kind = 14 // the volume, and the controller's revision that a stored copy has reached
 )
 
 var kindNames = map[kind]string{
 	kindIdentity: "identity", kindRun: "run", kindCounters: "counters", kindTopicCreated: "topic-created",
 	kindTopicDeleted: "topic-deleted", kindTopicPurged: "topic-purged", kindPartitionsAdded: "partitions-added",
 	kindTopicConfig: "topic-config", kindBrokerConfig: "broker-config", kindProducerBlock: "producer-block",
-	kindIssueMarks: "issue-marks", kindGroupConfig: "group-config", kindTable: "table",
+	kindIssueMarks: "issue-marks", kindGroupConfig: "group-config", kindTable: "table", kindShare: "share",
 }
 
 // String names the kind as the dump shows it.
@@ -49,13 +51,14 @@ type change struct {
 	id       [16]byte // topic; cluster id for kindIdentity
 	id2      [16]byte // directory id for kindIdentity
 	name     string   // topic; broker resource ("" is the cluster-wide default) for kindBrokerConfig; group for kindGroupConfig
-	num      uint64   // first internal number; next one for kindCounters
+	num      uint64   // first internal number; next one for kindCounters; revision for kindShare
 	count    int32    // partitions; run for kindRun; Table for kindTable
 	pid      int64    // created-PID watermark; first id of a block
 	end      int64    // end of a block
 	age      uint32   // broker age at which a block was reserved
 	settings []setting
 	marks    []pidstore.IssueMark
+	share    layout.Share
 }
 
 // Limits of one change, so that a decoder allocates no more than the bytes it was given justify.
@@ -95,6 +98,9 @@ func (c *change) encode(dst []byte) []byte {
 		for _, m := range c.marks {
 			dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(m.PID)), uint64(m.Age))
 		}
+	case kindShare:
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(c.share.Number)), uint64(c.share.Modulus))
+		dst = binary.AppendUvarint(dst, c.num)
 	default:
 		panic(fmt.Sprintf("BUG: catalog change of kind %d", c.kind))
 	}
@@ -227,6 +233,11 @@ func (d *decoder) change() change {
 		for range d.uvarint(marksMax) {
 			m := pidstore.IssueMark{PID: int64(d.uvarint(math.MaxInt64)), Age: uint32(d.uvarint(math.MaxUint32))}
 			c.marks = append(c.marks, m)
+		}
+	case kindShare:
+		c.share = layout.Share{Number: uint32(d.uvarint(math.MaxInt32)), Modulus: uint32(d.uvarint(math.MaxInt32))}
+		if c.num = d.uvarint(math.MaxInt64); c.share.Number >= c.share.Modulus || c.share == layout.Whole {
+			d.fail("invalid volume number")
 		}
 	default:
 		d.fail(fmt.Sprintf("record of unknown kind %d", c.kind))

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"ottla/internal/cluster/layout"
 	"ottla/internal/pidstore"
 )
 
@@ -50,6 +51,8 @@ type state struct {
 	nextNum                uint64 // internal numbers below it are used up, also those of deleted topics
 	pidEnd                 int64  // producer ids below it are used up; 0: none was ever reserved
 	marks                  []pidstore.IssueMark
+	share                  layout.Share
+	followed               uint64 // the controller's revision; set only in a stored copy
 
 	topics    map[[16]byte]*topicState
 	byName    map[string]*topicState
@@ -72,6 +75,7 @@ type state struct {
 func newState() *state {
 	return &state{
 		nextNum:   1,
+		share:     layout.Whole,
 		topics:    map[[16]byte]*topicState{},
 		byName:    map[string]*topicState{},
 		collision: map[string]string{},
@@ -94,6 +98,8 @@ func (s *state) apply(c *change) error {
 		s.clusterID, s.directoryID = c.id, c.id2
 	case kindRun:
 		s.run = c.count
+	case kindShare:
+		s.share, s.followed = c.share, c.num
 	case kindCounters:
 		s.nextNum = max(s.nextNum, c.num)
 	case kindTopicCreated:
@@ -271,6 +277,9 @@ func applySettings(old map[string]string, settings []setting) map[string]string 
 // snapshot returns changes that make the same state from nothing.
 func (s *state) snapshot() []change {
 	out := []change{{kind: kindIdentity, id: s.clusterID, id2: s.directoryID}, {kind: kindRun, count: s.run}}
+	if s.share != layout.Whole { // Earlier versions can open a directory that was never split.
+		out = append(out, change{kind: kindShare, share: s.share, num: s.followed})
+	}
 	out = append(out, s.topicChanges()...)
 	for _, t := range sortedByNumber(s.deleting) {
 		out = append(out, change{kind: kindTopicDeleted, id: t.id})

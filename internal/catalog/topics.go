@@ -126,6 +126,9 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if other, found := s.collision[collisionKey(spec.Name)]; found {
 		return change{}, Refuse(ErrInvalidTopicName, "Topic '%s' collides with existing topic: %s", spec.Name, other)
 	}
+	if s.deletingNames[spec.Name] > 0 && s.share.Modulus > 1 {
+		return change{}, Refuse(ErrDeletionsPending, "Not all volumes have removed the earlier topic '%s' yet. Try again later.", spec.Name)
+	}
 	if s.deletingNames[spec.Name] > 0 {
 		return change{}, fmt.Errorf("an earlier topic named %s is still being deleted", spec.Name)
 	}
@@ -324,7 +327,7 @@ func (c *Catalog) publishLocked(x *change) {
 	case kindTopicPurged:
 		c.live.deletions.remove(x.id)
 	case kindProducerBlock, kindIssueMarks:
-		c.storeMarks(c.committer.write.staged.marks)
+		c.storeIDs(c.committer.write.staged)
 	}
 }
 
@@ -342,6 +345,9 @@ func (c *Catalog) addPartitionsLocked(t *Topic, ranges partitionRanges) {
 }
 
 func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdPID int64) *partition.Partition {
+	if !c.o.Share.Has(num) {
+		return nil
+	}
 	return partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Num: num, CreatedPID: createdPID,
 		Logs: c.live.logs, Producers: c.live.producers, Settings: t.settings, LeaderEpoch: c.Run(),
@@ -353,7 +359,7 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 // applyLocked puts a topic's configuration in force.
 func (c *Catalog) applyLocked(t *Topic) {
 	t.settings = c.settingsLocked(c.effective(t.Name, t.overrides))
-	for _, p := range t.Partitions {
+	for p := range t.Local {
 		p.SetSettings(t.settings)
 	}
 }

@@ -67,8 +67,8 @@ func (u *update) add(base uint64, f frame, c *change) error {
 		}
 		return u.snapshot.apply(c)
 	}
-	if c.kind == kindIdentity {
-		return fmt.Errorf("%w: a step changes the cluster id", ErrCorrupt)
+	if c.kind == kindIdentity || c.kind == kindShare {
+		return fmt.Errorf("%w: a step changes the cluster id or the volume", ErrCorrupt)
 	}
 	if f.revision-base > uint64(len(u.steps))+1 {
 		return fmt.Errorf("%w: the previous step is empty", ErrCorrupt)

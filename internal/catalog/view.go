@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"ottla/internal/cluster/layout"
 	"ottla/internal/disk"
 	"ottla/internal/pidstore"
 )
@@ -16,8 +17,9 @@ type View struct {
 	ClusterID, DirectoryID string
 	Run                    int32
 	Revision               uint64
-	NextNum                uint64 // internal partition numbers below it are used up
-	ProducerIDEnd          int64  // producer ids below it are used up
+	Share                  layout.Share // the partitions that the directory holds; Topics lists those of all volumes
+	NextNum                uint64       // internal partition numbers below it are used up
+	ProducerIDEnd          int64        // producer ids below it are used up
 	IssueMarks             []pidstore.IssueMark
 	Topics                 []TopicView                  // by name
 	Deleting               []TopicView                  // deleted, but not yet removed
@@ -51,7 +53,7 @@ func Inspect(fs disk.FS, dir string) (*View, error) {
 	}
 	s := l.state
 	v := &View{
-		ClusterID: formatID(s.clusterID), DirectoryID: formatID(s.directoryID), Run: s.run, Revision: l.revision,
+		ClusterID: formatID(s.clusterID), DirectoryID: formatID(s.directoryID), Run: s.run, Revision: l.revision, Share: s.share,
 		NextNum: s.nextNum, ProducerIDEnd: s.pidEnd, IssueMarks: s.marks, Brokers: s.brokers, Groups: s.groups,
 		SnapshotBytes: l.snapshot, JournalBytes: l.size, TornBytes: l.torn,
 		Topics: viewTopics(s.topics), Deleting: viewTopics(s.deleting),
@@ -102,6 +104,8 @@ func (c *change) text() string {
 		fmt.Fprintf(&b, " cluster=%s directory=%s", formatID(c.id), formatID(c.id2))
 	case kindRun:
 		fmt.Fprintf(&b, " run=%d", c.count)
+	case kindShare:
+		fmt.Fprintf(&b, " volume=%d modulus=%d followed=%d", c.share.Number, c.share.Modulus, c.num)
 	case kindCounters:
 		fmt.Fprintf(&b, " next-num=%d", c.num)
 	case kindTopicCreated:

@@ -27,7 +27,11 @@ func (h *home) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.background.cancel = cancel
 	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
-	for _, task := range []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.sources.Run, h.watchOffline} {
+	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.sources.Run, h.watchOffline}
+	if h.share.Number > 0 {
+		tasks = append(tasks, h.followLoop, h.raiseLoop)
+	}
+	for _, task := range tasks {
 		h.background.Go(func() { task(ctx) })
 	}
 }
@@ -79,7 +83,7 @@ func (h *home) dropOrphans() {
 // eachPartition visits the partitions one at a time until ctx ends.
 func (h *home) eachPartition(ctx context.Context, visit func(*partition.Partition)) {
 	for _, t := range h.catalog.Topics() {
-		for _, p := range t.Partitions {
+		for p := range t.Local {
 			if ctx.Err() != nil {
 				return
 			}

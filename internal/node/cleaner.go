@@ -40,7 +40,7 @@ func (h *home) cleanLoop(ctx context.Context) {
 	c, threads := h.newCleaner(), h.config.Int("log.cleaner.threads")
 	var all sync.WaitGroup
 	for range threads {
-		all.Go(func() { c.run(ctx, h.config.Int("log.cleaner.dedupe.buffer.size")/threads) })
+		all.Go(func() { c.run(ctx, h.memoryShare("log.cleaner.dedupe.buffer.size")/threads) })
 	}
 	all.Wait()
 }
@@ -51,7 +51,7 @@ func (h *home) newCleaner() *cleaner {
 		millis := min(number(h, cleanerBackoff, h.config.Int, parseInt), math.MaxInt64/int64(time.Millisecond))
 		return time.Duration(millis) * time.Millisecond
 	}
-	c.rate = func() float64 { return number(h, cleanerRate, h.config.Float, parseFloat) }
+	c.rate = func() float64 { return number(h, cleanerRate, h.config.Float, parseFloat) / float64(h.share.Modulus) }
 	c.mu.busy, c.mu.uncleanable = map[*partition.Partition]bool{}, map[*partition.Partition]bool{}
 	c.mu.resting = map[*partition.Partition]time.Time{}
 	return c

@@ -67,6 +67,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		cancel()
 		return nil, errors.Join(err, c.Stop(context.Background()))
 	}
+	idsCall.Handle(s.port.Mux(), c.serveIDs)
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.warnOfSettings()
 	var following sync.WaitGroup

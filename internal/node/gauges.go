@@ -97,8 +97,8 @@ func (h *home) refreshPartitions(ctx context.Context, now time.Time, still *stan
 	topics, partitions, waiting := h.catalog.Topics(), 0, int64(0)
 	found := map[*partition.Partition]standstill{}
 	for _, t := range topics {
-		partitions += len(t.Partitions)
-		for _, p := range t.Partitions {
+		for p := range t.Local {
+			partitions++
 			if !p.Loaded() {
 				continue
 			}

@@ -32,7 +32,7 @@ func (h *home) openGroups() error {
 }
 
 func (h *home) openGroupsStore() (err error) {
-	h.groupsCold, err = h.openStore(groupsDir, h.config.Int("group.state.memory.bytes"), h.metrics.Groups.Cold,
+	h.groupsCold, err = h.openStore(groupsDir, h.memoryShare("group.state.memory.bytes"), h.metrics.Groups.Cold,
 		"the consumer group state on disk is corrupt; it was moved aside and will be rebuilt from "+coordinator.Topic)
 	return err
 }

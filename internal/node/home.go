@@ -53,7 +53,7 @@ type home struct {
 	catalog      *catalog.Catalog
 	cold         *coldstate.Store
 	logs         *seglog.Store
-	ids          *pidstore.IDs
+	ids          *pidstore.IDs // nil except in volume 0
 	producers    *pidstore.Store
 	sources      *sources.Registry
 	birthsBefore int64 // births before the home was opened, which the metrics do not count
@@ -139,11 +139,15 @@ func (h *home) openState() (err error) {
 	if err := h.directory.begin(); err != nil {
 		return err
 	}
-	h.catalog, err = catalog.Open(catalog.Options{
+	o := catalog.Options{
 		FS: h.fs, Dir: h.dir, NodeID: int32(h.config.Int("node.id")), Static: staticConfigs(h.config),
-		Registered: h.isBroker, Metrics: h.metrics.Partitions, Logger: h.logger,
-	})
-	if err != nil {
+		Registered: h.isBroker, Metrics: h.metrics.Partitions, Logger: h.logger, Share: h.share,
+		OnTopicDeleted: func(name string, id [16]byte) { h.groups.TopicDeleted(name, id) },
+	}
+	if h.front != nil {
+		o.OnRemoved = h.front.follower.Report
+	}
+	if h.catalog, err = catalog.Open(o); err != nil {
 		return fmt.Errorf("data directory %s: %w", h.dir, err)
 	}
 	h.directory.clean = h.directory.clean || h.catalog.IsNew()
@@ -193,14 +197,23 @@ func (h *home) openStore(name string, memoryBytes int64, m *metrics.Cold, damage
 	return coldstate.Open(o)
 }
 
+// memoryShareMin is the least memory that a home gets of any budget, in bytes.
+const memoryShareMin = 1 << 20
+
+// memoryShare returns this home's part of one of the broker's budgets. A broker may have to serve all volumes, so the
+// budget is divided by their number.
+func (h *home) memoryShare(key string) int64 {
+	return max(h.config.Int(key)/int64(h.share.Modulus), memoryShareMin)
+}
+
 func (h *home) shares() pidstore.Shares {
-	return pidstore.Split(h.config.Int("producer.state.memory.bytes"))
+	return pidstore.Split(h.memoryShare("producer.state.memory.bytes"))
 }
 
 func (h *home) openProducers() error {
 	var err error
 	h.logs, err = seglog.OpenStore(seglog.Options{
-		FS: h.fs, Dir: h.dir, OpenFilesMax: openFilesMax(h.config), TopicID: h.catalog.TopicID,
+		FS: h.fs, Dir: h.dir, OpenFilesMax: max(openFilesMax(h.config)/int(h.share.Modulus), 1), TopicID: h.catalog.TopicID,
 		FreeBytesMin: freeBytesMin(h.config), JournalBytes: h.journalBytes(), Metrics: h.metrics.Log, Logger: h.logger,
 	})
 	if err != nil {
@@ -208,15 +221,20 @@ func (h *home) openProducers() error {
 	}
 	h.metrics.Log.FreeBytesMin.Set(float64(max(freeBytesMin(h.config), 0)))
 	h.tellOffline(h.logs.SetOffline)
-	if h.ids, err = pidstore.NewIDs(h.catalog, h.metrics.Producers); err != nil {
+	var issuer pidstore.Issuer
+	if h.share.Number > 0 {
+		issuer, err = newRemoteIssuer(h)
+	} else if h.ids, err = pidstore.NewIDs(h.catalog, h.metrics.Producers); err == nil {
+		h.catalog.SetIssued(h.ids.Issued)
+	}
+	if err != nil {
 		return err
 	}
-	h.catalog.SetIssued(h.ids.Issued)
 	shares := h.shares()
 	h.metrics.Producers.MemoryBudgetBytes.Set(float64(h.config.Int("producer.state.memory.bytes")))
 	h.producers, err = pidstore.Open(pidstore.Options{
 		Cold: h.cold, MemoryBytes: shares.HotBytes + shares.OverlayBytes,
-		ExpirationMillis: h.config.Int("producer.id.expiration.ms"), IDs: h.ids, SyncLog: h.catalog.RequestSync,
+		ExpirationMillis: h.config.Int("producer.id.expiration.ms"), IDs: h.ids, Issuer: issuer, SyncLog: h.catalog.RequestSync,
 		FlushLogBytes: h.flushLogBytes(), Metrics: h.metrics.Producers, Logger: h.logger,
 	})
 	if err != nil {

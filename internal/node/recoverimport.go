@@ -104,7 +104,7 @@ func recoverTornWrites(ctx context.Context, fsys disk.FS, dir string, logger *sl
 // recoverPartitions loads all partitions. As at startup, a partition that fails to load is logged and skipped.
 func (h *home) recoverPartitions(ctx context.Context) (names []string, err error) {
 	for _, t := range h.catalog.Topics() {
-		for _, p := range t.Partitions {
+		for p := range t.Local {
 			switch err := p.Load(context.WithoutCancel(ctx)); {
 			case ctx.Err() != nil:
 				return nil, ctx.Err()

@@ -10,8 +10,12 @@ import (
 // openSources loads the table that records which client created each producer. No request waits for the table's files
 // to be durable, so they use coldFS, which in a cluster is the file system for background writes.
 func (h *home) openSources() error {
+	next := h.catalog.ProducerIDEnd()
+	if h.ids != nil {
+		next = h.ids.Issued()
+	}
 	h.sources = sources.Open(sources.Options{
-		FS: h.coldFS, Dir: h.dir, NextID: h.ids.Issued(), Age: h.producers.Age, Expiration: h.config.Millis("producer.id.expiration.ms"), Logger: h.logger,
+		FS: h.coldFS, Dir: h.dir, NextID: next, Age: h.producers.Age, Expiration: h.config.Millis("producer.id.expiration.ms"), Logger: h.logger,
 	})
 	h.birthsBefore = h.sources.Top(0, time.Now()).Births
 	return nil

@@ -28,7 +28,7 @@ func (h *home) openTransactions() error {
 		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
 			return h.groups.EndTransaction(ctx, index, marker)
 		},
-		NewID: h.ids.Next, Sources: h.sources,
+		NewID: h.newProducerID, Sources: h.sources,
 		Level: h.transactionLevel,
 		Config: transactor.Config{
 			TimeoutMillisMax: int32(h.config.Int("transaction.max.timeout.ms")),

@@ -125,6 +125,9 @@ func (p *Partition) appendIdempotent(ctx context.Context, l *seglog.Log, b batch
 	}
 	defer p.prod.Release(&pin)
 	pin.Bytes = int32(b.Size())
+	if err := p.prod.AskIssuer(ctx, &pin, in); err != nil {
+		return Appended{}, err
+	}
 
 	p.appendMu.Lock()
 	defer p.appendMu.Unlock()

@@ -64,7 +64,9 @@ func (s *Store) advanceAgeLocked(now time.Time) {
 		s.sweep.last = s.sweep.last.Add(passed.Truncate(time.Second))
 	}
 	age := s.age.Add(uint32(passed / time.Second))
-	s.ids.raiseAge(age)
+	if s.o.IDs != nil {
+		s.o.IDs.raiseAge(age)
+	}
 }
 
 // forgetStepLocked goes on where the last step ended, over the partitions that may

@@ -71,6 +71,7 @@ type Pin struct {
 	slot   ref
 	begins int64 // offset plus one of the transaction that the append begins; 0: none
 	state  pinState
+	recent bool // set by AskIssuer
 }
 
 type pinState uint8
@@ -247,7 +248,7 @@ func (p *Partition) judge(pin *Pin, in producer.Incoming) (producer.Verdict, pro
 	case known:
 		return producer.Check(&n.ahead, in, false)
 	case absent:
-		recent := in.BaseSequence != 0 && p.s.ids.RecentlyIssued(n.pid, p.createdPID, p.s.Age(), p.s.expirationSeconds)
+		recent := pin.recent || in.BaseSequence != 0 && p.s.o.IDs != nil && p.s.RecentlyIssued(n.pid, p.createdPID)
 		return producer.Check(nil, in, recent)
 	}
 	panic("BUG: Check of an entry that is being read")

@@ -44,6 +44,7 @@ type Options struct {
 	MemoryBytes      int64 // hot and overlay together, as Split divides a budget
 	ExpirationMillis int64 // idle time after which an entry without data is forgotten
 	IDs              *IDs
+	Issuer           Issuer           // replaces IDs if another volume issues the ids
 	SyncLog          func(num uint64) // ask for an fsync of a partition's log; must not block
 	FlushLogBytes    int64            // how much log a recovery may have to replay; 0 means 256 MiB
 	Metrics          *metrics.Producers
@@ -54,7 +55,7 @@ type Options struct {
 type Store struct {
 	o                 Options
 	cold              *coldstate.Store
-	ids               *IDs
+	ids               idBounds
 	metrics           *metrics.Producers
 	logger            *slog.Logger
 	expirationSeconds uint32
@@ -102,7 +103,7 @@ type Store struct {
 // Open starts a store on an open cold store.
 func Open(o Options) (*Store, error) {
 	s := &Store{
-		o: o, cold: o.Cold, ids: o.IDs, metrics: o.Metrics, logger: o.Logger,
+		o: o, cold: o.Cold, ids: &remoteIDs{Issuer: o.Issuer}, metrics: o.Metrics, logger: o.Logger,
 		seed:              maphash.MakeSeed(),
 		openKept:          openKeptDefault,
 		expirationSeconds: uint32(min((max(o.ExpirationMillis, 0)+999)/1000, math.MaxUint32)),
@@ -114,9 +115,12 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.ids.raiseAge(age)
-	s.ids.setExpiration(s.expirationSeconds)
-	s.age.Store(s.ids.age.Load())
+	if o.IDs != nil {
+		o.IDs.raiseAge(age)
+		o.IDs.setExpiration(s.expirationSeconds)
+		s.ids, age = o.IDs, o.IDs.age.Load()
+	}
+	s.age.Store(age)
 
 	overlayBytes := min(o.MemoryBytes/2, overlayBytesMax)
 	s.layout = newLayout(o.MemoryBytes-overlayBytes, overlayBytes)
@@ -163,7 +167,9 @@ func (s *Store) Close() error {
 		close(s.fatal.ch)
 	}
 	s.fatal.Unlock()
-	s.ids.Close()
+	if s.o.IDs != nil {
+		s.o.IDs.Close()
+	}
 	if err != nil {
 		return err
 	}

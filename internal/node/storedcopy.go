@@ -1,0 +1,133 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/peers"
+)
+
+// A home other than that of volume 0 depends on the controller for its catalog and for producer ids. Only the
+// controller issues ids, so they ascend in the whole cluster. That spares each new producer a read from disk.
+
+// raiseInterval is how often a home reports the highest producer id in use, so that the controller skips ids that
+// clients have brought from elsewhere.
+const raiseInterval = time.Second
+
+// idsRequest has one of its three parts set. Each is harmless if it arrives late or twice.
+type idsRequest struct {
+	Issue  bool      `json:"issue,omitempty"`
+	Raise  int64     `json:"raise,omitempty"`
+	Recent *recentID `json:"recent,omitempty"`
+}
+
+// recentID holds the arguments of pidstore.Store.RecentlyIssued.
+type recentID struct {
+	ID         int64 `json:"id"`
+	CreatedPID int64 `json:"created_pid"`
+}
+
+type idsResponse struct {
+	ID     int64 `json:"id,omitempty"`
+	Recent bool  `json:"recent,omitempty"`
+}
+
+var idsCall = peers.Call[idsRequest, idsResponse]{
+	Name: "ids", RequestBytesMax: 1 << 10, ResponseBytesMax: 1 << 10, Timeout: 2 * time.Second,
+}
+
+// serveIDs handles idsCall.
+func (c *clusterFront) serveIDs(ctx context.Context, r *idsRequest) (*idsResponse, error) {
+	var resp idsResponse
+	return &resp, c.withHome(ctx, 0, func(ctx context.Context, h *home) (err error) {
+		switch {
+		case r.Issue: // A former controller has only ids that it has reserved, so they are still unique.
+			resp.ID, err = h.ids.Next()
+		case r.Recent == nil:
+			err = h.ids.Raise(r.Raise)
+		default:
+			if resp.Recent = h.producers.RecentlyIssued(r.Recent.ID, r.Recent.CreatedPID); !resp.Recent {
+				err = h.volume.CheckOwnership(ctx) // a later controller may have issued the id
+			}
+		}
+		return err
+	})
+}
+
+// remoteIssuer implements pidstore.Issuer.
+type remoteIssuer struct {
+	h     *home
+	first int64
+}
+
+func newRemoteIssuer(h *home) (*remoteIssuer, error) {
+	marks := h.catalog.IssueMarks()
+	if len(marks) == 0 {
+		return nil, fmt.Errorf("%w: the catalog of volume %d has no producer ids", catalog.ErrCorrupt, h.share.Number)
+	}
+	return &remoteIssuer{h, marks[0].PID}, nil
+}
+
+func (r *remoteIssuer) First() int64 { return r.first }
+
+func (r *remoteIssuer) Limit() int64 { return r.h.catalog.ProducerIDEnd() }
+
+func (r *remoteIssuer) RecentlyIssued(ctx context.Context, pid, createdPID int64) (bool, error) {
+	resp, err := r.h.callIssuer(ctx, &idsRequest{Recent: &recentID{pid, createdPID}})
+	return err == nil && resp.Recent, err
+}
+
+func (h *home) callIssuer(ctx context.Context, r *idsRequest) (*idsResponse, error) {
+	address, err := h.front.ownerOf(0)
+	if err != nil {
+		return nil, err
+	}
+	return idsCall.Do(ctx, h.front, address, r)
+}
+
+// newProducerID returns an id for a transactional producer. It implements txn.NewID.
+func (h *home) newProducerID() (int64, error) {
+	if h.ids != nil {
+		return h.ids.Next()
+	}
+	resp, err := h.callIssuer(h.listed, &idsRequest{Issue: true})
+	if err != nil {
+		return -1, kerr.CoordinatorLoadInProgress // as in Kafka, while a broker waits for a block of ids
+	}
+	return resp.ID, nil
+}
+
+func (h *home) raiseLoop(ctx context.Context) {
+	var reported int64
+	every(ctx, raiseInterval, func(time.Time) {
+		if highest := h.producers.HighestID(); highest > reported {
+			if _, err := h.callIssuer(ctx, &idsRequest{Raise: highest}); err == nil {
+				reported = highest
+			}
+		}
+	})
+}
+
+// followLoop stores the changes of the front's catalog in the home's.
+func (h *home) followLoop(ctx context.Context) {
+	for from := h.front.catalog; ; {
+		changed := from.Changed()
+		update, err := from.Since(h.catalog.Revision())
+		if err == nil {
+			err = h.catalog.Apply(update)
+		}
+		if err != nil {
+			h.goOffline(err)
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
