@@ -7,23 +7,12 @@ import (
 
 // checkBase reads the checkpoint that the newest log object refers to, and adds the checkpoint's directories and files
 // to c.tree.
-func (c *checker) checkBase(ctx context.Context) error {
+func (c *volumeChecker) checkBase(ctx context.Context) error {
 	object := c.newest.Base
 	if object == "" {
 		return nil
 	}
-	_, err := c.need(ctx, object)
-	var text []byte
-	if err == nil {
-		text, err = c.getSealed(ctx, object)
-	}
-	if err == nil {
-		err = decodeJSON(text, &c.base, &c.base.Format)
-	}
-	if err == nil && c.base.Covered != c.newest.Covered {
-		err = faultf("the checkpoint covers position %d, but the log expects %d", c.base.Covered, c.newest.Covered)
-	}
-	if err != nil {
+	if err := c.readBase(ctx, object); err != nil {
 		c.broken = true
 		return c.note(object, err)
 	}
@@ -44,9 +33,41 @@ func (c *checker) checkBase(ctx context.Context) error {
 	return nil
 }
 
+// readBase sets c.base, and compares it with the newest head.
+func (c *volumeChecker) readBase(ctx context.Context, object string) error {
+	n, err := parseName(object)
+	if err != nil {
+		return err
+	}
+	if _, err := c.need(ctx, object); err != nil {
+		return err
+	}
+	text, err := c.getSealed(ctx, object)
+	if err != nil {
+		return err
+	}
+	b := &c.base
+	if err := decodeJSON(text, b, &b.Format, 1, 2); err != nil {
+		return err
+	}
+	c.uses[objectUse{n, b.Format}] = struct{}{}
+	if n.volume != c.number { // The checkpoint is inherited.
+		b.Covered, b.Fences, b.Children = 0, nil, nil
+	}
+	switch {
+	case b.Format == 1 && (b.Modulus != 0 || b.Children != nil):
+		return errNewFields
+	case b.Covered != c.newest.Covered:
+		return faultf("the checkpoint covers position %d, but the log expects %d", b.Covered, c.newest.Covered)
+	case max(b.Modulus, 1) != c.newest.modulus():
+		return faultf("the checkpoint has modulus %d, but the log expects %d", b.Modulus, c.newest.modulus())
+	}
+	return nil
+}
+
 // checkFile checks that the store contains every byte range of a file that the checkpoint lists. It adds the file to
 // c.tree, and copies its content to the output directory, if there is one.
-func (c *checker) checkFile(ctx context.Context, f savedFile) error {
+func (c *volumeChecker) checkFile(ctx context.Context, f savedFile) error {
 	if err := c.tree.makeFile(f.Name, f.ID, f.Size); err != nil {
 		return err
 	}
@@ -57,44 +78,21 @@ func (c *checker) checkFile(ctx context.Context, f savedFile) error {
 	}
 	at := int64(0)
 	for _, p := range f.Pieces {
-		n, err := parseName(p.Object)
-		if err != nil || n.kind != "data" {
-			return faultf("a piece refers to %q, which is not a data object", p.Object)
-		}
-		size, err := c.need(ctx, p.Object)
-		if err != nil {
+		to := at
+		err := c.readPiece(ctx, p, func(data []byte) (err error) {
+			if c.out != nil {
+				err = c.out.write(f.Name, data, to)
+			}
+			to += int64(len(data))
 			return err
-		}
-		if p.At < 0 || p.Bytes <= 0 || p.At > size-p.Bytes {
-			return faultf("a piece is out of range: %d bytes at offset %d of %s, which has %d bytes", p.Bytes, p.At, p.Object, size)
-		}
-		if err := c.copyPiece(ctx, f.Name, p, at); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		at += p.Bytes
 	}
 	if at != f.Size {
 		return faultf("the pieces have %d of %d bytes", at, f.Size)
-	}
-	return nil
-}
-
-func (c *checker) copyPiece(ctx context.Context, file string, p piece, to int64) error {
-	if c.out == nil {
-		return nil
-	}
-	for done := int64(0); done < p.Bytes; {
-		data, err := c.get(ctx, p.Object, p.At+done, min(p.Bytes-done, copyBytes))
-		if err != nil {
-			return err
-		}
-		if len(data) == 0 {
-			return faultf("%s is truncated", p.Object)
-		}
-		if err := c.out.write(file, data, to+done); err != nil {
-			return err
-		}
-		done += int64(len(data))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (c *checker) readBrokers(ctx context.Context) error {
 		}
 		b := broker{}
 		if err == nil {
-			err = decodeJSON(text, &b, &b.Format)
+			err = decodeJSON(text, &b, &b.Format, 1)
 		}
 		switch {
 		case err != nil:
@@ -54,8 +54,13 @@ func (c *checker) checkBrokers() {
 		if i > 0 && b.Epoch > 0 && b.Epoch == c.brokers[i-1].Epoch {
 			_ = c.note("b", faultf("brokers %d and %d both had epoch %d", c.brokers[i-1].ID, b.ID, b.Epoch))
 		}
-		if b.Epoch > c.newest.Epoch {
-			_ = c.note("b", faultf("broker %d had epoch %d, but the log ends with epoch %d", b.ID, b.Epoch, c.newest.Epoch))
+		for _, served := range b.Volumes {
+			if v := c.volumes[served.Number]; v == nil || served.Epoch > v.newest.Epoch {
+				_ = c.note("b", faultf("broker %d had epoch %d of volume %d, which is not in its log", b.ID, served.Epoch, served.Number))
+			}
+		}
+		if newest := c.volumes[0].newest; b.Epoch > newest.Epoch {
+			_ = c.note("b", faultf("broker %d had epoch %d, but the log ends with epoch %d", b.ID, b.Epoch, newest.Epoch))
 		}
 	}
 }

@@ -6,40 +6,29 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"ottla/internal/cluster/objects"
 )
 
-const (
-	// listMax is the page size of a listing.
-	listMax = 1000
-	// copyBytes is how much of a file is in memory at a time.
-	copyBytes = 4 << 20
+// listMax is the page size of a listing.
+const listMax = 1000
 
-	brokersPrefix, partsPrefix = "b/", "part/"
-)
-
-// checker holds the state of one check. Brokers may use the store concurrently, so the checker considers only the log
+// checker holds the state of one check. Brokers may use the store concurrently, so the checker considers each log only
 // up to the newest position in its listing.
 type checker struct {
 	store  objects.Store
-	out    *output // nil if the directory is not exported
-	tree   *tree
+	export *output // nil if the directories are not exported
 	faults []string
 
-	objects   map[string]int64 // sizes by object name
-	positions []uint64         // the existing log positions, ascending
-	brokers   []broker
+	objects map[string]int64 // sizes by object name
+	brokers []broker
+	volumes map[uint64]*volumeChecker
 
-	last   uint64 // the newest log position
-	newest head
-	base   checkpoint          // the checkpoint that the newest log object refers to
-	needed map[string]struct{} // the names of referenced objects
-	// broken is set once a change could not be applied. Later changes are then skipped, because the state of the
-	// directory is unknown.
-	broken   bool
+	needed   map[string]struct{} // the names of referenced objects
 	unneeded []string
+	uses     map[objectUse]struct{}
+	pieces   [3]int // the number of pieces that were read, by format
+	lists    int
 }
 
 // note records err and returns nil if err is a fault. It returns any other error unchanged.
@@ -73,60 +62,41 @@ func (c *checker) getSealed(ctx context.Context, object string) ([]byte, error) 
 }
 
 func (c *checker) run(ctx context.Context) error {
-	c.objects, c.needed, c.tree = map[string]int64{}, map[string]struct{}{}, newTree()
-	// List the objects in b/ and part/ before the log. Running brokers keep writing them, so a later listing could
-	// refer to an epoch or position that is newer than the listed log.
-	for _, prefix := range []string{brokersPrefix, partsPrefix} {
-		if err := c.list(ctx, prefix); err != nil {
-			return err
-		}
-	}
-	if err := c.readBrokers(ctx); err != nil {
+	c.objects, c.needed = map[string]int64{}, map[string]struct{}{}
+	c.volumes, c.uses = map[uint64]*volumeChecker{}, map[objectUse]struct{}{}
+	// Each log is listed again after this listing, and after the brokers were read. Otherwise, running brokers could
+	// write objects of an epoch or position that is newer than the listed log.
+	if _, err := c.list(ctx, ""); err != nil {
 		return err
 	}
-	if err := c.list(ctx, ""); err != nil {
-		return err
-	}
-	slices.Sort(c.positions)
-	if len(c.positions) > 0 {
-		c.last = c.positions[len(c.positions)-1]
-		var err error
-		if c.newest, _, err = c.readObject(ctx, c.last); err != nil {
-			return c.note(position(c.last), err) // all other checks depend on this object
-		}
-	}
-	for _, step := range []func(context.Context) error{c.checkBase, c.checkLog, c.checkIDs} {
+	for _, step := range []func(context.Context) error{c.readBrokers, c.checkVolumes, c.checkShares, c.checkIDs} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	if _, there := c.tree.root.children["import-unfinished"]; there {
-		_ = c.note("import-unfinished", faultf("an import was interrupted: no broker serves this directory"))
+	c.checkFormats()
+	if v := c.volumes[0]; v.broken && v.newest.Format == 0 {
+		return nil // The remaining checks would only repeat that the newest head is unknown.
 	}
 	c.checkBrokers()
 	c.checkUnneeded()
 	return nil
 }
 
-func (c *checker) list(ctx context.Context, prefix string) error {
+// list adds the objects with a prefix to c.objects, and returns their names. Only the listing of the whole store
+// reports invalid names.
+func (c *checker) list(ctx context.Context, prefix string) (names []name, err error) {
 	for after := ""; ; {
 		list, err := c.store.List(ctx, prefix, after, listMax)
 		if err != nil || len(list) == 0 {
-			return err
+			return names, err
 		}
 		for _, o := range list {
-			if after = o.Name; prefix == "" && (strings.HasPrefix(after, brokersPrefix) || strings.HasPrefix(after, partsPrefix)) {
-				continue
-			}
-			n, err := parseName(o.Name)
-			if err := c.note("name", err); err != nil {
-				return err
-			}
-			if err != nil {
-				continue
-			}
-			if c.objects[o.Name] = o.Size; n.kind == "log" {
-				c.positions = append(c.positions, n.n)
+			after = o.Name
+			if n, err := parseName(o.Name); err == nil {
+				c.objects[o.Name], names = o.Size, append(names, n)
+			} else if prefix == "" {
+				_ = c.note("name", err)
 			}
 		}
 	}
@@ -151,7 +121,7 @@ func (c *checker) need(ctx context.Context, object string) (int64, error) {
 
 // standaloneKinds are the kinds of objects that hold no part of the data directory, so neither the log nor a checkpoint
 // refers to them.
-var standaloneKinds = []string{"b", "id", "drain", "secret"}
+var standaloneKinds = []string{"b", "id", "drain", "secret", "grow", "level"}
 
 // checkUnneeded checks the unreferenced objects. Most are harmless: they await deletion, or belong to a commit or
 // checkpoint in progress.
@@ -162,11 +132,13 @@ func (c *checker) checkUnneeded() {
 			continue
 		}
 		c.unneeded = append(c.unneeded, object)
-		switch {
-		case n.epoch > c.newest.Epoch:
-			_ = c.note(object, faultf("the log ends with epoch %d", c.newest.Epoch))
-		case n.kind == "part" && n.n > c.last+1:
-			_ = c.note(object, faultf("the log ends at position %d", c.last))
+		switch v := c.volumes[n.volume]; {
+		case v == nil:
+			_ = c.note(object, faultf("no split or import has created volume %d", n.volume))
+		case n.epoch > v.newest.Epoch:
+			_ = c.note(object, faultf("the log ends with epoch %d", v.newest.Epoch))
+		case n.kind == "part" && n.n > v.last+1:
+			_ = c.note(object, faultf("the log ends at position %d", v.last))
 		}
 	}
 	slices.Sort(c.unneeded)

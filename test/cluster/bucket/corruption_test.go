@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"ottla/internal/cluster/objects"
 )
@@ -83,9 +82,9 @@ func flipped(fromEnd int) func([]byte) []byte {
 
 // TestCorruption checks that each kind of corruption is reported with the right message.
 func TestCorruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	atBothLevels(t, func(t *testing.T, level int) {
 		sound := objects.NewMem()
-		fill(t, sound)
+		fill(t, sound, level)
 		log := names(t, sound, "log/") // the newest comes first
 		first, fence, commit := log[len(log)-1], log[slices.IndexFunc(log, func(object string) bool {
 			return strings.Contains(text(t, sound, object), `"fence":true`)
@@ -104,7 +103,7 @@ func TestCorruption(t *testing.T) {
 			{"an epoch goes back", commit, replaced(`"epoch":3`, `"epoch":2`), "epoch 2 comes after epoch 3"},
 			{"an epoch begins without a fence", commit, replaced(`"epoch":3`, `"epoch":4`), "epoch 4 comes after epoch 3"},
 			{"an owner comes without a fence", commit, written(otherOwner), "the owner is"},
-			{"a newer format", commit, replaced(`"format":1`, `"format":2`), "unsupported format 2, want 1"},
+			{"a newer format", commit, replaced(`"format":\d`, `"format":3`), "unsupported format 3"},
 			{"a checkpoint goes back", commit, replaced(`"base":"base/\d+/`, `"base":"base/1/`), "comes after"},
 			{"the newest fence is deleted", fence, deleted, "are missing"},
 			{"the first fence is deleted", first, deleted, "a fence that the checkpoint lists is missing"},
@@ -141,9 +140,9 @@ func text(t *testing.T, store objects.Store, object string) string {
 // TestEachObjectIsNeeded checks that, in a store without unused objects, the loss of any object except the newest log
 // object is detected.
 func TestEachObjectIsNeeded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	atBothLevels(t, func(t *testing.T, level int) {
 		sound := objects.NewMem()
-		fill(t, sound)
+		fill(t, sound, level)
 		all, newest := names(t, sound, ""), names(t, sound, "log/")[0]
 		for _, object := range all {
 			store := sound.Clone()
@@ -159,9 +158,9 @@ func TestEachObjectIsNeeded(t *testing.T) {
 // TestUnreferencedObjects checks that objects to which the log does not refer are validated too. Unused objects that a
 // crashed broker left in the store must not be reported as faults.
 func TestUnreferencedObjects(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	atBothLevels(t, func(t *testing.T, level int) {
 		sound := objects.NewMem()
-		fill(t, sound)
+		fill(t, sound, level)
 		status := func(id, epoch int) string {
 			return fmt.Sprintf(`{"format":1,"id":%d,"process":18446744073709551615,"beat":1,"state":"serves","epoch":%d}`, id, epoch)
 		}

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
+	"strconv"
 	"strings"
 )
 
-// formatVersion is the version that docs/internals/formats/store.md describes.
-const formatVersion = 1
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // fault is an error in the contents of the store, as opposed to a failure to read them.
 type fault string
@@ -23,23 +24,33 @@ func faultf(format string, args ...any) error { return fault(fmt.Sprintf(format,
 
 // name is a parsed object name. Fields that do not apply to its kind are zero.
 type name struct {
-	kind   string // the text before the first slash
+	volume uint64
+	kind   string // the text before the first slash, after the prefix of the volume
 	epoch  uint64
-	n      uint64 // a log position or a broker id
+	n      uint64 // a log position, a broker id or a modulus
 	i      uint64
 	suffix string // the text after "check/"
+}
+
+func volumePrefix(number uint64) string {
+	if number == 0 {
+		return ""
+	}
+	return fmt.Sprintf("v/%d/", number)
 }
 
 func (n name) String() string {
 	switch n.kind {
 	case "log":
-		return fmt.Sprintf("log/%016x", ^n.n)
+		return volumePrefix(n.volume) + fmt.Sprintf("log/%016x", ^n.n)
 	case "part":
-		return fmt.Sprintf("part/%d/%d/%d", n.epoch, n.n, n.i)
+		return volumePrefix(n.volume) + fmt.Sprintf("part/%d/%d/%d", n.epoch, n.n, n.i)
 	case "data", "base":
-		return fmt.Sprintf("%s/%d/%d", n.kind, n.epoch, n.i)
-	case "b", "drain":
+		return volumePrefix(n.volume) + fmt.Sprintf("%s/%d/%d", n.kind, n.epoch, n.i)
+	case "b", "drain", "grow":
 		return fmt.Sprintf("%s/%d", n.kind, n.n)
+	case "level":
+		return "level/2"
 	case "secret":
 		return n.kind
 	case "id":
@@ -53,6 +64,11 @@ func (n name) String() string {
 // parseName parses an object name. It accepts only the canonical spelling.
 func parseName(text string) (n name, err error) {
 	kind, rest, _ := strings.Cut(text, "/")
+	if kind == "v" {
+		number, below, _ := strings.Cut(rest, "/")
+		n.volume, _ = strconv.ParseUint(number, 10, 8) // An invalid number fails the comparison below.
+		kind, rest, _ = strings.Cut(below, "/")
+	}
 	n.kind = kind
 	switch kind {
 	case "log":
@@ -62,7 +78,7 @@ func parseName(text string) (n name, err error) {
 		_, err = fmt.Sscanf(rest, "%d/%d/%d", &n.epoch, &n.n, &n.i)
 	case "data", "base":
 		_, err = fmt.Sscanf(rest, "%d/%d", &n.epoch, &n.i)
-	case "b", "drain":
+	case "b", "drain", "grow":
 		_, err = fmt.Sscanf(rest, "%d", &n.n)
 	case "id":
 		var complement uint32
@@ -86,12 +102,30 @@ type head struct {
 	Base    string
 	Covered uint64
 	Parts   []string
+	Modulus uint64
+}
+
+func (h head) modulus() uint64 { return max(h.Modulus, 1) }
+
+const errNewFields = fault("an object of format 1 has fields of format 2")
+
+// validate checks the rules for a head that do not depend on other objects.
+func (h head) validate() error {
+	switch {
+	case h.Format == 1 && h.Modulus != 0:
+		return errNewFields
+	case h.Modulus > volumesMax:
+		return faultf("modulus %d is too high", h.Modulus)
+	case h.Owner == 0 && (h.Format == 1 || !h.Fence):
+		return faultf("only a fence of format 2 can be vacant")
+	}
+	return nil
 }
 
 // unseal verifies and strips the checksum at the end of an object.
 func unseal(object []byte) ([]byte, error) {
 	end := max(len(object)-crc32.Size, 0)
-	if sum := crc32.Checksum(object[:end], crc32.MakeTable(crc32.Castagnoli)); end == 0 || sum != binary.BigEndian.Uint32(object[end:]) {
+	if sum := crc32.Checksum(object[:end], castagnoli); end == 0 || sum != binary.BigEndian.Uint32(object[end:]) {
 		return nil, faultf("checksum mismatch")
 	}
 	return object[:end], nil
@@ -99,11 +133,13 @@ func unseal(object []byte) ([]byte, error) {
 
 // checkpoint is a snapshot of the data directory's file list. It is stored as JSON under the prefix base/.
 type checkpoint struct {
-	Format  int
-	Covered uint64
-	Dirs    []string
-	Files   []savedFile
-	Fences  []uint64
+	Format   int
+	Covered  uint64
+	Dirs     []string
+	Files    []savedFile
+	Fences   []uint64
+	Modulus  uint64
+	Children []uint64
 }
 
 type savedFile struct {
@@ -113,14 +149,11 @@ type savedFile struct {
 	Pieces []piece
 }
 
-type piece struct {
-	Object    string
-	At, Bytes int64
-}
-
 // broker is the status that a broker publishes in the store, under the prefix b/.
 type broker struct {
-	Format                 int
+	Format, Formats, Level int
+	Splits                 bool
+	Volumes                []servedVolume
 	ID                     uint64
 	Process, Beat          uint64
 	State                  string
@@ -131,9 +164,14 @@ type broker struct {
 	Seconds                uint64
 }
 
-// decodeJSON decodes strictly, because an unknown field means that either the format's documentation or the broker is
+type servedVolume struct {
+	Number, Modulus, Epoch, Run, Position uint64
+	Traffic                               json.RawMessage
+}
+
+// decodeStrictly rejects unknown fields, because they mean that either the format's documentation or the broker is
 // wrong.
-func decodeJSON(text []byte, into any, format *int) error {
+func decodeStrictly(text []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
@@ -145,8 +183,16 @@ func decodeJSON(text []byte, into any, format *int) error {
 	if err != nil {
 		return faultf("%v", err)
 	}
-	if *format != formatVersion {
-		return faultf("unsupported format %d, want %d", *format, formatVersion)
+	return nil
+}
+
+// decodeJSON decodes an object whose field format must be one of the supported values.
+func decodeJSON(text []byte, into any, format *int, supported ...int) error {
+	if err := decodeStrictly(text, into); err != nil {
+		return err
+	}
+	if !slices.Contains(supported, *format) {
+		return faultf("unsupported format %d, want one of %v", *format, supported)
 	}
 	return nil
 }
@@ -169,7 +215,10 @@ func decodeHead(object []byte) (h head, changes []byte, err error) {
 	if to > int64(len(object)) {
 		return h, nil, faultf("truncated header")
 	}
-	return h, object[to:], decodeJSON(object[from:to], &h, &h.Format)
+	if err := decodeJSON(object[from:to], &h, &h.Format, 1, 2); err != nil {
+		return h, nil, err
+	}
+	return h, object[to:], h.validate()
 }
 
 // change is one change of the directory; which fields it has depends on its kind.

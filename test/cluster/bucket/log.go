@@ -17,8 +17,8 @@ type entry struct {
 }
 
 // readObject reads a log object. If the object is large and covered by the checkpoint, only its header is read.
-func (c *checker) readObject(ctx context.Context, n uint64) (h head, changes []byte, err error) {
-	object := name{kind: "log", n: n}.String()
+func (c *volumeChecker) readObject(ctx context.Context, n uint64) (h head, changes []byte, err error) {
+	object := c.logName(n)
 	if n > c.newest.Covered || c.objects[object] <= headBytes {
 		data, err := c.getSealed(ctx, object)
 		if err != nil {
@@ -40,17 +40,17 @@ func (c *checker) readObject(ctx context.Context, n uint64) (h head, changes []b
 }
 
 // checkLog checks the headers of all log objects, and applies the changes of those after the checkpoint.
-func (c *checker) checkLog(ctx context.Context) error {
+func (c *volumeChecker) checkLog(ctx context.Context) error {
 	for _, n := range c.base.Fences {
 		if _, there := slices.BinarySearch(c.positions, n); !there {
-			_ = c.note(position(n), faultf("a fence that the checkpoint lists is missing"))
+			_ = c.note(c.position(n), faultf("a fence that the checkpoint lists is missing"))
 		}
 	}
 	before, next := entry{}, c.newest.Covered+1
 	for _, n := range c.positions {
 		if n > next {
 			c.broken = true
-			_ = c.note("log", faultf("positions %d to %d are missing", next, n-1))
+			_ = c.note(volumePrefix(c.number)+"log", faultf("positions %d to %d are missing", next, n-1))
 		}
 		next = max(next, n+1)
 		now, changes, err := c.readEntry(ctx, n)
@@ -58,16 +58,20 @@ func (c *checker) checkLog(ctx context.Context) error {
 			continue
 		}
 		if err == nil {
-			err = now.follows(before)
-			before = now
+			if n == 1 {
+				err = c.checkFirst(now.head)
+			} else {
+				err = now.follows(before, c.number)
+			}
+			before, c.formats[now.Epoch] = now, now.Format
 		}
-		if err := c.note(position(n), err); err != nil {
+		if err := c.note(c.position(n), err); err != nil {
 			return err
 		}
 		if n <= c.newest.Covered {
 			continue
 		}
-		if err := c.note(position(n), c.checkChanges(ctx, now, changes)); err != nil {
+		if err := c.note(c.position(n), c.checkChanges(ctx, now, changes)); err != nil {
 			return err
 		}
 	}
@@ -75,11 +79,17 @@ func (c *checker) checkLog(ctx context.Context) error {
 }
 
 // position formats a log position for a message.
-func position(n uint64) string { return fmt.Sprintf("%s (position %d)", name{kind: "log", n: n}, n) }
+func (c *volumeChecker) position(n uint64) string {
+	return fmt.Sprintf("%s (position %d)", c.logName(n), n)
+}
+
+func (c *volumeChecker) logName(n uint64) string {
+	return name{volume: c.number, kind: "log", n: n}.String()
+}
 
 // readEntry reads the log object at position n. It returns the zero entry for an object that should be ignored.
-func (c *checker) readEntry(ctx context.Context, n uint64) (e entry, changes []byte, err error) {
-	object, covered := name{kind: "log", n: n}.String(), n <= c.newest.Covered
+func (c *volumeChecker) readEntry(ctx context.Context, n uint64) (e entry, changes []byte, err error) {
+	object, covered := c.logName(n), n <= c.newest.Covered
 	known := slices.Contains(c.base.Fences, n)
 	if known || !covered {
 		c.needed[object] = struct{}{}
@@ -103,7 +113,7 @@ func (c *checker) readEntry(ctx context.Context, n uint64) (e entry, changes []b
 
 // follows checks that e is a valid successor of the given earlier log entry. Entries between the two may have been
 // deleted, but fences, which mark a takeover, are never deleted.
-func (e entry) follows(before entry) error {
+func (e entry) follows(before entry, volume uint64) error {
 	epoch, same := before.Epoch, before.Owner
 	if e.Fence {
 		epoch++
@@ -113,6 +123,10 @@ func (e entry) follows(before entry) error {
 		return faultf("epoch %d comes after epoch %d, fence: %t", e.Epoch, before.Epoch, e.Fence)
 	case e.Fence == (e.Owner == same):
 		return faultf("the owner is %d after %d, fence: %t", e.Owner, same, e.Fence)
+	case e.Format < before.Format, e.Format > before.Format && e.Owner != 0:
+		return faultf("format %d comes after format %d, and this is not an upgrade", e.Format, before.Format)
+	case e.modulus()%before.modulus() != 0, e.modulus() != before.modulus() && e.Base == before.Base:
+		return faultf("modulus %d comes after modulus %d, and this is not a split", e.modulus(), before.modulus())
 	case e.Fence && len(e.Parts) > 0:
 		return faultf("a fence has changes")
 	case e.Covered >= e.n:
@@ -125,13 +139,13 @@ func (e entry) follows(before entry) error {
 		return faultf("a fence refers to checkpoint %q, but the previous object refers to %q", e.Base, before.Base)
 	}
 	now, err := parseName(e.Base)
-	if err != nil || now.kind != "base" {
-		return faultf("%q is not a checkpoint name", e.Base)
+	if err != nil || now.kind != "base" || now.volume != volume {
+		return faultf("%q is not a checkpoint of this volume", e.Base)
 	}
 	last, _ := parseName(before.Base)
 	// A new checkpoint must have the epoch of the previous log object, which means that the same broker wrote both.
 	// Within an epoch, checkpoint numbers must increase.
-	if now.epoch != before.Epoch || now.epoch == last.epoch && now.i <= last.i {
+	if now.epoch != before.Epoch || last.volume == volume && now.epoch == last.epoch && now.i <= last.i {
 		return faultf("checkpoint %s comes after %q in epoch %d", e.Base, before.Base, before.Epoch)
 	}
 	return nil
@@ -139,7 +153,7 @@ func (e entry) follows(before entry) error {
 
 // checkChanges decodes and applies the file changes of one log entry. If they did not fit in the log object, it reads
 // them from the entry's objects in part/.
-func (c *checker) checkChanges(ctx context.Context, e entry, changes []byte) error {
+func (c *volumeChecker) checkChanges(ctx context.Context, e entry, changes []byte) error {
 	if e.n == 0 {
 		return nil
 	}
@@ -147,7 +161,7 @@ func (c *checker) checkChanges(ctx context.Context, e entry, changes []byte) err
 		return faultf("%d bytes follow the head of a fence, or of an object with parts", len(changes))
 	}
 	for i, part := range e.Parts {
-		if want := (name{kind: "part", epoch: e.Epoch, n: e.n, i: uint64(i)}).String(); part != want {
+		if want := (name{volume: c.number, kind: "part", epoch: e.Epoch, n: e.n, i: uint64(i)}).String(); part != want {
 			return faultf("part %d is %s, want %s", i, part, want)
 		}
 		c.needed[part] = struct{}{}
@@ -158,6 +172,7 @@ func (c *checker) checkChanges(ctx context.Context, e entry, changes []byte) err
 		}
 		changes = append(changes, data...)
 	}
+	c.changed = c.changed || len(changes) > 0
 	for f := (fields{changes, true}); len(f.rest) > 0 && !c.broken; {
 		change, err := f.decodeChange()
 		if err == nil {
@@ -171,7 +186,7 @@ func (c *checker) checkChanges(ctx context.Context, e entry, changes []byte) err
 	return nil
 }
 
-func (c *checker) makeChange(change change) error {
+func (c *volumeChecker) makeChange(change change) error {
 	if err := c.tree.apply(change); err != nil || c.out == nil {
 		return err
 	}

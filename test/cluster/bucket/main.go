@@ -1,11 +1,14 @@
-// Command bucket checks the shared store of a cluster against docs/internals/formats/store.md. The log must have no
-// gaps and one owner at a time, checksums must match, and all referenced objects must exist. It shares no decoding code
-// with the broker, so that it exposes mistakes in either the broker or the documentation.
+// Command bucket checks the shared store of a cluster against docs/internals/formats/store.md. Each log must have no
+// gaps and one owner at a time, checksums must match, all referenced objects must exist, and each partition number must
+// belong to exactly one volume. It shares no decoding code with the broker, so that it exposes mistakes in either the
+// broker or the documentation.
 //
 //	go run ./test/cluster/bucket [-out DIR] [-unneeded] STORE
 //
 // STORE is a directory or s3://BUCKET/PREFIX, and may be in use. With -out, the data directory is exported, so that
-// ottla check can verify its files. The exit code is 1 if there is a fault, and 2 if the store could not be read.
+// ottla check can verify its files; several volumes go to DIR/0, DIR/1 and so on.
+//
+// The exit code is 1 if there is a fault, and 2 if the store could not be read.
 package main
 
 import (
@@ -13,8 +16,10 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 
 	"ottla/internal/cluster/objects"
@@ -69,7 +74,7 @@ func (c *checker) open(args []string, dir string) (err error) {
 		}
 	}
 	if c.store, _, err = objects.Open(args[0]); err == nil && dir != "" {
-		c.out, err = newOutput(dir)
+		c.export, err = newOutput(dir)
 	}
 	return err
 }
@@ -83,13 +88,17 @@ func (c *checker) summarize(out io.Writer) {
 		unneeded += c.objects[object]
 	}
 	fmt.Fprintf(out, "store: %d objects, %s; unreferenced: %d objects, %s\n", len(c.objects), megabytes(total), len(c.unneeded), megabytes(unneeded))
-	fmt.Fprintf(out, "log: epoch %d, position %d, checkpoint at %d\n", c.newest.Epoch, c.last, c.newest.Covered)
-	fmt.Fprintf(out, "directory: %d files, %s\n", len(c.tree.files), megabytes(c.tree.bytes()))
+	fmt.Fprintf(out, "pieces: %d with checksums, %d without; lists: %d\n", c.pieces[2], c.pieces[1], c.lists)
+	for _, number := range slices.Sorted(maps.Keys(c.volumes)) {
+		v := c.volumes[number]
+		fmt.Fprintf(out, "%s of %d: format %d, epoch %d, position %d, checkpoint at %d; %d files, %s\n", v, v.newest.modulus(),
+			v.newest.Format, v.newest.Epoch, v.last, v.newest.Covered, len(v.tree.files), megabytes(v.tree.bytes()))
+		if v.broken {
+			fmt.Fprintln(out, "the directory is incomplete: changes after the first fault were not applied")
+		}
+	}
 	for _, b := range c.brokers {
 		fmt.Fprintf(out, "broker %d: %s, epoch %d, %s\n", b.ID, b.State, b.Epoch, b.Address)
-	}
-	if c.broken {
-		fmt.Fprintln(out, "the directory is incomplete: changes after the first fault were not applied")
 	}
 }
 

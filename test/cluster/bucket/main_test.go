@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -27,11 +29,10 @@ type user struct {
 	v *volume.Volume
 }
 
-// own opens the volume in a store as its new owner. The last argument is the number of bytes written between two
-// checkpoints.
-func own(t *testing.T, store objects.Store, checkpoints int64) user {
+// own opens the volume in a store as its new owner. checkpoints is the number of bytes written between two checkpoints.
+func own(t *testing.T, store objects.Store, level int, checkpoints int64) user {
 	t.Helper()
-	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: dir, CheckpointBytes: checkpoints, Keep: -1})
+	v, err := volume.Open(t.Context(), volume.Options{Store: store, Local: disk.NewMem(), Dir: dir, Level: level, CheckpointBytes: checkpoints, Keep: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,13 +65,13 @@ func (u user) close() {
 // fill writes test data to a store through three writers, each of which takes over from the previous one. The data
 // includes checkpoints, a log entry that spans several objects, and files and directories that were renamed, replaced
 // or removed.
-func fill(t *testing.T, store objects.Store) {
-	first := own(t, store, 1000)
+func fill(t *testing.T, store objects.Store, level int) {
+	first := own(t, store, level, 1000)
 	for i := range 30 {
 		first.write("topic-0/log", bytes.Repeat([]byte{byte(i)}, 200+i))
 		first.write("topic-1/log", []byte("removed by the next owner"))
 	}
-	second := own(t, store, 1000) // this fences the first owner
+	second := own(t, store, level, 1000) // this fences the first owner
 	if err := first.v.ConfirmOwnership(t.Context()); !errors.Is(err, volume.ErrLost) {
 		t.Fatalf("the former owner got %v, want ErrLost", err)
 	}
@@ -81,7 +82,7 @@ func fill(t *testing.T, store objects.Store) {
 	second.rename("topic-2", "topic-3")
 	<-time.After(time.Second) // wait for the checkpoint, and for the deletion of the objects it replaces
 	second.close()
-	third := own(t, store, -1)
+	third := own(t, store, level, -1)
 	third.write("parts", bytes.Repeat([]byte("part"), 3<<20))
 	third.rename("topic-3/a/b", "topic-0/log")
 	third.do(third.v.FS().Remove(filepath.Join(dir, "topic-3/a")))
@@ -94,7 +95,7 @@ func check(t *testing.T, store objects.Store, out string) *checker {
 	c := &checker{store: store}
 	if out != "" {
 		var err error
-		if c.out, err = newOutput(out); err != nil {
+		if c.export, err = newOutput(out); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -136,20 +137,28 @@ func files(t *testing.T, y disk.FS, root string) map[string]string {
 	return out
 }
 
+func atBothLevels(t *testing.T, test func(t *testing.T, level int)) {
+	for _, level := range []int{1, 2} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { test(t, level) })
+		})
+	}
+}
+
 // TestValidStore checks that a store written by volumes has no faults, and that the exported directory equals the
 // volume's.
 func TestValidStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	atBothLevels(t, func(t *testing.T, level int) {
 		store, out := objects.NewMem(), t.TempDir()
-		fill(t, store)
+		fill(t, store, level)
 		c := check(t, store, out)
 		if len(c.faults) > 0 || len(c.unneeded) > 0 {
 			t.Errorf("faults %q, unneeded %q", c.faults, c.unneeded)
 		}
-		if c.newest.Epoch != 3 || c.newest.Covered == 0 {
-			t.Errorf("the newest object has %+v", c.newest)
+		if h := c.volumes[0].newest; h.Epoch != 3 || h.Covered == 0 || h.Format != level {
+			t.Errorf("the newest object has %+v", h)
 		}
-		next := own(t, store, -1)
+		next := own(t, store, level, -1)
 		want, got := files(t, next.v.FS(), dir), files(t, disk.OS(), out)
 		next.close()
 		if len(want) != 6 {
@@ -165,7 +174,7 @@ func TestValidStore(t *testing.T) {
 func TestUnfinishedImport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := objects.NewMem()
-		u := own(t, store, -1)
+		u := own(t, store, 2, -1)
 		u.write("import-unfinished", nil)
 		u.close()
 		if found := check(t, store, "").faults; len(found) != 1 {
@@ -193,7 +202,7 @@ func TestBrokers(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
 		err := member.Run(ctx, member.Options{
-			Store: store, Local: disk.NewMem(), Path: dir, Logger: slog.New(slog.DiscardHandler),
+			Store: store, Local: disk.NewMem(), Path: dir, Level: 2, Logger: slog.New(slog.DiscardHandler),
 			Describe: func() member.Entry {
 				return member.Entry{Version: "1", Address: "a:1", Listeners: map[string]string{"A": "a:2"}, Rack: "r", Settings: map[string]string{"broker.rack": "r"}, Requests: map[string]int64{"get": 1}, Seconds: 1}
 			},
@@ -207,6 +216,43 @@ func TestBrokers(t *testing.T) {
 		c := check(t, store, "")
 		if len(c.faults) > 0 || len(c.unneeded) > 0 || len(c.brokers) != 1 || c.brokers[0].ID != firstAssignedID || c.brokers[0].Epoch != 1 {
 			t.Errorf("faults %q, unneeded %q, brokers %+v", c.faults, c.unneeded, c.brokers)
+		}
+	})
+}
+
+// TestUpgradedStore reads the lists that a volume writes, with pieces of both levels, and one that ends within a block.
+func TestUpgradedStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, want := objects.NewMem(), []byte(nil)
+		u := own(t, store, 1, 1000)
+		u.write("log", nil)
+		for i := range 13 { // A checkpoint does not merge the pieces of earlier owners.
+			data := make([]byte, 300_000)
+			_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(data)
+			want = want[:max(len(want)-5000, 0)]
+			f, err := u.v.FS().OpenReadWrite(filepath.Join(dir, "log"), false)
+			u.do(err)
+			_, err = f.WriteAt(data, int64(len(want)))
+			u.do(errors.Join(err, f.Sync(), f.Close()))
+			want = append(want, data...)
+			<-time.After(time.Second) // wait for the checkpoint
+			if u.close(); i == 3 {
+				u.do(volume.Upgrade(t.Context(), store, int32(i+1)))
+			}
+			if found := check(t, store, "").faults; len(found) > 0 {
+				t.Fatalf("after owner %d: %q", i+1, found)
+			}
+			u = own(t, store, 0, 1000)
+		}
+		u.write("other", make([]byte, 2000))
+		<-time.After(time.Second)
+		u.close()
+		out := t.TempDir()
+		if c := check(t, store, out); len(c.faults) > 0 || c.lists == 0 || c.pieces[1] == 0 || c.pieces[2] == 0 {
+			t.Errorf("faults %q, %d lists, pieces by format %v", c.faults, c.lists, c.pieces)
+		}
+		if files(t, disk.OS(), out)["log"] != string(want) {
+			t.Error("the exported file differs from the one that was written")
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 )
 
 // output is the exported data directory. File names from the store cannot escape it.
@@ -31,6 +32,11 @@ func newOutput(dir string) (*output, error) {
 		err = fmt.Errorf("%s is not empty; -out needs a new or empty directory", dir)
 	}
 	return nil, errors.Join(err, root.Close())
+}
+
+// below creates a subdirectory, and returns it as an output.
+func (o *output) below(name string) (*output, error) {
+	return newOutput(filepath.Join(o.root.Name(), name))
 }
 
 func (o *output) makeFile(name string) error {
