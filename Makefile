@@ -127,7 +127,7 @@ package-test:
 formats: build
 	$(GO) run ./test/formats
 
-# A rolling upgrade of a cluster from the last released commit, and back, under Kafka Streams.
+# A rolling upgrade of a cluster from the last released commit, back, and on to level 2, under transactions.
 upgrade-test: build
 	$(GO) run ./test/cluster/upgrade
 

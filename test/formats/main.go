@@ -5,7 +5,7 @@
 //
 // It builds each released commit, uses it to fill a data directory or a cluster's store, and stops or kills it. This
 // version must then serve all the data and accept more. A store must also survive a downgrade to the commit that wrote
-// it.
+// it, and then ottla cluster upgrade.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"ottla/test/harness"
@@ -76,12 +77,19 @@ func try(f format, current string, kill bool) error {
 	binaries, check := []string{old, current}, []string{"check", o.Data}
 	if f.store {
 		o.Store = filepath.Join(dir, "store")
-		binaries, check = append(binaries, old, current), []string{"cluster", "check", "--store", o.Store}
+		binaries, check = append(binaries, old, current, current), []string{"cluster", "check", "--store", o.Store}
 	}
+	// The runs after the last one of the old version stop cleanly. Otherwise the upgrade would wait for a dead owner.
+	lastOld := max(len(binaries)-3, 0)
 	d := &data{format: f}
 	for i := range binaries {
 		o.Binary = binaries[i]
-		if err := serve(ctx, o, d, kill && i < len(binaries)-1); err != nil {
+		if f.store && i == len(binaries)-1 {
+			if err := upgrade(ctx, o); err != nil {
+				return fmt.Errorf("%w (kept: %s)", err, dir)
+			}
+		}
+		if err := serve(ctx, o, d, kill && i <= lastOld); err != nil {
 			return fmt.Errorf("run %d, with %s: %w (kept: %s)", i+1, o.Binary, err, dir)
 		}
 	}
@@ -89,6 +97,18 @@ func try(f format, current string, kill bool) error {
 		return fmt.Errorf("ottla check: %w (kept: %s)\n%s", err, dir, out)
 	}
 	return os.RemoveAll(dir)
+}
+
+// upgrade checks the store, which must still be at level 1, and raises it to level 2.
+func upgrade(ctx context.Context, o harness.Options) error {
+	if out, err := exec.CommandContext(ctx, o.Binary, "cluster", "check", "--store", o.Store).CombinedOutput(); err != nil {
+		return fmt.Errorf("ottla cluster check at level 1: %w\n%s", err, out)
+	}
+	out, err := exec.CommandContext(ctx, o.Binary, "cluster", "upgrade", "--yes", "--store", o.Store).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "is now at level 2") {
+		return errors.Join(fmt.Errorf("ottla cluster upgrade has not raised the level:\n%s", out), err)
+	}
+	return nil
 }
 
 // serve starts a broker, verifies the data of the earlier runs, and adds more.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"time"
 
@@ -103,9 +104,12 @@ func (l *load) runClients(ctx context.Context) (err error) {
 		}
 	}
 	copiers.Go(func() { l.watchGroup(copying) })
-	if l.servers != nil {
+	switch {
+	case l.steps:
+		err = l.followSteps(writing, os.Stdin)
+	case l.servers != nil:
 		err = l.killRepeatedly(writing, rand.New(rand.NewPCG(l.seed, uint64(l.clients))))
-	} else {
+	default:
 		wait(writing, l.duration)
 	}
 	stop()

@@ -69,6 +69,7 @@ type options struct {
 	timeout    time.Duration // the transaction timeout
 	valuesMax  int
 	control    string
+	steps      bool // the standard input determines the duration
 	killEvery  time.Duration
 	only       []string // the cluster faults to inject; empty means all
 	history    string   // the file to which the history is written
@@ -90,6 +91,7 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags.SetOutput(problems)
 	brokers := flags.String("b", "", "use the running brokers at these comma-separated `host:port` addresses")
 	flags.DurationVar(&o.duration, "for", time.Minute, "the duration of the load, excluding broker restarts; the final checks can take a few more minutes")
+	flags.BoolVar(&o.steps, "steps", false, "with -b: run until the standard input ends, and respond to each of its lines when more transactions have committed")
 	flags.IntVar(&o.clients, "clients", 8, "the number of clients, at least 2; every third one copies records")
 	flags.IntVar(&o.partitions, "partitions", 4, "partitions of each of the two topics")
 	flags.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "the seed for the clients' actions and the faults; their interleaving still varies")
@@ -157,6 +159,8 @@ func (o options) check() error {
 	switch {
 	case len(slices.DeleteFunc([]bool{len(o.brokers) > 0, o.ottla != "", o.kafka != ""}, func(set bool) bool { return !set })) != 1:
 		return errors.New("exactly one of -b, -ottla and -kafka is needed")
+	case o.steps && len(o.brokers) == 0:
+		return errors.New("-steps needs -b")
 	case o.clients < 2 || o.partitions < 2:
 		return errors.New("-clients and -partitions must be at least 2")
 	case o.storeKind != "" && o.ottla == "":

@@ -1,5 +1,7 @@
-// Command upgrade restarts three brokers one after the other with this version, and then again with a released one,
-// under the load of streams.sh. Run it in the root of the repository, after make build:
+// Command upgrade takes three brokers from a released commit to this version, back, and forward again, one broker at a
+// time. It then raises the store to level 2, and kills the controller. Kafka Streams (streams.sh) and test/txncheck run
+// throughout. At the end, the released commit must refuse the store, and test/cluster/bucket must read the same files
+// from it as Ottla. Run it in the root of the repository, after make build:
 //
 //	go run ./test/cluster/upgrade [-from COMMIT] [-ottla BINARY]
 package main
@@ -15,7 +17,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -23,10 +24,17 @@ import (
 	"ottla/test/harness"
 )
 
-const stepMax = 30 * time.Second // timeout for a broker to stop or to start
+const stepMax = 3 * time.Minute // the timeout of one step, such as a rolling restart
+
+// trial is the cluster under test.
+type trial struct {
+	harness.Cluster
+	old, current string // the two binaries
+	load         *transactions
+}
 
 func main() {
-	from := flag.String("from", "23fa633", "the released `commit`")
+	from := flag.String("from", "23fa633", "the released `commit`, which supports only level 1")
 	binary := flag.String("ottla", "bin/ottla", "the `binary` of this version")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -39,67 +47,95 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	c := &harness.Cluster{Binary: old, Dir: dir, Store: filepath.Join(dir, "store")}
-	if err := errors.Join(run(ctx, c, map[string]string{"roll old": old, "roll new": *binary}), c.Close()); err != nil {
+	t := &trial{Cluster: harness.Cluster{Binary: old, Dir: dir, Store: filepath.Join(dir, "store")}, old: old, current: *binary}
+	if err := errors.Join(t.run(ctx), t.Close()); err != nil {
 		log.Fatalf("%v\nkept: %s", err, dir)
 	}
+	fmt.Println("passed")
 	_ = os.RemoveAll(dir) // A failed cleanup does not fail the test.
 }
 
-// run starts the cluster and the load script. binaries maps each line with which the script requests a rolling restart
-// to the binary to use.
-func run(ctx context.Context, c *harness.Cluster, binaries map[string]string) error {
-	starting, cancel := context.WithTimeout(ctx, 3*stepMax)
+func (t *trial) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for range 3 {
-		if _, err := c.Add(starting); err != nil {
+	if _, err := output(ctx, "go", "build", "-o", t.Dir, "./test/txncheck", "./test/cluster/bucket"); err != nil {
+		return err
+	}
+	if err := runSteps(ctx, t.start); err != nil {
+		return err
+	}
+	err := t.runStreams(ctx, map[string][]step{
+		"step forward": {t.roll(t.current, 0, 1, 2), t.checkpoint},
+		"step back":    {t.roll(t.old, 0, 1, 2)},
+		"step upgrade": {t.roll(t.current, 0, 1), t.upgrade},
+		"step kill":    {t.checkpoint, t.killController},
+	})
+	if err != nil {
+		return err
+	}
+	if err := t.load.finish(); err != nil {
+		return err
+	}
+	return runSteps(ctx, t.stop, t.checkRefusal, t.checkStore)
+}
+
+type step func(context.Context) error
+
+func runSteps(ctx context.Context, steps ...step) error {
+	for _, do := range steps {
+		ctx, cancel := context.WithTimeout(ctx, stepMax)
+		err := do(ctx)
+		if cancel(); err != nil {
 			return err
 		}
 	}
-	ctx, cancel = context.WithCancel(ctx)
+	return nil
+}
+
+// runStreams runs streams.sh. steps maps each line with which the script requests something to the steps to run.
+func (t *trial) runStreams(ctx context.Context, steps map[string][]step) error {
+	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	load := exec.CommandContext(ctx, "test/cluster/upgrade/streams.sh")
-	load.Env, load.Stderr = append(os.Environ(), "BOOTSTRAP="+strings.Join(c.Addresses(), ",")), os.Stderr
+	script := exec.CommandContext(running, "test/cluster/upgrade/streams.sh")
+	script.Env, script.Stderr = append(os.Environ(), "BOOTSTRAP="+strings.Join(t.Addresses(), ",")), os.Stderr
 	// Unlike SIGKILL, SIGTERM lets the script clean up.
-	load.Cancel = func() error { return load.Process.Signal(syscall.SIGTERM) }
-	in, err := load.StdinPipe()
-	out, outErr := load.StdoutPipe()
-	if err := errors.Join(err, outErr, load.Start()); err != nil {
+	script.Cancel = func() error { return script.Process.Signal(syscall.SIGTERM) }
+	in, err := script.StdinPipe()
+	out, outErr := script.StdoutPipe()
+	if err := errors.Join(err, outErr, script.Start()); err != nil {
 		return err
 	}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		fmt.Println(lines.Text())
-		if binary, found := binaries[lines.Text()]; found {
-			if c.Binary = binary; err == nil {
-				err = roll(ctx, c)
-			}
-			if err != nil {
-				cancel()
-				continue
-			}
-			fmt.Fprintln(in)
+		requested := steps[lines.Text()]
+		if requested == nil || err != nil {
+			continue
 		}
+		delete(steps, lines.Text())
+		if t.load == nil { // Not earlier: the script may spend minutes on downloads.
+			t.load, err = t.startTransactions(ctx)
+		}
+		if err == nil {
+			err = runSteps(ctx, requested...)
+		}
+		if err != nil {
+			cancel()
+			continue
+		}
+		fmt.Fprintln(in)
 	}
-	return errors.Join(err, load.Wait())
+	if err = errors.Join(err, script.Wait()); err == nil && len(steps) > 0 {
+		return fmt.Errorf("streams.sh has skipped %d steps", len(steps))
+	}
+	return err
 }
 
-// roll restarts the brokers one by one, so that at least one takeover happens while both versions are running.
-func roll(ctx context.Context, c *harness.Cluster) error {
-	for i := range c.Brokers {
-		ctx, cancel := context.WithTimeout(ctx, 2*stepMax)
-		defer cancel()
-		if err := errors.Join(c.Brokers[i].Stop(ctx), c.Relaunch(i)); err != nil {
-			return err
-		}
-		if _, err := c.Brokers[i].Await(ctx, "msg=ready", "stands by"); err != nil {
-			return err
-		}
-		<-time.After(2 * time.Second) // Let the clients run against the current mix of broker versions.
-		status, err := exec.CommandContext(ctx, c.Binary, "cluster", "status", "--store", c.Store).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("ottla cluster status: %w\n%s", err, status)
-		}
-		fmt.Printf("%s runs %s; %s\n", c.Brokers[i].Address, c.Binary, regexp.MustCompile(`.* serves`).Find(status))
+// output runs a command, and returns all that it has printed.
+func output(ctx context.Context, program string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", cmd, err, out)
 	}
-	return nil
+	return string(out), nil
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The load for main.go. Kafka Streams counts and joins exactly once, and its committed output must equal a batch
-# computation on the same input. The script prints "roll VERSION" to request a rolling restart, and then waits for a
-# line on its standard input.
+# computation on the same input. The script prints "step NAME" to request a change of the cluster, and then waits
+# for a line on its standard input.
 export RESULTS=/dev/null
 source "$(dirname "$0")/../../compat/ecosystem/lib.sh"
 scenario=$eco/streams
@@ -15,11 +15,12 @@ application_more=(replication.factor=3 topic.min.insync.replicas=2)
 application state
 feed
 exact
-for version in new old; do
-  feed 40 &
-  echo "roll $version"
+for step in forward back upgrade kill; do
+  until [ -e "$work/$step.done" ]; do feed 1; done &
+  echo "step $step"
   read -r
+  touch "$work/$step.done"
   wait $!
   exact
-  log "after the change to the $version version, the result is that of a batch: $(results read_committed | wc -l) records"
+  log "after the step $step, the result of Kafka Streams is that of a batch: $(results read_committed | wc -l) records"
 done
