@@ -6,7 +6,7 @@ FUZZTIME ?= 20000x
 CLUSTERTIME ?= 300
 STORE ?= dir
 
-.PHONY: build test test-long race race-long orders lint golangci fuzz compat compat-all investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
+.PHONY: build test test-long race race-long orders lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
 
 build:
 	$(GO) build -ldflags "-s -w -X ottla/internal/cli.Version=$(VERSION)" -o bin/ottla ./cmd/ottla
@@ -70,6 +70,10 @@ fuzz:
 # Other people's clients and tools against the built binary.
 compat: build
 	bash test/compat/run.sh bin/ottla
+
+# The suites of a single broker, through each broker of a cluster. See the script for THROUGH, SUITES and BROKER_SETTINGS.
+through: build
+	bash test/compat/through.sh bin/ottla
 
 # Three brokers that share a store, which are killed again and again for some minutes. STORE=s3 uses a local S3 server,
 # and STORE=delayed one with the latency of S3.

@@ -30,6 +30,8 @@ type broker struct {
 	log       string
 	launch    func(context.Context) (brokerProcess, error) // nil if the suite does not run the broker
 	process   brokerProcess                                // of the last start
+	target    *harness.Target                              // nil unless the suite runs Ottla
+	crashed   error                                        // of brokers that had already exited when they were killed
 }
 
 // brokerProcess is a broker of the harness.
@@ -56,15 +58,26 @@ func newBroker(ctx context.Context, o options, dir string) (*broker, error) {
 		}
 		b.name, b.launch = "Apache Kafka", func(ctx context.Context) (brokerProcess, error) { return k, k.Launch(ctx) }
 	case o.ottla != "":
-		b.launch = launchOttla(harness.Options{Binary: o.ottla, Address: b.bootstrap, Data: b.data, Log: b.log})
+		if err := b.useOttla(harness.Options{Binary: o.ottla}); err != nil {
+			return b, err
+		}
 	default:
 		return b, errors.New("specify a broker with -ottla, -reference or -bootstrap")
 	}
 	return b, b.start(ctx)
 }
 
-func launchOttla(o harness.Options) func(context.Context) (brokerProcess, error) {
-	return func(context.Context) (brokerProcess, error) { return harness.Launch(o) }
+// useOttla makes start run Ottla with b's address and files.
+func (b *broker) useOttla(o harness.Options) (err error) {
+	o.Address, o.Data, o.Log = b.bootstrap, b.data, b.log
+	if b.target, err = harness.NewTarget(o); err != nil {
+		return err
+	}
+	if b.count() > 1 {
+		b.name += fmt.Sprintf(", broker %d of %d", slices.Index(b.target.Brokers, b.target.Broker)+1, b.count())
+	}
+	b.launch = func(ctx context.Context) (brokerProcess, error) { return b.target, b.target.Start(ctx, b.login...) }
+	return nil
 }
 
 // client is the suite's own.
@@ -95,6 +108,9 @@ func (b *broker) start(ctx context.Context) error {
 
 // kill is kill -9, and returns when the process is gone.
 func (b *broker) kill() {
+	if b.target != nil {
+		b.crashed = errors.Join(b.crashed, b.target.Crashed())
+	}
 	if b.process != nil {
 		b.process.Kill()
 	}
@@ -107,7 +123,7 @@ func (b *broker) terminate() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopMax)
 	defer cancel()
-	return b.process.Stop(ctx)
+	return errors.Join(b.crashed, b.process.Stop(ctx))
 }
 
 func (b *broker) printLog() {

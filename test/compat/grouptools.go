@@ -71,7 +71,8 @@ func (s *suite) groupTools(ctx context.Context) {
 		{"kafka-groups --list --group-type consumer", kafkaGroups, "--list --group-type consumer", 0, []string{`^console-848\s+Consumer`, `!^console\s`}},
 		{"kafka-consumer-groups --describe", kafkaConsumerGroups, "--describe --group console", 0,
 			[]string{`Consumer group 'console' has no active members`, `^console\s+grouped\s+0\s+50\s+50\s+0\s+-`, `^console\s+grouped\s+1\s+50\s+50\s+0\s+-`}},
-		{"kafka-consumer-groups --describe --state", kafkaConsumerGroups, "--describe --state --group console", 0, []string{`^console\s+\S+:\d+\s+\(1\)\s+.*Empty\s+0`}},
+		{"kafka-consumer-groups --describe --state", kafkaConsumerGroups, "--describe --state --group console", 0,
+			[]string{`^console\s+\S+:\d+\s+\(` + s.groupCoordinator(ctx, "console") + `\)\s+.*Empty\s+0`}},
 		{"kafka-consumer-groups --describe --members", kafkaConsumerGroups, "--describe --members --group console", 0, []string{`has no active members`}},
 		{"kafka-consumer-groups --describe --all-groups", kafkaConsumerGroups, "--describe --all-groups", 0,
 			[]string{`^console\s+grouped\s+0\s+50`, `^console-848\s+grouped\s+1\s+50`, `^verifiable\s+verifiable\s+0\s+1000\s+1000\s+0`}},
@@ -122,7 +123,7 @@ func (s *suite) activeGroups(ctx context.Context) {
 			if err != nil {
 				return err
 			}
-			steps := activeSteps(group)
+			steps := activeSteps(group, s.groupCoordinator(ctx, group))
 			s.steps(ctx, steps)
 			return nil
 		})
@@ -133,7 +134,7 @@ func (s *suite) activeGroups(ctx context.Context) {
 	})
 }
 
-func activeSteps(group string) []step {
+func activeSteps(group, coordinator string) []step {
 	kind, assignor := "Classic", "cooperative-sticky"
 	if strings.HasSuffix(group, "848") {
 		kind, assignor = "Consumer", "uniform"
@@ -145,7 +146,7 @@ func activeSteps(group string) []step {
 		{group + ": kafka-consumer-groups --describe --members --verbose", kafkaConsumerGroups, "--describe --members --verbose --group " + group, 0,
 			[]string{`^` + group + `\s+.*` + client + `.*grouped[:(]0,1`}},
 		{group + ": kafka-consumer-groups --describe --state", kafkaConsumerGroups, "--describe --state --group " + group, 0,
-			[]string{`^` + group + `\s+\S+:\d+\s+\(1\)\s+` + assignor + `\s+Stable\s+1`}},
+			[]string{`^` + group + `\s+\S+:\d+\s+\(` + coordinator + `\)\s+` + assignor + `\s+Stable\s+1`}},
 		{group + ": kafka-groups --list", kafkaGroups, "--list", 0, []string{`^` + group + `\s+` + kind + `\s+consumer`}},
 		{group + ": kafka-consumer-groups --list --state stable", kafkaConsumerGroups, "--list --state stable", 0, []string{`^` + group + `\s+Stable`}},
 		{group + ": kafka-consumer-groups --reset-offsets of an active group", kafkaConsumerGroups, "--reset-offsets --to-earliest --topic grouped --execute --group " + group, 0,
@@ -207,13 +208,14 @@ func (s *suite) clusterTools(ctx context.Context) {
 	s.reassign(ctx)
 }
 
-// reassign: one broker has one choice.
+// reassign assigns partitions to their current leaders, and to a broker that does not exist.
 func (s *suite) reassign(ctx context.Context) {
 	topics, same, other := s.path("topics.json"), s.path("same.json"), s.path("other.json")
+	first, second, unknown := s.leader(ctx, "grouped", 0), s.leader(ctx, "grouped", 1), fmt.Sprint(s.broker.count()+1)
 	texts := map[string]string{
 		topics: `{"topics":[{"topic":"grouped"}],"version":1}`,
-		same:   `{"version":1,"partitions":[{"topic":"grouped","partition":0,"replicas":[1]},{"topic":"grouped","partition":1,"replicas":[1]}]}`,
-		other:  `{"version":1,"partitions":[{"topic":"grouped","partition":0,"replicas":[2]}]}`,
+		same:   `{"version":1,"partitions":[{"topic":"grouped","partition":0,"replicas":[` + first + `]},{"topic":"grouped","partition":1,"replicas":[` + second + `]}]}`,
+		other:  `{"version":1,"partitions":[{"topic":"grouped","partition":0,"replicas":[` + unknown + `]}]}`,
 	}
 	for file, text := range texts {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -227,6 +229,6 @@ func (s *suite) reassign(ctx context.Context) {
 			[]string{`^\{"version":1,"partitions":\[\{"topic":"grouped","partition":0,"replicas":\[1\],"log_dirs":\["any"\]\}`}},
 		{"kafka-reassign-partitions --execute", kafkaReassign, "--execute --reassignment-json-file " + same, 0, []string{`Successfully started partition reassignments for grouped-0,grouped-1`}},
 		{"kafka-reassign-partitions --verify", kafkaReassign, "--verify --reassignment-json-file " + same, 0, []string{`Reassignment of partition grouped-0 is completed`, `grouped-1 is completed`}},
-		{"kafka-reassign-partitions --execute, unknown broker", kafkaReassign, "--execute --reassignment-json-file " + other, 1, []string{`Unknown broker id 2`}},
+		{"kafka-reassign-partitions --execute, unknown broker", kafkaReassign, "--execute --reassignment-json-file " + other, 1, []string{`Unknown broker id ` + unknown}},
 	})
 }

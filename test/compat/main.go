@@ -247,6 +247,7 @@ func (s *suite) onSecondBroker(ctx context.Context, parts []part) {
 		p.run(s, ctx)
 	}
 	s.check(ctx, "the second broker stops on SIGTERM", func(context.Context) error { return b.terminate() })
+	s.exportStore(ctx, "the second store")
 	s.checkIndexes(ctx, "every index of the second broker")
 	if s.failures() > 0 {
 		b.printLog()
@@ -277,6 +278,7 @@ func (s *suite) tools(ctx context.Context) {
 // end stops the broker and looks at what it leaves: logs that were recovered, too.
 func (s *suite) end(ctx context.Context) {
 	s.check(ctx, "broker stops on SIGTERM", func(context.Context) error { return s.broker.terminate() })
+	s.exportStore(ctx, "the store")
 	s.dumpLog(ctx)
 }
 

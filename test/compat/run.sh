@@ -7,6 +7,7 @@
 #   run.sh --reference            the clients and tools against Apache Kafka itself, from the same jars
 #   BOOTSTRAP=host:port run.sh    against a broker that runs already (DATA_DIR=... for kafka-dump-log);
 #                                 what needs to kill the broker is skipped
+#   THROUGH=2 run.sh PATH/TO/ottla  against a cluster of three, through broker 2; see through.sh
 # Further arguments (-run REGEXP, -parts REGEXP, -clients REGEXP, -keep) go to the suite: see main.go. The Kafka jars come from
 # Maven Central into test/compat/.cache, the clients of clients/ into test/compat/.cache/clients; a JDK, Maven and kcat are
 # installed with apt-get where they are missing. Results go to $RESULTS (default test/compat/.cache/results.jsonl, begun
@@ -77,7 +78,7 @@ if [ -z "$all" ]; then
   "$cache/suite" "${args[@]}" "$@" &
   suite=$!
   trap 'kill $suite 2>/dev/null || true' EXIT
-  if [ -n "$binary" ] && [ $# = 0 ]; then
+  if [ -n "$binary" ] && [ $# = 0 ] && [ -z "${THROUGH:-}" ]; then
     txncheck || code=1
     bash "$root/test/investigate/run.sh" "$binary" ottla || code=1
   fi
@@ -88,6 +89,7 @@ if [ -z "$all" ]; then
 fi
 
 [ -n "$binary" ] || { echo "--all wants a binary" >&2; exit 1; }
+[ -z "${THROUGH:-}" ] || { echo "--all tests a single broker; use through.sh for a cluster" >&2; exit 1; }
 broker="ottla $("$binary" version | head -1 | sed 's/^ottla *//')"
 card=$root/docs/compatibility.md
 export CACHE=$cache
@@ -100,11 +102,9 @@ incomplete() { # CLIENT: a part that could not run is a failure, not an omission
 say "transactions under kills"
 txncheck || true
 say "test suites of others"
-settings=(num.partitions=4 connections.max.reauth.ms=4000
-  authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true)
 for suite in franz-go librdkafka quotas; do
   before=$(wc -l <"$RESULTS")
-  "$root/test/harness/run.sh" with "$binary" "${settings[@]}" -- "$here/suites/$suite/run.sh" || code=1
+  "$here/suites/run.sh" "$binary" "$suite" || code=1
   [ "$(wc -l <"$RESULTS")" -gt "$before" ] || incomplete suites "$suite"
 done
 say "ecosystem"

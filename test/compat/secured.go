@@ -77,7 +77,9 @@ func (s *suite) secured(ctx context.Context) {
 		if v, err = s.newSecuredEnv(); err != nil {
 			return err
 		}
-		s.broker = s.securedBroker(v)
+		if s.broker, err = s.securedBroker(v); err != nil {
+			return err
+		}
 		return s.broker.start(ctx)
 	})
 	if !ok {
@@ -89,6 +91,7 @@ func (s *suite) secured(ctx context.Context) {
 	s.securedTools(ctx, v)
 	s.logins(ctx, v)
 	s.check(ctx, "a client without a certificate is refused", v.noCertificate)
+	s.check(ctx, "no secured broker has exited", func(context.Context) error { return s.broker.target.Crashed() })
 	s.check(ctx, "the log of a secured broker holds no secret", func(context.Context) error { return v.checkNoSecrets(s.broker.log) })
 }
 
@@ -143,10 +146,12 @@ bootstrap.user.file=%s
 `, v.sasl, v.ssl, v.file("data"), v.file("broker.pem"), v.file("ca.pem"), v.file("jwks.json"), securedAudience, v.file("first-user"))
 }
 
-func (s *suite) securedBroker(v *securedEnv) *broker {
+func (s *suite) securedBroker(v *securedEnv) (*broker, error) {
 	login := []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: v.trusted}), kgo.SASL(scram.Auth{User: adminUser, Pass: adminPassword}.AsSha512Mechanism())}
-	return &broker{name: "secured ottla", bootstrap: v.sasl, login: login, data: v.file("data"), log: v.file("broker.log"),
-		launch: launchOttla(harness.Options{Binary: s.options.ottla, Config: v.file("server.properties"), Log: v.file("broker.log")})}
+	b := &broker{name: "secured ottla", bootstrap: v.sasl, login: login, data: v.file("data"), log: v.file("broker.log")}
+	return b, b.useOttla(harness.Options{
+		Binary: s.options.ottla, Config: v.file("server.properties"), Listeners: []string{"SASL_SSL://" + v.sasl, "SSL://" + v.ssl},
+	})
 }
 
 // createAppUser creates the clients' user with minimal permissions, as docs/security.md describes.

@@ -224,6 +224,7 @@ func (s *suite) logDirs(ctx context.Context) error {
 	}
 	var out struct {
 		Brokers []struct {
+			Broker  int
 			LogDirs []struct {
 				Error      any
 				Partitions []struct {
@@ -238,13 +239,26 @@ func (s *suite) logDirs(ctx context.Context) error {
 	if err := json.Unmarshal([]byte(line), &out); err != nil {
 		return fmt.Errorf("%w in %s", err, r.Stdout)
 	}
-	if len(out.Brokers) != 1 || len(out.Brokers[0].LogDirs) != 1 || len(out.Brokers[0].LogDirs[0].Partitions) != partitions+2 {
-		return fmt.Errorf("printed %s", line)
-	}
-	for _, p := range out.Brokers[0].LogDirs[0].Partitions {
-		if strings.HasPrefix(p.Partition, "matrix") && p.Size < 1_000_000 || p.OffsetLag != 0 || p.IsFuture {
-			return fmt.Errorf("printed %+v", p)
+	leaders := map[string]string{} // of the partitions that have not been printed yet
+	for topic, count := range map[string]int32{"matrix-java-none": partitions, "offsets": 2} {
+		for p := range count {
+			leaders[fmt.Sprint(topic, "-", p)] = s.leader(ctx, topic, p)
 		}
+	}
+	for _, b := range out.Brokers {
+		if len(b.LogDirs) != 1 || b.LogDirs[0].Error != nil {
+			return fmt.Errorf("printed %s", line)
+		}
+		for _, p := range b.LogDirs[0].Partitions {
+			small := strings.HasPrefix(p.Partition, "matrix") && p.Size < 1_000_000
+			if small || p.OffsetLag != 0 || p.IsFuture || leaders[p.Partition] != fmt.Sprint(b.Broker) {
+				return fmt.Errorf("printed %+v for broker %d; the leader is %q", p, b.Broker, leaders[p.Partition])
+			}
+			delete(leaders, p.Partition)
+		}
+	}
+	if len(out.Brokers) != s.broker.count() || len(leaders) > 0 {
+		return fmt.Errorf("printed %s", line)
 	}
 	return nil
 }

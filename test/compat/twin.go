@@ -23,7 +23,7 @@ type twin struct {
 	ottla bool  // whether this twin runs ottla instead of Kafka's script
 
 	dir     string
-	process *harness.Broker // nil while stopped
+	process *harness.Target // nil while stopped
 	client  *kgo.Client
 	started time.Time
 	initial []string // the state after populate
@@ -76,19 +76,22 @@ func (t *twin) run(ctx context.Context, tool adminTool, args []string) (e adminE
 	}
 	state, err := t.state(ctx)
 	e.changed = diffLines(t.initial, state)
-	return e, err
+	return e, errors.Join(err, t.process.Crashed())
 }
 
 func (t *twin) start(ctx context.Context) (err error) {
 	if t.dir, err = os.MkdirTemp(t.suite.dir, "twin-"); err != nil {
 		return err
 	}
-	t.process, err = harness.Start(ctx, harness.Options{
+	t.process, err = harness.NewTarget(harness.Options{
 		Binary: t.suite.options.ottla, Data: filepath.Join(t.dir, "data"), Log: filepath.Join(t.dir, "stdout.log"),
 		Settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"super.users=User:ANONYMOUS", "log.retention.ms=-1"},
 	})
 	if err != nil {
+		return err
+	}
+	if err := t.process.Start(ctx); err != nil {
 		return err
 	}
 	t.suite.broker, t.started = &broker{bootstrap: t.process.Address}, time.Now()

@@ -33,12 +33,13 @@ func (s *suite) transactionTools(ctx context.Context) {
 		return
 	}
 	defer open.Close()
-	const (
-		row       = `^1\s+tool-open\s+\d+\s+\d+\s+`
-		producers = "BOOTSTRAP describe-producers --topic transactional --partition "
-	)
+	const producers = "BOOTSTRAP describe-producers --topic transactional --partition "
+	doneAt, openAt := s.txnCoordinator(ctx, "tool-done"), s.txnCoordinator(ctx, "tool-open")
+	row := `^` + openAt + `\s+tool-open\s+\d+\s+\d+\s+`
+	hanging := "BOOTSTRAP find-hanging --max-transaction-timeout 0 --broker-id " + s.leader(ctx, topic, 1)
 	s.steps(ctx, []step{
-		{"kafka-transactions list", kafkaTransactions, "BOOTSTRAP list", 0, []string{`^tool-done\s+1\s+\d+\s+CompleteCommit`, `^tool-open\s+1\s+\d+\s+Ongoing`}},
+		{"kafka-transactions list", kafkaTransactions, "BOOTSTRAP list", 0,
+			[]string{`^tool-done\s+` + doneAt + `\s+\d+\s+CompleteCommit`, `^tool-open\s+` + openAt + `\s+\d+\s+Ongoing`}},
 		{"kafka-transactions list --transactional-id-pattern", kafkaTransactions, "BOOTSTRAP list --transactional-id-pattern tool-o.*", 0, []string{`^tool-open\s`, `!^tool-done`}},
 		{"kafka-transactions list --duration-filter", kafkaTransactions, "BOOTSTRAP list --duration-filter 3600000", 0, []string{`^TransactionalId`, `!^tool-`}},
 		{"kafka-transactions describe", kafkaTransactions, "BOOTSTRAP describe --transactional-id tool-open", 0, []string{row + `Ongoing\s+\d+\s+\d{13}\s+\d+\s+transactional-1\s*$`}},
@@ -48,7 +49,7 @@ func (s *suite) transactionTools(ctx context.Context) {
 			[]string{`^\d+\s+1\s+\d+\s+-1\s+\S+\s+None\s*$`}},
 		{"kafka-transactions describe-producers, time of the commit", kafkaTransactions, producers + "0", 0, []string{`\s\d{13}\s+None\s*$`}},
 		{"kafka-transactions describe-producers, open", kafkaTransactions, producers + "1", 0, []string{`^\d+\s+0\s+-1\s+0\s+\d{13}\s+0\s*$`}},
-		{"kafka-transactions find-hanging, none of the open ones", kafkaTransactions, "BOOTSTRAP find-hanging --broker-id 1 --max-transaction-timeout 0", 0, []string{`^Topic\s+Partition`, `!^transactional\s`}},
+		{"kafka-transactions find-hanging, none of the open ones", kafkaTransactions, hanging, 0, []string{`^Topic\s+Partition`, `!^transactional\s`}},
 		{"kafka-transactions abort, nothing begins there", kafkaTransactions, "BOOTSTRAP abort --topic transactional --partition 1 --start-offset 7", 1,
 			[]string{`Could not find any open transactions starting at offset 7`}},
 		{"kafka-transactions abort", kafkaTransactions, "BOOTSTRAP abort --topic transactional --partition 1 --start-offset 0", 0, nil},

@@ -3,10 +3,13 @@
 // root of the repository, after make build:
 //
 //	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure]
+//
+// With THROUGH=2, each broker is broker 2 of a cluster; see harness.Target.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
@@ -17,6 +20,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ottla/test/harness"
 )
@@ -36,6 +42,7 @@ var (
 type session struct {
 	dir       string
 	processes []*harness.Process
+	targets   []*harness.Target
 }
 
 func main() {
@@ -54,6 +61,10 @@ func main() {
 	}
 	for _, p := range s.processes {
 		p.Kill()
+	}
+	for _, t := range s.targets {
+		err = errors.Join(err, t.Crashed())
+		t.Kill()
 	}
 	if err != nil {
 		log.Fatalf("%v\nkept: %s", err, dir)
@@ -101,7 +112,7 @@ func (s *session) walk(ctx context.Context) error {
 	secured, err := s.broker(ctx, "secured", "SASL_PLAINTEXT", harness.Options{
 		Env:      []string{"OTTLA_BOOTSTRAP_USER=admin:admin"},
 		Settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
-	})
+	}, kgo.SASL(scram.Auth{User: "admin", Pass: "admin"}.AsSha512Mechanism()))
 	if err != nil {
 		return err
 	}
@@ -115,7 +126,7 @@ func (s *session) walk(ctx context.Context) error {
 }
 
 // broker starts a broker with its console, and with one listener of the given protocol.
-func (s *session) broker(ctx context.Context, name, protocol string, o harness.Options) (*harness.Broker, error) {
+func (s *session) broker(ctx context.Context, name, protocol string, o harness.Options, login ...kgo.Opt) (*harness.Target, error) {
 	if err := harness.FreeAddresses(&o.Address, &o.HTTP); err != nil {
 		return nil, err
 	}
@@ -123,11 +134,12 @@ func (s *session) broker(ctx context.Context, name, protocol string, o harness.O
 	o.Data, o.Log = filepath.Join(s.dir, name), filepath.Join(s.dir, name+".log")
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
-	b, err := harness.Start(ctx, o)
-	if err == nil {
-		s.processes = append(s.processes, b.Process)
+	t, err := harness.NewTarget(o)
+	if err != nil {
+		return nil, err
 	}
-	return b, err
+	s.targets = append(s.targets, t)
+	return t, t.Start(ctx, login...)
 }
 
 // kafka starts and fills Apache Kafka, and returns the URL of a console for it.

@@ -12,7 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const responseTimeout = 30 * time.Second
+const (
+	responseTimeout = 30 * time.Second
+	scriptClient    = "script" // the default client id
+)
 
 // conn sends raw requests, one at a time. A client library would interfere by choosing versions, retrying and looking
 // up coordinators.
@@ -34,7 +37,7 @@ func (c *conn) close() {
 var errClosed = errors.New("connection closed")
 
 func (c *conn) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return c.requestAs(ctx, "script", req)
+	return c.requestAs(ctx, scriptClient, req)
 }
 
 // requestAs sends a request with the given client id, and returns the response.

@@ -11,6 +11,9 @@
 // Without -rewrite, the broker's responses are compared with the recorded ones. Without -kafka, each script runs
 // against a new in-process Ottla. -run 'TestScripts/fencing' selects one script.
 //
+// With THROUGH=2 in the environment, each script runs against a new cluster of the binary -ottla; see harness.Target.
+// Broker 2 then gets every request that needs no coordinator or leader, and names the broker for each of the others.
+//
 // With -run TestRandomAgainstKafka -random 300 instead of -rewrite, both brokers get the same random requests for 300
 // transactional ids. That takes a few minutes. -random-seed selects other requests.
 //

@@ -20,7 +20,7 @@ const (
 
 // Script holds the connection and the state of one running script.
 type Script struct {
-	conn   conn
+	conn   router
 	names  names
 	topics map[string][16]byte // topic ids by the name on the wire
 	clock  int64               // the time of the last batch
@@ -31,7 +31,7 @@ type Script struct {
 // Open connects to a broker. The suffix is appended to all names, and must be unique among the scripts that use this
 // broker.
 func Open(ctx context.Context, addr, suffix string) (*Script, error) {
-	s := &Script{conn: conn{addr: addr}, names: names{suffix: suffix}, topics: map[string][16]byte{}}
+	s := &Script{conn: router{addr: addr, conns: map[string]*conn{}}, names: names{suffix: suffix}, topics: map[string][16]byte{}}
 	// These requests make the broker create its internal topics.
 	for _, command := range []string{"find-coordinator id=any", "find-coordinator group=any"} {
 		name, cmdArgs, err := datadriven.ParseLine(command)

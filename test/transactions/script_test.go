@@ -17,12 +17,19 @@ import (
 	"ottla/internal/disk"
 	"ottla/internal/longtest"
 	"ottla/internal/node"
+	"ottla/test/harness"
 )
 
 var (
-	kafka   = flag.String("kafka", "", "`address` of an Apache Kafka to run the scripts against, instead of Ottla")
-	restart = flag.String("restart", "", "shell `command` that restarts the broker at -kafka")
+	kafka       = flag.String("kafka", "", "`address` of an Apache Kafka to run the scripts against, instead of Ottla")
+	restart     = flag.String("restart", "", "shell `command` that restarts the broker at -kafka")
+	ottlaBinary = flag.String("ottla", "../../bin/ottla", "the `binary` for a cluster; used only if THROUGH is set")
 )
+
+// recordedSettings are the settings under which Apache Kafka's responses were recorded.
+var recordedSettings = []string{
+	"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
+}
 
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -35,14 +42,19 @@ func TestScripts(t *testing.T) {
 			if name == "exhaustion" && !longtest.Enabled() {
 				t.Skip("requests 130,000 epochs; set LONG_TESTS=1")
 			}
-			addr, again = startOttla(t)
+			start := startOttla
+			if harness.Clustered() {
+				t.Parallel() // The scripts mostly wait for commits.
+				start = startCluster
+			}
+			addr, again = start(t)
 		}
 		s, err := Open(t.Context(), addr, fmt.Sprintf(".%s.%x", name, time.Now().UnixMilli()))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		s.Restart = again
+		s.Restart, s.conn.cluster = again, harness.Clustered()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			text, err := s.Run(t.Context(), d)
 			if err != nil {
@@ -63,13 +75,37 @@ func restartKafka(ctx context.Context) (addr string, err error) {
 	return *kafka, nil
 }
 
-// startOttla starts a broker with the settings under which Apache Kafka's responses were recorded. The returned
-// function simulates kill -9 and restarts the broker.
+// startCluster is like startOttla, for a cluster of processes.
+func startCluster(t *testing.T) (addr string, again func(context.Context) (addr string, err error)) {
+	dir := t.TempDir()
+	target, err := harness.NewTarget(harness.Options{
+		Binary: *ottlaBinary, Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"), Settings: recordedSettings,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := target.Crashed(); err != nil {
+			t.Error(err)
+		}
+		target.Kill()
+	})
+	again = func(ctx context.Context) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, retryMax)
+		defer cancel()
+		return target.Address, errors.Join(target.Crashed(), target.Start(ctx))
+	}
+	if addr, err = again(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return addr, again
+}
+
+// startOttla starts a broker with recordedSettings. The returned function simulates kill -9 and restarts the broker.
 func startOttla(t *testing.T) (addr string, again func(context.Context) (addr string, err error)) {
-	c, err := config.Load(config.Input{Set: []string{
-		"listeners=127.0.0.1:0", "http.listener=127.0.0.1:0", "log.dirs=data", "log.free.disk.min.bytes=0", "auto.create.topics.enable=false",
-		"group.initial.rebalance.delay.ms=0", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
-	}})
+	c, err := config.Load(config.Input{Set: append([]string{
+		"listeners=127.0.0.1:0", "http.listener=127.0.0.1:0", "log.dirs=data", "log.free.disk.min.bytes=0",
+	}, recordedSettings...)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -33,7 +32,7 @@ func certificates(_ context.Context, dir string) error {
 //	                          the first user, who has all permissions
 //	BROKER_LOG, BROKER_PID    the log and the process id of the broker
 //
-// With CLUSTER=1, three brokers share a store, and the addresses are those of a standby.
+// The broker is a harness.Target, so the environment can make it one of a cluster.
 func with(ctx context.Context, args []string) error {
 	dashes := slices.Index(args, "--")
 	if dashes < 1 || dashes == len(args)-1 {
@@ -53,25 +52,22 @@ func with(ctx context.Context, args []string) error {
 	if err := certificates(ctx, dir); err != nil {
 		return err
 	}
-	brokers := make([]*harness.Broker, 1)
-	if os.Getenv("CLUSTER") != "" {
-		brokers, o.Store = make([]*harness.Broker, 3), filepath.Join(dir, "store")
-	}
 	var plain, sasl, saslSSL, ssl string
-	for i := range brokers {
-		if err := harness.FreeAddresses(&plain, &sasl, &saslSSL, &ssl); err != nil {
-			return err
-		}
-		o.Listeners = []string{"PLAINTEXT://" + plain, "SASL_PLAINTEXT://" + sasl, "SASL_SSL://" + saslSSL, "SSL://" + ssl}
-		o.Data = filepath.Join(dir, "broker-"+strconv.Itoa(i))
-		o.Log = o.Data + ".log"
-		starting, cancel := context.WithTimeout(ctx, time.Minute)
-		brokers[i], err = harness.Start(starting, o)
-		if cancel(); err != nil {
-			return err
-		}
-		defer brokers[i].Kill()
+	if err := harness.FreeAddresses(&plain, &sasl, &saslSSL, &ssl); err != nil {
+		return err
 	}
+	o.Listeners = []string{"PLAINTEXT://" + plain, "SASL_PLAINTEXT://" + sasl, "SASL_SSL://" + saslSSL, "SSL://" + ssl}
+	o.Address, o.Data, o.Log = plain, filepath.Join(dir, "broker"), filepath.Join(dir, "broker.log")
+	target, err := harness.NewTarget(o)
+	if err != nil {
+		return err
+	}
+	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := target.Start(starting); err != nil {
+		return err
+	}
+	defer target.Kill()
 	admin := "bootstrap.servers=" + saslSSL + "\n" + harness.ClientProperties(dir, "admin", adminPassword)
 	if err := os.WriteFile(filepath.Join(dir, "admin.properties"), []byte(admin), 0o600); err != nil {
 		return err
@@ -82,12 +78,10 @@ func with(ctx context.Context, args []string) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append(os.Environ(), "OTTLA="+o.Binary, "SECRETS="+dir, "BOOTSTRAP="+plain, "BOOTSTRAP_SSL="+ssl,
 		"BOOTSTRAP_SASL_PLAINTEXT="+sasl, "BOOTSTRAP_SASL_SSL="+saslSSL,
-		"BROKER_LOG="+brokers[0].Log, fmt.Sprint("BROKER_PID=", brokers[0].Pid()))
+		"BROKER_LOG="+target.Log, fmt.Sprint("BROKER_PID=", target.Pid()))
 	err = cmd.Run()
-	for _, b := range brokers {
-		if !b.Alive() && ctx.Err() == nil {
-			err = errors.Join(err, b.Failure("has exited", b.Wait()))
-		}
+	if ctx.Err() == nil {
+		err = errors.Join(err, target.Crashed())
 	}
 	return err
 }

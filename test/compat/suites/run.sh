@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# Runs one of the test suites of other projects against a new broker: run.sh PATH/TO/ottla franz-go|librdkafka|quotas
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+exec "$here/../../harness/run.sh" with "$1" num.partitions=4 connections.max.reauth.ms=4000 \
+  authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true \
+  -- "$here/$2/run.sh"

@@ -1,0 +1,164 @@
+package transactions
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The key types of FindCoordinator.
+const groupKey, transactionKey = 0, 1
+
+// router sends requests to the broker at addr. In a cluster, it asks that broker for the coordinator or leader of each
+// request that needs one, and sends the request there. It caches no response, and never splits a request.
+type router struct {
+	addr    string
+	cluster bool
+	conns   map[string]*conn // by address
+}
+
+func (r *router) to(addr string) *conn {
+	if r.conns[addr] == nil {
+		r.conns[addr] = &conn{addr: addr}
+	}
+	return r.conns[addr]
+}
+
+func (r *router) close() {
+	for _, c := range r.conns {
+		c.close()
+	}
+}
+
+func (r *router) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.requestAs(ctx, scriptClient, req)
+}
+
+func (r *router) requestAs(ctx context.Context, client string, req kmsg.Request) (_ kmsg.Response, err error) {
+	addr := r.addr
+	if r.cluster {
+		if req.Key() == kmsg.ListTransactions.Int16() {
+			return r.listTransactions(ctx, req)
+		}
+		if addr, err = r.route(ctx, req); err != nil {
+			return nil, err
+		}
+	}
+	return r.to(addr).requestAs(ctx, client, req)
+}
+
+// route returns the address of the broker for the first transactional id, group or partition of a request.
+func (r *router) route(ctx context.Context, req kmsg.Request) (string, error) {
+	switch q := req.(type) {
+	case *kmsg.InitProducerIDRequest:
+		if q.TransactionalID != nil {
+			return r.coordinator(ctx, transactionKey, *q.TransactionalID)
+		}
+	case *kmsg.AddPartitionsToTxnRequest:
+		if q.Version >= 4 {
+			return r.coordinator(ctx, transactionKey, head(q.Transactions).TransactionalID)
+		}
+		return r.coordinator(ctx, transactionKey, q.TransactionalID)
+	case *kmsg.AddOffsetsToTxnRequest:
+		return r.coordinator(ctx, transactionKey, q.TransactionalID)
+	case *kmsg.EndTxnRequest:
+		return r.coordinator(ctx, transactionKey, q.TransactionalID)
+	case *kmsg.DescribeTransactionsRequest:
+		return r.coordinator(ctx, transactionKey, head(q.TransactionalIDs))
+	case *kmsg.TxnOffsetCommitRequest:
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.OffsetCommitRequest:
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.OffsetFetchRequest:
+		if q.Version >= 8 {
+			return r.coordinator(ctx, groupKey, head(q.Groups).Group)
+		}
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.JoinGroupRequest:
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.SyncGroupRequest:
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.ProduceRequest:
+		t := head(q.Topics)
+		return r.leader(ctx, t.Topic, head(t.Partitions).Partition)
+	case *kmsg.FetchRequest:
+		t := head(q.Topics)
+		return r.leader(ctx, t.Topic, head(t.Partitions).Partition)
+	case *kmsg.ListOffsetsRequest:
+		t := head(q.Topics)
+		return r.leader(ctx, t.Topic, head(t.Partitions).Partition)
+	case *kmsg.DescribeProducersRequest:
+		t := head(q.Topics)
+		return r.leader(ctx, t.Topic, head(t.Partitions))
+	case *kmsg.WriteTxnMarkersRequest:
+		t := head(head(q.Markers).Topics)
+		return r.leader(ctx, t.Topic, head(t.Partitions))
+	}
+	return r.addr, nil
+}
+
+// head returns the first element, or the zero value if there is none.
+func head[T any](list []T) (first T) {
+	if len(list) > 0 {
+		first = list[0]
+	}
+	return first
+}
+
+func address(host string, port int32) string { return net.JoinHostPort(host, fmt.Sprint(port)) }
+
+// coordinator returns the address of a key's coordinator. Without one it returns r.addr, so that the script shows how
+// that broker rejects the request.
+func (r *router) coordinator(ctx context.Context, keyType int8, key string) (string, error) {
+	resp, err := r.to(r.addr).request(ctx, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: keyType, CoordinatorKey: key})
+	if err != nil {
+		return "", err
+	}
+	if found := resp.(*kmsg.FindCoordinatorResponse); found.ErrorCode == 0 {
+		return address(found.Host, found.Port), nil
+	}
+	return r.addr, nil
+}
+
+// leader is like coordinator, for a partition.
+func (r *router) leader(ctx context.Context, topic string, partition int32) (string, error) {
+	resp, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}})
+	if err != nil {
+		return "", err
+	}
+	metadata := resp.(*kmsg.MetadataResponse)
+	for _, p := range head(metadata.Topics).Partitions {
+		for _, b := range metadata.Brokers {
+			if p.Partition == partition && p.Leader == b.NodeID {
+				return address(b.Host, b.Port), nil
+			}
+		}
+	}
+	return r.addr, nil
+}
+
+// listTransactions merges the responses of all brokers, or returns the first that has an error code.
+func (r *router) listTransactions(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	metadata, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{Version: 12})
+	if err != nil {
+		return nil, err
+	}
+	all := req.ResponseKind().(*kmsg.ListTransactionsResponse)
+	for _, b := range metadata.(*kmsg.MetadataResponse).Brokers {
+		resp, err := r.to(address(b.Host, b.Port)).request(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		one := resp.(*kmsg.ListTransactionsResponse)
+		if one.ErrorCode != 0 {
+			return one, nil
+		}
+		all.TransactionStates = append(all.TransactionStates, one.TransactionStates...)
+		all.UnknownStateFilters = one.UnknownStateFilters
+	}
+	return all, nil
+}
