@@ -33,6 +33,7 @@ type data struct {
 	sequence   int32  // the sequence number of the producer's next batch
 	last       []byte // the producer's last batch
 	lastOffset int64
+	upgraded   bool // the store is at level 2, so no other version will read its next checkpoint
 }
 
 func (d *data) use(ctx context.Context, address string) error {
@@ -76,7 +77,7 @@ func (d *data) create(ctx context.Context, client *kgo.Client) error {
 // numbers across broker restarts.
 func (d *data) write(ctx context.Context, client *kgo.Client) (err error) {
 	count := batches
-	if d.store {
+	if d.store && !d.upgraded {
 		count = storeBatches
 	}
 	for range count {

@@ -85,6 +85,7 @@ func try(f format, current string, kill bool) error {
 	for i := range binaries {
 		o.Binary = binaries[i]
 		if f.store && i == len(binaries)-1 {
+			d.upgraded = true
 			if err := upgrade(ctx, o); err != nil {
 				return fmt.Errorf("%w (kept: %s)", err, dir)
 			}

@@ -16,7 +16,7 @@ application state
 feed
 exact
 for step in forward back upgrade kill; do
-  until [ -e "$work/$step.done" ]; do feed 1; done &
+  until [ -e "$work/$step.done" ] || gone $$; do feed 1; done >>"$work/feed.log" 2>&1 &
   echo "step $step"
   read -r
   touch "$work/$step.done"
