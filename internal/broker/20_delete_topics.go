@@ -20,7 +20,7 @@ import (
 // crash; their files, and the offsets that groups have committed for them, are removed in the background.
 //
 // Unlike in Kafka __transaction_state stays while a transaction is under way: the partitions that it has written to would be undecided
-// for ever.
+// for ever. With several volumes it always stays, because the controller cannot pause the other coordinators.
 //
 // Rights: DELETE on the cluster, or on each topic. Whether a topic of some name exists is told to those who may DESCRIBE it: for others both
 // answers are the same and in the same place, so that they need not be shuffled, as Kafka does.
@@ -38,6 +38,7 @@ var (
 	errNoSuchID     = catalog.Refuse(catalog.ErrUnknownTopicID, "This server does not host this topic ID.")
 	errTransactions = catalog.Refuse(catalog.ErrPolicyViolation,
 		"This topic cannot be deleted while transactions are in progress. Wait for them to complete, or abort them.")
+	errSeveralVolumes   = catalog.Refuse(catalog.ErrPolicyViolation, "This topic cannot be deleted in a cluster with several volumes.")
 	errDeletionDisabled = catalog.Refuse(catalog.ErrTopicDeletionDisabled, "Topic deletion is disabled.")
 )
 
@@ -70,7 +71,10 @@ func (b *Broker) deleteTopics(ctx context.Context, r *wire.Request, req *kmsg.De
 		d.remove(doomed)
 		return d.resp
 	}
-	err := b.home.Transactions.WhileIdle(ctx, func() { d.remove(doomed) })
+	err := errSeveralVolumes
+	if !b.home.Transactions.HasPeers() {
+		err = b.home.Transactions.WhileIdle(ctx, func() { d.remove(doomed) })
+	}
 	if errors.Is(err, transactor.ErrInProgress) {
 		err = errTransactions
 	}

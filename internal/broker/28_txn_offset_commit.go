@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/coordinator"
+	"ottla/internal/transactor"
 	"ottla/internal/txn"
 	"ottla/internal/wire"
 )
@@ -31,7 +32,7 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 		return wire.Ready(commit.Response)
 	}
 	return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
-		written, code := b.beginOffsets(ctx, r, h, req)
+		written, code := b.beginOffsets(ctx, r, h, &commit)
 		if code != codeNone {
 			for i := range commit.Partitions {
 				*commit.Partitions[i].Code = code
@@ -49,23 +50,28 @@ func (b *Broker) handleTxnOffsetCommit(_ context.Context, r *wire.Request) wire.
 }
 
 // beginOffsets ensures that the group's partition of __consumer_offsets is part of the transaction. The transaction
-// cannot complete until the caller calls the returned function.
-func (b *Broker) beginOffsets(ctx context.Context, r *wire.Request, h *openHome, req *kmsg.TxnOffsetCommitRequest) (written func(), code int16) {
+// cannot complete until the caller calls the returned function, or else commit.Since is set.
+func (b *Broker) beginOffsets(ctx context.Context, r *wire.Request, h *openHome, commit *coordinator.TxnCommit) (written func(), code int16) {
+	req, c := commit.Request, h.Transactions
 	p, code := b.offsetsPartition(ctx, r, h, req.Group)
 	if code != codeNone {
 		return nil, code
 	}
 	producer := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
-	c, err := b.transactorFor(r, h, req.TransactionalID)
-	if err != nil {
+	var err error
+	if c.HasPeers() && !c.Hosts(req.TransactionalID) {
+		written = func() {}
+		commit.Since, err = admitOffsets(ctx, r, h, req, p.Index)
+	} else if c, err = b.transactorFor(r, h, req.TransactionalID); err != nil {
 		return nil, codeOf(err)
-	}
-	if req.Version >= txnCommitBeginsMin {
+	} else if req.Version >= txnCommitBeginsMin {
 		written, err = c.Begin(ctx, req.TransactionalID, producer, txn.VersionBumps, []txn.Partition{p})
 	} else {
 		written, err = c.Verify(ctx, req.TransactionalID, producer, p)
 	}
 	switch code = codeOf(err); {
+	case c.HasPeers() && transactor.IsTemporary(err):
+		code = codeCoordinatorLoadInProgress // not all clients retry CONCURRENT_TRANSACTIONS here
 	case code == codeProducerFenced:
 		code = codeInvalidProducerEpoch
 	case code == codeTransactionAbortable && req.Version < txnCommitAbortableMin:

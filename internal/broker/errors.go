@@ -128,6 +128,7 @@ var errorCodes = []struct {
 	{pidstore.ErrTrimTimeout, codeRequestTimedOut},
 
 	{partition.ErrLoading, codeNotLeaderOrFollower},
+	{partition.ErrChanged, codeRequestTimedOut},
 	{partition.ErrUncommitted, codeRequestTimedOut},
 	{partition.ErrDeleted, codeUnknownTopicOrPartition},
 

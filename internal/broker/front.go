@@ -89,6 +89,8 @@ type visit struct {
 	lagDeadline               time.Time     // see awaitCatalog
 	waitTime                  time.Duration // spent waiting for other brokers or for earlier changes
 	uncertain                 bool          // a lookup could not determine whether a topic or partition exists
+
+	admissions *admissions // of a transactional Produce request; nil until needed
 }
 
 func newVisit(ctx context.Context, s *wire.Session) *visit {

@@ -34,8 +34,8 @@ func (b *Broker) offsetsPartition(ctx context.Context, r *wire.Request, h *openH
 	return txn.Partition{Topic: coordinator.Topic, Index: shardOf(t, group)}, codeNone
 }
 
-// transactorFor returns the coordinator that admits a transaction's batches or offsets to a partition of h. A
-// coordinator writes markers only within its own home, so a write to any other home gets a retriable error.
+// transactorFor returns the coordinator of id if it is in h, and otherwise a retriable error. For coordinators in other
+// volumes, see transactions_volumes.go.
 func (b *Broker) transactorFor(r *wire.Request, h *openHome, id string) (*transactor.Coordinator, error) {
 	if own, _ := b.txnHome(r, id); own != h {
 		return nil, kerr.CoordinatorNotAvailable
@@ -153,7 +153,12 @@ const produceAbortableMin = 11
 func (b *Broker) produceInTxn(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, h *openHome, p *partition.Partition, bt batch.Batch, how partition.AppendOptions) (partition.Appended, error) {
 	x := &produceTxn{b: b, home: h, r: r, req: req}
 	how.Txn = partition.Txn{FromZero: r.Version >= produceBeginsMin, Begin: x.begin(load, p, bt.Header())}
+	if x.isRemote() {
+		first := txnBatch{p, txn.Producer{ID: bt.Header().ProducerID, Epoch: bt.Header().ProducerEpoch}}
+		how.Txn.Admit = func() (partition.Point, error) { return x.admit(load.limited(), first) }
+	}
 	a, err := p.Append(load.of(p), bt, how)
+	x.closeIfTemporary(err)
 	var kafkaErr *kerr.Error
 	if errors.As(err, &kafkaErr) {
 		err = kerr.ErrorForCode(x.code(kafkaErr.Code))

@@ -215,7 +215,7 @@ func (c *Coordinator) topicChanged() {
 	c.alarm.ring()
 }
 
-// shard returns the shard of a group; nil while the topic does not exist.
+// shard returns the shard of a group, or nil if the topic does not exist or the shard is in another volume.
 func (c *Coordinator) shard(id string) *shard {
 	s, found := c.host.For(id)
 	if !found {

@@ -94,7 +94,7 @@ func (c *Coordinator) deleteLoop() {
 		for _, s := range c.host.All() {
 			s.awaitApplied()
 			for s.removeGone(gone) != sweepWhole {
-				if c.offline.Load() || c.o.Partitions() == 0 || pause(c.ctx, sweepRetryInterval) != nil {
+				if _, hosted := c.host.At(s.Base().Index); !hosted || c.offline.Load() || pause(c.ctx, sweepRetryInterval) != nil {
 					break
 				}
 			}

@@ -56,7 +56,7 @@ func codeOf(err error) int16 {
 		return codeUnknownServer
 	case errors.Is(err, producer.ErrInvalidProducerEpoch):
 		return kerr.InvalidProducerEpoch.Code
-	case errors.Is(err, partition.ErrLoading):
+	case errors.Is(err, partition.ErrLoading), errors.Is(err, partition.ErrChanged):
 		return codeLoading
 	}
 	return codeNotAvailable

@@ -252,7 +252,9 @@ func (s *shard) appendByLocked(by writer, l *live, records []group.Record, now t
 	}
 	defer clear(s.mu.records)
 	if err := s.c.queue.AppendLocked(s.c.ctx, &s.mu.Shard, by.header(), s.mu.records, by.options(now), p); err != nil {
-		s.c.o.Metrics.AppendErrors.Inc()
+		if !errors.Is(err, partition.ErrChanged) {
+			s.c.o.Metrics.AppendErrors.Inc()
+		}
 		return nil, fmt.Errorf("append to %s: %w", s.mu.P.Dir(), err)
 	}
 	s.c.o.Metrics.Appends.Inc()

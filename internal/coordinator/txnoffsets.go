@@ -22,6 +22,9 @@ type TxnCommit struct {
 	Response *kmsg.TxnOffsetCommitResponse
 	// Partitions lists the partitions to commit.
 	Partitions []TxnCommitPartition
+	// Since guards the append if the transaction's coordinator is in another volume; see partition.AppendOptions. If it
+	// is outdated, the client retries.
+	Since *partition.Point
 }
 
 // TxnCommitPartition is one partition of a TxnCommit.
@@ -36,8 +39,8 @@ type TxnCommitPartition struct {
 
 // CommitTxnOffsets handles TxnOffsetCommit. The offsets take effect when the transaction commits. The caller must
 // ensure that the transaction includes the group's partition of __consumer_offsets (see PartitionFor), and must keep
-// the transaction from completing until this call returns. The future yields commit.Response. The call blocks for at
-// most two lookups, one of the group's state and one of the producer's state.
+// the transaction from completing until this call returns, or set commit.Since. The future yields commit.Response. The
+// call blocks for at most two lookups, one of the group's state and one of the producer's state.
 func (c *Coordinator) CommitTxnOffsets(commit TxnCommit, client group.Client) *Future {
 	m := commit.plain()
 	if commit.Request.Group == "" {
@@ -53,7 +56,7 @@ func (m *TxnCommit) plain() *offsetCommit {
 	r.Group, r.Generation, r.MemberID, r.InstanceID = m.Request.Group, m.Request.Generation, m.Request.MemberID, m.Request.InstanceID
 	out := &offsetCommit{
 		Commit:   Commit{Request: r, Partitions: make([]CommitPartition, len(m.Partitions))},
-		response: m.Response, by: writer{m.Request.ProducerID, m.Request.ProducerEpoch},
+		response: m.Response, by: writer{m.Request.ProducerID, m.Request.ProducerEpoch, m.Since},
 	}
 	requests := make([]kmsg.OffsetCommitRequestTopicPartition, len(m.Partitions))
 	for i, p := range m.Partitions {
@@ -70,9 +73,10 @@ func (m *TxnCommit) plain() *offsetCommit {
 type writer struct {
 	producer int64
 	epoch    int16
+	since    *partition.Point // see partition.AppendOptions
 }
 
-var noProducer = writer{batch.NoProducerID, -1}
+var noProducer = writer{batch.NoProducerID, -1, nil}
 
 // header returns the batch header for the writer's records.
 func (w writer) header() batch.Header {
@@ -85,32 +89,33 @@ func (w writer) header() batch.Header {
 
 // options returns append options that request an immediate sync, because a client is waiting.
 func (w writer) options(now time.Time) partition.AppendOptions {
-	return partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, Coordinated: w != noProducer}
+	return partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, Coordinated: w != noProducer, Since: w.since}
 }
 
 // EndTransaction appends a transaction marker to a partition of __consumer_offsets. When the marker is applied, in log
 // order, it commits or discards the transaction's pending offsets. EndTransaction returns ErrLoading if the partition
-// does not load within newTopicWait, and partition.ErrDeleted if it does not exist.
-func (c *Coordinator) EndTransaction(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
+// does not load within newTopicWait, and partition.ErrDeleted if this volume does not have it. since may be nil; see
+// partition.AppendOptions.
+func (c *Coordinator) EndTransaction(ctx context.Context, index int32, marker batch.Batch, since *partition.Point) (seglog.Ticket, error) {
 	m, ends, err := marker.Marker()
 	if err != nil || !ends {
 		return seglog.Ticket{}, fmt.Errorf("the batch is not a transaction marker: %w", errors.Join(err, batch.ErrInvalidRecord))
 	}
-	shards := c.host.All()
-	if index < 0 || int(index) >= len(shards) {
+	s, found := c.host.At(index)
+	if !found {
 		return seglog.Ticket{}, partition.ErrDeleted
 	}
-	t, err := shards[index].endTransaction(ctx, marker, m.Commit)
+	t, err := s.endTransaction(ctx, marker, m.Commit, since)
 	if errors.Is(err, ErrLoading) {
 		loading, cancel := context.WithTimeout(ctx, newTopicWait)
 		defer cancel()
-		_, _ = c.host.Enter(loading, shards[index]) // the retry below reports any error
-		t, err = shards[index].endTransaction(ctx, marker, m.Commit)
+		_, _ = c.host.Enter(loading, s) // the retry below reports any error
+		t, err = s.endTransaction(ctx, marker, m.Commit, since)
 	}
 	return t, err
 }
 
-func (s *shard) endTransaction(ctx context.Context, marker batch.Batch, commit bool) (seglog.Ticket, error) {
+func (s *shard) endTransaction(ctx context.Context, marker batch.Batch, commit bool, since *partition.Point) (seglog.Ticket, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch code := s.enterLocked(); {
@@ -121,7 +126,7 @@ func (s *shard) endTransaction(ctx context.Context, marker batch.Batch, commit b
 	case code != 0:
 		return seglog.Ticket{}, ErrLoading
 	}
-	by := writer{marker.Header().ProducerID, marker.Header().ProducerEpoch}
+	by := writer{marker.Header().ProducerID, marker.Header().ProducerEpoch, since}
 	p := &pending{s: s, producer: by.producer, committed: commit}
 	// Request an immediate sync, because later records of all groups are queued after the marker.
 	if err := s.c.queue.AppendBatchLocked(ctx, &s.mu.Shard, marker, by.options(time.Now()), p); err != nil {

@@ -72,7 +72,7 @@ func (w *world) end(producer int64, epoch int16, id string, commit bool) error {
 	if err != nil {
 		return err
 	}
-	ticket, err := w.c.EndTransaction(context.Background(), w.c.PartitionFor(id), marker)
+	ticket, err := w.c.EndTransaction(context.Background(), w.c.PartitionFor(id), marker, nil)
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func TestFetchAfterFailedMarker(t *testing.T) {
 		<-time.After(time.Minute) // let background flushes finish, so that the fault hits the marker
 		synctest.Wait()
 		faults.Add(disk.Fault{Ops: disk.OpSync | disk.OpSyncFS, Times: disk.Forever})
-		if _, err := w.c.EndTransaction(t.Context(), w.c.PartitionFor("g"), marker); err != nil {
+		if _, err := w.c.EndTransaction(t.Context(), w.c.PartitionFor("g"), marker, nil); err != nil {
 			t.Fatal(err)
 		}
 		if offset, code := w.fetch("g", "t0", 0); code != codeNotAvailable {

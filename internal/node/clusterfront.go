@@ -69,6 +69,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	}
 	idsCall.Handle(s.port.Mux(), c.serveIDs)
 	s.port.Mux().HandleStream(c.acceptConsole)
+	c.handleTxnCalls(s.port.Mux())
 	c.warnOfSettings()
 	var following sync.WaitGroup
 	following.Go(func() {

@@ -58,7 +58,14 @@ func (h *home) internalTopic(name string, ensure func() error) statelog.Topic {
 		Store:       h.groupsCold,
 		Partition:   func(index int32) (*partition.Partition, error) { return h.catalog.Partition(name, index) },
 		Partitions:  func() int32 { return h.partitionsOf(name) },
-		EnsureTopic: ensure,
+		EnsureTopic: ensure, // called only in volume 0, to which fronts forward the first use
+		Local: func(index int32) bool {
+			if h.share.Modulus <= 1 {
+				return true
+			}
+			t, found := h.catalog.Topic(name)
+			return found && int(index) < t.PartitionCount() && h.share.Has(t.Number(index))
+		},
 	}
 }
 

@@ -1,14 +1,11 @@
 package node
 
 import (
-	"context"
 	"strconv"
 
-	"ottla/internal/batch"
 	"ottla/internal/broker"
 	"ottla/internal/catalog"
 	"ottla/internal/partition"
-	"ottla/internal/seglog"
 	"ottla/internal/transactor"
 	"ottla/internal/txn"
 )
@@ -25,9 +22,8 @@ func (h *home) openTransactions() error {
 			}
 			return found
 		},
-		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
-			return h.groups.EndTransaction(ctx, index, marker)
-		},
+		EndOffsets: h.groups.EndTransaction, Peers: h.txnPeers(),
+
 		NewID: h.newProducerID, Sources: h.sources,
 		Level: h.transactionLevel,
 		Config: transactor.Config{

@@ -45,6 +45,8 @@ type AppendOptions struct {
 	// Coordinated says that a coordinator writes the batch for a producer: the marker that ends a transaction, or records that belong to one,
 	// without sequences. It is not validated.
 	Coordinated bool
+	// Since, if set, makes the append fail with ErrChanged if a transaction of the producer began or ended after it.
+	Since *Point
 }
 
 // Append validates the batch and appends it, or recognises it as stored. It does not
@@ -71,6 +73,9 @@ func (p *Partition) Append(ctx context.Context, b batch.Batch, o AppendOptions) 
 	}
 	in.FromZero = o.Txn.FromZero
 	a, err := p.appendIdempotent(ctx, l, b, in, o)
+	if errors.Is(err, errBegins) && o.Txn.Admit != nil {
+		return p.appendAdmitted(ctx, l, b, in, o)
+	}
 	if !errors.Is(err, errBegins) || o.Txn.Begin == nil {
 		return a, err
 	}
@@ -138,6 +143,9 @@ func (p *Partition) appendIdempotent(ctx context.Context, l *seglog.Log, b batch
 		// Nothing is judged any more: a batch behind one that failed for this would be
 		// called out of order, which sounds as if the client were to blame.
 		return Appended{}, err
+	}
+	if p.changedSince(&pin, o.Since) {
+		return Appended{}, ErrChanged
 	}
 	verdict, original, err := p.prod.Check(&pin, in)
 	if errors.Is(err, producer.ErrOutOfOrderSequence) && full != nil {

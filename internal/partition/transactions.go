@@ -19,6 +19,9 @@ type Txn struct {
 	// that the coordinator has durably added the partition to the transaction. The coordinator must then keep the
 	// transaction open until the returned function is called.
 	Begin func(ctx context.Context) (written func(), err error)
+	// Admit replaces Begin if the coordinator is in another volume. It returns the result of EndPoint from before the
+	// coordinator confirmed the transaction. It is called again while that is outdated, so it must eventually fail.
+	Admit func() (Point, error)
 }
 
 // errBegins reports that a batch would start a transaction on the partition, and that Txn.Begin has not been called

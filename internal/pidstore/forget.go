@@ -208,6 +208,7 @@ func (s *Store) forgetChunk(p *Partition, b *coldstate.Batch, pids []int64, logS
 			return err
 		}
 		if dataGone(&e, logStart) && s.idle(&e, s.Age()) {
+			p.noteForgotten(&e)
 			b.Delete(p.num, pid)
 			gone = append(gone, pid)
 		}

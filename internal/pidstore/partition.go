@@ -31,7 +31,8 @@ type Partition struct {
 	pendingSince atomic.Int64 // when the oldest was queued or the last ones left, Unix nanoseconds
 	syncAsked    atomic.Bool  // the log was asked for an fsync that has not come yet
 
-	forgetting atomic.Uint32 // see ForgettingAborted
+	forgetting   atomic.Uint32 // see ForgettingAborted
+	forgottenEnd atomic.Int64  // the highest Txn.End of the entries that were forgotten since the load
 
 	mu struct {
 		sync.Mutex

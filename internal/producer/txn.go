@@ -31,6 +31,14 @@ func (t *Txn) OpenAt() int64 {
 	return t.First + 1
 }
 
+// ChangedSince reports whether a transaction began or ended at or after offset.
+func (t *Txn) ChangedSince(offset int64) bool {
+	if t.Open {
+		return t.First >= offset
+	}
+	return t.End > offset
+}
+
 // fold applies a transactional batch or a marker, unless it was already applied.
 func (t *Txn) fold(in Incoming, s Stored) {
 	if s.LastOffset < t.End {

@@ -46,8 +46,8 @@ func (b *testBroker) openCoordinators() (err error) {
 			found, _ := b.catalog.Partition(p.Topic, p.Index) // nil on error
 			return found
 		},
-		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error) {
-			return b.groups.EndTransaction(ctx, index, marker)
+		EndOffsets: func(ctx context.Context, index int32, marker batch.Batch, since *partition.Point) (seglog.Ticket, error) {
+			return b.groups.EndTransaction(ctx, index, marker, since)
 		},
 		NewID: b.ids.Next, Level: func() int16 { return broker.TransactionLevelMax },
 		Config:  transactor.Config{TimeoutMillisMax: 900_000, Expiration: 7 * 24 * time.Hour, CheckInterval: 10 * time.Second},

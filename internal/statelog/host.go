@@ -39,7 +39,7 @@ type Hosted interface {
 	Base() *Shard
 }
 
-// Topic provides access to an internal topic and its cold store. All fields are required.
+// Topic provides access to an internal topic and its cold store. All fields except Local are required.
 type Topic struct {
 	// Store holds the compacted view of the topic. It may be shared with other topics.
 	Store *coldstate.Store
@@ -49,6 +49,8 @@ type Topic struct {
 	// Partitions returns the number of partitions, or 0 if the topic does not exist. The number is constant while the
 	// topic exists.
 	Partitions func() int32
+	// Local reports whether a partition is in this volume. nil means that all are.
+	Local func(index int32) bool
 	// EnsureTopic creates the topic if it does not exist. It blocks on disk I/O.
 	EnsureTopic func() error
 }
@@ -100,8 +102,15 @@ func (h *Host[S]) Close() {
 	h.running.Wait()
 }
 
-// All returns the shards of the topic, by index.
+// All returns the shards of this volume, ordered by index.
 func (h *Host[S]) All() []S {
+	return slices.DeleteFunc(slices.Clone(h.byIndex()), func(s S) bool { return !h.isLocal(s.Base().Index) })
+}
+
+func (h *Host[S]) isLocal(index int32) bool { return h.o.Local == nil || h.o.Local(index) }
+
+// byIndex returns a shard for each partition of the topic. Those of other volumes are never loaded.
+func (h *Host[S]) byIndex() []S {
 	n := int(h.o.Partitions())
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -120,13 +129,24 @@ func (h *Host[S]) Seen() []S {
 	return slices.Clip(h.mu.shards)
 }
 
-// For returns the shard responsible for id. found is false if the topic does not exist.
+// For returns the shard responsible for id. found is false if the topic does not exist, or if the shard is in another
+// volume.
 func (h *Host[S]) For(id string) (s S, found bool) {
-	all := h.All()
+	all := h.byIndex()
 	if len(all) == 0 {
 		return s, false
 	}
-	return all[partition.ForName(id, int32(len(all)))], true
+	return h.pick(all, partition.ForName(id, int32(len(all))))
+}
+
+// At is like For, but takes the index of a partition.
+func (h *Host[S]) At(index int32) (s S, found bool) { return h.pick(h.byIndex(), index) }
+
+func (h *Host[S]) pick(all []S, index int32) (s S, found bool) {
+	if index < 0 || int(index) >= len(all) || !h.isLocal(index) {
+		return s, false
+	}
+	return all[index], true
 }
 
 // EnterLocked returns nil if the shard is ready, and ErrGone if its partition was deleted or replaced. Otherwise it

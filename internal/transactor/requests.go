@@ -2,6 +2,7 @@ package transactor
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,27 +22,33 @@ func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, tim
 	case timeoutMillis <= 0 || timeoutMillis > c.o.Config.TimeoutMillisMax:
 		return txn.Producer{}, kerr.InvalidTransactionTimeout
 	}
+	next, err := c.initOnce(ctx, id, who, timeoutMillis)
+	if errors.Is(err, errSpansVolumes) { // the abort continues in the background, and holds the lock until it is done
+		return c.initOnce(ctx, id, who, timeoutMillis)
+	}
+	return next, err
+}
+
+func (c *Coordinator) initOnce(ctx context.Context, id string, who txn.Producer, timeoutMillis int32) (txn.Producer, error) {
 	l, err := c.acquire(ctx, id)
 	if err != nil {
 		return txn.Producer{}, err
 	}
-	defer l.release()
+	defer l.finish(nil)
 	next, err := txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
 	if next == nil && err == nil {
 		if err := l.fence(); err != nil {
 			return txn.Producer{}, err
 		}
 		next, err = txn.Init(l.state, who, timeoutMillis, time.Now().UnixMilli(), c.o.NewID)
-		if err != nil { // As in Kafka, return the error only once the completed abort is visible to other requests.
-			_ = c.awaitDurable(ctx, l.last)
-		}
 	}
-	if err != nil {
+	if err != nil { // As in Kafka, return the error only once a completed abort is visible to other requests.
+		_ = awaitDurable(ctx, l.last)
 		return txn.Producer{}, err
 	}
 	ticket, err := l.write(next)
 	if err == nil {
-		err = c.awaitDurable(ctx, ticket)
+		err = awaitDurable(ctx, ticket)
 	}
 	return txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}, err
 }
@@ -50,23 +57,35 @@ func (c *Coordinator) Init(ctx context.Context, id string, who txn.Producer, tim
 // durable on return. Nothing is appended if the transaction already includes the partitions.
 func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
 	l, recorded, err := c.add(ctx, id, who, version, partitions)
-	if err == nil {
-		l.release()
+	if err != nil {
+		return false, err
 	}
-	return recorded, err
+	last := l.last // an earlier request may have returned before its record was durable
+	l.release()
+	err = awaitDurable(ctx, last)
+	return recorded && err == nil, err
 }
 
 // Begin is like Add, for callers that are about to append to the partitions. The transaction cannot complete until the
 // caller calls the returned function.
 func (c *Coordinator) Begin(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (written func(), err error) {
+	if c.HasPeers() { // Wait without the lock first, so that the calls of other brokers can share the commit.
+		if _, err := c.Add(ctx, id, who, version, partitions); err != nil {
+			return nil, err
+		}
+	}
 	l, _, err := c.add(ctx, id, who, version, partitions)
 	if err != nil {
+		return nil, err
+	}
+	if err := awaitDurable(ctx, l.last); err != nil {
+		l.release()
 		return nil, err
 	}
 	return l.release, nil
 }
 
-// add adds partitions to a transaction. On success, the caller holds the lock of l and must call l.release.
+// add adds partitions to a transaction, without waiting for l.last. On success, the caller must call l.release.
 func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (l *live, recorded bool, err error) {
 	switch {
 	case id == "":
@@ -77,18 +96,20 @@ func (c *Coordinator) add(ctx context.Context, id string, who txn.Producer, vers
 	if l, err = c.acquire(ctx, id); err != nil {
 		return nil, false, err
 	}
-	next, err := l.state.Add(who, version, partitions, time.Now().UnixMilli())
-	if recorded = err == nil && next != l.state; recorded {
-		_, err = l.write(next)
-	}
-	if err == nil {
-		err = c.awaitDurable(ctx, l.last) // an earlier request may have returned before its record was durable
-	}
-	if err != nil {
+	if recorded, err = l.add(who, version, partitions); err != nil {
 		l.release()
 		return nil, false, err
 	}
 	return l, recorded, nil
+}
+
+func (l *live) add(who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
+	next, err := l.state.Add(who, version, partitions, time.Now().UnixMilli())
+	if err != nil || next == l.state {
+		return false, err
+	}
+	_, err = l.write(next)
+	return err == nil, err
 }
 
 // Verify checks that the ongoing transaction includes a partition. On success, the transaction cannot complete until
@@ -102,7 +123,7 @@ func (c *Coordinator) Verify(ctx context.Context, id string, who txn.Producer, p
 		return nil, err
 	}
 	if err = l.state.Verify(who, p); err == nil {
-		err = c.awaitDurable(ctx, l.last)
+		err = awaitDurable(ctx, l.last)
 	}
 	if err != nil {
 		l.release()
@@ -122,6 +143,7 @@ func (c *Coordinator) VerifyAll(ctx context.Context, id string, who txn.Producer
 	}
 	if err == nil {
 		defer l.release()
+		err = awaitDurable(ctx, l.last)
 	}
 	for i, p := range partitions {
 		if errs[i] = err; err == nil {
@@ -161,14 +183,15 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 		}
 		return Ended{Next: txn.Producer{ID: next.ProducerID, Epoch: next.Epoch}}, nil
 	}
+	early := c.lookEarly(next)
 	ticket, err := l.write(next)
 	if err != nil {
 		l.release()
 		return Ended{}, err
 	}
 	if !c.inBackground(func() {
-		defer l.release()
-		if c.awaitDurable(c.ctx, ticket) == nil {
+		defer l.finish(early)
+		if awaitDurable(c.ctx, ticket) == nil {
 			_ = l.complete() // after a failure, Coordinator.watch retries in the background
 		}
 	}) {
@@ -178,6 +201,6 @@ func (c *Coordinator) End(ctx context.Context, id string, who txn.Producer, vers
 	if next.NextID >= 0 {
 		nextProducer = txn.Producer{ID: next.NextID}
 	}
-	err = c.awaitDurable(ctx, ticket)
+	err = awaitDurable(ctx, ticket)
 	return Ended{Next: nextProducer, Recorded: err == nil}, err
 }

@@ -23,6 +23,9 @@
 //     transaction therefore gets a marker, even after a crash.
 //
 //  4. Each marker is written at least once. A duplicate has no effect.
+//
+// In a cluster with several volumes, the lock cannot cover appends to the partitions of other volumes. There, a guard
+// in the partition upholds invariants 3 and 4; see admit.go and deliver.go.
 package transactor
 
 import (
@@ -30,6 +33,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -62,17 +66,19 @@ type Config struct {
 	CheckInterval    time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
 }
 
-// Options configure a Coordinator. All fields except Sources and Logger are required.
+// Options configure a Coordinator. All fields except Peers, Sources and Logger are required.
 type Options struct {
 	statelog.Topic
-	// Target returns a partition that a transaction has written to, or nil if it was deleted.
+	// Target returns a partition that a transaction has written to, or nil if this volume does not have it.
 	Target func(txn.Partition) *partition.Partition
 	// EndOffsets appends a marker to a partition of __consumer_offsets, which commits or discards the transaction's
 	// offsets.
-	EndOffsets func(ctx context.Context, index int32, marker batch.Batch) (seglog.Ticket, error)
+	EndOffsets func(ctx context.Context, index int32, marker batch.Batch, since *partition.Point) (seglog.Ticket, error)
 	NewID      txn.NewID
 	// Sources identifies the client that created a producer, for log messages. It may be nil.
 	Sources *sources.Registry
+	// Peers is nil if this volume has all partitions.
+	Peers Peers
 	// Level returns the current level of the feature transaction.version.
 	Level   func() int16
 	Config  Config
@@ -88,8 +94,11 @@ type Coordinator struct {
 	queue *statelog.Queue[*pending]
 	mu    struct {
 		sync.Mutex
-		closed bool // set by Close; prevents new background work
+		closed    bool   // set by Close; prevents new background work
+		nextCheck *check // the ownership check that has yet to start, or nil
 	}
+	checks, deliveries chan struct{} // semaphores; see checksMax and deliveriesMax
+
 	ctx     context.Context // cancelled by Close and SetOffline
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -137,6 +146,8 @@ type live struct {
 	id   string
 	refs int // refs counts the goroutines that hold or wait for lock. It is guarded by the shard's lock.
 	lock idLock
+	// delivering is set while lock is held for live.deliver.
+	delivering atomic.Bool
 	// The next three fields are guarded by lock.
 	p     *partition.Partition // the partition from which state was loaded; nil if not loaded yet
 	state *txn.Txn             // nil if the id does not exist
@@ -151,7 +162,7 @@ func New(o Options) *Coordinator {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Coordinator{o: o, log: o.Logger}
+	c := &Coordinator{o: o, log: o.Logger, checks: make(chan struct{}, checksMax), deliveries: make(chan struct{}, deliveriesMax)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.host = statelog.NewHost(statelog.HostOptions[*shard]{
 		Topic: o.Topic, What: "transactions", New: func() *shard { return &shard{live: map[string]*live{}} },
@@ -323,7 +334,7 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 	if l.s.P != l.p { // the topic was deleted after the per-id lock was acquired
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}
-	err := c.queue.AppendLocked(c.ctx, &l.s.Shard, h, []batch.Record{r}, partition.AppendOptions{AcksAll: true, Hurry: true, Now: now, AnySize: ends}, p)
+	err := c.queue.AppendLocked(c.ctx, &l.s.Shard, h, []batch.Record{r}, partition.AppendOptions{AcksAll: true, Hurry: !c.gathers(next), Now: now, AnySize: ends}, p)
 	if errors.Is(err, batch.ErrTooLarge) { // the transaction has too many partitions
 		return seglog.Ticket{}, kerr.UnknownServerError
 	}
@@ -333,13 +344,16 @@ func (l *live) write(next *txn.Txn) (seglog.Ticket, error) {
 		}
 		return seglog.Ticket{}, kerr.CoordinatorNotAvailable
 	}
+	if c.gathers(next) {
+		time.AfterFunc(gatherWait, p.Ticket.Hurry)
+	}
 	l.state, l.last = next, p.Ticket
 	l.pending = append(l.pending, p)
 	return p.Ticket, nil
 }
 
 // awaitDurable waits until the ticket's record is durable or ctx is cancelled.
-func (c *Coordinator) awaitDurable(ctx context.Context, t seglog.Ticket) error {
+func awaitDurable(ctx context.Context, t seglog.Ticket) error {
 	select {
 	case <-t.Done():
 	case <-ctx.Done():

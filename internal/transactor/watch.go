@@ -28,7 +28,7 @@ func (c *Coordinator) watch() {
 				return
 			}
 			if p, err := c.enter(c.ctx, s); err == nil {
-				c.handleDeadlines(p, time.Now())
+				c.handleDeadlines(s, p, time.Now())
 			}
 		}
 		if now := time.Now(); !now.Before(measureAt) {
@@ -43,7 +43,7 @@ func (c *Coordinator) watch() {
 	}
 }
 
-func (c *Coordinator) handleDeadlines(p *partition.Partition, now time.Time) {
+func (c *Coordinator) handleDeadlines(s *shard, p *partition.Partition, now time.Time) {
 	var from []byte
 	for more := true; more && c.ctx.Err() == nil; more = from != nil {
 		ids, next, err := statelog.DueUntil(c.o.Store, p.Num(), spaceDue, from, now.UnixMilli())
@@ -55,6 +55,9 @@ func (c *Coordinator) handleDeadlines(p *partition.Partition, now time.Time) {
 		slots := make(chan struct{}, watchersMax)
 		var workers sync.WaitGroup
 		for _, d := range ids {
+			if s.isDelivering(d.ID) {
+				continue // waiting for its lock would delay the other deadlines
+			}
 			slots <- struct{}{}
 			workers.Go(func() {
 				defer func() { <-slots }()
@@ -72,7 +75,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 	if err != nil {
 		return
 	}
-	defer l.release()
+	defer l.finish(nil)
 	t := l.state
 	switch {
 	case l.p != p:

@@ -36,7 +36,10 @@ func (b *blocks) SetIssueMarks([]pidstore.IssueMark) error { return nil }
 
 // world is a coordinator on real stores, with a topic "a" of three partitions.
 type world struct {
-	fs          disk.FS
+	fs, coldFS  disk.FS
+	peers       Peers
+	hostsNone   bool // the transactional ids are in another volume
+	epoch       int32
 	ids         *pidstore.IDs
 	logs        *seglog.Store
 	cold, store *coldstate.Store // producer state and transaction state, respectively
@@ -64,18 +67,26 @@ func openCold(fs disk.FS, dir string, memory int64, m *metrics.Cold) (*coldstate
 }
 
 // openWorld opens the stores on fs and starts a coordinator. On failure, it closes the stores that it had opened.
-func openWorld(fs disk.FS, issued *blocks) (w *world, err error) {
-	w = &world{fs: fs, m: metrics.New(), parts: map[txn.Partition]*partition.Partition{}}
+func openWorld(fs disk.FS, issued *blocks) (*world, error) {
+	return (&world{fs: fs, coldFS: fs}).open(issued)
+}
+
+func (w *world) open(issued *blocks) (_ *world, err error) {
+	w.m, w.parts = metrics.New(), map[txn.Partition]*partition.Partition{}
+	journalBytes := int64(16 << 10)
+	if disk.IsOrdered(w.fs) {
+		journalBytes = -1
+	}
 	defer func() {
 		if err != nil {
 			_ = w.closeStores()
 		}
 	}()
-	if w.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 16 << 10, Metrics: w.m.Log}); err != nil {
+	if w.logs, err = seglog.OpenStore(seglog.Options{FS: w.fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: journalBytes, Metrics: w.m.Log}); err != nil {
 		return w, err
 	}
 	shares := pidstore.Split(1 << 20)
-	if w.cold, err = openCold(fs, "/d/producers", shares.ColdBytes, w.m.Cold); err != nil {
+	if w.cold, err = openCold(w.coldFS, "/d/producers", shares.ColdBytes, w.m.Cold); err != nil {
 		return w, err
 	}
 	if w.ids, err = pidstore.NewIDs(issued, w.m.Producers); err != nil {
@@ -87,7 +98,7 @@ func openWorld(fs disk.FS, issued *blocks) (w *world, err error) {
 	}); err != nil {
 		return w, err
 	}
-	if w.store, err = openCold(fs, storeDir, coldstate.MemoryBytesMin, w.m.Groups.Cold); err != nil {
+	if w.store, err = openCold(w.coldFS, storeDir, coldstate.MemoryBytesMin, w.m.Groups.Cold); err != nil {
 		return w, err
 	}
 	for i := range statePartitions {
@@ -100,9 +111,10 @@ func openWorld(fs disk.FS, issued *blocks) (w *world, err error) {
 		Topic: statelog.Topic{
 			Store: w.store, Partitions: func() int32 { return statePartitions }, EnsureTopic: func() error { return nil },
 			Partition: func(i int32) (*partition.Partition, error) { return w.part(txn.Partition{Topic: Topic, Index: i}), nil },
+			Local:     func(int32) bool { return !w.hostsNone },
 		},
-		Target: w.part,
-		EndOffsets: func(context.Context, int32, batch.Batch) (seglog.Ticket, error) {
+		Target: w.part, Peers: w.peers,
+		EndOffsets: func(context.Context, int32, batch.Batch, *partition.Point) (seglog.Ticket, error) {
 			panic("these tests commit no offsets")
 		},
 		NewID: w.ids.Next, Level: func() int16 { return txn.VersionBumps },
@@ -128,7 +140,7 @@ func (w *world) swap(at txn.Partition, p *partition.Partition) {
 
 func (w *world) add(topic string, index int32, num uint64) {
 	w.parts[txn.Partition{Topic: topic, Index: index}] = partition.New(partition.Options{
-		Topic: topic, Index: index, Num: num, Logs: w.logs, Producers: w.pids, Unclean: true, Metrics: w.m.Partitions,
+		Topic: topic, Index: index, Num: num, Logs: w.logs, Producers: w.pids, Unclean: true, LeaderEpoch: w.epoch, Metrics: w.m.Partitions,
 		Settings: &partition.Settings{Log: seglog.DefaultConfig(), Rules: batch.Rules{
 			MaxBytes: 1 << 20, TimestampBeforeMax: -1, TimestampAfterMax: -1, CompressionType: "producer", DecompressedBytesMax: 1 << 20,
 		}},

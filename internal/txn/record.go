@@ -76,7 +76,7 @@ func ParseValue(value []byte) (*Txn, error) {
 			t.Partitions = append(t.Partitions, Partition{topic.Topic, index})
 		}
 	}
-	slices.SortFunc(t.Partitions, comparePartitions)
+	slices.SortFunc(t.Partitions, ComparePartitions)
 	switch {
 	case t.State == Ongoing:
 		t.PreviousID = t.ProducerID // older Ottla versions stored a stale PreviousID in this state

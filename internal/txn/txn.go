@@ -75,7 +75,8 @@ type Partition struct {
 	Index int32
 }
 
-func comparePartitions(a, b Partition) int {
+// ComparePartitions defines the order of Txn.Partitions.
+func ComparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
@@ -97,7 +98,7 @@ type Txn struct {
 
 // Holds reports whether a partition is part of the transaction.
 func (t *Txn) Holds(p Partition) bool {
-	_, found := slices.BinarySearchFunc(t.Partitions, p, comparePartitions)
+	_, found := slices.BinarySearchFunc(t.Partitions, p, ComparePartitions)
 	return found
 }
 
@@ -186,7 +187,7 @@ func (t *Txn) Add(producer Producer, version int16, partitions []Partition, now 
 		return nil, kerr.ProducerFenced
 	}
 	all := slices.Concat(t.Partitions, partitions)
-	slices.SortFunc(all, comparePartitions)
+	slices.SortFunc(all, ComparePartitions)
 	all = slices.Compact(all)
 	if t.State == Ongoing && len(all) == len(t.Partitions) {
 		return t, nil

@@ -144,7 +144,7 @@ func FuzzParseValue(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !slices.IsSortedFunc(got.Partitions, comparePartitions) {
+		if !slices.IsSortedFunc(got.Partitions, ComparePartitions) {
 			t.Fatalf("partitions are not sorted: %v", got.Partitions)
 		}
 		again, err := ParseValue(got.Value(2))

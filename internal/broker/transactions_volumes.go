@@ -1,0 +1,133 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/coordinator"
+	"ottla/internal/partition"
+	"ottla/internal/transactor"
+	"ottla/internal/txn"
+	"ottla/internal/wire"
+)
+
+// This file joins batches and offsets to a transaction whose coordinator is in another volume.
+
+// txnBatch identifies a transactional batch of a Produce request.
+type txnBatch struct {
+	p   *partition.Partition
+	who txn.Producer
+}
+
+// admissions lets the batches of a Produce request share one call to the coordinator.
+type admissions struct {
+	unasked []txnBatch // those that this broker serves, and that no call has covered
+	remote  bool       // some batch is outside the coordinator's volume
+	unused  map[txnBatch]transactor.Admission
+}
+
+// admissions returns the request's admissions, and creates them on first use.
+func (x *produceTxn) admissions() *admissions {
+	v := visitOf(x.r)
+	if v.admissions != nil {
+		return v.admissions
+	}
+	a := &admissions{remote: !x.home.Transactions.Hosts(*x.req.TransactionID), unused: map[txnBatch]transactor.Admission{}}
+	for i := range x.req.Topics {
+		rt := &x.req.Topics[i]
+		t := x.topic(rt)
+		for _, rp := range rt.Partitions {
+			header, err := batch.DecodeHeader(rp.Records)
+			if err != nil || !header.Transactional() || !hasPartition(t, rp.Partition) {
+				continue
+			}
+			if h := x.b.homeOf(x.r, t.Number(rp.Partition)); h != nil {
+				stored, _ := h.Catalog.TopicByID(t.ID)
+				if p := partitionOf(stored, rp.Partition); p != nil {
+					a.unasked = append(a.unasked, txnBatch{p, txn.Producer{ID: header.ProducerID, Epoch: header.ProducerEpoch}})
+					a.remote = a.remote || h != x.home
+				}
+			}
+		}
+	}
+	v.admissions = a
+	return a
+}
+
+// isRemote reports whether the batch needs admit rather than begin. If one batch of a request does, all use it.
+func (x *produceTxn) isRemote() bool {
+	c := x.home.Transactions
+	return c.HasPeers() && (!c.Hosts(*x.req.TransactionID) || isMultiPartition(x.req) && x.admissions().remote)
+}
+
+// admit implements partition.Txn.Admit. Each admission is used once, so a second call asks the coordinator again.
+func (x *produceTxn) admit(ctx context.Context, first txnBatch) (partition.Point, error) {
+	a := x.admissions()
+	if _, found := a.unused[first]; !found {
+		partitions := []*partition.Partition{first.p}
+		a.unasked = slices.DeleteFunc(a.unasked, func(other txnBatch) bool {
+			joins := other.who == first.who && len(partitions) < transactor.CallPartitionsMax
+			if joins && other != first {
+				partitions = append(partitions, other.p)
+			}
+			return joins
+		})
+		results, err := askCoordinator(ctx, x.r, x.home, *x.req.TransactionID, first.who, x.r.Version >= produceBeginsMin, partitions)
+		if err != nil {
+			return partition.Point{}, err
+		}
+		for i, p := range partitions {
+			a.unused[txnBatch{p, first.who}] = results[i]
+		}
+	}
+	result := a.unused[first]
+	delete(a.unused, first)
+	return result.Since, result.Err
+}
+
+// askCoordinator is like Coordinator.Admit, but gives up when a home of the request is removed.
+func askCoordinator(ctx context.Context, r *wire.Request, h *openHome, id string, who txn.Producer, add bool, partitions []*partition.Partition) ([]transactor.Admission, error) {
+	v := visitOf(r)
+	defer v.waitedSince(time.Now())
+	ctx, cancel := context.WithTimeout(ctx, LoadWaitMax)
+	defer cancel()
+	go func() {
+		select {
+		case <-v.homeRemoved():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return h.Transactions.Admit(ctx, id, who, add, partitions)
+}
+
+// closeIfTemporary closes the connection if a batch failed for a reason that may be gone when the next pipelined batch
+// arrives. That batch would be out of sequence, which can be fatal to the producer.
+func (x *produceTxn) closeIfTemporary(err error) {
+	if x.home.Transactions.HasPeers() && (transactor.IsTemporary(err) || errors.Is(err, partition.ErrLoading)) {
+		uncertain(x.r)
+	}
+}
+
+// admitOffsets requests permission to append a transaction's offsets to a partition of __consumer_offsets in h.
+func admitOffsets(ctx context.Context, r *wire.Request, h *openHome, req *kmsg.TxnOffsetCommitRequest, index int32) (*partition.Point, error) {
+	p, err := h.Catalog.Partition(coordinator.Topic, index)
+	if err != nil {
+		return nil, coordinator.ErrOffline // the topic was deleted, so the client must find the coordinator again
+	}
+	who := txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
+	results, err := askCoordinator(ctx, r, h, req.TransactionalID, who, req.Version >= txnCommitBeginsMin, []*partition.Partition{p})
+	if err != nil {
+		return nil, err
+	}
+	if _, verdict := errors.AsType[*kerr.Error](results[0].Err); results[0].Err != nil && !verdict {
+		return nil, coordinator.ErrLoading // clients do not expect a partition's error codes here
+	}
+	return &results[0].Since, results[0].Err
+}

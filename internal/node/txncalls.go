@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+
+	"ottla/internal/cluster/peers"
+	"ottla/internal/transactor"
+	"ottla/internal/txn"
+)
+
+// txnCallBytesMax limits the requests and responses of transactions. A partition takes at most 450 bytes, which leaves
+// space for the transactional id.
+const txnCallBytesMax = 512 * transactor.CallPartitionsMax
+
+var (
+	beginCall = txnCall[transactor.BeginRequest, transactor.BeginResponse]("begin")
+	lookCall  = txnCall[transactor.LookRequest, transactor.Progress]("look")
+	markCall  = txnCall[transactor.MarkRequest, transactor.Progress]("mark")
+)
+
+func txnCall[Req, Resp any](name string) peers.Call[Req, Resp] {
+	return peers.Call[Req, Resp]{Name: name, RequestBytesMax: txnCallBytesMax, ResponseBytesMax: txnCallBytesMax, Timeout: transactor.CallTimeout}
+}
+
+// handleTxnCalls serves the calls of transactions for all homes.
+func (c *clusterFront) handleTxnCalls(m *peers.Mux) {
+	s := transactor.Service{With: func(ctx context.Context, number uint64, use func(context.Context, *transactor.Coordinator) error) error {
+		return c.withHome(ctx, number, func(ctx context.Context, h *home) error { return use(ctx, h.transactions) })
+	}}
+	beginCall.Handle(m, s.Begin)
+	lookCall.Handle(m, s.Look)
+	markCall.Handle(m, s.Mark)
+}
+
+// txnPeers connects the transaction coordinator of a home to the other volumes.
+type txnPeers struct{ h *home }
+
+// txnPeers returns nil if the home has all partitions.
+func (h *home) txnPeers() transactor.Peers {
+	if h.share.Modulus <= 1 {
+		return nil
+	}
+	return txnPeers{h}
+}
+
+// Locate implements transactor.Peers. A deleted topic is gone only after the purge. Until then, a volume that lags
+// could add the producer's next batches to a transaction whose marker was skipped.
+func (x txnPeers) Locate(p txn.Partition) (number uint64, local bool, err error) {
+	switch t, found := x.h.catalog.Topic(p.Topic); {
+	case !found && x.h.catalog.IsDeleting(p.Topic):
+		return 0, false, transactor.ErrDeleting
+	case !found || p.Index < 0 || int(p.Index) >= t.PartitionCount():
+		return 0, false, transactor.ErrGone
+	default:
+		number = t.Number(p.Index)
+		return number, x.h.share.Has(number), nil
+	}
+}
+
+// Owner implements transactor.Peers. A home that was opened without a front reaches no other volume.
+func (x txnPeers) Owner(number uint64) (string, error) {
+	if x.h.front == nil {
+		return "", errNoOwner
+	}
+	return x.h.front.ownerOf(number)
+}
+
+// CheckOwnership implements transactor.Peers.
+func (x txnPeers) CheckOwnership(ctx context.Context) error { return x.h.volume.CheckOwnership(ctx) }
+
+// Begin implements transactor.Peers.
+func (x txnPeers) Begin(ctx context.Context, address string, req *transactor.BeginRequest) (*transactor.BeginResponse, error) {
+	return beginCall.Do(ctx, x.h.front, address, req)
+}
+
+// Look implements transactor.Peers.
+func (x txnPeers) Look(ctx context.Context, address string, req *transactor.LookRequest) (*transactor.Progress, error) {
+	return lookCall.Do(ctx, x.h.front, address, req)
+}
+
+// Mark implements transactor.Peers.
+func (x txnPeers) Mark(ctx context.Context, address string, req *transactor.MarkRequest) (*transactor.Progress, error) {
+	return markCall.Do(ctx, x.h.front, address, req)
+}
