@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// A broker's local directory contains the identity file identityName, and the copy of the volume in volumeDir.
+	// A broker's local directory contains the identity file identityName, and the copies of volumes; see VolumeDir.
 	identityName, volumeDir = "ottla-broker.json", "volume"
-	identityBytesMax        = 4096
+	identityBytesMax        = 32 << 10
 	// firstID is the first automatically allocated broker id. Lower ids are reserved for brokers that set node.id.
 	firstID = 1001
 	// idLimit is the upper bound of allocated broker ids. An object in id/ with a higher number belongs to another
@@ -39,10 +39,9 @@ type identity struct {
 	Format  int    `json:"format"`
 	ID      int32  `json:"id"`      // the automatically allocated broker id, or 0
 	Process uint64 `json:"process"` // Entry.Process of the last process that used the directory
-	// Epoch and Position record how far the volume's log had advanced when this broker last owned the volume.
-	// checkStore uses them to detect a rollback of the store.
-	Epoch    int32  `json:"epoch"`
-	Position uint64 `json:"position"`
+	// The progress of volume 0, and that of the others by number, reveals a rollback of the store.
+	progress
+	Volumes map[uint32]progress `json:"volumes,omitempty"`
 }
 
 // IsCopy reports whether dir is the directory in which a broker of a cluster caches data from the object store.
@@ -67,10 +66,10 @@ func openDirectory(fsys disk.FS, path string) (d *directory, err error) {
 	}
 	known := slices.Contains(names, identityName)
 	for _, name := range names {
-		if name == volumeDir && !known && !volume.IsCopy(fsys, filepath.Join(path, name)) {
+		if isVolumeDir(name) && !known && !volume.IsCopy(fsys, filepath.Join(path, name)) {
 			return nil, fmt.Errorf("%w: %s (if this was a broker's local copy, you can delete it)", ErrForeign, filepath.Join(path, name))
 		}
-		if name != volumeDir && !strings.HasPrefix(name, identityName) && name != "lost+found" {
+		if !isVolumeDir(name) && !strings.HasPrefix(name, identityName) && name != "lost+found" {
 			return nil, fmt.Errorf("%w: %s contains %s", ErrForeign, path, name)
 		}
 	}
@@ -102,23 +101,19 @@ func (d *directory) saveIdentity(i identity) error {
 	return disk.WriteFileAtomic(d.fs, filepath.Join(d.path, identityName), text)
 }
 
-// discardCopy removes the volume's files that an earlier process cached on the local disk. A takeover never reuses
+// discardCopy removes the volumes' files that an earlier process cached on the local disk. A takeover never reuses
 // them.
 func (d *directory) discardCopy() error {
-	if err := d.fs.RemoveAll(filepath.Join(d.path, volumeDir)); err != nil {
+	names, err := d.fs.List(d.path)
+	for _, name := range names {
+		if err == nil && isVolumeDir(name) {
+			err = d.fs.RemoveAll(filepath.Join(d.path, name))
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("failed to remove the old local copy: %w", err)
 	}
 	return nil
-}
-
-// checkStore returns the end of the store's log, or ErrRestored if this broker has seen a later epoch or position.
-func (d *directory) checkStore(ctx context.Context, s objects.Store, seen identity) (volume.Status, error) {
-	now, err := volume.Last(ctx, s)
-	if err == nil && (now.Epoch < seen.Epoch || now.Position < seen.Position) {
-		err = fmt.Errorf("%w: its log ends at position %d in epoch %d, but this broker wrote position %d in epoch %d; records acknowledged in between are missing. To use the store anyway, delete %s",
-			ErrRestored, now.Position, now.Epoch, seen.Position, seen.Epoch, filepath.Join(d.path, identityName))
-	}
-	return now, err
 }
 
 const idPrefix = "id/"

@@ -43,6 +43,9 @@ type Entry struct {
 	// versions omit both, which means 1.
 	Formats int `json:"formats,omitempty"`
 	Level   int `json:"level,omitempty"`
+	// Splits is set if the broker supports several volumes. Volumes are those that it serves.
+	Splits  bool          `json:"splits,omitempty"`
+	Volumes []VolumeEntry `json:"volumes,omitempty"`
 	// Address is the host and port for connections from other brokers. It is open for the lifetime of the process.
 	Address   string            `json:"address,omitempty"`
 	Listeners map[string]string `json:"listeners,omitempty"` // advertised addresses, keyed by listener name
@@ -73,8 +76,8 @@ const (
 	// entriesMax is the maximum number of brokers in a cluster.
 	entriesMax = 1000
 	// entryBytesMax is the maximum number of bytes read from a broker's status object. Another program's object of the
-	// same name may have any size.
-	entryBytesMax = 64 << 10
+	// same name may have any size. A broker that serves all volumes needs up to 64 KiB to describe them.
+	entryBytesMax = 128 << 10
 	// readsMax is the maximum number of status entries that are read concurrently.
 	readsMax = 16
 )

@@ -93,6 +93,7 @@ func (m *member) nextEntry() []byte {
 	e.Formats, e.Level = volume.LevelMax, m.o.Level
 	m.mu.Lock()
 	e.Format, e.ID, e.Process, e.Beat, e.State, e.Epoch = formatVersion, m.id, m.process, m.beat, m.mu.state, m.mu.epoch
+	m.noteVolumesLocked(e.Volumes)
 	m.mu.Unlock()
 	text, err := json.Marshal(e)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
@@ -91,7 +91,8 @@ type member struct {
 	o       Options
 	dir     *directory
 	id      int32
-	self    identity // self is the content of the identity file. It is owned by the run goroutine.
+	self    identity      // self is the content of the identity file. Only the run goroutine changes its progress.
+	saving  chan struct{} // held while self is changed and saved
 	process uint64
 	known   int32  // known is the highest epoch of the volume seen so far. It is owned by the run goroutine.
 	owned   int32  // owned is the last epoch in which this broker was the owner. Only the run goroutine uses it.
@@ -115,10 +116,11 @@ type member struct {
 		byID map[int32]lastSeen
 	}
 
-	mu struct { // mu guards the state and epoch that the next heartbeat publishes.
+	mu struct { // mu guards the state and epoch that the next heartbeat publishes, and volumes.
 		sync.Mutex
-		state State
-		epoch int32
+		state   State
+		epoch   int32
+		volumes map[uint32]progress // the published progress of the volumes above 0
 	}
 }
 
@@ -132,7 +134,7 @@ func Run(ctx context.Context, o Options) error {
 			o.Started()
 		}
 	})
-	m.seen.byID = map[int32]lastSeen{}
+	m.seen.byID, m.mu.volumes, m.saving = map[int32]lastSeen{}, map[uint32]progress{}, make(chan struct{}, 1)
 	var err error
 	if m.dir, err = openDirectory(o.Local, o.Path); err != nil {
 		return err
@@ -144,7 +146,10 @@ func Run(ctx context.Context, o Options) error {
 // checkLevel verifies that this broker can serve the store. It runs before an id is allocated, which a failure would
 // waste.
 func (m *member) checkLevel(ctx context.Context) error {
-	last, err := m.dir.checkStore(ctx, m.o.Store, m.dir.last)
+	last, err := m.dir.checkVolume(ctx, m.o.Store, 0, m.dir.last.progress)
+	if err == nil {
+		err = m.dir.checkOtherVolumes(ctx, m.o.Store)
+	}
 	if err != nil {
 		return err
 	}
@@ -184,14 +189,16 @@ func (m *member) run(ctx context.Context) (err error) {
 	if err := m.dir.discardCopy(); err != nil {
 		return err
 	}
-	m.self = identity{ID: given, Process: m.process, Epoch: m.dir.last.Epoch, Position: m.dir.last.Position}
+	m.self = identity{ID: given, Process: m.process, progress: m.dir.last.progress, Volumes: m.dir.last.Volumes}
 	if err := m.dir.saveIdentity(m.self); err != nil {
 		return err
 	}
 	m.mu.state, m.mu.epoch = StandsBy, m.owned
-	stopHeartbeats := m.startHeartbeats(ctx)
+	maps.Copy(m.mu.volumes, m.self.Volumes)
+	stopSaving, stopHeartbeats := m.startSaving(), m.startHeartbeats(ctx)
 	err = m.runCycles(ctx)
 	stopHeartbeats()
+	stopSaving()
 	if err == nil && m.owned == 0 { // this broker never owned the volume, so no other broker needs its entry
 		last, cancel := context.WithTimeout(context.Background(), lastWriteMax)
 		defer cancel()
@@ -253,7 +260,7 @@ func (m *member) runCycle(ctx context.Context) error {
 	m.setState(StandsBy, m.owned)
 	owner, err := m.awaitTakeover(ctx)
 	if err == nil && m.served { // As at startup, check that the store still has the data that this broker wrote.
-		_, err = m.dir.checkStore(ctx, m.o.Store, m.self)
+		_, err = m.dir.checkVolume(ctx, m.o.Store, 0, m.self.progress)
 	}
 	if ctx.Err() != nil {
 		if m.owned > 0 {
@@ -275,7 +282,7 @@ func (m *member) takeOver(ctx context.Context, owner Entry, before func()) error
 	defer tasks.Wait()
 	defer cancel()
 	o, epoch := m.o.Volume, int32(0)
-	o.Store, o.Local, o.Dir, o.Logger = m.o.Store, disk.NewUnsynced(m.o.Local), filepath.Join(m.dir.path, volumeDir), m.o.Logger
+	o.Store, o.Local, o.Dir, o.Logger = m.o.Store, disk.NewUnsynced(m.o.Local), VolumeDir(m.dir.path, 0), m.o.Logger
 	o.Level, o.Replace = m.o.Level, m.replaceOnly(owner)
 	o.Taken = func(taken int32) {
 		epoch, m.known, m.owned = taken, taken, taken
@@ -394,7 +401,14 @@ func (m *member) reopen(ctx context.Context, epoch int32, failure error) error {
 
 // savePosition saves the volume's log position locally, so that a rollback of the store can be detected.
 func (m *member) savePosition(v *volume.Volume, epoch int32) {
-	m.self.Epoch, m.self.Position = epoch, v.Position()
+	m.updateIdentity(func(i *identity) { i.progress = progress{epoch, v.Position()} })
+}
+
+// updateIdentity changes m.self and saves it.
+func (m *member) updateIdentity(change func(*identity)) {
+	m.saving <- struct{}{}
+	defer func() { <-m.saving }()
+	change(&m.self)
 	if err := m.dir.saveIdentity(m.self); err != nil {
 		m.o.Logger.Warn("failed to save the store position locally; a rollback of the store would go undetected", "error", err)
 	}

@@ -120,6 +120,9 @@ func (o *Observer) request(ctx context.Context, kind metrics.StoreRequest, name 
 
 // isDir reports whether s is a Dir, or an Observer of one.
 func isDir(s Store) bool {
+	if wrapper, ok := s.(interface{ Unwrap() Store }); ok {
+		s = wrapper.Unwrap()
+	}
 	if o, ok := s.(*Observer); ok {
 		s = o.store
 	}

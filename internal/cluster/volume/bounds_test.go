@@ -228,7 +228,7 @@ func TestFewPositions(t *testing.T) {
 			}
 			kill(v)
 		}
-		if last, h, err := newest(t.Context(), store); last-h.Covered > checkpointPositions+10 || err != nil {
+		if last, h, err := newest(t.Context(), store, 0); last-h.Covered > checkpointPositions+10 || err != nil {
 			t.Errorf("a takeover reads the positions %d to %d, %v", h.Covered+1, last, err)
 		}
 	})

@@ -38,11 +38,11 @@ func (o *Options) fitToDisk() {
 func (v *Volume) cacheLimit(used int64) int64 {
 	free, err := v.o.Local.FreeBytes(v.o.Dir)
 	if err != nil {
-		return v.o.CacheBytes
+		return v.o.Budget.share(v.o.CacheBytes)
 	}
 	space := used + min(free, math.MaxInt64/2)
 	space -= max(v.o.FreeBytesMin, space/10) + unsavedCheckpoints*max(v.o.CheckpointBytes, 0)
-	return min(v.o.CacheBytes, max(space, cacheBytesMin))
+	return min(v.o.Budget.share(v.o.CacheBytes), max(space, cacheBytesMin))
 }
 
 // cached describes how much of a file is in the local copy.

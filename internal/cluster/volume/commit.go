@@ -17,6 +17,8 @@ const (
 	// A caller whose sync has just returned is likely to sync again. Without the pause, that sync would just miss the
 	// next commit, and would wait for both that commit and the one after it.
 	syncGrace = 5 * time.Millisecond
+	// holdMax is the longest delay that one call of Hold causes.
+	holdMax = 5 * time.Second
 )
 
 // change waits until the volume can accept another change, and then calls do with v.mu held. do must apply the change
@@ -24,7 +26,7 @@ const (
 func (v *Volume) change(do func() error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for v.mu.err == nil && v.fullLocked() {
+	for v.mu.err == nil && (v.fullLocked() || v.mu.splitTo != 0) {
 		v.waitLocked()
 	}
 	if v.mu.err != nil {
@@ -40,9 +42,9 @@ func (v *Volume) fullLocked() bool {
 	switch {
 	case v.inspected:
 		return false
-	case waiting >= waitingBytesMax:
+	case waiting >= v.waitingLimit():
 		return true
-	case v.o.CheckpointBytes <= 0 || v.mu.bytes+waiting < 2*v.o.CheckpointBytes:
+	case v.o.CheckpointBytes <= 0 || v.mu.bytes+waiting < 2*v.checkpointBytes():
 		return false
 	}
 	// After a failed checkpoint, the log may grow a little until the next attempt.
@@ -79,6 +81,9 @@ func notify(c chan<- struct{}) {
 func (v *Volume) run() {
 	defer close(v.ended)
 	for began := (time.Time{}); ; {
+		if v.shrunk.Swap(false) {
+			v.running.Go(v.evict)
+		}
 		wait, asked := v.untilCommit(time.Now())
 		owned := true
 		switch wait = max(wait, v.o.Interval-time.Since(began)); {
@@ -106,16 +111,26 @@ func (v *Volume) run() {
 func (v *Volume) untilCommit(now time.Time) (wait time.Duration, asked bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	asked = len(v.mu.confirmations) > 0
 	switch {
 	case v.mu.wanted > v.mu.done:
-		return 0, asked
-	case v.mu.ready != nil, v.mu.changes.bytes >= commitBytes, !v.mu.busy && (v.needsCheckpointLocked() || v.fullLocked()):
-		return max(v.mu.committed.Add(syncGrace).Sub(now), 0), asked
+	case v.mu.ready != nil, v.mu.changes.bytes >= min(commitBytes, v.waitingLimit()),
+		!v.mu.busy && (v.needsCheckpointLocked() || v.fullLocked()):
+		wait = v.mu.committed.Add(syncGrace).Sub(now)
 	case v.mu.changes.bytes > 0:
-		return max(v.mu.since.Add(lazyWait).Sub(now), 0), asked
+		wait = v.mu.since.Add(lazyWait).Sub(now)
+	default:
+		wait = time.Hour
 	}
-	return time.Hour, asked
+	return max(wait, v.mu.held.Sub(now), v.mu.rested.Sub(now), 0), len(v.mu.confirmations) > 0
+}
+
+// Hold keeps commits from starting for d, at most holdMax, so that an export can find the positions that all volumes
+// had at one moment. It does not wait for a commit in progress. It replaces an earlier hold, so Hold(0) ends one.
+func (v *Volume) Hold(d time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.mu.held = time.Now().Add(min(d, holdMax))
+	v.signal()
 }
 
 // confirmPending completes the waiting ConfirmOwnership calls with one read from the store. No commit may be in
@@ -149,6 +164,7 @@ func (v *Volume) commit() (owned bool) {
 	cut := v.cutLocked()
 	v.broadcastLocked() // The buffer is empty again, so blocked writers can fill it during this commit.
 	v.mu.Unlock()
+	started := time.Now()
 	n, err := v.log.append(v.ctx, changes, ready)
 	if !v.settle(confirmations, err) {
 		return false
@@ -157,6 +173,10 @@ func (v *Volume) commit() (owned bool) {
 	defer v.mu.Unlock()
 	v.last.Store(n)
 	v.mu.done, v.mu.committed = count, time.Now()
+	v.meter.committed.Add(changes.bytes)
+	if v.mu.preparing && ready == nil {
+		v.mu.rested = time.Now().Add(min(time.Since(started), prepareRestMax))
+	}
 	v.broadcastLocked()
 	if ready != nil {
 		v.mu.ready = nil

@@ -19,6 +19,9 @@
 // A store has a level, which never changes while a volume is open. Level 2 adds checksums to packs (block.go), and
 // keeps the pieces of unchanged files out of checkpoints (list.go). Packs of level 1 remain in use after an upgrade.
 //
+// A store at level 2 can have several volumes, each with its own log and owner. The objects of volume n > 0 are below
+// v/{n}/. Such a volume starts from a checkpoint of its parent (split.go), and keeps using the packs of its ancestors.
+//
 // # Rules
 //
 //  1. A create is retried with the same bytes until its outcome is known. If the name is taken, the object is read: the
@@ -40,6 +43,10 @@
 //  9. A write is recorded whole or not at all, and a missing, truncated or corrupt object is an error that wraps
 //     disk.ErrDamaged. A failure of the store or the local copy never appears as a missing file, a short file or a torn
 //     write.
+//  10. A parent commits its split before it creates a child (Volume.Split).
+//  11. A parent accepts no change and writes no checkpoint until all its children exist (Volume.completeSplit).
+//  12. A volume deletes only its own objects, and spares those that its descendants need (sweeper.spare).
 //
-// Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, fetch.go, cache.go, sweep.go.
+// Reading order: log.go, commit.go, fs.go, file.go, checkpoint.go, load.go, fetch.go, cache.go, sweep.go, garbage.go,
+// split.go, descendants.go.
 package volume

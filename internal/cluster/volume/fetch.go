@@ -44,7 +44,7 @@ func (v *Volume) read(f *file, local disk.File, p []byte, off int64, cache bool)
 	if v.inspected {
 		f.noteRead(span{off, off + int64(n)})
 	}
-	if v.fetched.Load() >= evictBytes {
+	if v.fetched.Load() >= v.o.Budget.share(evictBytes) {
 		v.fetched.Store(0)
 		v.evict()
 	}

@@ -82,6 +82,9 @@ func (d directory) open(name string, create, readOnly bool) (_ disk.File, err er
 	defer func() { err = v.failIfDamaged(nil, err) }()
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	for create && v.mu.err == nil && v.mu.splitTo != 0 {
+		v.waitLocked()
+	}
 	t := v.mu.t
 	var local disk.File
 	switch {

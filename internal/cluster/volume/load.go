@@ -33,7 +33,7 @@ func (v *Volume) load(ctx context.Context) (err error) {
 		}
 	}()
 	if name := v.log.head.Base; name != "" {
-		b, err := readBase(ctx, v.o.Store, name)
+		b, err := readBase(ctx, v.o.Store, v.o.Number, name)
 		if err != nil {
 			return err
 		}

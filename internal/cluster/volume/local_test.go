@@ -32,12 +32,12 @@ func TestNewerFormat(t *testing.T) {
 	})
 }
 
-// TestSeveralVolumes checks that a store that a later version has split is refused without fencing its owner.
-func TestSeveralVolumes(t *testing.T) {
+// TestTooManyVolumes checks that a store with more than CountMax volumes is refused without fencing its owner.
+func TestTooManyVolumes(t *testing.T) {
 	store := objects.NewMem()
-	must(t, store.Create(t.Context(), logName(1), head{Format: 2, Epoch: 1, Modulus: 3}.encode(nil)))
+	must(t, store.Create(t.Context(), logName(1), head{Format: 2, Epoch: 1, Modulus: 300}.encode(nil)))
 	_, err := Open(t.Context(), Options{Store: store, Local: disk.NewMem(), Dir: dir})
-	if err == nil || !strings.Contains(err.Error(), "split into 3 volumes") || store.Creates() != 1 {
+	if err == nil || !strings.Contains(err.Error(), "split into 300 volumes") || store.Creates() != 1 {
 		t.Errorf("got %v, and the store has %d objects", err, store.Creates())
 	}
 }

@@ -20,7 +20,7 @@ func (v *Volume) CheckOwnership(ctx context.Context) error {
 	}
 	next := v.last.Load() + 1
 	return each(2, 2, func(i int) error {
-		start, err := get(ctx, v.log.o, logName(next+uint64(i)), 0, fenceBytesMax)
+		start, err := get(ctx, v.log.o, v.log.name(next+uint64(i)), 0, fenceBytesMax)
 		if errors.Is(err, fs.ErrNotExist) || len(start) == fenceBytesMax {
 			return nil
 		}

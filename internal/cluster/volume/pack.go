@@ -35,7 +35,7 @@ type packRange struct {
 // nextName returns the name of a new object in data/ or base/.
 func (v *Volume) nextName(prefix string) string {
 	v.objects++
-	return fmt.Sprintf("%s%d/%d", prefix, v.epoch, v.objects)
+	return fmt.Sprintf("%s%d/%d", prefixOf(v.o.Number)+prefix, v.epoch, v.objects)
 }
 
 // layOut distributes the file ranges that a checkpoint must upload over new data objects (packs), in file order.

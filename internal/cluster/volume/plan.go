@@ -71,13 +71,13 @@ func (v *Volume) planRewrites(b *base, changedBytes int64) {
 	maps.Copy(damaged, v.mu.damaged)
 	maps.Copy(damaged, v.mu.unreadable)
 	v.mu.Unlock()
-	budget := v.o.CheckpointBytes
+	budget := v.checkpointBytes()
 	if budget < 0 {
 		budget = CheckpointBytesDefault
 	}
 	// Merge only data that this broker has uploaded since its takeover, because it verified that data during the
 	// upload. The data objects of earlier owners have no checksums if they were written at level 1.
-	own := fmt.Sprintf("%s%d/", dataPrefix, v.epoch)
+	own := fmt.Sprintf("%s%d/", prefixOf(v.o.Number)+dataPrefix, v.epoch)
 	planMerges(b, budget, func(p piece) bool {
 		return strings.HasPrefix(p.Object, own) && !damaged[p.Object] && !p.isList()
 	})

@@ -30,7 +30,7 @@ type entry struct {
 func (l *objectLog) read(ctx context.Context, apply func(changes []byte) error) error {
 	for first := l.head.Covered + 1; first < l.next; first += readPositions {
 		entries := make([]entry, min(readPositions, l.next-first))
-		page, err := list(ctx, l.o, logPrefix, logName(first+uint64(len(entries))), len(entries))
+		page, err := list(ctx, l.o, prefixOf(l.number)+logPrefix, l.name(first+uint64(len(entries))), len(entries))
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (l *objectLog) read(ctx context.Context, apply func(changes []byte) error) 
 			sizes[o.Name] = o.Size
 		}
 		for i := range entries {
-			entries[i] = entry{position: first + uint64(i), size: sizes[logName(first+uint64(i))]}
+			entries[i] = entry{position: first + uint64(i), size: sizes[l.name(first+uint64(i))]}
 		}
 		for batch := range batches(entries, func(e *entry) int64 { return e.size }) {
 			if err := l.readBatch(ctx, batch, apply); err != nil {
@@ -54,7 +54,7 @@ func (l *objectLog) readBatch(ctx context.Context, entries []entry, apply func(c
 	err := each(len(entries), readsMax, func(i int) (err error) {
 		e := &entries[i]
 		e.changes = make([][]byte, 1)
-		e.head, e.changes[0], err = getHead(ctx, l.o, logName(e.position))
+		e.head, e.changes[0], err = getHead(ctx, l.o, l.name(e.position))
 		return err
 	})
 	if err != nil {
@@ -75,7 +75,7 @@ func (l *objectLog) readBatch(ctx context.Context, entries []entry, apply func(c
 			}
 			e.changes = nil
 			if err := apply(changes); err != nil {
-				return fmt.Errorf("%s: %w", logName(e.position), err)
+				return fmt.Errorf("%s: %w", l.name(e.position), err)
 			}
 		}
 	}

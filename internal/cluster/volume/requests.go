@@ -40,8 +40,9 @@ func create(ctx context.Context, o objects.Store, name string, data []byte) erro
 }
 
 // lastPosition returns the last position of the log, or 0 if the log is empty. It skips objects of other programs.
-func lastPosition(ctx context.Context, o objects.Store) (uint64, error) {
-	names, err := objects.Find(ctx, o, logPrefix, logStart, 1, func(name string) bool { return logPosition(name) > 0 })
+func lastPosition(ctx context.Context, o objects.Store, number uint32) (uint64, error) {
+	prefix := prefixOf(number)
+	names, err := objects.Find(ctx, o, prefix+logPrefix, prefix+logStart, 1, func(name string) bool { return logPosition(name) > 0 })
 	if err != nil || len(names) == 0 {
 		return 0, err
 	}
@@ -49,15 +50,15 @@ func lastPosition(ctx context.Context, o objects.Store) (uint64, error) {
 }
 
 // newest returns the position and header of the newest log object. The position is 0 if the log is empty.
-func newest(ctx context.Context, o objects.Store) (n uint64, h head, err error) {
+func newest(ctx context.Context, o objects.Store, number uint32) (n uint64, h head, err error) {
 	for missing, misses := uint64(0), 0; ; misses++ {
-		if n, err = lastPosition(ctx, o); err != nil || n == 0 {
+		if n, err = lastPosition(ctx, o, number); err != nil || n == 0 {
 			return 0, h, err
 		}
 		if n != missing {
 			missing, misses = n, 0
 		}
-		data, err := get(ctx, o, logName(n), 0, -1)
+		data, err := get(ctx, o, logNameOf(number, n), 0, -1)
 		switch {
 		case err == nil:
 			h, _, err = decodeHead(data)
@@ -67,7 +68,7 @@ func newest(ctx context.Context, o objects.Store) (n uint64, h head, err error) 
 			err = fmt.Errorf("%w: the object is listed but cannot be read", ErrCorrupt)
 		}
 		if err != nil {
-			return n, h, fmt.Errorf("%s: %w", logName(n), err)
+			return n, h, fmt.Errorf("%s: %w", logNameOf(number, n), err)
 		}
 		return n, h, nil
 	}

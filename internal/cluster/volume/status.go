@@ -12,43 +12,57 @@ type Status struct {
 	Vacant   bool   `json:"-"`        // the latest epoch has no owner, as after an upgrade
 	Epoch    int32  `json:"epoch"`    // the epoch of the latest owner
 	Position uint64 `json:"position"` // the log position of the latest commit
+	Modulus  uint32 `json:"-"`        // 0 if the volume has no log
 	Objects  int64  `json:"objects"`
 	Bytes    int64  `json:"bytes"`
 	LogBytes int64  `json:"log_bytes"` // the size of the objects in log/ and part/ that a takeover must read
 }
 
-// Last returns a Status without the counts of objects and bytes. It is zero if the volume has never had an owner.
-func Last(ctx context.Context, o objects.Store) (s Status, err error) {
-	_, err = s.head(ctx, o)
-	return s, err
+// Last is LastOf for volume 0.
+func Last(ctx context.Context, o objects.Store) (Status, error) { return LastOf(ctx, o, 0) }
+
+// LastOf returns the Status of a volume without the counts of objects and bytes. It is zero if the volume has no log.
+func LastOf(ctx context.Context, o objects.Store, number uint32) (Status, error) {
+	last, h, err := newest(ctx, o, number)
+	return newStatus(last, h), err
 }
 
-func (s *Status) head(ctx context.Context, o objects.Store) (covered uint64, err error) {
-	last, h, err := newest(ctx, o)
-	s.Epoch, s.Position = h.Epoch, last
-	s.Level, s.Vacant = h.Format, h.Fence && h.Owner == noOwner
-	return h.Covered, err
+func newStatus(last uint64, h head) Status {
+	if last == 0 {
+		return Status{}
+	}
+	return Status{Level: h.Format, Vacant: h.Fence && h.Owner == noOwner, Epoch: h.Epoch, Position: last, Modulus: max(h.Modulus, 1)}
 }
 
-// Look returns the status of a store. It lists all objects.
-func Look(ctx context.Context, o objects.Store) (s Status, err error) {
-	covered, err := s.head(ctx, o)
+// Look returns the status of volume 0, with the counts of objects and bytes of all volumes. It lists all objects.
+func Look(ctx context.Context, store objects.Store) (Status, error) {
+	last, h, err := newest(ctx, store, 0)
+	s := newStatus(last, h)
 	if err != nil {
 		return s, err
 	}
+	type tail struct{ covered, last uint64 }
+	tails := map[uint32]tail{0: {h.Covered, last}}
 	for after := ""; ; {
-		page, err := list(ctx, o, "", after, listMax)
+		page, err := list(ctx, store, "", after, listMax)
 		if err != nil || len(page) == 0 {
 			return s, err
 		}
 		for _, o := range page {
+			number, rest := splitName(o.Name)
+			if _, known := tails[number]; !known {
+				if last, h, err = newest(ctx, store, number); err != nil {
+					return s, err
+				}
+				tails[number] = tail{h.Covered, last}
+			}
 			s.Objects++
 			s.Bytes += o.Size
 			n := logPosition(o.Name)
-			if part := parseName(o.Name, partPrefix, 3); part != nil && part[1] <= s.Position {
+			if part := parseName(rest, partPrefix, 3); part != nil && part[1] <= tails[number].last {
 				n = part[1]
 			}
-			if n > covered {
+			if n > tails[number].covered {
 				s.LogBytes += o.Size
 			}
 		}

@@ -63,7 +63,8 @@ func (v *Volume) sweepLoop() {
 // sweep deletes the objects that have been obsolete for Options.Keep, and records the data objects that are more than
 // half garbage. b is the current checkpoint, or nil if there is none yet.
 func (v *Volume) sweep(b *base) {
-	s := &sweeper{v: v, current: b, sparse: map[string]float64{}, old: v.oldPosition()}
+	s := &sweeper{v: v, current: b, sparse: map[string]float64{}, old: v.marks.oldPosition(v.last.Load(), v.o.Keep)}
+	s.number, s.epoch, s.spared = v.o.Number, v.epoch, map[string]bool{}
 	defer func() { v.forgetLists(s.horizon) }()
 	var err error
 	if s.needed, err = v.needs(b); err == nil && v.o.Keep <= 0 {
@@ -73,9 +74,13 @@ func (v *Volume) sweep(b *base) {
 		if err == nil {
 			err = s.walk(prefix)
 		}
+		if err == nil && !s.decided { // the whole log is younger than Options.Keep
+			err = s.setHorizon(nil)
+		}
 	}
 	if err = errors.Join(err, s.deleteErr); err != nil {
-		if v.ctx.Err() == nil {
+		v.sweepFailures++
+		if v.ctx.Err() == nil && (!errors.Is(err, errDescendant) || v.sweepFailures > descendantFailuresMax) {
 			v.o.Logger.Warn("failed to delete objects that are no longer needed; will retry", "error", err)
 		}
 		return
@@ -84,7 +89,10 @@ func (v *Volume) sweep(b *base) {
 	sparse := slices.SortedFunc(maps.Keys(s.sparse), sparsest)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.sparse, v.mu.storeBytes, v.mu.swept = sparse, s.bytes, time.Now()
+	if b != nil && b.Modulus == v.mu.modulus { // otherwise new children share these objects
+		v.mu.sparse = sparse
+	}
+	v.mu.storeBytes, v.mu.swept, v.sweepFailures = s.bytes, time.Now(), 0
 	clear(v.mu.unreadable)
 }
 
@@ -94,17 +102,20 @@ type sweepMark struct {
 	at       time.Time
 }
 
-// oldPosition returns a log position that this owner saw committed at least Options.Keep ago, or 0. It lets garbage
-// collection work on stores that list no usable modification times.
-func (v *Volume) oldPosition() uint64 {
-	v.marks = append(v.marks, sweepMark{v.last.Load(), time.Now()})
-	for len(v.marks) > 1 && time.Since(v.marks[1].at) >= v.o.Keep {
-		v.marks = v.marks[1:]
+// sweepMarks holds the position of a log at each garbage collection within the last Options.Keep, and at one before.
+type sweepMarks []sweepMark
+
+// oldPosition records the last position of the log, and returns one that was recorded at least keep ago, or 0. It lets
+// garbage collection work on stores that list no usable modification times.
+func (m *sweepMarks) oldPosition(last uint64, keep time.Duration) uint64 {
+	marks := append(*m, sweepMark{last, time.Now()})
+	for len(marks) > 1 && time.Since(marks[1].at) >= keep {
+		marks = marks[1:]
 	}
-	if time.Since(v.marks[0].at) < v.o.Keep {
+	if *m = marks; time.Since(marks[0].at) < keep {
 		return 0
 	}
-	return v.marks[0].position
+	return marks[0].position
 }
 
 // needs returns the objects that a checkpoint refers to, directly or through its lists. For a data object, the map
@@ -129,7 +140,7 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 		count(b.Files[i].Pieces)
 	}
 	for _, n := range b.Fences {
-		needed[logName(n)] = 0
+		needed[logNameOf(v.o.Number, n)] = 0
 	}
 	lists := b.lists()
 	if err := each(len(lists), listReadsMax, func(i int) error {
@@ -147,25 +158,31 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 // The horizon is found by the store's modification times, so a new owner continues where the last one stopped. Wrong
 // times affect only when objects are deleted, because any committed checkpoint is a safe horizon.
 type sweeper struct {
+	retention
 	v       *Volume
 	current *base
-	needed  map[string]int64 // the objects that the current checkpoint refers to
 
-	cutoff  time.Time // the store's current time minus Options.Keep
-	old     uint64    // a log position that is at least Options.Keep old by the local clock
-	decided bool      // whether the search for the horizon checkpoint has finished
-	horizon *base     // the checkpoint that was current Options.Keep ago; if nil, nothing is deleted
-	kept    map[string]int64
+	// storeTime and localTime are the time of this owner's last commit, by the store's clock and by the local one.
+	storeTime, localTime time.Time
+	old                  uint64 // a log position that is at least Options.Keep old by the local clock
+	decided              bool   // whether the search for the horizon checkpoint has finished
 
 	sparse    map[string]float64 // for each data object that is mostly garbage, the fraction still in use
 	bytes     int64              // the total size of the objects that are kept
 	deleteErr error
 }
 
-// setHorizon ends the search for the horizon. After an error there is none, so nothing is deleted.
+// setHorizon ends the search for the horizon, and finds the objects to keep. After an error there is no horizon, so
+// nothing is deleted.
 func (s *sweeper) setHorizon(b *base) (err error) {
 	if s.decided, s.kept = true, s.needed; b != s.current {
 		s.kept, err = s.v.needs(b)
+	}
+	if err == nil {
+		s.v.mu.Lock()
+		children := s.v.mu.base.children() // not those of s.current, which may be older than b
+		s.v.mu.Unlock()
+		_, err = s.spare(children)
 	}
 	if err == nil {
 		s.horizon = b
@@ -181,28 +198,28 @@ func (s *sweeper) walk(prefix string) error {
 	v.mu.Unlock()
 	after := ""
 	if prefix == logPrefix {
-		after = logName(last + 1) // Skip later positions, which may belong to a new owner.
+		after = logNameOf(s.number, last+1) // Skip later positions, which may belong to a new owner.
 	}
 	for {
-		page, err := list(v.ctx, v.o.Store, prefix, after, listMax)
+		page, err := list(v.ctx, v.o.Store, prefixOf(s.number)+prefix, after, listMax)
 		if err != nil || len(page) == 0 {
 			return err
 		}
 		var obsolete []string
 		for _, o := range page {
-			covered, own := s.classify(o.Name)
+			own := isVolumeObject(o.Name)
 			if own && prefix == logPrefix && !s.decided {
 				if err := s.tryHorizon(o, committed); err != nil {
 					return err
 				}
 			}
-			bytes, needed := s.needed[o.Name]
-			if _, kept := s.kept[o.Name]; covered && !needed && !kept {
+			if s.isGarbage(o.Name) {
 				obsolete = append(obsolete, o.Name)
 			} else if own {
 				s.bytes += o.Size
 			}
-			if bytes > 0 && 2*bytes < o.Size && o.Size-bytes >= garbageBytesMin {
+			// Copying from an object that a descendant needs would free nothing.
+			if bytes := s.needed[o.Name]; bytes > 0 && !s.spared[o.Name] && 2*bytes < o.Size && o.Size-bytes >= garbageBytesMin {
 				s.sparse[o.Name] = float64(bytes) / float64(o.Size)
 			}
 		}
@@ -221,10 +238,10 @@ func (s *sweeper) walk(prefix string) error {
 // commit finished.
 func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	v := s.v
-	if s.cutoff.IsZero() {
-		s.cutoff = o.Modified.Add(time.Since(committed) - v.o.Keep - modifiedPrecision)
+	if s.localTime.IsZero() {
+		s.storeTime, s.localTime = o.Modified, committed
 	}
-	if logPosition(o.Name) > s.old && (o.Modified.IsZero() || o.Modified.After(s.cutoff)) {
+	if logPosition(o.Name) > s.old && !s.isOld(o) {
 		return nil
 	}
 	h, _, err := getHead(v.ctx, v.o.Store, o.Name)
@@ -234,7 +251,7 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	case s.current != nil && h.Base == s.current.name:
 		b = s.current
 	default:
-		b, err = readBase(v.ctx, v.o.Store, h.Base)
+		b, err = readBase(v.ctx, v.o.Store, s.number, h.Base)
 	}
 	if err := s.setHorizon(b); err != nil {
 		return err
@@ -247,30 +264,14 @@ func (s *sweeper) tryHorizon(o objects.Object, committed time.Time) error {
 	return err
 }
 
-// classify reports whether an object is older than the oldest checkpoint to keep (the horizon), and whether it belongs
-// to the volume at all.
-func (s *sweeper) classify(name string) (covered, own bool) {
-	var h base
-	if s.horizon != nil {
-		h = *s.horizon
-	}
-	if n := logPosition(name); n > 0 {
-		return n <= h.Covered, true
-	}
-	if n := parseName(name, partPrefix, 3); n != nil {
-		return n[0] <= uint64(s.v.epoch) && n[1] <= h.Covered, true
-	}
-	for _, prefix := range []string{dataPrefix, basePrefix} {
-		if n := parseName(name, prefix, 2); n != nil {
-			// Compare the (epoch, counter) pairs in the two names. An owner numbers data objects and checkpoints with
-			// the same counter, so every object of a checkpoint later than h has a greater pair than h itself.
-			return slices.Compare(n, parseName(h.name, basePrefix, 2)) < 0, true
-		}
-	}
-	return false, false
+// isOld reports whether an object is at least Options.Keep old by the store's clock.
+func (s *sweeper) isOld(o objects.Object) bool {
+	cutoff := s.storeTime.Add(time.Since(s.localTime) - s.v.o.Keep - modifiedPrecision)
+	return !o.Modified.IsZero() && !s.storeTime.IsZero() && !o.Modified.After(cutoff)
 }
 
-// Usage describes the space that a volume takes.
+// Usage describes the space that a volume takes. The figures of several volumes can be added, because a shared object
+// counts only for the volume that wrote it.
 type Usage struct {
 	StoreBytes  int64     // the size of the volume's objects at the last complete garbage collection
 	NeededBytes int64     // the total size of the files in the volume

@@ -10,79 +10,6 @@ import (
 	"ottla/internal/disk"
 )
 
-// ErrNotEmpty is returned by Import if the store already contains data.
-var ErrNotEmpty = errors.New("volume: the store already contains data")
-
-var errUnfinished = errors.New("volume: the store contains an unfinished import; run `ottla cluster import` again")
-
-// unfinishedName is the marker file that a volume contains until its import has finished.
-const unfinishedName = "import-unfinished"
-
-// Import copies a directory into an empty store. It omits the paths, relative to dir, for which skip returns true. If
-// an earlier import was interrupted, Import discards its data and starts over.
-func Import(ctx context.Context, o Options, from disk.FS, dir string, skip func(path string) bool) error {
-	o.setDefaults()
-	// Check before the takeover, which would fence any broker that is serving from this store.
-	if err := o.checkEmpty(ctx); err != nil {
-		return err
-	}
-	if err := o.upgradeForImport(ctx); err != nil {
-		return err
-	}
-	v, err := takeOver(ctx, o)
-	if err != nil {
-		return err
-	}
-	to, ended := v.FS(), context.AfterFunc(ctx, func() { v.fail(context.Cause(ctx)) })
-	defer ended()
-	err = v.importAll(to, from, dir, skip)
-	return errors.Join(err, v.Close(ctx))
-}
-
-// checkEmpty returns ErrNotEmpty if the store contains data, unless that data is from an unfinished import.
-func (o *Options) checkEmpty(ctx context.Context) error {
-	if last, err := Last(ctx, o.Store); err != nil || last.Epoch == 0 {
-		return err
-	}
-	fsys, end, err := Inspect(ctx, *o)
-	if errors.Is(err, errUnfinished) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	names, err := fsys.List(o.Dir)
-	if err == nil && len(names) > 0 {
-		err = ErrNotEmpty
-	}
-	return errors.Join(err, end())
-}
-
-func (v *Volume) importAll(to, from disk.FS, dir string, skip func(path string) bool) error {
-	mark := filepath.Join(v.o.Dir, unfinishedName)
-	names, err := to.List(v.o.Dir)
-	if err == nil && len(names) > 0 {
-		if _, err := to.Stat(mark); errors.Is(err, fs.ErrNotExist) {
-			return ErrNotEmpty
-		}
-	}
-	if err == nil {
-		err = disk.WriteFileSynced(to, mark, nil)
-	}
-	for _, name := range names {
-		if err == nil && name != unfinishedName {
-			err = to.RemoveAll(filepath.Join(v.o.Dir, name))
-		}
-	}
-	if err == nil {
-		err = disk.CopyTree(to, v.o.Dir, from, dir, skip)
-	}
-	if err == nil {
-		err = to.Remove(mark)
-	}
-	return err
-}
-
 // Inspect returns a snapshot of the volume without taking ownership, so the owner may keep running. Changes affect only
 // the local copy. The returned end function removes that copy.
 func Inspect(ctx context.Context, o Options) (fsys disk.FS, end func() error, err error) {
@@ -167,20 +94,33 @@ func (o *Options) unmark() error {
 	return o.Local.SyncDir(o.Dir)
 }
 
+// findSnapshot returns the log position that Inspect and Export read, and its header.
+func (o *Options) findSnapshot(ctx context.Context) (position uint64, h head, err error) {
+	if o.Position > 0 {
+		h, _, err = getHead(ctx, o.Store, logNameOf(o.Number, o.Position))
+		return o.Position, h, err
+	}
+	switch position, h, err = newest(ctx, o.Store, o.Number); {
+	case err != nil || position > 0:
+	case o.Number > 0:
+		h, err = pendingHead(ctx, o.Store, o.Number)
+	default:
+		err = fmt.Errorf("volume: %w: no broker has served from this store", fs.ErrNotExist)
+	}
+	return position, h, err
+}
+
 func (o *Options) inspect(ctx context.Context) (*Volume, error) {
-	last, h, err := newest(ctx, o.Store)
+	last, h, err := o.findSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if last == 0 {
-		return nil, fmt.Errorf("volume: %w: no broker has served from this store", fs.ErrNotExist)
-	}
-	v := newVolume(ctx, *o, &objectLog{o: o.Store, head: h, next: last + 1})
+	v := newVolume(ctx, *o, &objectLog{o: o.Store, number: o.Number, head: h, next: last + 1})
 	v.inspected = true
 	if err := v.load(ctx); err != nil {
 		return nil, err
 	}
-	if _, there := v.mu.t.names[unfinishedName]; there {
+	if v.isUnfinished() {
 		return nil, errUnfinished
 	}
 	return v, nil

@@ -1,0 +1,168 @@
+package volume
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// descendantFailuresMax is the number of consecutive sweeps that may fail to read a descendant without a warning. A
+// healthy child may have no log yet, or may delete its horizon while the sweep reads it.
+const descendantFailuresMax = 2
+
+var errDescendant = errors.New("failed to read a volume that shares objects with this one")
+
+// descendant is what sweeps remember about a volume that was split from this one, directly or not. It only saves
+// requests.
+type descendant struct {
+	marks   sweepMarks
+	horizon string             // the name of the horizon that was read last
+	needs   map[string]bool    // the objects of the sweeping volume that this horizon needs
+	lists   map[piece][]string // the same for each of the horizon's lists
+	// children are those of the descendant at the given modulus. They change only with the modulus.
+	modulus  uint32
+	children []uint32
+	// independent is set once neither the descendant nor its own descendants need any object of the sweeping volume.
+	// They never will again.
+	independent bool
+}
+
+// spare adds the objects that the given volumes and their descendants need to s.spared (rule 12), and reports whether
+// they need none.
+//
+// The children of each volume must be read after its horizon. A split that the walk misses is then later than a horizon
+// whose objects are kept, so the new volume needs no other old object.
+func (s *sweeper) spare(children []uint32) (independent bool, err error) {
+	independent = true
+	for _, number := range children {
+		d := s.v.descendants[number]
+		if d == nil {
+			d = &descendant{}
+			s.v.descendants[number] = d
+		}
+		if d.independent {
+			continue
+		}
+		if err = s.readHorizon(number, d); err == nil {
+			err = s.readChildren(number, d)
+		}
+		if err != nil {
+			return false, fmt.Errorf("%w: volume %d: %w", errDescendant, number, err)
+		}
+		for name := range d.needs {
+			s.spared[name] = true
+		}
+		below, err := s.spare(d.children)
+		if err != nil {
+			return false, err
+		}
+		if below && len(d.needs) == 0 {
+			*d = descendant{independent: true}
+		}
+		independent = independent && d.independent
+	}
+	return independent, nil
+}
+
+// horizonPosition returns the newest position in a descendant's log that is at least Options.Keep old, or 1.
+func (s *sweeper) horizonPosition(number uint32, d *descendant) (uint64, error) {
+	v, prefix := s.v, prefixOf(number)
+	last, err := lastPosition(v.ctx, v.o.Store, number)
+	if err != nil {
+		return 0, err
+	}
+	old := max(d.marks.oldPosition(last, v.o.Keep), 1)
+	for after := logNameOf(number, last+1); old < last; {
+		page, err := list(v.ctx, v.o.Store, prefix+logPrefix, after, readPositions)
+		if err != nil || len(page) == 0 {
+			return old, err
+		}
+		for _, o := range page {
+			if n := logPosition(o.Name); n > 0 && (n <= old || s.isOld(o)) {
+				return n, nil
+			}
+		}
+		after = page[len(page)-1].Name
+	}
+	return old, nil
+}
+
+// readHorizon updates d.needs.
+func (s *sweeper) readHorizon(number uint32, d *descendant) error {
+	v := s.v
+	position, err := s.horizonPosition(number, d)
+	if err != nil {
+		return err
+	}
+	h, _, err := getHead(v.ctx, v.o.Store, logNameOf(number, position))
+	switch {
+	case err != nil:
+		return err
+	case h.Base == "":
+		return &objectError{logNameOf(number, position), "refers to no checkpoint"}
+	case h.Base == d.horizon:
+		return nil
+	}
+	b, err := readBase(v.ctx, v.o.Store, number, h.Base)
+	if err != nil {
+		return err
+	}
+	lists := b.lists()
+	listed := make([][]string, len(lists))
+	if err := each(len(lists), listReadsMax, func(i int) (err error) {
+		known := false
+		if listed[i], known = d.lists[lists[i]]; !known {
+			listed[i], err = v.ownObjectsInList(lists[i])
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	d.horizon, d.needs, d.lists = b.name, map[string]bool{}, map[piece][]string{}
+	names := v.ownObjects([]piece{{Object: b.name}})
+	for i := range b.Files {
+		names = append(names, v.ownObjects(b.Files[i].Pieces)...)
+	}
+	for i, p := range lists {
+		d.lists[p], names = listed[i], append(names, listed[i]...)
+	}
+	for _, name := range names {
+		d.needs[name] = true
+	}
+	return nil
+}
+
+// readChildren updates d.children from the descendant's newest checkpoint.
+func (s *sweeper) readChildren(number uint32, d *descendant) error {
+	v := s.v
+	last, h, err := newest(v.ctx, v.o.Store, number)
+	if err == nil && last == 0 {
+		err = noLogError(number)
+	}
+	if err != nil || h.Modulus == d.modulus || volumeOf(h.Base) != number {
+		return err
+	}
+	b, err := readBase(v.ctx, v.o.Store, number, h.Base)
+	if err == nil {
+		d.modulus, d.children = b.Modulus, b.Children
+	}
+	return err
+}
+
+// ownObjects returns the objects of this volume that the pieces refer to directly.
+func (v *Volume) ownObjects(pieces []piece) (names []string) {
+	for _, p := range pieces {
+		if volumeOf(p.Object) == v.o.Number {
+			names = append(names, p.Object)
+		}
+	}
+	return slices.Compact(names)
+}
+
+func (v *Volume) ownObjectsInList(p piece) ([]string, error) {
+	pieces, err := v.readList(p, optionalTries)
+	if volumeOf(p.Object) > v.o.Number {
+		v.lists.Delete(p.text()) // The lists of all descendants together may not fit in memory.
+	}
+	return v.ownObjects(pieces), err
+}

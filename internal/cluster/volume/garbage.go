@@ -1,0 +1,54 @@
+package volume
+
+import "slices"
+
+// retention is the evidence from which a sweep decides what to delete.
+type retention struct {
+	number  uint32           // the volume that sweeps
+	epoch   int32            // the epoch of its owner
+	horizon *base            // a committed checkpoint, the oldest to keep; nil if there is none
+	kept    map[string]int64 // the objects that the horizon needs
+	needed  map[string]int64 // the objects that the current checkpoint needs
+	spared  map[string]bool  // the objects that the horizons of all descendants need
+}
+
+// isGarbage reports whether the named object may be deleted. It is pure, and no other code makes that decision.
+//
+// An object is garbage if it is older than the horizon, and neither the horizon nor a descendant needs it. That remains
+// true forever, so a former owner may act on it: a checkpoint refers only to new objects and to those that its
+// predecessor needs, and a child starts from a checkpoint of its parent.
+func (r *retention) isGarbage(name string) bool {
+	number, rest := splitName(name)
+	_, kept := r.kept[name]
+	_, needed := r.needed[name]
+	if number != r.number || r.horizon == nil || kept || needed || r.spared[name] {
+		return false
+	}
+	author, horizon := splitName(r.horizon.name)
+	if author != r.number { // the numbers in an inherited checkpoint are those of the parent
+		return false
+	}
+	if n := logPosition(name); n > 0 {
+		return n <= r.horizon.Covered
+	}
+	if n := parseName(rest, partPrefix, 3); n != nil {
+		return n[0] <= uint64(r.epoch) && n[1] <= r.horizon.Covered
+	}
+	n := serialOf(rest)
+	return n != nil && slices.Compare(n, serialOf(horizon)) < 0
+}
+
+// serialOf returns the epoch and the counter in a name that starts with data/ or base/, or nil. An owner numbers both
+// with one counter, so the objects that were written after a checkpoint have greater pairs than the checkpoint.
+func serialOf(name string) []uint64 {
+	if n := parseName(name, dataPrefix, 2); n != nil {
+		return n
+	}
+	return parseName(name, basePrefix, 2)
+}
+
+// isVolumeObject reports whether this package could have written an object with the given name for a volume.
+func isVolumeObject(name string) bool {
+	_, rest := splitName(name)
+	return logPosition(name) > 0 || parseName(rest, partPrefix, 3) != nil || serialOf(rest) != nil
+}

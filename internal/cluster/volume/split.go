@@ -1,0 +1,195 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/objects"
+)
+
+const (
+	// PrepareSplit writes checkpoints until one takes at most preparedTime, or leaves at most preparedBytes of log. It
+	// stops after prepareRoundsMax in any case.
+	preparedTime, preparedBytes, prepareRoundsMax = time.Second, 1 << 20, 8
+	// prepareRestMax limits the pause after each commit during PrepareSplit.
+	prepareRestMax = time.Second
+)
+
+var errNoCheckpoint = errors.New("volume: failed to write a checkpoint")
+
+// Share returns the volume's number and modulus.
+func (v *Volume) Share() layout.Share {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return layout.Share{Number: v.o.Number, Modulus: max(v.mu.modulus, 1)}
+}
+
+// PrepareSplit uploads most of the data that is not yet in a checkpoint, so that a following Split is short. Writes may
+// continue, but commits take at most half of the time, so that the upload gains on them even over a saturated link.
+func (v *Volume) PrepareSplit(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.broadcastLocked()
+	})()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.mu.preparing = true
+	defer func() { v.mu.preparing, v.mu.requested = false, false }()
+	for range prepareRoundsMax {
+		started := time.Now()
+		if err := v.awaitCheckpointLocked(ctx); err != nil {
+			return err
+		}
+		if time.Since(started) <= preparedTime || v.mu.bytes+v.mu.changes.bytes <= preparedBytes {
+			break
+		}
+	}
+	return nil
+}
+
+// awaitCheckpointLocked requests a checkpoint, and waits until it is committed.
+func (v *Volume) awaitCheckpointLocked(ctx context.Context) error {
+	v.mu.requested = true
+	for before := v.last.Load(); v.mu.base == nil || v.mu.base.Covered <= before; v.waitLocked() {
+		if err := cmp.Or(v.mu.err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if !v.mu.requested && !v.mu.busy {
+			return errNoCheckpoint
+		}
+	}
+	return nil
+}
+
+// Split raises the volume's modulus, and creates its new children, which start with the same files. Changes block until
+// it returns. After an error the split may have taken effect, so the caller must close the volume; the next owner
+// completes it.
+func (v *Volume) Split(ctx context.Context, modulus uint32) error {
+	from := v.Share().Modulus
+	if err := checkStep(from, modulus); err != nil {
+		return err
+	}
+	if v.o.Level < 2 {
+		return fmt.Errorf("%w: a split needs level 2", ErrLevel)
+	}
+	defer context.AfterFunc(ctx, func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.mu.closing = true // the caller's own cancellation is not worth a message
+		v.failLocked(context.Cause(ctx))
+	})()
+	// The parent commits first (rule 10). Otherwise its next owner would still accept writes to the children's partitions.
+	b, err := v.commitSplit(modulus)
+	if err == nil {
+		err = createChildren(v.ctx, v.o.Store, b, newChildren(v.o.Number, from, modulus))
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if err != nil {
+		v.failLocked(err)
+	}
+	if v.mu.err == nil {
+		v.mu.splitTo = 0
+		v.broadcastLocked()
+		notify(v.adopted)
+	}
+	return v.mu.err
+}
+
+// commitSplit stops all changes, and returns the checkpoint with the new modulus once the log refers to it.
+func (v *Volume) commitSplit(modulus uint32) (*base, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for v.mu.splitTo = modulus; v.mu.err == nil && v.mu.modulus != modulus; {
+		v.waitLocked()
+	}
+	return v.mu.base, v.mu.err
+}
+
+// newChildren returns the volumes that a split from one modulus to another creates.
+func newChildren(parent, from, to uint32) (children []uint32) {
+	for n := parent + from; n < to; n += from {
+		children = append(children, n)
+	}
+	return children
+}
+
+// firstHead returns the start of the log of a child that inherits b.
+func firstHead(b *base) head {
+	return head{Format: 2, Epoch: 1, Owner: noOwner, Fence: true, Base: b.name, Modulus: b.Modulus}
+}
+
+// createChildren starts the logs of the children that have none. A late or repeated call is harmless, because fences
+// are never deleted.
+func createChildren(ctx context.Context, store objects.Store, b *base, children []uint32) error {
+	return each(len(children), readsMax, func(i int) error {
+		err := objects.Retrying(store).Create(ctx, logNameOf(children[i], 1), firstHead(b).encode(nil))
+		if errors.Is(err, fs.ErrExist) {
+			return nil
+		}
+		return err
+	})
+}
+
+// completeSplit creates the children that an earlier owner may have left without a log (rule 11). It must precede all
+// changes, because the next checkpoint will lack the children's files.
+func (v *Volume) completeSplit(ctx context.Context) error {
+	if v.mu.bytes > 0 { // a change after the checkpoint shows that all children existed
+		return nil
+	}
+	children, err := pendingChildren(ctx, v.o.Store, v.mu.base)
+	if err != nil {
+		return err
+	}
+	return createChildren(ctx, v.o.Store, v.mu.base, children)
+}
+
+// pendingChildren returns the children that inherit b, unless they are known to exist. It omits those of earlier
+// checkpoints: if the store has lost such a child's log, a new one would hide the loss of its data.
+func pendingChildren(ctx context.Context, store objects.Store, b *base) ([]uint32, error) {
+	if len(b.children()) == 0 {
+		return nil, nil
+	}
+	before, err := get(ctx, store, logNameOf(volumeOf(b.name), b.Covered), 0, -1)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil // A sweep has deleted it, which it does only if all children exist.
+	}
+	if err != nil {
+		return nil, err
+	}
+	h, _, _ := decodeHead(before) // The volume does not need this object. If it is corrupt, no child is omitted.
+	return slices.DeleteFunc(slices.Clone(b.Children), func(n uint32) bool { return n < h.Modulus }), nil
+}
+
+// pendingHead returns the header with which the log of a volume will start, if its parent has committed the split.
+func pendingHead(ctx context.Context, store objects.Store, number uint32) (head, error) {
+	chain, err := Growth(ctx, store, nil)
+	step := slices.IndexFunc(chain, func(modulus uint32) bool { return number < modulus })
+	if step < 1 {
+		return head{}, cmp.Or(err, noLogError(number))
+	}
+	parent := number % chain[step-1]
+	_, h, err := newest(ctx, store, parent)
+	if err != nil || h.Base == "" {
+		return head{}, cmp.Or(err, noLogError(number))
+	}
+	b, err := readBase(ctx, store, parent, h.Base)
+	if err != nil {
+		return head{}, err
+	}
+	if children, err := pendingChildren(ctx, store, b); !slices.Contains(children, number) {
+		return head{}, cmp.Or(err, noLogError(number))
+	}
+	return firstHead(b), nil
+}
+
+func noLogError(number uint32) error {
+	return fmt.Errorf("volume: %w: the store has no log of volume %d", fs.ErrNotExist, number)
+}
