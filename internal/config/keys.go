@@ -24,6 +24,8 @@ var mainKeys = []Key{
 		Doc: "The minimum time between the starts of two commits to the store. Each commit is one request, which an S3 provider charges for, and an acks=all response waits for a commit. If not set, it is 100 for a bucket and 0 for a directory."},
 	{Name: "store.peer.port", Type: Int, Default: "0", Max: 65535, Section: SectionBroker,
 		Doc: "The port on which brokers that share a store connect to each other. It is opened on the address of the first listener that other machines can reach. 0 picks a free port."},
+	{Name: "store.volumes", Type: Int, Default: "1", Min: 1, Max: 256, Section: SectionBroker,
+		Doc: "The number of volumes of a new store. The partitions are spread over the volumes, and the volumes over the brokers. The key has no effect on an existing store; use `ottla cluster grow` for that."},
 	{Name: "store.cache.bytes", Type: Long, Default: "10737418240", Min: 64 << 20, Section: SectionBroker,
 		Doc: "The size of the local cache in log.dirs for data that a checkpoint has saved in the store. Other data is read from the store when a client requests it. Data that is not in a checkpoint yet takes up to 1 GiB more. If the disk is too small, the broker caches less."},
 	{Name: "store.delete.delay.ms", Type: Long, Nullable: true, Max: 365 * 24 * 3600_000, Section: SectionBroker,

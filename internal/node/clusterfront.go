@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ottla/internal/catalog"
@@ -23,15 +24,24 @@ type clusterFront struct {
 	view      *member.View
 	follower  *control.Follower
 	listeners clusterListeners
-	fail      context.CancelCauseFunc // shuts the broker down with an error
+	holdings  *holdings
+	control   atomic.Pointer[control.Controller] // nil unless this broker is the controller
+	fail      context.CancelCauseFunc            // shuts the broker down with an error
 }
 
 // runLevel2 runs the broker until ctx is cancelled.
 func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	running, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	c := &clusterFront{process: s, fail: fail}
 	m := s.memberOptions(2)
+	m.Volume.Budget = volume.NewBudget()
+	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume)}
+	m.OwnerLeaves = func() bool { return c.follower.Abandoned() }
+	m.Describe = func() member.Entry {
+		e := s.describe()
+		e.Splits, e.Volumes = true, c.holdings.entries()
+		return e
+	}
 	m.Joined, m.Serve = c.start, c.becomeController
 	err := s.runMember(running, m)
 	if ctx.Err() == nil {
@@ -56,7 +66,11 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		return nil, err
 	}
 	c.follower = control.NewFollower(control.FollowerOptions{
-		Transport: c, Mux: s.port.Mux(), Catalog: c.catalog, Process: process, Status: c.status, Followed: c.applyLease,
+		Transport: c, Mux: s.port.Mux(), Catalog: c.catalog, Process: process, Status: c.status,
+		Followed: func() {
+			c.applyLease()
+			c.applyOrders()
+		},
 		Published: func() control.Location {
 			owner := view.Owner()
 			return control.Location{Epoch: owner.Epoch, Address: owner.Address}
@@ -71,13 +85,16 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.handleTxnCalls(s.port.Mux())
 	c.warnOfSettings()
+	c.checkDrained(ctx)
 	var following sync.WaitGroup
+	following.Go(func() { every(ctx, storePollInterval, func(time.Time) { c.checkDrained(ctx) }) })
 	following.Go(func() {
 		if err := c.follower.Run(ctx); err != nil {
 			c.fail(err)
 		}
 	})
 	return func() {
+		c.leave(ctx)
 		clients, done := context.WithTimeout(ctx, frontStopMax)
 		defer done()
 		_ = c.Stop(clients) // Without a home, it can only report connections that were cut off. Their clients retry.
@@ -101,9 +118,7 @@ func (c *clusterFront) status() control.Status {
 		ID: c.id, Rack: c.config.Text("broker.rack"), Address: c.process.address(), Listeners: addressesOf(c.advertised),
 		Offline: !c.listeners.isBound(),
 	}}
-	for h := range c.homes.all {
-		s.Volumes = append(s.Volumes, layout.Volume{Share: h.parts.Share, Owner: c.id, Run: h.catalog.Run()})
-	}
+	c.holdings.report(&s)
 	return s
 }
 
@@ -120,33 +135,6 @@ func (c *clusterFront) Call(ctx context.Context, address, name string, request [
 	return response, err
 }
 
-// openHome opens the data directory in a volume. Clients cannot use it before addHome.
-func (c *clusterFront) openHome(ctx context.Context, v *volume.Volume, dir string) (*home, error) {
-	h := newHome(homeOptions{config: c.config, fs: v.FS(), dir: dir, logger: c.logger, front: c, volume: v, isBroker: c.isBroker}, c.metrics)
-	if err := runSteps(ctx, h.lockUsedDirectory, func() error { return h.open(ctx) }); err != nil {
-		return nil, h.startFailure(err, h.close(context.Background()))
-	}
-	return h, nil
-}
-
-// addHome starts to serve a home, and reports whether it is the only one.
-func (c *clusterFront) addHome(h *home) (only bool) {
-	c.broker.AddHome(h.parts)
-	only = c.homes.add(h)
-	h.startBackground()
-	c.follower.Report()
-	return only
-}
-
-// closeHome stops serving a home, and closes it. Its requests may finish until ctx is done.
-func (c *clusterFront) closeHome(ctx context.Context, h *home) error {
-	h.endWaits()
-	c.broker.RemoveHome(ctx, h.parts)
-	c.homes.remove(h)
-	c.follower.Report()
-	return h.close(ctx)
-}
-
 func (c *clusterFront) refreshGauges(now time.Time) {
 	contact, m := c.follower.Complete(), c.requests.Peers
 	if contact.IsZero() {
@@ -154,5 +142,10 @@ func (c *clusterFront) refreshGauges(now time.Time) {
 	}
 	m.ContactAge.Set(now.Sub(contact).Seconds())
 	m.Revision.Set(float64(c.catalog.Revision()))
-	m.Volumes.Set(float64(len(c.status().Volumes)))
+	m.Volumes.Set(float64(len(c.holdings.entries())))
+	unserved := 0
+	if running := c.control.Load(); running != nil {
+		unserved = running.Unserved()
+	}
+	m.Unserved.Set(float64(unserved))
 }

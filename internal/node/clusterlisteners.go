@@ -2,11 +2,13 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"ottla/internal/cluster/control"
+	"ottla/internal/cluster/layout"
 )
 
 // clusterListeners are the listeners of a broker at level 2. The Kafka listeners admit clients only while the broker's
@@ -81,6 +83,38 @@ func (x *clusterListeners) unbindLocked() {
 	x.bound = false
 }
 
+// yieldSharedAddress frees the addresses for the next controller, if another broker has one of them too.
+func (c *clusterFront) yieldSharedAddress() {
+	x := &c.listeners
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for name, address := range addressesOf(c.advertised) {
+		waits := func(b layout.Broker) bool { return b.ID != c.id && b.Offline && b.Listeners[name] == address }
+		if slices.ContainsFunc(c.follower.Layout().Brokers, waits) {
+			x.unbindLocked()
+			x.yields = true
+		}
+	}
+}
+
+// controllerIsElsewhere reports whether the controller has another address than this broker. The broker with the same
+// address may then be just an earlier process, such as a pod that had another id.
+func (c *clusterFront) controllerIsElsewhere() bool {
+	l := c.follower.Layout()
+	controller, found := l.Broker(l.Controller)
+	for name, address := range addressesOf(c.advertised) {
+		found = found && controller.Listeners[name] != address
+	}
+	return found
+}
+
+// isLockedOut reports whether the listeners should be bound, but are not.
+func (x *clusterListeners) isLockedOut() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return !x.bound && !x.yields
+}
+
 func (x *clusterListeners) isBound() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -94,7 +128,9 @@ func (c *clusterFront) applyLease() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch current := c.follower.Current(now); {
-	case x.yields:
+	case x.yields && !c.controllerIsElsewhere():
+		return
+	case x.yields && c.bindKafkaLocked() != nil: // a third broker with this address was faster
 		return
 	case !current && x.bound && now.Sub(x.since) >= control.LeaseMax:
 		c.logger.Error("this broker has no contact with a controller; it serves no clients until it has", "error", c.follower.Obstacle())

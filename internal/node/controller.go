@@ -9,25 +9,24 @@ import (
 	"ottla/internal/broker"
 	"ottla/internal/cluster/control"
 	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/volume"
 )
 
 // ownFrontWaitMax is how long a new controller waits for its own front to follow it before it reports that it serves.
 const ownFrontWaitMax = 10 * time.Second
 
-// controller is what the owner of volume 0 runs in addition to its front. It implements member.Server.
+// controller is what the owner of volume 0 runs in addition to the volume's home.
 //
 // Forwarded requests have their own handlers, which work on the catalog of volume 0 as those of a single broker do.
 // The controller's front learns of changes from its copy, like every other front.
 type controller struct {
-	access
 	front   *clusterFront
-	home    *home
-	control *control.Controller
+	started time.Time
+	access  *access // of the current home
 }
 
 // becomeController opens volume 0, and starts to serve the other brokers. It implements member.Options.Serve.
 func (c *clusterFront) becomeController(ctx context.Context, p member.Assignment) (member.Server, error) {
-	started := time.Now()
 	if seen := c.follower.Epoch(); seen >= p.Epoch {
 		restored := fmt.Errorf("%w: its log is in epoch %d, but this broker has seen epoch %d", member.ErrRestored, p.Epoch-1, seen)
 		return nil, cmp.Or(p.Volume.ConfirmOwnership(ctx), restored)
@@ -36,24 +35,46 @@ func (c *clusterFront) becomeController(ctx context.Context, p member.Assignment
 		return nil, err
 	}
 	c.bindPages()
-	h, err := c.openHome(ctx, p.Volume, p.Dir)
-	if err != nil {
+	x := c.newHolding(0)
+	x.controller = &controller{front: c, started: time.Now()}
+	c.holdings.add(x)
+	if err := x.start(ctx, p.Volume); err != nil {
+		c.holdings.remove(0, false)
 		return nil, err
 	}
-	x := &controller{access: access{config: c.config, logger: c.logger, catalog: h.catalog, noListeners: true}, front: c, home: h}
-	if err := x.openAccess(); err != nil {
-		x.closeAccess()
-		return nil, h.startFailure(err, h.close(context.Background()))
+	return x, nil
+}
+
+// prepare loads the users, ACLs and quotas of a new home.
+func (x *controller) prepare(h *home) error {
+	x.access = &access{config: h.config, logger: h.logger, catalog: h.catalog, noListeners: true}
+	err := x.access.openAccess()
+	if err != nil {
+		x.access.closeAccess()
 	}
-	handlers := c.brokerOptions(&x.access)
+	return err
+}
+
+// serve serves the other brokers from a home that was prepared.
+func (x *controller) serve(ctx context.Context, h *home) {
+	c := x.front
+	handlers := c.brokerOptions(x.access)
 	handlers.Home = h.parts
-	only := c.addHome(h)
-	here := control.Location{Epoch: p.Epoch, Address: c.process.address()}
-	x.control = control.StartController(control.ControllerOptions{
-		Location: here, ID: c.id, Transport: c, Mux: c.process.port.Mux(), Probe: c.process.port.Probe, Catalog: h.catalog,
-		CheckOwnership: p.Volume.CheckOwnership, Owned: started, // opening the home has made a commit since then
-		Serve: broker.New(handlers).ServeForwarded, Members: c.view.Others, Previous: c.follower.Layout(),
-	})
+	home := control.Home{Share: h.share, Catalog: h.catalog, Serve: broker.New(handlers).ServeForwarded}
+	if running := c.control.Load(); running != nil {
+		running.Resume(home)
+		c.follower.Report()
+		return
+	}
+	here := control.Location{Epoch: h.volume.Epoch(), Address: c.process.address()}
+	c.control.Store(control.StartController(control.ControllerOptions{
+		Location: here, ID: c.id, Transport: c, Mux: c.process.port.Mux(), Probe: c.process.port.Probe, Home: home,
+		CheckOwnership: h.volume.CheckOwnership, Owned: x.started, // opening the home has made a commit since then
+		Members: c.view.Others, Previous: c.follower.Layout(), Logger: c.logger,
+		Growth: func(ctx context.Context, known []uint32) ([]uint32, error) {
+			return volume.Growth(ctx, c.process.store, known)
+		},
+	}))
 	c.follower.Follow(here)
 	waiting, cancel := context.WithTimeout(ctx, ownFrontWaitMax)
 	defer cancel()
@@ -61,20 +82,17 @@ func (c *clusterFront) becomeController(ctx context.Context, p member.Assignment
 		return c.follower.Layout().VolumeOf(0).Run >= h.catalog.Run() && c.follower.Current(time.Now())
 	})
 	c.requests.SetServes(true)
-	if only {
-		c.announce(c.process.o.Banner, h, started)
-	}
-	return x, nil
 }
 
-// Stop implements member.Server.
-func (x *controller) Stop(ctx context.Context) error {
+// suspend returns when no forwarded request uses the home.
+func (x *controller) suspend(ctx context.Context) {
+	x.front.control.Load().Suspend(ctx)
+	x.access.closeAccess()
+}
+
+func (x *controller) close() {
 	x.front.requests.SetServes(false)
-	x.home.endWaits()
-	x.control.Close(ctx)
-	x.closeAccess()
-	return x.front.closeHome(ctx, x.home)
+	x.front.control.Swap(nil).Close()
+	x.front.holdings.remove(0, false)
+	x.front.yieldSharedAddress()
 }
-
-// Offline implements member.Server.
-func (x *controller) Offline() <-chan struct{} { return x.home.offline.since }

@@ -162,6 +162,9 @@ func (n *Node) outdated() error {
 // ready reports whether clients should be sent to this broker.
 func (n *Node) ready(w http.ResponseWriter, _ *http.Request) {
 	text, err := "ready: stands by", n.outdated()
+	if err == nil && n.cluster != nil && n.cluster.listeners.isLockedOut() {
+		err = errors.New("this broker cannot bind its listeners; see its log")
+	}
 	for h := range n.homes.all {
 		text, err = "ready", cmp.Or(n.unready(h), err)
 	}

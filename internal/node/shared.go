@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -57,6 +58,9 @@ func ServeShared(ctx context.Context, o Options) error {
 	defer s.port.Close()
 	for {
 		last, err := volume.Last(ctx, s.store)
+		if err == nil && last.Level == 0 {
+			err = s.setVolumesOfNewStore(ctx)
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("store=%s: %w", o.Config.Text("store"), err)
@@ -69,6 +73,18 @@ func ServeShared(ctx context.Context, o Options) error {
 			return err
 		}
 	}
+}
+
+// setVolumesOfNewStore records store.volumes. If several brokers start together, the first one decides.
+func (s *clusterProcess) setVolumesOfNewStore(ctx context.Context) error {
+	count := uint32(s.o.Config.Int("store.volumes"))
+	if count == 1 {
+		return nil
+	}
+	if err := volume.Grow(ctx, s.store, 1, count); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
 }
 
 // connect checks the store, and opens the port for other brokers.

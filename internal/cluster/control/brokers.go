@@ -25,6 +25,8 @@ type peer struct {
 	responded time.Time // when its last follow call returned
 	polls     int       // its follow calls in progress
 	dead      bool      // since the last report, its port refused a connection or its heartbeats stopped
+	storeless bool      // it reports, but writes no heartbeats
+	failed    time.Time // when it last reported a failed volume
 	calling   bool      // an announcement is in progress
 }
 
@@ -51,18 +53,22 @@ func (c *Controller) acceptLocked(r *report) *peer {
 		return nil
 	}
 	unchanged := !p.isDown() && !r.Leaves && p.Sequence > 0 && reflect.DeepEqual(&p.Status, &r.Status)
+	if p.Sequence == 0 || p.isDown() {
+		c.mu.planner.adopt(&r.Status)
+	}
+	if len(r.Failed) > 0 {
+		p.failed = time.Now()
+	}
 	p.report, p.heard, p.dead = *r, time.Now(), false
 	c.mu.reported.raise()
 	if !unchanged {
-		for _, v := range r.Volumes {
-			c.mu.slots = layout.Announce(c.mu.slots, v)
-		}
+		c.observeLocked(&r.Status)
 		c.publishLocked()
 	}
 	return p
 }
 
-// publishLocked creates a new version of the layout if it has changed.
+// publishLocked updates the assignments and the layout, and creates a new version if either has changed.
 func (c *Controller) publishLocked() {
 	next := &layout.Layout{Controller: c.o.ID, Slots: slices.Clone(c.mu.slots)}
 	for _, id := range slices.Sorted(maps.Keys(c.mu.peers)) {
@@ -72,7 +78,7 @@ func (c *Controller) publishLocked() {
 			next.Brokers = append(next.Brokers, b)
 		}
 	}
-	if !reflect.DeepEqual(next, c.layout.Load()) {
+	if c.planLocked() || !reflect.DeepEqual(next, c.layout.Load()) {
 		c.layout.Store(next)
 		c.mu.version++
 		c.mu.changed.raise()
@@ -92,6 +98,7 @@ func (c *Controller) supervise() {
 			c.mu.peers[m.ID] = p
 		}
 		p.dead = p.dead || m.Offline && p.Sequence == 0
+		p.storeless = m.Offline && m.Process == p.Process
 	}
 	for id, p := range c.mu.peers {
 		switch {

@@ -30,7 +30,7 @@ var (
 		Name: "follow", RequestBytesMax: reportBytesMax, ResponseBytesMax: reportBytesMax, Timeout: callMax,
 	}
 	// changesCall returns the result of Catalog.Since.
-	changesCall = peers.Call[uint64, []byte]{
+	changesCall = peers.Call[changesRequest, []byte]{
 		Name: "changes", RequestBytesMax: smallBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
 	}
 	// revisionCall returns the catalog's revision after a new ownership check.
@@ -61,7 +61,9 @@ type stamp struct {
 // Status is what a broker reports about itself.
 type Status struct {
 	layout.Broker
-	Volumes []layout.Volume `json:"volumes,omitempty"` // the volumes that the broker serves
+	Volumes []Held   `json:"volumes,omitempty"`
+	Failed  []uint32 `json:"failed,omitempty"`  // the volumes that the broker has just failed to serve
+	Drained bool     `json:"drained,omitempty"` // the broker should have no volumes; also set during its shutdown
 }
 
 // report is the request of a follow call.
@@ -78,12 +80,20 @@ type report struct {
 // news is the response of a follow call.
 type news struct {
 	Stamp stamp `json:"stamp"`
+	// Closed is set if the broker is no longer the controller.
+	Closed bool `json:"closed,omitempty"`
 	// Accepted is false if the report's stamp was not current. The other fields are then empty.
 	Accepted bool           `json:"accepted"`
 	CheckAge time.Duration  `json:"check_age"` // the time since the last successful ownership check started
 	Revision uint64         `json:"revision"`
 	Version  uint64         `json:"version"`
 	Layout   *layout.Layout `json:"layout,omitempty"` // nil if the broker has this version
+	Orders   []layout.Share `json:"orders,omitempty"` // see Orders.Volumes
+}
+
+type changesRequest struct {
+	Epoch int32  `json:"epoch"` // A copy must not get ahead of the controller that its broker follows.
+	After uint64 `json:"after"`
 }
 
 type forwardRequest struct {

@@ -86,5 +86,5 @@ func (c *Controller) revision(ctx context.Context, _ *struct{}) (*uint64, error)
 	if err := c.checkOwnership(ctx); err != nil {
 		return nil, err
 	}
-	return new(c.o.Catalog.Revision()), nil
+	return new(c.catalog().Revision()), nil
 }

@@ -3,13 +3,12 @@ package control
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"ottla/internal/broker"
-	"ottla/internal/catalog"
 	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/peers"
@@ -25,14 +24,15 @@ type ControllerOptions struct {
 	Transport peers.Transport
 	Mux       *peers.Mux
 	// Probe is like member.Options.Listens.
-	Probe   func(ctx context.Context, address string) error
-	Catalog *catalog.Catalog // the catalog of volume 0
+	Probe func(ctx context.Context, address string) error
+	Home  Home
+	// Growth is like volume.Growth.
+	Growth func(ctx context.Context, known []uint32) ([]uint32, error)
+	Logger *slog.Logger
 	// CheckOwnership returns nil if this broker still owned volume 0 when the call started. Owned is an earlier time
 	// at which it did.
 	CheckOwnership func(context.Context) error
 	Owned          time.Time
-	// Serve executes a forwarded request.
-	Serve func(context.Context, *broker.Forwarded) (*broker.ForwardResult, error)
 	// Members returns the other brokers according to their heartbeats in the store.
 	Members func() []member.Other
 	// Previous is the last layout that this broker received. It stands in for reports that have yet to arrive.
@@ -45,18 +45,20 @@ type Controller struct {
 	started time.Time
 	layout  atomic.Pointer[layout.Layout]
 
-	ctx      context.Context // cancelled when Close starts
-	cancel   context.CancelFunc
-	requests context.Context // cancelled when Close stops waiting for forwarded requests
-	abort    context.CancelFunc
-	calls    sync.WaitGroup // calls in progress, and background work
+	ctx    context.Context // cancelled when Close starts
+	cancel context.CancelFunc
+	calls  sync.WaitGroup // calls in progress, and background work
 
 	mu struct {
 		sync.Mutex
 		owned    time.Time // the start of the last successful ownership check
 		peers    map[int32]*peer
 		slots    []layout.Volume
-		version  uint64                   // of the layout
+		home     *openHome
+		planner  planner
+		unserved int
+		removed  map[layout.Share]uint64  // the highest Held.Removed of each share
+		version  uint64                   // of the layout and the assignments
 		started  map[uint64]time.Duration // the expiry of each forwarded change that was started
 		changed  signal                   // raised with each version
 		reported signal
@@ -65,18 +67,22 @@ type Controller struct {
 
 var errClosed = errors.New("this broker is no longer the controller")
 
-// StartController starts to serve followers. The caller must close it before it closes the catalog.
+// StartController starts to serve followers. The caller must suspend it before it closes the home, and close it later.
 func StartController(o ControllerOptions) *Controller {
 	c := &Controller{o: o, started: time.Now()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.requests, c.abort = context.WithCancel(context.Background())
+	c.Resume(o.Home)
+	c.mu.planner, c.mu.removed = newPlanner(o.ID), map[layout.Share]uint64{}
+	for _, v := range o.Previous.Slots {
+		c.mu.planner.observe(v.Share)
+	}
 	c.mu.owned, c.mu.slots = o.Owned, slices.Clone(o.Previous.Slots)
 	c.mu.peers, c.mu.started = map[int32]*peer{}, map[uint64]time.Duration{}
 	for _, b := range o.Previous.Brokers {
 		c.mu.peers[b.ID] = expectedPeer(b)
 	}
 	c.supervise()
-	handle(c, followCall, c.follow)
+	followCall.Handle(o.Mux, c.follow)
 	handle(c, changesCall, c.changes)
 	handle(c, revisionCall, c.revision)
 	forwardCall.Handle(o.Mux, c.forward)
@@ -86,6 +92,7 @@ func StartController(o ControllerOptions) *Controller {
 		}
 	})
 	c.calls.Go(c.extendLeases)
+	c.calls.Go(c.watchGrowth)
 	return c
 }
 
@@ -113,14 +120,18 @@ func (c *Controller) enter() bool {
 	return true
 }
 
-// Close rejects further calls, and waits for those in progress. Forwarded requests may finish until ctx is done.
-func (c *Controller) Close(ctx context.Context) {
+// Close rejects further calls, and waits for those in progress.
+func (c *Controller) Close() {
 	c.mu.Lock()
 	c.cancel()
 	c.mu.Unlock()
-	defer c.abort()
-	defer context.AfterFunc(ctx, c.abort)()
 	c.calls.Wait()
+	// The handlers would keep the closed home in memory.
+	mux := c.o.Mux
+	followCall.Handle(mux, func(context.Context, *report) (*news, error) { return &news{Closed: true}, nil })
+	forwardCall.Handle(mux, func(context.Context, *forwardRequest) (*forwardResponse, error) { return &forwardResponse{}, nil })
+	changesCall.Handle(mux, func(context.Context, *changesRequest) (*[]byte, error) { return nil, errClosed })
+	revisionCall.Handle(mux, func(context.Context, *struct{}) (*uint64, error) { return nil, errClosed })
 }
 
 func (c *Controller) now() stamp { return stamp{c.o.Epoch, time.Since(c.started)} }
@@ -155,11 +166,14 @@ func (c *Controller) checkOwnership(ctx context.Context) error {
 func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.ctx.Err() != nil {
+		return &news{Closed: true}, nil
+	}
 	p := c.acceptLocked(r)
 	if p == nil || r.Leaves {
 		return &news{Stamp: c.now()}, nil
 	}
-	if committed := c.o.Catalog.Changed(); c.o.Catalog.Revision() == r.Revision && c.mu.version == r.Version {
+	if committed := c.mu.home.Catalog.Changed(); c.mu.home.Catalog.Revision() == r.Revision && c.mu.version == r.Version {
 		changed := c.mu.changed.next()
 		p.polls++
 		c.mu.Unlock()
@@ -167,6 +181,7 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 		case <-committed:
 		case <-changed:
 		case <-time.After(pollMax):
+		case <-c.ctx.Done():
 		case <-ctx.Done():
 		}
 		c.mu.Lock()
@@ -174,8 +189,8 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 	}
 	p.responded = time.Now()
 	n := &news{
-		Stamp: c.now(), Accepted: true, CheckAge: time.Since(c.mu.owned), Revision: c.o.Catalog.Revision(),
-		Version: c.mu.version,
+		Stamp: c.now(), Accepted: true, CheckAge: time.Since(c.mu.owned), Revision: c.mu.home.Catalog.Revision(),
+		Version: c.mu.version, Orders: c.mu.planner.ordersFor(r.ID),
 	}
 	if n.Version != r.Version {
 		n.Layout = c.layout.Load()
@@ -184,7 +199,10 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 }
 
 // changes handles changesCall.
-func (c *Controller) changes(_ context.Context, after *uint64) (*[]byte, error) {
-	update, err := c.o.Catalog.Since(*after)
+func (c *Controller) changes(_ context.Context, r *changesRequest) (*[]byte, error) {
+	if r.Epoch != c.o.Epoch {
+		return nil, errClosed
+	}
+	update, err := c.catalog().Since(r.After)
 	return &update, err
 }

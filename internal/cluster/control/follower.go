@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,7 @@ type Follower struct {
 	o        FollowerOptions
 	layout   atomic.Pointer[layout.Layout]
 	complete atomic.Pointer[time.Time] // the copy has all changes that were acknowledged before this time
+	orders   atomic.Pointer[Orders]
 	catchUps catchUps
 
 	// The following fields are owned by the goroutine of Run.
@@ -57,6 +59,7 @@ type link struct {
 	cancel   context.CancelFunc
 	stamp    stamp     // from the last response
 	received time.Time // when that response arrived
+	closed   bool      // the controller has responded that it has stepped down
 }
 
 var errUnknownController = errors.New("no broker is known to be the controller")
@@ -69,6 +72,7 @@ func NewFollower(o FollowerOptions) *Follower {
 	f := &Follower{o: o, changesMax: callMax}
 	f.layout.Store(&layout.Layout{Controller: layout.None})
 	f.complete.Store(&time.Time{})
+	f.orders.Store(&Orders{})
 	f.mu.link.ctx, f.mu.link.cancel = context.WithCancel(context.Background())
 	f.mu.interrupt, f.mu.failure = func() {}, errUnknownController
 	announceCall.Handle(o.Mux, func(_ context.Context, at *Location) (*struct{}, error) {
@@ -80,6 +84,31 @@ func NewFollower(o FollowerOptions) *Follower {
 
 // Layout returns the latest layout.
 func (f *Follower) Layout() *layout.Layout { return f.layout.Load() }
+
+// Orders are the volumes that the controller has assigned to a broker.
+type Orders struct {
+	Volumes []layout.Share // Modulus is the modulus to which a volume is to be split, or 0
+	Asked   time.Time      // the controller gave these orders after this time
+}
+
+// Has reports whether a volume is assigned to the broker.
+func (o *Orders) Has(number uint32) bool {
+	return slices.ContainsFunc(o.Volumes, func(s layout.Share) bool { return s.Number == number })
+}
+
+// Fresh reports whether the broker may take over a volume on these orders. The controller gives the volumes of a silent
+// broker to others, and older orders would take them back.
+func (o *Orders) Fresh() bool { return time.Since(o.Asked) < silenceMax }
+
+// Orders returns the latest orders.
+func (f *Follower) Orders() *Orders { return f.orders.Load() }
+
+// Abandoned reports whether the last controller has stepped down within the last seconds, and no other has responded.
+func (f *Follower) Abandoned() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.link.closed && time.Since(f.mu.link.received) < silenceMax
+}
 
 // Complete returns the last time at which the copy was known to be complete, or the zero time.
 func (f *Follower) Complete() time.Time { return *f.complete.Load() }
@@ -216,7 +245,10 @@ func (f *Follower) poll(ctx context.Context, l *link) (*news, error) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if n.Stamp.Epoch < f.mu.epoch {
+	if n.Closed && f.mu.link.Location == l.Location {
+		f.mu.link.closed = true
+	}
+	if n.Closed || n.Stamp.Epoch < f.mu.epoch {
 		return nil, fmt.Errorf("the broker at %s is a former controller", l.Address)
 	}
 	if f.mu.epoch = n.Stamp.Epoch; !n.Accepted {
@@ -243,6 +275,7 @@ func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) 
 		f.version = n.Version
 		f.layout.Store(n.Layout)
 	}
+	f.orders.Store(&Orders{n.Orders, sent})
 	if at := sent.Add(-n.CheckAge); at.After(f.Complete()) {
 		f.complete.Store(&at)
 	}
@@ -255,7 +288,7 @@ func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
 	ctx, cancel := context.WithTimeout(ctx, f.changesMax)
 	defer cancel()
 	before := f.o.Catalog.Revision()
-	update, err := changesCall.Do(ctx, f.o.Transport, l.Address, &before)
+	update, err := changesCall.Do(ctx, f.o.Transport, l.Address, &changesRequest{f.Epoch(), before})
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		f.changesMax = min(2*f.changesMax, changesCall.Timeout)
 	}

@@ -83,22 +83,26 @@ func (c *Controller) forward(ctx context.Context, r *forwardRequest) (*forwardRe
 	if r.Request == nil {
 		return nil, errors.New("the call has no request")
 	}
-	if r.Expires.Epoch != c.o.Epoch || !c.enter() {
+	if r.Expires.Epoch != c.o.Epoch {
 		return &forwardResponse{}, nil
 	}
-	defer c.calls.Done()
-	ctx, cancel := either(ctx, c.requests)
+	h := c.enterHome()
+	if h == nil {
+		return &forwardResponse{}, nil
+	}
+	defer h.calls.Done()
+	ctx, cancel := either(ctx, h.requests)
 	defer cancel()
 	if r.Request.Changes() {
 		if err := c.start(r); err != nil {
 			return nil, err
 		}
 	}
-	result, err := c.o.Serve(ctx, r.Request)
+	result, err := h.Serve(ctx, r.Request)
 	if err != nil {
 		return nil, err
 	}
-	revision := c.o.Catalog.Revision()
+	revision := h.Catalog.Revision()
 	if r.Request.Changes() {
 		c.awaitSpread(ctx, revision)
 	}

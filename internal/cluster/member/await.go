@@ -151,6 +151,9 @@ func (m *member) watch(ctx context.Context, owner Entry, listened *bool) (gone b
 		case <-ctx.Done():
 			return false
 		case <-time.After(probeInterval):
+			if m.o.OwnerLeaves != nil && m.o.OwnerLeaves() {
+				return false
+			}
 		}
 	}
 }

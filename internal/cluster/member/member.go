@@ -75,6 +75,9 @@ type Options struct {
 	// Listens probes an address. It returns nil if a process listens there, and ECONNREFUSED if none does. Any other
 	// error is inconclusive.
 	Listens func(ctx context.Context, address string) error
+	// OwnerLeaves, if set, reports whether the owner is known to be handing over. A standby then reads its status entry
+	// without waiting for the next heartbeat.
+	OwnerLeaves func() bool
 	// Started is called once, when this broker serves or has found that it must stand by.
 	Started func()
 	Logger  *slog.Logger

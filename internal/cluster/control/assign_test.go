@@ -1,0 +1,148 @@
+package control
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"ottla/internal/cluster/layout"
+)
+
+// fleet is a planner with brokers that carry out its orders in random steps.
+type fleet struct {
+	*testing.T
+	planner
+	random  *rand.Rand
+	brokers map[int32]candidate
+	stored  map[uint32]uint32 // the modulus of each volume in the store
+	moves   int
+}
+
+func newFleet(t *testing.T, seed uint64) *fleet {
+	f := &fleet{T: t, planner: newPlanner(1), random: rand.New(rand.NewPCG(seed, 0)), brokers: map[int32]candidate{}, stored: map[uint32]uint32{0: 1}}
+	f.join(1)
+	return f
+}
+
+func (f *fleet) join(id int32) {
+	f.brokers[id] = candidate{Status: &Status{Broker: layout.Broker{ID: id}}}
+}
+
+// step makes one change that brings a broker closer to its orders, and reports whether there was one.
+func (f *fleet) step(b candidate) bool {
+	for i, v := range b.Volumes {
+		switch a := f.assigned[v.Number]; {
+		case a.owner != b.ID && v.Serves:
+			b.Volumes[i].Serves = false
+			f.moves++
+		case a.owner != b.ID:
+			b.Volumes = slices.Delete(b.Volumes, i, i+1)
+		case !v.Serves:
+			b.Volumes[i] = Held{Share: layout.Share{Number: v.Number, Modulus: f.stored[v.Number]}, Serves: true}
+			f.observe(b.Volumes[i].Share)
+		case a.modulus > v.Modulus:
+			if a.modulus != f.growth[slices.Index(f.growth, v.Modulus)+1] {
+				f.Fatalf("volume %+v is to skip a step of %v", v, f.growth)
+			}
+			for child := v.Number; child < a.modulus; child += v.Modulus {
+				f.stored[child] = a.modulus
+			}
+			b.Volumes[i].Serves = false
+		default:
+			continue
+		}
+		return true
+	}
+	for _, order := range f.ordersFor(b.ID) {
+		if _, held := b.held(order.Number); !held {
+			b.Volumes = append(b.Volumes, Held{Share: layout.Share{Number: order.Number}})
+			return true
+		}
+	}
+	return false
+}
+
+// settle runs until nothing changes. It checks the volumes of each broker, the number of handovers, and the highest
+// number of volumes that were paused together.
+func (f *fleet) settle(counts []int, moves, pausedMax int) {
+	f.Helper()
+	ids := slices.Sorted(maps.Keys(f.brokers))
+	for steps, more := 0, true; more; steps++ {
+		if paused := f.plan(f.brokers); paused > pausedMax || steps > 10_000 {
+			f.Fatalf("%d volumes are paused after %d steps, want at most %d", paused, steps, pausedMax)
+		}
+		more = slices.ContainsFunc(f.random.Perm(len(ids)), func(i int) bool { return f.step(f.brokers[ids[i]]) })
+		f.checkHolders()
+	}
+	var got []int
+	for _, id := range ids {
+		got = append(got, len(f.brokers[id].Volumes))
+	}
+	if !slices.Equal(got, counts) || f.moves != moves {
+		f.Fatalf("the brokers have %v volumes after %d handovers, want %v after %d", got, f.moves, counts, moves)
+	}
+	f.moves = 0
+}
+
+func (f *fleet) checkHolders() {
+	held := map[uint32]bool{}
+	for _, b := range f.brokers {
+		for _, v := range b.Volumes {
+			if held[v.Number] || f.stored[v.Number] == 0 {
+				f.Fatalf("volume %d is held twice, or does not exist", v.Number)
+			}
+			held[v.Number] = true
+		}
+	}
+}
+
+func TestPlannerBalances(t *testing.T) {
+	for seed := range uint64(20) {
+		f := newFleet(t, seed)
+		f.join(2)
+		f.growth = []uint32{1, 3, 12}
+		f.settle([]int{6, 6}, 0, 4)
+		f.join(3)
+		f.settle([]int{4, 4, 4}, 4, 1)
+		f.brokers[2].Drained = true
+		f.settle([]int{6, 0, 6}, 4, 1)
+		f.brokers[2].Drained = false
+		f.brokers[2] = candidate{f.brokers[2].Status, true}
+		f.settle([]int{6, 0, 6}, 0, 0) // an unreliable broker gets only volumes that have no owner
+		delete(f.brokers, 3)
+		f.settle([]int{6, 6}, 0, 6)
+
+		f.planner = newPlanner(1) // a new controller changes nothing, even before it has read the growth
+		for _, b := range f.brokers {
+			f.adopt(b.Status)
+		}
+		f.settle([]int{6, 6}, 0, 0)
+	}
+}
+
+func TestPlannerAvoidsBrokerThatFailed(t *testing.T) {
+	f := newFleet(t, 0)
+	f.join(2)
+	f.growth = []uint32{1, 2}
+	f.settle([]int{1, 1}, 0, 2)
+	f.brokers[2].Volumes, f.brokers[2].Failed = nil, []uint32{1}
+	f.settle([]int{2, 0}, 0, 1)
+}
+
+func TestRemovedElsewhere(t *testing.T) {
+	own, reported := layout.Share{Modulus: 2}, map[layout.Share]uint64{}
+	for _, step := range []struct {
+		share          layout.Share
+		revision, want uint64
+	}{
+		{layout.Share{Number: 1, Modulus: 4}, 9, 0}, // volume 3 has not reported
+		{layout.Share{Number: 1, Modulus: 2}, 5, 5}, // its parent did, before the split
+		{layout.Share{Number: 3, Modulus: 4}, 7, 7},
+	} {
+		reported[step.share] = step.revision
+		if got := removedElsewhere(own, reported); got != step.want {
+			t.Errorf("after %v: %d, want %d", reported, got, step.want)
+		}
+	}
+}

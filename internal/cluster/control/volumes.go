@@ -1,0 +1,106 @@
+package control
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/cluster/layout"
+)
+
+// Held is a volume that a broker is opening, serving, splitting or closing.
+type Held struct {
+	layout.Share      // the modulus is 0 until the volume is open
+	Serves       bool `json:"serves,omitempty"`
+	// The following fields are set only while the volume is served.
+	Run     int32  `json:"run"`
+	Removed uint64 `json:"removed,omitempty"` // see Catalog.Removed
+}
+
+// Unserved returns the number of volumes that no broker serves.
+func (c *Controller) Unserved() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.unserved
+}
+
+// watchGrowth polls the store for the number of volumes that the operator wants.
+func (c *Controller) watchGrowth() {
+	for known := []uint32{1}; ; {
+		ctx, cancel := context.WithTimeout(c.ctx, LeaseMax/3)
+		chain, err := c.o.Growth(ctx, known)
+		switch {
+		case err == nil:
+			known = chain
+			c.mu.Lock()
+			c.mu.planner.growth = chain
+			c.publishLocked()
+			c.mu.Unlock()
+		case ctx.Err() == nil: // an outage of the store is logged elsewhere
+			c.o.Logger.Error("failed to read the number of volumes; some volumes may get no owner", "error", err)
+		}
+		cancel()
+		if !pause(c.ctx, checkInterval) {
+			return
+		}
+	}
+}
+
+// observeLocked records what a broker has reported about its volumes.
+func (c *Controller) observeLocked(s *Status) {
+	for _, v := range s.Volumes {
+		c.mu.planner.observe(v.Share)
+		if v.Serves {
+			c.mu.slots = layout.Announce(c.mu.slots, layout.Volume{Share: v.Share, Owner: s.ID, Run: v.Run})
+		}
+		if v.Serves && v.Number > 0 {
+			c.mu.removed[v.Share] = max(c.mu.removed[v.Share], v.Removed)
+		}
+	}
+	if h := c.mu.home; h.ctx.Err() == nil && h.Share.Modulus > 1 {
+		h.Catalog.RemovedElsewhere(removedElsewhere(h.Share, c.mu.removed))
+	}
+}
+
+// removedElsewhere returns the revision up to which all volumes other than own have removed the deleted topics. A
+// report also covers the children that the volume gets later, because they start from its state.
+func removedElsewhere(own layout.Share, reported map[layout.Share]uint64) uint64 {
+	count := own.Modulus
+	for s := range reported {
+		count = max(count, s.Modulus)
+	}
+	slots := make([]uint64, count)
+	cover := func(s layout.Share, revision uint64) {
+		for i := s.Number; i < count; i += max(s.Modulus, 1) {
+			slots[i] = max(slots[i], revision)
+		}
+	}
+	cover(own, math.MaxUint64)
+	for s, revision := range reported {
+		cover(s, revision)
+	}
+	return slices.Min(slots)
+}
+
+// planLocked updates the assignments, and reports whether they have changed. It waits until every broker has reported
+// or counts as down, because until then a volume without a known owner may still have one.
+func (c *Controller) planLocked() (changed bool) {
+	if time.Since(c.mu.owned) >= silenceMax || c.ctx.Err() != nil { // there may be another controller
+		return false
+	}
+	brokers := map[int32]candidate{}
+	for id, p := range c.mu.peers {
+		switch {
+		case p.isDown() || p.storeless:
+		case p.Sequence == 0:
+			return false
+		default:
+			brokers[id] = candidate{&p.Status, time.Since(p.failed) < failureMemory}
+		}
+	}
+	before := maps.Clone(c.mu.planner.assigned)
+	c.mu.unserved = c.mu.planner.plan(brokers)
+	return !maps.Equal(before, c.mu.planner.assigned)
+}

@@ -1,0 +1,196 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ottla/internal/cluster/control"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/volume"
+)
+
+const (
+	// moveWaitMax is how long the requests of a home may take to finish when its volume is moved or split.
+	moveWaitMax = 2 * time.Second
+	// splitRetryPause is the delay after a failure to prepare a split.
+	splitRetryPause = 10 * time.Second
+)
+
+// holding is one ownership of a volume by this broker. It serves the volume, and splits it when the controller orders
+// that. It implements member.Server.
+type holding struct {
+	front      *clusterFront
+	number     uint32
+	controller *controller        // nil except for volume 0
+	release    context.CancelFunc // hands the volume over; nil for volume 0, which package member hands over
+
+	volume  atomic.Pointer[volume.Volume] // nil until the volume is open
+	modulus atomic.Uint32                 // that of the volume; it is raised only when the children exist
+	home    atomic.Pointer[home]          // nil while the volume is not served
+	splits  chan uint32                   // the modulus that was ordered
+	offline chan struct{}                 // closed when the volume can no longer be served
+	failure error                         // the cause; set before offline is closed
+	stop    func()                        // ends run, and waits for it
+}
+
+func (c *clusterFront) newHolding(number uint32) *holding {
+	return &holding{front: c, number: number, splits: make(chan uint32, 1), offline: make(chan struct{})}
+}
+
+// start serves a volume until Stop is called. ctx bounds only the start.
+func (x *holding) start(ctx context.Context, v *volume.Volume) error {
+	started := time.Now()
+	x.volume.Store(v)
+	only, err := x.openHome(ctx)
+	if err != nil {
+		return err
+	}
+	if only {
+		x.front.announce(x.front.process.o.Banner, x.home.Load(), started)
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	running.Go(func() {
+		if x.failure = x.run(ctx); x.failure != nil {
+			close(x.offline)
+		}
+	})
+	x.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	return nil
+}
+
+// Stop implements member.Server.
+func (x *holding) Stop(ctx context.Context) error {
+	x.stop()
+	err := x.closeHome(ctx)
+	if x.controller != nil {
+		x.controller.close()
+	}
+	return err
+}
+
+// Offline implements member.Server.
+func (x *holding) Offline() <-chan struct{} { return x.offline }
+
+// openHome opens and serves the data directory, and reports whether it is the broker's only home.
+func (x *holding) openHome(ctx context.Context) (only bool, err error) {
+	c, v := x.front, x.volume.Load()
+	x.modulus.Store(v.Share().Modulus)
+	c.follower.Report() // after a split, the children can open while the parent does
+	h := newHome(homeOptions{
+		config: c.config, fs: v.FS(), dir: member.VolumeDir(c.dir, x.number), logger: x.logger(), share: v.Share(),
+		front: c, volume: v, isBroker: c.isBroker,
+	}, c.metrics)
+	err = runSteps(ctx, h.lockUsedDirectory, func() error { return h.open(ctx) })
+	if err == nil && x.controller != nil {
+		err = x.controller.prepare(h)
+	}
+	if err != nil {
+		return false, h.startFailure(err, h.close(context.Background()))
+	}
+	h.startBackground()
+	c.broker.AddHome(h.parts)
+	only = c.homes.add(h)
+	x.home.Store(h)
+	c.follower.Report()
+	if x.controller != nil {
+		x.controller.serve(ctx, h)
+	}
+	return only, nil
+}
+
+// closeHome stops serving the data directory, and closes it. Its requests may finish until ctx is done.
+func (x *holding) closeHome(ctx context.Context) error {
+	c, h := x.front, x.home.Swap(nil)
+	if h == nil {
+		return nil
+	}
+	c.follower.Report()
+	h.endWaits()
+	if x.controller != nil {
+		x.controller.suspend(ctx)
+	}
+	c.broker.RemoveHome(ctx, h.parts)
+	c.homes.remove(h)
+	return h.close(ctx)
+}
+
+func (x *holding) logger() *slog.Logger {
+	if x.number == 0 {
+		return x.front.logger
+	}
+	return x.front.logger.With("volume", x.number)
+}
+
+// orderSplit requests a split, unless the volume has that modulus already. It does not wait. The controller repeats the
+// order until the split is complete.
+func (x *holding) orderSplit(modulus uint32) {
+	if x.home.Load() != nil && modulus > x.modulus.Load() {
+		select {
+		case x.splits <- modulus:
+		default:
+		}
+	}
+}
+
+// run carries out splits until ctx is cancelled. It returns an error if the volume can no longer be served.
+func (x *holding) run(ctx context.Context) error {
+	var failed time.Time
+	for {
+		h := x.home.Load()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-h.offline.since:
+			return h.offline.err
+		case modulus := <-x.splits:
+			if modulus <= x.modulus.Load() || time.Since(failed) < splitRetryPause {
+				continue
+			}
+			err := h.volume.PrepareSplit(ctx)
+			if err == nil {
+				err = x.split(ctx, modulus)
+			}
+			if err != nil && ctx.Err() == nil {
+				failed = time.Now()
+				x.logger().Warn("failed to split a volume; will retry", "error", err)
+			}
+			if x.home.Load() == nil {
+				return err
+			}
+		}
+	}
+}
+
+// split closes the home, splits the volume, and opens a home for the partitions that remain.
+func (x *holding) split(ctx context.Context, modulus uint32) error {
+	started := time.Now()
+	clients, cancel := context.WithTimeout(ctx, moveWaitMax)
+	defer cancel()
+	if err := x.closeHome(clients); err != nil {
+		return err
+	}
+	if err := x.volume.Load().Split(ctx, modulus); err != nil {
+		return err
+	}
+	if _, err := x.openHome(ctx); err != nil {
+		return err
+	}
+	x.front.logger.Info("split a volume", "volume", x.number, "volumes", modulus, "paused", time.Since(started).Round(time.Millisecond))
+	return nil
+}
+
+// held returns the holding's part of the broker's report.
+func (x *holding) held() control.Held {
+	if h := x.home.Load(); h != nil {
+		return control.Held{Share: h.share, Serves: true, Run: h.catalog.Run(), Removed: h.catalog.Removed()}
+	}
+	return control.Held{Share: layout.Share{Number: x.number, Modulus: x.modulus.Load()}}
+}

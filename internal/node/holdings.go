@@ -1,0 +1,218 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/cluster/control"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/disk"
+)
+
+const (
+	// storePollInterval is how often a broker checks whether it was drained, and whether it still owns an idle volume.
+	storePollInterval = 3 * time.Second
+	// failurePause is how long a broker declines a volume that it has failed to serve.
+	failurePause = 3 * time.Second
+	// handoverMax is how long a handover may wait for the store. The next owner then recovers as after a crash.
+	handoverMax = time.Minute
+	// leaveMax is how long a broker that shuts down lets the controller move its volumes one at a time. It closes the
+	// rest together. It does so sooner if it has had no contact with a controller for leaveSilenceMax.
+	leaveMax, leaveSilenceMax = 10 * time.Second, 4 * time.Second
+)
+
+// errWithdrawn ends a takeover whose order is no longer valid.
+var errWithdrawn = errors.New("the volume is no longer assigned to this broker")
+
+// holdings are the volumes that a broker holds. The broker opens and closes them to match the controller's orders.
+type holdings struct {
+	options volume.Options // the tuning that all volumes share
+	running sync.WaitGroup
+
+	mu               sync.Mutex
+	byNumber         map[uint32]*holding
+	ended, failed    map[uint32]time.Time // when the last holding of a volume ended, and when one last failed
+	drained, leaving bool
+}
+
+func newHoldings(o volume.Options) *holdings {
+	return &holdings{options: o, byNumber: map[uint32]*holding{}, ended: map[uint32]time.Time{}, failed: map[uint32]time.Time{}}
+}
+
+func (s *holdings) add(x *holding) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byNumber[x.number] = x
+}
+
+func (s *holdings) remove(number uint32, failed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byNumber, number)
+	if s.ended[number] = time.Now(); failed {
+		s.failed[number] = time.Now()
+	}
+}
+
+// sorted returns the holdings by ascending number.
+func (s *holdings) sorted() []*holding {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.byNumber), func(a, b *holding) int { return cmp.Compare(a.number, b.number) })
+}
+
+// report adds the holdings to a report for the controller.
+func (s *holdings) report(to *control.Status) {
+	for _, x := range s.sorted() {
+		to.Volumes = append(to.Volumes, x.held())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.failed, func(_ uint32, at time.Time) bool { return time.Since(at) >= failurePause })
+	to.Failed, to.Drained = slices.Sorted(maps.Keys(s.failed)), s.drained || s.leaving
+}
+
+// entries returns the served volumes, for the broker's heartbeat.
+func (s *holdings) entries() (out []member.VolumeEntry) {
+	for _, x := range s.sorted() {
+		if h := x.home.Load(); h != nil {
+			v := h.volume
+			out = append(out, member.VolumeEntry{Share: h.share, Epoch: v.Epoch(), Run: h.catalog.Run(), Position: v.Position(), Traffic: v.Traffic()})
+		}
+	}
+	return out
+}
+
+// applyOrders starts to open, split and close volumes as the controller has ordered. A broker that may no longer serve
+// clients hands over all its volumes.
+func (c *clusterFront) applyOrders() {
+	s, orders, current := c.holdings, c.follower.Orders(), c.follower.Current(time.Now())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for number, x := range s.byNumber {
+		if number > 0 && (!current || !orders.Has(number)) {
+			x.release()
+		}
+	}
+	for _, order := range orders.Volumes {
+		switch x := s.byNumber[order.Number]; {
+		case x != nil:
+			x.orderSplit(order.Modulus)
+		case order.Number == 0 || !current || s.leaving || !s.failed[order.Number].IsZero():
+		// Orders from before the loss of a volume would take it back from its new owner.
+		case orders.Fresh() && !orders.Asked.Before(s.ended[order.Number]):
+			ctx, release := context.WithCancel(context.Background())
+			x = c.newHolding(order.Number)
+			x.release, s.byNumber[x.number] = release, x
+			s.running.Go(func() { c.hold(ctx, x) })
+		}
+	}
+}
+
+// hold owns a volume other than 0 until ctx is cancelled, or the volume is lost.
+func (c *clusterFront) hold(ctx context.Context, x *holding) {
+	defer x.release()
+	o := c.holdings.options
+	o.Store, o.Local, o.Logger = c.process.store, disk.NewUnsynced(c.process.o.FS), x.logger()
+	o.Number, o.Dir = x.number, member.VolumeDir(c.dir, x.number)
+	o.Replace = func(int32) error {
+		if orders := c.follower.Orders(); !orders.Fresh() || !orders.Has(x.number) {
+			return errWithdrawn
+		}
+		return nil
+	}
+	v, err := volume.Open(ctx, o)
+	if err == nil {
+		err = x.serve(ctx, v)
+	}
+	failed := err != nil && ctx.Err() == nil && !errors.Is(err, volume.ErrLost) && !errors.Is(err, errWithdrawn)
+	if failed {
+		o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err)
+	}
+	// The copy is never used again, and no budget counts it. If this fails, the next takeover or startup removes it.
+	_ = o.Local.RemoveAll(o.Dir)
+	c.holdings.remove(x.number, failed)
+	c.follower.Report()
+}
+
+// serve serves a volume until ctx is cancelled or it fails, and closes the volume.
+func (x *holding) serve(ctx context.Context, v *volume.Volume) error {
+	now, cancel := context.WithCancel(ctx)
+	cancel()
+	abandon := sync.OnceFunc(func() { _ = v.Close(now) }) // discards the changes that have not reached the store
+	defer abandon()
+	// Opening and closing a home wait for commits. Only closing the volume ends such a wait.
+	deadline := time.AfterFunc(math.MaxInt64, abandon)
+	defer deadline.Stop()
+	defer context.AfterFunc(ctx, func() { deadline.Reset(handoverMax) })()
+	if err := x.start(ctx, v); err != nil {
+		return cmp.Or(v.Err(), err)
+	}
+	x.logger().Info("this broker serves a volume", "epoch", v.Epoch())
+	if err := x.watch(ctx, v); err != nil {
+		deadline.Reset(handoverMax)
+		_ = x.Stop(now)
+		return err
+	}
+	clients, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWaitMax)
+	defer cancel()
+	if err := x.Stop(clients); err != nil && !errors.Is(v.Err(), volume.ErrLost) {
+		x.logger().Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
+	}
+	x.logger().Info("this broker has handed over a volume")
+	return nil
+}
+
+// watch returns nil when ctx is cancelled, or the reason why the volume can no longer be served.
+func (x *holding) watch(ctx context.Context, v *volume.Volume) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-v.Lost():
+			return v.Err()
+		case <-x.offline:
+			return cmp.Or(v.Err(), x.failure)
+		case <-time.After(storePollInterval):
+			_ = v.ConfirmOwnership(ctx) // detects a new owner even if no client writes
+		}
+	}
+}
+
+// checkDrained reads whether the operator has drained this broker. After an error, the last result remains.
+func (c *clusterFront) checkDrained(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, storePollInterval)
+	defer cancel()
+	if drained, err := member.IsDrained(ctx, c.process.store, c.id); err == nil {
+		c.holdings.mu.Lock()
+		defer c.holdings.mu.Unlock()
+		c.holdings.drained = drained
+	}
+}
+
+// leave hands over all volumes at shutdown, after volume 0.
+func (c *clusterFront) leave(ctx context.Context) {
+	s := c.holdings
+	s.mu.Lock()
+	s.leaving = true
+	s.mu.Unlock()
+	c.follower.Report()
+	ctx, cancel := context.WithTimeout(ctx, min(leaveMax, c.config.Millis("shutdown.deadline.ms")/2))
+	defer cancel()
+	_ = c.follower.Await(ctx, func() bool {
+		others := slices.ContainsFunc(c.follower.Layout().Brokers, func(b layout.Broker) bool { return b.ID != c.id && !b.Offline })
+		return len(s.sorted()) == 0 || !others || time.Since(c.follower.Orders().Asked) >= leaveSilenceMax
+	})
+	for _, x := range s.sorted() {
+		x.release()
+	}
+	s.running.Wait()
+}
