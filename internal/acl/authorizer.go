@@ -4,10 +4,11 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/iolock"
 )
 
 // Options configures an Authorizer.
@@ -22,7 +23,7 @@ type Authorizer struct {
 	o      Options
 	supers atomic.Pointer[map[string]bool]
 	index  atomic.Pointer[index]
-	change sync.Mutex
+	change iolock.Mutex
 	rules  map[Rule]struct{} // guarded by the mutex above
 }
 

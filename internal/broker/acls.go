@@ -1,12 +1,11 @@
 package broker
 
 import (
-	"sync"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/acl"
 	"ottla/internal/catalog"
+	"ottla/internal/iolock"
 	"ottla/internal/wire"
 )
 
@@ -24,7 +23,7 @@ const (
 )
 
 // ruleChanges serializes ACL changes, so that the ACLs in effect always match the durable ones.
-type ruleChanges struct{ sync.Mutex }
+type ruleChanges struct{ iolock.Mutex }
 
 // checkACLRequest returns the error that rejects an ACL request as a whole, or codeNone. disabledMessage is the message
 // to return if authorization is disabled.

@@ -20,6 +20,7 @@ import (
 	"ottla/internal/acl"
 	"ottla/internal/catalog"
 	"ottla/internal/cluster/layout"
+	"ottla/internal/iolock"
 	"ottla/internal/login"
 	"ottla/internal/metrics"
 	"ottla/internal/quota"
@@ -89,7 +90,7 @@ type Broker struct {
 	failures   failureLog
 	refusals   denialLog
 	userLog    userLog
-	userChange sync.Mutex // held by changeUser
+	userChange iolock.Mutex // held by changeUser
 	rules      ruleChanges
 
 	home             *openHome     // Options.Home; nil in a front
@@ -97,8 +98,8 @@ type Broker struct {
 	idCalls          chan struct{} // a semaphore; see idCallsMax
 	forwardedDecoder func() (*wire.Decoder, error)
 
-	featureChange sync.Mutex // held by updateFeatures
-	quotaChange   sync.Mutex // held by alterQuotas
+	featureChange iolock.Mutex // held by updateFeatures
+	quotaChange   iolock.Mutex // held by alterQuotas
 }
 
 // New returns a broker. It starts nothing.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"ottla/internal/iolock"
 )
 
 // groupBytesMax is where the leader of a group stops taking further proposals into its frame.
@@ -30,7 +32,7 @@ type committer struct {
 		pending []*proposal
 	}
 	write struct {
-		sync.Mutex
+		iolock.Mutex
 		log    *changeLog // nil on a copy
 		staged *state
 		reload bool // staged is ahead of the change log: fold it again first

@@ -28,6 +28,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"ottla/internal/disk"
+	"ottla/internal/iolock"
 	"ottla/internal/metrics"
 )
 
@@ -82,13 +83,13 @@ type Store struct {
 
 	// life is held shared by every use of db, exclusively by the end of Close.
 	life struct {
-		sync.RWMutex
+		iolock.RWMutex
 		closed bool
 	}
 	// memtable counts what is in Pebble's mutable memtable. The lock is held while a batch is applied, and while waiting
 	// for room: commits are in order.
 	memtable struct {
-		sync.Mutex
+		iolock.Mutex
 		usedBytes  int64
 		arenaBytes int64
 		// flushing is closed when the memtable before this one is durable; nil if there was none.
@@ -97,10 +98,10 @@ type Store struct {
 	// tables counts the flushes and compactions. They end with Pebble's lock held, so they must not take the lock below.
 	tables  atomic.Uint64
 	entries struct {
-		sync.Mutex // held while Pebble is asked
-		known      bool
-		tables     uint64 // of which estimate was made
-		estimate   int64
+		iolock.Mutex // held while Pebble is asked
+		known        bool
+		tables       uint64 // of which estimate was made
+		estimate     int64
 	}
 }
 

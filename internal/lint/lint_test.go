@@ -24,9 +24,9 @@ const (
 )
 
 // imports is the whole table of what may import what, by the last element of each path. Think hard about the
-// layering before changing it. Tests may import more, downward.
+// layering before changing it. Tests may import more, downward. Any package may import iolock, in place of sync.
 var imports = map[string][]string{
-	"batch": {}, "wire": {}, "metrics": {}, "disk": {}, "lint": {}, "process": {}, "longtest": {},
+	"batch": {}, "wire": {}, "metrics": {}, "disk": {}, "lint": {}, "process": {}, "longtest": {}, "iolock": {},
 	"userfile":    {},
 	"config":      {"userfile", "acl"},
 	"producer":    {"batch"},
@@ -197,7 +197,7 @@ func TestImportTable(t *testing.T) {
 		for _, spec := range s.file.Imports {
 			path := strings.Trim(spec.Path.Value, `"`)
 			ours, found := strings.CutPrefix(path, "ottla/internal/")
-			if !found || slices.Contains(allowed, "*") || slices.Contains(allowed, filepath.Base(ours)) {
+			if !found || ours == "iolock" || slices.Contains(allowed, "*") || slices.Contains(allowed, filepath.Base(ours)) {
 				continue
 			}
 			t.Errorf("%s imports %s: package %s may import %v", s.path, ours, s.pkg(), allowed)

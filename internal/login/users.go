@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"ottla/internal/iolock"
 )
 
 const (
@@ -55,7 +57,7 @@ type user struct {
 type users struct {
 	store  Store
 	secret atomic.Pointer[string] // key for deriving the fake salts of unknown users
-	change sync.Mutex             // serializes updates of users; held until the update is durable
+	change iolock.Mutex           // serializes updates of users; held until the update is durable
 	mu     struct {
 		sync.RWMutex
 		by     map[string]user

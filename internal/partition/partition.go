@@ -16,6 +16,7 @@ import (
 
 	"ottla/internal/batch"
 	"ottla/internal/coldstate"
+	"ottla/internal/iolock"
 	"ottla/internal/metrics"
 	"ottla/internal/pidstore"
 	"ottla/internal/producer"
@@ -78,7 +79,7 @@ type Partition struct {
 	// transacts says that a transaction was open at some time since the load: else the last stable offset costs a fetch nothing.
 	transacts atomic.Bool
 
-	appendMu sync.Mutex
+	appendMu iolock.Mutex
 
 	tombstoneBound atomic.Pointer[func() int64] // see SetTombstoneBound
 

@@ -2,10 +2,10 @@ package pidstore
 
 import (
 	"fmt"
-	"sync"
 	"time"
 
 	"ottla/internal/coldstate"
+	"ottla/internal/iolock"
 	"ottla/internal/producer"
 )
 
@@ -23,7 +23,7 @@ const (
 
 // sweepState is where the one cursor of forgetting stands.
 type sweepState struct {
-	sync.Mutex
+	iolock.Mutex
 	last    time.Time // when the age last moved
 	cursor  uint32    // index of the partition
 	running bool      // the partition's scan has begun

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ottla/internal/iolock"
 	"ottla/internal/metrics"
 )
 
@@ -87,7 +88,7 @@ type IDs struct {
 	limit   atomic.Int64 // end of the last reserved block
 	age     atomic.Uint32
 
-	reserving sync.Mutex // one write to blocks at a time; held across its I/O
+	reserving iolock.Mutex // one write to blocks at a time; held across its I/O
 	fills     sync.WaitGroup
 
 	mu struct {

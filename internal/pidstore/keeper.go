@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ottla/internal/coldstate"
+	"ottla/internal/iolock"
 )
 
 const (
@@ -36,7 +37,7 @@ type keeper struct {
 	quit   chan struct{}
 	wg     sync.WaitGroup
 
-	flushing  sync.Mutex   // one flush at a time
+	flushing  iolock.Mutex // one flush at a time
 	flushed   signal       // after every flush
 	logBytes  atomic.Int64 // logged since the last flush
 	dirtyFrom atomic.Int64 // Unix nanoseconds of the first commit that is not flushed; 0: none

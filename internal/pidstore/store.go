@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"ottla/internal/coldstate"
+	"ottla/internal/iolock"
 	"ottla/internal/metrics"
 	"ottla/internal/producer"
 )
@@ -96,7 +97,7 @@ type Store struct {
 		err error
 		ch  chan struct{} // closed with the first error, or when the store closes
 	}
-	describing sync.Mutex // one at a time bounds their memory
+	describing iolock.Mutex // one at a time bounds their memory
 	closing    atomic.Bool
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ottla/internal/iolock"
 	"ottla/internal/logfile"
 )
 
@@ -71,23 +72,23 @@ type Log struct {
 	touched  atomic.Bool // used since the janitor last looked
 	hot      atomic.Bool // may hold open files or a tail
 
-	cleanMu   sync.Mutex
+	cleanMu   iolock.Mutex
 	stopClean atomic.Bool  // the cleaning under way, if any, is to end: the log is being closed
 	swapping  atomic.Bool  // it has trimMu, or is about to, and may wait for space with it
 	cleaned   atomic.Int64 // as in the start file; written under trimMu
 
-	trimMu        sync.Mutex
+	trimMu        iolock.Mutex
 	holes         int64 // as in the start file; guarded by trimMu
 	recoveryPoint int64 // as in the start file; guarded by trimMu
 	startFile     int64 // log start as in the start file; guarded by trimMu
 
-	appendMu     sync.Mutex
+	appendMu     iolock.Mutex
 	torn         bool  // a failed append's bytes are still behind size
 	suspect      bool  // the active segment's index may lack entries after an unclean stop
 	suspectFrom  int64 // with suspect: what was durable of the segment, in bytes
 	activeSince  int64
 	jitterMillis int64
-	rebuildMu    sync.Mutex // serialises index rebuilds of closed segments
+	rebuildMu    iolock.Mutex // serialises index rebuilds of closed segments
 
 	mu struct {
 		sync.Mutex

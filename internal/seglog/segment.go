@@ -10,6 +10,7 @@ import (
 
 	"ottla/internal/batch"
 	"ottla/internal/disk"
+	"ottla/internal/iolock"
 	"ottla/internal/logfile"
 )
 
@@ -47,7 +48,7 @@ type segment struct {
 	ringSlot int32                // guarded by fileCache.mu: place in the ring plus one, 0 for none
 
 	open struct {
-		sync.Mutex
+		iolock.Mutex
 		file   disk.File // nil: closed
 		exists bool      // the .log file has been created
 	}

@@ -3,8 +3,9 @@ package seglog
 import (
 	"io"
 	"math"
-	"sync"
 	"sync/atomic"
+
+	"ottla/internal/iolock"
 )
 
 const (
@@ -29,8 +30,8 @@ const (
 // and later to the file in bulk. The flusher writes them before the journal erases them, and within two seconds if the
 // file does not exist yet.
 type unwritten struct {
-	sync.RWMutex // The lock is held while data is written to the file.
-	data         []byte
+	iolock.RWMutex // The lock is held while data is written to the file.
+	data           []byte
 }
 
 // memoryAccount tracks the total memory of all segments' write buffers.

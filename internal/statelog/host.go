@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"ottla/internal/coldstate"
+	"ottla/internal/iolock"
 	"ottla/internal/partition"
 )
 
@@ -22,7 +23,7 @@ var (
 type Shard struct {
 	// The mutex guards the in-memory state. It is also held during appends, so that the Queue receives records in log
 	// order.
-	sync.Mutex
+	iolock.Mutex
 	Index int32
 	// P is nil until the shard is loaded, that is, until the cold store has caught up with the log.
 	P       *partition.Partition

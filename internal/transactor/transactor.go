@@ -39,6 +39,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ottla/internal/batch"
+	"ottla/internal/iolock"
 	"ottla/internal/metrics"
 	"ottla/internal/partition"
 	"ottla/internal/seglog"
@@ -104,7 +105,7 @@ type Coordinator struct {
 	running sync.WaitGroup
 	// activity is read-locked for as long as a per-id lock is held or awaited. WhileIdle write-locks it to block all
 	// changes.
-	activity sync.RWMutex
+	activity iolock.RWMutex
 }
 
 // shard is one partition of __transaction_state.
