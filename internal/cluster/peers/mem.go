@@ -83,6 +83,15 @@ func (m *Mem) Listen(address string) Network {
 	return p
 }
 
+// Kill closes the port at address without waiting for its handlers, so a handler or the hook may call it.
+func (m *Mem) Kill(address string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.ports[address]; p != nil {
+		p.cancel()
+	}
+}
+
 // memPort implements Network on a Mem.
 type memPort struct {
 	mem     *Mem

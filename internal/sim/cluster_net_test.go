@@ -1,0 +1,105 @@
+package sim
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"syscall"
+)
+
+// simClientAddress is the address of all clients.
+var simClientAddress = &net.TCPAddr{IP: net.IPv4(198, 51, 100, 7), Port: 50000}
+
+// simListener is a Kafka or HTTP listener of a process.
+type simListener struct {
+	p      *simProcess
+	addr   *net.TCPAddr
+	conns  chan net.Conn
+	open   context.Context
+	cancel context.CancelFunc
+}
+
+// listen implements node.Options.Listen.
+func (p *simProcess) listen(_, address string) (net.Listener, error) {
+	p.c.mu.Lock()
+	defer p.c.mu.Unlock()
+	if old := p.c.listeners[address]; old != nil && old.open.Err() == nil {
+		return nil, syscall.EADDRINUSE
+	}
+	l := &simListener{p: p, addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)), conns: make(chan net.Conn)}
+	l.open, l.cancel = context.WithCancel(p.life)
+	p.c.listeners[address] = l
+	return l, nil
+}
+
+func (l *simListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *simListener) Close() error {
+	l.cancel()
+	return nil
+}
+
+func (l *simListener) Addr() net.Addr { return l.addr }
+
+// dial connects to a listener of a broker. It fits http.Transport and kgo.Dialer. The connection has no buffer.
+func (c *simCluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	c.mu.Lock()
+	l := c.listeners[address]
+	c.mu.Unlock()
+	if l == nil || l.open.Err() != nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	near, far := net.Pipe()
+	conn := &acceptedConn{Conn: far, l: l}
+	conn.open, conn.cancel = context.WithCancel(l.p.life)
+	context.AfterFunc(conn.open, func() { _ = far.Close() })
+	select {
+	case l.conns <- conn:
+		return near, nil
+	case <-l.open.Done():
+		conn.cancel()
+		return nil, syscall.ECONNRESET
+	case <-ctx.Done():
+		conn.cancel()
+		return nil, ctx.Err()
+	}
+}
+
+// acceptedConn is the broker's end of a client's connection. It holds back all bytes while the broker is frozen.
+type acceptedConn struct {
+	net.Conn
+	l      *simListener
+	open   context.Context
+	cancel context.CancelFunc
+}
+
+func (c *acceptedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.l.p.awaitPassage(c.open, false) != nil {
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func (c *acceptedConn) Write(b []byte) (int, error) {
+	if c.l.p.awaitPassage(c.open, false) != nil {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *acceptedConn) Close() error {
+	c.cancel()
+	return nil
+}
+
+func (c *acceptedConn) LocalAddr() net.Addr { return c.l.addr }
+
+func (c *acceptedConn) RemoteAddr() net.Addr { return simClientAddress }

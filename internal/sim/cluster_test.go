@@ -1,0 +1,270 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/peers"
+	"ottla/internal/config"
+	"ottla/internal/disk"
+	"ottla/internal/node"
+)
+
+// A simulated cluster runs whole brokers, as node.ServeShared starts them, on the fake clock of testing/synctest. The
+// store, the disks and all connections are in memory. TestSimulatedCluster is an example.
+//
+//	cluster_test.go         starting, stopping and killing brokers; their log
+//	cluster_faults_test.go  cuts, freezes, hooks, latency and counts
+//	cluster_net_test.go     the connections of clients
+//	cluster_client_test.go  a Kafka client
+//	cluster_clock_test.go   waiting, and the diagnosis of a clock that has stopped
+//
+// A run does not repeat exactly, because the brokers draw random numbers and goroutines run in any order.
+
+const (
+	// simSettleMax is how long the simulation waits for a broker to start or to exit.
+	simSettleMax = 5 * time.Minute
+	// simLogLinesMax is how many lines of the log a failed test prints.
+	simLogLinesMax = 120
+)
+
+// simDefaults are the settings of all brokers. Small budgets make a volume cheap to open. The bucket is never
+// contacted; its name selects the default intervals for S3.
+var simDefaults = []string{
+	"store=s3://simulated/cluster", "log.dirs=/data", "http.listener=off", "log.free.disk.min.bytes=0", "log.retention.ms=-1",
+	"producer.state.memory.bytes=1048576", "group.state.memory.bytes=1048576", "auto.create.topics.enable=false",
+	"offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6", "listeners=PLAINTEXT://HOST:9092",
+}
+
+// simOptions configure a simulated cluster.
+type simOptions struct {
+	// brokers is the number of brokers that serve when the test starts. Their ids start at 1, which is the controller.
+	brokers int32
+	// settings have the form KEY=VALUE, and override simDefaults. HOST stands for the host of each broker.
+	settings []string
+	latency  storeLatency // zero: the store responds immediately
+	seed     uint64       // for the latency
+	store    *objects.Mem // nil: an empty store
+}
+
+// simCluster is a simulated cluster. It is safe for concurrent use. A hook may call any method that does not wait.
+type simCluster struct {
+	t       *testing.T
+	o       simOptions
+	store   *objects.Mem // direct access, without faults, latency or counts
+	peers   peers.Mem
+	running sync.WaitGroup // all processes, including killed ones whose goroutines have yet to exit
+
+	mu        sync.Mutex
+	changed   chan struct{} // closed and replaced by update
+	random    *rand.Rand
+	processes map[int32]*simProcess // the latest of each broker
+	disks     map[int32]*disk.Mem
+	listeners map[string]*simListener
+	frozen    map[int32]bool
+	storeCuts map[int32]bool
+	linkCuts  map[[2]int32]bool // from, to
+	storeHook func(storeRequest) error
+	callHook  func(peerCall) peers.Fault
+	counted   simCounts
+	log       []string
+}
+
+// simProcess is one run of a broker.
+type simProcess struct {
+	c         *simCluster
+	id        int32
+	terminate context.CancelFunc // like SIGTERM
+	life      context.Context    // cancelled when the process is killed or exits
+	die       context.CancelFunc
+	faults    *disk.Faults // of the local disk
+}
+
+// simulate runs test on a new cluster, and then kills the brokers. The goroutines of test must exit before it returns.
+func simulate(t *testing.T, o simOptions, test func(t *testing.T, c *simCluster)) {
+	t.Helper()
+	clock := watchClock()
+	defer clock.close()
+	synctest.Test(t, func(t *testing.T) {
+		go clock.tick(t.Context())
+		c := &simCluster{
+			t: t, o: o, store: o.store, changed: make(chan struct{}), random: rand.New(rand.NewPCG(o.seed, 0)),
+			processes: map[int32]*simProcess{}, disks: map[int32]*disk.Mem{}, listeners: map[string]*simListener{},
+			frozen: map[int32]bool{}, storeCuts: map[int32]bool{}, linkCuts: map[[2]int32]bool{},
+		}
+		if c.store == nil {
+			c.store = objects.NewMem()
+		}
+		c.takeCounts()
+		c.peers.SetHook(c.peerFault)
+		defer c.close()
+		for id := int32(1); id <= o.brokers; id++ {
+			if c.start(id); id == 1 {
+				c.awaitServing(id)
+			}
+		}
+		c.awaitServing(c.ids()...)
+		test(t, c)
+	})
+}
+
+func (c *simCluster) close() {
+	lines := c.logged("")
+	if c.t.Failed() {
+		c.t.Logf("the end of the log:\n%s", strings.Join(lines[max(0, len(lines)-simLogLinesMax):], ""))
+	}
+	for _, id := range c.ids() {
+		c.kill(id)
+	}
+	stuck := time.AfterFunc(simSettleMax, func() { panic("BUG: a killed broker does not exit:\n" + allStacks()) })
+	c.running.Wait()
+	stuck.Stop()
+	elapse(2 * time.Minute) // the clock stops when the test returns, so let the last timeouts expire
+}
+
+// simHostPrefix starts the host of each broker. No socket is ever opened.
+const simHostPrefix = "192.0.2."
+
+func simHost(id int32) string { return fmt.Sprint(simHostPrefix, id) }
+
+func simPeerAddress(id int32) string { return simHost(id) + ":9093" }
+
+// ids returns the ids of all brokers that were ever started, in order.
+func (c *simCluster) ids() []int32 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Sorted(maps.Keys(c.processes))
+}
+
+func (c *simCluster) process(id int32) *simProcess {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.processes[id]
+}
+
+func (c *simCluster) isRunning(id int32) bool {
+	p := c.process(id)
+	return p != nil && p.life.Err() == nil
+}
+
+func (c *simCluster) configOf(id int32, settings []string) *config.Config {
+	byKey := map[string]string{}
+	for _, s := range slices.Concat(simDefaults, []string{fmt.Sprint("node.id=", id)}, c.o.settings, settings) {
+		key, _, _ := strings.Cut(s, "=")
+		byKey[key] = strings.ReplaceAll(s, "HOST", simHost(id))
+	}
+	loaded, err := config.Load(config.Input{Set: slices.Sorted(maps.Values(byKey))})
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return loaded
+}
+
+// start starts a new broker, or restarts one on its disk. It does not wait, and does nothing if the broker is running.
+// The test fails if the broker exits by itself, except that a broker gives up its startup if it cannot reach the store.
+func (c *simCluster) start(id int32, settings ...string) {
+	if c.isRunning(id) {
+		return
+	}
+	c.note("start broker %d", id)
+	ctx, terminate := context.WithCancel(context.Background())
+	p := &simProcess{c: c, id: id, terminate: terminate, faults: disk.NewFaults()}
+	p.life, p.die = context.WithCancel(context.Background())
+	local := disk.NewMem()
+	c.update(func() {
+		if old := c.disks[id]; old != nil {
+			local = old.KillClone()
+		}
+		c.processes[id], c.disks[id] = p, local
+	})
+	o := node.Options{
+		Config: c.configOf(id, settings), FS: disk.NewFaulty(local, p.faults), Listen: p.listen, Store: simStore{p},
+		Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
+	}
+	c.running.Go(func() {
+		defer p.die()
+		defer o.Peers.Close()
+		err := node.ServeShared(ctx, o)
+		if p.life.Err() != nil {
+			return
+		}
+		c.note("broker %d has exited: %v", id, err)
+		if ctx.Err() == nil && !errors.Is(err, objects.ErrGaveUp) {
+			c.t.Errorf("broker %d has exited by itself: %v", id, err)
+		}
+	})
+}
+
+// terminate is like SIGTERM. It does not wait.
+func (c *simCluster) terminate(id int32) {
+	c.note("terminate broker %d", id)
+	c.process(id).terminate()
+}
+
+// stop terminates a broker, and waits until it has exited.
+func (c *simCluster) stop(id int32) {
+	c.t.Helper()
+	c.terminate(id)
+	if waitFor(c.process(id).life, simSettleMax) {
+		c.t.Fatalf("broker %d does not stop", id)
+	}
+}
+
+// kill is like kill -9. It does not wait: the broker's goroutines exit later, but no longer affect anything. A request
+// that is already on its way to the store or to another broker still arrives.
+func (c *simCluster) kill(id int32) {
+	c.note("kill broker %d", id)
+	p := c.process(id)
+	c.peers.Kill(simPeerAddress(id))
+	p.die()
+	p.faults.Crash()
+	p.terminate()
+	c.update(func() { delete(c.frozen, id) })
+}
+
+// loseDisk gives a broker an empty disk at its next start.
+func (c *simCluster) loseDisk(id int32) { c.update(func() { delete(c.disks, id) }) }
+
+// update makes a change under the lock, and wakes the traffic that waits for the end of a fault.
+func (c *simCluster) update(change func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change()
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+// Write receives a line of the broker's log.
+func (p *simProcess) Write(line []byte) (int, error) {
+	if p.life.Err() == nil {
+		_, text, _ := strings.Cut(strings.TrimSpace(string(line)), " ") // without the time
+		p.c.note("[%d] %s", p.id, text)
+	}
+	return len(line), nil
+}
+
+// note adds a line to the log.
+func (c *simCluster) note(format string, args ...any) {
+	line := time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...) + "\n"
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.log = append(c.log, line)
+}
+
+// logged returns the lines of the log that contain text. For example, the errors of broker 2 have "[2] level=ERROR".
+func (c *simCluster) logged(text string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(c.log), func(line string) bool { return !strings.Contains(line, text) })
+}
