@@ -14,7 +14,7 @@ import (
 // This file has both sides of the call that admits a first batch to a partition outside the coordinator's volume.
 
 // gatherWait is how long a cluster with several volumes delays the commit of a record that others are likely to follow.
-// A producer's first batches reach several brokers at nearly the same time. Without the delay, the first broker's record
+// A producer's first batches reach several brokers at nearly the same time. Without the delay, the first record
 // would start a commit, and the others would wait for a second one.
 const gatherWait = 3 * time.Millisecond
 
