@@ -69,8 +69,8 @@ func (b *Broker) withSources(r *wire.Request, req *kmsg.DescribeClusterRequest, 
 		if h.Sources == nil {
 			break
 		}
-		return replyFunc(func(context.Context) (wire.Response, error) {
-			report, err := b.sourcesReport(r, h, q)
+		return replyFunc(func(ctx context.Context) (wire.Response, error) {
+			report, err := b.sourcesReport(ctx, r, h, q)
 			if resp.ErrorCode = b.code("read the sources of producers", err); err == nil {
 				resp.UnknownTags.Set(sources.Tag, sources.Encode(report))
 			}

@@ -35,7 +35,7 @@ func (b *Broker) handleDescribeProducers(_ context.Context, r *wire.Request) wir
 	req := r.Body.(*kmsg.DescribeProducersRequest)
 	var named *sourceList
 	if _, asked := sources.Field(&req.UnknownTags); asked && b.tracksSources() {
-		named = &sourceList{indexes: map[*sources.Source]uint32{}}
+		named = &sourceList{indexes: map[sources.Source]uint32{}}
 	}
 	return replyFunc(func(ctx context.Context) (wire.Response, error) { return b.describeProducers(ctx, r, req, named) })
 }
@@ -137,13 +137,16 @@ func (b *Broker) encodeProducers(ctx context.Context, e *encoder, h *openHome, p
 		return n, err
 	}
 	found, err := h.Sources.Find(ids)
+	if err != nil {
+		return n, err
+	}
 	fields, from := e.b, 0
 	e.b = nil
 	for i, end := range ends {
 		e.b, from = append(e.b, fields[from:end]...), end
 		named.encodeTags(e, found[i])
 	}
-	return n, err
+	return n, nil
 }
 
 // encodeProducer encodes the fields of a producer, without its tags.

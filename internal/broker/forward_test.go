@@ -118,7 +118,7 @@ func TestFrontCreatesOnFirstUse(t *testing.T) {
 func TestForwardedProducerIDs(t *testing.T) {
 	withFront(t, func(t *testing.T, f *testFront) {
 		h, checks := f.controller.b.home, 0
-		h.Sources = sources.Open(sources.Options{FS: disk.NewMem(), Dir: ".", NextID: h.IDs.Issued(), Age: h.Producers.Age, Expiration: 24 * time.Hour})
+		h.track(sources.Open(sources.Options{FS: disk.NewMem(), Dir: ".", NextID: h.IDs.Issued(), Age: h.Producers.Age, Expiration: 24 * time.Hour}))
 		h.Confirm = func(context.Context) error { checks++; return nil }
 		f.session.SoftwareName = "a-library"
 		req := kmsg.NewPtrInitProducerIDRequest()

@@ -30,9 +30,9 @@ type Home struct {
 	Groups       *coordinator.Coordinator
 	Transactions *transactor.Coordinator
 	// Sources tracks which client created each producer. nil disables that, and the quota on new producers.
-	Sources *sources.Registry
-	// Describe adds memory use and counters to a report on sources. It may be nil.
-	Describe func(*sources.Report)
+	Sources sources.Tracker
+	// Report returns the statistics of the top sources in the whole cluster. It is used only in volume 0, with Sources.
+	Report func(ctx context.Context, top int) sources.Report
 	// Confirm returns nil if this broker still owned the volume at a moment after the call. It is nil on a single
 	// broker.
 	Confirm func(context.Context) error

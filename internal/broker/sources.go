@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -102,11 +103,8 @@ func (b *Broker) sourcesQuestion(tags *kmsg.Tags) (*sources.Question, error) {
 }
 
 // sourcesReport builds the report on producer sources for q. It omits topics that the client may not describe.
-func (b *Broker) sourcesReport(r *wire.Request, h *openHome, q *sources.Question) (report sources.Report, err error) {
-	report = h.Sources.Top(q.Top, time.Now())
-	if h.Describe != nil {
-		h.Describe(&report)
-	}
+func (b *Broker) sourcesReport(ctx context.Context, r *wire.Request, h *openHome, q *sources.Question) (report sources.Report, err error) {
+	report = h.Report(ctx, q.Top)
 	report.HideTopics(func(topic string) bool { return !b.allowed(r, opDescribe, ofTopic, topic) })
 	if len(q.IDs) > 0 {
 		report.OfIDs, err = h.Sources.Find(q.IDs)
@@ -117,7 +115,7 @@ func (b *Broker) sourcesReport(r *wire.Request, h *openHome, q *sources.Question
 // sourceList assigns an index to each distinct producer source in a DescribeProducers response.
 type sourceList struct {
 	all     []*sources.Source
-	indexes map[*sources.Source]uint32
+	indexes map[sources.Source]uint32
 }
 
 // encodeTags writes the tagged fields of one producer. They contain the index of its source, if that is known.
@@ -126,10 +124,10 @@ func (l *sourceList) encodeTags(e *encoder, s *sources.Source) {
 		e.noTags()
 		return
 	}
-	index, known := l.indexes[s]
+	index, known := l.indexes[*s]
 	if !known {
 		index = uint32(len(l.all))
-		l.all, l.indexes[s] = append(l.all, s), index
+		l.all, l.indexes[*s] = append(l.all, s), index
 	}
 	e.uvarint(1)
 	e.tag(sources.Tag, func(e *encoder) { e.uvarint(index) })

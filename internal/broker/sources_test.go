@@ -23,7 +23,7 @@ import (
 func newStackWithSources(t *testing.T) *stack {
 	fs := disk.NewMem()
 	s := newStackOn(t, fs)
-	s.b.home.Sources = sources.Open(sources.Options{FS: fs, Dir: stackDir, NextID: s.b.home.IDs.Issued(), Age: s.b.home.Producers.Age, Expiration: 24 * time.Hour})
+	s.b.home.track(sources.Open(sources.Options{FS: fs, Dir: stackDir, NextID: s.b.home.IDs.Issued(), Age: s.b.home.Producers.Age, Expiration: 24 * time.Hour}))
 	return s
 }
 
@@ -165,7 +165,7 @@ func TestBirthQuota(t *testing.T) {
 			}
 		}
 		counts := map[string][2]int64{}
-		for _, u := range s.b.home.Sources.Top(10, time.Now()).Top {
+		for _, u := range s.b.home.Report(t.Context(), 10).Top {
 			counts[u.ClientID] = [2]int64{u.Slowed, u.WouldSlow}
 		}
 		if got := fmt.Sprint(counts); got != "map[other:[0 0] producer-*:[20 0] rare:[2 0] tried:[0 10]]" {
@@ -264,4 +264,8 @@ func TestBadQuotas(t *testing.T) {
 	if stored := len(s.catalog.Entries(catalog.TableQuotas)); before != 9 || stored != before+10_000 || len(u0) != 2 {
 		t.Errorf("%d entities are stored, then %d; the first user has %v", before, stored, u0)
 	}
+}
+
+func (h *Home) track(r *sources.Registry) {
+	h.Sources, h.Report = r, func(_ context.Context, top int) sources.Report { return r.Top(top, time.Now()) }
 }

@@ -54,6 +54,9 @@ A birth is a producer's first batch on a partition. The columns are:
 				if err != nil {
 					return sourcesError(err)
 				}
+				if err := report.Incomplete(); err != nil {
+					return f.finish(cmd, report, []error{err})
+				}
 				return f.finish(cmd, report, nil)
 			})
 		},

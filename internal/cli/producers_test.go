@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/disk"
 	"ottla/internal/sources"
@@ -79,5 +81,26 @@ func TestSourcesOfKafka(t *testing.T) {
 		if got := w.run(&datadriven.TestData{Input: line + " -b $B"}); !strings.Contains(got, "only Ottla does") || !strings.Contains(got, "exit code 1") {
 			t.Errorf("%s: %s", line, got)
 		}
+	}
+}
+
+func TestMissingVolumeFailsCommands(t *testing.T) {
+	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.ControlKey(int16(kmsg.DescribeCluster), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+		resp.UnknownTags.Set(sources.Tag, sources.Encode(sources.Report{Living: 7, MissingVolumes: []uint32{2}}))
+		return resp, nil, true
+	})
+	if code, text := ottla(t, c, "producers", "top"); code != 1 || !strings.Contains(text, "7 living") || !strings.Contains(text, "volume 2") {
+		t.Errorf("producers top: exit code %d: %s", code, text)
+	}
+	// Only the first request, for the last stable offsets, lacks the partition.
+	c.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) { return req.ResponseKind(), nil, true })
+	if code, text := ottla(t, c, "txn", "hanging"); code != 1 || strings.Contains(text, "no hanging") || !strings.Contains(text, "partition 0") {
+		t.Errorf("txn hanging: exit code %d: %s", code, text)
 	}
 }

@@ -47,7 +47,7 @@ record.`,
 						t.Abort = f.command("txn abort --topic %s --partition %d --start-offset %d", shellWord(t.Topic), t.Partition, t.StartOffset)
 					}
 				}
-				if f.output == outputText {
+				if f.output == outputText && (len(found) > 0 || len(errs) == 0) { // an unread partition may have one
 					if err := printOpenTxns(cmd, found, h.all); err != nil {
 						return err
 					}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 
 	"ottla/internal/phrase"
@@ -28,8 +29,9 @@ type brokerPage struct {
 	Quotas                []query.Quota
 	Pager                 pager
 	Hanging               []query.OpenTransaction
-	Missing               struct{ Disks, Quotas, Hanging string }
+	Missing               struct{ Disks, Quotas, Hanging, Sources string }
 	Steps                 []step
+	Incomplete            bool // the search for hanging transactions failed
 }
 
 type counters struct {
@@ -55,14 +57,25 @@ func (r *request) broker() (err error) {
 		written, _ := r.cluster.Written(r.ctx, p.Cluster)
 		p.Records = r.growth("cluster", "", written)
 		p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
+		p.Incomplete = unavailable(err)
 		p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.errorText(err)
 	}
 	var leaks []sources.Advice
 	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
-		p.Counters, leaks = r.counters(&report.Broker), report.Advice()
+		p.Counters, leaks = r.counters(&report), report.Advice()
+		if err := report.Incomplete(); err != nil {
+			p.Missing.Sources = err.Error()
+		}
+	} else if unavailable(err) {
+		p.Missing.Sources = err.Error()
 	}
 	p.Steps = r.steps(p, leaks)
 	return r.show("broker", "broker", "Broker", p)
+}
+
+// unavailable reports whether err is a failure of the cluster, and not a lack of permission or support.
+func unavailable(err error) bool {
+	return err != nil && !query.IsDenied(err) && !query.IsUnsupported(err) && !errors.Is(err, sources.ErrUnsupported)
 }
 
 func (p *brokerPage) countPartitions() {
@@ -78,9 +91,11 @@ func (p *brokerPage) countPartitions() {
 	}
 }
 
-func (r *request) counters(b *sources.Broker) *counters {
+func (r *request) counters(report *sources.Report) *counters {
+	b, brokers := &report.Broker, fmt.Sprint(report.Brokers) // sums over different brokers give no rate
 	return &counters{
-		r.growth("received", "", b.ReceivedBytes), r.growth("sent", "", b.SentBytes), r.growth("requests", "", b.Requests), r.growth("logins", "", b.LoginsRefused),
+		r.growth("received", brokers, b.ReceivedBytes), r.growth("sent", brokers, b.SentBytes),
+		r.growth("requests", brokers, b.Requests), r.growth("logins", brokers, b.LoginsRefused),
 		b.LoginsRefused, b.AccessRefused,
 	}
 }
@@ -90,7 +105,13 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 	if p.Leaderless > 0 {
 		out = append(out, step{Text: fmt.Sprintf("%s without a leader. Start the brokers that are missing.", phrase.Plural(float64(p.Leaderless), "partition is", "partitions are"))})
 	}
+	if p.Missing.Sources != "" {
+		out = append(out, step{Text: "The check for leaks is incomplete: " + p.Missing.Sources})
+	}
 	for _, d := range p.Disks {
+		if d.LacksLeader() {
+			continue // a volume has no owner, which is not this broker's fault
+		}
 		if d.Err != nil {
 			out = append(out, step{Text: fmt.Sprintf("Check broker %d and its disk: %v.", d.Broker, d.Err)})
 		} else if used := 1 - float64(d.Free)/float64(d.Total); d.Total > 0 && used >= diskFullShare {

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/sources"
 )
 
 func TestTopics(t *testing.T) {
@@ -151,4 +153,29 @@ func TestOtherKafka(t *testing.T) {
 
 	cluster.Close()
 	s.want(http.StatusBadGateway, "/topics", nil, "cannot be reached")
+}
+
+func TestMissingVolume(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	report := sources.Report{Verdict: sources.VerdictQuiet}
+	report.SetMissing([]uint32{2})
+	cluster.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		switch resp := req.ResponseKind().(type) {
+		case *kmsg.DescribeProducersResponse:
+			resp.UnknownTags.Set(sources.Tag, []byte("[]"))
+			return resp, nil, true
+		case *kmsg.DescribeClusterResponse:
+			resp.UnknownTags.Set(sources.Tag, sources.Encode(report))
+			return resp, nil, true
+		}
+		return nil, nil, false
+	})
+	s := siteFor(t, cluster.ListenAddrs()[0])
+	s.get("/", "no broker responded for volume 2", "not No client creates", "not No idempotent")
+	s.get("/broker", "no broker responded for volume 2", "not No problems")
 }

@@ -27,9 +27,11 @@ func (h *home) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.background.cancel = cancel
 	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
-	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.sources.Run, h.watchOffline}
+	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.watchOffline}
 	if h.share.Number > 0 {
 		tasks = append(tasks, h.followLoop, h.raiseLoop)
+	} else {
+		tasks = append(tasks, h.sources.Run)
 	}
 	for _, task := range tasks {
 		h.background.Go(func() { task(ctx) })

@@ -22,6 +22,7 @@ type clusterFront struct {
 	process   *clusterProcess
 	id        int32
 	view      *member.View
+	sources   *remoteSources
 	follower  *control.Follower
 	listeners clusterListeners
 	holdings  *holdings
@@ -76,6 +77,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 			return control.Location{Epoch: owner.Epoch, Address: owner.Address}
 		},
 	})
+	c.openRemoteSources(process)
 	ctx, cancel := context.WithCancel(context.Background())
 	if err := runSteps(ctx, c.readCertificates, c.bindListeners, c.openAccess, c.serve, c.openConsole, c.serveHTTP); err != nil {
 		cancel()
@@ -88,6 +90,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.checkDrained(ctx)
 	var following sync.WaitGroup
 	following.Go(func() { every(ctx, storePollInterval, func(time.Time) { c.checkDrained(ctx) }) })
+	following.Go(func() { c.sources.sendLoop(ctx) })
 	following.Go(func() {
 		if err := c.follower.Run(ctx); err != nil {
 			c.fail(err)
@@ -97,6 +100,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		c.leave(ctx)
 		clients, done := context.WithTimeout(ctx, frontStopMax)
 		defer done()
+		c.sources.drain(clients)
 		_ = c.Stop(clients) // Without a home, it can only report connections that were cut off. Their clients retry.
 		cancel()
 		following.Wait()

@@ -55,8 +55,8 @@ type home struct {
 	logs         *seglog.Store
 	ids          *pidstore.IDs // nil except in volume 0
 	producers    *pidstore.Store
-	sources      *sources.Registry
-	birthsBefore int64 // births before the home was opened, which the metrics do not count
+	sources      *sources.Registry // nil except in volume 0
+	birthsBefore int64             // births before the home was opened, which the metrics do not count
 	groupsCold   *coldstate.Store
 	groups       *coordinator.Coordinator
 	transactions *transactor.Coordinator
@@ -105,7 +105,7 @@ func (h *home) open(ctx context.Context) error {
 	}
 	h.parts = &broker.Home{
 		Share: h.share, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
-		Transactions: h.transactions, Sources: h.sources, Describe: h.describeBroker,
+		Transactions: h.transactions, Sources: h.sourceTracker(), Report: h.reportSources,
 	}
 	if h.volume != nil {
 		h.parts.Confirm = h.volume.ConfirmOwnership

@@ -10,28 +10,30 @@ import (
 // openSources loads the table that records which client created each producer. No request waits for the table's files
 // to be durable, so they use coldFS, which in a cluster is the file system for background writes.
 func (h *home) openSources() error {
-	next := h.catalog.ProducerIDEnd()
-	if h.ids != nil {
-		next = h.ids.Issued()
+	if h.share.Number > 0 {
+		return sources.Remove(h.coldFS, h.dir) // a child of volume 0 inherits its files
 	}
 	h.sources = sources.Open(sources.Options{
-		FS: h.coldFS, Dir: h.dir, NextID: next, Age: h.producers.Age, Expiration: h.config.Millis("producer.id.expiration.ms"), Logger: h.logger,
+		FS: h.coldFS, Dir: h.dir, NextID: h.ids.Issued(), Age: h.producers.Age,
+		Expiration: h.config.Millis("producer.id.expiration.ms"), KeepRates: h.front != nil, Logger: h.logger,
 	})
 	h.birthsBefore = h.sources.Top(0, time.Now()).Births
 	return nil
 }
 
-// describeBroker adds the broker's counters to r, along with the memory use and budget of its producer state. It
-// implements broker.Options.Describe.
-func (h *home) describeBroker(r *sources.Report) {
-	stats := h.producers.Stats()
-	r.MemoryBytes, r.BudgetBytes = stats.HotBytes+stats.OverlayBytes+h.cold.MemoryInUse().Total(), h.config.Int("producer.state.memory.bytes")
-	r.Broker = sources.Broker(h.metrics.Totals())
+func (h *home) sourceTracker() sources.Tracker {
+	if h.sources == nil {
+		return h.front.sources
+	}
+	return h.sources
 }
 
 // refreshSources updates the producer metrics of each application. Addresses are not used as labels, because they
-// change with every rollout.
+// change with every rollout. Volume 0 exports them for the whole cluster.
 func (h *home) refreshSources(now time.Time) {
+	if h.sources == nil {
+		return
+	}
 	report := h.sources.Top(metrics.SourceSeriesMax, now)
 	var all []metrics.SourceUse
 	for _, a := range report.Applications {

@@ -61,9 +61,7 @@ func (h *home) close(load context.Context) error {
 		h.groups.Close() // before the log, so that the records that members wait for become durable
 	}
 	h.background.Wait()
-	if h.sources != nil {
-		h.refreshSources(time.Now()) // counts the births since the last scrape
-	}
+	h.refreshSources(time.Now()) // counts the births since the last scrape
 	err := h.closeState()
 	switch {
 	case h.directory == nil:

@@ -46,7 +46,9 @@ func (c *clusterFront) serveIDs(ctx context.Context, r *idsRequest) (*idsRespons
 	return &resp, c.withHome(ctx, 0, func(ctx context.Context, h *home) (err error) {
 		switch {
 		case r.Issue: // A former controller has only ids that it has reserved, so they are still unique.
-			resp.ID, err = h.ids.Next()
+			if resp.ID, err = h.ids.Next(); err == nil {
+				h.sources.Reserve(resp.ID)
+			}
 		case r.Recent == nil:
 			err = h.ids.Raise(r.Raise)
 		default:

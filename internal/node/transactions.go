@@ -24,7 +24,7 @@ func (h *home) openTransactions() error {
 		},
 		EndOffsets: h.groups.EndTransaction, Peers: h.txnPeers(),
 
-		NewID: h.newProducerID, Sources: h.sources,
+		NewID: h.newProducerID, Sources: h.sourceTracker(),
 		Level: h.transactionLevel,
 		Config: transactor.Config{
 			TimeoutMillisMax: int32(h.config.Int("transaction.max.timeout.ms")),

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -17,6 +18,9 @@ type Disk struct {
 	Total, Free int64
 	Err         error
 }
+
+// LacksLeader reports whether the directory was not described because some partitions of the cluster have no leader.
+func (d *Disk) LacksLeader() bool { return errors.Is(d.Err, kerr.LeaderNotAvailable) }
 
 // Disks returns the data directories of all brokers. It needs DESCRIBE on the cluster.
 func (c *Client) Disks(ctx context.Context, cluster *Cluster) (out []Disk, err error) {

@@ -144,8 +144,8 @@ func setOf(partitions []TopicPartition) kadm.TopicsSet {
 // Sources returns a report on the clients that create producers, or sources.ErrUnsupported if the broker does not track
 // them.
 func (c *Client) Sources(ctx context.Context, top int) (sources.Report, error) {
-	if !c.KnowsSources(ctx) {
-		return sources.Report{}, cmp.Or(c.raw.Ping(ctx), sources.ErrUnsupported)
+	if known, err := c.probeSources(ctx); !known {
+		return sources.Report{}, cmp.Or(err, sources.ErrUnsupported)
 	}
 	return sources.Ask(ctx, c.raw, sources.Question{Top: top})
 }
@@ -153,23 +153,52 @@ func (c *Client) Sources(ctx context.Context, top int) (sources.Report, error) {
 // KnowsSources reports whether the cluster tracks which clients create producers. It probes with a request that lists
 // no partitions, which needs no permission.
 func (c *Client) KnowsSources(ctx context.Context) bool {
-	known, err := c.SourcesOn(ctx)
-	return err == nil && known != nil
+	known, _ := c.probeSources(ctx)
+	return known
 }
 
-// SourcesOn returns the client that created each producer on the given partitions, keyed by producer id. It queries the
-// controller, which on Ottla leads all partitions.
-func (c *Client) SourcesOn(ctx context.Context, partitions ...TopicPartition) (map[int64]*sources.Source, error) {
+// probeSources is like KnowsSources, but returns an error if no broker responds.
+func (c *Client) probeSources(ctx context.Context) (bool, error) {
 	cluster, err := c.admin.BrokerMetadata(ctx)
+	if err != nil {
+		return false, err
+	}
+	brokers := cluster.Brokers.NodeIDs()
+	if at := slices.Index(brokers, cluster.Controller); at > 0 { // the sources depend on it anyway
+		brokers[0], brokers[at] = brokers[at], brokers[0]
+	}
+	for _, id := range brokers {
+		var known map[int64]*sources.Source
+		if known, err = c.describeSources(ctx, id); err == nil || IsUnsupported(err) {
+			return known != nil, nil
+		}
+	}
+	return false, err
+}
+
+// SourcesOn returns the client that created each producer on a partition, keyed by producer id.
+func (c *Client) SourcesOn(ctx context.Context, p TopicPartition) (map[int64]*sources.Source, error) {
+	cluster, err := c.admin.Metadata(ctx, p.Topic) // cached, so a scan of all partitions requests it once
 	if err != nil {
 		return nil, err
 	}
+	switch found, exists := cluster.Topics[p.Topic].Partitions[p.Partition]; {
+	case !exists:
+		return nil, &PartitionError{p, cmp.Or(cluster.Topics[p.Topic].Err, error(kerr.UnknownTopicOrPartition))}
+	case found.Leader < 0:
+		return nil, &PartitionError{p, kerr.LeaderNotAvailable}
+	default:
+		return c.describeSources(ctx, found.Leader, p)
+	}
+}
+
+func (c *Client) describeSources(ctx context.Context, broker int32, partitions ...TopicPartition) (map[int64]*sources.Source, error) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.UnknownTags.Set(sources.Tag, nil)
 	for _, t := range setOf(partitions).Sorted() {
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	resp, err := req.RequestWith(ctx, c.raw.Broker(int(cluster.Controller)))
+	resp, err := req.RequestWith(ctx, c.raw.Broker(int(broker)))
 	if err != nil {
 		return nil, err
 	}

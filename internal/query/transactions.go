@@ -94,21 +94,21 @@ func (c *Client) OpenTransactions(ctx context.Context, partitions []TopicPartiti
 // Only these can have open transactions, so the producers of other partitions, possibly millions, need not be
 // requested.
 func (c *Client) unstablePartitions(ctx context.Context, partitions []TopicPartition) (map[TopicPartition]int64, []error, error) {
-	stable, _, err := c.offsets(ctx, partitions, atEnd, readCommitted)
+	stable, errs, err := c.offsets(ctx, partitions, atEnd, readCommitted)
 	if err != nil {
 		return nil, nil, err
 	}
-	ends, errs, err := c.offsets(ctx, partitions, atEnd, readUncommitted)
+	ends, more, err := c.offsets(ctx, slices.Collect(maps.Keys(stable)), atEnd, readUncommitted)
 	if err != nil {
 		return nil, nil, err
 	}
 	out := map[TopicPartition]int64{}
 	for p, end := range ends {
-		if s, ok := stable[p]; ok && s < end {
+		if s := stable[p]; s < end {
 			out[p] = end - s
 		}
 	}
-	return out, errs, nil
+	return out, append(errs, more...), nil
 }
 
 // producersBatch is the number of partitions per DescribeProducers request. It is small because the response lists

@@ -25,7 +25,11 @@ type Advice struct {
 func (r *Report) Advice() (out []Advice) {
 	for i := range r.Applications {
 		if a := &r.Applications[i]; a.Leaks {
-			out = append(out, a.advice())
+			advice := a.advice()
+			if r.ServingBrokers > 1 {
+				advice.Affected += fmt.Sprintf(" Each broker applies the quota separately, so the cluster allows up to %d times the rate.", r.ServingBrokers)
+			}
+			out = append(out, advice)
 		}
 	}
 	return out

@@ -22,6 +22,8 @@ const (
 	VerdictQuiet = "quiet" // few producers are being created
 	VerdictBusy  = "busy"  // many producers are being created, as in a rollout, but no leak is identified
 	VerdictLeak  = "leak"
+	// VerdictIncomplete replaces VerdictQuiet if the report lacks a volume.
+	VerdictIncomplete = "incomplete"
 )
 
 // Application aggregates all sources with the same user and the same client id, as normalised by Fold. Only those two

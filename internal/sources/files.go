@@ -47,10 +47,12 @@ func (f *files) signal() {
 
 // stored is the JSON content of the table file.
 type stored struct {
-	Format      int       `json:"format"`
-	StepSeconds uint32    `json:"step_seconds"`
-	Ring        ringState `json:"ring"`
-	Sources     []entry   `json:"sources"`
+	Format      int          `json:"format"`
+	StepSeconds uint32       `json:"step_seconds"`
+	Ring        ringState    `json:"ring"`
+	Sources     []entry      `json:"sources"`
+	Receipts    []receipt    `json:"receipts,omitempty"`
+	Rates       *storedRates `json:"rates,omitempty"`
 }
 
 func (r *Registry) load() error {
@@ -74,7 +76,7 @@ func (r *Registry) load() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", TableName, err)
 	}
-	r.mu.ring = s.Ring
+	r.mu.ring, r.mu.receipts = s.Ring, s.Receipts
 	for _, e := range s.Sources {
 		// Active producers are counted in time steps that depend on the expiration setting. Discard the counts if that
 		// setting has changed or they are invalid. A producer is counted again when it writes in a later step.
@@ -87,6 +89,19 @@ func (r *Registry) load() error {
 			// Normalise the client id again, because older versions replaced fewer of its random parts.
 			e.app = Source{User: e.User, ClientID: Fold(e.ClientID)}
 			r.mu.table[keyOf(e.Source).number] = &e
+		}
+	}
+	if s.Rates != nil && r.o.KeepRates {
+		r.restoreRates(s.Rates)
+	}
+	return nil
+}
+
+// Remove removes the files of a registry, if there are any.
+func Remove(fsys disk.FS, dir string) error {
+	for _, name := range []string{TableName, RingName} {
+		if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
 	return nil
@@ -147,6 +162,10 @@ func (r *Registry) save() error {
 	}
 	for i := range s.Sources {
 		s.Sources[i].Topics = slices.Clone(s.Sources[i].Topics)
+	}
+	s.Receipts = slices.Clone(r.mu.receipts)
+	if r.o.KeepRates {
+		s.Rates = r.ratesLocked(time.Now())
 	}
 	r.mu.Unlock()
 	err := errors.Join(r.writeTable(&s), r.withRing(nil))
@@ -235,13 +254,10 @@ func (r *Registry) sourceOf(number uint32) *Source {
 	return &r.mu.others.Source
 }
 
-// Describe returns the source of a producer id as text for a log line. On a nil Registry it returns "unknown".
+// Describe returns the source of a producer id as text for a log line.
 func (r *Registry) Describe(id int64) string {
-	if r == nil {
-		return "unknown"
-	}
 	if found, _ := r.Find([]int64{id}); found[0] != nil {
 		return found[0].String()
 	}
-	return "unknown"
+	return Unknown
 }

@@ -43,7 +43,7 @@ const (
 )
 
 // pace records when a source was issued new producer ids. It counts ids rather than first batches, because one producer
-// has a first batch on every partition that it writes to. It is not persisted.
+// has a first batch on every partition that it writes to. It is saved only with Options.KeepRates.
 type pace struct {
 	bySecond window
 	// ids counts the new producer ids in each step of paceStepSeconds. repeats does the same, but omits the ids that a
@@ -65,7 +65,7 @@ func (p *pace) add(at time.Duration, oneInstance bool) {
 	if p.sinceStart == 0 || at-p.last > PaceMinutes*time.Minute {
 		p.started, p.sinceStart = at, 0
 	}
-	p.last = at
+	p.last = max(p.last, at) // the events of other brokers arrive late
 	p.sinceStart++
 	switch {
 	case !oneInstance:

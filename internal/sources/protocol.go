@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/phrase"
 )
 
 // Tag identifies the tagged fields that carry producer sources in the Kafka protocol. Kafka numbers its own tags from
@@ -50,6 +53,34 @@ type Report struct {
 	Applications []Application `json:"applications"` // leaking applications first, then sorted like Top
 	RecentIDs    int64         `json:"recent_ids"`   // producer ids issued within PaceMinutes
 	Verdict      string        `json:"verdict,omitempty"`
+
+	// Only a cluster sends the fields below.
+	Brokers        []int32  `json:"brokers,omitempty"`         // the brokers that the counters and the memory cover
+	ServingBrokers int      `json:"serving_brokers,omitempty"` // how many of them serve a volume
+	MissingVolumes []uint32 `json:"missing_volumes,omitempty"` // volumes that none of them serves
+}
+
+// SetMissing records the volumes whose latest producers the report may lack.
+func (r *Report) SetMissing(volumes []uint32) {
+	if r.MissingVolumes = volumes; len(volumes) > 0 && r.Verdict == VerdictQuiet {
+		r.Verdict = VerdictIncomplete
+	}
+}
+
+// Incomplete returns an error if the report lacks a volume.
+func (r *Report) Incomplete() error {
+	if len(r.MissingVolumes) == 0 {
+		return nil
+	}
+	which := "volume "
+	if len(r.MissingVolumes) > 1 {
+		which = "volumes "
+	}
+	var numbers []string
+	for _, number := range r.MissingVolumes {
+		numbers = append(numbers, strconv.Itoa(int(number)))
+	}
+	return fmt.Errorf("no broker responded for %s, so the figures may be too low; run ottla cluster status", which+phrase.List(numbers))
 }
 
 // Rows returns one row per application. It returns one row per source instead if bySource is set, or if the broker is
@@ -84,13 +115,22 @@ func (r *Report) HideTopics(hidden func(topic string) bool) {
 	}
 }
 
-// Broker holds counters since the start of the broker process.
+// Broker holds counters since the start of the broker process. A cluster reports the sums of Report.Brokers.
 type Broker struct {
 	ReceivedBytes int64 `json:"received_bytes"`
 	SentBytes     int64 `json:"sent_bytes"`
 	Requests      int64 `json:"requests"`
 	LoginsRefused int64 `json:"logins_refused"`
 	AccessRefused int64 `json:"access_refused"`
+}
+
+// Add adds the counters of another broker.
+func (b *Broker) Add(other Broker) {
+	b.ReceivedBytes += other.ReceivedBytes
+	b.SentBytes += other.SentBytes
+	b.Requests += other.Requests
+	b.LoginsRefused += other.LoginsRefused
+	b.AccessRefused += other.AccessRefused
 }
 
 // Usage holds the statistics of a source since the registry started tracking it.
@@ -138,7 +178,9 @@ func Ask(ctx context.Context, to kmsg.Requestor, q Question) (r Report, err erro
 	req.UnknownTags.Set(Tag, Encode(q))
 	resp, err := req.RequestWith(ctx, to)
 	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+		if err = kerr.ErrorForCode(resp.ErrorCode); errors.Is(err, kerr.RequestTimedOut) {
+			err = fmt.Errorf("the controller, which keeps the producer statistics, did not respond: %w", err)
+		}
 	}
 	if err != nil {
 		return r, err

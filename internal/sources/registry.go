@@ -26,7 +26,7 @@ const (
 	recentWeight = 100
 )
 
-// Options configure a Registry. All fields except Logger are required.
+// Options configure a Registry. All fields except KeepRates and Logger are required.
 type Options struct {
 	FS  disk.FS
 	Dir string
@@ -36,7 +36,17 @@ type Options struct {
 	// measured on this clock.
 	Age        func() uint32
 	Expiration time.Duration // producer.id.expiration.ms
-	Logger     *slog.Logger
+	// KeepRates also saves the activity of the last minutes, so that a leak is still reported right after the registry
+	// has moved to another broker.
+	KeepRates bool
+	Logger    *slog.Logger
+}
+
+// Tracker records and looks up the sources of producers. It is a Registry, or stands in for one on another broker.
+type Tracker interface {
+	Recorder
+	Find(ids []int64) ([]*Source, error)
+	Describe(id int64) string
 }
 
 // Registry counts the producers of each source. It is safe for concurrent use.
@@ -52,11 +62,12 @@ type Registry struct {
 
 	mu struct { // mu is acquired after files.ioLock, and is never held during I/O.
 		sync.Mutex
-		table   map[uint32]*entry // the individually tracked sources, by Key.number
-		others  entry
-		missed  bool // a source could not be added since the last eviction check
-		changed bool // there are unsaved changes
-		ring    ringState
+		table    map[uint32]*entry // the individually tracked sources, by Key.number
+		others   entry
+		missed   bool // a source could not be added since the last eviction check
+		changed  bool // there are unsaved changes
+		ring     ringState
+		receipts []receipt // the most recent last
 	}
 }
 
@@ -83,7 +94,7 @@ func Open(o Options) *Registry {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Registry{o: o, started: time.Now(), files: files{ioLock: make(chan struct{}, 1), wake: make(chan struct{}, 1)}}
-	r.stepSeconds = uint32(min(max((o.Expiration/time.Second+windowSteps-1)/windowSteps, 1), 1<<31))
+	r.stepSeconds = stepSecondsOf(o.Expiration)
 	r.mu.table = map[uint32]*entry{}
 	if err := r.load(); r.files.frozen {
 		o.Logger.Error("the producer statistics in the object store are corrupt; they will not be saved until the object is restored and the broker restarts", "error", err)
@@ -136,6 +147,10 @@ func (e *entry) isRemainder() bool { return e.Source == e.app }
 func (r *Registry) Issued(k *Key, id int64, epoch int16, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.issuedLocked(k, id, epoch, now)
+}
+
+func (r *Registry) issuedLocked(k *Key, id int64, epoch int16, now time.Time) {
 	e, number := r.entryLocked(k, now)
 	if epoch == 0 {
 		e.IDs++
@@ -156,20 +171,23 @@ type Birth struct {
 
 // Born records the first batch of a producer on a partition.
 func (r *Registry) Born(k *Key, b Birth, now time.Time) {
-	second := r.second(now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.bornLocked(k, b, r.step(b.Age), 1, now)
+}
+
+func (r *Registry) bornLocked(k *Key, b Birth, step int64, count uint32, now time.Time) {
 	e, _ := r.entryLocked(k, now)
-	e.Births++
+	e.Births += int64(count)
 	if b.Slowed {
-		e.Slowed++
+		e.Slowed += int64(count)
 	}
 	if b.WouldSlow {
-		e.WouldSlow++
+		e.WouldSlow += int64(count)
 	}
-	e.recent.add(second, 1)
-	e.Living.add(r.step(b.Age), 1)
-	e.countTopic(b.Topic, 1)
+	e.recent.add(r.second(now), count)
+	e.Living.add(step, count)
+	e.countTopic(b.Topic, int64(count))
 }
 
 // Wrote records that an existing producer has written again, so that it continues to be counted as active. The
@@ -185,10 +203,23 @@ func (r *Registry) Wrote(k *Key, before, age uint32, now time.Time) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, _ := r.entryLocked(k, now)
-	e.Living.remove(r.step(before))
-	e.Living.add(r.step(age), 1)
+	r.wroteLocked(k, r.step(before), r.step(age), 1, now)
 }
+
+func (r *Registry) wroteLocked(k *Key, fromStep, toStep int64, count uint32, now time.Time) {
+	e, _ := r.entryLocked(k, now)
+	for range count {
+		e.Living.remove(fromStep)
+	}
+	e.Living.add(toStep, count)
+}
+
+func stepSecondsOf(expiration time.Duration) uint32 {
+	return uint32(min(max((expiration/time.Second+windowSteps-1)/windowSteps, 1), 1<<31))
+}
+
+// living returns the number of unexpired producers at a step. The clock of another volume may be in the next step.
+func (e *entry) living(step int64) int64 { return e.Living.sum(step-windowSteps, step+1) }
 
 func (r *Registry) step(age uint32) int64 { return int64(age / r.stepSeconds) }
 
@@ -231,7 +262,7 @@ func (r *Registry) evictLocked(now time.Time) {
 	second, step := r.second(now), r.step(r.o.Age())
 	sizes, entries := make([]size, 0, len(r.mu.table)), map[Source]int{}
 	for number, e := range r.mu.table {
-		sizes = append(sizes, size{number, recentWeight*e.recent.sum(second-RateSeconds, second) + e.Living.sum(step-windowSteps, step)})
+		sizes = append(sizes, size{number, recentWeight*e.recent.sum(second-RateSeconds, second) + e.living(step)})
 		entries[e.app]++
 	}
 	slices.SortFunc(sizes, func(a, b size) int { return cmp.Compare(a.weight, b.weight) })
@@ -309,7 +340,7 @@ func (r *Registry) snapshot(now time.Time) (Report, []row) {
 		u := Usage{
 			Source: e.Source, IDs: e.IDs, Births: e.Births, Slowed: e.Slowed, WouldSlow: e.WouldSlow, Since: e.Since,
 			Topics: slices.Clone(e.Topics), MoreTopics: e.MoreTopics,
-			BirthsPerSecond: float64(born) / RateSeconds, Living: e.Living.sum(step-windowSteps, step),
+			BirthsPerSecond: float64(born) / RateSeconds, Living: e.living(step),
 		}
 		out.Births, out.Living, recent = out.Births+u.Births, out.Living+u.Living, recent+born
 		rows = append(rows, row{u, e.pace.at(second), e.app})

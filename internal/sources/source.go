@@ -5,8 +5,10 @@
 // the last RingIDs producer ids. Both serve only for diagnosis. They are written without fsync, so a crash loses the
 // last few seconds, and their errors never fail a request.
 //
-// Clients query both through tagged fields in the Kafka protocol (protocol.go). The package does not depend on
-// partitions or ACLs.
+// A cluster has one Registry. Its brokers queue their events in an Outbox, and deliver them to Registry.Apply.
+//
+// Clients query the table and the ring through tagged fields in the Kafka protocol (protocol.go). The package does not
+// depend on partitions or ACLs.
 package sources
 
 import (
@@ -32,6 +34,9 @@ type Source struct {
 
 // Others is the display name of the zero Source.
 const Others = "(other sources)"
+
+// Unknown is the display name of a source that could not be found.
+const Unknown = "unknown"
 
 // String describes the source in one line.
 func (s Source) String() string {

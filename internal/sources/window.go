@@ -52,3 +52,11 @@ func (w *window) merge(other *window) {
 		}
 	}
 }
+
+// ifUsedSince returns a copy of the window, or the zero window if its latest step is before the given one.
+func (w *window) ifUsedSince(step int64) window {
+	if w.Step < step {
+		return window{}
+	}
+	return *w
+}

@@ -77,7 +77,7 @@ type Options struct {
 	EndOffsets func(ctx context.Context, index int32, marker batch.Batch, since *partition.Point) (seglog.Ticket, error)
 	NewID      txn.NewID
 	// Sources identifies the client that created a producer, for log messages. It may be nil.
-	Sources *sources.Registry
+	Sources sources.Tracker
 	// Peers is nil if this volume has all partitions.
 	Peers Peers
 	// Level returns the current level of the feature transaction.version.

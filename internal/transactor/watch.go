@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ottla/internal/partition"
+	"ottla/internal/sources"
 	"ottla/internal/statelog"
 	"ottla/internal/txn"
 )
@@ -85,7 +86,7 @@ func (c *Coordinator) handleDeadline(p *partition.Partition, d statelog.Due) {
 		_ = l.complete()
 	case t.State == txn.Ongoing:
 		c.log.Info("aborting a transaction that exceeded its timeout", "id", d.ID, "producer", t.ProducerID, "timeout_ms", t.TimeoutMillis,
-			"source", c.o.Sources.Describe(t.ProducerID))
+			"source", c.sourceOf(t.ProducerID))
 		if _ = l.fence(); l.state != t { // if the state is unchanged, the next check retries
 			c.o.Metrics.TimedOut.Inc()
 		}
@@ -140,4 +141,12 @@ func (c *Coordinator) measure(now time.Time) {
 	}
 	c.o.Metrics.Open.Set(float64(open))
 	c.o.Metrics.OldestSeconds.Set(now.Sub(oldest).Seconds())
+}
+
+// sourceOf describes the client that created a producer.
+func (c *Coordinator) sourceOf(producerID int64) string {
+	if c.o.Sources == nil {
+		return sources.Unknown
+	}
+	return c.o.Sources.Describe(producerID)
 }

@@ -47,6 +47,9 @@ func runRegistry(ctx context.Context, s *step) error {
 		return nil
 	}
 	s.ok()
+	if err := report.Incomplete(); err != nil {
+		s.leftOut(err.Error())
+	}
 	var found []evidence.Attribution
 	for _, u := range report.Top[:min(len(report.Top), registryClientsMax)] {
 		if u.Births > 0 && u.Source != (registry.Source{}) {

@@ -49,7 +49,7 @@ func (b *CounterBirths) Ever() int64 {
 
 // idModel is the model that was found, or what the vendor is known for.
 func idModel(c *evidence.Cluster) evidence.IDModel {
-	if c.Vendor == evidence.VendorOttla { // all its brokers pass the request on to the one that serves
+	if c.Vendor == evidence.VendorOttla { // all its brokers pass the request on to the controller
 		return evidence.IDsGlobal
 	}
 	if c.IDs != evidence.IDsUnknown {

@@ -28,7 +28,7 @@ func statusOf(hs []Horseman, id string) Status { return horseman(hs, id).Status 
 func (f *findings) level(v *Verdict) Level {
 	h1, h4b := statusOf(v.Horsemen, "H1"), statusOf(v.Horsemen, "H4b")
 	if f.scan.Cluster.Vendor == evidence.VendorOttla && f.life.Bounded != "" {
-		if h1 == NotChecked && !f.scan.Remains && !f.leaks() {
+		if (h1 == NotChecked || f.missesVolumes()) && !f.scan.Remains && !f.leaks() {
 			return Inconclusive
 		}
 		return Healthy
@@ -46,6 +46,18 @@ func (f *findings) level(v *Verdict) Level {
 		return Inconclusive
 	}
 	return Healthy
+}
+
+// missesVolumes reports whether a part of a live Ottla cluster could not be seen. A missing broker that leads no
+// partition hides nothing.
+func (f *findings) missesVolumes() bool {
+	if f.scan.Cluster.Vendor != evidence.VendorOttla || f.scan.Remains {
+		return false
+	}
+	if s := f.scan.Source(evidence.SourceRegistry); s != nil && (s.State == evidence.Partly || s.State == evidence.Failed) {
+		return true
+	}
+	return slices.ContainsFunc(f.scan.Partitions, func(p evidence.Partition) bool { return p.Leader < 0 || f.isMissing(p.Leader) })
 }
 
 // missesProducers reports whether the cluster may get new producers that the forecast omits.

@@ -188,3 +188,24 @@ func TestLedgerNamesAreStable(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingVolumeIsNotHealthy(t *testing.T) {
+	for _, c := range []struct {
+		leaderless bool
+		registry   evidence.State
+		want       Level
+	}{
+		{false, evidence.Seen, Healthy}, {false, evidence.Denied, Healthy},
+		{true, evidence.Denied, Inconclusive}, {false, evidence.Partly, Inconclusive}, {false, evidence.Failed, Inconclusive},
+	} {
+		s := calm(0)
+		s.Cluster.Vendor = evidence.VendorOttla
+		s.Sources = append(s.Sources, evidence.Source{Name: evidence.SourceRegistry, State: c.registry})
+		if c.leaderless {
+			s.Partitions[0].Leader = -1
+		}
+		if v := Diagnose(s); v.Level != c.want {
+			t.Errorf("%+v: %s", c, v.Sentence)
+		}
+	}
+}

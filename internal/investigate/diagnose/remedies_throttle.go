@@ -169,6 +169,9 @@ func (t *treatment) birthQuotas(leaks []leaker) (out []Remedy) {
 	if entities == nil {
 		return []Remedy{trial}
 	}
+	if len(t.s.Brokers) > 1 {
+		affected += " Each broker applies the quota separately."
+	}
 	return []Remedy{trial, quota(entities, "producer_birth_rate", Remedy{
 		ID: "R2-quota", Title: "Slow the leak of " + names + " to one new producer a second.",
 		Risk: affected + " Run the trial first.",

@@ -237,6 +237,9 @@ func (f *findings) doubts(v *Verdict) (out []string) {
 	if ids := f.missingIDs(false); len(ids) > 0 {
 		out = append(out, sentenceFrom(brokersWords(ids, "did", "did")+" not respond, so some figures are estimates"))
 	}
+	if f.missesVolumes() {
+		out = append(out, "A part of the cluster could not be checked, so the figures may be too low. -v shows why.")
+	}
 	if i := slices.IndexFunc(f.ranked, func(t *topicFacts) bool { return t.pace.Activity == Unmeasured }); i >= 0 {
 		t := f.ranked[i]
 		s := "The current rate of " + t.name + " is unknown."

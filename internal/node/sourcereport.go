@@ -1,0 +1,100 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/peers"
+	"ottla/internal/sources"
+)
+
+// brokerUsage is one broker's part of a report on sources.
+type brokerUsage struct {
+	Counters    sources.Broker `json:"counters"`
+	Volumes     []layout.Share `json:"volumes"`
+	MemoryBytes int64          `json:"memory_bytes"`
+	BudgetBytes int64          `json:"budget_bytes"`
+}
+
+// usageCall returns when the broker's events have reached the registry.
+var usageCall = peers.Call[struct{}, brokerUsage]{
+	Name: "usage", RequestBytesMax: 1 << 10, ResponseBytesMax: 64 << 10, Timeout: 2 * time.Second,
+}
+
+func (c *clusterFront) serveUsage(ctx context.Context, _ *struct{}) (*brokerUsage, error) {
+	u := &brokerUsage{Counters: sources.Broker(c.metrics.Totals())}
+	for h := range c.homes.all {
+		u.addHome(h)
+	}
+	return u, c.sources.flush(ctx)
+}
+
+func (u *brokerUsage) addHome(h *home) {
+	stats := h.producers.Stats()
+	u.Volumes = append(u.Volumes, h.share)
+	u.MemoryBytes += stats.HotBytes + stats.OverlayBytes + h.cold.MemoryInUse().Total()
+	u.BudgetBytes += h.memoryShare("producer.state.memory.bytes")
+}
+
+func (u *brokerUsage) addTo(r *sources.Report) {
+	r.Broker.Add(u.Counters)
+	r.MemoryBytes += u.MemoryBytes
+	r.BudgetBytes += u.BudgetBytes
+}
+
+// reportSources implements broker.Home.Report.
+func (h *home) reportSources(ctx context.Context, top int) sources.Report {
+	if h.front != nil {
+		return h.front.reportSources(ctx, h.sources, top)
+	}
+	u, r := brokerUsage{Counters: sources.Broker(h.metrics.Totals())}, h.sources.Top(top, time.Now())
+	u.addHome(h)
+	u.addTo(&r)
+	return r
+}
+
+// reportSources returns a report that covers every broker that responds.
+func (c *clusterFront) reportSources(ctx context.Context, registry *sources.Registry, top int) sources.Report {
+	l := c.follower.Layout()
+	brokers := slices.DeleteFunc(slices.Clone(l.Brokers), func(b layout.Broker) bool { return b.Offline || b.ID == c.id })
+	brokers = append(brokers, layout.Broker{ID: c.id, Address: c.process.address()}) // the layout may predate this controller
+	usages := make([]*brokerUsage, len(brokers))
+	var calls sync.WaitGroup
+	for i, b := range brokers {
+		calls.Go(func() { usages[i], _ = usageCall.Do(ctx, c, b.Address, &struct{}{}) }) // a failure shows as missing volumes
+	}
+	calls.Wait()
+	r := registry.Top(top, time.Now())
+	var served []layout.Share
+	for i, u := range usages {
+		if u == nil {
+			continue
+		}
+		u.addTo(&r)
+		r.Brokers, served = append(r.Brokers, brokers[i].ID), append(served, u.Volumes...)
+		if len(u.Volumes) > 0 {
+			r.ServingBrokers++
+		}
+	}
+	slices.Sort(r.Brokers)
+	r.SetMissing(missingVolumes(served, len(l.Slots)))
+	return r
+}
+
+// missingVolumes returns the volumes that served does not cover, in a cluster with at least known volumes. While the
+// cluster grows, they have the numbers of the new count.
+func missingVolumes(served []layout.Share, known int) (missing []uint32) {
+	count := uint32(max(known, 1))
+	for _, s := range served {
+		count = max(count, s.Modulus)
+	}
+	for number := range count {
+		if !slices.ContainsFunc(served, func(s layout.Share) bool { return s.Has(uint64(number)) }) {
+			missing = append(missing, number)
+		}
+	}
+	return missing
+}
