@@ -149,6 +149,8 @@ final class Clients {
                 sent.add(producer.send(new ProducerRecord<>(topic, (int) (i % partitions), null,
                     Long.toString(i).getBytes(StandardCharsets.UTF_8))));
                 if (i % 100 == 99) {
+                    // Without this wait, a slow restart of the broker would let the whole stream into the buffer.
+                    sent.get((int) Math.max(i - perSecond / 2, 0)).get();
                     progress.accept(i + 1);
                     LockSupport.parkNanos(100 * 1_000_000_000L / perSecond);
                 }
