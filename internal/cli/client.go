@@ -68,7 +68,7 @@ func (f *clientFlags) dial(opts ...kgo.Opt) (*kgo.Client, error) {
 	}
 	return kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(settings.Brokers...),
-		kgo.Dialer(f.reach.watch(dial)),
+		kgo.Dialer(f.reach.awaitTakeover(f.reach.watch(dial))),
 		kgo.ClientID("ottla-cli"),
 		kgo.SoftwareNameAndVersion("ottla-cli", "1"),
 		kgo.RetryTimeout(f.timeout),
