@@ -18,6 +18,7 @@ type View struct {
 	Run                    int32
 	Revision               uint64
 	Share                  layout.Share // the partitions that the directory holds; Topics lists those of all volumes
+	Followed               uint64       // the result of Catalog.Revision, which can be compared between volumes
 	NextNum                uint64       // internal partition numbers below it are used up
 	ProducerIDEnd          int64        // producer ids below it are used up
 	IssueMarks             []pidstore.IssueMark
@@ -57,6 +58,9 @@ func Inspect(fs disk.FS, dir string) (*View, error) {
 		NextNum: s.nextNum, ProducerIDEnd: s.pidEnd, IssueMarks: s.marks, Brokers: s.brokers, Groups: s.groups,
 		SnapshotBytes: l.snapshot, JournalBytes: l.size, TornBytes: l.torn,
 		Topics: viewTopics(s.topics), Deleting: viewTopics(s.deleting),
+	}
+	if v.Followed = s.followed; s.share.Number == 0 {
+		v.Followed = l.revision + 1
 	}
 	return v, nil
 }

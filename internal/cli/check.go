@@ -17,7 +17,7 @@ func newCheck(env *Env) *cobra.Command {
 		Long: `Check that the segments, indexes, producer entries, consumer groups and catalog of a data directory
 are consistent. This verifies the checksum of every batch, the target of each index entry, and each
 producer entry against the log. The broker must be stopped. The exit code is 1 if a problem is
-found.
+found. DIR can also be the export of a cluster with several volumes.
 
 After a kill or a power loss, the broker recovers the directory at startup. The check runs the same
 recovery in memory, without changing the disk, and reports only the problems that would remain. It
@@ -66,6 +66,9 @@ func printReport(w io.Writer, r *inspect.Report) error {
 			mark = "  [--repair can fix it]"
 		}
 		printLine(w, "%s: %s%s", p.Where, p.Text, mark)
+	}
+	if r.Volumes > 0 {
+		fmt.Fprintf(w, "%d volumes, ", r.Volumes)
 	}
 	_, err := fmt.Fprintf(w, "%d topics, %d partitions, %d batches, %d producer entries, %d group entries: %d problems, %d repaired\n",
 		r.Topics, r.Partitions, r.Batches, r.Entries, r.GroupEntries, len(r.Problems), len(r.Problems)-r.Left())

@@ -15,11 +15,12 @@ import (
 )
 
 func newCluster(env *Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Inspect or upgrade a cluster's shared store, import or export its data, and drain brokers", Args: wantSubcommand, RunE: showHelp}
-	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newClusterUpgrade(env), newTransfer(env, &cobra.Command{
-		Use: "import DIR", Short: "Import a single broker's data directory into an empty store",
+	cmd := &cobra.Command{Use: "cluster", Short: "Inspect, grow or upgrade a cluster's shared store, import or export its data, and drain brokers", Args: wantSubcommand, RunE: showHelp}
+	cmd.AddCommand(newClusterStatus(), newClusterCheck(env), newClusterDump(env), newClusterDrain(), newClusterGrow(env), newClusterUpgrade(env), newTransfer(env, &cobra.Command{
+		Use: "import DIR", Short: "Import a single broker's data directory, or an export, into an empty store",
 		Long: `Copies a whole data directory into the store: topics, offsets, producers, groups, transactions,
-users and ACLs. The directory is not changed.
+users and ACLs. The directory is not changed. An export of several volumes gives a store with
+several volumes.
 
 Stop the directory's broker first, and start the cluster's brokers afterwards. If the import is
 interrupted, run the same command again.`,
@@ -34,9 +35,13 @@ func newClusterExport(env *Env) *cobra.Command {
 	acceptLoss := false
 	cmd := &cobra.Command{
 		Use: "export DIR", Short: "Copy a cluster's data into a new data directory",
-		Long: `Copies a snapshot of the store into a directory that a single broker can serve. The brokers can keep
-running, so this also works as a backup. The command verifies the copy. If an object is corrupt, it
-reports the object, leaves DIR empty and exits with 1.
+		Long: `Copies a snapshot of the store into a directory. The brokers can keep running, so this also works as a
+backup. The command verifies the copy. If an object is corrupt, it reports the object, leaves DIR
+empty and exits with 1.
+
+With one volume, a single broker can serve the copy. With several, DIR gets a directory for each, all
+as of one moment. If clients are writing, the command then pauses the brokers' commits for a second.
+For that, it needs to read the object "secret", and to reach each broker at its store.peer.port.
 
 With --accept-loss, the copy omits corrupt records, and the command lists them. All other records
 keep their offsets. Stop all brokers first, and then import the copy into a new store. The original
@@ -56,10 +61,12 @@ store is not changed.`,
 // exportVerified exports a cluster's object store to a directory and verifies the result. If the data is corrupt, it
 // prints the problems and exports nothing.
 func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) error {
-	o.Finish = func(copied disk.FS) error {
-		report, err := inspect.VerifyExport(ctx, copied, o.Dir)
+	o.Finish = func(copied disk.FS, dir string) error {
+		report, err := inspect.VerifyExport(ctx, copied, dir)
 		if report != nil {
-			for _, p := range report.Problems {
+			var sum inspect.Report
+			sum.Add(report) // adds the volume to the location of each problem
+			for _, p := range sum.Problems {
 				printLine(w, "problem: %s: %s", p.Where, p.Text)
 			}
 		}
@@ -74,13 +81,16 @@ func exportVerified(ctx context.Context, o node.ExportOptions, w io.Writer) erro
 
 // exportSalvaged exports the intact data of a cluster's object store to a directory, and prints what was lost.
 func exportSalvaged(ctx context.Context, o node.ExportOptions, w io.Writer) error {
-	var report *inspect.Report
+	report := &inspect.Report{}
 	var salvageErr error
 	o.ZeroMissing = true
-	o.Finish = func(disk.FS) error {
-		if report, salvageErr = inspect.Salvage(ctx, o.FS, o.Dir); report == nil {
-			return salvageErr
+	o.Finish = func(_ disk.FS, dir string) error {
+		part, err := inspect.Salvage(ctx, o.FS, dir)
+		if part == nil {
+			return err
 		}
+		report.Add(part)
+		salvageErr = errors.Join(salvageErr, err)
 		return nil // Keep the exported directory, because the operator may be able to repair the remaining problems.
 	}
 	if err := node.Export(ctx, o); err != nil {

@@ -8,6 +8,7 @@
 //	export.go   verifies an export of a cluster's store
 //	salvage.go  removes corrupt data from such an export
 //	volume.go   the differences between a cluster's store and a local directory
+//	volumes.go  a store or an export with several volumes
 //	dump.go     prints any file as text
 //
 // The checks for the files of a single log are in internal/logcheck.
@@ -27,6 +28,7 @@ import (
 
 	"ottla/internal/batch"
 	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
 	"ottla/internal/disk"
 	"ottla/internal/logcheck"
 	"ottla/internal/node"
@@ -47,6 +49,9 @@ type Report struct {
 	GroupEntries int64     `json:"group_entries"`
 	Notes        []string  `json:"notes,omitempty"`
 	Problems     []Problem `json:"problems"`
+	Volumes      int       `json:"volumes,omitempty"` // set if the report covers several volumes
+
+	share layout.Share
 }
 
 // Problem is a defect found in a data directory.
@@ -93,9 +98,21 @@ type logState struct {
 	corrupt bool // batches are corrupt or missing, so the cold stores cannot be checked against them
 }
 
-// Check verifies a data directory. If repair is set, it rebuilds corrupt files that can be derived from others, but
-// never changes records. Otherwise it changes nothing.
+// Check verifies a data directory, or an export of several. If repair is set, it rebuilds corrupt files that can be
+// derived from others, but never changes records. Otherwise it changes nothing.
 func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report, error) {
+	if node.IsExportOfVolumes(fsys, dir) {
+		return checkExport(ctx, fsys, dir, repair)
+	}
+	share, err := node.LabeledShare(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	return CheckVolume(ctx, fsys, dir, share, repair)
+}
+
+// CheckVolume is like Check, for a data directory that must hold the given share. Zero means the share of its catalog.
+func CheckVolume(ctx context.Context, fsys disk.FS, dir string, share layout.Share, repair bool) (*Report, error) {
 	if disk.IsOrdered(fsys) {
 		// Data that was imported without crash recovery may contain torn writes, so hide the Ordered method of its file
 		// system. An error is ignored here, because it is reported when the journal is opened later.
@@ -112,9 +129,12 @@ func Check(ctx context.Context, fsys disk.FS, dir string, repair bool) (*Report,
 	} else if err != nil {
 		return nil, fmt.Errorf("the catalog of %s cannot be read: %w", dir, err)
 	}
+	if err := narrow(view, share); err != nil {
+		return nil, err
+	}
 	c := &check{
 		fs: fsys, dir: dir, repair: repair, view: view, logs: map[string]*logState{},
-		report:    Report{Directory: dir, ClusterID: view.ClusterID, Topics: len(view.Topics), Problems: []Problem{}},
+		report:    Report{Directory: dir, ClusterID: view.ClusterID, Topics: len(view.Topics), Problems: []Problem{}, share: view.Share},
 		producers: store{name: node.ProducersDir, label: "store of producer entries", derivedFrom: "the logs"},
 		groups:    store{name: node.GroupsDir, label: "store of consumer groups", derivedFrom: node.OffsetsTopic},
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
 	"ottla/internal/coldstate"
 	"ottla/internal/disk"
 	"ottla/internal/logcheck"
@@ -17,7 +18,11 @@ import (
 // Salvage removes all corrupt data from a fresh export of a cluster's store, and then checks and repairs the directory.
 // The report's notes list the losses. If only the catalog is still corrupt, it returns both a report and an error.
 func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
-	s := &salvage{fs: fsys, dir: dir, known: map[string]knownPartition{}}
+	share, err := node.LabeledShare(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &salvage{fs: fsys, dir: dir, share: share, known: map[string]knownPartition{}}
 	view, catalogErr := catalog.Inspect(ordered{fsys, fsys}, dir)
 	if catalogErr == nil {
 		for p, t := range partitions(view.Topics) {
@@ -28,7 +33,7 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 		return nil, err
 	}
 	if catalogErr != nil {
-		return &Report{Directory: dir, Notes: s.notes}, fmt.Errorf("everything else was salvaged, but the catalog cannot be rebuilt: %w. "+
+		return &Report{Directory: dir, Notes: s.notes, share: share}, fmt.Errorf("everything else was salvaged, but the catalog cannot be rebuilt: %w. "+
 			"Copy %s from an earlier export into %s, and run: ottla check --repair %[3]s", catalogErr, catalog.LogName, dir)
 	}
 	report, err := Check(ctx, fsys, dir, true)
@@ -42,6 +47,7 @@ func Salvage(ctx context.Context, fsys disk.FS, dir string) (*Report, error) {
 type salvage struct {
 	fs    disk.FS
 	dir   string
+	share layout.Share
 	known map[string]knownPartition // keyed by directory name; empty if the catalog is corrupt
 	notes []string
 }
@@ -107,6 +113,9 @@ func (s *salvage) intactStore(name, effect string) (*coldstate.Store, error) {
 
 func (s *salvage) log(name string, producers *coldstate.Store) error {
 	p, known := s.known[name]
+	if known && !s.share.Has(p.num) { // a split has left it behind, so its damage is no loss here
+		return s.fs.RemoveAll(filepath.Join(s.dir, name))
+	}
 	checkpoint := int64(-1)
 	if known && producers != nil {
 		if at, found, err := producers.Checkpoint(p.num); err != nil {

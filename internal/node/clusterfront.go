@@ -84,6 +84,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		return nil, errors.Join(err, c.Stop(context.Background()))
 	}
 	idsCall.Handle(s.port.Mux(), c.serveIDs)
+	c.handleHolds()
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.handleTxnCalls(s.port.Mux())
 	c.warnOfSettings()

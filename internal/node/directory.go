@@ -51,6 +51,9 @@ func checkDirectory(fsys disk.FS, dir string) error {
 	if err := volume.CheckUnmarked(fsys, dir); err != nil {
 		return err
 	}
+	if err := refuseVolumes(fsys, dir); err != nil {
+		return err
+	}
 	err := catalog.CheckDirectory(fsys, dir)
 	if !errors.Is(err, catalog.ErrForeignDirectory) {
 		return nil // what cannot be looked at fails later, with its reason

@@ -2,14 +2,17 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/volume"
@@ -22,6 +25,28 @@ type ClusterStatus struct {
 	volume.Status
 	Brokers []BrokerStatus `json:"brokers"`
 	Cost    Cost           `json:"cost"`
+	Volumes []VolumeStatus `json:"volumes"`
+	// VolumesWanted is above the length of Volumes while the cluster grows.
+	VolumesWanted uint32 `json:"volumes_wanted"`
+}
+
+// VolumeStatus describes one volume.
+type VolumeStatus struct {
+	layout.Share
+	Epoch    int32  `json:"epoch"`
+	Position uint64 `json:"position"` // 0 if the volume has no log
+	Owner    *int32 `json:"owner"`    // nil if no live broker serves the volume
+	Load     *Load  `json:"load"`     // nil if unknown
+	// Cost is the daily cost of the volume's requests, which ClusterStatus.Cost includes. It is nil until the owner has
+	// served for a minute.
+	Cost *float64 `json:"cost"`
+}
+
+// Load is the average load of a volume since its owner opened it, Seconds ago.
+type Load struct {
+	Seconds           int64   `json:"seconds"`
+	BytesPerSecond    float64 `json:"bytes_per_second"` // committed to the store
+	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
 // BrokerStatus is the status that a broker has published in the object store.
@@ -96,19 +121,60 @@ func Status(ctx context.Context, location string, logger *slog.Logger) (s Cluste
 	if s.Objects == 0 {
 		return s, fmt.Errorf("%s: %w: the store contains no Ottla data", location, fs.ErrNotExist)
 	}
+	// Read the logs first, so that the heartbeats are newer.
+	all, wanted, err := readVolumes(ctx, store)
+	if err != nil {
+		return s, err
+	}
 	if err := s.pollBrokers(ctx, store); err != nil {
 		return s, err
 	}
+	s.VolumesWanted = wanted
+	for _, v := range all {
+		s.Volumes = append(s.Volumes, s.describeVolume(v))
+	}
 	s.Cost.Storage = float64(s.Bytes) / bytesPerGB * pricePerGBDay
-	for _, b := range s.Brokers {
-		if !b.Lives || b.Seconds < costsAfter {
-			continue
+	for i, b := range s.Brokers {
+		s.Brokers[i].Settings = nil // they are not part of the status
+		if b.Lives && b.Seconds >= costsAfter {
+			s.Cost.Requests += dailyCost(b.Requests, b.Seconds)
 		}
-		writes := b.Requests[metrics.StoreCreate.String()] + b.Requests[metrics.StorePut.String()] + b.Requests[metrics.StoreList.String()]
-		reads := b.Requests[metrics.StoreGet.String()]
-		s.Cost.Requests += (float64(writes)*pricePerWrite + float64(reads)*pricePerRead) / float64(b.Seconds) * secondsPerDay
 	}
 	return s, nil
+}
+
+// dailyCost extrapolates the cost of the requests that were made in the given time.
+func dailyCost(requests map[string]int64, seconds int64) float64 {
+	writes := requests[metrics.StoreCreate.String()] + requests[metrics.StorePut.String()] + requests[metrics.StoreList.String()]
+	reads := requests[metrics.StoreGet.String()]
+	return (float64(writes)*pricePerWrite + float64(reads)*pricePerRead) / float64(seconds) * secondsPerDay
+}
+
+// describeVolume finds the owner of a volume. A broker that reports an earlier epoch than the log has was replaced.
+func (s *ClusterStatus) describeVolume(v storedVolume) VolumeStatus {
+	out := VolumeStatus{Share: v.Share, Epoch: v.last.Epoch, Position: v.last.Position}
+	var traffic volume.Traffic
+	for _, b := range s.Brokers {
+		served := b.Volumes
+		if !b.Splits && b.Serves() {
+			served = []member.VolumeEntry{{Share: layout.Whole, Epoch: b.Epoch}}
+		}
+		for _, e := range served {
+			if b.Lives && e.Number == v.Number && e.Epoch >= out.Epoch {
+				out.Owner, out.Epoch, traffic = &b.ID, e.Epoch, e.Traffic
+			}
+		}
+	}
+	if seconds := float64(traffic.Seconds); seconds > 0 {
+		out.Load = &Load{Seconds: traffic.Seconds, BytesPerSecond: float64(traffic.Bytes) / seconds}
+		for _, count := range traffic.Requests {
+			out.Load.RequestsPerSecond += float64(count) / seconds
+		}
+	}
+	if traffic.Seconds >= costsAfter {
+		out.Cost = new(dailyCost(traffic.Requests, traffic.Seconds))
+	}
+	return out
 }
 
 func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (err error) {
@@ -124,7 +190,6 @@ func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (e
 			if _, known := before[e.ID]; !known {
 				before[e.ID] = e.Beat
 			}
-			e.Settings = nil // omit the settings from the status; they are published only for DescribeConfigs
 			b := BrokerStatus{Entry: e, Lives: e.Beat != before[e.ID]}
 			if b.Lives {
 				live++
@@ -134,10 +199,8 @@ func (s *ClusterStatus) pollBrokers(ctx context.Context, store objects.Store) (e
 		if live == len(all) || time.Since(began) > heartbeatWait {
 			break
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := waitFor(ctx, pollInterval); err != nil {
+			return err
 		}
 	}
 	for i := range s.Brokers {
@@ -171,21 +234,50 @@ func Drain(ctx context.Context, location string, id int32, undo bool, logger *sl
 	return fmt.Errorf("there is no broker %d; the cluster's brokers are: %s", id, strings.Join(ids, ", "))
 }
 
-// InspectStore calls do with a file system that presents the store's data directory at dir. Data that is read is cached
-// below temp until do returns.
-func InspectStore(ctx context.Context, fsys disk.FS, temp, location string, logger *slog.Logger, do func(fsys disk.FS, dir string) error) error {
-	store, err := openCluster(ctx, location, logger)
+// InspectOptions are the arguments of InspectStore.
+type InspectOptions struct {
+	FS       disk.FS
+	Temp     string  // the directory in FS below which data is cached
+	Location string  // the bucket URL or directory of the object store
+	Volume   *uint32 // nil means all volumes
+	Logger   *slog.Logger
+}
+
+// Inspected is the data directory of a volume in an object store.
+type Inspected struct {
+	FS    disk.FS
+	Dir   string
+	Share layout.Share
+}
+
+// InspectStore calls do for each volume in turn, also if it has failed for an earlier one. The volumes are not those
+// of one moment.
+func InspectStore(ctx context.Context, o InspectOptions, do func(Inspected) error) error {
+	store, err := openCluster(ctx, o.Location, o.Logger)
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(temp, fmt.Sprintf("ottla-store-%d", time.Now().UnixNano()))
-	copied, end, err := volume.Inspect(ctx, volume.Options{Store: store, Local: disk.NewUnsynced(fsys), Dir: dir, CacheBytes: inspectionBytes, Logger: logger})
+	all, _, err := readVolumes(ctx, store)
 	if err != nil {
-		return readFailure(store, location, err)
+		return readFailure(store, o.Location, err)
 	}
-	err = readFailure(store, location, do(copied, dir))
-	if endErr := end(); err == nil {
-		err = endErr
+	chosen := slices.DeleteFunc(slices.Clone(all), func(v storedVolume) bool { return o.Volume != nil && v.Number != *o.Volume })
+	if len(chosen) == 0 {
+		return fmt.Errorf("%s has no volume %d; `ottla cluster status` lists its volumes", o.Location, *o.Volume)
 	}
-	return err
+	dir := filepath.Join(o.Temp, fmt.Sprintf("ottla-store-%d", time.Now().UnixNano()))
+	from := volume.Options{Store: store, Local: disk.NewUnsynced(o.FS), Dir: dir, CacheBytes: inspectionBytes, Logger: o.Logger}
+	for _, v := range chosen {
+		err = errors.Join(err, v.read(all, from, func(from volume.Options) error {
+			copied, end, err := volume.Inspect(ctx, from)
+			if err != nil {
+				return err
+			}
+			return errors.Join(do(Inspected{copied, dir, v.Share}), end())
+		}))
+		if err != nil && ctx.Err() != nil || store.ReadErr() != nil {
+			break
+		}
+	}
+	return readFailure(store, o.Location, err)
 }

@@ -68,8 +68,8 @@ func TestCommandsOnlyRead(t *testing.T) {
 	if err := errors.Join(disk.WriteFileSynced(v.FS(), "/copy/file", []byte("text")), v.Close(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	read := func(fsys disk.FS, dir string) error {
-		_, err := disk.ReadFile(fsys, filepath.Join(dir, "file"), 10)
+	read := func(v Inspected) error {
+		_, err := disk.ReadFile(v.FS, filepath.Join(v.Dir, "file"), 10)
 		return err
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -81,9 +81,9 @@ func TestCommandsOnlyRead(t *testing.T) {
 		for command, err := range map[string]error{
 			"status": err,
 			"export": Export(ctx, ExportOptions{
-				FS: disk.NewMem(), Location: "s3://orders", Dir: "/backup", Logger: logger, Finish: func(disk.FS) error { return nil },
+				FS: disk.NewMem(), Location: "s3://orders", Dir: "/backup", Logger: logger, Finish: func(disk.FS, string) error { return nil },
 			}),
-			"check": InspectStore(ctx, disk.NewMem(), "/tmp", "s3://orders", logger, read),
+			"check": InspectStore(ctx, InspectOptions{FS: disk.NewMem(), Temp: "/tmp", Location: "s3://orders", Logger: logger}, read),
 		} {
 			if !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), "AccessDenied") {
 				t.Errorf("%s: %v, want %v", command, err, want)

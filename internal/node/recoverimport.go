@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ottla/internal/cluster/layout"
 	"ottla/internal/config"
 	"ottla/internal/disk"
 	"ottla/internal/journal"
@@ -25,13 +26,13 @@ import (
 const importRecoveryBytesMax = 1 << 30
 
 // recoveredView returns a view of the directory as it would be after a single broker's crash recovery. It does not
-// modify fsys.
-func recoveredView(ctx context.Context, fsys disk.FS, dir string, logger *slog.Logger) (disk.FS, error) {
-	if clean, err := StoppedCleanly(fsys, dir); clean || err != nil {
+// modify fsys. For one of several volumes, the recovery also removes the partitions that are not in share.
+func recoveredView(ctx context.Context, fsys disk.FS, dir string, share layout.Share, logger *slog.Logger) (disk.FS, error) {
+	if clean, err := StoppedCleanly(fsys, dir); clean && share == layout.Whole || err != nil {
 		return fsys, err
 	}
 	view := disk.NewOverlay(fsys, dir, importRecoveryBytesMax)
-	logs, err := recoverTornWrites(ctx, view, dir, logger)
+	logs, err := recoverTornWrites(ctx, view, dir, share, logger)
 	if disk.NoSpaceLeft(err) {
 		err = fmt.Errorf("the recovery needs more than %d MiB of memory; start and stop a single broker on the directory first", importRecoveryBytesMax>>20)
 	}
@@ -68,7 +69,7 @@ func (h *home) finishImport() error {
 	}
 	torn, err := IsUnrecoveredImport(h.fs, h.dir)
 	if torn {
-		_, err = recoverTornWrites(context.Background(), h.coldFS, h.dir, h.logger)
+		_, err = recoverTornWrites(context.Background(), h.coldFS, h.dir, h.share, h.logger)
 	}
 	if err != nil {
 		return fmt.Errorf("failed to recover the imported data: %w", err)
@@ -78,10 +79,10 @@ func (h *home) finishImport() error {
 
 // recoverTornWrites runs the recovery of a single broker, and returns the names of the partitions. Nothing else runs:
 // retention, compaction and timeouts depend on a configuration that is unknown here.
-func recoverTornWrites(ctx context.Context, fsys disk.FS, dir string, logger *slog.Logger) (logs []string, err error) {
+func recoverTornWrites(ctx context.Context, fsys disk.FS, dir string, share layout.Share, logger *slog.Logger) (logs []string, err error) {
 	local := keptJournal{fsys}
 	c := config.Default().With(map[string]string{"log.journal.bytes": "0", "log.free.disk.min.bytes": "0"})
-	h := newHome(homeOptions{config: c, fs: local, dir: dir, logger: logger}, metrics.New())
+	h := newHome(homeOptions{config: c, fs: local, dir: dir, logger: logger, share: share}, metrics.New())
 	h.directory = &directory{fs: local, dir: dir}
 	for _, step := range []func() error{h.openState, h.openProducers, h.attach, h.openGroupsStore} {
 		if err == nil {

@@ -1,14 +1,20 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/peers"
 	"ottla/internal/cluster/volume"
 	"ottla/internal/disk"
 	"ottla/internal/metrics"
@@ -17,19 +23,52 @@ import (
 // importCacheBytes limits the size of the temporary cache directory that Import creates next to the source directory.
 const importCacheBytes = 1 << 30
 
-// Import copies the data directory of a stopped broker into an empty object store.
+// importSource is the directory from which Import fills one volume.
+type importSource struct {
+	dir   string
+	share layout.Share
+}
+
+// importSources returns a source for each volume of the new store. All imported volumes have the same modulus, so a
+// volume that had yet to be split is the source of several.
+func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
+	if !IsExportOfVolumes(fsys, dir) {
+		if err := cmp.Or(volume.CheckUnmarked(fsys, dir), refuseVolumes(fsys, dir)); err != nil {
+			return nil, err
+		}
+		if _, err := fsys.Stat(filepath.Join(dir, catalog.LogName)); err != nil {
+			return nil, fmt.Errorf("%s is not an Ottla data directory: %w", dir, err)
+		}
+		if view, err := catalog.Inspect(fsys, dir); err == nil && view.Share != layout.Whole { // a volume without its label
+			return nil, fmt.Errorf("%s is only one of several volumes; import the whole export", dir)
+		}
+		return []importSource{{dir, layout.Whole}}, nil
+	}
+	shares, err := ExportedVolumes(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	slots, err := slotsOf(shares)
+	for number, from := range slots {
+		share := layout.Share{Number: uint32(number), Modulus: uint32(len(slots))}
+		all = append(all, importSource{filepath.Join(dir, VolumeName(from.Number)), share})
+	}
+	return all, err
+}
+
+// Import copies the data directory of a stopped broker, or an export, into an empty object store.
 func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slog.Logger) (err error) {
-	if err := volume.CheckUnmarked(fsys, dir); err != nil {
+	all, err := importSources(fsys, dir)
+	if err != nil {
 		return err
 	}
-	if _, err := fsys.Stat(filepath.Join(dir, catalog.LogName)); err != nil {
-		return fmt.Errorf("%s is not an Ottla data directory: %w", dir, err)
-	}
 	lock, err := fsys.Lock(filepath.Join(dir, lockName))
-	if errors.Is(err, disk.ErrLocked) {
+	switch {
+	case errors.Is(err, disk.ErrLocked) && len(all) > 1:
+		return fmt.Errorf("%w: another import is reading %s", ErrInUse, dir)
+	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("%w: %s belongs to a running broker; stop it first", ErrInUse, dir)
-	}
-	if err != nil {
+	case err != nil:
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
@@ -44,11 +83,19 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	o := volume.Options{Store: store, Interval: -1, Logger: logger}
 	o.Local, o.Dir, o.CacheBytes = disk.NewUnsynced(fsys), filepath.Clean(dir)+".import", importCacheBytes
 	defer func() { err = errors.Join(err, fsys.RemoveAll(o.Dir)) }()
-	recovered, err := recoveredView(ctx, fsys, dir, logger)
+	recovered, err := recoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed
 	if err != nil {
 		return err
 	}
-	err = volume.Import(ctx, o, recovered, dir, func(path string) bool { return path == lockName })
+	err = volume.ImportAll(ctx, o, uint32(len(all)), func(number uint32, to disk.FS, toDir string) (err error) {
+		from := all[number]
+		if number > 0 {
+			if recovered, err = recoveredView(ctx, fsys, from.dir, from.share, logger); err != nil {
+				return err
+			}
+		}
+		return disk.CopyTree(to, toDir, recovered, from.dir, func(path string) bool { return path == lockName || path == labelName })
+	})
 	if errors.Is(err, volume.ErrNotEmpty) {
 		return fmt.Errorf("%s already contains data; import into another bucket or prefix", location)
 	}
@@ -63,20 +110,82 @@ type ExportOptions struct {
 	Logger   *slog.Logger
 	// ZeroMissing writes zeros in place of missing bytes and corrupt blocks. Finish must then salvage the copy.
 	ZeroMissing bool
-	// Finish is called after all files have been copied, to verify them or to repair damage; see volume.Export.
-	Finish func(copied disk.FS) error
+	// Finish is called after all files of a volume have been copied to dir, to verify them or to repair damage; see
+	// volume.Export.
+	Finish func(copied disk.FS, dir string) error
+	// Store and Peers replace the store at Location and the connections to its brokers, for simulations.
+	Store objects.Store
+	Peers peers.Transport
 }
 
-// Export copies the data in an object store to a data directory that a single broker can serve. The cluster may keep
-// running. If Export fails, it leaves no data in the directory.
-func Export(ctx context.Context, o ExportOptions) error {
-	if names, err := o.FS.List(o.Dir); err == nil && len(names) > 0 {
-		return fmt.Errorf("%s is not empty: choose a new directory", o.Dir)
-	}
-	store, err := openCluster(ctx, o.Location, o.Logger)
-	if err != nil {
+// Export copies the data in an object store, as of one moment, to a directory. With one volume, that is a data
+// directory that a single broker can serve. The cluster may keep running. If Export fails, it leaves no data in the
+// directory.
+func Export(ctx context.Context, o ExportOptions) (err error) {
+	if err := o.checkEmpty(); err != nil {
 		return err
 	}
+	var store *objects.Observer
+	if o.Store != nil {
+		store = observed(o.Store, metrics.NewStore(), o.Logger)
+	} else if store, err = openCluster(ctx, o.Location, o.Logger); err != nil {
+		return err
+	}
+	all, err := consistentCut(ctx, store, o.Peers)
+	if err != nil {
+		return fmt.Errorf("store %s: %w", o.Location, err)
+	}
 	from := volume.Options{Store: store, Local: o.FS, Dir: o.Dir, Interval: -1, Logger: o.Logger, ZeroMissing: o.ZeroMissing}
-	return readFailure(store, o.Location, volume.Export(ctx, from, o.Finish))
+	if len(all) > 1 {
+		return readFailure(store, o.Location, o.exportVolumes(ctx, all, from))
+	}
+	return readFailure(store, o.Location, all[0].read(all, from, func(from volume.Options) error {
+		return volume.Export(ctx, from, func(copied disk.FS) error { return o.Finish(copied, o.Dir) })
+	}))
+}
+
+// checkEmpty returns an error if the directory contains anything but the allowed names.
+func (o *ExportOptions) checkEmpty(allowed ...string) error {
+	if names, err := o.FS.List(o.Dir); err == nil && !slices.Equal(names, allowed) {
+		return fmt.Errorf("%s is not empty: choose a new directory", o.Dir)
+	}
+	return nil
+}
+
+// exportVolumes writes a directory for each volume, and then the manifest, which marks the export as complete.
+func (o *ExportOptions) exportVolumes(ctx context.Context, all []storedVolume, from volume.Options) (err error) {
+	if err := disk.MakeDir(o.FS, o.Dir); err != nil {
+		return err
+	}
+	// The lock keeps the cleanup below from removing the volumes of another export into the same directory.
+	lock, err := o.FS.Lock(filepath.Join(o.Dir, lockName))
+	if err != nil {
+		return fmt.Errorf("failed to lock %s: %w", o.Dir, err)
+	}
+	defer func() { err = errors.Join(err, lock.Close(), o.FS.Remove(filepath.Join(o.Dir, lockName))) }()
+	if err := o.checkEmpty(lockName); err != nil {
+		return err
+	}
+	m := manifest{exportHead{exportFormat, rand.Text()}, time.Now().UTC().Format(time.RFC3339), sharesOf(all)}
+	for _, v := range all {
+		from.Dir = filepath.Join(o.Dir, VolumeName(v.Number))
+		finish := func(copied disk.FS) error {
+			if err := writeExportFile(o.FS, filepath.Join(from.Dir, labelName), volumeLabel{m.exportHead, v.Share}); err != nil {
+				return err
+			}
+			return o.Finish(copied, from.Dir)
+		}
+		if err = v.read(all, from, func(from volume.Options) error { return volume.Export(ctx, from, finish) }); err != nil {
+			break
+		}
+	}
+	if err == nil {
+		err = writeExportFile(o.FS, filepath.Join(o.Dir, manifestName), m)
+	}
+	if err != nil {
+		for _, v := range slices.Backward(all) { // until volume 0 is gone, the directory is recognized as incomplete
+			err = errors.Join(err, o.FS.RemoveAll(filepath.Join(o.Dir, VolumeName(v.Number))))
+		}
+	}
+	return err
 }

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ottla/internal/node"
+)
+
+func newClusterGrow(env *Env) *cobra.Command {
+	yes, volumes := false, 0
+	cmd := &cobra.Command{
+		Use: "grow --volumes N", Short: "Split a store into more volumes, so that more brokers share the load", Args: noArgs,
+		Long: `Raises the number of volumes. The partitions are spread over the volumes, and the volumes over the
+brokers. The new count must be a multiple of the current one, and at most 256. It can never shrink.
+The command shows the daily cost, and asks before it starts.
+
+The running brokers split one volume at a time while clients write. No records are copied, and the
+volume's partitions pause as in a handover. If you interrupt the command, the brokers continue; run
+it again to see their progress.`,
+		Example: "  ottla cluster grow --volumes 6 --store s3://bucket/orders",
+	}
+	cmd.Flags().IntVar(&volumes, "volumes", 0, "the new `number` of volumes")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	return onStore(cmd, func(cmd *cobra.Command, store string, _ []string, logger *slog.Logger) error {
+		if !cmd.Flags().Changed("volumes") {
+			return usageError{errors.New("specify the new number of volumes: --volumes N")}
+		}
+		out, progress := cmd.OutOrStdout(), cmd.ErrOrStderr()
+		grown, err := node.Grow(cmd.Context(), node.GrowOptions{
+			Location: store, Volumes: volumes, Logger: logger,
+			Confirm: func(p node.GrowPlan) error {
+				if printGrowPlan(progress, store, p); yes {
+					return nil
+				}
+				return askToContinue(env.Stdin, progress)
+			},
+			Progress: func(ready int, stalled time.Duration) {
+				if stalled > 0 {
+					printLine(progress, "no progress for %s, still waiting; see `ottla cluster status` and the brokers' logs", stalled)
+				} else {
+					printLine(progress, "%d of %d volumes are ready", ready, volumes)
+				}
+			},
+		})
+		switch {
+		case errors.Is(err, node.ErrVolumeCount):
+			return usageError{err}
+		case err != nil:
+			return err
+		case grown:
+			printLine(out, "%s now has %d volumes", store, volumes)
+		case volumes == 1:
+			printLine(out, "%s already has 1 volume", store)
+		default:
+			printLine(out, "%s already has %d volumes", store, volumes)
+		}
+		return nil
+	})
+}
+
+func printGrowPlan(w io.Writer, store string, p node.GrowPlan) {
+	printLine(w, "On S3, %d volumes that are never idle cost $%.2f a day in requests, instead of $%.2f for %d.",
+		p.To, p.Cost*float64(p.To), p.Cost*float64(p.From), p.From)
+	printLine(w, "That assumes a commit every %s for each. Idle volumes cost much less, and bulk writes add $0.0014 for each GiB.", p.Interval)
+	if p.To%p.Brokers != 0 {
+		printLine(w, "%d volumes do not divide evenly among the %d running brokers: some get %d, and others %d.",
+			p.To, p.Brokers, p.To/p.Brokers+1, p.To/p.Brokers)
+	}
+	for _, key := range p.Exceeded {
+		printLine(w, "Memory: %s is below the minimum for %d volumes. A broker that serves them all uses %d MiB for it.",
+			key, p.To, p.MemoryBytes>>20)
+	}
+	if p.From == 1 {
+		printLine(w, "A single broker cannot serve an export of several volumes.")
+	}
+	printLine(w, "This grows %s from %d to %d volumes. The count cannot shrink again.", store, p.From, p.To)
+}

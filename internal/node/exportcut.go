@@ -1,0 +1,158 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/peers"
+)
+
+// An export must show all volumes at one moment, or it could have a transaction's marker in one volume, and lack its
+// records in another. Positions only increase. So if two consecutive readings of all logs are equal, all logs had
+// these positions between the readings, and the export is what a crash of all brokers would have left at that moment.
+//
+// A hold only makes equal readings likely. One that is lost, late or repeated costs time, and never consistency.
+
+const (
+	// holdTime is how long a hold delays the next commit of a volume.
+	holdTime = time.Second
+	// holdPause is the time between two holds of an export, in which clients catch up.
+	holdPause = 2 * time.Second
+	// holdsMax is the number of holds after which an export gives up.
+	holdsMax = 8
+	// cutReadsMin is how often an export reads the logs again before each hold. cutReadPause is the delay before each.
+	cutReadsMin, cutReadPause = 3, 10 * time.Millisecond
+)
+
+var holdCall = peers.Call[struct{}, struct{}]{
+	Name: "hold", RequestBytesMax: 1 << 10, ResponseBytesMax: 1 << 10, Timeout: 2 * time.Second,
+}
+
+// handleHolds registers the handler of holdCall. It rejects a hold within holdPause of the last, so that repeated calls
+// and concurrent exports cannot keep the volumes from committing.
+func (c *clusterFront) handleHolds() {
+	var mu sync.Mutex
+	var last time.Time
+	holdCall.Handle(c.process.port.Mux(), func(context.Context, *struct{}) (*struct{}, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(last) < holdPause {
+			return nil, errors.New("the broker has just paused for another export")
+		}
+		last = time.Now()
+		for h := range c.homes.all {
+			h.volume.Hold(holdTime)
+		}
+		return &struct{}{}, nil
+	})
+}
+
+// cutter is the state of one call of consistentCut.
+type cutter struct {
+	store   objects.Store
+	volumes []storedVolume // the last reading
+	found   bool           // it equals the one before
+}
+
+// consistentCut returns the volumes of a store as of one moment. It calls the brokers only if there are several
+// volumes, and these keep changing. If t is nil, it connects to them with the store's secret.
+func consistentCut(ctx context.Context, store objects.Store, t peers.Transport) ([]storedVolume, error) {
+	volumes, _, err := readVolumes(ctx, store)
+	if err != nil || len(volumes) == 1 {
+		return volumes, err
+	}
+	c := &cutter{store: store, volumes: volumes}
+	if err := c.search(ctx, 0); c.found || err != nil {
+		return c.volumes, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if t == nil {
+		if t, err = peers.Connect(ctx, store); err != nil {
+			return nil, noCutError(err)
+		}
+	}
+	for holds := 1; ; holds++ {
+		brokers, err := member.Entries(ctx, store)
+		if err != nil {
+			return nil, err
+		}
+		// Read without waiting for the responses: the hold would be over before a call to a dead broker has failed.
+		wait := startHolds(ctx, t, brokers)
+		if err := c.search(ctx, holdTime); c.found || err != nil {
+			cancel()
+			_ = wait()
+			return c.volumes, err
+		}
+		if err := wait(); holds == holdsMax {
+			return nil, noCutError(cmp.Or(err, errors.New("the brokers paused, but the store responded too slowly, or volumes kept changing owners")))
+		}
+		if err := waitFor(ctx, holdPause); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func noCutError(cause error) error {
+	return fmt.Errorf("failed to read all volumes as of one moment, so nothing was exported: %w\n"+
+		"While clients write, an export of several volumes must pause the brokers' commits. For that, it needs to read the "+
+		"object \"secret\", and to reach each broker at its store.peer.port. It needs neither if the cluster is idle or stopped", cause)
+}
+
+// search reads the logs until two readings are equal. It gives up after cutReadsMin readings, or after d if that is
+// later.
+func (c *cutter) search(ctx context.Context, d time.Duration) error {
+	for started, reads := time.Now(), 0; !c.found && (reads < cutReadsMin || time.Since(started) < d); reads++ {
+		if err := waitFor(ctx, cutReadPause); err != nil {
+			return err
+		}
+		again, err := readLogs(ctx, c.store, c.volumes)
+		if err != nil {
+			return err
+		}
+		c.found = slices.Equal(again, c.volumes)
+		if !slices.Equal(sharesOf(again), sharesOf(c.volumes)) { // a split has added volumes
+			if again, _, err = readVolumes(ctx, c.store); err != nil {
+				return err
+			}
+		}
+		c.volumes = again
+	}
+	return nil
+}
+
+// startHolds sends a hold to each broker that may serve a volume. The returned function waits for the results.
+func startHolds(ctx context.Context, t peers.Transport, brokers []member.Entry) (wait func() error) {
+	errs := make([]error, len(brokers))
+	var calls sync.WaitGroup
+	for i, b := range brokers {
+		if b.State != member.Left || len(b.Volumes) > 0 {
+			calls.Go(func() {
+				if _, err := holdCall.Do(ctx, t, b.Address, &struct{}{}); err != nil {
+					errs[i] = fmt.Errorf("broker %d: %w", b.ID, err)
+				}
+			})
+		}
+	}
+	return func() error {
+		calls.Wait()
+		return errors.Join(errs...)
+	}
+}
+
+// waitFor returns nil after d, or an error when ctx ends.
+func waitFor(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,233 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"strconv"
+	"time"
+
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/config"
+)
+
+const (
+	// growSilenceMax is how long after its last heartbeat Grow treats a broker as running.
+	growSilenceMax = 15 * time.Second
+	// Without progress, Grow reports after each growStallNotice, and gives up after growStallMax.
+	growStallNotice, growStallMax = 30 * time.Second, 5 * time.Minute
+	// uploadTime is the assumed duration of a small upload to S3, which limits the rate of commits.
+	uploadTime = 50 * time.Millisecond
+)
+
+// ErrVolumeCount is returned by Grow for a number of volumes that the store cannot have.
+var ErrVolumeCount = errors.New("invalid number of volumes")
+
+// sharedBudgets are the keys that homes pass to memoryShare.
+var sharedBudgets = []string{"producer.state.memory.bytes", "group.state.memory.bytes", "log.cleaner.dedupe.buffer.size"}
+
+// GrowOptions are the arguments of Grow. All are required.
+type GrowOptions struct {
+	Location string // the bucket URL or directory of the object store
+	Volumes  int
+	Logger   *slog.Logger
+	// Confirm is called before anything is written. Its error cancels the growth.
+	Confirm func(GrowPlan) error
+	// Progress is called with the number of volumes that are split and served again. If stalled is not 0, there has
+	// been no progress for that long.
+	Progress func(ready int, stalled time.Duration)
+}
+
+// GrowPlan describes the effects of a growth.
+type GrowPlan struct {
+	From, To int
+	Brokers  int           // those that run and are not drained
+	Interval time.Duration // between two commits of a volume that is never idle
+	Cost     float64       // of the commits of one such volume, in US dollars a day
+	// Exceeded lists the memory budgets that are below MemoryBytes, the minimum for To volumes, on some broker.
+	Exceeded    []string
+	MemoryBytes int64
+}
+
+// Grow requests a number of volumes, and waits until the brokers serve them all. It reports false if the store had
+// them already. It may be interrupted and repeated at any point.
+func Grow(ctx context.Context, o GrowOptions) (grown bool, err error) {
+	if o.Volumes < 1 {
+		return false, fmt.Errorf("%w: a store has 1 to %d", ErrVolumeCount, volume.CountMax)
+	}
+	store, err := openCluster(ctx, o.Location, o.Logger)
+	if err != nil {
+		return false, err
+	}
+	all, wanted, err := readVolumes(ctx, store)
+	switch {
+	case err != nil:
+		return false, err
+	case all[0].last.Level == 0:
+		return false, fmt.Errorf("%s contains no Ottla data; for a new store, start the brokers with the key store.volumes", o.Location)
+	case o.Volumes != int(wanted):
+		if err := o.request(ctx, store, all[0].last.Level, wanted); err != nil {
+			return false, err
+		}
+	case len(all) == o.Volumes && !slices.ContainsFunc(all[1:], func(v storedVolume) bool { return v.last.Position == 0 || v.last.Vacant }):
+		return false, nil
+	}
+	if err := o.await(ctx, store); err != nil {
+		return false, fmt.Errorf("%w. The request for %d volumes remains in effect; run the command again to see its progress", err, o.Volumes)
+	}
+	return true, nil
+}
+
+// checkVolumeCount returns an error unless a store can grow from one count to another.
+func checkVolumeCount(from, to int) error {
+	highest := volume.CountMax / from * from
+	below, above := min(to/from*from, highest), max(min(to, highest)/from+1, 2)*from
+	choice := fmt.Sprintf("choose %d or %d", below, above)
+	switch {
+	case highest == from:
+		choice = "this store cannot grow any further"
+	case above > highest:
+		choice = fmt.Sprintf("the highest possible count is %d", highest)
+	case below <= from:
+		choice = fmt.Sprintf("the next possible count is %d", above)
+	}
+	switch {
+	case to < from:
+		return fmt.Errorf("%w: the store has %d, and the count cannot shrink; %s", ErrVolumeCount, from, choice)
+	case to > volume.CountMax:
+		return fmt.Errorf("%w: the limit is %d, and the store has %d; %s", ErrVolumeCount, volume.CountMax, from, choice)
+	case to%from != 0:
+		return fmt.Errorf("%w: %d is not a multiple of the current %d; %s", ErrVolumeCount, to, from, choice)
+	}
+	return nil
+}
+
+// request checks that the cluster can grow, has the operator confirm it, and records the new count.
+func (o *GrowOptions) request(ctx context.Context, store objects.Store, level int, from uint32) error {
+	if level < 2 {
+		return fmt.Errorf("%s is at level 1, which has only one volume; first run: ottla cluster upgrade --store %[1]s", o.Location)
+	}
+	if err := checkVolumeCount(int(from), o.Volumes); err != nil {
+		return err
+	}
+	var s ClusterStatus
+	if err := s.pollBrokers(ctx, store); err != nil {
+		return err
+	}
+	if err := s.checkSplits(ctx, store); err != nil {
+		return err
+	}
+	plan := s.planGrowth(int(from), o.Volumes)
+	if plan.Brokers == 0 {
+		return errors.New("no broker is running, or all are drained; nothing was changed. The brokers split the volumes, so start one first")
+	}
+	if err := o.Confirm(plan); err != nil {
+		return err
+	}
+	if err := s.checkSplits(ctx, store); err != nil { // the confirmation may have taken long
+		return err
+	}
+	err := volume.Grow(ctx, store, from, uint32(o.Volumes))
+	if errors.Is(err, fs.ErrExist) {
+		chain, err := volume.Growth(ctx, store, []uint32{1})
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("another command has requested %d volumes in the meantime; this one has changed nothing", chain[len(chain)-1])
+	}
+	return err
+}
+
+// checkSplits returns an error if a broker supports only one volume, unless it has been silent since before s was read.
+func (s *ClusterStatus) checkSplits(ctx context.Context, store objects.Store) error {
+	all, err := member.Entries(ctx, store)
+	for _, e := range all {
+		silent := slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return !b.Lives && sameHeartbeat(&b.Entry, &e) })
+		if !e.Splits && !silent && e.State != member.Left {
+			return fmt.Errorf("broker %d (version %s, at %s) supports only one volume; nothing was changed. Stop it, or restart it with this version",
+				e.ID, e.Version, e.Address)
+		}
+	}
+	return err
+}
+
+func sameHeartbeat(a, b *member.Entry) bool {
+	return a.ID == b.ID && a.Process == b.Process && a.Beat == b.Beat
+}
+
+// planGrowth returns the effects of a growth. If the brokers' settings differ, it assumes the worst.
+func (s *ClusterStatus) planGrowth(from, to int) GrowPlan {
+	p, defaults := GrowPlan{From: from, To: to, MemoryBytes: int64(to) * memoryShareMin}, config.Default()
+	for _, b := range s.Brokers {
+		if !b.Lives || b.Drained {
+			continue
+		}
+		setting := func(key string, unset int64) int64 {
+			if n, err := strconv.ParseInt(b.Settings[key], 10, 64); err == nil {
+				return n
+			}
+			return unset
+		}
+		p.Brokers++
+		interval := max(time.Duration(setting("store.commit.interval.ms", volume.IntervalDefault.Milliseconds()))*time.Millisecond, uploadTime)
+		p.Interval = min(cmp.Or(p.Interval, interval), interval)
+		p.Cost = secondsPerDay / p.Interval.Seconds() * pricePerWrite
+		for _, key := range sharedBudgets {
+			if setting(key, defaults.Int(key)) < p.MemoryBytes && !slices.Contains(p.Exceeded, key) {
+				p.Exceeded = append(p.Exceeded, key)
+			}
+		}
+	}
+	return p
+}
+
+// await reports the progress that the heartbeats show, until each volume has been served with the new modulus.
+func (o *GrowOptions) await(ctx context.Context, store objects.Store) error {
+	before, err := member.Entries(ctx, store)
+	if err != nil {
+		return err
+	}
+	moduli := make([]uint32, o.Volumes) // the highest with which each volume was served
+	heard, advanced, reported := time.Now(), time.Now(), time.Now()
+	for ready, shown := 0, -1; ready < o.Volumes; {
+		if err := waitFor(ctx, pollInterval); err != nil {
+			return err
+		}
+		all, err := member.Entries(ctx, store)
+		if err != nil {
+			return err
+		}
+		now := time.Now()
+		if !slices.EqualFunc(all, before, func(a, b member.Entry) bool { return sameHeartbeat(&a, &b) }) {
+			heard, before = now, all
+		}
+		for _, e := range all {
+			for _, v := range e.Volumes {
+				if modulus := min(v.Modulus, uint32(o.Volumes)); v.Number < modulus && modulus > moduli[v.Number] {
+					if moduli[v.Number], advanced, reported = modulus, now, now; int(modulus) == o.Volumes {
+						ready++
+					}
+				}
+			}
+		}
+		switch stalled := now.Sub(advanced).Truncate(time.Second); {
+		case now.Sub(heard) >= growSilenceMax:
+			return errors.New("no broker is running; the growth continues when one starts")
+		case stalled >= growStallMax:
+			return fmt.Errorf("the growth has made no progress for %s; see `ottla cluster status` and the brokers' logs", stalled)
+		case ready != shown || now.Sub(reported) >= growStallNotice:
+			if ready != shown {
+				stalled = 0
+			}
+			shown, reported = ready, now
+			o.Progress(ready, stalled)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,198 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/volume"
+	"ottla/internal/disk"
+	"ottla/internal/userfile"
+)
+
+// An export of several volumes has a manifest, and a data directory with a label for each volume. The labels tie the
+// directories to one export, because volumes from two exports of the same cluster would tear transactions.
+
+const (
+	manifestName = "ottla-export.json"
+	labelName    = "ottla-volume.json"
+	// exportDirPrefix has no hyphen, because "volume-0" could be the directory of a partition.
+	exportDirPrefix = "volume_"
+	exportFormat    = 1
+	// manifestBytesMax limits the size of a manifest or a label.
+	manifestBytesMax = 1 << 20
+)
+
+// exportHead is the part that the manifest and the labels of an export have in common.
+type exportHead struct {
+	Format int    `json:"format"`
+	Export string `json:"export"` // a random id
+}
+
+type manifest struct {
+	exportHead
+	Time    string         `json:"time"` // only for people
+	Volumes []layout.Share `json:"volumes"`
+}
+
+type volumeLabel struct {
+	exportHead
+	layout.Share
+}
+
+// VolumeName returns the name of a volume's directory in an export of several volumes.
+func VolumeName(number uint32) string { return fmt.Sprintf("%s%d", exportDirPrefix, number) }
+
+func writeExportFile(fsys disk.FS, name string, content any) error {
+	text, err := json.MarshalIndent(content, "", "  ")
+	if err != nil {
+		return err
+	}
+	return disk.WriteFileAtomic(fsys, name, append(text, '\n'))
+}
+
+func readExportFile(fsys disk.FS, name string, content any) error {
+	text, err := disk.ReadFile(fsys, name, manifestBytesMax)
+	if err != nil {
+		return err
+	}
+	var head exportHead
+	if text, err = userfile.Text(text); err == nil {
+		err = json.Unmarshal(text, &head)
+	}
+	switch {
+	case err != nil:
+	case head.Format > exportFormat:
+		return fmt.Errorf("%s has format %d, which needs a newer version of Ottla", name, head.Format)
+	case head.Format < exportFormat || head.Export == "":
+		err = errors.New(`it lacks "format" or "export"`)
+	default:
+		err = json.Unmarshal(text, content)
+	}
+	if err != nil {
+		return fmt.Errorf("%s is invalid; restore the file as the export wrote it: %w", name, err)
+	}
+	return nil
+}
+
+// LabeledShare returns the share of a directory in an export of several volumes, and zero for any other directory.
+func LabeledShare(fsys disk.FS, dir string) (layout.Share, error) {
+	var label volumeLabel
+	name := filepath.Join(dir, labelName)
+	if !hasFile(fsys, dir, labelName) {
+		return label.Share, nil
+	}
+	err := readExportFile(fsys, name, &label)
+	if err == nil && label.Number >= label.Modulus {
+		err = fmt.Errorf("%s is invalid: there can be no volume %d of %d", name, label.Number, label.Modulus)
+	}
+	return label.Share, err
+}
+
+// hasFile reports whether dir is known to contain name. If the directory is unreadable, a later step reports the cause.
+func hasFile(fsys disk.FS, dir, name string) bool {
+	_, err := fsys.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
+// IsExportOfVolumes reports whether dir is an export of several volumes, which may be incomplete.
+func IsExportOfVolumes(fsys disk.FS, dir string) bool {
+	return hasFile(fsys, dir, manifestName) || hasFile(fsys, dir, VolumeName(0)) && !hasFile(fsys, dir, catalog.LogName)
+}
+
+// refuseVolumes returns an error if dir is an export of several volumes, or a part of one.
+func refuseVolumes(fsys disk.FS, dir string) error {
+	const action = "restore the cluster with: ottla cluster import %s --store STORE"
+	switch {
+	case IsExportOfVolumes(fsys, dir):
+		return fmt.Errorf("%s is the export of a cluster with several volumes, which a single broker cannot serve; "+action, dir, dir)
+	case hasFile(fsys, dir, labelName):
+		return fmt.Errorf("%s is only one of several volumes of an export, and lacks the partitions of the others; "+action, dir, filepath.Join(dir, ".."))
+	}
+	return nil
+}
+
+// ExportedVolumes returns the volumes of an export of several. It returns an error unless the directories are exactly
+// those that the export wrote.
+func ExportedVolumes(fsys disk.FS, dir string) ([]layout.Share, error) {
+	var m manifest
+	name := filepath.Join(dir, manifestName)
+	if err := readExportFile(fsys, name, &m); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s has volumes but no %s, so the export was interrupted or copied in part; export or copy it again", dir, manifestName)
+	} else if err != nil {
+		return nil, err
+	}
+	if _, err := slotsOf(m.Volumes); err != nil {
+		return nil, fmt.Errorf("%s is invalid; restore the file as the export wrote it: %w", name, err)
+	}
+	slices.SortFunc(m.Volumes, func(a, b layout.Share) int { return int(a.Number) - int(b.Number) })
+	names, err := fsys.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range m.Volumes {
+		at := slices.Index(names, VolumeName(s.Number))
+		if at < 0 {
+			return nil, fmt.Errorf("%s lacks the directory %s; an export is usable only with all its volumes", dir, VolumeName(s.Number))
+		}
+		if err := checkLabel(fsys, filepath.Join(dir, names[at]), volumeLabel{m.exportHead, s}); err != nil {
+			return nil, err
+		}
+		names = slices.Delete(names, at, at+1)
+	}
+	for _, other := range names {
+		if path := filepath.Join(dir, other); strings.HasPrefix(other, exportDirPrefix) && hasFile(fsys, path, labelName) {
+			return nil, fmt.Errorf("%s is not listed in %s; if it is a duplicate or belongs to another export, move it away", path, manifestName)
+		}
+	}
+	return m.Volumes, checkCatalogs(fsys, dir, m.Volumes)
+}
+
+func checkLabel(fsys disk.FS, dir string, want volumeLabel) error {
+	if err := volume.CheckUnmarked(fsys, dir); err != nil {
+		return err
+	}
+	var got volumeLabel
+	switch err := readExportFile(fsys, filepath.Join(dir, labelName), &got); {
+	case err != nil:
+		return fmt.Errorf("failed to identify volume %d: %w", want.Number, err)
+	case got.Export != want.Export:
+		return fmt.Errorf("%s belongs to another export than %s; volumes of different exports cannot be combined", dir, manifestName)
+	case got.Share != want.Share:
+		return fmt.Errorf("%s holds volume %d of %d instead of volume %d of %d; put each directory back under its own name",
+			dir, got.Number, got.Modulus, want.Number, want.Modulus)
+	}
+	return nil
+}
+
+// checkCatalogs checks that the catalogs of an export fit together, because an operator may have replaced damaged ones.
+// The first share must be that of volume 0.
+func checkCatalogs(fsys disk.FS, dir string, shares []layout.Share) error {
+	var controller *catalog.View
+	for _, s := range shares {
+		path := filepath.Join(dir, VolumeName(s.Number))
+		view, err := catalog.Inspect(fsys, path)
+		if controller == nil {
+			controller = view
+		}
+		switch {
+		case err != nil:
+		case view.ClusterID != controller.ClusterID:
+			err = errors.New("it belongs to another cluster than that of volume 0")
+		case view.Followed > controller.Followed:
+			err = errors.New("it is newer than that of volume 0; take the catalogs of all volumes from the same export")
+		default:
+			err = CheckShare(view.Share, s)
+		}
+		if err != nil {
+			return fmt.Errorf("the catalog of %s cannot be used: %w", path, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+)
+
+// logReadsMax is the number of logs whose end a command reads concurrently.
+const logReadsMax = 64
+
+// storedVolume is a volume as a command finds it in the store.
+type storedVolume struct {
+	layout.Share
+	parent uint32
+	last   volume.Status // the position is 0 if the volume has no log
+}
+
+// readVolumes returns the volumes of a store by ascending number, and the count that was last requested. Each partition
+// belongs to exactly one of them. While the cluster grows, their moduli differ.
+func readVolumes(ctx context.Context, store objects.Store) (all []storedVolume, wanted uint32, err error) {
+	chain := []uint32{1}
+	if all, err = readLogs(ctx, store, []storedVolume{{Share: layout.Whole}}); err != nil {
+		return nil, 0, err
+	}
+	for step := 1; ; step++ {
+		// A split follows its request, so a chain that is read after the logs explains all their moduli.
+		if chain, err = volume.Growth(ctx, store, chain); err != nil {
+			return nil, 0, err
+		}
+		if step == len(chain) {
+			break
+		}
+		var children []storedVolume
+		from, to := chain[step-1], chain[step]
+		for number := from; number < to; number++ {
+			if parent, _ := findVolume(all, number%from); parent.Modulus >= to {
+				children = append(children, storedVolume{Share: layout.Share{Number: number, Modulus: to}, parent: parent.Number})
+			}
+		}
+		if children, err = readLogs(ctx, store, children); err != nil {
+			return nil, 0, err
+		}
+		all = append(all, children...)
+	}
+	if _, err := slotsOf(sharesOf(all)); err != nil {
+		return nil, 0, fmt.Errorf("%w: the objects in grow/ do not match the logs: %w", volume.ErrCorrupt, err)
+	}
+	return all, chain[len(chain)-1], nil
+}
+
+// readLogs returns a copy of volumes with the current end of each log.
+func readLogs(ctx context.Context, store objects.Store, volumes []storedVolume) ([]storedVolume, error) {
+	volumes = slices.Clone(volumes)
+	errs, slots := make([]error, len(volumes)), make(chan struct{}, logReadsMax)
+	var reads sync.WaitGroup
+	for i := range volumes {
+		slots <- struct{}{}
+		reads.Go(func() {
+			v := &volumes[i]
+			v.last, errs[i] = volume.LastOf(ctx, store, v.Number)
+			v.Modulus = max(v.Modulus, v.last.Modulus)
+			<-slots
+		})
+	}
+	reads.Wait()
+	return volumes, cmp.Or(errs...)
+}
+
+func findVolume(all []storedVolume, number uint32) (v storedVolume, found bool) {
+	if at := slices.IndexFunc(all, func(v storedVolume) bool { return v.Number == number }); at >= 0 {
+		return all[at], true
+	}
+	return v, false
+}
+
+func sharesOf(all []storedVolume) (shares []layout.Share) {
+	for _, v := range all {
+		shares = append(shares, v.Share)
+	}
+	return shares
+}
+
+// slotsOf returns, for each number below the highest modulus, the share that includes it. It returns an error unless
+// there is exactly one.
+func slotsOf(shares []layout.Share) ([]layout.Share, error) {
+	count := uint32(1)
+	for _, s := range shares {
+		if s.Number >= s.Modulus || s.Modulus > volume.CountMax {
+			return nil, fmt.Errorf("there can be no volume %d of %d", s.Number, s.Modulus)
+		}
+		count = max(count, s.Modulus)
+	}
+	slots := make([]layout.Share, count)
+	for _, s := range shares {
+		if count%s.Modulus != 0 {
+			return nil, fmt.Errorf("volume %d of %d cannot belong to a cluster with %d volumes", s.Number, s.Modulus, count)
+		}
+		for i := s.Number; i < count; i += s.Modulus {
+			if slots[i].Modulus != 0 {
+				return nil, fmt.Errorf("the partitions of volume %d are listed twice", i)
+			}
+			slots[i] = s
+		}
+	}
+	if missing := slices.Index(slots, layout.Share{}); missing >= 0 {
+		return nil, fmt.Errorf("volume %d of %d is not listed", missing, count)
+	}
+	return slots, nil
+}
+
+// read calls do with the options that select the content of v, which is one of all.
+//
+// A child that a split has yet to create has the content of its parent, which does not change until then. If the log
+// of the child was lost instead, the parent's catalog no longer includes its share, and CheckShare fails.
+func (v storedVolume) read(all []storedVolume, o volume.Options, do func(volume.Options) error) error {
+	source, name := v, fmt.Sprintf("volume %d", v.Number)
+	if v.last.Position == 0 {
+		source, _ = findVolume(all, v.parent)
+		name += fmt.Sprintf(", which has no objects in v/%d/log/", v.Number)
+	}
+	o.Number, o.Position = source.Number, source.last.Position
+	err := do(o)
+	if err != nil && len(all) > 1 {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return err
+}
+
+// CheckShare returns an error unless a catalog with the share stored can be that of a volume. It is the parent's until
+// the volume is first served.
+func CheckShare(stored, volume layout.Share) error {
+	if volume.Modulus%stored.Modulus != 0 || !stored.Has(uint64(volume.Number)) {
+		return fmt.Errorf("the data is that of volume %d of %d, and lacks partitions of volume %d of %d",
+			stored.Number, stored.Modulus, volume.Number, volume.Modulus)
+	}
+	return nil
+}
