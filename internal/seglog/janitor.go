@@ -25,10 +25,11 @@ var errTrimming = errors.New("log is being trimmed")
 // logs, keeps recovery points, and looks at the free space. It is never needed for correctness: what it had not done when
 // the process ended is found and done by the next one.
 type janitor struct {
-	s    *Store
-	stop chan struct{}
-	done chan struct{}
-	kick chan struct{}
+	ticker *time.Ticker
+	s      *Store
+	stop   chan struct{}
+	done   chan struct{}
+	kick   chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -46,7 +47,7 @@ type unlinkJob struct {
 }
 
 func newJanitor(s *Store) *janitor {
-	j := &janitor{s: s, stop: make(chan struct{}), done: make(chan struct{}), kick: make(chan struct{}, 1)}
+	j := &janitor{s: s, ticker: time.NewTicker(janitorTick), stop: make(chan struct{}), done: make(chan struct{}), kick: make(chan struct{}, 1)}
 	j.mu.points = map[*Log]int64{}
 	return j
 }
@@ -99,14 +100,13 @@ func (s *Store) noteRecoveryPoint(l *Log, base int64) {
 
 func (j *janitor) run() {
 	defer close(j.done)
-	ticker := time.NewTicker(janitorTick)
-	defer ticker.Stop()
+	defer j.ticker.Stop()
 	for tick := 1; ; {
 		select {
 		case <-j.stop:
 			return
 		case <-j.kick:
-		case <-ticker.C:
+		case <-j.ticker.C:
 			j.s.refreshFree()
 			j.movePoints()
 			j.s.flusher.signal()

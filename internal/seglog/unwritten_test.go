@@ -19,6 +19,7 @@ var heldID = [16]byte{7}
 
 func openHeld(t *testing.T, s *Store) *Log {
 	t.Helper()
+	s.janitor.ticker.Stop() // On a slow machine, its next tick would write the batches that the test expects in memory.
 	cfg := journalConfig()
 	cfg.FileDeleteDelayMillis = 3600_000 // a test calls the janitor itself
 	return openLog(t, s, OpenOptions{Config: cfg, TopicID: heldID, Unclean: true})
