@@ -71,7 +71,7 @@ func readExportFile(fsys disk.FS, name string, content any) error {
 	case head.Format > exportFormat:
 		return fmt.Errorf("%s has format %d, which needs a newer version of Ottla", name, head.Format)
 	case head.Format < exportFormat || head.Export == "":
-		err = errors.New(`it lacks "format" or "export"`)
+		err = errors.New(`the field "format" or "export" is missing`)
 	default:
 		err = json.Unmarshal(text, content)
 	}
@@ -184,9 +184,9 @@ func checkCatalogs(fsys disk.FS, dir string, shares []layout.Share) error {
 		switch {
 		case err != nil:
 		case view.ClusterID != controller.ClusterID:
-			err = errors.New("it belongs to another cluster than that of volume 0")
+			err = errors.New("the cluster id differs from that of volume 0")
 		case view.Followed > controller.Followed:
-			err = errors.New("it is newer than that of volume 0; take the catalogs of all volumes from the same export")
+			err = errors.New("the catalog of volume 0 is older; take the catalogs of all volumes from the same export")
 		default:
 			err = CheckShare(view.Share, s)
 		}

@@ -39,7 +39,7 @@ func importSources(fsys disk.FS, dir string) (all []importSource, err error) {
 		if _, err := fsys.Stat(filepath.Join(dir, catalog.LogName)); err != nil {
 			return nil, fmt.Errorf("%s is not an Ottla data directory: %w", dir, err)
 		}
-		if view, err := catalog.Inspect(fsys, dir); err == nil && view.Share != layout.Whole { // a volume without its label
+		if view, err := catalog.Inspect(fsys, dir); err == nil && view.Share != layout.Whole { // its label is lost
 			return nil, fmt.Errorf("%s is only one of several volumes; import the whole export", dir)
 		}
 		return []importSource{{dir, layout.Whole}}, nil
