@@ -21,6 +21,8 @@ import (
 
 // Metrics of other programs, by whose documentation and source they are called so.
 var foreign = []string{
+	// Prometheus records this for each target.
+	"up",
 	"jvm_memory_max_bytes", "jvm_memory_bytes_max", "jvm_memory_pool_collection_used_bytes", // jmx_exporter
 	"vectorized_kafka_handler_requests_completed_total", "vectorized_cluster_producer_state_manager_evicted_producers",
 	"vectorized_cluster_producer_state_manager_producer_manager_total_active_producers", // Redpanda /metrics

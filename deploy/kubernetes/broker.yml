@@ -1,4 +1,4 @@
-# Three brokers that share a bucket. One serves, and the others stand by and pass clients on to it. They need no
+# Three brokers that share a bucket. Each accepts clients, and can take over from another. They need no
 # persistent volumes, because /data holds only a copy of the bucket's data.
 # First create the secret "ottla" (see docs/cluster.md), and set the bucket below. Clients connect to ottla:9092 and
 # authenticate with SCRAM-SHA-512.
@@ -63,6 +63,7 @@ spec:
             failureThreshold: 60
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
+          # Not /readyz: all brokers are unready while the bucket fails, and a restart does not help.
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 20

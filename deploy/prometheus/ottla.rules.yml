@@ -57,9 +57,10 @@ groups:
           summary: "writes are rejected on {{ $labels.instance }}, usually because the disk is full; see /readyz for the cause"
           description: "Reads continue, and producers retry. Writes resume automatically when disk space is free."
           runbook: docs/runbooks/disk-full.md
-      # Below log.free.disk.min.bytes nothing is appended.
+      # Below log.free.disk.min.bytes nothing is appended. A cluster's broker reports 0 for both gauges while it serves
+      # no data, so the trend ignores zeros.
       - alert: OttlaDiskFillsUp
-        expr: predict_linear(ottla_log_free_bytes[1h], 4 * 3600) < ottla_log_free_min_bytes or ottla_log_free_bytes < 2 * ottla_log_free_min_bytes
+        expr: (predict_linear((ottla_log_free_bytes > 0)[1h:1m], 4 * 3600) < ottla_log_free_min_bytes and ottla_log_free_bytes > 0) or ottla_log_free_bytes < 2 * ottla_log_free_min_bytes
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -115,6 +116,16 @@ groups:
           summary: "no broker of the cluster serves: clients can neither write nor read"
           description: "All brokers stand by, are down, or cannot be scraped. Run: ottla cluster status --store STORE"
           runbook: docs/runbooks/no-broker-serves.md
+      # A failed scrape counts too: without a controller, a broker cannot check the password for /metrics.
+      # If the cluster has no controller at all, only OttlaNoBrokerServes fires.
+      - alert: OttlaBrokerWithoutController
+        expr: (ottla_controller_contact_age_seconds >= 30 or (up == 0 and last_over_time(ottla_controller_contact_age_seconds[1d]))) and on (job, namespace, cluster) ottla_cluster_serves == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no contact with the controller, or cannot be scraped"
+          description: "A broker without contact accepts no clients. Check its /readyz, and that it reaches the controller on store.peer.port."
+          runbook: docs/runbooks/no-controller.md
       - record: cluster:ottla_store_size_bytes:growth1d
         expr: max by (job, namespace, cluster) (last_over_time(ottla_store_size_bytes[10m])) - min by (job, namespace, cluster) (min_over_time(ottla_store_size_bytes[1d]))
       - record: cluster:ottla_store_needed_bytes:range1d

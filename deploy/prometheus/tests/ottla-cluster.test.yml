@@ -35,6 +35,43 @@ tests:
               summary: "no broker of the cluster serves: clients can neither write nor read"
               description: "All brokers stand by, are down, or cannot be scraped. Run: ottla cluster status --store STORE"
               runbook: docs/runbooks/no-broker-serves.md
+  - name: a2 is cut off, a3 also rejects scrapes, a4 restarts, a5 is a single broker, and cluster b has no controller
+    interval: 1m
+    input_series:
+      - {series: 'ottla_cluster_serves{job="ottla", cluster="a", instance="a1"}', values: 1x25}
+      - {series: 'ottla_controller_contact_age_seconds{job="ottla", cluster="a", instance="a1"}', values: 3x25}
+      - {series: 'ottla_controller_contact_age_seconds{job="ottla", cluster="a", instance="a2"}', values: 3x9 40+60x9 3x5}
+      - {series: 'ottla_controller_contact_age_seconds{job="ottla", cluster="a", instance="a3"}', values: 3x9 stale _x9 3x5}
+      - {series: 'up{job="ottla", cluster="a", instance="a3"}', values: 1x9 0x9 1x5}
+      - {series: 'ottla_controller_contact_age_seconds{job="ottla", cluster="a", instance="a4"}', values: 3x13 stale _x2 3x8}
+      - {series: 'up{job="ottla", cluster="a", instance="a4"}', values: 1x13 0x2 1x8}
+      - {series: 'up{job="ottla", cluster="a", instance="a5"}', values: 1x9 0x15}
+      - {series: 'ottla_cluster_serves{job="ottla", cluster="b", instance="b1"}', values: 0x25}
+      - {series: 'ottla_controller_contact_age_seconds{job="ottla", cluster="b", instance="b1"}', values: 40+60x25}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: OttlaBrokerWithoutController, exp_alerts: []}
+      - eval_time: 16m
+        alertname: OttlaBrokerWithoutController
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ottla, cluster: a, instance: a2}
+            exp_annotations:
+              summary: "a2 has no contact with the controller, or cannot be scraped"
+              description: "A broker without contact accepts no clients. Check its /readyz, and that it reaches the controller on store.peer.port."
+              runbook: docs/runbooks/no-controller.md
+          - exp_labels: {severity: warning, job: ottla, cluster: a, instance: a3}
+            exp_annotations:
+              summary: "a3 has no contact with the controller, or cannot be scraped"
+              description: "A broker without contact accepts no clients. Check its /readyz, and that it reaches the controller on store.peer.port."
+              runbook: docs/runbooks/no-controller.md
+      - {eval_time: 21m, alertname: OttlaBrokerWithoutController, exp_alerts: []}
+  - name: a handover does not look like a disk that fills up, nor does taking over again
+    interval: 1m
+    input_series:
+      - {series: 'ottla_log_free_bytes{job="ottla", cluster="a", instance="a1"}', values: 5e10x59 0x19 5e10x30}
+      - {series: 'ottla_log_free_min_bytes{job="ottla", cluster="a", instance="a1"}', values: 268435456x59 0x19 268435456x30}
+    alert_rule_test:
+      - {eval_time: 79m, alertname: OttlaDiskFillsUp, exp_alerts: []}
+      - {eval_time: 90m, alertname: OttlaDiskFillsUp, exp_alerts: []}
   - name: a single broker, which stops
     interval: 1m
     input_series:
