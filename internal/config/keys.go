@@ -19,11 +19,11 @@ var mainKeys = []Key{
 		Doc: "The data directory. Only one is allowed. It is created if it does not exist."},
 
 	{Name: "store", Type: String, Nullable: true, Flag: "store", Section: SectionBroker,
-		Doc: "The storage that several brokers share: s3://BUCKET/PREFIX, or a directory for brokers on one machine. One broker serves; the others stand by to take over. With a store, log.dirs holds only a local copy, which is safe to lose. Without one, log.dirs holds the data of a single broker. The endpoint, region and credentials come from the same places as for the AWS tools: AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_CA_BUNDLE, AWS_PROFILE and the AWS configuration files."},
+		Doc: "The storage that several brokers share: s3://BUCKET/PREFIX, or a directory for brokers on one machine. Every broker accepts clients, and can take over from one that fails. With a store, log.dirs holds only a local copy, which is safe to lose. Without one, log.dirs holds the data of a single broker. The endpoint, region and credentials come from the same places as for the AWS tools: AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_CA_BUNDLE, AWS_PROFILE and the AWS configuration files."},
 	{Name: "store.commit.interval.ms", Type: Int, Nullable: true, Max: 10_000, Section: SectionBroker,
 		Doc: "The minimum time between the starts of two commits to the store. Each commit is one request, which an S3 provider charges for, and an acks=all response waits for a commit. If not set, it is 100 for a bucket and 0 for a directory."},
 	{Name: "store.peer.port", Type: Int, Default: "0", Max: 65535, Section: SectionBroker,
-		Doc: "The port on which brokers that share a store connect to each other. It is opened on the address of the first listener that other machines can reach. 0 picks a free port."},
+		Doc: "The port on which brokers that share a store connect to each other. It is opened on the address of the first listener that other machines can reach. Every broker must be able to reach this port of every other. 0 picks a free port."},
 	{Name: "store.volumes", Type: Int, Default: "1", Min: 1, Max: 256, Section: SectionBroker,
 		Doc: "The number of volumes of a new store. The partitions are spread over the volumes, and the volumes over the brokers. The key has no effect on an existing store; use `ottla cluster grow` for that."},
 	{Name: "store.cache.bytes", Type: Long, Default: "10737418240", Min: 64 << 20, Section: SectionBroker,
