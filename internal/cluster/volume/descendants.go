@@ -89,11 +89,25 @@ func (s *sweeper) horizonPosition(number uint32, d *descendant) (uint64, error) 
 
 // readHorizon updates d.needs.
 func (s *sweeper) readHorizon(number uint32, d *descendant) error {
-	v := s.v
 	position, err := s.horizonPosition(number, d)
 	if err != nil {
 		return err
 	}
+	err = s.readNeeds(number, position, d)
+	// The descendant has deleted that checkpoint if its own horizon is later. With a shorter Options.Keep, or without
+	// modification times, that can happen at every sweep. Any committed checkpoint is a safe horizon, so try the next.
+	for _, mark := range d.marks {
+		if errors.Is(err, ErrCorrupt) && mark.position > position {
+			position = mark.position
+			err = s.readNeeds(number, position, d)
+		}
+	}
+	return err
+}
+
+// readNeeds sets d.needs from the checkpoint that was current at the given position.
+func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error {
+	v := s.v
 	h, _, err := getHead(v.ctx, v.o.Store, logNameOf(number, position))
 	switch {
 	case err != nil:

@@ -393,6 +393,28 @@ func TestUnreadableDescendant(t *testing.T) {
 	}
 }
 
+// TestChildSweepsFirst checks that a parent frees space although a busy child always deletes its horizon sooner.
+func TestChildSweepsFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFamily(t, 1, 2)
+		f.o.Keep = 3 * time.Minute
+		f.write(1, 0, 10)
+		f.split(f.owners[0], 2)
+		f.checkpoint(f.owners[0])
+		f.o.Keep = -1
+		f.checkpoint(f.open(1))
+		<-time.After(10 * time.Minute)
+		for range 20 {
+			f.write(1, 0, 10)
+			f.checkpoint(f.owners[1])
+			<-time.After(30 * time.Second)
+		}
+		if f.verify(); slices.Contains(storedNames(t, f.store), "data/1/1") {
+			t.Error("the shared object was not deleted")
+		}
+	})
+}
+
 // TestSweepRequests checks that a sweep sends a constant number of requests for each descendant, and none for those
 // that no longer share an object.
 func TestSweepRequests(t *testing.T) {

@@ -85,7 +85,7 @@ func (v *Volume) Split(ctx context.Context, modulus uint32) error {
 		v.mu.closing = true // the caller's own cancellation is not worth a message
 		v.failLocked(context.Cause(ctx))
 	})()
-	// The parent commits first (rule 10). Otherwise its next owner would still accept writes to the children's partitions.
+	// The parent commits first (rule 10). Otherwise its next owner would still write to the children's files.
 	b, err := v.commitSplit(modulus)
 	if err == nil {
 		err = createChildren(v.ctx, v.o.Store, b, newChildren(v.o.Number, from, modulus))
