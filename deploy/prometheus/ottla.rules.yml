@@ -3,8 +3,11 @@
 groups:
   - name: ottla-producers
     rules:
+      # The controller issues the ids of a whole cluster, so each of its brokers gets the Produce requests of all.
+      - record: instance:ottla_cluster_produce:rate15m
+        expr: (0 * ottla_cluster_serves + on (job, namespace, cluster) group_left () sum by (job, namespace, cluster) (rate(ottla_requests_total{api="Produce"}[15m]) and ignoring (api) ottla_cluster_serves)) or sum without (api) (rate(ottla_requests_total{api="Produce"}[15m]))
       - alert: OttlaProducersRecreated
-        expr: rate(ottla_producer_ids_issued_total[15m]) / ignoring (api) (rate(ottla_requests_total{api="Produce"}[15m]) > 0) > 0.05 and rate(ottla_producer_ids_issued_total[15m]) > 1 / 60
+        expr: rate(ottla_producer_ids_issued_total[15m]) / (instance:ottla_cluster_produce:rate15m > 0) > 0.05 and rate(ottla_producer_ids_issued_total[15m]) > 1 / 60
         for: 30m
         labels: {severity: warning, horseman: H1}
         annotations:
@@ -107,6 +110,15 @@ groups:
   # Single brokers export none of these series.
   - name: ottla-cluster
     rules:
+      # Only the controller counts these volumes, and it may change while the alert is pending.
+      - alert: OttlaVolumesUnserved
+        expr: max by (job, namespace, cluster) (ottla_volumes_unserved) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "no broker serves {{ $value }} of the cluster's volumes: their partitions and coordinators are unavailable"
+          description: "Run: ottla cluster status --store STORE"
+          runbook: docs/runbooks/volume-unserved.md
       # The cluster is remembered for a day, so that the alert also fires when no broker can be scraped.
       - alert: OttlaNoBrokerServes
         expr: count by (job, namespace, cluster) (last_over_time(ottla_cluster_serves[1d])) unless on (job, namespace, cluster) ottla_cluster_serves == 1
@@ -126,10 +138,20 @@ groups:
           summary: "{{ $labels.instance }} has no contact with the controller, or cannot be scraped"
           description: "A broker without contact accepts no clients. Check its /readyz, and that it reaches the controller on store.peer.port."
           runbook: docs/runbooks/no-controller.md
+      # Each broker reports its own volumes. The sums exist only while they cover all volumes. Brokers are not scraped
+      # at the same moment, so a volume that moves may count twice or not at all; the medians ignore that.
+      - record: cluster:ottla_store_needed_bytes:sum
+        expr: sum by (job, namespace, cluster) (ottla_store_needed_bytes) unless on (job, namespace, cluster) ottla_volumes_unserved > 0
+      - record: cluster:ottla_store_size_bytes:sum
+        expr: (sum by (job, namespace, cluster) (ottla_store_size_bytes) and cluster:ottla_store_needed_bytes:sum) unless on (job, namespace, cluster) (ottla_store_needed_bytes unless ottla_store_size_bytes)
+      - record: cluster:ottla_store_needed_bytes:median15m
+        expr: quantile_over_time(0.5, cluster:ottla_store_needed_bytes:sum[15m]) and cluster:ottla_store_needed_bytes:sum
+      - record: cluster:ottla_store_size_bytes:median15m
+        expr: quantile_over_time(0.5, cluster:ottla_store_size_bytes:sum[15m]) and cluster:ottla_store_size_bytes:sum
       - record: cluster:ottla_store_size_bytes:growth1d
-        expr: max by (job, namespace, cluster) (last_over_time(ottla_store_size_bytes[10m])) - min by (job, namespace, cluster) (min_over_time(ottla_store_size_bytes[1d]))
+        expr: last_over_time(cluster:ottla_store_size_bytes:sum[10m]) - min_over_time(cluster:ottla_store_size_bytes:median15m[1d])
       - record: cluster:ottla_store_needed_bytes:range1d
-        expr: max by (job, namespace, cluster) (max_over_time(ottla_store_needed_bytes[1d])) - min by (job, namespace, cluster) (min_over_time(ottla_store_needed_bytes[1d]))
+        expr: max_over_time(cluster:ottla_store_needed_bytes:median15m[1d]) - min_over_time(cluster:ottla_store_needed_bytes:median15m[1d])
       - record: cluster:ottla_store_delete_delay_seconds:max
         expr: max by (job, namespace, cluster) (last_over_time(ottla_store_delete_delay_seconds[10m]))
       # What a healthy store may hold only because of the delay: the uploads of that time, at the rate of the day's
@@ -143,15 +165,18 @@ groups:
         labels: {severity: warning, cause: size}
         annotations:
           summary: "the store has grown by {{ $value | humanize1024 }}B within a day, which its topics do not explain"
-          description: "No data is at risk, but storage costs rise. Look for failed checkpoints in the log of the serving broker."
+          description: "No data is at risk, but storage costs rise. Look for failed checkpoints in the brokers' logs."
           runbook: docs/runbooks/store-grows.md
+      # When a broker last had all its volumes swept or, before that, when it started to serve.
+      - record: instance:ottla_store_swept_timestamp_seconds:last
+        expr: ottla_store_last_sweep_timestamp_seconds > 0 or (last_over_time(instance:ottla_store_swept_timestamp_seconds:last[10m]) and ottla_store_last_sweep_timestamp_seconds) or timestamp(ottla_store_last_sweep_timestamp_seconds)
       # Without a sweep nothing is deleted, and the size of the store is unknown. A new owner reports 0 until its first
-      # sweep, so the sweeps of earlier owners count too.
+      # sweep, so the sweeps of earlier owners count too. The second half finds one broker that fails among others.
       - alert: OttlaStoreGrows
-        expr: time() - max by (job, namespace, cluster) (max_over_time(ottla_store_last_sweep_timestamp_seconds[1d])) > cluster:ottla_store_delete_delay_seconds:max / 5 + 1800
+        expr: time() - max by (job, namespace, cluster) (max_over_time(ottla_store_last_sweep_timestamp_seconds[1d])) > cluster:ottla_store_delete_delay_seconds:max / 5 + 1800 or time() - min by (job, namespace, cluster) (instance:ottla_store_swept_timestamp_seconds:last) > cluster:ottla_store_delete_delay_seconds:max / 5 + 1800
         for: 30m
         labels: {severity: warning, cause: sweep}
         annotations:
-          summary: "no sweep of the store succeeds: objects that are no longer needed may never be deleted"
+          summary: "sweeps of the store fail: objects that are no longer needed may never be deleted"
           description: "No data is at risk, but storage costs rise. Check that the brokers may list and delete objects."
           runbook: docs/runbooks/store-grows.md

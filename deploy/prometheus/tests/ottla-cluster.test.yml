@@ -97,7 +97,7 @@ tests:
           - exp_labels: {severity: warning, cause: size, job: ottla}
             exp_annotations:
               summary: "the store has grown by 89.41GiB within a day, which its topics do not explain"
-              description: "No data is at risk, but storage costs rise. Look for failed checkpoints in the log of the serving broker."
+              description: "No data is at risk, but storage costs rise. Look for failed checkpoints in the brokers' logs."
               runbook: docs/runbooks/store-grows.md
   - name: a steady load with a short retention fills the delay, and stays far above the topics
     interval: 5m
@@ -164,7 +164,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cause: sweep, job: ottla}
             exp_annotations:
-              summary: "no sweep of the store succeeds: objects that are no longer needed may never be deleted"
+              summary: "sweeps of the store fail: objects that are no longer needed may never be deleted"
               description: "No data is at risk, but storage costs rise. Check that the brokers may list and delete objects."
               runbook: docs/runbooks/store-grows.md
   - name: sweeps stop, so that the size seems constant
@@ -182,7 +182,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cause: sweep, job: ottla}
             exp_annotations:
-              summary: "no sweep of the store succeeds: objects that are no longer needed may never be deleted"
+              summary: "sweeps of the store fail: objects that are no longer needed may never be deleted"
               description: "No data is at risk, but storage costs rise. Check that the brokers may list and delete objects."
               runbook: docs/runbooks/store-grows.md
       - {eval_time: 190m, alertname: OttlaStoreGrows, exp_alerts: []}
