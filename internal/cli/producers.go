@@ -106,10 +106,12 @@ func printSources(w io.Writer, r *sources.Report, bySource bool) error {
 
 func printAdvice(w io.Writer, r *sources.Report) {
 	if caution := r.Caution(); caution != "" {
-		printLine(w, "\n%s", caution)
+		fmt.Fprintln(w)
+		printLine(w, "%s", caution)
 	}
 	for _, a := range r.Advice() {
-		printLine(w, "\nThis looks like a leak. %s", a.Finding)
+		fmt.Fprintln(w)
+		printLine(w, "This looks like a leak. %s", a.Finding)
 		printLine(w, "A quota can slow the leak. Start with a trial quota, which delays no client and shows its effect in the TRIAL column. Run this with your connection flags:")
 		printLine(w, "  ottla %s", a.Trial)
 		printLine(w, "%s", a.Affected)

@@ -104,3 +104,11 @@ func TestMissingVolumeFailsCommands(t *testing.T) {
 		t.Errorf("txn hanging: exit code %d: %s", code, text)
 	}
 }
+
+func TestAdviceFollowsAnEmptyLine(t *testing.T) {
+	var out strings.Builder
+	printAdvice(&out, &sources.Report{ServingBrokers: 3, Applications: []sources.Application{{Leaks: true}}})
+	if got := out.String(); !strings.HasPrefix(got, "\nThis looks like a leak.") || !strings.Contains(got, "up to 3 times") {
+		t.Errorf("got %q", got)
+	}
+}

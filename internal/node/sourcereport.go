@@ -60,11 +60,11 @@ func (h *home) reportSources(ctx context.Context, top int) sources.Report {
 func (c *clusterFront) reportSources(ctx context.Context, registry *sources.Registry, top int) sources.Report {
 	l := c.follower.Layout()
 	brokers := slices.DeleteFunc(slices.Clone(l.Brokers), func(b layout.Broker) bool { return b.Offline || b.ID == c.id })
-	brokers = append(brokers, layout.Broker{ID: c.id, Address: c.process.address()}) // the layout may predate this controller
+	brokers = append(brokers, layout.Broker{ID: c.id, Address: c.process.address()}) // the layout may be outdated
 	usages := make([]*brokerUsage, len(brokers))
 	var calls sync.WaitGroup
 	for i, b := range brokers {
-		calls.Go(func() { usages[i], _ = usageCall.Do(ctx, c, b.Address, &struct{}{}) }) // a failure shows as missing volumes
+		calls.Go(func() { usages[i], _ = usageCall.Do(ctx, c, b.Address, &struct{}{}) }) // nil after a failure
 	}
 	calls.Wait()
 	r := registry.Top(top, time.Now())
