@@ -184,12 +184,13 @@ func (c *simCluster) start(id int32, settings ...string) {
 	local := disk.NewMem()
 	c.update(func() {
 		if old := c.disks[id]; old != nil {
+			_ = old.SyncFS("/") // otherwise the record of unsynced changes grows with each restart
 			local = old.KillClone()
 		}
 		c.processes[id], c.disks[id] = p, local
 	})
 	o := node.Options{
-		Config: c.configOf(id, settings), FS: disk.NewFaulty(local, p.faults), Listen: p.listen, Store: simStore{p},
+		Config: c.configOf(id, settings), FS: disk.NewFaulty(disk.NewUnsynced(local), p.faults), Listen: p.listen, Store: simStore{p},
 		Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
 	}
 	c.running.Go(func() {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -22,8 +23,9 @@ type Mem struct {
 	mu   struct {
 		sync.Mutex
 		objects map[string]memObject
-		random  *rand.Rand // nil until SetFaults is called
-		faults  int        // each kind of fault has a probability of 1/faults; 0 disables faults
+		names   map[string][]string // sorted, by directory, so that List does not slow down in a long simulation
+		random  *rand.Rand          // nil until SetFaults is called
+		faults  int                 // each kind of fault has a probability of 1/faults; 0 disables faults
 		creates int
 	}
 }
@@ -36,7 +38,7 @@ type memObject struct {
 // NewMem returns an empty store without faults.
 func NewMem() *Mem {
 	m := &Mem{}
-	m.mu.objects = map[string]memObject{}
+	m.mu.objects, m.mu.names = map[string]memObject{}, map[string][]string{}
 	return m
 }
 
@@ -54,6 +56,9 @@ func (m *Mem) Clone() *Mem {
 	defer m.mu.Unlock()
 	c := NewMem()
 	c.mu.objects = maps.Clone(m.mu.objects)
+	for dir, names := range m.mu.names {
+		c.mu.names[dir] = slices.Clone(names)
+	}
 	return c
 }
 
@@ -102,9 +107,17 @@ func (m *Mem) create(name string, data []byte) error {
 	if _, taken := m.mu.objects[name]; taken {
 		return fs.ErrExist
 	}
-	m.mu.objects[name] = memObject{data, time.Now()}
+	m.putLocked(name, data)
 	m.mu.creates++
 	return nil
+}
+
+func (m *Mem) putLocked(name string, data []byte) {
+	m.mu.objects[name] = memObject{data, time.Now()}
+	dir, _ := path.Split(name)
+	if i, found := slices.BinarySearch(m.mu.names[dir], name); !found {
+		m.mu.names[dir] = slices.Insert(m.mu.names[dir], i, name)
+	}
 }
 
 // Put implements Store.
@@ -114,7 +127,7 @@ func (m *Mem) Put(ctx context.Context, name string, data []byte) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.objects[name] = memObject{slices.Clone(data), time.Now()}
+	m.putLocked(name, slices.Clone(data))
 	return nil
 }
 
@@ -149,8 +162,14 @@ func (m *Mem) List(ctx context.Context, prefix, after string, limit int) (out []
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for name, o := range m.mu.objects {
-		if strings.HasPrefix(name, prefix) && name > after {
+	first := max(prefix, after+"\x00")
+	for _, names := range m.mu.names {
+		start, _ := slices.BinarySearch(names, first)
+		for i, name := range names[start:] {
+			if i == limit || !strings.HasPrefix(name, prefix) {
+				break
+			}
+			o := m.mu.objects[name]
 			out = append(out, Object{name, int64(len(o.data)), o.modified})
 		}
 	}
@@ -167,6 +186,10 @@ func (m *Mem) Delete(ctx context.Context, names []string) error {
 	defer m.mu.Unlock()
 	for _, name := range names {
 		delete(m.mu.objects, name)
+		dir, _ := path.Split(name)
+		if i, found := slices.BinarySearch(m.mu.names[dir], name); found {
+			m.mu.names[dir] = slices.Delete(m.mu.names[dir], i, i+1)
+		}
 	}
 	return nil
 }
