@@ -66,6 +66,9 @@ func (b *Broker) deleteTopics(ctx context.Context, r *wire.Request, req *kmsg.De
 			doomed = append(doomed, id)
 		}
 	}
+	if refusal := refuseUnintended(r, doomed); refusal != nil {
+		return refusal
+	}
 	state := slices.IndexFunc(doomed, func(id [16]byte) bool { return d.name[id] == transactor.Topic })
 	if state < 0 || b.home.Transactions == nil {
 		d.remove(doomed)

@@ -29,6 +29,8 @@ type Forwarded struct {
 	// SoftwareName and SoftwareVersion are set only for InitProducerId, which records the source of the id.
 	SoftwareName    string `json:"software_name,omitempty"`
 	SoftwareVersion string `json:"software_version,omitempty"`
+	// TopicIDs is set only for DeleteTopics; see intendedTopics. Each id has 16 bytes.
+	TopicIDs []byte `json:"topic_ids,omitempty"`
 }
 
 // ForwardResult is the controller's response to a forwarded request.
@@ -73,6 +75,9 @@ func (b *Broker) forwardChange(r *wire.Request, done chan<- struct{}) wire.Reply
 	f := newForwarded(r, r.Body)
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {
 		defer close(done)
+		if req, is := r.Body.(*kmsg.DeleteTopicsRequest); is {
+			f.TopicIDs = b.encodeIntendedTopics(req)
+		}
 		resp, throttle, err := b.forward(ctx, f)
 		if r.Throttle = throttle; err != nil {
 			resp = forwardFailed(r.Body, err)
@@ -115,6 +120,9 @@ func (b *Broker) decodeForwarded(f *Forwarded) (*wire.Request, error) {
 	}
 	if req, is := r.Body.(*kmsg.InitProducerIDRequest); is && req.TransactionalID != nil {
 		return nil, errors.New("a request with a transactional id must go to its coordinator")
+	}
+	if kmsg.Key(f.Key) == kmsg.DeleteTopics {
+		r.State = decodeIntendedTopics(f.TopicIDs)
 	}
 	return r, nil
 }
