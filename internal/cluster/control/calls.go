@@ -16,6 +16,9 @@ const (
 	pollMax = time.Second
 	// callMax is the timeout of a call that needs neither the store nor a large transfer.
 	callMax = 3 * time.Second
+	// quickUpdateMax is the longest timeout for an update of the catalog of up to quickUpdateBytesMax. It bounds how
+	// long a lost call delays the return of a broker.
+	quickUpdateMax, quickUpdateBytesMax = 12 * time.Second, 1 << 20
 	// retryPause is the delay before a failed call is repeated.
 	retryPause = 100 * time.Millisecond
 
@@ -30,7 +33,7 @@ var (
 		Name: "follow", RequestBytesMax: reportBytesMax, ResponseBytesMax: reportBytesMax, Timeout: callMax,
 	}
 	// changesCall returns the result of Catalog.Since.
-	changesCall = peers.Call[changesRequest, []byte]{
+	changesCall = peers.Call[changesRequest, changesResponse]{
 		Name: "changes", RequestBytesMax: smallBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
 	}
 	// revisionCall returns the catalog's revision after a new ownership check.
@@ -94,6 +97,12 @@ type news struct {
 type changesRequest struct {
 	Epoch int32  `json:"epoch"` // A copy must not get ahead of the controller that its broker follows.
 	After uint64 `json:"after"`
+	Large bool   `json:"large,omitempty"` // the caller allows time for more than quickUpdateBytesMax
+}
+
+type changesResponse struct {
+	Update []byte `json:"update"`
+	Large  bool   `json:"large,omitempty"` // the update was omitted; ask again with changesRequest.Large
 }
 
 type forwardRequest struct {

@@ -130,7 +130,7 @@ func (c *Controller) Close() {
 	mux := c.o.Mux
 	followCall.Handle(mux, func(context.Context, *report) (*news, error) { return &news{Closed: true}, nil })
 	forwardCall.Handle(mux, func(context.Context, *forwardRequest) (*forwardResponse, error) { return &forwardResponse{}, nil })
-	changesCall.Handle(mux, func(context.Context, *changesRequest) (*[]byte, error) { return nil, errClosed })
+	changesCall.Handle(mux, func(context.Context, *changesRequest) (*changesResponse, error) { return nil, errClosed })
 	revisionCall.Handle(mux, func(context.Context, *struct{}) (*uint64, error) { return nil, errClosed })
 }
 
@@ -199,10 +199,13 @@ func (c *Controller) follow(ctx context.Context, r *report) (*news, error) {
 }
 
 // changes handles changesCall.
-func (c *Controller) changes(_ context.Context, r *changesRequest) (*[]byte, error) {
+func (c *Controller) changes(_ context.Context, r *changesRequest) (*changesResponse, error) {
 	if r.Epoch != c.o.Epoch {
 		return nil, errClosed
 	}
 	update, err := c.catalog().Since(r.After)
-	return &update, err
+	if len(update) > quickUpdateBytesMax && !r.Large {
+		return &changesResponse{Large: true}, err
+	}
+	return &changesResponse{Update: update}, err
 }

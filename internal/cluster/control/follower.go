@@ -282,24 +282,34 @@ func (f *Follower) apply(ctx context.Context, l *link, n *news, sent time.Time) 
 	return nil
 }
 
-// fetchChanges applies one update to the copy. Its timeout starts short, so that a lost call costs little, and grows
-// until a large snapshot fits.
-func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
-	ctx, cancel := context.WithTimeout(ctx, f.changesMax)
+// transfer makes a changes call. Its timeout starts short, so that a lost call costs little, and doubles up to limit.
+func (f *Follower) transfer(ctx context.Context, l *link, r *changesRequest, limit time.Duration) (*changesResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, min(f.changesMax, limit))
 	defer cancel()
-	before := f.o.Catalog.Revision()
-	update, err := changesCall.Do(ctx, f.o.Transport, l.Address, &changesRequest{f.Epoch(), before})
+	resp, err := changesCall.Do(ctx, f.o.Transport, l.Address, r)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		f.changesMax = min(2*f.changesMax, changesCall.Timeout)
+	}
+	return resp, err
+}
+
+// fetchChanges applies one update to the copy. It waits long only for an update that is known to be large.
+func (f *Follower) fetchChanges(ctx context.Context, l *link) error {
+	before := f.o.Catalog.Revision()
+	r := &changesRequest{Epoch: f.Epoch(), After: before}
+	resp, err := f.transfer(ctx, l, r, quickUpdateMax)
+	if err == nil && resp.Large {
+		r.Large = true
+		resp, err = f.transfer(ctx, l, r, changesCall.Timeout)
 	}
 	if err != nil {
 		return err
 	}
 	f.changesMax = callMax
-	if len(*update) == 0 {
+	if len(resp.Update) == 0 {
 		return fmt.Errorf("the controller at %s has no changes after revision %d", l.Address, before)
 	}
-	if err := f.o.Catalog.Apply(*update); err != nil {
+	if err := f.o.Catalog.Apply(resp.Update); err != nil {
 		return fatalError{fmt.Errorf("failed to apply the controller's changes to the copy of the catalog: %w", err)}
 	}
 	return nil

@@ -47,7 +47,13 @@ func (f *Follower) Forward(ctx context.Context, request *broker.Forwarded) (*bro
 func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwarded) (*broker.ForwardResult, error) {
 	calling, cancel := either(ctx, l.ctx)
 	defer cancel()
-	if !request.Changes() {
+	if request.Changes() {
+		// A change may take long, but a controller that is working on it still responds to follow calls.
+		go func() {
+			defer cancel()
+			_ = f.Await(calling, func() bool { return time.Since(f.link().received) >= controllerWaitMax })
+		}()
+	} else {
 		calling, cancel = context.WithTimeout(calling, arrivalMax)
 		defer cancel()
 	}
