@@ -61,6 +61,11 @@ func openStoreWith(t testing.TB, fsys disk.FS, journalBytes int64) *Store {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// On the real clock, the janitor would tick at an arbitrary step of a slow test, and flush what the test expects in
+	// the journal. Tests of the janitor use the clock of synctest, which starts in the year 2000.
+	if _, isTest := t.(*testing.T); isTest && time.Now().Year() > 2000 {
+		s.janitor.ticker.Stop()
+	}
 	return s
 }
 
