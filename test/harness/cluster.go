@@ -11,9 +11,10 @@ import (
 
 // Cluster is a number of brokers on one store. The caller must close it. It is not safe for concurrent use.
 type Cluster struct {
-	Binary  string // the path of ottla; changing it affects only brokers that start later
-	Dir     string // holds each broker's log file, and the brokers' data directories below local/
-	Store   string // the value for --store; if it is empty, the cluster can have only one broker
+	Binary  string   // the path of ottla; changing it affects only brokers that start later
+	Dir     string   // holds each broker's log file, and the brokers' data directories below local/
+	Store   string   // the value for --store; if it is empty, the cluster can have only one broker
+	Env     []string // like Options.Env, for the brokers that are added later
 	Brokers []*Broker
 
 	crashes []error
@@ -23,7 +24,7 @@ type Cluster struct {
 func (c *Cluster) Add(ctx context.Context, settings ...string) (*Broker, error) {
 	name := fmt.Sprint("broker", len(c.Brokers)+1)
 	b, err := Start(ctx, Options{
-		Binary: c.Binary, Store: c.Store, Settings: settings,
+		Binary: c.Binary, Store: c.Store, Settings: settings, Env: c.Env,
 		Data: filepath.Join(c.Dir, "local", name), Log: filepath.Join(c.Dir, name+".log"),
 	})
 	if err == nil {

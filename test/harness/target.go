@@ -83,7 +83,8 @@ func (o *Options) relocate(data string) error {
 }
 
 // Start starts all brokers, after killing those that still run. In a cluster, it waits until each broker lists all
-// brokers; login holds the options that a client needs for that. The caller must stop or kill the target.
+// brokers and the volumes are spread; login holds the options that a client needs for that. The caller must stop or
+// kill the target.
 func (t *Target) Start(ctx context.Context, login ...kgo.Opt) (err error) {
 	t.Kill()
 	defer func() {
@@ -110,7 +111,11 @@ func (t *Target) Start(ctx context.Context, login ...kgo.Opt) (err error) {
 			return err
 		}
 	}
-	return nil
+	volumes, err := t.volumes()
+	if err != nil || volumes == 1 {
+		return err
+	}
+	return AwaitSpread(ctx, t.Brokers, volumes)
 }
 
 // awaitBrokers waits until b lists every broker with the expected id and port.

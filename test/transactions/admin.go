@@ -59,8 +59,11 @@ func (s *Script) awaitLogs(ctx context.Context, topic string, partitions int32, 
 		if err != nil {
 			return false, err
 		}
-		answered := resp.(*kmsg.ListOffsetsResponse).Topics
-		return len(answered) == 1 && !slices.ContainsFunc(answered[0].Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != wanted }), nil
+		var got []kmsg.ListOffsetsResponseTopicPartition
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics { // one for each part of a split request
+			got = append(got, t.Partitions...)
+		}
+		return len(got) == len(all) && !slices.ContainsFunc(got, func(p kmsg.ListOffsetsResponseTopicPartition) bool { return p.ErrorCode != wanted }), nil
 	})
 }
 

@@ -13,6 +13,7 @@
 //
 // With THROUGH=2 in the environment, each script runs against a new cluster of the binary -ottla; see harness.Target.
 // Broker 2 then gets every request that needs no coordinator or leader, and names the broker for each of the others.
+// With BROKER_SETTINGS=store.volumes=3 too, transactions span the brokers, and requests are split among them.
 //
 // With -run TestRandomAgainstKafka -random 300 instead of -rewrite, both brokers get the same random requests for 300
 // transactional ids. That takes a few minutes. -random-seed selects other requests.

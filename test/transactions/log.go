@@ -179,7 +179,7 @@ func (s *Script) batchText(b batch.Batch) string {
 		if err := marker.ReadFrom(r.Value); err != nil {
 			return err
 		}
-		line += fmt.Sprintf(" control %v coordinator=%d", key.Type, marker.CoordinatorEpoch)
+		line += fmt.Sprintf(" control %v coordinator=%s", key.Type, s.conn.shownEpoch(h.ProducerID, marker.CoordinatorEpoch))
 		return nil
 	})
 	if err != nil {
@@ -226,7 +226,7 @@ func (s *Script) writeTxnMarkers(a *args) exchange {
 	r.Version = a.version(2)
 	m := kmsg.NewWriteTxnMarkersRequestMarker()
 	m.ProducerID, m.ProducerEpoch = a.producer()
-	m.CoordinatorEpoch, m.TransactionVersion = int32(a.number("coordinator", 0)), int8(a.number("txn-version", 0))
+	m.CoordinatorEpoch, m.TransactionVersion = s.conn.sentEpoch(m.ProducerID, int32(a.number("coordinator", 0))), int8(a.number("txn-version", 0))
 	if m.Committed = a.flag("commit"); !m.Committed && !a.flag("abort") {
 		a.fail("specify commit or abort")
 	}
@@ -271,8 +271,8 @@ func (s *Script) describeProducers(a *args) exchange {
 
 func (s *Script) producersText(active []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) (lines []string) {
 	for _, p := range active {
-		line := fmt.Sprintf("  %s seq=%d coordinator=%d txn-start=%d",
-			s.names.producer(p.ProducerID, int16(p.ProducerEpoch)), p.LastSequence, p.CoordinatorEpoch, p.CurrentTxnStartOffset)
+		line := fmt.Sprintf("  %s seq=%d coordinator=%s txn-start=%d",
+			s.names.producer(p.ProducerID, int16(p.ProducerEpoch)), p.LastSequence, s.conn.shownEpoch(p.ProducerID, p.CoordinatorEpoch), p.CurrentTxnStartOffset)
 		if p.LastTimestamp <= 0 {
 			line += " without a time"
 		}

@@ -1,6 +1,7 @@
 package transactions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -12,11 +13,12 @@ import (
 const groupKey, transactionKey = 0, 1
 
 // router sends requests to the broker at addr. In a cluster, it asks that broker for the coordinator or leader of each
-// request that needs one, and sends the request there. It caches no response, and never splits a request.
+// request that needs one, and sends the request there. It caches no address.
 type router struct {
 	addr    string
 	cluster bool
 	conns   map[string]*conn // by address
+	epochs  map[int64]int32  // by producer id; see recordEpoch
 }
 
 func (r *router) to(addr string) *conn {
@@ -36,20 +38,29 @@ func (r *router) request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	return r.requestAs(ctx, scriptClient, req)
 }
 
-func (r *router) requestAs(ctx context.Context, client string, req kmsg.Request) (_ kmsg.Response, err error) {
-	addr := r.addr
-	if r.cluster {
-		if req.Key() == kmsg.ListTransactions.Int16() {
-			return r.listTransactions(ctx, req)
-		}
-		if addr, err = r.route(ctx, req); err != nil {
+func (r *router) requestAs(ctx context.Context, client string, req kmsg.Request) (all kmsg.Response, err error) {
+	if !r.cluster {
+		return r.to(r.addr).requestAs(ctx, client, req)
+	}
+	if req.Key() == kmsg.ListTransactions.Int16() {
+		return r.listTransactions(ctx, req)
+	}
+	parts, err := r.split(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range parts {
+		// Without a coordinator or leader, the script shows how the broker at r.addr rejects the request.
+		resp, err := r.to(cmp.Or(p.addr, r.addr)).requestAs(ctx, client, p.req)
+		if err != nil {
 			return nil, err
 		}
+		all = merge(all, resp)
 	}
-	return r.to(addr).requestAs(ctx, client, req)
+	return all, r.recordEpoch(ctx, req, all)
 }
 
-// route returns the address of the broker for the first transactional id, group or partition of a request.
+// route returns the address of the coordinator for a request with one transactional id or group, or "" if it has none.
 func (r *router) route(ctx context.Context, req kmsg.Request) (string, error) {
 	switch q := req.(type) {
 	case *kmsg.InitProducerIDRequest:
@@ -57,16 +68,11 @@ func (r *router) route(ctx context.Context, req kmsg.Request) (string, error) {
 			return r.coordinator(ctx, transactionKey, *q.TransactionalID)
 		}
 	case *kmsg.AddPartitionsToTxnRequest:
-		if q.Version >= 4 {
-			return r.coordinator(ctx, transactionKey, head(q.Transactions).TransactionalID)
-		}
 		return r.coordinator(ctx, transactionKey, q.TransactionalID)
 	case *kmsg.AddOffsetsToTxnRequest:
 		return r.coordinator(ctx, transactionKey, q.TransactionalID)
 	case *kmsg.EndTxnRequest:
 		return r.coordinator(ctx, transactionKey, q.TransactionalID)
-	case *kmsg.DescribeTransactionsRequest:
-		return r.coordinator(ctx, transactionKey, head(q.TransactionalIDs))
 	case *kmsg.TxnOffsetCommitRequest:
 		return r.coordinator(ctx, groupKey, q.Group)
 	case *kmsg.OffsetCommitRequest:
@@ -82,23 +88,8 @@ func (r *router) route(ctx context.Context, req kmsg.Request) (string, error) {
 		return r.coordinator(ctx, groupKey, q.Group)
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		return r.coordinator(ctx, groupKey, q.Group)
-	case *kmsg.ProduceRequest:
-		t := head(q.Topics)
-		return r.leader(ctx, t.Topic, head(t.Partitions).Partition)
-	case *kmsg.FetchRequest:
-		t := head(q.Topics)
-		return r.leader(ctx, t.Topic, head(t.Partitions).Partition)
-	case *kmsg.ListOffsetsRequest:
-		t := head(q.Topics)
-		return r.leader(ctx, t.Topic, head(t.Partitions).Partition)
-	case *kmsg.DescribeProducersRequest:
-		t := head(q.Topics)
-		return r.leader(ctx, t.Topic, head(t.Partitions))
-	case *kmsg.WriteTxnMarkersRequest:
-		t := head(head(q.Markers).Topics)
-		return r.leader(ctx, t.Topic, head(t.Partitions))
 	}
-	return r.addr, nil
+	return "", nil
 }
 
 // head returns the first element, or the zero value if there is none.
@@ -111,8 +102,7 @@ func head[T any](list []T) (first T) {
 
 func address(host string, port int32) string { return net.JoinHostPort(host, fmt.Sprint(port)) }
 
-// coordinator returns the address of a key's coordinator. Without one it returns r.addr, so that the script shows how
-// that broker rejects the request.
+// coordinator returns the address of a key's coordinator, or "" if it has none.
 func (r *router) coordinator(ctx context.Context, keyType int8, key string) (string, error) {
 	resp, err := r.to(r.addr).request(ctx, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: keyType, CoordinatorKey: key})
 	if err != nil {
@@ -121,16 +111,23 @@ func (r *router) coordinator(ctx context.Context, keyType int8, key string) (str
 	if found := resp.(*kmsg.FindCoordinatorResponse); found.ErrorCode == 0 {
 		return address(found.Host, found.Port), nil
 	}
-	return r.addr, nil
+	return "", nil
+}
+
+func (r *router) metadata(ctx context.Context, topic string) (*kmsg.MetadataResponse, error) {
+	resp, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}})
+	if err != nil {
+		return nil, err
+	}
+	return resp.(*kmsg.MetadataResponse), nil
 }
 
 // leader is like coordinator, for a partition.
 func (r *router) leader(ctx context.Context, topic string, partition int32) (string, error) {
-	resp, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}})
+	metadata, err := r.metadata(ctx, topic)
 	if err != nil {
 		return "", err
 	}
-	metadata := resp.(*kmsg.MetadataResponse)
 	for _, p := range head(metadata.Topics).Partitions {
 		for _, b := range metadata.Brokers {
 			if p.Partition == partition && p.Leader == b.NodeID {
@@ -138,7 +135,7 @@ func (r *router) leader(ctx context.Context, topic string, partition int32) (str
 			}
 		}
 	}
-	return r.addr, nil
+	return "", nil
 }
 
 // listTransactions merges the responses of all brokers, or returns the first that has an error code.

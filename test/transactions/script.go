@@ -31,7 +31,7 @@ type Script struct {
 // Open connects to a broker. The suffix is appended to all names, and must be unique among the scripts that use this
 // broker.
 func Open(ctx context.Context, addr, suffix string) (*Script, error) {
-	s := &Script{conn: router{addr: addr, conns: map[string]*conn{}}, names: names{suffix: suffix}, topics: map[string][16]byte{}}
+	s := &Script{conn: router{addr: addr, conns: map[string]*conn{}, epochs: map[int64]int32{}}, names: names{suffix: suffix}, topics: map[string][16]byte{}}
 	// These requests make the broker create its internal topics.
 	for _, command := range []string{"find-coordinator id=any", "find-coordinator group=any"} {
 		name, cmdArgs, err := datadriven.ParseLine(command)

@@ -23,7 +23,7 @@ const (
 type Class struct {
 	Kind Kind
 	// Prefix is the key up to and including its first slash, such as "log/", or "" if it has none. A list request is
-	// classified by its prefix, and DeleteObjects by its first key.
+	// classified by its prefix, and DeleteObjects by its first key. The prefix of a volume, such as "v/1/", is skipped.
 	Prefix string
 }
 
@@ -41,6 +41,9 @@ func (s *Server) Counts() Counts {
 }
 
 func (s *Server) count(kind Kind, key string, requests, bytes int64) {
+	if rest, found := strings.CutPrefix(key, "v/"); found {
+		_, key, _ = strings.Cut(rest, "/")
+	}
 	class := Class{kind, key[:strings.IndexByte(key, '/')+1]}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -99,7 +99,7 @@ func TestDelaysAndCounts(t *testing.T) {
 		start = time.Now()
 		do(s, "GET", "/ottla/data/1/1", "", "Range", "bytes=1-100")
 		do(s, "GET", "/ottla/secret", "")
-		do(s, "GET", "/ottla?list-type=2&prefix=log/", "")
+		do(s, "GET", "/ottla?list-type=2&prefix=v/12/log/", "")
 		if took := time.Since(start); took != 75*time.Millisecond {
 			t.Errorf("three other requests took %s", took)
 		}

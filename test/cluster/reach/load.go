@@ -23,7 +23,8 @@ func (r *run) admin(f func(*kadm.Client) error) error {
 	return f(c)
 }
 
-// newLoad creates a topic, and divides its partitions among at most the given number of producers.
+// newLoad creates a topic, and divides its partitions among at most the given number of producers. That number must
+// be a multiple of the number of volumes, because a producer writes to one broker.
 func (r *run) newLoad(ctx context.Context, topic string, partitions, producers int, config map[string]*string) (load, error) {
 	err := r.admin(func(c *kadm.Client) error {
 		_, err := c.CreateTopic(ctx, int32(partitions), 1, config, topic)
@@ -77,6 +78,14 @@ func (l load) bytes() (total int64) {
 		total += p.bytes.Load()
 	}
 	return total
+}
+
+// longestWait returns the longest wait for an acknowledgement. The producers must have stopped.
+func (l load) longestWait() (longest time.Duration) {
+	for _, p := range l {
+		longest = max(longest, p.longestWait)
+	}
+	return longest
 }
 
 func rate(bytes int64, took time.Duration) string {

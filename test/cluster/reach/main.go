@@ -46,6 +46,11 @@ var sections = []section{
 	{"upload", "uploaded bytes and the longest wait, with retention and topic deletions", 40, 19074, true, upload},
 	{"latency", "a record and a transaction, on an idle and on a busy volume", 40, 0, false, latency},
 	{"throughput", "the broker compared with the store alone", 0, 0, false, throughput},
+	{"scale", "1, 3 and 6 brokers with 5 MB/s each to the store; the sizes are for each broker", 4, 48, true, scale},
+	{"split/small", "the pause when a nearly empty volume is split in three", 6, 0, true, split},
+	{"split/large", "the same with much data in many partitions", 1000, 1024, true, split},
+	{"transaction", "a transaction across three brokers compared with one volume", 0, 0, false, transaction},
+	{"producers", "the rate of single-use producers on one volume and on three brokers", 6, 0, false, singleUse},
 }
 
 type options struct {
@@ -70,7 +75,7 @@ type options struct {
 func parseFlags() (o options) {
 	o.delays = delayed.S3()
 	flag.StringVar(&o.ottla, "ottla", "bin/ottla", "the broker's `binary`")
-	flag.StringVar(&o.storeKind, "store", "delayed", "delayed, or s3 for versitygw, which has no counts for takeover and upload")
+	flag.StringVar(&o.storeKind, "store", "delayed", "delayed, or s3 for versitygw, which has no counts for takeover, upload, scale and split")
 	flag.DurationVar(&o.delays.Put, "put", o.delays.Put, "the delay of each PUT")
 	flag.DurationVar(&o.delays.PutPerMiB, "put-per-mib", o.delays.PutPerMiB, "the additional delay of a PUT for each MiB")
 	flag.DurationVar(&o.delays.Other, "other", o.delays.Other, "the delay of each other request")
@@ -79,7 +84,7 @@ func parseFlags() (o options) {
 		return nil
 	})
 	flag.IntVar(&o.partitions, "partitions", 0, "the number of partitions; 0 uses the section's default")
-	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, upload: the MiB to produce; 0 uses the section's default")
+	flag.Int64Var(&o.mib, "mib", 0, "takeover, cache, upload, scale, split: the MiB to produce; 0 uses the section's default")
 	flag.IntVar(&o.producers, "producers", 16, "the maximum number of producers; each has five requests in flight")
 	flag.IntVar(&o.requestKiB, "request-kib", 1000, "the size of a produce request, if that is at least 1 KiB for each partition")
 	flag.Int64Var(&o.cacheMiB, "cache-mib", 64, "cache: store.cache.bytes in MiB")
@@ -123,7 +128,7 @@ func (o options) choose(names []string) (chosen []section, err error) {
 	case o.storeKind != "delayed" && o.storeKind != "s3":
 		return nil, fmt.Errorf("-store is delayed or s3, not %q", o.storeKind)
 	case o.storeKind == "s3" && slices.ContainsFunc(chosen, func(s section) bool { return s.counts }):
-		return nil, errors.New("takeover and upload need -store delayed")
+		return nil, errors.New("takeover, upload, scale and split need -store delayed")
 	case o.partitions < 0 || o.mib < 0:
 		return nil, errors.New("-partitions and -mib must not be negative")
 	case min(o.producers, o.requestKiB, o.samples, o.busyRate) < 1:

@@ -105,10 +105,11 @@ func (p *producer) init(ctx context.Context, requestBytes int) error {
 // retriable error it sends all unacknowledged requests again.
 func (p *producer) produce(ctx context.Context, next func() []byte) error {
 	return withConn(ctx, p.brokers, func(c *conn) error {
-		// A real client, too, needs the metadata before it uses a connection.
-		metadata := &kmsg.MetadataRequest{Version: 8, Topics: []kmsg.MetadataRequestTopic{{Topic: &p.topic}}}
-		if _, err := call[*kmsg.MetadataResponse](c, metadata); err != nil {
+		// A real client, too, writes to a broker only once the metadata names it.
+		if leader, err := p.leader(c); err != nil {
 			return err
+		} else if leader != c.RemoteAddr().String() {
+			return kerr.NotLeaderForPartition
 		}
 		for written := 0; ; written-- { // written counts the window's requests that were sent on this connection
 			for ; written < len(p.window) || p.extendWindow(next); written++ {

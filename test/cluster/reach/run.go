@@ -65,10 +65,14 @@ func runSection(ctx context.Context, s section, o options) error {
 // limit prints a measured value with its limit. If the value is above the limit, it records a failure, but lets the
 // remaining measurements run.
 func (r *run) limit(name string, got, limit float64, unit string) {
+	r.report(name, got, limit, unit, got <= limit)
+}
+
+func (r *run) report(name string, got, limit float64, unit string, met bool) {
 	verdict := "ok"
-	if got > limit {
+	if !met {
 		verdict = "MISSED"
-		r.missed = append(r.missed, fmt.Errorf("%s: %.2f %s is above the limit of %g", name, got, unit, limit))
+		r.missed = append(r.missed, fmt.Errorf("%s: %.2f %s misses the limit of %g", name, got, unit, limit))
 	}
 	fmt.Printf("%s: %.2f %s (limit %g: %s)\n", name, got, unit, limit, verdict)
 }
@@ -80,6 +84,15 @@ func (r *run) limitTime(name string, got, limit time.Duration) {
 		return
 	}
 	r.limit(name, got.Seconds(), limit.Seconds(), "s")
+}
+
+// limitRatio is like limitTime for a ratio of times or rates. The caller decides whether the limit is met.
+func (r *run) limitRatio(name string, got, limit float64, met bool) {
+	if r.untimed {
+		fmt.Printf("%s: %.2f times\n", name, got)
+		return
+	}
+	r.report(name, got, limit, "times", met)
 }
 
 func (r *run) watchFreeSpace(ctx context.Context) {

@@ -49,11 +49,7 @@ func upload(ctx context.Context, r *run) error {
 		return err
 	}
 	fmt.Printf("produced to %d partitions: %s\n", r.partitions, rate(all.bytes(), time.Since(start)))
-	var longest time.Duration
-	for _, p := range all {
-		longest = max(longest, p.longestWait)
-	}
-	r.limitTime("longest wait for an acknowledgement", longest, ackWaitMax)
+	r.limitTime("longest wait for an acknowledgement", all.longestWait(), ackWaitMax)
 	if err := pause(ctx, settleTime); err != nil {
 		return err
 	}
