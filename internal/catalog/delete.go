@@ -76,7 +76,7 @@ func (c *Catalog) Attach(logs *seglog.Store, producers *pidstore.Store, unclean 
 	if c.live.logs != nil {
 		panic("BUG: catalog attached twice")
 	}
-	if err := errors.Join(c.setStraysAsideLocked(names), c.removeOtherSharesLocked(names)); err != nil {
+	if err := errors.Join(c.setStraysAsideLocked(names), c.removeOtherSharesLocked(logs, names)); err != nil {
 		return fmt.Errorf("attach catalog: %w", err)
 	}
 	c.live.logs, c.live.producers, c.live.unclean = logs, producers, unclean

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"ottla/internal/cluster/layout"
 	"ottla/internal/partition"
+	"ottla/internal/seglog"
 )
 
 // In a cluster with several volumes, each catalog lists all topics, and has live partitions only for its own share.
@@ -163,12 +163,12 @@ func (c *Catalog) IsDeleting(name string) bool {
 }
 
 // removeOtherSharesLocked removes the directories that a split has left to other volumes. If a crash undoes that, the
-// next owner repeats it.
-func (c *Catalog) removeOtherSharesLocked(names []string) error {
+// next owner repeats it. Their files are removed in the background, or the pause of a split would grow with the data.
+func (c *Catalog) removeOtherSharesLocked(logs *seglog.Store, names []string) error {
 	for _, name := range names {
 		topic, index, ok := parsePartitionDir(name)
 		if t := c.ownerLocked(topic, index); ok && t != nil && !c.o.Share.Has(t.Number(index)) {
-			if err := c.o.FS.RemoveAll(filepath.Join(c.o.Dir, name)); err != nil {
+			if err := logs.Discard(name); err != nil {
 				return err
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -91,6 +92,10 @@ func TestSplitDividesPartitions(t *testing.T) {
 		t.Error("a stored copy has made a change of its own")
 	}
 	child.close()
+	names, err := child.fs.List(testDir)
+	if err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "-delete") }) {
+		t.Errorf("the parent's directories were only renamed: %v, %v", names, err)
+	}
 	for _, share := range []layout.Share{layout.Whole, {Number: 0, Modulus: 2}, {Number: 2, Modulus: 4}} {
 		if _, err := Open(Options{FS: child.fs, Dir: testDir, Share: share}); err == nil {
 			t.Errorf("volume 1 of 2 opened as %+v", share)

@@ -23,12 +23,13 @@ type deletedDirs struct {
 	workers int
 }
 
-// add queues a directory for removal. If the process exits first, the next startup removes it.
-func (d *deletedDirs) add(dir string) {
+// add queues a directory for removal, and starts a worker unless workersMax are running. If the process exits first,
+// the next startup removes the directory.
+func (d *deletedDirs) add(dir string, workersMax int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting = append(d.waiting, dir)
-	if d.workers < unlinksMax {
+	if d.workers < workersMax {
 		d.workers++
 		go d.run()
 	}

@@ -60,7 +60,7 @@ func (j *janitor) adoptDeleted() error {
 	}
 	for _, name := range names {
 		if isDeletedDir(name) {
-			j.s.deletedDirs.add(filepath.Join(j.s.dir, name))
+			j.s.deletedDirs.add(filepath.Join(j.s.dir, name), unlinksMax)
 		}
 	}
 	return nil
