@@ -195,10 +195,16 @@ func (c *Coordinator) EnsureTopic() error {
 	if err := c.o.EnsureTopic(); err != nil {
 		return err
 	}
+	c.TopicCreated()
+	return nil
+}
+
+// TopicCreated loads this volume's shards of a new __consumer_offsets, for at most newTopicWait. Otherwise the first
+// request to each shard would have to be retried.
+func (c *Coordinator) TopicCreated() {
 	ctx, cancel := context.WithTimeout(c.ctx, newTopicWait)
 	defer cancel()
 	c.host.EnterAll(ctx)
-	return nil
 }
 
 // PartitionFor is the partition of __consumer_offsets that holds a group; -1 while the topic does not exist.

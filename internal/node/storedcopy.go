@@ -9,6 +9,7 @@ import (
 
 	"ottla/internal/catalog"
 	"ottla/internal/cluster/peers"
+	"ottla/internal/coordinator"
 )
 
 // A home other than that of volume 0 depends on the controller for its catalog and for producer ids. Only the
@@ -117,7 +118,7 @@ func (h *home) raiseLoop(ctx context.Context) {
 // followLoop stores the changes of the front's catalog in the home's.
 func (h *home) followLoop(ctx context.Context) {
 	for from := h.front.catalog; ; {
-		changed := from.Changed()
+		changed, hadGroups := from.Changed(), h.partitionsOf(coordinator.Topic) > 0
 		update, err := from.Since(h.catalog.Revision())
 		if err == nil {
 			err = h.catalog.Apply(update)
@@ -125,6 +126,9 @@ func (h *home) followLoop(ctx context.Context) {
 		if err != nil {
 			h.goOffline(err)
 			return
+		}
+		if !hadGroups && h.partitionsOf(coordinator.Topic) > 0 {
+			h.background.Go(h.groups.TopicCreated)
 		}
 		select {
 		case <-changed:
