@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,52 +28,64 @@ const (
 	addPartitionsBumpsMin  = 5 // first request version that implies transaction version 2
 )
 
-func (b *Broker) handleAddPartitionsToTxn(_ context.Context, r *wire.Request) wire.Reply {
+func (b *Broker) handleAddPartitionsToTxn(ctx context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.AddPartitionsToTxnRequest)
+	if req.Version >= addPartitionsBatchMin {
+		// This reply is no recorder, because the record of one transaction does not prove that the state of the next is
+		// current.
+		return replyFunc(func(ctx context.Context) (wire.Response, error) { return b.addForBroker(ctx, r, req), nil })
+	}
+	x := &kmsg.AddPartitionsToTxnRequestTransaction{TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
+	for _, t := range req.Topics {
+		x.Topics = append(x.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic(t))
+	}
+	var finish pendingAdd
+	// franz-go pipelines one request for each leader. Their records share a commit only if they are appended here.
+	if v := visitOf(r); v.actEarly() {
+		start, before := time.Now(), v.waitTime
+		finish = b.addPartitions(ctx, r, x)
+		v.waitTime = before + time.Since(start) // mostly for the markers of the previous transaction
+	}
 	return &recordingReply{wait: func(ctx context.Context) (wire.Response, bool, error) {
-		resp, recorded := b.addPartitionsToTxn(ctx, r, req)
+		if finish == nil {
+			finish = b.addPartitions(ctx, r, x)
+		}
+		added, recorded := finish(ctx)
+		resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
+		for _, t := range added.Topics {
+			out := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
+			for _, p := range t.Partitions {
+				out.Partitions = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition(p))
+			}
+			resp.Topics = append(resp.Topics, out)
+		}
 		return resp, recorded, nil
 	}}
 }
 
-// addPartitionsToTxn executes the request and builds its response. The result recorded is true if the coordinator
-// committed a record to its log for the request, which proves that this broker still owns the data (see recorder). It
-// is always false for request versions that list several transactions, because the record for one transaction does not
-// prove that the state read for the next is current.
-func (b *Broker) addPartitionsToTxn(ctx context.Context, r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) (resp *kmsg.AddPartitionsToTxnResponse, recorded bool) {
-	resp = req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
-	if f, _ := b.feature(TransactionFeature); f.level == 0 && req.Version >= addPartitionsBumpsMin {
+// addForBroker handles a request of version 4 or later.
+func (b *Broker) addForBroker(ctx context.Context, r *wire.Request, req *kmsg.AddPartitionsToTxnRequest) *kmsg.AddPartitionsToTxnResponse {
+	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
+	switch f, _ := b.feature(TransactionFeature); {
+	case f.level == 0 && req.Version >= addPartitionsBumpsMin:
 		resp.ErrorCode = codeUnsupportedVersion
-		return resp, false
-	}
-	if req.Version >= addPartitionsBatchMin {
-		if !b.mayCluster(r, opClusterAction) {
-			resp.ErrorCode = codeClusterAuth
-			return resp, false
-		}
+	case !b.mayCluster(r, opClusterAction):
+		resp.ErrorCode = codeClusterAuth
+	default:
 		for i := range req.Transactions {
-			out, _ := b.addPartitions(ctx, r, &req.Transactions[i])
+			out, _ := b.addPartitions(ctx, r, &req.Transactions[i])(ctx)
 			resp.Transactions = append(resp.Transactions, out)
 		}
-		return resp, false
 	}
-	one := kmsg.AddPartitionsToTxnRequestTransaction{TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
-	for _, t := range req.Topics {
-		one.Topics = append(one.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic(t))
-	}
-	added, recorded := b.addPartitions(ctx, r, &one)
-	for _, t := range added.Topics {
-		out := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition(p))
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp, recorded
+	return resp
 }
 
-// addPartitions handles one transaction of a request.
-func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.AddPartitionsToTxnRequestTransaction) (_ kmsg.AddPartitionsToTxnResponseTransaction, recorded bool) {
+// pendingAdd waits for the result of addPartitions. recorded is true if the coordinator has committed a record for it,
+// which proves that this broker still owns the data (see recorder).
+type pendingAdd func(context.Context) (_ kmsg.AddPartitionsToTxnResponseTransaction, recorded bool)
+
+// addPartitions handles one transaction of a request, without waiting for the commit of its record.
+func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.AddPartitionsToTxnRequestTransaction) pendingAdd {
 	producer := txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}
 	byBroker := r.Version >= addPartitionsBatchMin
 	h, refusal := (*openHome)(nil), codeTransactionalIDAuth
@@ -104,11 +117,19 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 		if r.Version >= addPartitionsBumpsMin {
 			version = txn.VersionBumps
 		}
-		var err error
-		recorded, err = h.Transactions.Add(ctx, x.TransactionalID, producer, version, all)
-		result := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
-		code = func(txn.Partition) int16 { return result }
+		wait := h.Transactions.StartAdd(ctx, x.TransactionalID, producer, version, all)
+		return func(ctx context.Context) (kmsg.AddPartitionsToTxnResponseTransaction, bool) {
+			recorded, err := wait(ctx)
+			result := fencedBefore(r.Version, addPartitionsFencedMin, codeOf(err))
+			return addResult(x, func(txn.Partition) int16 { return result }), recorded
+		}
 	}
+	return func(context.Context) (kmsg.AddPartitionsToTxnResponseTransaction, bool) {
+		return addResult(x, code), false
+	}
+}
+
+func addResult(x *kmsg.AddPartitionsToTxnRequestTransaction, code func(txn.Partition) int16) kmsg.AddPartitionsToTxnResponseTransaction {
 	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: x.TransactionalID}
 	for i := range x.Topics {
 		t := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: x.Topics[i].Topic}
@@ -119,7 +140,7 @@ func (b *Broker) addPartitions(ctx context.Context, r *wire.Request, x *kmsg.Add
 		}
 		out.Topics = append(out.Topics, t)
 	}
-	return out, recorded
+	return out
 }
 
 // txnPartitions returns all partitions in topics, and the error codes of those that cannot join a transaction.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ottla/internal/wire"
@@ -30,12 +31,15 @@ var ErrNoController = errors.New("no controller is available")
 // changeWaitMax is how long a request waits for an earlier change on its connection. The connection is then closed.
 const changeWaitMax = time.Minute
 
-// frontSession is a front's state for one connection. It is stored in Session.State, and used only within Handle.
+// frontSession is a front's state for one connection. It is stored in Session.State. Except for deferred, it is used
+// only within Handle.
 type frontSession struct {
 	// closing is set once a reply is going to close the connection. The server reads on until that reply's turn, and
 	// the later requests must have no effect: a producer's second batch would be appended without its first.
 	closing bool
 	changed chan struct{} // closed when the last forwarded change is complete; nil if there is none
+	// deferred counts the unfinished requests that may still act in their second phase. Wait decrements it.
+	deferred atomic.Int32
 }
 
 func frontSessionOf(s *wire.Session) *frontSession {
@@ -80,7 +84,8 @@ func disconnect(r *wire.Request) wire.Reply {
 type visit struct {
 	ctx     context.Context // of the current phase
 	session *wire.Session
-	homes   []*openHome // the homes that the request has used
+	homes   []*openHome   // the homes that the request has used
+	counted *frontSession // the session that counts the request as deferred; nil after actEarly
 
 	removed  chan struct{} // closed when one of the homes is removed
 	wakeOnce sync.Once
@@ -145,6 +150,16 @@ func (v *visit) waited() time.Duration {
 
 func (v *visit) waitedSince(start time.Time) { v.waitTime += time.Since(start) }
 
+// actEarly reports whether the request can take effect within Handle without overtaking an earlier one of its
+// connection. If so, its second phase must only wait, because later requests may then act early too.
+func (v *visit) actEarly() bool {
+	if v == nil || !v.counted.deferred.CompareAndSwap(1, 0) {
+		return false
+	}
+	v.counted = nil
+	return true
+}
+
 func (v *visit) isUncertain() bool { return v != nil && v.uncertain }
 
 // handleInFront forwards a change, or runs the request's handler.
@@ -159,6 +174,8 @@ func (b *Broker) handleInFront(ctx context.Context, a *api, r *wire.Request) (re
 		s.changed = make(chan struct{})
 		return b.forwardChange(r, s.changed)
 	}
+	v.counted = s
+	s.deferred.Add(1)
 	defer func() {
 		if reply == nil { // the handler panicked
 			v.release()
@@ -177,6 +194,9 @@ type visitReply struct {
 func (p visitReply) Wait(ctx context.Context) (resp wire.Response, err error) {
 	p.v.ctx = ctx
 	defer func() {
+		if s := p.v.counted; s != nil {
+			s.deferred.Add(-1)
+		}
 		if f, is := resp.(*fetch); is && len(f.Files()) > 0 {
 			f.holdsHomes = true
 		} else {

@@ -136,7 +136,7 @@ func succeeded(resp wire.Response) bool {
 		}
 	case *kmsg.AddPartitionsToTxnResponse:
 		// The error codes in x.Transactions (version 4 and later) can be ignored. The result is used only to skip the
-		// ownership check, and responses of those versions never skip it (see addPartitionsToTxn).
+		// ownership check, and responses of those versions never skip it (see handleAddPartitionsToTxn).
 		codes = x.ErrorCode
 		for _, t := range x.Topics {
 			for _, p := range t.Partitions {

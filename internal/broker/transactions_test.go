@@ -217,7 +217,7 @@ func TestVerifyWaitsOnce(t *testing.T) {
 			Topics: []kmsg.AddPartitionsToTxnRequestTransactionTopic{asked},
 		}}
 		codes := func() []kmsg.AddPartitionsToTxnResponseTransactionTopicPartition {
-			resp, _ := s.b.addPartitionsToTxn(t.Context(), &wire.Request{Version: req.Version}, req)
+			resp := s.b.addForBroker(t.Context(), &wire.Request{Version: req.Version}, req)
 			return resp.Transactions[0].Topics[0].Partitions
 		}
 		began := time.Now()

@@ -18,6 +18,7 @@ import (
 	"ottla/internal/statelog"
 	"ottla/internal/transactor"
 	"ottla/internal/txn"
+	"ottla/internal/wire"
 )
 
 // farCoordinator stands for a transaction coordinator on another broker.
@@ -119,6 +120,37 @@ func TestOffsetsWithFarCoordinator(t *testing.T) {
 		f.expect("admitted", codeNone, commit, 5)
 		far.code = codeProducerFenced
 		f.expect("fenced", codeInvalidProducerEpoch, commit, 5)
+	})
+}
+
+// Pipelined AddPartitionsToTxn requests act before their replies are awaited, but never before an earlier EndTxn.
+func TestPipelinedAddPartitions(t *testing.T) {
+	withFront(t, func(t *testing.T, f *testFront) {
+		topic, who := f.controller.stack.topic("spread", 3), f.controller.producer
+		f.follow(f.catalog)
+		f.assign(1)
+		c := f.open(0).Transactions
+		add := func(index int32) wire.Reply {
+			return f.pipelined(&kmsg.AddPartitionsToTxnRequest{TransactionalID: "t", ProducerID: who.ID, ProducerEpoch: who.Epoch,
+				Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: topic.Name, Partitions: []int32{index}}}}, 3)
+		}
+		check := func(want [3]bool, replies ...wire.Reply) {
+			t.Helper()
+			for i := range want {
+				err := c.VerifyAll(t.Context(), "t", who, []txn.Partition{{Topic: topic.Name, Index: int32(i)}})[0]
+				if (err == nil) != want[i] {
+					t.Errorf("partition %d: %v; want the transaction to have %v", i, err, want)
+				}
+			}
+			for i, reply := range replies {
+				if resp, err := reply.Wait(t.Context()); !succeeded(resp) {
+					t.Errorf("response %d: %+v, %v", i, resp, err)
+				}
+			}
+		}
+		end := &kmsg.EndTxnRequest{TransactionalID: "t", ProducerID: who.ID, ProducerEpoch: who.Epoch}
+		check([3]bool{true, true, false}, add(0), add(1), f.pipelined(end, 3), add(2))
+		check([3]bool{true, false, true}, add(0))
 	})
 }
 

@@ -14,14 +14,14 @@ import (
 // This file has both sides of the call that admits a first batch to a partition outside the coordinator's volume.
 
 // gatherWait is how long a cluster with several volumes delays the commit of a record that others are likely to follow.
-// A producer's first batches reach several brokers at nearly the same time. Without the delay, the first record
+// A producer adds each broker's partitions separately, at nearly the same time. Without the delay, the first record
 // would start a commit, and the others would wait for a second one.
 const gatherWait = 3 * time.Millisecond
 
 // gathers reports whether the record of a state waits for gatherWait.
 func (c *Coordinator) gathers(t *txn.Txn) bool {
 	return c.HasPeers() && t != nil &&
-		(t.State == txn.Ongoing && t.Version >= txn.VersionBumps || t.State == txn.CompleteCommit || t.State == txn.CompleteAbort)
+		(t.State == txn.Ongoing || t.State == txn.CompleteCommit || t.State == txn.CompleteAbort)
 }
 
 // Admission is a coordinator's verdict on a transaction's first batch on one partition.

@@ -56,14 +56,21 @@ func (c *Coordinator) initOnce(ctx context.Context, id string, who txn.Producer,
 // Add handles AddPartitionsToTxn and AddOffsetsToTxn. recorded reports whether the call appended a record, which is
 // durable on return. Nothing is appended if the transaction already includes the partitions.
 func (c *Coordinator) Add(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) (recorded bool, err error) {
+	return c.StartAdd(ctx, id, who, version, partitions)(ctx)
+}
+
+// StartAdd is like Add, but leaves the wait for the commit to the returned function.
+func (c *Coordinator) StartAdd(ctx context.Context, id string, who txn.Producer, version int16, partitions []txn.Partition) func(context.Context) (recorded bool, err error) {
 	l, recorded, err := c.add(ctx, id, who, version, partitions)
 	if err != nil {
-		return false, err
+		return func(context.Context) (bool, error) { return false, err }
 	}
 	last := l.last // an earlier request may have returned before its record was durable
 	l.release()
-	err = awaitDurable(ctx, last)
-	return recorded && err == nil, err
+	return func(ctx context.Context) (bool, error) {
+		err := awaitDurable(ctx, last)
+		return recorded && err == nil, err
+	}
 }
 
 // Begin is like Add, for callers that are about to append to the partitions. The transaction cannot complete until the
