@@ -5,6 +5,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 FUZZTIME ?= 20000x
 CLUSTERTIME ?= 300
 STORE ?= dir
+GROW ?= 3,6
 
 .PHONY: build test test-long race race-long orders lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
 
@@ -75,10 +76,11 @@ compat: build
 through: build
 	bash test/compat/through.sh bin/ottla
 
-# Three brokers that share a store, which are killed again and again for some minutes. STORE=s3 uses a local S3 server,
-# and STORE=delayed one with the latency of S3.
+# Three brokers that share a store, and grow to six volumes under faults for some minutes. STORE=s3 uses a local S3 server,
+# and STORE=delayed one with the latency of S3. GROW= keeps one volume.
 cluster: build
-	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -others -for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
+	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
+		-for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
 
 # Takeovers, the size of the local copy and uploads on a store with the latency of S3; fails if a limit is missed. It needs an
 # idle machine and up to 60 GB of disk. REACH="latency" or REACH="-partitions 1000 upload" runs others: see test/cluster/reach.
@@ -131,7 +133,7 @@ package-test:
 formats: build
 	$(GO) run ./test/formats
 
-# A rolling upgrade of a cluster from the last released commit, back, and on to level 2, under transactions.
+# A rolling upgrade of a cluster from the last released commit, back, and on to level 2 and six volumes, under transactions.
 upgrade-test: build
 	$(GO) run ./test/cluster/upgrade
 

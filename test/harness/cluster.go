@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 )
 
@@ -22,11 +23,15 @@ type Cluster struct {
 
 // Add starts one more broker, and returns when it serves or stands by.
 func (c *Cluster) Add(ctx context.Context, settings ...string) (*Broker, error) {
+	return c.AddWith(ctx, Options{Settings: settings})
+}
+
+// AddWith is like Add, with more options. The cluster sets Binary, Store, Data and Log.
+func (c *Cluster) AddWith(ctx context.Context, o Options) (*Broker, error) {
 	name := fmt.Sprint("broker", len(c.Brokers)+1)
-	b, err := Start(ctx, Options{
-		Binary: c.Binary, Store: c.Store, Settings: settings, Env: c.Env,
-		Data: filepath.Join(c.Dir, "local", name), Log: filepath.Join(c.Dir, name+".log"),
-	})
+	o.Binary, o.Store, o.Env = c.Binary, c.Store, slices.Concat(c.Env, o.Env)
+	o.Data, o.Log = filepath.Join(c.Dir, "local", name), filepath.Join(c.Dir, name+".log")
+	b, err := Start(ctx, o)
 	if err == nil {
 		c.Brokers = append(c.Brokers, b)
 	}

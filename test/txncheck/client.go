@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +28,7 @@ type client struct {
 	name         string
 	random       *rand.Rand
 	id           string // transactional id
+	old          bool   // the next session uses version 1 of transactions
 	ids          int
 	sessions     int
 	transactions int
@@ -43,6 +45,8 @@ type session struct {
 	ctx    context.Context // cancelled when the session ends
 	cancel context.CancelFunc
 	once   sync.Once
+
+	version1 atomic.Bool // the client has used version 1 of transactions
 }
 
 // run calls transaction in a loop. Each call returns the session for the next one, or nil if a new session is needed.
@@ -52,6 +56,7 @@ func (c *client) run(ctx context.Context, transaction func(*session) *session) {
 		if s = transaction(s); s != nil && s.ctx.Err() != nil {
 			s = nil
 		}
+		wait(ctx, c.pause)
 	}
 	if s != nil {
 		s.leave()
@@ -78,11 +83,15 @@ func (c *client) connect(copies bool) *session {
 	s := &session{id: c.id, ctx: lost, cancel: cut}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.brokers...), kgo.Dialer(dial), kgo.WithContext(lost), kgo.DisableClientMetrics(),
-		kgo.TransactionalID(c.id), kgo.TransactionTimeout(c.timeout),
+		kgo.TransactionalID(c.id), kgo.TransactionTimeout(c.timeout), kgo.WithHooks(s),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(200 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.MetadataMinAge(100 * time.Millisecond),
 	}
+	if c.old {
+		options = append(options, oldVersions())
+	}
+	c.old = len(c.grow) > 0 && !c.old
 	var err error
 	if copies {
 		options = append(options, kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(c.inputs), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -163,11 +172,12 @@ func (c *client) end(o *history.Operation, err error) {
 	c.add(*o)
 }
 
-// isRefusal reports whether err means that the broker has fenced the producer, aborted its transaction, or lost its
-// state.
+// isRefusal reports whether err means that the broker has fenced the producer, aborted its transaction, lost its
+// state, or failed in a way that clients treat as fatal.
 func isRefusal(err error) bool {
 	return slices.ContainsFunc([]error{kerr.OutOfOrderSequenceNumber, kerr.UnknownProducerID, kerr.InvalidProducerEpoch, kerr.ProducerFenced, kerr.InvalidTxnState,
-		kerr.InvalidProducerIDMapping}, func(refusal error) bool { return errors.Is(err, refusal) })
+		kerr.InvalidProducerIDMapping, kerr.TransactionCoordinatorFenced, kerr.InvalidRequest, kerr.UnknownServerError},
+		func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // send sends a new value to each target, and waits until all are acknowledged or have failed. It records the values and

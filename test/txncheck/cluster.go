@@ -5,45 +5,63 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// cluster injects faults into brokers that share a store. One broker serves, and the others stand by.
+// cluster injects faults into brokers that share a store.
 type cluster struct {
 	*load
 	random  *rand.Rand
-	serving int
+	direct  *kgo.Client // its seeds are the brokers, in order
+	volumes int
+	view    view     // the metadata before the current fault
+	victim  int      // the broker that the current fault hits
+	leaders []int    // the broker that last acknowledged a record, for each partition of the probe topic
 	left    []fault  // the faults still to inject before any fault is repeated
 	notes   []string // details of the current fault, for the output
 	outages map[string][]time.Duration
 }
 
-// fault is a kind of failure. Its function injects the failure, and returns how long clients could not write.
+// fault is a kind of failure. Its function injects the failure, and returns how long clients could not write to all
+// partitions.
 type fault struct {
-	name string
-	do   func(*cluster) (time.Duration, error)
+	name                        string
+	do                          func(*cluster) (time.Duration, error)
+	needsStoreServer, needsGrow bool
 }
 
-const storeFault = "store"
+const drainFault = "drain"
 
 func faults() []fault {
 	return []fault{
-		{"kill", (*cluster).killServing},
-		{"kill-all", (*cluster).killAll},
-		{"kill-next", (*cluster).killNext},
-		{"stop", (*cluster).freeze},
-		{"terminate", (*cluster).terminate},
-		{storeFault, (*cluster).interruptStore},
+		{name: "kill", do: (*cluster).killVictim},
+		{name: "kill-all", do: (*cluster).killAll},
+		{name: "kill-next", do: (*cluster).killNext},
+		{name: "stop", do: (*cluster).freeze},
+		{name: "terminate", do: (*cluster).terminate},
+		{name: "store", do: (*cluster).interruptStore, needsStoreServer: true},
+		{name: drainFault, do: (*cluster).drain, needsGrow: true},
+		{name: "cut-peers", do: (*cluster).cutPeers, needsGrow: true},
+		{name: "isolate", do: (*cluster).isolate, needsGrow: true},
+		{name: "cut-store", do: (*cluster).cutStore, needsStoreServer: true, needsGrow: true},
 	}
+}
+
+// check returns an error if the options do not allow the fault.
+func (f fault) check(o options) error {
+	switch {
+	case f.needsStoreServer && !o.hasStoreServer():
+		return errors.New("-fault " + f.name + " needs -store s3 or delayed")
+	case f.needsGrow && len(o.grow) == 0:
+		return errors.New("-fault " + f.name + " needs -grow")
+	}
+	return nil
 }
 
 func faultNames() (names []string) {
@@ -53,29 +71,51 @@ func faultNames() (names []string) {
 	return names
 }
 
-// injectFault injects the next fault, and returns when clients can write again.
-func (c *cluster) injectFault() (err error) {
+func (c *cluster) nextFault() fault {
 	if len(c.left) == 0 {
 		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
-			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.name == storeFault && !c.hasStoreServer()
+			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.check(c.options) != nil
 		})
 		c.random.Shuffle(len(c.left), func(i, k int) { c.left[i], c.left[k] = c.left[k], c.left[i] })
 	}
 	f := c.left[0]
 	c.left = c.left[1:]
-	if c.serving, err = c.awaitWrite(); err != nil {
+	return f
+}
+
+// injectIntoOwner injects the next fault into the owner of the only volume.
+func (c *cluster) injectIntoOwner() error {
+	if err := c.awaitWrites(); err != nil {
 		return err
 	}
-	began, before := time.Now(), c.serving
-	c.notes = nil
+	c.victim = c.leaders[0]
+	c.view = view{controller: c.victim, leaders: c.leaders}
+	return c.inject(c.nextFault())
+}
+
+// inject injects a fault, and returns when it has ended and clients can write again.
+func (c *cluster) inject(f fault) error {
+	line := fmt.Sprintf("%s %-9s %s", time.Now().Format("15:04:05.000"), f.name, brokerName(c.victim))
+	if c.victim == c.view.controller {
+		line += " (controller)"
+	}
 	outage, err := f.do(c)
+	line, c.notes = line+strings.Join(c.notes, ""), nil
 	if err != nil {
-		return fmt.Errorf("%s at %v: %w", f.name, began.Format(time.TimeOnly), err)
+		return fmt.Errorf("%s: %w", line, err)
 	}
 	c.outages[f.name] = append(c.outages[f.name], outage)
-	fmt.Fprintf(c.out, "%s %-9s %s served, then %s: clients could write after %.2f s%s\n",
-		began.Format("15:04:05.000"), f.name, c.brokers[before], c.brokers[c.serving], outage.Seconds(), strings.Join(c.notes, ""))
+	fmt.Fprintf(c.out, "%s: leaders %s, then %s; clients could write after %.2f s\n",
+		line, digits(c.view.leaders), digits(c.leaders), outage.Seconds())
 	return nil
+}
+
+func (c *cluster) note(format string, args ...any) {
+	c.notes = append(c.notes, ", "+fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) upTo(limit time.Duration) time.Duration {
+	return time.Duration(c.random.Int64N(int64(limit)))
 }
 
 // summarize prints how long clients could not write.
@@ -89,15 +129,15 @@ func (c *cluster) summarize() {
 	}
 }
 
-// killServing kills the serving broker. In half of the cases it restarts the broker immediately, as a supervisor would.
-func (c *cluster) killServing() (outage time.Duration, err error) {
-	dead := c.serving
+// killVictim kills the victim. In half of the cases it restarts the broker immediately, as a supervisor would.
+func (c *cluster) killVictim() (outage time.Duration, err error) {
+	dead := c.victim
 	began := time.Now()
 	if err := c.kill(dead); err != nil {
 		return 0, err
 	}
 	if c.random.IntN(2) == 0 {
-		c.notes = append(c.notes, ", restarted immediately")
+		c.note("restarted immediately")
 		if err := c.restart(dead); err != nil {
 			return 0, err
 		}
@@ -120,17 +160,17 @@ func (c *cluster) killAll() (time.Duration, error) {
 	return c.outage(began)
 }
 
-// killNext kills the serving broker, and a second one at about the time of the takeover. The outage is measured from
+// killNext kills the victim, and a second one at about the time of the takeover. The outage is measured from
 // the second kill.
 func (c *cluster) killNext() (outage time.Duration, err error) {
 	const takeOver = 1500 * time.Millisecond
-	first := c.serving
+	first := c.victim
 	if err := c.kill(first); err != nil {
 		return 0, err
 	}
-	wait(context.Background(), time.Duration(c.random.Int64N(int64(takeOver))))
+	wait(context.Background(), c.upTo(takeOver))
 	second := (first + 1 + c.random.IntN(len(c.brokers)-1)) % len(c.brokers)
-	c.notes = append(c.notes, ", "+c.brokers[second]+" was killed next")
+	c.note("%s was killed next", brokerName(second))
 	began := time.Now()
 	if err := c.kill(second); err != nil {
 		return 0, err
@@ -145,26 +185,33 @@ func (c *cluster) killNext() (outage time.Duration, err error) {
 	return c.outage(began)
 }
 
-// freeze suspends the serving broker to simulate a hung machine. It resumes the broker some time after another one has
-// taken over.
-func (c *cluster) freeze() (outage time.Duration, err error) {
-	const longer = 3 * time.Second
-	stopped := c.serving
-	if err := c.signal(stopped, syscall.SIGSTOP); err != nil {
+// freeze suspends the victim to simulate a hung machine.
+func (c *cluster) freeze() (time.Duration, error) {
+	if err := c.signal(c.victim, syscall.SIGSTOP); err != nil {
 		return 0, err
 	}
-	outage, err = c.outage(time.Now())
-	wait(context.Background(), time.Duration(c.random.Int64N(int64(longer))))
-	return outage, errors.Join(err, c.signal(stopped, syscall.SIGCONT))
+	return c.outlast(func() error { return c.signal(c.victim, syscall.SIGCONT) })
 }
 
-// terminate shuts the serving broker down with SIGTERM, and restarts it after the takeover.
+// outlast ends a fault some time after other brokers have taken over. The victim then acts as a former owner.
+func (c *cluster) outlast(repair func() error) (time.Duration, error) {
+	const longer = 3 * time.Second
+	outage, err := c.outage(time.Now())
+	wait(context.Background(), c.upTo(longer))
+	return outage, errors.Join(err, repair())
+}
+
+// terminate shuts the victim down with SIGTERM, and restarts it after the takeover.
 func (c *cluster) terminate() (outage time.Duration, err error) {
-	ended, began := c.serving, time.Now()
+	ended, began := c.victim, time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
 	b, stopped := c.servers.cluster.Brokers[ended], make(chan error, 1)
-	go func() { stopped <- b.Stop(ctx) }()
+	go func() {
+		err := b.Stop(ctx)
+		c.servers.exited(ended)
+		stopped <- err
+	}()
 	if err := c.awaitEnd(ended); err != nil {
 		return 0, err
 	}
@@ -189,90 +236,16 @@ func (c *cluster) interruptStore() (time.Duration, error) {
 func (c *cluster) restart(brokers ...int) (err error) {
 	for _, b := range brokers {
 		if c.random.IntN(3) == 0 {
-			c.notes = append(c.notes, ", "+c.brokers[b]+" has lost its local data")
+			c.note("%s has lost its local data", brokerName(b))
 			err = errors.Join(err, os.RemoveAll(c.servers.cluster.Brokers[b].Data))
 		}
-		err = errors.Join(err, c.servers.cluster.Relaunch(b))
+		err = errors.Join(err, c.servers.relaunch(b))
 	}
 	return err
 }
 
-// outage waits until clients can write again, and updates c.serving. It returns the duration of the outage, measured
-// from the given start time.
-func (c *cluster) outage(began time.Time) (d time.Duration, err error) {
-	c.serving, err = c.awaitWrite()
+// outage waits until clients can write to all partitions, and returns the time since began.
+func (c *cluster) outage(began time.Time) (time.Duration, error) {
+	err := c.awaitWrites()
 	return time.Since(began), err
-}
-
-// awaitWrite waits until a broker acknowledges a record, and returns that broker's index. It tries all addresses
-// concurrently, because one broker may be frozen.
-func (c *cluster) awaitWrite() (broker int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), startMax)
-	defer cancel()
-	type answer struct {
-		leader string
-		err    error
-	}
-	answers := make(chan answer, len(c.brokers))
-	for _, address := range c.brokers {
-		go func() {
-			leader, err := c.writeFrom(ctx, address)
-			answers <- answer{leader, err}
-		}()
-	}
-	for range c.brokers {
-		a := <-answers
-		if a.err == nil {
-			if broker = slices.Index(c.brokers, a.leader); broker < 0 {
-				return 0, fmt.Errorf("%s leads a partition, and is not in -b", a.leader)
-			}
-			return broker, nil
-		}
-		err = errors.Join(err, a.err)
-	}
-	return 0, fmt.Errorf("no record is acknowledged: %w", err)
-}
-
-// writeFrom sends a record until it is acknowledged, and returns the address of the leader. It uses a new client with
-// address as its only seed.
-func (c *cluster) writeFrom(ctx context.Context, address string) (leader string, err error) {
-	const pause = 50 * time.Millisecond
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0),
-		kgo.MetadataMinAge(pause), kgo.RetryBackoffFn(func(int) time.Duration { return pause }))
-	if err != nil {
-		return "", err
-	}
-	defer client.Close()
-	for {
-		err := client.ProduceSync(ctx, &kgo.Record{Topic: c.probes, Value: []byte(address)}).FirstErr()
-		if err == nil {
-			leader, err = c.leader(ctx, client)
-		}
-		if err == nil {
-			return leader, nil
-		}
-		if ctx.Err() != nil {
-			return "", errors.Join(err, ctx.Err())
-		}
-		wait(ctx, pause)
-	}
-}
-
-// leader returns the address of the broker that acknowledged the client's record. It queries that broker directly,
-// because another may be frozen.
-func (c *cluster) leader(ctx context.Context, client *kgo.Client) (address string, err error) {
-	id, _, err := client.PartitionLeader(c.probes, 0)
-	if err != nil {
-		return "", err
-	}
-	m, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client.Broker(int(id)))
-	if err != nil {
-		return "", err
-	}
-	for _, b := range m.Brokers {
-		if b.NodeID == id {
-			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), nil
-		}
-	}
-	return "", fmt.Errorf("the leader, broker %d, is missing from the metadata", id)
 }

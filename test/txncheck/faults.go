@@ -19,9 +19,16 @@ const startMax = 5 * time.Minute
 func (l *load) killRepeatedly(ctx context.Context, random *rand.Rand) (err error) {
 	left, next := l.duration, l.killAndStart
 	if len(l.brokers) > 1 {
-		c := &cluster{load: l, random: random, outages: map[string][]time.Duration{}}
+		c := &cluster{load: l, random: random, volumes: 1, outages: map[string][]time.Duration{}}
+		if c.direct, err = kgo.NewClient(kgo.SeedBrokers(l.brokers...), kgo.Dialer(dial), kgo.DisableClientMetrics(), oldVersions()); err != nil {
+			return err
+		}
+		defer c.direct.Close()
 		defer c.summarize()
-		next = c.injectFault
+		if len(l.grow) > 0 {
+			return c.growUnderFaults(ctx)
+		}
+		next = c.injectIntoOwner
 	}
 	for {
 		life := l.killEvery/2 + time.Duration(random.Int64N(int64(l.killEvery)))
@@ -65,6 +72,7 @@ func (l *load) kill(brokers ...int) (err error) {
 	}
 	for _, b := range brokers {
 		l.servers.cluster.Brokers[b].Kill()
+		l.servers.exited(b)
 	}
 	return err
 }

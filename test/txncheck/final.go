@@ -107,7 +107,7 @@ func reached(offsets, ends map[string]int64) bool {
 
 // stallMax returns how long an open transaction may block readers. It allows for the timeout and the abort that
 // follows.
-func (l *load) stallMax() time.Duration { return 2*l.timeout + 20*time.Second }
+func (o options) stallMax() time.Duration { return 2*o.timeout + 20*time.Second }
 
 // readAgain reads both topics from the beginning at both isolation levels. All clients must have stopped writing.
 func (l *load) readAgain(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -22,13 +23,15 @@ type load struct {
 	began          time.Time
 	out            io.Writer
 	inputs, copies string // topics; each record of the first is copied to the second
-	probes         string // the topic that is used to find the serving broker
+	probes         string // the topic that is used to find the leaders
 	group          string // the consumer group of the clients that copy
 	keys           map[string][]string
 	admin          *kgo.Client
 	kills          int
 	stopWriting    context.CancelFunc
 	settle         time.Duration // the timeout of any step that waits for the broker
+
+	version1, version2 atomic.Int64 // the commits of the writers, by version of transactions
 
 	mu struct {
 		sync.Mutex
@@ -96,7 +99,7 @@ func (l *load) runClients(ctx context.Context) (err error) {
 	defer stopCopying()
 	var writers, copiers sync.WaitGroup
 	for i := range l.clients {
-		c := &client{load: l, name: fmt.Sprintf("c%d", i), random: rand.New(rand.NewPCG(l.seed, uint64(i)))}
+		c := &client{load: l, name: fmt.Sprintf("c%d", i), old: len(l.grow) > 0 && i%4 >= 2, random: rand.New(rand.NewPCG(l.seed, uint64(i)))}
 		if i%3 == 1 {
 			copiers.Go(func() { c.run(copying, c.copy) })
 		} else {

@@ -10,6 +10,11 @@
 //	go run ./test/txncheck -kafka 4.3.1                       Apache Kafka, which is killed repeatedly
 //	go run ./test/txncheck -b HOST:PORT                       running brokers, without faults
 //
+// With -store and -grow 3,6 -partitions 6, the cluster grows to three and then six volumes. Faults then hit any broker,
+// also during splits and handovers, and include drains and cut connections. The clients alternate between both versions
+// of transactions. After each fault, all partitions must accept records, transactions must commit, and the brokers must
+// agree on the leaders.
+//
 // Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
 // after a failure. An unexpected exit of a broker and a corrupt store are anomalies too.
 //
@@ -42,6 +47,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -71,8 +77,11 @@ type options struct {
 	control    string
 	steps      bool // the standard input determines the duration
 	killEvery  time.Duration
-	only       []string // the cluster faults to inject; empty means all
-	history    string   // the file to which the history is written
+	pause      time.Duration // between two transactions of a client
+	grow       []int         // the numbers of volumes to which the cluster grows
+	settings   []string      // of the brokers, as KEY=VALUE
+	only       []string      // the cluster faults to inject; empty means all
+	history    string        // the file to which the history is written
 
 	ottla, kafka, storeKind string
 	others, checkStore      bool
@@ -90,7 +99,7 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags := flag.NewFlagSet("txncheck", flag.ContinueOnError)
 	flags.SetOutput(problems)
 	brokers := flags.String("b", "", "use the running brokers at these comma-separated `host:port` addresses")
-	flags.DurationVar(&o.duration, "for", time.Minute, "the duration of the load, excluding broker restarts; the final checks can take a few more minutes")
+	flags.DurationVar(&o.duration, "for", time.Minute, "the duration of the load, excluding the faults unless -grow is set; the final checks can take a few more minutes")
 	flags.BoolVar(&o.steps, "steps", false, "with -b: run until the standard input ends, and respond to each of its lines when more transactions have committed")
 	flags.IntVar(&o.clients, "clients", 8, "the number of clients, at least 2; every third one copies records")
 	flags.IntVar(&o.partitions, "partitions", 4, "partitions of each of the two topics")
@@ -101,12 +110,18 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags.StringVar(&o.ottla, "ottla", "", "start and kill brokers of this `binary`")
 	flags.StringVar(&o.kafka, "kafka", "", "start and kill Apache Kafka of this `version`, 3.3 or later")
 	flags.StringVar(&o.storeKind, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
-	flags.BoolVar(&o.checkStore, "check-store", true, "with -store: check its objects at the end, with test/cluster/bucket")
+	flags.BoolVar(&o.checkStore, "check-store", true, "with -store: check at the end that no transaction is open, and that the objects are intact")
 	flags.BoolVar(&o.others, "others", false, "with -store: also run the producers and copiers of test/cluster/clients")
-	flags.Func("fault", "with -store: inject only this `fault`; may be repeated: "+strings.Join(faultNames(), ", "), func(name string) error {
-		o.only = append(o.only, name)
+	flags.Func("fault", "with -store: inject only these comma-separated `faults`; may be repeated: "+strings.Join(faultNames(), ", "), func(names string) error {
+		o.only = append(o.only, strings.Split(names, ",")...)
 		return nil
 	})
+	flags.Func("grow", "with -store: grow to these comma-separated `numbers` of volumes under faults", o.setGrow)
+	flags.Func("set", "with -ottla: start the brokers with this `key=value`; may be repeated", func(setting string) error {
+		o.settings = append(o.settings, setting)
+		return nil
+	})
+	flags.DurationVar(&o.pause, "pause", 0, "the time between two transactions of a client, to save processor time")
 	flags.DurationVar(&o.killEvery, "kill-every", 10*time.Second, "the average time between two faults")
 	flags.StringVar(&o.history, "history", "", "write the history to this `file`, as JSON lines")
 	judge := flags.String("judge", "", "only check the saved history in this `file`")
@@ -128,6 +143,19 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 		return runWithServers(ctx, o, out, problems)
 	}
 	return recordAndCheck(ctx, o, out, problems)
+}
+
+func (o *options) setGrow(list string) error {
+	o.grow = nil
+	last := 1
+	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+		n, err := strconv.Atoi(text)
+		if err != nil || n <= last || n%last != 0 {
+			return fmt.Errorf("%s is not a larger multiple of %d", text, last)
+		}
+		o.grow, last = append(o.grow, n), n
+	}
+	return nil
 }
 
 func inconclusive(problems io.Writer, err error) int {
@@ -165,20 +193,24 @@ func (o options) check() error {
 		return errors.New("-clients and -partitions must be at least 2")
 	case o.storeKind != "" && o.ottla == "":
 		return errors.New("-store needs -ottla")
-	case slices.Contains(o.only, storeFault) && !o.hasStoreServer():
-		return errors.New("-fault " + storeFault + " needs -store s3 or delayed")
+	case len(o.grow) > 0 && o.partitions < slices.Max(o.grow):
+		return errors.New("-partitions must be at least the number of volumes")
 	case o.duration <= 0 || o.timeout <= 0 || o.killEvery <= 0 || o.valuesMax <= 0:
 		return errors.New("durations and -values must be above 0")
 	case o.control != "" && o.control != controlUncommittedReads && o.control != controlResends:
 		return fmt.Errorf("-control %s is not known", o.control)
 	}
 	for _, name := range o.only {
-		if !slices.Contains(faultNames(), name) {
+		i := slices.Index(faultNames(), name)
+		if i < 0 {
 			return fmt.Errorf("-fault %s is not known", name)
 		}
+		if err := faults()[i].check(o); err != nil {
+			return err
+		}
 	}
-	if o.storeKind == "" && (o.others || len(o.only) > 0) {
-		return errors.New("-others and -fault need -store")
+	if o.storeKind == "" && (o.others || len(o.only) > 0 || len(o.grow) > 0) {
+		return errors.New("-others, -fault and -grow need -store")
 	}
 	return nil
 }

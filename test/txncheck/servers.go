@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"ottla/test/cluster/clients"
@@ -17,10 +16,14 @@ import (
 // abortSoon makes a broker abort a transaction soon after its timeout, not up to ten seconds later.
 const abortSoon = "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000"
 
+// sweepSoon makes brokers delete objects during the run, so that a wrong deletion after a split shows.
+const sweepSoon = "store.delete.delay.ms=1000"
+
 // servers holds the brokers and the store that this program has started.
 type servers struct {
 	cluster harness.Cluster
 	store   *harness.Store // nil for a single broker
+	links   []*link        // by broker; nil unless the flag -grow is set
 
 	kafka, controller *harness.Kafka // nil unless the flag -kafka is set
 }
@@ -66,7 +69,15 @@ func (s *servers) start(ctx context.Context, o options) (addresses []string, err
 	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
 	for range brokers {
-		if _, err := s.cluster.Add(ctx, abortSoon); err != nil {
+		b := harness.Options{Settings: append([]string{abortSoon}, o.settings...)}
+		if len(o.grow) > 0 {
+			k := &link{}
+			s.links, b.Settings = append(s.links, k), append(b.Settings, sweepSoon)
+			if err := k.route(&b, o.hasStoreServer()); err != nil {
+				return nil, err
+			}
+		}
+		if _, err := s.cluster.AddWith(ctx, b); err != nil {
 			return nil, err
 		}
 	}
@@ -78,6 +89,10 @@ func (s *servers) close() error {
 		if k != nil {
 			k.Kill()
 		}
+	}
+	for _, k := range s.links {
+		defer k.peers.refuse()
+		defer k.store.refuse()
 	}
 	if s.store != nil {
 		defer s.store.Kill()
@@ -108,10 +123,8 @@ func runChecks(ctx context.Context, o options, out, problems io.Writer) (code in
 		}
 	}
 	if o.servers.store != nil && o.checkStore {
-		cmd := exec.CommandContext(ctx, "go", "run", "ottla/test/cluster/bucket", o.servers.store.Location)
-		cmd.Stdout, cmd.Stderr = out, problems
-		if err := cmd.Run(); err != nil {
-			fmt.Fprintln(problems, "txncheck: the check of the store has failed:", err)
+		if err := checkAtRest(ctx, o, out); err != nil {
+			fmt.Fprintln(problems, "txncheck: the check of the cluster at rest has failed:", err)
 			code = codeAnomalies
 		}
 	}

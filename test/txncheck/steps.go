@@ -18,19 +18,25 @@ const stepCommits = 20
 func (l *load) followSteps(ctx context.Context, steps io.Reader) error {
 	lines := bufio.NewScanner(steps)
 	for lines.Scan() {
-		want, deadline := l.committed()+stepCommits, l.now()+l.settle
-		for l.committed() < want {
-			if ctx.Err() != nil {
-				return errors.New("the load was interrupted, or reached -values, before the last step")
-			}
-			if l.now() > deadline {
-				return fmt.Errorf("fewer than %d transactions committed within %v after %q", stepCommits, l.settle, lines.Text())
-			}
-			wait(ctx, pollInterval)
+		if err := l.awaitCommits(ctx, stepCommits, lines.Text()); err != nil {
+			return err
 		}
 		fmt.Fprintf(l.out, "after %s: %d transactions committed so far\n", lines.Text(), l.committed())
 	}
 	return lines.Err()
+}
+
+// awaitCommits waits until count more transactions have committed.
+func (l *load) awaitCommits(ctx context.Context, count int, step string) error {
+	for want, deadline := l.committed()+count, l.now()+l.settle; l.committed() < want; wait(ctx, pollInterval) {
+		if ctx.Err() != nil {
+			return errors.New("the load was interrupted, or reached -values, before the last step")
+		}
+		if l.now() > deadline {
+			return fmt.Errorf("fewer than %d transactions committed within %v after %s", count, l.settle, step)
+		}
+	}
+	return nil
 }
 
 func (l *load) committed() int {

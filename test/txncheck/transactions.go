@@ -117,6 +117,7 @@ func (c *client) finish(s *session, o *history.Operation) (next *session) {
 	switch {
 	case err == nil:
 		o.Outcome = history.OK
+		c.countCommit(s)
 	case !o.Fenced:
 		o.Outcome = history.Unknown
 	}

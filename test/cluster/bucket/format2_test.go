@@ -93,7 +93,10 @@ func TestSeveralVolumes(t *testing.T) {
 			t.Errorf("faults %q, unneeded %q", c.faults, c.unneeded)
 		}
 		const f = "ld2345678o"
-		want := map[string]string{"0/": "", "0/f": f + "!", "1/": "", "1/f": f, "1/g": "v1", "3/": "", "3/f": f, "3/g": "v1"}
+		want := map[string]string{
+			"volume_0/": "", "volume_0/f": f + "!", "volume_1/": "", "volume_1/f": f, "volume_1/g": "v1",
+			"volume_3/": "", "volume_3/f": f, "volume_3/g": "v1",
+		}
 		if got := files(t, disk.OS(), out); !maps.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

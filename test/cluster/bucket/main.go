@@ -6,7 +6,7 @@
 //	go run ./test/cluster/bucket [-out DIR] [-unneeded] STORE
 //
 // STORE is a directory or s3://BUCKET/PREFIX, and may be in use. With -out, the data directory is exported, so that
-// ottla check can verify its files; several volumes go to DIR/0, DIR/1 and so on.
+// ottla check can verify its files; several volumes go to DIR/volume_0, DIR/volume_1 and so on.
 //
 // The exit code is 1 if there is a fault, and 2 if the store could not be read.
 package main
@@ -91,8 +91,8 @@ func (c *checker) summarize(out io.Writer) {
 	fmt.Fprintf(out, "pieces: %d with checksums, %d without; lists: %d\n", c.pieces[2], c.pieces[1], c.lists)
 	for _, number := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[number]
-		fmt.Fprintf(out, "%s of %d: format %d, epoch %d, position %d, checkpoint at %d; %d files, %s\n", v, v.newest.modulus(),
-			v.newest.Format, v.newest.Epoch, v.last, v.newest.Covered, len(v.tree.files), megabytes(v.tree.bytes()))
+		fmt.Fprintf(out, "%s of %d: format %d, epoch %d, position %d (%d deleted), checkpoint at %d; %d files, %s\n", v, v.newest.modulus(),
+			v.newest.Format, v.newest.Epoch, v.last, v.last-uint64(len(v.positions)), v.newest.Covered, len(v.tree.files), megabytes(v.tree.bytes()))
 		if v.broken {
 			fmt.Fprintln(out, "the directory is incomplete: changes after the first fault were not applied")
 		}

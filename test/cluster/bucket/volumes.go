@@ -59,7 +59,7 @@ func (c *checker) checkVolume(ctx context.Context, number uint64, parent *volume
 	}
 	if v.out = c.export; v.out != nil && (number > 0 || v.newest.modulus() > 1) {
 		var err error
-		if v.out, err = v.out.below(fmt.Sprint(number)); err != nil {
+		if v.out, err = v.out.below(fmt.Sprint("volume_", number)); err != nil {
 			return err
 		}
 	}

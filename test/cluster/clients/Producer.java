@@ -23,7 +23,7 @@ class Producer {
                     producer.send(new ProducerRecord<>(topic, partition, null, Long.toString(number)), (answer, error) -> out.println(
                             partition + "\t" + number + "\t" + (error != null ? "refused " + error : answer.offset()) + "\t" + System.currentTimeMillis()));
                 }
-                Thread.sleep(10);
+                Thread.sleep(20);
             }
             producer.flush();
         }

@@ -33,8 +33,10 @@ import (
 )
 
 const (
-	partitions = 4
+	partitions = 6               // one for each volume of the largest cluster
 	waitMax    = 5 * time.Minute // timeout for a client to start or to stop
+	// quickJIT saves processor time: under this light load, optimizing costs more than it gains.
+	quickJIT = "-XX:TieredStopAtLevel=1"
 
 	// The paths are relative to the root of the repository.
 	sources = "test/cluster/clients/"
@@ -74,8 +76,8 @@ func Start(ctx context.Context, brokers []string, dir string) (*Group, error) {
 	for name, args := range map[string][]string{
 		"librdkafka":      {python, sources + "producer.py", seeds, "librdkafka", count},
 		"librdkafka-copy": {python, sources + "copier.py", seeds, "librdkafka"},
-		"java":            {"java", "-Xmx256m", "-cp", jars, sources + "Producer.java", seeds, "java", count},
-		"java-copy":       {"java", "-Xmx256m", "-cp", jars, sources + "Copier.java", seeds, "java"},
+		"java":            {"java", "-Xmx256m", quickJIT, "-cp", jars, sources + "Producer.java", seeds, "java", count},
+		"java-copy":       {"java", "-Xmx256m", quickJIT, "-cp", jars, sources + "Copier.java", seeds, "java"},
 	} {
 		results := filepath.Join(dir, name)
 		p, err := harness.StartProcess(exec.Command(args[0], append(args[1:], results)...), results+".log")
@@ -184,7 +186,7 @@ func produce(ctx context.Context, brokers []string, topic, results string) error
 				fmt.Fprintf(out, "%d\t%d\t%s\t%d\n", p, number, result, time.Now().UnixMilli())
 			})
 		}
-		<-time.After(10 * time.Millisecond)
+		<-time.After(20 * time.Millisecond)
 	}
 	return errors.Join(client.Flush(sending), out.Close())
 }

@@ -3,11 +3,14 @@ import os
 import sys
 import threading
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 brokers, topic, results = sys.argv[1:]
 copy = topic + "-copy"
-consumer = Consumer({"bootstrap.servers": brokers, "group.id": copy, "group.instance.id": copy, "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+# With any broker, a static member of librdkafka can fence itself once its session has timed out
+# (confluentinc/librdkafka#3437), so the session must outlast the longest outage that the test allows.
+consumer = Consumer({"bootstrap.servers": brokers, "group.id": copy, "group.instance.id": copy, "session.timeout.ms": 120_000,
+                     "enable.auto.commit": False, "auto.offset.reset": "earliest"})
 producer = Producer({"bootstrap.servers": brokers, "transactional.id": copy})
 
 
@@ -44,7 +47,11 @@ def at_end():
 retried(producer.init_transactions)
 consumer.subscribe([topic])
 while not os.path.exists(results + ".stop") or not at_end():
-    records = [r for r in consumer.consume(5000, 0.2) if not r.error()]
+    records = consumer.consume(5000, 0.2)
+    for r in records:
+        if r.error() and (r.error().fatal() or r.error().code() == KafkaError._FATAL):
+            raise KafkaException(r.error())
+    records = [r for r in records if not r.error()]
     if not records:
         continue
     producer.begin_transaction()

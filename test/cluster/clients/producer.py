@@ -26,5 +26,6 @@ with open(results, "w") as out:
                 except BufferError:  # the producer's queue is full
                     producer.poll(0.1)
         number += 1
-        producer.poll(0.01)
+        producer.poll(0)
+        time.sleep(0.02)
     sys.exit(producer.flush(120))  # flush returns the number of undelivered records

@@ -1,7 +1,8 @@
 // Command upgrade takes three brokers from a released commit to this version, back, and forward again, one broker at a
-// time. It then raises the store to level 2, and kills the controller. Kafka Streams (streams.sh) and test/txncheck run
-// throughout. At the end, the released commit must refuse the store, and test/cluster/bucket must read the same files
-// from it as Ottla. Run it in the root of the repository, after make build:
+// time. It then raises the store to level 2, kills the controller, grows to six volumes, and restarts each broker
+// again. Kafka Streams (streams.sh) and test/txncheck run throughout. At the end, the released commit must refuse the
+// store, and test/cluster/bucket must read the same files from it as Ottla. Run it in the root of the repository, after
+// make build:
 //
 //	go run ./test/cluster/upgrade [-from COMMIT] [-ottla BINARY]
 package main
@@ -69,6 +70,8 @@ func (t *trial) run(ctx context.Context) error {
 		"step back":    {t.roll(t.old, 0, 1, 2)},
 		"step upgrade": {t.roll(t.current, 0, 1), t.upgrade},
 		"step kill":    {t.checkpoint, t.killController},
+		"step grow":    {t.grow(3), t.grow(6)},
+		"step restart": {t.roll(t.current, 0, 1, 2), t.awaitSpread},
 	})
 	if err != nil {
 		return err

@@ -155,3 +155,33 @@ func (t *trial) killController(ctx context.Context) error {
 	}
 	return t.relaunch(ctx, i)
 }
+
+// grow splits the volumes, whose older objects are still those of level 1.
+func (t *trial) grow(volumes int) step {
+	return func(ctx context.Context) error {
+		out, err := output(ctx, t.current, "cluster", "grow", "--volumes", fmt.Sprint(volumes), "--yes", "--store", t.Store)
+		if err != nil {
+			return err
+		}
+		fmt.Print(out)
+		return errors.Join(t.awaitSpread(ctx), t.load.awaitCommits(fmt.Sprintf("growing to %d volumes", volumes)))
+	}
+}
+
+// awaitSpread waits until every broker coordinates transactions.
+func (t *trial) awaitSpread(ctx context.Context) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(t.Addresses()...), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return t.Brokers[0].Poll(ctx, func() error {
+		topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, "__transaction_state")
+		leaders := map[int32]int{}
+		topics.EachPartition(func(p kadm.PartitionDetail) { leaders[p.Leader]++ })
+		if err == nil && (len(leaders) != len(t.Brokers) || leaders[-1] > 0) {
+			err = fmt.Errorf("the numbers of partitions by leader are %v", leaders)
+		}
+		return err
+	})
+}

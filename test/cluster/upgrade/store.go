@@ -57,10 +57,10 @@ func (t *trial) checkStore(ctx context.Context) error {
 		command []string
 		want    string
 	}{
-		{[]string{filepath.Join(t.Dir, "bucket"), "-out", read, t.Store}, `pieces: [1-9]\d* with checksums, [1-9]\d* without`},
+		{[]string{filepath.Join(t.Dir, "bucket"), "-out", read, t.Store}, `pieces: [1-9]\d* with checksums, [1-9]\d* without.*(\nvolume \d of 6: .*){6}`},
 		{[]string{t.current, "cluster", "export", exported, "--store", t.Store}, ""},
-		{[]string{"diff", "-r", read, exported}, ""},
-		{[]string{t.current, "check", read}, ""},
+		{[]string{"diff", "-r", "-x", "ottla-export.json", "-x", "ottla-volume.json", read, exported}, ""},
+		{[]string{t.current, "check", exported}, ""},
 	} {
 		out, err := output(ctx, c.command[0], c.command[1:]...)
 		if err != nil {

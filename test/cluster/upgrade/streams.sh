@@ -15,7 +15,7 @@ application_more=(replication.factor=3 topic.min.insync.replicas=2)
 application state
 feed
 exact
-for step in forward back upgrade kill; do
+for step in forward back upgrade kill grow restart; do
   until [ -e "$work/$step.done" ] || gone $$; do feed 1; done >>"$work/feed.log" 2>&1 &
   echo "step $step"
   read -r

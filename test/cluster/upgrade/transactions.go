@@ -22,7 +22,7 @@ type transactions struct {
 // startTransactions returns when the first transactions have committed.
 func (t *trial) startTransactions(ctx context.Context) (*transactions, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(t.Dir, "txncheck"), "-b", strings.Join(t.Addresses(), ","), "-steps",
-		"-clients", "4", "-values", "1000000", "-history", filepath.Join(t.Dir, "history.jsonl"))
+		"-clients", "4", "-pause", "50ms", "-values", "1000000", "-history", filepath.Join(t.Dir, "history.jsonl"))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()

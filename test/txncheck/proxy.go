@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync"
+)
+
+// proxy forwards TCP connections, and can fail as a network does. It is safe for concurrent use.
+type proxy struct {
+	address, target string
+	flow            sync.RWMutex // locked while the proxy stalls
+
+	mu    sync.Mutex
+	close func() // closes the listener and its connections; nil while the proxy refuses connections
+}
+
+// listen starts to accept connections, unless the proxy does so already.
+func (p *proxy) listen() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.close != nil {
+		return nil
+	}
+	l, err := net.Listen("tcp", p.address)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	p.close = func() {
+		cancel()
+		_ = l.Close()
+	}
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go p.forward(ctx, c)
+		}
+	}()
+	return nil
+}
+
+// refuse closes all connections, and refuses new ones until listen is called.
+func (p *proxy) refuse() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.close != nil {
+		p.close()
+		p.close = nil
+	}
+}
+
+// stall holds back all bytes until resume is called. They are then delivered even if their sender has given up, so
+// requests arrive late, and in addition to their retries.
+func (p *proxy) stall() (resume func()) {
+	p.flow.Lock()
+	return p.flow.Unlock
+}
+
+func (p *proxy) forward(ctx context.Context, client net.Conn) {
+	defer client.Close()
+	server, err := dial(ctx, "tcp", p.target)
+	if err != nil {
+		return
+	}
+	defer server.Close()
+	defer context.AfterFunc(ctx, func() { _, _ = client.Close(), server.Close() })()
+	var directions sync.WaitGroup
+	for from, to := range map[net.Conn]net.Conn{client: server, server: client} {
+		directions.Go(func() {
+			_, _ = io.Copy(to, stallingReader{from, &p.flow})
+			_ = to.(*net.TCPConn).CloseWrite()
+		})
+	}
+	directions.Wait()
+}
+
+// stallingReader returns from Read only while flow is unlocked.
+type stallingReader struct {
+	io.Reader
+	flow *sync.RWMutex
+}
+
+func (r stallingReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	r.flow.RLock()
+	defer r.flow.RUnlock()
+	return n, err
+}

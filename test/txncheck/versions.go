@@ -1,0 +1,38 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+)
+
+// oldVersions limits a client to version 1 of transactions, and to Produce requests that name their topics.
+func oldVersions() kgo.Opt { return kgo.MaxVersions(kversion.V3_7_0()) }
+
+// OnBrokerWrite implements kgo.HookBrokerWrite. It detects the version of transactions that the client really uses.
+func (s *session) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.AddPartitionsToTxn.Int16() {
+		s.version1.Store(true)
+	}
+}
+
+// countCommit counts a committed transaction that has written records.
+func (l *load) countCommit(s *session) {
+	if s.version1.Load() {
+		l.version1.Add(1)
+	} else {
+		l.version2.Add(1)
+	}
+}
+
+func (l *load) checkVersions() error {
+	fmt.Fprintf(l.out, "the writers committed %d transactions of version 1, and %d of version 2\n", l.version1.Load(), l.version2.Load())
+	if l.version1.Load() == 0 || l.version2.Load() == 0 {
+		return errors.New("one version of transactions was not tested")
+	}
+	return nil
+}
