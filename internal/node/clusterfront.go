@@ -67,7 +67,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 		return nil, err
 	}
 	c.follower = control.NewFollower(control.FollowerOptions{
-		Transport: c, Mux: s.port.Mux(), Catalog: c.catalog, Process: process, Status: c.status,
+		Transport: c, Mux: s.port.Mux(), Catalog: c.catalog, ID: id, Process: process, Status: c.status,
 		Followed: func() {
 			c.applyLease()
 			c.applyOrders()

@@ -24,7 +24,7 @@ type peer struct {
 	heard     time.Time // when that report arrived, or when the controller learned of the broker
 	responded time.Time // when its last follow call returned
 	polls     int       // its follow calls in progress
-	dead      bool      // since the last report, its port refused a connection or its heartbeats stopped
+	dead      bool      // since the last report, it was found to have exited, or its heartbeats stopped
 	storeless bool      // it reports, but writes no heartbeats
 	failed    time.Time // when it last reported a failed volume
 	calling   bool      // an announcement is in progress
@@ -107,7 +107,7 @@ func (c *Controller) supervise() {
 		case p.polls == 0 && !p.calling && !p.Leaves && time.Since(p.responded) >= superviseInterval:
 			p.calling = true
 			address, heard := p.Address, p.heard
-			c.calls.Go(func() { c.announce(p, address, heard) })
+			c.calls.Go(func() { c.announce(p, id, address, heard) })
 		}
 	}
 	now := c.now().Clock
@@ -115,10 +115,11 @@ func (c *Controller) supervise() {
 	c.publishLocked()
 }
 
-// announce tells a broker where the controller is, or finds that its process has exited.
-func (c *Controller) announce(p *peer, address string, heard time.Time) {
-	_, err := announceCall.Do(c.ctx, c.o.Transport, address, &c.o.Location)
-	if err != nil && errors.Is(c.o.Probe(c.ctx, address), syscall.ECONNREFUSED) {
+// announce tells a broker where the controller is, or finds that its process has exited. A broker that restarts
+// without its local directory has a new id, but may have the old address.
+func (c *Controller) announce(p *peer, id int32, address string, heard time.Time) {
+	responder, err := announceCall.Do(c.ctx, c.o.Transport, address, &c.o.Location)
+	if err == nil && *responder != id || err != nil && errors.Is(c.o.Probe(c.ctx, address), syscall.ECONNREFUSED) {
 		c.mu.Lock()
 		p.dead = p.dead || p.heard.Equal(heard)
 		c.publishLocked()

@@ -43,8 +43,8 @@ var (
 	forwardCall = peers.Call[forwardRequest, forwardResponse]{
 		Name: "forward", RequestBytesMax: forwardBytesMax, ResponseBytesMax: largeBytesMax, Timeout: time.Minute,
 	}
-	// announceCall goes from the controller to a broker that does not follow it.
-	announceCall = peers.Call[Location, struct{}]{
+	// announceCall goes from the controller to a broker that does not follow it. It returns the broker's id.
+	announceCall = peers.Call[Location, int32]{
 		Name: "announce", RequestBytesMax: smallBytesMax, ResponseBytesMax: smallBytesMax, Timeout: callMax,
 	}
 )

@@ -80,6 +80,9 @@ func StartController(o ControllerOptions) *Controller {
 	c.mu.peers, c.mu.started = map[int32]*peer{}, map[uint64]time.Duration{}
 	for _, b := range o.Previous.Brokers {
 		c.mu.peers[b.ID] = expectedPeer(b)
+		// An offline broker keeps no volumes, and may never report. Its entry remains in the store for an hour, and
+		// must not delay the assignments of each controller in that time.
+		c.mu.peers[b.ID].dead = b.Offline && b.ID != o.ID
 	}
 	c.supervise()
 	followCall.Handle(o.Mux, c.follow)

@@ -20,6 +20,7 @@ type FollowerOptions struct {
 	Transport peers.Transport
 	Mux       *peers.Mux
 	Catalog   *catalog.Catalog // the copy
+	ID        int32
 	Process   uint64
 	// Status returns the state of this broker. Call Follower.Report when it has changed.
 	Status func() Status
@@ -75,9 +76,9 @@ func NewFollower(o FollowerOptions) *Follower {
 	f.orders.Store(&Orders{})
 	f.mu.link.ctx, f.mu.link.cancel = context.WithCancel(context.Background())
 	f.mu.interrupt, f.mu.failure = func() {}, errUnknownController
-	announceCall.Handle(o.Mux, func(_ context.Context, at *Location) (*struct{}, error) {
+	announceCall.Handle(o.Mux, func(_ context.Context, at *Location) (*int32, error) {
 		f.Follow(*at)
-		return &struct{}{}, nil
+		return &o.ID, nil
 	})
 	return f
 }

@@ -1,0 +1,75 @@
+package control
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/cluster/member"
+	"ottla/internal/cluster/peers"
+)
+
+// onlyHere is a network in which no address but "here" responds.
+type onlyHere struct{ peers.Mux }
+
+func (n *onlyHere) Call(ctx context.Context, address, name string, request []byte, responseBytesMax int64) ([]byte, error) {
+	if address != "here" {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return n.Mux.Call(ctx, address, name, request, responseBytesMax)
+}
+
+// TestFormerBrokerDelaysNoAssignment checks that a new controller waits only for a broker that may still own a volume.
+func TestFormerBrokerDelaysNoAssignment(t *testing.T) {
+	for name, c := range map[string]struct {
+		other layout.Broker
+		waits bool
+	}{
+		"silent":                     {layout.Broker{ID: 2, Address: "there"}, true},
+		"offline before":             {layout.Broker{ID: 2, Address: "there", Offline: true}, false},
+		"its address has another id": {layout.Broker{ID: 2, Address: "here"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if took := timeToAssign(t, c.other); c.waits && took < silenceMax || !c.waits && took > time.Second {
+					t.Errorf("the free volume was assigned after %v", took)
+				}
+			})
+		})
+	}
+}
+
+// timeToAssign starts a controller that expects another broker, and returns how long volume 1 has no owner.
+func timeToAssign(t *testing.T, other layout.Broker) time.Duration {
+	logger := slog.New(slog.DiscardHandler)
+	empty, err := catalog.NewCopy(catalog.Options{Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	network, here, started := &onlyHere{}, Location{1, "here"}, time.Now()
+	own := Status{Broker: layout.Broker{ID: 1, Address: here.Address}, Volumes: []Held{{Share: layout.Share{Modulus: 2}, Serves: true}}}
+	f := NewFollower(FollowerOptions{
+		Transport: network, Mux: &network.Mux, Catalog: empty, ID: own.ID, Process: 1,
+		Status: func() Status { return own }, Published: func() Location { return here }, Followed: func() {},
+	})
+	defer StartController(ControllerOptions{
+		Location: here, ID: own.ID, Transport: network, Mux: &network.Mux, Home: Home{Catalog: empty}, Logger: logger,
+		Owned: started, Previous: &layout.Layout{Brokers: []layout.Broker{own.Broker, other}},
+		Probe:          func(context.Context, string) error { return context.DeadlineExceeded },
+		Growth:         func(context.Context, []uint32) ([]uint32, error) { return []uint32{1, 2}, nil },
+		CheckOwnership: func(context.Context) error { return nil },
+		Members:        func() []member.Other { return []member.Other{{Entry: member.Entry{ID: other.ID}}} },
+	}).Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	go func() { _ = f.Run(ctx) }() // a failure shows as a timeout below
+	if err := f.Await(ctx, func() bool { return f.Orders().Has(1) }); err != nil {
+		t.Fatal(err)
+	}
+	return time.Since(started)
+}
