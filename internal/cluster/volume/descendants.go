@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +11,10 @@ import (
 // healthy child may have no log yet, or may delete its horizon while the sweep reads it.
 const descendantFailuresMax = 2
 
-var errDescendant = errors.New("failed to read a volume that shares objects with this one")
+var (
+	errDescendant = errors.New("failed to read a volume that shares objects with this one")
+	errList       = errors.New("a list of pieces")
+)
 
 // descendant is what sweeps remember about a volume that was split from this one, directly or not. It only saves
 // requests.
@@ -47,7 +51,12 @@ func (s *sweeper) spare(children []uint32) (independent bool, err error) {
 			err = s.readChildren(number, d)
 		}
 		if err != nil {
-			return false, fmt.Errorf("%w: volume %d: %w", errDescendant, number, err)
+			if err = fmt.Errorf("%w: volume %d: %w", errDescendant, number, err); !errors.Is(err, errList) {
+				return false, err
+			}
+			// The log may still be swept, but only if the other children exist too; see pendingChildren.
+			s.listErr, independent = cmp.Or(s.listErr, err), false
+			continue
 		}
 		for name := range d.needs {
 			s.spared[name] = true
@@ -130,7 +139,7 @@ func (s *sweeper) readNeeds(number uint32, position uint64, d *descendant) error
 		}
 		return err
 	}); err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errList, err)
 	}
 	d.horizon, d.needs, d.lists = b.name, map[string]bool{}, map[piece][]string{}
 	names := v.ownObjects([]piece{{Object: b.name}})

@@ -10,6 +10,8 @@ type retention struct {
 	kept    map[string]int64 // the objects that the horizon needs
 	needed  map[string]int64 // the objects that the current checkpoint needs
 	spared  map[string]bool  // the objects that the horizons of all descendants need
+	// listErr is set if a list of pieces could not be read. The maps may then lack any data object.
+	listErr error
 }
 
 // isGarbage reports whether the named object may be deleted. It is pure, and no other code makes that decision.
@@ -35,7 +37,7 @@ func (r *retention) isGarbage(name string) bool {
 		return n[0] <= uint64(r.epoch) && n[1] <= r.horizon.Covered
 	}
 	n := serialOf(rest)
-	return n != nil && slices.Compare(n, serialOf(horizon)) < 0
+	return r.listErr == nil && n != nil && slices.Compare(n, serialOf(horizon)) < 0
 }
 
 // serialOf returns the epoch and the counter in a name that starts with data/ or base/, or nil. An owner numbers both

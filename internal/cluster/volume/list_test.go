@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,8 +113,8 @@ func storedNames(t *testing.T, store objects.Store) []string {
 	return names
 }
 
-// TestUnreadableList checks that a list that is missing or refused stops all deletions, but neither changes to its file
-// nor checkpoints.
+// TestUnreadableList checks that a list that is missing or refused stops the deletion of data and checkpoints, but
+// neither that of the log, nor changes to its file, nor new checkpoints.
 func TestUnreadableList(t *testing.T) {
 	for _, missing := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -130,10 +131,7 @@ func TestUnreadableList(t *testing.T) {
 			must(t, writeAt(v.FS(), closedName, []byte("new"), int64(len(content)/2)))
 			forceCheckpoint(t, v)
 			kill(v)
-			for _, name := range before {
-				_, err := store.Get(t.Context(), name, 0, 0)
-				must(t, err)
-			}
+			wantOnlyLogSwept(t, store, before, v)
 			must(t, store.Put(t.Context(), list.Object, whole))
 			before, v = storedNames(t, store), openListing(t, store, 2)
 			defer kill(v)
@@ -143,6 +141,39 @@ func TestUnreadableList(t *testing.T) {
 			mustHave(t, v, closedName, content)
 		})
 	}
+}
+
+// wantOnlyLogSwept checks that of the given objects, v has deleted exactly the commits that its checkpoint covers.
+func wantOnlyLogSwept(t *testing.T, store objects.Store, before []string, v *Volume) {
+	t.Helper()
+	now, deleted := storedNames(t, store), 0
+	for _, name := range before {
+		n := logPosition(name)
+		want := strings.HasPrefix(name, logPrefix) && n <= v.mu.base.Covered && !slices.Contains(v.mu.base.Fences, n)
+		if slices.Contains(now, name) == want {
+			t.Errorf("%s: deleted: %v, want %v", name, !want, want)
+		} else if want {
+			deleted++
+		}
+	}
+	if deleted == 0 {
+		t.Error("no commit was deleted")
+	}
+}
+
+// TestUnreadableListOfChild checks the same for a list that only a child still needs.
+func TestUnreadableListOfChild(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, _, list := listedStore(t, 0)
+		before, v := storedNames(t, store), openListing(t, archived{store, list.Object}, 2)
+		must(t, v.Split(t.Context(), 2))
+		must(t, v.FS().Remove(closedName))
+		forceCheckpoint(t, v)
+		before = append(before, logName(v.Position()))
+		forceCheckpoint(t, v)
+		kill(v)
+		wantOnlyLogSwept(t, store, before, v)
+	})
 }
 
 // TestListOfHorizon checks that the listed objects of a removed file are kept for Options.Keep, whether or not the list

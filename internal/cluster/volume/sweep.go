@@ -67,7 +67,7 @@ func (v *Volume) sweep(b *base) {
 	s.number, s.epoch, s.spared = v.o.Number, v.epoch, map[string]bool{}
 	defer func() { v.forgetLists(s.horizon) }()
 	var err error
-	if s.needed, err = v.needs(b); err == nil && v.o.Keep <= 0 {
+	if s.needed, s.listErr = v.needs(b); v.o.Keep <= 0 {
 		err = s.setHorizon(b)
 	}
 	for _, prefix := range []string{logPrefix, partPrefix, dataPrefix, basePrefix} {
@@ -78,7 +78,7 @@ func (v *Volume) sweep(b *base) {
 			err = s.setHorizon(nil)
 		}
 	}
-	if err = errors.Join(err, s.deleteErr); err != nil {
+	if err = errors.Join(err, s.listErr, s.deleteErr); err != nil {
 		v.sweepFailures++
 		if v.ctx.Err() == nil && (!errors.Is(err, errDescendant) || v.sweepFailures > descendantFailuresMax) {
 			v.o.Logger.Warn("failed to delete objects that are no longer needed; will retry", "error", err)
@@ -119,7 +119,8 @@ func (m *sweepMarks) oldPosition(last uint64, keep time.Duration) uint64 {
 }
 
 // needs returns the objects that a checkpoint refers to, directly or through its lists. For a data object, the map
-// value is the number of bytes in use. It fails if a list cannot be read, because that list may refer to any object.
+// value is the number of bytes in use. If a list cannot be read, it returns an error, and a map that may lack any data
+// object.
 func (v *Volume) needs(b *base) (map[string]int64, error) {
 	if b == nil {
 		return nil, nil
@@ -143,14 +144,11 @@ func (v *Volume) needs(b *base) (map[string]int64, error) {
 		needed[logNameOf(v.o.Number, n)] = 0
 	}
 	lists := b.lists()
-	if err := each(len(lists), listReadsMax, func(i int) error {
+	return needed, each(len(lists), listReadsMax, func(i int) error {
 		pieces, err := v.readList(lists[i], optionalTries)
 		count(pieces)
 		return err
-	}); err != nil {
-		return nil, err
-	}
-	return needed, nil
+	})
 }
 
 // sweeper is the state of one garbage collection (sweep). The horizon is the checkpoint that was current Options.Keep
@@ -177,14 +175,12 @@ type sweeper struct {
 func (s *sweeper) setHorizon(b *base) (err error) {
 	if s.decided, s.kept = true, s.needed; b != s.current {
 		s.kept, err = s.v.needs(b)
+		s.listErr = cmp.Or(s.listErr, err)
 	}
-	if err == nil {
-		s.v.mu.Lock()
-		children := s.v.mu.base.children() // not those of s.current, which may be older than b
-		s.v.mu.Unlock()
-		_, err = s.spare(children)
-	}
-	if err == nil {
+	s.v.mu.Lock()
+	children := s.v.mu.base.children() // not those of s.current, which may be older than b
+	s.v.mu.Unlock()
+	if _, err = s.spare(children); err == nil {
 		s.horizon = b
 	}
 	return err
