@@ -127,12 +127,15 @@ func (b *Broker) decodeForwarded(f *Forwarded) (*wire.Request, error) {
 	return r, nil
 }
 
+// ErrInvalidForward reports a request that the controller cannot serve, for example because it runs an older version.
+var ErrInvalidForward = errors.New("invalid forwarded request")
+
 // ServeForwarded serves a request that a front has forwarded. Options.Home must be the home of volume 0. Otherwise, and
 // after RemoveHome, it returns ErrNoController.
 func (b *Broker) ServeForwarded(ctx context.Context, f *Forwarded) (*ForwardResult, error) {
 	r, err := b.decodeForwarded(f)
 	if err != nil {
-		return nil, fmt.Errorf("invalid forwarded request: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrInvalidForward, err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -55,6 +55,13 @@ func newPlanner(controller int32) planner {
 // observe records the modulus of a volume. Its owner has created all children before it reports that modulus.
 func (p *planner) observe(s layout.Share) { p.moduli[s.Number] = max(p.moduli[s.Number], s.Modulus) }
 
+func (p *planner) highestModulus() (highest uint32) {
+	for _, modulus := range p.moduli {
+		highest = max(highest, modulus)
+	}
+	return highest
+}
+
 // adopt lets a broker keep the volumes that it held before this controller heard from it.
 func (p *planner) adopt(s *Status) {
 	for _, v := range s.Volumes {
@@ -118,6 +125,12 @@ func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
 		if v, _ := brokers[a.owner].held(number); !taken || !v.Serves {
 			unserved++
 			changing = changing || taken || held[number]
+		}
+	}
+	// These volumes get no owner until the rest of the growth is known.
+	for number, count := slices.Max(p.growth), p.highestModulus(); number < count; number++ {
+		if !held[number] {
+			unserved++
 		}
 	}
 	if !changing && !p.drainOne(brokers, all) && !p.splitOne(all) {

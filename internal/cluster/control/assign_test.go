@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -144,5 +145,18 @@ func TestRemovedElsewhere(t *testing.T) {
 		if got := removedElsewhere(own, reported); got != step.want {
 			t.Errorf("after %v: %d, want %d", reported, got, step.want)
 		}
+	}
+}
+
+func TestMissingGrowthIsReported(t *testing.T) {
+	f := newFleet(t, 0)
+	f.stored[0] = 3
+	f.step(f.brokers[1])
+	f.step(f.brokers[1])
+	c := &Controller{o: ControllerOptions{Growth: func(_ context.Context, known []uint32) ([]uint32, error) { return known, nil }}}
+	c.mu.planner = f.planner
+	_, err := c.readGrowth(t.Context(), f.growth)
+	if unserved := f.plan(f.brokers); unserved != 2 || err == nil {
+		t.Errorf("%d volumes are unserved, and the error is %v", unserved, err)
 	}
 }

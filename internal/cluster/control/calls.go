@@ -114,4 +114,6 @@ type forwardRequest struct {
 type forwardResponse struct {
 	Result   *broker.ForwardResult `json:"result"`   // nil if the broker is not the controller of that epoch
 	Revision uint64                `json:"revision"` // includes the request's changes
+	// Invalid is the reason why this controller will never serve the request.
+	Invalid string `json:"invalid,omitempty"`
 }

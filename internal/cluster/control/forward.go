@@ -32,18 +32,19 @@ func (f *Follower) Forward(ctx context.Context, request *broker.Forwarded) (*bro
 		l = f.link()
 		return time.Since(l.received) < callMax
 	}
+	err := notExecuted(errUnknownController)
 	for f.Await(waiting, responds) == nil {
-		if result, err := f.forwardTo(ctx, &l, request); result != nil || err != nil {
+		var result *broker.ForwardResult
+		if result, err = f.forwardTo(ctx, &l, request); !errors.Is(err, broker.ErrNoController) || !pause(waiting, retryPause) {
 			return result, err
 		}
-		if !pause(waiting, retryPause) {
-			break
-		}
 	}
-	return nil, broker.ErrNoController
+	return nil, err
 }
 
-// forwardTo makes one attempt. It returns neither a result nor an error if the request may be sent again.
+func notExecuted(cause error) error { return fmt.Errorf("%w: %w", broker.ErrNoController, cause) }
+
+// forwardTo makes one attempt. The error wraps broker.ErrNoController if another attempt is safe, and may succeed.
 func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwarded) (*broker.ForwardResult, error) {
 	calling, cancel := either(ctx, l.ctx)
 	defer cancel()
@@ -64,7 +65,13 @@ func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwa
 		ID: rand.Uint64(), Expires: stamp{l.stamp.Epoch, l.stamp.Clock + expires.Sub(l.received)}, Request: request,
 	})
 	switch {
-	case err == nil && (resp.Result == nil || !request.Changes()):
+	case errors.Is(err, peers.ErrTooLarge):
+		return nil, err
+	case err == nil && resp.Invalid != "":
+		return nil, errors.New(resp.Invalid)
+	case err == nil && resp.Result == nil:
+		return nil, notExecuted(fmt.Errorf("the broker at %s does not serve volume 0", l.Address))
+	case err == nil && !request.Changes():
 		return resp.Result, nil
 	case err == nil:
 		waiting, cancel := context.WithTimeout(ctx, controllerWaitMax)
@@ -74,7 +81,7 @@ func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwa
 		}
 		return resp.Result, nil
 	case errors.Is(err, peers.ErrNotSent) || !request.Changes():
-		return nil, nil
+		return nil, notExecuted(err)
 	}
 	// The call may still be on its way. Keep the client waiting until it can no longer start, or it could overtake the
 	// client's next change.
@@ -92,6 +99,13 @@ func (c *Controller) forward(ctx context.Context, r *forwardRequest) (*forwardRe
 	if r.Expires.Epoch != c.o.Epoch {
 		return &forwardResponse{}, nil
 	}
+	// Record the change even if there is no home. The broker then repeats it under a new id, and a late copy of this
+	// call must not execute it a second time.
+	if r.Request.Changes() {
+		if err := c.start(r); err != nil {
+			return nil, err
+		}
+	}
 	h := c.enterHome()
 	if h == nil {
 		return &forwardResponse{}, nil
@@ -99,12 +113,10 @@ func (c *Controller) forward(ctx context.Context, r *forwardRequest) (*forwardRe
 	defer h.calls.Done()
 	ctx, cancel := either(ctx, h.requests)
 	defer cancel()
-	if r.Request.Changes() {
-		if err := c.start(r); err != nil {
-			return nil, err
-		}
-	}
 	result, err := h.Serve(ctx, r.Request)
+	if errors.Is(err, broker.ErrInvalidForward) {
+		return &forwardResponse{Invalid: err.Error()}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +124,7 @@ func (c *Controller) forward(ctx context.Context, r *forwardRequest) (*forwardRe
 	if r.Request.Changes() {
 		c.awaitSpread(ctx, revision)
 	}
-	return &forwardResponse{result, revision}, nil
+	return &forwardResponse{Result: result, Revision: revision}, nil
 }
 
 // start returns nil the first time that it sees a change, if the change has not expired.

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -30,7 +31,7 @@ func (c *Controller) Unserved() int {
 func (c *Controller) watchGrowth() {
 	for known := []uint32{1}; ; {
 		ctx, cancel := context.WithTimeout(c.ctx, LeaseMax/3)
-		chain, err := c.o.Growth(ctx, known)
+		chain, err := c.readGrowth(ctx, known)
 		switch {
 		case err == nil:
 			known = chain
@@ -48,6 +49,18 @@ func (c *Controller) watchGrowth() {
 	}
 }
 
+// readGrowth is like volume.Growth, but fails if the chain does not explain the splits that have happened.
+func (c *Controller) readGrowth(ctx context.Context, known []uint32) ([]uint32, error) {
+	c.mu.Lock()
+	reached := c.mu.planner.highestModulus() // before the read, because a split follows its request
+	c.mu.Unlock()
+	chain, err := c.o.Growth(ctx, known)
+	if err == nil && slices.Max(chain) < reached {
+		err = fmt.Errorf("the object grow/%d is missing, but the cluster has %d volumes", slices.Max(chain), reached)
+	}
+	return chain, err
+}
+
 // observeLocked records what a broker has reported about its volumes.
 func (c *Controller) observeLocked(s *Status) {
 	for _, v := range s.Volumes {
@@ -59,7 +72,8 @@ func (c *Controller) observeLocked(s *Status) {
 			c.mu.removed[v.Share] = max(c.mu.removed[v.Share], v.Removed)
 		}
 	}
-	if h := c.mu.home; h.ctx.Err() == nil && h.Share.Modulus > 1 {
+	// Do this during Suspend too, which waits for requests that may need a purge. A closed catalog ignores it.
+	if h := c.mu.home; h.Share.Modulus > 1 {
 		h.Catalog.RemovedElsewhere(removedElsewhere(h.Share, c.mu.removed))
 	}
 }

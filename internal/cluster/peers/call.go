@@ -12,6 +12,9 @@ import (
 // ErrNotSent is wrapped by the error of a call that certainly did not reach a handler, and never will.
 var ErrNotSent = errors.New("not delivered")
 
+// ErrTooLarge is wrapped by the error of a call whose request or response exceeds the caller's limit.
+var ErrTooLarge = errors.New("above the limit")
+
 func notSent(err error) error { return fmt.Errorf("%w: %w", ErrNotSent, err) }
 
 // Transport carries calls to brokers.
@@ -102,7 +105,7 @@ func checkSize(what string, bytes, bytesMax int64) error {
 	case bytes < 0:
 		return fmt.Errorf("the %s does not specify its size", what)
 	case bytes > bytesMax:
-		return fmt.Errorf("the %s has %d bytes, above the limit of %d", what, bytes, bytesMax)
+		return fmt.Errorf("the %s has %d bytes, %w of %d", what, bytes, ErrTooLarge, bytesMax)
 	}
 	return nil
 }
