@@ -131,6 +131,10 @@ func (b *Broker) partitionText(t producedTopic, index int32) string {
 func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, ref *topicRef, records []byte, how partition.AppendOptions, out *produced) (seen pidstore.Seen) {
 	p, home, code := b.livePartition(r, ref, out.index)
 	out.home = home
+	if b.o.Cluster != nil && frontSessionOf(r.Session).overtakes(ref.t, out.index, code, records) {
+		out.fail(uncertain(r), "")
+		return seen
+	}
 	if code, why := produceRefusal(r, req, ref.t, code); code != codeNone {
 		switch out.fail(code, why); {
 		case code != codeNotLeaderOrFollower:

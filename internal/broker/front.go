@@ -40,6 +40,7 @@ type frontSession struct {
 	changed chan struct{} // closed when the last forwarded change is complete; nil if there is none
 	// deferred counts the unfinished requests that may still act in their second phase. Wait decrements it.
 	deferred atomic.Int32
+	missed   map[firstBatch]struct{} // see overtakes
 }
 
 func frontSessionOf(s *wire.Session) *frontSession {

@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"ottla/internal/batch"
+	"ottla/internal/catalog"
+)
+
+// A home can open between two pipelined Produce requests, as it does at the end of every split. A producer's first
+// batch is then rejected, and its second reaches the partition. The partition accepts any sequence from an unknown
+// producer whose id is old, so only the connection can keep the two in order.
+
+// missedBatchesMax is the number of rejected first batches that a connection remembers. It is closed beyond that.
+const missedBatchesMax = 1024
+
+// firstBatch identifies a batch with sequence 0.
+type firstBatch struct {
+	partition uint64 // the internal number
+	producer  int64
+}
+
+// overtakes reports whether the connection must be closed, because the batch in records might be appended before its
+// producer's first. lookup is the result of livePartition.
+func (s *frontSession) overtakes(t *catalog.Topic, index int32, lookup int16, records []byte) bool {
+	if lookup != codeNotLeaderOrFollower && (lookup != codeNone || len(s.missed) == 0) {
+		return false
+	}
+	h, err := batch.DecodeHeader(records)
+	if err != nil || !h.HasProducer() {
+		return false
+	}
+	first := firstBatch{t.Number(index), h.ProducerID}
+	switch _, missed := s.missed[first]; {
+	case h.BaseSequence != 0:
+		return missed && lookup == codeNone
+	case lookup == codeNone:
+		delete(s.missed, first)
+	case s.missed == nil:
+		s.missed = map[firstBatch]struct{}{first: {}}
+	default:
+		s.missed[first] = struct{}{}
+	}
+	return len(s.missed) > missedBatchesMax
+}
