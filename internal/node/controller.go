@@ -39,7 +39,7 @@ func (c *clusterFront) becomeController(ctx context.Context, p member.Assignment
 	x.controller = &controller{front: c, started: time.Now()}
 	c.holdings.add(x)
 	if err := x.start(ctx, p.Volume); err != nil {
-		c.holdings.remove(0, false)
+		c.holdings.remove(0)
 		return nil, err
 	}
 	return x, nil
@@ -93,6 +93,6 @@ func (x *controller) suspend(ctx context.Context) {
 func (x *controller) close() {
 	x.front.requests.SetServes(false)
 	x.front.control.Swap(nil).Close()
-	x.front.holdings.remove(0, false)
+	x.front.holdings.remove(0)
 	x.front.yieldSharedAddress()
 }

@@ -31,6 +31,7 @@ type holding struct {
 	volume  atomic.Pointer[volume.Volume] // nil until the volume is open
 	modulus atomic.Uint32                 // that of the volume; it is raised only when the children exist
 	home    atomic.Pointer[home]          // nil while the volume is not served
+	closed  atomic.Bool                   // the volume is closed, and only its local copy remains
 	splits  chan uint32                   // the modulus that was ordered
 	offline chan struct{}                 // closed when the volume can no longer be served
 	failure error                         // the cause; set before offline is closed

@@ -53,13 +53,20 @@ func (s *holdings) add(x *holding) {
 	s.byNumber[x.number] = x
 }
 
-func (s *holdings) remove(number uint32, failed bool) {
+// markClosed stops reporting a holding. This broker does not open the volume again before remove.
+func (s *holdings) markClosed(x *holding, failed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended[x.number] = time.Now(); failed {
+		s.failed[x.number] = time.Now()
+	}
+	x.closed.Store(true)
+}
+
+func (s *holdings) remove(number uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.byNumber, number)
-	if s.ended[number] = time.Now(); failed {
-		s.failed[number] = time.Now()
-	}
 }
 
 // sorted returns the holdings by ascending number.
@@ -72,7 +79,9 @@ func (s *holdings) sorted() []*holding {
 // report adds the holdings to a report for the controller.
 func (s *holdings) report(to *control.Status) {
 	for _, x := range s.sorted() {
-		to.Volumes = append(to.Volumes, x.held())
+		if !x.closed.Load() {
+			to.Volumes = append(to.Volumes, x.held())
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,9 +146,11 @@ func (c *clusterFront) hold(ctx context.Context, x *holding) {
 	if failed {
 		o.Logger.Error("failed to serve a volume; this broker or another will reopen it from the store", "error", err)
 	}
+	c.holdings.markClosed(x, failed)
+	c.follower.Report() // The next owner must not wait until gigabytes of local files are removed.
 	// The copy is never used again, and no budget counts it. If this fails, the next takeover or startup removes it.
 	_ = o.Local.RemoveAll(o.Dir)
-	c.holdings.remove(x.number, failed)
+	c.holdings.remove(x.number)
 	c.follower.Report()
 }
 

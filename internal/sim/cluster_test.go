@@ -56,6 +56,8 @@ type simOptions struct {
 	latency  storeLatency // zero: the store responds immediately
 	seed     uint64       // for the latency
 	store    *objects.Mem // nil: an empty store
+	// wrapDisk, if set, wraps the local disk of each broker.
+	wrapDisk func(disk.FS) disk.FS
 }
 
 // simCluster is a simulated cluster. It is safe for concurrent use. A hook may call any method that does not wait.
@@ -192,6 +194,9 @@ func (c *simCluster) start(id int32, settings ...string) {
 	o := node.Options{
 		Config: c.configOf(id, settings), FS: disk.NewFaulty(disk.NewUnsynced(local), p.faults), Listen: p.listen, Store: simStore{p},
 		Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
+	}
+	if c.o.wrapDisk != nil {
+		o.FS = c.o.wrapDisk(o.FS)
 	}
 	c.running.Go(func() {
 		defer p.die()
