@@ -50,6 +50,8 @@ type producer struct {
 	partitions []int32
 	id         int64
 	inFlight   int
+	// awaitsLeader makes the producer write to a broker only once the metadata names it.
+	awaitsLeader bool
 	// bulk and small are the batches that the producer sends. Each is built once, to save processor time.
 	bulk, small []byte
 
@@ -105,10 +107,10 @@ func (p *producer) init(ctx context.Context, requestBytes int) error {
 // retriable error it sends all unacknowledged requests again.
 func (p *producer) produce(ctx context.Context, next func() []byte) error {
 	return withConn(ctx, p.brokers, func(c *conn) error {
-		// A real client, too, writes to a broker only once the metadata names it.
+		// A real client, too, needs the metadata before it uses a connection.
 		if leader, err := p.leader(c); err != nil {
 			return err
-		} else if leader != c.RemoteAddr().String() {
+		} else if p.awaitsLeader && leader != c.RemoteAddr().String() {
 			return kerr.NotLeaderForPartition
 		}
 		for written := 0; ; written-- { // written counts the window's requests that were sent on this connection
