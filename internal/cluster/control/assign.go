@@ -25,7 +25,7 @@ type assignment struct {
 // candidate is the state of a running broker that reaches both the controller and the store.
 type candidate struct {
 	*Status
-	unreliable bool // it has failed to serve a volume within failureMemory
+	failures []uint32 // the volumes that it has failed to serve within failureMemory
 }
 
 func (b candidate) takesVolumes() bool { return !b.Offline && !b.Drained }
@@ -104,13 +104,17 @@ func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
 		_, held := b.held(number)
 		return number > 0 && (!works || slices.Contains(b.Failed, number) || !held && !b.takesVolumes())
 	})
-	counts, held := map[int32]int{}, map[uint32]bool{}
+	// A volume is suspect from a failure until it is served again. It may be damaged, and must not hold up the others.
+	counts, held, suspect := map[int32]int{}, map[uint32]bool{}, map[uint32]bool{}
 	for _, a := range p.assigned {
 		counts[a.owner]++
 	}
 	for _, b := range brokers {
 		for _, v := range b.Volumes {
 			held[v.Number] = true
+		}
+		for _, number := range b.failures {
+			suspect[number] = true
 		}
 	}
 	all, changing := p.volumes(), false
@@ -124,7 +128,9 @@ func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
 		}
 		if v, _ := brokers[a.owner].held(number); !taken || !v.Serves {
 			unserved++
-			changing = changing || taken || held[number]
+			changing = changing || (taken || held[number]) && !suspect[number]
+		} else {
+			delete(suspect, number)
 		}
 	}
 	// These volumes get no owner until the rest of the growth is known.
@@ -134,7 +140,7 @@ func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
 		}
 	}
 	if !changing && !p.drainOne(brokers, all) && !p.splitOne(all) {
-		p.moveOne(brokers, counts, all)
+		p.moveOne(brokers, all, suspect)
 	}
 	return unserved
 }
@@ -183,14 +189,22 @@ func (p *planner) splitOne(all []uint32) bool {
 
 // moveOne takes a volume from the busiest broker if another has at least two fewer. The volume is assigned again once
 // its owner has closed it.
-func (p *planner) moveOne(brokers map[int32]candidate, counts map[int32]int, all []uint32) {
+func (p *planner) moveOne(brokers map[int32]candidate, all []uint32, suspect map[uint32]bool) {
+	counts := map[int32]int{}
+	for number, a := range p.assigned {
+		if !suspect[number] {
+			counts[a.owner]++
+		}
+	}
 	number, highest := uint32(0), 0
 	for _, n := range all[1:] {
-		if a, taken := p.assigned[n]; taken && counts[a.owner] >= highest {
+		if a, taken := p.assigned[n]; taken && !suspect[n] && counts[a.owner] >= highest {
 			number, highest = n, counts[a.owner]
 		}
 	}
-	if to, found := fewest(brokers, counts, number); found && !brokers[to].unreliable && highest >= counts[to]+2 {
+	to, found := fewest(brokers, counts, number)
+	unreliable := slices.ContainsFunc(brokers[to].failures, func(failed uint32) bool { return !suspect[failed] })
+	if found && !unreliable && highest >= counts[to]+2 {
 		delete(p.assigned, number)
 	}
 }

@@ -109,7 +109,7 @@ func TestPlannerBalances(t *testing.T) {
 		f.brokers[2].Drained = true
 		f.settle([]int{6, 0, 6}, 4, 1)
 		f.brokers[2].Drained = false
-		f.brokers[2] = candidate{f.brokers[2].Status, true}
+		f.brokers[2] = candidate{f.brokers[2].Status, []uint32{1}}
 		f.settle([]int{6, 0, 6}, 0, 0) // an unreliable broker gets only volumes that have no owner
 		delete(f.brokers, 3)
 		f.settle([]int{6, 6}, 0, 6)
@@ -129,6 +129,21 @@ func TestPlannerAvoidsBrokerThatFailed(t *testing.T) {
 	f.settle([]int{1, 1}, 0, 2)
 	f.brokers[2].Volumes, f.brokers[2].Failed = nil, []uint32{1}
 	f.settle([]int{2, 0}, 0, 1)
+}
+
+func TestDamagedVolumeDoesNotStopBalancing(t *testing.T) {
+	f := newFleet(t, 0)
+	f.growth = []uint32{1, 5}
+	f.settle([]int{5}, 0, 5)
+	f.join(2)
+	f.brokers[1].Volumes[4].Serves = false // it is being opened once more
+	for id, b := range f.brokers {
+		f.brokers[id] = candidate{b.Status, []uint32{4}}
+	}
+	f.plan(f.brokers)
+	if _, stays := f.assigned[3]; stays {
+		t.Errorf("no intact volume moves to the new broker: %v", f.assigned)
+	}
 }
 
 func TestRemovedElsewhere(t *testing.T) {

@@ -20,19 +20,19 @@ const (
 
 // peer is the controller's record of a broker, which may be the controller itself. It is guarded by Controller.mu.
 type peer struct {
-	report              // the latest; Sequence is 0 if the broker has not reported to this controller
-	heard     time.Time // when that report arrived, or when the controller learned of the broker
-	responded time.Time // when its last follow call returned
-	polls     int       // its follow calls in progress
-	dead      bool      // since the last report, it was found to have exited, or its heartbeats stopped
-	storeless bool      // it reports, but writes no heartbeats
-	failed    time.Time // when it last reported a failed volume
-	calling   bool      // an announcement is in progress
+	report                         // the latest; Sequence is 0 if the broker has not reported to this controller
+	heard     time.Time            // when that report arrived, or when the controller learned of the broker
+	responded time.Time            // when its last follow call returned
+	polls     int                  // its follow calls in progress
+	dead      bool                 // since the last report, it was found to have exited, or its heartbeats stopped
+	storeless bool                 // it reports, but writes no heartbeats
+	failed    map[uint32]time.Time // when it last reported a failure of each volume
+	calling   bool                 // an announcement is in progress
 }
 
 // expectedPeer returns the record of a broker that has yet to report.
 func expectedPeer(b layout.Broker) *peer {
-	return &peer{report: report{Status: Status{Broker: b}}, heard: time.Now()}
+	return &peer{report: report{Status: Status{Broker: b}}, heard: time.Now(), failed: map[uint32]time.Time{}}
 }
 
 func (p *peer) isDown() bool { return p.dead || p.Leaves || time.Since(p.heard) >= silenceMax }
@@ -47,7 +47,7 @@ func (c *Controller) acceptLocked(r *report) *peer {
 	p := c.mu.peers[r.ID]
 	switch {
 	case p == nil:
-		p = &peer{}
+		p = expectedPeer(r.Broker)
 		c.mu.peers[r.ID] = p
 	case r.Stamp.Clock < p.Stamp.Clock, r.Process == p.Process && r.Sequence < p.Sequence:
 		return nil
@@ -56,8 +56,8 @@ func (c *Controller) acceptLocked(r *report) *peer {
 	if p.Sequence == 0 || p.isDown() {
 		c.mu.planner.adopt(&r.Status)
 	}
-	if len(r.Failed) > 0 {
-		p.failed = time.Now()
+	for _, number := range r.Failed {
+		p.failed[number] = time.Now()
 	}
 	p.report, p.heard, p.dead = *r, time.Now(), false
 	c.mu.reported.raise()

@@ -111,7 +111,8 @@ func (c *Controller) planLocked() (changed bool) {
 		case p.Sequence == 0:
 			return false
 		default:
-			brokers[id] = candidate{&p.Status, time.Since(p.failed) < failureMemory}
+			maps.DeleteFunc(p.failed, func(_ uint32, at time.Time) bool { return time.Since(at) >= failureMemory })
+			brokers[id] = candidate{&p.Status, slices.Collect(maps.Keys(p.failed))}
 		}
 	}
 	before := maps.Clone(c.mu.planner.assigned)
