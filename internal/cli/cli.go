@@ -41,7 +41,8 @@ type Env struct {
 	// Signals delivers SIGTERM and SIGINT to serve.
 	Signals <-chan os.Signal
 
-	script adminScript // set by Run
+	script adminScript    // set by Run
+	out    *countedWriter // wraps Stdout; set by Run
 }
 
 // usageError marks errors for which the way out is another command line.
@@ -103,7 +104,8 @@ func Run(ctx context.Context, env Env) int {
 	env.Args = translate(root, env.Args)
 	root.SetArgs(env.Args)
 	root.SetIn(env.Stdin)
-	root.SetOut(env.Stdout)
+	env.out = &countedWriter{Writer: env.Stdout}
+	root.SetOut(env.out)
 	root.SetErr(env.Stderr)
 	cmd, err := checkCommand(root, env.Args)
 	if err == nil {

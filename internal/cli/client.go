@@ -24,10 +24,12 @@ import (
 // clientFlags are those of the commands that ask a broker for one thing.
 type clientFlags struct {
 	connectionFlags
-	timeout time.Duration
-	output  string
-	env     *Env
-	reach   *dialTracker // of all clients of a command
+	timeout  time.Duration
+	output   string
+	env      *Env
+	reach    *dialTracker // of all clients of a command
+	probe    *clusterProbe
+	takeover time.Time // when the command started to wait for a takeover
 }
 
 // completionTimeout bounds how long the Tab key may wait for a broker.
@@ -59,24 +61,24 @@ func (f *clientFlags) dial(opts ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil {
 		return nil, usageError{err}
 	}
+	identity := []kgo.Opt{kgo.ClientID("ottla-cli"), kgo.SoftwareNameAndVersion("ottla-cli", "1")}
+	if mechanism != nil {
+		identity = append(identity, kgo.SASL(mechanism))
+	}
 	if f.reach == nil { // the first client of this command
 		f.note(f.env.Stderr, settings)
 		f.reach = &dialTracker{seeds: settings.Brokers}
+		f.probe = &clusterProbe{seeds: settings.Brokers, dial: dial, opts: identity}
 	}
-	if mechanism != nil {
-		opts = append(opts, kgo.SASL(mechanism))
-	}
-	return kgo.NewClient(append([]kgo.Opt{
+	return kgo.NewClient(slices.Concat(identity, []kgo.Opt{
 		kgo.SeedBrokers(settings.Brokers...),
-		kgo.Dialer(f.reach.awaitTakeover(f.reach.watch(dial))),
-		kgo.ClientID("ottla-cli"),
-		kgo.SoftwareNameAndVersion("ottla-cli", "1"),
+		kgo.Dialer(f.reach.watch(f.probe.dialListed)),
 		kgo.RetryTimeout(f.timeout),
 		kgo.RequestTimeoutOverhead(tryTimeout(f.timeout)),
 		kgo.RequestRetries(tries - 1),
 		kgo.WithHooks(&f.reach.inflight),
 		kgo.MetadataMinAge(100 * time.Millisecond),
-	}, opts...)...)
+	}, opts)...)
 }
 
 // admin runs fn with an admin client and a deadline.

@@ -170,7 +170,7 @@ func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 	ctx, cancel := f.interruptible(cmd.Context())
 	defer cancel()
 	if from.kind == 'l' {
-		if err := c.seekLast(ctx); err != nil {
+		if err := f.repeat(ctx, func() error { return c.seekLast(ctx) }); err != nil {
 			return err
 		}
 	}
@@ -275,6 +275,8 @@ func (c *consumption) seekLast(ctx context.Context) error {
 	c.next, err = query.On(client).Last(ctx, c.topic, c.open, c.from.number, c.flags.isolation == readUncommitted)
 	if ctx.Err() != nil {
 		return nil
+	} else if c.flags.awaitsTakeover(ctx, err) {
+		return errRepeat
 	}
 	return c.flags.explain(brokerError("topic "+typed(c.topic), err, ""))
 }

@@ -58,7 +58,12 @@ func (f *consumeFlags) runGroup(cmd *cobra.Command, topic string, from origin) e
 	// Interrupted or not, the group goes on at once where this member stopped.
 	farewell, cancelFarewell := context.WithTimeout(context.WithoutCancel(ctx), groupCommitMax)
 	defer cancelFarewell()
-	return f.explain(errors.Join(err, client.LeaveGroupContext(farewell)))
+	leaveErr := client.LeaveGroupContext(farewell)
+	if err == nil && isTakeoverError(leaveErr) { // all printed records are committed
+		f.warn(fmt.Sprintf("failed to leave group %s, which waits until this member's session expires: %v", typed(f.group), leaveErr))
+		return nil
+	}
+	return f.explain(errors.Join(err, leaveErr))
 }
 
 // startOffsets are where the group has started to read partitions that had no committed offset. Kafka's script commits
@@ -134,16 +139,27 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 		} else if len(printed) == 0 {
 			continue
 		}
-		commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupCommitMax)
-		err := client.CommitRecords(commit, printed...)
-		cancel()
-		if err != nil {
+		if err := c.commit(ctx, client, printed); err != nil {
 			return fmt.Errorf("group %s: failed to commit offsets, so the last printed records may be read again: %w", typed(c.flags.group), err)
 		}
 		if done {
 			return nil
 		}
 	}
+}
+
+// commit commits the offsets of records. After an interruption, it makes one more attempt.
+func (c *consumption) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record) error {
+	c.flags.takeover = time.Time{} // a consumer may outlive many takeovers
+	return c.flags.repeat(ctx, func() error {
+		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupCommitMax)
+		defer cancel()
+		err := client.CommitRecords(attempt, records...)
+		if c.flags.awaitsTakeover(ctx, err) {
+			return errRepeat
+		}
+		return err
+	})
 }
 
 // joinsAgain says that a member is out of its group for now, as while the broker is started again: the client goes on trying.

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -24,7 +23,6 @@ type dialTracker struct {
 
 	mu         sync.Mutex
 	lastSeed   string           // the last seed that accepted a connection
-	refused    time.Time        // when a connection was first refused after a seed had responded
 	advertised map[string]error // last dial error per advertised address; nil once any dial has succeeded
 }
 
@@ -44,40 +42,17 @@ func (r *dialTracker) watch(dial dialFunc) dialFunc {
 	}
 }
 
-// takeoverPause is the delay before a refused request is retried with new metadata.
-const takeoverPause = time.Second
-
-// refusedError is a refused connection that the Kafka client retries. It does not wrap the cause, because franz-go
-// never retries a failed dial.
-type refusedError struct{ error }
-
-// Temporary marks the error as retriable.
-func (refusedError) Temporary() bool { return true }
-
-// awaitTakeover makes refused connections retriable for a short time. A cluster lists a broker that has just died until
-// it has noticed that. The last attempt of a request returns the original error.
-func (r *dialTracker) awaitTakeover(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
-		if !errors.Is(err, syscall.ECONNREFUSED) || !r.mayBeTakeover() {
-			return conn, err
-		}
-		select {
-		case <-time.After(takeoverPause):
-			return nil, refusedError{err}
-		case <-ctx.Done():
-			return nil, err
-		}
-	}
-}
-
-func (r *dialTracker) mayBeTakeover() bool {
+func (r *dialTracker) reachedSeed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lastSeed != "" && r.refused.IsZero() {
-		r.refused = time.Now()
-	}
-	return time.Since(r.refused) < (tries-1)*takeoverPause
+	return r.lastSeed != ""
+}
+
+// forgetFailures drops the failed addresses, so that a broker that was replaced is not blamed for a later error.
+func (r *dialTracker) forgetFailures() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.advertised, func(_ string, err error) bool { return err != nil })
 }
 
 func (r *dialTracker) record(address string, err error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,10 +30,15 @@ type groupClient struct {
 	raw *kgo.Client
 }
 
-// groups runs fn with a client and a deadline.
+// groups runs fn with a client and a deadline. If fn fails in a takeover before it has printed or changed anything, or
+// returns errRepeat, it runs again with a new client, which has no outdated metadata.
 func (f *clientFlags) groups(ctx context.Context, fn func(context.Context, groupClient) error) error {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	return f.repeat(ctx, func() error { return f.attempt(ctx, fn) })
+}
+
+func (f *clientFlags) attempt(ctx context.Context, fn func(context.Context, groupClient) error) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	raw, err := f.dial(kgo.WithContext(ctx)) // else a new connection that does not answer is waited for beyond the deadline
@@ -43,7 +49,12 @@ func (f *clientFlags) groups(ctx context.Context, fn func(context.Context, group
 	defer f.reach.inflight.start(ctx, end, f.env.Stderr, f.timeout)()
 	admin := kadm.NewClient(raw)
 	admin.SetTimeoutMillis(int32(tryTimeout(f.timeout).Milliseconds()))
+	before := f.effects()
 	err = fn(ctx, groupClient{admin, raw})
+	if errors.Is(err, errRepeat) || f.effects() == before && f.awaitsTakeover(ctx, err) {
+		f.reach.forgetFailures()
+		return errRepeat
+	}
 	if why := context.Cause(ctx); why != nil && err != nil && !errors.As(err, new(*kerr.Error)) {
 		err = why // not what the client made of it
 	}
@@ -152,10 +163,21 @@ func newGroupDelete(f *clientFlags) *cobra.Command {
 		Use: "delete GROUP...", Aliases: []string{"rm"}, Short: "Delete groups that have no members, with their committed offsets",
 		Args: wantArgs(1, -1, "at least one group"), ValidArgsFunction: f.completeGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
+			results := map[string]error{}
 			return f.query(cmd.Context(), func(ctx context.Context, c *query.Client) error {
-				results, err := c.DeleteGroups(ctx, names...)
-				if err != nil {
-					return err
+				// If a request has a group whose coordinator is moving, kgo repeats all of it, and reports the groups
+				// that it has just deleted as missing. So each group gets a separate request.
+				for _, name := range names {
+					if _, done := results[name]; done {
+						continue
+					}
+					result, err := c.DeleteGroups(ctx, name)
+					if f.awaitsTakeover(ctx, err, result[name]) {
+						return errRepeat
+					} else if err != nil {
+						return err
+					}
+					maps.Copy(results, result)
 				}
 				return f.printOutcomes(cmd, results, func(name string, err error) error {
 					if ifExists && errors.Is(err, kerr.GroupIDNotFound) {

@@ -54,7 +54,7 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return describeAll(f, cmd, names, f.query, describeGroups)
+			return describeAll(f, cmd, names, f.query, f.describeGroups)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all-groups", false, "describe all consumer groups")
@@ -62,13 +62,15 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 }
 
 // describeGroups returns the failures of single groups in errs, and in err a failure that concerns all.
-func describeGroups(ctx context.Context, c *query.Client, names []string) (out []groupDescription, errs []error, err error) {
+func (f *clientFlags) describeGroups(ctx context.Context, c *query.Client, names []string) (out []groupDescription, errs []error, err error) {
 	details, err := c.AwaitGroups(ctx, names...)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, d := range details {
 		switch {
+		case slices.ContainsFunc(d.Positions, func(p query.Position) bool { return f.awaitsTakeover(ctx, p.Err) }):
+			return nil, nil, errRepeat
 		case d.Err == nil:
 			out = append(out, describedGroup(d))
 		case isNoResponse(d.Err), len(names) == 1 && query.IsDenied(d.Err):

@@ -222,7 +222,15 @@ func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name stri
 		return nil, namedError(err)
 	}
 	if r.execute {
-		if err := c.Commit(ctx, name, moves); err != nil {
+		// Repeat only the commit. A new plan could shift the offsets twice.
+		err := f.repeat(ctx, func() error {
+			err := c.Commit(ctx, name, moves)
+			if f.awaitsTakeover(ctx, err) || slices.ContainsFunc(moves, func(m query.Move) bool { return f.awaitsTakeover(ctx, m.Err) }) {
+				return errRepeat
+			}
+			return err
+		})
+		if err != nil {
 			return nil, groupError(name, err)
 		}
 	}

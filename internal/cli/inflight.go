@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,11 +37,22 @@ func tryTimeout(limit time.Duration) time.Duration {
 // first attempt succeeded, or affect a resource that was created in the meantime.
 var nonIdempotent = []string{kmsg.CreateTopics.Name(), kmsg.DeleteTopics.Name(), kmsg.CreatePartitions.Name(), kmsg.DeleteGroups.Name()}
 
+// isReadOnly reports whether a request is known to change nothing.
+func isReadOnly(key int16) bool {
+	name := kmsg.NameForKey(key)
+	return strings.HasPrefix(name, "List") || strings.Contains(name, "Describe") || slices.Contains([]kmsg.Key{
+		kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.Metadata, kmsg.FindCoordinator, kmsg.Fetch,
+		kmsg.OffsetFetch, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry,
+	}, kmsg.Key(key))
+}
+
 // inflight tracks the requests and dials that are waiting for a broker.
 type inflight struct {
 	// lost is called when the response to a nonIdempotent request is lost. It must stop the client, which would
 	// otherwise retry.
 	lost func(error)
+	// changes counts the requests that were sent and may have changed something.
+	changes atomic.Int64
 
 	mu sync.Mutex
 	// The until field is the command's deadline. Requests that finish later are still listed as pending, so that the
@@ -82,6 +94,9 @@ func newRequestKey(broker kgo.BrokerMetadata, key int16) requestKey {
 }
 
 func (f *inflight) OnBrokerWrite(broker kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	if !isReadOnly(key) {
+		f.changes.Add(1)
+	}
 	if err == nil {
 		f.add(newRequestKey(broker, key))
 	}

@@ -406,6 +406,9 @@ func describeAll[T, C any, P interface {
 	for batch := range slices.Chunk(names, describeBatch) {
 		err := with(cmd.Context(), func(ctx context.Context, client C) error {
 			described, problems, err := ask(ctx, client, batch)
+			if errors.Is(err, errRepeat) || f.awaitsTakeover(ctx, slices.Concat(problems, []error{err})...) {
+				return errRepeat
+			}
 			errs = append(errs, problems...)
 			if err != nil {
 				return err

@@ -122,7 +122,9 @@ func addOffsetsOf(to kadm.Offsets, path string) error {
 
 func (f *clientFlags) deleteRecords(ctx context.Context, cmd *cobra.Command, c *query.Client, offsets kadm.Offsets) error {
 	starts, err := c.DeleteRecords(ctx, offsets)
-	if err != nil {
+	if f.awaitsTakeover(ctx, append(offsetErrors(starts), err)...) {
+		return errRepeat
+	} else if err != nil {
 		return namedError(err)
 	}
 	var errs []error
@@ -144,6 +146,15 @@ func (f *clientFlags) deleteRecords(ctx context.Context, cmd *cobra.Command, c *
 		}
 	}
 	return f.finish(cmd, out, errs)
+}
+
+func offsetErrors(offsets []query.Offset) (errs []error) {
+	for _, o := range offsets {
+		if o.Err != nil {
+			errs = append(errs, o.Err)
+		}
+	}
+	return errs
 }
 
 // offsetAt is the result of looking up a partition's offset by timestamp.
@@ -189,6 +200,9 @@ func (f *clientFlags) describeOffsets(cmd *cobra.Command, names []string, at str
 		offsets, err := c.OffsetsAt(ctx, millis, !script, topics...)
 		if err != nil {
 			return err
+		}
+		if f.awaitsTakeover(ctx, offsetErrors(offsets)...) {
+			return errRepeat
 		}
 		out := []offsetAt{}
 		for _, o := range offsets {
