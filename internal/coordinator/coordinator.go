@@ -78,6 +78,9 @@ type OffsetsConfig struct {
 
 // Options say what a coordinator is made of. All are required but Limits and Logger.
 type Options struct {
+	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
+	OnOffline func(error)
+
 	statelog.Topic
 	// Topics is the cluster's topics as they are now; the value is used for one step.
 	Topics func() group.Topics
@@ -178,7 +181,11 @@ func (c *Coordinator) Close() {
 // nothing.
 func (c *Coordinator) SetOffline(err error) {
 	if !c.offline.Swap(true) {
-		c.log.Error("consumer groups are offline until a restart", "error", err)
+		if c.o.OnOffline != nil {
+			c.o.OnOffline(err)
+		} else {
+			c.log.Error("consumer groups are offline until a restart", "error", err)
+		}
 		c.alarm.ring() // which abandons all
 	}
 }

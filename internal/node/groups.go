@@ -48,8 +48,17 @@ func (h *home) newCoordinator() *coordinator.Coordinator {
 			RetentionCheckMillis: h.config.Millis("offsets.retention.check.interval.ms").Milliseconds(),
 			MetadataBytesMax:     int32(h.config.Int("offset.metadata.max.bytes")),
 		},
-		Metrics: h.metrics.Groups, Logger: h.logger,
+		Metrics: h.metrics.Groups, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),
 	})
+}
+
+// onCoordinatorOffline returns nil on a single broker, which needs a restart after a coordinator has failed. In a
+// cluster, the failure takes the home offline, so that the volume is reopened.
+func (h *home) onCoordinatorOffline() func(error) {
+	if h.volume == nil {
+		return nil
+	}
+	return func(err error) { go h.goOffline(err) } // the caller may be goOffline itself
 }
 
 // internalTopic is a topic whose records make up a view in the store of groups.

@@ -175,7 +175,9 @@ func (x *holding) serve(ctx context.Context, v *volume.Volume) error {
 	}
 	clients, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWaitMax)
 	defer cancel()
-	if err := x.Stop(clients); err != nil && !errors.Is(v.Err(), volume.ErrLost) {
+	if err := x.Stop(clients); errors.Is(v.Err(), volume.ErrLost) {
+		return v.Err()
+	} else if err != nil {
 		x.logger().Warn("failed to hand over cleanly; the next broker will recover as after a crash", "error", err)
 	}
 	x.logger().Info("this broker has handed over a volume")

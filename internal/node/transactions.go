@@ -31,7 +31,7 @@ func (h *home) openTransactions() error {
 			Expiration:       h.config.Millis("transactional.id.expiration.ms"),
 			CheckInterval:    h.config.Millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
 		},
-		Metrics: h.metrics.Transactions, Logger: h.logger,
+		Metrics: h.metrics.Transactions, Logger: h.logger, OnOffline: h.onCoordinatorOffline(),
 	})
 	h.metrics.Transactions.TimeoutMax.Set(h.config.Millis("transaction.max.timeout.ms").Seconds())
 	h.transactions.Start()

@@ -17,7 +17,11 @@ type pending struct {
 
 func (c *Coordinator) queueOptions() statelog.QueueOptions[*pending] {
 	return statelog.QueueOptions[*pending]{Store: c.o.Store, Put: c.apply, Done: (*pending).applied, Fail: func(err error) {
-		c.log.Error("transactions are offline until a restart", "error", err)
+		if c.o.OnOffline != nil {
+			c.o.OnOffline(err)
+		} else {
+			c.log.Error("transactions are offline until a restart", "error", err)
+		}
 		c.SetOffline(err)
 	}}
 }

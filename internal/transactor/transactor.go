@@ -69,6 +69,9 @@ type Config struct {
 
 // Options configure a Coordinator. All fields except Peers, Sources and Logger are required.
 type Options struct {
+	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
+	OnOffline func(error)
+
 	statelog.Topic
 	// Target returns a partition that a transaction has written to, or nil if this volume does not have it.
 	Target func(txn.Partition) *partition.Partition

@@ -131,7 +131,7 @@ func (f *Follower) Obstacle() error {
 	if f.mu.failure != nil {
 		return f.mu.failure
 	}
-	return fmt.Errorf("the controller at %s cannot reach the store", f.mu.link.Address)
+	return fmt.Errorf("the broker at %s has not confirmed that it is still the controller", f.mu.link.Address)
 }
 
 // Follow switches to the given controller, unless a later one has responded.
