@@ -1,6 +1,6 @@
 # Three brokers and an S3 server, to try a cluster on one machine: docker compose -f deploy/compose-cluster.yaml up -d
-# Clients on this machine connect to localhost:9092,localhost:9093,localhost:9094. If you kill the serving broker, they
-# continue with another one.
+# Clients on this machine connect to localhost:9092,localhost:9093,localhost:9094. Each broker serves a third of the
+# partitions. If you kill one, another takes them over.
 x-broker: &broker
   image: ottla:latest
   build: ..
@@ -28,14 +28,14 @@ services:
   broker1:
     <<: *broker
     ports: ["127.0.0.1:9092:9092"]
-    environment: {<<: *store, OTTLA_STORE: "s3://ottla", OTTLA_NODE_ID: "1", OTTLA_LISTENERS: "PLAINTEXT://0.0.0.0:9092,INSIDE://0.0.0.0:19092", OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT", OTTLA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9092,INSIDE://broker1:19092"}
+    environment: {<<: *store, OTTLA_STORE: "s3://ottla", OTTLA_STORE_VOLUMES: "3", OTTLA_NODE_ID: "1", OTTLA_LISTENERS: "PLAINTEXT://0.0.0.0:9092,INSIDE://0.0.0.0:19092", OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT", OTTLA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9092,INSIDE://broker1:19092"}
   broker2:
     <<: *broker
     ports: ["127.0.0.1:9093:9093"]
-    environment: {<<: *store, OTTLA_STORE: "s3://ottla", OTTLA_NODE_ID: "2", OTTLA_LISTENERS: "PLAINTEXT://0.0.0.0:9093,INSIDE://0.0.0.0:19092", OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT", OTTLA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9093,INSIDE://broker2:19092"}
+    environment: {<<: *store, OTTLA_STORE: "s3://ottla", OTTLA_STORE_VOLUMES: "3", OTTLA_NODE_ID: "2", OTTLA_LISTENERS: "PLAINTEXT://0.0.0.0:9093,INSIDE://0.0.0.0:19092", OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT", OTTLA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9093,INSIDE://broker2:19092"}
   broker3:
     <<: *broker
     ports: ["127.0.0.1:9094:9094"]
-    environment: {<<: *store, OTTLA_STORE: "s3://ottla", OTTLA_NODE_ID: "3", OTTLA_LISTENERS: "PLAINTEXT://0.0.0.0:9094,INSIDE://0.0.0.0:19092", OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT", OTTLA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9094,INSIDE://broker3:19092"}
+    environment: {<<: *store, OTTLA_STORE: "s3://ottla", OTTLA_STORE_VOLUMES: "3", OTTLA_NODE_ID: "3", OTTLA_LISTENERS: "PLAINTEXT://0.0.0.0:9094,INSIDE://0.0.0.0:19092", OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT", OTTLA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9094,INSIDE://broker3:19092"}
 volumes:
   s3-data:

@@ -1,5 +1,5 @@
-# Three brokers that share a bucket. Each accepts clients, and can take over from another. They need no
-# persistent volumes, because /data holds only a copy of the bucket's data.
+# Three brokers that share a bucket. Each serves a third of the partitions, and can take over from another. They need
+# no persistent volumes, because /data holds only a copy of the bucket's data.
 # First create the secret "ottla" (see docs/cluster.md), and set the bucket below. Clients connect to ottla:9092 and
 # authenticate with SCRAM-SHA-512.
 apiVersion: apps/v1
@@ -41,6 +41,8 @@ spec:
           args: [serve]
           env:
             - {name: OTTLA_STORE, value: "s3://BUCKET/ottla"}
+            # Applies only to a new store. It can never shrink, and each busy volume adds cost: see docs/cluster.md.
+            - {name: OTTLA_STORE_VOLUMES, value: "6"}
             - {name: AWS_REGION, value: eu-central-1}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
