@@ -48,7 +48,8 @@ func (p *Partition) Cleanable(ctx context.Context, now time.Time) (c seglog.Clea
 	if err != nil {
 		return c, false, err
 	}
-	c, err = l.Cleanable(now)
+	// Segments that wait for a transaction are not due, or the cleaner would pick this log again without a pause.
+	c, err = l.CleanableBelow(now, p.state(l).Stable)
 	return c, err == nil && c.Due(p.settings.Load().Log), err
 }
 

@@ -96,10 +96,15 @@ func (l *Log) CleanedUpTo() int64 { return max(l.cleaned.Load(), l.start.Load())
 
 // Cleanable looks what there is to clean. It reads at most two index entries or headers of each dirty segment.
 func (l *Log) Cleanable(now time.Time) (Cleanable, error) {
+	return l.CleanableBelow(now, math.MaxInt64)
+}
+
+// CleanableBelow is like Cleanable, for a compaction with the given CleanOptions.UpTo.
+func (l *Log) CleanableBelow(now time.Time, upTo int64) (Cleanable, error) {
 	if err := l.cleanStopped(); err != nil {
 		return Cleanable{}, err
 	}
-	return l.cleanable(now, math.MaxInt64)
+	return l.cleanable(now, upTo)
 }
 
 func (l *Log) cleanable(now time.Time, upTo int64) (Cleanable, error) {
