@@ -37,6 +37,7 @@ type points = map[uint64]partition.Point
 type parcel struct {
 	Place
 	pending *partition.Point // the marker was appended, and is durable once this point is committed
+	deleted bool             // an earlier attempt found the topic awaiting its purge
 	done    bool
 	err     error // why the last attempt failed
 }
@@ -75,6 +76,11 @@ func (c *Coordinator) route(parcels []*parcel) (out []shipment) {
 	for _, p := range parcels {
 		var address string
 		p.Number, _, p.err = c.o.Peers.Locate(p.partition())
+		if p.deleted && p.err == nil {
+			// This topic is younger than the decision. After a marker, it would reject the producer's next sequence.
+			p.err = ErrGone
+		}
+		p.deleted = p.deleted || errors.Is(p.err, ErrDeleting)
 		if p.done = errors.Is(p.err, ErrGone); p.err == nil {
 			address, p.err = c.o.Peers.Owner(p.Number)
 		}
