@@ -1,0 +1,280 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/partition"
+)
+
+// ledgerClient is a producer and consumer that enters its records in a ledger. It retries as Kafka's clients do, so an
+// error from its methods would end an application. It is not safe for concurrent use.
+type ledgerClient struct {
+	*simClient
+	l *ledger
+
+	pid       int64
+	epoch     int16
+	sequences map[ledgerPlace]int32
+	last      map[ledgerPlace]*ledgerRecord
+
+	group  string
+	offset int64 // the group's committed offset, or -1
+
+	id         *string // the transactional id
+	bumps      bool    // the client uses version 2 of transactions
+	txnTimeout time.Duration
+	fate       *txnFate // of the open transaction
+}
+
+func (l *ledger) client() *ledgerClient {
+	k := &ledgerClient{simClient: l.c.client(), l: l, pid: -1, epoch: -1, offset: -1, txnTimeout: 15 * time.Minute}
+	k.timeout, k.patience, k.last = 12*time.Second, 10*time.Minute, map[ledgerPlace]*ledgerRecord{}
+	return k
+}
+
+// transactional returns a client whose transactions never time out.
+func (l *ledger) transactional(id string, version int) *ledgerClient {
+	k := l.client()
+	k.id, k.bumps, k.group = &id, version == 2, "group-of-"+id
+	return k
+}
+
+// nameInShard returns a group or a transactional id that belongs to the given partition of its internal topic.
+func nameInShard(prefix string, shard, shards int32) string {
+	for i := 0; ; i++ {
+		if name := fmt.Sprint(prefix, i); partition.ForName(name, shards) == shard {
+			return name
+		}
+	}
+}
+
+// retry is like simClient.do for any operation. It gives up once the test has failed.
+func (k *ledgerClient) retry(attempt func() error) error {
+	for start, backoff := time.Now(), simBackoff; ; backoff = min(2*backoff, simBackoffMax) {
+		if err := attempt(); !mayRetry(err) || time.Since(start) >= k.patience || k.c.t.Failed() {
+			return err
+		}
+		elapse(backoff)
+	}
+}
+
+func (k *ledgerClient) request(to simRoute, req kmsg.Request) (resp kmsg.Response, err error) {
+	if err = k.retry(func() (err error) { resp, err = k.try(to, req); return err }); err != nil {
+		err = fmt.Errorf("%s to %v: %w", kmsg.NameForKey(req.Key()), to, err)
+	}
+	return resp, err
+}
+
+// create creates a topic. It waits until an earlier topic of that name is purged.
+func (k *ledgerClient) create(t *ledgerTopic) error {
+	req, settings := createTopicRequest(t.name, t.partitions), map[string]string{}
+	if t.compacts {
+		settings = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "60000", "internal.segment.bytes": "400"}
+	} else if t.retention > 0 {
+		settings = map[string]string{"retention.ms": fmt.Sprint(t.retention.Milliseconds()), "internal.segment.bytes": "400"}
+	}
+	for name, value := range settings {
+		req.Topics[0].Configs = append(req.Topics[0].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	}
+	return k.retry(func() error {
+		if _, err := k.try(toAnyBroker(), req); !errors.Is(err, kerr.TopicAlreadyExists) { // from an earlier attempt
+			return err
+		}
+		return nil
+	})
+}
+
+// remove deletes a topic by its id, so that a late request cannot delete its successor.
+func (k *ledgerClient) remove(t *ledgerTopic, id [16]byte) error {
+	t.generation.Add(1)
+	req := &kmsg.DeleteTopicsRequest{Version: 6, TimeoutMillis: 30_000, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}}
+	return k.retry(func() error {
+		if _, err := k.try(toAnyBroker(), req); !errors.Is(err, kerr.UnknownTopicID) {
+			return err
+		}
+		return nil
+	})
+}
+
+// init gets a new producer id or, with a transactional id, a new epoch. That aborts an open transaction.
+func (k *ledgerClient) init() error {
+	to, req := toAnyBroker(), &kmsg.InitProducerIDRequest{Version: 4, ProducerID: -1, ProducerEpoch: -1}
+	if k.id != nil {
+		to, req.TransactionalID, req.TransactionTimeoutMillis = toTransaction(*k.id), k.id, int32(k.txnTimeout.Milliseconds())
+		req.ProducerID, req.ProducerEpoch, k.fate = k.pid, k.epoch, new(fateOpen)
+	}
+	resp, err := k.request(to, req)
+	if err == nil {
+		r := resp.(*kmsg.InitProducerIDResponse)
+		k.pid, k.epoch, k.sequences = r.ProducerID, r.ProducerEpoch, map[ledgerPlace]int32{}
+	}
+	return err
+}
+
+// ledgerBatch is a request with one record.
+type ledgerBatch struct {
+	record  *ledgerRecord
+	request *kmsg.ProduceRequest
+}
+
+// prepare returns the producer's next batches for a partition.
+func (k *ledgerClient) prepare(p ledgerPlace, n int) (all []ledgerBatch) {
+	for range n {
+		r := k.l.add(p, k.pid, k.fate)
+		k.last[p] = r
+		h := batch.Header{ProducerID: k.pid, ProducerEpoch: k.epoch, BaseSequence: k.sequences[p], LeaderEpoch: -1}
+		if k.sequences[p]++; k.id != nil {
+			h.Attributes = batch.AttributeTransactional
+		}
+		data, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{
+			{Timestamp: r.created.UnixMilli(), Key: []byte(r.key), Value: []byte(strconv.Itoa(r.number))},
+		})
+		if err != nil {
+			panic("BUG: " + err.Error())
+		}
+		req := appendRequest(p.topic.name, p.index, data)
+		if req.TransactionID = k.id; k.bumps {
+			req.Version = 12
+		}
+		all = append(all, ledgerBatch{r, req})
+	}
+	return all
+}
+
+// sendTo pipelines batches of one partition to a broker, once. It returns those from the first failure on.
+func (k *ledgerClient) sendTo(id int32, all ...ledgerBatch) (left []ledgerBatch, first error) {
+	var requests []kmsg.Request
+	for _, b := range all {
+		requests = append(requests, b.request)
+	}
+	responses, broken := k.pipeline(id, requests...)
+	left = all
+	for i, resp := range responses {
+		err := errorIn(resp)
+		if err == nil {
+			k.l.acknowledge(all[i].record, resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset)
+		} else if !mayRetry(err) && !errors.Is(err, kerr.OutOfOrderSequenceNumber) { // a failure leaves a gap
+			return left, err
+		}
+		if first = cmp.Or(first, err); first == nil {
+			left = left[1:]
+		}
+	}
+	return left, cmp.Or(first, broken)
+}
+
+// send retries batches of one partition until all are acknowledged.
+func (k *ledgerClient) send(all []ledgerBatch) error {
+	p := all[0].record.place
+	err := k.retry(func() (err error) {
+		id, known := k.routes[p.route()]
+		if !known {
+			if id, err = k.lookUp(p.route()); err != nil {
+				return err
+			}
+		}
+		k.routes[p.route()] = id
+		if all, err = k.sendTo(id, all...); err != nil {
+			delete(k.routes, p.route())
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("produce to %v as producer %d in epoch %d: %w", p, k.pid, k.epoch, err)
+	}
+	return nil
+}
+
+// register adds a partition to the transaction, if the client has to.
+func (k *ledgerClient) register(p ledgerPlace) (err error) {
+	if k.id != nil && !k.bumps {
+		_, err = k.request(toTransaction(*k.id), &kmsg.AddPartitionsToTxnRequest{
+			Version: 3, TransactionalID: *k.id, ProducerID: k.pid, ProducerEpoch: k.epoch,
+			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: p.topic.name, Partitions: []int32{p.index}}},
+		})
+	}
+	return err
+}
+
+func (k *ledgerClient) write(p ledgerPlace, batches int) error {
+	if err := k.register(p); err != nil {
+		return err
+	}
+	return k.send(k.prepare(p, batches))
+}
+
+// commitInTxn adds the group's next offset for partition 0 of a topic to the transaction.
+func (k *ledgerClient) commitInTxn(t *ledgerTopic, offset int64) (err error) {
+	req := &kmsg.TxnOffsetCommitRequest{
+		Version: 5, TransactionalID: *k.id, Group: k.group, ProducerID: k.pid, ProducerEpoch: k.epoch, Generation: -1,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: t.name, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset}}}},
+	}
+	if !k.bumps {
+		req.Version = 3
+		_, err = k.request(toTransaction(*k.id),
+			&kmsg.AddOffsetsToTxnRequest{Version: 3, TransactionalID: *k.id, ProducerID: k.pid, ProducerEpoch: k.epoch, Group: k.group})
+	}
+	if err == nil {
+		_, err = k.request(toGroup(k.group), req)
+	}
+	return err
+}
+
+func (k *ledgerClient) endRequest(commit bool) kmsg.Request {
+	req := &kmsg.EndTxnRequest{Version: 3, TransactionalID: *k.id, ProducerID: k.pid, ProducerEpoch: k.epoch, Commit: commit}
+	if k.bumps {
+		req.Version = 5
+	}
+	return req
+}
+
+// end commits or aborts the transaction.
+func (k *ledgerClient) end(to txnFate) error {
+	if to == fateCommitted {
+		k.l.decide(k.fate, fateUnknown)
+	}
+	resp, err := k.request(toTransaction(*k.id), k.endRequest(to == fateCommitted))
+	if err != nil {
+		return err
+	}
+	k.l.decide(k.fate, to)
+	if k.fate = new(fateOpen); k.bumps {
+		r := resp.(*kmsg.EndTxnResponse)
+		k.pid, k.epoch, k.sequences = r.ProducerID, r.ProducerEpoch, map[ledgerPlace]int32{}
+	}
+	return nil
+}
+
+// commit advances the group's offset outside a transaction.
+func (k *ledgerClient) commit(t *ledgerTopic) error {
+	k.offset++
+	_, err := k.request(toGroup(k.group), &kmsg.OffsetCommitRequest{Version: 8, Group: k.group, Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: t.name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: k.offset}}}}})
+	return err
+}
+
+// stableOffset returns the group's offset once no transaction is about to change it.
+func (k *ledgerClient) stableOffset(t *ledgerTopic) (int64, error) {
+	resp, err := k.request(toGroup(k.group), &kmsg.OffsetFetchRequest{Version: 7, Group: k.group, RequireStable: true,
+		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: t.name, Partitions: []int32{0}}}})
+	if err != nil {
+		return -1, err
+	}
+	return resp.(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0].Offset, nil
+}
+
+func (k *ledgerClient) checkOffset(t *ledgerTopic) error {
+	got, err := k.stableOffset(t)
+	if err == nil && got != k.offset {
+		return fmt.Errorf("group %s has the offset %d, want %d", k.group, got, k.offset)
+	}
+	return err
+}

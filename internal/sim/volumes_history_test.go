@@ -1,0 +1,204 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ottla/internal/cluster/volume"
+	"ottla/internal/longtest"
+)
+
+// A history grows a simulated cluster from 1 to 3 to 6 volumes under load and random faults.
+//
+//	volumes_ledger_test.go   the model of the records, and its comparison with the logs
+//	volumes_clients_test.go  a client that keeps that model
+//	volumes_load_test.go     producers, transactions and the recreation of a topic
+//	volumes_faults_test.go   the faults and their timing
+//	volumes_probes_test.go   availability, leader epochs and balance
+//
+// A seed fixes the random choices of the test, but not the order of goroutines, so repeat a failed seed with -count.
+// With -artifacts, a failure saves the whole log.
+
+// historyVolumes is the final number of volumes, and the number of partitions of each internal topic.
+const historyVolumes = 6
+
+var historySettings = []string{
+	"store.delete.delay.ms=10000", "log.retention.check.interval.ms=15000", "log.segment.delete.delay.ms=1000",
+	"log.cleaner.dedupe.buffer.size=1048576",
+}
+
+// TestVolumeHistories has 2,000 faults in its long form.
+func TestVolumeHistories(t *testing.T) {
+	total, histories := newTally(), longtest.Or(1, 100)
+	for seed := 1; seed <= histories; seed++ {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { runVolumeHistory(t, uint64(seed), longtest.Or(12, 20), total) })
+	}
+	for _, name := range slices.Sorted(maps.Keys(total.counts)) {
+		t.Logf("%s: %d", name, total.counts[name])
+	}
+	if total.counts["histories"] < histories {
+		return // some have failed, or were not selected
+	}
+	for _, name := range []string{"transactions", "recreated topics", "compacted records", "expired records", "swept log objects",
+		"faults aimed at a split", "faults with bystanders"} {
+		if total.counts[name] == 0 {
+			t.Errorf("the histories had no %s", name)
+		}
+	}
+}
+
+// TestSmallVolumeHistory is short enough for the race detector.
+func TestSmallVolumeHistory(t *testing.T) { runVolumeHistory(t, 1001, 3, newTally()) }
+
+// eventTally counts events by name.
+type eventTally struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+func newTally() *eventTally { return &eventTally{counts: map[string]int{}} }
+
+func (x *eventTally) add(name string, n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.counts[name] += n
+}
+
+func (x *eventTally) raise(name string, n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.counts[name] = max(x.counts[name], n)
+}
+
+type volumeHistory struct {
+	*ledger
+	tally            *eventTally
+	plain, recreated *ledgerTopic
+	lasting          []*ledgerTopic // all but recreated, starting with plain
+	load             sync.WaitGroup
+	issued           sync.Map   // producer ids
+	checkpoints      chan int32 // the broker that writes one
+
+	// The following fields are owned by the test's goroutine.
+	rng      *rand.Rand
+	probes   []volumeProbe
+	members  []*ledgerClient // the clients that commit offsets
+	volumes  uint32          // the number that was last requested
+	faults   int
+	stopping []int32
+
+	// The following fields describe the partitions of plain. They are guarded by ledger.mu.
+	leaders map[[2]int32]int32 // by partition and epoch
+	epochs  [historyVolumes]int32
+}
+
+func runVolumeHistory(t *testing.T, seed uint64, faults int, total *eventTally) {
+	o := simOptions{brokers: []int32{4, 3, 3, 2, 3}[seed%5], latency: likeS3, seed: seed, settings: historySettings}
+	var lines []string
+	defer func() {
+		if t.Failed() {
+			if err := os.WriteFile(filepath.Join(t.ArtifactDir(), "log"), []byte(strings.Join(lines, "")), 0o600); err != nil {
+				t.Error(err)
+			}
+		}
+	}()
+	simulate(t, o, func(_ *testing.T, c *simCluster) {
+		h := &volumeHistory{
+			ledger: &ledger{c: c}, tally: total, rng: rand.New(rand.NewPCG(seed, 1)), volumes: 1,
+			plain: &ledgerTopic{name: "plain", partitions: historyVolumes}, recreated: &ledgerTopic{name: "recreated", partitions: 2},
+			checkpoints: make(chan int32), leaders: map[[2]int32]int32{},
+		}
+		h.lasting = []*ledgerTopic{h.plain, {name: "compacted", partitions: 2, compacts: true}, {name: "expiring", partitions: 2, retention: 30 * time.Second}}
+		if h.run(faults); !c.t.Failed() {
+			h.finish(seed%10 == 2)
+		}
+		lines = c.logged("")
+	})
+}
+
+func (h *volumeHistory) topics() []*ledgerTopic { return append(slices.Clone(h.lasting), h.recreated) }
+
+func (h *volumeHistory) growTo(volumes uint32) {
+	h.c.note("grow to %d volumes", volumes)
+	h.report("grow", volume.Grow(h.c.t.Context(), h.c.store, h.volumes, volumes))
+	h.volumes = volumes
+}
+
+// run returns after the last fault, when all clients have finished their work.
+func (h *volumeHistory) run(faults int) {
+	h.c.onStore(h.watchStore)
+	for _, t := range h.topics() {
+		h.report("create a topic", h.client().create(t))
+	}
+	h.createProbes()
+	h.probeAll("at the start")
+	ctx, stop := context.WithCancel(h.c.t.Context())
+	h.startLoad(ctx)
+	for calm, second := 0, 1+h.rng.IntN(faults/2); h.faults < faults && !h.c.t.Failed(); calm++ {
+		if h.volumes == 1 && h.faults >= faults/20 || h.volumes == 3 && h.faults >= second {
+			h.growTo(min(3*h.volumes, historyVolumes))
+			calm = 0 // the rounds since the last growth
+		}
+		// With more than three brokers, the takeover of volume 0 can upset the balance, and move a bystander's volume.
+		if calm%5 == 2 && h.c.o.brokers <= 3 {
+			h.isolate()
+		} else {
+			h.overlap(min(1+h.rng.IntN(3), faults-h.faults, max(faults/6, 1)))
+		}
+		h.endFaults()
+		h.probeAll("after a fault")
+	}
+	stop()
+	late := time.AfterFunc(2*time.Minute, func() { h.report("clients after the last fault", context.DeadlineExceeded) })
+	defer late.Stop()
+	h.load.Wait()
+}
+
+// finish checks the cluster at rest, and again on empty disks, which shows that the sweeps have left all that is
+// needed. If ages is set, every volume first writes a checkpoint of its own, which frees inherited objects.
+func (h *volumeHistory) finish(ages bool) {
+	elapse(abandonedTimeout + recoveryMax)
+	h.awaitBalance()
+	h.auditAll()
+	if ages {
+		elapse(volume.CheckpointAgeDefault)
+		h.probeAll("after a pause")
+		elapse(150 * time.Second)
+	}
+	for _, id := range h.c.ids() {
+		h.c.kill(id)
+		h.c.loseDisk(id)
+	}
+	h.c.start(1)
+	h.auditAll()
+	h.tally.add("records", len(h.records))
+	h.tally.add("compacted records", h.compacted)
+	h.tally.add("expired records", h.expired)
+	h.tally.add("handovers", len(h.c.logged("has handed over a volume")))
+	for _, line := range slices.Concat(h.c.logged("level=ERROR"), h.c.logged("level=WARN")) {
+		h.tally.add("logged: "+strings.Split(line+`"`, `"`)[1], 1)
+	}
+	if !h.c.t.Failed() {
+		h.tally.add("histories", 1)
+	}
+}
+
+func (h *volumeHistory) auditAll() {
+	h.compacted, h.expired = 0, 0
+	for _, t := range h.topics() {
+		h.audit(t, true)
+	}
+	for _, k := range h.members {
+		k.patience = recoveryMax
+		h.report("offsets at rest", k.checkOffset(h.plain))
+	}
+}

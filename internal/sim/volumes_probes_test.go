@@ -1,0 +1,170 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/cluster/objects"
+	"ottla/internal/cluster/volume"
+)
+
+// This file checks that the cluster of a volumeHistory serves, and that its volumes are balanced.
+
+const (
+	// recoveryMax is how soon after the end of a fault every partition and coordinator must serve.
+	recoveryMax = 15 * time.Second
+	// failoverMax is how soon the volumes of a broker that remains out of service must be served by others.
+	failoverMax = 30 * time.Second
+	// bystanderMax is how long a probe may take while another broker fails. bystanderPause is the time between two.
+	bystanderMax, bystanderPause = time.Second, 3 * time.Second
+	// balanceMax is how long splits and handovers may take after the last fault.
+	balanceMax = 90 * time.Second
+)
+
+// volumeProbe uses one partition or coordinator.
+type volumeProbe struct {
+	k      *ledgerClient
+	to     simRoute
+	use    func() error
+	writes bool
+	owner  int32 // set by isolate
+}
+
+func (h *volumeHistory) addProbe(k *ledgerClient, to simRoute, writes bool, use func() error) {
+	k.timeout = 3 * time.Second
+	h.probes = append(h.probes, volumeProbe{k: k, to: to, use: use, writes: writes})
+}
+
+func (h *volumeHistory) createProbes() {
+	for i := range int32(historyVolumes) {
+		p, writer, consumer, app := ledgerPlace{h.plain, i}, h.client(), h.client(), h.client()
+		h.report("producer id of a probe", writer.init())
+		h.addProbe(writer, p.route(), true, func() error { return writer.write(p, 1) })
+		consumer.group, h.members = nameInShard("probe-", i, historyVolumes), append(h.members, consumer)
+		h.addProbe(consumer, toGroup(consumer.group), true, func() error {
+			return cmp.Or(consumer.checkOffset(h.plain), consumer.commit(h.plain))
+		})
+		app.id = &consumer.group
+		h.addProbe(app, toTransaction(*app.id), true, app.init)
+	}
+	for _, t := range h.lasting[1:] {
+		for i := range t.partitions {
+			k, p := h.client(), ledgerPlace{t, i}
+			h.addProbe(k, p.route(), false, func() error { _, err := k.request(p.route(), earliestRequest(p)); return err })
+		}
+	}
+}
+
+// within returns an error unless the probe succeeds within limit. It retries for as long as patience.
+func (p volumeProbe) within(patience, limit time.Duration) error {
+	started := time.Now()
+	p.k.patience = patience
+	if err := p.use(); err != nil || time.Since(started) <= limit {
+		return err
+	}
+	return fmt.Errorf("%v is served only after %v", p.to, time.Since(started))
+}
+
+// awaitMove waits until a broker other than p.owner serves the probe.
+func (p volumeProbe) awaitMove() error {
+	for deadline := time.Now().Add(failoverMax); ; elapse(2 * time.Second) {
+		if err := p.within(time.Until(deadline), time.Until(deadline)); err != nil || p.k.routes[p.to] != p.owner {
+			return err
+		}
+	}
+}
+
+// probeAll requires that all partitions and coordinators serve within recoveryMax, and that a producer gets an id.
+func (h *volumeHistory) probeAll(when string) {
+	started, k := time.Now(), h.client()
+	defer k.close()
+	k.timeout = 3 * time.Second
+	var probing sync.WaitGroup
+	for _, p := range append(slices.Clone(h.probes), volumeProbe{k: k, to: toAnyBroker(), use: k.init}) {
+		probing.Go(func() { h.report("probe "+when, p.within(2*recoveryMax, recoveryMax)) })
+	}
+	probing.Wait()
+	h.c.note("all probes have returned after %v", time.Since(started))
+	h.tally.raise("longest recovery in ms", int(time.Since(started).Milliseconds()))
+}
+
+// leadersAt returns a broker's metadata for the topic that has a partition in each volume. It checks that no leader
+// epoch has two leaders, and returns an error if the broker lags behind an epoch that any broker has reported.
+func (h *volumeHistory) leadersAt(k *ledgerClient, id int32) (leaders []int32, err error) {
+	resp, err := k.at(id, metadataRequest(h.plain.name))
+	if resp == nil {
+		return nil, err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, p := range resp.(*kmsg.MetadataResponse).Topics[0].Partitions {
+		key := [2]int32{p.Partition, p.LeaderEpoch}
+		if leaders = append(leaders, p.Leader); p.Leader < 0 {
+			continue
+		}
+		if other, known := h.leaders[key]; known && other != p.Leader {
+			h.report("metadata", fmt.Errorf("partition %d has the leaders %d and %d in epoch %d", p.Partition, other, p.Leader, p.LeaderEpoch))
+		}
+		if h.leaders[key] = p.Leader; p.LeaderEpoch < h.epochs[p.Partition] {
+			err = fmt.Errorf("broker %d has epoch %d for partition %d, after %d", id, p.LeaderEpoch, p.Partition, h.epochs[p.Partition])
+		}
+		h.epochs[p.Partition] = max(h.epochs[p.Partition], p.LeaderEpoch)
+	}
+	return leaders, err
+}
+
+// grownTo returns nil if all splits are complete.
+func grownTo(store objects.Store, volumes uint32) error {
+	for n := range volumes {
+		if last, err := volume.LastOf(context.Background(), store, n); err != nil || last.Modulus != volumes || last.Vacant {
+			return errors.Join(err, fmt.Errorf("volume %d of %d: %+v", n, volumes, last))
+		}
+	}
+	return nil
+}
+
+// checkBalance takes the owner of each volume.
+func checkBalance(brokers, owners []int32) error {
+	counts := map[int32]int{}
+	for _, id := range slices.Concat(brokers, owners) {
+		counts[id]++
+	}
+	if sorted := slices.Sorted(maps.Values(counts)); sorted[len(sorted)-1]-sorted[0] > 1 {
+		return fmt.Errorf("the volumes have the owners %v", owners)
+	}
+	return nil
+}
+
+// awaitBalance waits until all volumes are split and spread, and all brokers have reported the same owners, with the
+// highest epochs, for several seconds. It takes that long until they have all noticed the end of a drain.
+func (h *volumeHistory) awaitBalance() {
+	k := h.client()
+	defer k.close()
+	k.patience = balanceMax
+	var agreed []int32
+	var since time.Time
+	h.report("balance", k.retry(func() error {
+		for _, id := range h.c.ids() {
+			leaders, err := h.leadersAt(k, id)
+			if err == nil {
+				err = checkBalance(h.c.ids(), leaders[:h.volumes])
+			}
+			if err != nil || !slices.Equal(leaders, agreed) {
+				agreed, since = leaders, time.Now()
+				return cmp.Or(err, fmt.Errorf("broker %d has other leaders: %v", id, leaders))
+			}
+		}
+		if time.Since(since) < 4*time.Second {
+			return errors.New("the leaders keep changing")
+		}
+		return grownTo(h.c.store, h.volumes)
+	}))
+}
