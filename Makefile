@@ -7,7 +7,7 @@ CLUSTERTIME ?= 300
 STORE ?= dir
 GROW ?= 3,6
 
-.PHONY: build test test-long race race-long orders lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
+.PHONY: build test test-long race race-long orders rules lint golangci fuzz compat compat-all through investigate cluster reach bench bench-100m microbench docs docs-test release release-test deploy-test actionlint govulncheck console package-test formats upgrade-test
 
 build:
 	$(GO) build -ldflags "-s -w -X ottla/internal/cli.Version=$(VERSION)" -o bin/ottla ./cmd/ottla
@@ -27,7 +27,7 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($
 # race-long has them.
 LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|TransactionsAgainstLog|TransactionCrashes|PendingOffsetsOnDisk)$$
 LOOPS := $(LOOPS)|^Test(FlippedBitsOnAVolume|LostFiles|CheckFindsDamage|DamagedStore|AcceptLoss|ExportOfDamagedStore|MarksFollowTheAge)$$
-LOOPS := $(LOOPS)|^Test(SharedWalk|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
+LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
 # These check a bound on memory or size with very large inputs, which the race detector makes ten times as slow.
 LOOPS := $(LOOPS)|^Test(ReplayOfAThousandClusters|FetchAsksForMemory|TailsEndAtTheEnd|LogsStayBounded|DecodedBytesBoundAllocation)$$
 
@@ -41,6 +41,10 @@ race-long:
 # The tests under crashes and faults with goroutines in random orders: one minute with fixed seeds, or 45 with new ones if LONG_TESTS=1. ORDERS="-seed 7" and others: see test/orders.
 orders:
 	$(GO) run ./test/orders $(ORDERS)
+
+# Switches off each rule of a cluster with several volumes, and requires a test to show the damage.
+rules:
+	$(GO) run ./test/rules
 
 lint:
 	$(GO) vet ./...

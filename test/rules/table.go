@@ -1,0 +1,152 @@
+package main
+
+// rule describes how to switch off one rule, and the test that must notice. Paths are relative to internal.
+type rule struct {
+	name string // the parts of one rule start with the same number
+	// old must occur once in file, and is replaced by patched. There, OLD stands for old, and OFF for a condition that
+	// holds if the rule is switched off.
+	file, old, patched string
+	pkg, test          string
+	damage             string // a regular expression for the test's report, so that a crash or a timeout does not count
+}
+
+var rules = []rule{
+	{
+		name: "1 a volume stores its catalog", file: "catalog/share.go",
+		old:     "if len(t.encoded) > groupBytesMax || w.log.compactionDue() {",
+		patched: "if OFF {} else OLD",
+		pkg:     "sim", test: "TestVolumeStoresItsCatalog", damage: "hangs|is lost",
+	},
+	{
+		name: "1 a volume acts only on stored topics", file: "broker/lookup.go",
+		old:     "code != codeNone || b.storedTopic(r, h, ref.t, index) != nil",
+		patched: "OFF || OLD",
+		pkg:     "broker", test: "TestHomeLagsBehindCopy", damage: "code 0 after 0s",
+	},
+	{
+		name: "3 a broker catches up before it calls a topic unknown", file: "broker/lookup.go",
+		old:     "current := b.catchUp(r)",
+		patched: "current := OFF || b.catchUp(r)",
+		pkg:     "sim", test: "TestFirstBatchAwaitsNewTopic", damage: "OUT_OF_ORDER",
+	},
+	{
+		name: "3 an undecided Produce closes the connection", file: "broker/lookup.go",
+		old:     "v.uncertain = true",
+		patched: "v.uncertain = !OFF",
+		pkg:     "sim", test: "TestFirstBatchAwaitsNewTopic", damage: "OUT_OF_ORDER",
+	},
+	{
+		name: "4 a purge waits for all volumes", file: "catalog/share.go",
+		old:     "c.live.deletions.elsewhere < d.by",
+		patched: "OLD && !OFF",
+		pkg:     "sim", test: "TestPurgeAwaitsAllVolumes", damage: "joined the aborted transaction",
+	},
+	{
+		name: "7 volumes report foreign producer ids", file: "node/storedcopy.go",
+		old:     "highest > reported",
+		patched: "OLD && !OFF",
+		pkg:     "sim", test: "TestForeignIDInAnotherVolume", damage: "is in use",
+	},
+	{
+		name: "8 a volume asks whether an id is recent", file: "pidstore/remote.go",
+		old:     "p.s.o.Issuer == nil",
+		patched: "OLD || OFF",
+		pkg:     "sim", test: "TestSecondBatchArrivesFirst", damage: "OUT_OF_ORDER",
+	},
+	{
+		name: "8 a failed call does not make an id old", file: "node/storedcopy.go",
+		old:     "return err == nil && resp.Recent, err",
+		patched: "if OFF && err != nil { return false, nil }; OLD",
+		pkg:     "sim", test: "TestSecondBatchArrivesFirst", damage: "OUT_OF_ORDER",
+	},
+	{
+		name: "12 a first batch passes the guard", file: "partition/guard.go",
+		old:     "p.prod.ChangedSince(pin, since.Offset)",
+		patched: "!OFF && OLD",
+		pkg:     "transactor", test: "TestAbortOvertakesFirstBatch", damage: "open transaction true",
+	},
+	{
+		name: "12 the end of the log is noted before the call", file: "transactor/admit.go",
+		old:     "asked[i].Err = kerr.ErrorForCode(code)",
+		patched: "OLD; if OFF { out[i].Since, _ = partitions[i].EndPoint(ctx) }",
+		pkg:     "transactor", test: "TestAbortOvertakesFirstBatch", damage: "open transaction true",
+	},
+	{
+		name: "13 a verdict needs a proof of ownership", file: "transactor/admit.go",
+		old:     "recorded || c.checkOwnership(ctx) == nil",
+		patched: "OFF || OLD",
+		pkg:     "transactor", test: "TestFormerCoordinatorGivesNoVerdict", damage: "and 2 after it",
+	},
+	{
+		name: "13 a verdict needs a durable record", file: "transactor/admit.go",
+		old:     "awaitDurable(waiting, last) != nil",
+		patched: "!OFF && OLD",
+		pkg:     "sim", test: "TestAdmissionAwaitsItsRecord", damage: "hangs",
+	},
+	{
+		name: "14 the coordinator has stored the partition", file: "transactor/admit.go",
+		old:     "c.hasStored(req.Places)",
+		patched: "(OFF || OLD)",
+		pkg:     "transactor", test: "TestCatalogOfCoordinator", damage: "another topic of the same name",
+	},
+	{
+		name: "15 a proof follows the look", file: "transactor/deliver.go",
+		old:     "err := c.checkOwnership(c.ctx); err != nil",
+		patched: "OLD && !OFF",
+		pkg:     "transactor", test: "TestFormerCoordinatorSendsNoMarker", damage: "committed records: got",
+	},
+	{
+		name: "15 a marker passes the guard", file: "transactor/receive.go",
+		old:     "ticket, appended, err := c.markPartition(",
+		patched: "if OFF { t.Since, _ = p.EndPoint(ctx) }; OLD",
+		pkg:     "transactor", test: "TestLostAndRepeatedCalls", damage: "committed records: got",
+	},
+	{
+		name: "15 a marker counts after its commit", file: "transactor/receive.go",
+		old:     "awaitDurable(ctx, ticket) == nil",
+		patched: "OFF || OLD",
+		pkg:     "transactor", test: "TestSlowCommit", damage: "open transaction true",
+	},
+	{
+		name: "16 a partition is gone only after the purge", file: "transactor/deliver.go",
+		old:     "p.done = errors.Is(p.err, ErrGone)",
+		patched: "OLD || OFF && errors.Is(p.err, ErrDeleting)",
+		pkg:     "transactor", test: "TestCatalogOfCoordinator", damage: "step 1: the state is CompleteCommit",
+	},
+	{
+		name: "16 a rejected marker is retried", file: "transactor/deliver.go",
+		old:     "p.err = errors.New(looked.Failure)",
+		patched: "OLD; p.done = p.done || OFF && looked.Failure == errNotInVolume.Error()",
+		pkg:     "transactor", test: "TestCatalogOfCoordinator", damage: "step 0: the state is CompleteCommit",
+	},
+	{
+		name: "17 the parent commits a split first", file: "cluster/volume/checkpoint.go",
+		old:     "err := v.write(b, !b.urgent)",
+		patched: "OLD; if OFF && err == nil { err = createChildren(v.ctx, v.o.Store, b, newChildren(v.o.Number, v.Share().Modulus, b.Modulus)) }",
+		pkg:     "cluster/volume", test: "TestKillDuringSplit", damage: "differs|is in 0 volumes",
+	},
+	{
+		name: "18 the parent opens only when its children exist", file: "cluster/volume/volume.go",
+		old:     "err = v.completeSplit(ctx)",
+		patched: "if !OFF { OLD }",
+		pkg:     "cluster/volume", test: "TestKillDuringSplit", damage: "differs|is in 0 volumes",
+	},
+	{
+		name: "20 a sweep spares the objects of descendants", file: "cluster/volume/garbage.go",
+		old:     "r.spared[name]",
+		patched: "OLD && !OFF",
+		pkg:     "cluster/volume", test: "TestSplitDuringSweep", damage: "differs|is in 0 volumes",
+	},
+	{
+		name: "20 a sweep reads the list of children last", file: "cluster/volume/descendants.go",
+		old:     "if err = s.readHorizon(number, d); err == nil {",
+		patched: "if OFF { err = errors.Join(s.readChildren(number, d), s.readHorizon(number, d)) } else OLD",
+		pkg:     "cluster/volume", test: "TestSplitDuringSweep", damage: "differs|is in 0 volumes",
+	},
+	{
+		name: "hold: an export shows all volumes at one moment", file: "node/exportcut.go",
+		old:     "err != nil || len(volumes) == 1",
+		patched: "OLD || OFF",
+		pkg:     "cli", test: "TestExportUnderTransactions", damage: "a transaction is torn",
+	},
+}
