@@ -16,6 +16,10 @@ import (
 // failureMemory is how long a broker that has failed to serve a volume receives none for the sake of balance.
 const failureMemory = time.Minute
 
+// settleTime is how long a controller moves no volume for the sake of balance after it has replaced another. Its
+// predecessor has just lost a volume and so would receive one, but may be about to turn out drained or failed.
+const settleTime = 6 * time.Second
+
 // assignment is the controller's intention for a volume.
 type assignment struct {
 	owner   int32
@@ -46,6 +50,7 @@ type planner struct {
 	growth   []uint32          // the ascending moduli through which all volumes pass; see volume.Growth
 	moduli   map[uint32]uint32 // the highest modulus that each volume is known to have reached
 	assigned map[uint32]assignment
+	settling bool // see settleTime
 }
 
 func newPlanner(controller int32) planner {
@@ -139,7 +144,7 @@ func (p *planner) plan(brokers map[int32]candidate) (unserved int) {
 			unserved++
 		}
 	}
-	if !changing && !p.drainOne(brokers, all) && !p.splitOne(all) {
+	if !changing && !p.drainOne(brokers, all) && !p.splitOne(all) && !p.settling {
 		p.moveOne(brokers, all, suspect)
 	}
 	return unserved

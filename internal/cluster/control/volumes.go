@@ -115,6 +115,7 @@ func (c *Controller) planLocked() (changed bool) {
 			brokers[id] = candidate{&p.Status, slices.Collect(maps.Keys(p.failed))}
 		}
 	}
+	c.mu.planner.settling = len(c.o.Previous.Brokers) > 0 && time.Since(c.started) < settleTime
 	before := maps.Clone(c.mu.planner.assigned)
 	c.mu.unserved = c.mu.planner.plan(brokers)
 	return !maps.Equal(before, c.mu.planner.assigned)
