@@ -118,7 +118,7 @@ func (m *member) takeoverReason(e Entry, silent time.Duration) string {
 		return "the store was upgraded"
 	case e.State == Left, e.State == StandsBy, e.Process == m.process:
 		return "the previous owner has stopped serving"
-	case e.Process != 0 && e.Process == m.dir.last.Process:
+	case e.Process != 0 && (e.Process == m.dir.last.Process || !e.changedSince(&m.predecessor)):
 		return "this broker was serving before it restarted"
 	case e.Process == 0 && (silent >= unnamedMax || m.alone && silent >= aloneMax):
 		return "no broker reports that it is serving"

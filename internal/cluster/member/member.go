@@ -105,6 +105,7 @@ type member struct {
 	alone        bool            // there are no other brokers, apart from those in the state Left
 	served       bool            // this process has served before
 	vacant       int32           // an epoch that is known to have no owner, or 0
+	predecessor  Entry           // the last entry of a dead process that had this broker's id and address
 	levelChecked time.Time       // when checkUpgraded last read the log
 	// The following fields are owned by the heartbeatLoop goroutine.
 	beat      uint64
@@ -187,6 +188,8 @@ func (m *member) run(ctx context.Context) (err error) {
 		m.owned = before.Epoch
 	case m.isAlive(ctx, &before):
 		return duplicateIDError(m.id, &before)
+	case before.Address == m.o.Describe().Address:
+		m.predecessor = before
 	}
 	// Remove the previous process's cached files before saving the identity, because they may have filled the disk.
 	if err := m.dir.discardCopy(); err != nil {
