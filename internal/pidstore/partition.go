@@ -55,9 +55,9 @@ type Partition struct {
 	lazy                     bool // applier's: its checkpoint is to be written before the next flush
 
 	// Guarded by Store.sweep.mu.
-	scannedStart int64
-	scanAfter    uint32 // age before which a scan finds nothing to forget
 	scanAgain    bool   // the last scan left entries that wait for their age
+	scanAfter    uint32 // age before which a scan finds nothing to forget
+	scannedStart int64
 }
 
 const noForeign = math.MaxInt64
