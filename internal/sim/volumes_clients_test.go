@@ -18,8 +18,7 @@ import (
 // error from its methods would end an application. It is not safe for concurrent use.
 type ledgerClient struct {
 	*simClient
-	l       *ledger
-	retried bool // the last operation took several attempts
+	l *ledger
 
 	pid       int64
 	epoch     int16
@@ -60,7 +59,6 @@ func nameInShard(prefix string, shard, shards int32) string {
 // retry is like simClient.do for any operation. It gives up once the test has failed.
 func (k *ledgerClient) retry(attempt func() error) error {
 	for start, backoff := time.Now(), simBackoff; ; backoff = min(2*backoff, simBackoffMax) {
-		k.retried = backoff > simBackoff
 		if err := attempt(); !mayRetry(err) || time.Since(start) >= k.patience || k.c.t.Failed() {
 			return err
 		}
@@ -114,30 +112,11 @@ func (k *ledgerClient) init() error {
 		req.ProducerID, req.ProducerEpoch, k.fate = k.pid, k.epoch, new(fateOpen)
 	}
 	resp, err := k.request(to, req)
-	if errors.Is(err, kerr.ProducerFenced) && k.retried && k.bumpWasLost() {
-		k.c.note("%s: %s", lostBump, *k.id)
-		req.ProducerID, req.ProducerEpoch = -1, -1
-		resp, err = k.request(to, req)
-	}
 	if err == nil {
 		r := resp.(*kmsg.InitProducerIDResponse)
 		k.pid, k.epoch, k.sequences = r.ProducerID, r.ProducerEpoch, map[ledgerPlace]int32{}
 	}
 	return err
-}
-
-// lostBump is the only wrong error that the histories accept. The log does not record which producer requested an
-// epoch, so a coordinator that has recovered from it cannot recognize the retry. docs/cluster.md lists this failure.
-const lostBump = "producers fenced by their own InitProducerId"
-
-// bumpWasLost reports whether an InitProducerId has taken effect without the client's knowledge.
-func (k *ledgerClient) bumpWasLost() bool {
-	resp, err := k.request(toTransaction(*k.id), &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{*k.id}})
-	if err != nil {
-		return false
-	}
-	s := resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0]
-	return s.State == "Empty" && s.ProducerID == k.pid && s.ProducerEpoch == k.epoch+1
 }
 
 // ledgerBatch is a request with one record.

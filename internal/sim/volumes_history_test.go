@@ -183,7 +183,6 @@ func (h *volumeHistory) finish(ages bool) {
 	h.tally.add("records", len(h.records))
 	h.tally.add("compacted records", h.compacted)
 	h.tally.add("expired records", h.expired)
-	h.tally.add(lostBump, len(h.c.logged(lostBump)))
 	h.tally.add("handovers", len(h.c.logged("has handed over a volume")))
 	for _, line := range h.c.logged("level=ERROR") {
 		h.tally.add("logged: "+strings.Split(line+`"`, `"`)[1], 1)

@@ -19,7 +19,7 @@ import (
 //	't' id          -> LastEpoch(2), then the id's state as a log record value of version 1
 //	'd' due(8) id   -> no value; due is the id's next deadline, see statelog.Due
 //
-// txn.Txn.LastEpoch is stored separately because log records do not contain it.
+// txn.Txn.LastEpoch is stored separately because not all log records contain it.
 const (
 	spaceState = 't'
 	spaceDue   = 'd'

@@ -9,7 +9,8 @@ import (
 // corrupt record, and so can allocate or loop excessively.
 type reader struct {
 	kbin.Reader
-	flexible bool // whether the format has compact lengths and tagged fields
+	flexible  bool  // whether the format has compact lengths and tagged fields
+	lastEpoch int16 // the value of lastEpochTag
 }
 
 func (r *reader) list() int32 {
@@ -65,6 +66,8 @@ func (r *reader) value() (v kmsg.TxnMetadataValue) {
 			v.NextProducerID = value.Int64()
 		case 2:
 			v.ClientTransactionVersion = value.Int16()
+		case lastEpochTag:
+			r.lastEpoch = value.Int16()
 		}
 	})
 	return v

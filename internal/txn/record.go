@@ -34,6 +34,10 @@ func ParseKey(key []byte) (id string, known bool, err error) {
 	return k.TransactionalID, true, nil
 }
 
+// lastEpochTag is the tagged field that holds LastEpoch after InitProducerId, where it cannot be derived. Without it, a
+// coordinator that recovers from the log would fence a producer that retries. Kafka and earlier versions skip it.
+const lastEpochTag = 10_000
+
 // Value encodes t as a record value. level is the current level of the feature transaction.version.
 func (t *Txn) Value(level int16) []byte {
 	v := kmsg.NewTxnMetadataValue()
@@ -43,6 +47,8 @@ func (t *Txn) Value(level int16) []byte {
 	v.LastUpdateTimestamp, v.StartTimestamp = t.UpdateMillis, t.StartMillis
 	if t.State != Empty {
 		v.Topics = []kmsg.TxnMetadataValueTopic{} // empty rather than null, which Kafka cannot read here
+	} else if t.LastEpoch != noEpoch {
+		v.UnknownTags.Set(lastEpochTag, kbin.AppendInt16(nil, t.LastEpoch))
 	}
 	for i := 0; i < len(t.Partitions); {
 		topic := kmsg.NewTxnMetadataValueTopic()
@@ -55,10 +61,10 @@ func (t *Txn) Value(level int16) []byte {
 	return v.AppendTo(nil)
 }
 
-// ParseValue is the inverse of Value. Records do not store LastEpoch, so it is derived from the other fields if
+// ParseValue is the inverse of Value. If the record lacks LastEpoch, that is derived from the other fields if
 // possible, and is -1 otherwise.
 func ParseValue(value []byte) (*Txn, error) {
-	r := &reader{Reader: kbin.Reader{Src: value}}
+	r := &reader{Reader: kbin.Reader{Src: value}, lastEpoch: noEpoch}
 	v := r.value()
 	if !r.Ok() {
 		return nil, fmt.Errorf("%w: the value is truncated after %d bytes", ErrRecord, len(value))
@@ -80,7 +86,9 @@ func ParseValue(value []byte) (*Txn, error) {
 	switch {
 	case t.State == Ongoing:
 		t.PreviousID = t.ProducerID // older Ottla versions stored a stale PreviousID in this state
-	case t.Version < VersionBumps || t.State == Empty:
+	case t.State == Empty:
+		t.LastEpoch = r.lastEpoch
+	case t.Version < VersionBumps:
 	case t.Epoch == 0: // the previous producer id ran out of epochs
 		t.LastEpoch = epochExhausted
 	default:

@@ -243,8 +243,8 @@ func parseState(t *testing.T, text string) *Txn {
 	return s
 }
 
-// checkReload checks that a state survives encoding and decoding. LastEpoch is not stored, so it is restored only after
-// a commit or abort that bumped the epoch.
+// checkReload checks that a state survives encoding and decoding. LastEpoch is restored only after InitProducerId, and
+// after a commit or abort that bumped the epoch.
 func checkReload(t *testing.T, s *Txn) {
 	t.Helper()
 	got, err := ParseValue(s.Value(VersionBumps))
@@ -254,7 +254,7 @@ func checkReload(t *testing.T, s *Txn) {
 	want := *s
 	want.LastEpoch = min(s.LastEpoch, epochExhausted) // no producer is issued an epoch above epochExhausted
 	ended := s.Decided() || s.State == CompleteCommit || s.State == CompleteAbort
-	if !ended || s.Version < VersionBumps {
+	if s.State != Empty && (!ended || s.Version < VersionBumps) {
 		want.LastEpoch = noEpoch
 	}
 	if stateText(got) != stateText(&want) {
