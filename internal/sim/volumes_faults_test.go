@@ -170,7 +170,13 @@ func (h *volumeHistory) endFaults() {
 		}
 	}
 	h.stopping = nil
-	for _, id := range c.ids() {
-		c.start(id)
+	h.startAll()
+}
+
+// startAll starts the brokers that are down, as a service manager would. It is also needed after the end of a fault: a
+// broker gives up a startup without the store after 30 s, and takes a moment to exit.
+func (h *volumeHistory) startAll() {
+	for _, id := range h.c.ids() {
+		h.c.start(id)
 	}
 }

@@ -87,6 +87,7 @@ func (h *volumeHistory) probeAll(when string) {
 	started, k := time.Now(), h.client()
 	defer k.close()
 	k.timeout = 3 * time.Second
+	defer time.AfterFunc(time.Second, h.startAll).Stop()
 	var probing sync.WaitGroup
 	for _, p := range append(slices.Clone(h.probes), volumeProbe{k: k, to: toAnyBroker(), use: k.init}) {
 		probing.Go(func() { h.report("probe "+when, p.within(2*recoveryMax, recoveryMax)) })
@@ -152,6 +153,7 @@ func (h *volumeHistory) awaitBalance() {
 	var agreed []int32
 	var since time.Time
 	h.report("balance", k.retry(func() error {
+		h.startAll()
 		for _, id := range h.c.ids() {
 			leaders, err := h.leadersAt(k, id)
 			if err == nil {
