@@ -46,15 +46,16 @@ func notExecuted(cause error) error { return fmt.Errorf("%w: %w", broker.ErrNoCo
 
 // forwardTo makes one attempt. The error wraps broker.ErrNoController if another attempt is safe, and may succeed.
 func (f *Follower) forwardTo(ctx context.Context, l *link, request *broker.Forwarded) (*broker.ForwardResult, error) {
-	calling, cancel := either(ctx, l.ctx)
-	defer cancel()
+	calling, abandon := either(ctx, l.ctx)
+	defer abandon()
 	if request.Changes() {
 		// A change may take long, but a controller that is working on it still responds to follow calls.
 		go func() {
-			defer cancel()
+			defer abandon()
 			_ = f.Await(calling, func() bool { return time.Since(f.link().received) >= controllerWaitMax })
 		}()
 	} else {
+		var cancel context.CancelFunc
 		calling, cancel = context.WithTimeout(calling, arrivalMax)
 		defer cancel()
 	}
