@@ -189,7 +189,7 @@ func (m *member) run(ctx context.Context) (err error) {
 	case m.isAlive(ctx, &before):
 		return duplicateIDError(m.id, &before)
 	case before.Address == m.o.Describe().Address:
-		m.predecessor = before
+		m.predecessor, m.owned = before, before.Epoch // our first heartbeat replaces the record of who owns that epoch
 	}
 	// Remove the previous process's cached files before saving the identity, because they may have filled the disk.
 	if err := m.dir.discardCopy(); err != nil {
