@@ -167,7 +167,7 @@ func TestCallIsNotResent(t *testing.T) {
 
 // TestDeadConnectionsFailOneCall fills a pool with connections that then go silent, while new connections work.
 func TestDeadConnectionsFailOneCall(t *testing.T) {
-	const conns = 100
+	const conns = 8 // All handshakes must finish within dialMax, also under the race detector.
 	var dead atomic.Bool
 	var arrived sync.WaitGroup
 	arrived.Add(conns)

@@ -232,7 +232,10 @@ func TestBudget(t *testing.T) {
 			synctest.Wait()
 			local, unsaved := int64(0), int64(0)
 			for _, v := range f.owners {
-				local, unsaved = local+v.Usage().LocalBytes, unsaved+v.mu.bytes
+				local += v.Usage().LocalBytes
+				v.mu.Lock()
+				unsaved += v.mu.bytes
+				v.mu.Unlock()
 			}
 			if unsaved > 2*f.o.CheckpointBytes || local-unsaved > f.o.CacheBytes {
 				t.Fatalf("the local copies have %d bytes, of which %d are in no checkpoint", local, unsaved)
