@@ -23,15 +23,15 @@ def retried(call, *arguments):
                 raise
 
 
-def restart():
-    print("restarts: send_offsets_to_transaction hangs", flush=True)
+def restart(reason):
+    print("restarts:", reason, flush=True)
     os.execv(sys.executable, [sys.executable, *sys.argv])
 
 
 def send_offsets(offsets):
     # With any broker, librdkafka waits forever if the group's coordinator has left the cluster
     # (confluentinc/librdkafka#5511).
-    watchdog = threading.Timer(20, restart)
+    watchdog = threading.Timer(20, restart, ["send_offsets_to_transaction hangs"])
     watchdog.start()
     try:
         retried(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
@@ -51,6 +51,12 @@ while not os.path.exists(results + ".stop") or not at_end():
     for r in records:
         if r.error() and (r.error().fatal() or r.error().code() == KafkaError._FATAL):
             raise KafkaException(r.error())
+        # If the coordinator moves just after an assignment, librdkafka reports this error once, and never starts the
+        # partitions (rd_kafka_assignment_apply_offsets).
+        if r.error() and "Failed to fetch committed offsets" in r.error().str():
+            restart(r.error())
+        elif r.error():
+            print("continues:", r.error(), flush=True)
     records = [r for r in records if not r.error()]
     if not records:
         continue
