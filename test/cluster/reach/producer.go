@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -50,8 +51,6 @@ type producer struct {
 	partitions []int32
 	id         int64
 	inFlight   int
-	// awaitsLeader makes the producer write to a broker only once the metadata names it.
-	awaitsLeader bool
 	// bulk and small are the batches that the producer sends. Each is built once, to save processor time.
 	bulk, small []byte
 
@@ -110,7 +109,8 @@ func (p *producer) produce(ctx context.Context, next func() []byte) error {
 		// A real client, too, needs the metadata before it uses a connection.
 		if leader, err := p.leader(c); err != nil {
 			return err
-		} else if p.awaitsLeader && leader != c.RemoteAddr().String() {
+		} else if leader != c.RemoteAddr().String() {
+			backOffIfDead(ctx, leader)
 			return kerr.NotLeaderForPartition
 		}
 		for written := 0; ; written-- { // written counts the window's requests that were sent on this connection
@@ -127,6 +127,21 @@ func (p *producer) produce(ctx context.Context, next func() []byte) error {
 			}
 		}
 	})
+}
+
+// deadLeaderPause is the delay before a producer requests metadata again while its leader is dead. The Java client
+// waits between 100 ms and 1 s. Without it, the producers would take the processors from the new owner.
+const deadLeaderPause = 400 * time.Millisecond
+
+func backOffIfDead(ctx context.Context, leader string) {
+	if c, err := new(net.Dialer).DialContext(ctx, "tcp", leader); err == nil {
+		_ = c.Close()
+		return
+	}
+	select {
+	case <-time.After(deadLeaderPause):
+	case <-ctx.Done():
+	}
 }
 
 // extendWindow appends a request for the next batch to p.window, the queue of unacknowledged requests. It returns false

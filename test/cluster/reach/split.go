@@ -86,7 +86,7 @@ func (r *run) useCoordinators(ctx context.Context, topic string) error {
 
 // produceUntil resets longestWait, and sends one request at a time until stop is closed.
 func (p *producer) produceUntil(ctx context.Context, stop <-chan struct{}, small bool) error {
-	p.inFlight, p.longestWait, p.awaitsLeader = 1, 0, true
+	p.inFlight, p.longestWait = 1, 0
 	return p.produce(ctx, func() []byte {
 		switch {
 		case isClosed(stop):
