@@ -25,6 +25,7 @@ type deferredFixture struct {
 	tickets []Ticket
 }
 
+// newDeferredFixture needs a fake clock. On a real one, the committer could start its pass between two of the appends.
 func newDeferredFixture(t *testing.T, logs int) *deferredFixture {
 	t.Helper()
 	w := &deferredFixture{mem: disk.NewMem(), faults: disk.NewFaults()}
@@ -50,7 +51,9 @@ func newDeferredFixture(t *testing.T, logs int) *deferredFixture {
 
 // TestPassIsDeferred checks that on a full disk, accepted appends wait, new ones are rejected, and reads and deletions
 // continue. Once there is space, each accepted batch is stored exactly once.
-func TestPassIsDeferred(t *testing.T) {
+func TestPassIsDeferred(t *testing.T) { synctest.Test(t, testPassIsDeferred) }
+
+func testPassIsDeferred(t *testing.T) {
 	for _, logs := range []int{2, 3, 6} { // covers both individual fsyncs and syncfs
 		w := newDeferredFixture(t, logs)
 		for i, tk := range w.tickets {
@@ -87,7 +90,9 @@ func TestPassIsDeferred(t *testing.T) {
 }
 
 // TestCloseWhilePassIsDeferred checks that Close does not wait for disk space, and that acknowledged batches survive.
-func TestCloseWhilePassIsDeferred(t *testing.T) {
+func TestCloseWhilePassIsDeferred(t *testing.T) { synctest.Test(t, testCloseWhilePassIsDeferred) }
+
+func testCloseWhilePassIsDeferred(t *testing.T) {
 	w := newDeferredFixture(t, 3)
 	wantErr(t, w.s.Close(), ErrDiskFull)
 	for _, tk := range w.tickets {
