@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"syscall"
 	"time"
@@ -14,8 +13,6 @@ const (
 	// probeInterval is how often a standby probes the owner's port. stopInterval is how often it rereads the status
 	// entry of an owner that is not serving, for example one that is shutting down.
 	probeInterval, stopInterval = 200 * time.Millisecond, 300 * time.Millisecond
-	// dialMax is the timeout for connecting to the owner's port.
-	dialMax = 500 * time.Millisecond
 	// unnamedMax is how long a standby waits for a new owner to announce itself in its status entry. It allows for one
 	// retry, and for stores that accept only one write per second to an object. aloneMax is the shorter wait that
 	// applies if no other broker is known.
@@ -156,14 +153,4 @@ func (m *member) watch(ctx context.Context, owner Entry, listened *bool) (gone b
 			}
 		}
 	}
-}
-
-// Listens implements Options.Listens with a TCP connection.
-func Listens(ctx context.Context, address string) error {
-	d := net.Dialer{Timeout: dialMax}
-	c, err := d.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return err
-	}
-	return c.Close()
 }
