@@ -54,18 +54,15 @@ lint:
 	@! find . -name .cache -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	$(GO) test ./internal/lint
 
-# What is newer than GOLANGCI_SINCE; tests included. Built once for each version of Go, which must not be older than that of the code.
-GOLANGCI_VERSION := v2.15.0
+# It checks the code that is newer than GOLANGCI_SINCE, including tests.
 GOLANGCI_SINCE := 256aa1d
-GOLANGCI = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ottla/golangci-lint-$(GOLANGCI_VERSION)-$(shell $(GO) env GOVERSION)/golangci-lint
 
 golangci:
-	@test -x $(GOLANGCI) || GOBIN=$(dir $(GOLANGCI)) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 	@git cat-file -e $(GOLANGCI_SINCE)^{commit} || git fetch --quiet --unshallow
-	$(GOLANGCI) run --new-from-rev $(GOLANGCI_SINCE)
+	bash scripts/tool.sh github.com/golangci/golangci-lint/v2/cmd/golangci-lint 2.12.2 run --new-from-rev $(GOLANGCI_SINCE)
 
 actionlint:
-	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7 .github/workflows/*.yml
+	bash scripts/tool.sh github.com/rhysd/actionlint/cmd/actionlint 1.7.7 .github/workflows/*.yml
 
 # It downloads Go's database of vulnerabilities.
 govulncheck:

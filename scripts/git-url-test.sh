@@ -13,7 +13,7 @@ commit=$(git rev-parse HEAD)
 
 export GIT_CONFIG_GLOBAL=$work/gitconfig GIT_TERMINAL_PROMPT=0
 git config --global "url.$work/.insteadOf" https://git.example.com/team/
-export GOPRIVATE=git.example.com GOFLAGS=-modcacherw GOWORK=off GOBIN=$work/bin CGO_ENABLED=0
+export GOPRIVATE=git.example.com GOFLAGS="${GOFLAGS:-} -modcacherw" GOWORK=off GOBIN=$work/bin CGO_ENABLED=0
 
 echo "-- git clone, go install"
 git clone --quiet https://git.example.com/team/ottla.git "$work/clone"

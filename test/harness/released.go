@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// buildScript builds the Git commit $1 in the empty directory $2. It avoids flags such as -trimpath, which would make
+// buildScript builds the Git commit $1 in the empty directory $2. It adds no compiler flags, because they would make
 // Go compile all dependencies a second time.
 const buildScript = `
 git cat-file -e "$1^{commit}" 2>/dev/null || git fetch --quiet --unshallow

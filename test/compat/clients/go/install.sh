@@ -8,5 +8,5 @@ mkdir -p "$CACHE/$client"
 if [ -n "${UPGRADE:-}" ]; then
   { go get "$module@latest" && go mod tidy; } >&2
 fi
-GOFLAGS=-mod=mod go build -o "$CACHE/$client/driver" . >&2
+go build -mod=mod -o "$CACHE/$client/driver" . >&2
 echo "version: $(go list -m -f '{{.Version}}' "$module")"

@@ -19,7 +19,7 @@ go mod download github.com/twmb/franz-go
 read -r source version < <(go list -m -f '{{.Dir}} {{.Version}}' github.com/twmb/franz-go)
 if [ ! -e "$dir/$version.test" ]; then
   # The source is read only: its module is compiled where it lies.
-  (cd "$source/pkg/kgo" && CGO_ENABLED=0 GOFLAGS=-mod=mod go test -c -o "$dir/$version.test" .)
+  (cd "$source/pkg/kgo" && CGO_ENABLED=0 go test -mod=mod -c -o "$dir/$version.test" .)
 fi
 
 result() { # WHAT OK SKIP WHY
