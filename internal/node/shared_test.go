@@ -57,7 +57,7 @@ func testShared(t *testing.T, store string, _ int) {
 	first := startClusterBroker(t, store, certificates)
 	connect := func(s *clusterBroker) *kgo.Client {
 		c, err := kgo.NewClient(kgo.SeedBrokers(s.address), kgo.DialTLSConfig(trusting(pair)), kgo.SASL(scram.Auth{User: "admin", Pass: "right"}.AsSha512Mechanism()),
-			kgo.DefaultProduceTopic("a"), kgo.ConsumeTopics("a"), kgo.MetadataMinAge(10*time.Millisecond))
+			kgo.DefaultProduceTopic("a"), kgo.MetadataMinAge(10*time.Millisecond))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,6 +83,7 @@ func testShared(t *testing.T, store string, _ int) {
 	if _, err := admin.CreateTopic(ctx, 1, 3, map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, "a"); err != nil {
 		t.Fatal(err)
 	}
+	c.AddConsumeTopics("a") // Any earlier, the client could cache that the topic is unknown, and kadm reads that cache.
 	var d kadm.Metadata
 	for len(d.Brokers) != 2 { // the serving broker discovers standbys by polling
 		var err error
