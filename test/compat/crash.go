@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -87,8 +89,11 @@ func (s *suite) underFire(ctx context.Context, streams []*stream, interruptions 
 			return err
 		}
 	}
+	if err := s.moveGate(interruptions); err != nil {
+		return err
+	}
 	progress, err := s.jvm.send(map[string]any{"command": "stream", "bootstrap": s.broker.bootstrap, "topic": streams[0].topic,
-		"partitions": partitions, "count": streamRecords, "perSecond": streamPerSecond})
+		"partitions": partitions, "count": streamRecords, "perSecond": streamPerSecond, "gate": s.gate()})
 	if err != nil {
 		return err
 	}
@@ -110,6 +115,18 @@ func (s *suite) underFire(ctx context.Context, streams []*stream, interruptions 
 		}
 	}
 	return err
+}
+
+func (s *suite) gate() string { return filepath.Join(s.dir, "stream-gate") }
+
+// moveGate lets the Java stream run past the next interruption, but not up to the one after it. A cluster serves as
+// soon as its first broker is back, so the stream could otherwise end while the others are still starting.
+func (s *suite) moveGate(interruptions []interruption) error {
+	records := int64(streamRecords)
+	if len(interruptions) > 0 {
+		records = interruptions[0].at + streamRecords/5
+	}
+	return os.WriteFile(s.gate(), make([]byte, records), 0o600)
 }
 
 // follow reads the progress of the stream in the JVM to its end and interrupts the broker on the way.
@@ -141,6 +158,9 @@ func (s *suite) follow(ctx context.Context, progress <-chan answer, interruption
 			}
 			fmt.Printf("      %s; responds %v after the restart\n", interruptions[0].name, time.Since(start).Round(time.Millisecond))
 			interruptions = interruptions[1:]
+			if err := s.moveGate(interruptions); err != nil {
+				return err
+			}
 		}
 	}
 }

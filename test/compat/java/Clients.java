@@ -151,8 +151,10 @@ final class Clients {
                 if (i % 100 == 99) {
                     // Without this wait, a slow restart of the broker would let the whole stream into the buffer.
                     sent.get((int) Math.max(i - perSecond / 2, 0)).get();
-                    progress.accept(i + 1);
-                    LockSupport.parkNanos(100 * 1_000_000_000L / perSecond);
+                    do { // The size of this file is the number of records that may be sent so far.
+                        progress.accept(i + 1);
+                        LockSupport.parkNanos(100 * 1_000_000_000L / perSecond);
+                    } while (i >= Files.size(Path.of(command.get("gate").asText())));
                 }
             }
         }
