@@ -13,6 +13,7 @@ import (
 	"ottla/internal/cluster/layout"
 	"ottla/internal/coordinator"
 	"ottla/internal/pidstore"
+	"ottla/internal/sharestate"
 	"ottla/internal/sources"
 	"ottla/internal/transactor"
 	"ottla/internal/wire"
@@ -29,6 +30,8 @@ type Home struct {
 	// Groups.
 	Groups       *coordinator.Coordinator
 	Transactions *transactor.Coordinator
+	// Queues hosts the share partitions. It may be nil only in Options.Home, which then offers no share groups.
+	Queues *sharestate.Manager
 	// Sources tracks which client created each producer. nil disables that, and the quota on new producers.
 	Sources sources.Tracker
 	// Report returns the statistics of the top sources in the whole cluster. It is used only in volume 0, with Sources.

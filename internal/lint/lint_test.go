@@ -44,11 +44,13 @@ var imports = map[string][]string{
 	"group":       {},
 	"coordinator": {"group", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
 	"txn":         {},
+	"share":       {},
+	"sharestate":  {"share", "partition", "pidstore", "seglog", "statelog", "coldstate", "batch", "metrics"},
 	"acl":         {},
 	"login":       {"certs", "metrics"},
 	"certs":       {"userfile"},
 	"transactor":  {"sources", "txn", "partition", "pidstore", "producer", "seglog", "statelog", "coldstate", "batch", "metrics"},
-	"broker":      {"layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
+	"broker":      {"layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "share", "sharestate", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
 	"server":      {"wire", "metrics"},
 	"sim":         {"*"},
 	"node":        {"*"},
@@ -97,7 +99,7 @@ var osFileCalls = []string{"Open", "OpenFile", "Create", "Remove", "RemoveAll", 
 
 func bans() []ban {
 	pure := func(path string, test bool) bool {
-		return !test && (strings.Contains(path, "internal/producer/") || strings.Contains(path, "internal/batch/") || strings.Contains(path, "internal/group/") || strings.Contains(path, "internal/txn/") ||
+		return !test && (strings.Contains(path, "internal/producer/") || strings.Contains(path, "internal/batch/") || strings.Contains(path, "internal/group/") || strings.Contains(path, "internal/txn/") || strings.Contains(path, "internal/share/") ||
 			strings.Contains(path, "internal/investigate/diagnose/") || strings.Contains(path, "internal/investigate/evidence/"))
 	}
 	everywhere := func(string, bool) bool { return true }

@@ -35,6 +35,7 @@ type Metrics struct {
 	Quota      *Quota
 
 	Transactions *Transactions
+	Share        *Share
 	Certificates *Certificates
 
 	registry *prometheus.Registry
@@ -65,6 +66,7 @@ func New() *Metrics {
 		Quota:      newQuota(factory),
 
 		Transactions: newTransactions(registry),
+		Share:        newShare(registry),
 		Certificates: newCertificates(factory),
 
 		registry: registry,

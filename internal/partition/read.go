@@ -19,8 +19,8 @@ type Waiter struct {
 // NewWaiter returns a waiter that no partition knows yet.
 func NewWaiter() *Waiter { return &Waiter{C: make(chan struct{}, 1)} }
 
-// notify never blocks: a signal that is already there says the same.
-func (w *Waiter) notify() {
+// Notify signals w without blocking. A pending signal has the same effect.
+func (w *Waiter) Notify() {
 	select {
 	case w.C <- struct{}{}:
 	default:
@@ -58,7 +58,7 @@ func (p *Partition) wake() {
 	p.watch.Lock()
 	defer p.watch.Unlock()
 	for w := range p.watch.waiters {
-		w.notify()
+		w.Notify()
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package statelog manages the internal topics that store coordinator state: __consumer_offsets for consumer groups,
-// and __transaction_state for transactions.
+// __transaction_state for transactions, and the state topics of share groups.
 //
 // A partition's log is the source of truth. The cold store holds a compacted view of it: the latest value of each key,
 // written in the same batch as a checkpoint of the log position. A Host manages the partitions of a topic as shards,

@@ -40,15 +40,15 @@ type Hosted interface {
 	Base() *Shard
 }
 
-// Topic provides access to an internal topic and its cold store. All fields except Local are required.
+// Topic provides access to an internal topic and its cold store. Local and EnsureTopic are optional.
 type Topic struct {
 	// Store holds the compacted view of the topic. It may be shared with other topics.
 	Store *coldstate.Store
 	// Partition returns a partition by index. It is called for every request, so it must be cheap. A changed result
 	// means that the topic was deleted and recreated.
 	Partition func(index int32) (*partition.Partition, error)
-	// Partitions returns the number of partitions, or 0 if the topic does not exist. The number is constant while the
-	// topic exists.
+	// Partitions returns the number of partitions, or 0 if the topic does not exist. The number must not shrink while
+	// the topic exists, and must be constant if Host.For is used.
 	Partitions func() int32
 	// Local reports whether a partition is in this volume. nil means that all are.
 	Local func(index int32) bool
@@ -56,7 +56,7 @@ type Topic struct {
 	EnsureTopic func() error
 }
 
-// HostOptions configure a Host. All fields except Lost are required.
+// HostOptions configure a Host. All fields except Lost and LoadsMax are required.
 type HostOptions[S Hosted] struct {
 	Topic
 	// What describes the topic's contents in log messages, for example "transactions".
@@ -67,7 +67,9 @@ type HostOptions[S Hosted] struct {
 	// held, when the shard becomes ready.
 	Load func(ctx context.Context, s S, p *partition.Partition) (use func(), err error)
 	// Lost is called, with the shard's lock held, when the partition of a loaded shard has been deleted.
-	Lost       func(s S)
+	Lost func(s S)
+	// LoadsMax is the number of shards that load at the same time. The default of 1 keeps disk reads sequential.
+	LoadsMax   int
 	LoadErrors interface{ Inc() }
 	Logger     *slog.Logger
 }
@@ -78,7 +80,7 @@ type Host[S Hosted] struct {
 	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	slot    chan struct{} // slot is a semaphore that allows one load at a time.
+	slot    chan struct{} // slot is a semaphore for LoadsMax.
 	mu      struct {      // mu may be acquired while a shard's lock is held.
 		sync.Mutex
 		shards []S // by partition index; kept after the topic is deleted
@@ -88,7 +90,7 @@ type Host[S Hosted] struct {
 
 // NewHost returns a new Host. The caller must close it.
 func NewHost[S Hosted](o HostOptions[S]) *Host[S] {
-	h := &Host[S]{o: o, slot: make(chan struct{}, 1)}
+	h := &Host[S]{o: o, slot: make(chan struct{}, max(o.LoadsMax, 1))}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	return h
 }
@@ -229,14 +231,21 @@ func (h *Host[S]) Enter(ctx context.Context, s S) (*partition.Partition, error) 
 
 // EnterAll waits until every shard has loaded or failed to load, or until ctx is cancelled.
 func (h *Host[S]) EnterAll(ctx context.Context) {
-	for _, s := range h.All() {
-		if _, err := h.Enter(ctx, s); errors.Is(err, ErrGone) {
-			_, _ = h.Enter(ctx, s) // Load the recreated topic, if any. The next request to the shard reports any error.
-		}
+	all := h.All()
+	var workers sync.WaitGroup
+	for first := range min(cap(h.slot), len(all)) {
+		workers.Go(func() {
+			for i := first; i < len(all); i += cap(h.slot) {
+				if _, err := h.Enter(ctx, all[i]); errors.Is(err, ErrGone) {
+					_, _ = h.Enter(ctx, all[i]) // Load the recreated topic, if any. The next request reports any error.
+				}
+			}
+		})
 	}
+	workers.Wait()
 }
 
-// load loads a shard and marks it ready. Shards load one at a time, to keep disk reads sequential.
+// load loads a shard and marks it ready.
 func (h *Host[S]) load(s S) {
 	h.slot <- struct{}{}
 	defer func() { <-h.slot }()

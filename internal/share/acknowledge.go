@@ -1,0 +1,165 @@
+package share
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The types of acknowledgements, with their values in the protocol.
+const (
+	Gap int8 = iota // the offset has no record
+	Accept
+	Release
+	Reject
+	Renew
+)
+
+// Errors of acknowledgements.
+var (
+	ErrInvalid     = errors.New("invalid acknowledgement")           // INVALID_REQUEST
+	ErrRecordState = errors.New("the record cannot be acknowledged") // INVALID_RECORD_STATE
+)
+
+// Ack acknowledges a range of records. Types has one element for all of them, or one for each.
+type Ack struct {
+	Range
+	Types []int8
+}
+
+func (a *Ack) typeOf(offset int64) int8 {
+	if len(a.Types) == 1 {
+		return a.Types[0]
+	}
+	return a.Types[offset-a.First]
+}
+
+// Validate checks the form of a partition's acknowledgements. renews specifies whether the request may renew locks.
+func Validate(acks []Ack, renews bool) error {
+	previous := int64(-1)
+	for _, a := range acks {
+		switch {
+		case a.First > a.Last || a.First < previous:
+			return fmt.Errorf("%w: the offsets %d to %d are out of order", ErrInvalid, a.First, a.Last)
+		case len(a.Types) != 1 && a.Last-a.First != int64(len(a.Types))-1:
+			return fmt.Errorf("%w: %d types for the offsets %d to %d", ErrInvalid, len(a.Types), a.First, a.Last)
+		case slices.ContainsFunc(a.Types, func(t int8) bool { return t < Gap || t > Renew || t == Renew && !renews }):
+			return fmt.Errorf("%w: a type is not allowed for the offsets %d to %d", ErrInvalid, a.First, a.Last)
+		}
+		previous = a.Last
+	}
+	return nil
+}
+
+// Acknowledge applies all acknowledgements, or none if it returns an error. They must have passed Validate. As in
+// Kafka, those before the start offset succeed without an effect, whichever member sends them.
+func (s *State) Acknowledge(now time.Time, cfg *Config, member string, acks []Ack, out *Outcome) error {
+	if err := s.check(cfg, member, acks); err != nil {
+		return err
+	}
+	var renewed uint16
+	for _, a := range acks {
+		for offset := max(a.First, s.start); offset <= a.Last; offset++ {
+			switch x := &s.window[offset-s.start]; a.typeOf(offset) {
+			case Gap:
+				s.finish(x, out)
+			case Accept:
+				out.Accepted++
+				s.finish(x, out)
+			case Reject:
+				out.Rejected++
+				s.finish(x, out)
+			case Release:
+				out.Released++
+				s.release(cfg, offset, out)
+			case Renew:
+				if renewed == 0 {
+					renewed = s.newLock(member, now.Add(cfg.LockDuration))
+				}
+				s.hold(x, renewed)
+			}
+		}
+	}
+	s.advance()
+	return nil
+}
+
+func (s *State) check(cfg *Config, member string, acks []Ack) error {
+	unlocked := int64(-1) // Validate lets a range start at the last offset of the one before it.
+	var own uint16
+	for _, a := range acks {
+		switch {
+		case a.Last < s.start:
+			continue
+		case len(s.window) == 0:
+			return fmt.Errorf("%w: no record is acquired", ErrRecordState)
+		case a.Last >= s.End():
+			return fmt.Errorf("%w: offset %d is after the acquired records", ErrInvalid, a.Last)
+		}
+		for offset := max(a.First, s.start); offset <= a.Last; offset++ {
+			l := s.window[offset-s.start].lock
+			switch {
+			case l == 0 || offset == unlocked:
+				return fmt.Errorf("%w: offset %d is not acquired; its lock may have expired", ErrRecordState, offset)
+			case l != own && s.locks[l-1].member != member:
+				return fmt.Errorf("%w: another member has acquired offset %d", ErrRecordState, offset)
+			case a.typeOf(offset) != Renew:
+				unlocked = offset
+			case !cfg.Renew:
+				return fmt.Errorf("%w: share.renew.acknowledge.enable is false for the group", ErrRecordState)
+			}
+			own = l
+		}
+	}
+	return nil
+}
+
+// release makes an acquired record available again, unless it has used up its deliveries.
+func (s *State) release(cfg *Config, offset int64, out *Outcome) {
+	x := &s.window[offset-s.start]
+	s.unlock(x)
+	out.Changed = true
+	if int(x.deliveries) < cfg.DeliveriesMax {
+		return
+	}
+	s.finish(x, out)
+	if n := len(out.Exhausted) - 1; n >= 0 && out.Exhausted[n].Last == offset-1 {
+		out.Exhausted[n].Last = offset
+		return
+	}
+	out.Exhausted = append(out.Exhausted, Range{offset, offset})
+}
+
+// Abandon releases all records of a member.
+func (s *State) Abandon(cfg *Config, member string, out *Outcome) {
+	s.releaseLocks(cfg, func(l lock) bool { return l.member == member }, out)
+}
+
+// Expire releases the records whose locks have expired.
+func (s *State) Expire(now time.Time, cfg *Config, out *Outcome) {
+	s.releaseLocks(cfg, func(l lock) bool { return !l.deadline.After(now) }, out)
+}
+
+func (s *State) releaseLocks(cfg *Config, match func(lock) bool, out *Outcome) {
+	if !slices.ContainsFunc(s.locks, func(l lock) bool { return l.records > 0 && match(l) }) {
+		return
+	}
+	for i, x := range s.window {
+		if x.lock != 0 && match(s.locks[x.lock-1]) {
+			out.Abandoned++
+			s.release(cfg, s.start+int64(i), out)
+		}
+	}
+	s.advance()
+}
+
+// Deadline returns when the next lock expires. ok is false if no record is acquired.
+func (s *State) Deadline() (at time.Time, ok bool) {
+	for _, l := range s.locks {
+		if l.records > 0 && (!ok || l.deadline.Before(at)) {
+			at, ok = l.deadline, true
+		}
+	}
+	return at, ok
+}

@@ -1,0 +1,25 @@
+package share
+
+// Change is a coordinator's decision to replace or delete the states of one group on partitions of one topic. It
+// affects only states with an earlier stamp, so it is safe if it arrives late or twice. Brokers exchange it as JSON.
+type Change struct {
+	Group      []byte   `json:"group"` // not a string, because JSON would replace invalid UTF-8
+	Topic      [16]byte `json:"topic"`
+	Stamp      Stamp    `json:"stamp"`
+	Delete     bool     `json:"delete,omitempty"`
+	Partitions []Start  `json:"partitions"`
+}
+
+// Start is a partition with its new start offset, which may be Unresolved. A deletion ignores the offset.
+type Start struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+}
+
+// Summary describes a share partition. Start and Lag are -1 if the group has not read the partition.
+type Summary struct {
+	Start       int64 `json:"start"`
+	Lag         int64 `json:"lag"`
+	Locked      int   `json:"locked"`
+	LeaderEpoch int32 `json:"leader_epoch"`
+}
