@@ -23,3 +23,7 @@ type Summary struct {
 	Locked      int   `json:"locked"`
 	LeaderEpoch int32 `json:"leader_epoch"`
 }
+
+// LockedTag is the tagged field with Summary.Locked, as an unsigned varint, in each partition of a response to
+// DescribeShareGroupOffsets. Only Ottla sends it, and other clients skip it.
+const LockedTag = 0x4f53
