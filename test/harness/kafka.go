@@ -23,6 +23,8 @@ var KafkaSingle = []string{
 	"offsets.topic.replication.factor=1",
 	"transaction.state.log.replication.factor=1",
 	"transaction.state.log.min.isr=1",
+	"share.coordinator.state.topic.replication.factor=1",
+	"share.coordinator.state.topic.min.isr=1",
 }
 
 // KafkaSmall are settings that make Kafka start quickly and fit a small heap. They also disable automatic topic
@@ -30,6 +32,7 @@ var KafkaSingle = []string{
 var KafkaSmall = []string{
 	"offsets.topic.num.partitions=4",
 	"transaction.state.log.num.partitions=4",
+	"share.coordinator.state.topic.num.partitions=4",
 	"group.initial.rebalance.delay.ms=0",
 	"auto.create.topics.enable=false",
 	"log.cleaner.dedupe.buffer.size=8388608",
