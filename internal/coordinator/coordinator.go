@@ -76,7 +76,7 @@ type OffsetsConfig struct {
 	MetadataBytesMax     int32 // offset.metadata.max.bytes, of one offset; Kafka counts UTF-16 units
 }
 
-// Options say what a coordinator is made of. All are required but Limits and Logger.
+// Options configure a Coordinator. OnOffline, Shares, Limits and Logger are optional.
 type Options struct {
 	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
 	OnOffline func(error)
@@ -86,6 +86,7 @@ type Options struct {
 	Topics func() group.Topics
 	// Config is what is in force for a group now. It is asked with every request, and so has to be cheap.
 	Config  func(groupID string) *group.Config
+	Shares  ShareStates // nil if share groups are not offered
 	Limits  Limits
 	Offsets OffsetsConfig
 	Metrics *metrics.Groups

@@ -79,4 +79,9 @@ type Config struct {
 	ConsumerMembersMax         int      // group.consumer.max.size
 	ConsumerAssignors          []string // group.consumer.assignors, by preference: uniform, range
 	MigrationPolicy            string   // group.consumer.migration.policy: bidirectional, upgrade, downgrade, disabled
+
+	ShareSessionTimeout     time.Duration // group.share.session.timeout.ms
+	ShareHeartbeatInterval  time.Duration // group.share.heartbeat.interval.ms
+	ShareAssignmentInterval time.Duration // like ConsumerAssignmentInterval; a group's share.assignment.interval.ms
+	ShareMembersMax         int           // group.share.max.size
 }

@@ -42,7 +42,7 @@ var imports = map[string][]string{
 	"partition":   {"batch", "producer", "pidstore", "coldstate", "seglog", "logfile", "compact", "metrics"},
 	"catalog":     {"layout", "batch", "partition", "pidstore", "seglog", "disk", "metrics"},
 	"group":       {},
-	"coordinator": {"group", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
+	"coordinator": {"group", "share", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
 	"txn":         {},
 	"share":       {},
 	"sharestate":  {"share", "partition", "pidstore", "seglog", "statelog", "coldstate", "batch", "metrics"},
