@@ -19,8 +19,7 @@ import (
 // 3 the client tells its software, whose name and version must match Kafka's pattern,
 // else INVALID_REQUEST (ApiVersionsRequest.isValid).
 //
-// Features (KIP-584): what features.go lists. Clients read the absence of another one as level
-// 0, which is true of share.version and streams.version. The epoch grows with each change of a level.
+// The features (KIP-584) are listed in features.go. Their epoch grows with each change of a level.
 // Version 4 exists so that the lowest level of a supported feature may be 0: before it such a
 // feature is left out of those supported (KAFKA-17011). There is no ZooKeeper to migrate from.
 

@@ -154,6 +154,8 @@ func (b *Broker) has(n need) bool {
 		return b.home == nil || b.home.Groups != nil
 	case needsTransactions:
 		return b.home == nil || b.home.Transactions != nil
+	case needsShares:
+		return b.home == nil || b.home.Groups != nil && b.home.Queues != nil
 	case needsLogins:
 		return b.o.Logins != nil
 	}
@@ -178,9 +180,9 @@ func (b *Broker) Handle(ctx context.Context, r *wire.Request) wire.Reply {
 	if b.o.Cluster != nil {
 		reply = b.handleInFront(ctx, &a, r)
 	} else {
-		reply = b.loggingChanges(r, b.withOwnershipCheck(r, a.handle(b, ctx, r)))
+		reply = b.loggingChanges(r, b.withOwnershipCheck(r, a.check, a.handle(b, ctx, r)))
 	}
-	return b.throttled(r, reply, time.Since(r.Received)-visitOf(r).waited())
+	return b.throttled(r, a.quota, reply, time.Since(r.Received)-visitOf(r).waited())
 }
 
 // replyFunc is a reply that is computed on the connection's writer.

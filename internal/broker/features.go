@@ -9,10 +9,11 @@ type feature struct {
 	changes  bool // clients may set another level
 }
 
-// features are all of them. Of Kafka 4.3's others, share.version and streams.version are at level 0 here, which clients assume of what
-// is not told; metadata.version, kraft.version and eligible.leader.replicas.version are about controllers that do not exist.
+// features lists all features. Clients assume level 0 for an absent one, which is true of streams.version. Kafka's
+// metadata.version, kraft.version and eligible.leader.replicas.version concern its controllers, and do not apply.
 var features = []feature{
 	{name: "group.version", min: 0, max: 1, level: 1, needs: needsGroups}, // 1: the consumer protocol, KIP-848
+	{name: "share.version", min: 0, max: 1, level: 1, needs: needsShares}, // 1: share groups, KIP-932
 	// 1: records with tagged fields; 2: an epoch for each transaction, KIP-890
 	{name: TransactionFeature, min: 0, max: TransactionLevelMax, level: TransactionLevelMax, needs: needsTransactions, changes: true},
 }

@@ -146,7 +146,8 @@ func (b *Broker) ServeForwarded(ctx context.Context, f *Forwarded) (*ForwardResu
 		return nil, ErrNoController
 	}
 	defer v.release()
-	reply := checkedReply{Reply: b.handlers[r.Key].handle(b, ctx, r), b: b, r: r, recentIDs: true}
+	a := b.handlers[r.Key]
+	reply := checkedReply{Reply: a.handle(b, ctx, r), b: b, r: r, policy: a.check, recentIDs: true}
 	resp, err := b.loggingChanges(r, reply).Wait(ctx)
 	if x, holds := resp.(wire.Releaser); holds {
 		defer x.Release()

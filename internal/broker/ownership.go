@@ -46,37 +46,42 @@ const (
 	noCheck
 )
 
+// checkPolicy specifies which responses of an API need an ownership check.
+type checkPolicy uint8
+
+const (
+	// checkAlways requires a fresh check, unless a commit has confirmed ownership (see recorder).
+	checkAlways checkPolicy = iota
+	// checkPeriodically requires only a recent check on success. That suffices for a heartbeat even if it carries a new
+	// assignment, because the assignment was committed to the log first.
+	checkPeriodically
+	// checkErrors requires no check on success. A former owner may thus accept a password that has since changed. That
+	// is harmless, because a password change does not close connections that authenticated with the old one either.
+	checkErrors
+	// checkByPartition leaves the decision to a response that implements checkRequirer.
+	checkByPartition
+	// checkNever is for responses that depend only on the binary and its configuration.
+	checkNever
+)
+
 // checkRequirer is implemented by responses that determine their own ownership check, from their partitions in h. If h
 // is nil, all partitions count.
 type checkRequirer interface {
 	requiredCheck(h *openHome) ownershipCheck
 }
 
-// requiredCheckFor returns the ownership check that a response needs. An error that depends on the data always needs a
-// fresh check, because it may be fatal to the client.
-func requiredCheckFor(resp wire.Response, h *openHome) ownershipCheck {
-	code, otherwise := codeNone, freshCheck
-	switch x := resp.(type) {
-	case checkRequirer:
+// required returns the ownership check that a response needs. An error that depends on the data always needs a fresh
+// check, because it may be fatal to the client.
+func (c checkPolicy) required(resp wire.Response, h *openHome) ownershipCheck {
+	switch x, decides := resp.(checkRequirer); {
+	case c == checkByPartition && decides:
 		return x.requiredCheck(h)
-	case *kmsg.HeartbeatResponse:
-		code, otherwise = x.ErrorCode, recentCheck
-	case *kmsg.ConsumerGroupHeartbeatResponse:
-		// A recent check suffices even for a response with a new assignment, because the assignment was committed to
-		// the log first.
-		code, otherwise = x.ErrorCode, recentCheck
-	case *kmsg.SASLAuthenticateResponse:
-		// A successful authentication needs no check, although a former owner of the data may accept a password that
-		// has since changed. That is harmless, because a password change does not close connections that authenticated
-		// with the old password either.
-		code, otherwise = x.ErrorCode, noCheck
-	case *kmsg.ApiVersionsResponse, *kmsg.SASLHandshakeResponse, *kmsg.GetTelemetrySubscriptionsResponse, *kmsg.PushTelemetryResponse:
-		return noCheck // these responses depend only on the binary and its configuration
+	case c == checkNever, c == checkErrors && succeeded(resp):
+		return noCheck
+	case c == checkPeriodically && succeeded(resp):
+		return recentCheck
 	}
-	if code != codeNone {
-		return freshCheck
-	}
-	return otherwise
+	return freshCheck
 }
 
 // recorder is implemented by replies that may wait for a coordinator to commit a record to its log.
@@ -101,10 +106,15 @@ func (r *recordingReply) Wait(ctx context.Context) (resp wire.Response, err erro
 
 func (r *recordingReply) recorded() bool { return r.did }
 
-// succeeded reports whether a coordinator's response holds no error code. It is false for all other responses.
+// succeeded reports whether a response holds no error code. It is false for other types than those below, which is
+// safe: such a response gets a fresh check.
 func succeeded(resp wire.Response) bool {
 	var codes int16 // bitwise OR of all error codes
 	switch x := resp.(type) {
+	case *kmsg.SASLAuthenticateResponse:
+		codes = x.ErrorCode
+	case *kmsg.HeartbeatResponse:
+		codes = x.ErrorCode
 	case *kmsg.JoinGroupResponse:
 		codes = x.ErrorCode
 	case *kmsg.SyncGroupResponse:
@@ -151,17 +161,18 @@ func succeeded(resp wire.Response) bool {
 
 // withOwnershipCheck wraps a reply so that it waits for an ownership check. On a single broker it returns the reply
 // unchanged.
-func (b *Broker) withOwnershipCheck(r *wire.Request, reply wire.Reply) wire.Reply {
+func (b *Broker) withOwnershipCheck(r *wire.Request, policy checkPolicy, reply wire.Reply) wire.Reply {
 	if b.home.Confirm == nil {
 		return reply
 	}
-	return checkedReply{Reply: reply, b: b, r: r}
+	return checkedReply{Reply: reply, b: b, r: r, policy: policy}
 }
 
 type checkedReply struct {
 	wire.Reply
-	b *Broker
-	r *wire.Request
+	b      *Broker
+	r      *wire.Request
+	policy checkPolicy
 	// recentIDs lets a new producer id without a transactional id pass with a recent check. A former controller takes
 	// the id from a block that it reserved durably, so no other broker issues it. The id is then indistinguishable from
 	// one that was issued just before the takeover and is used late, which partitions must handle anyway.
@@ -219,7 +230,7 @@ func (p checkedReply) needs(resp wire.Response, h *openHome) ownershipCheck {
 	if req, is := p.r.Body.(*kmsg.InitProducerIDRequest); is && p.recentIDs && req.TransactionalID == nil && succeeded(resp) {
 		return recentCheck
 	}
-	return requiredCheckFor(resp, h)
+	return p.policy.required(resp, h)
 }
 
 // satisfies reports whether a requirement is met without a new check.

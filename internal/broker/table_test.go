@@ -12,13 +12,14 @@ import (
 	"ottla/internal/disk"
 	"ottla/internal/login"
 	"ottla/internal/metrics"
+	"ottla/internal/sharestate"
 	"ottla/internal/transactor"
 	"ottla/internal/wire"
 )
 
 // withGroups is a broker that says it serves groups and must not be asked to.
 func withGroups() *Broker {
-	return New(Options{Home: &Home{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator)}, Logins: new(login.Service)})
+	return New(Options{Home: &Home{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator), Queues: new(sharestate.Manager)}, Logins: new(login.Service)})
 }
 
 func TestTable(t *testing.T) {
@@ -74,7 +75,7 @@ func TestAPIVersions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := New(Options{Catalog: cat, Home: &Home{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator)}, Logins: new(login.Service)})
+	b := New(Options{Catalog: cat, Home: &Home{Groups: new(coordinator.Coordinator), Transactions: new(transactor.Coordinator), Queues: new(sharestate.Manager)}, Logins: new(login.Service)})
 	answer := func(r *wire.Request) *kmsg.ApiVersionsResponse {
 		t.Helper()
 		r.Key, r.Session = 18, &wire.Session{}
@@ -102,16 +103,16 @@ func TestAPIVersions(t *testing.T) {
 		}
 		supported, finalized, epoch := 0, 0, int64(-1)
 		if version >= 3 {
-			finalized, epoch = 2, 0
+			finalized, epoch = 3, 0
 		}
 		if version >= 4 {
-			supported = 2
+			supported = 3
 		}
 		if len(resp.SupportedFeatures) != supported || len(resp.FinalizedFeatures) != finalized || resp.FinalizedFeaturesEpoch != epoch {
 			t.Errorf("version %d: features %+v, %+v of epoch %d", version, resp.SupportedFeatures, resp.FinalizedFeatures, resp.FinalizedFeaturesEpoch)
 		}
 		for _, f := range resp.FinalizedFeatures { // what kafka-features shows of Apache Kafka 4.3.1
-			if want := map[string]int16{"group.version": 1, "transaction.version": 2}[f.Name]; want == 0 || f.MaxVersionLevel != want || f.MinVersionLevel != want {
+			if want := map[string]int16{"group.version": 1, "share.version": 1, "transaction.version": 2}[f.Name]; want == 0 || f.MaxVersionLevel != want || f.MinVersionLevel != want {
 				t.Errorf("got %+v", f)
 			}
 		}
@@ -134,10 +135,32 @@ func TestSoftwareNameValid(t *testing.T) {
 	}
 }
 
-func TestEveryAPIHasItsOwnSeries(t *testing.T) {
-	for _, a := range apiTable {
-		if got := metrics.APIName(a.key); got != a.name {
-			t.Errorf("%s counts as %q", a.name, got)
+func TestShareGroupsNeedTheirHosts(t *testing.T) {
+	for _, h := range []*Home{{Groups: new(coordinator.Coordinator)}, {Queues: new(sharestate.Manager)}} {
+		if New(Options{Home: h}).has(needsShares) {
+			t.Errorf("share groups are offered by %+v", h)
 		}
+	}
+}
+
+func TestEveryAPIHasItsOwnSeries(t *testing.T) {
+	m := metrics.New()
+	AddSeries(m.Server)
+	for _, a := range apiTable {
+		want := strings.Replace(kmsg.NameForKey(a.key), "PartitionAssignments", "PartitionReassignments", 1) // kmsg differs from Kafka
+		if got := m.Server.API(a.key).Name; got != a.name || !strings.EqualFold(got, want) {
+			t.Errorf("%s counts as %q", want, got)
+		}
+	}
+	families, err := m.Registry().Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	series := map[string]int{}
+	for _, f := range families {
+		series[f.GetName()] = len(f.GetMetric())
+	}
+	if apis, histograms := series["ottla_requests_total"]-1, series["ottla_request_seconds"]-1; apis > 67 || histograms != 22 {
+		t.Errorf("%d APIs, %d with a histogram at startup; withAPIs in package metrics checks the page's size for 67 and 22", apis, histograms)
 	}
 }

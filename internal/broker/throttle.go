@@ -17,26 +17,25 @@ func quotaClient(r *wire.Request) quota.Client {
 	return quota.Client{User: strings.TrimPrefix(r.Session.Principal, "User:"), ClientID: r.ClientID}
 }
 
-// quotaOf returns the quota key that applies to an API, or "" if only request_percentage applies.
-func quotaOf(key int16) string {
-	switch key {
-	case 0:
-		return quota.ProducerBytes
-	case 1:
-		return quota.ConsumerBytes
-	case 19, 20, 37: // CreateTopics, DeleteTopics, CreatePartitions
-		return quota.Mutations
-	}
-	return ""
+// quotaClass specifies the quotas that the requests of an API are charged to.
+type quotaClass struct {
+	key   string // the quota other than request_percentage, or ""
+	timed bool   // whether request_percentage applies
 }
 
-// isTimeExempt reports whether Kafka exempts a request from request_percentage.
+// Fetched bytes and mutations are charged by the handler, which sets Request.Throttle.
+var (
+	noQuota       = quotaClass{}
+	timeQuota     = quotaClass{timed: true}
+	produceQuota  = quotaClass{key: quota.ProducerBytes, timed: true}
+	consumeQuota  = quotaClass{key: quota.ConsumerBytes, timed: true}
+	mutationQuota = quotaClass{key: quota.Mutations, timed: true}
+)
+
+// isTimeExempt reports whether Kafka exempts a request from request_percentage, although its API is subject to it.
 func isTimeExempt(r *wire.Request) bool {
-	switch req := r.Body.(type) {
-	case *kmsg.ProduceRequest:
+	if req, is := r.Body.(*kmsg.ProduceRequest); is {
 		return req.Acks == acksNone
-	case *kmsg.WriteTxnMarkersRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
-		return true
 	}
 	return r.Session.Principal == "" // Unauthenticated clients are exempt, because they would all share one quota.
 }
@@ -46,20 +45,20 @@ func isTimeExempt(r *wire.Request) bool {
 //
 // As in Kafka, the response is sent immediately, and the server does not read the next request until the throttle time
 // has passed (KIP-219).
-func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration) wire.Reply {
+func (b *Broker) throttled(r *wire.Request, class quotaClass, reply wire.Reply, took time.Duration) wire.Reply {
 	// The controller meters mutations, and may have a quota that has not reached this front yet.
-	remote := b.o.Cluster != nil && quotaOf(r.Key) == quota.Mutations
+	remote := b.o.Cluster != nil && class.key == quota.Mutations
 	if !remote && b.o.Quotas.Empty() {
 		return reply
 	}
-	client, key := quotaClient(r), quotaOf(r.Key)
-	timed := !isTimeExempt(r) && b.o.Quotas.Limited(client, quota.RequestTime)
+	client, key := quotaClient(r), class.key
+	timed := class.timed && !isTimeExempt(r) && b.o.Quotas.Limited(client, quota.RequestTime)
 	if !remote && !timed && !b.o.Quotas.Limited(client, key) {
 		return reply
 	}
 	// Charge produced bytes and request time now, not in Wait, because the client may disconnect while its response is
 	// delayed.
-	t, now := &throttledReply{Reply: reply, b: b, r: r}, time.Now()
+	t, now := &throttledReply{Reply: reply, b: b, r: r, class: class}, time.Now()
 	if key == quota.ProducerBytes {
 		t.throttle(key, b.o.Quotas.Count(client, key, float64(r.Bytes), now))
 	}
@@ -72,10 +71,11 @@ func (b *Broker) throttled(r *wire.Request, reply wire.Reply, took time.Duration
 
 type throttledReply struct {
 	wire.Reply
-	b    *Broker
-	r    *wire.Request
-	key  string        // key of the quota that imposes the longest throttle time
-	wait time.Duration // throttle time reported to the client
+	b     *Broker
+	r     *wire.Request
+	class quotaClass
+	key   string        // key of the quota that imposes the longest throttle time
+	wait  time.Duration // throttle time reported to the client
 }
 
 // Done implements wire.Poller.
@@ -87,7 +87,7 @@ func (t *throttledReply) Done() bool {
 // Wait implements wire.Reply.
 func (t *throttledReply) Wait(ctx context.Context) (wire.Response, error) {
 	resp, err := t.Reply.Wait(ctx)
-	if t.throttle(quotaOf(t.r.Key), t.r.Throttle); t.wait == 0 {
+	if t.throttle(t.class.key, t.r.Throttle); t.wait == 0 {
 		return resp, err
 	}
 	t.b.o.Metrics.Quota.Throttled(t.key, t.wait)

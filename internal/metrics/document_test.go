@@ -150,7 +150,7 @@ func document(t *testing.T) string {
 	for i, s := range sections {
 		page += "\n" + strings.TrimSpace("## "+s.title+"\n\n"+s.about) + "\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n" + rows[i]
 	}
-	page += "\n## Values of the label api\n\nEach API that the broker serves has its own value, and ~other~ is for unknown API keys. For some APIs, ~ottla_request_seconds~ appears only with their first request.\n\n" + codeList(labelValues(families["ottla_requests_total"])["api"], ",\n") + ".\n"
+	page += "\n## Values of the label api\n\nEach API that the broker serves has its name in the Kafka protocol as its value, such as ~Produce~ or ~InitProducerId~.\n~other~ is for unknown API keys. For some APIs, ~ottla_request_seconds~ appears only with their first request.\n"
 	page += "\n## Go runtime and process\n\nThese are the standard metrics of the Prometheus client for Go. ~/metrics~ has their types and descriptions.\n\n" + codeList(standard, ",\n") + ".\n"
 	return strings.ReplaceAll(page, "~", "`")
 }

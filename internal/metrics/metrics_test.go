@@ -21,7 +21,7 @@ const (
 	pageBytesMax = 64 << 10
 )
 
-// labels are all labels there are. Each has its values in a table of this package; a label for what a client
+// labels are all labels there are. Each has its values in a fixed table; a label for what a client
 // sends (its id, its address, a topic) does not belong here.
 var labels = []string{"api", "mechanism", "limit", "reason", "place", "share", "outcome", "quantile", "version"}
 
@@ -45,8 +45,17 @@ func series(families map[string]*dto.MetricFamily) (n int) {
 	return n
 }
 
-func TestLabelsAreBounded(t *testing.T) {
+// withAPIs returns metrics with as many APIs and histograms as a broker has, which TestEveryAPIHasItsOwnSeries checks.
+func withAPIs() *Metrics {
 	m := New()
+	for key := range int16(67) {
+		m.Server.AddAPI(key, kmsg.NameForKey(key), key == 0 || key > 45)
+	}
+	return m
+}
+
+func TestLabelsAreBounded(t *testing.T) {
+	m := withAPIs()
 	before := gather(t, m)
 	if n := len(before["ottla_request_seconds"].GetMetric()); n != 23 {
 		t.Errorf("%d APIs have a histogram before their first request, want 23", n)
@@ -75,7 +84,7 @@ func TestLabelsAreBounded(t *testing.T) {
 	}
 }
 
-// TestVectorsStayInside: a label value can only come from this package, because no vector leaves it.
+// TestVectorsStayInside: no vector leaves this package, so a request cannot create a label value.
 func TestVectorsStayInside(t *testing.T) {
 	groups := reflect.TypeFor[Metrics]()
 	for i := range groups.NumField() {
@@ -109,7 +118,7 @@ func TestEveryFieldIsSet(t *testing.T) {
 }
 
 func TestPage(t *testing.T) {
-	m := New()
+	m := withAPIs()
 	m.Server.API(0).Observe(3 * time.Millisecond)
 	m.Server.API(11).Observe(3 * time.Millisecond)
 	w := httptest.NewRecorder()
@@ -147,12 +156,6 @@ func TestTwoSetsDoNotCollide(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	for key, name := range apiNames {
-		name = strings.Replace(name, "AlterPartitionReassignments", "AlterPartitionAssignments", 1) // kmsg differs from Kafka
-		if name != "" && !strings.EqualFold(name, kmsg.NameForKey(int16(key))) {
-			t.Errorf("key %d is %s, not %s", key, kmsg.NameForKey(int16(key)), name)
-		}
-	}
 	for r := range closeReasons {
 		if r.String() == "" {
 			t.Errorf("close reason %d has no name", r)

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -23,11 +22,15 @@ type Server struct {
 	Panics            prometheus.Counter
 	AcceptErrors      prometheus.Counter
 
-	api [apiSlots]API
+	requests, failed *prometheus.CounterVec
+	seconds          *prometheus.HistogramVec
+	apis             map[int16]*API // by key; read-only once the server runs
+	other            *API
 }
 
 // API counts the requests of one Kafka API.
 type API struct {
+	Name     string // the label value, also used in the log
 	Requests prometheus.Counter
 	Errors   prometheus.Counter         // requests that ended without their answer
 	seconds  func() prometheus.Observer // creates the series at its first call
@@ -69,18 +72,29 @@ func (a *API) Observe(d time.Duration) {
 // Closed counts the end of a connection.
 func (s *Server) Closed(r CloseReason) { s.closed[r].Inc() }
 
-// API gives the counters of an API key; keys outside Kafka's table share one slot, so a client that
-// invents keys cannot make series.
-func (s *Server) API(key int16) *API { return &s.api[apiSlot(key)] }
+// AddAPI gives an API its own series. Its histogram appears with the first request, unless eager is set. AddAPI must
+// not be called concurrently with other methods.
+func (s *Server) AddAPI(key int16, name string, eager bool) { s.apis[key] = s.newAPI(name, eager) }
 
-// APIName is the label value of an API key, and what the log calls it.
-func APIName(key int16) string { return apiName(apiSlot(key)) }
-
-func apiSlot(key int16) int {
-	if key < 0 || int(key) >= len(apiNames) || apiNames[key] == "" {
-		return apiOther
+// API returns the counters of an API key. All unknown keys share one set, so that a client cannot create series.
+func (s *Server) API(key int16) *API {
+	if a := s.apis[key]; a != nil {
+		return a
 	}
-	return int(key)
+	return s.other
+}
+
+func (s *Server) newAPI(name string, eager bool) *API {
+	a := &API{
+		Name:     name,
+		Requests: s.requests.WithLabelValues(name),
+		Errors:   s.failed.WithLabelValues(name),
+		seconds:  sync.OnceValue(func() prometheus.Observer { return s.seconds.WithLabelValues(name) }),
+	}
+	if eager {
+		a.seconds()
+	}
+	return a
 }
 
 func newServer(f promauto.Factory) *Server {
@@ -101,103 +115,9 @@ func newServer(f promauto.Factory) *Server {
 	for r := range closeReasons {
 		m.closed[r] = closed.WithLabelValues(r.String())
 	}
-	requests := f.NewCounterVec(counterOpts("", "requests_total", "Requests completed, by API."), []string{"api"})
-	failed := f.NewCounterVec(counterOpts("", "request_errors_total", "Requests that failed without a response, by API. Responses with an error code are not included."), []string{"api"})
-	seconds := f.NewHistogramVec(latencyOpts("", "request_seconds", "Time from the last byte of a request until its response is written, by API."), []string{"api"})
-	for slot := range m.api {
-		name := apiName(slot)
-		if name == "" {
-			continue
-		}
-		m.api[slot] = API{
-			Requests: requests.WithLabelValues(name),
-			Errors:   failed.WithLabelValues(name),
-			seconds:  sync.OnceValue(func() prometheus.Observer { return seconds.WithLabelValues(name) }),
-		}
-		if slot == apiOther || slices.Contains(histogramFromStart, slot) {
-			m.api[slot].seconds()
-		}
-	}
+	m.requests = f.NewCounterVec(counterOpts("", "requests_total", "Requests completed, by API."), []string{"api"})
+	m.failed = f.NewCounterVec(counterOpts("", "request_errors_total", "Requests that failed without a response, by API. Responses with an error code are not included."), []string{"api"})
+	m.seconds = f.NewHistogramVec(latencyOpts("", "request_seconds", "Time from the last byte of a request until its response is written, by API."), []string{"api"})
+	m.apis, m.other = map[int16]*API{}, m.newAPI("other", true)
 	return m
-}
-
-// apiOther is the slot of every key that the table does not name.
-const (
-	apiOther = len(apiNames)
-	apiSlots = apiOther + 1
-)
-
-func apiName(slot int) string {
-	if slot == apiOther {
-		return "other"
-	}
-	return apiNames[slot]
-}
-
-// histogramFromStart are the APIs whose histogram is exported before their first request, as is that of "other".
-// Queries rely on these. A histogram has 15 series, and most brokers never see most of the remaining APIs.
-var histogramFromStart = []int{0, 1, 2, 3, 8, 9, 10, 18, 19, 20, 21, 22, 23, 32, 33, 35, 37, 44, 60, 61, 74, 75}
-
-// apiNames are the APIs that the broker serves, at the index of their key.
-var apiNames = [...]string{
-	0:  "Produce",
-	1:  "Fetch",
-	2:  "ListOffsets",
-	3:  "Metadata",
-	8:  "OffsetCommit",
-	9:  "OffsetFetch",
-	10: "FindCoordinator",
-	11: "JoinGroup",
-	12: "Heartbeat",
-	13: "LeaveGroup",
-	14: "SyncGroup",
-	15: "DescribeGroups",
-	16: "ListGroups",
-	17: "SaslHandshake",
-	18: "ApiVersions",
-	19: "CreateTopics",
-	20: "DeleteTopics",
-	21: "DeleteRecords",
-	22: "InitProducerId",
-	23: "OffsetForLeaderEpoch",
-	24: "AddPartitionsToTxn",
-	25: "AddOffsetsToTxn",
-	26: "EndTxn",
-	27: "WriteTxnMarkers",
-	28: "TxnOffsetCommit",
-	29: "DescribeAcls",
-	30: "CreateAcls",
-	31: "DeleteAcls",
-	32: "DescribeConfigs",
-	33: "AlterConfigs",
-	34: "AlterReplicaLogDirs",
-	35: "DescribeLogDirs",
-	36: "SaslAuthenticate",
-	37: "CreatePartitions",
-	38: "CreateDelegationToken",
-	39: "RenewDelegationToken",
-	40: "ExpireDelegationToken",
-	41: "DescribeDelegationToken",
-	42: "DeleteGroups",
-	43: "ElectLeaders",
-	44: "IncrementalAlterConfigs",
-	45: "AlterPartitionReassignments",
-	46: "ListPartitionReassignments",
-	47: "OffsetDelete",
-	48: "DescribeClientQuotas",
-	49: "AlterClientQuotas",
-	50: "DescribeUserScramCredentials",
-	51: "AlterUserScramCredentials",
-	55: "DescribeQuorum",
-	57: "UpdateFeatures",
-	60: "DescribeCluster",
-	61: "DescribeProducers",
-	65: "DescribeTransactions",
-	66: "ListTransactions",
-	68: "ConsumerGroupHeartbeat",
-	69: "ConsumerGroupDescribe",
-	71: "GetTelemetrySubscriptions",
-	72: "PushTelemetry",
-	74: "ListConfigResources",
-	75: "DescribeTopicPartitions",
 }

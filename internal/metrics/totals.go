@@ -13,8 +13,9 @@ type Totals struct {
 // Totals returns the current values of the counters.
 func (m *Metrics) Totals() Totals {
 	t := Totals{ReceivedBytes: count(m.Server.BytesIn), SentBytes: count(m.Server.BytesOut), AccessRefused: count(m.Access.Refused)}
-	for i := range m.Server.api {
-		t.Requests += count(m.Server.api[i].Requests)
+	t.Requests = count(m.Server.other.Requests)
+	for _, a := range m.Server.apis {
+		t.Requests += count(a.Requests)
 	}
 	for _, outcomes := range m.Logins.by {
 		t.LoginsRefused += count(outcomes.failed)

@@ -89,6 +89,7 @@ type Node struct {
 
 func newFront(o Options) *Node {
 	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, started: time.Now(), metrics: metrics.New()}
+	broker.AddSeries(n.metrics.Server)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -590,6 +590,6 @@ func (c *conn) panicked(r *wire.Request, p any) {
 	m := c.server.options.Metrics
 	m.Panics.Inc()
 	m.API(r.Key).Errors.Inc()
-	c.server.options.Logger.Error("panic in a request handler; report it with this line", "panic", p, "api", metrics.APIName(r.Key), "version", r.Version,
+	c.server.options.Logger.Error("panic in a request handler; report it with this line", "panic", p, "api", m.API(r.Key).Name, "version", r.Version,
 		"client", r.ClientID, "from", c.session.RemoteAddr, "stack", string(debug.Stack()))
 }

@@ -207,6 +207,9 @@ type fixture struct {
 func start(t testing.TB, handler wire.Handler, options Options) *fixture {
 	t.Helper()
 	all := metrics.New()
+	for _, a := range handler.APIs() {
+		all.Server.AddAPI(a.Key, kmsg.NameForKey(a.Key), false)
+	}
 	f := &fixture{pipes: newPipes(), metrics: all.Server, registry: all.Registry(), logs: &logs{}}
 	options.Handler = handler
 	options.Metrics = f.metrics

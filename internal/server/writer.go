@@ -129,9 +129,10 @@ func (w *writer) fail(f *inFlight, err error) {
 	if reason == metrics.ClosePanic {
 		return
 	}
-	c.server.options.Metrics.API(f.request.Key).Errors.Inc()
+	api := c.server.options.Metrics.API(f.request.Key)
+	api.Errors.Inc()
 	if !errors.Is(err, wire.ErrCloseConnection) && !errors.Is(err, context.Canceled) {
-		c.server.failedRequests.warn(c.server.options.Logger, "connection closed: a request failed", "api", metrics.APIName(f.request.Key),
+		c.server.failedRequests.warn(c.server.options.Logger, "connection closed: a request failed", "api", api.Name,
 			"version", f.request.Version, "client", f.request.ClientID, "from", c.session.RemoteAddr, "error", err)
 	}
 }

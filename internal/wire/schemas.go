@@ -117,7 +117,18 @@ var schemas = map[int16]*schema{
 	72: {flexible: 0, body: body(uuid, int32s, boolean, int8s, blobs)},                                                       // PushTelemetry
 	74: {flexible: 0, body: body(numbers(int8s).from(1))},                                                                    // ListConfigResources
 	75: {flexible: 0, body: body(listOf(str), int32s, maybe(str, int32s))},                                                   // DescribeTopicPartitions
+
+	76: {flexible: 0, body: body(str, str, int32s, str, strs)}, // ShareGroupHeartbeat
+	77: {flexible: 0, body: body(strs, boolean)},               // ShareGroupDescribe
+	78: {flexible: 0, body: body(str, str, int32s, int32s, int32s, int32s, int32s.from(1), int32s.from(1), int8s.from(2), boolean.from(2),
+		listOf(uuid, listOf(int32s, int32s.to(0), acknowledgements)), listOf(uuid, numbers(int32s)))}, // ShareFetch
+	79: {flexible: 0, body: body(str, str, int32s, boolean.from(2), listOf(uuid, listOf(int32s, acknowledgements)))}, // ShareAcknowledge
+	90: {flexible: 0, body: body(listOf(str, listOf(str, numbers(int32s))))},                                         // DescribeShareGroupOffsets
+	91: {flexible: 0, body: body(str, listOf(str, listOf(int32s, int64s)))},                                          // AlterShareGroupOffsets
+	92: {flexible: 0, body: body(str, listOf(str))},                                                                  // DeleteShareGroupOffsets
 }
+
+var acknowledgements = listOf(int64s, int64s, numbers(int8s))
 
 // Frame limits by kind of request. What is not named here holds at most frameBytesSmall.
 const (
