@@ -35,7 +35,7 @@ import (
 const (
 	// PartitionsPerRequestMax is Kafka's bound on what one request may create.
 	PartitionsPerRequestMax = 10_000
-	// PartitionsMax bounds the partitions of all topics.
+	// PartitionsMax bounds the partitions of all topics. Each may also have a partition in a state topic.
 	PartitionsMax = 200_000
 	// partitionsHardMax is what a change log may say without being called corrupt.
 	partitionsHardMax = 1 << 24
@@ -92,6 +92,8 @@ type Catalog struct {
 	pidFloor  int64
 	numbers   numbers
 
+	shareGroups atomic.Bool // see ShareGroupsEnabled
+
 	live struct {
 		sync.RWMutex
 		byName    map[string]*Topic
@@ -121,6 +123,7 @@ type Topic struct {
 	ranges    partitionRanges
 	overrides map[string]string
 	settings  *partition.Settings
+	state     *Topic // nil if the topic has no state topic
 }
 
 // Number returns the internal number of a partition. The index must be in [0, PartitionCount()).
@@ -153,6 +156,7 @@ func (c *Catalog) load(s *state) {
 	c.committer.write.staged = s
 	c.storeClusterID(s.clusterID)
 	c.run.Store(s.run)
+	c.shareGroups.Store(s.shareGroups)
 	c.storeIDs(s)
 	c.brokers.Store(c.brokerConfigsOf(s.brokers))
 	c.groups.configs = maps.Clone(s.groups)
@@ -181,7 +185,10 @@ func Open(o Options) (*Catalog, error) {
 	c.history.advance(c.revisionOf(j, s), nil)
 	c.setFloors(s)
 	c.load(s)
-	if err := c.writeMetaProperties(s); err != nil {
+	if err = c.writeMetaProperties(s); err == nil {
+		err = c.recoverStateTopics()
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open catalog: %w", err), c.committer.close())
 	}
 	return c, nil
@@ -238,11 +245,18 @@ func (c *Catalog) buildLive(s *state) {
 	c.live.changed = map[string]struct{}{}
 	c.live.deletions.byID, c.live.deletions.byName = map[[16]byte]*deletion{}, map[string]*deletion{}
 	c.live.shared = map[string]*partition.Settings{}
+	build := func(t *topicState, overrides map[string]string) *Topic {
+		live := c.newTopicLocked(t.name, t.id, t.ranges, overrides)
+		if t.hasState {
+			c.extendStateLocked(live)
+		}
+		return live
+	}
 	for _, t := range s.topics {
-		c.putLocked(c.newTopicLocked(t.name, t.id, t.ranges, t.configs))
+		c.putLocked(build(t, t.configs))
 	}
 	for _, t := range s.deleting {
-		c.live.deletions.add(c.newTopicLocked(t.name, t.id, t.ranges, nil), 0, c.Revision())
+		c.live.deletions.add(build(t, nil), 0, c.Revision())
 	}
 }
 
@@ -311,7 +325,7 @@ func (c *Catalog) TopicByID(id [16]byte) (*Topic, bool) {
 	return t, found
 }
 
-// Topics returns all topics by name. The slice is shared and must not be changed.
+// Topics returns all topics by name, without state topics. The slice is shared and must not be changed.
 func (c *Catalog) Topics() []*Topic {
 	c.live.RLock()
 	sorted, stale := c.live.sorted, len(c.live.changed) > 0

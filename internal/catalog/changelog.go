@@ -17,7 +17,6 @@ const LogName = "catalog.log"
 
 const (
 	logTempName     = LogName + ".tmp"
-	formatVersion   = 1
 	headerBytes     = 24
 	frameHeadBytes  = 12
 	frameFixedBytes = 9 // revision and flag, the start of every payload
@@ -33,6 +32,21 @@ const (
 	// compactGrowth is how many times its snapshot's size a change log may reach: rewriting costs a constant share.
 	compactGrowth = 4
 )
+
+// The format versions. A file has the lowest one that fits its state, so that users can return to an earlier version of
+// Ottla until they use a feature that it would misread.
+const (
+	formatFirst       = 1
+	formatShareGroups = 2
+	formatMax         = formatShareGroups
+)
+
+func formatFor(shareGroups bool) uint32 {
+	if shareGroups {
+		return formatShareGroups
+	}
+	return formatFirst
+}
 
 const (
 	flagAppend   = 0
@@ -65,6 +79,7 @@ type changeLog struct {
 	fs       disk.FS
 	dir      string
 	f        disk.File
+	format   uint32
 	revision uint64
 	size     int64
 	snapshot int64 // size at which the snapshot ends
@@ -82,9 +97,9 @@ type loaded struct {
 	torn     int64 // bytes behind size
 }
 
-func encodeHeader(revision uint64) []byte {
+func encodeHeader(format uint32, revision uint64) []byte {
 	b := append(make([]byte, 0, headerBytes), fileMagic...)
-	b = binary.BigEndian.AppendUint32(b, formatVersion)
+	b = binary.BigEndian.AppendUint32(b, format)
 	b = binary.BigEndian.AppendUint64(b, revision)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crcTable))
 }
@@ -96,8 +111,8 @@ func decodeHeader(b []byte) (revision uint64, err error) {
 	if crc := binary.BigEndian.Uint32(b[20:]); crc != crc32.Checksum(b[:20], crcTable) {
 		return 0, fmt.Errorf("%w: header checksum mismatch", ErrCorrupt)
 	}
-	if v := binary.BigEndian.Uint32(b[8:]); v > formatVersion {
-		return 0, fmt.Errorf("%w: got %d, expected at most %d", ErrNewerFormat, v, formatVersion)
+	if v := binary.BigEndian.Uint32(b[8:]); v > formatMax {
+		return 0, fmt.Errorf("%w: got %d, expected at most %d", ErrNewerFormat, v, formatMax)
 	} else if v == 0 {
 		return 0, fmt.Errorf("%w: format version 0", ErrCorrupt)
 	}
@@ -274,6 +289,7 @@ func openChangeLog(filesystem disk.FS, dir string) (*changeLog, *state, error) {
 		return nil, nil, errors.Join(err, f.Close())
 	}
 	j := &changeLog{fs: filesystem, dir: dir, f: f, revision: l.revision, size: l.size, snapshot: l.snapshot}
+	j.format = formatFor(l.state.shareGroups)
 	j.plan()
 	return j, l.state, nil
 }
@@ -288,6 +304,28 @@ func createChangeLog(filesystem disk.FS, dir string, s *state) (*changeLog, erro
 }
 
 func (j *changeLog) plan() { j.compact = max(compactBytesMin, j.snapshot*compactGrowth) }
+
+// commit makes the changes of t durable as one step. If they raise the format, it replaces the file, so that a crash
+// leaves both the new header and the changes, or neither.
+func (j *changeLog) commit(t *tx) error {
+	format := formatFor(t.shareGroups)
+	if format == j.format {
+		return j.append(j.revision, t.encoded)
+	}
+	j.revision++
+	if err := j.rewrite(t.state); j.format != format { // A failure to close the replaced file does not undo the step.
+		j.revision--
+		return markDiskFull(err)
+	}
+	return nil
+}
+
+func markDiskFull(err error) error {
+	if disk.NoSpaceLeft(err) {
+		return fmt.Errorf("%w: %w", seglog.ErrDiskFull, err)
+	}
+	return err
+}
 
 // append writes one atomic step and makes it durable. expected is the revision it was computed from.
 func (j *changeLog) append(expected uint64, changes []byte) error {
@@ -305,10 +343,7 @@ func (j *changeLog) append(expected uint64, changes []byte) error {
 	b := appendFrame(make([]byte, 0, frameHeadBytes+frameFixedBytes+len(changes)), j.revision+1, flagAppend, changes)
 	j.dirty = true
 	if _, err := j.f.WriteAt(b, j.size); err != nil {
-		if disk.NoSpaceLeft(err) {
-			err = fmt.Errorf("%w: %w", seglog.ErrDiskFull, err)
-		}
-		return errors.Join(err, j.cut())
+		return errors.Join(markDiskFull(err), j.cut())
 	}
 	if err := j.f.Sync(); err != nil {
 		j.broken = err
@@ -361,6 +396,7 @@ func (j *changeLog) rewrite(s *state) error {
 	}
 	old := j.f
 	j.f, j.size, j.snapshot, j.dirty = f, int64(len(b)), int64(len(b)), false
+	j.format = formatFor(s.shareGroups)
 	j.plan()
 	if old != nil {
 		return old.Close()
@@ -375,7 +411,7 @@ func (j *changeLog) postpone(err error) error {
 }
 
 func encodeSnapshot(revision uint64, s *state) []byte {
-	b := encodeHeader(revision)
+	b := encodeHeader(formatFor(s.shareGroups), revision)
 	var changes []byte
 	for _, c := range s.snapshot() {
 		changes = c.encode(changes)

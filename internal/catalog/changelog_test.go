@@ -131,7 +131,7 @@ func TestDamageOnAVolume(t *testing.T) {
 
 func TestNewerFormatRefuses(t *testing.T) {
 	b := logBytes(t, nil)
-	binary.BigEndian.PutUint32(b[8:], formatVersion+1)
+	binary.BigEndian.PutUint32(b[8:], formatMax+1)
 	binary.BigEndian.PutUint32(b[20:], crc32.Checksum(b[:20], crcTable))
 	if _, err := parseChangeLog(b); !errors.Is(err, ErrNewerFormat) {
 		t.Fatalf("got %v", err)

@@ -116,7 +116,7 @@ func (c *committer) leadLocked() {
 		}
 	}
 	if len(t.changes) > 0 {
-		if err := c.write.log.append(c.write.log.revision, t.encoded); err != nil {
+		if err := c.write.log.commit(t); err != nil {
 			c.write.reload = true
 			c.failLocked(group, err)
 			return

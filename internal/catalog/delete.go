@@ -81,7 +81,7 @@ func (c *Catalog) Attach(logs *seglog.Store, producers *pidstore.Store, unclean 
 	}
 	c.live.logs, c.live.producers, c.live.unclean = logs, producers, unclean
 	for _, t := range c.live.byName {
-		c.addPartitionsLocked(t, t.ranges)
+		c.attachLocked(t)
 	}
 	for _, d := range c.live.deletions.byID {
 		c.resumeLocked(d)
@@ -116,7 +116,7 @@ func (c *Catalog) TopicID(dir string) (id [16]byte, owned bool) {
 	c.live.RLock()
 	defer c.live.RUnlock()
 	topic, index, ok := parsePartitionDir(dir)
-	if t := c.live.byName[topic]; ok && t != nil && index < t.ranges.count() {
+	if t := c.ownerLocked(topic, index); ok && t != nil && c.live.byID[t.ID] != nil {
 		return t.ID, true
 	}
 	return id, false
@@ -128,11 +128,18 @@ func IsPartitionDir(name string) bool {
 	return ok
 }
 
-// ownerLocked returns the topic that has a partition, even if it is being deleted, or nil.
+// ownerLocked returns the topic or state topic that has a partition, even if it is being deleted, or nil.
 func (c *Catalog) ownerLocked(topic string, index int32) *Topic {
 	t := c.live.byName[topic]
 	if d := c.live.deletions.byName[topic]; t == nil && d != nil {
 		t = d.topic
+	}
+	if id, ok := parseStateTopic(topic); t == nil && ok {
+		if live := c.live.byID[id]; live != nil {
+			t = live.state
+		} else if d := c.live.deletions.byID[id]; d != nil {
+			t = d.topic.state
+		}
 	}
 	if t == nil || index >= t.ranges.count() {
 		return nil
@@ -147,11 +154,16 @@ func (c *Catalog) KnownPartitions() func(num uint64) bool {
 	c.live.RLock()
 	defer c.live.RUnlock()
 	var all []numRange
+	add := func(topic *Topic) {
+		for t := range topic.withState {
+			all = append(all, t.ranges...)
+		}
+	}
 	for _, t := range c.live.byName {
-		all = append(all, t.ranges...)
+		add(t)
 	}
 	for _, d := range c.live.deletions.byID {
-		all = append(all, d.topic.ranges...)
+		add(d.topic)
 	}
 	slices.SortFunc(all, func(a, b numRange) int { return cmp.Compare(a.first, b.first) })
 	return func(num uint64) bool {

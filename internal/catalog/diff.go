@@ -76,6 +76,7 @@ func (s *state) appendTopicChangesTo(out []change, next *state) []change {
 		}
 	}
 	out = append(out, slices.DeleteFunc(next.topicChanges(), func(c change) bool { return c.num < s.nextNum })...)
+	out = append(out, next.stateTopicChanges(s)...)
 	for _, t := range sortedByNumber(next.deleting) {
 		if s.deleting[t.id] == nil {
 			out = append(out, change{kind: kindTopicDeleted, id: t.id})

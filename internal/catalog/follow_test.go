@@ -318,14 +318,14 @@ func encodeChanges(changes ...change) (b []byte) {
 
 // updateOf returns an update with one frame, which leads from revision 2 to 3 in the cluster of testChanges.
 func updateOf(flag byte, changes []byte) []byte {
-	return sealUpdate(appendFrame(encodeHeader(1+uint64(flag)), 2, flag, changes), [16]byte{9})
+	return sealUpdate(appendFrame(encodeHeader(formatFirst, 1+uint64(flag)), 2, flag, changes), [16]byte{9})
 }
 
 // sampleFollower returns a copy at revision 2, and the changes that made it. Topic a exists, and b is being deleted.
 func sampleFollower(tb testing.TB) (*follower, []change) {
 	f, changes := newFollower(tb, 1), testChanges()
 	changes = slices.Clip(changes[:len(changes)-1])
-	noErrors(tb, f.Apply(sealUpdate(appendFrame(encodeHeader(1), 1, flagSnapshot, encodeChanges(changes...)), [16]byte{9})))
+	noErrors(tb, f.Apply(sealUpdate(appendFrame(encodeHeader(formatFirst, 1), 1, flagSnapshot, encodeChanges(changes...)), [16]byte{9})))
 	return f, changes
 }
 
@@ -384,7 +384,7 @@ func TestInvalidUpdatesChangeNothing(t *testing.T) {
 // update must change nothing, and an accepted one must leave a copy that others can follow.
 func FuzzApply(f *testing.F) {
 	f.Add(encodeChanges(testChanges()...))
-	f.Add(appendFrame(encodeHeader(1), 2, flagAppend, encodeChanges(change{kind: kindRun, count: 9})))
+	f.Add(appendFrame(encodeHeader(formatFirst, 1), 2, flagAppend, encodeChanges(change{kind: kindRun, count: 9})))
 	for _, c := range testChanges() {
 		f.Add(c.encode(nil))
 	}

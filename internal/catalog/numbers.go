@@ -21,10 +21,8 @@ func (c *Catalog) partitionByNumber(num uint64) *partition.Partition {
 		return p
 	}
 	x.partitions = map[uint64]*partition.Partition{}
-	for _, t := range c.Topics() {
-		for p := range t.Local {
-			x.partitions[p.Num()] = p
-		}
+	for p := range c.LocalPartitions {
+		x.partitions[p.Num()] = p
 	}
 	return x.partitions[num]
 }

@@ -102,10 +102,12 @@ func (c *Catalog) resumeLocked(d *deletion) {
 		return
 	}
 	if d.topic.Partitions == nil {
-		c.addPartitionsLocked(d.topic, d.topic.ranges)
+		c.attachLocked(d.topic)
 	}
 	if d.left = d.failed; d.left == nil {
-		d.left = d.topic.Partitions
+		for t := range d.topic.withState {
+			d.left = append(d.left, t.Partitions...)
+		}
 	}
 	d.done, d.failed, d.err = make(chan struct{}), nil, nil
 	x.queue = append(x.queue, d)

@@ -27,6 +27,8 @@ const (
 	kindGroupConfig     kind = 12 // configuration of one group, keys set and removed
 	kindTable           kind = 13 // entries of a table, set and removed
 	kindShare           kind = 14 // the volume, and the controller's revision that a stored copy has reached
+	kindShareGroups     kind = 15 // share groups are in use, so the file has formatShareGroups
+	kindStateTopic      kind = 16 // a topic has a state topic
 )
 
 var kindNames = map[kind]string{
@@ -34,6 +36,7 @@ var kindNames = map[kind]string{
 	kindTopicDeleted: "topic-deleted", kindTopicPurged: "topic-purged", kindPartitionsAdded: "partitions-added",
 	kindTopicConfig: "topic-config", kindBrokerConfig: "broker-config", kindProducerBlock: "producer-block",
 	kindIssueMarks: "issue-marks", kindGroupConfig: "group-config", kindTable: "table", kindShare: "share",
+	kindShareGroups: "share-groups", kindStateTopic: "state-topic",
 }
 
 // String names the kind as the dump shows it.
@@ -80,7 +83,8 @@ func (c *change) encode(dst []byte) []byte {
 	case kindTopicCreated:
 		dst = append(appendString(dst, c.name), c.id[:]...)
 		dst = encodeSettings(c.encodeRange(dst), c.settings)
-	case kindTopicDeleted, kindTopicPurged:
+	case kindShareGroups: // has no fields
+	case kindTopicDeleted, kindTopicPurged, kindStateTopic:
 		dst = append(dst, c.id[:]...)
 	case kindPartitionsAdded:
 		dst = c.encodeRange(append(dst, c.id[:]...))
@@ -210,7 +214,8 @@ func (d *decoder) change() change {
 		c.name, c.id = d.string(), d.id()
 		d.rangeOf(&c)
 		c.settings = d.settings()
-	case kindTopicDeleted, kindTopicPurged:
+	case kindShareGroups: // has no fields
+	case kindTopicDeleted, kindTopicPurged, kindStateTopic:
 		c.id = d.id()
 	case kindPartitionsAdded:
 		c.id = d.id()

@@ -75,7 +75,7 @@ func (c *Catalog) storeLocked(changes []change, revision uint64) error {
 	if len(t.encoded) > groupBytesMax || w.log.compactionDue() {
 		err = w.log.rewrite(w.staged)
 	} else {
-		err = w.log.append(w.log.revision, t.encoded)
+		err = w.log.commit(t)
 	}
 	if w.reload = err != nil; err != nil {
 		return err
@@ -174,6 +174,19 @@ func (c *Catalog) removeOtherSharesLocked(logs *seglog.Store, names []string) er
 		}
 	}
 	return nil
+}
+
+// LocalPartitions iterates over all live partitions in this volume, including those of state topics.
+func (c *Catalog) LocalPartitions(yield func(*partition.Partition) bool) {
+	for _, topic := range c.Topics() {
+		for t := range topic.withState {
+			for p := range t.Local {
+				if !yield(p) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Local iterates over the live partitions of the topic in this volume.

@@ -37,10 +37,11 @@ func (r partitionRanges) with(c *change) partitionRanges {
 
 // topicState is what the change log knows of a topic.
 type topicState struct {
-	name    string
-	id      [16]byte
-	ranges  partitionRanges
-	configs map[string]string // nil when nothing is overridden
+	name     string
+	id       [16]byte
+	ranges   partitionRanges
+	configs  map[string]string // nil when nothing is overridden
+	hasState bool              // the topic has a state topic
 }
 
 // state is the fold of all changes: pure, no I/O, no clock. It is the same after a start as it was before, because
@@ -53,6 +54,7 @@ type state struct {
 	marks                  []pidstore.IssueMark
 	share                  layout.Share
 	followed               uint64 // the controller's revision; set only in a stored copy
+	shareGroups            bool   // see EnableShareGroups
 
 	topics    map[[16]byte]*topicState
 	byName    map[string]*topicState
@@ -119,6 +121,10 @@ func (s *state) apply(c *change) error {
 		}
 	case kindPartitionsAdded:
 		return s.addPartitions(c)
+	case kindShareGroups:
+		s.shareGroups = true
+	case kindStateTopic:
+		return s.addStateTopic(c)
 	case kindTopicConfig:
 		t := s.topics[c.id]
 		if t == nil {
@@ -281,6 +287,7 @@ func (s *state) snapshot() []change {
 		out = append(out, change{kind: kindShare, share: s.share, num: s.followed})
 	}
 	out = append(out, s.topicChanges()...)
+	out = append(out, s.stateTopicChanges(newState())...)
 	for _, t := range sortedByNumber(s.deleting) {
 		out = append(out, change{kind: kindTopicDeleted, id: t.id})
 	}

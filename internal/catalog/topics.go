@@ -123,6 +123,9 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if s.byName[spec.Name] != nil {
 		return change{}, Refuse(ErrTopicExists, "Topic '%s' already exists.", spec.Name)
 	}
+	if IsStateTopic(spec.Name) {
+		return change{}, Refuse(ErrInvalidTopicName, "Topic name '%s' is reserved for the state of share groups.", spec.Name)
+	}
 	if other, found := s.collision[collisionKey(spec.Name)]; found {
 		return change{}, Refuse(ErrInvalidTopicName, "Topic '%s' collides with existing topic: %s", spec.Name, other)
 	}
@@ -312,6 +315,15 @@ func (c *Catalog) publishLocked(x *change) {
 		t := *c.live.byID[x.id]
 		t.ranges = t.ranges.with(x)
 		c.addPartitionsLocked(&t, t.ranges[len(t.ranges)-1:])
+		if t.state != nil {
+			c.extendStateLocked(&t)
+		}
+		c.putLocked(&t)
+	case kindShareGroups:
+		c.shareGroups.Store(true)
+	case kindStateTopic:
+		t := *c.live.byID[x.id]
+		c.extendStateLocked(&t)
 		c.putLocked(&t)
 	case kindTopicConfig:
 		t := *c.live.byID[x.id]
@@ -328,6 +340,13 @@ func (c *Catalog) publishLocked(x *change) {
 		c.live.deletions.remove(x.id)
 	case kindProducerBlock, kindIssueMarks:
 		c.storeIDs(c.committer.write.staged)
+	}
+}
+
+// attachLocked creates the live partitions of a topic that existed before Attach, and those of its state topic.
+func (c *Catalog) attachLocked(topic *Topic) {
+	for t := range topic.withState {
+		c.addPartitionsLocked(t, t.ranges)
 	}
 }
 
@@ -352,7 +371,7 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 		Topic: t.Name, Index: index, TopicID: t.ID, Num: num, CreatedPID: createdPID,
 		Logs: c.live.logs, Producers: c.live.producers, Settings: t.settings, LeaderEpoch: c.Run(),
 		Unclean: c.live.unclean, Metrics: c.o.Metrics, LoadSlots: c.loads,
-		HoldTombstones: IsInternal(t.Name),
+		HoldTombstones: t.Internal,
 	})
 }
 

@@ -22,7 +22,7 @@ type View struct {
 	NextNum                uint64       // internal partition numbers below it are used up
 	ProducerIDEnd          int64        // producer ids below it are used up
 	IssueMarks             []pidstore.IssueMark
-	Topics                 []TopicView                  // by name
+	Topics                 []TopicView                  // by name, including state topics
 	Deleting               []TopicView                  // deleted, but not yet removed
 	Brokers                map[string]map[string]string // node id or "" for all -> key -> value
 	Groups                 map[string]map[string]string // group -> key -> value
@@ -37,6 +37,7 @@ type TopicView struct {
 	ID         [16]byte
 	Configs    map[string]string
 	Partitions []PartitionView
+	StateOf    string // for a state topic, the name of its topic
 }
 
 // PartitionView is a partition of a View.
@@ -52,7 +53,12 @@ func Inspect(fs disk.FS, dir string) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
+	names, err := fs.List(dir)
+	if err != nil {
+		return nil, err
+	}
 	s := l.state
+	(&tx{state: s}).adoptStateTopics(names) // as the next startup will
 	v := &View{
 		ClusterID: formatID(s.clusterID), DirectoryID: formatID(s.directoryID), Run: s.run, Revision: l.revision, Share: s.share,
 		NextNum: s.nextNum, ProducerIDEnd: s.pidEnd, IssueMarks: s.marks, Brokers: s.brokers, Groups: s.groups,
@@ -68,16 +74,22 @@ func Inspect(fs disk.FS, dir string) (*View, error) {
 func viewTopics(topics map[[16]byte]*topicState) []TopicView {
 	var out []TopicView
 	for _, t := range topics {
-		v := TopicView{Name: t.name, ID: t.id, Configs: t.configs}
-		for _, r := range t.ranges {
-			for i := range r.count {
-				dir := fmt.Sprintf("%s-%d", t.name, len(v.Partitions))
-				v.Partitions = append(v.Partitions, PartitionView{dir, r.first + uint64(i), r.createdPID})
-			}
+		out = append(out, TopicView{Name: t.name, ID: t.id, Configs: t.configs, Partitions: t.ranges.view(t.name)})
+		if t.hasState {
+			name := stateTopicName(t.id)
+			out = append(out, TopicView{Name: name, ID: t.id, Partitions: t.ranges.companions().view(name), StateOf: t.name})
 		}
-		out = append(out, v)
 	}
 	slices.SortFunc(out, func(a, b TopicView) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+func (r partitionRanges) view(topic string) (out []PartitionView) {
+	for _, x := range r {
+		for i := range x.count {
+			out = append(out, PartitionView{fmt.Sprintf("%s-%d", topic, len(out)), x.first + uint64(i), x.createdPID})
+		}
+	}
 	return out
 }
 
@@ -114,7 +126,7 @@ func (c *change) text() string {
 		fmt.Fprintf(&b, " next-num=%d", c.num)
 	case kindTopicCreated:
 		fmt.Fprintf(&b, " topic=%s id=%s partitions=%d nums=%d.. created-pid=%d", c.name, formatID(c.id), c.count, c.num, c.pid)
-	case kindTopicDeleted, kindTopicPurged, kindTopicConfig:
+	case kindTopicDeleted, kindTopicPurged, kindTopicConfig, kindStateTopic:
 		fmt.Fprintf(&b, " id=%s", formatID(c.id))
 	case kindPartitionsAdded:
 		fmt.Fprintf(&b, " id=%s partitions=%d nums=%d.. created-pid=%d", formatID(c.id), c.count, c.num, c.pid)

@@ -82,7 +82,7 @@ func VolumeOf(v node.Inspected, file string) (number uint32, found bool) {
 	if view, err := catalog.Inspect(v.FS, v.Dir); err == nil {
 		for p := range partitions(view.Topics) {
 			if p.Dir == dir {
-				return uint32(p.Num % uint64(v.Share.Modulus)), true
+				return layout.Slot(p.Num, v.Share.Modulus), true
 			}
 		}
 	}

@@ -84,13 +84,11 @@ func (h *home) dropOrphans() {
 
 // eachPartition visits the partitions one at a time until ctx ends.
 func (h *home) eachPartition(ctx context.Context, visit func(*partition.Partition)) {
-	for _, t := range h.catalog.Topics() {
-		for p := range t.Local {
-			if ctx.Err() != nil {
-				return
-			}
-			visit(p)
+	for p := range h.catalog.LocalPartitions {
+		if ctx.Err() != nil {
+			return
 		}
+		visit(p)
 	}
 }
 

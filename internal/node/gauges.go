@@ -96,20 +96,18 @@ func (s *standstills) replace(now time.Time, found map[*partition.Partition]stan
 func (h *home) refreshPartitions(ctx context.Context, now time.Time, still *standstills) (bytes int64) {
 	topics, partitions, waiting := h.catalog.Topics(), 0, int64(0)
 	found := map[*partition.Partition]standstill{}
-	for _, t := range topics {
-		for p := range t.Local {
-			partitions++
-			if !p.Loaded() {
-				continue
-			}
-			if size, err := p.SizeBytes(ctx); err == nil {
-				bytes += size
-			}
-			if s, err := p.State(ctx); err == nil {
-				waiting = max(waiting, s.HighWatermark-s.Stable)
-				if s.Stable < s.HighWatermark {
-					found[p] = standstill{stable: s.Stable, since: now}
-				}
+	for p := range h.catalog.LocalPartitions {
+		partitions++
+		if !p.Loaded() {
+			continue
+		}
+		if size, err := p.SizeBytes(ctx); err == nil {
+			bytes += size
+		}
+		if s, err := p.State(ctx); err == nil {
+			waiting = max(waiting, s.HighWatermark-s.Stable)
+			if s.Stable < s.HighWatermark {
+				found[p] = standstill{stable: s.Stable, since: now}
 			}
 		}
 	}

@@ -104,18 +104,16 @@ func recoverTornWrites(ctx context.Context, fsys disk.FS, dir string, share layo
 
 // recoverPartitions loads all partitions. As at startup, a partition that fails to load is logged and skipped.
 func (h *home) recoverPartitions(ctx context.Context) (names []string, err error) {
-	for _, t := range h.catalog.Topics() {
-		for p := range t.Local {
-			switch err := p.Load(context.WithoutCancel(ctx)); {
-			case ctx.Err() != nil:
-				return nil, ctx.Err()
-			case disk.NoSpaceLeft(err):
-				return nil, err
-			case err != nil:
-				h.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
-			}
-			names = append(names, p.Dir())
+	for p := range h.catalog.LocalPartitions {
+		switch err := p.Load(context.WithoutCancel(ctx)); {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case disk.NoSpaceLeft(err):
+			return nil, err
+		case err != nil:
+			h.logger.Error("failed to recover a partition; will retry when it is next used", "partition", p.Dir(), "error", err)
 		}
+		names = append(names, p.Dir())
 	}
 	return names, nil
 }

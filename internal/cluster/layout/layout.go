@@ -12,7 +12,16 @@ import (
 // None stands for a broker or a leader epoch that is unknown.
 const None int32 = -1
 
-// Share identifies a volume and its partitions: those whose internal number modulo Modulus is Number.
+// Companion is a bit of an internal partition number that the choice of a volume ignores. So the partitions n and
+// n|Companion are in the same volume with every modulus. The state topics of share groups have such numbers.
+const Companion uint64 = 1 << 63
+
+// Slot returns an internal partition number, without Companion, modulo a positive modulus.
+func Slot(partition uint64, modulus uint32) uint32 {
+	return uint32((partition &^ Companion) % uint64(modulus))
+}
+
+// Share identifies a volume and its partitions: those whose Slot for Modulus is Number.
 type Share struct {
 	Number  uint32 `json:"number"`
 	Modulus uint32 `json:"modulus"`
@@ -23,7 +32,7 @@ var Whole = Share{Modulus: 1}
 
 // Has reports whether the share includes the partition with the given internal number.
 func (s Share) Has(partition uint64) bool {
-	return s.Modulus <= 1 || partition%uint64(s.Modulus) == uint64(s.Number)
+	return s.Modulus <= 1 || Slot(partition, s.Modulus) == s.Number
 }
 
 // Volume is a volume with the last broker that is known to have served it.
@@ -46,7 +55,7 @@ type Broker struct {
 type Layout struct {
 	Controller int32    `json:"controller"`
 	Brokers    []Broker `json:"brokers"` // ordered by id
-	// Slots maps partitions to volumes: a partition belongs to the element at its internal number modulo the length.
+	// Slots maps partitions to volumes: a partition belongs to the element at its Slot for the length.
 	// A volume that has yet to be split fills several slots.
 	Slots []Volume `json:"slots"`
 }
@@ -56,7 +65,7 @@ func (l *Layout) VolumeOf(partition uint64) Volume {
 	if len(l.Slots) == 0 {
 		return Volume{Share: Whole, Owner: None, Run: None}
 	}
-	return l.Slots[partition%uint64(len(l.Slots))]
+	return l.Slots[Slot(partition, uint32(len(l.Slots)))]
 }
 
 // Broker returns the broker with the given id.
