@@ -260,6 +260,10 @@ func (c *Config) applyFlags(in Input) {
 // put sets a key, and notes where that was wrong.
 func (c *Config) put(place, name, text string, from Origin) (right bool) {
 	err := c.set(place, name, text, from)
+	if k := byName[name]; err != nil && k != nil && k.Lenient {
+		c.adjusted = append(c.adjusted, fmt.Sprintf("%s: %v; this value is ignored", place, err))
+		return false
+	}
 	c.reject(name, place, err)
 	return err == nil
 }
@@ -417,40 +421,6 @@ func (c *Config) resolveQueue() {
 		c.adjusted = append(c.adjusted, fmt.Sprintf("queued.max.request.bytes=%s was adjusted to %s, because request memory must be limited and must fit the largest request", given, v.Text))
 	}
 	c.values[v.Key.Name] = v
-}
-
-// ordered are keys of which the first must not be more than the second, and less where strict
-// (Kafka's GroupCoordinatorConfig; for the session timeouts of the classic protocol too, which Kafka does not check).
-var ordered = []struct {
-	low, high string
-	strict    bool
-}{
-	{low: "group.min.session.timeout.ms", high: "group.max.session.timeout.ms"},
-	{low: "group.consumer.min.heartbeat.interval.ms", high: "group.consumer.max.heartbeat.interval.ms"},
-	{low: "group.consumer.min.heartbeat.interval.ms", high: "group.consumer.heartbeat.interval.ms"},
-	{low: "group.consumer.heartbeat.interval.ms", high: "group.consumer.max.heartbeat.interval.ms"},
-	{low: "group.consumer.min.session.timeout.ms", high: "group.consumer.max.session.timeout.ms"},
-	{low: "group.consumer.min.session.timeout.ms", high: "group.consumer.session.timeout.ms"},
-	{low: "group.consumer.session.timeout.ms", high: "group.consumer.max.session.timeout.ms"},
-	{low: "group.consumer.heartbeat.interval.ms", high: "group.consumer.session.timeout.ms", strict: true},
-	{low: "log.cleaner.min.compaction.lag.ms", high: "log.cleaner.max.compaction.lag.ms"},
-}
-
-func (c *Config) checkOrder() {
-	for _, o := range ordered {
-		low, high := c.Int(o.low), c.Int(o.high)
-		if low > high || o.strict && low == high {
-			relation := "more than"
-			if o.strict {
-				relation = "not less than"
-			}
-			where := o.low
-			if c.values[where].place == "" {
-				where = o.high
-			}
-			c.problem(c.at(where, fmt.Errorf("%w: %s=%d is %s %s=%d", ErrInvalid, o.low, low, relation, o.high, high)))
-		}
-	}
 }
 
 // checkStore puts in force what only several brokers can honour, if they share a store.

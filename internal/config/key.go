@@ -48,6 +48,9 @@ type Key struct {
 	Takes [2]int64
 	// Unlimited says that every number below the range means no limit, as in Kafka: it counts as NoLimit.
 	Unlimited bool
+	// Lenient marks a key that earlier versions ignored, whatever its value. Their configurations must still start, so an
+	// invalid value only causes a warning.
+	Lenient bool
 	// Floor is what a smaller value counts as, if it is more than 0.
 	Floor   int64
 	Section Section
@@ -70,6 +73,7 @@ const (
 	SectionCleaner
 	SectionProducers
 	SectionGroups
+	SectionShareGroups
 	SectionTransactions
 	SectionSecurity
 	SectionProcess
@@ -78,7 +82,7 @@ const (
 
 // String is the section's heading.
 func (s Section) String() string {
-	return [...]string{"Broker", "Network", "Topics", "Log", "Compaction", "Producers", "Consumer groups", "Transactions", "Security", "Process"}[s]
+	return [...]string{"Broker", "Network", "Topics", "Log", "Compaction", "Producers", "Consumer groups", "Share groups", "Transactions", "Security", "Process"}[s]
 }
 
 // Allowed describes the values that the key takes.
