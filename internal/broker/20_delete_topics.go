@@ -103,8 +103,8 @@ func (d *topicDeletion) remove(ids [][16]byte) {
 	}
 	for i, err := range d.b.o.Catalog.DeleteTopics(admitted) {
 		name := d.name[admitted[i]]
-		if err == nil && d.b.home.Groups != nil {
-			d.b.home.Groups.TopicDeleted(name, admitted[i])
+		if err == nil {
+			d.b.home.TopicDeleted(name, admitted[i])
 		}
 		d.answer(&name, admitted[i], err)
 	}

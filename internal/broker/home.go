@@ -41,6 +41,16 @@ type Home struct {
 	Confirm func(context.Context) error
 }
 
+// TopicDeleted removes the state that groups have for a topic, after the home's catalog has deleted it.
+func (h *Home) TopicDeleted(name string, id [16]byte) {
+	if h.Groups != nil {
+		h.Groups.TopicDeleted(name, id)
+	}
+	if h.Queues != nil {
+		h.Queues.TopicDeleted(id)
+	}
+}
+
 // openHome is a home together with the requests that use it.
 type openHome struct {
 	*Home

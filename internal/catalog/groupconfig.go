@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Limits of what groups are told one by one. A group that has a configuration need not exist, and nobody would ever
@@ -46,7 +47,7 @@ const (
 	groupSession   = "session.timeout.ms"
 	groupHeartbeat = "heartbeat.interval.ms"
 
-	noShareGroups   = " Has no effect: share groups are not supported."
+	forShareGroups  = " Applies to share groups."
 	noStreamsGroups = " Has no effect: streams groups are not supported."
 )
 
@@ -65,8 +66,8 @@ func groupNumber(name string, def, min, low, high int64, doc string) groupKey {
 	return k
 }
 
-// groupKeys are the keys that Kafka 4.3 takes, in the order in which it checks ranges. Those of share and streams groups
-// have no effect, as at a Kafka whose features share.version and streams.version are 0: it takes them too.
+// groupKeys are the keys that Kafka 4.3 takes, in the order in which it checks ranges. Those of streams groups are
+// accepted and have no effect, as in a Kafka whose feature streams.version is 0.
 var groupKeys = []groupKey{
 	groupNumber("consumer.heartbeat.interval.ms", 5000, 1, 5000, 15000,
 		"Heartbeat interval for the group's members. Applies to the consumer group protocol."),
@@ -74,12 +75,12 @@ var groupKeys = []groupKey{
 		"Time without a heartbeat after which a member is removed from the group. Applies to the consumer group protocol."),
 	assignmentInterval("consumer.assignment.interval.ms", "0",
 		"Minimum time between two partition assignments. A large group may wait up to a second regardless. Applies to the consumer group protocol."),
-	groupNumber("share.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Heartbeat interval for the group's members."+noShareGroups),
-	groupNumber("share.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is removed."+noShareGroups),
-	groupNumber("share.record.lock.duration.ms", 30000, 1000, 15000, 60000, "How long a consumer holds the lock on a record."+noShareGroups),
-	groupNumber("share.delivery.count.limit", 5, 2, 2, 10, "Maximum number of delivery attempts for a record."+noShareGroups),
-	groupNumber("share.partition.max.record.locks", 2000, 100, 100, 4000, "Maximum number of locked records per partition."+noShareGroups),
-	assignmentInterval("share.assignment.interval.ms", "1000", "Minimum time between two assignments."+noShareGroups),
+	groupNumber("share.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Heartbeat interval for the group's members."+forShareGroups),
+	groupNumber("share.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is removed."+forShareGroups),
+	groupNumber("share.record.lock.duration.ms", 30000, 1000, 15000, 60000, "How long a consumer holds the lock on a record."+forShareGroups),
+	groupNumber("share.delivery.count.limit", 5, 2, 2, 10, "Maximum number of delivery attempts for a record."+forShareGroups),
+	groupNumber("share.partition.max.record.locks", 2000, 100, 100, 4000, "Maximum number of locked records per partition."+forShareGroups),
+	assignmentInterval("share.assignment.interval.ms", "1000", "Minimum time between two assignments."+forShareGroups),
 	groupNumber("streams.heartbeat.interval.ms", 5000, 1, 5000, 15000, "Heartbeat interval for the group's members."+noStreamsGroups),
 	groupNumber("streams.session.timeout.ms", 45000, 1, 45000, 60000, "Time without a heartbeat after which a member is removed."+noStreamsGroups),
 	{name: "streams.num.standby.replicas", typ: TypeInt, def: "0", synonym: "group.streams.num.standby.replicas",
@@ -88,10 +89,10 @@ var groupKeys = []groupKey{
 	{name: "streams.initial.rebalance.delay.ms", typ: TypeInt, def: "3000", synonym: "group.streams.initial.rebalance.delay.ms",
 		doc: "Time that the first rebalance of a new group waits for more members." + noStreamsGroups},
 	{name: "share.auto.offset.reset", typ: TypeString, def: "latest", check: checkShareReset,
-		doc: "Where the group starts to read a partition: earliest, latest, or by_duration: followed by an ISO 8601 duration." + noShareGroups},
+		doc: "Where the group starts to read a partition: earliest, latest, or by_duration: followed by an ISO 8601 duration." + forShareGroups},
 	{name: "share.isolation.level", typ: TypeString, def: "read_uncommitted", choices: []string{"read_committed", "read_uncommitted"},
-		doc: "Whether consumers receive records of open and aborted transactions." + noShareGroups},
-	{name: "share.renew.acknowledge.enable", typ: TypeBoolean, def: "true", doc: "Whether consumers may renew the lock on a record." + noShareGroups},
+		doc: "Whether consumers receive records of open and aborted transactions." + forShareGroups},
+	{name: "share.renew.acknowledge.enable", typ: TypeBoolean, def: "true", doc: "Whether consumers may renew the lock on a record." + forShareGroups},
 }
 
 func assignmentInterval(name, def, doc string) groupKey {
@@ -118,20 +119,22 @@ func checkShareReset(value string) string {
 	if value == "earliest" || value == "latest" {
 		return ""
 	}
-	if text, found := strings.CutPrefix(value, "by_duration:"); found && isDuration(text) {
+	if _, ok := ResetAge(value); ok {
 		return ""
 	}
 	return "Invalid value `" + value + "` for configuration share.auto.offset.reset. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
 }
 
-// isDuration says whether text is an ISO 8601 duration that is not negative and that 63 bits of seconds can hold.
-func isDuration(text string) bool {
-	if len(text) > durationBytesMax {
-		return false
+// ResetAge parses a value of share.auto.offset.reset of the form "by_duration:" and an ISO 8601 duration. The duration
+// must not be negative, and its seconds must fit 63 bits. The result is capped at the range of time.Duration.
+func ResetAge(value string) (age time.Duration, ok bool) {
+	text, found := strings.CutPrefix(value, "by_duration:")
+	if !found || len(text) > durationBytesMax {
+		return 0, false
 	}
 	p := durationForm.FindStringSubmatch(text)
 	if p == nil || strings.EqualFold(p[3], "T") || p[2] == "" && p[3] == "" {
-		return false
+		return 0, false
 	}
 	total := 0.0
 	for i, unit := range map[int]float64{2: 86400, 4: 3600, 5: 60, 6: 1} {
@@ -140,7 +143,7 @@ func isDuration(text string) bool {
 		}
 		n, err := strconv.ParseInt(p[i], 10, 64)
 		if err != nil {
-			return false
+			return 0, false
 		}
 		total += float64(n) * unit
 	}
@@ -152,7 +155,8 @@ func isDuration(text string) bool {
 	if p[1] == "-" {
 		total = -total
 	}
-	return total >= 0 && total < math.MaxInt64
+	const secondsMax = math.MaxInt64 / time.Second
+	return time.Duration(min(max(total, 0), float64(secondsMax)) * float64(time.Second)), total >= 0 && total < math.MaxInt64
 }
 
 // parse returns the canonical text of a value, as ConfigDef does.

@@ -87,6 +87,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	c.handleHolds()
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.handleTxnCalls(s.port.Mux())
+	c.handleShareCalls()
 	c.warnOfSettings()
 	c.checkDrained(ctx)
 	var following sync.WaitGroup

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"math"
 	"strconv"
 	"sync"
 	"time"
@@ -13,18 +12,11 @@ import (
 	"ottla/internal/statelog"
 )
 
-// groupsDir is the directory of the cold store of consumer groups and committed offsets.
+// groupsDir is the directory of the cold store of groups, committed offsets, transactions and share partitions.
 const groupsDir = "groups"
 
-// groupMetadataBytesMax bounds what one member of a group may make the broker keep: protocol metadata and assignment. Kafka has no
-// bound but the largest message; Kafka Streams with thousands of tasks needs some hundred KiB.
-const groupMetadataBytesMax = 1 << 20
-
-// openGroups opens the store of groups and builds their coordinator.
+// openGroups starts the group coordinator.
 func (h *home) openGroups() error {
-	if err := h.openGroupsStore(); err != nil {
-		return err
-	}
 	h.groups = h.newCoordinator()
 	h.groups.Start()
 	h.tellOffline(h.groups.SetOffline)
@@ -43,6 +35,7 @@ func (h *home) newCoordinator() *coordinator.Coordinator {
 		Topic:  h.internalTopic(coordinator.Topic, h.ensureOffsetsTopic),
 		Topics: topics.now,
 		Config: h.configOfGroups(),
+		Shares: h.shareStates(),
 		Offsets: coordinator.OffsetsConfig{
 			RetentionMillis:      h.config.Int("offsets.retention.minutes") * time.Minute.Milliseconds(),
 			RetentionCheckMillis: h.config.Millis("offsets.retention.check.interval.ms").Milliseconds(),
@@ -84,49 +77,6 @@ func (h *home) partitionsOf(topic string) int32 {
 		return int32(t.PartitionCount())
 	}
 	return 0
-}
-
-// configOfGroups returns what is in force for a group: what the catalog says of it alone, and what counts for all. As at Kafka
-// (GroupConfig.evaluate) a value that the broker allowed once counts as the nearest that it allows now.
-func (h *home) configOfGroups() func(groupID string) *group.Config {
-	general := h.groupConfig()
-	sessionMin, sessionMax := h.config.Int("group.consumer.min.session.timeout.ms"), h.config.Int("group.consumer.max.session.timeout.ms")
-	heartbeatMin, heartbeatMax := h.config.Int("group.consumer.min.heartbeat.interval.ms"), h.config.Int("group.consumer.max.heartbeat.interval.ms")
-	return func(groupID string) *group.Config {
-		told := h.catalog.GroupOverrides(groupID)
-		if told == nil {
-			return general
-		}
-		own := *general
-		override(&own.ConsumerSessionTimeout, told["consumer.session.timeout.ms"], sessionMin, sessionMax)
-		override(&own.ConsumerHeartbeatInterval, told["consumer.heartbeat.interval.ms"], heartbeatMin, heartbeatMax)
-		override(&own.ConsumerAssignmentInterval, told["consumer.assignment.interval.ms"], 0, math.MaxInt32)
-		return &own
-	}
-}
-
-// override puts the number of milliseconds in text in force, if there is one, as far as the limits allow.
-func override(d *time.Duration, text string, low, high int64) {
-	if millis, err := strconv.ParseInt(text, 10, 32); err == nil {
-		*d = time.Duration(min(max(millis, low), high)) * time.Millisecond
-	}
-}
-
-// groupConfig is what the configuration says of all groups; it does not change while the node runs.
-func (h *home) groupConfig() *group.Config {
-	millis := h.config.Millis
-	return &group.Config{
-		InitialRebalanceDelay:     millis("group.initial.rebalance.delay.ms"),
-		SessionTimeoutMin:         millis("group.min.session.timeout.ms"),
-		SessionTimeoutMax:         millis("group.max.session.timeout.ms"),
-		MembersMax:                int(h.config.Int("group.max.size")),
-		MetadataBytesMax:          groupMetadataBytesMax,
-		ConsumerSessionTimeout:    millis("group.consumer.session.timeout.ms"),
-		ConsumerHeartbeatInterval: millis("group.consumer.heartbeat.interval.ms"),
-		ConsumerMembersMax:        int(h.config.Int("group.consumer.max.size")),
-		ConsumerAssignors:         h.config.List("group.consumer.assignors"),
-		MigrationPolicy:           h.config.Text("group.consumer.migration.policy"),
-	}
 }
 
 // ensureOffsetsTopic makes __consumer_offsets as Kafka does (AutoTopicCreationManager, GroupCoordinator.groupMetadataTopicConfigs).

@@ -30,7 +30,7 @@ const (
 var ErrVolumeCount = errors.New("invalid number of volumes")
 
 // sharedBudgets are the keys that homes pass to memoryShare.
-var sharedBudgets = []string{"producer.state.memory.bytes", "group.state.memory.bytes", "log.cleaner.dedupe.buffer.size"}
+var sharedBudgets = []string{"producer.state.memory.bytes", "group.state.memory.bytes", "share.state.memory.bytes", "log.cleaner.dedupe.buffer.size"}
 
 // GrowOptions are the arguments of Grow. All are required.
 type GrowOptions struct {

@@ -21,6 +21,7 @@ import (
 	"ottla/internal/metrics"
 	"ottla/internal/pidstore"
 	"ottla/internal/seglog"
+	"ottla/internal/sharestate"
 	"ottla/internal/sources"
 	"ottla/internal/transactor"
 )
@@ -58,6 +59,7 @@ type home struct {
 	sources      *sources.Registry // nil except in volume 0
 	birthsBefore int64             // births before the home was opened, which the metrics do not count
 	groupsCold   *coldstate.Store
+	queues       *sharestate.Manager // nil at level 1
 	groups       *coordinator.Coordinator
 	transactions *transactor.Coordinator
 	parts        *broker.Home // the same, for the handlers of requests
@@ -99,13 +101,13 @@ func newHome(o homeOptions, m *metrics.Metrics) *home {
 // open opens all parts, from the bottom up. Work that grows with the data is left to startBackground.
 func (h *home) open(ctx context.Context) error {
 	err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.openSources, h.attach,
-		h.openGroups, h.openTransactions)
+		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions)
 	if err != nil {
 		return err
 	}
 	h.parts = &broker.Home{
 		Share: h.share, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
-		Transactions: h.transactions, Sources: h.sourceTracker(), Report: h.reportSources,
+		Transactions: h.transactions, Queues: h.queues, Sources: h.sourceTracker(), Report: h.reportSources,
 	}
 	if h.volume != nil {
 		h.parts.Confirm = h.volume.ConfirmOwnership
@@ -142,7 +144,7 @@ func (h *home) openState() (err error) {
 	o := catalog.Options{
 		FS: h.fs, Dir: h.dir, NodeID: int32(h.config.Int("node.id")), Static: staticConfigs(h.config),
 		Registered: h.isBroker, Metrics: h.metrics.Partitions, Logger: h.logger, Share: h.share,
-		OnTopicDeleted: func(name string, id [16]byte) { h.groups.TopicDeleted(name, id) },
+		OnTopicDeleted: func(name string, id [16]byte) { h.parts.TopicDeleted(name, id) },
 	}
 	if h.front != nil {
 		o.OnRemoved = h.front.follower.Report

@@ -23,7 +23,8 @@ func staticConfigs(c *config.Config) []catalog.StaticConfig {
 			Name: v.Key.Name, Value: v.Text, Sensitive: v.Key.Type == config.Password, Default: v.Key.Default,
 			Explicit: v.Origin != config.FromDefault, Null: v.Text == "" && v.Key.Default == "", NoValue: v.Key.Default == "",
 			Type: configType(v.Key.Type), Doc: v.Key.Doc,
-			Dynamic: v.Key.Name == cleanerBackoff || v.Key.Name == cleanerRate, Check: inRange(v.Key),
+			Dynamic: v.Key.Name == cleanerBackoff || v.Key.Name == cleanerRate || v.Key.Name == shareAssignmentInterval,
+			Check:   inRange(v.Key),
 		})
 	}
 	return out
@@ -34,6 +35,8 @@ func staticConfigs(c *config.Config) []catalog.StaticConfig {
 const (
 	cleanerBackoff = "log.cleaner.backoff.ms"
 	cleanerRate    = "log.cleaner.io.max.bytes.per.second"
+
+	shareAssignmentInterval = "group.share.assignment.interval.ms"
 )
 
 // inRange checks a number as the start does.

@@ -60,6 +60,9 @@ func (h *home) close(load context.Context) error {
 	if h.groups != nil {
 		h.groups.Close() // before the log, so that the records that members wait for become durable
 	}
+	if h.queues != nil {
+		h.queues.Close() // after groups, which change share partitions
+	}
 	h.background.Wait()
 	h.refreshSources(time.Now()) // counts the births since the last scrape
 	err := h.closeState()

@@ -137,3 +137,24 @@ func (h *home) followLoop(ctx context.Context) {
 		}
 	}
 }
+
+// catalogWaitMax is how long a call waits for a home's catalog to catch up.
+const catalogWaitMax = 5 * time.Second
+
+// awaitCatalog waits until the home's catalog satisfies done.
+func (h *home) awaitCatalog(ctx context.Context, done func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, catalogWaitMax)
+	defer cancel()
+	for changed := h.catalog.Changed(); !done(); changed = h.catalog.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("the catalog of volume %d has not caught up: %w", h.share.Number, context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+func (h *home) awaitRevision(ctx context.Context, revision uint64) error {
+	return h.awaitCatalog(ctx, func() bool { return h.catalog.Revision() >= revision })
+}

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/group"
+	"ottla/internal/share"
+)
+
+// groupMetadataBytesMax limits the protocol metadata and the assignment of one member. Kafka's only limit is the size
+// of a message. Kafka Streams with thousands of tasks needs some hundred KiB.
+const groupMetadataBytesMax = 1 << 20
+
+// groupSetting is a numeric group configuration, with this broker's default and bounds.
+type groupSetting struct {
+	name           string
+	def, low, high int64
+}
+
+// groupSetting returns a setting of the kind "consumer" or "share".
+func (h *home) groupSetting(kind, name string) groupSetting {
+	key := func(bound string) int64 { return h.config.Int("group." + kind + "." + bound + name) }
+	return groupSetting{name: kind + "." + name, def: key(""), low: key("min."), high: key("max.")}
+}
+
+// parse returns the number in text, or the default. The bounds may have changed since the text was stored, so the
+// nearest allowed value applies, as in Kafka.
+func (s groupSetting) parse(text string) int64 {
+	if text != "" { // An error would be allocated for each request.
+		if n, err := strconv.ParseInt(text, 10, 32); err == nil {
+			return min(max(n, s.low), s.high)
+		}
+	}
+	return s.def
+}
+
+func (s groupSetting) count(overrides map[string]string) int { return int(s.parse(overrides[s.name])) }
+
+func (s groupSetting) millis(overrides map[string]string) time.Duration {
+	return time.Duration(s.count(overrides)) * time.Millisecond
+}
+
+// configOfGroups returns a function that returns the current settings for the membership of a group.
+func (h *home) configOfGroups() func(groupID string) *group.Config {
+	session, heartbeat := h.groupSetting("consumer", "session.timeout.ms"), h.groupSetting("consumer", "heartbeat.interval.ms")
+	assignment := groupSetting{name: "consumer.assignment.interval.ms", high: math.MaxInt32}
+	shareSession, shareHeartbeat := h.groupSetting("share", "session.timeout.ms"), h.groupSetting("share", "heartbeat.interval.ms")
+	shareAssignment := h.groupSetting("share", "assignment.interval.ms")
+	general := h.groupConfig()
+	return func(groupID string) *group.Config {
+		overrides, dynamic := h.catalog.GroupOverrides(groupID), shareAssignment
+		dynamic.def = dynamic.parse(h.catalog.BrokerValue(shareAssignmentInterval))
+		if overrides == nil && dynamic == shareAssignment {
+			return general
+		}
+		own := *general
+		own.ConsumerSessionTimeout, own.ShareSessionTimeout = session.millis(overrides), shareSession.millis(overrides)
+		own.ConsumerHeartbeatInterval, own.ShareHeartbeatInterval = heartbeat.millis(overrides), shareHeartbeat.millis(overrides)
+		own.ConsumerAssignmentInterval, own.ShareAssignmentInterval = assignment.millis(overrides), dynamic.millis(overrides)
+		return &own
+	}
+}
+
+// groupConfig returns the static settings of all groups.
+func (h *home) groupConfig() *group.Config {
+	millis := h.config.Millis
+	return &group.Config{
+		InitialRebalanceDelay:     millis("group.initial.rebalance.delay.ms"),
+		SessionTimeoutMin:         millis("group.min.session.timeout.ms"),
+		SessionTimeoutMax:         millis("group.max.session.timeout.ms"),
+		MembersMax:                int(h.config.Int("group.max.size")),
+		MetadataBytesMax:          groupMetadataBytesMax,
+		ConsumerSessionTimeout:    millis("group.consumer.session.timeout.ms"),
+		ConsumerHeartbeatInterval: millis("group.consumer.heartbeat.interval.ms"),
+		ConsumerMembersMax:        int(h.config.Int("group.consumer.max.size")),
+		ConsumerAssignors:         h.config.List("group.consumer.assignors"),
+		MigrationPolicy:           h.config.Text("group.consumer.migration.policy"),
+		ShareSessionTimeout:       millis("group.share.session.timeout.ms"),
+		ShareHeartbeatInterval:    millis("group.share.heartbeat.interval.ms"),
+		ShareAssignmentInterval:   millis(shareAssignmentInterval),
+		ShareMembersMax:           int(h.config.Int("group.share.max.size")),
+	}
+}
+
+// configOfQueues returns a function that returns the current settings for the deliveries of a share group.
+func (h *home) configOfQueues() func(groupID string) share.Config {
+	duration := h.groupSetting("share", "record.lock.duration.ms")
+	deliveries, locks := h.groupSetting("share", "delivery.count.limit"), h.groupSetting("share", "partition.max.record.locks")
+	return func(groupID string) share.Config {
+		overrides := h.catalog.GroupOverrides(groupID)
+		c := share.Config{
+			LockDuration: duration.millis(overrides), DeliveriesMax: deliveries.count(overrides), LocksMax: locks.count(overrides),
+			Renew:         overrides["share.renew.acknowledge.enable"] != "false",
+			ReadCommitted: overrides["share.isolation.level"] == "read_committed",
+		}
+		if reset := overrides["share.auto.offset.reset"]; reset == "earliest" {
+			c.Reset = share.ResetEarliest
+		} else if age, ok := catalog.ResetAge(reset); ok {
+			c.Reset, c.ResetAge = share.ResetByDuration, age
+		}
+		return c
+	}
+}
