@@ -107,12 +107,16 @@ func TestSchemasMatchTheCodec(t *testing.T) {
 // which cost the most by the byte.
 func TestDecodedBytesBoundAllocation(t *testing.T) {
 	for _, key := range keys() {
+		lengths := []int{40, 40, 40}
+		if k := kmsg.Key(key); k == kmsg.ShareFetch || k == kmsg.ShareAcknowledge {
+			lengths = []int{4, 10, 40, 40} // Three levels of 40 tagged structures would exceed elementsMax.
+		}
 		last := kmsg.RequestForKey(key).MaxVersion()
 		for version := range last + 1 {
 			for _, tagged := range []bool{false, true} {
 				m := kmsg.RequestForKey(key)
 				m.SetVersion(version)
-				dense(reflect.ValueOf(m).Elem(), 40, tagged && m.IsFlexible())
+				dense(reflect.ValueOf(m).Elem(), lengths, tagged && m.IsFlexible())
 				body := m.AppendTo(nil)
 				elements, bytes, _, ok := schemas[key].walk(body, version)
 				if !ok {
@@ -141,8 +145,9 @@ func TestDecodedBytesBoundAllocation(t *testing.T) {
 	}
 }
 
-// dense makes every list n zero elements long, and gives every structure one unknown tag.
-func dense(v reflect.Value, n int, tagged bool) {
+// dense fills the lists of each nesting level with the given number of zero elements. If tagged is set, it gives every
+// structure one unknown tag.
+func dense(v reflect.Value, lengths []int, tagged bool) {
 	switch v.Kind() {
 	case reflect.Struct:
 		if tags, ok := v.Addr().Interface().(*kmsg.Tags); ok {
@@ -152,12 +157,13 @@ func dense(v reflect.Value, n int, tagged bool) {
 			return
 		}
 		for i := range v.NumField() {
-			dense(v.Field(i), n, tagged)
+			dense(v.Field(i), lengths, tagged)
 		}
 	case reflect.Slice:
+		n := lengths[0]
 		v.Set(reflect.MakeSlice(v.Type(), n, n))
 		for i := range n {
-			dense(v.Index(i), n, tagged)
+			dense(v.Index(i), lengths[1:], tagged)
 		}
 	}
 }
