@@ -165,6 +165,21 @@ func (g *Group) newUUID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
+func (c *classicGroup) stepClassic(now time.Time, call Call, req kmsg.Request, client Client, _ Topics, out *Output) {
+	switch r := req.(type) {
+	case *kmsg.JoinGroupRequest:
+		c.join(now, call, r, client, out)
+	case *kmsg.SyncGroupRequest:
+		c.sync(now, call, r, out)
+	case *kmsg.HeartbeatRequest:
+		c.heartbeat(now, call, r, out)
+	case *kmsg.LeaveGroupRequest:
+		c.leave(now, call, r, out)
+	default:
+		panic(fmt.Sprintf("BUG: group was given a %T", req))
+	}
+}
+
 func (c *classicGroup) transition(to classicState, now time.Time) {
 	c.previous, c.state, c.changed = c.state, to, now.UnixMilli()
 }

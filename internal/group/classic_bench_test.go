@@ -49,7 +49,7 @@ func BenchmarkClassicPending(b *testing.B) {
 		g.Step(now, Call(i), r, Client{ID: "c"}, nil, &out)
 		now = now.Add(time.Millisecond)
 	}
-	b.ReportMetric(float64(len(g.classic.pending)), "pending")
+	b.ReportMetric(float64(len(g.classic().pending)), "pending")
 }
 
 func BenchmarkClassicHeartbeat(b *testing.B) {
@@ -61,9 +61,9 @@ func BenchmarkClassicHeartbeat(b *testing.B) {
 			}
 			g.Tick(now.Add(time.Second), nil, &out)
 			var beats []*kmsg.HeartbeatRequest
-			for id := range g.classic.members {
+			for id := range g.classic().members {
 				r := kmsg.NewPtrHeartbeatRequest()
-				r.Group, r.MemberID, r.Generation = "g", id, g.classic.generation
+				r.Group, r.MemberID, r.Generation = "g", id, g.classic().generation
 				beats = append(beats, r)
 			}
 			b.ReportAllocs()

@@ -33,6 +33,20 @@ func (c *classicGroup) commitAllowed(q CommitCheck, now time.Time) int16 {
 	return 0
 }
 
+func (c *classicGroup) commitsByPartition() bool { return false }
+
+func (c *classicGroup) commitPartitionAllowed(CommitCheck, topicID, int32) int16 { return 0 }
+
+func (c *classicGroup) fetchAllowed(string, int32) int16 { return 0 }
+
+func (c *classicGroup) listing() Listing {
+	return Listing{c.g.id, c.protocolType, c.state.String(), "classic"}
+}
+
+func (c *classicGroup) membersCount() int { return len(c.members) }
+
+func (c *classicGroup) heldBytes() int { return c.bytes }
+
 func (c *classicGroup) deleteAllowed() int16 {
 	if c.state != stateEmpty {
 		return kerr.NonEmptyGroup.Code

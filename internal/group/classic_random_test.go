@@ -50,11 +50,11 @@ func (p *classicPlay) next(n int) int {
 
 // id is mostly that of a member, else any that was given out, or none.
 func (p *classicPlay) id() string {
-	if p.g.classic != nil && p.next(4) > 0 {
-		p.ids = slices.DeleteFunc(p.ids, func(id string) bool { return len(p.ids) > 20 && id != "" && p.g.classic.members[id] == nil })
+	if p.g.classic() != nil && p.next(4) > 0 {
+		p.ids = slices.DeleteFunc(p.ids, func(id string) bool { return len(p.ids) > 20 && id != "" && p.g.classic().members[id] == nil })
 		var members []string
 		for _, id := range p.ids {
-			if p.g.classic.members[id] != nil {
+			if p.g.classic().members[id] != nil {
 				members = append(members, id)
 			}
 		}
@@ -74,10 +74,10 @@ func (p *classicPlay) instance() *string {
 }
 
 func (p *classicPlay) generation() int32 {
-	if p.next(8) == 0 || p.g.classic == nil {
+	if p.next(8) == 0 || p.g.classic() == nil {
 		return int32(p.next(3)) - 1
 	}
-	return p.g.classic.generation
+	return p.g.classic().generation
 }
 
 func (p *classicPlay) joinRequest() *kmsg.JoinGroupRequest {
@@ -87,7 +87,7 @@ func (p *classicPlay) joinRequest() *kmsg.JoinGroupRequest {
 	if p.next(10) == 0 {
 		r.ProtocolType = "connect"
 	}
-	if c := p.g.classic; c != nil && p.next(3) > 0 && c.members[r.MemberID] != nil {
+	if c := p.g.classic(); c != nil && p.next(3) > 0 && c.members[r.MemberID] != nil {
 		r.InstanceID = c.members[r.MemberID].instance
 	}
 	r.SessionTimeoutMillis = int32(5+p.next(10)) * 1000
@@ -105,7 +105,7 @@ func (p *classicPlay) joinRequest() *kmsg.JoinGroupRequest {
 func (p *classicPlay) syncRequest() *kmsg.SyncGroupRequest {
 	r := kmsg.NewPtrSyncGroupRequest()
 	r.Version, r.Group, r.Generation, r.MemberID = int16(p.next(6)), "g", p.generation(), p.id()
-	if c := p.g.classic; c != nil && p.next(8) > 0 {
+	if c := p.g.classic(); c != nil && p.next(8) > 0 {
 		r.ProtocolType, r.Protocol = &c.protocolType, c.protocol
 	}
 	for _, id := range p.ids[max(0, len(p.ids)-6):] {
@@ -160,8 +160,8 @@ func (p *classicPlay) step() {
 		p.g.Step(p.now, p.call, p.request(), Client{ID: "c", Host: "/h"}, nil, &out)
 	}
 	p.take(out)
-	if p.g.classic != nil {
-		p.check(p.g.classic)
+	if p.g.classic() != nil {
+		p.check(p.g.classic())
 	}
 }
 
@@ -205,11 +205,11 @@ func (p *classicPlay) take(out Output) {
 
 // recorded: the last record alone is the group, unless it went on in the same step.
 func (p *classicPlay) recorded() {
-	c := p.g.classic
+	c := p.g.classic()
 	if c.state != stateStable && (c.state != stateEmpty || len(c.pending) > 0) {
 		return
 	}
-	again := p.replay(p.records[len(p.records)-1:]).classic
+	again := p.replay(p.records[len(p.records)-1:]).classic()
 	if a, b := generationText(c), generationText(again); a != b {
 		p.t.Fatalf("the group is %s, its records say %s", a, b)
 	}
@@ -388,13 +388,13 @@ func FuzzClassicReplay(f *testing.F) {
 		}
 		g.Loaded(scriptStart, nil)
 		var out Output
-		if g.classic != nil {
-			g.classic.record(&out)
+		if g.classic() != nil {
+			g.classic().record(&out)
 			again := New("g", &cfg)
 			if err := again.Replay(out.Records[0]); err != nil {
 				t.Fatal(err)
 			}
-			if a, b := generationText(g.classic), generationText(again.classic); a != b {
+			if a, b := generationText(g.classic()), generationText(again.classic()); a != b {
 				t.Fatalf("%s became %s", a, b)
 			}
 			g.Describe()

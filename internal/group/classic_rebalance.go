@@ -145,7 +145,7 @@ func (c *classicGroup) propagate(now time.Time, code int16, out *Output) {
 
 func (c *classicGroup) deadline() (time.Time, bool) { return c.timers.next() }
 
-func (c *classicGroup) tick(now time.Time, out *Output) {
+func (c *classicGroup) tick(now time.Time, _ Topics, out *Output) {
 	for t := c.timers.pop(now); t != nil; t = c.timers.pop(now) {
 		switch t.kind {
 		case timerInitial:

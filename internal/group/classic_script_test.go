@@ -139,7 +139,7 @@ func (s *classicScript) state() string {
 	l := s.g.Listing()
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s type=%q exists=%v idle=%v", l.State, l.ProtocolType, s.g.Exists(), s.g.Idle())
-	c := s.g.classic
+	c := s.g.classic()
 	if c == nil {
 		return b.String() + "\n"
 	}

@@ -19,9 +19,8 @@ func (c *classicGroup) syncResponse(m *classicMember, version, code int16) *kmsg
 }
 
 // sync handles SyncGroup (GroupMetadataManager.classicGroupSyncToClassicGroup): members wait here for what the leader assigns.
-func (g *Group) sync(now time.Time, call Call, r *kmsg.SyncGroupRequest, out *Output) {
-	c := g.classic
-	if code := g.checkSync(r); code != 0 {
+func (c *classicGroup) sync(now time.Time, call Call, r *kmsg.SyncGroupRequest, out *Output) {
+	if code := c.checkSync(r); code != 0 {
 		resp := kmsg.NewPtrSyncGroupResponse()
 		resp.Version, resp.ErrorCode = r.Version, code
 		out.Replies = append(out.Replies, Reply{call, resp})
@@ -40,14 +39,13 @@ func (g *Group) sync(now time.Time, call Call, r *kmsg.SyncGroupRequest, out *Ou
 	}
 }
 
-func (g *Group) checkSync(r *kmsg.SyncGroupRequest) int16 {
-	c := g.classic
+func (c *classicGroup) checkSync(r *kmsg.SyncGroupRequest) int16 {
 	switch {
-	case g.id == "":
+	case c.g.id == "":
 		return kerr.InvalidGroupID.Code
 	case r.Version >= 5 && (r.ProtocolType == nil || r.Protocol == nil):
 		return kerr.InconsistentGroupProtocol.Code
-	case c == nil || c.state == stateEmpty:
+	case c.state == stateEmpty:
 		return kerr.UnknownMemberID.Code
 	}
 	if code := c.validate(r.MemberID, r.InstanceID); code != 0 {
@@ -90,12 +88,11 @@ func (c *classicGroup) assignAll(now time.Time, r *kmsg.SyncGroupRequest, out *O
 }
 
 // heartbeat handles Heartbeat; it costs O(1) (GroupMetadataManager.classicGroupHeartbeatToClassicGroup).
-func (g *Group) heartbeat(now time.Time, call Call, r *kmsg.HeartbeatRequest, out *Output) {
+func (c *classicGroup) heartbeat(now time.Time, call Call, r *kmsg.HeartbeatRequest, out *Output) {
 	resp := kmsg.NewPtrHeartbeatResponse()
 	resp.Version = r.Version
-	resp.ErrorCode = g.checkHeartbeat(r)
+	resp.ErrorCode = c.checkHeartbeat(r)
 	if resp.ErrorCode == 0 {
-		c := g.classic
 		m := c.members[r.MemberID]
 		c.expect(now, m, m.session)
 		if c.state == statePreparing {
@@ -105,13 +102,9 @@ func (g *Group) heartbeat(now time.Time, call Call, r *kmsg.HeartbeatRequest, ou
 	out.Replies = append(out.Replies, Reply{call, resp})
 }
 
-func (g *Group) checkHeartbeat(r *kmsg.HeartbeatRequest) int16 {
-	c := g.classic
-	if g.id == "" {
+func (c *classicGroup) checkHeartbeat(r *kmsg.HeartbeatRequest) int16 {
+	if c.g.id == "" {
 		return kerr.InvalidGroupID.Code
-	}
-	if c == nil {
-		return kerr.UnknownMemberID.Code
 	}
 	if code := c.validate(r.MemberID, r.InstanceID); code != 0 {
 		return code
@@ -123,7 +116,7 @@ func (g *Group) checkHeartbeat(r *kmsg.HeartbeatRequest) int16 {
 }
 
 // leave handles LeaveGroup, one member or many (GroupMetadataManager.classicGroupLeaveToClassicGroup).
-func (g *Group) leave(now time.Time, call Call, r *kmsg.LeaveGroupRequest, out *Output) {
+func (c *classicGroup) leave(now time.Time, call Call, r *kmsg.LeaveGroupRequest, out *Output) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version
 	members := leaving(r)
@@ -131,11 +124,11 @@ func (g *Group) leave(now time.Time, call Call, r *kmsg.LeaveGroupRequest, out *
 	for i := range members {
 		one := kmsg.NewLeaveGroupResponseMember()
 		one.MemberID, one.InstanceID = members[i].MemberID, members[i].InstanceID
-		one.ErrorCode = g.leaveOne(&members[i], out)
+		one.ErrorCode = c.leaveOne(&members[i], out)
 		left = left || one.ErrorCode == 0
 		resp.Members = append(resp.Members, one)
 	}
-	if g.id == "" {
+	if c.g.id == "" {
 		resp.ErrorCode, resp.Members = kerr.InvalidGroupID.Code, nil
 	} else if r.Version < 3 {
 		resp.ErrorCode, resp.Members = resp.Members[0].ErrorCode, nil
@@ -144,7 +137,7 @@ func (g *Group) leave(now time.Time, call Call, r *kmsg.LeaveGroupRequest, out *
 	if !left {
 		return
 	}
-	switch c := g.classic; c.state {
+	switch c.state {
 	case stateStable, stateCompleting:
 		c.prepareRebalance(now, out)
 	case statePreparing:
@@ -162,11 +155,8 @@ func leaving(r *kmsg.LeaveGroupRequest) []kmsg.LeaveGroupRequestMember {
 	return []kmsg.LeaveGroupRequestMember{one}
 }
 
-func (g *Group) leaveOne(l *kmsg.LeaveGroupRequestMember, out *Output) int16 {
-	c := g.classic
+func (c *classicGroup) leaveOne(l *kmsg.LeaveGroupRequestMember, out *Output) int16 {
 	switch {
-	case c == nil:
-		return kerr.UnknownMemberID.Code
 	case l.MemberID == "":
 		// An administrator removes a static member by its instance id.
 		if l.InstanceID == nil || c.static[*l.InstanceID] == nil {

@@ -36,7 +36,7 @@ func TestReplayClassicVersions(t *testing.T) {
 		if err := g.Replay(Record{newClassicGroup(g).key(), classicValue(version, nil)}); err != nil {
 			t.Fatal(err)
 		}
-		c, b := g.classic, g.classic.members["b"]
+		c, b := g.classic(), g.classic().members["b"]
 		if c.state != stateStable || c.generation != 7 || *c.protocol != "range" || c.leader != b || !c.subscribed("t") || c.subscribed("u") {
 			t.Errorf("version %d: %s", version, generationText(c))
 		}
@@ -72,18 +72,18 @@ func TestReplayClassicRefuses(t *testing.T) {
 		if err := g.Replay(Record{key, good}); err != nil {
 			t.Fatal(err)
 		}
-		before := generationText(g.classic)
+		before := generationText(g.classic())
 		if err := g.Replay(Record{key, value}); !errors.Is(err, ErrRecord) {
 			t.Errorf("%s: %v", name, err)
-		} else if after := generationText(g.classic); after != before {
+		} else if after := generationText(g.classic()); after != before {
 			t.Errorf("%s changed the group: %s", name, after)
 		}
 	}
 	// A leader that is no member is no reason to lose the group.
 	g := New("g", benchConfig())
 	value := classicValue(3, func(v *kmsg.GroupMetadataValue) { v.Leader = kmsg.StringPtr("gone") })
-	if err := g.Replay(Record{newClassicGroup(g).key(), value}); err != nil || g.classic.leader.id != "a" {
-		t.Errorf("%v, leader %v", err, g.classic.leader)
+	if err := g.Replay(Record{newClassicGroup(g).key(), value}); err != nil || g.classic().leader.id != "a" {
+		t.Errorf("%v, leader %v", err, g.classic().leader)
 	}
 }
 
@@ -239,7 +239,7 @@ func TestDescribeClassic(t *testing.T) {
 	}
 	// While it rebalances there is no protocol to show.
 	g.Loaded(scriptStart, nil)
-	g.classic.prepareRebalance(scriptStart, &Output{})
+	g.classic().prepareRebalance(scriptStart, &Output{})
 	if d := g.Describe(); d.State != "PreparingRebalance" || d.Protocol != "" || d.Members[1].ProtocolMetadata != nil {
 		t.Errorf("%+v", d)
 	}
@@ -296,19 +296,19 @@ func TestGroupBytes(t *testing.T) {
 			last = out.Replies[0].Response.(*kmsg.JoinGroupResponse)
 		}
 	}
-	if last == nil || last.ErrorCode != kerr.GroupMaxSizeReached.Code || g.classic.bytes > groupBytesMax {
-		t.Errorf("%d members hold %d bytes, last answer %v", g.MembersCount(), g.classic.bytes, last)
+	if last == nil || last.ErrorCode != kerr.GroupMaxSizeReached.Code || g.classic().bytes > groupBytesMax {
+		t.Errorf("%d members hold %d bytes, last answer %v", g.MembersCount(), g.classic().bytes, last)
 	}
 
 	g, out = New("g", &Config{SessionTimeoutMax: time.Hour}), Output{}
 	g.Step(scriptStart, 1, benchJoin(3, ""), Client{}, nil, &out)
 	sync := kmsg.NewPtrSyncGroupRequest()
-	sync.Generation, sync.MemberID = 1, g.classic.leader.id
+	sync.Generation, sync.MemberID = 1, g.classic().leader.id
 	sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: sync.MemberID, MemberAssignment: make([]byte, groupBytesMax+1)}}
 	out = Output{}
 	g.Step(scriptStart, 2, sync, Client{}, nil, &out)
-	if got := replyText(out.Replies[0].Response); got != "sync UNKNOWN_SERVER_ERROR" || len(out.Records) > 0 || g.classic.state != statePreparing {
-		t.Errorf("%s, then %v with %d records", got, g.classic.state, len(out.Records))
+	if got := replyText(out.Replies[0].Response); got != "sync UNKNOWN_SERVER_ERROR" || len(out.Records) > 0 || g.classic().state != statePreparing {
+		t.Errorf("%s, then %v with %d records", got, g.classic().state, len(out.Records))
 	}
 }
 
@@ -319,8 +319,8 @@ func TestPendingMembersAreBounded(t *testing.T) {
 	}
 	first := out.Replies[0].Response.(*kmsg.JoinGroupResponse).MemberID
 	last := out.Replies[len(out.Replies)-1].Response.(*kmsg.JoinGroupResponse).MemberID
-	if len(g.classic.pending) != pendingMembersMax || len(g.classic.timers) != pendingMembersMax {
-		t.Errorf("%d pending, %d timers", len(g.classic.pending), len(g.classic.timers))
+	if len(g.classic().pending) != pendingMembersMax || len(g.classic().timers) != pendingMembersMax {
+		t.Errorf("%d pending, %d timers", len(g.classic().pending), len(g.classic().timers))
 	}
 	out = Output{}
 	g.Step(scriptStart, 1, benchJoin(4, first), Client{}, nil, &out)
@@ -352,10 +352,10 @@ func TestPendingMemberBytes(t *testing.T) {
 	for i := range groupBytesMax >> 20 {
 		g.Step(scriptStart, Call(pendingMembersMax+i), r, client, nil, &out)
 	}
-	if g.MembersCount() != groupBytesMax>>20 || g.Bytes() > groupBytesMax || len(g.classic.pending) > (32<<10)/pendingMemberBytes {
-		t.Errorf("%d bytes of %d members and %d pending", g.Bytes(), g.MembersCount(), len(g.classic.pending))
+	if g.MembersCount() != groupBytesMax>>20 || g.Bytes() > groupBytesMax || len(g.classic().pending) > (32<<10)/pendingMemberBytes {
+		t.Errorf("%d bytes of %d members and %d pending", g.Bytes(), g.MembersCount(), len(g.classic().pending))
 	}
-	if id := g.classic.first().client.ID; len(id) != clientIDBytesMax {
+	if id := g.classic().first().client.ID; len(id) != clientIDBytesMax {
 		t.Errorf("kept %d bytes of a client id", len(id))
 	}
 	g.Step(scriptStart, 1<<20, benchJoin(4, ""), client, nil, &out)

@@ -348,6 +348,13 @@ func (c *consumerGroup) subscribed(topic string) bool {
 
 func (c *consumerGroup) abandon(int16, *Output) {} // no call of a consumer group is ever parked
 
+func (c *consumerGroup) drop(Call) {}
+
+func (c *consumerGroup) heldBytes() int {
+	c.derive()
+	return c.bytes
+}
+
 func (c *consumerGroup) idle() bool { return len(c.members) == 0 }
 
 func (c *consumerGroup) membersCount() int { return len(c.members) }

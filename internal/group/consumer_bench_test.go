@@ -34,7 +34,7 @@ func BenchmarkHeartbeats(b *testing.B) {
 			crowdJoin(s, g, fmt.Sprintf("member-%d-%d", i, j), []string{"topic-1", "topic-2"})
 		}
 		settle(b, s, g)
-		for id, m := range g.consumer.members {
+		for id, m := range g.consumer().members {
 			r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 			r.Version, r.Group, r.MemberID, r.MemberEpoch = 1, g.id, id, m.epoch
 			all = append(all, one{g, r})
@@ -57,13 +57,13 @@ func BenchmarkHeartbeats(b *testing.B) {
 
 // settle lets all members heartbeat, and own what they were told to, until the group is stable.
 func settle(b testing.TB, s *consumerScript, g *Group) (rounds int) {
-	for ; g.consumer.stateName() != "Stable"; rounds++ {
+	for ; g.consumer().stateName() != "Stable"; rounds++ {
 		if rounds > 20 {
 			b.Fatalf("not stable after %d rounds", rounds)
 		}
 		s.now = s.now.Add(time.Second)
-		for _, id := range g.consumer.memberIDs() {
-			m := g.consumer.members[id]
+		for _, id := range g.consumer().memberIDs() {
+			m := g.consumer().members[id]
 			r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 			r.Version, r.Group, r.MemberID, r.MemberEpoch = 1, g.id, id, m.epoch
 			r.Topics = ownedOf(m.owned)
@@ -106,7 +106,7 @@ func TestLargeGroupConverges(t *testing.T) {
 		t.Errorf("%d targets for one crowd", computed)
 	}
 	settle(t, s, g)
-	for id, m := range g.consumer.members {
+	for id, m := range g.consumer().members {
 		if m.owned.size() != 10 {
 			t.Errorf("%s has %d partitions", id, m.owned.size())
 		}

@@ -27,6 +27,10 @@ func (c *consumerGroup) stateName() string {
 	return "Stable"
 }
 
+func (c *consumerGroup) listing() Listing {
+	return Listing{c.g.id, consumerProtocolType, c.stateName(), "consumer"}
+}
+
 // describe answers ConsumerGroupDescribe (ConsumerGroup.asDescribedGroup).
 func (c *consumerGroup) describe(topics Topics) kmsg.ConsumerGroupDescribeResponseGroup {
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()

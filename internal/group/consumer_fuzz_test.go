@@ -46,8 +46,8 @@ func (p *program) epoch(id string) int32 {
 	right := int32(1)
 	if m := p.s.memberOf(id); m != nil {
 		right = m.epoch
-	} else if p.s.group.classic != nil {
-		right = p.s.group.classic.generation
+	} else if p.s.group.classic() != nil {
+		right = p.s.group.classic().generation
 	}
 	return pick(p, right, right, right, right, 0, 0, -1, -2, -3, right-1, right+1, 1<<30)
 }
@@ -171,7 +171,7 @@ func (p *program) run() {
 				p.t.Fatal("an answer that cannot be written")
 			}
 		}
-		if s.group.consumer != nil && len(waiting) > 0 {
+		if s.group.consumer() != nil && len(waiting) > 0 {
 			p.t.Fatalf("a consumer group leaves %d calls without an answer", len(waiting))
 		}
 		s.records = append(s.records, s.out.Records...)
@@ -198,7 +198,7 @@ func (p *program) learn(resp kmsg.Response) {
 
 func (p *program) replay() {
 	s := p.s
-	if s.group.consumer == nil || len(s.out.Records) == 0 {
+	if s.group.consumer() == nil || len(s.out.Records) == 0 {
 		return
 	}
 	latest := map[string]Record{}
@@ -213,9 +213,9 @@ func (p *program) replay() {
 			}
 		}
 	}
-	if want, got := describeGroup(s.group, &s.topics), describeGroup(again, &s.topics); again.consumer != nil && want != got {
+	if want, got := describeGroup(s.group, &s.topics), describeGroup(again, &s.topics); again.consumer() != nil && want != got {
 		p.t.Fatalf("replayed:\n%s\nwas:\n%s", got, want)
-	} else if again.consumer == nil && (len(s.group.consumer.members) > 0 || s.group.consumer.epoch != firstGroupEpoch) {
+	} else if again.consumer() == nil && (len(s.group.consumer().members) > 0 || s.group.consumer().epoch != firstGroupEpoch) {
 		p.t.Fatalf("nothing was recorded of:\n%s", want)
 	}
 }

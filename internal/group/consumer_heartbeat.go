@@ -23,33 +23,23 @@ func (g *Group) consumerHeartbeat(now time.Time, req *kmsg.ConsumerGroupHeartbea
 	if r := g.cfg.checkHeartbeat(req); r != nil {
 		return r
 	}
-	if req.MemberEpoch < 0 {
-		if g.consumer == nil {
-			return g.noConsumerGroup()
-		}
-		g.consumer.derive()
-		return g.consumer.leave(now, req, topics, resp, out)
-	}
 	c, r := g.consumerFor(req, topics)
 	if r != nil {
 		return r
+	}
+	c.derive()
+	if req.MemberEpoch < 0 {
+		return c.leave(now, req, topics, resp, out)
 	}
 	h := heartbeat{consumerGroup: c, now: now, req: req, client: client, topics: topics, out: out}
 	if r := h.check(); r != nil {
 		return r // a group that was made for this request is not kept
 	}
-	if g.consumer == nil {
+	if g.kind != c {
 		g.becomeConsumer(now, c, out)
 	}
 	h.run(resp)
 	return nil
-}
-
-func (g *Group) noConsumerGroup() *refusal {
-	if g.classic != nil {
-		return &refusal{kerr.GroupIDNotFound.Code, fmt.Sprintf("Group %s is not a consumer group.", g.id)}
-	}
-	return &refusal{kerr.GroupIDNotFound.Code, fmt.Sprintf("Group %s not found.", g.id)}
 }
 
 func blank(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
@@ -109,23 +99,17 @@ func metadataSize(req *kmsg.ConsumerGroupHeartbeatRequest) int {
 // consumerFor is the consumer group for a heartbeat; it is not that of g yet when it was made for this request
 // (GroupMetadataManager.getOrMaybeCreateConsumerGroup).
 func (g *Group) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest, topics Topics) (*consumerGroup, *refusal) {
-	switch {
-	case g.consumer != nil:
-		g.consumer.derive()
-		return g.consumer, nil
-	case req.MemberEpoch != epochJoin:
-		return nil, g.noConsumerGroup()
-	case g.classic != nil && g.classic.state != stateEmpty:
-		return g.upgrade(topics)
+	if req.MemberEpoch == epochJoin {
+		return g.kind.toConsumer(topics)
 	}
-	return newConsumerGroup(g), nil
+	return as[*consumerGroup](g, "consumer")
 }
 
 // becomeConsumer makes c the group. Whoever waits in a classic group is asked to join again; the records of the classic group are
 // deleted, and those of the members that c took over are written.
 func (g *Group) becomeConsumer(now time.Time, c *consumerGroup, out *Output) {
-	old := g.classic
-	g.classic, g.consumer = nil, c
+	old := g.classic()
+	g.kind = c
 	if old == nil {
 		return
 	}

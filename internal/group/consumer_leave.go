@@ -54,10 +54,9 @@ func (c *consumerGroup) fence(now time.Time, topics Topics, members []*consumerM
 	c.bump(c.topicsHash(topics), out)
 }
 
-// tickConsumer fences members whose session is over, that did not give up partitions in time, or that (classic members) did not join or
+// tick fences members whose session is over, that did not give up partitions in time, or that (classic members) did not join or
 // sync in time.
-func (g *Group) tickConsumer(now time.Time, topics Topics, out *Output) {
-	c := g.consumer
+func (c *consumerGroup) tick(now time.Time, topics Topics, out *Output) {
 	c.derive()
 	var gone []*consumerMember
 	for m := c.timers.due(now); m != nil; m = c.timers.due(now) {
@@ -92,10 +91,9 @@ func (c *consumerGroup) takenOver(now time.Time, out *Output) {
 	}
 }
 
-// commitAllowedConsumer is ConsumerGroup.validateOffsetCommit. An epoch older than the member's is good for now: whether it is not
+// commitAllowed is ConsumerGroup.validateOffsetCommit. An epoch older than the member's is good for now: whether it is not
 // older than a partition's is asked for each partition, by CommitPartitionAllowed.
-func (g *Group) commitAllowedConsumer(q CommitCheck, _ time.Time) int16 {
-	c := g.consumer
+func (c *consumerGroup) commitAllowed(q CommitCheck, _ time.Time) int16 {
 	c.derive()
 	if q.Epoch < 0 && len(c.members) == 0 {
 		return 0
@@ -115,18 +113,11 @@ func (g *Group) commitAllowedConsumer(q CommitCheck, _ time.Time) int16 {
 	return 0
 }
 
-// CommitsByPartition says whether CommitPartitionAllowed may refuse a partition; false: it allows all of them.
-func (g *Group) CommitsByPartition() bool { return g.consumer != nil }
+func (c *consumerGroup) commitsByPartition() bool { return true }
 
-// CommitPartitionAllowed is the error code for one partition of an offset commit that CommitAllowed let pass, 0 when it may go ahead.
-// One that is refused refuses the whole commit, as in OffsetMetadataManager.commitOffset.
-// A member of a consumer group may commit with an older epoch than its own, as long as the partition was given to it at that epoch or
-// before, and is still its own (KIP-1251).
-func (g *Group) CommitPartitionAllowed(q CommitCheck, topic [16]byte, partition int32) int16 {
-	if g.consumer == nil {
-		return 0
-	}
-	c := g.consumer
+// commitPartitionAllowed accepts an epoch older than the member's, if the member got the partition at that epoch or
+// earlier and still owns it (KIP-1251).
+func (c *consumerGroup) commitPartitionAllowed(q CommitCheck, topic topicID, partition int32) int16 {
 	c.derive()
 	m := c.members[q.Member]
 	if m == nil || q.Epoch >= m.epoch || q.Txn && q.Epoch == -1 && q.Member == "" && q.Instance == nil {
@@ -171,3 +162,16 @@ func (c *consumerGroup) deleteAllowed() int16 {
 	}
 	return 0
 }
+
+func (c *consumerGroup) offsetDeleteAllowed(topic string) int16 {
+	if c.subscribed(topic) {
+		return kerr.GroupSubscribedToTopic.Code
+	}
+	return 0
+}
+
+func (c *consumerGroup) offsetsExpireFrom(committed time.Time) (time.Time, bool) {
+	return committed, true
+}
+
+func (c *consumerGroup) emptySince() (time.Time, bool) { return time.Time{}, false }

@@ -98,7 +98,7 @@ func (s *simGroup) replay() {
 	if sc.group.Exists() != again.Exists() {
 		s.fatalf("exists %v, replayed %v", sc.group.Exists(), again.Exists())
 	}
-	if sc.group.consumer == nil {
+	if sc.group.consumer() == nil {
 		return
 	}
 	if want, got := describeGroup(sc.group, &sc.topics), describeGroup(again, &sc.topics); want != got {
@@ -184,7 +184,7 @@ func (a assignment) minus(b assignment) assignment {
 
 // exclusive: no two clients have a partition at once. A client that the group has given up does not count: it was told so or will be.
 func (s *simGroup) exclusive() {
-	c := s.script.group.consumer
+	c := s.script.group.consumer()
 	if c == nil {
 		return
 	}
@@ -294,23 +294,23 @@ func (s *simGroup) converge() {
 	}
 	want, got := map[partitionKey]bool{}, map[partitionKey]bool{}
 	for id, c := range s.clients {
-		m := g.consumer.members[id]
-		resolver := subscriptionResolver{group: g.consumer, topics: &sc.topics}
+		m := g.consumer().members[id]
+		resolver := subscriptionResolver{group: g.consumer(), topics: &sc.topics}
 		for _, t := range resolver.topicsOf(&m.memberData) {
 			for p := range t.partitions {
 				want[partitionKey{t.id, p}] = true
 			}
 		}
-		if c.epoch != g.consumer.epoch && m.epoch != g.consumer.epoch {
-			s.fatalf("%s is at epoch %d, the group at %d", id, c.epoch, g.consumer.epoch)
+		if c.epoch != g.consumer().epoch && m.epoch != g.consumer().epoch {
+			s.fatalf("%s is at epoch %d, the group at %d", id, c.epoch, g.consumer().epoch)
 		}
 		m.owned.each(func(t topicID, p int32) { got[partitionKey{t, p}] = true })
 	}
 	if !maps.Equal(want, got) {
 		s.fatalf("members have %d partitions of %d", len(got), len(want))
 	}
-	if len(g.consumer.members) != len(s.clients) {
-		s.fatalf("%d members of %d clients", len(g.consumer.members), len(s.clients))
+	if len(g.consumer().members) != len(s.clients) {
+		s.fatalf("%d members of %d clients", len(g.consumer().members), len(s.clients))
 	}
 }
 

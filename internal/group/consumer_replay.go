@@ -17,7 +17,7 @@ func (g *Group) replayConsumer(kind int16, r Record) error {
 		g.replayTombstone(kind, second)
 		return nil
 	}
-	c := g.consumer
+	c := g.consumer()
 	if c == nil {
 		c = newConsumerGroup(g)
 	}
@@ -25,7 +25,7 @@ func (g *Group) replayConsumer(kind int16, r Record) error {
 		return err
 	}
 	// The tombstone of a classic group that was converted comes before these; one without a record of its own just gives way.
-	g.classic, g.consumer, c.underived = nil, c, true
+	g.kind, c.underived = c, true
 	return nil
 }
 
@@ -86,7 +86,7 @@ func (c *consumerGroup) replayMember(kind int16, id string, value []byte) error 
 }
 
 func (g *Group) replayTombstone(kind int16, second string) {
-	c := g.consumer
+	c := g.consumer()
 	if c == nil {
 		return
 	}
@@ -96,7 +96,7 @@ func (g *Group) replayTombstone(kind int16, second string) {
 		// Kafka deletes a group with this record last. Records that seem to be left are those of a group that was made again and
 		// whose records a compaction has put before this one: they stay.
 		if len(c.members) == 0 {
-			g.consumer = nil
+			g.kind = absentGroup{g}
 		} else {
 			c.epoch, c.hash = firstGroupEpoch, 0
 		}
@@ -124,16 +124,15 @@ func (g *Group) replayTombstone(kind int16, second string) {
 	}
 }
 
-// loadedConsumer starts the sessions of all members, and the time to give up partitions of those that have to (onLoaded).
-func (g *Group) loadedConsumer(now time.Time, _ Topics) {
-	c := g.consumer
+// loaded starts the sessions of all members, and the time to give up partitions of those that have to (onLoaded).
+func (c *consumerGroup) loaded(now time.Time) {
 	c.derive()
 	for _, id := range c.memberIDs() {
 		m := c.members[id]
 		if m.state == stateUnrevoked && m.classic == nil {
 			m.rebalance, m.rebalanceEpoch = now.Add(ofMillis(m.rebalanceMillis)), m.epoch
 		}
-		c.startSession(m, now, g.cfg.ConsumerSessionTimeout)
+		c.startSession(m, now, c.g.cfg.ConsumerSessionTimeout)
 	}
 }
 

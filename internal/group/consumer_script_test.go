@@ -224,10 +224,10 @@ func (s *consumerScript) heartbeatOf(d *datadriven.TestData) *kmsg.ConsumerGroup
 }
 
 func (s *consumerScript) memberOf(id string) *consumerMember {
-	if s.group.consumer == nil {
+	if s.group.consumer() == nil {
 		return nil
 	}
-	return s.group.consumer.members[id]
+	return s.group.consumer().members[id]
 }
 
 // joinRequestOf is a first heartbeat: complete, with epoch 0 and without partitions.
@@ -437,13 +437,13 @@ func describeGroup(g *Group, topics Topics) string {
 	var b strings.Builder
 	l := g.Listing()
 	fmt.Fprintf(&b, "%s %s", l.Type, l.State)
-	if g.consumer == nil {
-		if g.classic != nil {
-			fmt.Fprintf(&b, " generation=%d members=%d", g.classic.generation, len(g.classic.members))
+	if g.consumer() == nil {
+		if g.classic() != nil {
+			fmt.Fprintf(&b, " generation=%d members=%d", g.classic().generation, len(g.classic().members))
 		}
 		return b.String()
 	}
-	c := g.consumer
+	c := g.consumer()
 	fmt.Fprintf(&b, " epoch=%d assignment=%d at %d assignor=%s\n", c.epoch, c.assignmentEpoch, c.assignmentMillis, c.assignorName())
 	for _, id := range c.memberIDs() {
 		m := c.members[id]
@@ -516,8 +516,8 @@ func (s *consumerScript) classic(t *testing.T, d *datadriven.TestData) string {
 	if m := s.memberOf(id); m != nil && generation == 0 {
 		generation = m.epoch
 	}
-	if s.group.classic != nil && generation == 0 {
-		generation = s.group.classic.generation
+	if s.group.classic() != nil && generation == 0 {
+		generation = s.group.classic().generation
 	}
 	switch d.Cmd {
 	case "classic-join":
@@ -589,10 +589,7 @@ func classicJoinOf(d *datadriven.TestData, id string) *kmsg.JoinGroupRequest {
 // checkConsumer is what is true of a group after every step.
 func checkConsumer(t testing.TB, g *Group) {
 	t.Helper()
-	if g.classic != nil && g.consumer != nil {
-		t.Fatal("a group of both types")
-	}
-	c := g.consumer
+	c := g.consumer()
 	if c == nil {
 		return
 	}

@@ -149,7 +149,7 @@ func TestDamagedLog(t *testing.T) {
 	ghost := memberData{epoch: 2, owned: parts("gone", 2, 0)}
 	records = append(records, record(keyCurrentAssignment, "ghost", encodeCurrentAssignment(&ghost)))
 	loaded(t, s, records...)
-	c := s.group.consumer
+	c := s.group.consumer()
 	if got := c.owners[partitionKey{idOf("a"), 0}]; got != "two" {
 		t.Errorf("a-0 is of %s", got)
 	}

@@ -6,25 +6,26 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Group is one consumer group: of no type while nobody has joined it, then of the classic or of the consumer protocol. Not for
 // concurrent use.
 type Group struct {
-	id  string
-	cfg *Config
-	// At most one of them is set.
-	classic  *classicGroup
-	consumer *consumerGroup
+	id   string
+	cfg  *Config
+	kind groupKind // never nil
 }
 
 // ErrRecord is what Replay and RecordGroup say of bytes that are no record of theirs.
 var ErrRecord = errors.New("group: not a group record")
 
 // New makes a group that has no type and no members, and so does not exist for others yet.
-func New(id string, cfg *Config) *Group { return &Group{id: id, cfg: cfg} }
+func New(id string, cfg *Config) *Group {
+	g := &Group{id: id, cfg: cfg}
+	g.kind = absentGroup{g}
+	return g
+}
 
 // ID is the name of the group.
 func (g *Group) ID() string { return g.id }
@@ -40,83 +41,37 @@ func (g *Group) Step(now time.Time, call Call, req kmsg.Request, client Client, 
 		g.stepConsumerHeartbeat(now, call, r, client, topics, out)
 		return
 	}
-	if g.consumer != nil {
-		g.stepClassicAtConsumer(now, call, req, client, topics, out)
-		return
-	}
-	switch r := req.(type) {
-	case *kmsg.JoinGroupRequest:
-		g.join(now, call, r, client, out)
-	case *kmsg.SyncGroupRequest:
-		g.sync(now, call, r, out)
-	case *kmsg.HeartbeatRequest:
-		g.heartbeat(now, call, r, out)
-	case *kmsg.LeaveGroupRequest:
-		g.leave(now, call, r, out)
-	default:
-		panic(fmt.Sprintf("BUG: group was given a %T", req))
-	}
+	g.kind.stepClassic(now, call, req, client, topics, out)
 }
 
 // Tick handles all deadlines up to now.
-func (g *Group) Tick(now time.Time, topics Topics, out *Output) {
-	switch {
-	case g.classic != nil:
-		g.classic.tick(now, out)
-	case g.consumer != nil:
-		g.tickConsumer(now, topics, out)
-	}
-}
+func (g *Group) Tick(now time.Time, topics Topics, out *Output) { g.kind.tick(now, topics, out) }
 
 // Deadline is when Tick has to be called next: maybe early, never late. It costs O(1).
-func (g *Group) Deadline() (time.Time, bool) {
-	switch {
-	case g.classic != nil:
-		return g.classic.deadline()
-	case g.consumer != nil:
-		return g.consumer.deadline()
-	}
-	return time.Time{}, false
-}
+func (g *Group) Deadline() (time.Time, bool) { return g.kind.deadline() }
 
 // Drop forgets a parked call whose caller is gone; the member stays until its session ends. A call that is not parked is no error.
-func (g *Group) Drop(call Call) {
-	if g.classic != nil {
-		g.classic.drop(call)
-	}
-}
+func (g *Group) Drop(call Call) { g.kind.drop(call) }
 
 // Abandon answers every parked call with code. The group must not be used any more.
-func (g *Group) Abandon(code int16, out *Output) {
-	if g.classic != nil {
-		g.classic.abandon(code, out)
-	}
-	if g.consumer != nil {
-		g.consumer.abandon(code, out)
-	}
-}
+func (g *Group) Abandon(code int16, out *Output) { g.kind.abandon(code, out) }
 
 // Idle says that the group holds nothing its records do not hold: no members, no parked call, no deadline. The host may forget it
 // and make it again.
-func (g *Group) Idle() bool {
-	switch {
-	case g.classic != nil:
-		return g.classic.idle()
-	case g.consumer != nil:
-		return g.consumer.idle()
-	}
-	return true
-}
+func (g *Group) Idle() bool { return g.kind.idle() }
 
 // Exists is false for a group of which nothing is known: no type, or dead (Kafka's GROUP_ID_NOT_FOUND). A group that has only
 // committed offsets exists too: see Simple.
-func (g *Group) Exists() bool { return g.classic != nil || g.consumer != nil }
+func (g *Group) Exists() bool {
+	_, absent := g.kind.(absentGroup)
+	return !absent
+}
 
 // Simple makes a group of no type the one Kafka makes for committed offsets without a group: classic, empty, of no protocol type.
 // It has no record. The host calls it when it knows of offsets, or before the first commit with a negative generation.
 func (g *Group) Simple() {
 	if !g.Exists() {
-		g.classic = newClassicGroup(g)
+		g.kind = newClassicGroup(g)
 	}
 }
 
@@ -134,97 +89,52 @@ type CommitCheck struct {
 // ConsumerGroup.validateOffsetCommit). It counts as a heartbeat of a classic member. On a group that does not exist it answers as
 // OffsetMetadataManager.validateOffsetCommit does: a negative epoch is allowed (then the host calls Simple).
 func (g *Group) CommitAllowed(c CommitCheck, now time.Time) int16 {
-	switch {
-	case g.classic != nil:
-		return g.classic.commitAllowed(c, now)
-	case g.consumer != nil:
-		return g.commitAllowedConsumer(c, now)
-	case c.Epoch < 0:
-		return 0
-	case !c.Txn && c.Version >= 9:
-		return kerr.GroupIDNotFound.Code
-	}
-	return kerr.IllegalGeneration.Code
+	return g.kind.commitAllowed(c, now)
+}
+
+// CommitsByPartition reports whether CommitPartitionAllowed can reject a partition.
+func (g *Group) CommitsByPartition() bool { return g.kind.commitsByPartition() }
+
+// CommitPartitionAllowed returns the error code for one partition of a commit that CommitAllowed has accepted. An error
+// rejects the whole commit, as in OffsetMetadataManager.commitOffset.
+func (g *Group) CommitPartitionAllowed(q CommitCheck, topic [16]byte, partition int32) int16 {
+	return g.kind.commitPartitionAllowed(q, topic, partition)
 }
 
 // FetchAllowed is the error code for an OffsetFetch that names a member (version 9 and above); an empty member with a negative epoch
 // asks from outside. A group that does not exist allows it and has no offsets.
 func (g *Group) FetchAllowed(member string, epoch int32) int16 {
-	if g.consumer != nil {
-		return g.consumer.fetchAllowed(member, epoch)
-	}
-	return 0
+	return g.kind.fetchAllowed(member, epoch)
 }
 
 // DeleteAllowed is the error code for DeleteGroups: NON_EMPTY_GROUP while there are members, GROUP_ID_NOT_FOUND when there is no
 // such group.
-func (g *Group) DeleteAllowed() int16 {
-	switch {
-	case g.classic != nil:
-		return g.classic.deleteAllowed()
-	case g.consumer != nil:
-		return g.consumer.deleteAllowed()
-	}
-	return kerr.GroupIDNotFound.Code
-}
+func (g *Group) DeleteAllowed() int16 { return g.kind.deleteAllowed() }
 
 // OffsetDeleteAllowed is the error code for deleting the committed offsets of topic: GROUP_SUBSCRIBED_TO_TOPIC while members consume
 // it; NON_EMPTY_GROUP for an active group of another protocol type (then for the whole request); GROUP_ID_NOT_FOUND.
-func (g *Group) OffsetDeleteAllowed(topic string) int16 {
-	switch {
-	case g.classic != nil:
-		return g.classic.offsetDeleteAllowed(topic)
-	case g.consumer != nil:
-		if g.consumer.subscribed(topic) {
-			return kerr.GroupSubscribedToTopic.Code
-		}
-		return 0
-	}
-	return kerr.GroupIDNotFound.Code
-}
+func (g *Group) OffsetDeleteAllowed(topic string) int16 { return g.kind.offsetDeleteAllowed(topic) }
 
 // Subscribed says that members consume topic, so that its offsets do not expire.
-func (g *Group) Subscribed(topic string) bool {
-	switch {
-	case g.classic != nil:
-		return g.classic.subscribed(topic)
-	case g.consumer != nil:
-		return g.consumer.subscribed(topic)
-	}
-	return false
-}
+func (g *Group) Subscribed(topic string) bool { return g.kind.subscribed(topic) }
 
 // OffsetsExpireFrom is the moment from which the retention of an offset of topic runs that was committed at committed; false while
 // it must not expire at all (Group.offsetExpirationCondition and isSubscribedToTopic).
 func (g *Group) OffsetsExpireFrom(topic string, committed time.Time) (time.Time, bool) {
-	switch {
-	case g.Subscribed(topic):
+	if g.Subscribed(topic) {
 		return time.Time{}, false
-	case g.classic != nil:
-		return g.classic.offsetsExpireFrom(committed)
 	}
-	return committed, true
+	return g.kind.offsetsExpireFrom(committed)
 }
 
 // EmptySince is when the group became Empty; false while it has members, and when that moment is not known.
-func (g *Group) EmptySince() (time.Time, bool) {
-	if g.classic != nil {
-		return g.classic.emptySince()
-	}
-	return time.Time{}, false
-}
+func (g *Group) EmptySince() (time.Time, bool) { return g.kind.emptySince() }
 
 // Tombstones adds the records that delete the group, and makes it one that does not exist. Parked calls must have been refused by
 // DeleteAllowed before.
 func (g *Group) Tombstones(out *Output) {
-	if g.classic != nil {
-		g.classic.tombstones(out)
-		g.classic = nil
-	}
-	if g.consumer != nil {
-		g.consumer.tombstones(out)
-		g.consumer = nil
-	}
+	g.kind.tombstones(out)
+	g.kind = absentGroup{g}
 }
 
 // Listing is a group as ListGroups shows it.
@@ -236,69 +146,37 @@ type Listing struct {
 }
 
 // Listing is the group's line in ListGroups; a group that does not exist is Dead.
-func (g *Group) Listing() Listing {
-	switch {
-	case g.classic != nil:
-		return Listing{g.id, g.classic.protocolType, g.classic.state.String(), "classic"}
-	case g.consumer != nil:
-		return Listing{g.id, "consumer", g.consumer.stateName(), "consumer"}
-	}
-	return Listing{ID: g.id, State: stateDead.String(), Type: "classic"}
-}
+func (g *Group) Listing() Listing { return g.kind.listing() }
 
 // Describe answers DescribeGroups. What the version of the request lets out the caller leaves out (the error message below version 6,
 // GROUP_ID_NOT_FOUND below version 6).
 func (g *Group) Describe() kmsg.DescribeGroupsResponseGroup {
-	if g.classic != nil {
-		return g.classic.describe()
+	c, r := as[*classicGroup](g, "classic")
+	if r == nil {
+		return c.describe()
 	}
 	d := kmsg.NewDescribeGroupsResponseGroup()
-	d.Group, d.State = g.id, stateDead.String()
-	d.ErrorCode = kerr.GroupIDNotFound.Code
-	d.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Group %s not found.", g.id))
-	if g.consumer != nil {
-		d.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Group %s is not a classic group.", g.id))
-	}
+	d.Group, d.State, d.ErrorCode, d.ErrorMessage = g.id, stateDead.String(), r.code, &r.message
 	return d
 }
 
 // DescribeConsumer answers ConsumerGroupDescribe; the caller fills in AuthorizedOperations.
 func (g *Group) DescribeConsumer(topics Topics) kmsg.ConsumerGroupDescribeResponseGroup {
-	if g.consumer != nil {
-		return g.consumer.describe(topics)
+	c, r := as[*consumerGroup](g, "consumer")
+	if r == nil {
+		return c.describe(topics)
 	}
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
-	d.Group, d.ErrorCode = g.id, kerr.GroupIDNotFound.Code
-	d.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Group %s not found.", g.id))
-	if g.classic != nil {
-		d.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Group %s is not a consumer group.", g.id))
-	}
+	d.Group, d.ErrorCode, d.ErrorMessage = g.id, r.code, &r.message
 	return d
 }
 
 // MembersCount is how many members the group has, without those that were given an id and have not joined with it.
-func (g *Group) MembersCount() int {
-	switch {
-	case g.classic != nil:
-		return len(g.classic.members)
-	case g.consumer != nil:
-		return g.consumer.membersCount()
-	}
-	return 0
-}
+func (g *Group) MembersCount() int { return g.kind.membersCount() }
 
 // Bytes is what the members hold, with those that were given an id and have not joined with it, in bytes: ids, metadata and, of a
 // classic group, assignments. It is what groupBytesMax bounds.
-func (g *Group) Bytes() int64 {
-	switch {
-	case g.classic != nil:
-		return int64(g.classic.bytes)
-	case g.consumer != nil:
-		g.consumer.derive()
-		return int64(g.consumer.bytes)
-	}
-	return 0
-}
+func (g *Group) Bytes() int64 { return int64(g.kind.heldBytes()) }
 
 // Replay folds one of this group's metadata records into it, at load, in the order of the log or of keys.
 func (g *Group) Replay(r Record) error {
@@ -317,14 +195,7 @@ func (g *Group) Replay(r Record) error {
 }
 
 // Loaded ends a load: the sessions of all members start now, as after Kafka's onLoaded.
-func (g *Group) Loaded(now time.Time, topics Topics) {
-	switch {
-	case g.classic != nil:
-		g.classic.loaded(now)
-	case g.consumer != nil:
-		g.loadedConsumer(now, topics)
-	}
-}
+func (g *Group) Loaded(now time.Time, _ Topics) { g.kind.loaded(now) }
 
 // Kind says what a record of __consumer_offsets is about.
 type Kind uint8

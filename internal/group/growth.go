@@ -12,17 +12,7 @@ import (
 // a classic group get to hold beside their metadata when it becomes a consumer group, the names in them, is not foreseen. It costs
 // O(what the request says and replaces), for the assignments of a leader O(members).
 func (g *Group) Growth(req kmsg.Request, client Client) int64 {
-	switch r := req.(type) {
-	case *kmsg.JoinGroupRequest:
-		return int64(g.joinGrowth(r, client))
-	case *kmsg.ConsumerGroupHeartbeatRequest:
-		if size := metadataSize(r); size > 0 || r.MemberEpoch == epochJoin {
-			return int64(size - g.replaced(r, client))
-		}
-	case *kmsg.SyncGroupRequest:
-		return g.assignmentGrowth(r)
-	}
-	return 0
+	return int64(g.kind.growth(req, client))
 }
 
 // newcomerSize is what somebody who is to become a member adds beside his metadata.
@@ -35,11 +25,40 @@ func newcomerSize(id string, instance *string, client Client) int {
 	return n
 }
 
-func (g *Group) joinGrowth(r *kmsg.JoinGroupRequest, client Client) int {
-	size := protocolsSize(r.Protocols)
-	if g.consumer != nil {
-		m := g.consumerMember(r.MemberID, r.InstanceID)
-		size *= 2 // the names in them are held beside them
+// newcomerGrowth returns the growth for a request whose sender is not a member.
+func newcomerGrowth(req kmsg.Request, client Client) int {
+	switch r := req.(type) {
+	case *kmsg.JoinGroupRequest:
+		return protocolsSize(r.Protocols) + newcomerSize(r.MemberID, r.InstanceID, client)
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		if size := metadataSize(r); size > 0 || r.MemberEpoch == epochJoin {
+			return size + newcomerSize(r.MemberID, r.InstanceID, client)
+		}
+	}
+	return 0
+}
+
+func (c *classicGroup) growth(req kmsg.Request, client Client) int {
+	switch r := req.(type) {
+	case *kmsg.JoinGroupRequest:
+		m := c.members[r.MemberID]
+		if m == nil && r.InstanceID != nil {
+			m = c.static[*r.InstanceID]
+		}
+		if m != nil {
+			return protocolsSize(r.Protocols) - protocolsSize(m.protocols)
+		}
+	case *kmsg.SyncGroupRequest:
+		return c.assignmentGrowth(r)
+	}
+	return newcomerGrowth(req, client)
+}
+
+func (c *consumerGroup) growth(req kmsg.Request, client Client) int {
+	switch r := req.(type) {
+	case *kmsg.JoinGroupRequest:
+		size := 2 * protocolsSize(r.Protocols) // The topic names in the protocols are also held separately.
+		m := c.sender(r.MemberID, r.InstanceID)
 		switch {
 		case m == nil:
 			return size + newcomerSize(r.MemberID, r.InstanceID, client)
@@ -47,39 +66,31 @@ func (g *Group) joinGrowth(r *kmsg.JoinGroupRequest, client Client) int {
 			return 0
 		}
 		return size - m.size()
-	}
-	var m *classicMember
-	if g.classic != nil {
-		if m = g.classic.members[r.MemberID]; m == nil && r.InstanceID != nil {
-			m = g.classic.static[*r.InstanceID]
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		if size := metadataSize(r); size > 0 || r.MemberEpoch == epochJoin {
+			return size - c.replaced(r, client)
 		}
 	}
-	if m == nil {
-		return size + newcomerSize(r.MemberID, r.InstanceID, client)
-	}
-	return size - protocolsSize(m.protocols)
+	return 0
 }
 
 func sameProtocol(p classicProtocol, q kmsg.JoinGroupRequestProtocol) bool {
 	return p.name == q.Name && bytes.Equal(p.metadata, q.Metadata)
 }
 
-func (g *Group) consumerMember(id string, instance *string) *consumerMember {
-	if g.consumer == nil {
-		return nil
-	}
-	g.consumer.derive()
-	m := g.consumer.members[id]
+func (c *consumerGroup) sender(id string, instance *string) *consumerMember {
+	c.derive()
+	m := c.members[id]
 	if m == nil && instance != nil {
-		m = g.consumer.static(*instance)
+		m = c.static(*instance)
 	}
 	return m
 }
 
 // replaced is what a heartbeat replaces of what its member has said before, where a null replaces nothing; less than 0 for somebody
 // who is to become a member.
-func (g *Group) replaced(r *kmsg.ConsumerGroupHeartbeatRequest, client Client) int {
-	m := g.consumerMember(r.MemberID, r.InstanceID)
+func (c *consumerGroup) replaced(r *kmsg.ConsumerGroupHeartbeatRequest, client Client) int {
+	m := c.sender(r.MemberID, r.InstanceID)
 	if m == nil {
 		return -newcomerSize(r.MemberID, r.InstanceID, client)
 	}
@@ -100,14 +111,14 @@ func (g *Group) replaced(r *kmsg.ConsumerGroupHeartbeatRequest, client Client) i
 }
 
 // assignmentGrowth is for the leader of a classic group; what others send is not kept.
-func (g *Group) assignmentGrowth(r *kmsg.SyncGroupRequest) int64 {
-	if g.classic == nil || g.classic.leader == nil || g.classic.leader.id != r.MemberID {
+func (c *classicGroup) assignmentGrowth(r *kmsg.SyncGroupRequest) int {
+	if c.leader == nil || c.leader.id != r.MemberID {
 		return 0
 	}
 	n := 0
 	for i := range r.GroupAssignment {
 		n += len(r.GroupAssignment[i].MemberAssignment)
 	}
-	g.classic.all(func(m *classicMember) { n -= len(m.assignment) })
-	return int64(n)
+	c.all(func(m *classicMember) { n -= len(m.assignment) })
+	return n
 }

@@ -31,27 +31,21 @@ func (r *joinRequest) fail(member string, code int16) { r.reply(joinError(member
 
 // join handles JoinGroup at a group that is classic or has no type (GroupMetadataManager.classicGroupJoinToClassicGroup). A member
 // without an id makes the group; a request that is refused does not.
-func (g *Group) join(now time.Time, call Call, req *kmsg.JoinGroupRequest, client Client, out *Output) {
+func (c *classicGroup) join(now time.Time, call Call, req *kmsg.JoinGroupRequest, client Client, out *Output) {
 	r := &joinRequest{req, now, call, client, out}
 	if req.Version == 0 {
 		req.RebalanceTimeoutMillis = req.SessionTimeoutMillis
 	}
-	if code := g.checkJoin(r); code != 0 {
+	if code := c.g.checkJoin(r); code != 0 {
 		r.fail(req.MemberID, code)
 		return
 	}
 	req.Protocols = distinctProtocols(req.Protocols)
 	r.client.ID = keptID(r.client.ID)
-	c := g.classic
-	if c == nil {
-		if req.MemberID != "" {
-			r.fail(req.MemberID, kerr.UnknownMemberID.Code)
-			return
-		}
-		c = newClassicGroup(g)
-		c.changed = now.UnixMilli()
-	}
+	creates := c.g.kind != c
 	switch {
+	case creates && req.MemberID != "":
+		r.fail(req.MemberID, kerr.UnknownMemberID.Code)
 	case !c.accepts(req):
 		if m := c.members[req.MemberID]; m != nil && c.state == statePreparing {
 			c.remove(m, out)
@@ -61,9 +55,9 @@ func (g *Group) join(now time.Time, call Call, req *kmsg.JoinGroupRequest, clien
 	case !c.supported(req.ProtocolType, req.Protocols):
 		r.fail(req.MemberID, kerr.InconsistentGroupProtocol.Code)
 	case req.MemberID == "":
-		if g.classic == nil {
+		if creates {
 			// The group is there from its first member on, even if that never comes back with its id.
-			g.classic = c
+			c.g.kind = c
 			c.record(out)
 		}
 		c.joinNew(r)

@@ -38,10 +38,18 @@ func readSubscription(metadata []byte) (*kmsg.ConsumerMemberMetadata, bool) {
 	return &s, true
 }
 
+func (c *consumerGroup) toConsumer(Topics) (*consumerGroup, *refusal) { return c, nil }
+
+func (c *classicGroup) toConsumer(topics Topics) (*consumerGroup, *refusal) {
+	if c.state == stateEmpty {
+		return newConsumerGroup(c.g), nil
+	}
+	return c.g.upgrade(c, topics)
+}
+
 // upgrade makes a consumer group of the classic one, without touching that (validateOnlineUpgrade, ConsumerGroup.fromClassicGroup).
 // The generation becomes the epoch of the group, of its target, and of all members, who are taken to have their last assignment.
-func (g *Group) upgrade(topics Topics) (*consumerGroup, *refusal) {
-	old := g.classic
+func (g *Group) upgrade(old *classicGroup, topics Topics) (*consumerGroup, *refusal) {
 	no := func(why string) (*consumerGroup, *refusal) {
 		return nil, &refusal{kerr.GroupIDNotFound.Code, fmt.Sprintf("Classic group %s cannot become a consumer group: %s.", g.id, why)}
 	}
@@ -174,7 +182,7 @@ func (c *consumerGroup) becomeClassic(now time.Time, topics Topics, out *Output)
 	k.protocol = &protocol
 	k.readSubscription()
 	k.record(out)
-	c.g.consumer, c.g.classic = nil, k
+	c.g.kind = k
 	return k
 }
 

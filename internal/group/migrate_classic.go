@@ -8,17 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// stepClassicAtConsumer is JoinGroup, SyncGroup, Heartbeat, LeaveGroup at a group of the consumer type: its classic members work with
+// stepClassic is JoinGroup, SyncGroup, Heartbeat, LeaveGroup at a group of the consumer type: its classic members work with
 // it as with a classic group, where a generation is the member's epoch and nobody is a leader that has to assign. No call is parked.
-func (g *Group) stepClassicAtConsumer(now time.Time, call Call, req kmsg.Request, client Client, topics Topics, out *Output) {
-	g.consumer.derive()
+func (c *consumerGroup) stepClassic(now time.Time, call Call, req kmsg.Request, client Client, topics Topics, out *Output) {
+	c.derive()
 	switch r := req.(type) {
 	case *kmsg.JoinGroupRequest:
-		g.joinAtConsumer(now, call, r, client, topics, out)
+		c.joinAtConsumer(now, call, r, client, topics, out)
 	case *kmsg.SyncGroupRequest:
 		resp := kmsg.NewPtrSyncGroupResponse()
 		resp.Version = r.Version
-		if m, code := g.syncAtConsumer(now, r); code != 0 {
+		if m, code := c.syncAtConsumer(now, r); code != 0 {
 			resp.ErrorCode = code
 		} else {
 			resp.ProtocolType, resp.Protocol = r.ProtocolType, r.Protocol
@@ -27,10 +27,10 @@ func (g *Group) stepClassicAtConsumer(now time.Time, call Call, req kmsg.Request
 		out.Replies = append(out.Replies, Reply{call, resp})
 	case *kmsg.HeartbeatRequest:
 		resp := kmsg.NewPtrHeartbeatResponse()
-		resp.Version, resp.ErrorCode = r.Version, g.heartbeatAtConsumer(now, r)
+		resp.Version, resp.ErrorCode = r.Version, c.heartbeatAtConsumer(now, r)
 		out.Replies = append(out.Replies, Reply{call, resp})
 	case *kmsg.LeaveGroupRequest:
-		g.leaveAtConsumer(now, call, r, topics, out)
+		c.leaveAtConsumer(now, call, r, topics, out)
 	default:
 		panic(fmt.Sprintf("BUG: group was given a %T", req))
 	}
@@ -47,16 +47,16 @@ type classicJoin struct {
 	replaces     *consumerMember // the static member whose place it takes
 }
 
-func (g *Group) joinAtConsumer(now time.Time, call Call, r *kmsg.JoinGroupRequest, client Client, topics Topics, out *Output) {
-	if len(g.consumer.members) == 0 {
-		g.joinEmptyConsumer(now, call, r, client, out)
+func (c *consumerGroup) joinAtConsumer(now time.Time, call Call, r *kmsg.JoinGroupRequest, client Client, topics Topics, out *Output) {
+	if len(c.members) == 0 {
+		c.joinEmptyConsumer(now, call, r, client, out)
 		return
 	}
-	j := &classicJoin{consumerGroup: g.consumer, joinRequest: joinRequest{r, now, call, client, out}, topics: topics, id: r.MemberID}
+	j := &classicJoin{consumerGroup: c, joinRequest: joinRequest{r, now, call, client, out}, topics: topics, id: r.MemberID}
 	if r.Version == 0 {
 		r.RebalanceTimeoutMillis = r.SessionTimeoutMillis
 	}
-	code := g.checkJoin(&j.joinRequest)
+	code := c.g.checkJoin(&j.joinRequest)
 	if code == 0 {
 		code = j.check()
 	}
@@ -71,15 +71,11 @@ func (g *Group) joinAtConsumer(now time.Time, call Call, r *kmsg.JoinGroupReques
 }
 
 // joinEmptyConsumer turns an empty consumer group into a classic one, if the request is good enough to make a group.
-func (g *Group) joinEmptyConsumer(now time.Time, call Call, r *kmsg.JoinGroupRequest, client Client, out *Output) {
-	old := g.consumer
-	g.consumer = nil
+func (c *consumerGroup) joinEmptyConsumer(now time.Time, call Call, r *kmsg.JoinGroupRequest, client Client, out *Output) {
 	var joined Output
-	g.join(now, call, r, client, &joined)
-	if g.classic == nil {
-		g.consumer = old
-	} else {
-		old.tombstones(out)
+	absentGroup{c.g}.stepClassic(now, call, r, client, nil, &joined)
+	if c.g.kind != c {
+		c.tombstones(out)
 	}
 	out.Records = append(out.Records, joined.Records...)
 	out.Replies = append(out.Replies, joined.Replies...)
@@ -228,10 +224,9 @@ func (c *consumerGroup) rejoin(m *consumerMember, now time.Time) int16 {
 	return kerr.RebalanceInProgress.Code
 }
 
-func (g *Group) syncAtConsumer(now time.Time, r *kmsg.SyncGroupRequest) (*consumerMember, int16) {
-	c := g.consumer
+func (c *consumerGroup) syncAtConsumer(now time.Time, r *kmsg.SyncGroupRequest) (*consumerMember, int16) {
 	switch {
-	case g.id == "":
+	case c.g.id == "":
 		return nil, kerr.InvalidGroupID.Code
 	case r.Version >= 5 && (r.ProtocolType == nil || r.Protocol == nil):
 		return nil, kerr.InconsistentGroupProtocol.Code
@@ -253,11 +248,10 @@ func (g *Group) syncAtConsumer(now time.Time, r *kmsg.SyncGroupRequest) (*consum
 
 // heartbeatAtConsumer asks a classic member to join again when there is a new target, when it has partitions to give up, or when the
 // ones it waits for are free.
-func (g *Group) heartbeatAtConsumer(now time.Time, r *kmsg.HeartbeatRequest) int16 {
-	if g.id == "" {
+func (c *consumerGroup) heartbeatAtConsumer(now time.Time, r *kmsg.HeartbeatRequest) int16 {
+	if c.g.id == "" {
 		return kerr.InvalidGroupID.Code
 	}
-	c := g.consumer
 	m, code := c.classicMember(r.MemberID, r.InstanceID, r.Generation)
 	if code != 0 {
 		return code
@@ -271,8 +265,7 @@ func (g *Group) heartbeatAtConsumer(now time.Time, r *kmsg.HeartbeatRequest) int
 
 // leaveAtConsumer takes members of either protocol out, also for an administrator, who names a static member by its instance id alone
 // (classicGroupLeaveToConsumerGroup).
-func (g *Group) leaveAtConsumer(now time.Time, call Call, r *kmsg.LeaveGroupRequest, topics Topics, out *Output) {
-	c := g.consumer
+func (c *consumerGroup) leaveAtConsumer(now time.Time, call Call, r *kmsg.LeaveGroupRequest, topics Topics, out *Output) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = r.Version
 	var gone []*consumerMember
@@ -289,7 +282,7 @@ func (g *Group) leaveAtConsumer(now time.Time, call Call, r *kmsg.LeaveGroupRequ
 		}
 		resp.Members = append(resp.Members, one)
 	}
-	if g.id == "" {
+	if c.g.id == "" {
 		resp.ErrorCode, resp.Members, gone = kerr.InvalidGroupID.Code, nil, nil
 	} else if r.Version < 3 {
 		resp.ErrorCode, resp.Members = resp.Members[0].ErrorCode, nil

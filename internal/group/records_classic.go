@@ -49,7 +49,9 @@ func (c *classicGroup) tombstones(out *Output) {
 // replayClassic folds a GroupMetadata record: each one is the whole group. One that contradicts itself is refused and changes nothing.
 func (g *Group) replayClassic(r Record) error {
 	if r.Value == nil {
-		g.classic = nil
+		if g.classic() != nil {
+			g.kind = absentGroup{g}
+		}
 		return nil
 	}
 	v, err := decodeClassicValue(r.Value)
@@ -71,7 +73,7 @@ func (g *Group) replayClassic(r Record) error {
 		}
 	}
 	c.readSubscription()
-	g.classic = c
+	g.kind = c
 	return nil
 }
 

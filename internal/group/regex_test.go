@@ -34,7 +34,7 @@ func regexHeartbeat(member, pattern string, epoch int32) *kmsg.ConsumerGroupHear
 func beat(t *testing.T, g *Group, now time.Time, member, pattern string, topics Topics) int16 {
 	t.Helper()
 	before, epoch := 0, int32(0)
-	if c := g.consumer; c != nil {
+	if c := g.consumer(); c != nil {
 		before = c.regexWork
 		if now.Sub(c.regexWindow) >= regexRefreshInterval {
 			before = 0
@@ -45,7 +45,7 @@ func beat(t *testing.T, g *Group, now time.Time, member, pattern string, topics 
 	}
 	var out Output
 	g.Step(now, 1, regexHeartbeat(member, pattern, epoch), Client{}, topics, &out)
-	if c := g.consumer; c != nil {
+	if c := g.consumer(); c != nil {
 		const last = regexSizeMax*(250+regexCompileWork) + regexWideMax*regexWideWork // the last match and compilation may go beyond
 		if c.regexWork < before || c.regexWork > regexWorkMax+last {
 			t.Fatalf("%d worked before, %d after", before, c.regexWork)
@@ -65,19 +65,19 @@ func TestRegexWorkIsSpread(t *testing.T) {
 	g, now, all := New("g", benchConfig()), scriptStart, longNames(topics)
 	all.set("aab", 1)
 	steps := 0
-	for ; g.consumer == nil || g.consumer.pass != nil; steps++ {
+	for ; g.consumer() == nil || g.consumer().pass != nil; steps++ {
 		if steps > 100 {
 			t.Fatal("it does not end")
 		}
 		if code := beat(t, g, now, "m", hostileRegex, all); code != 0 {
 			t.Fatal(kerr.ErrorForCode(code))
 		}
-		if r := g.consumer.regexes[hostileRegex]; r.resolved != (g.consumer.pass == nil) {
+		if r := g.consumer().regexes[hostileRegex]; r.resolved != (g.consumer().pass == nil) {
 			t.Fatalf("resolved %v after step %d", r.resolved, steps)
 		}
 		now = now.Add(regexRefreshInterval)
 	}
-	if got := g.consumer.regexes[hostileRegex].topics; steps < 3 || !slices.Equal(got, []string{"aab"}) {
+	if got := g.consumer().regexes[hostileRegex].topics; steps < 3 || !slices.Equal(got, []string{"aab"}) {
 		t.Fatalf("%d steps, %v", steps, got)
 	}
 	// Again, because there is one more topic: what it stood for stays until the pass is over, and a heartbeat within an interval adds
@@ -85,11 +85,11 @@ func TestRegexWorkIsSpread(t *testing.T) {
 	all.set("ab", 1)
 	all.revision++
 	for ; steps > 0; steps-- {
-		if got := g.consumer.regexes[hostileRegex].topics; !slices.Equal(got, []string{"aab"}) {
+		if got := g.consumer().regexes[hostileRegex].topics; !slices.Equal(got, []string{"aab"}) {
 			t.Fatalf("%d steps are left, %v", steps, got)
 		}
 		beat(t, g, now, "m", hostileRegex, all)
-		if p := g.consumer.pass; p != nil {
+		if p := g.consumer().pass; p != nil {
 			at := p.next
 			beat(t, g, now.Add(regexRefreshInterval-1), "m", hostileRegex, all)
 			if p.next != at {
@@ -98,7 +98,7 @@ func TestRegexWorkIsSpread(t *testing.T) {
 		}
 		now = now.Add(regexRefreshInterval)
 	}
-	if got := g.consumer.regexes[hostileRegex].topics; g.consumer.pass != nil || !slices.Equal(got, []string{"aab", "ab"}) {
+	if got := g.consumer().regexes[hostileRegex].topics; g.consumer().pass != nil || !slices.Equal(got, []string{"aab", "ab"}) {
 		t.Fatal(got)
 	}
 }
@@ -119,7 +119,7 @@ func TestRegexPassChanges(t *testing.T) {
 		now = now.Add(regexRefreshInterval)
 		beat(t, g, now, "m", "b|c", all)
 	}
-	c := g.consumer
+	c := g.consumer()
 	if c.pass != nil || len(c.regexes) != 2 || !slices.Equal(c.regexes[last].topics, []string{"x"}) || !slices.Equal(c.regexes["b|c"].topics, []string{"b"}) {
 		t.Fatalf("%+v %v", c.pass, c.regexes)
 	}
@@ -190,8 +190,8 @@ func BenchmarkRegexStep(b *testing.B) {
 				topics.revision++
 				var out Output
 				epoch := int32(0)
-				if g.consumer != nil {
-					epoch = g.consumer.members["m"].epoch
+				if g.consumer() != nil {
+					epoch = g.consumer().members["m"].epoch
 				}
 				g.Step(now, 1, regexHeartbeat("m", pattern, epoch), Client{}, topics, &out)
 			}
@@ -237,7 +237,7 @@ func TestRegexSees(t *testing.T) {
 		if epoch = resp.MemberEpoch; resp.ErrorCode != 0 {
 			t.Fatal(kerr.ErrorForCode(resp.ErrorCode))
 		}
-		if got := g.consumer.regexes[".*"].topics; !slices.Equal(got, c.want) {
+		if got := g.consumer().regexes[".*"].topics; !slices.Equal(got, c.want) {
 			t.Errorf("after %v: %v, want %v", c.after, got, c.want)
 		}
 	}
