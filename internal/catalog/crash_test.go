@@ -30,14 +30,16 @@ type model struct {
 	broker  string            // max.connections of node 1
 	run     int32
 	pids    [][2]int64
+	queues  map[string]bool // the topics with a state topic
+	enabled bool            // share groups
 }
 
 func newModel() *model {
-	return &model{topics: map[string]int{}, configs: map[string]string{}, groups: map[string]string{}}
+	return &model{topics: map[string]int{}, configs: map[string]string{}, groups: map[string]string{}, queues: map[string]bool{}}
 }
 
 func (m *model) clone() *model {
-	return &model{maps.Clone(m.topics), maps.Clone(m.configs), maps.Clone(m.groups), m.broker, m.run, slices.Clone(m.pids)}
+	return &model{maps.Clone(m.topics), maps.Clone(m.configs), maps.Clone(m.groups), m.broker, m.run, slices.Clone(m.pids), maps.Clone(m.queues), m.enabled}
 }
 
 // of reads the same facts from a catalog.
@@ -45,6 +47,9 @@ func modelOf(c *Catalog) *model {
 	m := newModel()
 	for _, t := range c.Topics() {
 		m.topics[t.Name] = t.PartitionCount()
+		if s, found := c.StateTopic(t.ID); found {
+			m.queues[t.Name] = s.PartitionCount() == t.PartitionCount()
+		}
 		if v := t.Overrides()["retention.ms"]; v != "" {
 			m.configs[t.Name] = v
 		}
@@ -53,12 +58,13 @@ func modelOf(c *Catalog) *model {
 		m.groups[r.Name] = c.GroupOverrides(r.Name)["consumer.session.timeout.ms"]
 	}
 	m.broker = c.brokers.Load().own["max.connections"]
-	m.run = c.Run()
+	m.run, m.enabled = c.Run(), c.ShareGroupsEnabled()
 	return m
 }
 
 func (m *model) equal(o *model) bool {
-	return maps.Equal(m.topics, o.topics) && maps.Equal(m.configs, o.configs) && maps.Equal(m.groups, o.groups) && m.broker == o.broker && m.run == o.run
+	return maps.Equal(m.topics, o.topics) && maps.Equal(m.configs, o.configs) && maps.Equal(m.groups, o.groups) && m.broker == o.broker && m.run == o.run &&
+		maps.Equal(m.queues, o.queues) && m.enabled == o.enabled
 }
 
 // step is one operation on the catalog and what it means.
@@ -86,6 +92,7 @@ func deleteStep(name string) step {
 	return step{"delete " + name, func(c *Catalog, m *model) error {
 		delete(m.topics, name)
 		delete(m.configs, name)
+		delete(m.queues, name)
 		return c.DeleteTopic(name)
 	}}
 }
@@ -111,6 +118,17 @@ func forgetGroupStep(name string) step {
 	}}
 }
 
+func queueStep(name string) step {
+	return step{"enable share groups for " + name, func(c *Catalog, m *model) error {
+		topic, found := c.Topic(name)
+		if !found {
+			return ErrUnknownTopic
+		}
+		m.queues[name], m.enabled = true, true
+		return c.EnableShareGroups([][16]byte{topic.ID})
+	}}
+}
+
 func growStep(name string, count int32) step {
 	return step{"grow " + name, func(c *Catalog, m *model) error {
 		m.topics[name] = int(count)
@@ -132,7 +150,7 @@ var (
 
 func script() []step {
 	return []step{
-		createStep("a", 1, ""), pidStep, createStep("b", 3, "1000"), compactStep, growStep("a", 4), runStep,
+		createStep("a", 1, ""), pidStep, createStep("b", 3, "1000"), compactStep, queueStep("a"), growStep("a", 4), runStep, queueStep("b"),
 		alterStep(ResourceTopic, "b", "retention.ms", "2000"), deleteStep("a"), pidStep, compactStep, pidStep,
 		alterStep(ResourceGroup, "g", "consumer.session.timeout.ms", "50000"), alterStep(ResourceGroup, "h", "consumer.session.timeout.ms", "46000"),
 		alterStep(ResourceBroker, "1", "max.connections", "20"), createStep("c", 2, "5"), forgetGroupStep("h"), compactStep,
@@ -173,6 +191,7 @@ func checkAfterCrash(t *testing.T, where string, fs disk.FS, acked, maybe *model
 		t.Fatalf("%s: got %+v\nacknowledged %+v\nor %+v", where, got, acked, maybe)
 	}
 	checkNumbers(t, where, c)
+	checkFormat(t, c)
 	start, end, err := c.ReserveProducerIDs(0, 1000, 9)
 	if err != nil {
 		t.Fatalf("%s: %v", where, err)
@@ -293,6 +312,7 @@ func TestErrorAtEveryOperation(t *testing.T) {
 				t.Fatalf("error at %d, kind %d: after the restart %+v, acknowledged %+v", k, kind, got, acked)
 			}
 			checkNumbers(t, "restart", again)
+			checkFormat(t, again)
 			if faults.Fired() == 0 {
 				break
 			}
@@ -366,11 +386,12 @@ func TestModelReadsEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &model{topics: map[string]int{"c": 2}, configs: map[string]string{"c": "5"}, groups: map[string]string{"g": "51000"}, broker: "20", run: 1, pids: acked.pids}
+	want.queues, want.enabled = map[string]bool{}, true
 	if !reflect.DeepEqual(acked, want) || len(acked.pids) != 4 {
 		t.Fatalf("got %+v", acked)
 	}
 	v, err := Inspect(mem, testDir)
-	if err != nil || len(v.Topics) != 1 || len(v.Deleting) != 2 || v.NextNum != 10 || len(v.Groups) != 1 || v.Groups["g"]["consumer.session.timeout.ms"] != "51000" {
+	if err != nil || len(v.Topics) != 1 || len(v.Deleting) != 4 || v.NextNum != 10 || len(v.Groups) != 1 || v.Groups["g"]["consumer.session.timeout.ms"] != "51000" {
 		t.Fatalf("got %+v, %v", v, err)
 	}
 	var dump strings.Builder

@@ -89,10 +89,13 @@ func (f *follower) expect(tb testing.TB, want string) {
 // describe returns the published view of a catalog and the state from which it is derived.
 func describe(c *Catalog) string {
 	var b strings.Builder
-	fmt.Fprintln(&b, c.Revision(), c.ClusterID(), c.Run(), c.IssueMarks(), *c.brokers.Load(), c.groups.configs)
+	fmt.Fprintln(&b, c.Revision(), c.ClusterID(), c.Run(), c.IssueMarks(), *c.brokers.Load(), c.groups.configs, c.ShareGroupsEnabled())
 	for _, t := range c.Topics() {
 		byID, _ := c.TopicByID(t.ID)
 		fmt.Fprintln(&b, t.Name, formatID(t.ID), byID == t, t.ranges, t.overrides, t.settings.Log.RetentionMillis, t.Partitions)
+		if s, found := c.StateTopic(t.ID); found {
+			fmt.Fprintln(&b, s.Name, s.ranges)
+		}
 	}
 	s := c.committer.write.staged
 	fmt.Fprintln(&b, len(c.live.byID), slices.Sorted(maps.Keys(c.live.deletions.byName)), s.count, s.dying, s.tableBytes[TableACLs])
@@ -104,7 +107,7 @@ func describe(c *Catalog) string {
 func changeAtRandom(t *testing.T, c *Catalog, r *rand.Rand) (err error) {
 	name, value, op := fmt.Sprint("n", r.IntN(3)), strconv.Itoa(50_000+r.IntN(3)), AlterOp(r.IntN(2))
 	topic, exists := c.Topic(name)
-	switch n, deleted := r.IntN(13), c.live.deletions.byName[name]; {
+	switch n, deleted := r.IntN(14), c.live.deletions.byName[name]; {
 	case n < 6 && deleted != nil:
 		return c.purgeOne(deleted.topic.ID)
 	case n < 6 && !exists:
@@ -123,6 +126,8 @@ func changeAtRandom(t *testing.T, c *Catalog, r *rand.Rand) (err error) {
 		return c.SetFeatures(map[string]int16{name: int16(op)})
 	case n == 9 && len(c.IssueMarks()) > 2:
 		return c.SetIssueMarks(c.IssueMarks()[1:])
+	case n == 10 && exists:
+		return c.EnableShareGroups([][16]byte{topic.ID})
 	case n == 9:
 		_, _, err = c.ReserveProducerIDs(0, 1000, uint32(c.Revision()))
 		return err
@@ -353,6 +358,7 @@ func TestInvalidUpdatesChangeNothing(t *testing.T) {
 		change{kind: kindTable, count: int32(TableACLs), settings: []setting{{key: "k"}}})
 	for what, x := range map[string]change{
 		"unknown topic":  {kind: kindTopicDeleted, id: [16]byte{7}},
+		"late state":     {kind: kindStateTopic, id: [16]byte{2}},
 		"name in use":    {kind: kindTopicCreated, name: "a", id: [16]byte{7}, num: 70, count: 1},
 		"name not free":  {kind: kindTopicCreated, name: "b", id: [16]byte{7}, num: 70, count: 1},
 		"invalid name":   {kind: kindTopicCreated, name: "..", id: [16]byte{7}, num: 70, count: 1},
@@ -365,7 +371,7 @@ func TestInvalidUpdatesChangeNothing(t *testing.T) {
 	} {
 		rejected(what, updateOf(flagAppend, x.encode(slices.Clip(valid))), ErrCorrupt)
 	}
-	for _, k := range []kind{kindIdentity, kindRun, kindPartitionsAdded, kindTopicDeleted, kindCounters} {
+	for _, k := range []kind{kindIdentity, kindRun, kindPartitionsAdded, kindTopicDeleted, kindCounters, kindShareGroups} {
 		other := slices.DeleteFunc(slices.Clone(history), func(c change) bool { return c.kind == k })
 		rejected("a history without "+k.String(), updateOf(flagSnapshot, encodeChanges(other...)), ErrCorrupt)
 	}

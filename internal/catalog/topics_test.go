@@ -232,7 +232,7 @@ func (n *node) append(p *partition.Partition) int64 {
 	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, RecordCount: 1}
 	now := time.Now()
 	h.BaseTimestamp, h.MaxTimestamp = now.UnixMilli(), now.UnixMilli()
-	raw, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: now.UnixMilli(), Value: []byte("v")}})
+	raw, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: now.UnixMilli(), Key: []byte("k"), Value: []byte("v")}})
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -15,6 +15,20 @@ func TestVolumeOf(t *testing.T) {
 	}
 }
 
+func TestCompanionsShareAVolume(t *testing.T) {
+	for modulus := uint32(1); modulus <= 256; modulus++ {
+		var l Layout
+		for number := range modulus {
+			l.Slots = append(l.Slots, Volume{Share: Share{number, modulus}})
+		}
+		for _, n := range []uint64{1, 1 << 40, Companion - 1} {
+			if v := l.VolumeOf(n | Companion); uint64(v.Number) != n%uint64(modulus) || !v.Has(n|Companion) {
+				t.Fatalf("the companion of partition %d is in %+v", n, v)
+			}
+		}
+	}
+}
+
 func TestBroker(t *testing.T) {
 	l := Layout{Brokers: []Broker{{ID: 1}, {ID: 5, Rack: "b"}}}
 	if b, found := l.Broker(5); !found || b.Rack != "b" {
