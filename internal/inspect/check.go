@@ -11,6 +11,8 @@
 //	volumes.go  a store or an export with several volumes
 //	dump.go     prints any file as text
 //
+// statetopic.go decodes the states of share groups for both Check and Dump.
+//
 // The checks for the files of a single log are in internal/logcheck.
 package inspect
 
@@ -350,6 +352,11 @@ func (c *check) adviseCorrupt(t catalog.TopicView, p catalog.PartitionView, file
 		return
 	}
 	partition := strings.TrimPrefix(p.Dir, t.Name+"-")
+	if t.StateOf != "" {
+		c.note("records of %s are corrupt and cannot be repaired: restore the file from a backup. They hold the progress of "+
+			"share groups in %s-%s; keep the directory %s, which has a copy of it", p.Dir, t.StateOf, partition, node.GroupsDir)
+		return
+	}
 	c.note("records of %s are corrupt and cannot be repaired: restore the file from a backup, or move consumers past them; "+
 		"`ottla dump %s` shows the offsets of the last readable batch, and "+
 		"`ottla group reset-offsets GROUP --topic %s:%s --to-offset OFFSET --execute` moves a group", p.Dir, file, t.Name, partition)

@@ -21,7 +21,7 @@ import (
 const (
 	// textBytesMax limits the size of the text files that Dump reads.
 	textBytesMax = 1 << 20
-	// groupBatchBytesMax is the size of the largest __consumer_offsets batch that is read into memory.
+	// groupBatchBytesMax is the size of the largest batch whose records Dump decodes.
 	groupBatchBytesMax = 64 << 20
 )
 
@@ -51,8 +51,8 @@ func Dump(fsys disk.FS, name string, w io.Writer) (running bool, err error) {
 		}
 	default:
 		err = logcheck.Dump(fsys, name, w)
-		if err == nil && strings.HasSuffix(name, ".log") && strings.HasPrefix(filepath.Base(filepath.Dir(filepath.Clean(name))), node.OffsetsTopic+"-") {
-			err = dumpGroupRecords(fsys, name, w)
+		if text := recordTextOf(name); err == nil && text != nil {
+			err = dumpRecords(fsys, name, w, text)
 		}
 	}
 	if running && errors.Is(err, disk.ErrLocked) {
@@ -129,7 +129,9 @@ func dumpEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 func dumpGroupEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 	_, _, err := cold.ScanBytes(num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
 		text, readable := node.GroupEntryText(key, val)
-		if !readable { // not a group entry, so try to decode it as an entry of __transaction_state
+		if isOfStateTopic(num) {
+			text, _ = shareEntryText(key, val)
+		} else if !readable { // not a group entry, so try to decode it as an entry of __transaction_state
 			if other, readable := node.TransactionEntryText(key, val); readable {
 				text = other
 			}
@@ -140,8 +142,22 @@ func dumpGroupEntries(cold *coldstate.Store, num uint64, w io.Writer) error {
 	return err
 }
 
-// dumpGroupRecords prints the decoded records of a __consumer_offsets segment, up to the first incomplete batch.
-func dumpGroupRecords(fsys disk.FS, name string, w io.Writer) error {
+// recordTextOf returns the function that describes the records of a file, or nil if it is not a segment with the
+// records of groups.
+func recordTextOf(name string) func(key, value []byte) string {
+	dir := filepath.Base(filepath.Dir(filepath.Clean(name)))
+	switch topic, _, _ := strings.Cut(dir, "-"); {
+	case !strings.HasSuffix(name, ".log"):
+	case topic == node.OffsetsTopic:
+		return node.GroupRecordText
+	case catalog.IsStateTopic(topic):
+		return shareRecordText
+	}
+	return nil
+}
+
+// dumpRecords prints the decoded records of a segment, up to the first incomplete batch.
+func dumpRecords(fsys disk.FS, name string, w io.Writer, text func(key, value []byte) string) error {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return err
@@ -170,7 +186,7 @@ func dumpGroupRecords(fsys disk.FS, name string, w io.Writer) error {
 		b, err := batch.Parse(raw)
 		if err == nil {
 			err = b.Records(func(r batch.Record) error {
-				_, err := fmt.Fprintf(w, "offset: %d %s\n", r.Offset, node.GroupRecordText(r.Key, r.Value))
+				_, err := fmt.Fprintf(w, "offset: %d %s\n", r.Offset, text(r.Key, r.Value))
 				return err
 			})
 		}

@@ -265,10 +265,17 @@ func (c *check) forget(s *store, num uint64, where, format string, args ...any) 
 	c.repairable(where, format, args...)
 }
 
-// groupEntryTexts maps each internal topic in the groups cold store to the function that decodes its entries.
-var groupEntryTexts = map[string]func(key, value []byte) (text string, readable bool){
-	node.OffsetsTopic:      node.GroupEntryText,
-	node.TransactionsTopic: node.TransactionEntryText,
+// entryTextOf returns the function that decodes a topic's entries in the groups cold store, or nil if it has none.
+func entryTextOf(t catalog.TopicView) func(key, value []byte) (text string, readable bool) {
+	switch {
+	case t.Name == node.OffsetsTopic:
+		return node.GroupEntryText
+	case t.Name == node.TransactionsTopic:
+		return node.TransactionEntryText
+	case t.StateOf != "":
+		return shareEntryText
+	}
+	return nil
 }
 
 // checkGroups checks that the groups cold store opens, that it is not ahead of its logs, and that its entries can be
@@ -278,10 +285,19 @@ func (c *check) checkGroups(ctx context.Context) error {
 		c.noteMissing(&c.groups)
 		return err
 	}
-	topics := slices.DeleteFunc(slices.Clone(c.view.Topics), func(t catalog.TopicView) bool { return groupEntryTexts[t.Name] == nil })
+	topics := slices.DeleteFunc(slices.Clone(c.view.Topics), func(t catalog.TopicView) bool { return entryTextOf(t) == nil })
+	leftovers := 0
 	err := c.compare(ctx, &c.groups, topics, c.compareGroups, func(num uint64) {
+		if isOfStateTopic(num) { // A running broker removes only the states of partitions that it has loaded.
+			leftovers++
+			return
+		}
 		c.forget(&c.groups, num, node.GroupsDir, "consumer group state is stored for a partition that does not exist (internal number %d)", num)
 	})
+	if leftovers > 0 {
+		c.note("%s still has the states of share groups in %d deleted partitions; the next startup will drop them",
+			node.GroupsDir, leftovers)
+	}
 	if err = errors.Join(err, c.groups.close()); err != nil {
 		return c.unlessCorrupt(&c.groups, err)
 	}
@@ -300,7 +316,7 @@ func (c *check) compareGroups(p catalog.PartitionView, t catalog.TopicView) erro
 	var wrong problemList
 	_, _, err = c.groups.cold.ScanBytes(p.Num, nil, nil, math.MaxInt, func(key, val []byte) ([]byte, error) {
 		c.report.GroupEntries++
-		if text, readable := groupEntryTexts[t.Name](key, val); !readable {
+		if text, readable := entryTextOf(t)(key, val); !readable {
 			wrong.add(text)
 		}
 		return nil, nil

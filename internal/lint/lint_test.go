@@ -35,7 +35,7 @@ var imports = map[string][]string{
 	"journal":     {"disk", "metrics"},
 	"logfile":     {"journal", "batch", "disk"},
 	"logcheck":    {"logfile", "journal", "batch", "disk"},
-	"inspect":     {"logcheck", "logfile", "seglog", "catalog", "coldstate", "pidstore", "producer", "batch", "disk", "node", "layout"},
+	"inspect":     {"logcheck", "logfile", "seglog", "catalog", "coldstate", "pidstore", "producer", "batch", "disk", "node", "layout", "share", "sharestate"},
 	"compact":     {"logfile", "batch"},
 	"statelog":    {"partition", "seglog", "coldstate", "batch"},
 	"seglog":      {"logfile", "compact", "journal", "batch", "disk", "metrics"},
