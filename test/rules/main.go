@@ -21,6 +21,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ottla/test/patched"
 )
 
 func main() {
@@ -87,7 +89,7 @@ func (r rule) check(root string) (damage, output string, err error) {
 
 func (r rule) runTest(root, off string) (string, error) {
 	cmd := exec.Command(filepath.Join(buildDir(root), path.Base(r.pkg)+".test"), "-test.v", "-test.timeout=3m", "-test.run=^"+r.test+"$")
-	cmd.Dir, cmd.Env = filepath.Join(root, "internal", r.pkg), append(os.Environ(), "LONG_TESTS=", switchVariable+"="+off)
+	cmd.Dir, cmd.Env = filepath.Join(root, "internal", r.pkg), append(os.Environ(), "LONG_TESTS=", patched.Variable+"="+off)
 	output, err := cmd.CombinedOutput()
 	return string(output), err
 }

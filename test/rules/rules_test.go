@@ -8,12 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ottla/test/patched"
 )
 
 const moduleRoot = "../.."
 
 func TestPatchesApply(t *testing.T) {
-	sources, err := patch(moduleRoot, rules)
+	sources, err := patched.Sources(moduleRoot, patches())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +25,7 @@ func TestPatchesApply(t *testing.T) {
 		}
 	}
 	for _, old := range []string{"text that is not there", "func "} {
-		if _, err := patch(moduleRoot, []rule{{file: rules[0].file, old: old}}); err == nil {
+		if _, err := patched.Sources(moduleRoot, []patched.Patch{{File: rules[0].file, Old: old}}); err == nil {
 			t.Errorf("a patch of %q applies", old)
 		}
 	}

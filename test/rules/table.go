@@ -2,10 +2,8 @@ package main
 
 // rule describes how to switch off one rule, and the test that must notice. Paths are relative to internal.
 type rule struct {
-	name string // the parts of one rule start with the same number
-	// old must occur once in file, and is replaced by patched. There, OLD stands for old, and OFF for a condition that
-	// holds if the rule is switched off.
-	file, old, patched string
+	name               string // the parts of one rule start with the same number
+	file, old, patched string // see patched.Patch
 	pkg, test          string
 	damage             string // a regular expression for the test's report, so that a crash or a timeout does not count
 }
