@@ -5,16 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
 
@@ -56,7 +55,7 @@ func (c *client) run(ctx context.Context, transaction func(*session) *session) {
 		if s = transaction(s); s != nil && s.ctx.Err() != nil {
 			s = nil
 		}
-		wait(ctx, c.pause)
+		faults.Wait(ctx, c.pause)
 	}
 	if s != nil {
 		s.leave()
@@ -82,7 +81,7 @@ func (c *client) connect(copies bool) *session {
 	lost, cut := context.WithCancel(context.Background())
 	s := &session{id: c.id, ctx: lost, cancel: cut}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(c.brokers...), kgo.Dialer(dial), kgo.WithContext(lost), kgo.DisableClientMetrics(),
+		kgo.SeedBrokers(c.brokers...), kgo.Dialer(faults.Dial), kgo.WithContext(lost), kgo.DisableClientMetrics(),
 		kgo.TransactionalID(c.id), kgo.TransactionTimeout(c.timeout), kgo.WithHooks(s),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(200 * time.Millisecond),
@@ -91,7 +90,7 @@ func (c *client) connect(copies bool) *session {
 	if c.old {
 		options = append(options, oldVersions())
 	}
-	c.old = len(c.grow) > 0 && !c.old
+	c.old = len(c.Grow) > 0 && !c.old
 	var err error
 	if copies {
 		options = append(options, kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(c.inputs), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -119,25 +118,11 @@ func (c *client) whereToRead() map[string]map[int32]kgo.Offset {
 	defer c.mu.Unlock()
 	from := map[string]map[int32]kgo.Offset{c.inputs: {}, c.copies: {}}
 	for topic, partitions := range from {
-		for _, p := range c.random.Perm(c.partitions)[:1+c.random.IntN(c.partitions)] {
+		for _, p := range c.random.Perm(c.Partitions)[:1+c.random.IntN(c.Partitions)] {
 			partitions[int32(p)] = kgo.NewOffset().At(max(0, c.mu.newest[c.keys[topic][p]]-before))
 		}
 	}
 	return from
-}
-
-// dial connects to a broker, and rejects a TCP self-connection. While a broker on an ephemeral port is down, the kernel
-// may give a client that same port as its source. The client would then talk to itself, and keep the broker from
-// listening.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	if c.LocalAddr().String() == c.RemoteAddr().String() {
-		return nil, errors.Join(fmt.Errorf("no broker listens at %s: %w", address, syscall.ECONNREFUSED), c.Close())
-	}
-	return c, nil
 }
 
 // crash simulates the death of the client's process. It cancels requests in flight, and neither ends the transaction

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
 
@@ -42,7 +43,7 @@ func (l *load) watchGroup(ctx context.Context) {
 	for ctx.Err() == nil {
 		_, err := l.fetchOffsets(ctx)
 		l.failed(err)
-		wait(ctx, pollInterval)
+		faults.Wait(ctx, pollInterval)
 	}
 }
 
@@ -70,7 +71,7 @@ func (l *load) awaitCopies(ctx context.Context) error {
 	}
 	o := history.Operation{Kind: history.GroupOffsets, Name: "end", Begin: l.now(), Outcome: history.Unknown}
 	var before map[string]int64
-	for progress := time.Now(); time.Since(progress) < l.stallMax(); wait(ctx, pollInterval) {
+	for progress := time.Now(); time.Since(progress) < l.stallMax(); faults.Wait(ctx, pollInterval) {
 		offsets, err := l.fetchOffsets(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -127,7 +128,7 @@ func (l *load) readLog(ctx context.Context, kind history.Kind, isolation kgo.Iso
 			from[topic][int32(p)], unfinished[key] = kgo.NewOffset().At(0), 0
 		}
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(l.brokers...), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.FetchIsolationLevel(isolation), kgo.ConsumePartitions(from))
+	client, err := kgo.NewClient(kgo.SeedBrokers(l.brokers...), kgo.Dialer(faults.Dial), kgo.DisableClientMetrics(), kgo.FetchIsolationLevel(isolation), kgo.ConsumePartitions(from))
 	if err != nil {
 		return err
 	}

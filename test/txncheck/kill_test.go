@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"ottla/test/faults"
 )
 
 // TestMain runs a deliberately faulty broker instead of the tests if the first argument is "serve". The test binary can
@@ -69,8 +71,8 @@ func TestForgetfulBroker(t *testing.T) {
 			var b bytes.Buffer
 			code := run(t.Context(), append(args, "-ottla", os.Args[0], "-for", "6s", "-clients", "4", "-seed", "1", "-transaction-timeout", "1s", "-kill-every", "1s"), &b, &b)
 			t.Log(b.String())
-			if code != codeAnomalies || !regexp.MustCompile(`was killed [1-9]`).Match(b.Bytes()) || !regexp.MustCompile(`(?m)^(lost write|torn read|skipped read): `).Match(b.Bytes()) {
-				t.Fatalf("code %d, want %d, after kills, with writes that are lost, torn or skipped", code, codeAnomalies)
+			if code != faults.CodeAnomalies || !regexp.MustCompile(`was killed [1-9]`).Match(b.Bytes()) || !regexp.MustCompile(`(?m)^(lost write|torn read|skipped read): `).Match(b.Bytes()) {
+				t.Fatalf("code %d, want %d, after kills, with writes that are lost, torn or skipped", code, faults.CodeAnomalies)
 			}
 			if err := os.RemoveAll(regexp.MustCompile(`(?m)^kept: (.*)`).FindStringSubmatch(b.String())[1]); err != nil {
 				t.Error(err)

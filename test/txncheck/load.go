@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
 
@@ -27,7 +28,6 @@ type load struct {
 	group          string // the consumer group of the clients that copy
 	keys           map[string][]string
 	admin          *kgo.Client
-	kills          int
 	stopWriting    context.CancelFunc
 	settle         time.Duration // the timeout of any step that waits for the broker
 
@@ -50,10 +50,10 @@ func record(ctx context.Context, o options, out io.Writer) ([]history.Operation,
 		return nil, err
 	}
 	defer l.admin.Close()
-	fmt.Fprintf(out, "topics %s and %s, seed %d\n", l.inputs, l.copies, o.seed)
+	fmt.Fprintf(out, "topics %s and %s, seed %d\n", l.inputs, l.copies, o.Seed)
 	err = l.runClients(ctx)
 	if o.servers != nil {
-		fmt.Fprintf(out, "the broker was killed %d times\n", l.kills)
+		fmt.Fprintf(out, "the broker was killed %d times\n", len(o.servers.Kills))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,7 +61,7 @@ func record(ctx context.Context, o options, out io.Writer) ([]history.Operation,
 }
 
 func newLoad(ctx context.Context, o options, out io.Writer) (*load, error) {
-	admin, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...), kgo.Dialer(dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	admin, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...), kgo.Dialer(faults.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.AlwaysRetryEOF()) // A killed broker can cause an EOF even on the first request of a connection.
 	if err != nil {
 		return nil, err
@@ -72,18 +72,18 @@ func newLoad(ctx context.Context, o options, out io.Writer) (*load, error) {
 	l.mu.newest, l.mu.lastHang = map[string]int64{}, l.began
 	ctx, cancel := context.WithTimeout(ctx, l.settle)
 	defer cancel()
-	if err := awaitBroker(ctx, admin); err != nil {
+	if err := faults.AwaitBroker(ctx, admin); err != nil {
 		admin.Close()
 		return nil, err
 	}
 	for _, topic := range []string{l.inputs, l.copies, l.probes} {
-		if _, err := kadm.NewClient(admin).CreateTopic(ctx, int32(o.partitions), 1, nil, topic); err != nil {
+		if _, err := kadm.NewClient(admin).CreateTopic(ctx, int32(o.Partitions), 1, nil, topic); err != nil {
 			admin.Close()
 			return nil, fmt.Errorf("topic %s: %w", topic, err)
 		}
 	}
 	for short, topic := range map[string]string{"in": l.inputs, "out": l.copies} {
-		for p := range o.partitions {
+		for p := range o.Partitions {
 			l.keys[topic] = append(l.keys[topic], fmt.Sprintf("%s-%d", short, p))
 		}
 	}
@@ -99,7 +99,7 @@ func (l *load) runClients(ctx context.Context) (err error) {
 	defer stopCopying()
 	var writers, copiers sync.WaitGroup
 	for i := range l.clients {
-		c := &client{load: l, name: fmt.Sprintf("c%d", i), old: len(l.grow) > 0 && i%4 >= 2, random: rand.New(rand.NewPCG(l.seed, uint64(i)))}
+		c := &client{load: l, name: fmt.Sprintf("c%d", i), old: len(l.Grow) > 0 && i%4 >= 2, random: rand.New(rand.NewPCG(l.Seed, uint64(i)))}
 		if i%3 == 1 {
 			copiers.Go(func() { c.run(copying, c.copy) })
 		} else {
@@ -111,9 +111,9 @@ func (l *load) runClients(ctx context.Context) (err error) {
 	case l.steps:
 		err = l.followSteps(writing, os.Stdin)
 	case l.servers != nil:
-		err = l.killRepeatedly(writing, rand.New(rand.NewPCG(l.seed, uint64(l.clients))))
+		err = l.injectFaults(writing)
 	default:
-		wait(writing, l.duration)
+		faults.Wait(writing, l.Duration)
 	}
 	stop()
 	writers.Wait()

@@ -6,7 +6,7 @@
 // and package history compares the result with the clients' operations.
 //
 //	go run ./test/txncheck -ottla BINARY -for 60s             one broker, which is killed repeatedly
-//	go run ./test/txncheck -ottla BINARY -store s3 -others    three brokers on a store, with the faults of cluster.go
+//	go run ./test/txncheck -ottla BINARY -store s3 -others    three brokers on a store, with all of test/faults
 //	go run ./test/txncheck -kafka 4.3.1                       Apache Kafka, which is killed repeatedly
 //	go run ./test/txncheck -b HOST:PORT                       running brokers, without faults
 //
@@ -38,6 +38,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -46,18 +47,15 @@ import (
 	"maps"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"ottla/test/cluster/clients"
+	"ottla/test/faults"
 	"ottla/test/txncheck/history"
-)
-
-const (
-	codeAnomalies    = 1
-	codeInconclusive = 2
 )
 
 // The values of -control.
@@ -67,25 +65,18 @@ const (
 )
 
 type options struct {
-	brokers    []string // the brokers' addresses, as HOST:PORT
-	duration   time.Duration
-	clients    int
-	partitions int
-	seed       uint64
-	timeout    time.Duration // the transaction timeout
-	valuesMax  int
-	control    string
-	steps      bool // the standard input determines the duration
-	killEvery  time.Duration
-	pause      time.Duration // between two transactions of a client
-	grow       []int         // the numbers of volumes to which the cluster grows
-	settings   []string      // of the brokers, as KEY=VALUE
-	only       []string      // the cluster faults to inject; empty means all
-	history    string        // the file to which the history is written
+	faults.Options
+	brokers   []string // the brokers' addresses, as HOST:PORT
+	clients   int
+	timeout   time.Duration // the transaction timeout
+	valuesMax int
+	control   string
+	steps     bool          // the standard input determines the duration
+	pause     time.Duration // between two transactions of a client
+	history   string        // the file to which the history is written
 
-	ottla, kafka, storeKind string
-	others, checkStore      bool
-	servers                 *servers // nil if the flag -b selects brokers that are already running
+	others, checkStore bool
+	servers            *faults.Servers // nil if the flag -b selects brokers that are already running
 }
 
 func main() {
@@ -98,35 +89,20 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	o := options{}
 	flags := flag.NewFlagSet("txncheck", flag.ContinueOnError)
 	flags.SetOutput(problems)
+	o.AddFlags(flags)
 	brokers := flags.String("b", "", "use the running brokers at these comma-separated `host:port` addresses")
-	flags.DurationVar(&o.duration, "for", time.Minute, "the duration of the load, excluding the faults unless -grow is set; the final checks can take a few more minutes")
 	flags.BoolVar(&o.steps, "steps", false, "with -b: run until the standard input ends, and respond to each of its lines when more transactions have committed")
 	flags.IntVar(&o.clients, "clients", 8, "the number of clients, at least 2; every third one copies records")
-	flags.IntVar(&o.partitions, "partitions", 4, "partitions of each of the two topics")
-	flags.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "the seed for the clients' actions and the faults; their interleaving still varies")
 	flags.DurationVar(&o.timeout, "transaction-timeout", 5*time.Second, "the time after which the broker must abort a transaction")
 	flags.IntVar(&o.valuesMax, "values", 200_000, "stop the load after this many `values`, to bound memory; each takes 2 to 3 KB with 8 clients")
 	flags.StringVar(&o.control, "control", "", "inject a client bug that the check must detect: "+controlUncommittedReads+" or "+controlResends)
-	flags.StringVar(&o.ottla, "ottla", "", "start and kill brokers of this `binary`")
-	flags.StringVar(&o.kafka, "kafka", "", "start and kill Apache Kafka of this `version`, 3.3 or later")
-	flags.StringVar(&o.storeKind, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
 	flags.BoolVar(&o.checkStore, "check-store", true, "with -store: check at the end that no transaction is open, and that the objects are intact")
 	flags.BoolVar(&o.others, "others", false, "with -store: also run the producers and copiers of test/cluster/clients")
-	flags.Func("fault", "with -store: inject only these comma-separated `faults`; may be repeated: "+strings.Join(faultNames(), ", "), func(names string) error {
-		o.only = append(o.only, strings.Split(names, ",")...)
-		return nil
-	})
-	flags.Func("grow", "with -store: grow to these comma-separated `numbers` of volumes under faults", o.setGrow)
-	flags.Func("set", "with -ottla: start the brokers with this `key=value`; may be repeated", func(setting string) error {
-		o.settings = append(o.settings, setting)
-		return nil
-	})
 	flags.DurationVar(&o.pause, "pause", 0, "the time between two transactions of a client, to save processor time")
-	flags.DurationVar(&o.killEvery, "kill-every", 10*time.Second, "the average time between two faults")
 	flags.StringVar(&o.history, "history", "", "write the history to this `file`, as JSON lines")
 	judge := flags.String("judge", "", "only check the saved history in this `file`")
 	if err := flags.Parse(args); err != nil {
-		return codeInconclusive
+		return faults.CodeInconclusive
 	}
 	o.brokers = strings.FieldsFunc(*brokers, func(r rune) bool { return r == ',' })
 	if err := o.check(); err != nil && *judge == "" {
@@ -140,27 +116,48 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 		}
 		return verdict(operations, out, problems)
 	case len(o.brokers) == 0:
-		return runWithServers(ctx, o, out, problems)
+		return faults.Run(ctx, "txncheck", o.Options, out, problems, func(s *faults.Servers) int {
+			o.servers, o.brokers, o.history = s, s.Brokers, cmp.Or(o.history, filepath.Join(s.Dir(), "history.jsonl"))
+			return runChecks(ctx, o, out, problems)
+		})
 	}
 	return recordAndCheck(ctx, o, out, problems)
 }
 
-func (o *options) setGrow(list string) error {
-	o.grow = nil
-	last := 1
-	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
-		n, err := strconv.Atoi(text)
-		if err != nil || n <= last || n%last != 0 {
-			return fmt.Errorf("%s is not a larger multiple of %d", text, last)
-		}
-		o.grow, last = append(o.grow, n), n
-	}
-	return nil
-}
-
 func inconclusive(problems io.Writer, err error) int {
 	fmt.Fprintln(problems, "txncheck:", err)
-	return codeInconclusive
+	return faults.CodeInconclusive
+}
+
+// runChecks runs all checks, even if one fails. Anomalies take precedence in the exit code.
+func runChecks(ctx context.Context, o options, out, problems io.Writer) (code int) {
+	var others *clients.Group
+	if o.others {
+		var err error
+		if others, err = clients.Start(ctx, o.brokers, o.servers.Dir()); err != nil {
+			return inconclusive(problems, err)
+		}
+		defer others.Kill()
+	}
+	if code = recordAndCheck(ctx, o, out, problems); ctx.Err() != nil {
+		return code
+	}
+	if others != nil {
+		anomalies, err := others.Finish(out)
+		if err != nil {
+			code = cmp.Or(code, inconclusive(problems, err))
+		}
+		if anomalies > 0 {
+			code = faults.CodeAnomalies
+		}
+	}
+	if o.Store != "" && o.checkStore {
+		if err := checkAtRest(ctx, o, out); err != nil {
+			fmt.Fprintln(problems, "txncheck: the check of the cluster at rest has failed:", err)
+			code = faults.CodeAnomalies
+		}
+	}
+	return code
 }
 
 func recordAndCheck(ctx context.Context, o options, out, problems io.Writer) int {
@@ -185,37 +182,22 @@ func readHistory(file string) ([]history.Operation, error) {
 
 func (o options) check() error {
 	switch {
-	case len(slices.DeleteFunc([]bool{len(o.brokers) > 0, o.ottla != "", o.kafka != ""}, func(set bool) bool { return !set })) != 1:
+	case len(slices.DeleteFunc([]bool{len(o.brokers) > 0, o.Ottla != "", o.Kafka != ""}, func(set bool) bool { return !set })) != 1:
 		return errors.New("exactly one of -b, -ottla and -kafka is needed")
 	case o.steps && len(o.brokers) == 0:
 		return errors.New("-steps needs -b")
-	case o.clients < 2 || o.partitions < 2:
+	case o.clients < 2 || o.Partitions < 2:
 		return errors.New("-clients and -partitions must be at least 2")
-	case o.storeKind != "" && o.ottla == "":
-		return errors.New("-store needs -ottla")
-	case len(o.grow) > 0 && o.partitions < slices.Max(o.grow):
-		return errors.New("-partitions must be at least the number of volumes")
-	case o.duration <= 0 || o.timeout <= 0 || o.killEvery <= 0 || o.valuesMax <= 0:
+	case o.timeout <= 0 || o.valuesMax <= 0:
 		return errors.New("durations and -values must be above 0")
 	case o.control != "" && o.control != controlUncommittedReads && o.control != controlResends:
 		return fmt.Errorf("-control %s is not known", o.control)
 	}
-	for _, name := range o.only {
-		i := slices.Index(faultNames(), name)
-		if i < 0 {
-			return fmt.Errorf("-fault %s is not known", name)
-		}
-		if err := faults()[i].check(o); err != nil {
-			return err
-		}
+	if o.Store == "" && o.others {
+		return errors.New("the clients of -others need -store")
 	}
-	if o.storeKind == "" && (o.others || len(o.only) > 0 || len(o.grow) > 0) {
-		return errors.New("-others, -fault and -grow need -store")
-	}
-	return nil
+	return o.Validate()
 }
-
-func (o options) hasStoreServer() bool { return o.storeKind == "s3" || o.storeKind == "delayed" }
 
 func saveHistory(file string, operations []history.Operation) error {
 	f, err := os.Create(file)
@@ -243,7 +225,7 @@ func verdict(operations []history.Operation, out, problems io.Writer) int {
 		fmt.Fprintf(out, "%d x %s\n", printed[fault], fault)
 	}
 	if len(anomalies) > 0 {
-		return codeAnomalies
+		return faults.CodeAnomalies
 	}
 	fmt.Fprintln(out, "no anomalies")
 	return 0

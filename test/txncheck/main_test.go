@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/test/faults"
 )
 
 // against runs txncheck against a fake in-process broker until 3,000 values have been sent. The broker is never killed.
@@ -48,8 +50,8 @@ func TestControls(t *testing.T) {
 	for control, fault := range map[string]string{controlUncommittedReads: "aborted read: ", controlResends: "duplicate: "} {
 		t.Run(control, func(t *testing.T) {
 			t.Parallel()
-			if code, out := against(t, nil, "-control", control); code != codeAnomalies || !strings.Contains(out, "\n"+fault) {
-				t.Errorf("code %d, want %d and %q", code, codeAnomalies, fault)
+			if code, out := against(t, nil, "-control", control); code != faults.CodeAnomalies || !strings.Contains(out, "\n"+fault) {
+				t.Errorf("code %d, want %d and %q", code, faults.CodeAnomalies, fault)
 			}
 		})
 	}
@@ -76,8 +78,8 @@ func TestFaultyBroker(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			if code, out := against(t, c.mistake); code != codeAnomalies || !strings.Contains(out, "\n"+c.fault) {
-				t.Errorf("code %d, want %d and %q", code, codeAnomalies, c.fault)
+			if code, out := against(t, c.mistake); code != faults.CodeAnomalies || !strings.Contains(out, "\n"+c.fault) {
+				t.Errorf("code %d, want %d and %q", code, faults.CodeAnomalies, c.fault)
 			}
 		})
 	}
@@ -108,7 +110,7 @@ func TestInvalidArguments(t *testing.T) {
 		{[]string{"-judge", empty + "x"}, "no such file"},
 	} {
 		var b bytes.Buffer
-		if code := run(t.Context(), c.args, &b, &b); code != codeInconclusive || !strings.Contains(b.String(), c.want) {
+		if code := run(t.Context(), c.args, &b, &b); code != faults.CodeInconclusive || !strings.Contains(b.String(), c.want) {
 			t.Errorf("%v: code %d and %q, want %q", c.args, code, b.String(), c.want)
 		}
 	}

@@ -6,12 +6,29 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 
+	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
 
 // stepCommits is the number of commits that shows that the brokers work after a step.
 const stepCommits = 20
+
+// faultCommits is the number of commits that shows that the clients have survived a fault.
+const faultCommits = 3
+
+// injectFaults keeps the load running under faults.
+func (l *load) injectFaults(ctx context.Context) error {
+	err := l.servers.Inject(ctx, rand.New(rand.NewPCG(l.Seed, uint64(l.clients))), faults.Load{
+		Admin: l.admin, Probes: l.probes, Settle: l.settle, Out: l.out,
+		AwaitProgress: func(ctx context.Context) error { return l.awaitCommits(ctx, faultCommits, "the last fault") },
+	})
+	if err != nil || len(l.Grow) == 0 {
+		return err
+	}
+	return l.checkVersions()
+}
 
 // followSteps keeps the load running while another program changes the brokers. That program writes a line after each
 // of its steps, and gets a line in response once more transactions have committed. The end of steps ends the load.
@@ -28,7 +45,7 @@ func (l *load) followSteps(ctx context.Context, steps io.Reader) error {
 
 // awaitCommits waits until count more transactions have committed.
 func (l *load) awaitCommits(ctx context.Context, count int, step string) error {
-	for want, deadline := l.committed()+count, l.now()+l.settle; l.committed() < want; wait(ctx, pollInterval) {
+	for want, deadline := l.committed()+count, l.now()+l.settle; l.committed() < want; faults.Wait(ctx, pollInterval) {
 		if ctx.Err() != nil {
 			return errors.New("the load was interrupted, or reached -values, before the last step")
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ottla/test/faults"
 	"ottla/test/txncheck/history"
 )
 
@@ -76,7 +77,7 @@ func (c *client) write(s *session) *session {
 // places chooses the targets of a transaction: a few values for each of at least two partitions.
 func (c *client) places() (out []target) {
 	const valuesMax = 3
-	for _, p := range c.random.Perm(c.partitions)[:2+c.random.IntN(c.partitions-1)] {
+	for _, p := range c.random.Perm(c.Partitions)[:2+c.random.IntN(c.Partitions-1)] {
 		for range 1 + c.random.IntN(valuesMax) {
 			out = append(out, target{topic: c.inputs, partition: int32(p)})
 		}
@@ -105,7 +106,7 @@ func (c *client) finish(s *session, o *history.Operation) (next *session) {
 	case crashesInCommit:
 		defer time.AfterFunc(c.crashDelay(), s.crash).Stop()
 	case timesOut:
-		wait(s.ctx, c.timeout+time.Duration(c.random.Int64N(int64(c.timeout))))
+		faults.Wait(s.ctx, c.timeout+time.Duration(c.random.Int64N(int64(c.timeout))))
 	case isFenced:
 		next = c.connect(false)
 		taking, cancel := context.WithTimeout(s.ctx, c.settle/2)
@@ -155,7 +156,7 @@ func (c *client) copy(s *session) *session {
 	}
 	var places []target
 	for i := range o.Read {
-		places = append(places, target{c.copies, int32(c.random.IntN(c.partitions)), &o.Read[i].Place})
+		places = append(places, target{c.copies, int32(c.random.IntN(c.Partitions)), &o.Read[i].Place})
 	}
 	if err := c.send(s, &o, places); err != nil {
 		c.end(&o, err)
@@ -207,18 +208,11 @@ func (c *client) crashDelay() time.Duration {
 	return time.Duration(c.random.Int64N(int64(10 * time.Millisecond)))
 }
 
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 // resend sends a record again, as a non-idempotent producer does after a lost response.
 func (c *client) resend(r history.Record, to target) {
 	if c.resender == nil {
 		var err error
-		c.resender, err = kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.Dialer(dial), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		c.resender, err = kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.Dialer(faults.Dial), kgo.DisableIdempotentWrite(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		if err != nil {
 			panic("BUG: options of the client: " + err.Error())
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// oldVersions limits a client to version 1 of transactions, and to Produce requests that name their topics.
+// oldVersions limits a client to version 1 of transactions.
 func oldVersions() kgo.Opt { return kgo.MaxVersions(kversion.V3_7_0()) }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite. It detects the version of transactions that the client really uses.

@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 // A single Kafka 4.3.1 that is its own controller does not pass. After a kill, it believes for a moment that it still
 // leads its partitions, resumes the transactions that it finds, and calls them complete without writing their markers.
 // Its log then has "Couldn't find leader endpoint for partitions".
-func (s *servers) startKafka(ctx context.Context, version string) (addresses []string, err error) {
+func (s *Servers) startKafka(ctx context.Context, version string) (addresses []string, err error) {
 	var broker, controller string
 	if err := harness.FreeAddresses(&broker, &controller); err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ func (s *servers) startKafka(ctx context.Context, version string) (addresses []s
 	create := func(role, heap string, settings ...string) (*harness.Kafka, error) {
 		return harness.NewKafka(ctx, harness.KafkaOptions{
 			Version: version, Dir: filepath.Join(s.cluster.Dir, role), Address: broker, JVM: []string{heap},
-			Settings: slices.Concat(harness.KafkaSmall, settings, []string{"process.roles=" + role,
+			Settings: slices.Concat(harness.KafkaSmall, s.Settings, settings, []string{"process.roles=" + role,
 				"controller.quorum.voters=2@" + controller, "broker.session.timeout.ms=6000", "broker.heartbeat.interval.ms=1000"}),
 		})
 	}
@@ -41,8 +41,8 @@ func (s *servers) startKafka(ctx context.Context, version string) (addresses []s
 }
 
 // restartKafka kills the broker, and starts it when its session at the controller has expired.
-func (s *servers) restartKafka(ctx context.Context) error {
+func (s *Servers) restartKafka(ctx context.Context) error {
 	s.kafka.Kill()
-	wait(ctx, 8*time.Second)
+	Wait(ctx, 8*time.Second)
 	return s.kafka.Start(ctx)
 }

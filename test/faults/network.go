@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"context"
@@ -47,14 +47,14 @@ func (k *link) route(o *harness.Options, hasStoreServer bool) error {
 }
 
 // exited closes the peer port of a broker that has exited. Other brokers detect the exit by that.
-func (s *servers) exited(broker int) {
+func (s *Servers) exited(broker int) {
 	if s.links != nil {
 		s.links[broker].peers.refuse()
 	}
 }
 
 // relaunch starts a broker that has exited.
-func (s *servers) relaunch(broker int) error {
+func (s *Servers) relaunch(broker int) error {
 	if err := s.cluster.Relaunch(broker); err != nil || s.links == nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (c *cluster) cut(p *proxy, broker int) (repair func() error) {
 // cutPeers cuts the peer ports of the victim and of a random set of other brokers.
 func (c *cluster) cutPeers() (time.Duration, error) {
 	var brokers []int
-	for b := range c.brokers {
+	for b := range c.Brokers {
 		if c.random.IntN(3) == 0 || b == c.victim {
 			brokers = append(brokers, b)
 		}
@@ -89,17 +89,17 @@ func (c *cluster) cutPeers() (time.Duration, error) {
 
 // isolate cuts all peer ports for so long that only the controller still serves.
 func (c *cluster) isolate() (time.Duration, error) {
-	return c.cutPeerPorts(c.random.Perm(len(c.brokers)), isolation)
+	return c.cutPeerPorts(c.random.Perm(len(c.Brokers)), isolation)
 }
 
 // cutPeerPorts returns the outage, measured from the repair.
 func (c *cluster) cutPeerPorts(brokers []int, d time.Duration) (outage time.Duration, err error) {
 	var repairs []func() error
 	for _, b := range brokers {
-		repairs = append(repairs, c.cut(&c.servers.links[b].peers, b))
+		repairs = append(repairs, c.cut(&c.links[b].peers, b))
 	}
 	c.note("repaired after %.1f s", d.Seconds())
-	wait(context.Background(), d)
+	Wait(context.Background(), d)
 	for _, repair := range repairs {
 		err = errors.Join(err, repair())
 	}
@@ -111,5 +111,5 @@ func (c *cluster) cutPeerPorts(brokers []int, d time.Duration) (outage time.Dura
 
 // cutStore cuts the victim off from the store. Clients and other brokers still reach it.
 func (c *cluster) cutStore() (time.Duration, error) {
-	return c.outlast(c.cut(&c.servers.links[c.victim].store, c.victim))
+	return c.outlast(c.cut(&c.links[c.victim].store, c.victim))
 }

@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"context"
@@ -63,7 +63,7 @@ func (p *proxy) stall() (resume func()) {
 
 func (p *proxy) forward(ctx context.Context, client net.Conn) {
 	defer client.Close()
-	server, err := dial(ctx, "tcp", p.target)
+	server, err := Dial(ctx, "tcp", p.target)
 	if err != nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"context"
@@ -25,20 +25,6 @@ const (
 	noBroker      = -1
 )
 
-// retry calls try until it succeeds, and returns its last error if that takes longer than limit.
-func retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
-	for deadline := time.Now().Add(limit); ; wait(ctx, probeInterval) {
-		attempt, cancel := context.WithTimeout(ctx, probeMax)
-		err := try(attempt)
-		if cancel(); err == nil {
-			return nil
-		}
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return fmt.Errorf("gave up after %v: %w", limit, err)
-		}
-	}
-}
-
 // awaitWrites waits until each partition of the probe topic has acknowledged a record, and updates c.leaders.
 func (c *cluster) awaitWrites() error {
 	h := batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: batch.NoSequence, LeaderEpoch: -1}
@@ -48,13 +34,13 @@ func (c *cluster) awaitWrites() error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	c.leaders = slices.Repeat([]int{noBroker}, c.partitions)
-	errs := make([]error, len(c.brokers))
+	c.leaders = slices.Repeat([]int{noBroker}, c.Partitions)
+	errs := make([]error, len(c.Brokers))
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for b, seed := range c.direct.SeedBrokers() {
 		probes.Go(func() {
-			errs[b] = retry(ctx, c.settle, func(ctx context.Context) error {
+			errs[b] = Retry(ctx, c.Settle, func(ctx context.Context) error {
 				mu.Lock()
 				req := c.probeRequest(records)
 				mu.Unlock()
@@ -79,7 +65,7 @@ func (c *cluster) awaitWrites() error {
 
 // probeRequest returns a request with the records for each partition whose leader is unknown.
 func (c *cluster) probeRequest(records []byte) *kmsg.ProduceRequest {
-	topic := kmsg.ProduceRequestTopic{Topic: c.probes}
+	topic := kmsg.ProduceRequestTopic{Topic: c.Probes}
 	for p, leader := range c.leaders {
 		if leader == noBroker {
 			topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: int32(p), Records: records})
@@ -114,22 +100,22 @@ type view struct {
 }
 
 func (c *cluster) viewOf(ctx context.Context, broker *kgo.Broker) (v view, err error) {
-	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &c.probes}}}).RequestWith(ctx, broker)
+	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &c.Probes}}}).RequestWith(ctx, broker)
 	if err != nil {
 		return v, err
 	}
-	if len(m.Topics) != 1 || len(m.Topics[0].Partitions) != c.partitions {
+	if len(m.Topics) != 1 || len(m.Topics[0].Partitions) != c.Partitions {
 		return v, fmt.Errorf("the metadata lacks partitions: %+v", m.Topics)
 	}
 	index := func(id int32) int {
 		for _, b := range m.Brokers {
 			if b.NodeID == id {
-				return slices.Index(c.brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+				return slices.Index(c.Brokers, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
 			}
 		}
 		return noBroker
 	}
-	v = view{map[int]int32{}, index(m.ControllerID), make([]int, c.partitions), make([]int32, c.partitions)}
+	v = view{map[int]int32{}, index(m.ControllerID), make([]int, c.Partitions), make([]int32, c.Partitions)}
 	for _, b := range m.Brokers {
 		v.ids[index(b.NodeID)] = b.NodeID
 	}

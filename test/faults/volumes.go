@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"context"
@@ -15,28 +15,26 @@ const (
 	balanceMax = 2 * time.Minute
 	// pauseInterval is how often awaitPause polls. A split of a small volume takes only tens of milliseconds.
 	pauseInterval = 10 * time.Millisecond
-	// faultCommits is the number of commits that shows that the clients have survived a fault.
-	faultCommits = 3
 )
 
-// growUnderFaults injects faults for c.duration, and grows the cluster in the first half of that time. It ends with the
+// growUnderFaults injects faults for c.Duration, and grows the cluster in the first half of that time. It ends with the
 // volumes spread evenly over all brokers.
 func (c *cluster) growUnderFaults(ctx context.Context) error {
-	started, period := time.Now(), c.duration/time.Duration(6*len(c.grow))
-	for grown := 0; grown < len(c.grow) || time.Since(started) < c.duration; {
-		if wait(ctx, c.killEvery/2+c.upTo(c.killEvery)); ctx.Err() != nil {
-			return errors.New("the load was interrupted, or reached -values, before the last fault")
+	started, period := time.Now(), c.Duration/time.Duration(6*len(c.Grow))
+	for grown := 0; grown < len(c.Grow) || time.Since(started) < c.Duration; {
+		if Wait(ctx, c.KillEvery/2+c.upTo(c.KillEvery)); ctx.Err() != nil {
+			return errors.New("the load was interrupted, or reached its limit, before the last fault")
 		}
-		if err := c.awaitAgreement(ctx, c.settle, false); err != nil {
+		if err := c.awaitAgreement(ctx, c.Settle, false); err != nil {
 			return err
 		}
-		if c.victim = c.random.IntN(len(c.brokers)); c.random.IntN(4) == 0 {
+		if c.victim = c.random.IntN(len(c.Brokers)); c.random.IntN(4) == 0 {
 			c.victim = c.view.controller
 		}
 		var err error
 		switch f := c.nextFault(); {
-		case grown < len(c.grow) && time.Since(started) >= time.Duration(3*grown+1)*period:
-			err = c.injectIntoSplit(ctx, f, c.grow[grown])
+		case grown < len(c.Grow) && time.Since(started) >= time.Duration(3*grown+1)*period:
+			err = c.injectIntoSplit(ctx, f, c.Grow[grown])
 			grown++
 		case f.name != drainFault && c.random.IntN(3) == 0:
 			err = c.injectIntoHandover(ctx, f)
@@ -44,7 +42,7 @@ func (c *cluster) growUnderFaults(ctx context.Context) error {
 			err = c.inject(f)
 		}
 		if err == nil {
-			err = c.awaitCommits(ctx, faultCommits, "the last fault")
+			err = c.AwaitProgress(ctx)
 		}
 		if err != nil {
 			return err
@@ -53,27 +51,27 @@ func (c *cluster) growUnderFaults(ctx context.Context) error {
 	if err := c.awaitAgreement(ctx, balanceMax, true); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.out, "after %.0f s, all brokers report the leaders %s\n", time.Since(started).Seconds(), digits(c.view.leaders))
-	return c.checkVersions()
+	fmt.Fprintf(c.Out, "after %.0f s, all brokers report the leaders %s\n", time.Since(started).Seconds(), digits(c.view.leaders))
+	return nil
 }
 
 // awaitAgreement waits until all brokers report the same complete metadata, and stores it in c.view. If balanced is
 // set, their numbers of volumes must also differ by at most one.
 func (c *cluster) awaitAgreement(ctx context.Context, limit time.Duration, balanced bool) error {
-	return retry(ctx, limit, func(ctx context.Context) error {
+	return Retry(ctx, limit, func(ctx context.Context) error {
 		for b, seed := range c.direct.SeedBrokers() {
 			v, err := c.viewOf(ctx, seed)
 			switch {
 			case err != nil:
 				return fmt.Errorf("%s: %w", brokerName(b), err)
-			case len(v.ids) != len(c.brokers) || v.controller == noBroker || slices.Contains(v.leaders, noBroker):
+			case len(v.ids) != len(c.Brokers) || v.controller == noBroker || slices.Contains(v.leaders, noBroker):
 				return fmt.Errorf("the metadata of %s is incomplete: %+v", brokerName(b), v)
 			case b > 0 && !reflect.DeepEqual(v, c.view):
 				return fmt.Errorf("the brokers disagree: %+v and %+v", c.view, v)
 			}
 			c.view = v
 		}
-		counts := make([]int, len(c.brokers))
+		counts := make([]int, len(c.Brokers))
 		for _, b := range c.view.leaders[:c.volumes] { // consecutive partitions are in different volumes
 			counts[b]++
 		}
@@ -93,7 +91,7 @@ func (c *cluster) injectIntoSplit(ctx context.Context, f fault, volumes int) err
 	defer cancel(nil)
 	grown := make(chan error, 1)
 	go func() {
-		_, err := c.servers.command(ctx, "grow", "--volumes", strconv.Itoa(volumes), "--yes")
+		_, err := c.command(ctx, "grow", "--volumes", strconv.Itoa(volumes), "--yes")
 		if grown <- err; err != nil {
 			cancel(err)
 		}
@@ -110,7 +108,7 @@ func (c *cluster) injectIntoSplit(ctx context.Context, f fault, volumes int) err
 
 // injectIntoHandover drains a broker, and injects a fault when a volume changes owners.
 func (c *cluster) injectIntoHandover(ctx context.Context, f fault) error {
-	undo, err := c.startDrain(c.view.leaders[c.random.IntN(c.partitions)])
+	undo, err := c.startDrain(c.view.leaders[c.random.IntN(c.Partitions)])
 	if err == nil {
 		err = c.awaitPause(ctx, "a handover")
 	}
@@ -124,9 +122,9 @@ func (c *cluster) injectIntoHandover(ctx context.Context, f fault) error {
 
 // awaitPause waits until a broker closes a volume. It usually makes that broker the victim.
 func (c *cluster) awaitPause(ctx context.Context, event string) error {
-	ctx, cancel := context.WithTimeout(ctx, c.settle)
+	ctx, cancel := context.WithTimeout(ctx, c.Settle)
 	defer cancel()
-	for ; ctx.Err() == nil; wait(ctx, pauseInterval) {
+	for ; ctx.Err() == nil; Wait(ctx, pauseInterval) {
 		for b, seed := range c.direct.SeedBrokers() {
 			v, err := c.viewOf(ctx, seed)
 			for p, leader := range c.view.leaders {
@@ -140,7 +138,7 @@ func (c *cluster) awaitPause(ctx context.Context, event string) error {
 				if c.note("%s %s on %s", when, event, brokerName(b)); c.random.IntN(3) > 0 {
 					c.victim = b
 				}
-				wait(ctx, c.upTo(5*pauseInterval))
+				Wait(ctx, c.upTo(5*pauseInterval))
 				return nil
 			}
 		}
@@ -150,9 +148,9 @@ func (c *cluster) awaitPause(ctx context.Context, event string) error {
 
 func (c *cluster) startDrain(broker int) (undo func() error, err error) {
 	id := fmt.Sprint(c.view.ids[broker])
-	_, err = c.servers.command(context.Background(), "drain", id)
+	_, err = c.command(context.Background(), "drain", id)
 	return func() error {
-		_, err := c.servers.command(context.Background(), "drain", id, "--undo")
+		_, err := c.command(context.Background(), "drain", id, "--undo")
 		return err
 	}, err
 }
@@ -164,7 +162,7 @@ func (c *cluster) drain() (outage time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
-	err = retry(context.Background(), c.settle, func(ctx context.Context) error {
+	err = Retry(context.Background(), c.Settle, func(ctx context.Context) error {
 		v, err := c.viewOf(ctx, c.direct.SeedBrokers()[c.victim])
 		if err == nil && slices.Contains(v.leaders, c.victim) {
 			err = fmt.Errorf("the drained broker still reports the leaders %s", digits(v.leaders))

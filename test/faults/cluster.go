@@ -1,4 +1,4 @@
-package main
+package faults
 
 import (
 	"context"
@@ -16,7 +16,8 @@ import (
 
 // cluster injects faults into brokers that share a store.
 type cluster struct {
-	*load
+	*Servers
+	Load
 	random  *rand.Rand
 	direct  *kgo.Client // its seeds are the brokers, in order
 	volumes int
@@ -54,11 +55,11 @@ func faults() []fault {
 }
 
 // check returns an error if the options do not allow the fault.
-func (f fault) check(o options) error {
+func (f fault) check(o Options) error {
 	switch {
 	case f.needsStoreServer && !o.hasStoreServer():
 		return errors.New("-fault " + f.name + " needs -store s3 or delayed")
-	case f.needsGrow && len(o.grow) == 0:
+	case f.needsGrow && len(o.Grow) == 0:
 		return errors.New("-fault " + f.name + " needs -grow")
 	}
 	return nil
@@ -74,7 +75,7 @@ func faultNames() (names []string) {
 func (c *cluster) nextFault() fault {
 	if len(c.left) == 0 {
 		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
-			return len(c.only) > 0 && !slices.Contains(c.only, f.name) || f.check(c.options) != nil
+			return len(c.Only) > 0 && !slices.Contains(c.Only, f.name) || f.check(c.Options) != nil
 		})
 		c.random.Shuffle(len(c.left), func(i, k int) { c.left[i], c.left[k] = c.left[k], c.left[i] })
 	}
@@ -105,7 +106,7 @@ func (c *cluster) inject(f fault) error {
 		return fmt.Errorf("%s: %w", line, err)
 	}
 	c.outages[f.name] = append(c.outages[f.name], outage)
-	fmt.Fprintf(c.out, "%s: leaders %s, then %s; clients could write after %.2f s\n",
+	fmt.Fprintf(c.Out, "%s: leaders %s, then %s; clients could write after %.2f s\n",
 		line, digits(c.view.leaders), digits(c.leaders), outage.Seconds())
 	return nil
 }
@@ -123,7 +124,7 @@ func (c *cluster) summarize() {
 	for _, name := range faultNames() {
 		if all := c.outages[name]; len(all) > 0 {
 			slices.Sort(all)
-			fmt.Fprintf(c.out, "%-9s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
+			fmt.Fprintf(c.Out, "%-9s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
 				name, len(all), all[len(all)/2].Seconds(), all[len(all)-1].Seconds())
 		}
 	}
@@ -149,7 +150,7 @@ func (c *cluster) killVictim() (outage time.Duration, err error) {
 
 // killAll kills all brokers together. The outage is measured from their restart.
 func (c *cluster) killAll() (time.Duration, error) {
-	all := c.random.Perm(len(c.brokers))
+	all := c.random.Perm(len(c.Brokers))
 	if err := c.kill(all...); err != nil {
 		return 0, err
 	}
@@ -168,14 +169,14 @@ func (c *cluster) killNext() (outage time.Duration, err error) {
 	if err := c.kill(first); err != nil {
 		return 0, err
 	}
-	wait(context.Background(), c.upTo(takeOver))
-	second := (first + 1 + c.random.IntN(len(c.brokers)-1)) % len(c.brokers)
+	Wait(context.Background(), c.upTo(takeOver))
+	second := (first + 1 + c.random.IntN(len(c.Brokers)-1)) % len(c.Brokers)
 	c.note("%s was killed next", brokerName(second))
 	began := time.Now()
 	if err := c.kill(second); err != nil {
 		return 0, err
 	}
-	if len(c.brokers) > 2 {
+	if len(c.Brokers) > 2 {
 		outage, err = c.outage(began)
 		return outage, errors.Join(err, c.restart(first, second))
 	}
@@ -197,7 +198,7 @@ func (c *cluster) freeze() (time.Duration, error) {
 func (c *cluster) outlast(repair func() error) (time.Duration, error) {
 	const longer = 3 * time.Second
 	outage, err := c.outage(time.Now())
-	wait(context.Background(), c.upTo(longer))
+	Wait(context.Background(), c.upTo(longer))
 	return outage, errors.Join(err, repair())
 }
 
@@ -206,10 +207,10 @@ func (c *cluster) terminate() (outage time.Duration, err error) {
 	ended, began := c.victim, time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
-	b, stopped := c.servers.cluster.Brokers[ended], make(chan error, 1)
+	b, stopped := c.cluster.Brokers[ended], make(chan error, 1)
 	go func() {
 		err := b.Stop(ctx)
-		c.servers.exited(ended)
+		c.exited(ended)
 		stopped <- err
 	}()
 	if err := c.awaitEnd(ended); err != nil {
@@ -224,9 +225,9 @@ func (c *cluster) interruptStore() (time.Duration, error) {
 	const down = 2 * time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), startMax)
 	defer cancel()
-	c.servers.store.Kill()
-	wait(ctx, down)
-	if err := c.servers.store.Restart(ctx); err != nil {
+	c.store.Kill()
+	Wait(ctx, down)
+	if err := c.store.Restart(ctx); err != nil {
 		return 0, err
 	}
 	return c.outage(time.Now())
@@ -237,9 +238,9 @@ func (c *cluster) restart(brokers ...int) (err error) {
 	for _, b := range brokers {
 		if c.random.IntN(3) == 0 {
 			c.note("%s has lost its local data", brokerName(b))
-			err = errors.Join(err, os.RemoveAll(c.servers.cluster.Brokers[b].Data))
+			err = errors.Join(err, os.RemoveAll(c.cluster.Brokers[b].Data))
 		}
-		err = errors.Join(err, c.servers.relaunch(b))
+		err = errors.Join(err, c.relaunch(b))
 	}
 	return err
 }

@@ -1,0 +1,126 @@
+package faults
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"ottla/test/cluster/delayed"
+	"ottla/test/harness"
+)
+
+// abortSoon makes a broker abort a transaction soon after its timeout, not up to ten seconds later.
+const abortSoon = "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000"
+
+// sweepSoon makes brokers delete objects during the run, so that a wrong deletion after a split shows.
+const sweepSoon = "store.delete.delay.ms=1000"
+
+// The exit codes of a checker, other than 0.
+const (
+	CodeAnomalies    = 1
+	CodeInconclusive = 2
+)
+
+// Kill is the SIGKILL of a broker.
+type Kill struct {
+	Broker string    // its address
+	At     time.Time // just before the signal
+}
+
+// Servers holds the brokers and the store that this program has started.
+type Servers struct {
+	Options
+	Brokers []string // the addresses
+	Kills   []Kill   // written by Inject
+
+	cluster harness.Cluster
+	store   *harness.Store // nil for a single broker
+	links   []*link        // by broker; nil unless the flag -grow is set
+
+	kafka, controller *harness.Kafka // nil unless the flag -kafka is set
+}
+
+// Run starts the servers in a temporary directory, calls check, and returns the exit code. An unexpected exit of a
+// broker is an anomaly. The directory is kept after a failure.
+func Run(ctx context.Context, name string, o Options, out, problems io.Writer, check func(*Servers) int) (code int) {
+	inconclusive := func(err error) int {
+		fmt.Fprintf(problems, "%s: %v\n", name, err)
+		return CodeInconclusive
+	}
+	dir, err := os.MkdirTemp("", name+"-")
+	if err != nil {
+		return inconclusive(err)
+	}
+	s := &Servers{Options: o, cluster: harness.Cluster{Binary: o.Ottla, Dir: dir, Env: o.Env}}
+	if s.Brokers, err = s.start(ctx); err != nil {
+		code = inconclusive(err)
+	} else {
+		code = check(s)
+	}
+	if err := s.close(); err != nil {
+		fmt.Fprintln(out, err)
+		code = CodeAnomalies
+	}
+	if code != 0 {
+		fmt.Fprintln(problems, "kept:", dir)
+	} else if err := os.RemoveAll(dir); err != nil {
+		return inconclusive(err)
+	}
+	return code
+}
+
+// Dir returns the directory with the data and the logs.
+func (s *Servers) Dir() string { return s.cluster.Dir }
+
+// Pid returns the process id of an Ottla broker.
+func (s *Servers) Pid(broker int) int { return s.cluster.Brokers[broker].Pid() }
+
+// start starts the servers, and returns the addresses of the brokers.
+func (s *Servers) start(ctx context.Context) (addresses []string, err error) {
+	if s.Kafka != "" {
+		return s.startKafka(ctx, s.Kafka)
+	}
+	brokers := 1
+	if s.Store != "" {
+		s.store, err = harness.StartStore(ctx, harness.StoreOptions{Kind: s.Store, Dir: filepath.Join(s.cluster.Dir, "store"), Delays: delayed.S3()})
+		if err != nil {
+			return nil, err
+		}
+		brokers, s.cluster.Store = 3, s.store.Location
+	}
+	ctx, cancel := context.WithTimeout(ctx, startMax)
+	defer cancel()
+	for range brokers {
+		b := harness.Options{Settings: append([]string{abortSoon}, s.Settings...)}
+		if len(s.Grow) > 0 {
+			k := &link{}
+			s.links, b.Settings = append(s.links, k), append(b.Settings, sweepSoon)
+			if err := k.route(&b, s.hasStoreServer()); err != nil {
+				return nil, err
+			}
+		}
+		if _, err := s.cluster.AddWith(ctx, b); err != nil {
+			return nil, err
+		}
+	}
+	return s.cluster.Addresses(), nil
+}
+
+func (s *Servers) close() error {
+	for _, k := range []*harness.Kafka{s.kafka, s.controller} {
+		if k != nil {
+			k.Kill()
+		}
+	}
+	for _, k := range s.links {
+		defer k.peers.refuse()
+		defer k.store.refuse()
+	}
+	if s.store != nil {
+		defer s.store.Kill()
+	}
+	return s.cluster.Close()
+}
