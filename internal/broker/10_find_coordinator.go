@@ -2,7 +2,10 @@ package broker
 
 import (
 	"context"
+	"encoding/base64"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,12 +19,15 @@ import (
 // Kafka answers COORDINATOR_NOT_AVAILABLE until it is there, here the answer waits for it. Any
 // key is a group's, the empty one too.
 //
-// The same goes for transactions and __transaction_state. Share groups, which need version 6, are refused with
-// INVALID_REQUEST, as Kafka refuses a kind of coordinator that it does not have (KafkaApis.getCoordinator), and with words that
-// say so. COORDINATOR_NOT_AVAILABLE would be retried for ever without a word to the user.
-// Keys come one at a time before version 4 (KIP-699).
+// The same applies to transactions and __transaction_state. Keys come one at a time before version 4 (KIP-699).
 //
-// Rights: DESCRIBE on the group or the transactional id.
+// Share consumers use the key type of groups. The type SHARE, with keys of the form group:topicId:partition, is for
+// calls between Kafka's brokers. Ottla has no share coordinator, and returns the group's coordinator.
+//
+// A type that the broker does not serve gets INVALID_REQUEST, because clients would retry COORDINATOR_NOT_AVAILABLE
+// forever.
+//
+// Permissions: DESCRIBE on the group or the transactional id, or CLUSTER_ACTION for the type SHARE.
 
 const (
 	findCoordinatorBatchMin   = 4
@@ -65,7 +71,7 @@ func (b *Broker) coordinatorRefusal(req *kmsg.FindCoordinatorRequest) string {
 		return "unknown coordinator type"
 	case kind == coordinatorShare && req.Version < findCoordinatorShareMin:
 		return "share groups need version 6 of FindCoordinator"
-	case kind == coordinatorShare:
+	case kind == coordinatorShare && !b.has(needsShares):
 		return "this broker does not support share groups"
 	case kind == coordinatorTransaction && !b.has(needsTransactions):
 		return "this broker does not serve transactions"
@@ -78,6 +84,7 @@ func (b *Broker) coordinatorRefusal(req *kmsg.FindCoordinatorRequest) string {
 // coordinatorAt is what is known of a coordinator: where it is, or why there is none.
 type coordinatorAt struct {
 	key     string
+	id      string // the group or transactional id in key
 	node    node
 	code    int16
 	message string
@@ -85,7 +92,7 @@ type coordinatorAt struct {
 
 // checkCoordinatorKey returns an entry without a node. It has an error code if the key is rejected.
 func (b *Broker) checkCoordinatorKey(r *wire.Request, req *kmsg.FindCoordinatorRequest, key string) coordinatorAt {
-	c := coordinatorAt{key: key, node: node{id: -1, port: -1}}
+	c := coordinatorAt{key: key, id: key, node: node{id: -1, port: -1}}
 	switch why := b.coordinatorRefusal(req); {
 	case req.CoordinatorType == coordinatorGroup && !b.may(r, opDescribe, ofGroup, key):
 		c.code, c.message = codeGroupAuth, errGroupAuth.Error()
@@ -93,8 +100,30 @@ func (b *Broker) checkCoordinatorKey(r *wire.Request, req *kmsg.FindCoordinatorR
 		c.code, c.message = codeTransactionalIDAuth, "Transactional Id authorization failed."
 	case why != "":
 		c.code, c.message = codeInvalidRequest, why
+	case req.CoordinatorType == coordinatorShare && !b.mayCluster(r, opClusterAction):
+		c.code, c.message = codeClusterAuth, errClusterAuth.Error()
+	case req.CoordinatorType == coordinatorShare:
+		if c.id = groupOfShareKey(key); strings.TrimSpace(c.id) == "" {
+			c.code, c.message = codeInvalidRequest, "the key must have the form group:topicId:partition"
+		}
 	}
 	return c
+}
+
+// groupOfShareKey returns the group in a key of the type SHARE, or "" if the key is malformed.
+func groupOfShareKey(key string) string {
+	parts := strings.Split(key, ":")
+	n := len(parts) - 2 // The group may contain colons.
+	if n < 1 {
+		return ""
+	}
+	if id, err := base64.RawURLEncoding.DecodeString(strings.TrimSuffix(parts[n], "==")); err != nil || len(id) != 16 {
+		return ""
+	}
+	if _, err := strconv.ParseInt(parts[n+1], 10, 32); err != nil {
+		return ""
+	}
+	return strings.Join(parts[:n], ":")
 }
 
 // locateCoordinators completes the entries that have no error. t is the internal topic, or nil if it is missing.
@@ -106,7 +135,7 @@ func (b *Broker) locateCoordinators(r *wire.Request, t *catalog.Topic, found []c
 			continue
 		}
 		if t != nil {
-			if n := w.node(w.leader(t.Number(shardOf(t, c.key))).id); n != nil {
+			if n := w.node(w.leader(t.Number(shardOf(t, c.id))).id); n != nil {
 				c.node = *n
 				continue
 			}

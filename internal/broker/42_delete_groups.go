@@ -13,6 +13,9 @@ import (
 // Groups without members, with their committed offsets, also groups that are nothing but
 // committed offsets; a group that is named twice is deleted once. When the answer is sent they
 // are durably gone.
+//
+// A share group is deleted after its states. If their volumes do not respond in time, the group gets
+// COORDINATOR_NOT_AVAILABLE, and the deletion continues.
 
 func (b *Broker) handleDeleteGroups(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)

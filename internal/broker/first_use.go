@@ -79,7 +79,7 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, r *wire.Request, kind 
 	case t != nil:
 		return t
 	case b.o.Cluster != nil:
-		req := &kmsg.FindCoordinatorRequest{Version: findCoordinatorBatchMin, CoordinatorType: kind, CoordinatorKeys: []string{key}}
+		req := &kmsg.FindCoordinatorRequest{Version: findCoordinatorShareMin, CoordinatorType: kind, CoordinatorKeys: []string{key}}
 		_, _ = b.forwardFirstUse(ctx, r, req) // After a failure, the topic is missing.
 	case kind == coordinatorTransaction:
 		b.code("create the topic "+name, b.home.Transactions.EnsureTopic())

@@ -86,7 +86,8 @@ func uncertain(r *wire.Request) int16 {
 		return codeLeaderNotAvailable
 	case kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers, kmsg.WriteTxnMarkers:
 		return codeNotLeaderOrFollower
-	case kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.OffsetDelete, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn:
+	case kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.OffsetDelete, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn,
+		kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets:
 		return codeCoordinatorLoadInProgress
 	}
 	return codeRequestTimedOut

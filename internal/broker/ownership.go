@@ -119,6 +119,8 @@ func succeeded(resp wire.Response) bool {
 		codes = x.ErrorCode
 	case *kmsg.SyncGroupResponse:
 		codes = x.ErrorCode
+	case *kmsg.ShareGroupHeartbeatResponse:
+		codes = x.ErrorCode
 	case *kmsg.ConsumerGroupHeartbeatResponse:
 		codes = x.ErrorCode
 	case *kmsg.InitProducerIDResponse:

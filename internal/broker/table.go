@@ -130,4 +130,9 @@ var apiTable = []api{
 	{72, "PushTelemetry", 0, 0, frameTopicsBytesMax, (*Broker).handlePushTelemetry, needsNothing, local, timeQuota, checkNever, lazy},
 	{74, "ListConfigResources", 0, 1, frameSmallBytesMax, (*Broker).handleListConfigResources, needsNothing, local, timeQuota, checkAlways, eager},
 	{75, "DescribeTopicPartitions", 0, 0, frameTopicsBytesMax, (*Broker).handleDescribeTopicPartitions, needsNothing, local, timeQuota, checkAlways, eager},
+	{76, "ShareGroupHeartbeat", 1, 1, frameTopicsBytesMax, (*Broker).handleShareGroupHeartbeat, needsShares, local, timeQuota, checkPeriodically, lazy},
+	{77, "ShareGroupDescribe", 1, 1, frameTopicsBytesMax, (*Broker).handleShareGroupDescribe, needsShares, local, timeQuota, checkAlways, lazy},
+	{90, "DescribeShareGroupOffsets", 0, 1, frameTopicsBytesMax, (*Broker).handleDescribeShareGroupOffsets, needsShares, local, timeQuota, checkAlways, lazy},
+	{91, "AlterShareGroupOffsets", 0, 0, frameTopicsBytesMax, (*Broker).handleAlterShareGroupOffsets, needsShares, local, timeQuota, checkAlways, lazy},
+	{92, "DeleteShareGroupOffsets", 0, 0, frameTopicsBytesMax, (*Broker).handleDeleteShareGroupOffsets, needsShares, local, timeQuota, checkAlways, lazy},
 }

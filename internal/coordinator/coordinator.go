@@ -16,6 +16,8 @@
 //  3. The cold store gets records in the order of the log, and never one that is not durable in the log.
 //  4. A group whose append failed is ahead of its log. It is abandoned, and made again from the cold store when what it had appended
 //     before is applied.
+//  5. A change to the states of a share group is sent only after its record is durable, and until its success is
+//     recorded. The group remains in memory until then, and is loaded at startup.
 package coordinator
 
 import (
@@ -36,11 +38,12 @@ const Topic = "__consumer_offsets"
 
 // Defaults of Limits.
 const (
-	LiveGroupsMaxDefault   = 50_000
-	LiveMembersMaxDefault  = 100_000
-	MemberBytesMaxDefault  = 128 << 20
-	ParkedCallsMaxDefault  = 200_000
-	PendingBytesMaxDefault = 64 << 20
+	LiveGroupsMaxDefault     = 50_000
+	LiveMembersMaxDefault    = 100_000
+	MemberBytesMaxDefault    = 128 << 20
+	ParkedCallsMaxDefault    = 200_000
+	PendingBytesMaxDefault   = 64 << 20
+	ChangingGroupsMaxDefault = 5000
 )
 
 // RetentionCheckMillisDefault is OffsetsConfig.RetentionCheckMillis where that is 0.
@@ -67,6 +70,9 @@ type Limits struct {
 	// PendingBytesMax is how many bytes of records wait to be durable and applied. Above it what would append more is answered
 	// COORDINATOR_LOAD_IN_PROGRESS.
 	PendingBytesMax int64
+	// ChangingGroupsMax limits the share groups with pending changes, so that an unavailable volume cannot exhaust
+	// LiveGroupsMax. Above it, further share groups without members get COORDINATOR_LOAD_IN_PROGRESS.
+	ChangingGroupsMax int
 }
 
 // OffsetsConfig is what an operator may set about committed offsets.
@@ -95,7 +101,7 @@ type Options struct {
 
 // Coordinator hosts all groups. It is safe for concurrent use.
 //
-// Lock order: shard.mu, then the locks of host, queue and alarm, under which nothing else is taken.
+// Lock order: shard.mu, then the locks of host, queue, alarm and changes, under which nothing else is taken.
 type Coordinator struct {
 	o     Options
 	log   *slog.Logger
@@ -106,6 +112,7 @@ type Coordinator struct {
 	queue   *queue
 	alarm   *alarm
 	deleted *deletedTopics
+	changes *changeSender
 
 	offline  atomic.Bool
 	ctx      context.Context // ends when the coordinator closes
@@ -132,6 +139,7 @@ func New(o Options) *Coordinator {
 		Topic: o.Topic, What: "consumer groups", New: func() *shard { return newShard(c) },
 		Load: c.load, Lost: (*shard).lostLocked, LoadErrors: o.Metrics.LoadErrors, Logger: o.Logger,
 	})
+	c.changes = newChangeSender(c)
 	c.deleted = newDeletedTopics()
 	c.offline.Store(true)
 	return c
@@ -149,6 +157,9 @@ func (l *Limits) setDefaults() {
 	}
 	if l.ParkedCallsMax <= 0 {
 		l.ParkedCallsMax = ParkedCallsMaxDefault
+	}
+	if l.ChangingGroupsMax <= 0 {
+		l.ChangingGroupsMax = ChangingGroupsMaxDefault
 	}
 	if l.PendingBytesMax <= 0 {
 		l.PendingBytesMax = PendingBytesMaxDefault
@@ -173,6 +184,7 @@ func (c *Coordinator) Close() {
 		c.cancel()
 		c.host.Close()
 		c.running.Wait()
+		c.changes.close()
 		c.abandonAll(codeNotAvailable)
 		c.queue.Close()
 	})

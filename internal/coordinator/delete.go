@@ -58,7 +58,7 @@ func (s *shard) deleteOffsets(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDe
 	if err := s.simpleLocked(l); err != nil {
 		return nil, codeNotAvailable
 	}
-	if !l.g.Exists() {
+	if !l.g.StoresOffsets() {
 		return nil, kerr.GroupIDNotFound.Code
 	}
 	touched := l.unappliedOffsets()
@@ -146,19 +146,21 @@ func (c *Coordinator) DeleteGroups(ctx context.Context, ids []string) ([]kmsg.De
 			waits[i], out[i].ErrorCode = s.deleteGroup(id)
 		}
 	}
+	bounded, cancel := context.WithTimeout(ctx, shareChangeWaitMax)
+	defer cancel()
 	for i, f := range waits {
 		if f == nil {
 			continue
 		}
-		code, err := waitCode(ctx, f)
-		if err != nil {
-			return nil, err
+		limit := ctx
+		if f.call != 0 { // It is parked in a share group, and depends on other volumes.
+			limit = bounded
 		}
-		if out[i].ErrorCode = code; code == 0 {
+		if out[i].ErrorCode = awaitChange(limit, f); out[i].ErrorCode == 0 {
 			c.o.Metrics.GroupsDeleted.Inc()
 		}
 	}
-	return out, nil
+	return out, ctx.Err()
 }
 
 // deleteGroup appends what removes a group and its offsets (GroupCoordinatorShard.deleteGroups). The offsets go first: if it does not
@@ -177,6 +179,9 @@ func (s *shard) deleteGroup(id string) (*Future, int16) {
 	}
 	if code := l.g.DeleteAllowed(); code != 0 {
 		return nil, code
+	}
+	if !l.g.StoresOffsets() {
+		return s.deleteShareLocked(l, now)
 	}
 	keys, err := s.offsetsLocked(l)
 	if err != nil {

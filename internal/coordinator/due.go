@@ -65,6 +65,9 @@ func (d *dues) of(committed, expires int64) int64 {
 
 // put adds the entry for a record to a batch; id is the record's group.
 func (d *dues) put(b *coldstate.Batch, num uint64, r group.Record, kind group.Kind, id string, now int64) {
+	if kind == group.KindShare {
+		return // Share groups never expire.
+	}
 	at := now - now%max(d.check, 1)
 	if kind == group.KindOffset && r.Value != nil {
 		v, err := decodeOffset(r.Value)

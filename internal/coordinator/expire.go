@@ -163,7 +163,7 @@ func (s *shard) removeIfEmptyLocked(id string, now time.Time) (f *Future, ok boo
 		return nil, false
 	}
 	defer s.settleLocked(l, now)
-	if l.g.DeleteAllowed() != 0 {
+	if !l.g.StoresOffsets() || l.g.DeleteAllowed() != 0 {
 		return nil, true
 	}
 	if some, err := s.hasOffsetsLocked(l); some || err != nil {

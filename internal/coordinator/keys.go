@@ -14,7 +14,7 @@ import (
 //	'o' len(2) group rest              -> value of an offset record whose key is version 1, group, rest: topic and partition
 //	'p' len(2) group rest producer(8)  -> value of an offset that a transaction of the producer has committed and that is undecided
 //	't' producer(8) len(2) group rest  -> the same value again
-//	'l' len(2) group                   -> empty: the group may have members
+//	'l' len(2) group                   -> empty: the group may have members or pending changes
 //	'e', 'r'                           -> which group is to be looked at when: due.go
 //
 // Offset records of key version 0, of which Kafka still reads some, are the same key as those of version 1.

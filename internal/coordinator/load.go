@@ -13,7 +13,7 @@ import (
 // scanChunk is how many entries of the cold store are looked at while a lock is held or an iterator open.
 const scanChunk = 500
 
-// load brings the cold store up to the end of a partition's log. The groups that have members come into memory.
+// load brings the cold store up to the end of a partition's log. The groups that need loading come into memory.
 func (c *Coordinator) load(ctx context.Context, s *shard, p *partition.Partition) (use func(), err error) {
 	began := time.Now()
 	groups, err := c.loadGroups(ctx, p)
@@ -30,7 +30,7 @@ func (c *Coordinator) load(ctx context.Context, s *shard, p *partition.Partition
 	}, err
 }
 
-// loadGroups brings the cold store up to the end of the log and returns the groups that have members.
+// loadGroups brings the cold store up to the end of the log and returns the groups that need loading.
 func (c *Coordinator) loadGroups(ctx context.Context, p *partition.Partition) ([]*group.Group, error) {
 	r := replay{c: c, num: p.Num(), batch: c.o.Store.NewBatch(), dues: c.newDues(), began: time.Now().UnixMilli()}
 	defer r.batch.Close()
@@ -95,7 +95,10 @@ func (r *replay) record(rec batch.Record) error {
 	return nil
 }
 
-// markedGroups returns the groups that have members, and removes the marks of those that have none.
+// needsLoading reports whether a group has work to do even if no request arrives.
+func needsLoading(g *group.Group) bool { return g.MembersCount() > 0 || g.HasPendingChanges() }
+
+// markedGroups returns the groups that need loading, and removes the marks of the others.
 func (c *Coordinator) markedGroups(num uint64) (groups []*group.Group, err error) {
 	b := c.o.Store.NewBatch()
 	defer b.Close()
@@ -115,7 +118,7 @@ func (c *Coordinator) markedGroups(num uint64) (groups []*group.Group, err error
 			if err != nil {
 				return nil, err
 			}
-			if g.MembersCount() > 0 {
+			if needsLoading(g) {
 				groups = append(groups, g)
 			} else {
 				b.DeleteBytes(num, groupPrefix(spaceLive, id))

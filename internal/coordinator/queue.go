@@ -10,7 +10,7 @@ import (
 	"ottla/internal/statelog"
 )
 
-// mark is what happens to the cold store's note that a group has members.
+// mark is what happens to the cold store's note that a group needsLoading.
 type mark = int8
 
 const (
@@ -19,8 +19,8 @@ const (
 	markClear
 )
 
-func markOf(members bool) mark {
-	if members {
+func markOf(needed bool) mark {
+	if needed {
 		return markSet
 	}
 	return markClear

@@ -49,7 +49,10 @@ func refuse(req kmsg.Request, code int16) kmsg.Response {
 
 // codeOf translates what keeps records from the log, as CoordinatorOperationExceptionHelper does.
 func codeOf(err error) int16 {
+	var rejected *kerr.Error
 	switch {
+	case errors.As(err, &rejected):
+		return rejected.Code
 	case errors.Is(err, partition.ErrDeleted):
 		return codeNotCoordinator
 	case errors.Is(err, batch.ErrTooLarge), errors.Is(err, batch.ErrInvalidRecord):

@@ -63,6 +63,8 @@ func (c *Coordinator) limited(req kmsg.Request) int16 {
 		joins = r.MemberID == ""
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		joins = r.MemberEpoch == 0
+	case *kmsg.ShareGroupHeartbeatRequest:
+		joins = r.MemberEpoch == 0
 	}
 	if n := c.usage.members.Load(); joins && n >= int64(c.o.Limits.LiveMembersMax) {
 		c.usage.refused(limitMembers, n)

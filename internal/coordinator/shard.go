@@ -43,7 +43,7 @@ type live struct {
 	bytes   int64 // the same
 	// unapplied are its appends that are not in the cold store yet, in order.
 	unapplied []*pending
-	// marked says that the cold store will name the group as one that has members.
+	// marked is set if the cold store will list the group as one that needsLoading.
 	marked bool
 	// noMetadata says that the cold store has no metadata of it, and gets none of what is unapplied: it has offsets alone.
 	noMetadata bool
@@ -128,11 +128,12 @@ func (s *shard) reviveLocked(id string, now time.Time) (*live, error) {
 // addLocked takes a group that was read into memory.
 func (s *shard) addLocked(g *group.Group, now time.Time) *live {
 	g.Loaded(now, s.c.o.Topics())
-	l := &live{g: g, marked: g.MembersCount() > 0}
+	l := &live{g: g, marked: needsLoading(g)}
 	s.mu.groups[g.ID()] = l
 	s.c.usage.addLive(1)
 	s.countLocked(l)
 	s.planLocked(l)
+	s.c.changes.watchLocked(s, l)
 	return l
 }
 
@@ -202,6 +203,7 @@ func (s *shard) settleLocked(l *live, now time.Time) {
 	}
 	out.Records, out.Replies = nil, emptied(out.Replies)
 	s.planLocked(l)
+	s.c.changes.watchLocked(s, l)
 	s.forgetLocked(l)
 }
 
@@ -258,8 +260,8 @@ func (s *shard) appendByLocked(by writer, l *live, records []group.Record, now t
 		return nil, fmt.Errorf("append to %s: %w", s.mu.P.Dir(), err)
 	}
 	s.c.o.Metrics.Appends.Inc()
-	if members := l.g.MembersCount() > 0; members != l.marked {
-		p.mark, l.marked = markOf(members), members
+	if needed := needsLoading(l.g); needed != l.marked {
+		p.mark, l.marked = markOf(needed), needed
 	}
 	l.noMetadata = false // unless the caller knows better
 	l.unapplied = append(l.unapplied, p)

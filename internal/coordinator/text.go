@@ -11,9 +11,11 @@ import (
 	"ottla/internal/statelog"
 )
 
-// consumerRecordNames are what the records of a consumer group say, by the version of their key (Kafka's CoordinatorRecordType).
-var consumerRecordNames = map[int16]string{
+// recordNames names the records of consumer groups and share groups, by the version of their key.
+var recordNames = map[int16]string{
 	3: "consumer group", 4: "partitions", 5: "member", 6: "target", 7: "target of member", 8: "assignment of member", 16: "regular expression",
+	10: "share member", 11: "share group", 12: "share target", 13: "target of share member", 14: "assignment of share member",
+	15: "share partitions",
 }
 
 // RecordText says in words what a record of __consumer_offsets is: for tools. Bytes that are no such record are said to be none.
@@ -43,9 +45,17 @@ func recordText(key, value []byte) (text string, readable bool) {
 	case group.KindClassic:
 		text, readable = classicText(text, value)
 	default:
-		text += consumerRecordNames[int16(key[0])<<8|int16(key[1])]
+		version := int16(key[0])<<8 | int16(key[1])
+		text += recordNames[version]
 		if len(rest) > lengthBytes {
 			text += fmt.Sprintf(" %q", rest[lengthBytes:])
+		}
+		if value != nil && kind == group.KindShare {
+			content, err := group.ShareValueText(version, value)
+			if err != nil {
+				return notReadable(text+": ", err)
+			}
+			return text + ": " + content, true
 		}
 		if value != nil {
 			return fmt.Sprintf("%s: %d bytes", text, len(value)), true

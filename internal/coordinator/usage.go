@@ -24,10 +24,12 @@ const (
 	limitMemberBytes
 	limitCalls
 	limitBytes
+	limitChanging
 	limitsCount
 )
 
-var limitNames = [limitsCount]string{"groups in memory", "members of all groups", "bytes of all members", "requests that wait", "bytes of records that wait"}
+var limitNames = [limitsCount]string{"groups in memory", "members of all groups", "bytes of all members", "requests that wait", "bytes of records that wait",
+	"share groups with pending changes"}
 
 // refused notes a refusal, and says so the first time.
 func (u *usage) refused(l limit, at int64) {

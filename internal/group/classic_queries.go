@@ -33,6 +33,8 @@ func (c *classicGroup) commitAllowed(q CommitCheck, now time.Time) int16 {
 	return 0
 }
 
+func (c *classicGroup) storesOffsets() bool { return true }
+
 func (c *classicGroup) commitsByPartition() bool { return false }
 
 func (c *classicGroup) commitPartitionAllowed(CommitCheck, topicID, int32) int16 { return 0 }

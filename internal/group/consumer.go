@@ -2,7 +2,6 @@ package group
 
 import (
 	"bytes"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -118,7 +117,7 @@ func (m *memberData) reconciledTo(epoch int32) bool {
 	return m.state == stateReconciled && m.epoch == epoch
 }
 
-// consumerMember is one member with its clocks.
+// consumerMember is a member of a consumer group or a share group, with its deadlines.
 type consumerMember struct {
 	id string
 	memberData
@@ -135,45 +134,30 @@ type partitionKey struct {
 // consumerGroup is a group of the consumer protocol (KIP-848): Kafka's ConsumerGroup with the parts of GroupMetadataManager that work
 // on it.
 //
-// Three epochs order everything. The group epoch grows when members, subscriptions or topics change. The assignment epoch is the
-// group epoch for which the target was computed. A member's epoch is the assignment epoch it was reconciled to; it may lag while the
-// member gives up partitions. A partition has one owner at any time: its owner in owners, until that member has said (by not naming
-// it among its partitions) that it let go, or was removed.
+// A member's epoch may lag while it revokes partitions. A partition has one owner at any time, which is in owners until
+// that member omits the partition from a heartbeat, or is removed.
 type consumerGroup struct {
-	g *Group
-
-	epoch            int32
-	hash             int64 // of the subscribed topics (KIP-1101)
-	assignmentEpoch  int32
-	assignmentMillis int64 // when the target was computed
-	members          map[string]*consumerMember
-	target           map[string]assignment // by member
-	regexes          map[string]*regexSubscription
+	roster
+	regexes map[string]*regexSubscription
 	// oldPartitionMetadata: a record of Kafka before 4.1 is there; the next heartbeat writes its tombstone.
 	oldPartitionMetadata bool
 
 	// Derived from members by put and remove.
 	statics        map[string]string // instance id -> member id
 	owners         map[partitionKey]string
-	names          map[string]int // members subscribed to a topic by its name
 	assignors      map[string]int // members that ask for an assignor
 	classicMembers int
 	protocols      map[string]int // classic members that support a protocol
-	bytes          int            // what members hold, see groupBytesMax
-	targetSize     int            // partitions in the last target
 	subscriptions  uint64         // changes when the set of subscribed topics may have
 	memo           hashMemo
 	underived      bool // replayed records are not derived from yet
 
-	// Not in records. revision is that of the topics which hash was computed from.
-	revision       uint64
-	revisionKnown  bool
+	// Not in records.
 	regexesChecked time.Time
 	regexesStale   bool
 	pass           *regexPass // nil: no look at all topics is under way
 	regexWindow    time.Time  // since when regexWork is counted
 	regexWork      int        // see regexWorkMax
-	timers         timerHeap
 }
 
 // regexSubscription is a regular expression, who subscribes with it, and what it stands for.
@@ -187,10 +171,7 @@ type regexSubscription struct {
 }
 
 func newConsumerGroup(g *Group) *consumerGroup {
-	c := &consumerGroup{
-		g: g, epoch: firstGroupEpoch, assignmentEpoch: firstGroupEpoch,
-		members: map[string]*consumerMember{}, target: map[string]assignment{}, regexes: map[string]*regexSubscription{},
-	}
+	c := &consumerGroup{roster: newRoster(g), regexes: map[string]*regexSubscription{}}
 	c.clearDerived()
 	return c
 }
@@ -309,29 +290,6 @@ func (c *consumerGroup) static(instance string) *consumerMember {
 	return nil
 }
 
-// full refuses one more member: of members as configured, at most membersMax, and of bytes groupBytesMax. Who is in the group already
-// may say more than before up to the limit of bytes.
-func (c *consumerGroup) full(id string, adds int) *refusal {
-	limit := membersMax
-	if n := c.g.cfg.ConsumerMembersMax; n > 0 {
-		limit = min(limit, n)
-	}
-	m := c.members[id]
-	switch {
-	case m == nil:
-		adds += len(id)
-	case adds > 0:
-		adds -= m.size()
-	}
-	switch {
-	case m == nil && len(c.members) >= limit:
-		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The consumer group has reached its maximum of %d members.", limit)}
-	case adds > 0 && c.bytes+adds > groupBytesMax:
-		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The members of the consumer group already use %d bytes; this request would exceed the limit of %d.", c.bytes, groupBytesMax)}
-	}
-	return nil
-}
-
 // subscribed says whether a member subscribes to topic, by name or by a regular expression.
 func (c *consumerGroup) subscribed(topic string) bool {
 	c.derive()
@@ -357,10 +315,14 @@ func (c *consumerGroup) heldBytes() int {
 
 func (c *consumerGroup) idle() bool { return len(c.members) == 0 }
 
-func (c *consumerGroup) membersCount() int { return len(c.members) }
-
 // refusal is an answer that changes nothing: a Kafka error code and words for people.
 type refusal struct {
 	code    int16
 	message string
 }
+
+// Error returns the message.
+func (r *refusal) Error() string { return r.message }
+
+// Unwrap returns the *kerr.Error of the code.
+func (r *refusal) Unwrap() error { return kerr.ErrorForCode(r.code) }

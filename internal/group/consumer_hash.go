@@ -56,6 +56,11 @@ func (c *consumerGroup) metadataHash(topics Topics) int64 {
 			names = append(names, r.topics...)
 		}
 	}
+	return hashTopics(names, topics)
+}
+
+// hashTopics returns the metadata hash of the named topics. It reorders names.
+func hashTopics(names []string, topics Topics) int64 {
 	slices.Sort(names)
 	var hashes, buf []byte
 	for _, name := range slices.Compact(names) {

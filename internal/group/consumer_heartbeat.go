@@ -136,7 +136,7 @@ type heartbeat struct {
 
 // check refuses what must be refused, before anything is changed.
 func (h *heartbeat) check() *refusal {
-	if r := h.full(h.req.MemberID, metadataSize(h.req)); r != nil {
+	if r := h.full("consumer", h.g.cfg.ConsumerMembersMax, h.req.MemberID, metadataSize(h.req)); r != nil {
 		return r
 	}
 	if r := h.findMember(); r != nil {
@@ -180,10 +180,6 @@ func (h *heartbeat) findMember() *refusal {
 		return h.member.checkEpoch(h.req.MemberEpoch, ownedTopics(h.req.Topics))
 	}
 	return nil
-}
-
-func (c *consumerGroup) unknownMember(id string) *refusal {
-	return &refusal{kerr.UnknownMemberID.Code, fmt.Sprintf("Member %s is not a member of group %s.", id, c.g.id)}
 }
 
 // fencedStatic refuses who is not the member that an instance id belongs to.

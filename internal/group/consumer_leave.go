@@ -113,6 +113,8 @@ func (c *consumerGroup) commitAllowed(q CommitCheck, _ time.Time) int16 {
 	return 0
 }
 
+func (c *consumerGroup) storesOffsets() bool { return true }
+
 func (c *consumerGroup) commitsByPartition() bool { return true }
 
 // commitPartitionAllowed accepts an epoch older than the member's, if the member got the partition at that epoch or
@@ -156,13 +158,6 @@ func (c *consumerGroup) fetchAllowed(member string, epoch int32) int16 {
 	return 0
 }
 
-func (c *consumerGroup) deleteAllowed() int16 {
-	if len(c.members) > 0 {
-		return kerr.NonEmptyGroup.Code
-	}
-	return 0
-}
-
 func (c *consumerGroup) offsetDeleteAllowed(topic string) int16 {
 	if c.subscribed(topic) {
 		return kerr.GroupSubscribedToTopic.Code
@@ -173,5 +168,3 @@ func (c *consumerGroup) offsetDeleteAllowed(topic string) int16 {
 func (c *consumerGroup) offsetsExpireFrom(committed time.Time) (time.Time, bool) {
 	return committed, true
 }
-
-func (c *consumerGroup) emptySince() (time.Time, bool) { return time.Time{}, false }

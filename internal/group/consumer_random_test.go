@@ -295,7 +295,7 @@ func (s *simGroup) converge() {
 	want, got := map[partitionKey]bool{}, map[partitionKey]bool{}
 	for id, c := range s.clients {
 		m := g.consumer().members[id]
-		resolver := subscriptionResolver{group: g.consumer(), topics: &sc.topics}
+		resolver := subscriptionResolver{regexes: g.consumer().regexes, topics: &sc.topics}
 		for _, t := range resolver.topicsOf(&m.memberData) {
 			for p := range t.partitions {
 				want[partitionKey{t.id, p}] = true

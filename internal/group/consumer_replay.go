@@ -136,9 +136,6 @@ func (c *consumerGroup) loaded(now time.Time) {
 	}
 }
 
-// memberIDs is the members in a fixed order.
-func (c *consumerGroup) memberIDs() []string { return slices.Sorted(maps.Keys(c.members)) }
-
 // tombstones deletes everything the group has in the log (ConsumerGroup.createGroupTombstoneRecords).
 func (c *consumerGroup) tombstones(out *Output) {
 	c.derive()

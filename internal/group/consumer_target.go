@@ -5,20 +5,6 @@ import (
 	"time"
 )
 
-// record adds a record of this group to what the step writes. second is the member or the expression, for keys that have one.
-func (c *consumerGroup) record(out *Output, kind int16, second string, value []byte) {
-	parts := []string{c.g.id, second}
-	switch kind {
-	case keyGroupMetadata, keyPartitionMetadata, keyTargetMetadata:
-		parts = parts[:1]
-	}
-	out.Records = append(out.Records, Record{Key: consumerKey(kind, parts...), Value: value})
-}
-
-func (c *consumerGroup) tombstone(out *Output, kind int16, second string) {
-	c.record(out, kind, second, nil)
-}
-
 // bump starts a new group epoch: the target is not that of the members and topics any more.
 func (c *consumerGroup) bump(hash int64, out *Output) {
 	c.epoch++
@@ -60,8 +46,7 @@ const (
 )
 
 // retargetDue says whether the group has waited long enough since its last target. A clock that was set back does not make it wait.
-func (c *consumerGroup) retargetDue(now time.Time) bool {
-	wait := c.g.cfg.ConsumerAssignmentInterval
+func (c *roster) retargetDue(now time.Time, wait time.Duration) bool {
 	if size := len(c.members) + c.targetSize; size >= retargetWaitFrom {
 		wait = max(wait, min(time.Duration(size)*retargetWaitEach, retargetWaitMax))
 	}
@@ -71,28 +56,16 @@ func (c *consumerGroup) retargetDue(now time.Time) bool {
 
 // retarget computes the target for the group epoch, unless there is one. Only targets that changed are written.
 func (c *consumerGroup) retarget(now time.Time, topics Topics, out *Output) {
-	if c.assignmentEpoch >= c.epoch || !c.retargetDue(now) {
+	if c.assignmentEpoch >= c.epoch || !c.retargetDue(now, c.g.cfg.ConsumerAssignmentInterval) {
 		return
 	}
-	resolver := subscriptionResolver{group: c, topics: topics}
+	resolver := subscriptionResolver{regexes: c.regexes, topics: topics}
 	members := make([]assigned, 0, len(c.members))
 	for _, id := range c.memberIDs() {
 		m := c.members[id]
 		members = append(members, assigned{id: id, instance: m.instance, topics: resolver.topicsOf(&m.memberData), target: c.target[id]})
 	}
-	c.targetSize = 0
-	targets := assign(c.assignorName(), members)
-	for i, target := range targets {
-		id := members[i].id
-		c.targetSize += target.size()
-		if old, ok := c.target[id]; ok && old.equal(target) {
-			continue
-		}
-		c.target[id] = target
-		c.record(out, keyTargetMember, id, encodeTargetMember(target))
-	}
-	c.assignmentEpoch, c.assignmentMillis = c.epoch, now.UnixMilli()
-	c.record(out, keyTargetMetadata, "", encodeTargetMetadata(c.assignmentEpoch, c.assignmentMillis))
+	c.setTargets(now, members, assign(c.assignorName(), members), out, keyTargetMember, keyTargetMetadata)
 }
 
 // assignorName is the assignor that most members ask for, else the first that is configured. One that was configured once counts as
@@ -122,7 +95,7 @@ var defaultAssignors = []string{assignorUniform, assignorRange}
 
 // subscriptionResolver turns subscriptions into topics that exist. Members mostly subscribe alike, so it remembers the last answers.
 type subscriptionResolver struct {
-	group   *consumerGroup
+	regexes map[string]*regexSubscription
 	topics  Topics
 	byRegex map[string][]topicInfo // for members that subscribe by no names
 	names   []string
@@ -131,7 +104,7 @@ type subscriptionResolver struct {
 
 func (r *subscriptionResolver) topicsOf(m *memberData) []topicInfo {
 	var pattern []string
-	if s := r.group.regexes[m.regex]; m.regex != "" && s != nil {
+	if s := r.regexes[m.regex]; m.regex != "" && s != nil {
 		pattern = s.topics
 	}
 	switch {
@@ -170,7 +143,7 @@ func (c *consumerGroup) reconcile(m *consumerMember, now time.Time, topics Topic
 	if !subscriptionChanged && m.reconciledTo(c.assignmentEpoch) {
 		return
 	}
-	resolver := subscriptionResolver{group: c, topics: topics}
+	resolver := subscriptionResolver{regexes: c.regexes, topics: topics}
 	r := reconciler{
 		group: c, memberID: m.id, subscribed: resolver.topicsOf(&m.memberData),
 		target: c.target[m.id], targetEpoch: c.assignmentEpoch, subscriptionChanged: subscriptionChanged, owned: owned,

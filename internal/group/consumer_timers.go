@@ -109,14 +109,14 @@ func (h timerHeap) down(i int) {
 	}
 }
 
-func (c *consumerGroup) deadline() (time.Time, bool) {
+func (c *roster) deadline() (time.Time, bool) {
 	if len(c.timers) == 0 {
 		return time.Time{}, false
 	}
 	return c.timers[0].at, true
 }
 
-func (c *consumerGroup) startSession(m *consumerMember, now time.Time, timeout time.Duration) {
+func (c *roster) startSession(m *consumerMember, now time.Time, timeout time.Duration) {
 	m.session = now.Add(timeout)
 	c.timers.touch(m)
 }

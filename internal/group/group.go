@@ -1,5 +1,5 @@
-// Package group is the state machines of consumer groups: the classic protocol (JoinGroup, SyncGroup), the consumer protocol of
-// KIP-848 (ConsumerGroupHeartbeat), and the way from one to the other.
+// Package group has the state machines of groups: the classic protocol (JoinGroup, SyncGroup), the consumer protocol of
+// KIP-848 (ConsumerGroupHeartbeat), the conversion between these two, and the membership of share groups (KIP-932).
 //
 // It owns who is a member, what generation or epoch a group has, who is assigned what, when a member is given up, and the records
 // from which all of that is made again. It is pure: no clock, no goroutine, no I/O, no lock. Time comes as an argument, answers

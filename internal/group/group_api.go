@@ -9,8 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Group is one consumer group: of no type while nobody has joined it, then of the classic or of the consumer protocol. Not for
-// concurrent use.
+// Group is a classic, consumer or share group, or a group that does not exist. It is not safe for concurrent use.
 type Group struct {
 	id   string
 	cfg  *Config
@@ -53,11 +52,11 @@ func (g *Group) Deadline() (time.Time, bool) { return g.kind.deadline() }
 // Drop forgets a parked call whose caller is gone; the member stays until its session ends. A call that is not parked is no error.
 func (g *Group) Drop(call Call) { g.kind.drop(call) }
 
-// Abandon answers every parked call with code. The group must not be used any more.
+// Abandon replies to every parked call, with code if the reply has a response. The group must not be used afterwards.
 func (g *Group) Abandon(code int16, out *Output) { g.kind.abandon(code, out) }
 
-// Idle says that the group holds nothing its records do not hold: no members, no parked call, no deadline. The host may forget it
-// and make it again.
+// Idle reports whether the group has no members, parked calls, deadlines or pending changes. The host may then discard
+// it, and rebuild it from its records.
 func (g *Group) Idle() bool { return g.kind.idle() }
 
 // Exists is false for a group of which nothing is known: no type, or dead (Kafka's GROUP_ID_NOT_FOUND). A group that has only
@@ -74,6 +73,10 @@ func (g *Group) Simple() {
 		g.kind = newClassicGroup(g)
 	}
 }
+
+// StoresOffsets reports whether the group exists and keeps its progress as committed offsets. Only such a group expires
+// when it has none.
+func (g *Group) StoresOffsets() bool { return g.kind.storesOffsets() }
 
 // CommitCheck is what an offset commit says of its sender.
 type CommitCheck struct {
@@ -130,8 +133,8 @@ func (g *Group) OffsetsExpireFrom(topic string, committed time.Time) (time.Time,
 // EmptySince is when the group became Empty; false while it has members, and when that moment is not known.
 func (g *Group) EmptySince() (time.Time, bool) { return g.kind.emptySince() }
 
-// Tombstones adds the records that delete the group, and makes it one that does not exist. Parked calls must have been refused by
-// DeleteAllowed before.
+// Tombstones adds the records that delete the group, which then no longer exists. DeleteAllowed must have returned 0.
+// For a share group, the host must call DeleteShareGroup instead.
 func (g *Group) Tombstones(out *Output) {
 	g.kind.tombstones(out)
 	g.kind = absentGroup{g}
@@ -142,7 +145,7 @@ type Listing struct {
 	ID           string
 	ProtocolType string // "consumer" for groups of the consumer protocol
 	State        string // Kafka's name: Empty, PreparingRebalance, CompletingRebalance, Stable, Dead; Assigning, Reconciling
-	Type         string // "classic" or "consumer"
+	Type         string // "classic", "consumer" or "share"
 }
 
 // Listing is the group's line in ListGroups; a group that does not exist is Dead.
@@ -174,8 +177,8 @@ func (g *Group) DescribeConsumer(topics Topics) kmsg.ConsumerGroupDescribeRespon
 // MembersCount is how many members the group has, without those that were given an id and have not joined with it.
 func (g *Group) MembersCount() int { return g.kind.membersCount() }
 
-// Bytes is what the members hold, with those that were given an id and have not joined with it, in bytes: ids, metadata and, of a
-// classic group, assignments. It is what groupBytesMax bounds.
+// Bytes returns the size of the ids and metadata of members, including those that have an id but have not joined. It
+// adds the assignments of a classic group, and the list of a share group's partitions.
 func (g *Group) Bytes() int64 { return int64(g.kind.heldBytes()) }
 
 // Replay folds one of this group's metadata records into it, at load, in the order of the log or of keys.
@@ -190,6 +193,8 @@ func (g *Group) Replay(r Record) error {
 		return g.replayClassic(r)
 	case kindOf(version) == KindConsumer:
 		return g.replayConsumer(version, r)
+	case kindOf(version) == KindShare:
+		return g.replayShare(version, r)
 	}
 	return fmt.Errorf("%w: unknown key version %d", ErrRecord, version)
 }
@@ -202,10 +207,11 @@ type Kind uint8
 
 // The kinds of records; the versions of their keys are those of Kafka's CoordinatorRecordType.
 const (
-	KindUnknown  Kind = iota // share and streams groups, and what is not known yet
+	KindUnknown  Kind = iota // streams groups, and what is not known yet
 	KindOffset               // a committed offset: 0, 1
 	KindClassic              // the metadata of a classic group: 2
 	KindConsumer             // any metadata of a consumer group: 3 to 8, 16
+	KindShare                // any metadata of a share group: 10 to 15
 )
 
 func kindOf(version int16) Kind {
@@ -216,6 +222,8 @@ func kindOf(version int16) Kind {
 		return KindClassic
 	case version >= 3 && version <= 8, version == 16:
 		return KindConsumer
+	case version >= keyShareMember && version <= keyShareTopics:
+		return KindShare
 	}
 	return KindUnknown
 }

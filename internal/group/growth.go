@@ -30,6 +30,10 @@ func newcomerGrowth(req kmsg.Request, client Client) int {
 	switch r := req.(type) {
 	case *kmsg.JoinGroupRequest:
 		return protocolsSize(r.Protocols) + newcomerSize(r.MemberID, r.InstanceID, client)
+	case *kmsg.ShareGroupHeartbeatRequest:
+		if r.MemberEpoch == epochJoin {
+			return shareMetadataSize(r) + newcomerSize(r.MemberID, nil, client)
+		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		if size := metadataSize(r); size > 0 || r.MemberEpoch == epochJoin {
 			return size + newcomerSize(r.MemberID, r.InstanceID, client)
@@ -121,4 +125,24 @@ func (c *classicGroup) assignmentGrowth(r *kmsg.SyncGroupRequest) int {
 	}
 	c.all(func(m *classicMember) { n -= len(m.assignment) })
 	return n
+}
+
+// growth does not foresee the partitions that a subscription adds to the group's list.
+func (c *shareGroup) growth(req kmsg.Request, client Client) int {
+	r, is := req.(*kmsg.ShareGroupHeartbeatRequest)
+	if !is || r.MemberEpoch == epochLeave {
+		return 0
+	}
+	m := c.members[r.MemberID]
+	if m == nil {
+		return newcomerGrowth(r, client)
+	}
+	var replaced memberData
+	if r.RackID != nil {
+		replaced.rack = m.rack
+	}
+	if r.SubscribedTopicNames != nil {
+		replaced.names = m.names
+	}
+	return shareMetadataSize(r) - replaced.size()
 }

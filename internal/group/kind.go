@@ -26,6 +26,7 @@ type groupKind interface {
 	deleteAllowed() int16
 	tombstones(out *Output)
 
+	storesOffsets() bool
 	commitAllowed(q CommitCheck, now time.Time) int16
 	commitsByPartition() bool
 	commitPartitionAllowed(q CommitCheck, topic topicID, partition int32) int16
@@ -104,6 +105,7 @@ func (absentGroup) tombstones(*Output)                         {}
 func (absentGroup) membersCount() int                          { return 0 }
 func (absentGroup) heldBytes() int                             { return 0 }
 
+func (absentGroup) storesOffsets() bool                                      { return false }
 func (absentGroup) commitsByPartition() bool                                 { return false }
 func (absentGroup) commitPartitionAllowed(CommitCheck, topicID, int32) int16 { return 0 }
 func (absentGroup) fetchAllowed(string, int32) int16                         { return 0 }

@@ -88,7 +88,7 @@ func (j *classicJoin) check() int16 {
 	switch {
 	case cfg.migrationDisabled():
 		return kerr.InconsistentGroupProtocol.Code
-	case j.full(j.MemberID, protocolsSize(j.Protocols)) != nil:
+	case j.full("consumer", cfg.ConsumerMembersMax, j.MemberID, protocolsSize(j.Protocols)) != nil:
 		return kerr.GroupMaxSizeReached.Code
 	case !j.supports(j.ProtocolType, j.Protocols):
 		return kerr.InconsistentGroupProtocol.Code

@@ -35,12 +35,21 @@ func consumerKey(kind int16, parts ...string) []byte {
 	return key
 }
 
+// hasSecondString reports whether a member or a regular expression follows the group in a key.
+func hasSecondString(kind int16) bool {
+	switch kind {
+	case keyMemberMetadata, keyTargetMember, keyCurrentAssignment, keyRegularExpression,
+		keyShareMember, keyShareTargetMember, keyShareAssignment:
+		return true
+	}
+	return false
+}
+
 // splitConsumerKey is the second string of a key that has two; the first was checked by recordKey.
 func splitConsumerKey(kind int16, key []byte) (second string, err error) {
 	b := kbin.Reader{Src: key[2:]}
 	_ = b.String()
-	switch kind {
-	case keyMemberMetadata, keyTargetMember, keyCurrentAssignment, keyRegularExpression:
+	if hasSecondString(kind) {
 		second = b.String()
 	}
 	if err := b.Complete(); err != nil {
@@ -85,10 +94,7 @@ func encodeMemberMetadata(m *memberData) []byte {
 	b = kbin.AppendCompactNullableString(b, m.rack)
 	b = kbin.AppendCompactString(b, m.clientID)
 	b = kbin.AppendCompactString(b, m.clientHost)
-	b = kbin.AppendCompactArrayLen(b, len(m.names))
-	for _, name := range m.names {
-		b = kbin.AppendCompactString(b, name)
-	}
+	b = appendStrings(b, m.names)
 	b = kbin.AppendCompactString(b, m.regex)
 	b = kbin.AppendInt32(b, m.rebalanceMillis)
 	b = kbin.AppendCompactNullableString(b, m.assignor)
@@ -113,13 +119,24 @@ func appendPartitions(dst []byte, parts []int32) []byte {
 	return dst
 }
 
-func encodeTargetMember(target assignment) []byte {
-	b := kbin.AppendCompactArrayLen(valueStart(), len(target))
-	for _, t := range target {
-		b = kbin.AppendUuid(b, t.id)
-		b = noTags(appendPartitions(b, t.parts))
+func appendStrings(dst []byte, list []string) []byte {
+	dst = kbin.AppendCompactArrayLen(dst, len(list))
+	for _, s := range list {
+		dst = kbin.AppendCompactString(dst, s)
 	}
-	return noTags(b)
+	return dst
+}
+
+func appendAssignment(dst []byte, a assignment) []byte {
+	dst = kbin.AppendCompactArrayLen(dst, len(a))
+	for _, t := range a {
+		dst = noTags(appendPartitions(kbin.AppendUuid(dst, t.id), t.parts))
+	}
+	return dst
+}
+
+func encodeTargetMember(target assignment) []byte {
+	return noTags(appendAssignment(valueStart(), target))
 }
 
 func encodeCurrentAssignment(m *memberData) []byte {
@@ -138,10 +155,7 @@ func encodeCurrentAssignment(m *memberData) []byte {
 }
 
 func encodeRegex(topics []string, version, millis int64) []byte {
-	b := kbin.AppendCompactArrayLen(valueStart(), len(topics))
-	for _, t := range topics {
-		b = kbin.AppendCompactString(b, t)
-	}
+	b := appendStrings(valueStart(), topics)
 	b = kbin.AppendInt64(b, version)
 	return noTags(kbin.AppendInt64(b, millis))
 }
@@ -272,6 +286,12 @@ func decodeTargetMember(value []byte) (assignment, error) {
 	if err != nil {
 		return nil, err
 	}
+	target := b.assignment()
+	b.tags(0, nil)
+	return target, b.done(keyTargetMember)
+}
+
+func (b *valueReader) assignment() assignment {
 	var topics []topicParts
 	for range b.CompactArrayLen() {
 		topics = append(topics, topicParts{id: b.Uuid(), parts: b.partitions()})
@@ -280,8 +300,7 @@ func decodeTargetMember(value []byte) (assignment, error) {
 			break
 		}
 	}
-	b.tags(0, nil)
-	return newAssignment(topics), b.done(keyTargetMember)
+	return newAssignment(topics)
 }
 
 // decodeCurrentAssignment fills in what the record says of a member's assignment and leaves the rest alone.

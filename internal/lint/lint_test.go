@@ -41,7 +41,7 @@ var imports = map[string][]string{
 	"seglog":      {"logfile", "compact", "journal", "batch", "disk", "metrics"},
 	"partition":   {"batch", "producer", "pidstore", "coldstate", "seglog", "logfile", "compact", "metrics"},
 	"catalog":     {"layout", "batch", "partition", "pidstore", "seglog", "disk", "metrics"},
-	"group":       {},
+	"group":       {"share"},
 	"coordinator": {"group", "share", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
 	"txn":         {},
 	"share":       {},

@@ -1,0 +1,42 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/wire"
+)
+
+// ShareGroupHeartbeat, version 1 (KIP-932).
+//
+// A member joins, changes its subscription, receives its assignment, or leaves. The client chooses the member id.
+//
+// Permissions: READ on the group, and DESCRIBE on each subscribed topic.
+
+func (b *Broker) handleShareGroupHeartbeat(ctx context.Context, r *wire.Request) wire.Reply {
+	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
+	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
+	switch {
+	case !b.may(r, opRead, ofGroup, req.GroupID):
+		resp.ErrorCode = codeGroupAuth
+	case req.MemberID == "" || utf8.RuneCountInString(req.MemberID) > 36:
+		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new("MemberId must have 1 to 36 characters.")
+	case slices.ContainsFunc(req.SubscribedTopicNames, func(name string) bool { return !b.may(r, opDescribe, ofTopic, name) }):
+		resp.ErrorCode = codeTopicAuthorizationFailed
+	case req.GroupID == "": // Every broker reports this, not only the coordinator.
+		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new("GroupId can't be empty.")
+	default:
+		var h *openHome
+		if h, resp.ErrorCode = b.groupHome(r, req.GroupID); resp.ErrorCode != codeNone {
+			break
+		}
+		if req.SubscribedTopicNames != nil {
+			b.awaitCatalog(r, h) // If the home still lags, a later heartbeat finds the new topics.
+		}
+		return coordinated{h.Groups.ShareHeartbeat(ctx, req, b.clientOf(r))}
+	}
+	return wire.Ready(resp)
+}

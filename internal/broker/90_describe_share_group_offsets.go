@@ -1,0 +1,149 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/coordinator"
+	"ottla/internal/share"
+	"ottla/internal/wire"
+)
+
+// DescribeShareGroupOffsets, versions 0 and 1 (KIP-932, KIP-1226).
+//
+// Reports the start offset and the lag of partitions, and the records in flight as the tagged field share.LockedTag. A
+// null list of topics selects all partitions of the group. A partition that the group has not read has the offset -1,
+// even if it or the group does not exist. Unlike in Kafka, a partition whose state cannot be read has an error code. A
+// group that does not fit in the memory for responses gets COORDINATOR_LOAD_IN_PROGRESS.
+//
+// Permissions: DESCRIBE on each group and topic. A list of all partitions omits the topics that are denied.
+
+const (
+	// summariesWaitMax is how long a request waits for the volumes of its partitions.
+	summariesWaitMax = 5 * time.Second
+	// summaryQueriesMax is the number of topics that a request queries concurrently.
+	summaryQueriesMax = 64
+	// summaryBytes is the memory for one partition of a response. Most of it is the map of its tagged fields.
+	summaryBytes = 512
+)
+
+// summaryQuery fetches the states of one group on one topic, and writes them to entries of the response.
+type summaryQuery struct {
+	groups     *coordinator.Coordinator
+	group      string
+	topic      [16]byte
+	partitions []int32
+	entries    []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
+}
+
+func (b *Broker) handleDescribeShareGroupOffsets(_ context.Context, r *wire.Request) wire.Reply {
+	req := r.Body.(*kmsg.DescribeShareGroupOffsetsRequest)
+	return replyFunc(func(ctx context.Context) (wire.Response, error) {
+		resp := req.ResponseKind().(*kmsg.DescribeShareGroupOffsetsResponse)
+		held := newAllowance(r.Session)
+		var queries []summaryQuery
+		for i := range req.Groups {
+			if err := context.Cause(ctx); err != nil {
+				held.release()
+				return nil, err
+			}
+			g, before := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: req.Groups[i].GroupID}, held.bytes
+			more, code := b.listSharePartitions(r, &g, req.Groups[i].Topics, held)
+			if code != codeNone {
+				g.Topics, g.ErrorCode, g.ErrorMessage = nil, code, codeDescription(code)
+				held.giveBackTo(before)
+			}
+			resp.Groups, queries = append(resp.Groups, g), append(queries, more...)
+		}
+		ctx, cancel := context.WithTimeout(ctx, summariesWaitMax)
+		defer cancel()
+		slots := make(chan struct{}, summaryQueriesMax)
+		var running sync.WaitGroup
+		for i := range queries {
+			slots <- struct{}{}
+			running.Go(func() {
+				queries[i].run(ctx)
+				<-slots
+			})
+		}
+		running.Wait()
+		return accounted{resp, held}, nil
+	})
+}
+
+// listSharePartitions adds the selected partitions to g as unread, and returns the queries for those that have a state.
+func (b *Broker) listSharePartitions(r *wire.Request, g *kmsg.DescribeShareGroupOffsetsResponseGroup,
+	topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic, held *allowance) (queries []summaryQuery, code int16) {
+	h, code := b.groupFor(r, opDescribe, g.GroupID)
+	if code != codeNone {
+		return nil, code
+	}
+	known, code := h.Groups.SharePartitions(g.GroupID)
+	if code != codeNone {
+		return nil, code
+	}
+	if topics == nil {
+		for id, partitions := range known {
+			if t, found := h.Catalog.TopicByID(id); found && b.allowed(r, opDescribe, ofTopic, t.Name) {
+				topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: t.Name, Partitions: partitions})
+			}
+		}
+		slices.SortFunc(topics, func(x, y kmsg.DescribeShareGroupOffsetsRequestGroupTopic) int { return cmp.Compare(x.Topic, y.Topic) })
+	}
+	for _, t := range topics {
+		ref := b.topicFor(r, opDescribe, false, t.Topic, [16]byte{})
+		bytes := int64(len(t.Topic) + summaryBytes*(1+len(t.Partitions)))
+		if ref.code == codeCoordinatorLoadInProgress || !held.take(bytes) {
+			return nil, codeCoordinatorLoadInProgress
+		}
+		q := summaryQuery{groups: h.Groups, group: g.GroupID}
+		if ref.t != nil {
+			q.topic = ref.t.ID
+		}
+		entries := make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(t.Partitions))
+		for i, index := range t.Partitions {
+			p := &entries[i]
+			p.Partition, p.StartOffset, p.Lag = index, share.Unresolved, -1
+			if ref.code == codeTopicAuthorizationFailed {
+				p.ErrorCode, p.ErrorMessage = ref.code, codeDescription(ref.code)
+			} else if _, has := slices.BinarySearch(known[q.topic], index); has {
+				q.partitions, q.entries = append(q.partitions, index), append(q.entries, p)
+			}
+		}
+		g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: t.Topic, TopicID: q.topic, Partitions: entries})
+		if len(q.partitions) > 0 {
+			queries = append(queries, q)
+		}
+	}
+	return queries, codeNone
+}
+
+func (q *summaryQuery) run(ctx context.Context) {
+	summaries, errs := q.groups.ShareSummaries(ctx, q.group, q.topic, q.partitions)
+	for i, p := range q.entries {
+		code, known := lookupCode(errs[i])
+		if !known {
+			code = codeLeaderNotAvailable // The call to the volume's owner has failed.
+		}
+		if p.ErrorCode, p.ErrorMessage = code, codeDescription(code); code == codeNone {
+			s := summaries[i]
+			p.StartOffset, p.Lag, p.LeaderEpoch = s.Start, s.Lag, max(s.LeaderEpoch, 0)
+			p.UnknownTags.Set(share.LockedTag, binary.AppendUvarint(nil, uint64(s.Locked)))
+		}
+	}
+}
+
+// codeDescription returns the standard message for an error code, or nil for codeNone.
+func codeDescription(code int16) *string {
+	if code == codeNone {
+		return nil
+	}
+	return &kerr.TypedErrorForCode(code).Description
+}

@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/share"
+	"ottla/internal/wire"
+)
+
+// AlterShareGroupOffsets, version 0 (KIP-932).
+//
+// Sets start offsets of a share group without members, and discards the delivery counts of these partitions. It creates
+// the group if necessary. As in Kafka, the offsets are not compared with the log. A successful response means that the
+// new states are durable.
+//
+// Permissions: READ on the group and on each topic.
+
+func (b *Broker) handleAlterShareGroupOffsets(_ context.Context, r *wire.Request) wire.Reply {
+	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
+	return replyFunc(func(ctx context.Context) (wire.Response, error) {
+		resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
+		if err := b.alterShareOffsets(ctx, r, req, resp); err != nil {
+			resp.Topics, resp.ErrorCode, resp.ErrorMessage = nil, codeOf(err), new(err.Error())
+		}
+		return resp, nil
+	})
+}
+
+func (b *Broker) alterShareOffsets(ctx context.Context, r *wire.Request, req *kmsg.AlterShareGroupOffsetsRequest,
+	resp *kmsg.AlterShareGroupOffsetsResponse) error {
+	h, code := b.namedGroupFor(r, opRead, req.GroupID)
+	if code != codeNone {
+		return kerr.ErrorForCode(code)
+	}
+	starts := map[[16]byte][]share.Start{}
+	for _, t := range req.Topics {
+		ref := b.topicFor(r, opRead, false, t.Topic, [16]byte{})
+		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			code := codeInvalidRequest
+			if ref.t == nil || p.Partition >= 0 {
+				code = b.checkStored(r, h, &ref, p.Partition)
+			}
+			if code == codeNone {
+				starts[ref.t.ID] = append(starts[ref.t.ID], share.Start{Partition: p.Partition, Offset: p.StartOffset})
+			}
+			out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
+				Partition: p.Partition, ErrorCode: code, ErrorMessage: codeDescription(code),
+			})
+		}
+		if ref.t != nil {
+			out.TopicID = ref.t.ID
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	if visitOf(r).isUncertain() { // Clients retry only after an error of the whole group.
+		return kerr.CoordinatorLoadInProgress
+	}
+	return h.Groups.ResetShareOffsets(ctx, req.GroupID, starts)
+}

@@ -1,0 +1,113 @@
+package group
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// roster is the common part of consumer groups and share groups, in which the broker computes the assignments.
+//
+// Three epochs order everything. The group epoch increases when members, subscriptions or topics change. The assignment
+// epoch is the group epoch for which the target was computed. A member's epoch is the assignment epoch that it has
+// reached.
+type roster struct {
+	g *Group
+
+	epoch            int32
+	hash             int64 // of the subscribed topics (KIP-1101)
+	assignmentEpoch  int32
+	assignmentMillis int64 // when the target was computed
+	members          map[string]*consumerMember
+	target           map[string]assignment // by member
+
+	// The remaining fields are not stored.
+	names         map[string]int // the number of members that subscribe to each topic by name
+	bytes         int            // the members' metadata; see groupBytesMax
+	targetSize    int            // the number of partitions in the last target
+	revision      uint64         // of the topics from which hash was computed
+	revisionKnown bool
+	timers        timerHeap
+}
+
+func newRoster(g *Group) roster {
+	return roster{
+		g: g, epoch: firstGroupEpoch, assignmentEpoch: firstGroupEpoch,
+		members: map[string]*consumerMember{}, target: map[string]assignment{}, names: map[string]int{},
+	}
+}
+
+// full rejects a member above the configured number or membersMax, and metadata above groupBytesMax. adds is the size
+// of the metadata in the request, and kind names the type of group in messages.
+func (c *roster) full(kind string, configured int, id string, adds int) *refusal {
+	limit := membersMax
+	if configured > 0 {
+		limit = min(limit, configured)
+	}
+	m := c.members[id]
+	switch {
+	case m == nil:
+		adds += len(id)
+	case adds > 0:
+		adds -= m.size()
+	}
+	switch {
+	case m == nil && len(c.members) >= limit:
+		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf("The %s group has reached its maximum of %d members.", kind, limit)}
+	case adds > 0 && c.bytes+adds > groupBytesMax:
+		return &refusal{kerr.GroupMaxSizeReached.Code, fmt.Sprintf(
+			"The members of the %s group already use %d bytes; this request would exceed the limit of %d.", kind, c.bytes, groupBytesMax)}
+	}
+	return nil
+}
+
+// record adds a record of the group to out. second is the member or the regular expression, if the key has one.
+func (c *roster) record(out *Output, kind int16, second string, value []byte) {
+	parts := []string{c.g.id, second}
+	if !hasSecondString(kind) {
+		parts = parts[:1]
+	}
+	out.Records = append(out.Records, Record{Key: consumerKey(kind, parts...), Value: value})
+}
+
+// setTargets installs the targets for the group epoch, and records those that have changed. The last two arguments are
+// the record types of a member's target and of the assignment epoch.
+func (c *roster) setTargets(now time.Time, members []assigned, targets []assignment, out *Output, ofMember, ofEpoch int16) {
+	c.targetSize = 0
+	for i, target := range targets {
+		id := members[i].id
+		c.targetSize += target.size()
+		if old, ok := c.target[id]; ok && old.equal(target) {
+			continue
+		}
+		c.target[id] = target
+		c.record(out, ofMember, id, encodeTargetMember(target))
+	}
+	c.assignmentEpoch, c.assignmentMillis = c.epoch, now.UnixMilli()
+	c.record(out, ofEpoch, "", encodeTargetMetadata(c.assignmentEpoch, c.assignmentMillis))
+}
+
+// memberIDs returns the ids of the members, sorted.
+func (c *roster) memberIDs() []string { return slices.Sorted(maps.Keys(c.members)) }
+
+func (c *roster) tombstone(out *Output, kind int16, second string) {
+	c.record(out, kind, second, nil)
+}
+
+func (c *roster) membersCount() int { return len(c.members) }
+
+func (c *roster) unknownMember(id string) *refusal {
+	return &refusal{kerr.UnknownMemberID.Code, fmt.Sprintf("Member %s is not a member of group %s.", id, c.g.id)}
+}
+
+func (c *roster) deleteAllowed() int16 {
+	if len(c.members) > 0 {
+		return kerr.NonEmptyGroup.Code
+	}
+	return 0
+}
+
+func (c *roster) emptySince() (time.Time, bool) { return time.Time{}, false }
