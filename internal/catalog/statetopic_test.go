@@ -59,7 +59,7 @@ func TestEnableShareGroups(t *testing.T) {
 	}
 	checkFormat(t, c)
 	first := c.Revision()
-	for i, ids := range [][][16]byte{nil, {{7}}, {topic.ID, {7}, topic.ID}, {topic.ID}} { // every second one adds nothing
+	for i, ids := range [][][16]byte{nil, {{7}}, {topic.ID, {7}, topic.ID}, {topic.ID}} { // two add nothing
 		noErrors(t, c.EnableShareGroups(ids))
 		checkFormat(t, c)
 		_, found := c.StateTopic(topic.ID)
