@@ -95,7 +95,7 @@ type Range struct{ First, Last int64 }
 
 // Outcome accumulates the effects of steps.
 type Outcome struct {
-	// Changed reports that the state must be stored. Acquiring and renewing do not set it, because locks are not stored.
+	// Changed reports that the state must be stored. Acquiring and renewing do not set it: locks are not stored.
 	Changed bool
 	// The numbers of records. Abandoned counts those whose lock expired or whose session was closed.
 	Accepted, Released, Rejected, Abandoned int

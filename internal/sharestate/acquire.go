@@ -75,8 +75,8 @@ func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (
 	return p, nil
 }
 
-// resolveLocked ensures that the state is usable, and that its start offset is resolved and appended. It may release the
-// lock temporarily.
+// resolveLocked ensures that the state is usable, and that its start offset is resolved and appended. It may release
+// the lock temporarily.
 func (q *Queue) resolveLocked(ctx context.Context, cfg *share.Config) error {
 	if err := q.checkLocked(); err != nil {
 		return err

@@ -102,7 +102,8 @@ func (q *Queue) checkLocked() error {
 	return nil
 }
 
-// Acknowledge applies a member's acknowledgements, which must have passed share.Validate. It does not wait for the disk.
+// Acknowledge applies a member's acknowledgements, which must have passed share.Validate. It does not wait for the
+// disk.
 func (q *Queue) Acknowledge(member string, acks []share.Ack) (Receipt, error) {
 	return q.step(func(cfg *share.Config, out *share.Outcome) error {
 		return q.state.Acknowledge(time.Now(), cfg, member, acks, out)
@@ -158,8 +159,8 @@ func (q *Queue) report(out *share.Outcome) {
 // Watch signals w when records may have become available, until Unwatch. The caller must watch first, and check
 // afterwards.
 //
-// New records in the log signal all waiters. Any other change signals only the one that has waited longest, which passes
-// the signal on when it leaves. So members take turns while the window is full.
+// New records in the log signal all waiters. Any other change signals only the one that has waited longest, which
+// passes the signal on when it leaves. So members take turns while the window is full.
 func (q *Queue) Watch(w *partition.Waiter) {
 	q.p.Watch(w)
 	q.s.Lock()

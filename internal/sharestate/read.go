@@ -13,8 +13,8 @@ import (
 // readBytesMin is the size of the smallest read from the log.
 const readBytesMin = 4 << 10
 
-// sizes describes the last read of a partition. Clients allow 50 MiB for a few hundred records, so the size of a read is
-// estimated from the number of records.
+// sizes describes the last read of a partition. Clients allow 50 MiB for a few hundred records, so the size of a read
+// is estimated from the number of records.
 type sizes struct{ bytes, offsets, batches int64 }
 
 // estimate returns the size of the batches that hold the given number of offsets.
