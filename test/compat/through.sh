@@ -2,7 +2,7 @@
 # Runs the suites of a single broker against a cluster of three: through.sh PATH/TO/ottla
 #   THROUGH          the brokers whose addresses the clients get, one run for each (default "2 3 1"); 1 is the controller
 #   BROKER_SETTINGS  more settings for every broker, as KEY=VALUE separated by spaces
-#   SUITES           default "transactions compat console franz-go quotas"; librdkafka is slow, and runs only if named
+#   SUITES           default "transactions compat console franz-go quotas kfake"; librdkafka is slow, and runs only if named
 # Where a suite kills or stops its broker, all three brokers end. kafka-dump-log reads an export of the store.
 #
 # These checks do not run here:
@@ -24,7 +24,7 @@ run() {
 
 code=0 results=()
 for broker in ${THROUGH:-2 3 1}; do
-  for suite in ${SUITES:-transactions compat console franz-go quotas}; do
+  for suite in ${SUITES:-transactions compat console franz-go quotas kfake}; do
     printf '\n== %s through broker %s\n' "$suite" "$broker"
     result=ok
     THROUGH=$broker run "$suite" || result=FAILED code=1

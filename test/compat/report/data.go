@@ -57,10 +57,13 @@ type outcome struct {
 const lineBytesMax = 1 << 20
 
 // read summarizes the results of a run by subject. Subjects are sorted, so that the data files of two runs can be
-// compared.
-func read(r io.Reader) ([]*subject, error) {
+// compared. The results are added to the subjects of an earlier run, if any, and replace checks of the same name there.
+func read(r io.Reader, earlier []*subject) ([]*subject, error) {
 	byName := map[[2]string]*subject{}
-	var subjects []*subject
+	subjects := slices.Clone(earlier)
+	for _, s := range earlier {
+		byName[[2]string{s.Group, s.Name}] = s
+	}
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, lineBytesMax)
 	for n := 1; lines.Scan(); n++ {
@@ -75,6 +78,11 @@ func read(r io.Reader) ([]*subject, error) {
 		if byName[key] == nil {
 			byName[key] = &subject{Group: res.Group, Name: res.Client}
 			subjects = append(subjects, byName[key])
+		}
+		if s := byName[key]; slices.Contains(earlier, s) {
+			if err := s.forget(res); err != nil {
+				return nil, fmt.Errorf("line %d: %w", n, err)
+			}
 		}
 		byName[key].add(res)
 	}
@@ -101,6 +109,19 @@ func (s *subject) add(res result) {
 	} else {
 		s.Failed = append(s.Failed, outcome{short(res), res.Why})
 	}
+}
+
+// forget removes the earlier outcome of a check.
+func (s *subject) forget(res result) error {
+	if res.Area != "" || len(s.Ran) != s.Passed+len(s.Failed) || res.Version != s.Version {
+		return fmt.Errorf("cannot update %s: its version differs, or the data file does not list each of its checks", s.Name)
+	}
+	name := short(res)
+	same := func(o outcome) bool { return o.Check == name }
+	s.Ran = slices.DeleteFunc(s.Ran, func(ran string) bool { return ran == name })
+	s.Failed, s.LeftOut = slices.DeleteFunc(s.Failed, same), slices.DeleteFunc(s.LeftOut, same)
+	s.Passed = len(s.Ran) - len(s.Failed)
+	return nil
 }
 
 // appendUnique appends text to list, unless it is empty or already present.

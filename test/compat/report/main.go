@@ -2,6 +2,7 @@
 //
 // With -results it reads the JSON lines of a run, and writes a data file and a page that is rendered from these data alone. Without
 // -results it renders the page again from the data file, because a run takes hours and the wording should not have to wait for one.
+// With -update, the results replace only the same checks in the data file.
 // It judges nothing: every check that failed or was left out is in the card, with its reason.
 package main
 
@@ -19,8 +20,9 @@ func main() {
 	out := flag.String("out", "docs/compatibility.md", "the page's `file`; the data file has the same name with the extension .json")
 	broker := flag.String("broker", "", "the broker's `name` and version")
 	strict := flag.Bool("strict", false, "exit with code 1 if a check failed")
+	update := flag.Bool("update", false, "keep the checks in the data file that are not among the results")
 	flag.Parse()
-	failed, err := run(*results, *out, *broker)
+	failed, err := run(*results, *out, *broker, *update)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "report:", err)
 		os.Exit(2)
@@ -30,10 +32,10 @@ func main() {
 	}
 }
 
-func run(results, out, broker string) (failed int, err error) {
+func run(results, out, broker string, update bool) (failed int, err error) {
 	data := strings.TrimSuffix(out, ".md") + ".json"
 	if results != "" {
-		if err := record(results, data, broker); err != nil {
+		if err := record(results, data, broker, update); err != nil {
 			return 0, err
 		}
 	}
@@ -52,13 +54,19 @@ func run(results, out, broker string) (failed int, err error) {
 }
 
 // record turns the results of a run that has just ended into the data file.
-func record(results, data, broker string) error {
+func record(results, data, broker string, update bool) error {
 	f, err := os.Open(results)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	subjects, err := read(f)
+	var earlier card
+	if update {
+		if earlier, err = load(data); err != nil {
+			return err
+		}
+	}
+	subjects, err := read(f, earlier.Subjects)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ var languages = map[string]string{
 
 // explanations maps phrases in a runner's reason for skipping a check to the sentence that the page shows.
 var explanations = []struct{ has, text string }{
-	{"share groups", "Needs share groups, which Ottla does not have."},
+	{"controls the fake", "Intercepts requests, moves partitions or restarts the broker, through functions of the fake broker."},
 	{"needs no broker", "Tests the library alone or against its own mock broker."},
 	{"plays with a broker of its own", "Tests the library alone or against its own mock broker."},
 	{"the test skips itself", "The test skipped itself."},

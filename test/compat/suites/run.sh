@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Runs one of the test suites of other projects against a new broker: run.sh PATH/TO/ottla franz-go|librdkafka|quotas
+# Runs one of the test suites of other projects against a new broker: run.sh PATH/TO/ottla franz-go|librdkafka|quotas|kfake
+# The suite "share" runs only the share group tests of these.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 exec "$here/../../harness/run.sh" with "$1" num.partitions=4 connections.max.reauth.ms=4000 \
   authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true \
+  group.share.min.record.lock.duration.ms=1000 group.share.min.heartbeat.interval.ms=100 group.share.min.session.timeout.ms=500 \
   -- "$here/$2/run.sh"

@@ -5,7 +5,7 @@
 #   CACHE            where the tests are kept, compiled (default test/compat/.cache)
 #   RECORDS          how many records the pipelines of consumer groups move (default 50000; upstream 500000)
 #   TESTS            only the tests that match this regular expression
-# skip.txt says what is left out and why. Ends with code 1 after a failure.
+# Ends with code 1 after a failure.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 : "${SECRETS:?run it as the command of test/harness/run.sh with}"
@@ -28,20 +28,15 @@ result() { # WHAT OK SKIP WHY
 }
 command -v jq >/dev/null || { apt-get update && apt-get install -y --no-install-recommends jq; } >&2
 
-skip=$(sed -n '/^#/d; s/:.*//p' "$here/skip.txt" | paste -sd '|')
 log=$dir/log
-user=tester password=tester-secret
+user=kgo-tester password=tester-secret
 NEW_PASSWORD=$password "$OTTLA" user add $user --config "$SECRETS/admin.properties" >/dev/null
 cd "$source/pkg/kgo" # some tests read it
 KGO_SEEDS=$BOOTSTRAP KGO_TEST_RF=1 KGO_TEST_RECORDS=${RECORDS:-50000} KGO_LOG_LEVEL=none \
   KGO_TEST_SCRAM_SEEDS=$BOOTSTRAP_SASL_PLAINTEXT KGO_TEST_SCRAM=$user:$password timeout "${SECONDS_MAX:-900}" \
-  "$dir/$version.test" -test.v -test.run "${TESTS:-.}" -test.skip "^($skip)\$" -test.timeout "${SECONDS_MAX:-900}s" >"$log" 2>&1 || true
+  "$dir/$version.test" -test.v -test.run "${TESTS:-.}" -test.timeout "${SECONDS_MAX:-900}s" >"$log" 2>&1 || true
 
 passed=0 failed=0 skipped=0
-while IFS=: read -r name why; do
-  [ -z "${TESTS:-}" ] || continue
-  result "$name" false true "${why# }"
-done < <(sed '/^#/d' "$here/skip.txt")
 # What a test says follows its name: lines that name a line of a test.
 awk '
   / *=== (RUN|CONT|NAME) / { now = $NF; next }

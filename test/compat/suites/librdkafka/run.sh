@@ -5,7 +5,7 @@
 # (connections.max.reauth.ms).
 #   RESULTS   file that gets a JSON line for each test; without it the results are only printed
 #   CACHE     where the tests are kept, compiled (default test/compat/.cache)
-#   TESTS     only these, by number, with commas: TESTS=0011,0012
+#   TESTS     only these, by number, with commas: TESTS=0011,0012; TESTS=share selects those of share groups
 #   ARGS      more arguments for the test runner: ARGS=-P makes every producer idempotent
 #   JOBS      tests at a time (default 3: most of them wait for time to pass)
 # Tests that need no broker, or more than a broker like this has, are left out: skip.txt says which and why. parts.txt
@@ -82,20 +82,22 @@ script kafka-topics.sh "$OTTLA kafka-topics.sh"
 script kafka-run-class.sh "java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp \"\$CLASSPATH:$KAFKA_JARS/*\""
 make -s -C "$dir/source/tests/java"
 
-export TEST_KAFKA_VERSION=4.1.0 LIBRDKAFKA_RUNS=$runs
+export TEST_KAFKA_VERSION=4.3.1 LIBRDKAFKA_RUNS=$runs
 export LD_LIBRARY_PATH=$dir/source/src:$dir/source/src-cpp
 
 cd "$dir/source/tests"
 python3 "$here/tests.py" list test.c "$here" "${TESTS:-}" >"$runs/list"
 one() { # LISTENER NUMBER PART PROTOCOL...: one after the other, as they would find each other's topics
-  local listener=$1 number=$2 part=$3 protocol at quick=-Q
+  local listener=$1 number=$2 part=$3 protocol at quick=-Q seconds=$TEST_SECONDS
   shift 3
   [ "$part" = all ] || export SUBTESTS=$part
   [ "$number" != 0142 ] || quick= # has nothing that the runner takes for quick
+  # Hardly any subtest of share groups counts as quick. Each waits for heartbeats, which are 5 s apart.
+  if [[ $part = *_share_* ]] || compgen -G "$number-share_*" >/dev/null; then quick= seconds=$((4 * seconds)); fi
   for protocol; do
     at=$LIBRDKAFKA_RUNS/$number.$part.$protocol
     RDKAFKA_TEST_CONF=$LIBRDKAFKA_RUNS/$listener.conf TESTS=$number TEST_CONSUMER_GROUP_PROTOCOL=$protocol TEST_REPORT=$at.json \
-      timeout -k 5 "$TEST_SECONDS" ./test-runner -L $quick -p1 ${ARGS:-} >"$at.log" 2>&1 </dev/null || true
+      timeout -k 5 "$seconds" ./test-runner -L $quick -p1 ${ARGS:-} >"$at.log" 2>&1 </dev/null || true
   done
 }
 export -f one

@@ -5,7 +5,8 @@
 
 HERE is the directory of skip.txt, parts.txt and listeners.txt; PART is "all" for a test that is not cut up.
 
-Runs are by number: 0045 is all tests that are called 0045_*. ONLY has numbers with commas, or is empty.
+Runs are by number: 0045 is all tests that are called 0045_*. ONLY has numbers with commas, is "share" for the tests
+and parts about share groups, or is empty.
 """
 
 import collections
@@ -17,6 +18,7 @@ import sys
 
 PROTOCOLS = ("classic", "consumer")
 WHY_CHARACTERS = 400
+SHARE = "_share_"
 GROUPS = re.compile(r"rd_kafka_subscribe|->subscribe|test_consumer_subscribe|test_create_consumer|KafkaConsumer::create")
 
 
@@ -50,23 +52,22 @@ def reason_of(name, flags, scenario, skips):
         return "is for people to run"
     if "TEST_F_KNOWN_ISSUE" in flags.split():
         return "is known to fail"
-    if "share_consumer" in name:
-        return "needs share groups"
     if "default" not in scenario.split(","):
         return "needs a broker that does not create topics by itself"
     return ""
 
 
-def parts(here, name):
+def parts(here, name, only):
     """(part, why it does not run or "") of a test."""
     cut = [rest.split(None, 1) + [""] for number, rest in lines(here, "parts.txt") if number == name.split("_")[0]]
-    return [tuple(c[:2]) for c in cut] or [("all", "")]
+    found = [tuple(c[:2]) for c in cut] or [("all", "")]
+    return [p for p in found if only != "share" or SHARE in name + p[0]]
 
 
 def select(source, here, only):
-    skips, numbers = dict(lines(here, "skip.txt")), [n for n in only.split(",") if n]
+    skips, numbers = dict(lines(here, "skip.txt")), [n for n in only.split(",") if n not in ("", "share")]
     for name, (flags, scenario) in declared(source).items():
-        if numbers and name.split("_")[0] not in numbers:
+        if numbers and name.split("_")[0] not in numbers or not parts(here, name, only):
             continue
         yield name, reason_of(name, flags, scenario, skips)
 
@@ -77,8 +78,8 @@ def listener_of(here: str, name: str, part: str) -> str:
 
 
 def protocols(name, listener):
-    """A test that reads in groups runs with each protocol; which those are, its source says. Those of logins run once."""
-    if listener != "plaintext":
+    """A test that reads in groups runs with each protocol; which those are, its source says. Those of logins and share groups run once."""
+    if listener != "plaintext" or SHARE in name:
         return PROTOCOLS[:1]
     texts = [open(f, errors="replace").read() for f in glob.glob(name.split("_")[0] + "-*.c*")]
     return PROTOCOLS if any(GROUPS.search(t) for t in texts) else PROTOCOLS[:1]
@@ -90,7 +91,7 @@ def command_list(source, here, only):
         number = name.split("_")[0]
         if not reason and number not in seen:
             seen.add(number)
-            for part, left_out in parts(here, name):
+            for part, left_out in parts(here, name, only):
                 if not left_out:
                     listener = listener_of(here, name, part)
                     print(listener, number, part, *protocols(name, listener))
@@ -114,6 +115,8 @@ def outcome(runs, name, part, protocol):
     if state == "PASSED":
         if part != "all" and not re.search(part + r".*: PASS", open(at + ".log", errors="replace").read()):
             return protocol != PROTOCOLS[0], protocol != PROTOCOLS[0], "the test has no such part with this protocol"
+        if SHARE in name and ": PASS" not in open(at + ".log", errors="replace").read():
+            return False, False, "none of its subtests ran"
         return True, False, ""
     if state == "SKIPPED":
         return True, True, "the test skips itself: " + tests[name]["extra"]
@@ -136,7 +139,7 @@ def command_report(source, here, only, runs, version, results):
             if reason:
                 result(name, True, True, reason)
                 continue
-            for part, left_out in parts(here, name):
+            for part, left_out in parts(here, name, only):
                 title = name if part == "all" else name + " " + part.removeprefix("do_test_").rstrip(":")
                 if left_out:
                     result(title, True, True, left_out)
