@@ -33,9 +33,9 @@ func newShare(r prometheus.Registerer) *Share {
 		Exhausted:   f.NewCounter(counterOpts(s, "records_exhausted_total", "Records that have used up their deliveries without being accepted or rejected.")),
 		Deferred:    f.NewCounter(counterOpts(s, "fetches_deferred_total", "Times that a partition gave no new records because share.state.memory.bytes was exhausted.")),
 		LoadErrors:  f.NewCounter(counterOpts(s, "load_errors_total", "Partitions whose share state could not be loaded.")),
-		Locked:      f.NewGauge(gaugeOpts(s, "records_in_flight", "Records that are acquired and not yet acknowledged.")),
-		Partitions:  f.NewGauge(gaugeOpts(s, "partitions", "Share partitions in memory. Each is the state of one group on one partition.")),
-		MemoryBytes: f.NewGauge(gaugeOpts(s, "memory_bytes", "Memory of these share partitions.")),
-		Sessions:    f.NewGauge(gaugeOpts(s, "sessions", "Open share sessions.")),
+		Locked:      newCombined(r, sum, gaugeOpts(s, "records_in_flight", "Records that are acquired and not yet acknowledged.")),
+		Partitions:  newCombined(r, sum, gaugeOpts(s, "partitions", "Share partitions in memory. Each is the state of one group on one partition.")),
+		MemoryBytes: newCombined(r, sum, gaugeOpts(s, "memory_bytes", "Memory of these share partitions.")),
+		Sessions:    newCombined(r, sum, gaugeOpts(s, "sessions", "Open share sessions.")),
 	}
 }
