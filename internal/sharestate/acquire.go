@@ -121,6 +121,9 @@ type Fetch struct {
 	share.Request
 	BytesMax   int
 	AtLeastOne bool // the first batch may exceed BytesMax
+	// Reserve is called before the data grows to the given size, and returns the size for which there is memory. The
+	// data exceeds that by at most one batch. It must not block. nil means no limit.
+	Reserve func(bytes int) int
 }
 
 // Fetched is the result of Acquire.

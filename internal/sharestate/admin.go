@@ -50,7 +50,7 @@ func (q *Queue) replace(c *share.Change, start int64) (Receipt, error) {
 // still owns the volume.
 func (m *Manager) Summary(ctx context.Context, group string, topic [16]byte, index int32) (share.Summary, error) {
 	summary := share.Summary{Start: share.Unresolved, Lag: -1, LeaderEpoch: -1}
-	q, err := m.open(ctx, group, topic, index, forSummary)
+	q, err := m.OpenBriefly(ctx, group, topic, index)
 	if errors.Is(err, ErrUninitialized) {
 		return summary, nil
 	}

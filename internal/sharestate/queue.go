@@ -39,13 +39,19 @@ func (m *Manager) Open(ctx context.Context, group string, topic [16]byte, index 
 	return m.open(ctx, group, topic, index, forMember)
 }
 
+// OpenBriefly is like Open, but never returns ErrBusy. The caller must not acquire records, or wait before it closes
+// the result.
+func (m *Manager) OpenBriefly(ctx context.Context, group string, topic [16]byte, index int32) (*Queue, error) {
+	return m.open(ctx, group, topic, index, forOneStep)
+}
+
 // purpose specifies why a queue is opened.
 type purpose uint8
 
 const (
 	forMember  purpose = iota
-	forSummary         // brief, so it needs no space in the budget
-	forChange          // like forSummary, and it replaces a corrupt state
+	forOneStep         // brief, so it needs no space in the budget
+	forChange          // like forOneStep, and it replaces a corrupt state
 )
 
 func (m *Manager) open(ctx context.Context, group string, topic [16]byte, index int32, why purpose) (*Queue, error) {

@@ -36,6 +36,12 @@ func (q *Queue) read(ctx context.Context, cfg *share.Config, f *Fetch, p plan, b
 		before := len(r.data)
 		left, atLeastOne := f.BytesMax-before, f.AtLeastOne && before == 0
 		size := int(min(q.sizes.estimate(p.horizon-next+1), int64(left)))
+		if f.Reserve != nil {
+			size = min(size, f.Reserve(before+size)-before)
+		}
+		if size <= 0 && !atLeastOne {
+			break
+		}
 		var result partition.ReadResult
 		var aborted []pidstore.Aborted
 		var err error
