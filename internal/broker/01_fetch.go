@@ -120,18 +120,18 @@ type fetch struct {
 func (b *Broker) handleFetch(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.FetchRequest)
 	now := time.Now()
-	bytesMax := min(req.MaxBytes, b.o.Limits.FetchBytesMax)
+	quota, bytesMax := b.fetchQuota(r, int64(min(req.MaxBytes, b.o.Limits.FetchBytesMax)))
 	f := &fetch{
 		b:             b,
 		version:       r.Version,
 		session:       r.Session,
 		visit:         visitOf(r),
 		readCommitted: req.IsolationLevel == isolationCommitted,
-		bytesMax:      int64(bytesMax),
-		bytesMin:      int64(min(req.MinBytes, bytesMax)),
+		bytesMax:      bytesMax,
+		bytesMin:      min(int64(req.MinBytes), bytesMax),
+		quota:         quota,
 		deadline:      now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond),
 	}
-	f.limit(r)
 	f.use, f.parts = b.sessions.open(req, make([]fetchPart, 0, requestedParts(req)), now)
 	replica := req.ReplicaID
 	if r.Version >= fetchStateMin {

@@ -24,21 +24,39 @@ const fetchJitterMax = 500 * time.Millisecond
 
 // fetchQuota identifies the client whose quota a fetch is charged to.
 type fetchQuota struct {
+	quotas *quota.Manager
 	r      *wire.Request
 	client quota.Client
 }
 
-// limit caps the size of the response if the client has a consumer_byte_rate quota.
-func (f *fetch) limit(r *wire.Request) {
-	if f.b.o.Quotas.Empty() {
-		return
+// fetchQuota returns the client's consumer_byte_rate quota, or nil if it has none. It lowers bytesMax to the size that
+// the quota allows for one response.
+func (b *Broker) fetchQuota(r *wire.Request, bytesMax int64) (*fetchQuota, int64) {
+	if b.o.Quotas.Empty() {
+		return nil, bytesMax
 	}
 	client := quotaClient(r)
-	if rate, found := f.b.o.Quotas.Limit(client, quota.ConsumerBytes); found {
-		f.quota = &fetchQuota{r: r, client: client}
-		f.bytesMax = int64(min(float64(f.bytesMax), max(rate*quota.Window.Seconds(), 1)))
-		f.bytesMin = min(f.bytesMin, f.bytesMax)
+	rate, found := b.o.Quotas.Limit(client, quota.ConsumerBytes)
+	if !found {
+		return nil, bytesMax
 	}
+	return &fetchQuota{b.o.Quotas, r, client}, int64(min(float64(bytesMax), max(rate*quota.Window.Seconds(), 1)))
+}
+
+// admit is like count, but charges nothing and returns false if the client is already over its quota.
+func (q *fetchQuota) admit(bytes int64) bool {
+	wait, admitted := q.quotas.Admit(q.client, quota.ConsumerBytes, float64(bytes), time.Now())
+	q.throttle(wait)
+	return admitted
+}
+
+// count charges bytes to the quota, and sets the request's throttle time.
+func (q *fetchQuota) count(bytes int64) {
+	q.throttle(q.quotas.Count(q.client, quota.ConsumerBytes, float64(bytes), time.Now()))
+}
+
+func (q *fetchQuota) throttle(wait time.Duration) {
+	q.r.Throttle = wait + rand.N(min(wait/2, fetchJitterMax)+1)
 }
 
 // charge counts the record bytes of the response against the client's quota. If the client is already over its quota,
@@ -52,8 +70,7 @@ func (f *fetch) charge() {
 	for i := range f.parts {
 		bytes += f.parts[i].size()
 	}
-	wait, admitted := f.b.o.Quotas.Admit(f.quota.client, quota.ConsumerBytes, float64(bytes), time.Now())
-	if f.quota.r.Throttle = wait + rand.N(min(wait/2, fetchJitterMax)+1); admitted {
+	if f.quota.admit(bytes) {
 		return
 	}
 	f.withheld = true

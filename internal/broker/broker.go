@@ -36,6 +36,8 @@ const (
 	FetchBytesMaxDefault = 55 << 20
 	// FetchSessionSlotsDefault is Kafka's default of max.incremental.fetch.session.cache.slots.
 	FetchSessionSlotsDefault = 1000
+	// ShareSessionsMaxDefault is Kafka's default of group.share.max.share.sessions.
+	ShareSessionsMaxDefault = 2000
 )
 
 // Limits are what an operator may set; a zero field means its default.
@@ -43,6 +45,7 @@ type Limits struct {
 	FetchBytesMax     int32 // fetch.max.bytes: the most record bytes in one answer
 	FetchSessionSlots int   // max.incremental.fetch.session.cache.slots; below 0: none
 	TelemetryBytesMax int32 // telemetry.max.bytes: the most bytes of metrics in one push
+	ShareSessionsMax  int   // group.share.max.share.sessions
 }
 
 // Options say what a broker serves and who it says it is.
@@ -96,6 +99,7 @@ type Broker struct {
 	home             *openHome     // Options.Home; nil in a front
 	homes            homeList      // includes home
 	idCalls          chan struct{} // a semaphore; see idCallsMax
+	shareSessions    *shareSessions
 	forwardedDecoder func() (*wire.Decoder, error)
 
 	featureChange iolock.Mutex // held by updateFeatures
@@ -112,6 +116,9 @@ func New(o Options) *Broker {
 	}
 	if o.Limits.TelemetryBytesMax <= 0 {
 		o.Limits.TelemetryBytesMax = TelemetryBytesMaxDefault
+	}
+	if o.Limits.ShareSessionsMax <= 0 {
+		o.Limits.ShareSessionsMax = ShareSessionsMaxDefault
 	}
 	if o.AutoCreate == nil {
 		o.AutoCreate = func() bool { return false }
@@ -133,6 +140,7 @@ func New(o Options) *Broker {
 		telemetry: newTelemetry(),
 		idCalls:   make(chan struct{}, idCallsMax),
 	}
+	b.shareSessions = newShareSessions(o.Limits.ShareSessionsMax, o.Metrics)
 	b.forwardedDecoder = sync.OnceValues(b.newForwardedDecoder)
 	if o.Home != nil {
 		b.home = b.homes.add(o.Home)

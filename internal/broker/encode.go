@@ -15,7 +15,7 @@ import (
 type encoder struct {
 	b        []byte
 	flexible bool
-	leaders  []node // the distinct brokers that leaderTag has written
+	leaders  []node // the distinct brokers that addLeader has recorded
 }
 
 func (e *encoder) int8(v int8)   { e.b = append(e.b, byte(v)) }
@@ -84,11 +84,16 @@ func (e *encoder) tag(number uint32, body func(*encoder)) {
 	e.b = append(e.b, content.b...)
 }
 
-// leaderTag writes who leads a partition, a LeaderIdAndEpoch.
-func (e *encoder) leaderTag(number uint32, hint *leaderHint) {
+// addLeader records that the response names a broker, and so must have its address.
+func (e *encoder) addLeader(hint *leaderHint) {
 	if !slices.ContainsFunc(e.leaders, func(n node) bool { return n.id == hint.id }) {
 		e.leaders = append(e.leaders, hint.node)
 	}
+}
+
+// leaderTag writes who leads a partition, a LeaderIdAndEpoch.
+func (e *encoder) leaderTag(number uint32, hint *leaderHint) {
+	e.addLeader(hint)
 	e.tag(number, func(e *encoder) {
 		e.int32(hint.id)
 		e.int32(hint.epoch)
@@ -136,14 +141,17 @@ func (e *encoder) endpointTags() {
 		return
 	}
 	e.uvarint(1)
-	e.tag(0, func(e *encoder) {
-		e.arrayLen(len(leaders))
-		for _, n := range leaders {
-			e.int32(n.id)
-			e.string(n.host)
-			e.int32(n.port)
-			e.nullableString(n.rack)
-			e.noTags()
-		}
-	})
+	e.tag(0, func(e *encoder) { e.endpoints(leaders) })
+}
+
+// endpoints writes the addresses of brokers.
+func (e *encoder) endpoints(nodes []node) {
+	e.arrayLen(len(nodes))
+	for _, n := range nodes {
+		e.int32(n.id)
+		e.string(n.host)
+		e.int32(n.port)
+		e.nullableString(n.rack)
+		e.noTags()
+	}
 }

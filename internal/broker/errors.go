@@ -15,11 +15,14 @@ import (
 	"ottla/internal/pidstore"
 	"ottla/internal/producer"
 	"ottla/internal/seglog"
+	"ottla/internal/share"
+	"ottla/internal/sharestate"
 )
 
 // Kafka's error codes, those that this broker answers with
 // (org.apache.kafka.common.protocol.Errors).
 const (
+	codeUnknownServerError        int16 = -1
 	codeNone                      int16 = 0
 	codeOffsetOutOfRange          int16 = 1
 	codeCorruptMessage            int16 = 2
@@ -91,7 +94,11 @@ const (
 	codeUnknownSubscriptionID     int16 = 117
 	codeTelemetryTooLarge         int16 = 118
 	codeTransactionAbortable      int16 = 120
+	codeInvalidRecordState        int16 = 121
+	codeShareSessionNotFound      int16 = 122
+	codeInvalidShareSessionEpoch  int16 = 123
 	codeInvalidRegularExpression  int16 = 128
+	codeShareSessionLimitReached  int16 = 133
 )
 
 // errorCodes is the one place where an error of ours becomes a code of Kafka's. The
@@ -101,6 +108,15 @@ var errorCodes = []struct {
 	err  error
 	code int16
 }{
+	// ErrUnavailable comes first, because it wraps its cause. After NOT_LEADER_OR_FOLLOWER, clients fetch again, but do
+	// not repeat an acknowledgement. That is intended: it may have taken effect, and would then be reported as invalid.
+	{sharestate.ErrUnavailable, codeNotLeaderOrFollower},
+	{sharestate.ErrGone, codeNotLeaderOrFollower},
+	{sharestate.ErrUninitialized, codeUnknownServerError}, // as in Kafka
+	{share.ErrInvalid, codeInvalidRequest},
+	{share.ErrRecordState, codeInvalidRecordState},
+	{share.ErrCorrupt, codeKafkaStorageError},
+
 	{batch.ErrOldMagic, codeInvalidRecord}, // ProduceRequest.validateRecords
 	{batch.ErrTooLarge, codeMessageTooLarge},
 	{batch.ErrInvalidRecord, codeInvalidRecord},

@@ -19,7 +19,7 @@ import (
 )
 
 // sentinelPackages are those whose errors reach a handler.
-var sentinelPackages = []string{"batch", "catalog", "coordinator", "group", "partition", "pidstore", "producer", "seglog"}
+var sentinelPackages = []string{"batch", "catalog", "coordinator", "group", "partition", "pidstore", "producer", "seglog", "share", "sharestate"}
 
 // neverAnswered are sentinels that no request can meet: they end the start of the
 // process, or the offline tools.
@@ -28,6 +28,7 @@ var neverAnswered = map[string]bool{
 	"catalog.ErrForeignDirectory": true,
 	"catalog.ErrOtherCluster":     true,
 	"seglog.ErrMapTooSmall":       true, // compaction runs for no client
+	"sharestate.ErrBusy":          true, // the partition only delivers no records
 	"group.ErrRecord":             true, // the coordinator leaves such a record out
 }
 

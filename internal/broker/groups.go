@@ -104,8 +104,8 @@ func (b *Broker) parked(r *wire.Request, groupID string, refused func(code int16
 	return p
 }
 
-// allowance is a part of the memory for answers that grows while an answer is built. It never
-// waits: who holds a part must not wait for more. The zero value of a nil session takes nothing.
+// allowance is a part of the memory for responses that grows while a response is built. It waits only while it is
+// empty, because holders that wait for more could deadlock. Without a session, it has no limit.
 type allowance struct {
 	budget *wire.Budget
 	bytes  int64
@@ -125,6 +125,25 @@ func (a *allowance) take(n int64) bool {
 	}
 	a.bytes += n
 	return true
+}
+
+// await waits for the first n bytes. The allowance must be empty.
+func (a *allowance) await(ctx context.Context, n int64) error {
+	err := a.budget.Acquire(ctx, n)
+	if err == nil {
+		a.bytes = n
+	}
+	return err
+}
+
+// resize shrinks the allowance to n bytes, or grows it if the memory is free.
+func (a *allowance) resize(n int64) {
+	if n > a.bytes {
+		a.take(n - a.bytes)
+		return
+	}
+	a.budget.Release(a.bytes - n)
+	a.bytes = n
 }
 
 // release gives everything back.

@@ -23,8 +23,8 @@ import (
 const (
 	// catchUpWaitMax is how long a request waits for the front's copy to catch up.
 	catchUpWaitMax = 5 * time.Second
-	// catchUpPollWaitMax is the same limit for Metadata and Fetch. Clients repeat these with all their topics, so one
-	// unknown topic would hold up the others for as long as there is no controller.
+	// catchUpPollWaitMax is the same limit for Metadata and fetches. Clients repeat these with all their topics, so
+	// one unknown topic would hold up the others for as long as there is no controller.
 	catchUpPollWaitMax = time.Second
 )
 
@@ -37,7 +37,7 @@ func (b *Broker) catchUp(r *wire.Request) bool {
 	}
 	if !v.askedController {
 		limit := catchUpWaitMax
-		if key := kmsg.Key(r.Key); key == kmsg.Metadata || key == kmsg.Fetch {
+		if key := kmsg.Key(r.Key); key == kmsg.Metadata || key == kmsg.Fetch || key == kmsg.ShareFetch {
 			limit = catchUpPollWaitMax
 		}
 		defer v.waitedSince(time.Now())
@@ -84,7 +84,8 @@ func uncertain(r *wire.Request) int16 {
 	switch kmsg.Key(r.Key) {
 	case kmsg.Metadata, kmsg.DescribeTopicPartitions:
 		return codeLeaderNotAvailable
-	case kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers, kmsg.WriteTxnMarkers:
+	case kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers, kmsg.WriteTxnMarkers,
+		kmsg.ShareFetch, kmsg.ShareAcknowledge:
 		return codeNotLeaderOrFollower
 	case kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.OffsetDelete, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn,
 		kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets:

@@ -132,6 +132,8 @@ var apiTable = []api{
 	{75, "DescribeTopicPartitions", 0, 0, frameTopicsBytesMax, (*Broker).handleDescribeTopicPartitions, needsNothing, local, timeQuota, checkAlways, eager},
 	{76, "ShareGroupHeartbeat", 1, 1, frameTopicsBytesMax, (*Broker).handleShareGroupHeartbeat, needsShares, local, timeQuota, checkPeriodically, lazy},
 	{77, "ShareGroupDescribe", 1, 1, frameTopicsBytesMax, (*Broker).handleShareGroupDescribe, needsShares, local, timeQuota, checkAlways, lazy},
+	{78, "ShareFetch", 1, 2, frameTopicsBytesMax, (*Broker).handleShareFetch, needsShares, local, consumeQuota, checkByPartition, lazy},
+	{79, "ShareAcknowledge", 1, 2, frameTopicsBytesMax, (*Broker).handleShareAcknowledge, needsShares, local, timeQuota, checkByPartition, lazy},
 	{90, "DescribeShareGroupOffsets", 0, 1, frameTopicsBytesMax, (*Broker).handleDescribeShareGroupOffsets, needsShares, local, timeQuota, checkAlways, lazy},
 	{91, "AlterShareGroupOffsets", 0, 0, frameTopicsBytesMax, (*Broker).handleAlterShareGroupOffsets, needsShares, local, timeQuota, checkAlways, lazy},
 	{92, "DeleteShareGroupOffsets", 0, 0, frameTopicsBytesMax, (*Broker).handleDeleteShareGroupOffsets, needsShares, local, timeQuota, checkAlways, lazy},

@@ -170,6 +170,9 @@ func (c *conn) finish(reason metrics.CloseReason, err error) {
 	c.becomeQuiet()
 	c.writerDone.Wait()
 	c.end(reason)
+	if c.session.OnClose != nil {
+		c.session.OnClose(&c.session)
+	}
 	c.loginEnded()
 	c.server.unregister(c)
 	m := c.server.options.Metrics

@@ -64,6 +64,9 @@ type Session struct {
 
 	// OnAbort implements Abort. It may be nil in tests.
 	OnAbort func()
+	// OnClose may be set by a handler. The server calls it once, when the connection is closed and the Wait of its last
+	// reply has returned.
+	OnClose func(*Session)
 	// State is any other state that the handler keeps for the connection.
 	State any
 

@@ -1,0 +1,230 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/share"
+	"ottla/internal/sharestate"
+	"ottla/internal/wire"
+)
+
+// ShareFetch, versions 1 and 2 (KIP-932). Version 2 has acquire modes (KIP-1206) and renewals (KIP-1222).
+//
+// A request first acknowledges records, like ShareAcknowledge. Then it acquires records from the partitions of its
+// session in turn, up to max_records and max_bytes. The first batch is sent whatever its size.
+//
+// An acquisition uses up a delivery. So the quota, the memory and the session are all checked before it, and none of
+// them drops records from the response.
+
+const (
+	acquireModeBatch       = 0
+	acquireModeRecordLimit = 1
+	// shareReserveBytes is the part of the memory for responses that a share fetch waits for. It takes more only if its
+	// records need it and it is free. Clients allow 50 MiB, so reserving their limit would admit only five at a time.
+	shareReserveBytes = 1 << 20
+)
+
+func (b *Broker) handleShareFetch(_ context.Context, r *wire.Request) wire.Reply {
+	req := r.Body.(*kmsg.ShareFetchRequest)
+	f := b.newShareRequest(r, req.GroupID, req.MemberID, req.ShareSessionEpoch, req.IsRenewAck)
+	if f.fetch = req; f.code != codeNone {
+		return f
+	}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			addSharePart(f, shareKey{t.TopicID, p.Partition}, p.AcknowledgementBatches)
+		}
+	}
+	switch {
+	case f.renews && req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMillis != 0, f.epoch == shareEpochOpen && f.hasAcks:
+		f.code = codeInvalidRequest
+	case f.epoch == shareEpochOpen:
+		r.Session.OnClose = b.closeShareSessions
+	}
+	return f
+}
+
+// shareFetch is the part of a ShareFetch request that follows its acknowledgements.
+type shareFetch struct {
+	*shareRequest
+	deadline           time.Time
+	bytesMin, bytesMax int64
+	quota              *fetchQuota // nil if the client has none
+	bytes              int64       // of the acquired batches
+	failed             bool        // a partition has failed after it was opened, which ends the wait
+}
+
+// fetchRecords acquires records, and determines which partitions the response lists.
+func (f *shareRequest) fetchRecords(ctx context.Context, deadline time.Time) {
+	served := false
+	for _, p := range f.wanted {
+		if p.code = p.lookupCode; p.code == codeUnknownTopicID && p.existed {
+			p.code = codeUnknownTopicOrPartition
+		}
+		served = served || p.p != nil
+	}
+	if mode := f.fetch.ShareAcquireMode; served && mode != acquireModeBatch && mode != acquireModeRecordLimit {
+		f.code = codeUnknownServerError // as in Kafka
+		return
+	}
+	reads := served && f.fetch.MaxRecords > 0 && f.fetch.MaxBytes > 0
+	if reads {
+		s := shareFetch{shareRequest: f, deadline: deadline}
+		s.quota, s.bytesMax = f.b.fetchQuota(f.r, int64(min(f.fetch.MaxBytes, f.b.o.Limits.FetchBytesMax)))
+		s.bytesMin = min(int64(f.fetch.MinBytes), s.bytesMax)
+		s.run(ctx)
+	}
+	for _, p := range f.wanted {
+		if p.code != codeNone || len(p.acquired) > 0 || reads && !p.reported {
+			p.listed, p.reported = true, p.code == codeNone
+		}
+	}
+	f.b.shareSessions.end(f)
+}
+
+func (f *shareFetch) run(ctx context.Context) {
+	defer func() {
+		for _, p := range f.wanted {
+			f.close(p)
+		}
+	}()
+	f.open(ctx)
+	f.awaitStarted(ctx)
+	// As in Kafka, the errors so far do not end the wait. They tend to last, and the Java client retries immediately.
+	f.failed = false
+	if !f.attempt(ctx, !f.mayWait()) {
+		f.poll(ctx)
+	}
+	f.awaitStarted(ctx) // The group's offsets may have been reset in the meantime.
+}
+
+func (f *shareFetch) mayWait() bool { return f.bytesMin > 0 && time.Now().Before(f.deadline) }
+
+// open opens the share partitions, and resolves their start offsets.
+func (f *shareFetch) open(ctx context.Context) {
+	load := loadBound{parent: ctx}
+	defer load.end()
+	for _, p := range f.wanted {
+		if p.p == nil {
+			continue
+		}
+		var err error
+		if p.queue, err = p.home.Queues.Open(load.limited(), f.group, p.topic, p.index); err == nil {
+			p.position, err = p.queue.Position(load.limited())
+		}
+		switch {
+		case errors.Is(err, sharestate.ErrBusy): // The partition has no records for this request.
+		case err != nil:
+			f.fail(p, err)
+		case !p.position.Available() && !f.mayWait():
+			_, _ = load.caughtUp(p.p) // see fetch.catchUp
+		}
+	}
+}
+
+// close may be called repeatedly.
+func (f *shareFetch) close(p *sharePart) {
+	if p.queue != nil {
+		p.queue.Unwatch(f.waiter)
+		p.queue.Close()
+		p.queue = nil
+	}
+}
+
+func (f *shareFetch) fail(p *sharePart, err error) {
+	f.close(p)
+	p.code, p.data, p.acquired, f.failed = f.b.shareCode(p, err), nil, nil, true
+}
+
+// awaitStarted waits until the start offsets are durable.
+func (f *shareFetch) awaitStarted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, shareCommitWaitMax)
+	defer cancel()
+	for _, p := range f.wanted {
+		if p.queue == nil {
+			continue
+		}
+		if err := p.position.Started.Wait(ctx); err != nil {
+			f.fail(p, err)
+		}
+	}
+}
+
+// attempt acquires records if there are enough, and reports whether the response is complete. The last attempt takes
+// any records. An incomplete response holds no memory.
+func (f *shareFetch) attempt(ctx context.Context, last bool) (complete bool) {
+	if !f.mayAcquire(ctx) {
+		return true
+	}
+	available := f.measure(ctx)
+	if available == 0 || available < f.bytesMin && !last && !f.failed {
+		return last || f.failed
+	}
+	if f.memory.await(ctx, min(f.bytesMax, shareReserveBytes)) != nil {
+		return true
+	}
+	defer func() { f.memory.resize(f.bytes) }()
+	f.session.acquiring.Lock()
+	defer f.session.acquiring.Unlock()
+	if !f.mayAcquire(ctx) {
+		return true
+	}
+	f.acquire(ctx)
+	if f.quota != nil {
+		f.quota.count(f.bytes)
+	}
+	return f.bytes > 0 || last || f.failed
+}
+
+// mayAcquire reports whether the client can still receive and acknowledge records, and is within its quota.
+func (f *shareFetch) mayAcquire(ctx context.Context) (current bool) {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-f.r.Session.Draining:
+		return false
+	default:
+	}
+	current, f.code = f.b.shareSessions.isCurrent(f.shareRequest)
+	return current && (f.quota == nil || f.quota.admit(0))
+}
+
+// acquire takes records from the partitions in which measure has found some.
+func (f *shareFetch) acquire(ctx context.Context) {
+	want := sharestate.Fetch{
+		Request: share.Request{
+			Member: f.session.member, RecordsMax: int(f.fetch.MaxRecords), BatchSize: int(f.fetch.BatchSize),
+			Exact: f.fetch.ShareAcquireMode == acquireModeRecordLimit,
+		},
+		Reserve: func(bytes int) int {
+			f.memory.resize(max(f.memory.bytes, f.bytes+int64(bytes)))
+			return int(f.memory.bytes - f.bytes)
+		},
+	}
+	for _, p := range f.wanted {
+		want.BytesMax, want.AtLeastOne = int(f.bytesMax-f.bytes), f.bytes == 0
+		if want.RecordsMax <= 0 || want.BytesMax <= 0 {
+			return
+		}
+		if p.queue == nil || !p.position.Available() {
+			continue
+		}
+		got, err := p.queue.Acquire(ctx, &want, fetchBuffer(int64(want.BytesMax), p.position.To-p.position.From))
+		if p.position.Started = got.Started; err != nil {
+			f.fail(p, err)
+		}
+		if len(got.Acquired) == 0 {
+			keepBuffer(got.Data)
+			continue
+		}
+		p.data, p.acquired = fitBuffer(got.Data), got.Acquired
+		f.bytes += int64(len(p.data))
+		for _, a := range p.acquired {
+			want.RecordsMax -= int(a.Last - a.First + 1)
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package broker
+
+import (
+	"context"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/catalog"
+	"ottla/internal/partition"
+	"ottla/internal/share"
+	"ottla/internal/sharestate"
+	"ottla/internal/wire"
+)
+
+// This file holds the steps that ShareFetch and ShareAcknowledge have in common. Both act only in their second phase,
+// so a request sees the complete effect of the earlier ones on its connection, as in Kafka.
+//
+// Permissions: READ on the group, and READ on each topic. They are checked for each request of a session.
+
+const (
+	// shareMemberIDLengthMax is Kafka's limit for a member id, in characters.
+	shareMemberIDLengthMax = 36
+	// shareCommitWaitMax is how long a request waits for share states to become durable. It is below the default
+	// request timeout of the Java client, which would close the connection and so lose all its locks.
+	shareCommitWaitMax = 20 * time.Second
+)
+
+// shareRequest is a ShareFetch or ShareAcknowledge request, its reply and its response.
+type shareRequest struct {
+	b *Broker
+	r *wire.Request
+	shareMember
+	epoch   int32
+	renews  bool
+	hasAcks bool
+	fetch   *kmsg.ShareFetchRequest // nil for ShareAcknowledge
+	session *shareSession
+	waiter  *partition.Waiter
+
+	parts  []*sharePart // the partitions of the request and of its session
+	byKey  map[shareKey]*sharePart
+	wanted []*sharePart // the partitions to fetch from, in order
+
+	code         int16
+	throttle     int32 // in milliseconds
+	lockDuration time.Duration
+	memory       *allowance // for the records
+	polled       bool       // the request has waited for records
+}
+
+// sharePart is one partition of a shareRequest.
+type sharePart struct {
+	shareEntry
+	named  bool // the request specifies it
+	wanted bool // it is in the session
+	listed bool // it is in the response
+
+	t          *catalog.Topic
+	p          *partition.Partition // nil if lookupCode is an error
+	home       *openHome            // of p
+	lookupCode int16
+	leader     *leaderHint // may be nil
+
+	acks       []share.Ack
+	receipt    sharestate.Receipt
+	ackCode    int16
+	ackMessage *string
+
+	queue    *sharestate.Queue // open during the fetch; nil if the partition cannot deliver
+	position sharestate.Position
+	backlog  backlog
+	moved    bool // its home was removed during the fetch
+	code     int16
+	data     []byte
+	acquired []share.Acquired
+}
+
+// newShareRequest checks the group and the member. It reports an error in the result's code.
+func (b *Broker) newShareRequest(r *wire.Request, group, member *string, epoch int32, renews bool) *shareRequest {
+	f := &shareRequest{
+		b: b, r: r, epoch: epoch, renews: renews,
+		waiter: partition.NewWaiter(), byKey: map[shareKey]*sharePart{}, memory: newAllowance(r.Session),
+	}
+	switch {
+	case group == nil:
+		f.code = codeInvalidRequest
+	case !b.may(r, opRead, ofGroup, *group):
+		f.code = codeGroupAuth
+	case member == nil || *member == "" || utf8.RuneCountInString(*member) > shareMemberIDLengthMax:
+		f.code = codeInvalidRequest
+	default:
+		f.shareMember = shareMember{*group, *member}
+	}
+	return f
+}
+
+// part returns a partition of the request, and adds it if necessary.
+func (f *shareRequest) part(key shareKey) *sharePart {
+	p := f.byKey[key]
+	if p == nil {
+		p = &sharePart{shareEntry: shareEntry{shareKey: key}}
+		f.byKey[key], f.parts = p, append(f.parts, p)
+	}
+	return p
+}
+
+// ackBatch is an acknowledgement in either request.
+type ackBatch interface {
+	kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch | kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
+}
+
+// addSharePart adds a partition that the request specifies. The acknowledgements of a repeated one are joined.
+func addSharePart[B ackBatch](f *shareRequest, key shareKey, batches []B) {
+	p := f.part(key)
+	p.named = true
+	for _, batch := range batches {
+		a := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch(batch)
+		p.acks = append(p.acks, share.Ack{Range: share.Range{First: a.FirstOffset, Last: a.LastOffset}, Types: a.AcknowledgeTypes})
+		f.hasAcks = true
+	}
+}
+
+// Wait implements wire.Reply. Acknowledgements are applied even if the client has disconnected since it sent them.
+func (f *shareRequest) Wait(ctx context.Context) (wire.Response, error) {
+	if f.code == codeNone {
+		f.code = f.b.shareSessions.begin(f)
+	}
+	deadline := time.Now()
+	if f.fetch != nil {
+		deadline = deadline.Add(time.Duration(f.fetch.MaxWaitMillis) * time.Millisecond)
+	}
+	switch f.code {
+	case codeNone:
+		f.serve(ctx, deadline)
+	case codeShareSessionLimitReached:
+		f.parts, f.byKey, f.wanted = nil, nil, nil
+		f.b.log.Warn("a share consumer gets no records, because the table of share sessions is full", "group", f.group,
+			"client", f.r.ClientID, "sessions_max", f.b.shareSessions.sessionsMax, "partitions_max", f.b.shareSessions.partitionsMax)
+		_ = holdUntil(ctx, f.r.Session, nil, deadline) // Clients retry immediately.
+	}
+	if err := context.Cause(ctx); err != nil {
+		f.Release()
+		return nil, err
+	}
+	return f, nil
+}
+
+// serve executes a request that its session has accepted.
+func (f *shareRequest) serve(ctx context.Context, deadline time.Time) {
+	f.resolve()
+	if f.hasAcks || f.fetch == nil {
+		f.acknowledge(ctx)
+	}
+	switch {
+	case f.epoch == shareEpochClose:
+		f.b.releaseRecords(f.session)
+	case f.fetch != nil && !f.renews:
+		f.fetchRecords(ctx, deadline)
+	}
+	for _, p := range f.parts {
+		if p.code == codeNotLeaderOrFollower || p.ackCode == codeNotLeaderOrFollower {
+			p.leader = f.b.hintElsewhere(f.r.Session, p.t, p.index)
+		}
+	}
+}
+
+// resolve finds the partitions and the group's lock duration, and checks the permissions on the topics.
+func (f *shareRequest) resolve() {
+	var ref topicRef
+	var home *openHome
+	if homes := f.b.homes.all(); len(homes) > 0 {
+		home = homes[0] // Clients expect a lock duration even in a response without partitions.
+	}
+	for i, p := range f.parts {
+		if i == 0 || p.topic != f.parts[i-1].topic {
+			ref = f.b.topicFor(f.r, opRead, true, "", p.topic)
+		}
+		p.p, p.home, p.lookupCode = f.b.livePartition(f.r, &ref, p.index)
+		if p.t, p.existed = ref.t, p.existed || ref.t != nil; p.home != nil {
+			home = p.home
+		}
+	}
+	if home != nil {
+		f.lockDuration = home.Queues.Config(f.group).LockDuration
+	}
+}
+
+// shareCode returns the code for an error of a share partition. The Java client and librdkafka pass REQUEST_TIMED_OUT
+// to the application as an unexpected error, but recover from NOT_LEADER_OR_FOLLOWER.
+func (b *Broker) shareCode(p *sharePart, err error) int16 {
+	if code := b.code("serve a share group on "+p.p.Dir(), err); code != codeRequestTimedOut {
+		return code
+	}
+	return codeNotLeaderOrFollower
+}
+
+// requiredCheck implements checkRequirer. Unlike those of Fetch, these records need a fresh check, because a former
+// owner would deliver records that the group has accepted since. A durable append replaces the check, unless a long
+// poll has followed it.
+func (f *shareRequest) requiredCheck(h *openHome) ownershipCheck {
+	check := noCheck
+	if h == nil {
+		if check = recentCheck; f.code != codeNone {
+			return freshCheck
+		}
+	}
+	for _, p := range f.parts {
+		committed := p.receipt.Appended && p.ackCode == codeNone
+		switch {
+		case h != nil && p.home != h:
+		case committed && !f.polled:
+			return noCheck
+		case p.ackCode != codeNone, len(p.acks) > 0 && !committed:
+			check = freshCheck
+		case p.moved:
+		case p.code != codeNone, len(p.acquired) > 0:
+			check = freshCheck
+		case check == noCheck:
+			check = recentCheck
+		}
+	}
+	return check
+}
