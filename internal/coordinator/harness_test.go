@@ -111,6 +111,7 @@ type worldOptions struct {
 	partitions int
 	unclean    bool
 	limits     Limits
+	shares     ShareStates
 	retention  time.Duration
 	check      time.Duration
 	maxBytes   int32
@@ -136,6 +137,7 @@ func groupConfig() *group.Config {
 		InitialRebalanceDelay: initialWait, SessionTimeoutMin: time.Second, SessionTimeoutMax: time.Hour, MembersMax: 1000,
 		MetadataBytesMax: 1 << 20, ConsumerSessionTimeout: 45 * time.Second, ConsumerHeartbeatInterval: 5 * time.Second,
 		ConsumerMembersMax: 1000, ConsumerAssignors: []string{"uniform", "range"}, MigrationPolicy: "bidirectional",
+		ShareSessionTimeout: 45 * time.Second, ShareHeartbeatInterval: 5 * time.Second,
 	}
 }
 
@@ -203,6 +205,7 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 			EnsureTopic: func() error { w.made++; w.newPartitions(20 * w.made); return nil }},
 		Topics:  func() group.Topics { return w.names },
 		Config:  w.o.configOf,
+		Shares:  w.o.shares,
 		Limits:  w.o.limits,
 		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096},
 		Metrics: w.m.Groups,
