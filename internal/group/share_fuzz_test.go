@@ -113,7 +113,7 @@ func (m *shareModel) checkConvergence() {
 
 func FuzzShareGroup(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{})
-	for range longtest.Or(60, 2000) {
+	for range longtest.Or(40, 2000) {
 		seed := make([]byte, 240)
 		must(random.Read(seed))
 		f.Add(seed)

@@ -13,7 +13,7 @@ import (
 	"ottla/internal/share"
 )
 
-// shareHeartbeatIntervalMin is the first heartbeat interval of a member that waits for its assignment.
+// shareHeartbeatIntervalMin is the shortest heartbeat interval of a member that waits for its assignment.
 const shareHeartbeatIntervalMin = 100 * time.Millisecond
 
 // ShareStep is the context of a request to a share group. A method that takes it either returns an error and changes
@@ -167,9 +167,10 @@ func (c *shareGroup) hasUnassigned() bool {
 	return false
 }
 
-// retarget computes the target for the group epoch, if it is missing and due.
+// retarget computes the target for the group epoch, if it is missing and due. An empty target is replaced without
+// delay, so that a new group starts as soon as its partitions are initialized.
 func (c *shareGroup) retarget(s *ShareStep) {
-	if c.assignmentEpoch >= c.epoch || !c.retargetDue(s.Now, c.g.cfg.ShareAssignmentInterval) {
+	if c.assignmentEpoch >= c.epoch || c.targetSize > 0 && !c.retargetDue(s.Now, c.g.cfg.ShareAssignmentInterval) {
 		return
 	}
 	resolver := subscriptionResolver{topics: s.Topics}
@@ -204,11 +205,13 @@ func (c *shareGroup) reconcile(s *ShareStep, m *consumerMember) bool {
 }
 
 // heartbeatInterval is shorter than configured while a new target is expected, because only a heartbeat can fetch it.
-// The interval doubles with each heartbeat, so an unavailable volume causes little additional load.
 func (c *shareGroup) heartbeatInterval(now time.Time) time.Duration {
-	configured := c.g.cfg.ShareHeartbeatInterval
-	if c.pending == 0 && c.assignmentEpoch >= c.epoch {
-		return configured
+	wait := c.g.cfg.ShareHeartbeatInterval
+	switch {
+	case c.pending > 0:
+		wait = now.Sub(c.changedAt) // This doubles each time, so an unavailable volume causes few heartbeats.
+	case c.assignmentEpoch < c.epoch:
+		wait = c.g.cfg.ShareAssignmentInterval - now.Sub(time.UnixMilli(c.assignmentMillis))
 	}
-	return min(max(now.Sub(c.changedAt), shareHeartbeatIntervalMin), configured)
+	return min(max(wait, shareHeartbeatIntervalMin), c.g.cfg.ShareHeartbeatInterval)
 }

@@ -118,6 +118,7 @@ func (h *shareHost) reload() {
 
 func TestShareMembership(t *testing.T) {
 	h := newShareHost(t)
+	h.cfg.ShareAssignmentInterval = time.Minute // It does not delay the first partitions.
 	h.want(h.beat("x", 0, "a"), "2 100ms =")
 	h.pass(time.Second)
 	h.want(h.beat("x", 2), "2 1s")
@@ -125,6 +126,7 @@ func TestShareMembership(t *testing.T) {
 	h.want(h.beat("x", 2), "2 5s")
 	h.applyAll()
 	h.want(h.beat("x", 2), "3 5s = a[0 1]")
+	h.cfg.ShareAssignmentInterval = 0
 	h.reload()
 	written := len(h.out.Records)
 	h.want(h.beat("x", 3), "3 5s")
@@ -147,11 +149,11 @@ func TestShareMembership(t *testing.T) {
 	h.cfg.ShareAssignmentInterval = time.Second
 	h.want(h.beat("x", 6, "b"), "6 100ms =")
 	h.applyAll()
-	h.want(h.beat("x", 6), "6 100ms")
+	h.want(h.beat("x", 6), "6 1s")
 	h.pass(time.Second)
 	h.want(h.beat("x", 6), "7 5s = b[0]")
 	h.topics.set("b", 0)
-	h.want(h.beat("x", 7), "7 100ms =")
+	h.want(h.beat("x", 7), "7 1s =")
 	h.want(len(h.group.SharePartitions()), "1")
 	h.want(h.beat("x", -1), "-1 0s")
 	h.want(h.group.Listing(), "{g share Empty share}")
