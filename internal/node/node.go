@@ -183,6 +183,7 @@ func (n *Node) brokerOptions(a *access) broker.Options {
 			FetchBytesMax:     int32(n.config.Int("fetch.max.bytes")),
 			FetchSessionSlots: fetchSessions(n.config),
 			TelemetryBytesMax: int32(n.config.Int("telemetry.max.bytes")),
+			ShareSessionsMax:  int(n.config.Int("group.share.max.share.sessions")),
 		},
 		Metrics: n.metrics, Logger: n.logger,
 	}
