@@ -49,8 +49,8 @@ func (c leanConsumer) run(ctx context.Context, address string) error {
 	}
 	var buffer []byte
 	for len(*wanted) > 0 && ctx.Err() == nil && (c.until.IsZero() || time.Now().Before(c.until)) {
-		var response *kmsg.FetchResponse
-		if response, buffer, err = exchange(conn, request, buffer); err != nil {
+		var response kmsg.FetchResponse
+		if buffer, err = exchange(conn, request, &response, buffer); err != nil {
 			return err
 		}
 		if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != len(*wanted) {
@@ -93,22 +93,22 @@ func (c leanConsumer) advance(wanted *kmsg.FetchRequestTopicPartition, p kmsg.Fe
 	return nil
 }
 
-// exchange sends a fetch request and reads the response into buffer. It returns the response and the buffer, which may
+// exchange sends a request of a flexible version, and reads the response into buffer. It returns the buffer, which may
 // have grown. The response is valid only until the buffer is reused.
-func exchange(conn net.Conn, request *kmsg.FetchRequest, buffer []byte) (*kmsg.FetchResponse, []byte, error) {
+func exchange(conn net.Conn, request kmsg.Request, response kmsg.Response, buffer []byte) ([]byte, error) {
 	const headerBytes = 5 // a 4-byte correlation id and an empty list of tagged fields
 	buffer = kmsg.NewRequestFormatter().AppendRequest(buffer[:0], request, 0)
 	if _, err := conn.Write(buffer); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if _, err := io.ReadFull(conn, buffer[:4]); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	size := max(int(binary.BigEndian.Uint32(buffer)), headerBytes)
 	buffer = slices.Grow(buffer[:0], size)[:size]
 	if _, err := io.ReadFull(conn, buffer); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	response := &kmsg.FetchResponse{Version: leanVersion}
-	return response, buffer, response.ReadFrom(buffer[headerBytes:])
+	response.SetVersion(request.GetVersion())
+	return buffer, response.ReadFrom(buffer[headerBytes:])
 }

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -59,12 +60,13 @@ const usage = `Compares Ottla with Apache Kafka, and writes docs/benchmarks.md.
   go run ./bench --sections rest                       all others but 100m: 45 minutes
   go run ./bench --profile "100 B"                     a CPU profile of Ottla for the matching rows of the first table
   go run ./bench --sections first --before bin/ottla   another build of Ottla as well
+  go run ./bench --only Java --before bin/ottla        only the two builds, and only the matching rows
   go run ./bench --render                              only write the page again
   go run ./bench --render --out old.md FILE            a page of one run, however old
 
 `
 
-func benchmark(ctx context.Context, args []string) (err error) {
+func benchmark(ctx context.Context, args []string) error {
 	b := &bench{log: os.Stderr, running: map[results.Broker]*bed.Broker{}, backlogs: map[backlog]string{}}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.Usage = func() {
@@ -75,6 +77,7 @@ func benchmark(ctx context.Context, args []string) (err error) {
 	page := flags.String("out", "docs/benchmarks.md", "the `page`; results go to the directory of the same name. With --quick it is bin/bench-quick/benchmarks.md")
 	before := flags.String("before", "", "another `binary` of Ottla, to compare with this one")
 	profile := flags.String("profile", "", "profile Ottla without fsync under the loads whose names contain this `text`; nothing is written to the page")
+	only := flags.String("only", "", "measure only Ottla as shipped, under the loads whose names match this `regexp`; the page is then bin/bench-only/benchmarks.md")
 	render := flags.Bool("render", false, "only regenerate the page, from all stored results or from the files given as arguments")
 	flags.IntVar(&b.rounds, "rounds", 2, "the number of measured rounds; 3 take 50% longer than 2")
 	flags.BoolVar(&b.quick, "quick", false, "run a smoke test with small loads and one round; its numbers are meaningless")
@@ -96,22 +99,40 @@ func benchmark(ctx context.Context, args []string) (err error) {
 	}
 	if b.quick {
 		b.rounds = 1
-		if *page == flags.Lookup("out").DefValue {
-			*page = "bin/bench-quick/benchmarks.md"
-		}
+	}
+	switch {
+	case *page != flags.Lookup("out").DefValue:
+	case b.quick:
+		*page = "bin/bench-quick/benchmarks.md"
+	case *only != "":
+		*page = "bin/bench-only/benchmarks.md"
 	}
 	wanted, err := b.plan(all, *names, *profile)
+	if err == nil && *only != "" {
+		wanted, err = ottlaOnly(wanted, *only)
+	}
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(b.log, "preparing: builds, Kafka's jars, librdkafka's tool")
-	if b.bed, err = bed.Prepare(ctx); err != nil {
+	if err := b.execute(ctx, wanted, args, *before, *page); err != nil {
+		return err
+	}
+	if *profile != "" {
+		return missingProfiles(b.run.Samples)
+	}
+	return writePage(*page, all, nil)
+}
+
+// execute prepares the test bed, measures the sections, and removes the bed.
+func (b *bench) execute(ctx context.Context, wanted []section, args []string, before, page string) (err error) {
+	fmt.Fprintln(b.log, "preparing the brokers and clients")
+	if b.bed, err = bed.Prepare(ctx, slices.ContainsFunc(wanted, usesLibrdkafka)); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.bed.Close()) }()
 	defer b.discard()
-	if *before != "" {
-		if b.bed.Before, err = filepath.Abs(*before); err != nil {
+	if before != "" {
+		if b.bed.Before, err = filepath.Abs(before); err != nil {
 			return err
 		}
 		addBefore(wanted)
@@ -119,13 +140,41 @@ func benchmark(ctx context.Context, args []string) (err error) {
 	if err := b.describe(ctx, args); err != nil {
 		return err
 	}
-	if err := b.measureAll(ctx, wanted, *page); err != nil {
-		return err
+	return b.measureAll(ctx, wanted, page)
+}
+
+// usesLibrdkafka reports whether a section needs librdkafka's tool. Each row that runs it names the library.
+func usesLibrdkafka(s section) bool {
+	return slices.ContainsFunc(s.rows, func(r row) bool { return strings.Contains(r.name, "librdkafka") })
+}
+
+// ottlaOnly returns the sections with the rows whose names match a pattern, and with Ottla as the only broker.
+func ottlaOnly(sections []section, pattern string) ([]section, error) {
+	re, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, fmt.Errorf("--only: %w", err)
 	}
-	if *profile != "" {
-		return missingProfiles(b.run.Samples)
+	if sections = narrow(sections, results.Ottla, re.MatchString); len(sections) == 0 {
+		return nil, fmt.Errorf("--only: no row name matches %q; use --sections to search other sections", pattern)
 	}
-	return writePage(*page, all, nil)
+	return sections, nil
+}
+
+// narrow returns the sections with only the matching rows, and with only one broker.
+func narrow(sections []section, broker results.Broker, match func(name string) bool) (out []section) {
+	for _, s := range sections {
+		var rows []row
+		for _, r := range s.rows {
+			if match(r.name) {
+				rows = append(rows, row{name: r.name, load: r.load})
+			}
+		}
+		if len(rows) > 0 {
+			s.rows, s.brokers = rows, []results.Broker{broker}
+			out = append(out, s)
+		}
+	}
+	return out
 }
 
 // measureAll saves the results after each section, so that a failure loses only the current one.

@@ -46,6 +46,22 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestOttlaOnly(t *testing.T) {
+	all := new(bench).sections()
+	got, err := ottlaOnly(all, "^[15]0 consumers")
+	if err != nil || len(got) != 1 || len(got[0].rows) != 2 || !slices.Equal(got[0].brokers, []results.Broker{results.Ottla}) {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	if usesLibrdkafka(got[0]) || !usesLibrdkafka(all[0]) {
+		t.Error("librdkafka's tool is built for the wrong section")
+	}
+	for _, pattern := range []string{"(", "no such row"} {
+		if _, err := ottlaOnly(all, pattern); err == nil {
+			t.Errorf("%q is accepted", pattern)
+		}
+	}
+}
+
 func TestMissingProfiles(t *testing.T) {
 	b := &bench{log: io.Discard, profile: true}
 	unmarked := row{name: "a storm", load: func(context.Context, *bed.Broker) (results.Sample, error) { return results.Sample{}, nil }}

@@ -17,18 +17,7 @@ import (
 // set to run on Ottla without fsync, so that the profile shows the broker's own work.
 func (b *bench) profileOnly(all []section, text string) (out []section, err error) {
 	b.rounds, b.profile = 1, true
-	for _, s := range all {
-		var rows []row
-		for _, r := range s.rows {
-			if strings.Contains(r.name, text) {
-				rows = append(rows, row{name: r.name, load: r.load})
-			}
-		}
-		if len(rows) > 0 {
-			s.rows, s.brokers = rows, []results.Broker{results.OttlaNoFsync}
-			out = append(out, s)
-		}
-	}
+	out = narrow(all, results.OttlaNoFsync, func(name string) bool { return strings.Contains(name, text) })
 	if len(out) == 0 {
 		return nil, fmt.Errorf("--profile: no row name contains %q; use --sections to search other sections than %q", text, firstSection)
 	}

@@ -93,7 +93,7 @@ func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.B
 	if err != nil {
 		return err
 	}
-	if kafka := kind == results.Kafka || kind == results.KafkaFsync; kafka && round == 1 && !s.fresh && !b.quick && !r.idle {
+	if kind.IsKafka() && round == 1 && !s.fresh && !b.quick && !r.idle {
 		if err := b.warm(ctx, s, r, k); err != nil {
 			return err
 		}

@@ -180,7 +180,7 @@ func (b *bench) workloadSections() []section {
 	}
 }
 
-// coordinatorSections returns the sections on transactions, consumer groups and single-use producers.
+// coordinatorSections returns the sections on transactions, consumer groups, share groups and single-use producers.
 func (b *bench) coordinatorSections() []section {
 	return []section{
 		{
@@ -194,6 +194,18 @@ func (b *bench) coordinatorSections() []section {
 				About: "32 clients (franz-go) run at a time. A single-use consumer connects, joins a group of its own, reads a record, commits and leaves."},
 			brokers: all,
 			rows:    []row{{name: "Offsets committed", load: b.commitOffsets}, {name: "Single-use consumers", load: b.consumeOnce}},
+		},
+		{
+			Section: results.Section{Name: "share", Title: "Share groups", Metrics: []results.Metric{rate, cpuEach},
+				About: "The rows count the records that the consumers of one share group get from one partition. Records have 100 B, in batches of 16 KiB. " +
+					"With the Java client's defaults, a consumer fetches about 500 records, and accepts them with its next request. Both brokers allow 2,000 records in flight, so further consumers wait. " +
+					"The consumers cost little: they receive all bytes, but decode no records and send no heartbeats. Ottla always fsyncs acknowledgements. Kafka with fsync does so in `__share_group_state`."},
+			brokers: []results.Broker{results.Kafka, results.KafkaFsync, results.Ottla},
+			rows: []row{
+				{name: "1 consumer", load: b.shareGroup(1)},
+				{name: "10 consumers", load: b.shareGroup(10)},
+				{name: "50 consumers", load: b.shareGroup(50)},
+			},
 		},
 		{
 			Section: results.Section{Name: "storm", Title: "Producers that write once, and others", Metrics: []results.Metric{rate, p99, cpuEach},

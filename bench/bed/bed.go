@@ -23,7 +23,7 @@ type Bed struct {
 	work    string // removed at the end; everything that is written is below it
 	root    string // of the module
 	libs    string // Apache Kafka's jars
-	rdkafka string // librdkafka's rdkafka_performance
+	rdkafka string // librdkafka's rdkafka_performance; empty if the run does not use it
 	files   int    // made so far
 
 	followed int // the process id of the tool that Follow runs, or 0
@@ -33,8 +33,8 @@ type Bed struct {
 const runDir = "run-%d"
 
 // Prepare builds Ottla, and what is missing of Kafka's jars and librdkafka's tool in the cache of test/compat. It
-// needs Go, a C compiler, Java, Maven and npm.
-func Prepare(ctx context.Context) (*Bed, error) {
+// needs Go, a C compiler, Java, Maven and npm. The tool takes minutes to build, and is omitted unless rdkafka is set.
+func Prepare(ctx context.Context, rdkafka bool) (*Bed, error) {
 	gomod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 	root := filepath.Dir(strings.TrimSpace(string(gomod)))
 	if err != nil || root == "." || root == os.DevNull {
@@ -45,7 +45,7 @@ func Prepare(ctx context.Context) (*Bed, error) {
 	removeLeft(runs)
 	b := &Bed{
 		root: root, work: filepath.Join(runs, fmt.Sprintf(runDir, os.Getpid())),
-		libs: filepath.Join(cache, "libs"), rdkafka: filepath.Join(cache, "rdkafka_performance", "rdkafka_performance"),
+		libs: filepath.Join(cache, "libs"),
 	}
 	if err := os.MkdirAll(b.work, 0o755); err != nil {
 		return nil, err
@@ -54,11 +54,15 @@ func Prepare(ctx context.Context) (*Bed, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
-	for _, command := range [][]string{
+	commands := [][]string{
 		{"go", "build", "-ldflags", "-s -w -X ottla/internal/cli.Version=" + commit, "-o", b.program("ottla"), "./cmd/ottla"},
 		{"bash", "test/compat/jars.sh"},
-		{"bash", "test/compat/librdkafka.sh", "performance"},
-	} {
+	}
+	if rdkafka {
+		b.rdkafka = filepath.Join(cache, "rdkafka_performance", "rdkafka_performance")
+		commands = append(commands, []string{"bash", "test/compat/librdkafka.sh", "performance"})
+	}
+	for _, command := range commands {
 		if _, err := b.Output(ctx, command...); err != nil {
 			return nil, errors.Join(err, b.Close())
 		}

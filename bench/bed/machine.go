@@ -30,16 +30,19 @@ func (b *Bed) Versions(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	librdkafka := ""
+	kafka := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(jars[0]), "kafka-clients-"), ".jar")
+	java, _, _ = strings.Cut(java, "\n")
+	versions := map[string]string{"Apache Kafka": kafka, "Java": java, "Go": runtime.Version()}
+	if b.rdkafka == "" {
+		return versions, nil
+	}
 	_ = b.Follow(ctx, []string{"sh", "-c", b.rdkafka + " 2>&1"}, func(line string) bool { // it prints its usage, and fails
 		if version := after(line, "librdkafka version "); version != "" {
-			librdkafka, _, _ = strings.Cut(version, " ")
+			versions["librdkafka"], _, _ = strings.Cut(version, " ")
 		}
 		return true
 	})
-	kafka := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(jars[0]), "kafka-clients-"), ".jar")
-	java, _, _ = strings.Cut(java, "\n")
-	return map[string]string{"Apache Kafka": kafka, "Java": java, "Go": runtime.Version(), "librdkafka": librdkafka}, nil
+	return versions, nil
 }
 
 // after is the rest of the first line that has a word, behind it.

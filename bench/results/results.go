@@ -25,6 +25,9 @@ const (
 // Limit tells whether it is no broker, but shows what no broker can exceed.
 func (b Broker) Limit() bool { return b == Null || b == NullDisk }
 
+// IsKafka reports whether b is Apache Kafka.
+func (b Broker) IsKafka() bool { return b == Kafka || b == KafkaFsync }
+
 // Silent begins the text of a broker that has died of a storm.
 const Silent = "no more answers"
 
