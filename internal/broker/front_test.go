@@ -23,9 +23,9 @@ import (
 // redirectCode returns the error code of a broker that lacks the home for a request, or 0 if the request needs none.
 func redirectCode(a api, req kmsg.Request) int16 {
 	switch a.name {
-	case "Produce", "Fetch", "ListOffsets", "DeleteRecords", "OffsetForLeaderEpoch", "WriteTxnMarkers", "DescribeProducers":
+	case "Produce", "Fetch", "ListOffsets", "DeleteRecords", "OffsetForLeaderEpoch", "WriteTxnMarkers", "DescribeProducers", "ShareFetch":
 		return codeNotLeaderOrFollower
-	case "ListGroups":
+	case "ListGroups", "ShareAcknowledge": // The latter's test case has no session.
 		return codeNone
 	}
 	id, _ := req.(*kmsg.InitProducerIDRequest)

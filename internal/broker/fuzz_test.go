@@ -78,6 +78,11 @@ func FuzzHandle(f *testing.F) {
 	topic := s.topic("orders", 2)
 	s.fill(topic, 0, 3, "v")
 	fuzzSeeds(f, topic)
+	s.initQueue("g", topic, 0)
+	c := s.shareClient("g", "m", topic)
+	for _, req := range []kmsg.Request{c.fetch(), c.poll(acked(0, 1, 1, 2)), c.at(shareEpochClose).acknowledge(acked(2, 2, 3))} {
+		f.Add(frameOf(req, c.version))
+	}
 	d := s.b.decoder(f)
 	done, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -14,8 +14,8 @@ import (
 	"ottla/internal/statelog"
 )
 
-// newGroups is the coordinator of a stack, on a store of its own, and what closes that.
-func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metrics) (*coordinator.Coordinator, func() error) {
+// newGroups returns the coordinator of a stack and its cold store.
+func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metrics) (*coordinator.Coordinator, *coldstate.Store) {
 	tb.Helper()
 	if err := fs.MkdirAll(stackDir + "/groups"); err != nil {
 		tb.Fatal(err)
@@ -52,7 +52,7 @@ func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metri
 		Metrics: m.Groups,
 	})
 	c.Start()
-	return c, store.Close
+	return c, store
 }
 
 // stackTopics shows the catalog to groups. Its revision counts topics, which is enough where none is deleted and made again.

@@ -55,7 +55,7 @@ func newGrowthLoad(b *testing.B, partitions int) *growthLoad {
 	}
 	const others = 256 // of the state of producers and groups, and Go's own
 	openFiles := max(min(limit-others, seglog.OpenFilesMaxDefault), limit/4, 1)
-	g := &growthLoad{s: newStackWith(b, disk.OS(), stackSizes{openFiles, seglog.JournalBytesDefault, 32 << 20}), partitions: partitions}
+	g := &growthLoad{s: newStackWith(b, disk.OS(), stackSizes{openFiles: openFiles, journal: seglog.JournalBytesDefault, producers: 32 << 20}), partitions: partitions}
 	topic := g.s.topic("orders", int32(partitions))
 	g.request = g.s.request(produceRequest(acksLeader, topic.Name, topic.ID, 0, nil), 13)
 	return g

@@ -434,6 +434,14 @@ var permissionCases = map[string][]permissionCase{
 		return &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"c"}}
 	}}},
 	"ListConfigResources": {{needs: []permission{onCluster(opDescribeConfigs)}, request: func(*permissionFixture) kmsg.Request { return kmsg.NewPtrListConfigResourcesRequest() }}},
+	"ShareFetch": {{needs: []permission{readGroup, readTopic}, request: func(w *permissionFixture) kmsg.Request {
+		w.initQueue("g", w.topic, 0)
+		return w.shareClient("g", "m", w.topic).fetch()
+	}}},
+	// The permission on the topic matters only within a session; see TestShareFetchErrors.
+	"ShareAcknowledge": {{needs: []permission{readGroup}, wantCode: codeShareSessionNotFound, request: func(w *permissionFixture) kmsg.Request {
+		return w.shareClient("g", "unknown", w.topic).at(1).acknowledge()
+	}}},
 	"DescribeTopicPartitions": {
 		{needs: []permission{seeTopic}, request: func(*permissionFixture) kmsg.Request {
 			return &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9, Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "orders"}}}

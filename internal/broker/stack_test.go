@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"testing"
@@ -33,7 +34,10 @@ type stack struct {
 	broken  bool // the disk fails: so may the end
 }
 
-const stackDir = "data"
+const (
+	stackDir        = "data"
+	stackShareBytes = 1 << 20
+)
 
 func newStack(tb testing.TB) *stack { return newStackOn(tb, disk.NewMem()) }
 
@@ -46,6 +50,7 @@ type stackSizes struct {
 	openFiles int   // of segments; 0 is the store's default
 	journal   int64 // bytes of each of its files
 	producers int64 // bytes of memory for their state
+	shares    int64 // bytes of memory for share partitions; 0 means stackShareBytes
 }
 
 func newStackWith(tb testing.TB, fs disk.FS, sizes stackSizes) *stack {
@@ -76,18 +81,20 @@ func newStackWith(tb testing.TB, fs disk.FS, sizes stackSizes) *stack {
 	must(err)
 	must(cat.Attach(logs, pids, false))
 	s := &stack{tb: tb, logs: logs, catalog: cat, session: &wire.Session{ID: 1, Listener: "PLAINTEXT", Principal: wire.Anonymous, RemoteAddr: netip.MustParseAddrPort("127.0.0.1:5000")}}
-	var closeGroups func() error
-	s.groups, closeGroups = newGroups(tb, fs, cat, m)
+	var groupsCold *coldstate.Store
+	s.groups, groupsCold = newGroups(tb, fs, cat, m)
+	queues := newQueues(cat, groupsCold, m, cmp.Or(sizes.shares, stackShareBytes))
 	logins, err := login.New(login.Options{Store: userStore{}})
 	must(err)
-	s.b = New(Options{Catalog: cat, Logins: logins, Home: &Home{Catalog: cat, Producers: pids, IDs: ids, Groups: s.groups},
+	s.b = New(Options{Catalog: cat, Logins: logins, Home: &Home{Catalog: cat, Producers: pids, IDs: ids, Groups: s.groups, Queues: queues},
 		NodeID: 1, ClusterID: cat.ClusterID(), DataDir: stackDir, Metrics: m,
 		Quotas:     quota.NewManager(nil),
 		AutoCreate: func() bool { return s.auto },
 		Advertised: func(string) (string, int32) { return "localhost", 9092 }})
 	tb.Cleanup(func() {
 		s.groups.Close()
-		for _, close := range []func() error{logs.Close, pids.Close, cat.Close, cold.Close, closeGroups} {
+		queues.Close()
+		for _, close := range []func() error{logs.Close, pids.Close, cat.Close, cold.Close, groupsCold.Close} {
 			if err := close(); err != nil && !s.broken {
 				tb.Error(err)
 			}
