@@ -4,6 +4,7 @@ export CGO_ENABLED ?= 0
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 FUZZTIME ?= 20000x
 CLUSTERTIME ?= 300
+QUEUESTIME ?= 30
 STORE ?= dir
 GROW ?= 3,6
 
@@ -84,6 +85,20 @@ through: build
 cluster: build
 	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
 		-for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
+
+# Share groups under faults, on one broker and on a growing cluster at the same time. STORE, GROW and CLUSTER are as above.
+.PHONY: queues queues-single queues-cluster
+SHARECHECK = bin/.cache/sharecheck -ottla bin/ottla -for $(QUEUESTIME)s
+
+queues: build
+	$(GO) build -o bin/.cache/sharecheck ./test/sharecheck
+	$(MAKE) --jobs=2 --output-sync --no-print-directory queues-single queues-cluster
+
+queues-single:
+	$(SHARECHECK) -kill-every 6s
+
+queues-cluster:
+	$(SHARECHECK) -kill-every 3s -store $(STORE) -grow=$(GROW) -partitions 6 $(CLUSTER)
 
 # Takeovers, the size of the local copy and uploads on a store with the latency of S3; fails if a limit is missed. It needs an
 # idle machine and up to 60 GB of disk. REACH="latency" or REACH="-partitions 1000 upload" runs others: see test/cluster/reach.

@@ -27,13 +27,12 @@ type Options struct {
 	Only       []string // the cluster faults to inject; empty means all
 }
 
-// AddFlags defines the flags that set the options.
+// AddFlags defines flags for all options but Kafka and Env.
 func (o *Options) AddFlags(flags *flag.FlagSet) {
 	flags.DurationVar(&o.Duration, "for", time.Minute, "the duration of the load, excluding the faults unless -grow is set; the final checks can take a few more minutes")
 	flags.IntVar(&o.Partitions, "partitions", 4, "partitions of each topic")
 	flags.Uint64Var(&o.Seed, "seed", uint64(time.Now().UnixNano()), "the seed for the clients' actions and the faults; their interleaving still varies")
 	flags.StringVar(&o.Ottla, "ottla", "", "start and kill brokers of this `binary`")
-	flags.StringVar(&o.Kafka, "kafka", "", "start and kill Apache Kafka of this `version`, 3.3 or later")
 	flags.StringVar(&o.Store, "store", "", "start three brokers on a store of this `kind`: dir, s3 (versitygw) or delayed; an S3 server is killed too")
 	flags.Func("fault", "with -store: inject only these comma-separated `faults`; may be repeated: "+strings.Join(faultNames(), ", "), func(names string) error {
 		o.Only = append(o.Only, strings.Split(names, ",")...)

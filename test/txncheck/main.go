@@ -90,6 +90,7 @@ func run(ctx context.Context, args []string, out, problems io.Writer) int {
 	flags := flag.NewFlagSet("txncheck", flag.ContinueOnError)
 	flags.SetOutput(problems)
 	o.AddFlags(flags)
+	flags.StringVar(&o.Kafka, "kafka", "", "start and kill Apache Kafka of this `version`, 3.3 or later")
 	brokers := flags.String("b", "", "use the running brokers at these comma-separated `host:port` addresses")
 	flags.BoolVar(&o.steps, "steps", false, "with -b: run until the standard input ends, and respond to each of its lines when more transactions have committed")
 	flags.IntVar(&o.clients, "clients", 8, "the number of clients, at least 2; every third one copies records")
