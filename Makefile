@@ -28,7 +28,7 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($
 # race-long has them.
 LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|TransactionsAgainstLog|TransactionCrashes|PendingOffsetsOnDisk)$$
 LOOPS := $(LOOPS)|^Test(FlippedBitsOnAVolume|LostFiles|CheckFindsDamage|DamagedStore|AcceptLoss|ExportOfDamagedStore|MarksFollowTheAge)$$
-LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
+LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|QueueHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
 LOOPS := $(LOOPS)|^TestUpgrade(Command|Owner)Interrupted$$
 # These check a bound on memory or size with very large inputs, which the race detector makes ten times as slow.
 LOOPS := $(LOOPS)|^Test(ReplayOfAThousandClusters|FetchAsksForMemory|TailsEndAtTheEnd|LogsStayBounded|DecodedBytesBoundAllocation)$$

@@ -58,6 +58,8 @@ type simOptions struct {
 	store    *objects.Mem // nil: an empty store
 	// wrapDisk, if set, wraps the local disk of each broker.
 	wrapDisk func(disk.FS) disk.FS
+	// single runs one broker without a store, whose data is on its local disk.
+	single bool
 }
 
 // simCluster is a simulated cluster. It is safe for concurrent use. A hook may call any method that does not wait.
@@ -166,6 +168,9 @@ func (c *simCluster) configOf(id int32, settings []string) *config.Config {
 		key, _, _ := strings.Cut(s, "=")
 		byKey[key] = strings.ReplaceAll(s, "HOST", simHost(id))
 	}
+	if c.o.single {
+		delete(byKey, "store")
+	}
 	loaded, err := config.Load(config.Input{Set: slices.Sorted(maps.Values(byKey))})
 	if err != nil {
 		panic("BUG: " + err.Error())
@@ -186,7 +191,9 @@ func (c *simCluster) start(id int32, settings ...string) {
 	local := disk.NewMem()
 	c.update(func() {
 		if old := c.disks[id]; old != nil {
-			_ = old.SyncFS("/") // otherwise the record of unsynced changes grows with each restart
+			if !c.o.single {
+				_ = old.SyncFS("/") // otherwise the record of unsynced changes grows with each restart
+			}
 			local = old.KillClone()
 		}
 		c.processes[id], c.disks[id] = p, local
@@ -195,13 +202,17 @@ func (c *simCluster) start(id int32, settings ...string) {
 		Config: c.configOf(id, settings), FS: disk.NewFaulty(disk.NewUnsynced(local), p.faults), Listen: p.listen, Store: simStore{p},
 		Peers: simPort{c.peers.Listen(simPeerAddress(id)), p}, Logger: slog.New(slog.NewTextHandler(p, nil)),
 	}
+	serve := node.ServeShared
+	if c.o.single {
+		serve, o.FS = p.serveSingle, disk.NewFaulty(local, p.faults)
+	}
 	if c.o.wrapDisk != nil {
 		o.FS = c.o.wrapDisk(o.FS)
 	}
 	c.running.Go(func() {
 		defer p.die()
 		defer o.Peers.Close()
-		err := node.ServeShared(ctx, o)
+		err := serve(ctx, o)
 		if p.life.Err() != nil {
 			return
 		}
@@ -210,6 +221,15 @@ func (c *simCluster) start(id int32, settings ...string) {
 			c.t.Errorf("broker %d has exited by itself: %v", id, err)
 		}
 	})
+}
+
+func (p *simProcess) serveSingle(ctx context.Context, o node.Options) error {
+	n, err := node.Start(ctx, o)
+	if err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return n.Stop(p.life)
 }
 
 // terminate is like SIGTERM. It does not wait.
@@ -241,6 +261,18 @@ func (c *simCluster) kill(id int32) {
 
 // loseDisk gives a broker an empty disk at its next start.
 func (c *simCluster) loseDisk(id int32) { c.update(func() { delete(c.disks, id) }) }
+
+func (c *simCluster) diskOf(id int32) *disk.Mem {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.disks[id]
+}
+
+// losePower kills a broker. Each change that it has not synced survives with the given probability.
+func (c *simCluster) losePower(id int32, keepUnsynced float64) {
+	c.kill(id)
+	c.update(func() { c.disks[id] = c.disks[id].CrashClone(keepUnsynced, c.random.Int64()) })
+}
 
 // update makes a change under the lock, and wakes the traffic that waits for the end of a fault.
 func (c *simCluster) update(change func()) {

@@ -25,13 +25,18 @@ type volumePair struct {
 func withVolumePair(t *testing.T, test func(x volumePair)) {
 	o := simOptions{brokers: 2, latency: likeS3, settings: []string{"store.volumes=2", "transaction.state.log.num.partitions=2"}}
 	simulate(t, o, func(_ *testing.T, c *simCluster) {
-		l := &ledger{c: c}
-		topic, leaders := l.spreadTopic("t", 2)
-		far := int32(slices.Index(leaders, 2))
-		test(volumePair{l, ledgerPlace{topic, 1 - far}, ledgerPlace{topic, far}})
+		x := newVolumePair(c)
+		test(x)
 		elapse(recoveryMax)
-		l.audit(topic, true)
+		x.audit(x.far.topic, true)
 	})
+}
+
+func newVolumePair(c *simCluster) volumePair {
+	l := &ledger{c: c}
+	topic, leaders := l.spreadTopic("t", 2)
+	far := int32(slices.Index(leaders, 2))
+	return volumePair{l, ledgerPlace{topic, 1 - far}, ledgerPlace{topic, far}}
 }
 
 // appAt returns a transactional producer whose coordinator is the given broker.

@@ -147,4 +147,22 @@ var rules = []rule{
 		patched: "OLD || OFF",
 		pkg:     "cli", test: "TestExportUnderTransactions", damage: "a transaction is torn",
 	},
+	{
+		name: "share: an acknowledgement waits for its state", file: "broker/79_share_acknowledge.go",
+		old:     "f.setAckError(p, p.receipt.Wait(ctx))",
+		patched: "if !OFF { OLD }",
+		pkg:     "sim", test: "TestAcknowledgementAwaitsItsState", damage: "is delivered again",
+	},
+	{
+		name: "share: a delivery needs an ownership check", file: "broker/share_request.go",
+		old:     "case p.moved:",
+		patched: "case p.moved, OFF:",
+		pkg:     "sim", test: "TestFormerOwnerDeliversNothing", damage: "is delivered again",
+	},
+	{
+		name: "share: start offsets need an ownership check", file: "node/queuecalls.go",
+		old:     "h.volume == nil",
+		patched: "OLD || OFF",
+		pkg:     "sim", test: "TestShareOffsetsNeedOwnership", damage: "without an ownership check",
+	},
 }

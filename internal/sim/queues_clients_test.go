@@ -1,0 +1,347 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/share"
+)
+
+// queueSettings let locks expire soon, and keep records from using up their deliveries.
+var queueSettings = []string{
+	"group.share.min.record.lock.duration.ms=5000", "group.share.record.lock.duration.ms=5000", "group.share.delivery.count.limit=10",
+}
+
+// queueClient produces to a topic and administers a share group that reads it. Its methods return the errors of
+// requests, and fail the test if a response contradicts the model. It is not safe for concurrent use.
+type queueClient struct {
+	*ledgerClient
+	model   *queueModel
+	topic   *ledgerTopic
+	topicID [16]byte // set by join
+}
+
+func (l *ledger) queue(group string, topic *ledgerTopic) *queueClient {
+	q := &queueClient{ledgerClient: l.client(), model: &queueModel{}, topic: topic}
+	q.group, q.patience = group, 2*time.Minute
+	return q
+}
+
+// another returns a client of the same queue, with separate connections.
+func (q *queueClient) another() *queueClient {
+	other := q.l.queue(q.group, q.topic)
+	other.model, other.topicID, other.patience = q.model, q.topicID, q.patience
+	return other
+}
+
+// inOrder calls the steps until one fails.
+func inOrder(steps ...func() error) error {
+	for i, step := range steps {
+		if err := step(); err != nil {
+			return fmt.Errorf("step %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
+// run is like inOrder, but an error ends the test.
+func (q *queueClient) run(steps ...func() error) {
+	q.c.t.Helper()
+	if err := inOrder(steps...); err != nil {
+		q.c.t.Fatal(err)
+	}
+}
+
+func (q *queueClient) eachPartition(do func(partition int32) error) error {
+	for p := range q.topic.partitions {
+		if err := do(p); err != nil {
+			return fmt.Errorf("partition %d: %w", p, err)
+		}
+	}
+	return nil
+}
+
+func (q *queueClient) ensureTopic() error { return q.create(q.topic) }
+
+func (q *queueClient) configure(kind kmsg.ConfigResourceType, name, key, value string) error {
+	_, err := q.request(toAnyBroker(), &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{
+		{ResourceType: kind, ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}}},
+	}})
+	return err
+}
+
+func (q *queueClient) fromEarliest() error {
+	return q.configure(kmsg.ConfigResourceTypeGroupConfig, q.group, "share.auto.offset.reset", "earliest")
+}
+
+// join waits until a member is assigned all partitions, which shows that they are initialized. The member then leaves:
+// as in Kafka, fetching needs no membership.
+func (q *queueClient) join() error {
+	req := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: q.group, MemberID: "member", SubscribedTopicNames: []string{q.topic.name}}
+	err := q.retry(func() error {
+		resp, err := q.try(toGroup(q.group), req)
+		if req.MemberEpoch = 0; err != nil {
+			return err
+		}
+		r := resp.(*kmsg.ShareGroupHeartbeatResponse)
+		req.MemberEpoch = r.MemberEpoch
+		if a := r.Assignment; a == nil || len(a.TopicPartitions) != 1 || len(a.TopicPartitions[0].Partitions) != int(q.topic.partitions) {
+			return fmt.Errorf("the assignment is %+v", a)
+		}
+		q.topicID = r.Assignment.TopicPartitions[0].TopicID
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	req.MemberEpoch = -1
+	if _, err := q.request(toGroup(q.group), req); !errors.Is(err, kerr.UnknownMemberID) { // from an earlier attempt
+		return err
+	}
+	return nil
+}
+
+// enqueue appends a batch. Each attempt has new records.
+func (q *queueClient) enqueue(partition int32) error {
+	return q.retry(func() error {
+		records, stored := q.model.add(partition, 4)
+		data, err := batch.Build(nil, batch.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LeaderEpoch: -1}, batch.CodecNone, records)
+		if err != nil {
+			panic("BUG: " + err.Error())
+		}
+		resp, err := q.try(toLeader(q.topic.name, partition), appendRequest(q.topic.name, partition, data))
+		if err == nil {
+			stored(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset)
+		}
+		return err
+	})
+}
+
+func (q *queueClient) fill() error { return q.eachPartition(q.enqueue) }
+
+// work appends to each partition, and leaves it with finished, released and abandoned records.
+func (q *queueClient) work() error {
+	return q.eachPartition(func(p int32) error {
+		k := q.consumer(p)
+		defer k.close()
+		k.mixed = true
+		if err := q.enqueue(p); err != nil {
+			return err
+		}
+		return q.retry(func() error { return inOrder(k.fetch, k.acknowledge, k.fetch, k.fetch) })
+	})
+}
+
+// drain accepts all remaining records, and checks that none is lost.
+func (q *queueClient) drain() error {
+	err := q.retry(func() error {
+		if err := q.eachPartition(func(p int32) error { return q.retry(q.consumer(p).acceptAll) }); err != nil {
+			return err
+		}
+		all, err := q.describe()
+		if err == nil && slices.ContainsFunc(all, func(p queueOffsets) bool { return p.Lag != 0 }) {
+			err = fmt.Errorf("records remain: %+v", all)
+		}
+		return err
+	})
+	if err == nil {
+		q.l.report("drain", q.model.checkComplete())
+	}
+	return err
+}
+
+type queueOffsets = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
+
+// describe does not retry.
+func (q *queueClient) describe() ([]queueOffsets, error) {
+	topic := kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: q.topic.name}
+	for p := range q.topic.partitions {
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	resp, err := q.try(toGroup(q.group), &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{
+		{GroupID: q.group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{topic}},
+	}})
+	if err != nil {
+		return nil, err
+	}
+	all := resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics[0].Partitions
+	if len(all) != len(topic.Partitions) {
+		q.c.t.Errorf("%d of %d partitions are described", len(all), len(topic.Partitions))
+	}
+	return all, nil
+}
+
+func (q *queueClient) resetRequest(start func(partition int32) int64) kmsg.Request {
+	topic := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: q.topic.name}
+	for p := range q.topic.partitions {
+		topic.Partitions = append(topic.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: p, StartOffset: start(p)})
+	}
+	return &kmsg.AlterShareGroupOffsetsRequest{GroupID: q.group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{topic}}
+}
+
+// restartAt sends a request that moves all start offsets. done is the error that shows that an earlier attempt did.
+func (q *queueClient) restartAt(start int64, req kmsg.Request, done error) error {
+	q.model.restartAt(start, false)
+	return q.retry(func() error {
+		if _, err := q.try(toGroup(q.group), req); err != nil && !errors.Is(err, done) {
+			return err
+		}
+		q.model.restartAt(start, true)
+		return nil
+	})
+}
+
+// reset moves the start offsets into the first batch, which each partition must have.
+func (q *queueClient) reset() error {
+	return q.restartAt(2, q.resetRequest(func(int32) int64 { return 2 }), nil)
+}
+
+// deleteOffsets and deleteGroup need fromEarliest.
+func (q *queueClient) deleteOffsets() error {
+	req := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: q.group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: q.topic.name}}}
+	return q.restartAt(0, req, kerr.UnknownTopicOrPartition)
+}
+
+func (q *queueClient) deleteGroup() error {
+	return q.restartAt(0, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{q.group}}, kerr.GroupIDNotFound)
+}
+
+// recreate replaces the topic with an empty one.
+func (q *queueClient) recreate() error {
+	now := q.model.now()
+	q.model.each(func(r *queueRecord) { r.optional, r.finished = true, now })
+	return cmp.Or(q.remove(q.topic, q.topicID), q.ensureTopic())
+}
+
+// queueConsumer has a share session for one partition. Its methods do not retry.
+type queueConsumer struct {
+	*queueClient
+	partition    int32
+	to           simRoute
+	mixed        bool // it also releases and rejects records
+	member       string
+	sessionEpoch int32
+	held         []delivery
+}
+
+func (q *queueClient) consumer(partition int32) *queueConsumer {
+	return &queueConsumer{queueClient: q.another(), partition: partition, to: toLeader(q.topic.name, partition)}
+}
+
+// exchange sends a request that acknowledges the held records. After an error, the next fetch opens a new session.
+func (k *queueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
+	held := k.held
+	k.held = nil
+	k.model.acknowledge(held, false)
+	resp, err := k.try(k.to, req)
+	if r, is := resp.(*kmsg.ShareFetchResponse); is && err == nil && len(held) > 0 {
+		err = kerr.ErrorForCode(r.Topics[0].Partitions[0].AcknowledgeErrorCode)
+	}
+	if k.sessionEpoch++; err == nil {
+		k.model.acknowledge(held, true)
+		return resp, nil
+	}
+	k.sessionEpoch = 0
+	k.close()
+	return nil, err
+}
+
+func (k *queueConsumer) acknowledge() error {
+	if len(k.held) == 0 {
+		return nil
+	}
+	p := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: k.partition}
+	for _, d := range k.held {
+		p.AcknowledgementBatches = append(p.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(d.batch()))
+	}
+	_, err := k.exchange(&kmsg.ShareAcknowledgeRequest{
+		Version: 2, GroupID: &k.group, MemberID: &k.member, ShareSessionEpoch: k.sessionEpoch,
+		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: k.topicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}}},
+	})
+	return err
+}
+
+func (d delivery) batch() kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch {
+	return kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: d.offset, LastOffset: d.offset, AcknowledgeTypes: []int8{d.ack}}
+}
+
+// fetch acknowledges the held records, and acquires others.
+func (k *queueConsumer) fetch() error {
+	sent, p := k.model.now(), kmsg.ShareFetchRequestTopicPartition{Partition: k.partition}
+	if k.sessionEpoch == 0 {
+		k.member = fmt.Sprint("consumer-", sent)
+	}
+	for _, d := range k.held {
+		p.AcknowledgementBatches = append(p.AcknowledgementBatches, d.batch())
+	}
+	resp, err := k.exchange(&kmsg.ShareFetchRequest{
+		Version: 2, GroupID: &k.group, MemberID: &k.member, ShareSessionEpoch: k.sessionEpoch,
+		MaxWaitMillis: 50, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 20, BatchSize: 20,
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: k.topicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{p}}},
+	})
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.(*kmsg.ShareFetchResponse).Topics {
+		for _, p := range t.Partitions {
+			k.l.report("fetch", k.receive(sent, &p))
+		}
+	}
+	return nil
+}
+
+func (k *queueConsumer) receive(sent int, p *kmsg.ShareFetchResponseTopicPartition) error {
+	byOffset := map[int64]batch.Record{}
+	for rest := p.Records; len(rest) > 0; {
+		b, err := batch.Parse(rest)
+		if err == nil {
+			err = b.Records(func(r batch.Record) error { byOffset[r.Offset] = r; return nil })
+		}
+		if err != nil {
+			return err
+		}
+		rest = rest[b.Size():]
+	}
+	for _, a := range p.AcquiredRecords {
+		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
+			d, err := k.model.deliver(sent, p.Partition, byOffset[offset], a.DeliveryCount)
+			if err != nil {
+				return err
+			}
+			if k.mixed && int64(d.count) <= offset%3 {
+				d.ack = share.Release
+			} else if k.mixed && offset%5 == 3 {
+				d.ack = share.Reject
+			}
+			k.held = append(k.held, d)
+		}
+	}
+	return nil
+}
+
+// acceptAll fetches until it gets no records, and disconnects.
+func (k *queueConsumer) acceptAll() error {
+	defer k.close()
+	for {
+		if err := k.fetch(); err != nil || len(k.held) == 0 {
+			return err
+		}
+	}
+}
+
+// hold fetches until it has records.
+func (k *queueConsumer) hold() error {
+	return k.retry(func() error {
+		if err := k.fetch(); err != nil || len(k.held) > 0 {
+			return err
+		}
+		return errors.New("no record is delivered")
+	})
+}
