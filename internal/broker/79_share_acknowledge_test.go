@@ -42,7 +42,7 @@ func TestBadAcknowledgements(t *testing.T) {
 		}
 		<-time.After(shareDefaults.LockDuration + time.Second)
 		a.want(a.acknowledge(acked(0, 4, share.Accept)), "p0 ack=121")
-		a.want(a.fetch(), "p0 0-4x2 6-9x2 10-19x2") // None of the failed requests had an effect.
+		a.want(a.fetch(), "p0 0-4x2 6-19x2") // None of the failed requests had an effect.
 		a.want(a.fetch(acked(0, 2, share.Accept, share.Reject, share.Release)), "p0 2-2x3")
 		b.want(b.acknowledge(acked(0, 1, share.Accept)), "p0") // As in Kafka, offsets before the start are ignored.
 		b.want(b.acknowledge(), "")
