@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,8 +21,8 @@ func (b *Broker) handleShareGroupHeartbeat(ctx context.Context, r *wire.Request)
 	switch {
 	case !b.may(r, opRead, ofGroup, req.GroupID):
 		resp.ErrorCode = codeGroupAuth
-	case req.MemberID == "" || utf8.RuneCountInString(req.MemberID) > 36:
-		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new("MemberId must have 1 to 36 characters.")
+	case !validShareMemberID(req.MemberID):
+		resp.ErrorCode, resp.ErrorMessage = codeInvalidRequest, new("MemberId is empty or longer than a UUID.")
 	case slices.ContainsFunc(req.SubscribedTopicNames, func(name string) bool { return !b.may(r, opDescribe, ofTopic, name) }):
 		resp.ErrorCode = codeTopicAuthorizationFailed
 	case req.GroupID == "": // Every broker reports this, not only the coordinator.

@@ -29,7 +29,7 @@ func redirectCode(a api, req kmsg.Request) int16 {
 		return codeNone
 	}
 	id, _ := req.(*kmsg.InitProducerIDRequest)
-	if a.needs == needsGroups || a.needs == needsTransactions || a.name == "DescribeTransactions" || id != nil && id.TransactionalID != nil {
+	if a.needs == needsGroups || a.needs == needsShares || a.needs == needsTransactions || a.name == "DescribeTransactions" || id != nil && id.TransactionalID != nil {
 		return codeNotCoordinator
 	}
 	return codeNone

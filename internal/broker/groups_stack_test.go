@@ -29,6 +29,7 @@ func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metri
 		SessionTimeoutMin: 6 * time.Second, SessionTimeoutMax: 30 * time.Minute, MembersMax: 20, MetadataBytesMax: 1 << 20,
 		ConsumerSessionTimeout: 45 * time.Second, ConsumerHeartbeatInterval: 5 * time.Second, ConsumerMembersMax: 20,
 		ConsumerAssignors: []string{"uniform", "range"}, MigrationPolicy: "bidirectional",
+		ShareSessionTimeout: 45 * time.Second, ShareHeartbeatInterval: 5 * time.Second,
 	}
 	c := coordinator.New(coordinator.Options{
 		Topic: statelog.Topic{
@@ -49,6 +50,7 @@ func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metri
 		Topics:  func() group.Topics { return stackTopics{cat} },
 		Config:  func(string) *group.Config { return cfg },
 		Offsets: coordinator.OffsetsConfig{RetentionMillis: 1 << 40, RetentionCheckMillis: 600_000, MetadataBytesMax: 4096},
+		Shares:  new(startOffsets),
 		Metrics: m.Groups,
 	})
 	c.Start()

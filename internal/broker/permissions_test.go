@@ -279,6 +279,9 @@ var permissionCases = map[string][]permissionCase{
 		{needs: []permission{seeTxn}, request: func(*permissionFixture) kmsg.Request {
 			return &kmsg.FindCoordinatorRequest{CoordinatorType: coordinatorTransaction, CoordinatorKeys: []string{"t"}}
 		}},
+		{needs: []permission{onCluster(opClusterAction)}, request: func(*permissionFixture) kmsg.Request {
+			return findShareCoordinator("q:AAAAAAAAAAAAAAAAAAAAAQ:0")
+		}},
 	},
 	// MEMBER_ID_REQUIRED
 	"JoinGroup": {{needs: []permission{readGroup}, wantCode: 79, request: func(*permissionFixture) kmsg.Request { return joinRequest("g", "") }}},
@@ -434,6 +437,23 @@ var permissionCases = map[string][]permissionCase{
 		return &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"c"}}
 	}}},
 	"ListConfigResources": {{needs: []permission{onCluster(opDescribeConfigs)}, request: func(*permissionFixture) kmsg.Request { return kmsg.NewPtrListConfigResourcesRequest() }}},
+	"ShareGroupHeartbeat": {{needs: []permission{{opRead, ofGroup, "q"}, seeTopic}, request: func(*permissionFixture) kmsg.Request {
+		return shareHeartbeat("q", 0, "orders")
+	}}},
+	"ShareGroupDescribe": {{needs: []permission{{opDescribe, ofGroup, "q"}, seeTopic}, request: func(w *permissionFixture) kmsg.Request {
+		w.joinShareGroup("q")
+		return &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{"q"}}
+	}}},
+	"DescribeShareGroupOffsets": {{needs: []permission{{opDescribe, ofGroup, "q"}, seeTopic}, request: func(*permissionFixture) kmsg.Request {
+		return describeStarts("q", "orders")
+	}}},
+	"AlterShareGroupOffsets": {{needs: []permission{{opRead, ofGroup, "idle"}, readTopic}, request: func(*permissionFixture) kmsg.Request {
+		return alterStart("idle", "orders", 0, 1)
+	}}},
+	"DeleteShareGroupOffsets": {{needs: []permission{{opDelete, ofGroup, "idle"}, readTopic}, request: func(w *permissionFixture) kmsg.Request {
+		w.do(alterStart("idle", "orders", 0, 1), 0)
+		return deleteStarts("idle", "orders")
+	}}},
 	"ShareFetch": {{needs: []permission{readGroup, readTopic}, request: func(w *permissionFixture) kmsg.Request {
 		w.initQueue("g", w.topic, 0)
 		return w.shareClient("g", "m", w.topic).fetch()

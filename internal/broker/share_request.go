@@ -88,7 +88,7 @@ func (b *Broker) newShareRequest(r *wire.Request, group, member *string, epoch i
 		f.code = codeInvalidRequest
 	case !b.may(r, opRead, ofGroup, *group):
 		f.code = codeGroupAuth
-	case member == nil || *member == "" || utf8.RuneCountInString(*member) > shareMemberIDLengthMax:
+	case member == nil || !validShareMemberID(*member):
 		f.code = codeInvalidRequest
 	default:
 		f.shareMember = shareMember{*group, *member}
@@ -222,4 +222,8 @@ func (f *shareRequest) requiredCheck(h *openHome) ownershipCheck {
 		}
 	}
 	return check
+}
+
+func validShareMemberID(id string) bool {
+	return id != "" && utf8.RuneCountInString(id) <= shareMemberIDLengthMax
 }

@@ -203,10 +203,9 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 		},
 			Partitions:  w.count,
 			EnsureTopic: func() error { w.made++; w.newPartitions(20 * w.made); return nil }},
-		Topics:  func() group.Topics { return w.names },
-		Config:  w.o.configOf,
-		Shares:  w.o.shares,
-		Limits:  w.o.limits,
+		Topics: func() group.Topics { return w.names },
+		Config: w.o.configOf,
+		Shares: w.o.shares, Limits: w.o.limits,
 		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096},
 		Metrics: w.m.Groups,
 	})
