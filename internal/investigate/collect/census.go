@@ -22,6 +22,8 @@ const (
 	// oneShotShare is the fraction of the ids with a common prefix that must be short-lived for all of them to be
 	// treated as single-use.
 	oneShotShare = 0.9
+	// shareGroupKey is the key type of the record in __consumer_offsets that creates or deletes a share group.
+	shareGroupKey = 11
 )
 
 // census counts the transactional ids or the consumer groups of a cluster. It keeps hashes and prefixes, not names.
@@ -128,7 +130,8 @@ func (c *census) addRecord(sh *shard, w *window, key []byte, tombstone bool) {
 		return
 	}
 	kind, length := binary.BigEndian.Uint16(key), int(binary.BigEndian.Uint16(key[2:]))
-	if kind >= c.keyTypes || length > len(key)-4 {
+	isShare := c.kind == evidence.ConsumerGroups && kind == shareGroupKey
+	if kind >= c.keyTypes && !isShare || length > len(key)-4 {
 		return
 	}
 	n := c.find(sh, string(key[4:4+length]))
@@ -146,7 +149,8 @@ func (c *census) addRecord(sh *shard, w *window, key []byte, tombstone bool) {
 			n.family.recur++
 		}
 	}
-	if kind >= c.offsetKeyTypes {
+	// A share group counts as a group with one offset, because it also remains after its members have left.
+	if kind >= c.offsetKeyTypes && !isShare {
 		return
 	}
 	hash := maphash.Bytes(c.seed, key)

@@ -42,7 +42,8 @@ type stateKind struct {
 	source     string // the --skip value that disables counting these ids
 	permission string
 	// Each record key starts with a type number. Records with a type below keyTypes create or delete a transactional id
-	// or group. Of these, types below offsetKeyTypes are committed offsets. All other types describe group members.
+	// or group. Of these, types below offsetKeyTypes are committed offsets. Other types, except shareGroupKey,
+	// describe group members.
 	keyTypes, offsetKeyTypes uint16
 	list                     func(context.Context, kmsg.Requestor) ([]string, error)
 	mayDescribe              func(*step, context.Context) error

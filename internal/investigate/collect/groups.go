@@ -206,6 +206,17 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 			g := &resp.Groups[i]
 			r.group(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) { return g.Members[n].ClientID, g.Members[n].ClientHost })
 		}
+	case "share":
+		req := kmsg.NewPtrShareGroupDescribeRequest()
+		req.GroupIDs = names
+		resp, err := req.RequestWith(ctx, at)
+		if err != nil {
+			return err
+		}
+		for i := range resp.Groups {
+			g := &resp.Groups[i]
+			r.group(g.GroupID, g.ErrorCode, len(g.Members), func(n int) (string, string) { return g.Members[n].ClientID, g.Members[n].ClientHost })
+		}
 	case "streams":
 		req := kmsg.NewPtrStreamsGroupDescribeRequest()
 		req.Groups = names
@@ -228,7 +239,7 @@ func (r *groupsRun) describe(ctx context.Context, broker int32, kind string, nam
 			g := &resp.Groups[i]
 			r.group(g.Group, g.ErrorCode, len(g.Members), func(n int) (string, string) { return g.Members[n].ClientID, g.Members[n].ClientHost })
 		}
-	default: // share groups and future types
+	default: // future types
 		r.count(0, len(names))
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/investigate/evidence"
@@ -91,5 +92,24 @@ func TestGroupsLeftOut(t *testing.T) {
 		if n == 0 && (scan.Groups != nil || line.Permission != permissionGroups) || n > 0 && (scan.Groups.LeftOut != 10 || len(scan.Groups.Members) != groupsMax) {
 			t.Errorf("%d groups: %+v, %+v", n, line, scan.Groups)
 		}
+	}
+}
+
+func TestMembersOfShareGroups(t *testing.T) {
+	c := fake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "leak"))
+	write(t, c, "leak", 0, leak(100, 50, time.Now().UnixMilli()-60_000, 1000)...)
+	member, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.ClientID("mailer"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	join := &kmsg.ShareGroupHeartbeatRequest{GroupID: "workers", MemberID: "m", SubscribedTopicNames: []string{"leak"}}
+	if resp, err := join.RequestWith(t.Context(), member); err != nil || resp.ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	scan := mustScan(t, quick(c))
+	wantState(t, scan, evidence.SourceGroups, evidence.Seen)
+	if got := scan.Groups.Members; len(got) != 1 || got[0].Group != "workers" || got[0].ClientID != "mailer" {
+		t.Errorf("got %+v", got)
 	}
 }
