@@ -36,7 +36,7 @@ var ruleResources = [...]struct {
 	help string
 }{
 	{kmsg.ACLResourceTypeTopic, "topic name, or * for all topics; repeatable"},
-	{kmsg.ACLResourceTypeGroup, "consumer group; repeatable"},
+	{kmsg.ACLResourceTypeGroup, "consumer group or share group; repeatable"},
 	{kmsg.ACLResourceTypeTransactionalId, "transactional id; repeatable"},
 	{kmsg.ACLResourceTypeDelegationToken, "delegation token; repeatable"},
 	{kmsg.ACLResourceTypeUser, "principal that delegation tokens are created for, as TYPE:NAME; repeatable"},

@@ -75,6 +75,11 @@ var commandAliases = map[string]string{
 	"-L": "topic list", "get": "list", "server-start": "serve",
 }
 
+// unsupportedScripts maps scripts whose command lines are not accepted to the command that does their job.
+var unsupportedScripts = map[string]string{
+	"kafka-share-groups": "ottla group", "kafka-console-share-consumer": "ottla consume TOPIC --share GROUP",
+}
+
 // unsupportedFlags holds advice for flags of other tools that have no Ottla equivalent.
 var unsupportedFlags = map[string]string{
 	"--zookeeper": "ottla connects to brokers, not ZooKeeper; use --bootstrap HOST:PORT",

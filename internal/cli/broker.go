@@ -81,8 +81,7 @@ value is followed by its source. With --all, it shows the broker's whole effecti
 }
 
 func newBrokerAlter(f *clientFlags) *cobra.Command {
-	var set, unset []string
-	loggers, validateOnly := false, false
+	a, loggers := &alterFlags{}, false
 	cmd := &cobra.Command{
 		Use: "alter [ID]", Short: "Change the configuration of a running broker, or of all brokers", Args: wantArgs(0, 1, "one broker id, or none for all brokers"),
 		Long: `Changes the dynamic configuration of one broker or, without an id, the cluster-wide defaults. The
@@ -95,21 +94,10 @@ cluster decides which keys can be changed. Changes survive a restart, except for
 			if err != nil {
 				return err
 			}
-			changes, err := configChanges(set, unset)
-			if err == nil && len(changes) == 0 {
-				err = usageError{errors.New("nothing to change: specify --set or --unset")}
-			}
-			if err != nil {
-				return err
-			}
-			return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
-				return f.alterResource(ctx, cmd, c, r, changes, validateOnly)
-			})
+			return a.run(f, cmd, r)
 		},
 	}
-	cmd.Flags().StringArrayVar(&set, "set", nil, "configuration to set, key=value; repeatable")
-	cmd.Flags().StringArrayVar(&unset, "unset", nil, "configuration key to unset; repeatable")
+	a.add(cmd)
 	cmd.Flags().BoolVar(&loggers, "loggers", false, "change log levels: FATAL, ERROR, WARN, INFO, DEBUG, TRACE, OFF")
-	cmd.Flags().BoolVar(&validateOnly, "validate-only", false, validateOnlyHelp)
 	return cmd
 }

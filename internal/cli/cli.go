@@ -172,6 +172,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	case cmd.HasParent():
 		return usageError{fmt.Errorf("%s takes no arguments, got %q", cmd.CommandPath(), args[0])}
 	}
+	if command := unsupportedScripts[strings.TrimSuffix(args[0], ".sh")]; command != "" {
+		return usageError{fmt.Errorf("unknown command %q: use `%s`, or Kafka's own script", args[0], command)}
+	}
 	if strings.HasSuffix(args[0], ".properties") {
 		return usageError{fmt.Errorf("unknown command %q: to use a configuration file, run `ottla serve --config FILE`", args[0])}
 	}

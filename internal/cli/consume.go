@@ -25,6 +25,7 @@ type consumeFlags struct {
 	clientFlags
 	from         string
 	group        string
+	share        string
 	partitions   []int32
 	count        int64
 	follow       bool
@@ -49,28 +50,36 @@ const pollMax = 500 * time.Millisecond
 // listInterval is how often a consumer that follows a topic checks for new partitions.
 const listInterval = 3 * time.Second
 
-func newConsume(env *Env) *cobra.Command { return new(consumeFlags).command(env) }
+func newConsume(env *Env) *cobra.Command {
+	f := &consumeFlags{}
+	cmd := f.command(env)
+	cmd.Flags().StringVar(&f.share, "share", "", "read the topic as a queue, as a member of this share group")
+	return cmd
+}
 
 func (f *consumeFlags) command(env *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "consume TOPIC", Short: "Print records", Args: wantArgs(1, 1, "one topic name"),
 		Long: `Print the records of a topic.
 
-Without --group, it prints the existing records and exits; with --follow, it waits for more. It
+By default, it prints the existing records and exits; with --follow, it waits for more. It
 commits no offsets.
 
 With --group, it joins the consumer group, prints the records that the group has not read yet,
 commits their offsets, and waits for more.
 
+With --share, it joins the share group, accepts each record after printing it, and waits for more.
+A new share group starts at the end of the topic; see "ottla group alter".
+
 Records of open and aborted transactions are printed too, unless --isolation-level is
 read_committed. "ottla produce --input json" restores the records that -o json prints.`,
-		Example:           "  ottla consume greetings --from start -n 10 -o json\n  ottla consume greetings --group readers",
+		Example:           "  ottla consume greetings --from start -n 10 -o json\n  ottla consume greetings --group readers\n  ottla consume jobs --share workers -n 1",
 		ValidArgsFunction: f.completeOneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.prepare(); err != nil {
 				return usageError{err}
 			}
-			return mayNot(f.run(cmd, args[0]), kmsg.ACLOperationRead, args[0], f.group)
+			return mayNot(f.run(cmd, args[0]), kmsg.ACLOperationRead, args[0], cmp.Or(f.share, f.group))
 		},
 	}
 	f.add(cmd, env)
@@ -84,7 +93,7 @@ read_committed. "ottla produce --input json" restores the records that -o json p
 	cmd.Flags().StringVar(&f.keySeparator, "key-separator", "", "print the key and this separator before each value; \\t is a tab")
 	cmd.Flags().StringVar(&f.nullText, "null-text", "", "text to print for a null key or value")
 	cmd.Flags().StringVar(&f.isolation, "isolation-level", readUncommitted, "read_committed omits aborted records, and stops at the first open transaction")
-	cmd.Flags().DurationVar(&f.idle, "idle-timeout", 0, "with --follow or --group: stop when no record has arrived for this long")
+	cmd.Flags().DurationVar(&f.idle, "idle-timeout", 0, "with --follow, --group or --share: stop when no record has arrived for this long")
 	cmd.Flags().StringArrayVar(&f.properties, "property", nil, "a property of Kafka's formatter, KEY=VALUE; repeatable")
 	cmd.Flags().StringArrayVar(&f.clientProperties, "client-property", nil, "")
 	cmd.Flags().BoolVar(&f.kcat, "kcat", false, "")
@@ -94,6 +103,11 @@ read_committed. "ottla produce --input json" restores the records that -o json p
 
 // prepare completes and checks the flags.
 func (f *consumeFlags) prepare() (err error) {
+	if f.given("share") {
+		if err := f.checkShare(); err != nil {
+			return err
+		}
+	}
 	if f.kcat && !f.given("follow") {
 		f.follow = true
 	}
@@ -110,7 +124,7 @@ func (f *consumeFlags) prepare() (err error) {
 		return fmt.Errorf("--idle-timeout %s: allowed: 0 and above", f.idle)
 	case f.isolation != readUncommitted && f.isolation != readCommitted:
 		return fmt.Errorf("--isolation-level %q: allowed: %s, %s", f.isolation, readUncommitted, readCommitted)
-	case f.idle > 0 && !f.follow && f.group == "" && !f.given("timeout"):
+	case f.idle > 0 && !f.follow && f.group == "" && f.share == "" && !f.given("timeout"):
 		f.timeout = f.idle // Nothing but the broker is waited for.
 	}
 	f.format, err = f.lineFormat()
@@ -159,6 +173,9 @@ func (f *consumeFlags) run(cmd *cobra.Command, topic string) error {
 	from, err := f.origin()
 	if err != nil {
 		return err
+	}
+	if f.share != "" {
+		return f.runShare(cmd, topic)
 	}
 	if f.group != "" {
 		return f.runGroup(cmd, topic, from)

@@ -12,15 +12,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/query"
 )
 
 func newGroup(env *Env) *cobra.Command {
 	f := &clientFlags{}
-	group := &cobra.Command{Use: "group", Short: "List, describe and delete consumer groups, reset their offsets", Args: wantSubcommand, RunE: showHelp}
+	group := &cobra.Command{Use: "group", Short: "List, describe, configure, reset and delete consumer groups and share groups", Args: wantSubcommand, RunE: showHelp}
 	f.add(group, env)
-	group.AddCommand(newGroupList(f), newGroupDescribe(f), newGroupDelete(f), newGroupReset(f))
+	group.AddCommand(newGroupList(f), newGroupDescribe(f), newGroupAlter(f), newGroupDelete(f), newGroupReset(f))
 	return group
 }
 
@@ -69,6 +70,9 @@ func groupError(name string, err error) error {
 		return fmt.Errorf("group %s: no such group (see `ottla group list`)", name)
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return fmt.Errorf("group %s has active members; stop them first", name)
+	case errors.Is(err, query.ErrNoShareGroups):
+		return fmt.Errorf("%w. An Ottla cluster needs a current version and a store above level 1: see `ottla cluster upgrade`. "+
+			"Apache Kafka needs version 4.1 or later, with the feature share.version=1", err)
 	}
 	return brokerError("group "+name, err, "")
 }
@@ -79,6 +83,17 @@ func describeError(d *query.GroupDetail) error {
 		return fmt.Errorf("group %s is a %s group (%s); %w", typed(d.Name), d.Type, d.State, d.Err)
 	}
 	return groupError(d.Name, d.Err)
+}
+
+// awaitGroups describes groups. Like Kafka's script, kafka-consumer-groups.sh does not accept share groups.
+func (f *clientFlags) awaitGroups(ctx context.Context, c *query.Client, names ...string) ([]*query.GroupDetail, error) {
+	details, err := c.AwaitGroups(ctx, names...)
+	for _, d := range details {
+		if d.IsShare() && f.env.script.name == scriptGroups {
+			d.Err = fmt.Errorf("%w by kafka-consumer-groups.sh: use `ottla group`", query.ErrGroupType)
+		}
+	}
+	return details, err
 }
 
 // groupNames returns the names of the groups that wanted accepts.
@@ -155,6 +170,24 @@ func choices(flag string, given, allowed []string) (out []string, err error) {
 		out = append(out, allowed[i])
 	}
 	return out, nil
+}
+
+func newGroupAlter(f *clientFlags) *cobra.Command {
+	a := &alterFlags{}
+	cmd := &cobra.Command{
+		Use: "alter GROUP", Short: "Change the configuration of a group", Args: wantArgs(1, 1, "one group"),
+		Long: `Changes the configuration of a group, such as the share.* keys of a share group. The group does not
+have to exist yet. "ottla configs --describe --all --group GROUP" shows all keys and their values.`,
+		Example: `  ottla group alter workers --set share.auto.offset.reset=earliest
+  ottla group alter workers --set share.record.lock.duration.ms=60000
+  ottla group alter workers --unset share.record.lock.duration.ms`,
+		ValidArgsFunction: f.completeGroups,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.run(f, cmd, resource{kmsg.ConfigResourceTypeGroupConfig, args[0]})
+		},
+	}
+	a.add(cmd)
+	return cmd
 }
 
 func newGroupDelete(f *clientFlags) *cobra.Command {

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -21,16 +20,19 @@ type groupDescription struct {
 	// TotalLag is the sum of the known lags. It is null if that is 0, but the group is not known to be caught up.
 	TotalLag   *int64 `json:"total_lag"`
 	LagUnknown int    `json:"lag_unknown,omitempty"` // partitions
+	// TotalInFlight is set for a share group, if the broker reports it.
+	TotalInFlight *int64 `json:"total_in_flight,omitempty"`
 }
 
 // groupPartition is a partition of a topic in which the group has an assignment or a committed offset.
 type groupPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Committed *int64 `json:"committed"` // null: nothing was committed
+	Committed *int64 `json:"committed"` // null: nothing was committed; for a share group, its start offset
 	End       *int64 `json:"end_offset"`
 	Lag       *int64 `json:"lag"` // null: not known
 	Member    string `json:"member,omitempty"`
+	InFlight  *int64 `json:"in_flight,omitempty"` // as TotalInFlight
 	Metadata  string `json:"metadata,omitempty"`
 	Error     string `json:"error,omitempty"`
 }
@@ -57,13 +59,13 @@ func newGroupDescribe(f *clientFlags) *cobra.Command {
 			return describeAll(f, cmd, names, f.query, f.describeGroups)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all-groups", false, "describe all consumer groups")
+	cmd.Flags().BoolVar(&all, "all-groups", false, "describe all consumer groups and share groups")
 	return cmd
 }
 
 // describeGroups returns the failures of single groups in errs, and in err a failure that concerns all.
 func (f *clientFlags) describeGroups(ctx context.Context, c *query.Client, names []string) (out []groupDescription, errs []error, err error) {
-	details, err := c.AwaitGroups(ctx, names...)
+	details, err := f.awaitGroups(ctx, c, names...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -83,9 +85,10 @@ func (f *clientFlags) describeGroups(ctx context.Context, c *query.Client, names
 }
 
 func describedGroup(g *query.GroupDetail) groupDescription {
-	d := groupDescription{GroupDetail: g, Partitions: []groupPartition{}}
+	d := groupDescription{GroupDetail: g, Partitions: []groupPartition{}, TotalInFlight: ifKnown(query.InFlight(g.Positions))}
 	for _, p := range g.Positions {
 		row := groupPartition{Topic: p.Topic, Partition: p.Partition, Committed: ifKnown(p.Committed), End: ifKnown(p.End), Lag: ifKnown(p.Lag()), Metadata: p.Metadata}
+		row.InFlight = p.InFlight
 		if p.Member != nil {
 			row.Member = p.Member.ID
 		}
@@ -122,14 +125,22 @@ func (d *groupDescription) print(w io.Writer) error {
 		}
 	}
 	if len(d.Partitions) == 0 {
-		fmt.Fprintln(w, "no committed offsets")
+		printLine(w, "no %ss", d.OffsetName())
 		return nil
 	}
 	var rows [][]string
-	for _, p := range d.Partitions {
-		rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), known(p.Committed), known(p.End), known(p.Lag), dash(p.Member), p.Error})
+	heading := []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", ""}
+	if d.IsShare() {
+		heading = []string{"TOPIC", "PARTITION", "START", "END", "LAG", "IN-FLIGHT", ""}
 	}
-	if err := table(w, []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", ""}, rows); err != nil {
+	for _, p := range d.Partitions {
+		held := dash(p.Member)
+		if d.IsShare() {
+			held = known(p.InFlight)
+		}
+		rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), known(p.Committed), known(p.End), known(p.Lag), held, p.Error})
+	}
+	if err := table(w, heading, rows); err != nil {
 		return err
 	}
 	d.printTotal(w)
@@ -145,8 +156,13 @@ func (d *groupDescription) printTotal(w io.Writer) {
 	default:
 		printLine(w, "total lag at least %d: the lag of %s is unavailable", *d.TotalLag, quantity(d.LagUnknown, "partition"))
 	}
+	if d.TotalInFlight != nil {
+		printLine(w, "records in flight %d", *d.TotalInFlight)
+	} else if d.IsShare() {
+		printLine(w, "records in flight unknown: the cluster did not report them")
+	}
 	if n := query.Unread(d.Positions); n > 0 {
-		printLine(w, "no committed offset on %s with records: all these records count as lag", quantity(n, "partition"))
+		printLine(w, "no %s on %s with records: all these records count as lag", d.OffsetName(), quantity(n, "partition"))
 	}
 }
 

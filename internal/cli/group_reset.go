@@ -20,6 +20,7 @@ import (
 type resetFlags struct {
 	topics                   []string
 	allTopics, allGroups     bool
+	share                    bool
 	execute, dryRun, export  bool
 	datetime, duration, file string
 	reset                    query.Reset
@@ -44,6 +45,9 @@ func newGroupReset(f *clientFlags) *cobra.Command {
 Without --execute, it only shows the new offsets. An offset that is out of range is replaced by the
 nearest valid one.
 
+For a share group, it sets the start offset. All records from there on are delivered again, including
+accepted ones. A group that does not exist is created: with --share as a share group.
+
 --export and --from-file use the CSV format of kafka-consumer-groups.sh: TOPIC,PARTITION,OFFSET for
 one group, and GROUP,TOPIC,PARTITION,OFFSET for several.`,
 		Example: `  ottla group reset-offsets billing --topic orders --to-earliest
@@ -51,7 +55,8 @@ one group, and GROUP,TOPIC,PARTITION,OFFSET for several.`,
   ottla group reset-offsets billing --all-topics --to-datetime 2026-01-31T12:00:00Z --execute
   ottla group reset-offsets billing --all-topics --by-duration 24h --execute
   ottla group reset-offsets billing --all-topics --to-current --export > offsets.csv
-  ottla group reset-offsets billing --from-file offsets.csv --execute`,
+  ottla group reset-offsets billing --from-file offsets.csv --execute
+  ottla group reset-offsets --share workers --topic jobs --to-earliest --execute`,
 		ValidArgsFunction: f.completeGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if !r.allGroups && len(names) == 0 {
@@ -66,7 +71,8 @@ one group, and GROUP,TOPIC,PARTITION,OFFSET for several.`,
 	p := cmd.Flags()
 	p.StringArrayVar(&r.topics, "topic", nil, "topic to reset, NAME or NAME:PARTITION,...; repeatable")
 	p.BoolVar(&r.allTopics, "all-topics", false, "reset all partitions that have a committed offset")
-	p.BoolVar(&r.allGroups, "all-groups", false, "reset all consumer groups")
+	p.BoolVar(&r.allGroups, "all-groups", false, "reset all consumer groups, or with --share all share groups")
+	p.BoolVar(&r.share, "share", false, "require share groups, and create a missing group as one")
 	p.BoolVar(&r.execute, "execute", false, "commit the new offsets")
 	p.BoolVar(&r.dryRun, "dry-run", false, "only show the new offsets (the default)")
 	p.BoolVar(&r.export, "export", false, "print the new offsets as CSV, for --from-file")
@@ -161,7 +167,11 @@ type resetOffset struct {
 func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFlags) (err error) {
 	several := len(names) != 1
 	if r.allGroups {
-		if names, err = f.groupNames(cmd.Context(), query.Group.OfConsumers); err != nil {
+		wanted := query.Group.OfConsumers
+		if r.share {
+			wanted = query.Group.IsShare
+		}
+		if names, err = f.groupNames(cmd.Context(), wanted); err != nil {
 			return err
 		}
 	}
@@ -200,12 +210,18 @@ func (f *clientFlags) resetGroups(cmd *cobra.Command, names []string, r *resetFl
 // resetGroup plans the reset of one group, and commits it with --execute. If the broker rejects single partitions, it
 // returns both a document and an error.
 func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name string, r *resetFlags) (*resetDocument, error) {
-	details, err := c.AwaitGroups(ctx, name)
+	details, err := f.awaitGroups(ctx, c, name)
 	if err != nil {
 		return nil, err
 	}
 	g, reset := details[0], r.reset
 	reset.Topics, reset.Offsets = r.partitionsByTopic, r.fromFile[name]
+	if r.share {
+		if err := g.CheckShare(); err != nil {
+			return nil, groupError(name, err)
+		}
+		g.Type = query.TypeShare
+	}
 	isNew := errors.Is(g.Err, kerr.GroupIDNotFound) // the commit creates it
 	switch {
 	case g.Err != nil && !isNew:
@@ -224,7 +240,7 @@ func (f *clientFlags) resetGroup(ctx context.Context, c *query.Client, name stri
 	if r.execute {
 		// Repeat only the commit. A new plan could shift the offsets twice.
 		err := f.repeat(ctx, func() error {
-			err := c.Commit(ctx, name, moves)
+			err := c.Commit(ctx, g.Group, moves)
 			if f.awaitsTakeover(ctx, err) || slices.ContainsFunc(moves, func(m query.Move) bool { return f.awaitsTakeover(ctx, m.Err) }) {
 				return errRepeat
 			}

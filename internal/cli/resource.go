@@ -112,6 +112,31 @@ func checkUnset(r resource, current []query.Config, changes []kadm.AlterConfig) 
 	return nil
 }
 
+// alterFlags are the flags of a command that only changes a configuration.
+type alterFlags struct {
+	set, unset   []string
+	validateOnly bool
+}
+
+func (a *alterFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&a.set, "set", nil, "configuration to set, key=value; repeatable")
+	cmd.Flags().StringArrayVar(&a.unset, "unset", nil, "configuration key to unset; repeatable")
+	cmd.Flags().BoolVar(&a.validateOnly, "validate-only", false, validateOnlyHelp)
+}
+
+func (a *alterFlags) run(f *clientFlags, cmd *cobra.Command, r resource) error {
+	changes, err := configChanges(a.set, a.unset)
+	if err == nil && len(changes) == 0 {
+		err = usageError{errors.New("nothing to change: specify --set or --unset")}
+	}
+	if err != nil {
+		return err
+	}
+	return f.groups(cmd.Context(), func(ctx context.Context, c groupClient) error {
+		return f.alterResource(ctx, cmd, c, r, changes, a.validateOnly)
+	})
+}
+
 // alterResource changes config values of a resource and prints the changes.
 func (f *clientFlags) alterResource(ctx context.Context, cmd *cobra.Command, c groupClient, r resource, changes []kadm.AlterConfig, validateOnly bool) error {
 	if slices.ContainsFunc(changes, func(change kadm.AlterConfig) bool { return change.Op == kadm.DeleteConfig }) {

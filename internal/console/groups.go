@@ -65,6 +65,7 @@ func (r *request) groups() error {
 type positionRow struct {
 	query.Position
 	Outlook string
+	Held    int64 // InFlight, or query.Unknown
 }
 
 // preview describes the effect of an offset reset before it is applied.
@@ -91,6 +92,7 @@ func (r *request) group() error {
 	}
 	name, positions := d.Name, d.Positions
 	data := map[string]any{"Group": r.groupRow(d.Group, positions), "Members": len(d.Members), "Topics": query.TopicsOf(positions)}
+	data["InFlight"] = query.InFlight(positions)
 	if r.get("to") != "" && !r.isRefresh() {
 		moves, err := r.plan(positions)
 		data["Preview"], data["PreviewMissing"] = previewOf(moves), r.errorText(err)
@@ -104,7 +106,7 @@ func (r *request) group() error {
 	}
 	rows := make([]positionRow, len(shown))
 	for i, p := range shown {
-		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, p.Lag()))}
+		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, p.Lag())), query.InFlight(shown[i : i+1])}
 		if p.Err != nil {
 			rows[i].Outlook = "unknown: " + p.Err.Error()
 		} else if p.Uncommitted() && p.Lag() == 0 {
@@ -177,7 +179,7 @@ func (r *request) resetGroup() error {
 	}
 	moves, err := r.plan(d.Positions)
 	if err == nil {
-		err = r.cluster.Commit(r.ctx, d.Name, moves)
+		err = r.cluster.Commit(r.ctx, d.Group, moves)
 	}
 	for _, m := range moves {
 		err = cmp.Or(err, m.Err)

@@ -180,7 +180,7 @@ func (r *request) explain(err error) *problem {
 		return &problem{http.StatusNotFound, "There is no such group."}
 	case code == kerr.UnknownTopicOrPartition, code == kerr.UnknownTopicID:
 		return &problem{http.StatusNotFound, "There is no such topic or partition."}
-	case code == kerr.UnknownMemberID:
+	case code == kerr.UnknownMemberID, code == kerr.NonEmptyGroup:
 		return &problem{http.StatusConflict, "The group has members. Stop its consumers first."}
 	case hasCode:
 		return &problem{http.StatusBadRequest, "The broker rejected the request: " + err.Error()}

@@ -76,7 +76,7 @@ var imports = map[string][]string{
 	"layout":      {},
 	"control":     {"layout", "peers", "member", "catalog", "broker"},
 	"quota":       {},
-	"query":       {"batch", "sources"},
+	"query":       {"batch", "share", "sources"},
 	"console":     {"query", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {

@@ -154,7 +154,7 @@ func TestUnknownLagIsNotZero(t *testing.T) {
 
 func TestSumsDoNotOverflow(t *testing.T) {
 	huge := Position{End: math.MaxInt64}
-	_, skipped := Totals([]Move{{huge, math.MaxInt64}, {huge, math.MaxInt64}})
+	_, skipped := Totals([]Move{{Position: huge, To: math.MaxInt64}, {Position: huge, To: math.MaxInt64}})
 	if lag := Lag([]Position{huge, huge}); lag != math.MaxInt64 || skipped != math.MaxInt64 {
 		t.Errorf("lag %d, skipped %d", lag, skipped)
 	}
@@ -205,7 +205,7 @@ func TestPlanReset(t *testing.T) {
 	}
 	moves, err := f.PlanReset(t.Context(), half, Reset{To: ToOffset, Number: 9, Topics: whole})
 	f.must(err)
-	f.must(f.Commit(t.Context(), "half", moves))
+	f.must(f.Commit(t.Context(), Group{Name: "half"}, moves))
 	if lag := Lag(f.group("half").Positions); lag != 2 {
 		t.Errorf("lag %d after the reset, want 2", lag)
 	}

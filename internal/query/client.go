@@ -1,7 +1,7 @@
 // Package query is the admin client shared by the CLI and the console. It covers groups, lag, offset resets, topics and
 // records. It uses only the Kafka protocol, so it works with any broker and leaves authorization to that broker.
 //
-// The package keeps no state between calls, and does not format its results for display.
+// Only a ShareMember keeps state between calls. The package does not format its results for display.
 package query
 
 import (

@@ -26,11 +26,11 @@ type Group struct {
 }
 
 // Describable reports whether DescribeGroups supports the type of the group.
-func (g Group) Describable() bool { return g.Type != "share" && g.Type != "streams" }
+func (g Group) Describable() bool { return g.Type != "streams" }
 
 // OfConsumers reports whether the group's members are consumers, rather than, for example, Kafka Connect workers.
 func (g Group) OfConsumers() bool {
-	return g.Describable() && (g.ProtocolType == "" || g.ProtocolType == "consumer")
+	return g.Describable() && !g.IsShare() && (g.ProtocolType == "" || g.ProtocolType == "consumer")
 }
 
 // Groups returns all groups that the user may see, sorted by name.
@@ -91,7 +91,7 @@ type GroupDetail struct {
 	Group
 	Assignor    string   `json:"assignor"`
 	Coordinator int32    `json:"coordinator"`
-	Epoch       *int32   `json:"epoch,omitempty"` // set only for groups of type consumer
+	Epoch       *int32   `json:"epoch,omitempty"` // set only for groups of type consumer or share
 	Members     []Member `json:"members"`
 	// Positions lists, in sorted order, every partition of the topics in which the group has an offset, an assignment
 	// or a subscription.
@@ -99,12 +99,13 @@ type GroupDetail struct {
 	// Err is why the group cannot be described: kerr.GroupIDNotFound, ErrGroupType, or the failure of a request.
 	Err error `json:"-"`
 
-	subscribed []string // topics that the members subscribe to; may have duplicates
+	subscribed    []string // topics that the members subscribe to; may have duplicates
+	noShareGroups bool     // the group was not found, and the cluster cannot describe share groups
 }
 
-// ErrGroupType is the value of GroupDetail.Err for share and streams groups. Their type, state and committed offsets
-// are still reported.
-var ErrGroupType = errors.New("only consumer groups can be described or reset")
+// ErrGroupType is the value of GroupDetail.Err for a streams group, and for a share group that the cluster lists but
+// does not describe. Their type, state and committed offsets are still reported.
+var ErrGroupType = errors.New("describing or resetting it is not supported")
 
 // Member is a member of a group.
 type Member struct {
@@ -143,7 +144,7 @@ func (c *Client) AwaitGroups(ctx context.Context, names ...string) (out []*Group
 	return out, err
 }
 
-// describeMembers describes groups of the classic protocol and of the consumer protocol (KIP-848), without offsets.
+// describeMembers describes classic groups, consumer groups (KIP-848) and share groups, without offsets.
 func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDetail {
 	// On a broker that does not support ConsumerGroupDescribe, this call fails for every group.
 	consumers, consumerErrs := describeEach(ctx, names, c.admin.DescribeConsumerGroups)
@@ -172,6 +173,7 @@ func (c *Client) describeMembers(ctx context.Context, names []string) []*GroupDe
 		}
 		out[i] = d
 	}
+	c.describeShareMembers(ctx, out)
 	return out
 }
 
@@ -240,7 +242,7 @@ func (c *Client) findOtherTypes(ctx context.Context, groups []*GroupDetail) {
 	}
 	others, _ := c.listGroups(ctx, nil, []string{"share", "streams"}) // ignore failure: the list only refines an error
 	for _, d := range groups {
-		if i := slices.IndexFunc(others, func(g Group) bool { return g.Name == d.Name }); i >= 0 && notFound(d) && !others[i].Describable() {
+		if i := slices.IndexFunc(others, func(g Group) bool { return g.Name == d.Name }); i >= 0 && notFound(d) && (others[i].IsShare() || !others[i].Describable()) {
 			d.Group, d.Err = others[i], ErrGroupType
 		}
 	}

@@ -20,13 +20,16 @@ var (
 // Position is how far a group has read a partition.
 type Position struct {
 	TopicPartition
-	Committed  int64 // Unknown if the group has no offset here
+	Committed  int64 // Unknown if the group has no offset here; for a share group, its start offset
 	Metadata   string
 	Start, End int64   // the partition's start and end offsets, or Unknown if the lookup failed
-	Member     *Member // nil if the partition is not assigned
+	Member     *Member // nil if the partition is not assigned, and in a share group
+	Sharers    int     // the number of members of a share group that are assigned the partition
+	InFlight   *int64  // the records that they hold; nil unless the broker reports it, which only Ottla does
 	Err        error   // why the lag is Unknown
 
-	unfetched bool // fetching the committed offset failed, so it is unknown whether one exists
+	unfetched  bool   // fetching the committed offset failed, so it is unknown whether one exists
+	unfinished *int64 // the lag of a share group, which omits the finished records after its start offset
 }
 
 // Uncommitted reports whether the group is known to have no offset on the partition.
@@ -40,6 +43,8 @@ func (p Position) Lag() int64 {
 		return Unknown
 	case p.Committed == Unknown:
 		return max(p.End-p.Start, 0)
+	case p.unfinished != nil:
+		return *p.unfinished
 	}
 	return p.End - p.Committed
 }
@@ -83,7 +88,8 @@ func newPosition(at TopicPartition) Position {
 
 // fetchCommitted sets the Positions of groups to the partitions that are assigned or have a committed offset.
 func (c *Client) fetchCommitted(ctx context.Context, groups []*GroupDetail) {
-	groups = slices.DeleteFunc(slices.Clone(groups), func(d *GroupDetail) bool { return d.Err != nil && !errors.Is(d.Err, ErrGroupType) })
+	c.fetchStarts(ctx, groups)
+	groups = slices.DeleteFunc(slices.Clone(groups), func(d *GroupDetail) bool { return d.IsShare() || d.Err != nil && !errors.Is(d.Err, ErrGroupType) })
 	names := map[string]bool{}
 	for _, d := range groups {
 		names[d.Name] = true
@@ -93,12 +99,12 @@ func (c *Client) fetchCommitted(ctx context.Context, groups []*GroupDetail) {
 		if offsets, found := fetched[d.Name]; !found || offsets.Err != nil {
 			d.Err = cmp.Or(d.Err, offsets.Err, errNotInResponse)
 		} else {
-			d.setPositions(offsets.Fetched)
+			d.setPositions(committedPositions(offsets.Fetched))
 		}
 	}
 }
 
-func (d *GroupDetail) setPositions(committed kadm.OffsetResponses) {
+func committedPositions(committed kadm.OffsetResponses) map[TopicPartition]Position {
 	found := map[TopicPartition]Position{}
 	committed.Each(func(o kadm.OffsetResponse) {
 		p := newPosition(TopicPartition{o.Topic, o.Partition})
@@ -112,12 +118,21 @@ func (d *GroupDetail) setPositions(committed kadm.OffsetResponses) {
 		}
 		found[p.TopicPartition] = p
 	})
+	return found
+}
+
+// setPositions sets Positions to found and the partitions that are assigned to members.
+func (d *GroupDetail) setPositions(found map[TopicPartition]Position) {
 	for i := range d.Members {
 		for topic, numbers := range d.Members[i].Assignment {
 			for _, n := range numbers {
 				at := TopicPartition{topic, n}
 				p := cmp.Or(found[at], newPosition(at))
-				p.Member = &d.Members[i]
+				if d.IsShare() {
+					p.Sharers++
+				} else {
+					p.Member = &d.Members[i]
+				}
 				found[at] = p
 			}
 		}
@@ -277,14 +292,14 @@ func (c *Client) refreshEnds(ctx context.Context, groups []*GroupDetail) {
 // CompareLags orders lags by urgency: Unknown first, then the largest.
 func CompareLags(a, b int64) int { return cmp.Compare(uint64(b), uint64(a)) }
 
-// withAssignments returns a GroupDetail for each group except share groups. It requests the members only of groups that
-// may have assigned partitions.
+// withAssignments returns a GroupDetail for each group. It requests the members only of groups that may have assigned
+// partitions.
 func (c *Client) withAssignments(ctx context.Context, groups []Group) (out []*GroupDetail) {
 	var active []string
 	for _, g := range groups {
-		if g.OfConsumers() && g.State != "Empty" {
+		if (g.OfConsumers() || g.IsShare()) && g.State != "Empty" {
 			active = append(active, g.Name)
-		} else if g.Type != "share" { // share groups have no committed offsets
+		} else {
 			out = append(out, &GroupDetail{Group: g})
 		}
 	}

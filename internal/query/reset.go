@@ -45,17 +45,23 @@ var (
 type Move struct {
 	Position
 	To int64
+
+	ahead int64 // the offsets after its start offset that a share group has finished
 }
+
+// from returns how far the group has read. The broker does not report which records a share group has finished after
+// its start offset, so they are assumed to be the first ones. Kafka's start offset often trails by a whole fetch.
+func (m Move) from() int64 { return m.within(add(m.within(m.Committed), m.ahead)) }
 
 // within clamps offset to the partition's range.
 func (m Move) within(offset int64) int64 { return max(min(offset, m.End), m.Start) }
 
 // Again returns the number of offsets that the group will read a second time after the reset.
-func (m Move) Again() int64 { return max(m.within(m.Committed)-m.within(m.To), 0) }
+func (m Move) Again() int64 { return max(m.from()-m.within(m.To), 0) }
 
 // Skipped returns the number of unread offsets that the reset skips. If the group has no committed offset, they are
 // counted from the start of the partition.
-func (m Move) Skipped() int64 { return max(m.within(m.To)-m.within(m.Committed), 0) }
+func (m Move) Skipped() int64 { return max(m.within(m.To)-m.from(), 0) }
 
 // Totals returns the number of offsets that a reset makes the group reread, and the number that it skips, summed over
 // all moves.
@@ -116,6 +122,8 @@ func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) (
 		if k, found := slices.BinarySearchFunc(positions, m.Position, comparePositions); found {
 			if m.Committed = positions[k].Committed; positions[k].unfetched {
 				m.Err = positions[k].Err
+			} else if p := positions[k]; p.unfinished != nil && p.Err == nil {
+				m.ahead = max(p.End-max(p.Committed, p.Start)-p.Lag(), 0)
 			}
 		}
 		if m.setBounds(topics[at.Topic]); m.Err == nil && r.To == ShiftBy && m.Uncommitted() {
@@ -160,13 +168,16 @@ func (r *Reset) newOffset(m Move) int64 {
 }
 
 // Commit applies moves, and sets Err on those that the broker rejects. The broker rejects all of them while the group
-// has members.
-func (c *Client) Commit(ctx context.Context, group string, moves []Move) error {
+// has members. A group that does not exist is created: as a share group if that is its Type.
+func (c *Client) Commit(ctx context.Context, group Group, moves []Move) error {
+	if group.IsShare() {
+		return c.alterStarts(ctx, group.Name, moves)
+	}
 	offsets := kadm.Offsets{}
 	for _, m := range moves {
 		offsets.AddOffset(m.Topic, m.Partition, m.To, -1)
 	}
-	responses, err := c.admin.CommitOffsets(ctx, group, offsets)
+	responses, err := c.admin.CommitOffsets(ctx, group.Name, offsets)
 	if err != nil {
 		return err
 	}

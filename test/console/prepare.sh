@@ -16,7 +16,7 @@ tools() {
   echo "PASS the types of console.js"
 }
 
-# orders creates a topic with orders, and a group that lags.
+# orders creates a topic with orders, and a consumer group and a share group that lag.
 orders() {
   "$OTTLA" topic create orders --partitions 3 -b "$BOOTSTRAP" >/dev/null
   seq 3000 | awk '{printf "order-%d|{\"id\":%d,\"customer\":\"%s\",\"items\":%d,\"total\":%.2f}\n", $1, $1, $1 == 1234 ? "Zebulon" : $1 % 2 ? "alice" : "bob", $1 % 5 + 1, $1 % 97 * 1.7 + 4}' |
@@ -24,6 +24,8 @@ orders() {
   # Wait until a new cluster has a group coordinator.
   "$OTTLA" consume orders --group billing --from start -n 1 -b "$BOOTSTRAP" >/dev/null
   "$OTTLA" group --reset-offsets --group billing --topic orders --to-offset 300 --execute -b "$BOOTSTRAP" >/dev/null
+  "$OTTLA" group alter packers --set share.auto.offset.reset=earliest -b "$BOOTSTRAP" >/dev/null
+  "$OTTLA" consume orders --share packers -n 700 -b "$BOOTSTRAP" >/dev/null
 }
 
 # accounts creates two topics, and two users with ACLs for one of them.

@@ -150,6 +150,23 @@ async function resetByKeyboard(page) {
   await says(page, /^3,000$/);
 }
 
+// shareGroup inspects and resets a share group. Only Ottla reports the records in flight.
+async function shareGroup(page, cluster) {
+  await follow(page, "Topics");
+  await says(page, "packers 2,300");
+  await follow(page, "Groups");
+  await says(page, "packers share group");
+  await looksRight(page, `${cluster}-groups`);
+  await follow(page, "packers");
+  await says(page, cluster === "ottla" ? "delivered, not yet acknowledged" : "not reported by the cluster");
+  await press(page, "Preview");
+  await says(page, "would read 700 records again and skip 0");
+  await looksRight(page, `${cluster}-share-group`);
+  await press(page, "Reset");
+  await says(page, "The offsets were reset.");
+  await says(page, /^3,000$/);
+}
+
 const clusters = [["ottla", OTTLA_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_CONSOLE]] : [])];
 await Promise.all(clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
   await press(page, "Investigate");
@@ -168,6 +185,7 @@ for (const [cluster, address] of clusters) {
   await check(`${cluster}: search and download, on a phone`, address, phone, search);
   await check(`${cluster}: create, change, send, watch, delete`, address, desk, changes);
   await check(`${cluster}: reset offsets without a mouse`, address, desk, resetByKeyboard);
+  await check(`${cluster}: inspect and reset a share group`, address, desk, (page) => shareGroup(page, cluster));
 }
 for (const [user, seesAll, sends] of [["reader", false, false], ["writer", false, true], ["admin", true, true]]) {
   await check(`${user} sees and does what it may`, SECURED_CONSOLE, { ...desk, httpCredentials: { username: user, password: user } }, async (page) => {

@@ -1,0 +1,37 @@
+package console_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/query"
+)
+
+func TestShareGroup(t *testing.T) {
+	s := newSite(t, "group.share.assignment.interval.ms=0")
+	s.topic("jobs", 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"), kgo.StringRecord("d"))
+	start := kadm.Offsets{}
+	start.AddOffset("jobs", 0, 0, -1)
+	_, err := s.admin.AlterShareGroupOffsets(t.Context(), "workers", start)
+	s.must(err)
+	member := query.On(s.client).ShareMember("workers", "jobs")
+	var d *query.Delivery
+	for d == nil {
+		d, err = member.Acquire(t.Context(), 3)
+		s.must(err)
+	}
+	s.must(d.Acknowledge(t.Context(), kgo.AckAccept, d.Records[1:2])) // lowers the lag, but does not move the start
+
+	s.get("/groups", "workers share group 3")
+	s.get("/topic?name=jobs", "workers is 3 behind")
+	s.get("/group?name=workers", "Lag 3", "In flight 2", "Members 1", " 0 4 2 1 ", "not Committed")
+	s.get("/group?name=workers&to=start", "would read 1 records again and skip 0")
+	s.get("/group?name=workers&to=end", "would read 0 records again and skip 3")
+	const reset = "/group/reset?name=workers&to=start"
+	s.want(http.StatusConflict, reset, form(), "The group has members.")
+	s.must(member.Leave(t.Context()))
+	s.want(http.StatusOK, reset, form(), "The offsets were reset.", "Lag 4", "In flight 0")
+}
