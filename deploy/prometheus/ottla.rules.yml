@@ -50,6 +50,15 @@ groups:
           summary: "retention deletes new records of {{ $labels.topic }} on {{ $labels.instance }}: their timestamps are older than retention.ms"
           description: "Check whether the producer sets timestamps in seconds instead of milliseconds. To use the broker's clock, set message.timestamp.type=LogAppendTime."
           runbook: docs/runbooks/old-records.md
+  - name: ottla-share-groups
+    rules:
+      - alert: OttlaShareRecordsExhausted
+        expr: increase(ottla_share_records_exhausted_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "records on {{ $labels.instance }} have used up their deliveries, so their share group skips them"
+          description: "The broker's log has the group, topic, partition and offset. Save the records before retention deletes them."
+          runbook: docs/runbooks/deliveries-exhausted.md
   - name: ottla-disk
     rules:
       - alert: OttlaAppendsRefused

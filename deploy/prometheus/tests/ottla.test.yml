@@ -251,3 +251,21 @@ tests:
               summary: "the certificate of listener SSL on o1 expires in 13d 1h 10m 0s"
               description: "Replace the certificate file. The broker reloads it without a restart."
               runbook: docs/runbooks/certificate.md
+  - name: a record uses up its deliveries on o1, and o2 restarts long after its last one
+    interval: 1m
+    input_series:
+      - series: ottla_share_records_exhausted_total{instance="o1"}
+        values: 0x10 1x100
+      - series: ottla_share_records_exhausted_total{instance="o2"}
+        values: 7x10 0x100
+    alert_rule_test:
+      - {eval_time: 10m, alertname: OttlaShareRecordsExhausted, exp_alerts: []}
+      - eval_time: 15m
+        alertname: OttlaShareRecordsExhausted
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: o1}
+            exp_annotations:
+              summary: "records on o1 have used up their deliveries, so their share group skips them"
+              description: "The broker's log has the group, topic, partition and offset. Save the records before retention deletes them."
+              runbook: docs/runbooks/deliveries-exhausted.md
+      - {eval_time: 75m, alertname: OttlaShareRecordsExhausted, exp_alerts: []}
