@@ -91,6 +91,7 @@ type Catalog struct {
 	numFloor  uint64 // nothing below is given out by this process
 	pidFloor  int64
 	numbers   numbers
+	former    formerTopics
 
 	shareGroups atomic.Bool // see ShareGroupsEnabled
 

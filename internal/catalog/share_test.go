@@ -103,6 +103,23 @@ func TestSplitDividesPartitions(t *testing.T) {
 	}
 }
 
+func TestRecreatedTopicKeepsItsVolumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parent, child := splitInTwo(t)
+		for _, partitions := range []int32{1, 3, 2} {
+			old, _ := parent.Topic("a")
+			noErrors(t, parent.DeleteTopic("a"), child.Apply(since(t, parent.Catalog, child.Revision())))
+			synctest.Wait()
+			parent.RemovedElsewhere(child.Removed())
+			_, err := parent.CreateTopic(TopicSpec{Name: "a", Partitions: partitions, ReplicationFactor: 1}, false)
+			noErrors(t, err, child.Apply(since(t, parent.Catalog, child.Revision())))
+			if now, _ := child.Topic("a"); now.Number(0) <= old.Number(0) || now.Number(0)%2 != old.Number(0)%2 {
+				t.Errorf("partition 0 had the number %d, and now has %d", old.Number(0), now.Number(0))
+			}
+		}
+	})
+}
+
 func TestPurgeWaitsForAllVolumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parent, child := splitInTwo(t)

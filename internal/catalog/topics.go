@@ -159,9 +159,10 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if n := c.replicasOf(spec); n > 1 {
 		settings[replicasKey] = strconv.Itoa(n)
 	}
+	first := c.former.firstNumber(spec.Name, max(s.nextNum, c.numFloor), s.share.Modulus)
 	return change{
 		kind: kindTopicCreated, name: spec.Name, id: newID(),
-		num: max(s.nextNum, c.numFloor), count: count, pid: c.createdPID(s), settings: settingsOf(settings),
+		num: first, count: count, pid: c.createdPID(s), settings: settingsOf(settings),
 	}, nil
 }
 
@@ -335,6 +336,7 @@ func (c *Catalog) publishLocked(x *change) {
 	case kindGroupConfig:
 		c.publishGroupConfig(x)
 	case kindTopicDeleted:
+		c.former.add(c.live.byID[x.id])
 		c.startDeletionLocked(c.live.byID[x.id])
 	case kindTopicPurged:
 		c.live.deletions.remove(x.id)
