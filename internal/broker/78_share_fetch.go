@@ -56,6 +56,7 @@ type shareFetch struct {
 	quota              *fetchQuota // nil if the client has none
 	bytes              int64       // of the acquired batches
 	failed             bool        // a partition has failed after it was opened, which ends the wait
+	starts             bool        // the request has resolved a start offset
 }
 
 // fetchRecords acquires records, and determines which partitions the response lists.
@@ -115,6 +116,7 @@ func (f *shareFetch) open(ctx context.Context) {
 		var err error
 		if p.queue, err = p.home.Queues.Open(load.limited(), f.group, p.topic, p.index); err == nil {
 			p.position, err = p.queue.Position(load.limited())
+			f.starts = f.starts || p.position.New
 		}
 		switch {
 		case errors.Is(err, sharestate.ErrBusy): // The partition has no records for this request.
@@ -225,6 +227,10 @@ func (f *shareFetch) acquire(ctx context.Context) {
 		f.bytes += int64(len(p.data))
 		for _, a := range p.acquired {
 			want.RecordsMax -= int(a.Last - a.First + 1)
+		}
+		// Kafka responds to a group's first fetch as soon as one partition is initialized. Tests of clients rely on it.
+		if f.starts && f.bytes >= f.bytesMin {
+			return
 		}
 	}
 }

@@ -44,6 +44,25 @@ func TestShareFetchLimits(t *testing.T) {
 	})
 }
 
+func TestFirstShareFetchReturnsOnePartition(t *testing.T) {
+	withQueue(t, func(t *testing.T, s *stack, a, _ *shareClient) {
+		s.initQueue("new", a.topic, 0)
+		other := s.topic("other", 1)
+		s.initQueue("new", other, share.Unresolved)
+		for i := range int32(3) {
+			s.enqueue(a.topic, i, 10, 10)
+		}
+		c := s.shareClient("new", "c", a.topic)
+		req := c.fetchFrom(0, 1, 2)
+		req.Topics = append(req.Topics, s.shareClient("new", "c", other).fetch().Topics...)
+		// The order of the topics depends on their random ids.
+		if got := c.describe(c.handle(req)); got != "p0 0-9x1 p1 p2 p0" && got != "p0 p0 0-9x1 p1 p2" {
+			t.Errorf("got %q, want the records of partition 0 only", got)
+		}
+		c.want(c.fetchFrom(0, 1, 2), "p1 0-9x1 p2 0-9x1")
+	})
+}
+
 func TestShareFetchWaits(t *testing.T) {
 	withQueue(t, func(t *testing.T, s *stack, a, b *shareClient) {
 		a.start(a.poll())("p0", pollWait)

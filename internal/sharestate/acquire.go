@@ -20,6 +20,8 @@ type Position struct {
 	// Started must be awaited before any response. Otherwise a crash could move a start offset of "latest" past records
 	// that were produced after the response.
 	Started Receipt
+	// New is set if the start offset was unresolved before the call.
+	New bool
 }
 
 // Available reports whether there may be records to acquire.
@@ -48,6 +50,7 @@ func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (
 	}
 	q.s.Lock()
 	defer q.s.Unlock()
+	isNew := q.checkLocked() == nil && q.state.Start() == share.Unresolved
 	if err := q.resolveLocked(ctx, cfg); err != nil {
 		return p, err
 	}
@@ -58,7 +61,7 @@ func (q *Queue) plan(ctx context.Context, cfg *share.Config, r *share.Request) (
 		_, _ = q.applyLocked(&out) // The log's start implies this change, so it need not be durable.
 		from, ok = q.state.Next(cfg)
 	}
-	p = plan{Position: Position{From: from, To: log.HighWatermark, Started: *q.started}, state: q.state}
+	p = plan{Position: Position{From: from, To: log.HighWatermark, Started: *q.started, New: isNew}, state: q.state}
 	if cfg.ReadCommitted {
 		p.To = log.Stable
 	}
