@@ -21,6 +21,9 @@ take testShareGroupFetchLimits share_test.go
 # TestIssue1330 is about FindCoordinator for a share partition.
 while IFS=': ' read -r file _ test; do
   why=$(sed -n "s/^$test: //p" "$here/skip.txt")
+  if [ -z "$why" ] && [ -n "${THROUGH:-}" ] && [[ $(sed -n "/^func $test(/,/^}/p" "$source/$file") = *joinShareGroupRaw* ]]; then
+    why='needs a single broker, because it sends ShareFetch to an arbitrary one'
+  fi
   if [ -n "$why" ]; then
     result "$test" false "$why" true
     echo "SKIP $name $test: $why"

@@ -20,9 +20,9 @@ dir=$(cd "$cache/librdkafka-tests" && pwd)
 export TEST_SECONDS=${TEST_SECONDS:-240}
 
 build() {
-  # Some tests read librdkafka's statistics with RapidJSON, and are empty without it.
-  [ -e /usr/include/rapidjson/schema.h ] ||
-    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends rapidjson-dev; } >&2
+  # Some tests read librdkafka's statistics with RapidJSON, and are empty without it. 0171 needs zstd.
+  [[ -e /usr/include/rapidjson/schema.h && -e /usr/include/zstd.h ]] ||
+    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends rapidjson-dev libzstd-dev; } >&2
   bash "$here/../../librdkafka.sh" source @confluentinc/kafka-javascript@latest "$dir/source"
   cd "$dir/source"
   # One broker has one replica.
@@ -34,7 +34,7 @@ build() {
   touch "$dir/stamp"
 }
 exec 9>"$dir/lock" && flock 9
-[ -e "$dir/stamp" ] || build
+[ -e "$dir/stamp" ] && grep -q 'WITH_ZSTD 1' "$dir/source/config.h" || build
 flock -u 9
 
 runs=$(mktemp -d)
@@ -88,16 +88,17 @@ export LD_LIBRARY_PATH=$dir/source/src:$dir/source/src-cpp
 cd "$dir/source/tests"
 python3 "$here/tests.py" list test.c "$here" "${TESTS:-}" >"$runs/list"
 one() { # LISTENER NUMBER PART PROTOCOL...: one after the other, as they would find each other's topics
-  local listener=$1 number=$2 part=$3 protocol at quick=-Q seconds=$TEST_SECONDS
+  local listener=$1 number=$2 part=$3 protocol at quick=-Q parallel=1 seconds=$TEST_SECONDS
   shift 3
   [ "$part" = all ] || export SUBTESTS=$part
   [ "$number" != 0142 ] || quick= # has nothing that the runner takes for quick
-  # Hardly any subtest of share groups counts as quick. Each waits for heartbeats, which are 5 s apart.
-  if [[ $part = *_share_* ]] || compgen -G "$number-share_*" >/dev/null; then quick= seconds=$((4 * seconds)); fi
+  # Hardly any subtest of share groups counts as quick. Their deadlines assume the runner's default of -p5, which
+  # multiplies them by 2.7. 0174 waits for tens of thousands of commits, one after the other.
+  if [[ $part = *_share_* ]] || compgen -G "$number-share_*" >/dev/null; then quick= parallel=5 seconds=$((10 * seconds)); fi
   for protocol; do
     at=$LIBRDKAFKA_RUNS/$number.$part.$protocol
     RDKAFKA_TEST_CONF=$LIBRDKAFKA_RUNS/$listener.conf TESTS=$number TEST_CONSUMER_GROUP_PROTOCOL=$protocol TEST_REPORT=$at.json \
-      timeout -k 5 "$seconds" ./test-runner -L $quick -p1 ${ARGS:-} >"$at.log" 2>&1 </dev/null || true
+      timeout -k 5 "$seconds" ./test-runner -L $quick -p$parallel ${ARGS:-} >"$at.log" 2>&1 </dev/null || true
   done
 }
 export -f one
