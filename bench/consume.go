@@ -27,11 +27,13 @@ type backlog struct {
 	codec                               string
 }
 
-// records returns how many records to write to a topic before consumers are measured on it. The number is larger than a
-// real client can read in one measurement.
+// records returns how many records to write to a topic before consumers are measured on it. By default, that is more than
+// a real client can read in one measurement.
 func (b *bench) records(w workload) int64 {
 	perSecond := 1_250_000.0
 	switch {
+	case w.count > 0:
+		return b.number(w.count)
 	case w.batchBytes == oneRecord:
 		// Single-record batches are slow to write, so write fewer. Only leanConsumer reads them, and it starts over at
 		// the end of the topic.

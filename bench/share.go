@@ -21,7 +21,7 @@ import (
 // shareGroup returns a load in which the consumers of a share group read and accept the records of one partition. If
 // they reach its end early, another group continues the measurement.
 func (b *bench) shareGroup(consumers int) load {
-	w := with(small, javaBatches, func(w *workload) { w.partitions = 1 })
+	w := with(small, javaBatches, func(w *workload) { w.partitions, w.count = 1, 4_000_000 })
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		topic, err := b.prepare(ctx, k, w)
 		if err != nil {
@@ -98,8 +98,12 @@ func newQueue(ctx context.Context, k *bed.Broker, topic string, records int64) (
 	request := &kmsg.AlterShareGroupOffsetsRequest{GroupID: q.group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}},
 	}}
-	response, err := request.RequestWith(ctx, client)
-	if err != nil {
+	var response *kmsg.AlterShareGroupOffsetsResponse
+	waited := k.Await(ctx, toolMax, func() bool { // A new broker first has to load its coordinators.
+		response, err = request.RequestWith(ctx, client)
+		return err != nil || !kerr.IsRetriable(kerr.ErrorForCode(response.ErrorCode))
+	})
+	if err := errors.Join(err, waited); err != nil {
 		return nil, err
 	}
 	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 || response.Topics[0].Partitions[0].ErrorCode != 0 {

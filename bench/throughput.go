@@ -17,7 +17,8 @@ import (
 type workload struct {
 	java        bool // use Kafka's tools instead of librdkafka's
 	recordBytes int
-	batchBytes  int // maximum batch size when filling a topic for consumers; 0 means 1 MB
+	batchBytes  int   // maximum batch size when filling a topic for consumers; 0 means 1 MB
+	count       int64 // records in a topic for consumers; 0 means enough for one measurement
 	partitions  int
 	codec       string
 	secured     bool // use TLS and SCRAM
