@@ -72,7 +72,7 @@ func groupError(name string, err error) error {
 		return fmt.Errorf("group %s has active members; stop them first", name)
 	case errors.Is(err, query.ErrNoShareGroups):
 		return fmt.Errorf("%w. An Ottla cluster needs a current version and a store above level 1: see `ottla cluster upgrade`. "+
-			"Apache Kafka needs version 4.1 or later, with the feature share.version=1", err)
+			"Apache Kafka needs version 4.2 or later, with the feature share.version=1", err)
 	}
 	return brokerError("group "+name, err, "")
 }
