@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -311,8 +310,8 @@ func (f *fetch) readRecords(ctx context.Context, part *fetchPart, end, left int6
 	if f.locate(ctx, part, bytesMax, end) {
 		return nil
 	}
-	r, aborted, err := f.readPartition(ctx, part, fetchBuffer(bytesMax, part.highWater-part.want.offset), part.want.offset, int(bytesMax), first)
-	r.Data = fitBuffer(r.Data)
+	r, aborted, err := f.readPartition(ctx, part, fetchBuffers.get(bytesMax, part.highWater-part.want.offset), part.want.offset, int(bytesMax), first)
+	r.Data = fetchBuffers.fit(r.Data)
 	f.giveBack(bytesMax - int64(len(r.Data)))
 	switch {
 	case errors.Is(err, seglog.ErrOffsetOutOfRange):
@@ -358,46 +357,6 @@ func (f *fetch) readPartition(ctx context.Context, part *fetchPart, dst []byte, 
 	}
 	r, err := part.p.Read(ctx, dst, offset, bytesMax, first)
 	return r, nil, err
-}
-
-// Records of a consumer that catches up come in answers of about a megabyte, one after
-// the other. Their buffers are used again, else the garbage collector would run as
-// often as the consumer asks.
-const (
-	keptBufferBytesMin = 256 << 10
-	keptBufferBytesMax = 2 << 20
-	// backlogMin is the number of offsets from which on a large answer is expected.
-	backlogMin = 64
-)
-
-var fetchBuffers sync.Pool // of *[]byte
-
-// fetchBuffer returns a kept buffer for an answer that may become large, or nil.
-func fetchBuffer(bytesMax, backlog int64) []byte {
-	if bytesMax < keptBufferBytesMin || backlog < backlogMin {
-		return nil
-	}
-	if b, ok := fetchBuffers.Get().(*[]byte); ok {
-		return *b
-	}
-	return nil
-}
-
-// fitBuffer does not leave a few records in a large buffer.
-func fitBuffer(data []byte) []byte {
-	if cap(data) < keptBufferBytesMin || len(data) >= cap(data)/4 {
-		return data
-	}
-	out := append([]byte(nil), data...)
-	keepBuffer(data)
-	return out
-}
-
-func keepBuffer(data []byte) {
-	if cap(data) >= keptBufferBytesMin && cap(data) <= keptBufferBytesMax {
-		empty := data[:0]
-		fetchBuffers.Put(&empty)
-	}
 }
 
 // fail answers a partition with an error, which ends the wait.
@@ -467,7 +426,7 @@ func (f *fetch) giveBack(n int64) {
 func (f *fetch) Release() {
 	for i := range f.parts {
 		part := &f.parts[i]
-		keepBuffer(part.data)
+		fetchBuffers.put(part.data)
 		if part.span != nil {
 			part.span.Release()
 		}

@@ -215,15 +215,15 @@ func (f *shareFetch) acquire(ctx context.Context) {
 		if p.queue == nil || !p.position.Available() {
 			continue
 		}
-		got, err := p.queue.Acquire(ctx, &want, fetchBuffer(int64(want.BytesMax), p.position.To-p.position.From))
+		got, err := p.queue.Acquire(ctx, &want, shareBuffers.get(int64(want.BytesMax), p.position.To-p.position.From))
 		if p.position.Started = got.Started; err != nil {
 			f.fail(p, err)
 		}
 		if len(got.Acquired) == 0 {
-			keepBuffer(got.Data)
+			shareBuffers.put(got.Data)
 			continue
 		}
-		p.data, p.acquired = fitBuffer(got.Data), got.Acquired
+		p.data, p.acquired = shareBuffers.fit(got.Data), got.Acquired
 		f.bytes += int64(len(p.data))
 		for _, a := range p.acquired {
 			want.RecordsMax -= int(a.Last - a.First + 1)

@@ -24,7 +24,7 @@ func (f *shareRequest) SetThrottle(millis int32) { f.throttle = millis }
 // Release implements wire.Releaser.
 func (f *shareRequest) Release() {
 	for _, p := range f.wanted {
-		keepBuffer(p.data)
+		shareBuffers.put(p.data)
 		p.data = nil
 	}
 	f.memory.release()

@@ -1,0 +1,48 @@
+package broker
+
+import "sync"
+
+// bufferPool reuses the buffers for records. A consumer with a backlog gets one large response after another, and
+// would otherwise keep the garbage collector busy.
+type bufferPool struct {
+	bytesMin int       // smaller buffers are not kept
+	pool     sync.Pool // of *[]byte
+}
+
+const (
+	keptBufferBytesMax = 2 << 20
+	// backlogMin is the number of offsets from which a large response is expected.
+	backlogMin = 64
+)
+
+var (
+	fetchBuffers = bufferPool{bytesMin: 256 << 10} // Fetch returns about a megabyte for each partition.
+	shareBuffers = bufferPool{bytesMin: 16 << 10}  // ShareFetch returns about 500 records.
+)
+
+// get returns a kept buffer for a response that may become large, or nil.
+func (p *bufferPool) get(bytesMax, backlog int64) []byte {
+	if bytesMax < int64(p.bytesMin) || backlog < backlogMin {
+		return nil
+	}
+	if b, ok := p.pool.Get().(*[]byte); ok {
+		return *b
+	}
+	return nil
+}
+
+// fit returns data, or a copy if it fills only a small part of its buffer.
+func (p *bufferPool) fit(data []byte) []byte {
+	if cap(data) < p.bytesMin || len(data) >= cap(data)/4 {
+		return data
+	}
+	out := append([]byte(nil), data...)
+	p.put(data)
+	return out
+}
+
+func (p *bufferPool) put(data []byte) {
+	if cap(data) >= p.bytesMin && cap(data) <= keptBufferBytesMax {
+		p.pool.Put(new(data[:0]))
+	}
+}
