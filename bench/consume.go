@@ -27,8 +27,8 @@ type backlog struct {
 	codec                               string
 }
 
-// records returns how many records to write to a topic before consumers are measured on it. By default, that is more than
-// a real client can read in one measurement.
+// records returns how many records to write to a topic before consumers are measured on it. By default, that is more
+// than a real client can read in one measurement.
 func (b *bench) records(w workload) int64 {
 	perSecond := 1_250_000.0
 	switch {

@@ -161,7 +161,7 @@ func TestShareFetchMemory(t *testing.T) {
 		if p := unsent.parts[0]; offsetBehind(p.data, 0) != 5 || budget.Used() != int64(len(p.data)) {
 			t.Errorf("%d bytes of records hold %d bytes", len(p.data), budget.Used())
 		}
-		b.want(b.fetch(), "p0 5-6x1") // It does not wait for its 50 MiB, and acquires only the records that it can send.
+		b.want(b.fetch(), "p0 5-6x1") // It does not wait for its 50 MiB, and acquires only as much as it can send.
 		b.want(b.fetch(), "p0 7-8x1")
 	})
 }
