@@ -15,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 run() {
   case $1 in
-  transactions) go test ./test/transactions -count=1 -run TestScripts -ottla "$binary" ;;
+  transactions) go test ./test/scripts -count=1 -run TestTransactions -ottla "$binary" ;;
   compat) bash test/compat/run.sh "$binary" ;;
   console) go run ./test/console -ottla "$binary" ;;
   *) bash test/compat/suites/run.sh "$binary" "$1" ;;

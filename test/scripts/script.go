@@ -1,4 +1,4 @@
-package transactions
+package scripts
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package transactions
+package scripts
 
 import (
 	"context"
@@ -31,8 +31,8 @@ var recordedSettings = []string{
 	"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
 }
 
-func TestScripts(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+func TestTransactions(t *testing.T) {
+	datadriven.Walk(t, "testdata/transactions", func(t *testing.T, path string) {
 		name := strings.TrimSuffix(filepath.Base(path), ".txt")
 		addr, again := *kafka, restartKafka
 		if addr == "" {

@@ -1,15 +1,15 @@
-// Package transactions runs scripts of transactional Kafka requests against a broker. The responses in testdata were
+// Package scripts runs scripts of transactional Kafka requests against a broker. The responses in testdata were
 // recorded from Apache Kafka 4.3.1, and Ottla must return the same ones.
 //
 // To record them again, run the scripts with -rewrite against a newly formatted Apache Kafka:
 //
 //	test/harness/run.sh kafka 4.3.1 DIR 512m transaction.abort.timed.out.transaction.cleanup.interval.ms=1000
-//	go test ./test/transactions -kafka $(cat DIR/address) \
+//	go test ./test/scripts -kafka $(cat DIR/address) \
 //		-restart 'H=../harness/run.sh; $H stop DIR && $H resume DIR' -rewrite
 //	test/harness/run.sh kill DIR
 //
 // Without -rewrite, the broker's responses are compared with the recorded ones. Without -kafka, each script runs
-// against a new in-process Ottla. -run 'TestScripts/fencing' selects one script.
+// against a new in-process Ottla. -run 'TestTransactions/fencing' selects one script.
 //
 // With THROUGH=2 in the environment, each script runs against a new cluster of the binary -ottla; see harness.Target.
 // Broker 2 then gets every request that needs no coordinator or leader, and names the broker for each of the others.
@@ -85,4 +85,4 @@
 //     Kafka treats it as a retry, and returns an epoch that may belong to another producer.
 //   - TxnOffsetCommit with the previous producer id fails with INVALID_PRODUCER_ID_MAPPING. Apache Kafka returns
 //     INVALID_PRODUCER_EPOCH if that id has committed offsets to the group's partition before.
-package transactions
+package scripts
