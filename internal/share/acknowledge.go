@@ -53,7 +53,8 @@ func Validate(acks []Ack, renews bool) error {
 }
 
 // Acknowledge applies all acknowledgements, or none if it returns an error. They must have passed Validate. As in
-// Kafka, those before the start offset succeed without an effect, whichever member sends them.
+// Kafka, those before the start offset succeed without an effect, whichever member sends them, and a range may
+// span the holes between lots.
 func (s *State) Acknowledge(now time.Time, cfg *Config, member string, acks []Ack, out *Outcome) error {
 	if err := s.check(cfg, member, acks); err != nil {
 		return err
@@ -61,7 +62,11 @@ func (s *State) Acknowledge(now time.Time, cfg *Config, member string, acks []Ac
 	var renewed uint16
 	for _, a := range acks {
 		for offset := max(a.First, s.start); offset <= a.Last; offset++ {
-			switch x := &s.window[offset-s.start]; a.typeOf(offset) {
+			x := &s.window[offset-s.start]
+			if x.flags&hole != 0 {
+				continue
+			}
+			switch a.typeOf(offset) {
 			case Gap:
 				s.finish(x, out)
 			case Accept:
@@ -94,12 +99,13 @@ func (s *State) check(cfg *Config, member string, acks []Ack) error {
 			continue
 		case len(s.window) == 0:
 			return fmt.Errorf("%w: no record is acquired", ErrRecordState)
-		case a.Last >= s.End():
+		case a.Last >= s.End() || s.window[a.Last-s.start].flags&hole != 0:
 			return fmt.Errorf("%w: offset %d is after the acquired records", ErrInvalid, a.Last)
 		}
 		for offset := max(a.First, s.start); offset <= a.Last; offset++ {
 			l := s.window[offset-s.start].lock
 			switch {
+			case s.window[offset-s.start].flags&hole != 0:
 			case l == 0 || offset == unlocked:
 				return fmt.Errorf("%w: offset %d is not acquired; its lock may have expired", ErrRecordState, offset)
 			case l != own && s.locks[l-1].member != member:

@@ -73,7 +73,7 @@ func (s *State) Missing(cfg *Config, from, to int64, out *Outcome) {
 		s.SkipTo(to, out)
 	default: // The rest of a long gap is skipped when the window has moved on.
 		for s.End() < to && len(s.window) < cfg.LocksMax {
-			s.window, out.Changed = append(s.window, slot{flags: finished | startsLot}), true
+			s.window, out.Changed = append(s.window, slot{flags: finished | startsLot | hole}), true
 		}
 	}
 }

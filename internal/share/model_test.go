@@ -101,19 +101,29 @@ func (m *model) acknowledge(member string) {
 	for range records {
 		a.Types = append(a.Types, int8(m.rand.IntN(5)))
 	}
+	foreign := false
+	for o := a.First; o <= a.Last; o++ {
+		foreign = foreign || m.records[o].member != member && (o == a.Last || !m.isHole(o))
+	}
 	err := m.try(member, a)
-	if foreign := slices.ContainsFunc(records, func(r modelRecord) bool { return r.member != member }); foreign != (err != nil) {
+	if foreign != (err != nil) {
 		m.t.Errorf("%s acknowledged %+v: %v", member, records, err)
 	}
 	for i := range records {
 		switch r := &records[i]; {
-		case err != nil:
+		case err != nil || r.member != member:
 		case a.Types[i] == Renew:
 			r.deadline = m.now.Add(m.cfg.LockDuration)
 		default:
 			r.member, r.finished = "", a.Types[i] != Release || r.deliveries == m.cfg.DeliveriesMax
 		}
 	}
+}
+
+// isHole reports whether an acknowledgement may span an offset. Neither the log nor a member may have it.
+func (m *model) isHole(o int64) bool {
+	inLog := slices.ContainsFunc(m.log, func(b Batch) bool { return b.First <= o && o <= b.Last })
+	return !inLog && m.records[o].member == "" && slices.ContainsFunc(m.slots(o, o+1), func(x slot) bool { return x.flags&hole != 0 })
 }
 
 func (m *model) releaseIf(match func(*modelRecord) bool) {

@@ -79,6 +79,7 @@ type slot struct {
 const (
 	finished  = 1 << iota // accepted, rejected, out of deliveries, or not in the log
 	startsLot             // the first slot of a lot
+	hole                  // finished, and between two lots because the log has no batch there; not stored
 )
 
 func (x slot) available() bool { return x.lock == 0 && x.flags&finished == 0 }
