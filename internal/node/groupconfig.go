@@ -43,6 +43,15 @@ func (s groupSetting) millis(overrides map[string]string) time.Duration {
 	return time.Duration(s.count(overrides)) * time.Millisecond
 }
 
+// latestCatalog returns the front's catalog if that is ahead of the home's. A client's change is confirmed when the
+// fronts have it, which can be one commit before a home has stored it.
+func (h *home) latestCatalog() *catalog.Catalog {
+	if h.front != nil && h.front.catalog.Revision() > h.catalog.Revision() {
+		return h.front.catalog
+	}
+	return h.catalog
+}
+
 // configOfGroups returns a function that returns the current settings for the membership of a group.
 func (h *home) configOfGroups() func(groupID string) *group.Config {
 	session, heartbeat := h.groupSetting("consumer", "session.timeout.ms"), h.groupSetting("consumer", "heartbeat.interval.ms")
@@ -51,8 +60,9 @@ func (h *home) configOfGroups() func(groupID string) *group.Config {
 	shareAssignment := h.groupSetting("share", "assignment.interval.ms")
 	general := h.groupConfig()
 	return func(groupID string) *group.Config {
-		overrides, dynamic := h.catalog.GroupOverrides(groupID), shareAssignment
-		dynamic.def = dynamic.parse(h.catalog.BrokerValue(shareAssignmentInterval))
+		latest := h.latestCatalog()
+		overrides, dynamic := latest.GroupOverrides(groupID), shareAssignment
+		dynamic.def = dynamic.parse(latest.BrokerValue(shareAssignmentInterval))
 		if overrides == nil && dynamic == shareAssignment {
 			return general
 		}
@@ -90,7 +100,7 @@ func (h *home) configOfQueues() func(groupID string) share.Config {
 	duration := h.groupSetting("share", "record.lock.duration.ms")
 	deliveries, locks := h.groupSetting("share", "delivery.count.limit"), h.groupSetting("share", "partition.max.record.locks")
 	return func(groupID string) share.Config {
-		overrides := h.catalog.GroupOverrides(groupID)
+		overrides := h.latestCatalog().GroupOverrides(groupID)
 		c := share.Config{
 			LockDuration: duration.millis(overrides), DeliveriesMax: deliveries.count(overrides), LocksMax: locks.count(overrides),
 			Renew:         overrides["share.renew.acknowledge.enable"] != "false",
