@@ -2,7 +2,7 @@
 # Runs the suites of a single broker against a cluster of three: through.sh PATH/TO/ottla
 #   THROUGH          the brokers whose addresses the clients get, one run for each (default "2 3 1"); 1 is the controller
 #   BROKER_SETTINGS  more settings for every broker, as KEY=VALUE separated by spaces
-#   SUITES           default "transactions compat console franz-go quotas kfake"; librdkafka is slow, and runs only if named
+#   SUITES           default "transactions shares compat console franz-go quotas kfake"; librdkafka is slow, and runs only if named
 # Where a suite kills or stops its broker, all three brokers end. kafka-dump-log reads an export of the store.
 #
 # These checks do not run here:
@@ -16,6 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 run() {
   case $1 in
   transactions) go test ./test/scripts -count=1 -run TestTransactions -ottla "$binary" ;;
+  shares) go test ./test/scripts -count=1 -run TestShares -ottla "$binary" ;;
   compat) bash test/compat/run.sh "$binary" ;;
   console) go run ./test/console -ottla "$binary" ;;
   *) bash test/compat/suites/run.sh "$binary" "$1" ;;
@@ -24,7 +25,7 @@ run() {
 
 code=0 results=()
 for broker in ${THROUGH:-2 3 1}; do
-  for suite in ${SUITES:-transactions compat console franz-go quotas kfake}; do
+  for suite in ${SUITES:-transactions shares compat console franz-go quotas kfake}; do
     printf '\n== %s through broker %s\n' "$suite" "$broker"
     result=ok
     THROUGH=$broker run "$suite" || result=FAILED code=1

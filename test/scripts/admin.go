@@ -40,6 +40,25 @@ func (s *Script) deleteTopic(a *args) exchange {
 	return exchange{r, show, func(ctx context.Context) error { return s.awaitLogs(ctx, name, 1, false) }}
 }
 
+func (s *Script) createPartitions(a *args) exchange {
+	topic := kmsg.CreatePartitionsRequestTopic{Count: int32(a.number("partitions", 1)), Topic: s.names.sent(a.word())}
+	r := &kmsg.CreatePartitionsRequest{Version: 3, TimeoutMillis: 30_000, Topics: []kmsg.CreatePartitionsRequestTopic{topic}}
+	show := func(resp kmsg.Response) string {
+		return codeName(resp.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode)
+	}
+	return exchange{r, show, func(ctx context.Context) error { return s.awaitLogs(ctx, topic.Topic, topic.Count, true) }}
+}
+
+func (s *Script) deleteRecords(a *args) exchange {
+	p := head(a.places())
+	r := &kmsg.DeleteRecordsRequest{Version: 2, TimeoutMillis: 30_000, Topics: []kmsg.DeleteRecordsRequestTopic{
+		{Topic: p.topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: p.partition, Offset: p.offset}}},
+	}}
+	return exchange{req: r, show: func(resp kmsg.Response) string {
+		return codeName(resp.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode)
+	}}
+}
+
 // awaitLogs waits until the broker serves all partitions of a topic or, if exist is false, none of them. A broker may
 // learn of a change later than its controller.
 func (s *Script) awaitLogs(ctx context.Context, topic string, partitions int32, exist bool) error {
@@ -73,6 +92,8 @@ func (s *Script) findCoordinator(a *args) exchange {
 	group := a.optional("group")
 	if group != nil {
 		r.CoordinatorKey = *group
+	} else if key, found := a.list("share"); found {
+		r.CoordinatorKey, r.CoordinatorType = key[0], shareKey
 	} else {
 		r.CoordinatorKey, r.CoordinatorType = a.name("id"), 1
 	}
@@ -88,10 +109,10 @@ func (s *Script) findCoordinator(a *args) exchange {
 
 const feature = "transaction.version"
 
-// level returns the finalized level of transaction.version, or 0 if the response does not list the feature.
-func level(r *kmsg.ApiVersionsResponse) int16 {
+// level returns the finalized level of a feature, or 0 if the response does not list it.
+func level(r *kmsg.ApiVersionsResponse, name string) int16 {
 	for _, f := range r.FinalizedFeatures {
-		if f.Name == feature {
+		if f.Name == name {
 			return f.MaxVersionLevel
 		}
 	}
@@ -107,11 +128,12 @@ func apiVersions() *kmsg.ApiVersionsRequest {
 
 func (s *Script) apiVersions(a *args) exchange {
 	keys, _ := a.list("keys")
+	name := a.text("feature", feature)
 	return exchange{req: apiVersions(), show: func(resp kmsg.Response) string {
 		r := resp.(*kmsg.ApiVersionsResponse)
-		lines := []string{fmt.Sprintf("%s=%d", feature, level(r))}
+		lines := []string{fmt.Sprintf("%s=%d", name, level(r, name))}
 		for _, f := range r.SupportedFeatures {
-			if f.Name == feature {
+			if f.Name == name {
 				lines[0] += fmt.Sprintf(" of %d-%d", f.MinVersion, f.MaxVersion)
 			}
 		}
@@ -141,7 +163,7 @@ func (s *Script) updateFeatures(a *args) exchange {
 	return exchange{r, show, func(ctx context.Context) error {
 		return until(ctx, func() (bool, error) {
 			resp, err := s.conn.request(ctx, apiVersions())
-			return err == nil && level(resp.(*kmsg.ApiVersionsResponse)) == u.MaxVersionLevel, err
+			return err == nil && level(resp.(*kmsg.ApiVersionsResponse), feature) == u.MaxVersionLevel, err
 		})
 	}}
 }

@@ -124,6 +124,16 @@ type place struct {
 	offset    int64
 }
 
+// place parses a text such as a:0.
+func (a *args) place(text string) place {
+	topic, index, _ := strings.Cut(text, ":")
+	partition, err := strconv.ParseInt(index, 10, 32)
+	if err != nil {
+		a.fail("%s is not a partition", text)
+	}
+	return place{topic: a.names.sent(topic), partition: int32(partition)}
+}
+
 // places consumes all arguments such as a:0 and a:0=17.
 func (a *args) places() (out []place) {
 	for {
@@ -131,13 +141,9 @@ func (a *args) places() (out []place) {
 		if !found {
 			return out
 		}
-		topic, text, _ := strings.Cut(c.Key, ":")
-		partition, err := strconv.ParseInt(text, 10, 32)
-		if err != nil {
-			a.fail("%s is not a partition", c.Key)
-		}
-		p := place{topic: a.names.sent(topic), partition: int32(partition)}
+		p := a.place(c.Key)
 		if len(c.Vals) > 0 {
+			var err error
 			if p.offset, err = strconv.ParseInt(c.Vals[0], 10, 64); err != nil {
 				a.fail("%s has no offset", c.String())
 			}

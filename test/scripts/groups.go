@@ -2,7 +2,6 @@ package scripts
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -92,8 +91,6 @@ func (s *Script) offsetFetch(a *args) exchange {
 	}}
 }
 
-var errJoin = errors.New("cannot join the group")
-
 // joinGroup creates a stable classic group with one member, or makes that member rejoin.
 func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 	r := kmsg.NewPtrJoinGroupRequest()
@@ -119,7 +116,7 @@ func (s *Script) joinGroup(ctx context.Context, a *args) (string, error) {
 		joined = resp.(*kmsg.JoinGroupResponse)
 	}
 	if joined.ErrorCode != 0 {
-		return "", fmt.Errorf("%w: %s", errJoin, codeName(joined.ErrorCode))
+		return codeName(joined.ErrorCode), nil
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Version = 5
@@ -146,7 +143,7 @@ func (s *Script) joinConsumerGroup(ctx context.Context, a *args) (string, error)
 	}
 	joined := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
 	if joined.ErrorCode != 0 || joined.MemberID == nil {
-		return "", fmt.Errorf("%w: %s", errJoin, codeName(joined.ErrorCode))
+		return codeName(joined.ErrorCode), nil
 	}
 	return fmt.Sprintf("ok gen=%d %s", joined.MemberEpoch, s.names.members.name("member", *joined.MemberID)), nil
 }

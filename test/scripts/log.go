@@ -56,12 +56,17 @@ func (s *Script) batchOf(a *args) []byte {
 	}
 	values, given := a.list("values")
 	if !given {
-		values = []string{"v"}
+		values = slices.Repeat([]string{"v"}, int(a.number("count", 1)))
 	}
 	var records []batch.Record
 	s.clock = max(s.clock+1, time.Now().UnixMilli()) // no two batches have the same time
-	for _, v := range values {
-		records = append(records, batch.Record{Timestamp: s.clock, Value: []byte(v)})
+	timestamp := s.clock - a.number("age", 0)
+	keys, _ := a.list("keys")
+	for i, v := range values {
+		records = append(records, batch.Record{Timestamp: timestamp, Value: []byte(v)})
+		if i < len(keys) {
+			records[i].Key = []byte(keys[i])
+		}
 	}
 	b, err := batch.Build(nil, h, 0, records)
 	if err != nil {

@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/cockroachdb/datadriven"
 )
 
 var (
@@ -125,10 +123,9 @@ func (p *pair) close() {
 }
 
 func (p *pair) request(ctx context.Context, command string) (out [2]string, err error) {
-	name, args, err := datadriven.ParseLine(command)
 	for i, s := range p.scripts {
 		if err == nil {
-			out[i], err = s.Run(ctx, &datadriven.TestData{Cmd: name, CmdArgs: args})
+			out[i], err = s.runLine(ctx, command)
 		}
 	}
 	fmt.Fprintf(&p.log, "%s\n  %s\n", command, out[0])

@@ -179,7 +179,7 @@ func (s *Script) restart(ctx context.Context, a *args) (string, error) {
 	if s.Restart == nil {
 		return "", errors.New("cannot restart the broker: Script.Restart is not set")
 	}
-	s.conn.close()
+	defer s.conn.close() // Closing the connections before the restart would release the records of share sessions.
 	addr, err := s.Restart(ctx)
 	if err == nil {
 		s.conn.addr = addr

@@ -10,7 +10,7 @@ import (
 )
 
 // The key types of FindCoordinator.
-const groupKey, transactionKey = 0, 1
+const groupKey, transactionKey, shareKey = 0, 1, 2
 
 // router sends requests to the broker at addr. In a cluster, it asks that broker for the coordinator or leader of each
 // request that needs one, and sends the request there. It caches no address.
@@ -19,6 +19,8 @@ type router struct {
 	cluster bool
 	conns   map[string]*conn // by address
 	epochs  map[int64]int32  // by producer id; see recordEpoch
+	// sessions has a connection for each share session, because a broker ends a session with its connection.
+	sessions map[shareMember]*conn
 }
 
 func (r *router) to(addr string) *conn {
@@ -32,6 +34,10 @@ func (r *router) close() {
 	for _, c := range r.conns {
 		c.close()
 	}
+	for _, c := range r.sessions {
+		c.close()
+	}
+	clear(r.sessions)
 }
 
 func (r *router) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -39,11 +45,19 @@ func (r *router) request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 }
 
 func (r *router) requestAs(ctx context.Context, client string, req kmsg.Request) (all kmsg.Response, err error) {
+	switch q := req.(type) {
+	case *kmsg.ShareFetchRequest:
+		t := head(q.Topics)
+		return r.inSession(ctx, req, shareMember{orNull(q.GroupID), orNull(q.MemberID)}, t.TopicID, head(t.Partitions).Partition)
+	case *kmsg.ShareAcknowledgeRequest:
+		t := head(q.Topics)
+		return r.inSession(ctx, req, shareMember{orNull(q.GroupID), orNull(q.MemberID)}, t.TopicID, head(t.Partitions).Partition)
+	}
 	if !r.cluster {
 		return r.to(r.addr).requestAs(ctx, client, req)
 	}
-	if req.Key() == kmsg.ListTransactions.Int16() {
-		return r.listTransactions(ctx, req)
+	if req.Key() == kmsg.ListTransactions.Int16() || req.Key() == kmsg.ListGroups.Int16() {
+		return r.broadcast(ctx, req)
 	}
 	parts, err := r.split(ctx, req)
 	if err != nil {
@@ -60,7 +74,25 @@ func (r *router) requestAs(ctx context.Context, client string, req kmsg.Request)
 	return all, r.recordEpoch(ctx, req, all)
 }
 
-// route returns the address of the coordinator for a request with one transactional id or group, or "" if it has none.
+// inSession sends a request on a member's connection. That goes to the leader of the first partition that the member
+// has used.
+func (r *router) inSession(ctx context.Context, req kmsg.Request, m shareMember, topic [16]byte, partition int32) (kmsg.Response, error) {
+	if r.sessions[m] == nil {
+		addr := r.addr
+		if r.cluster && topic != [16]byte{} {
+			resp, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: topic}}})
+			if err != nil {
+				return nil, err
+			}
+			addr = cmp.Or(leaderIn(resp.(*kmsg.MetadataResponse), partition), addr)
+		}
+		r.sessions[m] = &conn{addr: addr}
+	}
+	return r.sessions[m].request(ctx, req)
+}
+
+// route returns the address of the broker for a request with one transactional id, group or partition, or "" if it has
+// none.
 func (r *router) route(ctx context.Context, req kmsg.Request) (string, error) {
 	switch q := req.(type) {
 	case *kmsg.InitProducerIDRequest:
@@ -88,6 +120,26 @@ func (r *router) route(ctx context.Context, req kmsg.Request) (string, error) {
 		return r.coordinator(ctx, groupKey, q.Group)
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.OffsetDeleteRequest:
+		return r.coordinator(ctx, groupKey, q.Group)
+	case *kmsg.DescribeGroupsRequest:
+		return r.coordinator(ctx, groupKey, head(q.Groups))
+	case *kmsg.ConsumerGroupDescribeRequest:
+		return r.coordinator(ctx, groupKey, head(q.Groups))
+	case *kmsg.DeleteGroupsRequest:
+		return r.coordinator(ctx, groupKey, head(q.Groups))
+	case *kmsg.ShareGroupHeartbeatRequest:
+		return r.coordinator(ctx, groupKey, q.GroupID)
+	case *kmsg.ShareGroupDescribeRequest:
+		return r.coordinator(ctx, groupKey, head(q.GroupIDs))
+	case *kmsg.DescribeShareGroupOffsetsRequest:
+		return r.coordinator(ctx, groupKey, head(q.Groups).GroupID)
+	case *kmsg.AlterShareGroupOffsetsRequest:
+		return r.coordinator(ctx, groupKey, q.GroupID)
+	case *kmsg.DeleteShareGroupOffsetsRequest:
+		return r.coordinator(ctx, groupKey, q.GroupID)
+	case *kmsg.DeleteRecordsRequest:
+		return r.leader(ctx, q.Topics[0].Topic, q.Topics[0].Partitions[0].Partition)
 	}
 	return "", nil
 }
@@ -128,34 +180,33 @@ func (r *router) leader(ctx context.Context, topic string, partition int32) (str
 	if err != nil {
 		return "", err
 	}
+	return leaderIn(metadata, partition), nil
+}
+
+// leaderIn returns the address of the leader for a partition of the first topic, or "" if it has none.
+func leaderIn(metadata *kmsg.MetadataResponse, partition int32) string {
 	for _, p := range head(metadata.Topics).Partitions {
 		for _, b := range metadata.Brokers {
 			if p.Partition == partition && p.Leader == b.NodeID {
-				return address(b.Host, b.Port), nil
+				return address(b.Host, b.Port)
 			}
 		}
 	}
-	return "", nil
+	return ""
 }
 
-// listTransactions merges the responses of all brokers, or returns the first that has an error code.
-func (r *router) listTransactions(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+// broadcast merges the responses of all brokers.
+func (r *router) broadcast(ctx context.Context, req kmsg.Request) (all kmsg.Response, err error) {
 	metadata, err := r.to(r.addr).request(ctx, &kmsg.MetadataRequest{Version: 12})
 	if err != nil {
 		return nil, err
 	}
-	all := req.ResponseKind().(*kmsg.ListTransactionsResponse)
 	for _, b := range metadata.(*kmsg.MetadataResponse).Brokers {
 		resp, err := r.to(address(b.Host, b.Port)).request(ctx, req)
 		if err != nil {
 			return nil, err
 		}
-		one := resp.(*kmsg.ListTransactionsResponse)
-		if one.ErrorCode != 0 {
-			return one, nil
-		}
-		all.TransactionStates = append(all.TransactionStates, one.TransactionStates...)
-		all.UnknownStateFilters = one.UnknownStateFilters
+		all = merge(all, resp)
 	}
 	return all, nil
 }

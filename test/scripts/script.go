@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,8 @@ type Script struct {
 	names  names
 	topics map[string][16]byte // topic ids by the name on the wire
 	clock  int64               // the time of the last batch
+	// The epochs for the next requests of share group members.
+	sessionEpochs, memberEpochs map[shareMember]int32
 	// Restart restarts the broker with its data, and returns its address. Only the restart command needs it.
 	Restart func(context.Context) (addr string, err error)
 }
@@ -31,14 +34,14 @@ type Script struct {
 // Open connects to a broker. The suffix is appended to all names, and must be unique among the scripts that use this
 // broker.
 func Open(ctx context.Context, addr, suffix string) (*Script, error) {
-	s := &Script{conn: router{addr: addr, conns: map[string]*conn{}, epochs: map[int64]int32{}}, names: names{suffix: suffix}, topics: map[string][16]byte{}}
+	s := &Script{
+		conn:  router{addr: addr, conns: map[string]*conn{}, epochs: map[int64]int32{}, sessions: map[shareMember]*conn{}},
+		names: names{suffix: suffix}, topics: map[string][16]byte{},
+		sessionEpochs: map[shareMember]int32{}, memberEpochs: map[shareMember]int32{},
+	}
 	// These requests make the broker create its internal topics.
 	for _, command := range []string{"find-coordinator id=any", "find-coordinator group=any"} {
-		name, cmdArgs, err := datadriven.ParseLine(command)
-		if err != nil {
-			return nil, err
-		}
-		if _, err := s.Run(ctx, &datadriven.TestData{Cmd: name, CmdArgs: cmdArgs}); err != nil {
+		if _, err := s.runLine(ctx, command); err != nil {
 			s.Close()
 			return nil, err
 		}
@@ -64,6 +67,14 @@ var commands = map[string]func(s *Script, a *args) exchange{
 	"write-txn-markers": (*Script).writeTxnMarkers, "describe-producers": (*Script).describeProducers,
 	"produce": (*Script).produce, "fetch": (*Script).fetch, "list-offsets": (*Script).listOffsets,
 	"txn-offset-commit": (*Script).txnOffsetCommit, "offset-commit": (*Script).offsetCommit, "offset-fetch": (*Script).offsetFetch,
+	"create-partitions": (*Script).createPartitions, "delete-records": (*Script).deleteRecords,
+	"set-config": (*Script).setConfig, "get-config": (*Script).getConfig,
+	"list-groups": (*Script).listGroups, "delete-group": (*Script).deleteGroup, "offset-delete": (*Script).offsetDelete,
+	"describe-group": (*Script).describeGroup, "describe-consumer-group": (*Script).describeConsumerGroup,
+	"share-heartbeat": (*Script).shareHeartbeat, "describe-share-group": (*Script).describeShareGroup,
+	"share-fetch": (*Script).shareFetch, "share-ack": (*Script).shareAcknowledge,
+	"describe-share-offsets": (*Script).describeShareOffsets, "share-lag": (*Script).shareLag,
+	"alter-share-offsets": (*Script).alterShareOffsets, "delete-share-offsets": (*Script).deleteShareOffsets,
 }
 
 // Run executes a command and returns the response as text. An error means that the script is invalid or the broker is
@@ -91,12 +102,17 @@ func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error
 		return s.showRecords(ctx, a)
 	case "restart":
 		return s.restart(ctx, a)
+	case "disconnect":
+		return s.disconnect(a)
+	case "repeat":
+		return s.repeat(ctx, a)
 	}
 	build, found := commands[d.Cmd]
 	if !found {
 		return "", fmt.Errorf("unknown command %q", d.Cmd)
 	}
-	first := a.flag("first")
+	first, wanted := a.flag("first"), a.text("until", "")
+	unwanted, _ := a.list("while")
 	e := build(s, a)
 	if err := a.done(); err != nil {
 		return "", err
@@ -104,11 +120,46 @@ func (s *Script) Run(ctx context.Context, d *datadriven.TestData) (string, error
 	if first {
 		return s.once(ctx, e)
 	}
-	text, err := s.ready(ctx, e)
+	text, err := s.ready(ctx, e, wanted, unwanted)
 	if err != nil || e.settle == nil || !strings.HasPrefix(text, "ok") {
 		return text, err
 	}
 	return text, e.settle(ctx)
+}
+
+// runLine is like Run, for a command as text.
+func (s *Script) runLine(ctx context.Context, line string) (string, error) {
+	name, cmdArgs, err := datadriven.ParseLine(line)
+	if err != nil {
+		return "", err
+	}
+	return s.Run(ctx, &datadriven.TestData{Cmd: name, CmdArgs: cmdArgs})
+}
+
+// repeat runs the lines after the command several times, and counts the equal responses.
+func (s *Script) repeat(ctx context.Context, a *args) (string, error) {
+	times, body := int(a.number("times", 1)), a.input
+	a.input = ""
+	if err := a.done(); err != nil {
+		return "", err
+	}
+	var responses []string
+	counts := map[string]int{}
+	for i := range times {
+		for line := range strings.SplitSeq(strings.ReplaceAll(body, "$i", strconv.Itoa(i)), "\n") {
+			text, err := s.runLine(ctx, line)
+			if err != nil {
+				return "", err
+			}
+			if counts[text]++; counts[text] == 1 {
+				responses = append(responses, text)
+			}
+		}
+	}
+	for i, text := range responses {
+		responses[i] = fmt.Sprintf("%dx %s", counts[text], text)
+	}
+	return strings.Join(responses, "\n"), nil
 }
 
 // sorted sorts and joins lines whose order is unspecified.
@@ -129,11 +180,13 @@ func (s *Script) once(ctx context.Context, e exchange) (string, error) {
 	return e.show(resp), nil
 }
 
-// ready retries the request until its response contains no transient error.
-func (s *Script) ready(ctx context.Context, e exchange) (text string, err error) {
+// ready retries the request until its response contains the wanted text, no unwanted text and no transient error.
+func (s *Script) ready(ctx context.Context, e exchange, wanted string, unwanted []string) (text string, err error) {
+	has := func(part string) bool { return strings.Contains(text, part) }
 	err = until(ctx, func() (bool, error) {
 		text, err = s.once(ctx, e)
-		return !slices.ContainsFunc(transient, func(k *kerr.Error) bool { return strings.Contains(text, k.Message) }), err
+		retry := slices.ContainsFunc(transient, func(k *kerr.Error) bool { return has(k.Message) })
+		return !retry && has(wanted) && !slices.ContainsFunc(unwanted, has), err
 	})
 	return text, err
 }

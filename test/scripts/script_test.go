@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,35 +35,62 @@ var recordedSettings = []string{
 func TestTransactions(t *testing.T) {
 	datadriven.Walk(t, "testdata/transactions", func(t *testing.T, path string) {
 		name := strings.TrimSuffix(filepath.Base(path), ".txt")
-		addr, again := *kafka, restartKafka
-		if addr == "" {
+		if *kafka == "" {
 			if name == "prepared" {
 				t.Skip("Ottla completes such a transaction")
 			}
 			if name == "exhaustion" && !longtest.Enabled() {
 				t.Skip("requests 130,000 epochs; set LONG_TESTS=1")
 			}
-			start := startOttla
 			if harness.Clustered() {
 				t.Parallel() // The scripts mostly wait for commits.
-				start = startCluster
 			}
-			addr, again = start(t)
 		}
-		s, err := Open(t.Context(), addr, fmt.Sprintf(".%s.%x", name, time.Now().UnixMilli()))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer s.Close()
-		s.Restart, s.conn.cluster = again, harness.Clustered()
-		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			text, err := s.Run(t.Context(), d)
-			if err != nil {
-				d.Fatalf(t, "%v", err)
-			}
-			return text
-		})
+		addr, again := startBroker(t)
+		runScript(t, path, addr, again)
 	})
+}
+
+// differenceMark starts each line of Ottla's response where it differs from Kafka's on purpose.
+const differenceMark = "ottla: "
+
+func runScript(t *testing.T, path, addr string, again func(context.Context) (addr string, err error)) {
+	name := strings.TrimSuffix(filepath.Base(path), ".txt")
+	s, err := Open(t.Context(), addr, fmt.Sprintf(".%s.%x", name, time.Now().UnixMilli()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	s.Restart, s.conn.cluster = again, harness.Clustered()
+	datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+		var own string
+		if strings.HasPrefix(d.Input, differenceMark) {
+			own, d.Input = strings.ReplaceAll(d.Input, differenceMark, ""), ""
+		}
+		text, err := s.Run(t.Context(), d)
+		switch {
+		case err != nil:
+			d.Fatalf(t, "%v", err)
+		case own == "" || *kafka != "":
+			return text
+		case own == strings.TrimSpace(d.Expected):
+			d.Fatalf(t, "the command is marked as a difference, but Kafka has the same response")
+		case own != strings.TrimSpace(text):
+			d.Fatalf(t, "got:\n%s\nwant:\n%s", text, own)
+		}
+		return d.Expected
+	})
+}
+
+// startBroker returns the broker that the flags and the environment select, and a function that restarts it.
+func startBroker(t *testing.T, settings ...string) (addr string, again func(context.Context) (addr string, err error)) {
+	switch {
+	case *kafka != "":
+		return *kafka, restartKafka
+	case harness.Clustered():
+		return startCluster(t, settings...)
+	}
+	return startOttla(t, settings...)
 }
 
 func restartKafka(ctx context.Context) (addr string, err error) {
@@ -76,10 +104,11 @@ func restartKafka(ctx context.Context) (addr string, err error) {
 }
 
 // startCluster is like startOttla, for a cluster of processes.
-func startCluster(t *testing.T) (addr string, again func(context.Context) (addr string, err error)) {
+func startCluster(t *testing.T, settings ...string) (addr string, again func(context.Context) (addr string, err error)) {
 	dir := t.TempDir()
 	target, err := harness.NewTarget(harness.Options{
-		Binary: *ottlaBinary, Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"), Settings: recordedSettings,
+		Binary: *ottlaBinary, Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"),
+		Settings: slices.Concat(recordedSettings, settings),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -101,11 +130,12 @@ func startCluster(t *testing.T) (addr string, again func(context.Context) (addr 
 	return addr, again
 }
 
-// startOttla starts a broker with recordedSettings. The returned function simulates kill -9 and restarts the broker.
-func startOttla(t *testing.T) (addr string, again func(context.Context) (addr string, err error)) {
-	c, err := config.Load(config.Input{Set: append([]string{
+// startOttla starts a broker with recordedSettings and the given settings. The returned function simulates kill -9 and
+// restarts the broker.
+func startOttla(t *testing.T, settings ...string) (addr string, again func(context.Context) (addr string, err error)) {
+	c, err := config.Load(config.Input{Set: slices.Concat([]string{
 		"listeners=127.0.0.1:0", "http.listener=127.0.0.1:0", "log.dirs=data", "log.free.disk.min.bytes=0",
-	}, recordedSettings...)})
+	}, recordedSettings, settings)})
 	if err != nil {
 		t.Fatal(err)
 	}

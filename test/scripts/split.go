@@ -135,6 +135,13 @@ func merge(all, next kmsg.Response) kmsg.Response {
 	case *kmsg.AddPartitionsToTxnResponse:
 		n := next.(*kmsg.AddPartitionsToTxnResponse)
 		a.ErrorCode, a.Transactions = cmp.Or(a.ErrorCode, n.ErrorCode), append(a.Transactions, n.Transactions...)
+	case *kmsg.ListTransactionsResponse:
+		n := next.(*kmsg.ListTransactionsResponse)
+		a.ErrorCode, a.TransactionStates = cmp.Or(a.ErrorCode, n.ErrorCode), append(a.TransactionStates, n.TransactionStates...)
+		a.UnknownStateFilters = n.UnknownStateFilters
+	case *kmsg.ListGroupsResponse:
+		n := next.(*kmsg.ListGroupsResponse)
+		a.ErrorCode, a.Groups = cmp.Or(a.ErrorCode, n.ErrorCode), append(a.Groups, n.Groups...)
 	default:
 		panic("BUG: cannot merge responses to " + kmsg.NameForKey(all.Key()))
 	}
