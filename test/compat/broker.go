@@ -42,7 +42,7 @@ type brokerProcess interface {
 }
 
 // newBroker starts a broker with its files in dir, or connects to the one that the options specify.
-func newBroker(ctx context.Context, o options, dir string) (*broker, error) {
+func newBroker(ctx context.Context, o options, dir string, settings ...string) (*broker, error) {
 	b := &broker{name: "ottla", data: filepath.Join(dir, "data"), log: filepath.Join(dir, "stdout.log")}
 	if err := errors.Join(os.MkdirAll(dir, 0o700), harness.FreeAddresses(&b.bootstrap)); err != nil {
 		return b, err
@@ -52,13 +52,15 @@ func newBroker(ctx context.Context, o options, dir string) (*broker, error) {
 		b.name, b.bootstrap, b.data = o.bootstrap, o.bootstrap, o.data
 		return b, b.ping(ctx)
 	case o.reference:
-		k, err := harness.NewKafka(ctx, harness.KafkaOptions{Dir: dir, Address: b.bootstrap, ClassPath: filepath.Join(o.cache, "libs", "*")})
+		k, err := harness.NewKafka(ctx, harness.KafkaOptions{
+			Dir: dir, Address: b.bootstrap, ClassPath: filepath.Join(o.cache, "libs", "*"), Settings: settings,
+		})
 		if err != nil {
 			return b, err
 		}
 		b.name, b.launch = "Apache Kafka", func(ctx context.Context) (brokerProcess, error) { return k, k.Launch(ctx) }
 	case o.ottla != "":
-		if err := b.useOttla(harness.Options{Binary: o.ottla}); err != nil {
+		if err := b.useOttla(harness.Options{Binary: o.ottla, Settings: settings}); err != nil {
 			return b, err
 		}
 	default:

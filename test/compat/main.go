@@ -200,6 +200,7 @@ func parts() []part {
 		{"tools", (*suite).tools, false},
 		{"world", (*suite).world, true},
 		{"copies", (*suite).copies, true},
+		{"shares", (*suite).shares, false},
 		{"secured", (*suite).secured, false},
 		{"end", (*suite).end, false},
 	}
@@ -225,7 +226,7 @@ func (s *suite) all(ctx context.Context) {
 	}
 	var wg sync.WaitGroup
 	if other := *s; len(second) > 0 {
-		wg.Go(func() { other.onSecondBroker(ctx, second) })
+		wg.Go(func() { other.onOtherBroker(ctx, "second", second) })
 	}
 	for _, p := range first {
 		p.run(s, ctx)
@@ -233,22 +234,22 @@ func (s *suite) all(ctx context.Context) {
 	wg.Wait()
 }
 
-// onSecondBroker replaces s.broker, so s must be a copy of the suite.
-func (s *suite) onSecondBroker(ctx context.Context, parts []part) {
-	b, err := newBroker(ctx, s.options, s.path("second"))
+// onOtherBroker runs parts on a new broker. It replaces s.broker, so s must be a copy of the suite.
+func (s *suite) onOtherBroker(ctx context.Context, name string, parts []part, settings ...string) {
+	b, err := newBroker(ctx, s.options, s.path(name), settings...)
 	defer b.kill()
 	if err != nil {
 		s.options.only = nil // The failure counts whatever -run selects.
-		s.check(ctx, "the second broker starts", func(context.Context) error { return err })
+		s.check(ctx, "the "+name+" broker starts", func(context.Context) error { return err })
 		return
 	}
 	s.broker = b
 	for _, p := range parts {
 		p.run(s, ctx)
 	}
-	s.check(ctx, "the second broker stops on SIGTERM", func(context.Context) error { return b.terminate() })
-	s.exportStore(ctx, "the second store")
-	s.checkIndexes(ctx, "every index of the second broker")
+	s.check(ctx, "the "+name+" broker stops on SIGTERM", func(context.Context) error { return b.terminate() })
+	s.exportStore(ctx, "the "+name+" store")
+	s.checkIndexes(ctx, "every index of the "+name+" broker")
 	if s.failures() > 0 {
 		b.printLog()
 	}

@@ -8,7 +8,7 @@ import java.nio.charset.StandardCharsets;
 
 /**
  * One JVM for the whole suite: reads a JSON command a line, answers a JSON line with the id of the command. Commands run
- * one after the other, but "stream", which answers at once, reports progress, and finishes on a thread of its own.
+ * one after the other, except that "stream" and "share" each get a thread. "stream" also reports its progress.
  */
 public final class Driver {
     private static final ObjectMapper JSON = new ObjectMapper();
@@ -22,8 +22,8 @@ public final class Driver {
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             JsonNode command = JSON.readTree(line);
             long id = command.get("id").asLong();
-            if (command.get("command").asText().equals("stream")) {
-                Thread thread = new Thread(() -> run(id, command), "stream");
+            if (command.get("command").asText().matches("stream|share")) {
+                Thread thread = new Thread(() -> run(id, command), "command-" + id);
                 thread.setDaemon(true);
                 thread.start();
             } else {
@@ -51,6 +51,7 @@ public final class Driver {
             case "produce" -> answer.put("records", Clients.produce(command));
             case "consume" -> answer.put("records", Clients.consume(command));
             case "stream" -> answer.put("records", Clients.stream(command, sent -> progress(id, sent)));
+            case "share" -> Shares.run(command);
             case "tool" -> Tools.run(command, answer);
             default -> throw new IllegalArgumentException("unknown command " + name);
         }
