@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -241,8 +242,8 @@ func (k *queueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
 	k.held = nil
 	k.model.acknowledge(held, false)
 	resp, err := k.try(k.to, req)
-	if r, is := resp.(*kmsg.ShareFetchResponse); is && err == nil && len(held) > 0 {
-		err = kerr.ErrorForCode(r.Topics[0].Partitions[0].AcknowledgeErrorCode)
+	if resp != nil && len(held) > 0 {
+		err = cmp.Or(acknowledgeError(resp), err)
 	}
 	if k.sessionEpoch++; err == nil {
 		k.model.acknowledge(held, true)
@@ -251,6 +252,25 @@ func (k *queueConsumer) exchange(req kmsg.Request) (kmsg.Response, error) {
 	k.sessionEpoch = 0
 	k.close()
 	return nil, err
+}
+
+// errLockLost means that a record's lock has expired, or was lost when its volume was reopened.
+var errLockLost = errors.New("the record is no longer acquired")
+
+// acknowledgeError returns the result of the acknowledgements in a response for one partition.
+func acknowledgeError(resp kmsg.Response) error {
+	var code int16
+	var message *string
+	if r, is := resp.(*kmsg.ShareFetchResponse); is && r.ErrorCode == codeNone {
+		code, message = r.Topics[0].Partitions[0].AcknowledgeErrorCode, r.Topics[0].Partitions[0].AcknowledgeErrorMessage
+	} else if r, is := resp.(*kmsg.ShareAcknowledgeResponse); is && r.ErrorCode == codeNone {
+		code, message = r.Topics[0].Partitions[0].ErrorCode, r.Topics[0].Partitions[0].ErrorMessage
+	}
+	// A reloaded state can end before the offset. As in Kafka, the code is then INVALID_REQUEST.
+	if code == kerr.InvalidRecordState.Code || message != nil && strings.Contains(*message, "is after the acquired records") {
+		return errLockLost
+	}
+	return kerr.ErrorForCode(code)
 }
 
 func (k *queueConsumer) acknowledge() error {

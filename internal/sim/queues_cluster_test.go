@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/cluster/objects"
@@ -276,8 +275,7 @@ func (q *queueClient) load(ctx context.Context) error {
 			defer k.close()
 			defer producer.close()
 			for waitFor(ctx, upTo(rng, 2*time.Second)) {
-				// A lock may have expired, or was lost in a takeover.
-				if err := steps[rng.IntN(len(steps))](); !mayRetry(err) && !errors.Is(err, kerr.InvalidRecordState) {
+				if err := steps[rng.IntN(len(steps))](); !mayRetry(err) {
 					q.l.report("consumer", err)
 				}
 			}

@@ -50,10 +50,15 @@ func TestQueueFaultAtEveryOperation(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			x.fault.At = longtest.Or(int64(5+10*i), 0)
-			for fired := true; fired; x.fault.At += longtest.Or[int64](60, 1) {
-				withSingleQueue(t, uint64(x.fault.At), x.settings, func(q *queueClient) { fired = q.survive(x.fault, x.keepUnsynced) })
+			// The number of operations varies between runs, so one run without a fault does not mark the end.
+			for missed := 0; missed < longtest.Or(1, 20); x.fault.At += longtest.Or[int64](60, 1) {
+				withSingleQueue(t, uint64(x.fault.At), x.settings, func(q *queueClient) {
+					if !q.survive(x.fault, x.keepUnsynced) {
+						missed++
+					}
+				})
 			}
-			t.Logf("the workload has fewer than %d operations", x.fault.At)
+			t.Logf("tried faults before operation %d", x.fault.At)
 		})
 	}
 }
@@ -99,16 +104,15 @@ func TestQueueOnFullDisk(t *testing.T) {
 	}
 }
 
-// TestQueueWithoutColdStore rebuilds the states from their logs, also after these were compacted.
+// TestQueueWithoutColdStore rebuilds the states from their logs. In the long form, these are first compacted.
 func TestQueueWithoutColdStore(t *testing.T) {
 	t.Parallel()
-	settings := []string{"log.roll.ms=1000", "log.cleaner.backoff.ms=1000", "log.cleaner.delete.retention.ms=1000"}
-	withSingleQueue(t, 0, settings, func(q *queueClient) {
-		q.run(q.fromEarliest, q.join, q.work)
-		for _, last := range []func() error{q.work, q.reset, q.deleteOffsets, q.recreate} {
-			elapse(5 * time.Second)
+	withSingleQueue(t, 0, nil, func(q *queueClient) {
+		if q.run(q.fromEarliest, q.join, q.work); longtest.Enabled() {
+			q.compactStates()
+		}
+		for _, last := range []func() error{q.fill, q.reset, q.deleteOffsets, q.recreate} {
 			q.run(last)
-			elapse(5 * time.Second)
 			q.c.stop(1)
 			if report, err := inspect.Check(q.c.t.Context(), q.c.diskOf(1), "/data", false); err != nil || len(report.Problems) > 0 {
 				q.c.t.Errorf("check: %v, %+v", err, report)
@@ -117,6 +121,19 @@ func TestQueueWithoutColdStore(t *testing.T) {
 			q.restart()
 		}
 	})
+}
+
+// compactStates waits until the first segment of a state topic has been rolled and compacted.
+func (q *queueClient) compactStates() {
+	size := func() int64 {
+		info, err := q.c.diskOf(1).Stat(fmt.Sprintf("/data/__share_state_%x-0/%020d.log", q.topicID, 0))
+		q.l.report("the first segment", err)
+		return info.Size
+	}
+	before := size()
+	if elapse(25 * time.Hour); size() >= before {
+		q.c.t.Errorf("the segment had %d bytes, and has %d after the compaction", before, size())
+	}
 }
 
 // TestQueueOnTopicWithoutFsync loses accepted records in a power loss. The records that reuse their offsets must be
