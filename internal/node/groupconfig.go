@@ -3,6 +3,7 @@ package node
 import (
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"ottla/internal/catalog"
@@ -20,10 +21,9 @@ type groupSetting struct {
 	def, low, high int64
 }
 
-// groupSetting returns a setting of the kind "consumer" or "share".
-func (h *home) groupSetting(kind, name string) groupSetting {
-	key := func(bound string) int64 { return h.config.Int("group." + kind + "." + bound + name) }
-	return groupSetting{name: kind + "." + name, def: key(""), low: key("min."), high: key("max.")}
+// groupSetting returns the setting whose default and bounds are the given broker keys.
+func (h *home) groupSetting(def, low, high string) groupSetting {
+	return groupSetting{strings.TrimPrefix(def, "group."), h.config.Int(def), h.config.Int(low), h.config.Int(high)}
 }
 
 // parse returns the number in text, or the default. The bounds may have changed since the text was stored, so the
@@ -54,10 +54,17 @@ func (h *home) latestCatalog() *catalog.Catalog {
 
 // configOfGroups returns a function that returns the current settings for the membership of a group.
 func (h *home) configOfGroups() func(groupID string) *group.Config {
-	session, heartbeat := h.groupSetting("consumer", "session.timeout.ms"), h.groupSetting("consumer", "heartbeat.interval.ms")
+	session := h.groupSetting("group.consumer.session.timeout.ms",
+		"group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms")
+	heartbeat := h.groupSetting("group.consumer.heartbeat.interval.ms",
+		"group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms")
 	assignment := groupSetting{name: "consumer.assignment.interval.ms", high: math.MaxInt32}
-	shareSession, shareHeartbeat := h.groupSetting("share", "session.timeout.ms"), h.groupSetting("share", "heartbeat.interval.ms")
-	shareAssignment := h.groupSetting("share", "assignment.interval.ms")
+	shareSession := h.groupSetting("group.share.session.timeout.ms",
+		"group.share.min.session.timeout.ms", "group.share.max.session.timeout.ms")
+	shareHeartbeat := h.groupSetting("group.share.heartbeat.interval.ms",
+		"group.share.min.heartbeat.interval.ms", "group.share.max.heartbeat.interval.ms")
+	shareAssignment := h.groupSetting("group.share.assignment.interval.ms",
+		"group.share.min.assignment.interval.ms", "group.share.max.assignment.interval.ms")
 	general := h.groupConfig()
 	return func(groupID string) *group.Config {
 		latest := h.latestCatalog()
@@ -97,8 +104,12 @@ func (h *home) groupConfig() *group.Config {
 
 // configOfQueues returns a function that returns the current settings for the deliveries of a share group.
 func (h *home) configOfQueues() func(groupID string) share.Config {
-	duration := h.groupSetting("share", "record.lock.duration.ms")
-	deliveries, locks := h.groupSetting("share", "delivery.count.limit"), h.groupSetting("share", "partition.max.record.locks")
+	duration := h.groupSetting("group.share.record.lock.duration.ms",
+		"group.share.min.record.lock.duration.ms", "group.share.max.record.lock.duration.ms")
+	deliveries := h.groupSetting("group.share.delivery.count.limit",
+		"group.share.min.delivery.count.limit", "group.share.max.delivery.count.limit")
+	locks := h.groupSetting("group.share.partition.max.record.locks",
+		"group.share.min.partition.max.record.locks", "group.share.max.partition.max.record.locks")
 	return func(groupID string) share.Config {
 		overrides := h.latestCatalog().GroupOverrides(groupID)
 		c := share.Config{

@@ -140,8 +140,8 @@ func (o *overlay) build(root string, args, packages []string) error {
 	return nil
 }
 
-// faultWords matches test files that crash a disk, inject disk faults, or use a shared store. It matches all of packages
-// sim and sharestate, whose tests do so through helpers.
+// faultWords matches test files that crash a disk, inject disk faults, or use a shared store. It matches all of
+// packages sim and sharestate, whose tests do so through helpers.
 var faultWords = regexp.MustCompile(`^package (sim|sharestate)\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
 
 // canaries matches the names of tests that crash a deliberately unreliable disk repeatedly, and expect to detect
