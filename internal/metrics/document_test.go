@@ -42,7 +42,7 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Cold store of producers", "cold_", "This key-value store on disk holds all producer entries."},
 	{"Consumer groups", "group_", ""},
 	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
-	{"Share groups", "share_", "A *share partition* is the state of one group on one partition. A record is *in flight* from its delivery until it is acknowledged or its lock ends."},
+	{"Share groups", "share_", "A *share partition* is the state of one group on one partition. A record is *in flight* from its delivery until it is acknowledged. It is *abandoned* if its lock expires or its session ends first."},
 	{"Transactions", "transaction_", ""},
 	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
 	{"Cluster", "catalog_ cluster_ controller_ peer_ store_ volumes_", "Only brokers that [share a store](cluster.md) export these."},

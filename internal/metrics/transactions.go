@@ -26,10 +26,10 @@ func newTransactions(r prometheus.Registerer) *Transactions {
 	return &Transactions{
 		Committed:     f.NewCounter(counterOpts(s, "committed_total", "Transactions committed.")),
 		Aborted:       f.NewCounter(counterOpts(s, "aborted_total", "Transactions aborted, by their producer or by the broker.")),
-		TimedOut:      f.NewCounter(counterOpts(s, "timed_out_total", "Transactions aborted because they took longer than their timeout.")),
-		Expired:       f.NewCounter(counterOpts(s, "ids_expired_total", "Transactional ids removed because they were not used.")),
+		TimedOut:      f.NewCounter(counterOpts(s, "timed_out_total", "Transactions aborted by their timeout.")),
+		Expired:       f.NewCounter(counterOpts(s, "ids_expired_total", "Unused transactional ids removed.")),
 		LoadErrors:    f.NewCounter(counterOpts(s, "load_errors_total", "Partitions of __transaction_state that could not be loaded.")),
-		BadRecords:    f.NewCounter(counterOpts(s, "bad_records_total", "Records in __transaction_state that could not be read.")),
+		BadRecords:    f.NewCounter(counterOpts(s, "bad_records_total", "Unreadable records in __transaction_state.")),
 		Open:          newCombined(r, sum, gaugeOpts(s, "open", "Open transactions.")),
 		OldestSeconds: newCombined(r, highest, gaugeOpts(s, "oldest_open_seconds", "Age of the oldest open transaction. Consumers with read_committed wait for it.")),
 		StableLagMax:  newCombined(r, highest, gaugeOpts(s, "stable_lag_max_offsets", "Largest number of offsets in one partition that an open transaction hides from consumers with read_committed.")),

@@ -40,7 +40,6 @@ func (m *Manager) exceeds(percent int64) bool { return m.bytes.Load() > m.o.Memo
 
 // busy reports that a member has to wait for memory, and returns ErrBusy.
 func (m *Manager) busy() error {
-	m.o.Metrics.Deferred.Inc()
 	m.o.Logger.Warn("share groups are waiting for memory; raise share.state.memory.bytes", "bytes", m.o.MemoryBytes)
 	return ErrBusy
 }

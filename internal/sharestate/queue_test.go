@@ -188,7 +188,7 @@ func TestMemoryIsBounded(t *testing.T) {
 				w.t.Fatalf("%d bytes after %d groups: %v", w.bytes.Load(), i, err)
 			}
 		}
-		if served < 5 || w.value(w.metrics.Share.Deferred) == 0 {
+		if served < 5 || !strings.Contains(w.log.String(), "waiting for memory") {
 			w.t.Errorf("%d groups were served", served)
 		}
 		w.wait(lockDuration + idleTimeMax)
