@@ -70,6 +70,9 @@ type Options struct {
 	Advertised func(listener string) (host string, port int32)
 	// AutoCreate says whether auto.create.topics.enable is in force now. Nil: never.
 	AutoCreate func() bool
+	// ShareLockDuration returns a group's share.record.lock.duration.ms, which even a front without homes reports to
+	// clients. Nil means Kafka's default.
+	ShareLockDuration func(group string) time.Duration
 	// Quotas are the limits of clients; nil: there are none yet.
 	Quotas *quota.Manager
 	// OtherSettings returns the configuration that a standby was started with, or false if id is not one. It is set
@@ -122,6 +125,9 @@ func New(o Options) *Broker {
 	}
 	if o.AutoCreate == nil {
 		o.AutoCreate = func() bool { return false }
+	}
+	if o.ShareLockDuration == nil {
+		o.ShareLockDuration = func(string) time.Duration { return 30 * time.Second }
 	}
 	if o.Quotas == nil {
 		o.Quotas = quota.NewManager(nil)

@@ -169,22 +169,14 @@ func (f *shareRequest) serve(ctx context.Context, deadline time.Time) {
 // resolve finds the partitions and the group's lock duration, and checks the permissions on the topics.
 func (f *shareRequest) resolve() {
 	var ref topicRef
-	var home *openHome
-	if homes := f.b.homes.all(); len(homes) > 0 {
-		home = homes[0] // Clients expect a lock duration even in a response without partitions.
-	}
 	for i, p := range f.parts {
 		if i == 0 || p.topic != f.parts[i-1].topic {
 			ref = f.b.topicFor(f.r, opRead, true, "", p.topic)
 		}
 		p.p, p.home, p.lookupCode = f.b.livePartition(f.r, &ref, p.index)
-		if p.t, p.existed = ref.t, p.existed || ref.t != nil; p.home != nil {
-			home = p.home
-		}
+		p.t, p.existed = ref.t, p.existed || ref.t != nil
 	}
-	if home != nil {
-		f.lockDuration = home.Queues.Config(f.group).LockDuration
-	}
+	f.lockDuration = f.b.o.ShareLockDuration(f.group)
 }
 
 // shareCode returns the code for an error of a share partition. The Java client and librdkafka pass REQUEST_TIMED_OUT

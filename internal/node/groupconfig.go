@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ottla/internal/catalog"
+	"ottla/internal/config"
 	"ottla/internal/group"
 	"ottla/internal/share"
 )
@@ -21,9 +22,14 @@ type groupSetting struct {
 	def, low, high int64
 }
 
-// groupSetting returns the setting whose default and bounds are the given broker keys.
-func (h *home) groupSetting(def, low, high string) groupSetting {
-	return groupSetting{strings.TrimPrefix(def, "group."), h.config.Int(def), h.config.Int(low), h.config.Int(high)}
+// newGroupSetting returns the setting whose default and bounds are the given broker keys.
+func newGroupSetting(c *config.Config, def, low, high string) groupSetting {
+	return groupSetting{strings.TrimPrefix(def, "group."), c.Int(def), c.Int(low), c.Int(high)}
+}
+
+func lockDurationSetting(c *config.Config) groupSetting {
+	return newGroupSetting(c, "group.share.record.lock.duration.ms",
+		"group.share.min.record.lock.duration.ms", "group.share.max.record.lock.duration.ms")
 }
 
 // parse returns the number in text, or the default. The bounds may have changed since the text was stored, so the
@@ -54,16 +60,16 @@ func (h *home) latestCatalog() *catalog.Catalog {
 
 // configOfGroups returns a function that returns the current settings for the membership of a group.
 func (h *home) configOfGroups() func(groupID string) *group.Config {
-	session := h.groupSetting("group.consumer.session.timeout.ms",
+	session := newGroupSetting(h.config, "group.consumer.session.timeout.ms",
 		"group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms")
-	heartbeat := h.groupSetting("group.consumer.heartbeat.interval.ms",
+	heartbeat := newGroupSetting(h.config, "group.consumer.heartbeat.interval.ms",
 		"group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms")
 	assignment := groupSetting{name: "consumer.assignment.interval.ms", high: math.MaxInt32}
-	shareSession := h.groupSetting("group.share.session.timeout.ms",
+	shareSession := newGroupSetting(h.config, "group.share.session.timeout.ms",
 		"group.share.min.session.timeout.ms", "group.share.max.session.timeout.ms")
-	shareHeartbeat := h.groupSetting("group.share.heartbeat.interval.ms",
+	shareHeartbeat := newGroupSetting(h.config, "group.share.heartbeat.interval.ms",
 		"group.share.min.heartbeat.interval.ms", "group.share.max.heartbeat.interval.ms")
-	shareAssignment := h.groupSetting("group.share.assignment.interval.ms",
+	shareAssignment := newGroupSetting(h.config, "group.share.assignment.interval.ms",
 		"group.share.min.assignment.interval.ms", "group.share.max.assignment.interval.ms")
 	general := h.groupConfig()
 	return func(groupID string) *group.Config {
@@ -104,11 +110,10 @@ func (h *home) groupConfig() *group.Config {
 
 // configOfQueues returns a function that returns the current settings for the deliveries of a share group.
 func (h *home) configOfQueues() func(groupID string) share.Config {
-	duration := h.groupSetting("group.share.record.lock.duration.ms",
-		"group.share.min.record.lock.duration.ms", "group.share.max.record.lock.duration.ms")
-	deliveries := h.groupSetting("group.share.delivery.count.limit",
+	duration := lockDurationSetting(h.config)
+	deliveries := newGroupSetting(h.config, "group.share.delivery.count.limit",
 		"group.share.min.delivery.count.limit", "group.share.max.delivery.count.limit")
-	locks := h.groupSetting("group.share.partition.max.record.locks",
+	locks := newGroupSetting(h.config, "group.share.partition.max.record.locks",
 		"group.share.min.partition.max.record.locks", "group.share.max.partition.max.record.locks")
 	return func(groupID string) share.Config {
 		overrides := h.latestCatalog().GroupOverrides(groupID)

@@ -187,6 +187,8 @@ func (n *Node) brokerOptions(a *access) broker.Options {
 		},
 		Metrics: n.metrics, Logger: n.logger,
 	}
+	lock := lockDurationSetting(n.config)
+	o.ShareLockDuration = func(group string) time.Duration { return lock.millis(a.catalog.GroupOverrides(group)) }
 	switch {
 	case n.cluster != nil:
 		o.Layout = n.cluster.follower.Layout

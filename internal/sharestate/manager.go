@@ -86,9 +86,6 @@ func New(o Options) *Manager {
 	return m
 }
 
-// Config returns the current settings of a group. It may also be called after Close.
-func (m *Manager) Config(group string) share.Config { return m.o.Config(group) }
-
 // SetOffline makes all further calls fail with ErrUnavailable. It does not block.
 func (m *Manager) SetOffline(error) { m.cancel() }
 
