@@ -12,9 +12,9 @@ import (
 )
 
 // CheckStore checks the objects of a cluster whose clients have finished. It stops the brokers, which would otherwise
-// delete objects while the store is being read.
-func (s *Servers) CheckStore(ctx context.Context, out io.Writer) error {
-	return errors.Join(s.stop(ctx), s.compareReaders(ctx, out))
+// delete objects while the store is being read. If swept is set, a cluster that has grown must have deleted some.
+func (s *Servers) CheckStore(ctx context.Context, out io.Writer, swept bool) error {
+	return errors.Join(s.stop(ctx), s.compareReaders(ctx, out, swept))
 }
 
 // stop shuts all brokers down together.
@@ -34,7 +34,7 @@ func (s *Servers) stop(ctx context.Context) error {
 }
 
 // compareReaders checks that Ottla and the independent reader get the same valid files from the store.
-func (s *Servers) compareReaders(ctx context.Context, out io.Writer) error {
+func (s *Servers) compareReaders(ctx context.Context, out io.Writer, swept bool) error {
 	read, exported := filepath.Join(s.cluster.Dir, "read"), filepath.Join(s.cluster.Dir, "exported")
 	summary, err := output(ctx, "go", "run", "ottla/test/cluster/bucket", "-out", read, s.store.Location)
 	checked, checkErr := s.command(ctx, "check")
@@ -56,7 +56,7 @@ func (s *Servers) compareReaders(ctx context.Context, out io.Writer) error {
 	if got := len(regexp.MustCompile(fmt.Sprintf(`(?m)^volume \d+ of %d:`, want)).FindAllString(summary, -1)); got != want {
 		return fmt.Errorf("the store has %d of %d volumes", got, want)
 	}
-	if !regexp.MustCompile(`\([1-9]\d* deleted\)`).MatchString(summary) {
+	if swept && !regexp.MustCompile(`\([1-9]\d* deleted\)`).MatchString(summary) {
 		return errors.New("no object was deleted, so sweeps were not tested")
 	}
 	return nil

@@ -52,6 +52,7 @@ type load struct {
 
 	mu      sync.Mutex
 	history history.History
+	closed  bool // the history is final; a closed client may still run callbacks
 }
 
 func newClient(brokers []string, options ...kgo.Opt) *kgo.Client {
@@ -72,7 +73,9 @@ func (l *load) now() time.Duration { return time.Since(l.started) }
 func (l *load) update(change func(*history.History)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	change(&l.history)
+	if !l.closed {
+		change(&l.history)
+	}
 }
 
 // record runs the clients under faults, and returns the history. After an error, that is incomplete.
@@ -85,6 +88,7 @@ func record(ctx context.Context, s *faults.Servers, o options, out io.Writer) (*
 		return &l.history, err
 	}
 	var producers, consumers sync.WaitGroup
+	defer l.update(func(*history.History) { l.closed = true })
 	defer consumers.Wait()
 	ctx, l.abort = context.WithCancelCause(ctx)
 	defer l.abort(nil)

@@ -5,10 +5,10 @@
 // records every time. Some producers use transactions, and abort a third of them. Package history checks the requests
 // and responses on the consumers' connections.
 //
-//	go run ./test/sharecheck -ottla BINARY                                     one broker, which is killed repeatedly
-//	go run ./test/sharecheck -ottla BINARY -store s3 -grow 3,6 -partitions 6   three brokers, with all of test/faults
+//	go run ./test/sharecheck -ottla BINARY                                     one broker, killed repeatedly
+//	go run ./test/sharecheck -ottla BINARY -store s3 -grow 3,6 -partitions 6   three brokers, with all faults
 //	go run ./test/sharecheck -mistakes -kill-every 4s                          brokers with bugs that it must catch
-//	go run ./test/sharecheck -ottla BINARY -once 100000                        the memory for groups that are used once
+//	go run ./test/sharecheck -ottla BINARY -once 100000                        the memory for single-use groups
 //
 // Run it in the root of the repository. The data, the logs and the history go to a temporary directory, which is kept
 // after a failure. The exit code is 1 if there are anomalies, which are printed with all events of their records. It is
@@ -95,7 +95,8 @@ func recordAndCheck(ctx context.Context, s *faults.Servers, o options, out, prob
 	}
 	code := verdict(h, out, problems)
 	if s.Store != "" {
-		if err := s.CheckStore(ctx, out); err != nil {
+		// A short run may end before a sweep has deleted an object.
+		if err := s.CheckStore(ctx, out, s.Duration > time.Minute); err != nil {
 			fmt.Fprintln(problems, "sharecheck: the check of the store has failed:", err)
 			return faults.CodeAnomalies
 		}

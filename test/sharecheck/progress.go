@@ -53,7 +53,8 @@ func (l *load) awaitPositions(ctx context.Context, reached func(first, last hist
 					return p.Sent < since || p.Group != g.Name || p.Partition != partition
 				})
 				if len(seen) == 0 || !reached(seen[0], seen[len(seen)-1]) {
-					return fmt.Errorf("the group %s is stuck on partition %d: %+v", g.Name, partition, seen[max(len(seen)-1, 0):])
+					return fmt.Errorf("the group %s shows no progress on partition %d in %d responses; the last is %+v",
+						g.Name, partition, len(seen), seen[max(len(seen)-1, 0):])
 				}
 			}
 		}

@@ -20,7 +20,7 @@ func checkAtRest(ctx context.Context, o options, out io.Writer) error {
 	}
 	err = faults.Retry(ctx, o.stallMax(), func(ctx context.Context) error { return checkNothingOpen(ctx, kadm.NewClient(client), out) })
 	client.Close()
-	return errors.Join(err, o.servers.CheckStore(ctx, out))
+	return errors.Join(err, o.servers.CheckStore(ctx, out, true))
 }
 
 // checkNothingOpen fails if a coordinator or a partition, including those of internal topics, has an open transaction.

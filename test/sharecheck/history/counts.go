@@ -8,8 +8,13 @@ import (
 	"strings"
 )
 
-// uncertainPercentMax limits the records whose fate only an unknown outcome explains. More could hide a loss.
-const uncertainPercentMax = 5
+// The limits for records whose fate only an unknown outcome explains.
+const (
+	// Each kill interrupts fetches that carry acknowledgements. A consumer has processed these records in any case.
+	maybeAcknowledgedPercentMax = 10
+	// No consumer has finished these records, so they could hide a loss.
+	maybeExhaustedPercentMax = 1
+)
 
 // Counts summarizes the history of one group.
 type Counts struct {
@@ -61,7 +66,7 @@ func (r Result) Conclusive() (err error) {
 		require(min(c.Accepted, c.Rejected, c.Released, c.Exhausted, c.Aborted) > 0,
 			name+" lacks accepted, rejected, released, exhausted or aborted records")
 		require(10*c.Locks >= c.Deliveries, name+" has a proven lock for less than a tenth of its deliveries")
-		require(100*(c.MaybeAcknowledged+c.MaybeExhausted) <= uncertainPercentMax*c.Records,
+		require(100*c.MaybeAcknowledged <= maybeAcknowledgedPercentMax*c.Records && 100*c.MaybeExhausted <= maybeExhaustedPercentMax*c.Records,
 			name+" has too many records with an unknown outcome")
 	}
 	return err
