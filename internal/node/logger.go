@@ -20,7 +20,11 @@ const (
 	// logNoticesMax is like logWarningsMax for the INFO level. It is higher because retention logs one line per
 	// partition.
 	logNoticesMax = 1000
-	logWindow     = time.Minute
+	// logExhaustedMax is like logWarningsMax for exhaustedWarning. Its lines are not repetitions: each is the only
+	// trace of a job that a queue has dropped.
+	logExhaustedMax  = 10_000
+	exhaustedWarning = "a record has used up its deliveries; its share group will not receive it again"
+	logWindow        = time.Minute
 	// logValueBytesMax is the length at which a logged value is truncated. Clients can choose ids of up to 32 KiB.
 	logValueBytesMax = 4 << 10
 )
@@ -115,7 +119,7 @@ func (l *logLimit) admit(level slog.Level, message string) bool {
 		c.end = time.AfterFunc(logWindow, func() { l.flush(message, c) })
 		l.messages[message] = c
 	}
-	if c.lines < logLinesMax(level) {
+	if c.lines < logLinesMax(level, message) {
 		c.lines++
 		return true
 	}
@@ -123,8 +127,11 @@ func (l *logLimit) admit(level slog.Level, message string) bool {
 	return false
 }
 
-func logLinesMax(level slog.Level) int {
-	if level >= slog.LevelWarn {
+func logLinesMax(level slog.Level, message string) int {
+	switch {
+	case message == exhaustedWarning:
+		return logExhaustedMax
+	case level >= slog.LevelWarn:
 		return logWarningsMax
 	}
 	return logNoticesMax

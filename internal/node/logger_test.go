@@ -103,3 +103,15 @@ func TestLogIsLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestExhaustedRecordsHaveTheirOwnLimit(t *testing.T) {
+	var out bytes.Buffer
+	h := newLogHandler(slog.NewTextHandler(&out, nil))
+	for i := range logExhaustedMax + 3 {
+		slog.New(h).Warn(exhaustedWarning, "offset", i)
+	}
+	h.limit.flushAll()
+	if n := strings.Count(out.String(), " offset="); n != logExhaustedMax || !strings.Contains(out.String(), " lines=3 ") {
+		t.Errorf("%d lines, want %d and a count of the others", n, logExhaustedMax)
+	}
+}
