@@ -121,6 +121,10 @@ func (c *consumption) pollGroup(ctx context.Context, client *kgo.Client) error {
 			if joinsAgain(e.Err) {
 				continue
 			}
+			if errors.Is(e.Err, kerr.InconsistentGroupProtocol) {
+				return fmt.Errorf("group %s is of another type, or its members use another assignor (INCONSISTENT_GROUP_PROTOCOL); "+
+					"if `ottla group list` shows it as a share group, use --share instead of --group", typed(c.flags.group))
+			}
 			return brokerError("topic "+typed(c.topic), e.Err, "")
 		}
 		printed := c.starts.take()

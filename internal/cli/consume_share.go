@@ -125,7 +125,7 @@ func (f *consumeFlags) inspectShare(ctx context.Context, c *query.Client, topic 
 	}
 	// A consumer needs no permission to read the configuration. Without it, there is no warning.
 	configs, _ := c.Configs(ctx, query.Resource{Kind: kmsg.ConfigResourceTypeGroupConfig, Name: f.share})
-	if slices.ContainsFunc(configs, func(s query.Config) bool { return s.Name == "share.auto.offset.reset" && configValue(&s) == "latest" }) {
+	if slices.ContainsFunc(configs, func(s query.Config) bool { return s.Name == shareResetKey && configValue(&s) == "latest" }) {
 		f.warn(fmt.Sprintf("group %s starts at the end of %s. To read the existing records, stop its members and run "+
 			"`ottla group reset-offsets %s --topic %s --to-earliest --execute`", typed(f.share), topic, shellWord(f.share), topic))
 	}

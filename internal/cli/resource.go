@@ -152,6 +152,9 @@ func (f *clientFlags) alterResource(ctx context.Context, cmd *cobra.Command, c g
 		if r.kind == kmsg.ConfigResourceTypeTopic {
 			return suggestKey(err, keysOf(changes))
 		}
+		if r.kind == kmsg.ConfigResourceTypeGroupConfig {
+			return c.suggestGroupKey(ctx, r, err, keysOf(changes))
+		}
 		return err
 	}
 	name := r.String()
@@ -163,6 +166,9 @@ func (f *clientFlags) alterResource(ctx context.Context, cmd *cobra.Command, c g
 	}
 	if r.kind == kmsg.ConfigResourceTypeBroker {
 		f.warnOfUnknown(ctx, c, r, changes)
+	}
+	if r.kind == kmsg.ConfigResourceTypeGroupConfig {
+		f.warnOfLateReset(ctx, c, r.name, changes)
 	}
 	return f.finish(cmd, outcome{Name: name}, nil)
 }

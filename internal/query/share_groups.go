@@ -42,7 +42,7 @@ func (d *GroupDetail) CheckShare() error {
 	case errors.Is(d.Err, kerr.GroupIDNotFound):
 		return nil
 	case d.Type != "" && !d.IsShare():
-		return fmt.Errorf("this is a %s group, not a share group", d.Type)
+		return fmt.Errorf("this is a %s group, not a share group; use another name, or delete the group first", d.Type)
 	}
 	return d.Err
 }
