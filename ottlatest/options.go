@@ -7,6 +7,7 @@ type Option struct{ apply func(*settings) }
 
 type settings struct {
 	topics []topic
+	groups []groupSetting
 	config []string // key=value
 	log    io.Writer
 }
@@ -15,6 +16,8 @@ type topic struct {
 	name       string
 	partitions int32
 }
+
+type groupSetting struct{ group, key, value string }
 
 // Topic creates a topic before Run or Start returns. If the topic already exists in log.dirs, its partition count must
 // match.
@@ -26,6 +29,14 @@ func Topic(name string, partitions int32) Option {
 // If a key is set more than once, the last value wins.
 func Config(key, value string) Option {
 	return Option{func(s *settings) { s.config = append(s.config, key+"="+value) }}
+}
+
+// GroupConfig sets a configuration key of a group, as `ottla group alter` does. A share group skips the records that
+// were produced before its first fetch, so most tests of a queue need:
+//
+//	ottlatest.GroupConfig("workers", "share.auto.offset.reset", "earliest")
+func GroupConfig(group, key, value string) Option {
+	return Option{func(s *settings) { s.groups = append(s.groups, groupSetting{group, key, value}) }}
 }
 
 // Log sends the broker's log to w. The keys logging.level and logging.format control the output.

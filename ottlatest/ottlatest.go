@@ -31,7 +31,8 @@
 // # Limits
 //
 //   - There is one broker and no replication, so you cannot test leader changes.
-//   - Features that Ottla lacks, such as share groups and delegation tokens, are unavailable. See docs/differences.md.
+//   - Features that Ottla lacks, such as streams groups and delegation tokens, are unavailable. See
+//     docs/differences.md.
 //   - The broker uses the system clock, so timeouts and retention take real time. It does not work in a
 //     testing/synctest bubble.
 //   - The broker shares memory and CPU with the program, and exits with it. If a test calls os.Exit or go test times
@@ -118,6 +119,11 @@ func Start(ctx context.Context, options ...Option) (*Broker, error) {
 	b.logger = node.NewLogger(s.log, b.config)
 	if err := b.start(ctx, s.topics); err != nil {
 		return nil, errors.Join(err, b.Close())
+	}
+	for _, g := range s.groups {
+		if err := b.node.SetGroupConfig(g.group, g.key, g.value); err != nil {
+			return nil, errors.Join(err, b.Close())
+		}
 	}
 	b.addr = b.node.Addr()
 	return b, nil

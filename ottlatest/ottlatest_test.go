@@ -62,6 +62,40 @@ func consume(t testing.TB, c *kgo.Client, n int) (values []string) {
 	return values
 }
 
+// TestQueue checks that a share group reads the records that precede it, and that the log lists each record that it
+// drops, beyond the limit of 100 lines for other warnings.
+func TestQueue(t *testing.T) {
+	const jobs, deliveries = 240, 2
+	var log strings.Builder // read only after Close
+	b := ottlatest.Run(t, ottlatest.Topic("jobs", 1), ottlatest.Log(&log),
+		ottlatest.GroupConfig("workers", "share.auto.offset.reset", "earliest"),
+		ottlatest.GroupConfig("workers", "share.delivery.count.limit", strconv.Itoa(deliveries)))
+	producer := client(t, b, kgo.ProducerLinger(0))
+	for range jobs {
+		produce(t, producer, "jobs", "job")
+	}
+	worker := client(t, b, kgo.ConsumeTopics("jobs"), kgo.ShareGroup("workers"), kgo.FetchMaxWait(10*time.Millisecond))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for left := jobs/2 + jobs/2*deliveries; left > 0; {
+		fetches := worker.PollFetches(ctx)
+		for _, r := range fetches.Records() {
+			r.Ack([]kgo.AckStatus{kgo.AckAccept, kgo.AckRelease}[r.Offset%2])
+			left--
+		}
+		if err := errors.Join(fetches.Err(), worker.FlushAcks(ctx)); err != nil {
+			t.Fatalf("%v, with %d deliveries left", err, left)
+		}
+	}
+	worker.Close()
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if n := strings.Count(log.String(), "group=workers topic=jobs partition=0 offset="); n != jobs/2 {
+		t.Errorf("the log lists %d records, want %d", n, jobs/2)
+	}
+}
+
 // TestKill checks that clients reconnect after Kill and Restart, and that a group resumes at its previous position.
 func TestKill(t *testing.T) {
 	b := ottlatest.Run(t, ottlatest.Topic("orders", 1))
@@ -249,6 +283,7 @@ func TestInvalidOptions(t *testing.T) {
 	}{
 		{ottlatest.Config("log.retention.msec", "1"), "ottlatest: unknown configuration key"},
 		{ottlatest.Config("num.partitions", "many"), "num.partitions"},
+		{ottlatest.GroupConfig("workers", "share.auto.offset.reset", "start"), "group workers: "},
 		{ottlatest.Topic("or/ders", 1), "topic or/ders: "},
 		{ottlatest.Topic("orders", 0), "topic orders: "},
 	} {

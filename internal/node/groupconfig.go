@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -47,6 +48,17 @@ func (s groupSetting) count(overrides map[string]string) int { return int(s.pars
 
 func (s groupSetting) millis(overrides map[string]string) time.Duration {
 	return time.Duration(s.count(overrides)) * time.Millisecond
+}
+
+// SetGroupConfig sets a configuration key of a group on a single broker.
+func (n *Node) SetGroupConfig(groupID, key, value string) error {
+	errs := n.catalog.IncrementalAlterConfigs([]catalog.ResourceChange{{
+		Type: catalog.ResourceGroup, Name: groupID, Changes: []catalog.ConfigChange{{Name: key, Op: catalog.OpSet, Value: &value}},
+	}}, false)
+	if errs[0] != nil {
+		return fmt.Errorf("group %s: %w", groupID, errs[0])
+	}
+	return nil
 }
 
 // latestCatalog returns the front's catalog if that is ahead of the home's. A client's change is confirmed when the
