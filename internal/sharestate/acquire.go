@@ -94,7 +94,7 @@ func (q *Queue) resolveLocked(ctx context.Context, cfg *share.Config) error {
 		}
 		if q.state.Start() == share.Unresolved {
 			q.state.SkipTo(start, &out)
-			q.state.LeaderEpoch, q.started = q.p.LeaderEpoch(), nil
+			q.state.LeaderEpoch, q.started = q.epoch, nil
 		}
 	}
 	if q.started != nil {
@@ -155,9 +155,14 @@ func (q *Queue) Acquire(ctx context.Context, f *Fetch, buffer []byte) (Fetched, 
 			return result, err
 		}
 		result.Acquired, err = q.lock(&cfg, f, p, read.batches)
-		if result.Data = read.keep(result.Acquired); err != nil || len(result.Acquired) > 0 {
+		if result.Data = read.keep(result.Acquired); err != nil || len(result.Data) > 0 {
 			return result, err
 		}
+		// Any acquired offsets are between batches. A response without data would leave them locked.
+		for _, a := range result.Acquired {
+			_, _ = q.Acknowledge(f.Member, []share.Ack{{Range: a.Range, Types: []int8{share.Gap}}}) // see lock
+		}
+		result.Acquired = nil
 	}
 	q.s.Lock()
 	defer q.s.Unlock()
@@ -177,7 +182,7 @@ func (q *Queue) lock(cfg *share.Config, f *Fetch, p plan, batches []share.Batch)
 		first = batches[0].First
 	}
 	var out share.Outcome
-	q.state.LeaderEpoch = q.p.LeaderEpoch()
+	q.state.LeaderEpoch = q.epoch
 	q.state.Missing(cfg, p.From, first, &out)
 	acquired := q.state.Acquire(time.Now(), cfg, &f.Request, batches, &out)
 	for _, a := range acquired {

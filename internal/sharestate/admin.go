@@ -33,6 +33,10 @@ func (m *Manager) Apply(ctx context.Context, c *share.Change) error {
 }
 
 func (q *Queue) replace(c *share.Change, start int64) (Receipt, error) {
+	log, err := q.p.State(q.m.ctx)
+	if err != nil {
+		return Receipt{}, err
+	}
 	q.s.Lock()
 	defer q.s.Unlock()
 	if err := q.checkLocked(); err != nil && !errors.Is(err, ErrUninitialized) {
@@ -41,6 +45,8 @@ func (q *Queue) replace(c *share.Change, start int64) (Receipt, error) {
 	if q.state == nil || c.Stamp.After(q.state.Stamp) {
 		if q.state = share.New(c.Stamp, start); c.Delete {
 			q.state = nil
+		} else if start <= log.End { // The log may still lose the records before start, and reuse their offsets.
+			q.state.LeaderEpoch = q.epoch
 		}
 	}
 	return q.applyLocked(&share.Outcome{Changed: true})

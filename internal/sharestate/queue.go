@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ type Queue struct {
 	s     *shard
 	p     *partition.Partition // the partition with the records
 	group string
+	epoch int32 // for share.State.LeaderEpoch
 
 	// reading is held during Acquire, because concurrent members would all read the same records.
 	reading iolock.Mutex
@@ -71,7 +73,12 @@ func (m *Manager) open(ctx context.Context, group string, topic [16]byte, index 
 	if why == forMember && m.exceeds(openPercentMax) {
 		return nil, m.busy()
 	}
-	state, err := m.readLocked(s, p, group)
+	// After a return to an older catalog, the broker's epoch can be below the log's, which then continues.
+	logEpoch, err := p.EpochAt(m.ctx, math.MaxInt64)
+	var state *share.State
+	if err == nil {
+		state, err = m.readLocked(s, p, group)
+	}
 	replace := why == forChange && errors.Is(err, share.ErrCorrupt)
 	switch {
 	case errors.Is(err, partition.ErrDeleted):
@@ -81,7 +88,10 @@ func (m *Manager) open(ctx context.Context, group string, topic [16]byte, index 
 			"group", group, "topic", p.Topic(), "partition", index, "error", err)
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	q := &Queue{m: m, s: s, p: p, group: strings.Clone(group), state: state, dirty: replace, started: &Receipt{}}
+	q := &Queue{
+		m: m, s: s, p: p, group: strings.Clone(group), epoch: max(p.LeaderEpoch(), logEpoch),
+		state: state, dirty: replace, started: &Receipt{},
+	}
 	q.addLocked()
 	return q, nil
 }

@@ -61,6 +61,11 @@ func run(t *testing.T, test func(w *world)) {
 	})
 }
 
+func defaultSettings() *partition.Settings {
+	rules := batch.Rules{MaxBytes: 1 << 20, TimestampBeforeMax: -1, TimestampAfterMax: -1, CompressionType: "producer", DecompressedBytesMax: 1 << 20}
+	return &partition.Settings{Log: seglog.DefaultConfig(), Rules: rules}
+}
+
 func newWorld(t *testing.T, fs *disk.Mem, epoch int32) *world {
 	m := metrics.New()
 	w := &world{t: t, fs: fs, metrics: m}
@@ -82,10 +87,9 @@ func newWorld(t *testing.T, fs *disk.Mem, epoch int32) *world {
 	logs, err := seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: -1, Metrics: m.Log})
 	w.must(err)
 	add := func(topic string, num uint64) *partition.Partition {
-		rules := batch.Rules{MaxBytes: 1 << 20, TimestampBeforeMax: -1, TimestampAfterMax: -1, CompressionType: "producer", DecompressedBytesMax: 1 << 20}
 		return partition.New(partition.Options{
 			Topic: topic, Num: num, Logs: logs, Producers: producers, Unclean: true, LeaderEpoch: epoch, Metrics: m.Partitions,
-			Settings: &partition.Settings{Log: seglog.DefaultConfig(), Rules: rules},
+			Settings: defaultSettings(),
 		})
 	}
 	w.data, w.state = add("jobs", 1), add("state", 2)
