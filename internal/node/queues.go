@@ -107,7 +107,10 @@ func (s shareStates) Apply(ctx context.Context, c *share.Change) error {
 	}
 	indexes := make([]int32, len(c.Partitions))
 	for i, p := range c.Partitions {
-		indexes[i] = p.Partition
+		if indexes[i] = p.Partition; c.Delete && int(p.Partition) >= t.PartitionCount() {
+			indexes = indexes[:i] // A restored catalog lacks this partition and the higher ones, and so their states.
+			break
+		}
 	}
 	errs := make([]error, len(indexes))
 	s.eachChunk(t, indexes, errs, func(number uint64, chunk []int) error {

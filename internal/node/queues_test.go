@@ -90,6 +90,13 @@ func TestShareStates(t *testing.T) {
 			t.Errorf("partition %d: %+v, %v", index, summaries[i], errs[i])
 		}
 	}
+
+	// After a return to an older catalog, a group can list a partition that its topic lacks.
+	c.Delete, c.Stamp.Offset, c.Partitions = true, 1, []share.Start{{Partition: 1}, {Partition: partitions}}
+	err := s.Apply(t.Context(), c)
+	if summaries, _ = s.Summaries(t.Context(), "g", topic.ID, []int32{1}); err != nil || summaries[0].Start != share.Unresolved {
+		t.Errorf("after the deletion: %+v, %v", summaries[0], err)
+	}
 }
 
 func TestLevel1NamesTheUpgrade(t *testing.T) {

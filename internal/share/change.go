@@ -7,7 +7,7 @@ type Change struct {
 	Topic      [16]byte `json:"topic"`
 	Stamp      Stamp    `json:"stamp"`
 	Delete     bool     `json:"delete,omitempty"`
-	Partitions []Start  `json:"partitions"`
+	Partitions []Start  `json:"partitions"` // ascending
 }
 
 // Start is a partition with its new start offset, which may be Unresolved. A deletion ignores the offset.
