@@ -140,6 +140,9 @@ func (f *shareFetch) close(p *sharePart) {
 func (f *shareFetch) fail(p *sharePart, err error) {
 	f.close(p)
 	p.code, p.data, p.acquired, f.failed = f.b.shareCode(p, err), nil, nil, true
+	if errors.Is(err, sharestate.ErrUninitialized) { // Kafka's code for it explains nothing.
+		p.message = new("The share group has no state for this partition. If this persists, reset the group's offsets.")
+	}
 }
 
 // awaitStarted waits until the start offsets are durable.

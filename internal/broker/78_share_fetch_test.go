@@ -106,6 +106,9 @@ func TestShareFetchErrors(t *testing.T) {
 		b.want(b.acknowledge(one), "p3 ack=3")
 		stranger := s.shareClient("uninitialized", "c", a.topic)
 		stranger.start(stranger.poll())("p0 fetch=-1", pollWait)
+		if stranger.latestResponse.Topics[0].Partitions[0].ErrorMessage == nil {
+			t.Error("UNKNOWN_SERVER_ERROR has no explanation")
+		}
 		stranger.want(stranger.acknowledge(one), "p0 ack=3")
 
 		s.enqueue(a.topic, 0, 1, 1)

@@ -73,6 +73,7 @@ type sharePart struct {
 	backlog  backlog
 	moved    bool // its home was removed during the fetch
 	code     int16
+	message  *string
 	data     []byte
 	acquired []share.Acquired
 }

@@ -81,7 +81,7 @@ func (f *shareRequest) encodePart(e *encoder, p *sharePart, dst net.Buffers) net
 	e.int32(p.index)
 	if f.fetch != nil {
 		e.int16(p.code)
-		e.nullableString(nil)
+		e.nullableString(p.message)
 	}
 	e.int16(p.ackCode)
 	e.nullableString(p.ackMessage)
