@@ -159,6 +159,7 @@ func (q *queueClient) loseDeliveredRecords(durable int, returns string) {
 	for range durable {
 		q.run(q.fill)
 	}
+	elapse(time.Millisecond) // The background flush of the new logs would also sync the next batch.
 	q.run(flushAfter("1000000"), q.fill, q.drain, q.work)
 	q.c.losePower(1, 0)
 	q.model.each(func(r *queueRecord) { r.optional = true })
