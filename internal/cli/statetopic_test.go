@@ -128,13 +128,16 @@ func TestCheckAndDumpStateTopic(t *testing.T) {
 	s.run("dump "+segment, 0, `offset: 0 share group "g" start=1`)
 	s.run("dump data/groups", 0, name+"-3 checkpoint", `share group "g" start=1`)
 
-	cold, err := node.OpenEntries(s.fs, "data/groups", 1<<20)
-	s.must(err)
-	b := cold.NewBatch()
-	b.PutBytes(1|layout.Companion, []byte("sg"), []byte{1, 2})
-	s.must(b.Commit())
-	b.Close()
-	s.must(cold.Close())
+	put := func(number uint64) {
+		cold, err := node.OpenEntries(s.fs, "data/groups", 1<<20)
+		s.must(err)
+		b := cold.NewBatch()
+		b.PutBytes(number|layout.Companion, []byte("sg"), []byte{1, 2})
+		s.must(b.Commit())
+		b.Close()
+		s.must(cold.Close())
+	}
+	put(1)
 	s.run("check data", 1, name+"-0", `key "sg" is not a readable state of a share group: 0102`)
 	s.run("check --repair data", 0)
 	n = s.startSingle()
@@ -147,12 +150,15 @@ func TestCheckAndDumpStateTopic(t *testing.T) {
 	s.run("check data", 1, "progress of share groups in a-0")
 	s.must(disk.WriteFileAtomic(s.fs, segment, intact))
 
-	// No group uses the topic in this run, so its entries in the cold store outlive it.
+	// No group uses the topic in this run, so its entries in the cold store can outlive it.
 	n = s.startSingle()
 	_, err = kadm.NewClient(s.client(n.Addr())).DeleteTopic(t.Context(), "a")
 	s.must(err)
 	s.run("topic create a -b "+n.Addr(), 0) // waits for the purge
 	s.must(n.Stop(t.Context()))
+	for p := range uint64(exportedPartitions) {
+		put(1 + p) // The startup's cleanup runs in the background, and may have come after the deletion.
+	}
 	s.run("check data", 0, "share groups in 4 deleted partitions", " 0 problems")
 }
 
