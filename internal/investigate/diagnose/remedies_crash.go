@@ -55,10 +55,13 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 		heap, usual = jvmSize(2*h.HeapMax), jvmSize(h.HeapMax)
 	}
 	var file []string // assignments for server.properties
-	var later, laterUndo string
+	var later, laterUndo, kept string
 	wait := checkInterval
 	r.Title = "Start a broker that keeps dying with twice the heap."
 	for _, x := range t.expiries() {
+		if x.kind == evidence.ProducerEntries && x.now > 0 && x.now <= x.least {
+			kept = comments("Keep " + x.key + ": producer entries already expire after " + inWords(x.now) + ".")
+		}
 		// Skip expirations that cannot be lowered. Also skip consumer groups: shortening their retention loses
 		// committed offsets, so it is offered as a separate remedy. State that is small next to the producer entries
 		// did not fill the heap, so expiring it would add a risk without helping.
@@ -81,7 +84,7 @@ func (t *treatment) recoveryStart(r *Remedy, dead []evidence.Broker) {
 		t.recoveryStartStrimzi(r, heap, usual, file)
 		return
 	}
-	r.Command = comments("Begin with the broker that died last. On its machine, stop its service, and run as Kafka's user:")
+	r.Command = kept + comments("Begin with the broker that died last. On its machine, stop its service, and run as Kafka's user:")
 	r.Undo = comments("After " + inWords(wait) + ", return to the usual heap and settings:")
 	for _, assignment := range file {
 		r.Command, r.Undo = lines(r.Command, addProperty(assignment)), lines(r.Undo, dropProperty(assignment))

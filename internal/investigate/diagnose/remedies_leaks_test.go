@@ -149,6 +149,14 @@ func TestRecoveryExpiresOnlyLargeState(t *testing.T) {
 	wantRemedy(t, remedies(s, v), "R1-crash-loop", keyProducerExpiration, "!"+keyTransactionalExpiration)
 }
 
+func TestRecoveryNamesAnExpirationThatIsAlreadyShort(t *testing.T) {
+	s, v := illWithTwoLeaks()
+	v.Missing = []MissingBroker{{ID: 1}}
+	wantRemedy(t, remedies(s, v), "R1-crash-loop", keyProducerExpiration+"=", "!already expire")
+	s.Brokers[0].Configs = map[string]evidence.Value{keyProducerExpiration: {Value: "600000", Source: sourceCluster}}
+	wantRemedy(t, remedies(s, v), "R1-crash-loop", "!"+keyProducerExpiration+"=", "already expire after 10 minutes")
+}
+
 func TestQuotasNameBystanders(t *testing.T) {
 	s, v := ill("4.3")
 	s.Attributions = []evidence.Attribution{
