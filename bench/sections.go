@@ -199,12 +199,14 @@ func (b *bench) coordinatorSections() []section {
 			Section: results.Section{Name: "share", Title: "Share groups", Metrics: []results.Metric{rate, cpuEach},
 				About: "The rows count the records that the consumers of one share group get from one partition. Records have 100 B, in batches of 16 KiB. " +
 					"With the Java client's defaults, a consumer fetches about 500 records, and accepts them with its next request. Both brokers allow 2,000 records in flight, so further consumers wait. " +
+					"Kafka scans all batches within `fetch.max.bytes` for each fetch, so the last row lowers that from 50 MiB. " +
 					"The consumers cost little: they receive all bytes, but decode no records and send no heartbeats. Ottla always fsyncs acknowledgements. Kafka with fsync does so in `__share_group_state`."},
 			brokers: []results.Broker{results.Kafka, results.KafkaFsync, results.Ottla},
 			rows: []row{
-				{name: "1 consumer", load: b.shareGroup(1)},
-				{name: "10 consumers", load: b.shareGroup(10)},
-				{name: "50 consumers", load: b.shareGroup(50)},
+				{name: "1 consumer", load: b.shareGroup(1, javaFetchBytes)},
+				{name: "10 consumers", load: b.shareGroup(10, javaFetchBytes)},
+				{name: "50 consumers", load: b.shareGroup(50, javaFetchBytes)},
+				{name: "10 consumers, fetches of 1 MiB", load: b.shareGroup(10, 1<<20)},
 			},
 		},
 		{

@@ -18,9 +18,12 @@ import (
 	"ottla/bench/results"
 )
 
+// javaFetchBytes is the default of fetch.max.bytes in the Java client.
+const javaFetchBytes = 50 << 20
+
 // shareGroup returns a load in which the consumers of a share group read and accept the records of one partition. If
 // they reach its end early, another group continues the measurement.
-func (b *bench) shareGroup(consumers int) load {
+func (b *bench) shareGroup(consumers int, fetchBytes int32) load {
 	w := with(small, javaBatches, func(w *workload) { w.partitions, w.count = 1, 4_000_000 })
 	return func(ctx context.Context, k *bed.Broker) (results.Sample, error) {
 		topic, err := b.prepare(ctx, k, w)
@@ -35,6 +38,7 @@ func (b *bench) shareGroup(consumers int) load {
 			if err != nil {
 				return results.Sample{}, err
 			}
+			q.fetchBytes = fetchBytes
 			first, last, err := b.drain(ctx, k, q, consumers, left)
 			if err != nil {
 				return results.Sample{}, err
@@ -80,6 +84,7 @@ type queue struct {
 	group          string
 	topic          [16]byte
 	records        int64 // in the partition
+	fetchBytes     int32
 	received       atomic.Int64
 	started, empty chan struct{} // closed at the first and at the last record
 }
@@ -148,11 +153,11 @@ func (b *bench) drain(ctx context.Context, k *bed.Broker, q *queue, consumers in
 	return first, last, errors.Join(err, context.Cause(ctx))
 }
 
-// consume fetches with the defaults of Kafka's Java client until the connection fails. Like that client, it accepts the
-// records of each response with its next request. It does not decode them.
+// consume fetches with the other defaults of Kafka's Java client until the connection fails. Like that client, it
+// accepts the records of each response with its next request. It does not decode them.
 func (q *queue) consume(conn net.Conn, member string) (err error) {
 	request := &kmsg.ShareFetchRequest{
-		Version: 2, GroupID: &q.group, MemberID: &member, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20, MaxRecords: 500, BatchSize: 500,
+		Version: 2, GroupID: &q.group, MemberID: &member, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: q.fetchBytes, MaxRecords: 500, BatchSize: 500,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: q.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
 	}
 	next := &request.Topics[0].Partitions[0]
