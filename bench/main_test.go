@@ -49,7 +49,7 @@ func TestPlan(t *testing.T) {
 func TestOttlaOnly(t *testing.T) {
 	all := new(bench).sections()
 	got, err := ottlaOnly(all, "^[15]0 consumers")
-	if err != nil || len(got) != 1 || len(got[0].rows) != 2 || !slices.Equal(got[0].brokers, []results.Broker{results.Ottla}) {
+	if err != nil || len(got) != 1 || len(got[0].rows) != 3 || !slices.Equal(got[0].brokers, []results.Broker{results.Ottla}) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	if usesLibrdkafka(got[0]) || !usesLibrdkafka(all[0]) {
