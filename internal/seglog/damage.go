@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"sync"
@@ -127,6 +128,9 @@ func (l *Log) guardRead(name string, argument int64, run func() error) error {
 		err := run()
 		if errors.Is(err, ErrDamaged) {
 			err = run()
+		}
+		if err != nil && l.deleted.Load() { // DeleteLog discards buffers and renames files without waiting for readers.
+			return fmt.Errorf("%w: %s was deleted", ErrClosed, l.name)
 		}
 		return err
 	})

@@ -405,3 +405,28 @@ func TestHeldTailThatCannotBeWritten(t *testing.T) {
 	closeStore(t, s)
 	wantBatches(t, mem, 4)
 }
+
+// A read that began before the deletion finds neither the buffer nor a file. That is no failure of the disk.
+func TestReadOverlapsDeletion(t *testing.T) {
+	s := openStore(t, disk.NewMem())
+	l := openHeld(t, s)
+	appendHeld(t, l, 20)
+	if err := s.DeleteLog("t-0", l); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.Read(nil, 0, 1<<20, true); !errors.Is(err, ErrClosed) {
+		t.Errorf("Read: %v, want ErrClosed", err)
+	}
+	v, _, err := l.viewAt(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.s.release()
+	err = l.guardRead("search by time", 0, func() error {
+		_, _, err := scanTo(v.s, 0, v.limit, 0)
+		return err
+	})
+	if !errors.Is(err, ErrClosed) {
+		t.Errorf("search: %v, want ErrClosed", err)
+	}
+}
