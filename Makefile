@@ -4,6 +4,7 @@ export CGO_ENABLED ?= 0
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 FUZZTIME ?= 20000x
 CLUSTERTIME ?= 300
+QUEUESTIME ?= 30
 STORE ?= dir
 GROW ?= 3,6
 
@@ -20,14 +21,14 @@ test-long:
 	LONG_TESTS=1 $(GO) test -timeout 30m ./...
 
 # Packages without any concurrency are left out: it makes their tests ten times as slow, and could find nothing.
-SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|clientlog|internal/clients|test/model
+SEQUENTIAL := producer|group|diagnose|evidence|explain|logline|phrase|report|autopsy|lint|docs|config|logfile|logcheck|compact|txn|share|clientlog|internal/clients|test/model
 # make lint runs vet. Many tests wait for timers, so a third package keeps two cores busy.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -p $$(($$(nproc) + 1)) -timeout 30m $$($(GO) list ./... | grep -vE '/($(SEQUENTIAL))$$')
 # These tests repeat one workload with a fault at each step, or compare long histories with a model. They take a third of the time, so only
 # race-long has them.
 LOOPS := AtEveryOperation|^Test(CorruptStore|FlippedBits|Model|AgainstHistory|TransactionsAgainstLog|TransactionCrashes|PendingOffsetsOnDisk)$$
 LOOPS := $(LOOPS)|^Test(FlippedBitsOnAVolume|LostFiles|CheckFindsDamage|DamagedStore|AcceptLoss|ExportOfDamagedStore|MarksFollowTheAge)$$
-LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
+LOOPS := $(LOOPS)|^Test(SharedWalk|VolumeHistories|QueueHistories|CompactedTransactions|CompactionFailures|DyingDisk|DamagedLocalCopy)$$
 LOOPS := $(LOOPS)|^TestUpgrade(Command|Owner)Interrupted$$
 # These check a bound on memory or size with very large inputs, which the race detector makes ten times as slow.
 LOOPS := $(LOOPS)|^Test(ReplayOfAThousandClusters|FetchAsksForMemory|TailsEndAtTheEnd|LogsStayBounded|DecodedBytesBoundAllocation)$$
@@ -84,6 +85,20 @@ through: build
 cluster: build
 	$(GO) run ./test/txncheck -ottla bin/ottla -store $(STORE) -others -grow=$(GROW) -partitions 6 -pause 50ms -values 1000000 \
 		-for $(CLUSTERTIME)s -kill-every 4s $(CLUSTER)
+
+# Share groups under faults, on one broker and on a growing cluster at the same time. STORE, GROW and CLUSTER are as above.
+.PHONY: queues queues-single queues-cluster
+SHARECHECK = bin/.cache/sharecheck -ottla bin/ottla -for $(QUEUESTIME)s
+
+queues: build
+	$(GO) build -o bin/.cache/sharecheck ./test/sharecheck
+	$(MAKE) --jobs=2 --output-sync --no-print-directory queues-single queues-cluster
+
+queues-single:
+	$(SHARECHECK) -kill-every 6s
+
+queues-cluster:
+	$(SHARECHECK) -kill-every 3s -store $(STORE) -grow=$(GROW) -partitions 6 $(CLUSTER)
 
 # Takeovers, the size of the local copy and uploads on a store with the latency of S3; fails if a limit is missed. It needs an
 # idle machine and up to 60 GB of disk. REACH="latency" or REACH="-partitions 1000 upload" runs others: see test/cluster/reach.

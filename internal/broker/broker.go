@@ -36,6 +36,8 @@ const (
 	FetchBytesMaxDefault = 55 << 20
 	// FetchSessionSlotsDefault is Kafka's default of max.incremental.fetch.session.cache.slots.
 	FetchSessionSlotsDefault = 1000
+	// ShareSessionsMaxDefault is Kafka's default of group.share.max.share.sessions.
+	ShareSessionsMaxDefault = 2000
 )
 
 // Limits are what an operator may set; a zero field means its default.
@@ -43,6 +45,7 @@ type Limits struct {
 	FetchBytesMax     int32 // fetch.max.bytes: the most record bytes in one answer
 	FetchSessionSlots int   // max.incremental.fetch.session.cache.slots; below 0: none
 	TelemetryBytesMax int32 // telemetry.max.bytes: the most bytes of metrics in one push
+	ShareSessionsMax  int   // group.share.max.share.sessions
 }
 
 // Options say what a broker serves and who it says it is.
@@ -67,6 +70,9 @@ type Options struct {
 	Advertised func(listener string) (host string, port int32)
 	// AutoCreate says whether auto.create.topics.enable is in force now. Nil: never.
 	AutoCreate func() bool
+	// ShareLockDuration returns a group's share.record.lock.duration.ms, which even a front without homes reports to
+	// clients. Nil means Kafka's default.
+	ShareLockDuration func(group string) time.Duration
 	// Quotas are the limits of clients; nil: there are none yet.
 	Quotas *quota.Manager
 	// OtherSettings returns the configuration that a standby was started with, or false if id is not one. It is set
@@ -96,6 +102,7 @@ type Broker struct {
 	home             *openHome     // Options.Home; nil in a front
 	homes            homeList      // includes home
 	idCalls          chan struct{} // a semaphore; see idCallsMax
+	shareSessions    *shareSessions
 	forwardedDecoder func() (*wire.Decoder, error)
 
 	featureChange iolock.Mutex // held by updateFeatures
@@ -113,8 +120,14 @@ func New(o Options) *Broker {
 	if o.Limits.TelemetryBytesMax <= 0 {
 		o.Limits.TelemetryBytesMax = TelemetryBytesMaxDefault
 	}
+	if o.Limits.ShareSessionsMax <= 0 {
+		o.Limits.ShareSessionsMax = ShareSessionsMaxDefault
+	}
 	if o.AutoCreate == nil {
 		o.AutoCreate = func() bool { return false }
+	}
+	if o.ShareLockDuration == nil {
+		o.ShareLockDuration = func(string) time.Duration { return 30 * time.Second }
 	}
 	if o.Quotas == nil {
 		o.Quotas = quota.NewManager(nil)
@@ -133,6 +146,7 @@ func New(o Options) *Broker {
 		telemetry: newTelemetry(),
 		idCalls:   make(chan struct{}, idCallsMax),
 	}
+	b.shareSessions = newShareSessions(o.Limits.ShareSessionsMax, o.Metrics)
 	b.forwardedDecoder = sync.OnceValues(b.newForwardedDecoder)
 	if o.Home != nil {
 		b.home = b.homes.add(o.Home)
@@ -154,6 +168,8 @@ func (b *Broker) has(n need) bool {
 		return b.home == nil || b.home.Groups != nil
 	case needsTransactions:
 		return b.home == nil || b.home.Transactions != nil
+	case needsShares:
+		return b.home == nil || b.home.Groups != nil && b.home.Queues != nil
 	case needsLogins:
 		return b.o.Logins != nil
 	}
@@ -178,9 +194,9 @@ func (b *Broker) Handle(ctx context.Context, r *wire.Request) wire.Reply {
 	if b.o.Cluster != nil {
 		reply = b.handleInFront(ctx, &a, r)
 	} else {
-		reply = b.loggingChanges(r, b.withOwnershipCheck(r, a.handle(b, ctx, r)))
+		reply = b.loggingChanges(r, b.withOwnershipCheck(r, a.check, a.handle(b, ctx, r)))
 	}
-	return b.throttled(r, reply, time.Since(r.Received)-visitOf(r).waited())
+	return b.throttled(r, a.quota, reply, time.Since(r.Received)-visitOf(r).waited())
 }
 
 // replyFunc is a reply that is computed on the connection's writer.

@@ -23,13 +23,13 @@ import (
 // redirectCode returns the error code of a broker that lacks the home for a request, or 0 if the request needs none.
 func redirectCode(a api, req kmsg.Request) int16 {
 	switch a.name {
-	case "Produce", "Fetch", "ListOffsets", "DeleteRecords", "OffsetForLeaderEpoch", "WriteTxnMarkers", "DescribeProducers":
+	case "Produce", "Fetch", "ListOffsets", "DeleteRecords", "OffsetForLeaderEpoch", "WriteTxnMarkers", "DescribeProducers", "ShareFetch":
 		return codeNotLeaderOrFollower
-	case "ListGroups":
+	case "ListGroups", "ShareAcknowledge": // The latter's test case has no session.
 		return codeNone
 	}
 	id, _ := req.(*kmsg.InitProducerIDRequest)
-	if a.needs == needsGroups || a.needs == needsTransactions || a.name == "DescribeTransactions" || id != nil && id.TransactionalID != nil {
+	if a.needs == needsGroups || a.needs == needsShares || a.needs == needsTransactions || a.name == "DescribeTransactions" || id != nil && id.TransactionalID != nil {
 		return codeNotCoordinator
 	}
 	return codeNone

@@ -14,8 +14,8 @@ import (
 	"ottla/internal/statelog"
 )
 
-// newGroups is the coordinator of a stack, on a store of its own, and what closes that.
-func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metrics) (*coordinator.Coordinator, func() error) {
+// newGroups returns the coordinator of a stack and its cold store.
+func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metrics) (*coordinator.Coordinator, *coldstate.Store) {
 	tb.Helper()
 	if err := fs.MkdirAll(stackDir + "/groups"); err != nil {
 		tb.Fatal(err)
@@ -29,6 +29,7 @@ func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metri
 		SessionTimeoutMin: 6 * time.Second, SessionTimeoutMax: 30 * time.Minute, MembersMax: 20, MetadataBytesMax: 1 << 20,
 		ConsumerSessionTimeout: 45 * time.Second, ConsumerHeartbeatInterval: 5 * time.Second, ConsumerMembersMax: 20,
 		ConsumerAssignors: []string{"uniform", "range"}, MigrationPolicy: "bidirectional",
+		ShareSessionTimeout: 45 * time.Second, ShareHeartbeatInterval: 5 * time.Second,
 	}
 	c := coordinator.New(coordinator.Options{
 		Topic: statelog.Topic{
@@ -49,10 +50,11 @@ func newGroups(tb testing.TB, fs disk.FS, cat *catalog.Catalog, m *metrics.Metri
 		Topics:  func() group.Topics { return stackTopics{cat} },
 		Config:  func(string) *group.Config { return cfg },
 		Offsets: coordinator.OffsetsConfig{RetentionMillis: 1 << 40, RetentionCheckMillis: 600_000, MetadataBytesMax: 4096},
+		Shares:  new(startOffsets),
 		Metrics: m.Groups,
 	})
 	c.Start()
-	return c, store.Close
+	return c, store
 }
 
 // stackTopics shows the catalog to groups. Its revision counts topics, which is enough where none is deleted and made again.

@@ -13,6 +13,7 @@ import (
 	"ottla/internal/cluster/layout"
 	"ottla/internal/coordinator"
 	"ottla/internal/pidstore"
+	"ottla/internal/sharestate"
 	"ottla/internal/sources"
 	"ottla/internal/transactor"
 	"ottla/internal/wire"
@@ -29,6 +30,8 @@ type Home struct {
 	// Groups.
 	Groups       *coordinator.Coordinator
 	Transactions *transactor.Coordinator
+	// Queues hosts the share partitions. It may be nil only in Options.Home, which then offers no share groups.
+	Queues *sharestate.Manager
 	// Sources tracks which client created each producer. nil disables that, and the quota on new producers.
 	Sources sources.Tracker
 	// Report returns the statistics of the top sources in the whole cluster. It is used only in volume 0, with Sources.
@@ -36,6 +39,16 @@ type Home struct {
 	// Confirm returns nil if this broker still owned the volume at a moment after the call. It is nil on a single
 	// broker.
 	Confirm func(context.Context) error
+}
+
+// TopicDeleted removes the state that groups have for a topic, after the home's catalog has deleted it.
+func (h *Home) TopicDeleted(name string, id [16]byte) {
+	if h.Groups != nil {
+		h.Groups.TopicDeleted(name, id)
+	}
+	if h.Queues != nil {
+		h.Queues.TopicDeleted(id)
+	}
 }
 
 // openHome is a home together with the requests that use it.

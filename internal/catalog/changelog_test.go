@@ -31,6 +31,9 @@ func testChanges() []change {
 		{kind: kindTable, count: int32(TableUsers), settings: []setting{{key: "bob", removed: true}}},
 		{kind: kindProducerBlock, pid: 1 << 40, end: 1<<40 + 1000, age: 3},
 		{kind: kindProducerBlock, pid: 1 << 41, end: 1<<41 + 1000, age: 100},
+		{kind: kindShareGroups},
+		{kind: kindStateTopic, id: id1},
+		{kind: kindStateTopic, id: id2},
 		{kind: kindTopicDeleted, id: id2},
 		{kind: kindCounters, num: 50},
 		{kind: kindIssueMarks, marks: []pidstore.IssueMark{{PID: 1 << 40, Age: 3}}},
@@ -131,7 +134,7 @@ func TestDamageOnAVolume(t *testing.T) {
 
 func TestNewerFormatRefuses(t *testing.T) {
 	b := logBytes(t, nil)
-	binary.BigEndian.PutUint32(b[8:], formatVersion+1)
+	binary.BigEndian.PutUint32(b[8:], formatMax+1)
 	binary.BigEndian.PutUint32(b[20:], crc32.Checksum(b[:20], crcTable))
 	if _, err := parseChangeLog(b); !errors.Is(err, ErrNewerFormat) {
 		t.Fatalf("got %v", err)

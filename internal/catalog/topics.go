@@ -123,6 +123,9 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if s.byName[spec.Name] != nil {
 		return change{}, Refuse(ErrTopicExists, "Topic '%s' already exists.", spec.Name)
 	}
+	if IsStateTopic(spec.Name) {
+		return change{}, Refuse(ErrInvalidTopicName, "Topic name '%s' is reserved for the state of share groups.", spec.Name)
+	}
 	if other, found := s.collision[collisionKey(spec.Name)]; found {
 		return change{}, Refuse(ErrInvalidTopicName, "Topic '%s' collides with existing topic: %s", spec.Name, other)
 	}
@@ -156,9 +159,10 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if n := c.replicasOf(spec); n > 1 {
 		settings[replicasKey] = strconv.Itoa(n)
 	}
+	first := c.former.firstNumber(spec.Name, max(s.nextNum, c.numFloor), s.share.Modulus)
 	return change{
 		kind: kindTopicCreated, name: spec.Name, id: newID(),
-		num: max(s.nextNum, c.numFloor), count: count, pid: c.createdPID(s), settings: settingsOf(settings),
+		num: first, count: count, pid: c.createdPID(s), settings: settingsOf(settings),
 	}, nil
 }
 
@@ -312,6 +316,15 @@ func (c *Catalog) publishLocked(x *change) {
 		t := *c.live.byID[x.id]
 		t.ranges = t.ranges.with(x)
 		c.addPartitionsLocked(&t, t.ranges[len(t.ranges)-1:])
+		if t.state != nil {
+			c.extendStateLocked(&t)
+		}
+		c.putLocked(&t)
+	case kindShareGroups:
+		c.shareGroups.Store(true)
+	case kindStateTopic:
+		t := *c.live.byID[x.id]
+		c.extendStateLocked(&t)
 		c.putLocked(&t)
 	case kindTopicConfig:
 		t := *c.live.byID[x.id]
@@ -323,11 +336,19 @@ func (c *Catalog) publishLocked(x *change) {
 	case kindGroupConfig:
 		c.publishGroupConfig(x)
 	case kindTopicDeleted:
+		c.former.add(c.live.byID[x.id])
 		c.startDeletionLocked(c.live.byID[x.id])
 	case kindTopicPurged:
 		c.live.deletions.remove(x.id)
 	case kindProducerBlock, kindIssueMarks:
 		c.storeIDs(c.committer.write.staged)
+	}
+}
+
+// attachLocked creates the live partitions of a topic that existed before Attach, and those of its state topic.
+func (c *Catalog) attachLocked(topic *Topic) {
+	for t := range topic.withState {
+		c.addPartitionsLocked(t, t.ranges)
 	}
 }
 
@@ -352,7 +373,7 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 		Topic: t.Name, Index: index, TopicID: t.ID, Num: num, CreatedPID: createdPID,
 		Logs: c.live.logs, Producers: c.live.producers, Settings: t.settings, LeaderEpoch: c.Run(),
 		Unclean: c.live.unclean, Metrics: c.o.Metrics, LoadSlots: c.loads,
-		HoldTombstones: IsInternal(t.Name),
+		HoldTombstones: t.Internal,
 	})
 }
 

@@ -35,20 +35,22 @@ var imports = map[string][]string{
 	"journal":     {"disk", "metrics"},
 	"logfile":     {"journal", "batch", "disk"},
 	"logcheck":    {"logfile", "journal", "batch", "disk"},
-	"inspect":     {"logcheck", "logfile", "seglog", "catalog", "coldstate", "pidstore", "producer", "batch", "disk", "node", "layout"},
+	"inspect":     {"logcheck", "logfile", "seglog", "catalog", "coldstate", "pidstore", "producer", "batch", "disk", "node", "layout", "share", "sharestate"},
 	"compact":     {"logfile", "batch"},
 	"statelog":    {"partition", "seglog", "coldstate", "batch"},
 	"seglog":      {"logfile", "compact", "journal", "batch", "disk", "metrics"},
 	"partition":   {"batch", "producer", "pidstore", "coldstate", "seglog", "logfile", "compact", "metrics"},
 	"catalog":     {"layout", "batch", "partition", "pidstore", "seglog", "disk", "metrics"},
-	"group":       {},
-	"coordinator": {"group", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
+	"group":       {"share"},
+	"coordinator": {"group", "share", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
 	"txn":         {},
+	"share":       {},
+	"sharestate":  {"share", "partition", "pidstore", "seglog", "statelog", "coldstate", "batch", "metrics"},
 	"acl":         {},
 	"login":       {"certs", "metrics"},
 	"certs":       {"userfile"},
 	"transactor":  {"sources", "txn", "partition", "pidstore", "producer", "seglog", "statelog", "coldstate", "batch", "metrics"},
-	"broker":      {"layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
+	"broker":      {"layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "share", "sharestate", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
 	"server":      {"wire", "metrics"},
 	"sim":         {"*"},
 	"node":        {"*"},
@@ -74,7 +76,7 @@ var imports = map[string][]string{
 	"layout":      {},
 	"control":     {"layout", "peers", "member", "catalog", "broker"},
 	"quota":       {},
-	"query":       {"batch", "sources"},
+	"query":       {"batch", "share", "sources"},
 	"console":     {"query", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
@@ -97,7 +99,7 @@ var osFileCalls = []string{"Open", "OpenFile", "Create", "Remove", "RemoveAll", 
 
 func bans() []ban {
 	pure := func(path string, test bool) bool {
-		return !test && (strings.Contains(path, "internal/producer/") || strings.Contains(path, "internal/batch/") || strings.Contains(path, "internal/group/") || strings.Contains(path, "internal/txn/") ||
+		return !test && (strings.Contains(path, "internal/producer/") || strings.Contains(path, "internal/batch/") || strings.Contains(path, "internal/group/") || strings.Contains(path, "internal/txn/") || strings.Contains(path, "internal/share/") ||
 			strings.Contains(path, "internal/investigate/diagnose/") || strings.Contains(path, "internal/investigate/evidence/"))
 	}
 	everywhere := func(string, bool) bool { return true }

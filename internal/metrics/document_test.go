@@ -42,6 +42,7 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Cold store of producers", "cold_", "This key-value store on disk holds all producer entries."},
 	{"Consumer groups", "group_", ""},
 	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
+	{"Share groups", "share_", "A *share partition* is the state of one group on one partition. A record is *in flight* from its delivery until it is acknowledged. It is *abandoned* if its lock expires or its session ends first."},
 	{"Transactions", "transaction_", ""},
 	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
 	{"Cluster", "catalog_ cluster_ controller_ peer_ store_ volumes_", "Only brokers that [share a store](cluster.md) export these."},
@@ -150,7 +151,7 @@ func document(t *testing.T) string {
 	for i, s := range sections {
 		page += "\n" + strings.TrimSpace("## "+s.title+"\n\n"+s.about) + "\n\n| Name | Type | Labels | Description |\n|---|---|---|---|\n" + rows[i]
 	}
-	page += "\n## Values of the label api\n\nEach API that the broker serves has its own value, and ~other~ is for unknown API keys. For some APIs, ~ottla_request_seconds~ appears only with their first request.\n\n" + codeList(labelValues(families["ottla_requests_total"])["api"], ",\n") + ".\n"
+	page += "\n## Values of the label api\n\nEach API that the broker serves has its name in the Kafka protocol as its value, such as ~Produce~ or ~InitProducerId~.\n~other~ is for unknown API keys. For some APIs, ~ottla_request_seconds~ appears only with their first request.\n"
 	page += "\n## Go runtime and process\n\nThese are the standard metrics of the Prometheus client for Go. ~/metrics~ has their types and descriptions.\n\n" + codeList(standard, ",\n") + ".\n"
 	return strings.ReplaceAll(page, "~", "`")
 }

@@ -89,6 +89,7 @@ type Node struct {
 
 func newFront(o Options) *Node {
 	n := &Node{dir: o.Config.Text("log.dirs"), version: o.Version, listen: o.Listen, started: time.Now(), metrics: metrics.New()}
+	broker.AddSeries(n.metrics.Server)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -182,9 +183,12 @@ func (n *Node) brokerOptions(a *access) broker.Options {
 			FetchBytesMax:     int32(n.config.Int("fetch.max.bytes")),
 			FetchSessionSlots: fetchSessions(n.config),
 			TelemetryBytesMax: int32(n.config.Int("telemetry.max.bytes")),
+			ShareSessionsMax:  int(n.config.Int("group.share.max.share.sessions")),
 		},
 		Metrics: n.metrics, Logger: n.logger,
 	}
+	lock := lockDurationSetting(n.config)
+	o.ShareLockDuration = func(group string) time.Duration { return lock.millis(a.catalog.GroupOverrides(group)) }
 	switch {
 	case n.cluster != nil:
 		o.Layout = n.cluster.follower.Layout

@@ -2,10 +2,8 @@ package main
 
 // rule describes how to switch off one rule, and the test that must notice. Paths are relative to internal.
 type rule struct {
-	name string // the parts of one rule start with the same number
-	// old must occur once in file, and is replaced by patched. There, OLD stands for old, and OFF for a condition that
-	// holds if the rule is switched off.
-	file, old, patched string
+	name               string // the parts of one rule start with the same number
+	file, old, patched string // see patched.Patch
 	pkg, test          string
 	damage             string // a regular expression for the test's report, so that a crash or a timeout does not count
 }
@@ -148,5 +146,23 @@ var rules = []rule{
 		old:     "err != nil || len(volumes) == 1",
 		patched: "OLD || OFF",
 		pkg:     "cli", test: "TestExportUnderTransactions", damage: "a transaction is torn",
+	},
+	{
+		name: "share: an acknowledgement waits for its state", file: "broker/79_share_acknowledge.go",
+		old:     "f.setAckError(p, p.receipt.Wait(ctx))",
+		patched: "if !OFF { OLD }",
+		pkg:     "sim", test: "TestAcknowledgementAwaitsItsState", damage: "is delivered again",
+	},
+	{
+		name: "share: a delivery needs an ownership check", file: "broker/share_request.go",
+		old:     "case p.moved:",
+		patched: "case p.moved, OFF:",
+		pkg:     "sim", test: "TestFormerOwnerDeliversNothing", damage: "is delivered again",
+	},
+	{
+		name: "share: start offsets need an ownership check", file: "node/queuecalls.go",
+		old:     "h.volume == nil",
+		patched: "OLD || OFF",
+		pkg:     "sim", test: "TestShareOffsetsNeedOwnership", damage: "without an ownership check",
 	},
 }

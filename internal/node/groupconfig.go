@@ -1,0 +1,144 @@
+package node
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/config"
+	"ottla/internal/group"
+	"ottla/internal/share"
+)
+
+// groupMetadataBytesMax limits the protocol metadata and the assignment of one member. Kafka's only limit is the size
+// of a message. Kafka Streams with thousands of tasks needs some hundred KiB.
+const groupMetadataBytesMax = 1 << 20
+
+// groupSetting is a numeric group configuration, with this broker's default and bounds.
+type groupSetting struct {
+	name           string
+	def, low, high int64
+}
+
+// newGroupSetting returns the setting whose default and bounds are the given broker keys.
+func newGroupSetting(c *config.Config, def, low, high string) groupSetting {
+	return groupSetting{strings.TrimPrefix(def, "group."), c.Int(def), c.Int(low), c.Int(high)}
+}
+
+func lockDurationSetting(c *config.Config) groupSetting {
+	return newGroupSetting(c, "group.share.record.lock.duration.ms",
+		"group.share.min.record.lock.duration.ms", "group.share.max.record.lock.duration.ms")
+}
+
+// parse returns the number in text, or the default. The bounds may have changed since the text was stored, so the
+// nearest allowed value applies, as in Kafka.
+func (s groupSetting) parse(text string) int64 {
+	if text != "" { // An error would be allocated for each request.
+		if n, err := strconv.ParseInt(text, 10, 32); err == nil {
+			return min(max(n, s.low), s.high)
+		}
+	}
+	return s.def
+}
+
+func (s groupSetting) count(overrides map[string]string) int { return int(s.parse(overrides[s.name])) }
+
+func (s groupSetting) millis(overrides map[string]string) time.Duration {
+	return time.Duration(s.count(overrides)) * time.Millisecond
+}
+
+// SetGroupConfig sets a configuration key of a group on a single broker.
+func (n *Node) SetGroupConfig(groupID, key, value string) error {
+	errs := n.catalog.IncrementalAlterConfigs([]catalog.ResourceChange{{
+		Type: catalog.ResourceGroup, Name: groupID, Changes: []catalog.ConfigChange{{Name: key, Op: catalog.OpSet, Value: &value}},
+	}}, false)
+	if errs[0] != nil {
+		return fmt.Errorf("group %s: %w", groupID, errs[0])
+	}
+	return nil
+}
+
+// latestCatalog returns the front's catalog if that is ahead of the home's. A client's change is confirmed when the
+// fronts have it, which can be one commit before a home has stored it.
+func (h *home) latestCatalog() *catalog.Catalog {
+	if h.front != nil && h.front.catalog.Revision() > h.catalog.Revision() {
+		return h.front.catalog
+	}
+	return h.catalog
+}
+
+// configOfGroups returns a function that returns the current settings for the membership of a group.
+func (h *home) configOfGroups() func(groupID string) *group.Config {
+	session := newGroupSetting(h.config, "group.consumer.session.timeout.ms",
+		"group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms")
+	heartbeat := newGroupSetting(h.config, "group.consumer.heartbeat.interval.ms",
+		"group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms")
+	assignment := groupSetting{name: "consumer.assignment.interval.ms", high: math.MaxInt32}
+	shareSession := newGroupSetting(h.config, "group.share.session.timeout.ms",
+		"group.share.min.session.timeout.ms", "group.share.max.session.timeout.ms")
+	shareHeartbeat := newGroupSetting(h.config, "group.share.heartbeat.interval.ms",
+		"group.share.min.heartbeat.interval.ms", "group.share.max.heartbeat.interval.ms")
+	shareAssignment := newGroupSetting(h.config, "group.share.assignment.interval.ms",
+		"group.share.min.assignment.interval.ms", "group.share.max.assignment.interval.ms")
+	general := h.groupConfig()
+	return func(groupID string) *group.Config {
+		latest := h.latestCatalog()
+		overrides, dynamic := latest.GroupOverrides(groupID), shareAssignment
+		dynamic.def = dynamic.parse(latest.BrokerValue(shareAssignmentInterval))
+		if overrides == nil && dynamic == shareAssignment {
+			return general
+		}
+		own := *general
+		own.ConsumerSessionTimeout, own.ShareSessionTimeout = session.millis(overrides), shareSession.millis(overrides)
+		own.ConsumerHeartbeatInterval, own.ShareHeartbeatInterval = heartbeat.millis(overrides), shareHeartbeat.millis(overrides)
+		own.ConsumerAssignmentInterval, own.ShareAssignmentInterval = assignment.millis(overrides), dynamic.millis(overrides)
+		return &own
+	}
+}
+
+// groupConfig returns the static settings of all groups.
+func (h *home) groupConfig() *group.Config {
+	millis := h.config.Millis
+	return &group.Config{
+		InitialRebalanceDelay:     millis("group.initial.rebalance.delay.ms"),
+		SessionTimeoutMin:         millis("group.min.session.timeout.ms"),
+		SessionTimeoutMax:         millis("group.max.session.timeout.ms"),
+		MembersMax:                int(h.config.Int("group.max.size")),
+		MetadataBytesMax:          groupMetadataBytesMax,
+		ConsumerSessionTimeout:    millis("group.consumer.session.timeout.ms"),
+		ConsumerHeartbeatInterval: millis("group.consumer.heartbeat.interval.ms"),
+		ConsumerMembersMax:        int(h.config.Int("group.consumer.max.size")),
+		ConsumerAssignors:         h.config.List("group.consumer.assignors"),
+		MigrationPolicy:           h.config.Text("group.consumer.migration.policy"),
+		ShareSessionTimeout:       millis("group.share.session.timeout.ms"),
+		ShareHeartbeatInterval:    millis("group.share.heartbeat.interval.ms"),
+		ShareAssignmentInterval:   millis(shareAssignmentInterval),
+		ShareMembersMax:           int(h.config.Int("group.share.max.size")),
+	}
+}
+
+// configOfQueues returns a function that returns the current settings for the deliveries of a share group.
+func (h *home) configOfQueues() func(groupID string) share.Config {
+	duration := lockDurationSetting(h.config)
+	deliveries := newGroupSetting(h.config, "group.share.delivery.count.limit",
+		"group.share.min.delivery.count.limit", "group.share.max.delivery.count.limit")
+	locks := newGroupSetting(h.config, "group.share.partition.max.record.locks",
+		"group.share.min.partition.max.record.locks", "group.share.max.partition.max.record.locks")
+	return func(groupID string) share.Config {
+		overrides := h.latestCatalog().GroupOverrides(groupID)
+		c := share.Config{
+			LockDuration: duration.millis(overrides), DeliveriesMax: deliveries.count(overrides), LocksMax: locks.count(overrides),
+			Renew:         overrides["share.renew.acknowledge.enable"] != "false",
+			ReadCommitted: overrides["share.isolation.level"] == "read_committed",
+		}
+		if reset := overrides["share.auto.offset.reset"]; reset == "earliest" {
+			c.Reset = share.ResetEarliest
+		} else if age, ok := catalog.ResetAge(reset); ok {
+			c.Reset, c.ResetAge = share.ResetByDuration, age
+		}
+		return c
+	}
+}

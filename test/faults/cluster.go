@@ -1,0 +1,252 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// cluster injects faults into brokers that share a store.
+type cluster struct {
+	*Servers
+	Load
+	random  *rand.Rand
+	direct  *kgo.Client // its seeds are the brokers, in order
+	volumes int
+	view    view     // the metadata before the current fault
+	victim  int      // the broker that the current fault hits
+	leaders []int    // the broker that last acknowledged a record, for each partition of the probe topic
+	left    []fault  // the faults still to inject before any fault is repeated
+	notes   []string // details of the current fault, for the output
+	outages map[string][]time.Duration
+}
+
+// fault is a kind of failure. Its function injects the failure, and returns how long clients could not write to all
+// partitions.
+type fault struct {
+	name                        string
+	do                          func(*cluster) (time.Duration, error)
+	needsStoreServer, needsGrow bool
+}
+
+const drainFault = "drain"
+
+func faults() []fault {
+	return []fault{
+		{name: "kill", do: (*cluster).killVictim},
+		{name: "kill-all", do: (*cluster).killAll},
+		{name: "kill-next", do: (*cluster).killNext},
+		{name: "stop", do: (*cluster).freeze},
+		{name: "terminate", do: (*cluster).terminate},
+		{name: "store", do: (*cluster).interruptStore, needsStoreServer: true},
+		{name: drainFault, do: (*cluster).drain, needsGrow: true},
+		{name: "cut-peers", do: (*cluster).cutPeers, needsGrow: true},
+		{name: "isolate", do: (*cluster).isolate, needsGrow: true},
+		{name: "cut-store", do: (*cluster).cutStore, needsStoreServer: true, needsGrow: true},
+	}
+}
+
+// check returns an error if the options do not allow the fault.
+func (f fault) check(o Options) error {
+	switch {
+	case f.needsStoreServer && !o.hasStoreServer():
+		return errors.New("-fault " + f.name + " needs -store s3 or delayed")
+	case f.needsGrow && len(o.Grow) == 0:
+		return errors.New("-fault " + f.name + " needs -grow")
+	}
+	return nil
+}
+
+func faultNames() (names []string) {
+	for _, f := range faults() {
+		names = append(names, f.name)
+	}
+	return names
+}
+
+func (c *cluster) nextFault() fault {
+	if len(c.left) == 0 {
+		c.left = slices.DeleteFunc(faults(), func(f fault) bool {
+			return len(c.Only) > 0 && !slices.Contains(c.Only, f.name) || f.check(c.Options) != nil
+		})
+		c.random.Shuffle(len(c.left), func(i, k int) { c.left[i], c.left[k] = c.left[k], c.left[i] })
+	}
+	f := c.left[0]
+	c.left = c.left[1:]
+	return f
+}
+
+// injectIntoOwner injects the next fault into the owner of the only volume.
+func (c *cluster) injectIntoOwner() error {
+	if err := c.awaitWrites(); err != nil {
+		return err
+	}
+	c.victim = c.leaders[0]
+	c.view = view{controller: c.victim, leaders: c.leaders}
+	return c.inject(c.nextFault())
+}
+
+// inject injects a fault, and returns when it has ended and clients can write again.
+func (c *cluster) inject(f fault) error {
+	line := fmt.Sprintf("%s %-9s %s", time.Now().Format("15:04:05.000"), f.name, brokerName(c.victim))
+	if c.victim == c.view.controller {
+		line += " (controller)"
+	}
+	outage, err := f.do(c)
+	line, c.notes = line+strings.Join(c.notes, ""), nil
+	if err != nil {
+		return fmt.Errorf("%s: %w", line, err)
+	}
+	c.outages[f.name] = append(c.outages[f.name], outage)
+	fmt.Fprintf(c.Out, "%s: leaders %s, then %s; clients could write after %.2f s\n",
+		line, digits(c.view.leaders), digits(c.leaders), outage.Seconds())
+	return nil
+}
+
+func (c *cluster) note(format string, args ...any) {
+	c.notes = append(c.notes, ", "+fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) upTo(limit time.Duration) time.Duration {
+	return time.Duration(c.random.Int64N(int64(limit)))
+}
+
+// summarize prints how long clients could not write.
+func (c *cluster) summarize() {
+	for _, name := range faultNames() {
+		if all := c.outages[name]; len(all) > 0 {
+			slices.Sort(all)
+			fmt.Fprintf(c.Out, "%-9s %2d times; clients could write after %.2f s in the median, %.2f s at most\n",
+				name, len(all), all[len(all)/2].Seconds(), all[len(all)-1].Seconds())
+		}
+	}
+}
+
+// killVictim kills the victim. In half of the cases it restarts the broker immediately, as a supervisor would.
+func (c *cluster) killVictim() (outage time.Duration, err error) {
+	dead := c.victim
+	began := time.Now()
+	if err := c.kill(dead); err != nil {
+		return 0, err
+	}
+	if c.random.IntN(2) == 0 {
+		c.note("restarted immediately")
+		if err := c.restart(dead); err != nil {
+			return 0, err
+		}
+		return c.outage(began)
+	}
+	outage, err = c.outage(began)
+	return outage, errors.Join(err, c.restart(dead))
+}
+
+// killAll kills all brokers together. The outage is measured from their restart.
+func (c *cluster) killAll() (time.Duration, error) {
+	all := c.random.Perm(len(c.Brokers))
+	if err := c.kill(all...); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	if err := c.restart(all...); err != nil {
+		return 0, err
+	}
+	return c.outage(began)
+}
+
+// killNext kills the victim, and a second one at about the time of the takeover. The outage is measured from
+// the second kill.
+func (c *cluster) killNext() (outage time.Duration, err error) {
+	const takeOver = 1500 * time.Millisecond
+	first := c.victim
+	if err := c.kill(first); err != nil {
+		return 0, err
+	}
+	Wait(context.Background(), c.upTo(takeOver))
+	second := (first + 1 + c.random.IntN(len(c.Brokers)-1)) % len(c.Brokers)
+	c.note("%s was killed next", brokerName(second))
+	began := time.Now()
+	if err := c.kill(second); err != nil {
+		return 0, err
+	}
+	if len(c.Brokers) > 2 {
+		outage, err = c.outage(began)
+		return outage, errors.Join(err, c.restart(first, second))
+	}
+	if err := c.restart(first, second); err != nil {
+		return 0, err
+	}
+	return c.outage(began)
+}
+
+// freeze suspends the victim to simulate a hung machine.
+func (c *cluster) freeze() (time.Duration, error) {
+	if err := c.signal(c.victim, syscall.SIGSTOP); err != nil {
+		return 0, err
+	}
+	return c.outlast(func() error { return c.signal(c.victim, syscall.SIGCONT) })
+}
+
+// outlast ends a fault some time after other brokers have taken over. The victim then acts as a former owner.
+func (c *cluster) outlast(repair func() error) (time.Duration, error) {
+	const longer = 3 * time.Second
+	outage, err := c.outage(time.Now())
+	Wait(context.Background(), c.upTo(longer))
+	return outage, errors.Join(err, repair())
+}
+
+// terminate shuts the victim down with SIGTERM, and restarts it after the takeover.
+func (c *cluster) terminate() (outage time.Duration, err error) {
+	ended, began := c.victim, time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), startMax)
+	defer cancel()
+	b, stopped := c.cluster.Brokers[ended], make(chan error, 1)
+	go func() {
+		err := b.Stop(ctx)
+		c.exited(ended)
+		stopped <- err
+	}()
+	if err := c.awaitEnd(ended); err != nil {
+		return 0, err
+	}
+	outage, err = c.outage(began)
+	return outage, errors.Join(err, <-stopped, c.restart(ended))
+}
+
+// interruptStore kills the S3 server, and restarts it a little later. The outage is measured from the restart.
+func (c *cluster) interruptStore() (time.Duration, error) {
+	const down = 2 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), startMax)
+	defer cancel()
+	c.store.Kill()
+	Wait(ctx, down)
+	if err := c.store.Restart(ctx); err != nil {
+		return 0, err
+	}
+	return c.outage(time.Now())
+}
+
+// restart starts brokers that have exited. It first deletes the local data of some of them.
+func (c *cluster) restart(brokers ...int) (err error) {
+	for _, b := range brokers {
+		if c.random.IntN(3) == 0 {
+			c.note("%s has lost its local data", brokerName(b))
+			err = errors.Join(err, os.RemoveAll(c.cluster.Brokers[b].Data))
+		}
+		err = errors.Join(err, c.relaunch(b))
+	}
+	return err
+}
+
+// outage waits until clients can write to all partitions, and returns the time since began.
+func (c *cluster) outage(began time.Time) (time.Duration, error) {
+	err := c.awaitWrites()
+	return time.Since(began), err
+}
