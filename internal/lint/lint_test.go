@@ -45,6 +45,8 @@ var imports = map[string][]string{
 	"coordinator": {"group", "share", "partition", "seglog", "statelog", "coldstate", "batch", "producer", "metrics"},
 	"txn":         {},
 	"share":       {},
+	"migrate":     {},
+	"manager":     {"migrate"},
 	"sharestate":  {"share", "partition", "pidstore", "seglog", "statelog", "coldstate", "batch", "metrics"},
 	"acl":         {},
 	"login":       {"certs", "metrics"},

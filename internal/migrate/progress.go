@@ -1,0 +1,39 @@
+package migrate
+
+import "time"
+
+// Progress is a volume's report on one partition of a copy that has not ended.
+type Progress struct {
+	Topic     [16]byte `json:"topic"` // the id on this cluster
+	Partition int32    `json:"partition"`
+	// Loaded is false while the log is being recovered. The offsets are unknown then.
+	Loaded bool  `json:"loaded"`
+	Start  int64 `json:"start"`
+	End    int64 `json:"end"` // of the durable batches, without the markers that closing has added
+	Stable int64 `json:"stable"`
+
+	// Contact is the time of the last successful fetch, which returned the source's offsets. It is zero before the first.
+	Contact      time.Time `json:"contact,omitzero"`
+	SourceStart  int64     `json:"source_start"`
+	SourceStable int64     `json:"source_stable"`
+	SourceEnd    int64     `json:"source_end"`
+
+	Bytes   int64  `json:"bytes"` // copied since the volume was opened
+	Problem string `json:"problem,omitempty"`
+	// Diverged means that Problem is permanent. The copier retries after all others.
+	Diverged bool `json:"diverged,omitempty"`
+
+	// Closed means that the volume has stored the state Closing, appends nothing more, and has made everything durable.
+	// No transaction is open. Only then are the fields below set.
+	Closed              bool  `json:"closed,omitempty"`
+	AbortedTransactions int   `json:"aborted_transactions,omitempty"`
+	HighestProducerID   int64 `json:"highest_producer_id,omitempty"`
+}
+
+// Offset is a group's committed offset.
+type Offset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Metadata  []byte `json:"metadata,omitempty"`
+}

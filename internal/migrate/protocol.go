@@ -1,0 +1,116 @@
+// Package migrate defines the requests and the stored records of a copy from another cluster, the source.
+//
+// Package manager runs on the controller and decides what is copied. Package copier runs in each volume and copies the
+// batches. The commands and the console reach the manager through Do.
+package migrate
+
+import "time"
+
+// Operation is what a Request asks for.
+type Operation string
+
+// The operations. Each is safe to repeat.
+const (
+	Check  Operation = "check"
+	Start  Operation = "start"
+	Status Operation = "status"
+	Finish Operation = "finish"
+	Abort  Operation = "abort"
+	Forget Operation = "forget" // removes ended copies from the status
+)
+
+// Request is a command to the manager.
+type Request struct {
+	// ID is random. A request with a known ID waits for the result of the first one; see Response.Pending.
+	ID        string    `json:"id"`
+	Operation Operation `json:"operation"`
+	// Topics are regular expressions, each of which must match a whole name. Only Status may omit them.
+	Topics []string `json:"topics,omitempty"`
+	// Source is required for Check and Start. Status uses it to look at the source of a finished copy.
+	Source *Connection `json:"source,omitempty"`
+	// BytesPerSecond limits the reads from the source, for Check and Start. 0 is unlimited, and nil changes nothing.
+	BytesPerSecond *int64 `json:"bytes_per_second,omitempty"`
+	Force          bool   `json:"force,omitempty"` // Finish does not need the source
+	// Local makes Status respond without asking any source.
+	Local bool `json:"local,omitempty"`
+}
+
+// Connection specifies how to reach a source. It never refers to a file of the broker.
+type Connection struct {
+	Brokers  []string          `json:"brokers"`
+	Settings map[string]string `json:"settings,omitempty"` // not secret
+	Secrets  Secrets           `json:"secrets,omitempty"`
+}
+
+// Secrets are passwords, tokens and private keys, by the name of their setting.
+type Secrets map[string]string
+
+// String hides the values.
+func (Secrets) String() string { return "(secret)" }
+
+// Response is the result of a Request. Its JSON form is the output of the commands.
+type Response struct {
+	// Pending is set while the operation is running, and describes what it waits for. The client must then repeat the
+	// request. If it stops, the manager cancels the operation, but completes a cut-over that is already decided.
+	Pending string `json:"pending,omitempty"`
+	// Error is the reason why the operation failed. The other fields may give details.
+	Error string `json:"error,omitempty"`
+
+	Topics []Topic `json:"topics"`
+	// Copied and Skipped list groups, settings, ACLs, quotas and users. For Check, they are predictions.
+	Copied   []Item     `json:"copied,omitempty"`
+	Skipped  []Item     `json:"skipped,omitempty"`
+	Together []Together `json:"together,omitempty"`
+	Warnings []string   `json:"warnings,omitempty"`
+	// Estimate is set by Check, unless the sizes are unknown.
+	Estimate *Estimate `json:"estimate,omitempty"`
+	// CloseSource is set by Finish. These shell commands would make the source reject writes to the topics.
+	CloseSource []string `json:"close_source,omitempty"`
+}
+
+// Topic is the state of one topic's copy. A nil number is unknown.
+type Topic struct {
+	Name       string   `json:"name"`
+	Source     []string `json:"source"` // bootstrap addresses
+	State      State    `json:"state"`
+	Partitions int32    `json:"partitions"`
+	// Problem is the reason why the topic cannot be copied, has stopped, or makes no progress.
+	Problem string `json:"problem,omitempty"`
+	// Lag is the number of offsets up to the source's high watermarks, as of Contact, that are not copied.
+	Lag            *int64    `json:"lag"`
+	Contact        time.Time `json:"contact,omitzero"`
+	Offsets        *int64    `json:"offsets"`                // between the source's log starts and high watermarks
+	SourceBytes    *int64    `json:"source_bytes,omitempty"` // of one replica; only for Check
+	BytesPerSecond float64   `json:"bytes_per_second"`
+	SecondsLeft    *float64  `json:"seconds_left"`
+
+	Started time.Time `json:"started,omitzero"`
+	Ended   time.Time `json:"ended,omitzero"`
+	Forced  bool      `json:"forced,omitempty"`
+	// AbortedTransactions counts the transactions that were open when the copy ended, once for each partition.
+	AbortedTransactions int `json:"aborted_transactions,omitempty"`
+	// WrittenToSource is the number of offsets that the source has and a finished copy lacks.
+	WrittenToSource *int64 `json:"written_to_source"`
+}
+
+// Item is something other than records that is copied or skipped.
+type Item struct {
+	Kind   string `json:"kind"` // topic, setting, group, acl, quota, user or transaction
+	Name   string `json:"name"`
+	Reason string `json:"reason,omitempty"`
+}
+
+// Together is a set of topics that must move at the same time, because groups read several of them.
+type Together struct {
+	Groups  []string `json:"groups"`
+	Topics  []string `json:"topics"`
+	Missing []string `json:"missing,omitempty"` // the topics that are not selected
+}
+
+// Estimate is the expected duration of a copy.
+type Estimate struct {
+	Bytes          int64   `json:"bytes"`
+	BytesPerSecond float64 `json:"bytes_per_second"`
+	Measured       bool    `json:"measured"` // the rate is that of a short read, and not the limit
+	Seconds        float64 `json:"seconds"`
+}

@@ -1,0 +1,54 @@
+package migrate
+
+import "time"
+
+// State is the phase of a topic's copy. The values are stored.
+type State string
+
+// A copy goes from Copying, perhaps through Stopped, to Closing, and from there to Finished or Aborted. It never goes
+// back. Only in the last two states can clients write to the topic.
+const (
+	Copying  State = "copying"
+	Stopped  State = "stopped" // the source's log no longer continues the copy
+	Closing  State = "closing" // the end is decided; the volumes stop copying and abort open transactions
+	Finished State = "finished"
+	Aborted  State = "aborted"
+
+	// Ready and Blocked describe a topic that is not being copied yet. They are not stored.
+	Ready   State = "ready"
+	Blocked State = "blocked"
+)
+
+// Ended reports whether the topic accepts writes.
+func (s State) Ended() bool { return s == Finished || s == Aborted }
+
+// EpochMargin is the distance between the highest leader epoch of a source's topic, when its copy starts, and the
+// epochs of the copy. Copied batches keep their epochs, so to a client the move looks like one more change of leaders.
+const EpochMargin = 1_000_000
+
+// Record is what the catalog stores with a copied topic, as JSON. It has no secret.
+type Record struct {
+	State         State     `json:"state"`
+	Source        string    `json:"source"`          // the key of a Source
+	SourceTopicID string    `json:"source_topic_id"` // hexadecimal; empty if the source has no topic ids
+	Started       time.Time `json:"started"`
+	Problem       string    `json:"problem,omitempty"` // the reason for Stopped
+	// SourceEnd is the sum of the source's high watermarks at the time Contact. It gives the last known lag after a
+	// restart.
+	SourceEnd int64     `json:"source_end"`
+	Contact   time.Time `json:"contact,omitzero"`
+
+	Outcome State `json:"outcome,omitempty"` // the state after Closing
+	Forced  bool  `json:"forced,omitempty"`
+
+	Ended               time.Time `json:"ended,omitzero"`
+	CopiedEnd           int64     `json:"copied_end,omitempty"` // the sum of the offsets at which the copy ended
+	AbortedTransactions int       `json:"aborted_transactions,omitempty"`
+}
+
+// Source is what the catalog stores about a source, as JSON. Its secrets are removed when its last copy ends.
+type Source struct {
+	ClusterID      string     `json:"cluster_id"`
+	Connection     Connection `json:"connection"`
+	BytesPerSecond int64      `json:"bytes_per_second,omitempty"` // for all volumes together; 0 is unlimited
+}
