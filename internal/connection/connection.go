@@ -5,6 +5,7 @@
 package connection
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -42,6 +43,9 @@ type Settings struct {
 	origins            map[string]string // where each value was set, for error messages
 	sources            map[string]source // the precedence of each value
 	misspelt           []misspelt
+
+	portable   bool              // the settings come from FromPortable
+	identities []tls.Certificate // the client certificates of portable settings
 }
 
 // set stores a value, and reports whether its key is recognised. origin describes the setting in error messages.

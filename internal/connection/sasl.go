@@ -21,18 +21,9 @@ func (s *Settings) SASL() (sasl.Mechanism, error) {
 	if err != nil || !on {
 		return nil, err
 	}
-	var login userfile.JAAS
-	if text := s.values["sasl.jaas.config"]; text != "" {
-		if login, err = userfile.ParseJAAS(text); err != nil {
-			return nil, fmt.Errorf("%s: %w", s.origin("sasl.jaas.config"), err)
-		}
-	}
-	user, pass := login.Options["username"], login.Options["password"]
-	if v, ok := s.values[ownUser]; ok && (user == "" || !s.isAmbiguous(ownUser)) {
-		user = v
-	}
-	if v, ok := s.values[ownPass]; ok {
-		pass = v
+	login, user, pass, err := s.credentials()
+	if err != nil {
+		return nil, err
 	}
 	mechanism := strings.ToUpper(s.values["sasl.mechanism"])
 	if mechanism == "" {
@@ -61,6 +52,23 @@ func (s *Settings) SASL() (sasl.Mechanism, error) {
 	return nil, fmt.Errorf("%s: %s is not supported; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM", s.origin("sasl.mechanism"), shown(mechanism))
 }
 
+// credentials returns the JAAS entry, and the user and password after other keys have overridden its options.
+func (s *Settings) credentials() (login userfile.JAAS, user, pass string, err error) {
+	if text := s.values["sasl.jaas.config"]; text != "" {
+		if login, err = userfile.ParseJAAS(text); err != nil {
+			return login, "", "", fmt.Errorf("%s: %w", s.origin("sasl.jaas.config"), err)
+		}
+	}
+	user, pass = login.Options["username"], login.Options["password"]
+	if v, ok := s.values[ownUser]; ok && (user == "" || !s.isAmbiguous(ownUser)) {
+		user = v
+	}
+	if v, ok := s.values[ownPass]; ok {
+		pass = v
+	}
+	return login, user, pass, nil
+}
+
 // mechanismOf is the mechanism that only one login module has.
 func mechanismOf(module string) string {
 	switch module {
@@ -78,8 +86,9 @@ func (s *Settings) scram(user, pass string, login userfile.JAAS) scram.Auth {
 	return scram.Auth{User: user, Pass: pass, IsToken: strings.EqualFold(login.Options["tokenauth"], "true")}
 }
 
-// bearer takes a token as it is, as rpk does ("pass=token:..."), or from a file: URL, as Java does. It asks no token endpoint.
-func (s *Settings) bearer(pass string, login userfile.JAAS) (sasl.Mechanism, error) {
+// token returns the OAuth token, which is given directly, as in rpk ("pass=token:..."), or as a file: URL, as in Java.
+// It never calls a token endpoint.
+func (s *Settings) token(pass string) (string, error) {
 	token := s.values[ownToken]
 	if rest, ok := strings.CutPrefix(pass, "token:"); ok && token == "" {
 		token = rest
@@ -87,16 +96,24 @@ func (s *Settings) bearer(pass string, login userfile.JAAS) (sasl.Mechanism, err
 	if endpoint := s.values["sasl.oauthbearer.token.endpoint.url"]; endpoint != "" && token == "" {
 		u, err := url.Parse(endpoint)
 		if err != nil || u.Scheme != "file" {
-			return nil, errors.New("OAUTHBEARER: remote token endpoints are not supported; fetch a token and pass it with -X token=TOKEN, or use the file: URL of a token file")
+			return "", errors.New("OAUTHBEARER: remote token endpoints are not supported; fetch a token and pass it with -X token=TOKEN, or use the file: URL of a token file")
 		}
 		b, err := readText(u.Path)
 		if err != nil {
-			return nil, fmt.Errorf("OAUTHBEARER: %w", err)
+			return "", fmt.Errorf("OAUTHBEARER: %w", err)
 		}
 		token = strings.TrimSpace(string(b))
 	}
 	if token == "" {
-		return nil, errors.New("OAUTHBEARER requires a token; pass -X token=TOKEN")
+		return "", errors.New("OAUTHBEARER requires a token; pass -X token=TOKEN")
+	}
+	return token, nil
+}
+
+func (s *Settings) bearer(pass string, login userfile.JAAS) (sasl.Mechanism, error) {
+	token, err := s.token(pass)
+	if err != nil {
+		return nil, err
 	}
 	extensions := map[string]string{}
 	for option, value := range login.Options {
@@ -117,6 +134,9 @@ func (s *Settings) aws(login userfile.JAAS) (sasl.Mechanism, error) {
 	a := aws.Auth{AccessKey: s.values[ownAWSKey], SecretKey: s.values[ownAWSSecret], SessionToken: s.values[ownAWSToken], UserAgent: "ottla"}
 	if a.AccessKey == "" || a.SecretKey == "" {
 		return nil, errors.New("AWS_MSK_IAM requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment")
+	}
+	if s.portable {
+		return regionFromHost{a.AsManagedStreamingIAMMechanism()}, nil
 	}
 	return a.AsManagedStreamingIAMMechanism(), nil
 }

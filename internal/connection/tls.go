@@ -25,8 +25,15 @@ func (s *Settings) TLS() (*certs.Client, error) {
 		return nil, err
 	}
 	out := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: s.values[ownServerName]}
-	if out.RootCAs, err = s.roots(); err != nil {
+	trusted, err := s.trusted()
+	if err != nil {
 		return nil, err
+	}
+	if trusted != nil {
+		out.RootCAs = x509.NewCertPool()
+		for _, c := range trusted {
+			out.RootCAs.AddCert(c)
+		}
 	}
 	if out.Certificates, err = s.certificates(); err != nil {
 		return nil, err
@@ -85,8 +92,8 @@ func (s *Settings) Dialer(control func(network, address string, c syscall.RawCon
 	return encrypted.Dialer(dialer), nil
 }
 
-// roots returns the CAs trusted to sign broker certificates, or nil to use the system's CAs.
-func (s *Settings) roots() (*x509.CertPool, error) {
+// trusted returns the CAs trusted to sign broker certificates, or nil to use the system's CAs.
+func (s *Settings) trusted() ([]*x509.Certificate, error) {
 	text, key := []byte(s.values["ssl.truststore.certificates"]), "ssl.truststore.certificates"
 	what := "certificates"
 	if s.values["ssl.truststore.location"] != "" {
@@ -111,11 +118,10 @@ func (s *Settings) roots() (*x509.CertPool, error) {
 	if err != nil {
 		return nil, s.loadError(key, err)
 	}
-	pool := x509.NewCertPool()
-	for _, c := range trusted {
-		pool.AddCert(c)
+	if len(trusted) == 0 { // An empty store must not select the system's CAs.
+		return nil, s.loadError(key, fmt.Errorf("%s contains no certificate", what))
 	}
-	return pool, nil
+	return trusted, nil
 }
 
 // lostBackslash matches a Windows path that lacks the separator after its drive letter.
@@ -134,7 +140,7 @@ func (s *Settings) loadError(key string, err error) error {
 func (s *Settings) certificates() ([]tls.Certificate, error) {
 	v := s.values
 	key, password := ownKey, v["ssl.key.password"]
-	var out []tls.Certificate
+	out := s.identities
 	var err error
 	switch {
 	case v[ownCert] != "" && v[ownKey] != "":
