@@ -55,6 +55,9 @@ type AppendOptions struct {
 // appended in the order of its calls. The bytes of b are patched in place and are
 // the caller's again when Append returns.
 func (p *Partition) Append(ctx context.Context, b batch.Batch, o AppendOptions) (Appended, error) {
+	if p.readOnly() { // before any waiting or validation
+		return Appended{}, ErrReadOnly
+	}
 	l, err := p.open(ctx)
 	if err != nil {
 		return Appended{}, err
@@ -100,11 +103,22 @@ func (o AppendOptions) ofLog() seglog.AppendOptions {
 	return seglog.AppendOptions{AcksAll: o.AcksAll, Hurry: o.Hurry, Now: o.Now}
 }
 
+// writableLocked returns nil if clients may append to l. The caller must hold appendMu.
+func (p *Partition) writableLocked(l *seglog.Log) error {
+	switch {
+	case p.log.Load() != l:
+		return ErrDeleted
+	case p.readOnly():
+		return ErrReadOnly
+	}
+	return nil
+}
+
 func (p *Partition) appendPlain(l *seglog.Log, b batch.Batch, o AppendOptions) (Appended, error) {
 	p.appendMu.Lock()
 	defer p.appendMu.Unlock()
-	if p.log.Load() != l {
-		return Appended{}, ErrDeleted
+	if err := p.writableLocked(l); err != nil {
+		return Appended{}, err
 	}
 	base, t, err := l.Append(b, o.ofLog())
 	if err != nil {
@@ -136,8 +150,8 @@ func (p *Partition) appendIdempotent(ctx context.Context, l *seglog.Log, b batch
 
 	p.appendMu.Lock()
 	defer p.appendMu.Unlock()
-	if p.log.Load() != l {
-		return Appended{}, ErrDeleted
+	if err := p.writableLocked(l); err != nil {
+		return Appended{}, err
 	}
 	if err := p.o.Logs.Offline(); err != nil {
 		// Nothing is judged any more: a batch behind one that failed for this would be

@@ -32,6 +32,8 @@ var (
 	ErrUncommitted = errors.New("the last records are not durable yet")
 	// ErrDeleted says that the partition's topic was deleted.
 	ErrDeleted = errors.New("partition is deleted")
+	// ErrReadOnly reports that a write was rejected because of Settings.ReadOnly.
+	ErrReadOnly = errors.New("topic is read-only while it is copied from another cluster")
 )
 
 // Settings are what the topic's configuration means for its partitions. They are
@@ -39,6 +41,9 @@ var (
 type Settings struct {
 	Log   *seglog.Config
 	Rules batch.Rules
+	// ReadOnly is set while the topic is copied from another cluster. Only the import methods change the log then:
+	// appends and DeleteRecords fail with ErrReadOnly, and retention and compaction do nothing.
+	ReadOnly bool
 }
 
 // Options say what a partition is made of. Logs, Producers and Metrics are shared
@@ -124,6 +129,8 @@ func (p *Partition) LeaderEpoch() int32 { return p.o.LeaderEpoch }
 
 // Settings returns the settings in force.
 func (p *Partition) Settings() *Settings { return p.settings.Load() }
+
+func (p *Partition) readOnly() bool { return p.settings.Load().ReadOnly }
 
 // SetSettings puts new settings in force for everything that follows.
 func (p *Partition) SetSettings(s *Settings) {
@@ -355,6 +362,9 @@ func (p *Partition) deleteLog(l *seglog.Log) error {
 // Retain applies retention by time and size and rolls a segment that is due. It
 // loads the partition if need be.
 func (p *Partition) Retain(ctx context.Context, now time.Time) (deletedSegments int, err error) {
+	if p.readOnly() {
+		return 0, nil
+	}
 	l, err := p.open(ctx)
 	if err != nil {
 		return 0, err

@@ -241,6 +241,9 @@ func (p *Partition) DeleteRecords(ctx context.Context, before int64) (low int64,
 
 // MoveLogStart is like DeleteRecords, and also reports whether the log start has moved.
 func (p *Partition) MoveLogStart(ctx context.Context, before int64) (low int64, moved bool, err error) {
+	if p.readOnly() {
+		return -1, false, ErrReadOnly
+	}
 	l, err := p.open(ctx)
 	if err != nil {
 		return -1, false, err
