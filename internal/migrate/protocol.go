@@ -55,6 +55,8 @@ type Response struct {
 	Pending string `json:"pending,omitempty"`
 	// Error is the reason why the operation failed. The other fields may give details.
 	Error string `json:"error,omitempty"`
+	// Retry means that Error is temporary, and that the request should be repeated. Do never returns such a response.
+	Retry bool `json:"retry,omitempty"`
 
 	Topics []Topic `json:"topics"`
 	// Copied and Skipped list groups, settings, ACLs, quotas and users. For Check, they are predictions.
