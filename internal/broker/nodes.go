@@ -12,7 +12,7 @@ import (
 )
 
 // Brokers that share a store present themselves as a Kafka cluster. The owner of a volume is the leader of its
-// partitions, and the volume's run number is their leader epoch. The other brokers appear as replicas.
+// partitions, and the volume's run number determines their leader epoch. The other brokers appear as replicas.
 
 // clusterView is the cluster as the clients of one listener see it at one moment.
 type clusterView struct {
@@ -67,6 +67,13 @@ func (w *clusterView) leader(number uint64) leader {
 		return leader{layout.None, v.Run}
 	}
 	return leader{v.Owner, v.Run}
+}
+
+// leaderOf is like leader, but returns the partition's leader epoch instead of the volume's run number.
+func (w *clusterView) leaderOf(t *catalog.Topic, index int32) leader {
+	l := w.leader(t.Number(index))
+	l.epoch = t.Import.LeaderEpoch(l.epoch)
+	return l
 }
 
 func (w *clusterView) isOtherOnline(id int32) bool {
@@ -138,7 +145,7 @@ func (b *Broker) hintElsewhere(s *wire.Session, t *catalog.Topic, index int32) *
 		return nil
 	}
 	w := b.view(s)
-	l := w.leader(t.Number(index))
+	l := w.leaderOf(t, index)
 	if n := w.node(l.id); n != nil && l.id != b.o.NodeID {
 		return &leaderHint{*n, l.epoch}
 	}
@@ -155,7 +162,7 @@ type placement struct {
 
 // place returns the placement and the leader epoch of a partition.
 func (w *clusterView) place(t *catalog.Topic, index int32) (*placement, int32) {
-	l := w.leader(t.Number(index))
+	l := w.leaderOf(t, index)
 	p := w.placed[l.id]
 	if p == nil {
 		if p = w.newPlacement(l.id); w.placed == nil {

@@ -179,26 +179,35 @@ func (c *Catalog) alteration(s *state, r *ResourceChange, replace bool) (change,
 	t := s.byName[r.Name]
 	var current map[string]string
 	if t != nil {
+		if t.imported.ReadOnly {
+			return change{}, ReadOnlyError(t.name)
+		}
 		current = t.configs
 	}
 	next, err := nextConfig(current, r, replace, topicListDefault)
-	if err == nil {
-		next = withReplicas(next, current)
-		err = c.checkAltered(current, next)
+	if err != nil {
+		return change{}, err
 	}
-	if err == nil {
-		err = checkLongValues(s, current, next)
-	}
-	if err == nil {
-		err = c.checkTopicTogether(touched(current, next), next)
-	}
+	settings, err := c.topicAlteration(s, current, next)
 	if err != nil {
 		return change{}, err
 	}
 	if t == nil {
 		return change{}, Refuse(ErrUnknownTopic, "The topic '%s' does not exist.", r.Name)
 	}
-	return change{kind: kindTopicConfig, id: t.id, settings: difference(current, canonicalAltered(current, next))}, nil
+	return change{kind: kindTopicConfig, id: t.id, settings: settings}, nil
+}
+
+// topicAlteration checks the next overrides of a topic, and returns those that differ from the current ones.
+func (c *Catalog) topicAlteration(s *state, current, next map[string]string) ([]setting, error) {
+	next = withReplicas(next, current)
+	if err := c.checkAltered(current, next); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(checkLongValues(s, current, next), c.checkTopicTogether(touched(current, next), next)); err != nil {
+		return nil, err
+	}
+	return difference(current, canonicalAltered(current, next)), nil
 }
 
 // checkAltered does not judge what another version has stored and nobody touched.

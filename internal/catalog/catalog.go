@@ -94,11 +94,13 @@ type Catalog struct {
 	former    formerTopics
 
 	shareGroups atomic.Bool // see ShareGroupsEnabled
+	hasImported atomic.Bool // see state.hasImported
 
 	live struct {
 		sync.RWMutex
 		byName    map[string]*Topic
 		byID      map[[16]byte]*Topic
+		imports   map[[16]byte]*Topic // see Imports
 		sorted    []*Topic            // by name, as they were before changed
 		changed   map[string]struct{} // names of topics that are others than in sorted, or not in one of both
 		deletions deletions
@@ -120,6 +122,7 @@ type Topic struct {
 	ID         [16]byte
 	Partitions []*partition.Partition // nil before Attach; an element is nil if another volume has it
 	Internal   bool
+	Import     Import // zero unless the topic was copied from another cluster
 
 	ranges    partitionRanges
 	overrides map[string]string
@@ -158,6 +161,7 @@ func (c *Catalog) load(s *state) {
 	c.storeClusterID(s.clusterID)
 	c.run.Store(s.run)
 	c.shareGroups.Store(s.shareGroups)
+	c.hasImported.Store(s.hasImported)
 	c.storeIDs(s)
 	c.brokers.Store(c.brokerConfigsOf(s.brokers))
 	c.groups.configs = maps.Clone(s.groups)
@@ -243,11 +247,12 @@ func mayBeInNewDirectory(name string) bool {
 func (c *Catalog) buildLive(s *state) {
 	c.live.byName = make(map[string]*Topic, len(s.topics))
 	c.live.byID = make(map[[16]byte]*Topic, len(s.topics))
+	c.live.imports = map[[16]byte]*Topic{}
 	c.live.changed = map[string]struct{}{}
 	c.live.deletions.byID, c.live.deletions.byName = map[[16]byte]*deletion{}, map[string]*deletion{}
 	c.live.shared = map[string]*partition.Settings{}
 	build := func(t *topicState, overrides map[string]string) *Topic {
-		live := c.newTopicLocked(t.name, t.id, t.ranges, overrides)
+		live := c.newTopicLocked(t.name, t.id, t.ranges, overrides, t.imported)
 		if t.hasState {
 			c.extendStateLocked(live)
 		}
@@ -261,16 +266,23 @@ func (c *Catalog) buildLive(s *state) {
 	}
 }
 
-func (c *Catalog) newTopicLocked(name string, id [16]byte, ranges partitionRanges, overrides map[string]string) *Topic {
-	return &Topic{
-		Name: name, ID: id, Internal: IsInternal(name),
+func (c *Catalog) newTopicLocked(name string, id [16]byte, ranges partitionRanges, overrides map[string]string, imported Import) *Topic {
+	t := &Topic{
+		Name: name, ID: id, Internal: IsInternal(name), Import: imported,
 		ranges:    slices.Clip(ranges), // the change log's state adds to its own
-		overrides: overrides, settings: c.settingsLocked(c.effective(name, overrides)),
+		overrides: overrides,
 	}
+	c.applyLocked(t)
+	return t
 }
 
 func (c *Catalog) putLocked(t *Topic) {
 	c.live.byName[t.Name], c.live.byID[t.ID] = t, t
+	if t.Import.Record != "" {
+		c.live.imports[t.ID] = t
+	} else {
+		delete(c.live.imports, t.ID)
+	}
 	c.changedLocked(t)
 }
 
@@ -290,7 +302,7 @@ func (c *Catalog) ClusterID() string {
 
 func (c *Catalog) storeClusterID(id [16]byte) { c.clusterID.Store(&id) }
 
-// Run returns the run number, which serves as leader epoch of every partition.
+// Run returns the run number, from which leader epochs are derived; see Import.LeaderEpoch.
 func (c *Catalog) Run() int32 { return c.run.Load() }
 
 // IsNew says that the catalog was made by this process: nobody has run on the directory before.

@@ -38,15 +38,21 @@ const (
 const (
 	formatFirst       = 1
 	formatShareGroups = 2
-	formatMax         = formatShareGroups
+	formatImports     = 3 // does not imply that share groups are in use
+	formatMax         = formatImports
 )
 
-func formatFor(shareGroups bool) uint32 {
-	if shareGroups {
+func formatFor(shareGroups, hasImported bool) uint32 {
+	switch {
+	case hasImported:
+		return formatImports
+	case shareGroups:
 		return formatShareGroups
 	}
 	return formatFirst
 }
+
+func (s *state) format() uint32 { return formatFor(s.shareGroups, s.hasImported) }
 
 const (
 	flagAppend   = 0
@@ -289,7 +295,7 @@ func openChangeLog(filesystem disk.FS, dir string) (*changeLog, *state, error) {
 		return nil, nil, errors.Join(err, f.Close())
 	}
 	j := &changeLog{fs: filesystem, dir: dir, f: f, revision: l.revision, size: l.size, snapshot: l.snapshot}
-	j.format = formatFor(l.state.shareGroups)
+	j.format = l.state.format()
 	j.plan()
 	return j, l.state, nil
 }
@@ -308,12 +314,12 @@ func (j *changeLog) plan() { j.compact = max(compactBytesMin, j.snapshot*compact
 // commit makes the changes of t durable as one step. If they raise the format, it replaces the file, so that a crash
 // leaves both the new header and the changes, or neither.
 func (j *changeLog) commit(t *tx) error {
-	format := formatFor(t.shareGroups)
-	if format == j.format {
+	if t.format() == j.format && !t.rewrite {
 		return j.append(j.revision, t.encoded)
 	}
 	j.revision++
-	if err := j.rewrite(t.state); j.format != format { // A failure to close the replaced file does not undo the step.
+	old := j.f
+	if err := j.rewrite(t.state); j.f == old { // A failure to close the replaced file does not undo the step.
 		j.revision--
 		return markDiskFull(err)
 	}
@@ -396,7 +402,7 @@ func (j *changeLog) rewrite(s *state) error {
 	}
 	old := j.f
 	j.f, j.size, j.snapshot, j.dirty = f, int64(len(b)), int64(len(b)), false
-	j.format = formatFor(s.shareGroups)
+	j.format = s.format()
 	j.plan()
 	if old != nil {
 		return old.Close()
@@ -411,7 +417,7 @@ func (j *changeLog) postpone(err error) error {
 }
 
 func encodeSnapshot(revision uint64, s *state) []byte {
-	b := encodeHeader(formatFor(s.shareGroups), revision)
+	b := encodeHeader(s.format(), revision)
 	var changes []byte
 	for _, c := range s.snapshot() {
 		changes = c.encode(changes)

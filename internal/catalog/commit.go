@@ -55,6 +55,7 @@ type tx struct {
 	*state
 	changes []change
 	encoded []byte
+	rewrite bool // commit by replacing the file with a snapshot
 }
 
 // add makes a change. It must be one that apply accepts.

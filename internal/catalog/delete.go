@@ -51,6 +51,7 @@ func (c *Catalog) startDeletionLocked(t *Topic) {
 	c.changedLocked(t)
 	delete(c.live.byName, t.Name)
 	delete(c.live.byID, t.ID)
+	delete(c.live.imports, t.ID)
 	c.resumeLocked(c.live.deletions.add(t, c.Revision(), c.Revision()+1))
 }
 

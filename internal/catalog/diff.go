@@ -13,6 +13,9 @@ func (s *state) changesTo(next *state) ([]change, error) {
 		return nil, err
 	}
 	out := []change{{kind: kindIdentity, id: next.clusterID, id2: next.directoryID}, {kind: kindRun, count: next.run}}
+	if next.hasImported && !s.hasImported {
+		out = append(out, change{kind: kindImports})
+	}
 	// Broker settings precede new topics, because publishing them visits every topic.
 	eachDifference(s.brokers, next.brokers, func(name string, settings []setting) {
 		out = append(out, change{kind: kindBrokerConfig, name: name, settings: settings})
@@ -65,14 +68,19 @@ func (s *state) checkPrecedes(next *state) error {
 // they free names. Unfinished deletions come last, because a deleted topic cannot grow.
 func (s *state) appendTopicChangesTo(out []change, next *state) []change {
 	for _, t := range slices.Concat(sortedByNumber(s.deleting), sortedByNumber(s.topics)) {
-		switch later := next.unpurged(t.id); {
-		case later == nil:
+		later := next.unpurged(t.id)
+		if later == nil {
 			if s.topics[t.id] != nil {
 				out = append(out, change{kind: kindTopicDeleted, id: t.id})
 			}
 			out = append(out, change{kind: kindTopicPurged, id: t.id})
-		case !maps.Equal(t.configs, later.configs):
+			continue
+		}
+		if !maps.Equal(t.configs, later.configs) {
 			out = append(out, change{kind: kindTopicConfig, id: t.id, settings: difference(t.configs, later.configs)})
+		}
+		if t.imported != later.imported { // after the configuration, so that an outdated retention never takes effect
+			out = append(out, change{kind: kindImportState, id: t.id, imported: later.imported})
 		}
 	}
 	out = append(out, slices.DeleteFunc(next.topicChanges(), func(c change) bool { return c.num < s.nextNum })...)

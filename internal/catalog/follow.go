@@ -33,7 +33,7 @@ func (c *Catalog) Changed() <-chan struct{} { return c.history.changed() }
 
 // Since returns an update that takes a copy from the given revision to this catalog's, or nil if the copy is not
 // behind. The update holds the missing frames if they are still in memory. Otherwise it holds a snapshot, and only then
-// does Since wait for a commit in progress. Updates contain the credentials of users.
+// does Since wait for a commit in progress. Updates contain the credentials of users and sources.
 func (c *Catalog) Since(revision uint64) (update []byte, err error) {
 	if c.closing.Load() {
 		return nil, ErrClosed
@@ -46,7 +46,7 @@ func (c *Catalog) Since(revision uint64) (update []byte, err error) {
 	case !complete:
 		err = c.committer.read(func(s *state) { update = sealUpdate(encodeSnapshot(c.Revision()-1, s), s.clusterID) })
 	case len(frames) > 0:
-		header := encodeHeader(formatFor(c.ShareGroupsEnabled()), revision-1)
+		header := encodeHeader(formatFor(c.ShareGroupsEnabled(), c.hasImported.Load()), revision-1)
 		update = sealUpdate(slices.Concat(append([][]byte{header}, frames...)...), *c.clusterID.Load())
 	}
 	return update, err

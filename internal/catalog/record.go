@@ -27,8 +27,11 @@ const (
 	kindGroupConfig     kind = 12 // configuration of one group, keys set and removed
 	kindTable           kind = 13 // entries of a table, set and removed
 	kindShare           kind = 14 // the volume, and the controller's revision that a stored copy has reached
-	kindShareGroups     kind = 15 // share groups are in use, so the file has formatShareGroups
+	kindShareGroups     kind = 15 // share groups are in use, so the file has at least formatShareGroups
 	kindStateTopic      kind = 16 // a topic has a state topic
+	kindImports         kind = 17 // a topic has been imported, so the file has formatImports
+	kindTopicImported   kind = 18 // the encoding of a kindTopicCreated with an Import; no decoded change has this kind
+	kindImportState     kind = 19 // a topic's new Import
 )
 
 var kindNames = map[kind]string{
@@ -36,7 +39,8 @@ var kindNames = map[kind]string{
 	kindTopicDeleted: "topic-deleted", kindTopicPurged: "topic-purged", kindPartitionsAdded: "partitions-added",
 	kindTopicConfig: "topic-config", kindBrokerConfig: "broker-config", kindProducerBlock: "producer-block",
 	kindIssueMarks: "issue-marks", kindGroupConfig: "group-config", kindTable: "table", kindShare: "share",
-	kindShareGroups: "share-groups", kindStateTopic: "state-topic",
+	kindShareGroups: "share-groups", kindStateTopic: "state-topic", kindImports: "imports",
+	kindImportState: "import-state",
 }
 
 // String names the kind as the dump shows it.
@@ -62,6 +66,7 @@ type change struct {
 	settings []setting
 	marks    []pidstore.IssueMark
 	share    layout.Share
+	imported Import
 }
 
 // Limits of one change, so that a decoder allocates no more than the bytes it was given justify.
@@ -72,7 +77,11 @@ const (
 )
 
 func (c *change) encode(dst []byte) []byte {
-	dst = append(dst, byte(c.kind))
+	if c.kind == kindTopicCreated && c.imported != (Import{}) {
+		dst = c.imported.encode(append(dst, byte(kindTopicImported)))
+	} else {
+		dst = append(dst, byte(c.kind))
+	}
 	switch c.kind {
 	case kindIdentity:
 		dst = append(append(dst, c.id[:]...), c.id2[:]...)
@@ -83,9 +92,11 @@ func (c *change) encode(dst []byte) []byte {
 	case kindTopicCreated:
 		dst = append(appendString(dst, c.name), c.id[:]...)
 		dst = encodeSettings(c.encodeRange(dst), c.settings)
-	case kindShareGroups: // has no fields
+	case kindShareGroups, kindImports: // have no fields
 	case kindTopicDeleted, kindTopicPurged, kindStateTopic:
 		dst = append(dst, c.id[:]...)
+	case kindImportState:
+		dst = c.imported.encode(append(dst, c.id[:]...))
 	case kindPartitionsAdded:
 		dst = c.encodeRange(append(dst, c.id[:]...))
 	case kindTopicConfig:
@@ -115,6 +126,14 @@ func (c *change) encodeRange(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.pid))
 	dst = binary.AppendUvarint(dst, c.num)
 	return binary.AppendUvarint(dst, uint64(c.count))
+}
+
+func (i Import) encode(dst []byte) []byte {
+	readOnly := byte(0)
+	if i.ReadOnly {
+		readOnly = 1
+	}
+	return appendString(append(binary.AppendUvarint(dst, uint64(i.EpochBase)), readOnly), i.Record)
 }
 
 func appendString(dst []byte, s string) []byte {
@@ -200,9 +219,20 @@ func (d *decoder) rangeOf(c *change) {
 	c.count = int32(d.uvarint(math.MaxInt32))
 }
 
+func (d *decoder) imported() Import {
+	i := Import{EpochBase: int32(d.uvarint(EpochBaseMax)), ReadOnly: d.uvarint(1) == 1, Record: d.string()}
+	if i.EpochBase == 0 {
+		d.fail("an imported topic has no epoch base")
+	}
+	return i
+}
+
 // change reads one change. It is called with at least one byte left.
 func (d *decoder) change() change {
 	c := change{kind: kind(d.bytes(1)[0])}
+	if c.kind == kindTopicImported {
+		c.kind, c.imported = kindTopicCreated, d.imported()
+	}
 	switch c.kind {
 	case kindIdentity:
 		c.id, c.id2 = d.id(), d.id()
@@ -214,9 +244,11 @@ func (d *decoder) change() change {
 		c.name, c.id = d.string(), d.id()
 		d.rangeOf(&c)
 		c.settings = d.settings()
-	case kindShareGroups: // has no fields
+	case kindShareGroups, kindImports: // have no fields
 	case kindTopicDeleted, kindTopicPurged, kindStateTopic:
 		c.id = d.id()
+	case kindImportState:
+		c.id, c.imported = d.id(), d.imported()
 	case kindPartitionsAdded:
 		c.id = d.id()
 		d.rangeOf(&c)

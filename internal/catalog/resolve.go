@@ -282,20 +282,26 @@ func (c *Catalog) effective(topic string, overrides map[string]string) map[strin
 	if size, found := overrides["internal.segment.bytes"]; found {
 		out["segment.bytes"] = size
 	}
-	if limit, found := overrides["message.timestamp.difference.max.ms"]; found {
+	splitTimestampDifference(out, overrides)
+	return out
+}
+
+// splitTimestampDifference sets, in out, the two keys that replace a message.timestamp.difference.max.ms of configs.
+func splitTimestampDifference(out, configs map[string]string) {
+	if limit, found := configs["message.timestamp.difference.max.ms"]; found {
 		// As in Kafka 3.6 to 3.9, a newer key without a limit counts as not set.
-		for _, newer := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
-			if own, set := overrides[newer]; !set || own == maxLong {
+		for _, newer := range []string{timestampBefore, timestampAfter} {
+			if own, set := configs[newer]; !set || own == maxLong {
 				out[newer] = limit
 			}
 		}
 	}
-	return out
 }
 
 // settingsLocked shares one Settings between all topics of the same overrides.
-func (c *Catalog) settingsLocked(overrides map[string]string) *partition.Settings {
+func (c *Catalog) settingsLocked(overrides map[string]string, readOnly bool) *partition.Settings {
 	var key strings.Builder
+	fmt.Fprintln(&key, readOnly)
 	for _, s := range settingsOf(overrides) {
 		fmt.Fprintf(&key, "%s=%s\n", s.key, s.value)
 	}
@@ -303,6 +309,9 @@ func (c *Catalog) settingsLocked(overrides map[string]string) *partition.Setting
 	if s == nil {
 		c.forgetSettingsLocked()
 		s = c.valuesOf(overrides).settings()
+		if readOnly { // A running copy is always fsynced, because the ends of its logs are the only record of its progress.
+			s.ReadOnly, s.Log.FlushMessages = true, 1
+		}
 		c.live.shared[key.String()] = s
 	}
 	return s

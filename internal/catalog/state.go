@@ -42,6 +42,7 @@ type topicState struct {
 	ranges   partitionRanges
 	configs  map[string]string // nil when nothing is overridden
 	hasState bool              // the topic has a state topic
+	imported Import
 }
 
 // state is the fold of all changes: pure, no I/O, no clock. It is the same after a start as it was before, because
@@ -55,6 +56,7 @@ type state struct {
 	share                  layout.Share
 	followed               uint64 // the controller's revision; set only in a stored copy
 	shareGroups            bool   // see EnableShareGroups
+	hasImported            bool   // set by the first BeginImport, and never cleared
 
 	topics    map[[16]byte]*topicState
 	byName    map[string]*topicState
@@ -123,6 +125,10 @@ func (s *state) apply(c *change) error {
 		return s.addPartitions(c)
 	case kindShareGroups:
 		s.shareGroups = true
+	case kindImports:
+		s.hasImported = true
+	case kindImportState:
+		return s.setImport(c)
 	case kindStateTopic:
 		return s.addStateTopic(c)
 	case kindTopicConfig:
@@ -174,11 +180,14 @@ func (s *state) createTopic(c *change) error {
 	if s.byName[c.name] != nil || s.topics[c.id] != nil || s.deleting[c.id] != nil {
 		return fmt.Errorf("%w: topic %q created twice", ErrCorrupt, c.name)
 	}
+	if c.imported != (Import{}) && !s.hasImported {
+		return fmt.Errorf("%w: topic %q is imported, but the format was not raised", ErrCorrupt, c.name)
+	}
 	if err := s.useNumbers(c); err != nil {
 		return err
 	}
 	t := &topicState{
-		name: c.name, id: c.id,
+		name: c.name, id: c.id, imported: c.imported,
 		ranges:  partitionRanges(nil).with(c),
 		configs: applySettings(nil, c.settings),
 	}
@@ -286,6 +295,9 @@ func (s *state) snapshot() []change {
 	if s.share != layout.Whole { // Earlier versions can open a directory that was never split.
 		out = append(out, change{kind: kindShare, share: s.share, num: s.followed})
 	}
+	if s.hasImported {
+		out = append(out, change{kind: kindImports})
+	}
 	out = append(out, s.topicChanges()...)
 	out = append(out, s.stateTopicChanges(newState())...)
 	for _, t := range sortedByNumber(s.deleting) {
@@ -316,7 +328,7 @@ func (s *state) topicChanges() []change {
 			for i, r := range t.ranges {
 				c := change{kind: kindPartitionsAdded, id: t.id, num: r.first, count: r.count, pid: r.createdPID}
 				if i == 0 {
-					c.kind, c.name, c.settings = kindTopicCreated, t.name, settingsOf(t.configs)
+					c.kind, c.name, c.settings, c.imported = kindTopicCreated, t.name, settingsOf(t.configs), t.imported
 				}
 				out = append(out, c)
 			}

@@ -15,7 +15,11 @@ const (
 	TableACLs  Table = 2
 	// TableQuotas holds client quotas, keyed by entity.
 	TableQuotas Table = 3
+	// TableSources holds the connections to the clusters from which topics are imported. The values are secret.
+	TableSources Table = 4
 )
+
+func (t Table) isSecret() bool { return t == TableUsers || t == TableSources }
 
 // These limits apply to each table, because tables are loaded fully into memory at startup.
 const (
@@ -41,6 +45,8 @@ type Entry struct {
 func (c *Catalog) Entries(t Table) map[string]string {
 	c.committer.write.Lock()
 	defer c.committer.write.Unlock()
+	// This discards the entries of a failed step. If it fails too, the next change repeats it and reports the error.
+	_ = c.committer.reloadLocked()
 	return maps.Clone(c.committer.write.staged.tables[t])
 }
 
@@ -50,46 +56,64 @@ func (c *Catalog) SetEntries(t Table, entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
+	return c.committer.propose(func(x *tx) error { return x.setEntries(t, entries) })
+}
+
+// ReplaceSecrets is like SetEntries, but also removes all earlier values from catalog.log, in the same step. Its cost
+// grows with the size of the catalog.
+func (c *Catalog) ReplaceSecrets(t Table, entries []Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	return c.committer.propose(func(x *tx) error {
+		if err := x.setEntries(t, entries); err != nil {
+			return err
+		}
+		x.rewrite = true
+		return nil
+	})
+}
+
+// setEntries adds the changes for all entries, or none if they exceed a limit.
+func (x *tx) setEntries(t Table, entries []Entry) error {
 	step := 0
 	for _, e := range entries {
 		if len(e.Key) > stringBytesMax || len(e.Value) > stringBytesMax {
-			return Refuse(ErrInvalidRequest, "The key and value of a stored user, ACL or quota are each limited to %d bytes.", stringBytesMax)
+			return Refuse(ErrInvalidRequest, "The key and value of a stored user, ACL, quota or source connection are each limited to %d bytes.", stringBytesMax)
 		}
 		step += len(e.Key) + len(e.Value)
 	}
 	if step > tableStepBytesMax {
 		return Refuse(ErrPolicyViolation, "Unable to perform excessively large batch operation.")
 	}
-	return c.committer.propose(func(x *tx) error {
-		added, bytes := 0, 0
-		for _, e := range entries {
-			old, there := x.tables[t][e.Key]
-			if there {
-				bytes -= len(e.Key) + len(old)
-			}
-			if e.Removed {
-				continue
-			}
-			bytes += len(e.Key) + len(e.Value)
-			if !there {
-				added++
-			}
+	added, bytes := 0, 0
+	for _, e := range entries {
+		old, there := x.tables[t][e.Key]
+		if there {
+			bytes -= len(e.Key) + len(old)
 		}
-		switch {
-		case added > 0 && len(x.tables[t])+added > TableEntriesMax:
-			return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d entries.", TableEntriesMax)
-		case bytes > 0 && x.tableBytes[t]+bytes > TableBytesMax:
-			return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d bytes in total.", TableBytesMax)
+		if e.Removed {
+			continue
 		}
-		for some := range slices.Chunk(entries, tableChangeMax) {
-			settings := make([]setting, len(some))
-			for i, e := range some {
-				settings[i] = setting{key: e.Key, value: e.Value, removed: e.Removed}
-			}
-			x.add(change{kind: kindTable, count: int32(t), settings: settings})
+		bytes += len(e.Key) + len(e.Value)
+		if !there {
+			added++
 		}
-		return nil
-	})
+	}
+	switch {
+	case added > 0 && len(x.tables[t])+added > TableEntriesMax:
+		return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d entries.", TableEntriesMax)
+	case bytes > 0 && x.tableBytes[t]+bytes > TableBytesMax:
+		return Refuse(ErrPolicyViolation, "Users, ACLs and quotas are each limited to %d bytes in total.", TableBytesMax)
+	}
+	for some := range slices.Chunk(entries, tableChangeMax) {
+		settings := make([]setting, len(some))
+		for i, e := range some {
+			settings[i] = setting{key: e.Key, value: e.Value, removed: e.Removed}
+		}
+		x.add(change{kind: kindTable, count: int32(t), settings: settings})
+	}
+	return nil
 }
 
 // setTable modifies a table in place. That is safe because the map is never shared outside the committer.

@@ -159,10 +159,9 @@ func (c *Catalog) checkTopic(s *state, spec *TopicSpec) (change, error) {
 	if n := c.replicasOf(spec); n > 1 {
 		settings[replicasKey] = strconv.Itoa(n)
 	}
-	first := c.former.firstNumber(spec.Name, max(s.nextNum, c.numFloor), s.share.Modulus)
 	return change{
 		kind: kindTopicCreated, name: spec.Name, id: newID(),
-		num: first, count: count, pid: c.createdPID(s), settings: settingsOf(settings),
+		num: c.firstNumber(s, spec.Name), count: count, pid: c.createdPID(s), settings: settingsOf(settings),
 	}, nil
 }
 
@@ -233,6 +232,9 @@ func (c *Catalog) CreatePartitions(name string, count int32, assignments []Assig
 		if topic == nil {
 			return ErrUnknownTopic
 		}
+		if topic.imported.ReadOnly {
+			return ReadOnlyError(name)
+		}
 		have := topic.ranges.count()
 		switch {
 		case count == have:
@@ -259,9 +261,19 @@ func (c *Catalog) CreatePartitions(name string, count int32, assignments []Assig
 		if err := checkTotal(t.state, more); err != nil || validateOnly {
 			return err
 		}
-		t.add(change{kind: kindPartitionsAdded, id: topic.id, num: max(t.nextNum, c.numFloor), count: more, pid: c.createdPID(t.state)})
+		t.add(c.growth(t.state, topic.id, more))
 		return nil
 	})
+}
+
+// growth returns the change that adds partitions to a topic.
+func (c *Catalog) growth(s *state, id [16]byte, more int32) change {
+	return change{kind: kindPartitionsAdded, id: id, num: max(s.nextNum, c.numFloor), count: more, pid: c.createdPID(s)}
+}
+
+// firstNumber returns the internal number for partition 0 of the next topic.
+func (c *Catalog) firstNumber(s *state, name string) uint64 {
+	return c.former.firstNumber(name, max(s.nextNum, c.numFloor), s.share.Modulus)
 }
 
 func overridesOf(spec *TopicSpec) map[string]string {
@@ -309,7 +321,7 @@ func (c *Catalog) publishLocked(x *change) {
 	case kindRun:
 		c.run.Store(x.count)
 	case kindTopicCreated:
-		t := c.newTopicLocked(x.name, x.id, partitionRanges(nil).with(x), applySettings(nil, x.settings))
+		t := c.newTopicLocked(x.name, x.id, partitionRanges(nil).with(x), applySettings(nil, x.settings), x.imported)
 		c.addPartitionsLocked(t, t.ranges)
 		c.putLocked(t)
 	case kindPartitionsAdded:
@@ -322,6 +334,16 @@ func (c *Catalog) publishLocked(x *change) {
 		c.putLocked(&t)
 	case kindShareGroups:
 		c.shareGroups.Store(true)
+	case kindImports:
+		c.hasImported.Store(true)
+	case kindImportState:
+		t := *c.live.byID[x.id]
+		opened := t.Import.ReadOnly != x.imported.ReadOnly
+		t.Import = x.imported
+		c.putLocked(&t)
+		if opened {
+			c.applyLocked(&t)
+		}
 	case kindStateTopic:
 		t := *c.live.byID[x.id]
 		c.extendStateLocked(&t)
@@ -371,7 +393,7 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 	}
 	return partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Num: num, CreatedPID: createdPID,
-		Logs: c.live.logs, Producers: c.live.producers, Settings: t.settings, LeaderEpoch: c.Run(),
+		Logs: c.live.logs, Producers: c.live.producers, Settings: t.settings, LeaderEpoch: t.Import.LeaderEpoch(c.Run()),
 		Unclean: c.live.unclean, Metrics: c.o.Metrics, LoadSlots: c.loads,
 		HoldTombstones: t.Internal,
 	})
@@ -379,7 +401,7 @@ func (c *Catalog) newPartitionLocked(t *Topic, index int32, num uint64, createdP
 
 // applyLocked puts a topic's configuration in force.
 func (c *Catalog) applyLocked(t *Topic) {
-	t.settings = c.settingsLocked(c.effective(t.Name, t.overrides))
+	t.settings = c.settingsLocked(c.effective(t.Name, t.overrides), t.Import.ReadOnly)
 	for p := range t.Local {
 		p.SetSettings(t.settings)
 	}

@@ -123,7 +123,8 @@ func (s *state) check(changes []change) error {
 // that the changes refer to. Its cost does not depend on the number of other topics.
 func (s *state) excerpt(changes []change) *state {
 	x := newState()
-	x.nextNum, x.pidEnd, x.count, x.shareGroups = s.nextNum, s.pidEnd, s.count, s.shareGroups
+	x.nextNum, x.pidEnd, x.count = s.nextNum, s.pidEnd, s.count
+	x.shareGroups, x.hasImported = s.shareGroups, s.hasImported
 	clone := func(t topicState) *topicState {
 		t.ranges = slices.Clone(t.ranges[len(t.ranges)-1:]) // the last range determines the partition count
 		return &t

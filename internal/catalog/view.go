@@ -38,6 +38,7 @@ type TopicView struct {
 	Configs    map[string]string
 	Partitions []PartitionView
 	StateOf    string // for a state topic, the name of its topic
+	Import     Import
 }
 
 // PartitionView is a partition of a View.
@@ -74,7 +75,7 @@ func Inspect(fs disk.FS, dir string) (*View, error) {
 func viewTopics(topics map[[16]byte]*topicState) []TopicView {
 	var out []TopicView
 	for _, t := range topics {
-		out = append(out, TopicView{Name: t.name, ID: t.id, Configs: t.configs, Partitions: t.ranges.view(t.name)})
+		out = append(out, TopicView{Name: t.name, ID: t.id, Configs: t.configs, Partitions: t.ranges.view(t.name), Import: t.imported})
 		if t.hasState {
 			name := stateTopicName(t.id)
 			out = append(out, TopicView{Name: name, ID: t.id, Partitions: t.ranges.companions().view(name), StateOf: t.name})
@@ -126,7 +127,7 @@ func (c *change) text() string {
 		fmt.Fprintf(&b, " next-num=%d", c.num)
 	case kindTopicCreated:
 		fmt.Fprintf(&b, " topic=%s id=%s partitions=%d nums=%d.. created-pid=%d", c.name, formatID(c.id), c.count, c.num, c.pid)
-	case kindTopicDeleted, kindTopicPurged, kindTopicConfig, kindStateTopic:
+	case kindTopicDeleted, kindTopicPurged, kindTopicConfig, kindStateTopic, kindImportState:
 		fmt.Fprintf(&b, " id=%s", formatID(c.id))
 	case kindPartitionsAdded:
 		fmt.Fprintf(&b, " id=%s partitions=%d nums=%d.. created-pid=%d", formatID(c.id), c.count, c.num, c.pid)
@@ -143,11 +144,14 @@ func (c *change) text() string {
 			fmt.Fprintf(&b, " %d@%d", m.PID, m.Age)
 		}
 	}
+	if i := c.imported; i != (Import{}) {
+		fmt.Fprintf(&b, " epoch-base=%d read-only=%t record=%q", i.EpochBase, i.ReadOnly, i.Record)
+	}
 	for _, s := range c.settings {
 		switch {
 		case s.removed:
 			fmt.Fprintf(&b, " -%s", s.key)
-		case c.kind == kindTable && Table(c.count) == TableUsers:
+		case c.kind == kindTable && Table(c.count).isSecret():
 			fmt.Fprintf(&b, " %q=(secret)", s.key)
 		default:
 			fmt.Fprintf(&b, " %s=%q", s.key, s.value)
