@@ -94,7 +94,7 @@ func takesSignals(args []string) bool {
 	for cmd.HasParent() && cmd.Parent().HasParent() {
 		cmd = cmd.Parent()
 	}
-	return !cmd.HasParent() || slices.Contains([]string{"serve", "storm", "investigate", "produce", "consume", "console-producer", "console-consumer", "console"}, cmd.Name())
+	return !cmd.HasParent() || slices.Contains([]string{"serve", "storm", "investigate", "produce", "consume", "console-producer", "console-consumer", "console", "migrate"}, cmd.Name())
 }
 
 // Run runs one command line and returns its exit code.
@@ -160,7 +160,7 @@ Without a command, ottla starts a broker, as "ottla serve" does: on 127.0.0.1:90
 	root.AddCommand(newConsoleConsumer(env), newConsoleProducer(env))
 	root.AddCommand(newAutopsy(env))
 	root.AddCommand(newInvestigate(env))
-	root.AddCommand(newStorm(env))
+	root.AddCommand(newStorm(env), newMigrate(env))
 	return root
 }
 

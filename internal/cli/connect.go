@@ -40,18 +40,8 @@ func (f *connectionFlags) settings(environ []string) (*connection.Settings, erro
 	if err := s.Environ(environ); err != nil {
 		return nil, err
 	}
-	if f.config != "" {
-		if err := s.File(f.config); err != nil {
-			return nil, fmt.Errorf("--config: %w", err)
-		}
-	}
-	for _, x := range f.x {
-		if err := s.Flag(x); err != nil {
-			return nil, fmt.Errorf("-X: %w", err)
-		}
-	}
-	if f.bootstrap != "" {
-		s.Bootstrap(f.bootstrap)
+	if err := f.apply(s); err != nil {
+		return nil, err
 	}
 	switch {
 	case len(s.Brokers) > 0:
@@ -63,6 +53,24 @@ func (f *connectionFlags) settings(environ []string) (*connection.Settings, erro
 		}
 	}
 	return s, nil
+}
+
+// apply overrides s with the flags.
+func (f *connectionFlags) apply(s *connection.Settings) error {
+	if f.config != "" {
+		if err := s.File(f.config); err != nil {
+			return fmt.Errorf("--config: %w", err)
+		}
+	}
+	for _, x := range f.x {
+		if err := s.Flag(x); err != nil {
+			return fmt.Errorf("-X: %w", err)
+		}
+	}
+	if f.bootstrap != "" {
+		s.Bootstrap(f.bootstrap)
+	}
+	return nil
 }
 
 // ignoredMax is the maximum number of ignored keys listed in one message.

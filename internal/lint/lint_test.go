@@ -78,11 +78,11 @@ var imports = map[string][]string{
 	"layout":      {},
 	"control":     {"layout", "peers", "member", "catalog", "broker"},
 	"quota":       {},
-	"query":       {"batch", "share", "sources"},
-	"console":     {"query", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
+	"query":       {"migrate", "batch", "share", "sources"},
+	"console":     {"query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
-		"node", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
+		"node", "migrate", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
 		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process",
 	},
 }

@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/migrate"
+)
+
+// lastStatusTimeout limits the wait for the state of the topics after a command was interrupted.
+const lastStatusTimeout = 15 * time.Second
+
+// migrateCommands describes the subcommands, which are named after their operations.
+var migrateCommands = []struct {
+	operation            migrate.Operation
+	short, long, example string
+}{
+	{migrate.Check, "Show what would be copied, what would not, and how long it takes",
+		`Shows what "start" would copy, what it would not, and how long the copy takes. It also lists topics
+that must move together because a group reads them all. It changes nothing on either side.
+The exit code is 1 if a topic is blocked.`,
+		" --from kafka1:9092 --topics 'mail.*'"},
+	{migrate.Start, "Start to copy topics",
+		`Creates the topics and returns. The broker copies them in the background, also after a restart.
+Until "finish", clients can read them but not write to them.
+
+Run it again to change the rate or the credentials of a copy, or to add topics that match now.`,
+		" --from kafka1:9092 --from-config kafka.properties --topics 'mail.*'"},
+	{migrate.Status, "Show the lag, rate and time left of each copy",
+		`Shows the state of each copy. The lag is the number of offsets that are not copied yet.
+The exit code is 1 if a copy has stopped.
+
+After "finish", it warns if clients still write to the source. The broker has removed its
+credentials by then, so add --from and --from-config if the source requires any.`, ""},
+	{migrate.Finish, "Cut over: complete the copy, and open the topics for writes",
+		`Waits until the source has stopped growing and has no open transaction, copies the committed offsets
+once more, compares both sides, and opens the topics for writes. Stop the producers and consumers
+of the topics first. The command waits up to --timeout. You can interrupt it and run it again.
+
+If the source is dead, --force opens the topics without it. Records that are not copied yet are then
+missing for good, and transactions that are open in the copy are aborted.`,
+		" --topics 'mail.*'"},
+	{migrate.Abort, "End a copy without a cut-over",
+		`Ends a copy immediately, and aborts the transactions that are open in it. The topics remain as
+ordinary topics, with the records copied so far. The copy cannot be resumed: to start again, delete
+the topics first. The source is not changed.`,
+		" --topics 'mail.*'"},
+	{migrate.Forget, "Remove ended copies from the status",
+		`Removes finished and aborted copies from the status. The topics and their records are not changed.`,
+		" --topics 'mail.*'"},
+}
+
+func newMigrate(env *Env) *cobra.Command {
+	f := &clientFlags{}
+	parent := &cobra.Command{
+		Use: "migrate", Short: "Move topics from Kafka or another Ottla, and keep every offset", Args: wantSubcommand, RunE: showHelp,
+		Long: `Moves topics from Kafka or another Ottla. Every record keeps its offset. The steps are check, start,
+status and finish. The source is never changed.
+
+--bootstrap, --config, -X and the environment specify the Ottla that receives the topics.
+--from, --from-config and --from-set specify the source. The broker connects to it, not this command.`,
+	}
+	f.add(parent, env)
+	for _, c := range migrateCommands {
+		m := &migration{clientFlags: f, operation: c.operation}
+		cmd := &cobra.Command{
+			Use: string(c.operation), Short: c.short, Long: c.long, Example: "  ottla migrate " + string(c.operation) + c.example,
+			Args: func(_ *cobra.Command, args []string) error {
+				if len(args) > 0 {
+					return usageError{fmt.Errorf("unexpected argument %q: select topics with --topics 'PATTERN', in quotes", args[0])}
+				}
+				return nil
+			},
+			RunE: func(cmd *cobra.Command, _ []string) error { return m.run(cmd) },
+		}
+		m.addFlags(cmd.Flags())
+		parent.AddCommand(cmd)
+	}
+	return parent
+}
+
+func (m *migration) run(cmd *cobra.Command) error {
+	request, err := m.request(cmd.Flags())
+	if err != nil {
+		return usageError{err}
+	}
+	ctx, stop := m.interruptible(cmd.Context())
+	defer stop()
+	if err := m.checkTarget(ctx); err != nil {
+		return err
+	}
+	if request.Source != nil && len(request.Source.Secrets) > 0 && m.isExposed() {
+		m.warn("the source's credentials are sent to " + strings.Join(m.reach.seeds, ",") + " without TLS; " +
+			"to protect them, use a listener with TLS, or run this command on the broker's machine")
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+	defer cancel()
+	response, err := m.send(ctx, request)
+	if err != nil {
+		why := m.whyUnfinished(ctx, err)
+		stop() // The next signal belongs to reportUnfinished.
+		return m.reportUnfinished(cmd, request, why)
+	}
+	return m.report(cmd, response)
+}
+
+// checkTarget fails unless the target can copy topics. Unlike a later failure, this one has certainly changed nothing.
+func (m *migration) checkTarget(ctx context.Context) error {
+	err := m.groups(ctx, func(ctx context.Context, c groupClient) error {
+		_, err := migrate.Do(ctx, c.raw, migrate.Request{Operation: migrate.Status, Local: true, Topics: []string{"^$"}}, nil)
+		return err
+	})
+	switch {
+	case err == nil, errors.As(err, new(usageError)):
+		return err
+	case ctx.Err() != nil:
+		return errors.New("interrupted; nothing was changed")
+	case errors.Is(err, migrate.ErrUnsupported), isTooOld(err):
+		err = fmt.Errorf("%s: %w", strings.Join(m.reach.seeds, ","), migrate.ErrUnsupported)
+	}
+	return fmt.Errorf("%w\n--bootstrap is the Ottla that receives the topics; the source goes in --from", err)
+}
+
+// send runs a request, and prints what the broker waits for. It does not use groups, whose notices would mistake the
+// repeated requests for a slow broker.
+func (m *migration) send(ctx context.Context, request migrate.Request) (*migrate.Response, error) {
+	client, err := m.dial(kgo.WithContext(ctx))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	var printed string
+	var printedAt time.Time
+	return migrate.Do(ctx, client, request, func(r *migrate.Response) {
+		m.pending = r.Pending
+		if since := time.Since(printedAt); since >= noticeInterval || since >= noticeDelay && r.Pending != printed {
+			printed, printedAt = r.Pending, time.Now()
+			printLine(m.env.Stderr, "ottla: %s", r.Pending)
+		}
+	})
+}
+
+func (m *migration) whyUnfinished(ctx context.Context, err error) string {
+	why := fmt.Sprintf("%s failed: %v", m.operation, m.explain(err))
+	switch {
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		why = fmt.Sprintf("%s did not complete within %s (--timeout)", m.operation, shortSpan(m.timeout))
+	case ctx.Err() != nil:
+		why = fmt.Sprintf("%s was interrupted", m.operation)
+	}
+	if m.pending != "" {
+		why += "\nIts last report: " + m.pending
+	}
+	return why
+}
+
+// reportUnfinished prints the state in which a request without a result has left the topics.
+func (m *migration) reportUnfinished(cmd *cobra.Command, request migrate.Request, why string) error {
+	if m.operation == migrate.Check || m.operation == migrate.Status {
+		return m.report(cmd, &migrate.Response{Error: why})
+	}
+	ctx, stop := m.interruptible(cmd.Context())
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, lastStatusTimeout)
+	defer cancel()
+	status, err := m.send(ctx, migrate.Request{Operation: migrate.Status, Local: true, Topics: request.Topics})
+	if err != nil || status.Error != "" {
+		status = &migrate.Response{}
+		why += "\nThe state of the topics is unknown, and the command may still take effect. See: " + m.command(migrate.Status)
+	}
+	status.Error = why
+	return m.report(cmd, status)
+}

@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"ottla/internal/connection"
+	"ottla/internal/migrate"
+	"ottla/internal/phrase"
+)
+
+// migrateRateMin is the lowest --rate in bytes per second. A lower one has probably lost its unit.
+const migrateRateMin = 1 << 10
+
+// migration is one subcommand of migrate.
+type migration struct {
+	*clientFlags // of the target
+	operation    migrate.Operation
+	from         connectionFlags
+	topics       []string
+	rate         string
+	force        bool
+
+	pending string // the broker's last report while the operation was running
+}
+
+func (m *migration) needsSource() bool {
+	return m.operation == migrate.Check || m.operation == migrate.Start
+}
+
+func (m *migration) addFlags(p *pflag.FlagSet) {
+	p.StringArrayVar(&m.topics, "topics", nil, "regular expressions that match whole topic names, separated by commas; repeatable")
+	if m.needsSource() || m.operation == migrate.Status {
+		p.StringVar(&m.from.bootstrap, "from", "", "brokers of the source as HOST:PORT, separated by commas")
+		p.StringVar(&m.from.config, "from-config", "", "file with the source's connection settings, in the format of --config")
+		p.StringArrayVar(&m.from.x, "from-set", nil, "connection setting of the source as KEY=VALUE, with the keys of -X; repeatable")
+	}
+	if m.needsSource() {
+		p.StringVar(&m.rate, "rate", "", "maximum bytes per second to read from the source, such as 50MB; 0 removes the limit")
+	}
+	if m.operation == migrate.Finish {
+		p.BoolVar(&m.force, "force", false, "open the topics without the source; records that are not copied yet will be missing")
+	}
+}
+
+// request builds the request from the flags. All its errors are usage errors.
+func (m *migration) request(p *pflag.FlagSet) (r migrate.Request, err error) {
+	r = migrate.Request{Operation: m.operation, Force: m.force}
+	for _, name := range []string{"from", "from-config", "rate"} {
+		if p.Changed(name) && strings.Trim(p.Lookup(name).Value.String(), " ,") == "" {
+			return r, fmt.Errorf("--%s is empty; check for an unset shell variable", name)
+		}
+	}
+	if r.Topics, err = m.patterns(); err != nil {
+		return r, err
+	}
+	if m.rate != "" {
+		var rate int64
+		if m.rate != "0" {
+			if rate, err = phrase.ParseSize(strings.TrimSuffix(m.rate, "/s")); err != nil || rate < migrateRateMin {
+				return r, fmt.Errorf("--rate %s: want a whole number with a unit, such as 50MB or 500KB, or 0 for no limit", typed(m.rate))
+			}
+		}
+		r.BytesPerSecond = &rate
+	}
+	if m.needsSource() || p.Changed("from") || p.Changed("from-config") || p.Changed("from-set") {
+		if r.Source, err = m.source(); err != nil {
+			return r, errors.New(sourceWords.Replace(err.Error()))
+		}
+	}
+	return r, nil
+}
+
+// sourceWords adapts a message about connection settings to the flags of the source.
+var sourceWords = strings.NewReplacer(
+	"-X ", "--from-set ", "-X:", "--from-set:", "--config", "--from-config",
+	"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment", "aws.access.key.id and aws.secret.access.key in --from-config",
+	"in the environment", "in --from-config",
+)
+
+// source returns the connection to the source. It ignores the environment, which describes the target.
+func (m *migration) source() (*migrate.Connection, error) {
+	s := &connection.Settings{}
+	if err := m.from.apply(s); err != nil {
+		return nil, err
+	}
+	if len(s.Brokers) == 0 {
+		return nil, errors.New("specify the cluster that has the topics now with --from HOST:PORT")
+	}
+	m.from.note(m.env.Stderr, s)
+	settings, secrets, err := s.Portable()
+	if err != nil {
+		return nil, fmt.Errorf("the source: %w", err)
+	}
+	return &migrate.Connection{Brokers: s.Brokers, Settings: settings, Secrets: secrets}, nil
+}
+
+// isExposed reports whether requests to the target may cross a network unencrypted.
+func (m *migration) isExposed() bool {
+	s, err := m.settings(m.env.Environ)
+	if err != nil {
+		return true
+	}
+	encrypted, _ := s.TLS()
+	return encrypted == nil && slices.ContainsFunc(s.Brokers, func(address string) bool {
+		host, _, _ := net.SplitHostPort(address)
+		return host != "localhost" && !net.ParseIP(host).IsLoopback()
+	})
+}
+
+// globStar matches a * that repeats nothing or a single letter, as in a shell's pattern.
+var globStar = regexp.MustCompile(`(^|(?:^|[^\\])[\w-])\*`)
+
+func (m *migration) patterns() (all []string, err error) {
+	if len(m.topics) == 0 && m.operation != migrate.Status {
+		return nil, errors.New("--topics is required, for example --topics 'mail.*'; '.*' selects all topics")
+	}
+	for _, list := range m.topics {
+		patterns := splitPatterns(list)
+		if len(patterns) == 0 {
+			return nil, errors.New("--topics is empty; check for an unset shell variable")
+		}
+		all = append(all, patterns...)
+	}
+	for _, pattern := range all {
+		_, err := regexp.Compile(pattern)
+		if meant := globStar.ReplaceAllString(pattern, "$1.*"); meant != pattern {
+			hint := fmt.Sprintf("--topics takes regular expressions: did you mean %s instead of %s?", shellWord(meant), shellWord(pattern))
+			if err != nil {
+				return nil, errors.New(hint)
+			}
+			m.warn(hint)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("--topics: %w", err)
+		}
+	}
+	return all, nil
+}
+
+// splitPatterns splits a list of regular expressions at the commas outside of brackets, so that a{1,2} is one.
+func splitPatterns(list string) (patterns []string) {
+	start, depth := 0, 0
+	for i := 0; i < len(list); i++ {
+		switch list[i] {
+		case '\\':
+			i++
+		case '{', '[', '(':
+			depth++
+		case '}', ']', ')':
+			depth--
+		case ',':
+			if depth <= 0 {
+				patterns, start = append(patterns, strings.TrimSpace(list[start:i])), i+1
+			}
+		}
+	}
+	return slices.DeleteFunc(append(patterns, strings.TrimSpace(list[start:])), func(p string) bool { return p == "" })
+}
+
+// command returns the command line of another step, for the same topics and clusters. If the user has selected no
+// topics, it selects those in names.
+func (m *migration) command(operation migrate.Operation, names ...string) string {
+	line := "ottla migrate " + string(operation)
+	if operation == migrate.Start || operation == migrate.Check {
+		line += m.from.words("--from", "--from-config", "--from-set")
+		if m.rate != "" {
+			line += " --rate " + shellWord(m.rate)
+		}
+	}
+	switch {
+	case operation == migrate.Status:
+	case len(m.topics) > 0:
+		line += " --topics " + shellWord(strings.Join(m.topics, ","))
+	case len(names) > 0 && len(names) <= namesShown:
+		line += " --topics " + shellWord(regexp.QuoteMeta(strings.Join(names, ",")))
+	default:
+		line += " --topics PATTERN"
+	}
+	return line + m.targetWords()
+}
+
+func (m *migration) targetWords() string { return m.words("-b", "--config", "-X") }
+
+// words repeats the flags under the given names, for a command that the user pastes. It omits values that may be secret.
+func (f *connectionFlags) words(bootstrap, config, set string) (line string) {
+	if strings.Contains(f.bootstrap, "@") {
+		line += " " + bootstrap + " ..."
+	} else if f.bootstrap != "" {
+		line += " " + bootstrap + " " + shellWord(f.bootstrap)
+	}
+	if f.config != "" {
+		line += " " + config + " " + shellWord(f.config)
+	}
+	if len(f.x) > 0 {
+		line += " " + set + " ..."
+	}
+	return line
+}

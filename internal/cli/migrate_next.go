@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ottla/internal/migrate"
+	"ottla/internal/phrase"
+)
+
+// printNextStep ends a report with its result and with the command to run next.
+func (p migrationReport) printNextStep() {
+	blocked := p.inState(migrate.Blocked)
+	switch {
+	case len(blocked) > 0:
+		p.paragraph("%s blocked. Remove the cause, or select other topics. Then run:", topicsAre(blocked))
+		p.suggest(migrate.Check)
+	case p.Error != "":
+		p.afterFailure()
+	case p.operation == migrate.Check:
+		p.paragraph("%s Nothing was changed. To start the copy, run:", estimateWords(p.Estimate))
+		p.suggest(migrate.Start)
+	case p.operation == migrate.Start && len(p.inState(migrate.Copying)) > 0:
+		p.paragraph("%s being copied, and read-only here until the cut-over. To follow the copy, run:", topicsAre(p.inState(migrate.Copying)))
+		p.suggest(migrate.Status)
+	case p.operation == migrate.Finish:
+		p.afterFinish()
+	case p.operation == migrate.Abort:
+		p.afterAbort()
+	case p.operation == migrate.Forget:
+		p.paragraph("Removed %s from the status. No topic was changed.", phrase.Plural(float64(len(p.Topics)), "copy", "copies"))
+	default:
+		p.afterStatus()
+	}
+}
+
+func (p migrationReport) suggest(operation migrate.Operation, names ...string) {
+	printLine(p.w, "  %s", p.command(operation, names...))
+}
+
+func topicsAre(names []string) string {
+	return phrase.Plural(float64(len(names)), "topic is", "topics are")
+}
+
+func estimateWords(e *migrate.Estimate) string {
+	switch {
+	case e == nil:
+		return "The duration of the copy is unknown."
+	case e.Seconds < 1:
+		return fmt.Sprintf("Copying %s takes a few seconds.", phrase.Bytes(float64(e.Bytes)))
+	}
+	basis := "the limit"
+	if e.Measured {
+		basis = "a measured rate"
+	}
+	return fmt.Sprintf("Copying %s takes about %s, at %s of %s/s.", phrase.Bytes(float64(e.Bytes)),
+		phrase.SpanInWords(e.Seconds), basis, phrase.Bytes(e.BytesPerSecond))
+}
+
+func (p migrationReport) afterFailure() {
+	if len(p.Topics) == 0 || p.operation != migrate.Finish && p.operation != migrate.Abort {
+		return
+	}
+	if names := p.inState(migrate.Finished, migrate.Aborted); len(names) > 0 {
+		p.paragraph("%s open for writes.", topicsAre(names))
+	}
+	if names := p.inState(migrate.Closing); len(names) > 0 {
+		p.paragraph("%s closing: the copy has ended, and the broker will allow writes without another command.", topicsAre(names))
+	}
+	if names := p.inState(migrate.Copying); len(names) > 0 {
+		p.paragraph("%s still read-only here, and the copy continues.", topicsAre(names))
+	}
+	if !p.explainStopped() {
+		printLine(p.w, "You can safely run the command again.")
+	}
+}
+
+// explainStopped prints the choices for stopped copies, and reports whether there are any.
+func (p migrationReport) explainStopped() bool {
+	names := p.inState(migrate.Stopped)
+	if len(names) == 0 {
+		return false
+	}
+	only := *p.migration
+	only.topics = nil // The user's patterns may also match healthy copies.
+	p.paragraph("%s stopped and read-only. A stopped copy cannot continue. To keep its records, run:", topicsAre(names))
+	printLine(p.w, "  %s --force", only.command(migrate.Finish, names...))
+	printLine(p.w, "To copy again, run this command, delete the topics here, and start a new copy:")
+	printLine(p.w, "  %s", only.command(migrate.Abort, names...))
+	return true
+}
+
+func (p migrationReport) afterFinish() {
+	if slices.ContainsFunc(p.Topics, func(t migrate.Topic) bool { return t.Forced }) {
+		p.paragraph("The cut-over was forced: the last known lag, and all that the source received later, is missing here.")
+	}
+	p.paragraph("%s open for writes. Point the clients at Ottla. To see whether any still writes to the source, run:",
+		topicsAre(p.inState(migrate.Finished, migrate.Aborted)))
+	p.suggest(migrate.Status)
+}
+
+func (p migrationReport) afterAbort() {
+	names := p.inState(migrate.Aborted)
+	if len(names) == 0 {
+		p.paragraph("No copy was aborted.")
+		return
+	}
+	p.paragraph("%s no longer copied. The records copied so far remain, and writes are allowed.", topicsAre(names))
+	printLine(p.w, "The source is unchanged. To delete the topics here, which a new copy requires, run:")
+	words := []string{"TOPIC..."}
+	if len(names) <= topicRowsShown {
+		words = nil
+		if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
+			words = []string{"--"}
+		}
+		for _, name := range names {
+			words = append(words, shellWord(name))
+		}
+	}
+	printLine(p.w, "  ottla topic delete%s %s", p.targetWords(), strings.Join(words, " "))
+}
+
+func (p migrationReport) afterStatus() {
+	some := func(is func(migrate.Topic) bool) bool { return slices.ContainsFunc(p.Topics, is) }
+	copying, closing := p.inState(migrate.Copying), p.inState(migrate.Closing)
+	switch {
+	case len(p.Topics) == 0 && len(p.topics) > 0:
+		p.paragraph("No copy matches --topics. To list all copies, run:")
+		p.suggest(migrate.Status)
+	case len(p.Topics) == 0:
+		p.paragraph("No topic is being copied. To prepare a copy, run:")
+		printLine(p.w, "  ottla migrate check --from HOST:PORT --topics PATTERN%s", p.targetWords())
+	case p.explainStopped():
+	case some(func(t migrate.Topic) bool { return t.WrittenToSource != nil && *t.WrittenToSource > 0 }):
+		p.paragraph("The source has records that are missing here, and they will not be copied. Point their producers at Ottla.")
+	case len(closing) > 0:
+		p.paragraph("%s closing. The broker will allow writes without another command.", topicsAre(closing))
+	case some(func(t migrate.Topic) bool { return t.State == migrate.Copying && t.Problem != "" }):
+		p.paragraph("The broker keeps retrying; until then, the lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
+	case len(copying) > 0:
+		p.paragraph("When the lag is small, stop the producers and consumers on the source, and run:")
+		p.suggest(migrate.Finish, copying...)
+	default:
+		p.paragraph("These copies have ended. To remove them from this list, run:")
+		p.suggest(migrate.Forget, p.inState(migrate.Finished, migrate.Aborted)...)
+	}
+}

@@ -1,0 +1,246 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ottla/internal/migrate"
+	"ottla/internal/phrase"
+)
+
+// Limits of the text form. The JSON form is complete.
+const (
+	topicRowsShown = 40 // rows of the table
+	linesShown     = 20 // lines of a section
+	namesShown     = 5  // names in a line
+)
+
+const unknownCell = "unknown"
+
+// report prints a response, and returns errFailed if it has an error, a blocked topic or a stopped copy.
+func (m *migration) report(cmd *cobra.Command, r *migrate.Response) error {
+	if r.Topics == nil {
+		r.Topics = []migrate.Topic{}
+	}
+	p := migrationReport{m, r, cmd.OutOrStdout()}
+	var err error
+	if m.output == outputJSON {
+		err = printJSON(p.w, r)
+	} else {
+		err = p.printDetails()
+	}
+	if err != nil {
+		return err
+	}
+	if r.Error != "" {
+		// Run would add advice that names the flags of the target.
+		prefix := "ottla: "
+		for _, line := range bounded(strings.Split(withSourceAdvice(r.Error), "\n")) {
+			printLine(m.env.Stderr, "%s%s", prefix, line)
+			prefix = "  "
+		}
+	}
+	if m.output == outputText {
+		p.printNextStep()
+	}
+	if r.Error != "" || len(p.inState(migrate.Blocked, migrate.Stopped)) > 0 {
+		return errFailed
+	}
+	return nil
+}
+
+func withSourceAdvice(text string) string {
+	if a := advice(errors.New(text)); a != "" && !strings.Contains(text, "--from-config") {
+		return text + "\n" + sourceWords.Replace(a)
+	}
+	return text
+}
+
+// migrationReport prints a response as text. Any string in it may come from the source.
+type migrationReport struct {
+	*migration
+	*migrate.Response
+	w io.Writer
+}
+
+func (p migrationReport) inState(states ...migrate.State) (names []string) {
+	for _, t := range p.Topics {
+		if slices.Contains(states, t.State) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+func (p migrationReport) printDetails() error {
+	topics := migrate.ByUrgency(p.Topics)
+	if err := p.printTable(topics); err != nil {
+		return err
+	}
+	var problems []migrate.Item
+	for _, t := range topics {
+		if t.Problem != "" {
+			problems = append(problems, migrate.Item{Kind: "topic", Name: t.Name, Reason: t.Problem})
+		}
+	}
+	p.section("Problems:", itemLines(problems))
+	copied, skipped := "Also copied:", "Not copied:"
+	if p.operation == migrate.Check {
+		copied, skipped = "Would also be copied:", "Would not be copied:"
+	}
+	p.section(copied, itemLines(p.Copied))
+	p.section(skipped, itemLines(p.Skipped))
+	var incomplete, complete []string
+	for _, t := range p.Together {
+		line := fmt.Sprintf("%s (read by %s)", someNames(t.Topics), someNames(t.Groups))
+		if len(t.Missing) > 0 {
+			incomplete = append(incomplete, line+"; not selected: "+someNames(t.Missing))
+		} else {
+			complete = append(complete, line)
+		}
+	}
+	p.section("Topics that must move together:", append(incomplete, complete...))
+	p.section("Warnings:", p.Warnings)
+	p.section("The source still accepts writes. To close it, run:", p.CloseSource)
+	return nil
+}
+
+func (p migrationReport) printTable(topics []migrate.Topic) error {
+	if len(topics) == 0 || p.operation == migrate.Forget && p.Error == "" {
+		return nil
+	}
+	heading, cells := p.columns()
+	var rows [][]string
+	for _, t := range topics[:min(len(topics), topicRowsShown)] {
+		state := string(t.State)
+		if t.Forced && t.State == migrate.Finished {
+			state += " (forced)"
+		}
+		partitions := unknownCell
+		if t.Partitions > 0 {
+			partitions = fmt.Sprint(t.Partitions)
+		}
+		rows = append(rows, append([]string{t.Name, state, partitions}, cells(t)...))
+	}
+	err := table(p.w, append([]string{"TOPIC", "STATE", "PARTITIONS"}, heading...), rows)
+	if n := len(topics) - len(rows); n > 0 {
+		printLine(p.w, "%s", omitted(n))
+	}
+	return err
+}
+
+// columns returns the part of the table that depends on the operation.
+func (p migrationReport) columns() (heading []string, cells func(migrate.Topic) []string) {
+	switch {
+	case p.operation == migrate.Check:
+		return []string{"OFFSETS", "SIZE"}, func(t migrate.Topic) []string {
+			return []string{formatKnown(t.Offsets, phrase.Exact), formatKnown(t.SourceBytes, phrase.Bytes)}
+		}
+	case p.operation == migrate.Start:
+		return nil, func(migrate.Topic) []string { return nil }
+	case p.operation != migrate.Status && p.Error == "":
+		return []string{"LAST KNOWN LAG", "AS OF (UTC)", "ABORTED TRANSACTIONS"}, func(t migrate.Topic) []string {
+			contact := unknownCell
+			if !t.Contact.IsZero() {
+				contact = strings.TrimSuffix(phrase.ClockSeconds(t.Contact), " UTC")
+			}
+			return []string{formatKnown(t.Lag, phrase.Exact), contact, fmt.Sprint(t.AbortedTransactions)}
+		}
+	}
+	heading = []string{"LAG", "RATE", "TIME LEFT", "SOURCE"}
+	if len(p.inState(migrate.Finished)) > 0 {
+		heading = append(heading, "ONLY ON SOURCE")
+	}
+	return heading, func(t migrate.Topic) []string {
+		rate, left, written := "-", "-", "-"
+		switch t.State {
+		case migrate.Copying:
+			rate, left = phrase.Bytes(t.BytesPerSecond)+"/s", formatKnown(t.SecondsLeft, timeLeft)
+		case migrate.Finished:
+			written = formatKnown(t.WrittenToSource, phrase.Exact)
+		}
+		source := strings.Join(t.Source[:min(len(t.Source), 1)], "")
+		return []string{formatKnown(t.Lag, phrase.Exact), rate, left, source, written}[:len(heading)]
+	}
+}
+
+func formatKnown[N int64 | float64](n *N, format func(float64) string) string {
+	if n == nil {
+		return unknownCell
+	}
+	return format(float64(*n))
+}
+
+func timeLeft(seconds float64) string {
+	if seconds == 0 {
+		return "caught up"
+	}
+	return phrase.Span(max(seconds, 1))
+}
+
+func (p migrationReport) section(title string, lines []string) {
+	if len(lines) == 0 {
+		return
+	}
+	p.paragraph("%s", title)
+	for _, line := range bounded(lines) {
+		printLine(p.w, "  %s", line)
+	}
+}
+
+// paragraph prints a line, after an empty one unless it is the first.
+func (p migrationReport) paragraph(format string, args ...any) {
+	if p.env.out.writes.Load() > 0 {
+		fmt.Fprintln(p.w)
+	}
+	printLine(p.w, format, args...)
+}
+
+func omitted(n int) string { return fmt.Sprintf("... and %d more; -o json lists all", n) }
+
+func bounded(lines []string) []string {
+	if len(lines) <= linesShown {
+		return lines
+	}
+	return append(lines[:linesShown:linesShown], omitted(len(lines)-linesShown))
+}
+
+func someNames(names []string) string {
+	var shown []string
+	for _, name := range names[:min(len(names), namesShown)] {
+		shown = append(shown, typed(name))
+	}
+	if n := len(names) - len(shown); n > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), n)
+	}
+	return strings.Join(shown, ", ")
+}
+
+// itemLines returns one line for all items of the same kind and reason.
+func itemLines(items []migrate.Item) (lines []string) {
+	var order []migrate.Item
+	names := map[migrate.Item][]string{}
+	for _, item := range items {
+		key := migrate.Item{Kind: item.Kind, Reason: item.Reason}
+		if names[key] == nil {
+			order = append(order, key)
+		}
+		names[key] = append(names[key], item.Name)
+	}
+	for _, key := range order {
+		line := strings.Replace(key.Kind, "acl", "ACL", 1)
+		if len(names[key]) > 1 {
+			line += "s"
+		}
+		if line += " " + someNames(names[key]); key.Reason != "" {
+			line += ": " + key.Reason
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
