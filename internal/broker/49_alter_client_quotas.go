@@ -61,8 +61,8 @@ func (b *Broker) alterQuotas(r *wire.Request) wire.Response {
 	return resp
 }
 
-// stageQuota notes in changed the limits that an entity has after one entry.
-func (b *Broker) stageQuota(changed map[quota.Entity]quota.Limits, e *kmsg.AlterClientQuotasRequestEntry) {
+// entityOfEntry returns the entity of a valid entry.
+func entityOfEntry(e *kmsg.AlterClientQuotasRequestEntry) quota.Entity {
 	entity := quota.Entity{}
 	for _, part := range e.Entity {
 		n := entity.Name(part.Type)
@@ -73,6 +73,12 @@ func (b *Broker) stageQuota(changed map[quota.Entity]quota.Limits, e *kmsg.Alter
 			n.Text = ip.Unmap().String() // as connections have it
 		}
 	}
+	return entity
+}
+
+// stageQuota notes in changed the limits that an entity has after one entry.
+func (b *Broker) stageQuota(changed map[quota.Entity]quota.Limits, e *kmsg.AlterClientQuotasRequestEntry) {
+	entity := entityOfEntry(e)
 	limits := changed[entity]
 	if limits == nil {
 		limits = quota.Limits{}

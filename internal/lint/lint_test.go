@@ -77,6 +77,7 @@ var imports = map[string][]string{
 	"peers":       {"objects"},
 	"layout":      {},
 	"control":     {"layout", "peers", "member", "catalog", "broker"},
+	"survey":      {"migrate", "query", "acl", "batch", "phrase"},
 	"quota":       {},
 	"query":       {"migrate", "batch", "share", "sources"},
 	"console":     {"query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},

@@ -61,6 +61,11 @@ func (c *Client) TopicConfigs(ctx context.Context, topics ...string) (out map[st
 	return c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, slices.Compact(slices.Sorted(slices.Values(topics)))...)
 }
 
+// GroupConfigs is like TopicConfigs, for one or more distinct groups.
+func (c *Client) GroupConfigs(ctx context.Context, groups []string) (out map[string][]Config, errs map[string]error, err error) {
+	return c.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, groups...)
+}
+
 func (c *Client) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names ...string) (map[string][]Config, map[string]error, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms = true

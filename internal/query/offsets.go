@@ -129,6 +129,13 @@ func (c *Client) OffsetsAt(ctx context.Context, millis int64, orEnd bool, topics
 	return out, ctx.Err()
 }
 
+// StableOffsets returns the last stable offset, or an error, for every partition of topics.
+func (c *Client) StableOffsets(ctx context.Context, topics ...*Topic) map[TopicPartition]Offset {
+	out := map[TopicPartition]Offset{}
+	c.eachOffset(ctx, partitionsOf(topics...), atEnd, readCommitted, func(o Offset) { out[o.TopicPartition] = o })
+	return out
+}
+
 // FindOffsets sets Start and End, or Err, on every partition of topics. It fails only if ctx is done, so that one
 // unavailable broker does not hide the partitions of the others.
 func (c *Client) FindOffsets(ctx context.Context, topics ...*Topic) error {

@@ -1,0 +1,176 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/migrate"
+	"ottla/internal/phrase"
+	"ottla/internal/query"
+)
+
+// offsetsMax limits the committed offsets that Groups returns.
+const offsetsMax = 2_000_000
+
+// Group is a classic, consumer or streams group with a committed offset for a selected topic.
+type Group struct {
+	Name    string
+	Active  bool             // the group has members on the source
+	Offsets []migrate.Offset // of the selected topics
+	Topics  []string         // all topics for which it has offsets, sorted
+}
+
+// groupScan is the state of one call of Groups.
+type groupScan struct {
+	*Source
+	topics   []string // sorted
+	groups   []Group
+	offsets  int
+	denied   []string
+	skipped  items
+	err      error // the first one, other than unstable
+	unstable error
+}
+
+// Groups returns the groups that have offsets for the topics, sorted by name. skipped lists share groups, and groups
+// that the user cannot see.
+//
+// With an error, the result is valid but incomplete. The error matches kerr.UnstableOffsetCommit only if nothing is
+// missing except offsets that an open transaction is about to change.
+func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, skipped []migrate.Item, err error) {
+	scan := &groupScan{Source: s, topics: sorted(names)}
+	listed := scan.list(ctx)
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(listed)), namesPerRequest) {
+		var shares []string
+		others := map[string]query.Group{}
+		for _, name := range batch {
+			if g := listed[name]; g.IsShare() {
+				shares = append(shares, name)
+			} else {
+				others[name] = g
+			}
+		}
+		scan.fetchOffsets(ctx, others)
+		scan.skipShareGroups(ctx, shares)
+		if scan.offsets > offsetsMax {
+			scan.fail("read the groups", fmt.Errorf("they have more than %d offsets; copy fewer topics at a time", offsetsMax))
+			break
+		}
+	}
+	if len(scan.denied) > 0 {
+		scan.skipped.add(kindGroup, some(sorted(scan.denied)), "the offsets cannot be read: "+lacking+"DESCRIBE on the group")
+	}
+	slices.SortFunc(scan.groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
+	return scan.groups, scan.skipped, cmp.Or(scan.err, scan.unstable)
+}
+
+func (s *groupScan) fail(action string, err error) { s.err = cmp.Or(s.err, failed(action, err)) }
+
+func (s *groupScan) failGroup(name string, err error) {
+	switch {
+	case err == nil, errors.Is(err, kerr.GroupIDNotFound): // deleted since it was listed
+	case query.IsDenied(err):
+		s.denied = append(s.denied, name)
+	default:
+		s.fail("read the offsets of group "+phrase.Typed(name), err)
+	}
+}
+
+// fetchOffsets adds those of the groups that have offsets for the topics. It consumes pending.
+func (s *groupScan) fetchOffsets(ctx context.Context, pending map[string]query.Group) {
+	if len(pending) == 0 {
+		return
+	}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.RequireStable = true
+	for name := range pending {
+		g := kmsg.NewOffsetFetchRequestGroup()
+		g.Group = name
+		req.Groups = append(req.Groups, g)
+	}
+	// For Kafka 2.8, kgo sends one request for each group, and converts the responses.
+	for _, shard := range s.client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			unsent := shard.Req.(*kmsg.OffsetFetchRequest)
+			if len(unsent.Groups) == 0 {
+				s.failGroup(unsent.Group, shard.Err)
+				delete(pending, unsent.Group)
+			}
+			for _, g := range unsent.Groups {
+				s.failGroup(g.Group, shard.Err)
+				delete(pending, g.Group)
+			}
+			continue
+		}
+		for _, g := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
+			if listed, found := pending[g.Group]; found {
+				s.failGroup(g.Group, kerr.ErrorForCode(g.ErrorCode))
+				s.addGroup(listed, g.Topics)
+				delete(pending, g.Group)
+			}
+		}
+	}
+	for name := range pending {
+		s.failGroup(name, errNotInResponse)
+	}
+}
+
+func (s *groupScan) addGroup(listed query.Group, topics []kmsg.OffsetFetchResponseGroupTopic) {
+	g := Group{Name: listed.Name, Active: listed.State != "Empty" && listed.State != "Dead"}
+	for _, t := range topics {
+		reads := false
+		for _, p := range t.Partitions {
+			err := kerr.ErrorForCode(p.ErrorCode)
+			unstable := errors.Is(err, kerr.UnstableOffsetCommit)
+			reads = reads || unstable || err == nil && p.Offset >= 0
+			switch {
+			case t.Topic != "" && !contains(s.topics, t.Topic): // without a name, it may be a selected topic
+			case unstable:
+				s.unstable = &explained{"group " + phrase.Typed(g.Name) + " has offsets in an open transaction on the source", err}
+			case err != nil:
+				s.fail("read an offset of group "+phrase.Typed(g.Name), err)
+			case p.Offset >= 0:
+				o := migrate.Offset{Topic: t.Topic, Partition: p.Partition, Offset: p.Offset}
+				if p.Metadata != nil && *p.Metadata != "" {
+					o.Metadata = []byte(*p.Metadata)
+				}
+				g.Offsets = append(g.Offsets, o)
+			}
+		}
+		if reads {
+			g.Topics = append(g.Topics, t.Topic)
+		}
+	}
+	if g.Topics = sorted(g.Topics); s.anySelected(g.Topics) {
+		slices.SortFunc(g.Offsets, func(a, b migrate.Offset) int {
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+		s.groups, s.offsets = append(s.groups, g), s.offsets+len(g.Offsets)
+	}
+}
+
+func (s *groupScan) anySelected(topics []string) bool {
+	return slices.ContainsFunc(topics, func(t string) bool { return contains(s.topics, t) })
+}
+
+// skipShareGroups lists the share groups, except those that are known to read only other topics.
+func (s *groupScan) skipShareGroups(ctx context.Context, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	details, err := s.query.DescribeGroups(ctx, names...)
+	for _, name := range names {
+		if err != nil || !slices.ContainsFunc(details, func(d *query.GroupDetail) bool {
+			return d.Name == name && d.Err == nil && !s.anySelected(query.TopicsOf(d.Positions))
+		}) {
+			s.skipped.add(kindGroup, name, "the state of a share group is not copied; let it finish on the source, and set its start offsets here")
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package survey
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/query"
+)
+
+const offsetsTopic = "__consumer_offsets"
+
+// list returns the groups of the brokers that respond, and records every reason why there may be more.
+//
+// ListGroups alone proves nothing. A dead broker leaves the metadata, so it gets no request. A group whose coordinator
+// moves may be in no response. And without DESCRIBE on the cluster, forbidden groups are silently omitted.
+func (s *groupScan) list(ctx context.Context) map[string]query.Group {
+	const action = "list the groups of the source"
+	before, err := s.query.Topics(ctx, offsetsTopic)
+	if err != nil {
+		s.fail(action, err)
+		return nil
+	}
+	listed, responded := map[string]query.Group{}, map[int32]bool{}
+	for _, shard := range s.client.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
+		err := shard.Err
+		if err == nil {
+			resp := shard.Resp.(*kmsg.ListGroupsResponse)
+			for _, g := range resp.Groups {
+				listed[g.Group] = query.Group{Name: g.Group, Type: strings.ToLower(g.GroupType), State: g.GroupState}
+			}
+			responded[shard.Meta.NodeID], err = true, kerr.ErrorForCode(resp.ErrorCode)
+		}
+		s.fail(fmt.Sprintf("%s's broker %d", action, shard.Meta.NodeID), err)
+	}
+	if query.IsDenied(before[0].Err) {
+		s.fail(action, s.checkReplicas(ctx, responded))
+	} else {
+		s.fail(action, s.checkCoordinators(ctx, before[0], responded))
+	}
+	s.fail(action, s.checkHidden(ctx))
+	return listed
+}
+
+// checkCoordinators returns an error unless each partition of the offsets topic has kept a leader that responded.
+func (s *groupScan) checkCoordinators(ctx context.Context, before *query.Topic, responded map[int32]bool) error {
+	if errors.Is(before.Err, kerr.UnknownTopicOrPartition) {
+		return nil // The source never had a group.
+	}
+	after, err := s.query.Topic(ctx, offsetsTopic)
+	if err != nil {
+		return err
+	}
+	for _, p := range after.Partitions {
+		if !responded[p.Leader] {
+			return fmt.Errorf("a group coordinator is down: partition %d of %s has no leader that responds", p.Index, offsetsTopic)
+		}
+	}
+	if !slices.EqualFunc(before.Partitions, after.Partitions, func(a, b query.Partition) bool { return a.Leader == b.Leader }) {
+		return errors.New("a group coordinator is moving to another broker")
+	}
+	return nil
+}
+
+// checkReplicas replaces checkCoordinators for a user that may not describe the offsets topic. It returns an error if
+// any broker with a replica of the selected topics has not responded.
+func (s *groupScan) checkReplicas(ctx context.Context, responded map[int32]bool) error {
+	const remedy = lacking + "DESCRIBE on the topic " + offsetsTopic
+	s.skipped.add(kindGroup, everything, "the groups of a coordinator that is down may be missed; to detect that, "+remedy)
+	return s.eachBatch(ctx, s.topics, func(topics []*query.Topic) error {
+		for _, t := range topics {
+			for _, p := range t.Partitions {
+				if i := slices.IndexFunc(p.Replicas, func(id int32) bool { return !responded[id] }); i >= 0 {
+					return fmt.Errorf("broker %d is down; to verify that others have its groups, %s", p.Replicas[i], remedy)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (s *groupScan) checkHidden(ctx context.Context) error {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, s.client)
+	if err != nil && !query.IsUnsupported(err) {
+		return err
+	}
+	if err != nil || resp.ErrorCode != 0 || lacks(resp.ClusterAuthorizedOperations, kmsg.ACLOperationDescribe) {
+		s.skipped.add(kindGroup, everything, "groups that the user may not describe are hidden; to list all, "+lacking+"DESCRIBE on the cluster")
+	}
+	return nil
+}

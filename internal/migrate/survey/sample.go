@@ -1,0 +1,177 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/batch"
+	"ottla/internal/query"
+)
+
+// The limits of a sample, and of each of its fetches.
+const (
+	sampleTimeMax      = 2 * time.Second
+	sampleBytesMax     = 64 << 20
+	fetchBytesMax      = 4 << 20
+	partitionBytesMax  = 1 << 20
+	fetchPartitionsMax = 100
+)
+
+// cursor is the part of a partition that a sample has not read.
+type cursor struct {
+	topic             *query.Topic
+	partition, leader int32
+	next, end         int64
+}
+
+// Sample reads the oldest records of the topics for a short time, and returns the speed of that read in bytes per
+// second, or 0 if there are no records. Unless bytesPerSecond is 0, it reads only one second's worth.
+//
+// problems has the topics that cannot be copied. The permission to read is checked for each topic, but an old format or
+// a corrupt batch is found only within the sample.
+func (s *Source) Sample(ctx context.Context, names []string, bytesPerSecond int64) (rate float64, problems map[string]error, err error) {
+	if problems, err = s.unreadable(ctx, names); err != nil {
+		return 0, nil, err
+	}
+	queue, err := s.cursors(ctx, names)
+	if err != nil {
+		return 0, problems, err
+	}
+	budget := min(cmp.Or(bytesPerSecond, sampleBytesMax), sampleBytesMax)
+	var total int64
+	start := time.Now()
+	for total < budget && time.Since(start) < sampleTimeMax {
+		queue = slices.DeleteFunc(queue, func(c *cursor) bool { return c.next >= c.end || problems[c.topic.Name] != nil })
+		if len(queue) == 0 {
+			break
+		}
+		served, n, err := s.fetch(ctx, queue, int32(min(budget-total, fetchBytesMax)), problems)
+		if err != nil {
+			return 0, problems, failed("read from the source", err)
+		}
+		total += n
+		queue = append(slices.DeleteFunc(queue, func(c *cursor) bool { return slices.Contains(served, c) }), served...)
+	}
+	return float64(total) / max(time.Since(start), time.Microsecond).Seconds(), problems, nil
+}
+
+// unreadable returns the topics that the user may not read.
+func (s *Source) unreadable(ctx context.Context, names []string) (map[string]error, error) {
+	problems := map[string]error{}
+	for part := range slices.Chunk(sorted(names), namesPerRequest) {
+		req := kmsg.NewPtrMetadataRequest()
+		req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = false, true
+		for _, name := range part {
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+		resp, err := req.RequestWith(ctx, s.client)
+		if err != nil {
+			return nil, Explain(err)
+		}
+		for _, t := range resp.Topics {
+			err := kerr.ErrorForCode(t.ErrorCode)
+			if err == nil && lacks(t.AuthorizedOperations, kmsg.ACLOperationRead) {
+				err = kerr.TopicAuthorizationFailed
+			}
+			if err != nil && t.Topic != nil {
+				problems[*t.Topic] = Explain(err)
+			}
+		}
+	}
+	return problems, nil
+}
+
+// cursors returns the available partitions, in an order that reaches every topic as early as possible.
+func (s *Source) cursors(ctx context.Context, names []string) (out []*cursor, err error) {
+	err = s.eachBatch(ctx, names, func(topics []*query.Topic) error {
+		err := s.query.FindOffsets(ctx, topics...)
+		for _, t := range topics {
+			for _, p := range t.Partitions {
+				if p.Leader >= 0 && p.Start >= 0 {
+					out = append(out, &cursor{t, p.Index, p.Leader, p.Start, p.End})
+				}
+			}
+		}
+		return err
+	})
+	slices.SortStableFunc(out, func(a, b *cursor) int { return cmp.Compare(a.partition, b.partition) })
+	return out, err
+}
+
+// fetch reads once from the leader of queue[0]. It returns the cursors that advanced, and the number of bytes.
+func (s *Source) fetch(ctx context.Context, queue []*cursor, maxBytes int32, problems map[string]error) (served []*cursor, n int64, err error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.MaxBytes, req.SessionEpoch = -1, maxBytes, -1
+	var requested []*cursor
+	for _, c := range queue {
+		if c.leader == queue[0].leader && len(requested) < fetchPartitionsMax {
+			requested = append(requested, c)
+			c.addTo(req)
+		}
+	}
+	resp, err := req.RequestWith(ctx, s.client.Broker(int(queue[0].leader)))
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			i := slices.IndexFunc(requested, func(c *cursor) bool {
+				return c.partition == p.Partition && (t.Topic == c.topic.Name || t.Topic == "" && t.TopicID == c.topic.ID)
+			})
+			if i < 0 {
+				continue
+			}
+			c, before := requested[i], requested[i].next
+			if err := c.advance(&p); err != nil {
+				problems[c.topic.Name] = fmt.Errorf("partition %d at offset %d: %w", c.partition, c.next, err)
+			}
+			if n += int64(len(p.RecordBatches)); c.next > before {
+				served = append(served, c)
+			}
+		}
+	}
+	if !slices.Contains(served, queue[0]) {
+		queue[0].end = 0 // The first partition gets a batch of any size, so compaction has removed the rest.
+	}
+	return served, n, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+func (c *cursor) addTo(req *kmsg.FetchRequest) {
+	i := slices.IndexFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.Topic == c.topic.Name })
+	if i < 0 {
+		i, req.Topics = len(req.Topics), append(req.Topics, kmsg.FetchRequestTopic{Topic: c.topic.Name, TopicID: c.topic.ID})
+	}
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = c.partition, c.next, partitionBytesMax
+	req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
+}
+
+// advance verifies the fetched batches. It returns only errors that would also stop a copy.
+func (c *cursor) advance(p *kmsg.FetchResponseTopicPartition) error {
+	if err := kerr.ErrorForCode(p.ErrorCode); query.IsDenied(err) || errors.Is(err, kerr.CorruptMessage) {
+		return Explain(err)
+	} else if err != nil {
+		c.end = 0 // For example, the leader or the log start has moved.
+		return nil
+	}
+	for rest := p.RecordBatches; ; {
+		b, err := batch.Parse(rest)
+		switch {
+		case errors.Is(err, batch.ErrTruncated):
+			return nil
+		case errors.Is(err, batch.ErrOldMagic):
+			return &explained{"the records have a format from before Kafka 0.11; delete them, or copy the topic with MirrorMaker 2", err}
+		case err != nil:
+			return err
+		}
+		h := b.Header()
+		c.next, rest = max(c.next, h.BaseOffset+int64(h.LastOffsetDelta)+1), rest[b.Size():]
+	}
+}

@@ -1,0 +1,116 @@
+// Package survey reads everything but the records from the source of a copy: topics, offsets, groups, ACLs and quotas.
+//
+// It never changes the source, and never returns a cached response. The source may be short of heap because of its
+// producers, so no request lists producers or transactional ids.
+package survey
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/migrate"
+	"ottla/internal/phrase"
+	"ottla/internal/query"
+)
+
+const (
+	// namesPerRequest limits the topics or groups in one request.
+	namesPerRequest = 200
+	// namesShownMax limits the names in one message.
+	namesShownMax = 3
+	// metadataOfKafka28 is the first version of Metadata that Kafka 2.7 lacks.
+	metadataOfKafka28 = 10
+	// everything is the name of an item that stands for all of its kind.
+	everything = "*"
+)
+
+// The values of migrate.Item.Kind.
+const (
+	kindTopic       = "topic"
+	kindSetting     = "setting"
+	kindGroup       = "group"
+	kindACL         = "acl"
+	kindQuota       = "quota"
+	kindUser        = "user"
+	kindTransaction = "transaction"
+)
+
+var errNotInResponse = errors.New("missing from the source's response")
+
+// Source is the cluster that is copied from. It is safe for concurrent use.
+type Source struct {
+	client *kgo.Client
+	query  *query.Client
+}
+
+// New returns the Source that client connects to. The caller closes client.
+func New(client *kgo.Client) *Source { return &Source{client: client, query: query.On(client)} }
+
+// Cluster is the identity of a source, with the sorted names of the topics that its user may describe.
+type Cluster struct {
+	ID       string
+	Topics   []string // without the internal ones
+	Internal []string
+}
+
+// Cluster describes the source. It rejects Kafka before 2.8.
+func (s *Source) Cluster(ctx context.Context) (Cluster, error) {
+	if recent, err := s.supports(ctx, kmsg.Metadata, metadataOfKafka28); err != nil {
+		return Cluster{}, Explain(err)
+	} else if !recent {
+		return Cluster{}, errors.New("the source is older than Kafka 2.8; upgrade it, or copy with MirrorMaker 2")
+	}
+	found, err := s.query.Cluster(ctx)
+	if err != nil {
+		return Cluster{}, Explain(err)
+	}
+	out := Cluster{ID: found.ID}
+	for _, t := range found.Topics {
+		if t.Internal {
+			out.Internal = append(out.Internal, t.Name)
+		} else {
+			out.Topics = append(out.Topics, t.Name)
+		}
+	}
+	return out, nil
+}
+
+// supports reports whether the source has the given version of an API, or a later one.
+func (s *Source) supports(ctx context.Context, key kmsg.Key, version int16) (bool, error) {
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, s.client)
+	if err != nil {
+		return false, err
+	}
+	for _, k := range resp.ApiKeys {
+		if k.ApiKey == key.Int16() {
+			return k.MaxVersion >= version, nil
+		}
+	}
+	return false, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+// lacks reports whether a response has a set of authorized operations, and op is not in it.
+func lacks(operations int32, op kmsg.ACLOperation) bool {
+	return operations != math.MinInt32 && operations&(1<<op) == 0
+}
+
+// items is a list for the user.
+type items []migrate.Item
+
+func (l *items) add(kind, name, reason string) {
+	*l = append(*l, migrate.Item{Kind: kind, Name: name, Reason: reason})
+}
+
+// some lists the first names, and counts the others.
+func some(names []string) string {
+	if more := len(names) - namesShownMax; more > 0 {
+		names = append(names[:namesShownMax:namesShownMax], fmt.Sprint(more, " more"))
+	}
+	return phrase.List(names)
+}

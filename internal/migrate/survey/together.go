@@ -1,0 +1,47 @@
+package survey
+
+import (
+	"slices"
+
+	"ottla/internal/migrate"
+)
+
+// Together returns the sets of two or more topics that groups connect with a selected topic. A consumer uses one
+// cluster, so all topics of its group must move at the same time.
+func Together(groups []Group, names []string) (out []migrate.Together) {
+	names = sorted(names)
+	readers := map[string][]Group{}
+	for _, g := range groups {
+		if len(g.Topics) > 1 {
+			for _, topic := range g.Topics {
+				readers[topic] = append(readers[topic], g)
+			}
+		}
+	}
+	seenTopics, seenGroups := map[string]bool{}, map[string]bool{}
+	for _, first := range names {
+		var set migrate.Together
+		for queue := []string{first}; len(queue) > 0; queue = queue[1:] {
+			topic := queue[0]
+			if seenTopics[topic] {
+				continue
+			}
+			seenTopics[topic], set.Topics = true, append(set.Topics, topic)
+			if !contains(names, topic) {
+				set.Missing = append(set.Missing, topic)
+			}
+			for _, g := range readers[topic] {
+				if !seenGroups[g.Name] {
+					seenGroups[g.Name], set.Groups, queue = true, append(set.Groups, g.Name), append(queue, g.Topics...)
+				}
+			}
+		}
+		if len(set.Topics) > 1 {
+			slices.Sort(set.Groups)
+			slices.Sort(set.Topics)
+			slices.Sort(set.Missing)
+			out = append(out, set)
+		}
+	}
+	return out
+}

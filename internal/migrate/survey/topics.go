@@ -1,0 +1,152 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/query"
+)
+
+// Topic describes a topic of the source.
+type Topic struct {
+	ID           string // hexadecimal; empty if the source has no topic ids
+	Partitions   int32
+	HighestEpoch int32 // of the partitions' leaders
+	// Own are the topic's overrides, and Inherited its other settings. Both are nil if ConfigErr is set.
+	Own, Inherited map[string]string
+	// Err invalidates all other fields. It matches kerr.UnknownTopicOrPartition if the topic does not exist.
+	Err       error
+	ConfigErr error
+}
+
+// eachBatch calls do with the metadata of the topics, a limited number at a time.
+func (s *Source) eachBatch(ctx context.Context, names []string, do func([]*query.Topic) error) error {
+	for batch := range slices.Chunk(sorted(names), namesPerRequest) {
+		topics, err := s.query.Topics(ctx, batch...)
+		if err != nil {
+			return Explain(err)
+		}
+		for _, t := range topics {
+			if t.Err == nil && len(t.Partitions) == 0 {
+				t.Err = kerr.LeaderNotAvailable
+			}
+		}
+		if err := do(topics); err != nil {
+			return Explain(err)
+		}
+	}
+	return nil
+}
+
+// sorted returns the distinct names in order.
+func sorted(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+
+// contains reports whether the sorted names include name.
+func contains(names []string, name string) bool {
+	_, found := slices.BinarySearch(names, name)
+	return found
+}
+
+// Topics returns an entry for each name.
+func (s *Source) Topics(ctx context.Context, names []string) (map[string]Topic, error) {
+	out := make(map[string]Topic, len(names))
+	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
+		var existing []string
+		for _, t := range topics {
+			if t.Err == nil {
+				existing = append(existing, t.Name)
+			}
+		}
+		configs, errs, err := s.query.TopicConfigs(ctx, existing...)
+		for _, t := range topics {
+			out[t.Name] = newTopic(t, configs[t.Name], errs[t.Name])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func newTopic(t *query.Topic, configs []query.Config, configErr error) Topic {
+	if t.Err != nil {
+		return Topic{Err: Explain(t.Err)}
+	}
+	out := Topic{Partitions: int32(len(t.Partitions)), ConfigErr: needing("DESCRIBE_CONFIGS on the topic", configErr)}
+	if t.ID != [16]byte{} {
+		out.ID = hex.EncodeToString(t.ID[:])
+	}
+	for _, p := range t.Partitions {
+		out.HighestEpoch = max(out.HighestEpoch, p.LeaderEpoch)
+	}
+	if configErr != nil {
+		return out
+	}
+	out.Own, out.Inherited = map[string]string{}, map[string]string{}
+	for _, c := range configs {
+		switch {
+		case c.Value == nil:
+		case c.Own:
+			out.Own[c.Name] = *c.Value
+		default:
+			out.Inherited[c.Name] = *c.Value
+		}
+	}
+	return out
+}
+
+// Ends are the log start, the last stable offset and the high watermark of a partition, unless Err is set.
+type Ends struct {
+	Start, Stable, End int64
+	Err                error
+}
+
+// Ends returns the offsets of the topics by partition. A topic that cannot be described has one entry, with Err set.
+// Stable is read before End, so if they are equal, no transaction was open at End.
+func (s *Source) Ends(ctx context.Context, names []string) (map[string][]Ends, error) {
+	out := make(map[string][]Ends, len(names))
+	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
+		stable := s.query.StableOffsets(ctx, topics...)
+		err := s.query.FindOffsets(ctx, topics...)
+		for _, t := range topics {
+			if t.Err != nil {
+				out[t.Name] = []Ends{{Err: Explain(t.Err)}}
+			}
+			for _, p := range t.Partitions {
+				o := stable[query.TopicPartition{Topic: t.Name, Partition: p.Index}]
+				ends := Ends{Start: p.Start, Stable: max(o.At, p.Start), End: p.End}
+				// p.Err alone is no failure: Metadata also reports an unavailable follower.
+				if min(p.Start, o.At, p.End) < 0 {
+					ends = Ends{Err: Explain(cmp.Or(p.Err, o.Err, errNotInResponse))}
+				}
+				out[t.Name] = append(out[t.Name], ends)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// Sizes returns the bytes of one replica of each topic on the brokers' disks. A topic is absent if its size is unknown,
+// for example because the user lacks DESCRIBE on the cluster.
+func (s *Source) Sizes(ctx context.Context, names []string) (map[string]int64, error) {
+	out := map[string]int64{}
+	err := s.eachBatch(ctx, names, func(topics []*query.Topic) error {
+		err := s.query.Measure(ctx, topics...)
+		for _, t := range topics {
+			if size := t.Bytes(); t.Err == nil && size != query.Unknown {
+				out[t.Name] = size
+			}
+		}
+		return err
+	})
+	return out, err
+}
