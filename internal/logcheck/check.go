@@ -31,10 +31,13 @@ type Log struct {
 	Dir string
 	// EpochMax is the largest valid leader epoch. A batch with a larger one is corrupt.
 	EpochMax int32
+	// EpochBase is set for a copied topic. Lower leader epochs are the source's, and need not be in order.
+	EpochBase int32
 	// TopicID is compared with partition.metadata. Zero skips this check.
 	TopicID [16]byte
 	// Visit, if set, is called in order with the header of every batch at or after the log start, up to the first
-	// unreadable header. It is also called for batches with a wrong checksum.
+	// unreadable header. It is also called for batches with a wrong checksum, but not for control records other than
+	// transaction markers.
 	Visit func(batch.Header) error
 }
 
@@ -50,13 +53,14 @@ type Checked struct {
 	// gaps there.
 	Salvaged int64
 
-	log       Log
-	fsys      disk.FS // log.FS with interrupted segment swaps completed in memory
-	bases     []int64
-	runs      []epochRun
-	disorder  bool // the leader epochs of the batches are out of order
-	startLost bool // the log-start-offset file is unreadable
-	ended     bool // an unreadable header was found, so no further batches are visited
+	log          Log
+	fsys         disk.FS // log.FS with interrupted segment swaps completed in memory
+	bases        []int64
+	sparse, jump int64 // as in the start file
+	runs         []epochRun
+	disorder     bool // the leader epochs of the batches are out of order
+	startLost    bool // the log-start-offset file is unreadable
+	ended        bool // an unreadable header was found, so no further batches are visited
 }
 
 // Check returns the problems of the log in dir. It is like Log.Check, but accepts any topic id and sets no upper limit
@@ -149,7 +153,9 @@ func (c *Checked) run() error {
 	}
 	end := int64(-1)
 	for i, base := range c.bases {
-		if end >= 0 && base != end && !c.holeAllowed(end, base) {
+		// In a copied log, a hole that is too large for one segment follows an empty segment.
+		jumps := i > 0 && end == c.bases[i-1] && base <= c.jump
+		if end >= 0 && base != end && !jumps && !c.holeAllowed(end, base) {
 			c.report(logfile.SegmentName(base, logfile.LogSuffix), false, "segment starts at offset %d, but the previous one ends at %d", base, end)
 		}
 		next := int64(math.MaxInt64)
@@ -199,7 +205,7 @@ func (c *Checked) metadata() error {
 // segment, and any offset gap is attributed to compaction.
 func (c *Checked) start() error {
 	s, err := logfile.ReadStart(c.fsys, filepath.Join(c.log.Dir, logfile.StartFileName))
-	c.Start, c.Holes = s.Start, s.Holes
+	c.Start, c.Holes, c.sparse, c.jump = s.Start, s.Holes, s.Sparse, s.Jump
 	if s.Holes > s.Cleaned {
 		c.Salvaged = s.Holes
 	}
@@ -256,7 +262,7 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 		pos := sc.Pos
 		h, err := sc.Next()
 		if err == nil {
-			if err := c.visit(h); err != nil {
+			if err := c.visit(sc, h); err != nil {
 				return 0, err
 			}
 			err = sc.Verify(h)
@@ -283,16 +289,30 @@ func (c *Checked) segment(base, next int64) (end int64, err error) {
 }
 
 // visit counts a batch and passes it to Log.Visit.
-func (c *Checked) visit(h batch.Header) error {
+func (c *Checked) visit(sc *logfile.Scanner, h batch.Header) error {
 	if c.ended {
 		return nil
 	}
 	c.Batches++
 	c.End = h.LastOffset() + 1
-	if c.log.Visit == nil || h.BaseOffset < c.Start {
+	if c.log.Visit == nil || h.BaseOffset < c.Start || isOtherControl(sc, h) {
 		return nil
 	}
 	return c.log.Visit(h)
+}
+
+// isOtherControl reports whether the scanner's last batch holds an intact control record that is no transaction marker.
+// Only a copied log can have one.
+func isOtherControl(sc *logfile.Scanner, h batch.Header) bool {
+	if !h.Control() || h.RecordCount == 0 {
+		return false
+	}
+	b, err := sc.Whole(h)
+	if err != nil {
+		return false // The check of the checksum reports it.
+	}
+	_, isMarker, err := b.Marker()
+	return err == nil && !isMarker
 }
 
 // visitRest visits the remaining batches of a segment without verifying them.
@@ -306,7 +326,7 @@ func (c *Checked) visitRest(sc *logfile.Scanner) error {
 			c.ended = true
 			return nil
 		case err == nil:
-			err = c.visit(h)
+			err = c.visit(sc, h)
 		}
 		if err != nil {
 			return err
@@ -326,7 +346,8 @@ func openSized(fsys disk.FS, name string) (f disk.File, size int64, err error) {
 }
 
 func (c *Checked) batch(name string, h batch.Header, pos, expected, base int64) {
-	if h.BaseOffset != expected && !c.holeAllowed(expected, h.BaseOffset) {
+	copiedHole := h.BaseOffset > expected && h.BaseOffset <= c.sparse
+	if h.BaseOffset != expected && !copiedHole && !c.holeAllowed(expected, h.BaseOffset) {
 		c.reportAt(name, pos, pos+batch.HeaderSize, false, "batch at byte %d has offset %d, expected %d", pos, h.BaseOffset, expected)
 	}
 	if h.LastOffset()-base > math.MaxInt32 {

@@ -119,6 +119,9 @@ func dumpText(fsys disk.FS, name, file string, out *printer) error {
 			if s.Holes > 0 {
 				out.f(" cleanedUpTo: %d holesBelow: %d", s.Cleaned, s.Holes)
 			}
+			if s.Sparse > 0 {
+				out.f(" copiedHolesBelow: %d lastJumpTo: %d", s.Sparse, s.Jump)
+			}
 			out.f("\n")
 		}
 		return out.content(err)

@@ -200,7 +200,7 @@ func (s *salvage) intact(f disk.File, from, size, first, limit int64) (run, erro
 			return r, nil
 		case err != nil:
 			return r, err
-		case h.BaseOffset < r.end || h.BaseOffset > max(r.end, s.start.Holes) || h.LastOffset() >= limit:
+		case h.BaseOffset < r.end || h.BaseOffset > max(r.end, s.start.Holes, s.start.Sparse) || h.LastOffset() >= limit:
 			return r, nil // the base offset is corrupt, which the batch's checksum cannot detect
 		}
 		r.to, r.end = sc.Pos, h.LastOffset()+1

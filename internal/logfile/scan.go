@@ -82,6 +82,14 @@ func CheckHeader(h batch.Header) error {
 	return nil
 }
 
+// CheckImported is like CheckHeader, for a batch of another cluster. It also rejects sizes that recovery cannot read.
+func CheckImported(h batch.Header) error {
+	if h.Size() > math.MaxInt32 || h.Control() && h.Size() > controlBytesMax {
+		return fmt.Errorf("batch at offset %d is too large for its kind: %d bytes", h.BaseOffset, h.Size())
+	}
+	return CheckHeader(h)
+}
+
 // window returns n bytes at Pos; they are within end.
 func (s *Scanner) window(n int64) ([]byte, error) {
 	if s.Pos >= s.at && s.Pos+n <= s.at+int64(s.n) {

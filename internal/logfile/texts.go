@@ -28,6 +28,8 @@ const (
 	startFileVersion = 1
 	// startFileVersionCleaned is that of a log that was compacted, which knows two more offsets.
 	startFileVersionCleaned = 2
+	// startFileVersionSparse is that of a log that was copied with holes. It adds Sparse and Jump.
+	startFileVersionSparse = 3
 )
 
 // EpochStart says that batches from offset on carry the epoch.
@@ -132,17 +134,27 @@ type StartFile struct {
 	Recovery int64 // everything below is durable; a segment starts here
 	Cleaned  int64 // the cleaner goes on here: below, it has removed what is superseded
 	Holes    int64 // below, offsets may be missing because the cleaner has removed them; at least Cleaned
+	// Sparse is the highest offset at which a batch of a copied log may follow a hole inside its segment. Unlike Holes,
+	// it may be past the end of the log, and it permits no gap between segments.
+	Sparse int64
+	// Jump is the base offset of the last segment that was to start after a hole too large for one segment, or 0.
+	Jump int64
 }
 
 // EncodeStart writes the log-start-offset file.
 func EncodeStart(s StartFile) []byte {
 	version := startFileVersion
-	if s.Cleaned > 0 || s.Holes > 0 {
+	if s.Sparse > 0 {
+		version = startFileVersionSparse
+	} else if s.Cleaned > 0 || s.Holes > 0 {
 		version = startFileVersionCleaned
 	}
 	out := fmt.Appendf(nil, "log-start-offset %d\nstart %d\nrecovery %d\n", version, s.Start, s.Recovery)
-	if version == startFileVersionCleaned {
+	if version >= startFileVersionCleaned {
 		out = fmt.Appendf(out, "cleaned %d\nholes %d\n", s.Cleaned, s.Holes)
+	}
+	if version >= startFileVersionSparse {
+		out = fmt.Appendf(out, "sparse %d\njump %d\n", s.Sparse, s.Jump)
 	}
 	return fmt.Appendf(out, "crc32c %08x\n", crc32.Checksum(out, castagnoli))
 }
@@ -153,8 +165,8 @@ func DecodeStart(b []byte) (StartFile, error) {
 	if _, err := fmt.Fscanf(bytes.NewReader(b), "log-start-offset %d\n", &version); err != nil {
 		return StartFile{}, fmt.Errorf("%w: log start file has an invalid header", ErrCorrupt)
 	}
-	if version != startFileVersion && version != startFileVersionCleaned {
-		return StartFile{}, fmt.Errorf("%w: log start file version %d, expected at most %d", ErrVersion, version, startFileVersionCleaned)
+	if version < startFileVersion || version > startFileVersionSparse {
+		return StartFile{}, fmt.Errorf("%w: log start file version %d, expected at most %d", ErrVersion, version, startFileVersionSparse)
 	}
 	i := bytes.LastIndex(b, []byte("crc32c "))
 	if i < 0 || string(b[i:]) != fmt.Sprintf("crc32c %08x\n", crc32.Checksum(b[:i], castagnoli)) {
@@ -165,9 +177,15 @@ func DecodeStart(b []byte) (StartFile, error) {
 	if _, err := fmt.Fscanf(rest, "start %d\nrecovery %d\n", &s.Start, &s.Recovery); err != nil || s.Start < 0 || s.Recovery < 0 {
 		return StartFile{}, fmt.Errorf("%w: log start file has invalid offsets", ErrCorrupt)
 	}
-	if version == startFileVersionCleaned {
+	if version >= startFileVersionCleaned {
 		if _, err := fmt.Fscanf(rest, "cleaned %d\nholes %d\n", &s.Cleaned, &s.Holes); err != nil || s.Cleaned < 0 || s.Holes < s.Cleaned {
 			return StartFile{}, fmt.Errorf("%w: log start file has invalid compaction offsets", ErrCorrupt)
+		}
+	}
+	if version >= startFileVersionSparse {
+		_, err := fmt.Fscanf(rest, "sparse %d\njump %d\n", &s.Sparse, &s.Jump)
+		if err != nil || s.Jump < 0 || s.Sparse < s.Jump {
+			return StartFile{}, fmt.Errorf("%w: log start file has invalid offsets of holes", ErrCorrupt)
 		}
 	}
 	return s, nil

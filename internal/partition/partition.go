@@ -74,7 +74,7 @@ type Options struct {
 //
 //  1. appendMu is held from the producer check until the append is remembered, so
 //     that no two batches of a producer are judged by the same state.
-//  2. No lock is held while waiting for durability: Append returns a ticket.
+//  2. Only imports hold a lock while waiting for durability: Append returns a ticket.
 //  3. State changes only after the write succeeded: a failed append leaves no trace.
 type Partition struct {
 	o        Options
@@ -84,6 +84,11 @@ type Partition struct {
 	// transacts says that a transaction was open at some time since the load: else the last stable offset costs a fetch nothing.
 	transacts atomic.Bool
 
+	// imports serializes the methods that import. It is taken before appendMu, and held while they wait.
+	imports struct {
+		iolock.Mutex
+		unflushed bool // transactions were closed in the cold store, perhaps not durably
+	}
 	appendMu iolock.Mutex
 
 	tombstoneBound atomic.Pointer[func() int64] // see SetTombstoneBound
@@ -269,27 +274,38 @@ func (p *Partition) recover() (*seglog.Log, error) {
 }
 
 func (p *Partition) replay(h batch.Header) error {
-	if !h.HasProducer() || h.Control() && !h.Transactional() {
+	in, tracked := incomingOfHeader(h)
+	if !tracked {
 		return nil
-	}
-	in := producer.IncomingOf(h)
-	if h.Control() {
-		// Of a marker compaction has left the header, or damage to the disk: the transaction has ended, and nobody knows how.
-		in.Marker = producer.Commit
 	}
 	return p.prod.Replay(h.ProducerID, in, producer.StoredOf(h))
 }
 
 func (p *Partition) replayControl(b batch.Batch) error {
-	h := b.Header()
-	if h.RecordCount == 0 {
-		return p.replay(h)
-	}
-	in, ends, err := marker(b)
-	if err != nil || !ends {
+	in, tracked, err := incoming(b)
+	if err != nil || !tracked {
 		return err
 	}
+	h := b.Header()
 	return p.prod.Replay(h.ProducerID, in, producer.StoredOf(h))
+}
+
+// incoming returns the effect of a stored batch on its producer's entry. tracked is false if it has none.
+func incoming(b batch.Batch) (in producer.Incoming, tracked bool, err error) {
+	h := b.Header()
+	if in, tracked = incomingOfHeader(h); tracked && h.Control() && h.RecordCount > 0 {
+		return marker(b)
+	}
+	return in, tracked, nil
+}
+
+// incomingOfHeader is like incoming, without the records. A marker whose record was compacted away or is corrupt still
+// ends its transaction, and counts as a commit.
+func incomingOfHeader(h batch.Header) (in producer.Incoming, tracked bool) {
+	if in = producer.IncomingOf(h); h.Control() {
+		in.Marker = producer.Commit
+	}
+	return in, pidstore.Tracks(h.ProducerID, in)
 }
 
 // Committed implements seglog.Listener: consumers may now see more.

@@ -41,7 +41,7 @@ func (a *Audit) Close() { a.batch.Close() }
 
 // Batch folds one batch of a partition's log. Call it for every batch from the log start on, in order.
 func (a *Audit) Batch(num uint64, pid int64, in producer.Incoming, stored producer.Stored) error {
-	if pid < 0 || in.Epoch < 0 || in.BaseSequence < 0 && !in.Transactional {
+	if !Tracks(pid, in) {
 		return nil
 	}
 	e := a.folds[auditKey{num, pid}]

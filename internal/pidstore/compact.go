@@ -15,6 +15,9 @@ const flushForgottenMax = 30 * time.Second
 // expiration: for a compacted log, which keeps the headers of the batches that are
 // remembered. It makes at most one read, and brings nothing into memory.
 func (p *Partition) Remembered(pid int64) (e producer.Entry, idle, found bool, err error) {
+	if pid > pidMax { // only in a copied log; see Tracks
+		return producer.Entry{}, false, false, nil
+	}
 	if err := p.usable(pid); err != nil {
 		return producer.Entry{}, false, false, err
 	}

@@ -24,6 +24,13 @@ const (
 	marksPerExpiration = 24
 	// skippedMax bounds how many ranges of skipped ids are remembered.
 	skippedMax = 64
+	// skipCount is the number of ids that SkipPast leaves for the other cluster, which may continue to issue them.
+	skipCount = 1 << 40
+	// markReachCount is the maximum distance between a recently issued id and the nearest issue mark or the next id.
+	// Ids that are further away were left out by SkipPast. Unlike the list of skipped ids, this survives a restart.
+	markReachCount = skipCount / 16
+	// issuableMax is the highest id of another cluster that SkipPast avoids. No cluster gets there by issuing ids.
+	issuableMax = 1 << 62
 )
 
 // ErrIDsReserved says that the block store answered with ids that were reserved before.
@@ -301,7 +308,21 @@ func (ids *IDs) Raise(pid int64) error {
 	if ids.raiseInMemory(pid) {
 		return nil
 	}
-	return ids.reserve(func() int64 { return pid + 1 }, func(r idRange) {
+	return ids.continueAt(pid + 1)
+}
+
+// SkipPast durably ensures that no id is issued from now on that another cluster has issued, or will issue soon. pid is
+// the highest known id of that cluster. It does nothing if pid is below this cluster's first id, or out of its reach.
+func (ids *IDs) SkipPast(pid int64) error {
+	if pid < ids.first || pid > issuableMax || ids.Issued()-pid >= skipCount {
+		return nil
+	}
+	return ids.continueAt(pid + skipCount)
+}
+
+// continueAt abandons the reserved blocks for a new one that starts at or after next.
+func (ids *IDs) continueAt(next int64) error {
+	return ids.reserve(func() int64 { return next }, func(r idRange) {
 		ids.skipLocked(idRange{ids.issued.Load(), r.start})
 		ids.mu.current, ids.mu.spare = r, idRange{}
 		ids.issued.Store(r.start)
@@ -353,6 +374,10 @@ func (ids *IDs) RecentlyIssued(pid, createdPID int64, age, expirationSeconds uin
 		if r.contains(pid) {
 			return false
 		}
+	}
+	near := func(m IssueMark) bool { return max(m.PID-pid, pid-m.PID) <= markReachCount }
+	if ids.issued.Load()-pid > markReachCount && !slices.ContainsFunc(ids.mu.marks, near) {
+		return false
 	}
 	oldest := int64(age) - int64(expirationSeconds)
 	for _, m := range ids.mu.marks {

@@ -22,6 +22,7 @@ type Partition struct {
 	// No key of ours above coldMax and below foreignMin has left memory.
 	coldMax    atomic.Int64
 	foreignMin atomic.Int64
+	leftMax    atomic.Int64 // no id above it, of any cluster, has left memory
 	logStart   atomic.Int64
 	loaded     atomic.Bool
 	dropped    atomic.Bool // set under mu
@@ -92,6 +93,10 @@ func (p *Partition) Num() uint64 { return p.num }
 // many appends are in flight. Call it outside the partition's lock and with no other
 // Pin held: whoever waits must not hold what others wait for.
 func (p *Partition) Lookup(ctx context.Context, pid int64) (Pin, error) {
+	return p.lookup(ctx, pid, false)
+}
+
+func (p *Partition) lookup(ctx context.Context, pid int64, imported bool) (Pin, error) {
 	if err := p.usable(pid); err != nil {
 		return Pin{}, err
 	}
@@ -114,7 +119,7 @@ func (p *Partition) Lookup(ctx context.Context, pid int64) (Pin, error) {
 	sh.mu.Lock()
 	pin.node = sh.findNodeLocked(s.slab, p.index, pid, hash)
 	if pin.node == 0 {
-		pin.node = p.newNodeLocked(sh, pid, hash)
+		pin.node = p.newNodeLocked(sh, pid, hash, imported)
 	} else if s.slab.node(pin.node).state != loading {
 		s.metrics.LookupHot.Inc()
 	}
@@ -162,7 +167,7 @@ func (p *Partition) usable(pid int64) error {
 }
 
 // newNodeLocked brings a key into the overlay that is not there.
-func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64) ref {
+func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64, imported bool) ref {
 	s := p.s
 	r := s.slab.newNode()
 	n := s.slab.node(r)
@@ -173,7 +178,7 @@ func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64) ref {
 		n.state, n.heat = known, min(heat+1, heatMax)
 		s.metrics.LookupHot.Inc()
 		s.hot.Add(-1)
-	} else if p.isNew(pid) {
+	} else if p.isNew(pid) || imported && pid > p.leftMax.Load() {
 		n.state = absent
 		s.metrics.LookupNew.Inc()
 	} else {
@@ -231,13 +236,17 @@ func (p *Partition) Check(pin *Pin, in producer.Incoming) (producer.Verdict, pro
 		}
 		return verdict, original, err
 	}
+	p.startAppending(pin)
+	return verdict, original, nil
+}
+
+func (p *Partition) startAppending(pin *Pin) {
 	if pin.state == pinHeld {
 		p.mu.Lock()
 		p.mu.appending++
 		p.mu.Unlock()
 		pin.state = pinAppending
 	}
-	return verdict, original, nil
 }
 
 func (p *Partition) judge(pin *Pin, in producer.Incoming) (producer.Verdict, producer.Stored, error) {

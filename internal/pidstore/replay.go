@@ -123,6 +123,7 @@ func (p *Partition) loadReplay(r *replay) error {
 	} else if found {
 		r.highest = highest
 	}
+	p.leftMax.Store(r.highest)
 	return nil
 }
 
@@ -144,8 +145,8 @@ func (p *Partition) LogStartsAt(start int64) {
 // Replay folds one batch of the log's tail. Batches come in the order of the log.
 // The log knows no broker clock: last seen is now.
 func (p *Partition) Replay(pid int64, in producer.Incoming, stored producer.Stored) error {
-	if pid < 0 || in.Epoch < 0 || !in.Transactional && (in.BaseSequence < 0 || in.LastSequence < 0) {
-		return nil // carries no sequence: nothing to recognise it by
+	if !Tracks(pid, in) {
+		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -238,6 +238,7 @@ func (s *Store) left(part uint32, pid int64) {
 
 // left makes isNew false for an id, for ever.
 func (p *Partition) left(pid int64) {
+	raise(&p.leftMax, pid)
 	if pid < p.s.ids.Limit() {
 		raise(&p.coldMax, pid)
 		return

@@ -246,7 +246,7 @@ func (p *Partition) reachedCold(end int64) {
 	if from == noneEvicted {
 		return
 	}
-	open, next, err := p.readOpen(from)
+	open, next, err := p.readOpen(from, p.s.openKept)
 	if err != nil {
 		p.s.logger.Warn("failed to read open transactions; read_committed consumers wait until a retry succeeds", "partition", p.name(), "error", err)
 		return // the next call to Stable triggers a retry
@@ -343,23 +343,23 @@ func (p *Partition) loadOpen() (*transactions, error) {
 
 // restoreOpen loads the oldest evicted transactions into t, which must not be shared with other goroutines.
 func (p *Partition) restoreOpen(t *transactions) error {
-	open, next, err := p.readOpen(t.evictedFrom)
+	open, next, err := p.readOpen(t.evictedFrom, p.s.openKept)
 	if err == nil {
 		t.restore(open, next)
 	}
 	return err
 }
 
-// readOpen reads from the cold store the first offsets of up to openKept open transactions, starting at from. next is
+// readOpen reads from the cold store the first offsets of up to limit open transactions, starting at from. next is
 // the first offset of the following one, or noneEvicted.
-func (p *Partition) readOpen(from int64) (open []int64, next int64, err error) {
+func (p *Partition) readOpen(from int64, limit int) (open []int64, next int64, err error) {
 	next = noneEvicted
 	err = p.scanTxns(spaceOpen, from, func(key, _ []byte) (bool, error) {
 		if len(key) != txnKeyBytes {
 			return false, fmt.Errorf("%w: open transaction %x", producer.ErrCorruptEntry, key)
 		}
 		first := int64(binary.BigEndian.Uint64(key[1:]))
-		if len(open) == p.s.openKept {
+		if len(open) >= limit {
 			next = first
 			return false, nil
 		}

@@ -22,10 +22,14 @@ func (l *Log) Append(b batch.Batch, o AppendOptions) (baseOffset int64, t Ticket
 		l.store.metrics.AppendErrors.Inc()
 		return 0, Ticket{}, err
 	}
-	l.store.written.Add(int64(b.Size()))
-	l.store.metrics.Appends.Inc()
-	l.store.metrics.AppendedBytes.Add(float64(b.Size()))
+	l.store.countAppends(1, int64(b.Size()))
 	return baseOffset, t, nil
+}
+
+func (s *Store) countAppends(batches int, bytes int64) {
+	s.written.Add(bytes)
+	s.metrics.Appends.Add(float64(batches))
+	s.metrics.AppendedBytes.Add(float64(bytes))
 }
 
 func (l *Log) appendLocked(b batch.Batch, o AppendOptions) (int64, Ticket, error) {
@@ -38,9 +42,29 @@ func (l *Log) appendLocked(b batch.Batch, o AppendOptions) (int64, Ticket, error
 	if err := l.checkAppend(&h, cfg); err != nil {
 		return 0, Ticket{}, err
 	}
-	t, err := l.loadTailLocked()
+	s, t, err := l.activeForAppendLocked()
 	if err != nil {
 		return 0, Ticket{}, err
+	}
+	if l.rollDueLocked(s, t, &h, cfg, o.Now) {
+		if s, t, err = l.rollLocked(o.Now); err != nil {
+			return 0, Ticket{}, err
+		}
+	}
+	b.Patch(h.BaseOffset, h.LeaderEpoch)
+	s.refs.Add(1)
+	defer s.release()
+	if err := l.writeLocked(s, b.Bytes(), o.AcksAll && !cfg.pageCache()); err != nil {
+		return 0, Ticket{}, err
+	}
+	return h.BaseOffset, l.appended(s, t, &h, cfg, o), nil
+}
+
+// activeForAppendLocked returns the active segment and its index state, with space for more entries.
+func (l *Log) activeForAppendLocked() (*segment, *tail, error) {
+	t, err := l.loadTailLocked()
+	if err != nil {
+		return nil, nil, err
 	}
 	if len(t.Offsets) >= indexPendingMax {
 		if err := l.flushIndexLocked(t); err != nil {
@@ -51,18 +75,7 @@ func (l *Log) appendLocked(b batch.Batch, o AppendOptions) (int64, Ticket, error
 	l.mu.Lock()
 	s := l.activeLocked()
 	l.mu.Unlock()
-	if l.rollDueLocked(s, t, &h, cfg, o.Now) {
-		if s, t, err = l.rollLocked(o.Now); err != nil {
-			return 0, Ticket{}, err
-		}
-	}
-	b.Patch(h.BaseOffset, h.LeaderEpoch)
-	s.refs.Add(1)
-	defer s.release()
-	if err := l.writeLocked(s, b, o.AcksAll && !cfg.pageCache()); err != nil {
-		return 0, Ticket{}, err
-	}
-	return h.BaseOffset, l.appended(s, t, &h, cfg, o), nil
+	return s, t, nil
 }
 
 func (l *Log) checkAppend(h *batch.Header, cfg *Config) error {
@@ -86,11 +99,12 @@ func segmentBytesMax(cfg *Config) int64 {
 	return min(cfg.SegmentBytes, math.MaxInt32)
 }
 
-// writeLocked writes the batch behind the last one, or keeps it in memory if it may wait there. On failure it cuts the file back; if that
-// fails too, the next append does it first. Until then nothing reads those bytes: size has not moved.
-func (l *Log) writeLocked(s *segment, b batch.Batch, mayWait bool) error {
+// writeLocked writes whole batches to the end of the segment, or buffers them if mayWait is set. On failure it
+// truncates the file; if that fails too, the next append does it first. Until then nothing reads those bytes, because
+// size has not moved.
+func (l *Log) writeLocked(s *segment, b []byte, mayWait bool) error {
 	if mayWait && !l.torn {
-		if kept, err := s.tryBuffer(b.Bytes()); kept || err != nil {
+		if kept, err := s.tryBuffer(b); kept || err != nil {
 			return err
 		}
 	}
@@ -108,13 +122,13 @@ func (l *Log) writeLocked(s *segment, b batch.Batch, mayWait bool) error {
 		}
 		l.torn = false
 	}
-	n, err := f.WriteAt(b.Bytes(), size)
-	if err == nil && n == b.Size() {
+	n, err := f.WriteAt(b, size)
+	if err == nil && n == len(b) {
 		s.inFile.Add(int64(n))
 		return nil
 	}
 	if err == nil {
-		err = fmt.Errorf("short write: %d of %d bytes", n, b.Size())
+		err = fmt.Errorf("short write: %d of %d bytes", n, len(b))
 	}
 	l.torn = f.Truncate(size) != nil
 	return l.ioError("append", err)

@@ -29,5 +29,6 @@
 // and Listener only.
 //
 // Reading order: options.go, log.go, append.go, unwritten.go, commit.go (the proof), flusher.go, replay.go, read.go, index.go, recover.go,
-// trim.go, clean.go. What stays of a compacted log is decided in internal/compact; what looks at a log that is not open is internal/logcheck.
+// trim.go, clean.go, import.go.
+// What stays of a compacted log is decided in internal/compact; what looks at a log that is not open is internal/logcheck.
 package seglog

@@ -28,7 +28,8 @@ type cursor struct {
 //
 //	cleanMu        held by a cleaning from its begin to its end; see clean.go.
 //	trimMu         serialises what moves the log start or drops segments. Held across I/O and BeforeTrim.
-//	appendMu       serialises appends, rolls and index flushes of the active segment. Held across write(2) and index rebuilds, not while an append is made durable.
+//	appendMu       serialises appends, rolls and index flushes of the active segment. Held across write(2) and index rebuilds, not while an append is made durable
+//	               (except by importFar).
 //	rebuildMu      serialises index rebuilds of closed segments, and keeps them from a log that is deleted. Held across I/O.
 //	flusher.mu     of the store: a flush is under way. Held across I/O.
 //	journal.Log.mu of the store. Held while the files of the journal are made.
@@ -76,8 +77,10 @@ type Log struct {
 	stopClean atomic.Bool  // the cleaning under way, if any, is to end: the log is being closed
 	swapping  atomic.Bool  // it has trimMu, or is about to, and may wait for space with it
 	cleaned   atomic.Int64 // as in the start file; written under trimMu
+	sparse    atomic.Int64 // as in the start file; written under trimMu
 
 	trimMu        iolock.Mutex
+	jump          int64 // as in the start file; guarded by trimMu
 	holes         int64 // as in the start file; guarded by trimMu
 	recoveryPoint int64 // as in the start file; guarded by trimMu
 	startFile     int64 // log start as in the start file; guarded by trimMu

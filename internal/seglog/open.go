@@ -220,7 +220,8 @@ func (r *recovery) startAndTrust() error {
 		return err
 	}
 	l.startFile, l.recoveryPoint, l.mu.pointNoted = s.Start, s.Recovery, s.Recovery
-	l.holes = s.Holes
+	l.holes, l.jump = s.Holes, s.Jump
+	l.sparse.Store(s.Sparse)
 	l.cleaned.Store(s.Cleaned)
 	r.start, r.fileStart = s.Start, s.Start
 	if r.o.HasCheckpoint {

@@ -37,6 +37,9 @@ func (r *recovery) repairTail() error {
 	}
 	for ; i < len(l.mu.segments); i++ {
 		s := l.mu.segments[i]
+		if expected == l.recoveryPoint && s.base == l.jump && s.base > expected { // see importFar
+			expected = s.base
+		}
 		if s.base != expected && pos == 0 && !r.holeAllowed(expected, s.base) {
 			return r.removeFrom(i, fmt.Sprintf("segment %d does not start at the expected offset %d", s.base, expected))
 		}
@@ -120,7 +123,8 @@ func (r *recovery) boundary(s *segment, pos, offset int64) (bool, error) {
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return false, err
 	}
-	return err == nil && h.BaseOffset == offset, nil
+	// A hole may follow the position. That proves nothing in a segment that compaction may have rewritten.
+	return err == nil && (h.BaseOffset == offset || s.base >= r.l.holes && r.copiedHole(s, offset, h)), nil
 }
 
 // walkTo walks the batches of a segment up to the one at or behind offset; it stops early where there is none.
@@ -190,7 +194,8 @@ func (r *recovery) checkSegment(s *segment, pos, expected int64) (valid, next in
 		if err == nil {
 			err = sc.Verify(h)
 		}
-		if err == nil && h.BaseOffset != expected && !r.holeAllowed(expected, h.BaseOffset) {
+		if err == nil && h.BaseOffset != expected && !r.holeAllowed(expected, h.BaseOffset) &&
+			!r.copiedHole(s, expected, h) {
 			err = fmt.Errorf("%w: base offset %d, expected %d", ErrCorrupt, h.BaseOffset, expected)
 		}
 		switch {
@@ -207,6 +212,11 @@ func (r *recovery) checkSegment(s *segment, pos, expected int64) (valid, next in
 // where the start file is lost, which knows how far it went, nobody can tell.
 func (r *recovery) holeAllowed(from, to int64) bool {
 	return to > from && (to <= r.l.holes || r.startLost)
+}
+
+// copiedHole reports whether Import may have left a hole in s between the offset from and the batch h.
+func (r *recovery) copiedHole(s *segment, from int64, h batch.Header) bool {
+	return h.BaseOffset > from && h.BaseOffset <= r.l.sparse.Load() && h.LastOffset()-s.base <= math.MaxInt32
 }
 
 // makeDurable cuts the segment at valid, writes [from, valid) again in place, and fsyncs it.
@@ -386,7 +396,7 @@ func (r *recovery) replaySegment(i int, from int64, epochsKnown bool) error {
 			err = fmt.Errorf("%w: batch with offset %d at byte %d, expected offset %d", ErrCorrupt, h.BaseOffset, at, r.end)
 		}
 		if err == nil && l.store.ordered {
-			err = r.verify(sc, h)
+			err = r.verify(s, sc, h)
 		}
 		switch err = s.batchDamage(at, sc.Pos, err); {
 		case err == io.EOF:
@@ -407,9 +417,10 @@ func (r *recovery) replaySegment(i int, from int64, epochsKnown bool) error {
 
 // verify checks the batch that the scanner has just returned, before its header decides the end offset and the state of
 // its producer. On an ordered file system no repairTail has done that.
-func (r *recovery) verify(sc *logfile.Scanner, h batch.Header) error {
+func (r *recovery) verify(s *segment, sc *logfile.Scanner, h batch.Header) error {
 	// No checksum covers the base offset.
-	if r.end >= r.trust.Offset && h.BaseOffset != r.end && !r.holeAllowed(r.end, h.BaseOffset) {
+	if r.end >= r.trust.Offset && h.BaseOffset != r.end && !r.holeAllowed(r.end, h.BaseOffset) &&
+		!r.copiedHole(s, r.end, h) {
 		return fmt.Errorf("%w: base offset %d, expected %d", ErrCorrupt, h.BaseOffset, r.end)
 	}
 	return sc.Verify(h)

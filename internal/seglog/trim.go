@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -25,6 +26,7 @@ import (
 // back. On an ordered file system it waits for a commit only if the log start moves, which readers will see.
 func (l *Log) writeStart(s logfile.StartFile) error {
 	s.Cleaned, s.Holes = max(s.Cleaned, l.cleaned.Load()), max(s.Holes, l.holes)
+	s.Sparse, s.Jump = max(s.Sparse, l.sparse.Load()), cmp.Or(s.Jump, l.jump)
 	if err := l.makeDir(); err != nil {
 		return err
 	}
@@ -40,7 +42,8 @@ func (l *Log) writeStart(s logfile.StartFile) error {
 	if err != nil {
 		return l.ioError("write log start", err)
 	}
-	l.startFile, l.recoveryPoint, l.holes = s.Start, s.Recovery, s.Holes
+	l.startFile, l.recoveryPoint, l.holes, l.jump = s.Start, s.Recovery, s.Holes, s.Jump
+	l.sparse.Store(s.Sparse)
 	l.cleaned.Store(s.Cleaned)
 	return nil
 }
