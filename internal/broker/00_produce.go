@@ -130,7 +130,9 @@ func (b *Broker) partitionText(t producedTopic, index int32) string {
 // produceOne checks and appends what the request holds for one partition.
 func (b *Broker) produceOne(load *loadBound, r *wire.Request, req *kmsg.ProduceRequest, ref *topicRef, records []byte, how partition.AppendOptions, out *produced) (seen pidstore.Seen) {
 	p, home, code := b.livePartition(r, ref, out.index)
-	out.home = home
+	if out.home = home; p != nil {
+		code = b.checkWritable(r, home, ref.t)
+	}
 	if b.o.Cluster != nil && frontSessionOf(r.Session).overtakes(ref.t, out.index, code, records) {
 		out.fail(uncertain(r), "")
 		return seen
@@ -183,6 +185,8 @@ func produceRefusal(r *wire.Request, req *kmsg.ProduceRequest, t *catalog.Topic,
 	switch {
 	case r.Version < produceRecordBatchMin:
 		return codeUnsupportedVersion, ""
+	case lookup == codePolicyViolation:
+		return lookup, catalog.ReadOnlyError(t.Name).Error()
 	case lookup != codeNone:
 		return lookup, ""
 	case isRelayed(r):

@@ -279,7 +279,7 @@ func (f *fetch) read(load *loadBound, part *fetchPart, left int64, first bool) e
 		}
 	}
 	switch {
-	case part.want.offset < s.LogStart || part.want.offset > s.End:
+	case part.want.offset < s.LogStart || part.want.offset > s.End && !part.p.Settings().ReadOnly: // see readonly.go
 		f.fail(part, codeOffsetOutOfRange)
 		return nil
 	case f.version < fetchZstdMin && part.p.Settings().Rules.CompressionType == "zstd":
@@ -374,7 +374,7 @@ func (f *fetch) fail(part *fetchPart, code int16) {
 // checkDivergence compares the epoch of the client's last record with the log
 // (KIP-595). It says true if the partition is answered with that.
 func (f *fetch) checkDivergence(ctx context.Context, part *fetchPart, s partition.State) bool {
-	epoch, end, err := part.p.EpochEnd(ctx, part.want.lastEpoch)
+	epoch, end, err := epochEnd(ctx, part.p, part.want.lastEpoch)
 	switch {
 	case err != nil:
 		f.fail(part, f.b.code("read the epochs of "+part.p.Dir(), err))

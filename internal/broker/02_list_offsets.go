@@ -170,6 +170,9 @@ func visibleTo(req *kmsg.ListOffsetsRequest) func(partition.State) int64 {
 // findOffset follows Partition.fetchOffsetForTimestamp.
 func findOffset(load *loadBound, p *partition.Partition, timestamp int64, visible func(partition.State) int64) (at batch.TimestampOffset, found bool, err error) {
 	at = batch.TimestampOffset{Offset: -1, Timestamp: -1, LeaderEpoch: noEpoch}
+	// The next batches of a running copy have epochs below the leader's. librdkafka and franz-go order positions by
+	// epoch first, so after a position with the leader's epoch they would take all later ones for older.
+	copying := p.Settings().ReadOnly
 	s, err := load.caughtUp(p)
 	if err != nil {
 		return at, false, err
@@ -179,10 +182,13 @@ func findOffset(load *loadBound, p *partition.Partition, timestamp int64, visibl
 	switch timestamp {
 	case timestampLatest:
 		at.Offset, at.LeaderEpoch = end, p.LeaderEpoch()
-		return at, true, nil
+		if copying {
+			at.LeaderEpoch, err = p.EpochAt(ctx, end)
+		}
+		return at, true, err
 	case timestampEarliest, timestampEarliestLocal:
 		at.Offset, at.LeaderEpoch = s.LogStart, p.LeaderEpoch()
-		if s.LogStart < s.End {
+		if s.LogStart < s.End || copying {
 			at.LeaderEpoch, err = p.EpochAt(ctx, s.LogStart)
 		}
 		return at, true, err

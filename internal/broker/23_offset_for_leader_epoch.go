@@ -58,7 +58,7 @@ func (b *Broker) endOfEpoch(load *loadBound, r *wire.Request, topic string, rp *
 	if out.ErrorCode = checkLeaderEpoch(p, rp.CurrentLeaderEpoch); out.ErrorCode != codeNone {
 		return
 	}
-	epoch, end, err := p.EpochEnd(load.of(p), rp.LeaderEpoch)
+	epoch, end, err := epochEnd(load.of(p), p, rp.LeaderEpoch)
 	if err != nil {
 		out.ErrorCode = b.code("read the epochs of "+p.Dir(), err)
 		return

@@ -13,7 +13,7 @@ import (
 
 // AddPartitionsToTxn, versions 0 to 5 (KIP-98, KIP-890).
 //
-// Either all listed partitions are added to the transaction, or none. If one does not exist or is internal, the others
+// Either all listed partitions are added to the transaction, or none. If one is absent, internal or read-only, the rest
 // get OPERATION_NOT_ATTEMPTED. An empty list still starts the transaction. Up to version 3 a request covers one
 // transaction. From version 4 it covers several, and can check whether partitions were added without adding them
 // (verify_only). Before version 2, PRODUCER_FENCED is reported as INVALID_PRODUCER_EPOCH. Clients that use transaction
@@ -153,7 +153,11 @@ func (b *Broker) txnPartitions(r *wire.Request, h *openHome, byBroker bool, topi
 		}
 		for _, index := range topics[i].Partitions {
 			p := txn.Partition{Topic: topics[i].Topic, Index: index}
-			if code := b.checkStored(r, h, &ref, index); code != codeNone {
+			code := b.checkStored(r, h, &ref, index)
+			if code == codeNone {
+				code = b.checkWritable(r, h, ref.t)
+			}
+			if code != codeNone {
 				refused[p] = code
 			}
 			all = append(all, p)

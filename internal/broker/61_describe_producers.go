@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/catalog"
+	"ottla/internal/migrate"
 	"ottla/internal/partition"
 	"ottla/internal/producer"
 	"ottla/internal/sources"
@@ -23,6 +24,7 @@ import (
 // The coordinator epoch is that of the last marker, -1 before the first. The last timestamp is that of the producer's last batch or marker.
 //
 // A tagged field asks for the source of each producer too (sources.Tag).
+// A partition of a running copy has migrate.Tag, because the coordinators of its transactions are in another cluster.
 //
 // Rights: READ on each topic.
 
@@ -107,6 +109,11 @@ func (b *Broker) describePartition(load *loadBound, r *wire.Request, e *encoder,
 	e.nullableString(nil)
 	e.arrayLen(n)
 	e.b = append(e.b, list.b...)
+	if p.Settings().ReadOnly {
+		e.uvarint(1)
+		e.tag(migrate.Tag, func(e *encoder) { e.b = append(e.b, 1) })
+		return
+	}
 	e.noTags()
 }
 

@@ -146,6 +146,7 @@ var errorCodes = []struct {
 	{partition.ErrLoading, codeNotLeaderOrFollower},
 	{partition.ErrChanged, codeRequestTimedOut},
 	{partition.ErrUncommitted, codeRequestTimedOut},
+	{partition.ErrReadOnly, codePolicyViolation},
 	{partition.ErrDeleted, codeUnknownTopicOrPartition},
 
 	{seglog.ErrOffsetOutOfRange, codeOffsetOutOfRange},

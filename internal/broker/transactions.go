@@ -110,7 +110,7 @@ func (x *produceTxn) topic(rt *kmsg.ProduceRequestTopic) *catalog.Topic {
 	if x.r.Version >= produceTopicIDMin {
 		t, _ = x.home.Catalog.TopicByID(rt.TopicID)
 	}
-	if t == nil || !x.b.allowed(x.r, opWrite, ofTopic, t.Name) {
+	if t == nil || t.Import.ReadOnly || !x.b.allowed(x.r, opWrite, ofTopic, t.Name) {
 		return nil
 	}
 	return t

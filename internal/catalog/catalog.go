@@ -101,6 +101,7 @@ type Catalog struct {
 		byName    map[string]*Topic
 		byID      map[[16]byte]*Topic
 		imports   map[[16]byte]*Topic // see Imports
+		sources   map[string]string   // TableSources
 		sorted    []*Topic            // by name, as they were before changed
 		changed   map[string]struct{} // names of topics that are others than in sorted, or not in one of both
 		deletions deletions
@@ -247,7 +248,7 @@ func mayBeInNewDirectory(name string) bool {
 func (c *Catalog) buildLive(s *state) {
 	c.live.byName = make(map[string]*Topic, len(s.topics))
 	c.live.byID = make(map[[16]byte]*Topic, len(s.topics))
-	c.live.imports = map[[16]byte]*Topic{}
+	c.live.imports, c.live.sources = map[[16]byte]*Topic{}, maps.Clone(s.tables[TableSources])
 	c.live.changed = map[string]struct{}{}
 	c.live.deletions.byID, c.live.deletions.byName = map[[16]byte]*deletion{}, map[string]*deletion{}
 	c.live.shared = map[string]*partition.Settings{}

@@ -283,6 +283,8 @@ func FuzzChangeLog(f *testing.F) {
 
 // FuzzChange: the payload behind a right checksum is not trusted either.
 func FuzzChange(f *testing.F) {
+	f.Add(encodeChanges(change{kind: kindTopicCreated, name: "i", num: 1, count: 1, imported: copying}))
+	f.Add(encodeChanges(change{kind: kindImportState, imported: finished}))
 	for _, c := range testChanges() {
 		f.Add(c.encode(nil))
 	}

@@ -32,6 +32,8 @@ type model struct {
 	pids    [][2]int64
 	queues  map[string]bool // the topics with a state topic
 	enabled bool            // share groups
+	imports [2]Import       // of the topics i0 and i1
+	source  string
 }
 
 func newModel() *model {
@@ -39,7 +41,7 @@ func newModel() *model {
 }
 
 func (m *model) clone() *model {
-	return &model{maps.Clone(m.topics), maps.Clone(m.configs), maps.Clone(m.groups), m.broker, m.run, slices.Clone(m.pids), maps.Clone(m.queues), m.enabled}
+	return &model{maps.Clone(m.topics), maps.Clone(m.configs), maps.Clone(m.groups), m.broker, m.run, slices.Clone(m.pids), maps.Clone(m.queues), m.enabled, m.imports, m.source}
 }
 
 // of reads the same facts from a catalog.
@@ -58,13 +60,17 @@ func modelOf(c *Catalog) *model {
 		m.groups[r.Name] = c.GroupOverrides(r.Name)["consumer.session.timeout.ms"]
 	}
 	m.broker = c.brokers.Load().own["max.connections"]
+	for i, t := range c.Imports() {
+		m.imports[i] = t.Import
+	}
+	m.source = c.Entries(TableSources)["s"]
 	m.run, m.enabled = c.Run(), c.ShareGroupsEnabled()
 	return m
 }
 
 func (m *model) equal(o *model) bool {
 	return maps.Equal(m.topics, o.topics) && maps.Equal(m.configs, o.configs) && maps.Equal(m.groups, o.groups) && m.broker == o.broker && m.run == o.run &&
-		maps.Equal(m.queues, o.queues) && m.enabled == o.enabled
+		maps.Equal(m.queues, o.queues) && m.enabled == o.enabled && m.imports == o.imports && m.source == o.source
 }
 
 // step is one operation on the catalog and what it means.
@@ -146,6 +152,25 @@ var (
 	}}
 	runStep     = step{"begin run", func(c *Catalog, m *model) error { m.run++; c.fresh = false; return c.BeginRun(false) }}
 	compactStep = step{"compact", func(c *Catalog, m *model) error { return c.Compact() }}
+
+	importStep = step{"begin import", func(c *Catalog, m *model) error {
+		m.topics["i0"], m.topics["i1"], m.imports, m.source = 1, 2, [2]Import{copying, copying}, testSource.Value
+		return c.BeginImport([]ImportedTopic{importedTopic("i0", 1), importedTopic("i1", 2)}, testSource)
+	}}
+	openStep = step{"open imports", func(c *Catalog, m *model) error {
+		if m.source == "" {
+			return ErrUnknownTopic
+		}
+		m.imports = [2]Import{finished, finished}
+		return setAllImports(c, finished)
+	}}
+	secretStep = step{"remove secrets", func(c *Catalog, m *model) error {
+		if m.source == "" {
+			return ErrUnknownTopic
+		}
+		m.source = "public"
+		return c.ReplaceSecrets(TableSources, []Entry{{Key: "s", Value: m.source}})
+	}}
 )
 
 func script() []step {
@@ -154,7 +179,7 @@ func script() []step {
 		alterStep(ResourceTopic, "b", "retention.ms", "2000"), deleteStep("a"), pidStep, compactStep, pidStep,
 		alterStep(ResourceGroup, "g", "consumer.session.timeout.ms", "50000"), alterStep(ResourceGroup, "h", "consumer.session.timeout.ms", "46000"),
 		alterStep(ResourceBroker, "1", "max.connections", "20"), createStep("c", 2, "5"), forgetGroupStep("h"), compactStep,
-		alterStep(ResourceGroup, "g", "consumer.session.timeout.ms", "51000"), deleteStep("b"), pidStep,
+		alterStep(ResourceGroup, "g", "consumer.session.timeout.ms", "51000"), deleteStep("b"), importStep, openStep, secretStep, pidStep,
 	}
 }
 
@@ -385,13 +410,14 @@ func TestModelReadsEverything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &model{topics: map[string]int{"c": 2}, configs: map[string]string{"c": "5"}, groups: map[string]string{"g": "51000"}, broker: "20", run: 1, pids: acked.pids}
+	want := &model{topics: map[string]int{"c": 2, "i0": 1, "i1": 2}, configs: map[string]string{"c": "5"}, groups: map[string]string{"g": "51000"}, broker: "20", run: 1, pids: acked.pids}
 	want.queues, want.enabled = map[string]bool{}, true
+	want.imports, want.source = [2]Import{finished, finished}, "public"
 	if !reflect.DeepEqual(acked, want) || len(acked.pids) != 4 {
 		t.Fatalf("got %+v", acked)
 	}
 	v, err := Inspect(mem, testDir)
-	if err != nil || len(v.Topics) != 1 || len(v.Deleting) != 4 || v.NextNum != 10 || len(v.Groups) != 1 || v.Groups["g"]["consumer.session.timeout.ms"] != "51000" {
+	if err != nil || len(v.Topics) != 3 || v.Topics[1].Import != finished || len(v.Deleting) != 4 || v.NextNum != 13 || len(v.Groups) != 1 || v.Groups["g"]["consumer.session.timeout.ms"] != "51000" {
 		t.Fatalf("got %+v, %v", v, err)
 	}
 	var dump strings.Builder

@@ -93,12 +93,14 @@ func describe(c *Catalog) string {
 	for _, t := range c.Topics() {
 		byID, _ := c.TopicByID(t.ID)
 		fmt.Fprintln(&b, t.Name, formatID(t.ID), byID == t, t.ranges, t.overrides, t.settings.Log.RetentionMillis, t.Partitions)
+		fmt.Fprintln(&b, t.Import, t.settings.ReadOnly, slices.Index(c.Imports(), t), len(c.Imports()))
 		if s, found := c.StateTopic(t.ID); found {
 			fmt.Fprintln(&b, s.Name, s.ranges)
 		}
 	}
 	s := c.committer.write.staged
 	fmt.Fprintln(&b, len(c.live.byID), slices.Sorted(maps.Keys(c.live.deletions.byName)), s.count, s.dying, s.tableBytes[TableACLs])
+	fmt.Fprintln(&b, c.Entries(TableSources))
 	fmt.Fprintf(&b, "%x", encodeSnapshot(0, s))
 	return b.String()
 }
@@ -110,10 +112,16 @@ func changeAtRandom(t *testing.T, c *Catalog, r *rand.Rand) (err error) {
 	switch n, deleted := r.IntN(14), c.live.deletions.byName[name]; {
 	case n < 6 && deleted != nil:
 		return c.purgeOne(deleted.topic.ID)
+	case n < 2 && !exists:
+		return c.BeginImport([]ImportedTopic{importedTopic(name, 1)}, Entry{Key: "s", Value: value})
 	case n < 6 && !exists:
 		return createWith(c, name, map[string]string{"retention.ms": value}).Err
 	case n < 2:
 		return c.DeleteTopic(name)
+	case n < 6 && topic.Import.ReadOnly:
+		return c.FollowSource(topic.ID, int32(topic.PartitionCount()+r.IntN(2)), map[string]string{"retention.ms": value})
+	case n > 11 && exists && topic.Import.Record != "":
+		return c.SetImports(map[[16]byte]Import{topic.ID: {testEpochBase, topic.Import.ReadOnly && op == 0, value[:r.IntN(3)]}})
 	case n < 4:
 		return c.CreatePartitions(name, int32(topic.PartitionCount()+1+r.IntN(3)), nil, false)
 	case n < 6:

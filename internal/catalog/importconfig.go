@@ -86,9 +86,9 @@ func (c *Catalog) importableValue(name, text string) (string, error) {
 	case err != nil:
 		return "", err
 	case name == flushMessages && value != "1":
-		return "", errors.New("it would acknowledge records before they are fsynced, without replicas to protect them")
+		return "", errors.New("records would be acknowledged before they are fsynced, without replicas to protect them")
 	case strings.HasSuffix(name, ".throttled.replicas") && value != "":
-		return "", errors.New("it refers to the replicas of the source")
+		return "", errors.New("the list refers to the replicas of the source")
 	}
 	return value, k.checkKept(name, value, c.isShared())
 }

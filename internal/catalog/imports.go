@@ -195,8 +195,8 @@ func (s *state) setImport(c *change) error {
 }
 
 // FollowSource gives a read-only topic the partition count of its source, and configs from ImportableConfigs, in one
-// durable step. It ignores a lower count and nil configs. It writes nothing if nothing differs, or if the topic has been
-// deleted or opened for writes.
+// durable step. It ignores a lower count and nil configs. It writes nothing if nothing differs, or if the topic has
+// been deleted or opened for writes.
 func (c *Catalog) FollowSource(id [16]byte, partitions int32, configs map[string]string) error {
 	return c.committer.propose(func(t *tx) error {
 		topic := t.topics[id]

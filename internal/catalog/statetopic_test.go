@@ -22,10 +22,13 @@ func readLog(t *testing.T, fs disk.FS) []byte {
 	return b
 }
 
-// checkFormat checks that the file has format 2 if share groups are enabled, and format 1 otherwise.
+// checkFormat checks that the file has the lowest format for the features in use.
 func checkFormat(t *testing.T, c *Catalog) {
 	t.Helper()
 	want := map[bool]uint32{false: 1, true: 2}[c.ShareGroupsEnabled()]
+	if len(c.Entries(TableSources))+len(c.Imports()) > 0 {
+		want = 3
+	}
 	if got := binary.BigEndian.Uint32(readLog(t, c.o.FS)[8:]); got != want {
 		t.Fatalf("%s has format %d, want %d", LogName, got, want)
 	}

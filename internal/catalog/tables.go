@@ -43,10 +43,13 @@ type Entry struct {
 
 // Entries returns a copy of a table's entries.
 func (c *Catalog) Entries(t Table) map[string]string {
+	if t == TableSources { // Its readers keep no cache, so they must not see a step that has failed.
+		c.live.RLock()
+		defer c.live.RUnlock()
+		return maps.Clone(c.live.sources)
+	}
 	c.committer.write.Lock()
 	defer c.committer.write.Unlock()
-	// This discards the entries of a failed step. If it fails too, the next change repeats it and reports the error.
-	_ = c.committer.reloadLocked()
 	return maps.Clone(c.committer.write.staged.tables[t])
 }
 

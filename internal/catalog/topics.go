@@ -334,6 +334,10 @@ func (c *Catalog) publishLocked(x *change) {
 		c.putLocked(&t)
 	case kindShareGroups:
 		c.shareGroups.Store(true)
+	case kindTable:
+		if Table(x.count) == TableSources {
+			c.live.sources = applySettings(c.live.sources, x.settings)
+		}
 	case kindImports:
 		c.hasImported.Store(true)
 	case kindImportState:

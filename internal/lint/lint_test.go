@@ -52,7 +52,7 @@ var imports = map[string][]string{
 	"login":       {"certs", "metrics"},
 	"certs":       {"userfile"},
 	"transactor":  {"sources", "txn", "partition", "pidstore", "producer", "seglog", "statelog", "coldstate", "batch", "metrics"},
-	"broker":      {"layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "share", "sharestate", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
+	"broker":      {"migrate", "layout", "wire", "acl", "quota", "sources", "login", "catalog", "coordinator", "transactor", "txn", "group", "share", "sharestate", "partition", "pidstore", "batch", "producer", "seglog", "metrics"},
 	"server":      {"wire", "metrics"},
 	"sim":         {"*"},
 	"node":        {"*"},

@@ -104,7 +104,8 @@ func (h *home) refreshPartitions(ctx context.Context, now time.Time, still *stan
 		if size, err := p.SizeBytes(ctx); err == nil {
 			bytes += size
 		}
-		if s, err := p.State(ctx); err == nil {
+		// A transaction in a running copy waits for the copy, which has its own metrics.
+		if s, err := p.State(ctx); err == nil && !p.Settings().ReadOnly {
 			waiting = max(waiting, s.HighWatermark-s.Stable)
 			if s.Stable < s.HighWatermark {
 				found[p] = standstill{stable: s.Stable, since: now}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ottla/internal/migrate"
 	"ottla/internal/sources"
 )
 
@@ -141,6 +142,9 @@ func (c *Client) DescribeOpen(ctx context.Context, partitions []TopicPartition) 
 }
 
 func openOf(topic string, p *kmsg.DescribeProducersResponseTopicPartition) (out []OpenTransaction) {
+	if migrate.Field(&p.UnknownTags) != nil {
+		return nil // No coordinator here tracks the transactions of a running copy, but they do not hang.
+	}
 	for _, a := range p.ActiveProducers {
 		if a.CurrentTxnStartOffset < 0 {
 			continue

@@ -155,6 +155,10 @@ func (c *Coordinator) markPartition(ctx context.Context, id string, to txn.Parti
 		m.CoordinatorEpoch = math.MaxInt32
 		ticket, err = c.appendMarker(ctx, to, who, m, 0, since)
 	}
+	if errors.Is(err, partition.ErrReadOnly) {
+		// No transaction can add a read-only topic, so this copy has only taken the name of a deleted topic.
+		return seglog.Ticket{}, false, nil
+	}
 	if errors.Is(err, producer.ErrInvalidProducerEpoch) {
 		c.log.Info("skipped a transaction marker because an administrator already ended the transaction on this partition", "id", id, "topic", to.Topic, "partition", to.Index, "answer", err)
 		return seglog.Ticket{}, false, nil

@@ -5,7 +5,7 @@
 //
 // It builds each released commit, uses it to fill a data directory or a cluster's store, and stops or kills it. This
 // version must then serve all the data and accept more. A store must also survive a downgrade to the commit that wrote
-// it, and then ottla cluster upgrade.
+// it, and then ottla cluster upgrade. Once a copy of a topic has started, the commit must refuse the data directory.
 package main
 
 import (
@@ -96,6 +96,11 @@ func try(f format, current string, kill bool) error {
 	}
 	if out, err := exec.CommandContext(ctx, current, check...).CombinedOutput(); err != nil {
 		return fmt.Errorf("ottla check: %w (kept: %s)\n%s", err, dir, out)
+	}
+	if !f.store && !kill {
+		if err := checkRefusal(ctx, o, d, old); err != nil {
+			return fmt.Errorf("after the start of a copy: %w (kept: %s)", err, dir)
+		}
 	}
 	return os.RemoveAll(dir)
 }
