@@ -281,8 +281,9 @@ func (c *check) log(t catalog.TopicView, p catalog.PartitionView, audit *pidstor
 		return nil
 	}
 	// The broker uses Run, a counter that increases after each crash, as the leader epoch. No valid batch can therefore
-	// have an epoch greater than Run.
-	log := logcheck.Log{FS: c.recovered, Dir: dir, EpochMax: c.view.Run, TopicID: t.ID}
+	// have an epoch greater than Run. A copied topic adds its base, below which the epochs are the source's.
+	base := t.Import.EpochBase
+	log := logcheck.Log{FS: c.recovered, Dir: dir, EpochBase: base, EpochMax: base + c.view.Run, TopicID: t.ID}
 	if audit != nil {
 		log.Visit = func(h batch.Header) error {
 			if !h.HasProducer() {

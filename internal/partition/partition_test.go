@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"testing"
 	"time"
@@ -47,12 +48,17 @@ type stack struct {
 
 func newStack(t *testing.T, fs disk.FS) *stack {
 	t.Helper()
+	return newStackWith(t, fs, 1<<20, nil)
+}
+
+func newStackWith(t testing.TB, fs disk.FS, budgetBytes int64, logger *slog.Logger) *stack {
+	t.Helper()
 	s := &stack{fs: fs, m: metrics.New()}
 	var err error
-	if s.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 16 << 10, Metrics: s.m.Log}); err != nil {
+	if s.logs, err = seglog.OpenStore(seglog.Options{FS: fs, Dir: "/d", FreeBytesMin: -1, JournalBytes: 16 << 10, Metrics: s.m.Log, Logger: logger}); err != nil {
 		t.Fatal(err)
 	}
-	shares := pidstore.Split(1 << 20)
+	shares := pidstore.Split(budgetBytes)
 	if s.cold, err = coldstate.Open(coldstate.Options{FS: fs, Dir: "/d/cold", MemoryBytes: shares.ColdBytes, Metrics: s.m.Cold}); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +67,7 @@ func newStack(t *testing.T, fs disk.FS) *stack {
 	}
 	s.pids, err = pidstore.Open(pidstore.Options{
 		Cold: s.cold, MemoryBytes: shares.HotBytes + shares.OverlayBytes, ExpirationMillis: 86_400_000, IDs: s.ids,
-		SyncLog: func(uint64) {}, Metrics: s.m.Producers,
+		SyncLog: func(uint64) {}, Metrics: s.m.Producers, Logger: logger,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +75,7 @@ func newStack(t *testing.T, fs disk.FS) *stack {
 	return s
 }
 
-func (s *stack) close(t *testing.T) {
+func (s *stack) close(t testing.TB) {
 	t.Helper()
 	if err := errors.Join(s.logs.Close(), s.pids.Close(), s.cold.Close()); err != nil {
 		t.Fatal(err)

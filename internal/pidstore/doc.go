@@ -40,8 +40,8 @@
 //     Folding a log's tail again on top of them changes nothing.
 //  5. An entry leaves memory only after coldMax or foreignMin says so. A producer id
 //     of ours above coldMax and below foreignMin that is not in memory is new, with
-//     no read. So is an imported id above leftMax. Any other id needs a read, and a
-//     read that fails is an error.
+//     no read. In a copied partition, the source's ids count as ours. Any other id
+//     needs a read, and a read that fails is an error.
 //  6. While a node is loading, nobody can append to its key, so whatever the cold
 //     store answers in the meantime is the truth.
 //

@@ -294,3 +294,38 @@ func TestAddMark(t *testing.T) {
 		t.Errorf("the latest mark is %+v", last)
 	}
 }
+
+// TestSkipPast checks that the ids of another cluster are neither issued nor taken for recently issued ones, also after
+// a restart, and that this cluster's ids on both sides of them still are.
+func TestSkipPast(t *testing.T) {
+	const foreign = 1 << 45
+	b := &blocks{next: 1 << 33}
+	ids := newIDs(t, b)
+	nextAfter := func(pid int64) int64 {
+		if err := ids.SkipPast(pid); err != nil {
+			t.Fatal(err)
+		}
+		next, err := ids.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return next
+	}
+	before := nextAfter(5000)
+	if before != 1<<33 || nextAfter(pidMax) != before+1 {
+		t.Fatal("skipped an id that is out of reach")
+	}
+	after := nextAfter(foreign)
+	if after < foreign+skipCount || nextAfter(foreign) != after+1 {
+		t.Fatalf("continued at %d, then at %d", after, ids.Issued())
+	}
+	for restarts := range 2 {
+		for pid, want := range map[int64]bool{before: true, foreign - 1e9: false, foreign + 1e9: false, after: true} {
+			if ids.RecentlyIssued(pid, 0, 10, 1000) != want {
+				t.Errorf("after %d restarts: RecentlyIssued(%d) is not %v", restarts, pid, want)
+			}
+		}
+		ids.Close()
+		ids = newIDs(t, b)
+	}
+}

@@ -21,7 +21,8 @@ func Tracks(pid int64, in producer.Incoming) bool {
 // LookupImported is like Lookup, for the id of another cluster. It needs no read for an id above all that have left
 // memory. A caller that already holds pins must pass a context that is done, so that the call fails instead of waiting.
 func (p *Partition) LookupImported(ctx context.Context, pid int64) (Pin, error) {
-	return p.lookup(ctx, pid, true)
+	p.copied.Store(true)
+	return p.Lookup(ctx, pid)
 }
 
 // Imported replaces Check, Begin and Applied for a copied batch. Call it under the lock that serializes the partition's

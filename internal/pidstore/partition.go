@@ -16,13 +16,13 @@ type Partition struct {
 	s          *Store
 	num        uint64
 	createdPID int64
-	index      uint32 // in Store.parts
-	owner      Owner  // see SetOwner
+	index      uint32      // in Store.parts
+	copied     atomic.Bool // see idLimit
+	owner      Owner       // see SetOwner
 
 	// No key of ours above coldMax and below foreignMin has left memory.
 	coldMax    atomic.Int64
 	foreignMin atomic.Int64
-	leftMax    atomic.Int64 // no id above it, of any cluster, has left memory
 	logStart   atomic.Int64
 	loaded     atomic.Bool
 	dropped    atomic.Bool // set under mu
@@ -93,10 +93,6 @@ func (p *Partition) Num() uint64 { return p.num }
 // many appends are in flight. Call it outside the partition's lock and with no other
 // Pin held: whoever waits must not hold what others wait for.
 func (p *Partition) Lookup(ctx context.Context, pid int64) (Pin, error) {
-	return p.lookup(ctx, pid, false)
-}
-
-func (p *Partition) lookup(ctx context.Context, pid int64, imported bool) (Pin, error) {
 	if err := p.usable(pid); err != nil {
 		return Pin{}, err
 	}
@@ -119,7 +115,7 @@ func (p *Partition) lookup(ctx context.Context, pid int64, imported bool) (Pin, 
 	sh.mu.Lock()
 	pin.node = sh.findNodeLocked(s.slab, p.index, pid, hash)
 	if pin.node == 0 {
-		pin.node = p.newNodeLocked(sh, pid, hash, imported)
+		pin.node = p.newNodeLocked(sh, pid, hash)
 	} else if s.slab.node(pin.node).state != loading {
 		s.metrics.LookupHot.Inc()
 	}
@@ -167,7 +163,7 @@ func (p *Partition) usable(pid int64) error {
 }
 
 // newNodeLocked brings a key into the overlay that is not there.
-func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64, imported bool) ref {
+func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64) ref {
 	s := p.s
 	r := s.slab.newNode()
 	n := s.slab.node(r)
@@ -178,7 +174,7 @@ func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64, imported bo
 		n.state, n.heat = known, min(heat+1, heatMax)
 		s.metrics.LookupHot.Inc()
 		s.hot.Add(-1)
-	} else if p.isNew(pid) || imported && pid > p.leftMax.Load() {
+	} else if p.isNew(pid) {
 		n.state = absent
 		s.metrics.LookupNew.Inc()
 	} else {
@@ -193,7 +189,16 @@ func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64, imported bo
 // read first: passForeign raises coldMax before it.
 func (p *Partition) isNew(pid int64) bool {
 	foreignMin := p.foreignMin.Load()
-	return pid > p.coldMax.Load() && pid < foreignMin && pid >= p.s.ids.First() && pid < p.s.ids.Limit()
+	return pid > p.coldMax.Load() && pid < foreignMin && (pid >= p.s.ids.First() || p.copied.Load()) && pid < p.idLimit()
+}
+
+// idLimit returns the end of the ids that coldMax covers. It never decreases. A partition that this process copies
+// treats the source's ids like ours, because they ascend too.
+func (p *Partition) idLimit() int64 {
+	if p.copied.Load() {
+		return max(issuableMax+1, p.s.ids.Limit())
+	}
+	return p.s.ids.Limit()
 }
 
 // readCold reads the entry of a node that is loading. Several may do so at once.

@@ -123,7 +123,6 @@ func (p *Partition) loadReplay(r *replay) error {
 	} else if found {
 		r.highest = highest
 	}
-	p.leftMax.Store(r.highest)
 	return nil
 }
 

@@ -238,8 +238,7 @@ func (s *Store) left(part uint32, pid int64) {
 
 // left makes isNew false for an id, for ever.
 func (p *Partition) left(pid int64) {
-	raise(&p.leftMax, pid)
-	if pid < p.s.ids.Limit() {
+	if pid < p.idLimit() {
 		raise(&p.coldMax, pid)
 		return
 	}
@@ -263,13 +262,13 @@ func raise(a *atomic.Int64, v int64) {
 // passForeign moves foreignMin above the limit when the ids of ours have grown past
 // it; else every new id above a foreign one would cost a read for ever.
 func (p *Partition) passForeign(pid int64) error {
-	if pid < p.foreignMin.Load() || pid >= p.s.ids.Limit() {
+	if pid < p.foreignMin.Load() || pid >= p.idLimit() {
 		return nil
 	}
 	p.s.foreign.Lock()
 	generation := p.s.foreign.generation
 	p.s.foreign.Unlock()
-	coldMax, foreignMin, err := p.seek(p.s.ids.Limit())
+	coldMax, foreignMin, err := p.seek(p.idLimit())
 	if err != nil {
 		return err
 	}

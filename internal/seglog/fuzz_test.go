@@ -191,6 +191,7 @@ func FuzzStartFile(f *testing.F) {
 	f.Add(logfile.EncodeStart(logfile.StartFile{Start: 5, Recovery: 3}))
 	f.Add(logfile.EncodeStart(logfile.StartFile{Start: 1 << 62, Recovery: 1 << 62}))
 	f.Add(logfile.EncodeStart(logfile.StartFile{Start: 1, Recovery: 9, Cleaned: 5, Holes: 9}))
+	f.Add(logfile.EncodeStart(logfile.StartFile{Recovery: 9, Sparse: 1 << 41, Jump: 1 << 40}))
 	f.Add([]byte("log-start-offset 1\nstart 5\nrecovery 3\ncrc32c 00000000\n"))
 	f.Add([]byte("log-start-offset 2\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -230,6 +230,8 @@ func (r *recovery) startAndTrust() error {
 	if s.Recovery > r.trust.Offset {
 		r.trust = Position{Offset: s.Recovery, SegmentBase: s.Recovery}
 	}
+	// Import relies on this bound, but the last run may have ended before it synced the file's name.
+	r.dirty = r.dirty || s.Sparse > r.trust.Offset
 	return nil
 }
 
