@@ -125,3 +125,17 @@ func epochs(pairs ...int64) (out []logfile.EpochStart) {
 	}
 	return out
 }
+
+// TestOnlyCopiedEpochsMayDescend appends batches without an epoch after those of epoch 3.
+func TestOnlyCopiedEpochsMayDescend(t *testing.T) {
+	mem, _ := epochLog(t)
+	s := openStore(t, mem)
+	fill(t, openLog(t, s, seglog.OpenOptions{LeaderEpoch: -1}), 1)
+	closeStore(t, s)
+	for base, problems := range map[int32]int{0: 1, 3: 1, 4: 0} {
+		c, err := Log{FS: mem, Dir: "data/t-0", EpochBase: base, EpochMax: 9}.Check()
+		if err != nil || len(c.Problems) != problems {
+			t.Errorf("base %d: %v, %v", base, c.Problems, err)
+		}
+	}
+}

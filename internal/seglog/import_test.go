@@ -42,6 +42,9 @@ func TestPowerLossLeavesAPrefixOfACopy(t *testing.T) {
 			defer closeStore(t, s)
 			l := openLog(t, s, OpenOptions{Config: cfg})
 			for _, offset := range offsets {
+				if offset > 0xff { // so that the sector has a durable version without this batch
+					<-l.PendingTicket().Done()
+				}
 				if err := importAt(t, l, offset); err != nil {
 					t.Fatal(err)
 				}
@@ -110,4 +113,38 @@ func TestTakeoverOfACopyStartsAtTheCheckpoint(t *testing.T) {
 	if read := fs.segmentBytesRead.Load(); l.End() != 211 || read > checkpoint.Position/2 {
 		t.Errorf("the log ends at %d after reading %d bytes", l.End(), read)
 	}
+}
+
+// TestRecoveredEpochSurvivesASecondCrash kills the broker when an epoch's first batch is only in its segment. The next
+// run commits another batch of that epoch to the journal, which must not then pass as the first.
+func TestRecoveredEpochSurvivesASecondCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := disk.NewMem()
+		open := func(epoch int32) (*Store, *Log) {
+			s := openStore(t, mem)
+			return s, openLog(t, s, OpenOptions{Config: DefaultConfig(), Unclean: true, LeaderEpoch: epoch})
+		}
+		s, l := open(1)
+		fill(t, l, 1)
+		closeStore(t, s)
+
+		s, l = open(2)
+		first, _, err := l.Append(mkBatch(t, 1, testEpochTime, 10, 0), AppendOptions{Now: now()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		mem = mem.KillClone()
+		closeStore(t, s)
+
+		s, l = open(2)
+		fill(t, l, 1)
+		mem = mem.CrashClone(0, 0)
+		closeStore(t, s)
+
+		s, l = open(3)
+		defer closeStore(t, s)
+		if _, end := l.EpochEnd(1); end != first {
+			t.Errorf("epoch 1 ends at %d, want %d", end, first)
+		}
+	})
 }

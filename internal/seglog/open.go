@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/disk"
 	"ottla/internal/logfile"
 )
 
@@ -129,6 +130,7 @@ func (r *recovery) run() error {
 	if err := r.replay(epochsKnown); err != nil {
 		return err
 	}
+	r.updateEpochs(epochsKnown)
 	if r.dirty {
 		if err := r.l.store.lazyFS().SyncDir(l.dir); err != nil {
 			return r.fsyncFailed(err)
@@ -302,6 +304,29 @@ func (r *recovery) epochs() (known bool, err error) {
 	}
 }
 
+// updateEpochs drops the epochs whose batches were lost, and replaces an outdated epoch file. That cannot wait for a
+// flush: the journal does not have the recovered batches, so after another crash their epochs would start too late.
+func (r *recovery) updateEpochs(fileValid bool) {
+	l := r.l
+	for n := len(l.mu.epochs); n > 0 && l.mu.epochs[n-1].Offset >= r.end; n-- {
+		l.mu.epochs = l.mu.epochs[:n-1]
+		l.mu.epochDirty = true
+	}
+	if !fileValid || !l.mu.epochDirty || !r.mayBeTorn() {
+		return
+	}
+	name := l.path(logfile.EpochFileName)
+	err := disk.WriteFileSynced(l.store.fs, name+logfile.TempSuffix, logfile.EncodeEpochs(l.mu.epochs))
+	if err == nil {
+		err = l.store.fs.Rename(name+logfile.TempSuffix, name)
+	}
+	if err != nil { // The log must open on a full disk too. The next flush retries.
+		l.store.metrics.BackgroundErrors.Inc()
+		return
+	}
+	l.mu.epochDirty, r.dirty = false, true
+}
+
 // publish makes the recovered state the log's.
 func (r *recovery) publish() error {
 	l := r.l
@@ -309,10 +334,6 @@ func (r *recovery) publish() error {
 	r.start = max(r.start, l.mu.segments[0].base)
 	if r.startLost {
 		l.holes = r.end // the next start file must not deny those that the cleaner has made
-	}
-	for n := len(l.mu.epochs); n > 0 && l.mu.epochs[n-1].Offset >= r.end; n-- {
-		l.mu.epochs = l.mu.epochs[:n-1]
-		l.mu.epochDirty = true
 	}
 	l.trimEpochsLocked(r.start)
 	l.mu.durable = Position{Offset: r.end, SegmentBase: active.base, Position: active.size}
