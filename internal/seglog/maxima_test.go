@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ottla/internal/batch"
@@ -143,7 +144,9 @@ func TestSearchByTimeOfMaxInt64(t *testing.T) {
 
 // TestSearchByTimeOpensFewFiles checks that only the first search reads every segment. Later ones open only the segment
 // with the result, even after segments were added or deleted.
-func TestSearchByTimeOpensFewFiles(t *testing.T) {
+func TestSearchByTimeOpensFewFiles(t *testing.T) { synctest.Test(t, searchByTimeOpensFewFiles) }
+
+func searchByTimeOpensFewFiles(t *testing.T) {
 	mem := disk.NewMem()
 	s := openStore(t, mem)
 	fill(t, openLog(t, s, OpenOptions{}), 400)
@@ -156,6 +159,7 @@ func TestSearchByTimeOpensFewFiles(t *testing.T) {
 	}
 	search := func(when string, openedMax int64) {
 		t.Helper()
+		synctest.Wait() // A background flush opens files too.
 		for _, offset := range []int64{0, 1, 2, 3, 4, 5} {
 			l.ReleaseFiles()
 			before := counting.opened.Load()
