@@ -59,6 +59,15 @@ groups:
           summary: "records on {{ $labels.instance }} have used up their deliveries, so their share group skips them"
           description: "The broker's log has the group, topic, partition and offset. Save the records before retention deletes them."
           runbook: docs/runbooks/deliveries-exhausted.md
+  - name: ottla-migration
+    rules:
+      - alert: OttlaMigrationStuck
+        expr: ottla_migration_stalled_seconds > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "the copy of topic {{ $labels.topic }} has made no progress for {{ $value | humanizeDuration }}"
+          description: "The source may delete records before they are copied. The status of the copy names the cause."
+          runbook: docs/runbooks/migration-stuck.md
   - name: ottla-disk
     rules:
       - alert: OttlaAppendsRefused

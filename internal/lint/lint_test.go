@@ -46,7 +46,7 @@ var imports = map[string][]string{
 	"txn":         {},
 	"share":       {},
 	"migrate":     {},
-	"manager":     {"migrate"},
+	"manager":     {"migrate", "survey", "catalog", "metrics", "phrase"},
 	"sharestate":  {"share", "partition", "pidstore", "seglog", "statelog", "coldstate", "batch", "metrics"},
 	"acl":         {},
 	"login":       {"certs", "metrics"},

@@ -44,6 +44,8 @@ var sections = []struct{ title, prefixes, about string }{
 	{"Cold store of groups", "group_cold_", "This key-value store on disk holds groups, committed offsets and the state of transactions."},
 	{"Share groups", "share_", "A *share partition* is the state of one group on one partition. A record is *in flight* from its delivery until it is acknowledged. It is *abandoned* if its lock expires or its session ends first."},
 	{"Transactions", "transaction_", ""},
+	{"Copies from other clusters", "migration_", "These exist only while ~ottla migrate~ copies a topic. In a cluster, the controller exports them, and counts from 0 when it takes over.\n" +
+		"The first 100 topics by name have their own series. The rest share the value ~(other)~."},
 	{"Security and quotas", "logins_ access_ certificate_ quota_", ""},
 	{"Cluster", "catalog_ cluster_ controller_ peer_ store_ volumes_", "Only brokers that [share a store](cluster.md) export these."},
 }
@@ -60,6 +62,7 @@ func allMetrics() *Metrics {
 	store.Peers.Called(anyValue, nil)
 	NewVolume(m).SetSweep(time.Unix(1, 0), 0)
 	m.Certificates.Set(anyValue, time.Time{}, time.Time{}, time.Time{})
+	m.Migration.Set([]TopicCopy{{Topic: anyValue, Lag: new(int64(0))}})
 	m.Quota.Throttled(anyValue, 0)
 	m.Sources.Set(0, 0, []SourceUse{{User: anyValue, ClientID: anyValue}})
 	for reason := range deleteReasons {

@@ -37,6 +37,7 @@ type Metrics struct {
 	Transactions *Transactions
 	Share        *Share
 	Certificates *Certificates
+	Migration    *Migration
 
 	registry *prometheus.Registry
 	volumes  *volumes
@@ -68,6 +69,7 @@ func New() *Metrics {
 		Transactions: newTransactions(registry),
 		Share:        newShare(registry),
 		Certificates: newCertificates(factory),
+		Migration:    newMigration(registry),
 
 		registry: registry,
 		volumes:  volumes,

@@ -33,13 +33,16 @@ type Record struct {
 	SourceTopicID string    `json:"source_topic_id"` // hexadecimal; empty if the source has no topic ids
 	Started       time.Time `json:"started"`
 	Problem       string    `json:"problem,omitempty"` // the reason for Stopped
-	// SourceEnd is the sum of the source's high watermarks at the time Contact. It gives the last known lag after a
-	// restart.
-	SourceEnd int64     `json:"source_end"`
-	Contact   time.Time `json:"contact,omitzero"`
+	// SourceStart and SourceEnd are the sums of the source's log starts and high watermarks at the time Contact. They
+	// give the last known lag after a restart.
+	SourceStart int64     `json:"source_start,omitempty"`
+	SourceEnd   int64     `json:"source_end"`
+	Contact     time.Time `json:"contact,omitzero"`
 
 	Outcome State `json:"outcome,omitempty"` // the state after Closing
 	Forced  bool  `json:"forced,omitempty"`
+	// Decided is the start of Closing. Topics with the same time are opened in one step.
+	Decided time.Time `json:"decided,omitzero"`
 
 	Ended               time.Time `json:"ended,omitzero"`
 	CopiedEnd           int64     `json:"copied_end,omitempty"` // the sum of the offsets at which the copy ended
@@ -47,8 +50,11 @@ type Record struct {
 }
 
 // Source is what the catalog stores about a source, as JSON. Its secrets are removed when its last copy ends.
+// A cluster has one Source for each connection that its topics are copied with.
 type Source struct {
 	ClusterID      string     `json:"cluster_id"`
 	Connection     Connection `json:"connection"`
 	BytesPerSecond int64      `json:"bytes_per_second,omitempty"` // for all volumes together; 0 is unlimited
+	// SecretsRemoved means that Connection is no longer sufficient to connect.
+	SecretsRemoved bool `json:"secrets_removed,omitempty"`
 }

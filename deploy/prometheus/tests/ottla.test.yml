@@ -269,3 +269,21 @@ tests:
               description: "The broker's log has the group, topic, partition and offset. Save the records before retention deletes them."
               runbook: docs/runbooks/deliveries-exhausted.md
       - {eval_time: 75m, alertname: OttlaShareRecordsExhausted, exp_alerts: []}
+  - name: a copy is stuck until it is aborted, and another recovers after a pause
+    interval: 1m
+    input_series:
+      - series: ottla_migration_stalled_seconds{instance="o1", topic="mail"}
+        values: 0+60x20 stale
+      - series: ottla_migration_stalled_seconds{instance="o1", topic="orders"}
+        values: 0+60x9 1x20
+    alert_rule_test:
+      - {eval_time: 9m, alertname: OttlaMigrationStuck, exp_alerts: []}
+      - eval_time: 15m
+        alertname: OttlaMigrationStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: o1, topic: mail}
+            exp_annotations:
+              summary: "the copy of topic mail has made no progress for 15m 0s"
+              description: "The source may delete records before they are copied. The status of the copy names the cause."
+              runbook: docs/runbooks/migration-stuck.md
+      - {eval_time: 22m, alertname: OttlaMigrationStuck, exp_alerts: []}

@@ -1,0 +1,81 @@
+package metrics
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// MigrationSeriesMax is the number of copied topics that get their own series.
+const MigrationSeriesMax = 100
+
+// TopicCopy is the progress of a topic that is being copied from another cluster.
+type TopicCopy struct {
+	Topic string
+	Lag   *int64 // nil if unknown
+	Bytes int64
+	// Advanced is when the slowest partition last advanced or was caught up. Its age is computed for each scrape, so
+	// that it also grows if the caller of Set hangs.
+	Advanced time.Time
+}
+
+// Migration exports the progress of copies from other clusters.
+type Migration struct {
+	lag, bytes, stalled *prometheus.Desc
+	topics              atomic.Value // []TopicCopy
+}
+
+func newMigration(r prometheus.Registerer) *Migration {
+	describe := func(name, help string) *prometheus.Desc {
+		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "migration", name), help, []string{"topic"}, nil)
+	}
+	m := &Migration{
+		lag:     describe("lag_offsets", "Offsets that the source had at the last contact and that are not copied. Absent while unknown."),
+		bytes:   describe("copied_bytes_total", "Bytes of the batches that were copied from the source."),
+		stalled: describe("stalled_seconds", "Time since the slowest partition last advanced or was seen caught up."),
+	}
+	r.MustRegister(m)
+	return m
+}
+
+// Set replaces the exported values. The topics after the first MigrationSeriesMax are combined into one.
+func (m *Migration) Set(topics []TopicCopy) {
+	own := slices.Clone(topics[:min(len(topics), MigrationSeriesMax)])
+	if rest := topics[len(own):]; len(rest) > 0 {
+		sum := TopicCopy{Topic: "(other)", Lag: new(int64), Advanced: rest[0].Advanced}
+		for _, t := range rest {
+			sum.Bytes += t.Bytes
+			if t.Lag == nil || sum.Lag == nil {
+				sum.Lag = nil
+			} else {
+				*sum.Lag += *t.Lag
+			}
+			if t.Advanced.Before(sum.Advanced) {
+				sum.Advanced = t.Advanced
+			}
+		}
+		own = append(own, sum)
+	}
+	m.topics.Store(own)
+}
+
+// Describe implements prometheus.Collector.
+func (m *Migration) Describe(to chan<- *prometheus.Desc) {
+	to <- m.lag
+	to <- m.bytes
+	to <- m.stalled
+}
+
+// Collect implements prometheus.Collector.
+func (m *Migration) Collect(to chan<- prometheus.Metric) {
+	topics, _ := m.topics.Load().([]TopicCopy)
+	for _, t := range topics {
+		if t.Lag != nil {
+			to <- prometheus.MustNewConstMetric(m.lag, prometheus.GaugeValue, float64(*t.Lag), t.Topic)
+		}
+		to <- prometheus.MustNewConstMetric(m.bytes, prometheus.CounterValue, float64(t.Bytes), t.Topic)
+		to <- prometheus.MustNewConstMetric(m.stalled, prometheus.GaugeValue, time.Since(t.Advanced).Seconds(), t.Topic)
+	}
+}

@@ -1,0 +1,245 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/catalog"
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/survey"
+	"ottla/internal/phrase"
+)
+
+// proposal is the result of the checks that check and start share.
+type proposal struct {
+	*link
+	names   []string    // of fresh and running
+	fresh   []candidate // the topics to create
+	running copies      // the topics that are being copied from this cluster already
+	groups  []survey.Group
+}
+
+type candidate struct {
+	topic  catalog.ImportedTopic
+	record migrate.Record // without Source
+}
+
+// findings is the source's data about the selected topics.
+type findings struct {
+	topics   map[string]survey.Topic
+	ends     map[string][]survey.Ends
+	sizes    map[string]int64
+	problems map[string]error
+	rate     float64
+}
+
+func (m *Manager) check(ctx context.Context, j *job) error {
+	p, err := m.propose(ctx, j)
+	if err != nil {
+		return err
+	}
+	m.reportAccess(ctx, j, p, true)
+	return nil
+}
+
+// propose examines the source, and describes the selected topics in the job's result. It changes nothing.
+func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
+	j.setPending("connecting to the source")
+	l, err := m.connect(ctx, migrate.Source{Connection: *j.request.Source})
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := l.cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if cluster.ID == m.o.Catalog.ClusterID() {
+		return nil, fmt.Errorf("the source is this very cluster (id %s); --from must name the cluster to copy from", cluster.ID)
+	}
+	if err := j.patterns.require(slices.Concat(cluster.Topics, cluster.Internal), "topic that is visible on the source"); err != nil {
+		return nil, err
+	}
+	l.source.ClusterID, l.source.BytesPerSecond = cluster.ID, m.rateFor(j, cluster.ID)
+	p := &proposal{link: l}
+	reportInternal(j, cluster)
+	names := filter(cluster.Topics, j.patterns.match)
+	if len(names) == 0 {
+		return p, nil
+	}
+	slices.Sort(names)
+	j.setPending("examining the topics on the source")
+	f, err := l.examine(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	sources := m.sources()
+	for _, name := range names {
+		row := migrate.Topic{Name: name, Source: l.source.Connection.Brokers, State: migrate.Ready, Partitions: f.topics[name].Partitions}
+		if err := m.admit(j, p, f, sources, &row); err != nil {
+			row.State, row.Problem = migrate.Blocked, err.Error()
+		}
+		j.result.Topics = append(j.result.Topics, row)
+	}
+	m.estimate(j, p, f)
+	reportGroups(ctx, j, p)
+	return p, nil
+}
+
+// rateFor returns the requested rate limit, or else that of the running copies of the cluster.
+func (m *Manager) rateFor(j *job, clusterID string) int64 {
+	if j.request.BytesPerSecond != nil {
+		return *j.request.BytesPerSecond
+	}
+	sources := m.sources()
+	for _, c := range m.copies().in(migrate.Copying) {
+		if s := sources[c.Source]; s.ClusterID == clusterID {
+			return s.BytesPerSecond
+		}
+	}
+	return 0
+}
+
+// reportInternal lists the selected internal topics. They block only a pattern that matches nothing else, so that '.*'
+// works.
+func reportInternal(j *job, cluster survey.Cluster) {
+	const reason = "internal topics are not copied"
+	specific := j.patterns.unmatched(cluster.Topics)
+	for _, name := range filter(cluster.Internal, j.patterns.match) {
+		if len(specific) > 0 && specific.match(name) {
+			j.result.Topics = append(j.result.Topics, migrate.Topic{Name: name, Source: j.request.Source.Brokers, State: migrate.Blocked, Problem: reason})
+		} else {
+			j.result.Skipped = append(j.result.Skipped, migrate.Item{Kind: "topic", Name: name, Reason: reason})
+		}
+	}
+}
+
+func (l *link) examine(ctx context.Context, names []string) (f findings, err error) {
+	if f.topics, err = query(ctx, l.survey.Topics, names); err != nil {
+		return f, err
+	}
+	if f.ends, err = query(ctx, l.survey.Ends, names); err != nil {
+		return f, err
+	}
+	f.sizes, _ = query(ctx, l.survey.Sizes, names) // a copy does not need them; estimate reports the missing ones
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	f.rate, f.problems, err = l.survey.Sample(ctx, names, l.source.BytesPerSecond)
+	return f, err
+}
+
+// admit adds a topic to the proposal and completes its row, or returns the reason why it cannot be copied.
+func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migrate.Source, row *migrate.Topic) error {
+	name, source := row.Name, f.topics[row.Name]
+	size, endsErr := extentOf(f.ends[name])
+	if endsErr == nil {
+		row.Offsets, row.Contact = new(size.after(0)), size.at
+	}
+	if bytes, ok := f.sizes[name]; ok {
+		row.SourceBytes = &bytes
+	}
+	// Without the settings, the copy could get a shorter retention, or lose its compaction.
+	unreadable := cmp.Or(source.Err, f.problems[name], endsErr, source.ConfigErr)
+	configs, skipped := m.settings(name, source)
+	j.result.Skipped = append(j.result.Skipped, skipped...)
+	if t, exists := m.o.Catalog.Topic(name); exists {
+		c := decode(t)
+		switch {
+		case t.Import.Record == "" || c.State == migrate.Aborted:
+			return errors.New("the topic already exists on this cluster; delete it here, or leave it out")
+		case sources[c.Source].ClusterID != p.source.ClusterID:
+			return errors.New("the topic already exists on this cluster, as a copy from another source")
+		case c.State == migrate.Stopped || c.isRecreated(source):
+			return fmt.Errorf("an earlier copy exists and cannot continue (%s); delete the topic here to copy it again", cmp.Or(c.Problem, recreated))
+		case c.State != migrate.Copying:
+			j.warnf("the copy of %s is %s, and is not started again", name, c.State)
+		case unreadable != nil:
+			return unreadable
+		default:
+			p.running, p.names = append(p.running, c), append(p.names, name)
+		}
+		row.State, row.Started, row.Ended = c.State, c.Started, c.Ended
+		return nil
+	}
+	if unreadable != nil {
+		return unreadable
+	}
+	if source.HighestEpoch > catalog.EpochBaseMax-migrate.EpochMargin {
+		return fmt.Errorf("the source's leader epoch %d is too high to be continued", source.HighestEpoch)
+	}
+	record := migrate.Record{State: migrate.Copying, SourceTopicID: source.ID, Started: time.Now().UTC()}
+	size.storeIn(&record)
+	topic := catalog.ImportedTopic{Name: name, Partitions: source.Partitions, Configs: configs, Import: catalog.Import{
+		EpochBase: max(source.HighestEpoch, 0) + migrate.EpochMargin, ReadOnly: true, Record: encode(record),
+	}}
+	if err := m.o.Catalog.CheckImport(topic); err != nil {
+		return err
+	}
+	for key, value := range configs {
+		j.result.Copied = append(j.result.Copied, migrate.Item{Kind: "setting", Name: name + ": " + key + "=" + value})
+	}
+	row.Lag = row.Offsets
+	p.fresh, p.names = append(p.fresh, candidate{topic, record}), append(p.names, name)
+	return nil
+}
+
+// estimate reports the duration for the new topics, and warns if they do not fit.
+func (m *Manager) estimate(j *job, p *proposal, f findings) {
+	e := migrate.Estimate{BytesPerSecond: f.rate, Measured: true}
+	var unknown []string
+	for _, c := range p.fresh {
+		bytes, ok := f.sizes[c.topic.Name]
+		if e.Bytes += bytes; !ok {
+			unknown = append(unknown, c.topic.Name)
+		}
+	}
+	j.warnAbout("duration and free space were not checked, because the source did not report these sizes, which needs DESCRIBE on its cluster", unknown)
+	if free, ok := m.o.FreeBytes(); ok && e.Bytes > free {
+		j.warnf("the topics take %s, but only %s is free here; add space, or the copy will fill the disk", phrase.Bytes(float64(e.Bytes)), phrase.Bytes(float64(free)))
+	}
+	if limit := float64(p.source.BytesPerSecond); limit > 0 && (f.rate <= 0 || limit <= f.rate) {
+		e.BytesPerSecond, e.Measured = limit, false
+	}
+	if e.BytesPerSecond > 0 {
+		e.Seconds = float64(e.Bytes) / e.BytesPerSecond
+	}
+	if len(p.fresh) > 0 && len(unknown) == 0 && (e.BytesPerSecond > 0 || e.Bytes == 0) {
+		j.result.Estimate = &e
+	}
+}
+
+func reportGroups(ctx context.Context, j *job, p *proposal) {
+	if len(p.names) == 0 {
+		return
+	}
+	j.setPending("reading the groups of the source")
+	groups, skipped, err := p.link.groups(ctx, p.names)
+	if err != nil && !errors.Is(err, kerr.UnstableOffsetCommit) {
+		j.warnf("not all committed offsets could be read, which finish requires: %v", err)
+	}
+	for _, g := range groups {
+		if len(g.Offsets) > 0 {
+			j.result.Copied = append(j.result.Copied, migrate.Item{Kind: "group", Name: g.Name})
+		}
+	}
+	p.groups, j.result.Together = groups, survey.Together(groups, p.names)
+	j.result.Skipped = append(j.result.Skipped, skipped...)
+}
+
+// reportAccess copies ACLs and quotas, or predicts the outcome. A failure is a warning, because finish repeats it.
+func (m *Manager) reportAccess(ctx context.Context, j *job, p *proposal, dryRun bool) {
+	if len(p.names) == 0 {
+		return
+	}
+	j.setPending("reading the ACLs and quotas of the source")
+	copied, skipped, err := m.copyAccess(ctx, p.link, p.names, p.groups, dryRun)
+	if err != nil {
+		j.warnf("the ACLs and quotas are incomplete: %v", err)
+	}
+	j.result.Copied, j.result.Skipped = append(j.result.Copied, copied...), append(j.result.Skipped, skipped...)
+}

@@ -1,0 +1,110 @@
+package manager
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ottla/internal/migrate"
+)
+
+// lastOffsetsPatience limits the retries for the last offsets, so that one group cannot keep topics closed. A finish
+// without force has stored all offsets before its decision.
+const lastOffsetsPatience = 30 * time.Second
+
+// completeAll opens the topics of each decision whose partitions are all closed.
+func (m *Manager) completeAll(ctx context.Context, closing copies, r reports) (failures error) {
+	decisions := map[int64]copies{}
+	for _, c := range closing {
+		decisions[c.Decided.UnixNano()] = append(decisions[c.Decided.UnixNano()], c)
+	}
+	for _, cs := range decisions {
+		closed, err := allClosed(cs, r)
+		if closed {
+			err = m.complete(ctx, cs, r)
+			failures = errors.Join(failures, err)
+		}
+		m.setProblem(cs, err)
+	}
+	return failures
+}
+
+// allClosed reports whether all partitions are closed, and otherwise returns the problem of one, if any has one.
+func allClosed(cs copies, r reports) (closed bool, problem error) {
+	closed = true
+	for _, c := range cs {
+		for i, p := range r.of(c) {
+			if !p.Closed && p.Problem != "" {
+				return false, fmt.Errorf("topic %s, partition %d: %s", c.Name, i, p.Problem)
+			}
+			closed = closed && p.Closed
+		}
+	}
+	return closed, nil
+}
+
+// complete opens closed topics for writes. Every step before the last is safe to repeat after an error or a crash.
+func (m *Manager) complete(ctx context.Context, cs copies, r reports) error {
+	skipped, err := m.storeLastOffsets(ctx, cs, r)
+	if err != nil {
+		return err
+	}
+	highest := int64(-1)
+	for _, c := range cs {
+		for _, p := range r.of(c) {
+			highest = max(highest, p.HighestProducerID)
+		}
+	}
+	if highest >= 0 {
+		if err := m.o.Volumes.SkipProducerIDs(highest); err != nil {
+			return fmt.Errorf("failed to reserve the copied producer ids: %w", err)
+		}
+	}
+	// A waiting job reports as soon as the topics are open, so this comes first.
+	m.track(cs[0].ID, func(t *tracker) { t.skippedGroups = skipped })
+	now := time.Now().UTC()
+	err = m.update(cs, func(c *topicCopy) {
+		c.State, c.Ended = c.Outcome, now
+		m.lastKnown(*c).storeIn(&c.Record)
+		for _, p := range r.of(*c) {
+			c.CopiedEnd += p.End
+			c.AbortedTransactions += p.AbortedTransactions
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("failed to open the topics for writes: %w", err)
+	}
+	for _, c := range cs {
+		m.track(c.ID, func(t *tracker) { *t = tracker{skipped: t.skipped, skippedGroups: t.skippedGroups} })
+	}
+	m.o.Logger.Info("a copy has ended, and its topics accept writes", "topics", some(cs.names()), "state", string(cs[0].Outcome), "force", cs[0].Forced)
+	signal(m.wake) // to remove the metrics
+	return nil
+}
+
+// storeLastOffsets stores the remembered offsets up to the final ends, and lists the groups that differ from the
+// source.
+func (m *Manager) storeLastOffsets(ctx context.Context, cs copies, r reports) ([]migrate.Item, error) {
+	limited, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	// The offsets of a copy that had stopped may refer to other records.
+	plan := m.planCommits(filter(cs, func(c topicCopy) bool { return c.Problem == "" }), r, false)
+	if err := m.storeOffsets(limited, plan); err != nil {
+		var since time.Time
+		m.track(cs[0].ID, func(t *tracker) {
+			if t.offsetsFailing.IsZero() {
+				t.offsetsFailing = time.Now()
+			}
+			since = t.offsetsFailing
+		})
+		if time.Since(since) < lastOffsetsPatience {
+			return nil, err
+		}
+	}
+	_, skipped := plan.items()
+	for _, group := range plan.groups(func(c *commit) bool { return c.err == nil && c.clamped }) {
+		skipped = append(skipped, migrate.Item{Kind: "group", Name: group, Reason: "the group was past the end of the copy, and continues at that end"})
+	}
+	return skipped, ctx.Err()
+}

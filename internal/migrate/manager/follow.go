@@ -1,0 +1,212 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/survey"
+)
+
+// A follower pauses for followPauseFactor times as long as its last round took, within these bounds. So a source that
+// is slow, or has many groups, is queried less often.
+const (
+	followPauseMin    = 3 * time.Second
+	followPauseMax    = time.Minute
+	followPauseFactor = 10
+	accessInterval    = 10 * time.Minute // between listings of the ACLs, quotas and users that are not copied
+)
+
+const recreated = "the topic was deleted and created again on the source"
+
+// follower follows the topics of one stored source. The connection of a key never changes while a copy uses it.
+type follower struct {
+	cancel context.CancelFunc
+
+	// Guarded by Manager.mu.
+	skippedGroups, skippedAccess []migrate.Item
+	offsetsErr                   error
+}
+
+// adjustFollowers starts and cancels followers to match the running copies.
+func (m *Manager) adjustFollowers(ctx context.Context, copying copies) {
+	wanted := copying.bySource()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for key, f := range m.followers {
+		if wanted[key] == nil {
+			f.cancel()
+			delete(m.followers, key)
+		}
+	}
+	for key := range wanted {
+		if m.followers[key] == nil {
+			ctx, cancel := context.WithCancel(ctx)
+			f := &follower{cancel: cancel}
+			m.followers[key] = f
+			m.running.Go(func() { m.follow(ctx, key, f) })
+		}
+	}
+}
+
+func (m *Manager) follow(ctx context.Context, key string, f *follower) {
+	current := func() copies { return m.copies().in(migrate.Copying).bySource()[key] }
+	l, err := m.connect(ctx, m.sources()[key])
+	if err != nil {
+		m.setProblem(current(), err)
+		return
+	}
+	var identified bool
+	var groupsDue, accessDue time.Time
+	for pause := time.Duration(0); sleep(ctx, pause); {
+		began, cs := time.Now(), current()
+		pause, err = followPauseMin, nil
+		if len(cs) == 0 {
+			continue
+		}
+		if !identified { // after an outage, the addresses may lead to another cluster
+			_, err = l.cluster(ctx)
+		}
+		if err == nil {
+			_, err = m.followTopics(ctx, l, cs)
+		}
+		if identified = err == nil; !identified {
+			if ctx.Err() == nil {
+				m.setProblem(current(), err)
+			}
+			continue
+		}
+		pause = pauseAfter(began)
+		if began, cs = time.Now(), current(); len(cs) == 0 || began.Before(groupsDue) {
+			continue
+		}
+		groups := m.followGroups(ctx, l, cs, f)
+		groupsDue = time.Now().Add(pauseAfter(began))
+		if began.After(accessDue) {
+			m.listAccess(ctx, l, cs, groups, f)
+			accessDue = began.Add(accessInterval)
+		}
+	}
+}
+
+func pauseAfter(began time.Time) time.Duration {
+	return min(max(followPauseFactor*time.Since(began), followPauseMin), followPauseMax)
+}
+
+// setProblem makes the status show err for the copies. nil clears it.
+func (m *Manager) setProblem(cs copies, err error) {
+	problem := ""
+	if err != nil {
+		problem = err.Error()
+	}
+	for _, c := range cs {
+		m.track(c.ID, func(t *tracker) { t.problem = problem })
+	}
+}
+
+// followTopics applies the source's partition counts and settings, and stops the copies of recreated topics. problem
+// describes the first topic that could not be brought up to date; err concerns all.
+func (m *Manager) followTopics(ctx context.Context, l *link, cs copies) (problem, err error) {
+	began := time.Now()
+	topics, err := query(ctx, l.survey.Topics, cs.names())
+	if err != nil {
+		return nil, err
+	}
+	reasons := map[topicID]string{}
+	for _, c := range cs {
+		if c.isRecreated(topics[c.Name]) {
+			reasons[c.ID] = recreated
+		}
+	}
+	if err := m.stop(cs, reasons); err != nil {
+		return nil, err
+	}
+	m.write.Lock()
+	defer m.write.Unlock()
+	for _, c := range m.reread(cs).in(migrate.Copying) {
+		err := m.followTopicLocked(c, topics[c.Name], began)
+		m.setProblem(copies{c}, err)
+		if err != nil && problem == nil {
+			problem = fmt.Errorf("topic %s: %w", c.Name, err)
+		}
+	}
+	return problem, nil
+}
+
+func (c topicCopy) isRecreated(t survey.Topic) bool {
+	return c.SourceTopicID != "" && t.ID != "" && t.ID != c.SourceTopicID
+}
+
+// isDeleted reports whether the source does not have the topic. A broker that has just started may claim that too, so
+// it does not stop a copy.
+func isDeleted(t survey.Topic) bool { return errors.Is(t.Err, kerr.UnknownTopicOrPartition) }
+
+func (m *Manager) followTopicLocked(c topicCopy, source survey.Topic, asOf time.Time) error {
+	switch {
+	case isDeleted(source):
+		return errors.New("the topic was deleted on the source")
+	case source.Err != nil:
+		return source.Err
+	case int(source.Partitions) < c.PartitionCount():
+		return fmt.Errorf("the source reports %d partitions, but the copy has %d", source.Partitions, c.PartitionCount())
+	}
+	configs := c.Overrides()
+	if source.ConfigErr == nil {
+		importable, skipped := m.settings(c.Name, source)
+		m.track(c.ID, func(t *tracker) {
+			if !asOf.Before(t.described) { // a follower must not undo the newer settings of a finish
+				configs, t.described, t.skipped = importable, asOf, skipped
+			}
+		})
+	}
+	if int(source.Partitions) == c.PartitionCount() && maps.Equal(configs, c.Overrides()) {
+		return source.ConfigErr
+	}
+	if err := m.o.Catalog.FollowSource(c.ID, source.Partitions, configs); err != nil {
+		return fmt.Errorf("failed to apply the source's partition count and settings: %w", err)
+	}
+	return source.ConfigErr
+}
+
+// settings returns the overrides for the copy of a topic, and the settings that are not copied.
+func (m *Manager) settings(name string, source survey.Topic) (configs map[string]string, skipped []migrate.Item) {
+	configs, rejected := m.o.Catalog.ImportableConfigs(source.Own, source.Inherited)
+	for key, reason := range rejected {
+		skipped = append(skipped, migrate.Item{Kind: "setting", Name: name + ": " + key, Reason: reason})
+	}
+	return configs, skipped
+}
+
+// followGroups copies the committed offsets that have changed, and returns the groups that it could read.
+func (m *Manager) followGroups(ctx context.Context, l *link, cs copies, f *follower) []survey.Group {
+	groups, skipped, readErr := l.groups(ctx, cs.names())
+	m.remember(cs, groups, readErr == nil)
+	if errors.Is(readErr, kerr.UnstableOffsetCommit) {
+		readErr = nil // normal while a transactional application runs
+	}
+	plan := m.planCommits(m.reread(cs).in(migrate.Copying), m.poll(ctx, cs), false)
+	storeErr := m.storeOffsets(ctx, plan)
+	_, failed := plan.items()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f.skippedGroups, f.offsetsErr = slices.Concat(skipped, failed), cmp.Or(readErr, storeErr)
+	return groups
+}
+
+// listAccess updates the list for the status. Only start and finish copy ACLs and quotas.
+func (m *Manager) listAccess(ctx context.Context, l *link, cs copies, groups []survey.Group, f *follower) {
+	_, skipped, err := m.copyAccess(ctx, l, cs.names(), groups, true)
+	if err != nil {
+		skipped = append(skipped, migrate.Item{Kind: "acl", Name: "(unknown)", Reason: err.Error()})
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f.skippedAccess = skipped
+}

@@ -1,0 +1,130 @@
+// Package manager decides what is copied from other clusters, and ends the copies. It runs on the controller.
+//
+// The catalog is its only durable state. Three kinds of goroutines act on it:
+//   - A job runs one request (jobs.go). To end a copy, it stores the state Closing, and then only waits.
+//   - The loop in Run watches the volumes, completes Closing and removes secrets. It never contacts a source.
+//   - A follower copies the settings and committed offsets of one source (follow.go).
+//
+// No lock is held during a request to a source, so a dead source delays only its own follower and jobs.
+package manager
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/catalog"
+	"ottla/internal/iolock"
+	"ottla/internal/metrics"
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/survey"
+)
+
+// The pauses of the loop.
+const (
+	copyingInterval = time.Second
+	closingInterval = 100 * time.Millisecond // during the first closingHurry after a decision
+	closingHurry    = 5 * time.Second
+	endedInterval   = 30 * time.Second // while there are only ended copies
+)
+
+// Options are the dependencies of a Manager. All are required.
+type Options struct {
+	Catalog *catalog.Catalog // the controller's
+	Volumes Volumes
+	Access  survey.Target
+	Connect func(migrate.Connection, ...kgo.Opt) (*kgo.Client, error)
+	// FreeBytes returns the space that is left for records, or false if it is unknown or unlimited.
+	FreeBytes func() (int64, bool)
+	Metrics   *metrics.Migration
+	Logger    *slog.Logger
+}
+
+// Manager manages the copies of one cluster. Its methods are safe for concurrent use.
+type Manager struct {
+	o       Options
+	wake    chan struct{}
+	running sync.WaitGroup // jobs and followers
+
+	// write is held from reading a record or a source until its change is durable. It is taken before mu.
+	write iolock.Mutex
+
+	mu        sync.Mutex
+	stopped   bool
+	jobs      map[jobKey]*job
+	trackers  map[topicID]*tracker
+	followers map[string]*follower // by the key of the source
+	retained  map[string]retained  // likewise
+}
+
+// New returns a manager. The caller must call Run.
+func New(o Options) *Manager {
+	return &Manager{
+		o: o, wake: make(chan struct{}, 1), jobs: map[jobKey]*job{}, trackers: map[topicID]*tracker{},
+		followers: map[string]*follower{}, retained: map[string]retained{},
+	}
+}
+
+// Run returns when ctx is cancelled and all jobs have ended. Without a copy, it has no timer.
+func (m *Manager) Run(ctx context.Context) {
+	defer m.o.Metrics.Set(nil)
+	defer m.running.Wait()
+	defer m.stopJobs()
+	for ctx.Err() == nil {
+		pause, err := m.step(ctx)
+		if err != nil && ctx.Err() == nil {
+			m.o.Logger.Warn("failed to update the state of a copy; will retry", "err", err)
+			pause = copyingInterval
+		}
+		var due <-chan time.Time
+		if pause > 0 {
+			due = time.After(pause)
+		}
+		select {
+		case <-ctx.Done():
+		case <-m.wake:
+		case <-due:
+		}
+	}
+}
+
+// step is one turn of the loop. It returns the pause before the next one, or 0 if none is needed.
+func (m *Manager) step(ctx context.Context) (pause time.Duration, err error) {
+	all := m.copies()
+	m.adjustFollowers(ctx, all.in(migrate.Copying))
+	active := all.active()
+	reports := m.poll(ctx, active)
+	m.observe(active, reports)
+	err = errors.Join(m.recordProgress(active, reports), m.completeAll(ctx, active.in(migrate.Closing), reports), m.tidy())
+	switch {
+	case slices.ContainsFunc(active, func(c topicCopy) bool { return time.Since(c.Decided).Abs() < closingHurry }):
+		pause = closingInterval
+	case len(active) > 0:
+		pause = copyingInterval
+	case len(all) > 0:
+		pause = endedInterval
+	}
+	return pause, err
+}
+
+// signal fills a channel of capacity 1 without blocking.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// sleep waits for d, and reports whether ctx is still live.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}

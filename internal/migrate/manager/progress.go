@@ -1,0 +1,281 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ottla/internal/metrics"
+	"ottla/internal/migrate"
+	"ottla/internal/phrase"
+)
+
+const (
+	pollTimeout   = 5 * time.Second  // for the reports of the volumes
+	staleAfter    = 15 * time.Second // without a fetch, after which contact with the source counts as lost
+	openTooLong   = 3 * time.Second  // after which a transaction that holds up a copy is reported
+	rateSamples   = 15               // one for each copyingInterval
+	storeInterval = 5 * time.Minute  // between writes of a growing source's ends to the catalog
+)
+
+type partitionID struct {
+	topic topicID
+	index int32
+}
+
+// reports is the result of one call to the volumes.
+type reports struct {
+	partitions map[partitionID]migrate.Progress
+	err        error
+}
+
+func newReports(list []migrate.Progress, err error) reports {
+	r := reports{make(map[partitionID]migrate.Progress, len(list)), err}
+	for _, p := range list {
+		r.partitions[partitionID{p.Topic, p.Partition}] = p
+	}
+	return r
+}
+
+// poll returns the current reports. It calls no volume if cs is empty.
+func (m *Manager) poll(ctx context.Context, cs copies) reports {
+	if len(cs) == 0 {
+		return reports{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	return newReports(m.o.Volumes.Progress(ctx))
+}
+
+// of returns a report for each partition of a topic. One that is not Loaded always has a Problem.
+func (r reports) of(c topicCopy) []migrate.Progress {
+	list := make([]migrate.Progress, c.PartitionCount())
+	for i := range list {
+		p, ok := r.partitions[partitionID{c.ID, int32(i)}]
+		switch {
+		case !ok && r.err != nil:
+			p.Problem = "its volume has not reported: " + r.err.Error()
+		case !ok:
+			p.Problem = "its volume has not reported"
+		case !p.Loaded:
+			p.Problem = cmp.Or(p.Problem, "its log is being loaded")
+		}
+		list[i] = p
+	}
+	return list
+}
+
+// summary adds up the reports of a topic.
+type summary struct {
+	loaded   bool // all partitions are; otherwise end is too low
+	end      int64
+	source   extent // at is the oldest contact, and zero if a partition has had none
+	problem  string
+	diverged string
+}
+
+func summarize(list []migrate.Progress) summary {
+	s := summary{loaded: true}
+	for i, p := range list {
+		s.loaded = s.loaded && p.Loaded
+		s.end += max(p.End, p.SourceStart) // offsets that the source has deleted are not lag
+		s.source.start += p.SourceStart
+		s.source.end += max(p.SourceEnd, p.End)
+		if i == 0 || p.Contact.Before(s.source.at) {
+			s.source.at = p.Contact
+		}
+		if p.Problem != "" && s.problem == "" {
+			s.problem = fmt.Sprintf("partition %d: %s", i, p.Problem)
+		}
+		if p.Diverged && s.diverged == "" {
+			s.diverged = fmt.Sprintf("partition %d: %s", i, p.Problem)
+		}
+	}
+	return s
+}
+
+// tracker is the state of a topic's copy that is kept only in memory. It is guarded by Manager.mu.
+type tracker struct {
+	partitions []trackedPartition
+	bytes      int64    // copied while this manager was watching
+	samples    []sample // the last rateSamples, oldest first
+	source     extent   // outlives the reports of a volume that moves
+
+	described time.Time      // the start of the last query whose settings were applied
+	problem   string         // from following the source, or from completing Closing
+	skipped   []migrate.Item // settings
+
+	offsets map[groupPartition]*trackedOffset
+
+	// These describe a decision, and are set for its first topic.
+	offsetsFailing time.Time // since when the last offsets could not be stored
+	skippedGroups  []migrate.Item
+}
+
+type trackedPartition struct {
+	seen       bool
+	end, bytes int64
+	contact    time.Time
+	advanced   time.Time // or was seen caught up
+}
+
+type sample struct {
+	at         time.Time
+	bytes, lag int64
+}
+
+func (m *Manager) trackerLocked(id topicID) *tracker {
+	if m.trackers[id] == nil {
+		m.trackers[id] = &tracker{}
+	}
+	return m.trackers[id]
+}
+
+// track calls f with a topic's tracker, under the lock.
+func (m *Manager) track(id topicID, f func(*tracker)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f(m.trackerLocked(id))
+}
+
+// lastKnown returns the newest observation of a topic's source.
+func (m *Manager) lastKnown(c topicCopy) (e extent) {
+	m.track(c.ID, func(t *tracker) { e = t.source.merge(storedExtent(c.Record)) })
+	return e
+}
+
+// observe updates the trackers and the metrics. Only the loop calls it, so reports arrive in order.
+func (m *Manager) observe(active copies, r reports) {
+	var series []metrics.TopicCopy
+	for _, c := range active {
+		list := r.of(c)
+		m.track(c.ID, func(t *tracker) {
+			advanced := t.advance(c, list)
+			t.sample(summarize(list))
+			series = append(series, metrics.TopicCopy{Topic: c.Name, Lag: t.describe(c, list).Lag, Bytes: t.bytes, Advanced: advanced})
+		})
+	}
+	m.o.Metrics.Set(series)
+}
+
+// advance applies the reports, and returns when the slowest partition last advanced or was seen caught up.
+func (t *tracker) advance(c topicCopy, list []migrate.Progress) (slowest time.Time) {
+	now := time.Now()
+	slowest = now
+	for i, p := range list {
+		if i == len(t.partitions) {
+			// The bytes of an older copy may have been counted by an earlier manager.
+			t.partitions = append(t.partitions, trackedPartition{advanced: now, seen: now.Sub(c.Started) < pollTimeout})
+		}
+		tp := &t.partitions[i]
+		if p.Loaded {
+			caughtUp := !p.Contact.IsZero() && !p.Contact.Equal(tp.contact) && p.End >= p.SourceEnd && p.Problem == ""
+			if c.State == migrate.Copying && (caughtUp || p.End > tp.end) {
+				tp.advanced = now
+			}
+			if p.Bytes < tp.bytes {
+				tp.bytes = 0 // the volume was reopened
+			}
+			if tp.seen {
+				t.bytes += p.Bytes - tp.bytes
+			}
+			tp.seen, tp.end, tp.bytes, tp.contact = true, p.End, p.Bytes, p.Contact
+		}
+		if tp.advanced.Before(slowest) {
+			slowest = tp.advanced
+		}
+	}
+	return slowest
+}
+
+func (t *tracker) sample(s summary) {
+	t.source = t.source.merge(s.source)
+	switch n := len(t.samples); {
+	case !s.loaded:
+		t.samples = nil
+	case s.source.at.IsZero() && s.end == 0: // nothing has been fetched yet
+	case n == 0 || time.Since(t.samples[n-1].at) >= copyingInterval:
+		t.samples = append(t.samples[max(0, n+1-rateSamples):], sample{time.Now(), t.bytes, t.source.after(s.end)})
+	}
+}
+
+// describe returns the status of a copy, without the addresses of its source.
+func (t *tracker) describe(c topicCopy, list []migrate.Progress) migrate.Topic {
+	out := migrate.Topic{
+		Name: c.Name, State: c.State, Partitions: int32(c.PartitionCount()), Problem: c.Problem,
+		Started: c.Started, Ended: c.Ended, Forced: c.Forced, AbortedTransactions: c.AbortedTransactions,
+	}
+	source := storedExtent(c.Record)
+	if c.State.Ended() {
+		out.Contact, out.Offsets, out.Lag = source.at, new(source.after(0)), new(source.after(c.CopiedEnd))
+		return out
+	}
+	s := summarize(list)
+	source = source.merge(t.source).merge(s.source)
+	out.Contact, out.Offsets = source.at, new(source.after(0))
+	out.Problem = cmp.Or(c.Problem, s.diverged, t.problem, s.problem)
+	stale := time.Since(source.at) > staleAfter
+	if stale && out.Problem == "" && c.State == migrate.Copying {
+		out.Problem = "no contact with the source since " + phrase.ClockSeconds(source.at)
+	}
+	lag := source.after(s.end)
+	// A lag that was seen earlier is a lower bound, which is of use only if it is above 0.
+	if s.loaded && (lag > 0 || !stale && !s.source.at.IsZero() && out.Problem == "") {
+		out.Lag = &lag
+	}
+	out.Problem = cmp.Or(out.Problem, t.openTransaction(list))
+	var shrinks float64
+	if n := len(t.samples); n > 1 {
+		first, last := t.samples[0], t.samples[n-1]
+		seconds := last.at.Sub(first.at).Seconds()
+		out.BytesPerSecond, shrinks = float64(last.bytes-first.bytes)/seconds, float64(first.lag-last.lag)/seconds
+	}
+	switch {
+	case out.Lag == nil || out.Problem != "":
+	case lag == 0:
+		out.SecondsLeft = new(0.0)
+	case shrinks > 0:
+		out.SecondsLeft = new(float64(lag) / shrinks)
+	}
+	return out
+}
+
+// openTransaction describes the first partition that a transaction on the source holds up, if there is one.
+func (t *tracker) openTransaction(list []migrate.Progress) string {
+	for i, p := range list[:min(len(list), len(t.partitions))] {
+		if p.End >= p.SourceStable && p.End < p.SourceEnd && time.Since(t.partitions[i].advanced) >= openTooLong {
+			return fmt.Sprintf("partition %d: waiting for an open transaction on the source, at offset %d", i, p.SourceStable)
+		}
+	}
+	return ""
+}
+
+// stopDiverged stops the copies that a volume reports as diverged.
+func (m *Manager) stopDiverged(cs copies, r reports) error {
+	reasons := map[topicID]string{}
+	for _, c := range cs {
+		reasons[c.ID] = summarize(r.of(c)).diverged
+	}
+	return m.stop(cs, reasons)
+}
+
+// recordProgress stores the facts that must survive a restart: that a copy has diverged, and the ends of the source.
+// Each write goes to all brokers, so the ends are stored rarely, and then for all topics in one step.
+func (m *Manager) recordProgress(active copies, r reports) error {
+	copying := active.in(migrate.Copying)
+	err := m.stopDiverged(copying, r)
+	for _, c := range copying {
+		known := m.lastKnown(c)
+		newer := known.at.Sub(c.Contact)
+		if lost := time.Since(known.at) > staleAfter; lost && newer > 0 || known.end != c.SourceEnd && newer > storeInterval {
+			return errors.Join(err, m.update(copying, func(c *topicCopy) {
+				if c.State == migrate.Copying {
+					m.lastKnown(*c).storeIn(&c.Record)
+				}
+			}))
+		}
+	}
+	return err
+}

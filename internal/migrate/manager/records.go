@@ -1,0 +1,132 @@
+package manager
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"ottla/internal/catalog"
+	"ottla/internal/migrate"
+)
+
+type topicID = [16]byte
+
+// topicCopy is a topic with its decoded record, at one moment.
+type topicCopy struct {
+	*catalog.Topic
+	migrate.Record
+}
+
+// copies is a list in the order of names.
+type copies []topicCopy
+
+func decode(t *catalog.Topic) topicCopy {
+	c := topicCopy{Topic: t}
+	if err := json.Unmarshal([]byte(t.Import.Record), &c.Record); err != nil {
+		// These states leave the operator a way out: abort and forget.
+		c.State, c.Problem = migrate.Aborted, "the stored state of the copy is invalid: "+err.Error()
+		if t.Import.ReadOnly {
+			c.State = migrate.Stopped
+		}
+	}
+	return c
+}
+
+func encode[T migrate.Record | migrate.Source](v T) string {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return string(b)
+}
+
+func (m *Manager) copies() (all copies) {
+	for _, t := range m.o.Catalog.Imports() {
+		all = append(all, decode(t))
+	}
+	return all
+}
+
+// selected returns the copies that a job's patterns match, and an error if a pattern matches none.
+func (m *Manager) selected(j *job) (copies, error) {
+	cs := filter(m.copies(), func(c topicCopy) bool { return j.patterns.match(c.Name) })
+	return cs, j.patterns.require(cs.names(), "copied topic")
+}
+
+// reread returns the current state of the copies, without those that were deleted or forgotten.
+func (m *Manager) reread(cs copies) (current copies) {
+	for _, c := range cs {
+		if t, ok := m.o.Catalog.TopicByID(c.ID); ok && t.Import.Record != "" {
+			current = append(current, decode(t))
+		}
+	}
+	return current
+}
+
+// update applies change to the current record of each copy, and stores the results in one step.
+func (m *Manager) update(cs copies, change func(*topicCopy)) error {
+	m.write.Lock()
+	defer m.write.Unlock()
+	return m.updateLocked(cs, change)
+}
+
+// updateLocked is like update, for a caller that holds write. A record that is set to zero is removed.
+func (m *Manager) updateLocked(cs copies, change func(*topicCopy)) error {
+	changes := map[topicID]catalog.Import{}
+	for _, c := range m.reread(cs) {
+		before := c.Record
+		change(&c)
+		switch c.Record {
+		case before:
+		case migrate.Record{}:
+			changes[c.ID] = catalog.Import{EpochBase: c.Import.EpochBase}
+		default:
+			changes[c.ID] = catalog.Import{EpochBase: c.Import.EpochBase, ReadOnly: !c.State.Ended(), Record: encode(c.Record)}
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return m.o.Catalog.SetImports(changes)
+}
+
+func (cs copies) in(states ...migrate.State) copies {
+	return filter(cs, func(c topicCopy) bool { return slices.Contains(states, c.State) })
+}
+
+// active returns the copies that have not ended.
+func (cs copies) active() copies {
+	return filter(cs, func(c topicCopy) bool { return !c.State.Ended() })
+}
+
+func (cs copies) names() (names []string) {
+	for _, c := range cs {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+func (cs copies) ids() (ids []topicID) {
+	for _, c := range cs {
+		ids = append(ids, c.ID)
+	}
+	return ids
+}
+
+func (cs copies) bySource() map[string]copies {
+	groups := map[string]copies{}
+	for _, c := range cs {
+		groups[c.Source] = append(groups[c.Source], c)
+	}
+	return groups
+}
+
+// stop records that the source no longer continues the copies that have a reason.
+func (m *Manager) stop(cs copies, reasons map[topicID]string) error {
+	return m.update(filter(cs, func(c topicCopy) bool { return reasons[c.ID] != "" }), func(c *topicCopy) {
+		if c.State == migrate.Copying {
+			c.State, c.Problem = migrate.Stopped, fmt.Sprintf("%.1000s", reasons[c.ID]) // a record is limited
+			m.o.Logger.Error("the copy of a topic has stopped, because the source no longer continues it", "topic", c.Name, "reason", c.Problem)
+		}
+	})
+}

@@ -1,0 +1,170 @@
+package manager
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/survey"
+)
+
+const (
+	sourcesMax     = 64               // stored connections; each has a follower
+	retainSecrets  = time.Hour        // in memory after a finish, so that the status can check the source
+	sourceTimeout  = 10 * time.Second // for a query about topics
+	listingTimeout = 2 * time.Minute  // for a query about all groups or ACLs, and for a sample
+)
+
+// retained is a connection whose secrets are no longer stored.
+type retained struct {
+	connection migrate.Connection
+	until      time.Time
+}
+
+// sources returns the stored sources by key. An invalid one has no address, which connect reports.
+func (m *Manager) sources() map[string]migrate.Source {
+	all := map[string]migrate.Source{}
+	for key, value := range m.o.Catalog.Entries(catalog.TableSources) {
+		var s migrate.Source
+		if json.Unmarshal([]byte(value), &s) != nil {
+			s.Connection.Brokers = nil
+		}
+		all[key] = s
+	}
+	return all
+}
+
+// tidy removes the secrets that no active copy uses, and the sources and trackers without a record. It derives this
+// from the catalog, so it also covers deleted topics and crashes.
+func (m *Manager) tidy() error {
+	m.write.Lock()
+	defer m.write.Unlock()
+	users, sources := m.copies().bySource(), m.sources()
+	var changes []catalog.Entry
+	m.mu.Lock()
+	for key, s := range sources {
+		switch {
+		case len(users[key]) == 0:
+			changes = append(changes, catalog.Entry{Key: key, Removed: true})
+		case len(users[key].active()) == 0 && len(s.Connection.Secrets) > 0:
+			m.retained[key] = retained{s.Connection, time.Now().Add(retainSecrets)}
+			s.Connection.Secrets, s.SecretsRemoved = nil, true
+			changes = append(changes, catalog.Entry{Key: key, Value: encode(s)})
+		}
+	}
+	maps.DeleteFunc(m.retained, func(key string, r retained) bool {
+		return time.Now().After(r.until) || len(users[key].in(migrate.Finished)) == 0
+	})
+	maps.DeleteFunc(m.trackers, func(id topicID, _ *tracker) bool {
+		t, ok := m.o.Catalog.TopicByID(id)
+		return !ok || t.Import.Record == ""
+	})
+	m.mu.Unlock()
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := m.o.Catalog.ReplaceSecrets(catalog.TableSources, changes); err != nil {
+		return fmt.Errorf("failed to remove the secrets of a source: %w", err)
+	}
+	return nil
+}
+
+func sameConnection(a, b migrate.Connection) bool {
+	return slices.Equal(a.Brokers, b.Brokers) && maps.Equal(a.Settings, b.Settings) && maps.Equal(a.Secrets, b.Secrets)
+}
+
+// link is a client of a source, whose queries have time limits.
+type link struct {
+	survey *survey.Source
+	source migrate.Source
+}
+
+// connect returns a link that is closed when ctx is cancelled. Only jobs and followers may call it.
+func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) {
+	if len(s.Connection.Brokers) == 0 {
+		return nil, errors.New("the stored connection to the source is missing or invalid")
+	}
+	client, err := m.o.Connect(s.Connection)
+	if err != nil {
+		return nil, fmt.Errorf("invalid settings for the source: %w", err)
+	}
+	m.running.Go(func() {
+		<-ctx.Done()
+		client.Close()
+	})
+	return &link{survey.New(client), s}, nil
+}
+
+// query runs a query about topics within sourceTimeout.
+func query[T any](ctx context.Context, f func(context.Context, []string) (T, error), names []string) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	return f(ctx, names)
+}
+
+// cluster describes the source. It fails if the source has a known id, and its addresses lead to another cluster.
+func (l *link) cluster(ctx context.Context) (survey.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	c, err := l.survey.Cluster(ctx)
+	if want := l.source.ClusterID; err == nil && want != "" && c.ID != want {
+		err = fmt.Errorf("%s belongs to cluster %s, but the source was cluster %s", some(l.source.Connection.Brokers), c.ID, want)
+	}
+	return c, err
+}
+
+func (l *link) groups(ctx context.Context, names []string) ([]survey.Group, []migrate.Item, error) {
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	return l.survey.Groups(ctx, names)
+}
+
+func (m *Manager) copyAccess(ctx context.Context, l *link, names []string, groups []survey.Group, dryRun bool) (copied, skipped []migrate.Item, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	return l.survey.CopyAccess(ctx, m.o.Access, names, groups, dryRun)
+}
+
+// extent is the sums of a source topic's log starts and high watermarks at one time.
+type extent struct {
+	start, end int64
+	at         time.Time
+}
+
+func extentOf(ends []survey.Ends) (extent, error) {
+	if len(ends) == 0 {
+		return extent{}, errors.New("the source reports no partitions")
+	}
+	sum := extent{at: time.Now()}
+	for i, e := range ends {
+		if e.Err != nil {
+			return extent{}, fmt.Errorf("partition %d: %w", i, e.Err)
+		}
+		sum.start += e.Start
+		sum.end += e.End
+	}
+	return sum, nil
+}
+
+func storedExtent(r migrate.Record) extent { return extent{r.SourceStart, r.SourceEnd, r.Contact} }
+
+func (e extent) storeIn(r *migrate.Record) {
+	r.SourceStart, r.SourceEnd, r.Contact = e.start, e.end, e.at.UTC()
+}
+
+// merge combines two observations. The offsets of a source only increase.
+func (e extent) merge(other extent) extent {
+	if other.at.After(e.at) {
+		e.at = other.at
+	}
+	return extent{max(e.start, other.start), max(e.end, other.end), e.at}
+}
+
+// after returns the number of offsets that a copy lacks, given the sum of its ends.
+func (e extent) after(copied int64) int64 { return max(0, e.end-max(copied, e.start)) }

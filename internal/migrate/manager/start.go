@@ -1,0 +1,109 @@
+package manager
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/migrate"
+)
+
+func (m *Manager) start(ctx context.Context, j *job) error {
+	p, err := m.propose(ctx, j)
+	if err == nil {
+		err = m.begin(ctx, j, p)
+	}
+	if err != nil {
+		j.result.Copied = nil // these were predictions
+		return err
+	}
+	for i := range j.result.Topics {
+		if row := &j.result.Topics[i]; row.State == migrate.Ready {
+			row.State, row.Started = migrate.Copying, time.Now().UTC()
+		}
+	}
+	m.reportAccess(ctx, j, p, false)
+	if err := m.tidy(); err != nil {
+		j.warnf("%v; the broker will retry", err)
+	}
+	return nil
+}
+
+// begin creates the new topics in one step. Then it moves the running ones to the request's connection, and sets the
+// rate. Topics that are not selected keep their connection, because the new one may lack the permission to read them.
+func (m *Manager) begin(ctx context.Context, j *job, p *proposal) error {
+	for _, row := range j.result.Topics {
+		if row.State == migrate.Blocked {
+			return fmt.Errorf("nothing was started, because topic %s cannot be copied: %s", row.Name, row.Problem)
+		}
+	}
+	if err := j.confirmClient(ctx); err != nil || len(p.names) == 0 {
+		return err
+	}
+	defer signal(m.wake)
+	m.write.Lock()
+	defer m.write.Unlock()
+	sources := m.sources()
+	key, err := keyFor(p, sources)
+	if err != nil {
+		return err
+	}
+	if len(p.fresh) > 0 {
+		var topics []catalog.ImportedTopic
+		for _, c := range p.fresh {
+			c.record.Source, c.record.Started = key, time.Now().UTC()
+			c.topic.Import.Record = encode(c.record)
+			topics = append(topics, c.topic)
+		}
+		if err := m.o.Catalog.BeginImport(topics, catalog.Entry{Key: key, Value: encode(p.source)}); err != nil {
+			return fmt.Errorf("failed to create the topics: %w", err)
+		}
+		sources[key] = p.source
+	}
+	if err := m.reconnectLocked(p, key, sources); err != nil {
+		return fmt.Errorf("failed to change the rate or the connection of the running copies; repeat the command: %w", err)
+	}
+	for other := range m.copies().in(migrate.Copying).bySource() {
+		if other != key && sources[other].ClusterID == p.source.ClusterID && p.source.BytesPerSecond > 0 {
+			j.warnf("other topics of this source are copied with other connection settings; the rate limit applies to each connection separately")
+			break
+		}
+	}
+	return nil
+}
+
+// keyFor returns the key of the stored source with the proposal's connection, or a new key.
+func keyFor(p *proposal, sources map[string]migrate.Source) (string, error) {
+	for key, s := range sources {
+		if s.ClusterID == p.source.ClusterID && !s.SecretsRemoved && sameConnection(s.Connection, p.source.Connection) {
+			return key, nil
+		}
+	}
+	if len(sources) >= sourcesMax {
+		return "", fmt.Errorf("the limit of %d connections to sources is reached; remove ended copies with ottla migrate forget", sourcesMax)
+	}
+	return rand.Text(), nil
+}
+
+func (m *Manager) reconnectLocked(p *proposal, key string, sources map[string]migrate.Source) error {
+	var entries []catalog.Entry
+	if _, stored := sources[key]; !stored {
+		entries = append(entries, catalog.Entry{Key: key, Value: encode(p.source)})
+	}
+	for other, s := range sources {
+		if s.ClusterID == p.source.ClusterID && s.BytesPerSecond != p.source.BytesPerSecond {
+			s.BytesPerSecond = p.source.BytesPerSecond
+			entries = append(entries, catalog.Entry{Key: other, Value: encode(s)})
+		}
+	}
+	if err := m.o.Catalog.SetEntries(catalog.TableSources, entries); err != nil {
+		return err
+	}
+	return m.updateLocked(p.running, func(c *topicCopy) {
+		if c.State == migrate.Copying {
+			c.Source = key
+		}
+	})
+}

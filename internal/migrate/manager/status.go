@@ -1,0 +1,148 @@
+package manager
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/survey"
+	"ottla/internal/phrase"
+)
+
+// lookBackTimeout limits the status's queries to the sources of finished copies, which run in parallel.
+const lookBackTimeout = 3 * time.Second
+
+func (m *Manager) status(ctx context.Context, j *job) error {
+	cs, err := m.selected(j)
+	if err != nil {
+		return err
+	}
+	cs = m.report(ctx, j, cs)
+	if !j.request.Local {
+		m.lookBack(ctx, j, cs.in(migrate.Finished))
+	}
+	return nil
+}
+
+// report adds the state of the copies to a job's result, and returns that state. It contacts no source.
+func (m *Manager) report(ctx context.Context, j *job, cs copies) copies {
+	r := m.poll(ctx, cs.active())
+	cs = m.reread(cs) // a copy that has just ended has no reports
+	j.result.Topics = m.rows(cs, r)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range cs {
+		t := m.trackerLocked(c.ID)
+		j.result.Skipped = append(append(j.result.Skipped, t.skipped...), t.skippedGroups...)
+	}
+	for key, part := range cs.in(migrate.Copying).bySource() {
+		if f := m.followers[key]; f != nil {
+			j.result.Skipped = slices.Concat(j.result.Skipped, f.skippedGroups, f.skippedAccess)
+			if f.offsetsErr != nil {
+				j.warnf("the committed offsets of %s are not up to date: %v", some(part.names()), f.offsetsErr)
+			}
+		}
+	}
+	return cs
+}
+
+func (m *Manager) rows(cs copies, r reports) []migrate.Topic {
+	rows, sources := make([]migrate.Topic, len(cs)), m.sources()
+	for i, c := range cs {
+		m.track(c.ID, func(t *tracker) { rows[i] = t.describe(c, r.of(c)) })
+		rows[i].Source = sources[c.Source].Connection.Brokers
+	}
+	return rows
+}
+
+// reconnect returns a link to the source of a finished copy. given, unless it is nil, replaces the known connection.
+func (m *Manager) reconnect(ctx context.Context, key string, s migrate.Source, given *migrate.Connection) (*link, error) {
+	m.mu.Lock()
+	kept := m.retained[key]
+	m.mu.Unlock()
+	switch {
+	case given != nil:
+		s.Connection = *given
+	case !s.SecretsRemoved:
+	case time.Now().Before(kept.until):
+		s.Connection = kept.connection
+	default:
+		return nil, errors.New("its secrets were removed when the copy ended; to check it, run ottla migrate status with --from and --from-config")
+	}
+	return m.connect(ctx, s)
+}
+
+// lookBack reports the records that the sources of finished copies have, and the copies lack.
+func (m *Manager) lookBack(ctx context.Context, j *job, finished copies) {
+	j.setPending("checking the source for later writes")
+	ctx, cancel := context.WithTimeout(ctx, lookBackTimeout)
+	defer cancel()
+	parts, sources := finished.bySource(), m.sources()
+	keys := slices.Sorted(maps.Keys(parts))
+	found, errs := make([]findings, len(keys)), make([]error, len(keys))
+	var running sync.WaitGroup
+	for i, key := range keys {
+		running.Go(func() {
+			l, err := m.reconnect(ctx, key, sources[key], j.request.Source)
+			if err == nil {
+				_, err = l.cluster(ctx)
+			}
+			if err == nil {
+				found[i].topics, err = l.survey.Topics(ctx, parts[key].names())
+			}
+			if err == nil {
+				found[i].ends, err = l.survey.Ends(ctx, parts[key].names())
+			}
+			errs[i] = err
+		})
+	}
+	running.Wait()
+	written := map[string]*int64{}
+	for i, key := range keys {
+		if errs[i] != nil {
+			j.warnf("the source of %s was not checked for later writes: %v", some(parts[key].names()), errs[i])
+			continue
+		}
+		for _, c := range parts[key] {
+			written[c.Name] = writtenToSource(j, c, found[i].topics[c.Name], found[i].ends[c.Name])
+		}
+	}
+	for i := range j.result.Topics {
+		j.result.Topics[i].WrittenToSource = written[j.result.Topics[i].Name]
+	}
+}
+
+// writtenToSource returns the value of Topic.WrittenToSource, and warns unless it is 0.
+func writtenToSource(j *job, c topicCopy, source survey.Topic, ends []survey.Ends) *int64 {
+	if isDeleted(source) {
+		return new(int64(0))
+	}
+	now, err := extentOf(ends)
+	if err := cmp.Or(source.Err, err); err != nil {
+		j.warnf("the source of %s was not checked for later writes: %v", c.Name, err)
+		return nil
+	}
+	extra := now.end - c.CopiedEnd
+	switch {
+	case c.isRecreated(source):
+		j.warnf("%s: %s, and has %s there; a client may still use the source", c.Name, recreated, offsets(now.end))
+		return &now.end
+	case extra < 0 || c.Problem != "":
+		j.warnf("the source of %s was not checked for later writes: its log no longer continues the copy", c.Name)
+		return nil
+	case extra == 0:
+	case !c.Forced:
+		j.warnf("%s: the source has grown by %s since the comparison; a producer still writes to the source, and these records are not copied", c.Name, offsets(extra))
+	case now.end <= c.SourceEnd:
+		j.warnf("%s: the forced finish left %s behind on the source; nothing was written there since", c.Name, offsets(extra))
+	default:
+		j.warnf("%s: the forced finish left %s behind, and the source has grown by %s since the last contact at %s; check whether a producer still writes to the source",
+			c.Name, offsets(c.SourceEnd-c.CopiedEnd), offsets(now.end-c.SourceEnd), phrase.ClockSeconds(c.Contact))
+	}
+	return &extra
+}
