@@ -78,6 +78,7 @@ var imports = map[string][]string{
 	"layout":      {},
 	"control":     {"layout", "peers", "member", "catalog", "broker"},
 	"survey":      {"migrate", "query", "acl", "batch", "phrase"},
+	"copier":      {"migrate", "survey", "catalog", "partition", "seglog", "batch"},
 	"quota":       {},
 	"query":       {"migrate", "batch", "share", "sources"},
 	"console":     {"query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},

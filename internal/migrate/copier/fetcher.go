@@ -1,0 +1,292 @@
+package copier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/batch"
+	"ottla/internal/seglog"
+)
+
+const (
+	// quietFailuresMax is how often an error that any change of leaders causes is retried before it is reported.
+	quietFailuresMax = 5
+	// oldEpochMax is how long a topic without an id may have an older leader epoch before it counts as recreated.
+	oldEpochMax = 2 * time.Minute
+	// recreateMin is less than the time that it takes to delete a topic, create it, and refill it.
+	recreateMin = 500 * time.Millisecond
+)
+
+// fetcher copies the partitions of one leader.
+type fetcher struct {
+	link
+	queue []*cursor
+	turn  uint64 // the number of rounds
+}
+
+// cursor is a fetcher's state of one partition.
+type cursor struct {
+	route
+	compared   bool // with the source, since the last failure
+	due        time.Time
+	served     uint64 // the last round that had space for the partition
+	idle       int    // consecutive fetches without records
+	failures   int    // consecutive
+	oldEpoch   time.Time
+	batchBytes int // of a recent batch
+	txns       transactions
+}
+
+// delivery is one partition's part of a round.
+type delivery struct {
+	read
+	cursor  *cursor
+	local   state // before the fetch
+	batches []batch.Batch
+	holeEnd int64 // if positive, the source has no other batch below it
+}
+
+func (s *source) runFetcher(ctx context.Context, leader int32, routes []route) {
+	f := &fetcher{link: link{source: s, broker: leader}}
+	for _, r := range routes {
+		f.queue = append(f.queue, &cursor{route: r})
+	}
+	for wait := time.Duration(0); pause(ctx, max(wait, s.limiter.delay())); {
+		var due []*cursor
+		if due, wait = f.due(); len(due) > 0 {
+			f.round(ctx, due)
+			f.free()
+		}
+	}
+}
+
+// due returns the partitions to fetch now, starting with those that have waited longest, or else the time to wait.
+func (f *fetcher) due() (due []*cursor, wait time.Duration) {
+	now, wait := time.Now(), retryMax
+	for _, c := range f.queue {
+		if !c.due.After(now) {
+			if s := c.get(); s.loaded && s.diverged == nil {
+				due = append(due, c)
+				continue
+			}
+			c.idle++
+			c.delay(backoff(c.idle-1, idleMax))
+		}
+		wait = min(wait, c.due.Sub(now))
+	}
+	if len(due) == 0 {
+		return nil, wait
+	}
+	slices.SortStableFunc(due, func(a, b *cursor) int { return cmp.Compare(a.served, b.served) })
+	return due[:min(len(due), partitionsMax)], 0
+}
+
+// delay postpones the next fetch to a multiple of d, so that waiting partitions share their requests.
+func (c *cursor) delay(d time.Duration) {
+	now := time.Now()
+	c.due = now.Add(d - now.Sub(now.Truncate(d)))
+}
+
+// round fetches once, and imports the result. It does not wait until that is durable.
+func (f *fetcher) round(ctx context.Context, due []*cursor) {
+	f.turn++
+	if err := f.c.window.wait(ctx); err != nil {
+		for _, c := range due {
+			f.fail(ctx, c, err)
+		}
+		return
+	}
+	f.ensureCompared(ctx, due)
+	if due = slices.DeleteFunc(due, func(c *cursor) bool { return !c.compared }); len(due) == 0 {
+		return
+	}
+	deliveries := f.fetchNext(ctx, due)
+	for _, d := range deliveries {
+		// Without topic ids, a fetch also succeeds on a topic that was recreated since the previous one.
+		suspect := f.byName && d.source != d.local.source && time.Since(d.local.contact) > recreateMin
+		if d.err == nil && (suspect || d.source.end < d.local.source.end) {
+			d.cursor.compared = false
+		}
+	}
+	f.ensureCompared(ctx, due)
+	var filled []*delivery
+	for _, d := range deliveries {
+		if !d.cursor.compared {
+			continue
+		}
+		if d.err == nil {
+			d.observe()
+			d.err = f.prepare(ctx, d)
+		}
+		if d.advances() {
+			filled = append(filled, d)
+		} else {
+			f.schedule(ctx, d)
+		}
+	}
+	for i, err := range each(filled, func(d *delivery) error { return f.c.store(ctx, d) }) {
+		filled[i].err = cmp.Or(wrap("failed to store the copied batches", err), filled[i].err)
+		f.schedule(ctx, filled[i])
+	}
+}
+
+func (f *fetcher) ensureCompared(ctx context.Context, cursors []*cursor) {
+	var routes []route
+	var pending []*cursor
+	for _, c := range cursors {
+		if !c.compared {
+			routes, pending = append(routes, c.route), append(pending, c)
+		}
+	}
+	for i, err := range f.compare(ctx, routes) {
+		if pending[i].compared = err == nil; err != nil {
+			f.fail(ctx, pending[i], err)
+		}
+	}
+}
+
+// fetchNext divides one fetch among the partitions that have a backlog.
+func (f *fetcher) fetchNext(ctx context.Context, due []*cursor) []*delivery {
+	deliveries, reads, behind := make([]*delivery, len(due)), make([]*read, len(due)), 0
+	for i, c := range due {
+		s := c.get()
+		deliveries[i] = &delivery{read: read{route: c.route, offset: s.next()}, cursor: c, local: s}
+		if s.next() < s.source.stable {
+			behind++
+		}
+	}
+	for i, d := range deliveries {
+		// Kafka fills a partition's limit with the start of a batch. Space for several keeps that waste small.
+		d.bytes = max(f.limiter.fetchBytes()/max(behind, 1), 8*d.cursor.batchBytes, partitionBytesMin)
+		reads[i] = &d.read
+	}
+	f.fetch(ctx, readCommitted, reads...)
+	return deliveries
+}
+
+func (d *delivery) advances() bool { return len(d.batches) > 0 || d.holeEnd > d.local.end }
+
+// firstOffset returns the offset at which the source's log continues.
+func (d *delivery) firstOffset() int64 {
+	if len(d.batches) > 0 {
+		return d.batches[0].Header().BaseOffset
+	}
+	return d.holeEnd
+}
+
+// prepare sets the batches and the hole to import. They are valid even if it returns an error, which then follows them.
+func (f *fetcher) prepare(ctx context.Context, d *delivery) (err error) {
+	if len(d.data) > 0 {
+		if h, err := batch.DecodeHeader(d.data); err == nil {
+			d.cursor.batchBytes = int(min(h.Size(), fetchBytesMax))
+		}
+	}
+	d.batches, err = d.parse(d.source.stable)
+	if err == nil && len(d.batches) == 0 && d.local.end < d.source.stable && (d.first || d.offset == d.source.end) {
+		d.holeEnd, d.batches, err = f.proveHole(ctx, &d.read)
+	}
+	if !d.advances() {
+		return err
+	}
+	var fatal error
+	if first := d.firstOffset(); first < d.local.end {
+		fatal = diverged("%s: its batch at offset %d overlaps the end of the copy", truncated, first)
+	} else {
+		fatal = f.restoreMarkers(ctx, d)
+	}
+	if fatal != nil {
+		d.batches, d.holeEnd = nil, 0
+	}
+	return cmp.Or(fatal, err)
+}
+
+// store imports a delivery, and updates the partition's position.
+func (c *Copier) store(ctx context.Context, d *delivery) error {
+	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
+	defer cancel()
+	ticket, err := d.write(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errNotDurable
+	}
+	bytes, stateErr := d.advance(ctx, d.batches)
+	c.window.add(ticket, bytes)
+	return cmp.Or(err, stateErr)
+}
+
+func (d *delivery) write(ctx context.Context) (t seglog.Ticket, err error) {
+	// If the source has deleted offsets that were never copied, the older records must be hidden first: their markers
+	// may be among the deleted ones. This also completes a move that a crash interrupted after the end had moved.
+	start := min(d.source.start, d.firstOffset())
+	if start > d.local.end || start == d.local.end && !d.local.hasLast() {
+		err = d.log.ImportStart(ctx, start)
+	}
+	if err == nil && len(d.batches) > 0 {
+		t, err = d.log.Import(ctx, d.batches, d.source.end)
+	}
+	if err == nil && d.holeEnd > 0 {
+		t, err = d.log.ImportEnd(ctx, d.holeEnd)
+	}
+	if err == nil && d.source.start > start && len(d.batches) > 0 { // The log starts inside the first batch.
+		err = d.log.ImportStart(ctx, min(d.source.start, d.batches[0].Header().LastOffset()))
+	}
+	return t, err
+}
+
+// schedule records the result of a delivery, and decides when the partition is fetched again.
+func (f *fetcher) schedule(ctx context.Context, d *delivery) {
+	c := d.cursor
+	switch {
+	case d.err != nil:
+		f.fail(ctx, c, d.err)
+		return
+	case d.advances():
+		if c.idle = 0; c.get().end >= d.source.stable {
+			c.delay(pauseMin)
+		}
+	case !d.first && d.local.end < d.source.stable:
+		return // The response was full. The partition keeps its place, and so moves to the front.
+	default:
+		c.delay(backoff(c.idle, idleMax))
+		c.idle++
+	}
+	c.served, c.failures, c.oldEpoch = f.turn, 0, time.Time{}
+	c.setProblem(copying, nil)
+}
+
+func (f *fetcher) fail(ctx context.Context, c *cursor, err error) {
+	c.txns = transactions{}
+	if !errors.Is(err, errOmitted) { // A comparison would use up the quota again.
+		c.compared, c.served = false, f.turn
+	}
+	switch {
+	case ctx.Err() != nil:
+		return
+	case !errors.Is(err, errOldEpoch) || c.sourceTopicID != "":
+		c.oldEpoch = time.Time{}
+	case c.oldEpoch.IsZero():
+		c.oldEpoch = time.Now()
+	case time.Since(c.oldEpoch) > oldEpochMax:
+		err = diverged("the source's topic was deleted and recreated: its leader epoch went back to %d", c.epoch)
+	}
+	if isReportable(err, c.failures) {
+		c.setProblem(copying, err)
+	}
+	c.delay(backoff(c.failures, retryMax))
+	c.failures++
+	select {
+	case f.refresh <- struct{}{}:
+	default:
+	}
+}
+
+// isReportable reports whether an error is a problem, after the given number of earlier failures.
+func isReportable(err error, failures int) bool {
+	routine := []error{kerr.OffsetOutOfRange, errOmitted, errLagging, errOldEpoch, errWithheld, errAboveEnd}
+	return failures >= quietFailuresMax ||
+		!kerr.IsRetriable(err) && !slices.ContainsFunc(routine, func(e error) bool { return errors.Is(err, e) })
+}

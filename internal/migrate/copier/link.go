@@ -1,0 +1,254 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Values of the protocol.
+const (
+	readUncommitted int8 = 0
+	readCommitted   int8 = 1
+
+	latest               int64 = -1
+	earliest             int64 = -2
+	earliestLocal        int64 = -4 // the first offset that is not only in tiered storage
+	earliestLocalVersion       = 8
+	fetchByNameVersion         = 12 // the last one without topic ids
+)
+
+// tieredWaitMillis is the time that a source may take to read tiered storage. No fetch waits for new records, because
+// it would occupy Memory meanwhile.
+const tieredWaitMillis = 5000
+
+var errOmitted = errors.New("the source's response omits the partition; a quota may be throttling the copy")
+
+// link sends requests to one broker of a source. One goroutine uses it.
+type link struct {
+	*source
+	broker int32
+
+	throttled time.Time   // the source wants no fetch before this time
+	byName    bool        // the last fetch had no topic ids
+	release   func()      // non-nil while Memory is reserved
+	large     *kgo.Client // non-nil while the link may read large responses
+}
+
+// read is one partition of a fetch, with its result.
+type read struct {
+	route
+	offset int64
+	bytes  int
+
+	err    error
+	source offsets
+	data   []byte
+	// first means that no earlier partition of the response has data, so that no size limit applied to the first batch.
+	first bool
+	sent  time.Time
+}
+
+// observe records the source's offsets. The caller must know that its log continues the copy.
+func (r *read) observe() {
+	r.change(func(s *state) {
+		if !r.sent.Before(s.contact) {
+			s.contact, s.source, s.epoch = r.sent, r.source, r.epoch
+		}
+	})
+}
+
+// namedFetch is a fetch for topics without ids, which even a broker that supports ids can have.
+type namedFetch struct{ *kmsg.FetchRequest }
+
+func (namedFetch) MaxVersion() int16 { return fetchByNameVersion }
+
+// fetch sets the results of the reads. It reserves Memory, which the caller must free when it has dropped the data.
+func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
+	pause(ctx, time.Until(l.throttled))
+	sent := time.Now()
+	resp, err := l.send(ctx, fetchRequest(isolation, l.limiter.fetchBytes(), reads))
+	if err == nil {
+		err = sourceError(resp.ErrorCode)
+	}
+	byKey, names := make(map[key]*read, len(reads)), map[[16]byte]string{}
+	for _, r := range reads {
+		if r.err, r.data, r.sent = err, nil, sent; err == nil {
+			r.err, byKey[r.key()], names[r.id] = errOmitted, r, r.log.Topic()
+		}
+	}
+	if err != nil {
+		return
+	}
+	l.byName = resp.Version <= fetchByNameVersion
+	l.throttled = time.Now().Add(time.Duration(resp.ThrottleMillis) * time.Millisecond)
+	for _, t := range resp.Topics {
+		if !l.byName {
+			t.Topic = names[t.TopicID]
+		}
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if r := byKey[key{t.Topic, p.Partition}]; r != nil {
+				r.err, r.data = sourceError(p.ErrorCode), p.RecordBatches
+				r.source = offsets{p.LogStartOffset, p.LastStableOffset, p.HighWatermark}
+			}
+		}
+	}
+	bytes := 0
+	for _, r := range reads {
+		r.first = bytes == 0
+		bytes += len(r.data)
+		if r.err == nil && resp.ThrottleMillis > 0 && r.first && len(r.data) == 0 && r.offset < r.source.stable {
+			r.err = errOmitted
+		}
+	}
+	l.limiter.charge(bytes)
+}
+
+// fetchRequest keeps the order of the reads, in which the source fills the response.
+func fetchRequest(isolation int8, bytes int, reads []*read) kmsg.Request {
+	req, hasIDs := kmsg.NewPtrFetchRequest(), true
+	req.ReplicaID, req.SessionEpoch = -1, -1
+	req.IsolationLevel, req.MaxBytes, req.MaxWaitMillis = isolation, int32(bytes), tieredWaitMillis
+	for i, r := range reads {
+		if i == 0 || r.topicID != reads[i-1].topicID {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: r.log.Topic(), TopicID: r.id})
+			hasIDs = hasIDs && r.id != [16]byte{}
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.CurrentLeaderEpoch = r.log.Index(), r.epoch
+		p.FetchOffset, p.PartitionMaxBytes = r.offset, int32(min(r.bytes, bytes))
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
+	}
+	if !hasIDs {
+		return namedFetch{req}
+	}
+	return req
+}
+
+func (l *link) send(ctx context.Context, req kmsg.Request) (_ *kmsg.FetchResponse, err error) {
+	memory := l.c.o.Memory
+	if l.release == nil {
+		if l.release, err = memory.reserve(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var resp kmsg.Response
+	if l.large == nil {
+		resp, err = l.leader().Request(ctx, req)
+	}
+	// kgo rejects a response by its length, before it allocates. The error has no type.
+	if err != nil && strings.Contains(err.Error(), "invalid large response size") {
+		if err = memory.large.acquire(ctx); err != nil {
+			return nil, err
+		}
+		if l.large, err = l.connect(largeResponseBytesMax, largeRequestTimeout); err != nil {
+			memory.large.release()
+			return nil, err
+		}
+	}
+	if l.large != nil {
+		resp, err = l.large.Broker(int(l.broker)).Request(ctx, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp.(*kmsg.FetchResponse), nil
+}
+
+// free returns the link's reservations of Memory.
+func (l *link) free() {
+	if l.large != nil {
+		l.large.Close()
+		l.c.o.Memory.large.release()
+	}
+	if l.release != nil {
+		l.release()
+	}
+	l.large, l.release = nil, nil
+}
+
+func (l *link) leader() *kgo.Broker { return l.client.Broker(int(l.broker)) }
+
+// lookup is one partition of a request for an offset, with its result.
+type lookup struct {
+	offset int64
+	err    error
+}
+
+// lookups holds the results of such a request.
+type lookups struct {
+	found map[key]lookup
+	err   error // for all other partitions
+}
+
+func (ls lookups) of(p *part) (int64, error) {
+	if l, found := ls.found[p.key()]; found {
+		return l.offset, l.err
+	}
+	return -1, ls.err
+}
+
+func byTopic[T any](checks []*check, convert func(*check) T) map[string][]T {
+	out := map[string][]T{}
+	for _, c := range checks {
+		out[c.log.Topic()] = append(out[c.log.Topic()], convert(c))
+	}
+	return out
+}
+
+// listOffsets requests the offsets latest, earliest or earliestLocal.
+func (l *link) listOffsets(ctx context.Context, which int64, checks ...*check) lookups {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID = -1
+	for name, partitions := range byTopic(checks, func(c *check) kmsg.ListOffsetsRequestTopicPartition {
+		return kmsg.ListOffsetsRequestTopicPartition{Partition: c.log.Index(), CurrentLeaderEpoch: c.epoch, Timestamp: which}
+	}) {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: partitions})
+	}
+	resp, err := req.RequestWith(ctx, l.leader())
+	if err != nil {
+		return lookups{err: err}
+	}
+	if which == earliestLocal && resp.Version < earliestLocalVersion { // Such a broker has no tiered storage.
+		return l.listOffsets(ctx, earliest, checks...)
+	}
+	out := lookups{map[key]lookup{}, errOmitted}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 || p.Offset >= 0 {
+				out.found[key{t.Topic, p.Partition}] = lookup{p.Offset, sourceError(p.ErrorCode)}
+			}
+		}
+	}
+	return out
+}
+
+// epochEnds requests the offsets at which the last copied epochs end on the source. -1 means unknown.
+func (l *link) epochEnds(ctx context.Context, checks []*check) lookups {
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.ReplicaID = -1
+	for name, partitions := range byTopic(checks, func(c *check) kmsg.OffsetForLeaderEpochRequestTopicPartition {
+		return kmsg.OffsetForLeaderEpochRequestTopicPartition{
+			Partition: c.log.Index(), CurrentLeaderEpoch: c.epoch, LeaderEpoch: c.lastEpoch(),
+		}
+	}) {
+		req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: name, Partitions: partitions})
+	}
+	resp, err := req.RequestWith(ctx, l.leader())
+	if err != nil {
+		return lookups{err: err}
+	}
+	out := lookups{map[key]lookup{}, errOmitted}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			out.found[key{t.Topic, p.Partition}] = lookup{p.EndOffset, sourceError(p.ErrorCode)}
+		}
+	}
+	return out
+}

@@ -1,0 +1,249 @@
+package copier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/batch"
+	"ottla/internal/partition"
+)
+
+// The source's cleaner empties or removes a marker delete.retention.ms after the last batch of its transaction is gone.
+// If the copy has such batches but not yet the marker, the transaction would remain open, or end with the producer's
+// next one. Aborting it is right whatever its outcome was, because the source no longer has any of those records.
+//
+// An orphan is an open transaction of the copy whose copied batches are all gone from the source. It gets an abort
+// marker in the next hole. A hole may have too few offsets, because not every orphan had its marker there. The others
+// are then exposed: each is aborted in a later hole, or in place of its producer's next marker. If the producer's next
+// records come first, they may or may not belong to the same transaction, and the copy does not continue.
+
+const (
+	openTransactionsMax = 10_000   // of one partition
+	lookaheadBytesMax   = 64 << 20 // read to decide which orphans need the offsets of a hole most
+)
+
+var (
+	errTooManyOpen = fmt.Errorf("the copy has more than %d open transactions", openTransactionsMax)
+	errNoOffset    = errors.New("the source has compacted away a transaction that is open in the copy, and no offset is" +
+		" free for its marker")
+)
+
+// transactions is the knowledge about a partition's open transactions. It can be rebuilt from the two logs.
+type transactions struct {
+	// checked is a time at or after which this leader had a batch of each open transaction other than the orphans.
+	checked time.Time
+	orphans []orphan
+}
+
+type orphan struct {
+	partition.OpenTransaction
+	exposed  bool  // the copy has passed an offset at which the marker may have been
+	deadline int64 // orders the orphans: the offset of the producer's next records, if known
+}
+
+func isEmptiedMarker(b batch.Batch) bool {
+	h := b.Header()
+	return h.Control() && h.Transactional() && h.RecordCount == 0
+}
+
+func (d *delivery) hasHole() bool {
+	next := d.local.end
+	for _, b := range d.batches {
+		h := b.Header()
+		if h.BaseOffset > next {
+			return true
+		}
+		next = h.LastOffset() + 1
+	}
+	return d.holeEnd > next
+}
+
+// restoreMarkers adds abort markers to the batches of a delivery. After any failure, cursor.txns must be reset.
+func (l *link) restoreMarkers(ctx context.Context, d *delivery) (err error) {
+	txns, config := &d.cursor.txns, d.log.Settings().Log
+	fresh := d.local.end == 0 || min(d.source.start, d.firstOffset()) > d.local.end // No copied record remains.
+	if fresh {
+		*txns = transactions{checked: d.sent}
+	}
+	unknown := txns.checked.IsZero()
+	outdated := unknown || time.Since(txns.checked).Milliseconds() >= config.DeleteRetentionMillis/2
+	search := outdated && d.hasHole() || unknown && config.Compact // An earlier fetcher may have left exposed orphans.
+	emptied := slices.ContainsFunc(d.batches, isEmptiedMarker)
+	var open []partition.OpenTransaction
+	if !fresh && (search || emptied) {
+		if open, err = d.log.OpenTransactions(ctx, openTransactionsMax+1); err != nil {
+			return wrap("failed to list the open transactions", err)
+		}
+		if len(open) > openTransactionsMax {
+			return errTooManyOpen
+		}
+	}
+	if search {
+		if err := l.findOrphans(ctx, d, open); err != nil {
+			return err
+		}
+	}
+	if len(txns.orphans) > 1 && d.hasHole() {
+		if err := l.sortOrphans(ctx, d); err != nil {
+			return err
+		}
+	}
+	if len(txns.orphans) == 0 && !emptied {
+		return nil
+	}
+	return d.rewrite(ctx, open)
+}
+
+// findOrphans runs after the fetch. If the source has a batch of a transaction now, it had the marker then.
+func (l *link) findOrphans(ctx context.Context, d *delivery, open []partition.OpenTransaction) error {
+	txns := &d.cursor.txns
+	for _, t := range open {
+		if txns.index(t.ProducerID) >= 0 {
+			continue
+		}
+		found := false
+		err := l.scan(ctx, &d.read, t.First, d.local.end, func(h batch.Header) bool {
+			found = h.ProducerID == t.ProducerID
+			return !found
+		})
+		if err == nil && !found {
+			o := orphan{OpenTransaction: t}
+			o.exposed, err = d.isExposed(ctx, t)
+			txns.orphans = append(txns.orphans, o)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	txns.checked = d.sent
+	return nil
+}
+
+func (t *transactions) index(pid int64) int {
+	return slices.IndexFunc(t.orphans, func(o orphan) bool { return o.ProducerID == pid })
+}
+
+// isExposed reports whether the copy has a substitute marker after the transaction's last batch. Only a hole that was
+// filled with those can have left an orphan open.
+func (d *delivery) isExposed(ctx context.Context, t partition.OpenTransaction) (exposed bool, err error) {
+	local, err := d.log.State(ctx)
+	if err != nil {
+		return false, err
+	}
+	_, err = d.log.Walk(ctx, max(t.First, local.LogStart), local.End, func(b batch.Batch) error {
+		h := b.Header()
+		exposed = h.ProducerID != t.ProducerID && (exposed || h.Control() && isSynthetic(h))
+		return nil
+	})
+	return exposed, err
+}
+
+// sortOrphans reads ahead, and sorts the orphans by how soon they need a free offset.
+func (l *link) sortOrphans(ctx context.Context, d *delivery) error {
+	const unseen, never = math.MaxInt64 - 1, math.MaxInt64
+	orphans, missing, bytes := d.cursor.txns.orphans, map[int64]*orphan{}, int64(0)
+	for i := range orphans {
+		if o := &orphans[i]; o.deadline == 0 {
+			o.deadline, missing[o.ProducerID] = unseen, o
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	err := l.scan(ctx, &d.read, d.local.end, d.source.stable, func(h batch.Header) bool {
+		if o := missing[h.ProducerID]; o != nil {
+			if o.deadline = h.BaseOffset; h.Control() {
+				o.deadline = never
+			}
+			delete(missing, h.ProducerID)
+		}
+		bytes += h.Size()
+		return len(missing) > 0 && bytes < lookaheadBytesMax
+	})
+	slices.SortStableFunc(orphans, func(a, b orphan) int { return cmp.Compare(a.deadline, b.deadline) })
+	return err
+}
+
+// rewriter builds the batches of a delivery with substitute markers.
+type rewriter struct {
+	*transactions
+	open  map[int64]int32 // coordinator epochs of the producers whose open transactions have records
+	next  int64           // the offset after out
+	epoch int32           // the leader epoch at that offset
+	out   []batch.Batch
+}
+
+func (d *delivery) rewrite(ctx context.Context, open []partition.OpenTransaction) (err error) {
+	w := rewriter{transactions: &d.cursor.txns, open: map[int64]int32{}, next: d.local.end}
+	if w.epoch, err = d.log.EpochAt(ctx, d.local.end); err != nil {
+		return err
+	}
+	for _, t := range open {
+		w.open[t.ProducerID] = t.CoordinatorEpoch
+	}
+	for _, b := range d.batches {
+		if err := w.add(b); err != nil {
+			return err
+		}
+	}
+	w.fill(d.holeEnd)
+	d.batches = w.out
+	return nil
+}
+
+// fill aborts orphans in the hole before end, if there is one.
+func (w *rewriter) fill(end int64) {
+	if w.next >= end {
+		return
+	}
+	for ; w.next < end && len(w.orphans) > 0; w.next++ {
+		o := w.orphans[0]
+		w.out, w.orphans = append(w.out, abortMarker(o.OpenTransaction, w.next, w.epoch)), w.orphans[1:]
+		delete(w.open, o.ProducerID)
+	}
+	for i := range w.orphans {
+		w.orphans[i].exposed = true
+	}
+}
+
+func (w *rewriter) add(b batch.Batch) error {
+	h := b.Header()
+	w.fill(h.BaseOffset)
+	coordinatorEpoch, open := w.open[h.ProducerID]
+	exposed := false
+	if i := w.index(h.ProducerID); i >= 0 && h.Transactional() {
+		exposed, coordinatorEpoch = w.orphans[i].exposed, w.orphans[i].CoordinatorEpoch
+		w.orphans = slices.Delete(w.orphans, i, i+1)
+	}
+	switch {
+	case !h.Transactional():
+	case h.Control():
+		if exposed || open && h.RecordCount == 0 {
+			t := partition.OpenTransaction{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, CoordinatorEpoch: coordinatorEpoch}
+			b = abortMarker(t, h.LastOffset(), h.LeaderEpoch)
+		}
+		delete(w.open, h.ProducerID)
+	case exposed:
+		return fmt.Errorf("%w (producer %d); abort the copy, delete its topic, and start again", errNoOffset, h.ProducerID)
+	case h.RecordCount > 0:
+		w.open[h.ProducerID] = coordinatorEpoch
+	}
+	w.out, w.next, w.epoch = append(w.out, b), h.LastOffset()+1, h.LeaderEpoch
+	return nil
+}
+
+// abortMarker returns a substitute marker. It has no timestamp, which distinguishes it from the source's markers.
+func abortMarker(t partition.OpenTransaction, offset int64, leaderEpoch int32) batch.Batch {
+	data, err := batch.BuildMarker(nil, t.ProducerID, t.Epoch, batch.Marker{CoordinatorEpoch: t.CoordinatorEpoch}, batch.NoTimestamp)
+	b, parseErr := batch.Parse(data)
+	if err := cmp.Or(err, parseErr); err != nil {
+		panic("BUG: invalid abort marker: " + err.Error())
+	}
+	b.Patch(offset, leaderEpoch)
+	return b
+}
