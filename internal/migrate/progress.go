@@ -12,14 +12,14 @@ type Progress struct {
 	End    int64 `json:"end"` // of the durable batches, without the markers that closing has added
 	Stable int64 `json:"stable"`
 
-	// Contact is the time of the last successful fetch, which returned the source's offsets. It is zero before the first.
+	// Contact is the time of the last successful fetch, which returned the offsets below, or zero.
 	Contact      time.Time `json:"contact,omitzero"`
 	SourceStart  int64     `json:"source_start"`
 	SourceStable int64     `json:"source_stable"`
 	SourceEnd    int64     `json:"source_end"`
 
-	Bytes   int64  `json:"bytes"` // copied since the volume was opened
-	Problem string `json:"problem,omitempty"`
+	Bytes   int64  `json:"bytes"`             // copied since the volume was opened
+	Problem string `json:"problem,omitempty"` // starts with the partition
 	// Diverged means that Problem is permanent. The copier retries after all others.
 	Diverged bool `json:"diverged,omitempty"`
 

@@ -181,7 +181,9 @@ func (m *Manager) admit(j *job, p *proposal, f findings, sources map[string]migr
 		return err
 	}
 	for key, value := range configs {
-		j.result.Copied = append(j.result.Copied, migrate.Item{Kind: "setting", Name: name + ": " + key + "=" + value})
+		if label := name + ": " + key; !slices.ContainsFunc(skipped, func(s migrate.Item) bool { return s.Name == label }) {
+			j.result.Copied = append(j.result.Copied, migrate.Item{Kind: "setting", Name: label + "=" + value})
+		}
 	}
 	row.Lag = row.Offsets
 	p.fresh, p.names = append(p.fresh, candidate{topic, record}), append(p.names, name)

@@ -34,9 +34,9 @@ func (m *Manager) completeAll(ctx context.Context, closing copies, r reports) (f
 func allClosed(cs copies, r reports) (closed bool, problem error) {
 	closed = true
 	for _, c := range cs {
-		for i, p := range r.of(c) {
+		for _, p := range r.of(c) {
 			if !p.Closed && p.Problem != "" {
-				return false, fmt.Errorf("topic %s, partition %d: %s", c.Name, i, p.Problem)
+				return false, fmt.Errorf("topic %s, %s", c.Name, p.Problem)
 			}
 			closed = closed && p.Closed
 		}

@@ -195,7 +195,7 @@ func (o *cutover) compare(cs copies, r reports) error {
 			behind := p.End != e.End || p.Start < e.Start
 			switch {
 			case !p.Loaded || p.Diverged || behind && p.Problem != "":
-				return waitFor("topic %s, partition %d: %s", c.Name, i, p.Problem)
+				return waitFor("topic %s, %s", c.Name, p.Problem)
 			case behind:
 				return waitFor("the copy to catch up: topic %s, partition %d has offsets %d to %d, and the source %d to %d", c.Name, i, p.Start, p.End, e.Start, e.End)
 			case p.Stable != e.Stable:
@@ -244,12 +244,12 @@ func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r rep
 	j.result.Copied = slices.Concat(j.result.Copied, stored, access)
 	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, denied)
 	o.warnAboutGroups(groups, plan, all)
-	j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, names, sourceTimeout)...)
+	j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, names)...)
 	return nil
 }
 
-func (l *link) closeCommands(ctx context.Context, names []string, timeout time.Duration) []string {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (l *link) closeCommands(ctx context.Context, names []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	return l.survey.CloseCommands(ctx, l.source.Connection.Brokers, names)
 }

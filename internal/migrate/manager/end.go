@@ -58,10 +58,12 @@ func offsets(n int64) string { return phrase.Plural(float64(n), "offset", "offse
 
 // addCloseCommands serves a finish that has not contacted the source. It hardly waits, since the source may be dead.
 func (m *Manager) addCloseCommands(ctx context.Context, j *job, cs copies) {
+	ctx, cancel := context.WithTimeout(ctx, attemptInterval)
+	defer cancel()
 	sources := m.sources()
 	for key, part := range cs.bySource() {
 		if l, err := m.reconnect(ctx, key, sources[key], nil); err == nil {
-			j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, part.names(), attemptInterval)...)
+			j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, part.names())...)
 		}
 	}
 }

@@ -42,18 +42,15 @@ type job struct {
 func (m *Manager) Serve(ctx context.Context, principal string, r *migrate.Request) *migrate.Response {
 	key := jobKey{principal, r.ID, r.Operation}
 	j, err := m.attach(key, r)
-	if errors.Is(err, errStopped) {
-		return awaitSuccessor(ctx)
-	}
 	if err != nil {
-		return &migrate.Response{Error: err.Error(), Topics: []migrate.Topic{}}
+		return failure(err)
 	}
 	signal(j.arrived)
 	select {
 	case <-j.done:
 		m.drop(key, j)
 		if j.interrupted {
-			return awaitSuccessor(ctx)
+			return failure(errStopped)
 		}
 		return &j.result
 	case <-j.respond:
@@ -66,12 +63,11 @@ func (m *Manager) Serve(ctx context.Context, principal string, r *migrate.Reques
 	return &migrate.Response{Pending: j.pending.Load().(string)}
 }
 
-var errStopped = errors.New("the manager has stopped")
+var errStopped = errors.New("the controller has stopped")
 
-// awaitSuccessor makes the client repeat its request after a pause, so that it reaches the next manager.
-func awaitSuccessor(ctx context.Context) *migrate.Response {
-	sleep(ctx, serveWait/10)
-	return &migrate.Response{Pending: "waiting for the controller"}
+// failure returns the response for an error. After errStopped, the client repeats its request for the next manager.
+func failure(err error) *migrate.Response {
+	return &migrate.Response{Error: err.Error(), Retry: errors.Is(err, errStopped), Topics: []migrate.Topic{}}
 }
 
 type operation func(*Manager, context.Context, *job) error

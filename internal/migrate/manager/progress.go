@@ -56,11 +56,11 @@ func (r reports) of(c topicCopy) []migrate.Progress {
 		p, ok := r.partitions[partitionID{c.ID, int32(i)}]
 		switch {
 		case !ok && r.err != nil:
-			p.Problem = "its volume has not reported: " + r.err.Error()
+			p.Problem = fmt.Sprintf("partition %d: its volume has not reported: %v", i, r.err)
 		case !ok:
-			p.Problem = "its volume has not reported"
+			p.Problem = fmt.Sprintf("partition %d: its volume has not reported", i)
 		case !p.Loaded:
-			p.Problem = cmp.Or(p.Problem, "its log is being loaded")
+			p.Problem = cmp.Or(p.Problem, fmt.Sprintf("partition %d: its log is being loaded", i))
 		}
 		list[i] = p
 	}
@@ -86,11 +86,9 @@ func summarize(list []migrate.Progress) summary {
 		if i == 0 || p.Contact.Before(s.source.at) {
 			s.source.at = p.Contact
 		}
-		if p.Problem != "" && s.problem == "" {
-			s.problem = fmt.Sprintf("partition %d: %s", i, p.Problem)
-		}
-		if p.Diverged && s.diverged == "" {
-			s.diverged = fmt.Sprintf("partition %d: %s", i, p.Problem)
+		s.problem = cmp.Or(s.problem, p.Problem)
+		if p.Diverged {
+			s.diverged = cmp.Or(s.diverged, p.Problem)
 		}
 	}
 	return s

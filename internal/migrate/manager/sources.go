@@ -119,10 +119,17 @@ func (l *link) cluster(ctx context.Context) (survey.Cluster, error) {
 	return c, err
 }
 
+// groups is like survey.Source.Groups, but a denied group is an error, because it may have offsets for the topics.
 func (l *link) groups(ctx context.Context, names []string) ([]survey.Group, []migrate.Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
-	return l.survey.Groups(ctx, names)
+	groups, skipped, err := l.survey.Groups(ctx, names)
+	for _, item := range skipped {
+		if item.Reason == survey.OffsetsDenied && err == nil {
+			err = fmt.Errorf("group %s: %s", item.Name, item.Reason)
+		}
+	}
+	return groups, skipped, err
 }
 
 func (m *Manager) copyAccess(ctx context.Context, l *link, names []string, groups []survey.Group, dryRun bool) (copied, skipped []migrate.Item, err error) {

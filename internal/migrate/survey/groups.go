@@ -19,6 +19,9 @@ import (
 // offsetsMax limits the committed offsets that Groups returns.
 const offsetsMax = 2_000_000
 
+// OffsetsDenied is the reason of the skipped item for groups that exist, but whose offsets the user may not read.
+const OffsetsDenied = "the offsets cannot be read: " + lacking + "DESCRIBE on the group"
+
 // Group is a classic, consumer or streams group with a committed offset for a selected topic.
 type Group struct {
 	Name    string
@@ -65,7 +68,7 @@ func (s *Source) Groups(ctx context.Context, names []string) (groups []Group, sk
 		}
 	}
 	if len(scan.denied) > 0 {
-		scan.skipped.add(kindGroup, some(sorted(scan.denied)), "the offsets cannot be read: "+lacking+"DESCRIBE on the group")
+		scan.skipped.add(kindGroup, some(sorted(scan.denied)), OffsetsDenied)
 	}
 	slices.SortFunc(scan.groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
 	return scan.groups, scan.skipped, cmp.Or(scan.err, scan.unstable)
