@@ -29,6 +29,7 @@ var neverAnswered = map[string]bool{
 	"catalog.ErrOtherCluster":     true,
 	"seglog.ErrMapTooSmall":       true, // compaction runs for no client
 	"sharestate.ErrBusy":          true, // the partition only delivers no records
+	"coordinator.ErrGroupInUse":   true, // only for copied offsets
 	"group.ErrRecord":             true, // the coordinator leaves such a record out
 }
 

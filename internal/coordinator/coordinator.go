@@ -82,7 +82,7 @@ type OffsetsConfig struct {
 	MetadataBytesMax     int32 // offset.metadata.max.bytes, of one offset; Kafka counts UTF-16 units
 }
 
-// Options configure a Coordinator. OnOffline, Shares, Limits and Logger are optional.
+// Options configure a Coordinator. OnOffline, CopyOf, Shares, Limits and Logger are optional.
 type Options struct {
 	// OnOffline, if set, receives the error that takes the coordinator offline, instead of the log. It must not block.
 	OnOffline func(error)
@@ -90,6 +90,8 @@ type Options struct {
 	statelog.Topic
 	// Topics is the cluster's topics as they are now; the value is used for one step.
 	Topics func() group.Topics
+	// CopyOf returns the current state of a topic's copy from another cluster.
+	CopyOf func(topic string) TopicCopy
 	// Config is what is in force for a group now. It is asked with every request, and so has to be cheap.
 	Config  func(groupID string) *group.Config
 	Shares  ShareStates // nil if share groups are not offered
@@ -125,6 +127,9 @@ type Coordinator struct {
 func New(o Options) *Coordinator {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.CopyOf == nil {
+		o.CopyOf = func(string) TopicCopy { return TopicCopy{} }
 	}
 	o.Limits.setDefaults()
 	if o.Offsets.RetentionCheckMillis <= 0 {

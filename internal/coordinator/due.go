@@ -238,17 +238,17 @@ func (s *shard) expireChunk(k *look, from []byte) (chunk sweptChunk) {
 		if !pending && s.c.expired(l, topic, v, now) {
 			return true
 		}
-		k.stays(&d, l, topic, v, now.UnixMilli())
+		from, may := s.c.retentionStart(l, topic, v)
+		k.stays(&d, v, from, may, now.UnixMilli())
 		return false
 	}, now, &chunk)
 	return chunk
 }
 
-// stays sees to an offset that has not expired.
-func (k *look) stays(d *dues, l *live, topic string, v *offsetValue, now int64) {
-	from, may := l.g.OffsetsExpireFrom(topic, time.UnixMilli(v.committed))
+// stays schedules the next check of an offset that has not expired. from and may are the results of retentionStart.
+func (k *look) stays(d *dues, v *offsetValue, from time.Time, may bool, now int64) {
 	own, at := d.of(v.committed, v.expires), d.of(from.UnixMilli(), v.expires)
-	if !may { // members consume the topic: if that ends a record says so
+	if !may { // If members stop consuming the topic, their record schedules an earlier check.
 		at = now + d.retention
 	}
 	if at >= own && d.early(own) > now {

@@ -49,7 +49,7 @@ func (c *Coordinator) expire() {
 
 // expired is OffsetExpirationConditionImpl.isOffsetExpired with Group.offsetExpirationCondition.
 func (c *Coordinator) expired(l *live, topic string, v *offsetValue, now time.Time) bool {
-	from, may := l.g.OffsetsExpireFrom(topic, time.UnixMilli(v.committed))
+	from, may := c.retentionStart(l, topic, v)
 	switch {
 	case !may:
 		return false

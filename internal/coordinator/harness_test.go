@@ -112,6 +112,7 @@ type worldOptions struct {
 	unclean    bool
 	limits     Limits
 	shares     ShareStates
+	copyOf     func(string) TopicCopy
 	retention  time.Duration
 	check      time.Duration
 	maxBytes   int32
@@ -205,7 +206,7 @@ func openWorld(fs disk.FS, o worldOptions) (w *world, err error) {
 			EnsureTopic: func() error { w.made++; w.newPartitions(20 * w.made); return nil }},
 		Topics: func() group.Topics { return w.names },
 		Config: w.o.configOf,
-		Shares: w.o.shares, Limits: w.o.limits,
+		Shares: w.o.shares, Limits: w.o.limits, CopyOf: w.o.copyOf,
 		Offsets: OffsetsConfig{RetentionMillis: w.o.retention.Milliseconds(), RetentionCheckMillis: w.o.check.Milliseconds(), MetadataBytesMax: 4096},
 		Metrics: w.m.Groups,
 	})
