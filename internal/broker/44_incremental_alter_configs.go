@@ -19,9 +19,14 @@ import (
 //
 // A group may be told things before it exists, and keeps them when it is deleted. Unlike
 // Kafka's, the number of groups that were told something is bounded. The rights are those of AlterConfigs.
+//
+// A request without resources may carry a command of `ottla migrate`; see migration.go.
 
 func (b *Broker) handleIncrementalAlterConfigs(_ context.Context, r *wire.Request) wire.Reply {
 	req := r.Body.(*kmsg.IncrementalAlterConfigsRequest)
+	if content := migrationField(req); content != nil && b.home.Migrate != nil {
+		return b.handleMigration(r, content)
+	}
 	return replyFunc(func(context.Context) (wire.Response, error) { return b.incrementalAlterConfigs(r, req), nil })
 }
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/migrate"
 )
 
 // forwardFailed returns the response to a change for which the controller has sent none. nil closes the connection.
@@ -14,6 +16,9 @@ import (
 // A change that was not executed should be repeated. Clients expect NOT_CONTROLLER only from the APIs that they send to
 // the controller, so for the others the connection is closed.
 func forwardFailed(req kmsg.Request, err error) kmsg.Response {
+	if migrationField(req) != nil { // Only the presence of the field is read, because its frame may have been reused.
+		return migrationResponse(req, &migrate.Response{Error: "the cluster's controller did not respond", Retry: true})
+	}
 	if !errors.Is(err, ErrNoController) {
 		return changeError(req, codeRequestTimedOut, new("The controller did not respond. The change may or may not have been made."))
 	}

@@ -12,6 +12,7 @@ import (
 	"ottla/internal/catalog"
 	"ottla/internal/cluster/layout"
 	"ottla/internal/coordinator"
+	"ottla/internal/migrate"
 	"ottla/internal/pidstore"
 	"ottla/internal/sharestate"
 	"ottla/internal/sources"
@@ -36,6 +37,8 @@ type Home struct {
 	Sources sources.Tracker
 	// Report returns the statistics of the top sources in the whole cluster. It is used only in volume 0, with Sources.
 	Report func(ctx context.Context, top int) sources.Report
+	// Migrate serves an authorized request of `ottla migrate`. It is used only in volume 0. nil ignores such requests.
+	Migrate func(ctx context.Context, principal string, r *migrate.Request) *migrate.Response
 	// Confirm returns nil if this broker still owned the volume at a moment after the call. It is nil on a single
 	// broker.
 	Confirm func(context.Context) error

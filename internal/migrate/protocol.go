@@ -4,7 +4,11 @@
 // batches. The commands and the console reach the manager through Do.
 package migrate
 
-import "time"
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // Operation is what a Request asks for.
 type Operation string
@@ -33,6 +37,9 @@ type Request struct {
 	Force          bool   `json:"force,omitempty"` // Finish does not need the source
 	// Local makes Status respond without asking any source.
 	Local bool `json:"local,omitempty"`
+
+	// Hides reports the topics and groups that Status must not mention. The broker sets it. nil hides nothing.
+	Hides func(t kmsg.ACLResourceType, name string) bool `json:"-"`
 }
 
 // Connection specifies how to reach a source. It never refers to a file of the broker.

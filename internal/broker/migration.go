@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/acl"
+	"ottla/internal/migrate"
+	"ottla/internal/wire"
+)
+
+// The requests of `ottla migrate` arrive in a tagged field; see migrate.Tag. They may hold secrets, and are never logged.
+
+// migrationBytesMax limits the JSON of a request, whose decoded form is not charged to the server's memory budget.
+const migrationBytesMax = 1 << 20
+
+// migrationField returns nil unless request is one of `ottla migrate`. The result aliases the request's frame.
+func migrationField(request kmsg.Request) []byte {
+	if req, is := request.(*kmsg.IncrementalAlterConfigsRequest); is && len(req.Resources) == 0 {
+		return migrate.Field(&req.UnknownTags)
+	}
+	return nil
+}
+
+func migrationResponse(req kmsg.Request, result *migrate.Response) kmsg.Response {
+	shown := *result
+	if shown.Topics == nil {
+		shown.Topics = []migrate.Topic{} // The commands print this field as a list.
+	}
+	content, err := json.Marshal(shown)
+	if err != nil {
+		return migrationResponse(req, &migrate.Response{Error: "failed to encode the result: " + err.Error()})
+	}
+	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+	resp.UnknownTags.Set(migrate.Tag, content)
+	return resp
+}
+
+func (b *Broker) handleMigration(r *wire.Request, content []byte) wire.Reply {
+	if string(content) == migrate.Probe {
+		return wire.Ready(migrationResponse(r.Body, &migrate.Response{}))
+	}
+	req, err := decodeMigration(content)
+	if err != nil {
+		why := fmt.Sprintf("the broker cannot read the request: %v; check that the command is not newer than the broker", err)
+		return wire.Ready(migrationResponse(r.Body, &migrate.Response{Error: why}))
+	}
+	return replyFunc(func(ctx context.Context) (wire.Response, error) {
+		return migrationResponse(r.Body, b.serveMigration(ctx, r, req)), nil
+	})
+}
+
+// decodeMigration rejects unknown fields, because to ignore a newer command's option might do what it should prevent.
+func decodeMigration(content []byte) (*migrate.Request, error) {
+	if len(content) > migrationBytesMax {
+		return nil, fmt.Errorf("it exceeds %d bytes", migrationBytesMax)
+	}
+	req, d := new(migrate.Request), json.NewDecoder(bytes.NewReader(content))
+	d.DisallowUnknownFields()
+	if err := d.Decode(req); err != nil {
+		return nil, err
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, errors.New("data follows its JSON")
+	}
+	return req, nil
+}
+
+func (b *Broker) serveMigration(ctx context.Context, r *wire.Request, req *migrate.Request) *migrate.Response {
+	needs := opAlter // Even a status with a source makes the broker connect to an address of the client's choice.
+	if req.Operation == migrate.Status && req.Source == nil {
+		needs = opDescribe
+	}
+	if !b.mayCluster(r, needs) {
+		return &migrate.Response{Error: fmt.Sprintf("%s is not authorized: this needs the permission %s on the cluster",
+			r.Session.Principal, acl.OperationName(needs))}
+	}
+	if needs == opDescribe && b.o.Rules != nil {
+		rules, requester := b.o.Rules, requesterOf(r) // The operation may outlive r.
+		req.Hides = func(t kmsg.ACLResourceType, name string) bool { return !rules.Allowed(requester, opDescribe, t, name) }
+	}
+	return b.home.Migrate(ctx, r.Session.Principal, req)
+}
