@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"ottla/internal/catalog"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/objects"
 	"ottla/internal/cluster/peers"
@@ -125,7 +126,7 @@ func (s *clusterProcess) memberOptions(level int) member.Options {
 		Volume: volume.Options{
 			Interval:   storeTime(c, "store.commit.interval.ms", volume.IntervalDefault, 0),
 			Keep:       deleteDelay(c),
-			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c),
+			CacheBytes: c.Int("store.cache.bytes"), FreeBytesMin: freeBytesMin(c), SecretPrefix: catalog.LogName,
 		},
 		Listens: s.port.Probe, Logger: s.o.Logger,
 		Started: func() { s.store.SetPatience(objects.Patience{}) },

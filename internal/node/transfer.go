@@ -80,7 +80,7 @@ func Import(ctx context.Context, fsys disk.FS, dir, location string, logger *slo
 	if err := objects.Check(ctx, store); err != nil {
 		return fmt.Errorf("store=%s: %w", location, err)
 	}
-	o := volume.Options{Store: store, Interval: -1, Logger: logger}
+	o := volume.Options{Store: store, Interval: -1, SecretPrefix: catalog.LogName, Logger: logger}
 	o.Local, o.Dir, o.CacheBytes = disk.NewUnsynced(fsys), filepath.Clean(dir)+".import", importCacheBytes
 	defer func() { err = errors.Join(err, fsys.RemoveAll(o.Dir)) }()
 	recovered, err := recoveredView(ctx, fsys, all[0].dir, all[0].share, logger) // before the store is changed

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 )
 
 const (
@@ -38,10 +39,18 @@ func (v *Volume) nextName(prefix string) string {
 	return fmt.Sprintf("%s%d/%d", prefixOf(v.o.Number)+prefix, v.epoch, v.objects)
 }
 
+func (v *Volume) isSecret(name string) bool {
+	return v.o.Number == 0 && v.o.SecretPrefix != "" && strings.HasPrefix(name, v.o.SecretPrefix)
+}
+
 // layOut distributes the file ranges that a checkpoint must upload over new data objects (packs), in file order.
 func (v *Volume) layOut(b *base) (packs []*pack) {
+	var common *pack
 	for i := range b.Files {
-		s := &b.Files[i]
+		s, open := &b.Files[i], &common
+		if v.isSecret(s.Name) {
+			open = new(*pack)
+		}
 		pieces := make([]piece, 0, len(s.Pieces))
 		run := span{} // a contiguous range of the file that must be uploaded
 		for j, p := range s.Pieces {
@@ -55,10 +64,11 @@ func (v *Volume) layOut(b *base) (packs []*pack) {
 			for run.bytes() > 0 {
 				// Start a new object rather than split a file range of up to packBytes/2. A split would leave a small
 				// remainder, which the next checkpoint would upload again to merge it with newer data.
-				if len(packs) == 0 || packBytes-packs[len(packs)-1].bytes < min(run.bytes(), packBytes/2) {
-					packs = append(packs, &pack{name: v.nextName(dataPrefix)})
+				if *open == nil || packBytes-(*open).bytes < min(run.bytes(), packBytes/2) {
+					*open = &pack{name: v.nextName(dataPrefix)}
+					packs = append(packs, *open)
 				}
-				last := packs[len(packs)-1]
+				last := *open
 				n := min(run.bytes(), packBytes-last.bytes)
 				added := piece{Object: last.name, At: last.stored, Bytes: n}
 				if v.o.Level >= 2 {
