@@ -27,11 +27,11 @@ func (h *home) startBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.background.cancel = cancel
 	h.background.load, h.background.cancelLoad = context.WithCancel(context.Background())
-	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.watchOffline}
+	tasks := []func(context.Context){h.recoverAll, h.retainLoop, h.cleanLoop, h.sweepLoop, h.watchOffline, h.copier.Run}
 	if h.share.Number > 0 {
 		tasks = append(tasks, h.followLoop, h.raiseLoop)
 	} else {
-		tasks = append(tasks, h.sources.Run)
+		tasks = append(tasks, h.sources.Run, h.manager.Run)
 	}
 	for _, task := range tasks {
 		h.background.Go(func() { task(ctx) })

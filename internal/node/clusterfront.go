@@ -40,7 +40,7 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	m.OwnerLeaves = func() bool { return c.follower.Abandoned() }
 	m.Describe = func() member.Entry {
 		e := s.describe()
-		e.Splits, e.Volumes = true, c.holdings.entries()
+		e.Splits, e.Copies, e.Volumes = true, true, c.holdings.entries()
 		return e
 	}
 	m.Joined, m.Serve = c.start, c.becomeController
@@ -88,6 +88,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.handleTxnCalls(s.port.Mux())
 	c.handleShareCalls()
+	c.handleMigrationCalls()
 	c.warnOfSettings()
 	c.checkDrained(ctx)
 	var following sync.WaitGroup

@@ -20,9 +20,10 @@ const ownFrontWaitMax = 10 * time.Second
 // Forwarded requests have their own handlers, which work on the catalog of volume 0 as those of a single broker do.
 // The controller's front learns of changes from its copy, like every other front.
 type controller struct {
-	front   *clusterFront
-	started time.Time
-	access  *access // of the current home
+	front    *clusterFront
+	started  time.Time
+	access   *access        // of the current home
+	handlers *broker.Broker // of the current home
 }
 
 // becomeController opens volume 0, and starts to serve the other brokers. It implements member.Options.Serve.
@@ -45,22 +46,24 @@ func (c *clusterFront) becomeController(ctx context.Context, p member.Assignment
 	return x, nil
 }
 
-// prepare loads the users, ACLs and quotas of a new home.
+// prepare loads the users, ACLs and quotas of a new home, and builds its handlers and its manager of copies.
 func (x *controller) prepare(h *home) error {
 	x.access = &access{config: h.config, logger: h.logger, catalog: h.catalog, noListeners: true}
-	err := x.access.openAccess()
-	if err != nil {
+	if err := x.access.openAccess(); err != nil {
 		x.access.closeAccess()
+		return err
 	}
-	return err
+	o := x.front.brokerOptions(x.access)
+	o.Home = h.parts
+	x.handlers = broker.New(o)
+	h.openManager(x.access, x.handlers)
+	return nil
 }
 
 // serve serves the other brokers from a home that was prepared.
 func (x *controller) serve(ctx context.Context, h *home) {
 	c := x.front
-	handlers := c.brokerOptions(x.access)
-	handlers.Home = h.parts
-	home := control.Home{Share: h.share, Catalog: h.catalog, Serve: broker.New(handlers).ServeForwarded}
+	home := control.Home{Share: h.share, Catalog: h.catalog, Serve: x.handlers.ServeForwarded}
 	if running := c.control.Load(); running != nil {
 		running.Resume(home)
 		c.follower.Report()

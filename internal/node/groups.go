@@ -34,6 +34,7 @@ func (h *home) newCoordinator() *coordinator.Coordinator {
 	return coordinator.New(coordinator.Options{
 		Topic:  h.internalTopic(coordinator.Topic, h.ensureOffsetsTopic),
 		Topics: topics.now,
+		CopyOf: h.copyOf,
 		Config: h.configOfGroups(),
 		Shares: h.shareStates(),
 		Offsets: coordinator.OffsetsConfig{

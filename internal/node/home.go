@@ -19,6 +19,8 @@ import (
 	"ottla/internal/coordinator"
 	"ottla/internal/disk"
 	"ottla/internal/metrics"
+	"ottla/internal/migrate/copier"
+	"ottla/internal/migrate/manager"
 	"ottla/internal/pidstore"
 	"ottla/internal/seglog"
 	"ottla/internal/sharestate"
@@ -62,7 +64,9 @@ type home struct {
 	queues       *sharestate.Manager // nil at level 1
 	groups       *coordinator.Coordinator
 	transactions *transactor.Coordinator
-	parts        *broker.Home // the same, for the handlers of requests
+	copier       *copier.Copier
+	manager      *manager.Manager // nil except in volume 0
+	parts        *broker.Home     // the same, for the handlers of requests
 
 	recovered recovery
 	users     sync.WaitGroup  // see homeSet
@@ -101,13 +105,14 @@ func newHome(o homeOptions, m *metrics.Metrics) *home {
 // open opens all parts, from the bottom up. Work that grows with the data is left to startBackground.
 func (h *home) open(ctx context.Context) error {
 	err := runSteps(ctx, h.lockDirectory, h.finishImport, h.openState, h.openProducers, h.openSources, h.attach,
-		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions)
+		h.openGroupsStore, h.openQueues, h.openGroups, h.openTransactions, h.openCopier)
 	if err != nil {
 		return err
 	}
 	h.parts = &broker.Home{
 		Share: h.share, Catalog: h.catalog, Producers: h.producers, IDs: h.ids, Groups: h.groups,
 		Transactions: h.transactions, Queues: h.queues, Sources: h.sourceTracker(), Report: h.reportSources,
+		Migrate: h.serveMigration,
 	}
 	if h.volume != nil {
 		h.parts.Confirm = h.volume.ConfirmOwnership

@@ -208,6 +208,9 @@ func (n *Node) serve() (err error) {
 		handlers.Home = n.home.parts
 	}
 	n.broker = broker.New(handlers)
+	if n.home != nil {
+		n.home.openManager(&n.access, n.broker)
+	}
 	o := server.Options{
 		Handler:             n.broker,
 		ConnectionsMax:      int(n.config.Int("max.connections")),

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"ottla/internal/cluster/peers"
 	"ottla/internal/share"
 )
 
@@ -21,13 +20,15 @@ const (
 )
 
 var (
-	shareEnableCall = newShareCall("share-enable", func(_ context.Context, h *home, topics *[][16]byte) (*struct{}, error) {
+	shareCallLimits = callLimits{shareCallBytesMax, shareCallBytesMax, shareCallTimeout}
+
+	shareEnableCall = newHomeCall("share-enable", shareCallLimits, func(_ context.Context, h *home, topics *[][16]byte) (*struct{}, error) {
 		return &struct{}{}, h.catalog.EnableShareGroups(*topics)
 	})
-	shareApplyCall = newShareCall("share-apply", func(ctx context.Context, h *home, c *share.Change) (*struct{}, error) {
+	shareApplyCall = newHomeCall("share-apply", shareCallLimits, func(ctx context.Context, h *home, c *share.Change) (*struct{}, error) {
 		return &struct{}{}, h.queues.Apply(ctx, c)
 	})
-	shareSummariesCall = newShareCall("share-summaries", serveSummaries)
+	shareSummariesCall = newHomeCall("share-summaries", shareCallLimits, serveSummaries)
 )
 
 // handleShareCalls serves these calls for all homes.
@@ -35,49 +36,6 @@ func (c *clusterFront) handleShareCalls() {
 	shareEnableCall.handle(c)
 	shareApplyCall.handle(c)
 	shareSummariesCall.handle(c)
-}
-
-// shareCall is a call from one home to the home of a partition, which may be the same.
-type shareCall[Req, Resp any] struct {
-	remote peers.Call[addressed[Req], Resp]
-	serve  func(context.Context, *home, *Req) (*Resp, error)
-}
-
-// addressed is a request to the home of a partition.
-type addressed[Req any] struct {
-	Number   uint64 `json:"number"`   // the internal number of the partition
-	Revision uint64 `json:"revision"` // of the sender's catalog; the receiver waits until its own has caught up
-	Request  Req    `json:"request"`
-}
-
-func newShareCall[Req, Resp any](name string, serve func(context.Context, *home, *Req) (*Resp, error)) shareCall[Req, Resp] {
-	return shareCall[Req, Resp]{serve: serve, remote: peers.Call[addressed[Req], Resp]{
-		Name: name, RequestBytesMax: shareCallBytesMax, ResponseBytesMax: shareCallBytesMax, Timeout: shareCallTimeout,
-	}}
-}
-
-// do makes the call once.
-func (s shareCall[Req, Resp]) do(ctx context.Context, from *home, number uint64, req *Req) (*Resp, error) {
-	if from.share.Has(number) {
-		return s.serve(ctx, from, req)
-	}
-	address, err := from.front.ownerOf(number)
-	if err != nil {
-		return nil, err
-	}
-	return s.remote.Do(ctx, from.front, address, &addressed[Req]{number, from.catalog.Revision(), *req})
-}
-
-func (s shareCall[Req, Resp]) handle(c *clusterFront) {
-	s.remote.Handle(c.process.port.Mux(), func(ctx context.Context, a *addressed[Req]) (resp *Resp, err error) {
-		err = c.withHome(ctx, a.Number, func(ctx context.Context, h *home) (err error) {
-			if err = h.awaitRevision(ctx, a.Revision); err == nil {
-				resp, err = s.serve(ctx, h, &a.Request)
-			}
-			return err
-		})
-		return resp, err
-	})
 }
 
 type summariesRequest struct {
@@ -100,8 +58,5 @@ func serveSummaries(ctx context.Context, h *home, r *summariesRequest) (*[]summa
 			results[i].Failure = err.Error()
 		}
 	}
-	if h.volume == nil {
-		return &results, nil
-	}
-	return &results, h.volume.CheckOwnership(ctx) // a later owner may have moved the start offsets
+	return &results, h.checkOwnership(ctx) // a later owner may have moved the start offsets
 }

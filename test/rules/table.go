@@ -160,7 +160,7 @@ var rules = []rule{
 		pkg:     "sim", test: "TestFormerOwnerDeliversNothing", damage: "is delivered again",
 	},
 	{
-		name: "share: start offsets need an ownership check", file: "node/queuecalls.go",
+		name: "share: start offsets need an ownership check", file: "node/homecall.go",
 		old:     "h.volume == nil",
 		patched: "OLD || OFF",
 		pkg:     "sim", test: "TestShareOffsetsNeedOwnership", damage: "without an ownership check",

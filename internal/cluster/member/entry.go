@@ -46,6 +46,8 @@ type Entry struct {
 	// Splits is set if the broker supports several volumes. Volumes are those that it serves.
 	Splits  bool          `json:"splits,omitempty"`
 	Volumes []VolumeEntry `json:"volumes,omitempty"`
+	// Copies is set if the broker supports topics that are copied from another cluster.
+	Copies bool `json:"copies,omitempty"`
 	// Address is the host and port for connections from other brokers. It is open for the lifetime of the process.
 	Address   string            `json:"address,omitempty"`
 	Listeners map[string]string `json:"listeners,omitempty"` // advertised addresses, keyed by listener name

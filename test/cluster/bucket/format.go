@@ -152,7 +152,7 @@ type savedFile struct {
 // broker is the status that a broker publishes in the store, under the prefix b/.
 type broker struct {
 	Format, Formats, Level int
-	Splits                 bool
+	Splits, Copies         bool
 	Volumes                []servedVolume
 	ID                     uint64
 	Process, Beat          uint64

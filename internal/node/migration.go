@@ -1,0 +1,126 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/broker"
+	"ottla/internal/catalog"
+	"ottla/internal/connection"
+	"ottla/internal/coordinator"
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/copier"
+	"ottla/internal/migrate/manager"
+	"ottla/internal/migrate/survey"
+)
+
+// Each home runs a copier for `ottla migrate`, and that of volume 0 also the manager. Both are background tasks, so they
+// stop before the catalog and the logs close.
+
+// migrateClientID identifies this broker to a source, for its quotas and logs.
+const migrateClientID = "ottla-migrate"
+
+// connectSource returns a client of a source. Like any kgo client by default, it creates no topics.
+func connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) {
+	settings, err := connection.FromPortable(c.Brokers, c.Settings, c.Secrets)
+	if err != nil {
+		return nil, err
+	}
+	opts, err := settings.Options()
+	if err != nil {
+		return nil, err
+	}
+	identity := []kgo.Opt{kgo.ClientID(migrateClientID), kgo.SoftwareNameAndVersion(migrateClientID, "1"), kgo.DisableClientMetrics()}
+	return kgo.NewClient(slices.Concat(opts, identity, extra)...)
+}
+
+func (h *home) openCopier() error {
+	h.copier = copier.New(copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: connectSource, Logger: h.logger})
+	return nil
+}
+
+// migrationSource implements copier.Options.Source.
+func (h *home) migrationSource(key string) (source migrate.Source, found bool) {
+	from := h.catalog
+	if h.share.Number > 0 {
+		from = h.front.catalog // Only volume 0 stores secrets.
+	}
+	text, found := from.Entries(catalog.TableSources)[key]
+	found = found && json.Unmarshal([]byte(text), &source) == nil
+	return source, found
+}
+
+// openManager must precede startBackground, and the first request to handlers. Both arguments use the home's catalog.
+func (h *home) openManager(a *access, handlers *broker.Broker) {
+	target := survey.Target{
+		ACLs: a.rules, AddACLs: handlers.AddCopiedACLs, AddQuotas: handlers.AddCopiedQuotas,
+		HasUser: func(name string) bool { return len(a.logins.Iterations(name)) > 0 },
+		Topics: func() (names []string) {
+			for _, t := range h.catalog.Topics() {
+				names = append(names, t.Name)
+			}
+			return names
+		},
+	}
+	h.manager = manager.New(manager.Options{
+		Catalog: h.catalog, Volumes: migrationVolumes{h}, Access: target, Connect: connectSource,
+		FreeBytes: h.freeBytes, Metrics: h.metrics.Migration, Logger: h.logger,
+	})
+}
+
+// freeBytes implements manager.Options.FreeBytes. The disk of a cluster's broker is only a cache.
+func (h *home) freeBytes() (bytes int64, known bool) {
+	if h.volume != nil {
+		return 0, false
+	}
+	free, err := h.fs.FreeBytes(h.dir)
+	return max(free-max(freeBytesMin(h.config), 0), 0), err == nil
+}
+
+// serveMigration implements broker.Home.Migrate.
+func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.Request) *migrate.Response {
+	if r.Operation == migrate.Check || r.Operation == migrate.Start {
+		if err := h.checkCanCopy(); err != nil {
+			return &migrate.Response{Error: err.Error()}
+		}
+	}
+	resp := h.manager.Serve(ctx, principal, r)
+	if ctx.Err() != nil {
+		return &migrate.Response{Error: "the controller is stopping", Retry: true}
+	}
+	return resp
+}
+
+// checkCanCopy returns an error if a broker of the cluster might not support the catalog's format for copies.
+func (h *home) checkCanCopy() error {
+	switch {
+	case h.volume == nil:
+		return nil
+	case h.front == nil:
+		return errors.New("the cluster's store is at level 1, which cannot hold copied topics; first run `ottla cluster upgrade`")
+	}
+	for _, other := range h.front.view.Others() {
+		if !other.Copies && !other.Offline {
+			return fmt.Errorf("broker %d runs an older version, which would stop when a copy starts; upgrade all brokers first", other.ID)
+		}
+	}
+	return nil
+}
+
+// copyOf implements coordinator.Options.CopyOf.
+func (h *home) copyOf(topic string) coordinator.TopicCopy {
+	t, found := h.catalog.Topic(topic)
+	if !found {
+		return coordinator.TopicCopy{}
+	}
+	var record migrate.Record
+	if !t.Import.ReadOnly && t.Import.Record != "" {
+		_ = json.Unmarshal([]byte(t.Import.Record), &record) // Without a valid record, the usual retention applies.
+	}
+	return coordinator.TopicCopy{Running: t.Import.ReadOnly, Ended: record.Ended}
+}

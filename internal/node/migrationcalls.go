@@ -1,0 +1,166 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ottla/internal/catalog"
+	"ottla/internal/cluster/layout"
+	"ottla/internal/coordinator"
+	"ottla/internal/migrate"
+	"ottla/internal/migrate/manager"
+	"ottla/internal/partition"
+)
+
+// This file has the calls that the manager of copies makes to the volumes.
+
+const (
+	// reportBytesMax allows for 100,000 partitions, each with 400 bytes and a problem of 2,000.
+	reportBytesMax = 256 << 20
+	// topicIDsBytesMax allows for all topics that can be copied. An id takes at most 66 bytes as JSON.
+	topicIDsBytesMax = 70 * catalog.ImportsMax
+	// advanceOffsetsMax is the maximum number of offsets in one call. Even with the longest metadata, they fit into
+	// advanceBytesMax.
+	advanceOffsetsMax, advanceBytesMax = 1000, 48 << 20
+	// migrationCallTimeout allows for catalogWaitMax and a few commits. verifyTimeout also covers reads of the source.
+	migrationCallTimeout, verifyTimeout = 15 * time.Second, 10 * time.Minute
+)
+
+var (
+	progressCall = newHomeCall("migrate-progress", callLimits{1 << 10, reportBytesMax, migrationCallTimeout},
+		func(ctx context.Context, h *home, _ *struct{}) (*volumeReport, error) {
+			return h.report(ctx, h.copier.Progress())
+		})
+	verifyCall = newHomeCall("migrate-verify", callLimits{topicIDsBytesMax, reportBytesMax, verifyTimeout},
+		func(ctx context.Context, h *home, topics *[][16]byte) (*volumeReport, error) {
+			return h.report(ctx, h.copier.Verify(ctx, *topics))
+		})
+	advanceCall = newHomeCall("migrate-offsets", callLimits{advanceBytesMax, 1 << 10, migrationCallTimeout}, serveAdvance)
+)
+
+// handleMigrationCalls serves these calls for all homes.
+func (c *clusterFront) handleMigrationCalls() {
+	progressCall.handle(c)
+	verifyCall.handle(c)
+	advanceCall.handle(c)
+}
+
+// volumeReport is the progress of the copies in one volume.
+type volumeReport struct {
+	Share      layout.Share       `json:"share"`
+	Partitions []migrate.Progress `json:"partitions"`
+}
+
+// report checks ownership after the progress was read. A later owner may have copied more, or lack the catalog's step.
+func (h *home) report(ctx context.Context, partitions []migrate.Progress) (*volumeReport, error) {
+	if err := h.checkOwnership(ctx); err != nil {
+		return nil, err
+	}
+	return &volumeReport{h.share, partitions}, nil
+}
+
+// migrationVolumes implements manager.Volumes in the home of volume 0.
+type migrationVolumes struct{ h *home }
+
+// Progress implements manager.Volumes.
+func (v migrationVolumes) Progress(ctx context.Context) ([]migrate.Progress, error) {
+	return gatherReports(v.numbers(), func(number uint64) (*volumeReport, error) {
+		return progressCall.do(ctx, v.h, number, &struct{}{})
+	})
+}
+
+// Verify implements manager.Volumes.
+func (v migrationVolumes) Verify(ctx context.Context, topics [][16]byte) ([]migrate.Progress, error) {
+	return gatherReports(v.numbers(), func(number uint64) (*volumeReport, error) {
+		return verifyCall.do(ctx, v.h, number, &topics)
+	})
+}
+
+// numbers returns the known volumes. With any modulus, a volume has the partition whose number equals its own.
+func (v migrationVolumes) numbers() []uint64 {
+	numbers := []uint64{0}
+	if v.h.front != nil {
+		for _, slot := range v.h.front.follower.Layout().Slots {
+			numbers = append(numbers, uint64(slot.Number))
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// gatherReports calls the volumes in parallel. It returns the reports that it has received, and an error unless their
+// shares cover all partitions: the caller does not know the children of a recent split.
+func gatherReports(volumes []uint64, call func(number uint64) (*volumeReport, error)) (all []migrate.Progress, err error) {
+	reports, errs := make([]*volumeReport, len(volumes)), make([]error, len(volumes))
+	var calls sync.WaitGroup
+	for i, number := range volumes {
+		calls.Go(func() { reports[i], errs[i] = call(number) })
+	}
+	calls.Wait()
+	slots := uint32(1)
+	for i, r := range reports {
+		if errs[i] != nil {
+			err = cmp.Or(err, fmt.Errorf("volume %d: %w", volumes[i], errs[i]))
+			continue
+		}
+		all, slots = append(all, r.Partitions...), max(slots, r.Share.Modulus)
+	}
+	for slot := uint64(0); err == nil && slot < uint64(slots); slot++ {
+		if !slices.ContainsFunc(reports, func(r *volumeReport) bool { return r.Share.Has(slot) }) {
+			err = fmt.Errorf("volume %d: %w", slot, errNoOwner)
+		}
+	}
+	return all, err
+}
+
+type advanceRequest struct {
+	Group   []byte           `json:"group"` // JSON would alter a string that is not valid UTF-8
+	Offsets []migrate.Offset `json:"offsets"`
+}
+
+type advanceResponse struct {
+	InUse bool `json:"in_use,omitempty"`
+}
+
+// AdvanceOffsets implements manager.Volumes.
+func (v migrationVolumes) AdvanceOffsets(ctx context.Context, group string, offsets []migrate.Offset) error {
+	if err := v.h.groups.EnsureTopic(); err != nil {
+		return fmt.Errorf("failed to create %s: %w", coordinator.Topic, err)
+	}
+	t, found := v.h.catalog.Topic(coordinator.Topic)
+	if !found {
+		return fmt.Errorf("%s was deleted", coordinator.Topic)
+	}
+	number := t.Number(partition.ForName(group, int32(t.PartitionCount())))
+	for chunk := range slices.Chunk(offsets, advanceOffsetsMax) {
+		switch resp, err := advanceCall.do(ctx, v.h, number, &advanceRequest{[]byte(group), chunk}); {
+		case err != nil:
+			return err
+		case resp.InUse:
+			return manager.ErrGroupInUse
+		}
+	}
+	return nil
+}
+
+func serveAdvance(ctx context.Context, h *home, r *advanceRequest) (*advanceResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, migrationCallTimeout) // A call within one home has no other limit.
+	defer cancel()
+	offsets := make([]coordinator.CopiedOffset, len(r.Offsets))
+	for i, o := range r.Offsets {
+		offsets[i] = coordinator.CopiedOffset(o)
+	}
+	err := h.groups.AdvanceOffsets(ctx, string(r.Group), offsets)
+	if errors.Is(err, coordinator.ErrGroupInUse) {
+		return &advanceResponse{InUse: true}, h.checkOwnership(ctx) // The members may have left a later owner.
+	}
+	return &advanceResponse{}, err
+}
+
+// SkipProducerIDs implements manager.Volumes.
+func (v migrationVolumes) SkipProducerIDs(highest int64) error { return v.h.ids.SkipPast(highest) }
