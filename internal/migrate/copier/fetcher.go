@@ -15,7 +15,7 @@ import (
 
 const (
 	// quietFailuresMax is how often an error that any change of leaders causes is retried before it is reported.
-	quietFailuresMax = 5
+	quietFailuresMax = 7
 	// oldEpochMax is how long a topic without an id may have an older leader epoch before it counts as recreated.
 	oldEpochMax = 2 * time.Minute
 	// recreateMin is less than the time that it takes to delete a topic, create it, and refill it.

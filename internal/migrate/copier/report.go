@@ -81,9 +81,11 @@ func (c *Copier) Verify(ctx context.Context, topics [][16]byte) []migrate.Progre
 	var out []migrate.Progress
 	for _, p := range selected(pl.all) {
 		err, compared := results[p]
-		if !compared {
+		_, permanent := errors.AsType[divergence](err)
+		switch s := p.get(); {
+		case !compared:
 			err = errNotCopying
-		} else if _, permanent := errors.AsType[divergence](err); permanent {
+		case permanent, err == nil && s.end >= s.source.stable: // The fetcher's last failure may be outdated.
 			p.setProblem(copying, err)
 		}
 		out = append(out, p.progress(err))
