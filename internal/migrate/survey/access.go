@@ -80,7 +80,7 @@ func (c *accessCopy) skipUsers(ctx context.Context) error {
 		if c.to.HasUser != nil && c.to.HasUser(name) {
 			c.skipped.add(kindUser, name, "passwords cannot be read; the user exists here, and keeps its password")
 		} else {
-			c.skipped.add(kindUser, name, "passwords cannot be read; create the user with `ottla user`")
+			c.skipped.add(kindUser, name, "passwords cannot be read; create the user with `ottla user add`")
 		}
 	}
 	return err

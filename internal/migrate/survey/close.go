@@ -22,7 +22,8 @@ func closes(r acl.Rule) bool {
 //
 // A DENY rule is better, because open transactions can still complete. But it is used only for a topic that is known to
 // have ACLs. Any other topic is either used by super users, which ignore the rule, or open to all users through
-// allow.everyone.if.no.acl.found, and then its first rule would lock the readers out.
+// allow.everyone.if.no.acl.found, and then its first rule would lock the readers out. Such a topic gets a size limit
+// of 1, because Ottla takes 0 for no limit.
 func (s *Source) CloseCommands(ctx context.Context, brokers, names []string) (lines []string) {
 	rules, _ := s.rules(ctx) // If they are unknown, the size limit works on any source.
 	ruled, bare := splitByRules(sorted(names), rules)
@@ -38,10 +39,10 @@ func (s *Source) CloseCommands(ctx context.Context, brokers, names []string) (li
 		lines = append(lines, strings.Join(words, " "))
 	}
 	if len(bare) > 0 {
-		lines = append(lines, "# Let open transactions complete first: with this limit, Kafka also rejects their markers.")
+		lines = append(lines, "# Stop transactional producers first: with this limit, Kafka cannot complete their transactions.")
 	}
 	for _, topic := range bare {
-		lines = append(lines, "ottla kafka-configs.sh"+server+" --alter --topic="+phrase.ShellWord(topic)+" --add-config max.message.bytes=0")
+		lines = append(lines, "ottla kafka-configs.sh"+server+" --alter --topic="+phrase.ShellWord(topic)+" --add-config max.message.bytes=1")
 	}
 	return lines
 }
