@@ -93,10 +93,12 @@ func (c *Catalog) importableValue(name, text string) (string, error) {
 	return value, k.checkKept(name, value, c.isShared())
 }
 
-// isClosed reports whether the settings admit no record at all. That is how an operator closes a source for writes.
+// isClosed reports whether the settings admit nothing larger than a transaction marker. That is how an operator closes
+// a source for writes, at a cut-over or as a remedy of the investigation.
 func isClosed(configs map[string]string) bool {
+	const markerBytes = batch.HeaderSize + 17
 	n, err := strconv.Atoi(configs[maxMessageBytes])
-	return err == nil && n <= batch.HeaderSize
+	return err == nil && n <= markerBytes
 }
 
 // followedConfigs returns the next overrides of a copy, unchecked. A nil source means that its settings are unknown.

@@ -226,6 +226,7 @@ func TestImportableConfigs(t *testing.T) {
 		{own: "max.compaction.lag.ms=5", inherited: "min.compaction.lag.ms=9", want: "min.compaction.lag.ms=9", rejected: "max.compaction.lag.ms"},
 		{inherited: "compression.type=brotli", rejected: "compression.type"},
 		{own: "max.message.bytes=0", want: "max.message.bytes=0", rejected: "max.message.bytes"},
+		{own: "max.message.bytes=78", want: "max.message.bytes=78", rejected: "max.message.bytes"},
 	} {
 		got, rejected := c.ImportableConfigs(pairs(x.own), pairs(x.inherited))
 		if !maps.Equal(got, pairs(x.want)) || strings.Join(slices.Sorted(maps.Keys(rejected)), " ") != x.rejected {
