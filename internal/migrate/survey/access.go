@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -75,15 +73,25 @@ func (s *Source) CopyAccess(ctx context.Context, to Target, names []string, grou
 }
 
 func (c *accessCopy) skipUsers(ctx context.Context) error {
-	users, err := kadm.NewClient(c.client).DescribeUserSCRAMs(ctx)
-	for _, name := range slices.Sorted(maps.Keys(users)) {
+	// An empty list means all users, and so does null. But Kafka 4.3 never responds to null if it denies the request.
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	req.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, r := range resp.Results {
+		names = append(names, r.User)
+	}
+	for _, name := range sorted(names) {
 		if c.to.HasUser != nil && c.to.HasUser(name) {
 			c.skipped.add(kindUser, name, "passwords cannot be read; the user exists here, and keeps its password")
 		} else {
 			c.skipped.add(kindUser, name, "passwords cannot be read; create the user with `ottla user add`")
 		}
 	}
-	return err
+	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
 func (c *accessCopy) skipGroupConfigs(ctx context.Context) (first error) {

@@ -1,0 +1,121 @@
+package survey_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"ottla/internal/acl"
+	"ottla/internal/migrate/survey"
+)
+
+func fake(t *testing.T, opts ...kfake.Opt) (*kfake.Cluster, *survey.Source) {
+	c, err := kfake.NewCluster(append(opts, kfake.NumBrokers(1), kfake.SeedTopics(1, "mail"))...)
+	must(t, err)
+	t.Cleanup(c.Close)
+	return c, survey.New(connect(t, c.ListenAddrs()[0], kgo.RequestRetries(1)))
+}
+
+// respond makes the cluster respond to every request of one kind with the result of fill.
+func respond[Req kmsg.Request, Resp kmsg.Response](c *kfake.Cluster, fill func(Req, Resp)) {
+	var kind Req
+	c.ControlKey(kind.Key(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := req.ResponseKind()
+		fill(req.(Req), resp.(Resp))
+		return resp, nil, true
+	})
+}
+
+func wantText(t *testing.T, got any, want string) {
+	t.Helper()
+	if !strings.Contains(fmt.Sprint(got), want) {
+		t.Errorf("got %v, want %q", got, want)
+	}
+}
+
+func TestDeadCoordinatorIsAnError(t *testing.T) {
+	for code, want := range map[int16]string{0: "a group coordinator is down", kerr.TopicAuthorizationFailed.Code: "broker 7 is down"} {
+		c, source := fake(t)
+		host, port, _ := net.SplitHostPort(c.ListenAddrs()[0])
+		number, _ := strconv.Atoi(port)
+		respond(c, func(_ *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+			offline := []kmsg.MetadataResponseTopicPartition{{Leader: -1, Replicas: []int32{7}}}
+			resp.Brokers = []kmsg.MetadataResponseBroker{{Host: host, Port: int32(number)}}
+			resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("__consumer_offsets"), ErrorCode: code, Partitions: offline}, {Topic: new("mail"), Partitions: offline}}
+		})
+		_, _, err := source.Groups(t.Context(), selected)
+		wantText(t, err, want)
+		if ends, err := source.Ends(t.Context(), selected); err == nil && ends["mail"][0].Err == nil {
+			t.Errorf("a partition without a leader has the offsets %v", ends)
+		}
+	}
+}
+
+func TestLoadingCoordinatorIsAnError(t *testing.T) {
+	for _, listCode := range []int16{0, kerr.CoordinatorLoadInProgress.Code} {
+		c, source := fake(t)
+		respond(c, func(_ *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
+			if resp.ErrorCode = listCode; listCode == 0 {
+				resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "g"}}
+			}
+		})
+		respond(c, func(_ *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
+			resp.Groups = []kmsg.OffsetFetchResponseGroup{{Group: "g", ErrorCode: kerr.CoordinatorLoadInProgress.Code}}
+		})
+		_, _, err := source.Groups(t.Context(), selected)
+		wantText(t, err, "COORDINATOR_LOAD_IN_PROGRESS")
+	}
+}
+
+func TestOldKafkaIsRejected(t *testing.T) {
+	_, source := fake(t, kfake.MaxVersions(kversion.V2_7_0()))
+	_, err := source.Cluster(t.Context())
+	wantText(t, err, "older than Kafka 2.8")
+}
+
+func TestSampleFindsBadBatches(t *testing.T) {
+	for magic, want := range map[byte]string{1: "before Kafka 0.11", 2: "corrupt record batch"} {
+		c, source := fake(t)
+		must(t, connect(t, c.ListenAddrs()[0]).ProduceSync(t.Context(), &kgo.Record{Topic: "mail"}).FirstErr())
+		respond(c, func(req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
+			resp.Topics = []kmsg.FetchResponseTopic{{TopicID: req.Topics[0].TopicID,
+				Partitions: []kmsg.FetchResponseTopicPartition{{RecordBatches: []byte{16: magic, 99: 0}}}}}
+		})
+		_, problems, err := source.Sample(t.Context(), []string{"mail"}, 0)
+		must(t, err)
+		wantText(t, problems["mail"], want)
+	}
+}
+
+func TestSourceWithoutAuthorizer(t *testing.T) {
+	c, source := fake(t)
+	respond(c, func(_ *kmsg.DescribeACLsRequest, resp *kmsg.DescribeACLsResponse) {
+		resp.ErrorCode = kerr.SecurityDisabled.Code
+	})
+	for want, here := range map[string]*acl.Authorizer{"neither cluster": nil, "the source has no authorizer": acl.NewAuthorizer(acl.Options{}, nil)} {
+		_, skipped, err := source.CopyAccess(t.Context(), survey.Target{ACLs: here}, selected, nil, false)
+		must(t, err)
+		wantText(t, skipped, want)
+	}
+}
+
+func TestExplain(t *testing.T) {
+	for err, want := range map[error]string{
+		kerr.SaslAuthenticationFailed: "rejected the credentials", &net.OpError{Op: "dial", Err: net.ErrClosed}: "unreachable",
+	} {
+		got := survey.Explain(survey.Explain(err))
+		if !errors.Is(got, err) || strings.Count(got.Error(), want) != 1 {
+			t.Errorf("got %v, want %q once", got, want)
+		}
+	}
+}
