@@ -28,6 +28,11 @@ func kafkaPOM(version string) string {
 	if below(version, 2, 4) { // These versions use ZooKeeper 3.4, which cannot resolve host names on Java 14 and later.
 		artifacts = append(artifacts, "org.apache.zookeeper:zookeeper:3.5.9")
 	}
+	return pomOf(artifacts...)
+}
+
+// pomOf returns a Maven POM that depends on the artifacts, each given as GROUP:NAME:VERSION.
+func pomOf(artifacts ...string) string {
 	tags := func(artifact string) (xml string) {
 		for i, value := range strings.Split(artifact, ":") {
 			xml += fmt.Sprintf("<%[1]s>%[2]s</%[1]s>", []string{"groupId", "artifactId", "version"}[i], value)
@@ -48,6 +53,10 @@ func kafkaPOM(version string) string {
 // KafkaClassPath returns the class path of a version of Kafka. Maven fetches the jars once, into the directory $CACHE,
 // or else into test/compat/.cache of the current module.
 func KafkaClassPath(ctx context.Context, version string) (string, error) {
+	return classPath(ctx, "kafka-"+version, kafkaPOM(version))
+}
+
+func classPath(ctx context.Context, name, project string) (string, error) {
 	cache := os.Getenv("CACHE")
 	if cache == "" {
 		root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "ottla").Output()
@@ -56,8 +65,8 @@ func KafkaClassPath(ctx context.Context, version string) (string, error) {
 		}
 		cache = filepath.Join(strings.TrimSpace(string(root)), "test", "compat", ".cache")
 	}
-	pom := []byte(kafkaPOM(version))
-	jars, err := filepath.Abs(filepath.Join(cache, fmt.Sprintf("kafka-%s-%08x", version, crc32.ChecksumIEEE(pom))))
+	pom := []byte(project)
+	jars, err := filepath.Abs(filepath.Join(cache, fmt.Sprintf("%s-%08x", name, crc32.ChecksumIEEE(pom))))
 	if err != nil {
 		return "", err
 	}
