@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,24 +77,34 @@ func (b *bench) deleteBacklogs(ctx context.Context) (err error) {
 	return err
 }
 
-// fill writes count records. Each partition gets about a megabyte in turn, so that batches are full.
+// fill writes count records.
 func fill(ctx context.Context, k *bed.Broker, topic string, w workload, count int64) error {
-	const turnBytes = 950_000
-	codec, batchBytes := kgo.NoCompression(), 1_000_000
-	if w.codec == "lz4" {
-		codec = kgo.Lz4Compression()
-	}
-	turn := int64(turnBytes / (w.recordBytes + 10))
-	if w.batchBytes > 0 {
-		// Switch partitions after each record, because a request can carry only one batch per partition.
-		batchBytes, turn = w.batchBytes, 1
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(k.Addr), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(int32(batchBytes)), kgo.MaxBufferedRecords(200_000))
+	client, err := newFiller(k, topic, w)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+	return fillWith(ctx, client, w, count)
+}
+
+// newFiller returns a producer for fillWith.
+func newFiller(k *bed.Broker, topic string, w workload, opts ...kgo.Opt) (*kgo.Client, error) {
+	codec := kgo.NoCompression()
+	if w.codec == "lz4" {
+		codec = kgo.Lz4Compression()
+	}
+	return kgo.NewClient(append(opts, kgo.SeedBrokers(k.Addr), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(int32(cmp.Or(w.batchBytes, 1_000_000))), kgo.MaxBufferedRecords(200_000))...)
+}
+
+// fillWith writes count records. Each partition gets about a megabyte in turn, so that batches are full.
+func fillWith(ctx context.Context, client *kgo.Client, w workload, count int64) error {
+	const turnBytes = 950_000
+	turn := int64(turnBytes / (w.recordBytes + 10))
+	if w.batchBytes > 0 {
+		// Switch partitions after each record, because a request can carry only one batch per partition.
+		turn = 1
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	value := bytes.Repeat([]byte("ottla "), w.recordBytes)[:w.recordBytes]

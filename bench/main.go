@@ -57,7 +57,7 @@ func serveNull(ctx context.Context, args []string) error {
 const usage = `Compares Ottla with Apache Kafka, and writes docs/benchmarks.md.
 
   go run ./bench                                       the first two tables: 15 minutes
-  go run ./bench --sections rest                       all others but 100m: 45 minutes
+  go run ./bench --sections rest                       all others but 100m: 50 minutes
   go run ./bench --profile "100 B"                     a CPU profile of Ottla for the matching rows of the first table
   go run ./bench --sections first --before bin/ottla   another build of Ottla as well
   go run ./bench --only Java --before bin/ottla        only the two builds, and only the matching rows

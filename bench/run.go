@@ -24,6 +24,8 @@ type section struct {
 	// restart. Otherwise the brokers keep running from one section to the next, and only one is under load at a time.
 	fresh   bool
 	options bed.Options
+	// setUp, if not nil, is called once for each broker. The section then shares no broker with other sections.
+	setUp func(context.Context, *bed.Broker) error
 }
 
 // row is a named load in a section.
@@ -66,6 +68,10 @@ func (b *bench) measure(ctx context.Context, s section) error {
 		rounds = 1
 		b.discard()
 	}
+	if s.setUp != nil {
+		b.discard()
+		defer b.discard()
+	}
 	for round := 1; round <= rounds; round++ {
 		for _, r := range s.rows {
 			kinds := slices.Clone(s.brokers)
@@ -89,11 +95,15 @@ func (b *bench) measure(ctx context.Context, s section) error {
 }
 
 func (b *bench) measureOne(ctx context.Context, s section, r row, kind results.Broker, round int) error {
+	isNew := b.running[kind] == nil
 	k, err := b.broker(ctx, kind, s.options)
+	if err == nil && isNew && s.setUp != nil {
+		err = s.setUp(ctx, k)
+	}
 	if err != nil {
 		return err
 	}
-	if kind.IsKafka() && round == 1 && !s.fresh && !b.quick && !r.idle {
+	if (kind.IsKafka() || kind == results.MirrorMaker) && round == 1 && !s.fresh && !b.quick && !r.idle {
 		if err := b.warm(ctx, s, r, k); err != nil {
 			return err
 		}

@@ -38,7 +38,7 @@ var headSections = []string{firstSection, onDiskSection}
 
 // sections returns all sections of the benchmark, in the order in which the report shows them.
 func (b *bench) sections() []section {
-	return slices.Concat(b.firstSections(), b.workloadSections(), b.coordinatorSections(), b.memorySections())
+	return slices.Concat(b.firstSections(), b.workloadSections(), b.coordinatorSections(), b.migrateSections(), b.memorySections())
 }
 
 // The base workloads. The functions below derive variants from them.

@@ -86,6 +86,9 @@ func (b *Bed) Close() error { return os.RemoveAll(b.work) }
 
 func (b *Bed) program(name string) string { return filepath.Join(b.work, name) }
 
+// Ottla returns the path of the binary that Prepare has built.
+func (b *Bed) Ottla() string { return b.program("ottla") }
+
 // File names a new file of this run.
 func (b *Bed) File(name string) string {
 	b.files++

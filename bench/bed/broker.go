@@ -56,6 +56,8 @@ func Setup() []results.Setting {
 		{Name: "Kafka's JVM", Value: strings.Join(jvm(kafkaHeap), " ")},
 		{Name: "Kafka with fsync", Value: each},
 		{Name: "Ottla without fsync", Value: never},
+		{Name: "MirrorMaker 2", Value: strings.Join(mirrorTuning, " ")},
+		{Name: "MirrorMaker's JVM", Value: strings.Join(harness.MirrorMakerJVM, " ")},
 	}
 }
 
@@ -77,6 +79,7 @@ type Broker struct {
 	kafka   *harness.Kafka // nil for other kinds
 	launch  func(context.Context) (*harness.Process, error)
 	process *harness.Process // of the last start
+	mirror  *harness.Process // the MirrorMaker that writes to this broker, or nil
 }
 
 // NewBroker makes a broker with an empty data directory, and starts it.
@@ -187,6 +190,9 @@ func (k *Broker) Stop(ctx context.Context) error {
 
 // Kill ends the process as a crash does.
 func (k *Broker) Kill() {
+	if k.mirror != nil {
+		k.mirror.Kill()
+	}
 	if k.process != nil {
 		k.process.Kill()
 	}
@@ -198,8 +204,8 @@ func (k *Broker) Discard() error {
 	return os.RemoveAll(k.Data)
 }
 
-// PID is the id of the process.
-func (k *Broker) PID() int { return k.process.Pid() }
+// PID returns the id of the measured process: the broker's MirrorMaker if it has one, or else the broker.
+func (k *Broker) PID() int { return cmp.Or(k.mirror, k.process).Pid() }
 
 // Usage is the processor time that the process has taken, in steps of 10 ms, and its resident memory.
 func (k *Broker) Usage() (measure.Process, error) { return measure.ReadProcess(k.PID()) }

@@ -94,7 +94,9 @@ func (k *Broker) CacheTopic(topic string) error {
 	}
 	for _, name := range slices.Repeat(segments, 2) {
 		f, err := os.Open(name)
-		if err != nil {
+		if errors.Is(err, os.ErrNotExist) {
+			continue // Retention has deleted the segment.
+		} else if err != nil {
 			return err
 		}
 		_, err = io.Copy(io.Discard, f)

@@ -50,6 +50,14 @@ func (t *Table) Measured() string {
 	return day + ", commit " + cmp.Or(t.Commit, t.Run.Commit) + ", " + in
 }
 
+// Rival returns the name of the program that the table compares Ottla with.
+func (t *Table) Rival() string {
+	if slices.ContainsFunc(t.samples, func(s results.Sample) bool { return s.Broker == results.MirrorMaker }) {
+		return "MirrorMaker"
+	}
+	return "Kafka"
+}
+
 // WarmUp lists, for each row of the table, how long Kafka's warm-up took.
 func (t *Table) WarmUp() string {
 	var rows []string
@@ -66,7 +74,7 @@ func (t *Table) WarmUp() string {
 	}
 	for i, row := range rows {
 		rows[i] = fmt.Sprintf("%.0f", seconds[row])
-		if unsettled[row][results.Kafka] || unsettled[row][results.KafkaFsync] {
+		if unsettled[row][results.Kafka] || unsettled[row][results.KafkaFsync] || unsettled[row][results.MirrorMaker] {
 			rows[i] += " (not settled)"
 		}
 	}
@@ -99,6 +107,7 @@ var columns = []struct {
 }{
 	{results.Kafka, "Kafka"},
 	{results.KafkaFsync, "Kafka, fsync"},
+	{results.MirrorMaker, "MirrorMaker 2"},
 	{results.OttlaBefore, "Ottla before, no fsync"},
 	{results.OttlaNoFsync, "Ottla, no fsync"},
 	{results.OttlaBeforeFsync, "Ottla before"},
@@ -115,6 +124,7 @@ var comparisons = []struct {
 	{"neither fsyncs", results.Kafka, results.OttlaNoFsync},
 	{"both fsync", results.KafkaFsync, results.Ottla},
 	{"as shipped", results.Kafka, results.Ottla},
+	{"times better", results.MirrorMaker, results.Ottla},
 }
 
 // line is one printed line of a table. It shows one metric of one load.

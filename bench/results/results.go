@@ -18,6 +18,7 @@ const (
 	OttlaNoFsync     Broker = "ottla-nofsync"      // told to answer before its records are on disk
 	OttlaBefore      Broker = "ottla-before"       // another build of Ottla, told the same
 	OttlaBeforeFsync Broker = "ottla-before-fsync" // that build as shipped
+	MirrorMaker      Broker = "mirrormaker"        // MirrorMaker 2, which writes to an Ottla as shipped
 	Null             Broker = "null"               // answers and keeps nothing: what the client can do
 	NullDisk         Broker = "null-disk"          // answers when the request is on disk: what client and disk can do
 )
