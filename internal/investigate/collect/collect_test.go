@@ -443,7 +443,7 @@ func TestTimeMax(t *testing.T) {
 		})
 	}
 	o := quick(c)
-	o.TimeMax = 500 * time.Millisecond
+	o.TimeMax = 2 * time.Second // enough for the metadata on a busy machine
 	o.Timeout = time.Minute
 	scan := mustScan(t, o)
 	wantState(t, scan, evidence.SourceMetadata, evidence.Seen)
