@@ -13,6 +13,7 @@ import (
 	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/migrate/copier"
 )
 
 // clusterFront is the front of a broker at level 2. It lives as long as the process, serves clients from a copy of the
@@ -28,6 +29,8 @@ type clusterFront struct {
 	holdings  *holdings
 	control   atomic.Pointer[control.Controller] // nil unless this broker is the controller
 	fail      context.CancelCauseFunc            // shuts the broker down with an error
+
+	copyMemory *copier.Memory // shared by the copiers of all homes
 }
 
 // runLevel2 runs the broker until ctx is cancelled.
@@ -36,7 +39,7 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	defer fail(nil)
 	m := s.memberOptions(2)
 	m.Volume.Budget = volume.NewBudget()
-	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume)}
+	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume), copyMemory: copier.NewMemory()}
 	m.OwnerLeaves = func() bool { return c.follower.Abandoned() }
 	m.Describe = func() member.Entry {
 		e := s.describe()

@@ -40,7 +40,11 @@ func connectSource(c migrate.Connection, extra ...kgo.Opt) (*kgo.Client, error) 
 }
 
 func (h *home) openCopier() error {
-	h.copier = copier.New(copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: connectSource, Logger: h.logger})
+	o := copier.Options{Catalog: h.catalog, Source: h.migrationSource, Connect: connectSource, Logger: h.logger}
+	if h.front != nil {
+		o.Memory = h.front.copyMemory
+	}
+	h.copier = copier.New(o)
 	return nil
 }
 
