@@ -18,8 +18,11 @@ import (
 // between a client's request and the disk. Their tests are run together with those of package sim, which tests the
 // whole broker on a crashing disk.
 var (
-	rewritten = []string{"journal", "seglog", "partition", "pidstore", "statelog", "coordinator", "transactor", "sharestate", "catalog", "cluster/volume", "cluster/member"}
-	tested    = append([]string{"sim"}, rewritten...)
+	rewritten = []string{
+		"journal", "seglog", "partition", "pidstore", "statelog", "coordinator", "transactor", "sharestate", "catalog",
+		"cluster/volume", "cluster/member", "migrate/copier", "migrate/manager",
+	}
+	tested = append([]string{"sim"}, rewritten...)
 )
 
 // mainFile is added to each tested package. After a failure, it prints the last disk operations.
@@ -141,8 +144,8 @@ func (o *overlay) build(root string, args, packages []string) error {
 }
 
 // faultWords matches test files that crash a disk, inject disk faults, or use a shared store. It matches all of
-// packages sim and sharestate, whose tests do so through helpers.
-var faultWords = regexp.MustCompile(`^package (sim|sharestate)\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
+// packages sim, sharestate, copier and manager, whose tests do so through helpers.
+var faultWords = regexp.MustCompile(`^package (sim|sharestate|copier|manager)\b|\bdisk\.NewFaults\b|\.CrashClone\b|\.KillClone\b|\bobjects\.NewMem\b`)
 
 // canaries matches the names of tests that crash a deliberately unreliable disk repeatedly, and expect to detect
 // damage. They are skipped, because such a disk does no harm under some goroutine schedules.
