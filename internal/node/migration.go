@@ -19,8 +19,8 @@ import (
 	"ottla/internal/migrate/survey"
 )
 
-// Each home runs a copier for `ottla migrate`, and that of volume 0 also the manager. Both are background tasks, so they
-// stop before the catalog and the logs close.
+// Each home runs a copier for `ottla migrate`, and that of volume 0 also the manager. Both are background tasks, so
+// they stop before the catalog and the logs close.
 
 // migrateClientID identifies this broker to a source, for its quotas and logs.
 const migrateClientID = "ottla-migrate"
@@ -93,11 +93,7 @@ func (h *home) serveMigration(ctx context.Context, principal string, r *migrate.
 			return &migrate.Response{Error: err.Error()}
 		}
 	}
-	resp := h.manager.Serve(ctx, principal, r)
-	if ctx.Err() != nil {
-		return &migrate.Response{Error: "the controller is stopping", Retry: true}
-	}
-	return resp
+	return h.manager.Serve(ctx, principal, r)
 }
 
 // checkCanCopy returns an error if a broker of the cluster might not support the catalog's format for copies.
