@@ -15,7 +15,7 @@ import (
 	"ottla/internal/wire"
 )
 
-// The requests of `ottla migrate` arrive in a tagged field; see migrate.Tag. They may hold secrets, and are never logged.
+// The requests of `ottla migrate` arrive in a tagged field; see migrate.Tag. They hold secrets: never log them.
 
 // migrationBytesMax limits the JSON of a request, whose decoded form is not charged to the server's memory budget.
 const migrationBytesMax = 1 << 20
@@ -59,7 +59,7 @@ func (b *Broker) handleMigration(r *wire.Request, content []byte) wire.Reply {
 // decodeMigration rejects unknown fields, because to ignore a newer command's option might do what it should prevent.
 func decodeMigration(content []byte) (*migrate.Request, error) {
 	if len(content) > migrationBytesMax {
-		return nil, fmt.Errorf("it exceeds %d bytes", migrationBytesMax)
+		return nil, fmt.Errorf("the JSON exceeds %d bytes", migrationBytesMax)
 	}
 	req, d := new(migrate.Request), json.NewDecoder(bytes.NewReader(content))
 	d.DisallowUnknownFields()
@@ -67,7 +67,7 @@ func decodeMigration(content []byte) (*migrate.Request, error) {
 		return nil, err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("data follows its JSON")
+		return nil, errors.New("data follows the JSON")
 	}
 	return req, nil
 }
@@ -81,7 +81,7 @@ func (b *Broker) serveMigration(ctx context.Context, r *wire.Request, req *migra
 		return &migrate.Response{Error: fmt.Sprintf("%s is not authorized: this needs the permission %s on the cluster",
 			r.Session.Principal, acl.OperationName(needs))}
 	}
-	if needs == opDescribe && b.o.Rules != nil {
+	if !b.allowed(r, opAlter, ofCluster, acl.ClusterName) { // With ALTER, the other operations show all names.
 		rules, requester := b.o.Rules, requesterOf(r) // The operation may outlive r.
 		req.Hides = func(t kmsg.ACLResourceType, name string) bool { return !rules.Allowed(requester, opDescribe, t, name) }
 	}

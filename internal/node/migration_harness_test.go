@@ -143,7 +143,7 @@ func (s *side) sendFirstBatch(producer int64) (offset int64, err error) {
 	s.must(err)
 	raw, err := batch.Build(nil, batch.Header{ProducerID: producer}, 0, []batch.Record{{Key: []byte("once"), Timestamp: time.Now().UnixMilli()}})
 	s.must(err)
-	req := &kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: mail, TopicID: topics[mail].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}},
 	}}
 	resp, err := req.RequestWith(s.ctx, s)

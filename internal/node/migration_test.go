@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"ottla/internal/catalog"
@@ -154,6 +156,43 @@ func TestMigrationLeavesNoSecret(t *testing.T) {
 	}
 }
 
+func TestMigrationStatusHidesNames(t *testing.T) {
+	t.Parallel()
+	source := newSide(t, start(t, disk.NewMem(), fewShards()...).Addr())
+	source.create(nil)
+	_, err := source.admin.CreateTopic(source.ctx, 1, -1, nil, "hidden")
+	source.must(err)
+	to := start(t, disk.NewMem(), fewShards("listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "super.users=User:ANONYMOUS",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "sasl.enabled.mechanisms=PLAIN",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bob="b";`)...)
+	operator, bob := newSide(t, to.Addr()), newSide(t, to.Addrs()[1], kgo.SASL(plain.Auth{User: "bob", Pass: "b"}.AsMechanism()))
+	bob.migrate(migrate.Status, nil, "on the cluster")
+	describe := kadm.NewACLs().Allow("User:bob").Clusters().Topics(mail).Groups("shown").Operations(kadm.OpDescribe)
+	_, err = operator.admin.CreateACLs(operator.ctx, describe.ResourcePatternType(kadm.ACLPatternLiteral))
+	operator.must(err)
+	bob.migrate(migrate.Start, source.connection(), "on the cluster")
+	for _, group := range []string{"shown", "hidden"} { // The status lists them, because they are in use.
+		source.must(source.admin.CommitAllOffsets(source.ctx, group, kadm.OffsetsList{{Topic: mail}}.Offsets()))
+		join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		join.Group, join.MemberID, join.RebalanceTimeoutMillis = group, "member", 1000
+		join.SubscribedTopicNames, join.Topics = []string{mail}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		joined, err := join.RequestWith(operator.ctx, operator)
+		operator.must(err)
+		operator.must(kerr.ErrorForCode(joined.ErrorCode))
+	}
+	do := func(s *side, r migrate.Request) string {
+		resp, err := migrate.Do(s.ctx, s.Client, r, nil)
+		s.must(err)
+		return fmt.Sprint(resp)
+	}
+	do(operator, migrate.Request{Operation: migrate.Start, Topics: []string{".*"}, Source: source.connection()})
+	status := migrate.Request{Operation: migrate.Status}
+	poll(t, "the skipped groups", func() bool { return strings.Contains(do(operator, status), "{group hidden") })
+	if got := do(bob, status); strings.Contains(got, "hidden") || !strings.Contains(got, "{"+mail) || !strings.Contains(got, "{group shown") {
+		t.Errorf("got %s", got)
+	}
+}
+
 // joinCluster starts a broker of a cluster, and returns when it accepts clients.
 func joinCluster(t *testing.T, store string) (s *side, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -230,7 +269,10 @@ func TestMigrationNeedsUpgrade(t *testing.T) {
 		}
 		store, _, err := objects.Open(dir)
 		target.must(err)
-		older := member.Entry{Format: 1, ID: 9, State: member.StandsBy, Formats: 2, Level: 2, Splits: true, Address: freeAddress(t)}
+		port, err := net.Listen("tcp", "127.0.0.1:0")
+		target.must(err)
+		defer port.Close()
+		older := member.Entry{Format: 1, ID: 9, State: member.StandsBy, Formats: 2, Level: 2, Splits: true, Address: port.Addr().String()}
 		poll(t, "the refusal", func() bool {
 			older.Beat++
 			entry, err := json.Marshal(older)

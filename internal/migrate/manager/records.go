@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"ottla/internal/catalog"
 	"ottla/internal/migrate"
 )
@@ -49,7 +51,9 @@ func (m *Manager) copies() (all copies) {
 
 // selected returns the copies that a job's patterns match, and an error if a pattern matches none.
 func (m *Manager) selected(j *job) (copies, error) {
-	cs := filter(m.copies(), func(c topicCopy) bool { return j.patterns.match(c.Name) })
+	cs := filter(m.copies(), func(c topicCopy) bool {
+		return j.patterns.match(c.Name) && (j.request.Hides == nil || !j.request.Hides(kmsg.ACLResourceTypeTopic, c.Name))
+	})
 	return cs, j.patterns.require(cs.names(), "copied topic")
 }
 

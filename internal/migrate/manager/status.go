@@ -6,8 +6,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ottla/internal/migrate"
 	"ottla/internal/migrate/survey"
@@ -23,10 +26,37 @@ func (m *Manager) status(ctx context.Context, j *job) error {
 		return err
 	}
 	cs = m.report(ctx, j, cs)
+	if j.request.Hides != nil {
+		restrict(&j.result, j.request.Hides)
+	}
 	if !j.request.Local {
 		m.lookBack(ctx, j, cs.in(migrate.Finished))
 	}
 	return nil
+}
+
+// restrict removes those parts of a report that may name a hidden topic or group. Its topics must all be visible.
+func restrict(r *migrate.Response, hides func(kmsg.ACLResourceType, string) bool) {
+	const details = "to see the details, you need the permission ALTER on the cluster"
+	shown := map[string]bool{}
+	for i, t := range r.Topics {
+		shown[t.Name] = true
+		if t.State == migrate.Closing && t.Problem != "" { // The cause may be a group, or a topic of the same decision.
+			r.Topics[i].Problem = "the copy cannot end yet; " + details
+		}
+	}
+	if len(r.Warnings) > 0 {
+		r.Warnings = []string{"the committed offsets are not up to date; " + details}
+	}
+	all := len(r.Skipped)
+	r.Skipped = filter(r.Skipped, func(item migrate.Item) bool {
+		topic, _, _ := strings.Cut(item.Name, ":")
+		isOneGroup := item.Kind == "group" && !strings.Contains(item.Name, " ") // An item may list several.
+		return item.Kind == "setting" && shown[topic] || isOneGroup && !hides(kmsg.ACLResourceTypeGroup, item.Name)
+	})
+	if len(r.Skipped) < all {
+		r.Skipped = append(r.Skipped, migrate.Item{Kind: "group", Name: "(other items)", Reason: details})
+	}
 }
 
 // report adds the state of the copies to a job's result, and returns that state. It contacts no source.
