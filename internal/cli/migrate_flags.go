@@ -188,7 +188,7 @@ func (m *migration) command(operation migrate.Operation, names ...string) string
 
 func (m *migration) targetWords() string { return m.words("-b", "--config", "-X") }
 
-// words repeats the flags under the given names, for a command that the user pastes. It omits values that may be secret.
+// words repeats the flags under the given names, for a command that the user pastes. It omits possible secrets.
 func (f *connectionFlags) words(bootstrap, config, set string) (line string) {
 	if strings.Contains(f.bootstrap, "@") {
 		line += " " + bootstrap + " ..."
