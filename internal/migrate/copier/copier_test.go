@@ -45,6 +45,18 @@ func TestCopy(t *testing.T) {
 	}
 }
 
+func TestRedirectionIsNoHole(t *testing.T) {
+	scenario(t, "replica selector", 1, func(r *rig) {
+		r.redirects = true
+		r.src.add(plain(0, 2), plain(2, 2))
+		r.start()
+		r.expect("0 [0 2] 4", "")
+		r.edit(func() { r.src.replace(plain(0, 2), sized(2, 2, 9)) })
+		r.verify()
+		r.expect("0 [0 2] 4", "diverged: differs")
+	})
+}
+
 func TestLogStart(t *testing.T) {
 	scenario(t, "moves", 1, func(r *rig) {
 		r.src.add(plain(10, 5), plain(15, 5))

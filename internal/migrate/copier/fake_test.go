@@ -30,6 +30,7 @@ type fake struct {
 	logs      []*fakeLog
 	topicErr  int16
 	throttled bool
+	redirects bool           // a replica selector sends consumers to a follower
 	frozen    map[int32]bool // brokers that do not respond to fetches
 	requests  int
 	fetches   int
@@ -177,6 +178,8 @@ func (f *fake) fetch(req *kmsg.FetchRequest, broker int32) kmsg.Response {
 			p.LastStableOffset = p.HighWatermark - l.unstable
 			if f.throttled {
 				resp.ThrottleMillis = 100
+			} else if f.redirects && req.Version >= 11 {
+				p.PreferredReadReplica = broker + 1
 			} else if want.FetchOffset >= l.localStart {
 				end := p.HighWatermark - int64(req.IsolationLevel)*l.unstable
 				p.RecordBatches = l.read(want.FetchOffset, end, int(min(max(left, 0), want.PartitionMaxBytes)), left == req.MaxBytes)

@@ -53,7 +53,7 @@ func (r *read) parse(limit int64) (batches []batch.Batch, err error) {
 //
 //   - The partition is alone in the request, so no size limit applies to its first batch.
 //   - The same leader reported the stable offset before this request, so the batches cannot have arrived after it.
-//   - The response is not throttled; see fetch.
+//   - The response is neither throttled nor redirected; see fetch.
 //   - The offset is not in tiered storage.
 func (l *link) peek(ctx context.Context, earlier *read, offset int64, bytes int) ([]batch.Batch, error) {
 	r := &read{route: earlier.route, offset: offset, bytes: bytes}

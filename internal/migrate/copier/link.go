@@ -20,6 +20,7 @@ const (
 	earliestLocal        int64 = -4 // the first offset that is not only in tiered storage
 	earliestLocalVersion       = 8
 	fetchByNameVersion         = 12 // the last one without topic ids
+	fetchLeaderVersion         = 10 // the last one that a leader cannot redirect to a follower
 )
 
 // tieredWaitMillis is the time that a source may take to read tiered storage. No fetch waits for new records, because
@@ -35,6 +36,7 @@ type link struct {
 
 	throttled time.Time   // the source wants no fetch before this time
 	byName    bool        // the last fetch had no topic ids
+	redirects bool        // the source has a replica selector that prefers a follower
 	release   func()      // non-nil while Memory is reserved
 	large     *kgo.Client // non-nil while the link may read large responses
 }
@@ -62,16 +64,36 @@ func (r *read) observe() {
 	})
 }
 
-// namedFetch is a fetch for topics without ids, which even a broker that supports ids can have.
-type namedFetch struct{ *kmsg.FetchRequest }
+// olderFetch is a fetch with a limited version.
+type olderFetch struct {
+	*kmsg.FetchRequest
+	versionMax int16
+}
 
-func (namedFetch) MaxVersion() int16 { return fetchByNameVersion }
+func (f olderFetch) MaxVersion() int16 { return f.versionMax }
+
+// isRedirected reports whether a leader has named a follower to read from. It then sends valid offsets without records,
+// which would pass as a hole.
+func isRedirected(resp *kmsg.FetchResponse) bool {
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			if t.Partitions[i].PreferredReadReplica >= 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // fetch sets the results of the reads. It reserves Memory, which the caller must free when it has dropped the data.
 func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 	pause(ctx, time.Until(l.throttled))
 	sent := time.Now()
-	resp, err := l.send(ctx, fetchRequest(isolation, l.limiter.fetchBytes(), reads))
+	resp, err := l.send(ctx, l.fetchRequest(isolation, reads))
+	if err == nil && isRedirected(resp) {
+		l.redirects = true
+		resp, err = l.send(ctx, l.fetchRequest(isolation, reads))
+	}
 	if err == nil {
 		err = sourceError(resp.ErrorCode)
 	}
@@ -110,8 +132,8 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 }
 
 // fetchRequest keeps the order of the reads, in which the source fills the response.
-func fetchRequest(isolation int8, bytes int, reads []*read) kmsg.Request {
-	req, hasIDs := kmsg.NewPtrFetchRequest(), true
+func (l *link) fetchRequest(isolation int8, reads []*read) kmsg.Request {
+	req, bytes, hasIDs := kmsg.NewPtrFetchRequest(), l.limiter.fetchBytes(), true
 	req.ReplicaID, req.SessionEpoch = -1, -1
 	req.IsolationLevel, req.MaxBytes, req.MaxWaitMillis = isolation, int32(bytes), tieredWaitMillis
 	for i, r := range reads {
@@ -125,8 +147,11 @@ func fetchRequest(isolation int8, bytes int, reads []*read) kmsg.Request {
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, p)
 	}
-	if !hasIDs {
-		return namedFetch{req}
+	switch {
+	case l.redirects:
+		return olderFetch{req, fetchLeaderVersion}
+	case !hasIDs: // Even a broker that supports ids can have topics without one.
+		return olderFetch{req, fetchByNameVersion}
 	}
 	return req
 }
