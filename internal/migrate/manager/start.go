@@ -24,7 +24,6 @@ func (m *Manager) start(ctx context.Context, j *job) error {
 			row.State, row.Started = migrate.Copying, time.Now().UTC()
 		}
 	}
-	m.reportAccess(ctx, j, p, false)
 	if err := m.tidy(); err != nil {
 		j.warnf("%v; the broker will retry", err)
 	}
@@ -41,6 +40,10 @@ func (m *Manager) begin(ctx context.Context, j *job, p *proposal) error {
 	}
 	if err := j.confirmClient(ctx); err != nil || len(p.names) == 0 {
 		return err
+	}
+	// The ACLs precede the records that they protect, also if the command is interrupted or the broker crashes.
+	if m.reportAccess(ctx, j, p, false); ctx.Err() != nil {
+		return ctx.Err()
 	}
 	defer signal(m.wake)
 	m.write.Lock()
