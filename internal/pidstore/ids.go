@@ -3,6 +3,7 @@ package pidstore
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,9 @@ const (
 	skippedMax = 64
 	// skipCount is the number of ids that SkipPast leaves for the other cluster, which may continue to issue them.
 	skipCount = 1 << 40
+	// skipSpreadCount limits the random distance that SkipPast adds. Without it, two clusters that have copied from one
+	// source would issue the same ids, and a later copy between them would take new batches for duplicates.
+	skipSpreadCount = 1 << 48
 	// markReachCount is the maximum distance between a recently issued id and the nearest issue mark or the next id.
 	// Ids that are further away were left out by SkipPast. Unlike the list of skipped ids, this survives a restart.
 	markReachCount = skipCount / 16
@@ -317,7 +321,7 @@ func (ids *IDs) SkipPast(pid int64) error {
 	if pid < ids.first || pid > issuableMax || ids.Issued()-pid >= skipCount {
 		return nil
 	}
-	return ids.continueAt(pid + skipCount)
+	return ids.continueAt(pid + skipCount + rand.Int64N(skipSpreadCount))
 }
 
 // continueAt abandons the reserved blocks for a new one that starts at or after next.

@@ -329,3 +329,14 @@ func TestSkipPast(t *testing.T) {
 		ids = newIDs(t, b)
 	}
 }
+
+// Two clusters that have copied from one source may later copy from each other.
+func TestCopiesOfOneSourceIssueDifferentIDs(t *testing.T) {
+	a, b := newIDs(t, &blocks{next: 1 << 33}), newIDs(t, &blocks{next: 1 << 34})
+	if err := errors.Join(a.SkipPast(1<<45), b.SkipPast(1<<45)); err != nil {
+		t.Fatal(err)
+	}
+	if distance := a.Issued() - b.Issued(); max(distance, -distance) < IDBlockCount {
+		t.Errorf("the clusters continue at %d and %d", a.Issued(), b.Issued())
+	}
+}
