@@ -12,8 +12,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"ottla/internal/batch"
+	"ottla/internal/compact"
 	"ottla/internal/disk"
 	"ottla/internal/logcheck"
 	"ottla/internal/longtest"
@@ -297,5 +299,80 @@ func TestImportedEntriesEqualAReplay(t *testing.T) {
 		}
 		noError(t, mem.RemoveAll("/d/cold"))
 		s.resume(t, mem, s.end)
+	}
+}
+
+// lastCommitted returns the offset of the last record that was not aborted, or -1. Reading must reach the end.
+func lastCommitted(t *testing.T, p *Partition, s State) int64 {
+	t.Helper()
+	last, aborted := int64(-1), newAbortedBatches(p)
+	end, err := p.Walk(t.Context(), s.LogStart, s.End, func(b batch.Batch) (err error) {
+		h := b.Header()
+		skip := h.Control() || h.RecordCount == 0
+		if !skip && h.Transactional() {
+			skip, err = aborted.has(h)
+		}
+		if !skip {
+			last = h.LastOffset()
+		}
+		return err
+	})
+	if err != nil || end != s.End {
+		t.Fatalf("read up to %d of %d: %v", end, s.End, err)
+	}
+	return last
+}
+
+// TestCopyIsCleanedAfterTheCutOver compacts a copy until its markers are gone, and then lets it expire. The power fails
+// after each step.
+func TestCopyIsCleanedAfterTheCutOver(t *testing.T) {
+	for seed := range longtest.Or[uint64](3, 100) {
+		mem, ctx, now := disk.NewMem(), t.Context(), time.Now()
+		// Retention warns about the old timestamps.
+		logger := slog.New(slog.NewTextHandler(failOnWrite{t}, &slog.HandlerOptions{Level: slog.LevelError}))
+		st := newStackWith(t, mem, 1<<20, logger)
+		p := st.readOnlyPartition(700)
+		noError(t, newSourceLog(t, seed).copyTo(ctx, p))
+		_, err := p.AbortImported(ctx)
+		noError(t, err)
+		want, err := p.CaughtUp(ctx)
+		noError(t, err)
+		last := lastCommitted(t, p, want)
+		crash := func() {
+			mem = mem.CrashClone(0.5, int64(seed))
+			st.close(t)
+			st = newStackWith(t, mem, 1<<20, logger)
+			p = st.readOnlyPartition(1 << 20) // so that segments are merged
+			openForWrites(p)
+			wantState(t, p, want)
+		}
+		write := func() {
+			a, err := p.Append(ctx, keyedBatch(t, "k", []byte("v")), AppendOptions{AcksAll: true, Hurry: true, Now: time.Now()})
+			noError(t, err)
+			<-a.Ticket.Done()
+			last, want = want.End, State{want.LogStart, want.End + 1, want.End + 1, want.End + 1}
+		}
+		crash()
+		for range 4 {
+			now = now.AddDate(0, 0, 30)
+			_, _, err := p.Cleanable(ctx, now)
+			noError(t, err)
+			_, err = p.Clean(ctx, now, CleanTools{Map: compact.NewOffsetMap(0)})
+			noError(t, err)
+			if crash(); lastCommitted(t, p, want) != last || p.log.Load().CleanedUpTo() != want.End {
+				t.Fatalf("seed %d: compaction is incomplete, or has lost the record at offset %d", seed, last)
+			}
+			write()
+		}
+		_, err = p.Retain(ctx, now)
+		noError(t, err)
+		want.LogStart = want.End
+		crash()
+		write()
+		if crash(); lastCommitted(t, p, want) != last {
+			t.Fatalf("seed %d: the record after the expired ones is lost", seed)
+		}
+		st.close(t)
+		checkFiles(t, mem)
 	}
 }

@@ -2,11 +2,13 @@ package seglog
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"ottla/internal/batch"
 	"ottla/internal/disk"
 	"ottla/internal/logfile"
 )
@@ -61,6 +63,26 @@ func sent(t *testing.T, p *Span) []byte {
 
 func TestSpanEqualsRead(t *testing.T) {
 	_, l := spanLog(t)
+	compareSpans(t, l)
+}
+
+func TestSpanEqualsReadInACopy(t *testing.T) {
+	s, l := openSpanLog(t, t.TempDir())
+	defer closeStore(t, s)
+	var batches []batch.Batch
+	for i := range int64(spanBatches) {
+		b := mkBatch(t, 3, testEpochTime, []int{10, 20_000, 3000, 10, 500}[i%5], i)
+		b.Patch(7*i+4, 0)
+		batches = append(batches, b)
+	}
+	if err := errors.Join(l.Import(batches, 0, func(int) {}), l.sync()); err != nil {
+		t.Fatal(err)
+	}
+	compareSpans(t, l)
+}
+
+func compareSpans(t *testing.T, l *Log) {
+	t.Helper()
 	spans := 0
 	for offset := int64(0); offset <= l.End(); offset += 13 {
 		const bytesMax = 300_000

@@ -1,6 +1,7 @@
 package sharestate
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -69,5 +70,35 @@ func TestGapsAloneAreNotDelivered(t *testing.T) {
 		if s, err := w.Summary(w.t.Context(), "g", topicID, 0); err != nil || s != (share.Summary{Start: 1, Lag: 2, Locked: 2}) {
 			w.t.Errorf("%+v, %v", s, err)
 		}
+	})
+}
+
+func TestCopyWithHolesIsDeliveredOnce(t *testing.T) {
+	const epochBase, far = 1_000_000, 10_000_000_000
+	run(t, func(w *world) {
+		w = newWorld(w.t, w.fs.CrashClone(0, 1), epochBase)
+		settings := defaultSettings()
+		settings.ReadOnly = true
+		w.data.SetSettings(settings)
+		for i, offset := range []int64{5, 5000, far} {
+			h := batch.Header{BaseOffset: offset, LeaderEpoch: int32(i), ProducerID: batch.NoProducerID}
+			raw, err := batch.Build(nil, h, batch.CodecNone, []batch.Record{{Timestamp: 1}})
+			w.must(err)
+			b, err := batch.Parse(raw)
+			w.must(err)
+			ticket, err := w.data.Import(w.t.Context(), []batch.Batch{b}, far)
+			w.must(err)
+			<-ticket.Done()
+			w.expect(upTo(10), fmt.Sprintf("%d-%[1]d:1 @%[1]d", offset))
+			w.ack(offset, offset, share.Accept)
+			w.wait(2 * idleTimeMax) // The next fetch checks the stored state against the epochs of the log.
+			w.expectEmpty()
+		}
+		ticket, err := w.data.ImportEnd(w.t.Context(), far+10)
+		w.must(err)
+		<-ticket.Done()
+		w = w.afterPowerLoss() // also opens the partition for writes
+		w.produce(1)
+		w.expect(upTo(10), "10000000009-10000000019:1 @10000000009 @10000000010")
 	})
 }
