@@ -29,7 +29,7 @@ func (b *bench) migrateSections() []section {
 		{
 			Section: results.Section{Name: "migrate", Title: "Copy from Kafka", Metrics: []results.Metric{throughput, peakMemory},
 				About: "[`ottla migrate`](migrate.md) and MirrorMaker 2 each copy 12 partitions from the same Kafka to an Ottla as shipped. Records are not compressed, and are in batches of 16 KiB. " +
-					"A backlog is one transaction in the source's page cache, and the time runs from its commit until all records are durable on the target. " +
+					"A backlog is one transaction in the source's page cache. The measurement starts when its first records are durable on the target, and ends when all are. " +
 					"MirrorMaker is warmed up like Kafka, is [tuned](#method), and does not translate offsets. It has the heap of its script, 256 MiB to 2 GiB. " +
 					"Memory is the peak since the start of the process: of the whole broker for Ottla, and of MirrorMaker without its target."},
 			brokers: []results.Broker{results.MirrorMaker, results.Ottla}, options: copyOptions, setUp: b.startCopy,
@@ -111,14 +111,19 @@ func (b *bench) copyBacklog(w workload, records int64) load {
 			return s, err
 		}
 		b.beginCounting(k)
-		start := time.Now()
 		if err := client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 			return s, err
 		}
+		// An idle copy takes up to a second to notice new records. That is its latency, and not its throughput.
+		first, err := awaitOffsets(ctx, k, topic, before+1)
+		if err != nil {
+			return s, err
+		}
+		start, rest := time.Now(), max(before+records-first, 0)
 		if _, err := awaitOffsets(ctx, k, topic, before+records); err != nil {
 			return s, err
 		}
-		s = values(map[string]float64{throughput.Name: float64(records) * float64(w.recordBytes) / 1e6 / time.Since(start).Seconds()})
+		s = values(map[string]float64{throughput.Name: float64(rest) * float64(w.recordBytes) / 1e6 / time.Since(start).Seconds()})
 		s.Values[peakMemory.Name], err = k.PeakMemory()
 		return s, err
 	}
