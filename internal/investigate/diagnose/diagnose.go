@@ -311,6 +311,8 @@ type Verdict struct {
 	Certainty []Certainty `json:"certainty,omitempty"`
 	// Holding summarizes what the fullest broker holds and gains, for the line below the table of leaks.
 	Holding string `json:"holding,omitempty"`
+	// Migration is a sentence on moving topics to Ottla. It is set only for a leak on a Kafka that can be copied.
+	Migration string `json:"migration,omitempty"`
 
 	Remedies []Remedy `json:"remedies,omitempty"`
 	Blind    []Blind  `json:"blind,omitempty"`

@@ -218,5 +218,6 @@ func (f *findings) verdict() *Verdict {
 	v.Sentence, v.Details = f.sentence(v)
 	v.Certainty, v.Holding = f.certainty(), f.holding(v)
 	v.Remedies = withEndTransactions(remedies(s, v), s)
+	v.Migration = migration(s, v)
 	return v
 }

@@ -694,3 +694,22 @@ func TestDeniedPrincipalsAreNoSuspects(t *testing.T) {
 		t.Errorf("%+v, want User:a alone", who)
 	}
 }
+
+func TestMigrationIsOnlyForALeakOnKafka(t *testing.T) {
+	if migration(ill("2.8")) == "" || migration(ill("2.7")) != "" || Diagnose(stormScan()).Migration == "" {
+		t.Error("want the line for a leak on Kafka 2.8 and later")
+	}
+	for name, change := range map[string]func(*evidence.Scan, *Verdict){
+		"Ottla":        func(s *evidence.Scan, _ *Verdict) { s.Cluster.Vendor = evidence.VendorOttla },
+		"dead broker":  func(s *evidence.Scan, _ *Verdict) { s.Remains = true },
+		"healthy":      func(_ *evidence.Scan, v *Verdict) { v.Level = Healthy },
+		"no leak":      func(_ *evidence.Scan, v *Verdict) { *v = Verdict{Level: Armed} },
+		"stopped leak": func(_ *evidence.Scan, v *Verdict) { v.Suspects[0].Pace.Activity = Stopped },
+		"unsure":       func(_ *evidence.Scan, v *Verdict) { v.Suspects[0].Maybe = true },
+	} {
+		s, v := ill("4.3")
+		if change(s, v); migration(s, v) != "" {
+			t.Errorf("%s: the report recommends a migration", name)
+		}
+	}
+}

@@ -59,7 +59,7 @@ func terminal(w io.Writer, v *View, s Style) error {
 	case v.Footer != "":
 		hint = "-v shows the evidence."
 	}
-	p.paragraph(0, v.Footer, hint)
+	p.paragraph(0, v.Footer, strings.TrimSpace(hint+" "+v.Migration))
 	return p.w.Flush()
 }
 

@@ -24,6 +24,8 @@ type View struct {
 	Useless  string  // a sentence that lists ineffective remedies, such as "A restart alone does not help."
 	Tables   []Table // the tables shown by default, such as "Also found"
 	Footer   string
+	// Migration is the sentence on moving topics to Ottla, if any.
+	Migration string
 
 	// The fields below are hidden by default. The terminal prints them with -v or --remedies, and other formats put
 	// them in collapsed sections.
@@ -49,7 +51,7 @@ func NewView(v *diagnose.Verdict) *View { return newView(v, Files{}) }
 func newView(v *diagnose.Verdict, files Files) *View {
 	out := &View{
 		Word: strings.ToUpper(string(v.Level)), Level: v.Level, Sentence: Sentence(v), Details: v.Details, Holding: v.Holding,
-		Footer: footer(v, files),
+		Footer: footer(v, files), Migration: v.Migration,
 	}
 	out.Leaks = leakTable(v, out.addSteps(v))
 	blind := blindTable(v)
