@@ -108,7 +108,7 @@ func TestPermissions(t *testing.T) {
 
 	s.user = "reader"
 	s.get("/", "shown to users with DESCRIBE on the cluster", "not kgo")
-	s.get("/topics", "open", "not secret")
+	s.get("/topics", "open", "not secret", "not copies")
 	s.get("/groups", "not spies")
 	s.get("/messages?topic=open", "for readers")
 	s.get("/broker", "Permission denied", "not Failed logins")

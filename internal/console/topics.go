@@ -63,7 +63,7 @@ func (r *request) topics() error {
 	if err != nil {
 		return err
 	}
-	return r.show("topics", "topics", "Topics", map[string]any{"Rows": rows, "Pager": pager, "Readers": readers})
+	return r.show("topics", "topics", "Topics", map[string]any{"Rows": rows, "Pager": pager, "Readers": readers, "Copies": r.copies(excluded)})
 }
 
 func (r *request) topic() error {
@@ -81,6 +81,7 @@ func (r *request) topic() error {
 	return r.show("topic", "topics", t.Name, map[string]any{
 		"Topic": rows[0], "Readers": readers, "Partitions": partitions, "Pager": pager,
 		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.errorText(err),
+		"Copies": r.copies(func(name string) bool { return name != t.Name }),
 	})
 }
 

@@ -1,0 +1,29 @@
+package console_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/migrate"
+)
+
+func TestCopies(t *testing.T) {
+	source, s := newSite(t), newSite(t)
+	source.topic("mail", 1, kgo.StringRecord("a"))
+	s.topic("local", 1)
+	do := func(r migrate.Request) {
+		r.Topics = []string{"mail"}
+		response, err := migrate.Do(t.Context(), s.client, r, nil)
+		if s.must(err); response.Error != "" {
+			t.Fatal(response.Error)
+		}
+	}
+	do(migrate.Request{Operation: migrate.Start, Source: &migrate.Connection{Brokers: []string{source.node.Addr()}}})
+	s.await("/topics", `Being copied .* mail \S+ copying 0 .* All topics .* mail `)
+	s.await("/topic?name=mail", "read-only until")
+	s.get("/topic?name=local", "not read-only until")
+	s.get("/topics?filter=local", "not Being copied")
+	do(migrate.Request{Operation: migrate.Abort})
+	s.get("/topics", "not Being copied")
+}
