@@ -187,7 +187,7 @@ func hopeless(err error) bool {
 		errors.Is(err, kerr.UnsupportedSaslMechanism) || errors.Is(err, kerr.IllegalSaslState) || err != nil && strings.Contains(err.Error(), tokenRefused)
 }
 
-// mayNot names the rule that is missing where a client may not read or write.
+// mayNot explains why a client may not read or write: an ACL is missing, or the topic is read-only.
 func mayNot(err error, operation kmsg.ACLOperation, topic, group string) error {
 	rule := acl.Rule{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: topic, Principal: acl.UserType + "NAME",
 		Host: acl.AnyHost, Operation: operation, Permission: kmsg.ACLPermissionTypeAllow}
@@ -195,6 +195,8 @@ func mayNot(err error, operation kmsg.ACLOperation, topic, group string) error {
 	switch {
 	case !errors.As(err, &answer):
 		return err
+	case answer == kerr.PolicyViolation && operation == kmsg.ACLOperationWrite: // kgo drops the broker's message
+		return fmt.Errorf("%w\nOn Ottla, a topic is read-only while it is copied from another cluster; see `ottla migrate status`", err)
 	case answer == kerr.GroupAuthorizationFailed:
 		rule.Resource, rule.Name = kmsg.ACLResourceTypeGroup, group
 	case answer != kerr.TopicAuthorizationFailed && answer != kerr.ClusterAuthorizationFailed: // idempotent producers get the latter

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,8 +15,13 @@ import (
 	"ottla/internal/migrate"
 )
 
-// lastStatusTimeout limits the wait for the state of the topics after a command was interrupted.
-const lastStatusTimeout = 15 * time.Second
+const (
+	// pendingDelay is the time for which an operation runs before the command prints what it waits for.
+	pendingDelay = time.Second
+	// lastStatusDelay and lastStatusTimeout apply to the status after an interruption. The broker decides no cut-over
+	// without its client, but may still be storing one.
+	lastStatusDelay, lastStatusTimeout = time.Second, 15 * time.Second
+)
 
 // migrateCommands describes the subcommands, which are named after their operations.
 var migrateCommands = []struct {
@@ -36,8 +43,8 @@ Run it again to change the rate or the credentials of a copy, or to add topics t
 		`Shows the state of each copy. The lag is the number of offsets that are not copied yet.
 The exit code is 1 if a copy has stopped.
 
-After "finish", it warns if clients still write to the source. The broker has removed its
-credentials by then, so add --from and --from-config if the source requires any.`, ""},
+After "finish", it warns if clients still write to the source. The broker forgets the source's
+credentials within an hour. To check it later, add --from and --from-config.`, ""},
 	{migrate.Finish, "Cut over: complete the copy, and open the topics for writes",
 		`Waits until the source has stopped growing and has no open transaction, copies the committed offsets
 once more, compares both sides, and opens the topics for writes. Stop the producers and consumers
@@ -136,7 +143,7 @@ func (m *migration) send(ctx context.Context, request migrate.Request) (*migrate
 	}
 	defer client.Close()
 	var printed string
-	var printedAt time.Time
+	printedAt := time.Now().Add(pendingDelay - noticeDelay)
 	return migrate.Do(ctx, client, request, func(r *migrate.Response) {
 		m.pending = r.Pending
 		if since := time.Since(printedAt); since >= noticeInterval || since >= noticeDelay && r.Pending != printed {
@@ -165,15 +172,31 @@ func (m *migration) reportUnfinished(cmd *cobra.Command, request migrate.Request
 	if m.operation == migrate.Check || m.operation == migrate.Status {
 		return m.report(cmd, &migrate.Response{Error: why})
 	}
+	<-time.After(lastStatusDelay)
+	for len(m.env.Signals) > 0 { // timeout(1) sends its signal twice.
+		<-m.env.Signals
+	}
 	ctx, stop := m.interruptible(cmd.Context())
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, lastStatusTimeout)
 	defer cancel()
-	status, err := m.send(ctx, migrate.Request{Operation: migrate.Status, Local: true, Topics: request.Topics})
+	// The broker would reject a pattern that matches no copy.
+	status, err := m.send(ctx, migrate.Request{Operation: migrate.Status, Local: true})
 	if err != nil || status.Error != "" {
 		status = &migrate.Response{}
 		why += "\nThe state of the topics is unknown, and the command may still take effect. See: " + m.command(migrate.Status)
 	}
-	status.Error = why
-	return m.report(cmd, status)
+	return m.report(cmd, &migrate.Response{Error: why, Topics: matchingTopics(status.Topics, request.Topics)})
+}
+
+// matchingTopics keeps the topics whose whole name matches one of the patterns, which must be valid.
+func matchingTopics(topics []migrate.Topic, patterns []string) []migrate.Topic {
+	compiled := make([]*regexp.Regexp, len(patterns))
+	for i, text := range patterns {
+		compiled[i] = regexp.MustCompile(text)
+		compiled[i].Longest()
+	}
+	return slices.DeleteFunc(topics, func(t migrate.Topic) bool {
+		return !slices.ContainsFunc(compiled, func(p *regexp.Regexp) bool { return p.FindString(t.Name) == t.Name })
+	})
 }

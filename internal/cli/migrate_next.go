@@ -71,7 +71,7 @@ func (p migrationReport) afterFailure() {
 	if names := p.inState(migrate.Copying); len(names) > 0 {
 		p.paragraph("%s still read-only here, and the copy continues.", topicsAre(names))
 	}
-	if !p.explainStopped() {
+	if !p.explainStopped() && len(p.inState(migrate.Copying, migrate.Closing)) > 0 {
 		printLine(p.w, "You can safely run the command again.")
 	}
 }
@@ -92,9 +92,6 @@ func (p migrationReport) explainStopped() bool {
 }
 
 func (p migrationReport) afterFinish() {
-	if slices.ContainsFunc(p.Topics, func(t migrate.Topic) bool { return t.Forced }) {
-		p.paragraph("The cut-over was forced: the last known lag, and all that the source received later, is missing here.")
-	}
 	p.paragraph("%s open for writes. Point the clients at Ottla. To see whether any still writes to the source, run:",
 		topicsAre(p.inState(migrate.Finished, migrate.Aborted)))
 	p.suggest(migrate.Status)
@@ -125,9 +122,6 @@ func (p migrationReport) afterStatus() {
 	some := func(is func(migrate.Topic) bool) bool { return slices.ContainsFunc(p.Topics, is) }
 	copying, closing := p.inState(migrate.Copying), p.inState(migrate.Closing)
 	switch {
-	case len(p.Topics) == 0 && len(p.topics) > 0:
-		p.paragraph("No copy matches --topics. To list all copies, run:")
-		p.suggest(migrate.Status)
 	case len(p.Topics) == 0:
 		p.paragraph("No topic is being copied. To prepare a copy, run:")
 		printLine(p.w, "  ottla migrate check --from HOST:PORT --topics PATTERN%s", p.targetWords())
@@ -137,7 +131,7 @@ func (p migrationReport) afterStatus() {
 	case len(closing) > 0:
 		p.paragraph("%s closing. The broker will allow writes without another command.", topicsAre(closing))
 	case some(func(t migrate.Topic) bool { return t.State == migrate.Copying && t.Problem != "" }):
-		p.paragraph("The broker keeps retrying; until then, the lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
+		p.paragraph("The broker keeps retrying. The lag may be out of date. If the source is lost, see `ottla migrate finish --help`.")
 	case len(copying) > 0:
 		p.paragraph("When the lag is small, stop the producers and consumers on the source, and run:")
 		p.suggest(migrate.Finish, copying...)

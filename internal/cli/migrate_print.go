@@ -39,6 +39,9 @@ func (m *migration) report(cmd *cobra.Command, r *migrate.Response) error {
 	}
 	if r.Error != "" {
 		// Run would add advice that names the flags of the target.
+		if m.output == outputText && m.env.out.writes.Load() > 0 {
+			fmt.Fprintln(m.env.Stderr)
+		}
 		prefix := "ottla: "
 		for _, line := range bounded(strings.Split(withSourceAdvice(r.Error), "\n")) {
 			printLine(m.env.Stderr, "%s%s", prefix, line)
@@ -78,7 +81,10 @@ func (p migrationReport) inState(states ...migrate.State) (names []string) {
 }
 
 func (p migrationReport) printDetails() error {
-	topics := migrate.ByUrgency(p.Topics)
+	var topics []migrate.Topic
+	if p.operation != migrate.Forget {
+		topics = migrate.ByUrgency(p.Topics)
+	}
 	if err := p.printTable(topics); err != nil {
 		return err
 	}
@@ -106,12 +112,12 @@ func (p migrationReport) printDetails() error {
 	}
 	p.section("Topics that must move together:", append(incomplete, complete...))
 	p.section("Warnings:", p.Warnings)
-	p.section("The source still accepts writes. To close it, run:", p.CloseSource)
+	p.section("To close the source for writes, run these commands, with --command-config FILE if it needs a login:", p.CloseSource)
 	return nil
 }
 
 func (p migrationReport) printTable(topics []migrate.Topic) error {
-	if len(topics) == 0 || p.operation == migrate.Forget && p.Error == "" {
+	if len(topics) == 0 {
 		return nil
 	}
 	heading, cells := p.columns()
@@ -234,10 +240,15 @@ func itemLines(items []migrate.Item) (lines []string) {
 	}
 	for _, key := range order {
 		line := strings.Replace(key.Kind, "acl", "ACL", 1)
-		if len(names[key]) > 1 {
+		switch list := names[key]; {
+		case len(list) > 1:
+			line += "s " + someNames(list)
+		case list[0] == "*": // all of this kind
 			line += "s"
+		default:
+			line += " " + someNames(list)
 		}
-		if line += " " + someNames(names[key]); key.Reason != "" {
+		if key.Reason != "" {
 			line += ": " + key.Reason
 		}
 		lines = append(lines, line)

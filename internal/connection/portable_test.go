@@ -23,6 +23,20 @@ func throughPortable(t *testing.T, s *Settings) (*Settings, error) {
 	return FromPortable(s.Brokers, settings, secrets)
 }
 
+// talkBothWays is like talk, and checks that the portable form has the same outcome.
+func talkBothWays(t *testing.T, s *Settings, address string) error {
+	t.Helper()
+	err := talk(s, address)
+	moved, movedErr := throughPortable(t, s)
+	if movedErr == nil {
+		movedErr = talk(moved, address)
+	}
+	if (err == nil) != (movedErr == nil) {
+		t.Errorf("got %v, but %v with the portable form", err, movedErr)
+	}
+	return err
+}
+
 func portableOf(t *testing.T, properties string) *Settings {
 	t.Helper()
 	s := &Settings{}

@@ -192,14 +192,7 @@ func TestTLS(t *testing.T) {
 			if err := s.Properties([]byte(c.text)); err != nil {
 				t.Fatal(err)
 			}
-			err := talk(s, c.address)
-			moved, movedErr := throughPortable(t, s)
-			if movedErr == nil {
-				movedErr = talk(moved, c.address)
-			}
-			if (err == nil) != (movedErr == nil) {
-				t.Errorf("got %v, but %v with the portable form", err, movedErr)
-			}
+			err := talkBothWays(t, s, c.address)
 			switch {
 			case c.want == "" && err != nil, c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)):
 				t.Errorf("got %v, want %q", err, c.want)
