@@ -100,6 +100,16 @@ queues-single:
 queues-cluster:
 	$(SHARECHECK) -kill-every 3s -store $(STORE) -grow=$(GROW) -partitions 6 $(CLUSTER)
 
+# ottla migrate under load and faults. MIGRATE selects parts of the long run: see test/migrate.
+.PHONY: migrate migrate-long
+MIGRATE ?= kafka cluster kafka-2.8 kafka-3.9
+
+migrate: build
+	$(GO) run ./test/migrate ottla
+
+migrate-long: build
+	$(GO) run ./test/migrate $(MIGRATE)
+
 # Takeovers, the size of the local copy and uploads on a store with the latency of S3; fails if a limit is missed. It needs an
 # idle machine and up to 60 GB of disk. REACH="latency" or REACH="-partitions 1000 upload" runs others: see test/cluster/reach.
 REACH ?= takeover cache upload

@@ -1,0 +1,75 @@
+// Command migrate moves topics with the commands of ottla migrate, under load and faults, and compares both sides. Run
+// it in the root of the repository, after make build:
+//
+//	go run ./test/migrate [-ottla BINARY] PART...
+//
+// The parts are:
+//
+//	ottla      from Ottla to an Ottla that is killed repeatedly
+//	kafka      the same from three Kafka brokers, with consumers of three libraries and Kafka Streams
+//	cluster    to a cluster under takeovers and splits, and from there to a single broker
+//	kafka-2.8  an old message format, a corrupt batch, a recreated topic and a dead source
+//	kafka-3.9  SASL, ACLs, quotas, a missing permission and truncated logs
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+const partMax = 20 * time.Minute // the timeout of a part, including downloads
+
+var parts = map[string]func(*trial){
+	"ottla":     fromOttla,
+	"kafka":     fromKafka,
+	"cluster":   throughCluster,
+	"kafka-2.8": fromOldKafka,
+	"kafka-3.9": fromSecuredKafka,
+}
+
+func main() {
+	binary := flag.String("ottla", "bin/ottla", "the `binary` under test")
+	flag.Parse()
+	if flag.NArg() == 0 {
+		log.Fatal("specify a part; see go doc ./test/migrate")
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	code := 0
+	for _, name := range flag.Args() {
+		fmt.Println("==", name)
+		if err := runPart(ctx, *binary, name); err != nil {
+			fmt.Printf("%s FAILED: %v\n", name, err)
+			code = 1
+		}
+	}
+	stop()
+	os.Exit(code)
+}
+
+// runPart runs a part in a temporary directory, which is kept after a failure.
+func runPart(ctx context.Context, binary, name string) (err error) {
+	if parts[name] == nil {
+		return fmt.Errorf("there is no part %q; see go doc ./test/migrate", name)
+	}
+	t := &trial{started: time.Now()}
+	if t.binary, err = filepath.Abs(binary); err != nil {
+		return err
+	}
+	if t.dir, err = os.MkdirTemp("", "migrate-"); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, partMax)
+	defer cancel()
+	if err := t.run(ctx, parts[name]); err != nil {
+		return fmt.Errorf("%w\nkept: %s", err, t.dir)
+	}
+	t.logf("%s passed", name)
+	return os.RemoveAll(t.dir)
+}

@@ -1,0 +1,228 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ottla/internal/migrate"
+	"ottla/test/faults"
+)
+
+// move has the steps that all parts share.
+type move struct {
+	*trial
+	source, target *side
+	load           *load
+	consumers      []*consumer
+	closeSource    []string // the commands that finish has printed
+}
+
+// newMove creates the usual topics on the source, and starts the load and a consumer. The load also writes to the
+// topics in more, which must exist. newMove returns when the logs have holes and start above 0.
+func newMove(source, target *side, more ...string) *move {
+	source.create(leakTopic, partitions)
+	source.create(ordersTopic, partitions)
+	source.create(stateTopic, partitions, compactSoon...)
+	m := &move{trial: source.trial, source: source, target: target}
+	m.load = source.startLoad(append([]string{ordersTopic, stateTopic}, more...)...)
+	m.addConsumer("franz-go")
+	m.load.awaitRounds(5)
+	m.awaitHoles(stateTopic)
+	m.moveStart()
+	return m
+}
+
+func (m *move) awaitHoles(topic string) {
+	m.await("the compaction of "+topic, func() error {
+		return unless(sum(m.source.read(topic, uncommitted)).holes > 0, "the logs have no holes")
+	})
+}
+
+// moveStart deletes the first records of leakTopic, so that its logs start inside a batch.
+func (m *move) moveStart() {
+	var offsets kadm.Offsets
+	for p, start := range m.source.starts(leakTopic) {
+		offsets.AddOffset(leakTopic, int32(p), start+batchRecords+1, -1)
+	}
+	deleted, err := m.source.admin.DeleteRecords(m.ctx, offsets)
+	m.must(err, deleted.Error())
+}
+
+// start starts the copy. The flags replace the source's address.
+func (m *move) start(from ...string) {
+	if from == nil {
+		from = []string{"--from", m.source.bootstrap()}
+	}
+	m.target.migrate(append([]string{"check", "--topics", allTopics}, from...)...)
+	m.target.migrate(append([]string{"start", "--topics", allTopics}, from...)...)
+	m.must(m.target.rejectsWrites(leakTopic))
+}
+
+func (m *move) awaitCopy() {
+	awaitCopy(m.source, m.target, append([]string{leakTopic}, m.load.topics...)...)
+}
+
+// killTarget kills the target while it follows the source, and leaves it down for some transactions. It kills it again
+// at about the time at which it catches up. No record that was visible may be lost.
+func (m *move) killTarget(target *single, rounds int64) {
+	m.awaitCopy()
+	before := target.ends(ordersTopic)
+	target.kill()
+	m.load.awaitRounds(rounds)
+	target.start()
+	faults.Wait(m.ctx, rand.N(roundInterval))
+	target.kill()
+	target.start()
+	after := target.ends(ordersTopic)
+	m.require(reached(after, before), "the copy ended at %v before the kill, and at %v after it", before, after)
+	m.logf("killed the target twice, with %s at %v", ordersTopic, before)
+}
+
+const changedKey, changedValue = "retention.ms", "987654321"
+
+// changeSource moves a log start, adds a partition and changes a setting.
+func (m *move) changeSource() {
+	m.moveStart()
+	added, err := m.source.admin.CreatePartitions(m.ctx, 1, leakTopic)
+	m.must(err, added.Error())
+	m.source.produce(leakTopic, partitions, m.newBatch(m.source.newProducerID()))
+	altered, err := m.source.admin.AlterTopicConfigs(m.ctx, []kadm.AlterConfig{{Name: changedKey, Value: new(changedValue)}}, leakTopic)
+	m.must(err)
+	m.must(altered[0].Err)
+}
+
+// awaitChanges waits until the target has followed changeSource.
+func (m *move) awaitChanges() {
+	m.await("the new setting and partition", func() error {
+		got, ends := m.target.setting(leakTopic, changedKey), m.target.ends(leakTopic)
+		return unless(got == changedValue && len(ends) == partitions+1, "%s is %s, and the ends are %v", changedKey, got, ends)
+	})
+	m.target.awaitOffsets(leakTopic, earliest, m.source.starts(leakTopic))
+	m.logf("the target has followed a log start, a new partition and a setting")
+}
+
+// cutOver stops the clients of the source, finishes the copy, and compares both sides.
+func (m *move) cutOver() {
+	for _, c := range m.consumers {
+		c.leave()
+	}
+	m.load.awaitRounds(3) // The consumers must find these records on the target.
+	m.target.migrate("status")
+	m.load.stop()
+	last := m.newBatch(m.source.newProducerID())
+	offset := m.source.produce(leakTopic, 0, last)
+
+	printed := m.target.migrate("finish", "--topics", allTopics, "--timeout", waitMax.String())
+	again, err := m.target.query("finish", "--topics", allTopics)
+	m.must(err)
+	for _, topic := range again.Topics {
+		m.require(topic.State == migrate.Finished && !topic.Forced, "the result of a second finish is %+v", topic)
+	}
+	for line := range strings.Lines(printed) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "ottla kafka-") {
+			m.closeSource = append(m.closeSource, line)
+		}
+	}
+
+	retried := m.target.produce(leakTopic, 0, last)
+	m.require(retried == offset, "the batch at offset %d was retried, and got offset %d", offset, retried)
+	m.logf("a batch that is retried on the target is a duplicate of offset %d", offset)
+	compare(m.source, m.target, m.topics()...)
+	m.checkCoverage()
+}
+
+// topics returns the topics of the source that must have moved.
+func (m *move) topics() []string {
+	all, err := m.source.admin.ListTopics(m.ctx)
+	m.must(err)
+	names := slices.DeleteFunc(all.Names(), func(name string) bool { return !matches("^"+allTopics, name) })
+	m.require(len(names) > len(m.load.topics), "the source lists only %v", names)
+	return names
+}
+
+// checkCoverage fails if the copy lacks a case that the load is meant to produce.
+func (m *move) checkCoverage() {
+	m.require(sum(m.target.read(stateTopic, uncommitted)).holes > 0, "the copy has no holes")
+	m.require(sum(m.target.read(ordersTopic, uncommitted)).aborted > 0, "the copy has no aborted records")
+	from, to := m.source.starts(leakTopic), m.target.starts(leakTopic)
+	m.require(slices.Min(to[:partitions]) > 0 && slices.Equal(from, to), "%s starts at %v, and its copy at %v", leakTopic, from, to)
+}
+
+// resume continues the consumers and then the load on the target.
+func (m *move) resume() {
+	copied := sum(m.target.read(leakTopic, uncommitted))
+	for _, c := range m.consumers {
+		c.join(m.target)
+	}
+	for _, c := range m.consumers {
+		c.awaitEnd(m.target)
+	}
+	l := m.target.startLoad(m.load.topics...)
+	l.awaitRounds(6)
+	l.stop()
+	for _, c := range m.consumers {
+		c.awaitEnd(m.target)
+		before := c.delivered
+		c.leave()
+		c.awaitEnd(m.target)
+		m.logf("%s has read each record once: %d before the move, %d after it", c.name, before, c.delivered-before)
+	}
+	// The batch of a producer whose id collides with a copied one would be dropped as a duplicate.
+	added := len(sum(m.target.read(leakTopic, uncommitted)).producers) - len(copied.producers)
+	m.require(int64(added) == l.rounds.Load()*partitions, "%d rounds have added %d producers", l.rounds.Load(), added)
+	for _, topic := range l.topics {
+		m.require(sum(m.target.read(topic, committed)).aborted == 0, "new transactions made aborted records of %s visible", topic)
+	}
+}
+
+// checkLateWrite writes to the source after the cut-over, which status must report.
+func (m *move) checkLateWrite() {
+	written := func(n int64) func(migrate.Topic) bool {
+		return func(t migrate.Topic) bool { return t.WrittenToSource != nil && *t.WrittenToSource == n }
+	}
+	m.target.awaitStatus(leakTopic, written(0))
+	m.source.fill(leakTopic, 1)
+	status := m.target.awaitStatus(leakTopic, written(batchRecords))
+	m.require(strings.Contains(fmt.Sprint(status.Warnings), leakTopic), "the warnings are %q", status.Warnings)
+	m.logf("status warns: %s", strings.Join(status.Warnings, " "))
+}
+
+// runCloseCommands runs the commands that finish has printed, with more flags.
+func (m *move) runCloseCommands(flags string) {
+	m.require(len(m.closeSource) > 0, "finish has printed no command that closes the source")
+	m.output("bash", "-ec", `ottla() { "$0" "$@" `+flags+"; }\n"+strings.Join(m.closeSource, "\n"), m.binary)
+}
+
+// checkClose closes the source, which must then reject writes, and still serve reads.
+func (m *move) checkClose() {
+	m.runCloseCommands("")
+	for _, topic := range m.topics() {
+		m.await("the source to close", func() error { return m.source.rejectsWrites(topic) })
+	}
+	m.require(sum(m.source.read(ordersTopic, committed)).records > 0, "the closed source has no records")
+	m.logf("the printed commands have closed the source for writes")
+}
+
+// checkCompaction restarts the target with its cleaner, which must compact the copied logs and keep their state.
+func (m *move) checkCompaction(target *single) {
+	before := target.read(stateTopic, committed)
+	target.stopAndCheck()
+	target.broker.Settings = slices.Concat(fewShards, cleanSoon)
+	target.start()
+	m.await("compaction on the target", func() error {
+		for p, v := range target.read(stateTopic, committed) {
+			m.require(maps.Equal(latestValues(v), latestValues(before[p])), "compaction has changed the state of partition %d", p)
+			if len(v.records) >= len(before[p].records) {
+				return fmt.Errorf("partition %d still has %d records", p, len(v.records))
+			}
+		}
+		return nil
+	})
+	m.logf("the target has compacted %s", stateTopic)
+	target.stopAndCheck()
+}
