@@ -41,26 +41,28 @@ func Field(tags *kmsg.Tags) (content []byte) {
 	return content
 }
 
-// Do runs an operation to its end. It calls waiting, unless that is nil, with each pending response. The caller must
-// check Response.Error. After an error other than ErrUnsupported, the operation may still have taken effect.
+// Do runs an operation to its end. It calls waiting, unless that is nil, with each pending response, and with one of
+// its own before each retry. The caller must check Response.Error. After an error other than ErrUnsupported, the
+// operation may still have taken effect.
 func Do(ctx context.Context, client *kgo.Client, r Request, waiting func(*Response)) (*Response, error) {
 	r.ID = rand.Text()
 	content, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
+	if waiting == nil {
+		waiting = func(*Response) {}
+	}
 	c := &call{client: client, content: content, hasSource: r.Source != nil}
 	if err := c.chooseBroker(ctx); err != nil { // The client has already retried.
 		return nil, err
 	}
 	for {
-		result, err := c.sendWithRetries(ctx)
+		result, err := c.sendWithRetries(ctx, waiting)
 		if err != nil || result.Pending == "" {
 			return result, err
 		}
-		if waiting != nil {
-			waiting(result)
-		}
+		waiting(result)
 	}
 }
 
@@ -93,7 +95,7 @@ func (c *call) chooseBroker(ctx context.Context) error {
 	return nil
 }
 
-func (c *call) sendWithRetries(ctx context.Context) (*Response, error) {
+func (c *call) sendWithRetries(ctx context.Context, waiting func(*Response)) (*Response, error) {
 	for started := time.Now(); ; {
 		result, err := c.attempt(ctx)
 		if err == nil || errors.Is(err, ErrUnsupported) || ctx.Err() != nil {
@@ -103,6 +105,7 @@ func (c *call) sendWithRetries(ctx context.Context) (*Response, error) {
 		if c.failures++; time.Since(started) >= outageMax || !c.responded && c.failures >= firstAttemptsMax {
 			return nil, err
 		}
+		waiting(&Response{Pending: "the Ottla that receives the topics is unavailable; will retry: " + err.Error()})
 		select {
 		case <-time.After(retryPause):
 		case <-ctx.Done():

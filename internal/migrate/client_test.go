@@ -14,7 +14,7 @@ import (
 const noField, disconnect = "no field", "disconnect"
 
 // doAgainst starts a copy on a broker that sends the given responses, and returns the requests that it has received.
-func doAgainst(t *testing.T, responses ...string) (requests []string, result *Response, err error) {
+func doAgainst(t *testing.T, waiting func(*Response), responses ...string) (requests []string, result *Response, err error) {
 	cluster := kfake.MustCluster(kfake.NumBrokers(2))
 	defer cluster.Close()
 	received := make(chan string, len(responses))
@@ -36,7 +36,7 @@ func doAgainst(t *testing.T, responses ...string) (requests []string, result *Re
 		t.Fatal(err)
 	}
 	defer client.Close()
-	result, err = Do(t.Context(), client, Request{Operation: Start, Source: &Connection{Secrets: Secrets{"pass": "hidden"}}}, nil)
+	result, err = Do(t.Context(), client, Request{Operation: Start, Source: &Connection{Secrets: Secrets{"pass": "hidden"}}}, waiting)
 	for len(received) > 0 {
 		requests = append(requests, <-received)
 	}
@@ -44,16 +44,20 @@ func doAgainst(t *testing.T, responses ...string) (requests []string, result *Re
 }
 
 func TestOtherBrokerGetsNoSecret(t *testing.T) {
-	if requests, _, err := doAgainst(t, noField); !errors.Is(err, ErrUnsupported) || requests[0] != Probe {
+	if requests, _, err := doAgainst(t, nil, noField); !errors.Is(err, ErrUnsupported) || requests[0] != Probe {
 		t.Errorf("sent %q, got %v", requests, err)
 	}
 }
 
 func TestDoRepeatsTheSameRequest(t *testing.T) {
-	requests, result, err := doAgainst(t,
+	var reports []string
+	requests, result, err := doAgainst(t, func(r *Response) { reports = append(reports, r.Pending) },
 		"{}", `{"pending":"a"}`, disconnect, "{}", `{"error":"b","retry":true}`, noField, "{}", `{"error":"final"}`)
 	if err != nil || result.Error != "final" || !strings.Contains(requests[1], "hidden") {
 		t.Fatalf("sent %q, got %+v, %v", requests, result, err)
+	}
+	if len(reports) != 4 || reports[0] != "a" || !strings.HasSuffix(reports[2], "is unavailable; will retry: b") {
+		t.Errorf("reported %q, want the pending response and three failures", reports)
 	}
 	start := requests[1]
 	for i, want := range []string{Probe, start, start, Probe, start, Probe, Probe, start} {
