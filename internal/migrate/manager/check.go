@@ -88,6 +88,7 @@ func (m *Manager) propose(ctx context.Context, j *job) (*proposal, error) {
 	}
 	m.estimate(j, p, f)
 	reportGroups(ctx, j, p)
+	m.omitCopied(j.result.Together, cluster.ID)
 	return p, nil
 }
 
@@ -231,6 +232,17 @@ func reportGroups(ctx context.Context, j *job, p *proposal) {
 	}
 	p.groups, j.result.Together = groups, survey.Together(groups, p.names)
 	j.result.Skipped = append(j.result.Skipped, skipped...)
+}
+
+// omitCopied removes the topics that an earlier start has selected from the missing topics of each set.
+func (m *Manager) omitCopied(sets []migrate.Together, clusterID string) {
+	sources, copied := m.sources(), map[string]bool{}
+	for _, c := range m.copies().in(migrate.Copying, migrate.Closing, migrate.Finished) {
+		copied[c.Name] = sources[c.Source].ClusterID == clusterID && c.Outcome != migrate.Aborted
+	}
+	for i := range sets {
+		sets[i].Missing = filter(sets[i].Missing, func(name string) bool { return !copied[name] })
+	}
 }
 
 // reportAccess copies ACLs and quotas, or predicts the outcome. A failure is a warning, because finish repeats it.

@@ -35,8 +35,9 @@ func waitFor(format string, args ...any) error {
 // cutover is the part of a finish that needs the source. It ends with the decision.
 type cutover struct {
 	*Manager
-	job   *job
-	links map[string]*link // by the key of the source
+	job       *job
+	requested copies           // in any state
+	links     map[string]*link // by the key of the source
 
 	ends    map[topicID][]survey.Ends
 	changed time.Time // when ends last changed
@@ -46,7 +47,7 @@ type cutover struct {
 // cutOver repeats attempts until none of the copies is Copying.
 func (m *Manager) cutOver(ctx context.Context, j *job, cs copies) error {
 	const hint = "nothing was opened for writes; use --force to finish with the records that are copied"
-	o := &cutover{Manager: m, job: j, links: map[string]*link{}, ends: map[topicID][]survey.Ends{}}
+	o := &cutover{Manager: m, job: j, requested: cs, links: map[string]*link{}, ends: map[topicID][]survey.Ends{}}
 	before, healthy := j.result, time.Now()
 	j.setPending("connecting to the source")
 	for {
@@ -244,7 +245,9 @@ func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r rep
 	j.result.Copied = slices.Concat(j.result.Copied, stored, access)
 	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, denied)
 	o.warnAboutGroups(groups, plan, all)
-	j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, names)...)
+	// The commands also cover the selected topics of this source that an earlier command has finished.
+	selected := o.reread(o.requested).bySource()[part[0].Source]
+	j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, selected.names())...)
 	return nil
 }
 
@@ -262,8 +265,8 @@ func (o *cutover) warnAboutGroups(groups []survey.Group, plan commits, moving co
 			active = append(active, g.Name)
 		}
 	}
-	j.warnAbout("these groups are still active on the source, and their later commits are not copied", active)
-	j.warnAbout("these groups are in use on this cluster, so their offsets were not changed",
+	j.warnAbout("these groups are still active on the source, and may read records again here, because their later commits are not copied", active)
+	j.warnAbout("these groups are in use on this cluster, and may repeat or skip records, because their offsets were not changed",
 		plan.groups(func(c *commit) bool { return c.err != nil }))
 	j.warnAbout("these groups were moved backwards on the source, but keep their higher offsets here",
 		plan.groups(func(c *commit) bool { return c.err == nil && c.rewound }))

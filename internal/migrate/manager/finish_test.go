@@ -66,6 +66,14 @@ func TestFinishWaits(t *testing.T) {
 	})
 }
 
+func TestCloseCommandsCoverTopicsFinishedEarlier(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.do(migrate.Start, "mail", "other")
+		f.do(migrate.Finish, "other")
+		f.has(f.do(migrate.Finish, ".*").CloseSource, "--topic=mail", "--topic=other")
+	})
+}
+
 func TestFinishNeedsItsClient(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.with(func() { f.limit = 5 })

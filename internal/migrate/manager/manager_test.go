@@ -37,6 +37,17 @@ func TestCheckAndBlockedStartChangeNothing(t *testing.T) {
 	})
 }
 
+func TestCopiedTopicIsNotMissingFromItsGroup(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.commit("g", "mail", 1)
+		f.commit("g", "other", 0)
+		f.equal("[{[g] [mail other] [other]}]", f.do(migrate.Start, "mail").Together)
+		f.equal("[{[g] [mail other] []}]", f.do(migrate.Check, "other").Together)
+		f.do(migrate.Abort, "mail")
+		f.equal("[{[g] [mail other] [mail]}]", f.do(migrate.Check, "other").Together)
+	})
+}
+
 func TestBadRequests(t *testing.T) {
 	run(t, func(f *fixture) {
 		self := f.newSource(2, kfake.ClusterID(f.catalog.ClusterID()))

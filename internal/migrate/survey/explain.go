@@ -79,6 +79,8 @@ func causeOf(err error) string {
 		return "the source closed the connection; if it requires TLS, set security.protocol" + setIt
 	case has("is SASL missing?"):
 		return "the source closed the connection; if it requires SASL, set the credentials" + setIt
+	case has("the beginning of an HTTP response"):
+		return "the source's address is that of a web server; --from needs the port that Kafka clients use"
 	case isNetwork && op.Op == "dial":
 		return "the source is unreachable; Ottla's brokers must reach every address that it advertises"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):

@@ -112,6 +112,7 @@ func TestSourceWithoutAuthorizer(t *testing.T) {
 func TestExplain(t *testing.T) {
 	for err, want := range map[error]string{
 		kerr.SaslAuthenticationFailed: "rejected the credentials", &net.OpError{Op: "dial", Err: net.ErrClosed}: "unreachable",
+		errors.New("the four size bytes are 'HTTP' in ascii, the beginning of an HTTP response"): "--from needs the port",
 	} {
 		got := survey.Explain(survey.Explain(err))
 		if !errors.Is(got, err) || strings.Count(got.Error(), want) != 1 {
