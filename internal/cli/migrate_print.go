@@ -227,12 +227,16 @@ func someNames(names []string) string {
 	return strings.Join(shown, ", ")
 }
 
-// itemLines returns one line for all items of the same kind and reason.
+// itemLines returns one line for all items of the same kind and reason. Each setting has its own line, which lists
+// its topics.
 func itemLines(items []migrate.Item) (lines []string) {
 	var order []migrate.Item
 	names := map[migrate.Item][]string{}
 	for _, item := range items {
 		key := migrate.Item{Kind: item.Kind, Reason: item.Reason}
+		if topic, setting, ok := strings.Cut(item.Name, ": "); ok && item.Kind == "setting" {
+			key.Name, item.Name = setting, topic
+		}
 		if names[key] == nil {
 			order = append(order, key)
 		}
@@ -241,6 +245,8 @@ func itemLines(items []migrate.Item) (lines []string) {
 	for _, key := range order {
 		line := strings.Replace(key.Kind, "acl", "ACL", 1)
 		switch list := names[key]; {
+		case key.Name != "":
+			line += " " + typed(key.Name) + " of " + someNames(list)
 		case len(list) > 1:
 			line += "s " + someNames(list)
 		case list[0] == "*": // all of this kind

@@ -154,6 +154,17 @@ func TestMigrateOutputIsBoundedAndClean(t *testing.T) {
 	wantMigrate(t, target, "check --from source --topics a", exitFailed, "--from-config FILE or --from-set KEY")
 }
 
+func TestMigrateListsEachSettingOnce(t *testing.T) {
+	got := itemLines([]migrate.Item{
+		{Kind: "setting", Name: "a: retention.ms=1"}, {Kind: "setting", Name: "a: segment.ms=2"},
+		{Kind: "setting", Name: "b: retention.ms=1"}, {Kind: "setting", Name: "b: x", Reason: "unknown"},
+	})
+	want := []string{"setting retention.ms=1 of a, b", "setting segment.ms=2 of a", "setting x of b: unknown"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestMigrateInterrupted(t *testing.T) {
 	t.Parallel()
 	for state, want := range map[migrate.State]string{
