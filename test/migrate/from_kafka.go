@@ -26,6 +26,10 @@ func fromKafka(t *trial) {
 	m.changeLeaders()
 	m.awaitHoles(briefTopic)
 	source.awaitCounting()
+	m.await("check to ask for the changelog", func() error {
+		r, err := target.query("check", "--from", source.bootstrap(), "--topics", ordersTopic)
+		return errors.Join(err, unless(matches("counts-changelog", fmt.Sprint(r.Together)), "it lists %v", r.Together))
+	})
 
 	m.start()
 	epoch, starts := sum(source.read(ordersTopic, uncommitted)).highestEpoch, source.starts(expiringTopic)

@@ -230,7 +230,7 @@ func reportGroups(ctx context.Context, j *job, p *proposal) {
 			j.result.Copied = append(j.result.Copied, migrate.Item{Kind: "group", Name: g.Name})
 		}
 	}
-	p.groups, j.result.Together = groups, survey.Together(groups, p.names)
+	p.groups, j.result.Together = groups, survey.Together(survey.WithChangelogs(groups, p.link.topics), p.names)
 	j.result.Skipped = append(j.result.Skipped, skipped...)
 }
 

@@ -244,7 +244,7 @@ func (o *cutover) copyRest(ctx context.Context, l *link, part, all copies, r rep
 	stored, inUse := plan.items()
 	j.result.Copied = slices.Concat(j.result.Copied, stored, access)
 	j.result.Skipped = slices.Concat(j.result.Skipped, skipped, inUse, denied)
-	o.warnAboutGroups(groups, plan, all)
+	o.warnAboutGroups(survey.WithChangelogs(groups, l.topics), plan, all)
 	// The commands also cover the selected topics of this source that an earlier command has finished.
 	selected := o.reread(o.requested).bySource()[part[0].Source]
 	j.result.CloseSource = append(j.result.CloseSource, l.closeCommands(ctx, selected.names())...)

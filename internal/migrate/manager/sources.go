@@ -83,6 +83,7 @@ func sameConnection(a, b migrate.Connection) bool {
 type link struct {
 	survey *survey.Source
 	source migrate.Source
+	topics []string // all of the source, as of the last call of cluster
 }
 
 // connect returns a link that is closed when ctx is cancelled. Only jobs and followers may call it.
@@ -98,7 +99,7 @@ func (m *Manager) connect(ctx context.Context, s migrate.Source) (*link, error) 
 		<-ctx.Done()
 		client.Close()
 	})
-	return &link{survey.New(client), s}, nil
+	return &link{survey: survey.New(client), source: s}, nil
 }
 
 // query runs a query about topics within sourceTimeout.
@@ -113,6 +114,7 @@ func (l *link) cluster(ctx context.Context) (survey.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
 	c, err := l.survey.Cluster(ctx)
+	l.topics = c.Topics
 	if want := l.source.ClusterID; err == nil && want != "" && c.ID != want {
 		err = fmt.Errorf("%s belongs to cluster %s, but the source was cluster %s", some(l.source.Connection.Brokers), c.ID, want)
 	}

@@ -2,9 +2,24 @@ package survey
 
 import (
 	"slices"
+	"strings"
 
 	"ottla/internal/migrate"
 )
+
+// WithChangelogs returns the groups with the changelog topics of their Kafka Streams applications, out of all topics of
+// the source. A group has no offsets for these, but an application that moves without them silently loses its state.
+// Streams names them GROUP-STORE-changelog.
+func WithChangelogs(groups []Group, all []string) []Group {
+	changelogs := slices.DeleteFunc(sorted(all), func(topic string) bool { return !strings.HasSuffix(topic, "-changelog") })
+	groups = slices.Clone(groups)
+	for i, g := range groups {
+		first, _ := slices.BinarySearch(changelogs, g.Name+"-")
+		end, _ := slices.BinarySearch(changelogs, g.Name+".") // '.' follows '-'
+		groups[i].Topics = sorted(slices.Concat(g.Topics, changelogs[first:end]))
+	}
+	return groups
+}
 
 // Together returns the sets of two or more topics that groups connect with a selected topic. A consumer uses one
 // cluster, so all topics of its group must move at the same time.
