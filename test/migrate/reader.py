@@ -6,8 +6,11 @@ import sys
 from confluent_kafka import Consumer
 
 brokers, topic, group, results = sys.argv[1:]
-consumer = Consumer({"bootstrap.servers": brokers, "group.id": group, "auto.offset.reset": "earliest", "isolation.level": "read_committed"})
+# The automatic commit in close() can skip prefetched records that precede a transaction marker, also on Kafka.
+consumer = Consumer({"bootstrap.servers": brokers, "group.id": group, "auto.offset.reset": "earliest",
+                     "isolation.level": "read_committed", "enable.auto.commit": False})
 consumer.subscribe([topic])
+last = {}
 with open(results, "a") as out:
     while not os.path.exists(results + ".stop"):
         message = consumer.poll(0.2)
@@ -16,4 +19,7 @@ with open(results, "a") as out:
         if message.error():
             sys.exit(str(message.error()))
         print(message.partition(), message.offset(), message.leader_epoch(), file=out, flush=True)
-consumer.close()  # This commits the offsets.
+        last[message.partition()] = message
+for message in last.values():
+    consumer.commit(message, asynchronous=False)
+consumer.close()
