@@ -13,6 +13,7 @@ import (
 	"ottla/internal/cluster/layout"
 	"ottla/internal/cluster/member"
 	"ottla/internal/cluster/volume"
+	"ottla/internal/migrate/copier"
 )
 
 // clusterFront is the front of a broker at level 2. It lives as long as the process, serves clients from a copy of the
@@ -28,6 +29,8 @@ type clusterFront struct {
 	holdings  *holdings
 	control   atomic.Pointer[control.Controller] // nil unless this broker is the controller
 	fail      context.CancelCauseFunc            // shuts the broker down with an error
+
+	copyMemory *copier.Memory // shared by the copiers of all homes
 }
 
 // runLevel2 runs the broker until ctx is cancelled.
@@ -36,11 +39,11 @@ func (s *clusterProcess) runLevel2(ctx context.Context) error {
 	defer fail(nil)
 	m := s.memberOptions(2)
 	m.Volume.Budget = volume.NewBudget()
-	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume)}
+	c := &clusterFront{process: s, fail: fail, holdings: newHoldings(m.Volume), copyMemory: copier.NewMemory()}
 	m.OwnerLeaves = func() bool { return c.follower.Abandoned() }
 	m.Describe = func() member.Entry {
 		e := s.describe()
-		e.Splits, e.Volumes = true, c.holdings.entries()
+		e.Splits, e.Copies, e.Volumes = true, true, c.holdings.entries()
 		return e
 	}
 	m.Joined, m.Serve = c.start, c.becomeController
@@ -88,6 +91,7 @@ func (c *clusterFront) start(id int32, process uint64, view *member.View) (stop 
 	s.port.Mux().HandleStream(c.acceptConsole)
 	c.handleTxnCalls(s.port.Mux())
 	c.handleShareCalls()
+	c.handleMigrationCalls()
 	c.warnOfSettings()
 	c.checkDrained(ctx)
 	var following sync.WaitGroup

@@ -16,8 +16,9 @@ type Partition struct {
 	s          *Store
 	num        uint64
 	createdPID int64
-	index      uint32 // in Store.parts
-	owner      Owner  // see SetOwner
+	index      uint32      // in Store.parts
+	copied     atomic.Bool // see idLimit
+	owner      Owner       // see SetOwner
 
 	// No key of ours above coldMax and below foreignMin has left memory.
 	coldMax    atomic.Int64
@@ -188,7 +189,16 @@ func (p *Partition) newNodeLocked(sh *shard, pid int64, hash uint64) ref {
 // read first: passForeign raises coldMax before it.
 func (p *Partition) isNew(pid int64) bool {
 	foreignMin := p.foreignMin.Load()
-	return pid > p.coldMax.Load() && pid < foreignMin && pid >= p.s.ids.First() && pid < p.s.ids.Limit()
+	return pid > p.coldMax.Load() && pid < foreignMin && (pid >= p.s.ids.First() || p.copied.Load()) && pid < p.idLimit()
+}
+
+// idLimit returns the end of the ids that coldMax covers. It never decreases. A partition that this process copies
+// treats the source's ids like ours, because they ascend too.
+func (p *Partition) idLimit() int64 {
+	if p.copied.Load() {
+		return max(issuableMax+1, p.s.ids.Limit())
+	}
+	return p.s.ids.Limit()
 }
 
 // readCold reads the entry of a node that is loading. Several may do so at once.
@@ -231,13 +241,17 @@ func (p *Partition) Check(pin *Pin, in producer.Incoming) (producer.Verdict, pro
 		}
 		return verdict, original, err
 	}
+	p.startAppending(pin)
+	return verdict, original, nil
+}
+
+func (p *Partition) startAppending(pin *Pin) {
 	if pin.state == pinHeld {
 		p.mu.Lock()
 		p.mu.appending++
 		p.mu.Unlock()
 		pin.state = pinAppending
 	}
-	return verdict, original, nil
 }
 
 func (p *Partition) judge(pin *Pin, in producer.Incoming) (producer.Verdict, producer.Stored, error) {
