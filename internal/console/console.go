@@ -41,6 +41,8 @@ var files embed.FS
 type User struct {
 	Name    string    // empty if the request is not authenticated
 	Connect []kgo.Opt // client options for connecting as this user
+	// Principal identifies the user in ACLs. The default is "User:" and Name.
+	Principal string
 }
 
 // ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
@@ -88,36 +90,40 @@ type request struct {
 	ctx     context.Context
 	user    User
 	cluster *query.Client
+	access  access
 }
 
 type route struct {
 	pattern string
 	handle  func(*request) error
 	streams bool
+	// needs lists the permissions that a denial can name, as in "READ topic name, DESCRIBE cluster". The third word is
+	// the parameter or form field that holds the resource's name; of "to|topic", the first that is set applies.
+	needs string
 }
 
 // routes returns the routes of all pages. GET routes never modify the cluster. Every POST route does, except the one
 // that starts an investigation.
 func routes() []route {
 	return []route{
-		{pattern: "GET /{$}", handle: (*request).producers},
-		{pattern: "POST " + investigatePath, handle: (*request).investigate},
-		{pattern: "GET /topics", handle: (*request).topics},
-		{pattern: "POST /topics", handle: (*request).createTopic},
-		{pattern: "GET /topic", handle: (*request).topic},
-		{pattern: "POST /topic/configure", handle: (*request).configureTopic},
-		{pattern: "POST /topic/grow", handle: (*request).growTopic},
-		{pattern: "POST /topic/delete", handle: (*request).deleteTopic},
-		{pattern: "GET /messages", handle: (*request).messages},
-		{pattern: "GET /messages/stream", handle: (*request).streamMessages, streams: true},
-		{pattern: "GET /messages/download", handle: (*request).download, streams: true},
-		{pattern: "POST /messages", handle: (*request).send},
-		{pattern: "GET /message", handle: (*request).message},
-		{pattern: "POST /message/again", handle: (*request).sendAgain},
-		{pattern: "GET /groups", handle: (*request).groups},
-		{pattern: "GET /group", handle: (*request).group},
-		{pattern: "POST /group/reset", handle: (*request).resetGroup},
-		{pattern: "GET /broker", handle: (*request).broker},
+		{pattern: "GET /{$}", handle: (*request).producers, needs: "DESCRIBE cluster"},
+		{pattern: "POST " + investigatePath, handle: (*request).investigate, needs: "DESCRIBE cluster"},
+		{pattern: "GET /topics", handle: (*request).topics, needs: "DESCRIBE topic"},
+		{pattern: "POST /topics", handle: (*request).createTopic, needs: "CREATE topic name"},
+		{pattern: "GET /topic", handle: (*request).topic, needs: "DESCRIBE topic name"},
+		{pattern: "POST /topic/configure", handle: (*request).configureTopic, needs: "DESCRIBE topic name, ALTER_CONFIGS topic name"},
+		{pattern: "POST /topic/grow", handle: (*request).growTopic, needs: "ALTER topic name"},
+		{pattern: "POST /topic/delete", handle: (*request).deleteTopic, needs: "DELETE topic name"},
+		{pattern: "GET /messages", handle: (*request).messages, needs: "READ topic topic"},
+		{pattern: "GET /messages/stream", handle: (*request).streamMessages, streams: true, needs: "READ topic topic"},
+		{pattern: "GET /messages/download", handle: (*request).download, streams: true, needs: "READ topic topic"},
+		{pattern: "POST /messages", handle: (*request).send, needs: "WRITE topic topic"},
+		{pattern: "GET /message", handle: (*request).message, needs: "READ topic topic"},
+		{pattern: "POST /message/again", handle: (*request).sendAgain, needs: "READ topic topic, WRITE topic topic"},
+		{pattern: "GET /groups", handle: (*request).groups, needs: "DESCRIBE group"},
+		{pattern: "GET /group", handle: (*request).group, needs: "DESCRIBE group name"},
+		{pattern: "POST /group/reset", handle: (*request).resetGroup, needs: "READ group name, READ topic topic"},
+		{pattern: "GET /broker", handle: (*request).broker, needs: "DESCRIBE cluster, READ topic"},
 	}
 }
 
@@ -187,6 +193,7 @@ func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
 	ctx, cancel := context.WithTimeout(req.Context(), limit)
 	defer cancel()
 	r := &request{Request: req, w: w, c: c, ctx: ctx, user: user}
+	r.access.needs = to.needs
 	err := r.admit()
 	if err == nil {
 		err = r.slotsFor(to).run(ctx, r.limitKey(), func() error { return r.connected(to.handle) })
@@ -219,7 +226,7 @@ func (r *request) connected(handle func(*request) error) (err error) {
 		return err
 	}
 	defer r.cluster.Close()
-	return handle(r)
+	return r.needing(handle(r), r.routeNeeds()...) // explaining a denial needs the connection
 }
 
 // Write writes and flushes one chunk of the response. It fails after writeTimeout, so that a stalled browser cannot

@@ -172,8 +172,8 @@ func (r *request) explain(err error) *problem {
 	}
 	code, hasCode := errors.AsType[*kerr.Error](err)
 	switch {
-	case query.IsDenied(err) && hasCode:
-		return &problem{http.StatusForbidden, "Permission denied (" + code.Message + "). An administrator can grant access with ottla acl add."}
+	case query.IsDenied(err):
+		return r.denial(err, r.routeNeeds())
 	case errors.Is(err, query.ErrNoRecord):
 		return &problem{http.StatusNotFound, "There is no record at this offset. The offset is not written yet, was deleted or compacted, or holds a transaction marker."}
 	case code == kerr.GroupIDNotFound:

@@ -80,8 +80,8 @@ var imports = map[string][]string{
 	"survey":      {"migrate", "query", "acl", "batch", "phrase"},
 	"copier":      {"migrate", "survey", "catalog", "partition", "seglog", "batch"},
 	"quota":       {},
-	"query":       {"migrate", "batch", "share", "sources"},
-	"console":     {"query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
+	"query":       {"acl", "migrate", "batch", "share", "sources"},
+	"console":     {"acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
 		"node", "migrate", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",

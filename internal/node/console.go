@@ -66,6 +66,7 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 		n.askForLogin(w, r, &c, consoleLogin)
 		return u, false
 	}
+	u.Principal = who.Principal
 	if who.Principal != wire.Anonymous {
 		u.Name = strings.TrimPrefix(who.Principal, "User:")
 	} else if n.consoleRequiresLogin() {

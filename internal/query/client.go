@@ -92,13 +92,6 @@ func firstShardError(err error) error {
 	return err
 }
 
-// IsDenied reports whether err is an authorization failure.
-func IsDenied(err error) bool {
-	return slices.ContainsFunc([]error{
-		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed,
-	}, func(denied error) bool { return errors.Is(firstShardError(err), denied) })
-}
-
 // isCode reports whether err is one of Kafka's error codes, and not the failure of a connection.
 func isCode(err error) bool { return errors.As(err, new(*kerr.Error)) }
 

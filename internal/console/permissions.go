@@ -1,0 +1,198 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/acl"
+	"ottla/internal/phrase"
+	"ottla/internal/query"
+)
+
+// Permissions only decide which actions a page offers, and how a denial is explained. The broker enforces them.
+
+// permissionsTimeout limits the total time that one request waits for permissions. After it, they are unknown.
+const permissionsTimeout = 3 * time.Second
+
+// resource is the object of a permission. Its name is empty for the cluster, and if the name is unknown.
+type resource struct {
+	kind kmsg.ACLResourceType
+	name string
+}
+
+// permission is an operation on a resource.
+type permission struct {
+	op kmsg.ACLOperation
+	resource
+}
+
+// access is the state of one request's permissions.
+type access struct {
+	needs  string // route.needs
+	known  map[resource]query.Permissions
+	waited time.Duration
+}
+
+// need returns a permission, such as need("READ", "topic", "orders"). op and kind must be constants.
+func need(op, kind, name string) permission {
+	operation, opErr := acl.ParseOperation(op)
+	resourceType, kindErr := kmsg.ParseACLResourceType(kind)
+	if opErr != nil || kindErr != nil {
+		panic("BUG: invalid permission " + op + " " + kind)
+	}
+	if resourceType == kmsg.ACLResourceTypeCluster {
+		name = ""
+	}
+	return permission{operation, resource{resourceType, name}}
+}
+
+// String returns a phrase such as "READ on the topic orders".
+func (p permission) String() string {
+	op, kind := acl.OperationName(p.op), strings.ReplaceAll(acl.ResourceFlag(p.kind), "-", " ")
+	switch {
+	case p.kind == kmsg.ACLResourceTypeCluster:
+		return op + " on the cluster"
+	case p.name == "":
+		return op + " on each " + kind + " involved"
+	}
+	return op + " on the " + kind + " " + phrase.Typed(p.name)
+}
+
+// changes reports whether the operation modifies the cluster.
+func (p permission) changes() bool {
+	return p.op != kmsg.ACLOperationRead && p.op != kmsg.ACLOperationDescribe && p.op != kmsg.ACLOperationDescribeConfigs
+}
+
+// loadPermissions requests the permissions on resources concurrently. A list calls it for its rows, at most rowsMax,
+// to avoid one round trip after the other.
+func (r *request) loadPermissions(resources ...resource) {
+	start := time.Now()
+	ctx, cancel := context.WithTimeout(r.ctx, permissionsTimeout-r.access.waited)
+	defer cancel()
+	found := make([]query.Permissions, len(resources))
+	var requests sync.WaitGroup
+	for i, on := range resources {
+		if r.cluster != nil && (on.name != "" || on.kind == kmsg.ACLResourceTypeCluster) {
+			requests.Go(func() { found[i] = r.cluster.Permissions(ctx, on.kind, on.name) })
+		}
+	}
+	requests.Wait()
+	r.access.waited += time.Since(start)
+	if r.access.known == nil {
+		r.access.known = map[resource]query.Permissions{}
+	}
+	for i, on := range resources {
+		r.access.known[on] = found[i]
+	}
+}
+
+func (r *request) permissionsOn(on resource) query.Permissions {
+	if _, loaded := r.access.known[on]; !loaded {
+		r.loadPermissions(on)
+	}
+	return r.access.known[on]
+}
+
+// lacks reports whether the user is known to lack p. That is never the case for CREATE: an ACL may allow it for one
+// name or prefix, and brokers do not report such ACLs to their user.
+func (r *request) lacks(p permission) bool {
+	return p.op != kmsg.ACLOperationCreate && r.permissionsOn(p.resource).Denies(p.op)
+}
+
+// May reports whether to offer an action that needs the operation op on a "topic", a "group" or the "cluster". It is
+// true if the permission is unknown. A read-only console offers no operation that modifies the cluster.
+func (p *page) May(op, kind, name string) bool { return p.WhyNot(op, kind, name) == "" }
+
+// WhyNot returns the reason why May is false, or "" if it is true.
+func (p *page) WhyNot(op, kind, name string) string {
+	switch wanted := need(op, kind, name); {
+	case wanted.changes() && !p.Writable:
+		return "This console is read-only. " + p.Otherwise
+	case p.r.lacks(wanted):
+		return p.r.howToGet(wanted)
+	}
+	return ""
+}
+
+// principal returns the user's principal, or "" if it is unknown.
+func (r *request) principal() string {
+	if r.user.Principal == "" && r.user.Name != "" {
+		return acl.UserType + r.user.Name
+	}
+	return r.user.Principal
+}
+
+// howToGet names missing permissions, and the commands that grant them. Unknown names become placeholders.
+func (r *request) howToGet(missing ...permission) string {
+	var names, commands []string
+	for _, p := range missing {
+		rule := acl.Rule{
+			Resource: p.kind, Name: cmp.Or(p.name, p.kind.String()), Operation: p.op,
+			Principal: cmp.Or(r.principal(), acl.UserType+"USER"), Host: acl.AnyHost,
+		}
+		names, commands = append(names, p.String()), append(commands, rule.AddCommand())
+	}
+	return "You need " + strings.Join(names, " and ") + ". An administrator can grant that with: " + strings.Join(commands, " && ")
+}
+
+// routeNeeds returns the permissions in route.needs, with the names that this request specifies.
+func (r *request) routeNeeds() (out []permission) {
+	for text := range strings.SplitSeq(r.access.needs, ", ") {
+		op, on, found := strings.Cut(text, " ")
+		if !found {
+			continue
+		}
+		kind, field, _ := strings.Cut(on, " ")
+		name := ""
+		if kind == "group" && field == "name" {
+			name = r.groupName()
+		} else if field != "" {
+			for field := range strings.SplitSeq(field, "|") {
+				name = cmp.Or(name, strings.TrimSpace(r.FormValue(field)))
+			}
+		}
+		out = append(out, need(op, kind, name))
+	}
+	return out
+}
+
+// needing converts an authorization failure to a problem that names which of the candidates are missing. It returns
+// other errors unchanged. Callers use it if they know more than route.needs, as for one section of a page.
+func (r *request) needing(err error, candidates ...permission) error {
+	if !query.IsDenied(err) {
+		return err
+	}
+	return r.denial(err, candidates)
+}
+
+// denial explains the authorization failure err. Its code identifies only the type of the resource.
+func (r *request) denial(err error, candidates []permission) *problem {
+	kind := query.DeniedResource(err)
+	var all, missing []permission
+	for _, p := range candidates {
+		if at, is := errors.AsType[*query.PartitionError](err); is && p.name == "" && p.kind == kmsg.ACLResourceTypeTopic {
+			p.name = at.Topic
+		}
+		if p.kind != kind || slices.Contains(all, p) {
+			continue
+		}
+		if all = append(all, p); !r.permissionsOn(p.resource).Allows(p.op) {
+			missing = append(missing, p)
+		}
+	}
+	if len(missing) == 0 { // the ACLs have just changed
+		missing = all
+	}
+	if len(missing) == 0 { // a resource that the route does not list is only looked up
+		missing = []permission{{kmsg.ACLOperationDescribe, resource{kind: kind}}}
+	}
+	return &problem{http.StatusForbidden, "Permission denied. " + r.howToGet(missing...)}
+}
