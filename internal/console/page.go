@@ -25,7 +25,8 @@ import (
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	layout := template.Must(template.New("").Funcs(template.FuncMap{
 		"name": phrase.Typed, "number": number, "bytes": size, "rate": rate, "span": phrase.Span, "percent": phrase.Percent, "time": clock,
-		"plain": func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
+		"moment": moment,
+		"plain":  func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
 	}).ParseFS(files, "pages/layout.html", "pages/record.html"))
 	out := map[string]*template.Template{}
 	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "confirm", "problem"} {

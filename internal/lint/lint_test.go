@@ -81,7 +81,8 @@ var imports = map[string][]string{
 	"copier":      {"migrate", "survey", "catalog", "partition", "seglog", "batch"},
 	"quota":       {},
 	"query":       {"acl", "migrate", "batch", "share", "sources"},
-	"console":     {"acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
+	"match":       {},
+	"console":     {"match", "acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
 		"node", "migrate", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",

@@ -1,0 +1,100 @@
+package match
+
+import (
+	"bytes"
+	"strconv"
+)
+
+// depthMax is the deepest nesting of JSON in which fields are compared, in levels. encoding/json has the same limit.
+const depthMax = 10_000
+
+// walker visits the fields of JSON without allocating. It does not validate, so it also works on truncated text.
+type walker struct {
+	path   []byte
+	levels []int // the length of path at the start of each open object or array
+}
+
+// walk calls visit for each string, number, boolean and null in b, if b is an object or an array. The range excludes
+// quotes. The path has the folded names of the enclosing fields, each after a dot; arrays add nothing to it.
+func (w *walker) walk(b []byte, visit func(path []byte, start, end int, quoted bool)) {
+	w.path, w.levels = w.path[:0], w.levels[:0]
+	for i := skipSpace(b, 0); i < len(b) && len(w.levels) <= depthMax; i = skipSpace(b, i) {
+		start, last := i, len(w.levels)-1
+		switch i++; {
+		case b[start] == '{' || b[start] == '[':
+			w.levels = append(w.levels, len(w.path))
+		case last < 0:
+			return
+		case b[start] == '}' || b[start] == ']':
+			w.path, w.levels = w.path[:w.levels[last]], w.levels[:last]
+		case b[start] == '"':
+			end := closingQuote(b, i)
+			if i = skipSpace(b, end+1); i < len(b) && b[i] == ':' {
+				w.path = fold(append(w.path[:w.levels[last]], '.'), b[start+1:end], true)
+				i++
+			} else if end < len(b) {
+				visit(w.path, start+1, end, true)
+			}
+		case b[start] != ',':
+			for i < len(b) && b[i] > ' ' && b[i] != ',' && b[i] != '}' && b[i] != ']' {
+				i++
+			}
+			visit(w.path, start, i, false)
+		}
+	}
+}
+
+// skipSpace skips white space and control characters from i on.
+func skipSpace(b []byte, i int) int {
+	for i < len(b) && b[i] <= ' ' {
+		i++
+	}
+	return i
+}
+
+// closingQuote returns the index of the first unescaped quote from i on, or len(b).
+func closingQuote(b []byte, i int) int {
+	for ; i < len(b) && b[i] != '"'; i++ {
+		if b[i] == '\\' {
+			i++
+		}
+	}
+	return min(i, len(b))
+}
+
+// appendNumber appends a form of the folded decimal number b that is the same for all its spellings. It returns nil if
+// b is not a number. Comparing as float64 instead would confuse neighboring 64-bit ids.
+func appendNumber(dst, b []byte) []byte {
+	b, negative := bytes.CutPrefix(b, []byte("-"))
+	b, power, hasPower := bytes.Cut(b, []byte("e"))
+	whole, fraction, _ := bytes.Cut(b, []byte("."))
+	exponent, start := -int64(len(fraction)), len(dst)
+	for _, digits := range [][]byte{whole, fraction} {
+		for _, c := range digits {
+			if c < '0' || c > '9' {
+				return nil
+			} else if c != '0' || len(dst) > start {
+				dst = append(dst, c)
+			}
+		}
+	}
+	if hasPower {
+		n, err := strconv.ParseInt(string(power), 10, 32)
+		if err != nil {
+			return nil
+		}
+		exponent += n
+	}
+	if len(whole)+len(fraction) == 0 {
+		return nil
+	} else if len(dst) == start {
+		return append(dst, '0')
+	}
+	for ; dst[len(dst)-1] == '0'; exponent++ {
+		dst = dst[:len(dst)-1]
+	}
+	if negative {
+		dst = append(dst, '-')
+	}
+	return strconv.AppendInt(append(dst, 'e'), exponent, 10)
+}
