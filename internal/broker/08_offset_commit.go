@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,7 +31,29 @@ func (b *Broker) handleOffsetCommit(_ context.Context, r *wire.Request) wire.Rep
 	if len(commit.Partitions) == 0 {
 		return wire.Ready(commit.Response)
 	}
-	return coordinated{h.Groups.CommitOffsets(commit, b.clientOf(r))}
+	reply := coordinated{h.Groups.CommitOffsets(commit, b.clientOf(r))}
+	if req.Generation < 0 && isAdminClient(r.ClientID) {
+		return changeReply{Reply: reply, b: b, r: r}
+	}
+	return reply
+}
+
+// isAdminClient reports whether a client id is the default of an administrator's tool. Nothing else tells a reset from
+// the frequent commits of a consumer that assigns its own partitions.
+func isAdminClient(id string) bool {
+	return id == "ottla-console" || id == "ottla-cli" || id == "rpk" || strings.HasPrefix(id, "adminclient-")
+}
+
+// addReset adds the offsets that a request has committed.
+func (b *Broker) addReset(c *changed, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
+	for i, t := range req.Topics {
+		if named, found := b.o.Catalog.TopicByID(t.TopicID); found {
+			t.Topic = named.Name
+		}
+		for j, p := range t.Partitions {
+			c.addOffset(resp.Topics[i].Partitions[j].ErrorCode, req.Group, t.Topic, p.Partition, p.Offset)
+		}
+	}
 }
 
 // offsetCommit answers what cannot be committed and names the rest.

@@ -57,8 +57,18 @@ func (b *Broker) alterQuotas(r *wire.Request) wire.Response {
 				out.ErrorCode, out.ErrorMessage = code, clientMessage(code, err)
 			}
 		}
+	} else {
+		b.logQuotas(r, changed)
 	}
 	return resp
+}
+
+func (b *Broker) logQuotas(r *wire.Request, current map[quota.Entity]quota.Limits) {
+	var c changed
+	for entity, limits := range current {
+		c.add(codeNone, func() string { return clipped(entity.Key()) + " now " + limits.Text() })
+	}
+	b.logDone("quotas changed", &c, r)
 }
 
 // entityOfEntry returns the entity of a valid entry.

@@ -35,6 +35,7 @@ func (b *Broker) alterShareOffsets(ctx context.Context, r *wire.Request, req *km
 	if code != codeNone {
 		return kerr.ErrorForCode(code)
 	}
+	var reset changed
 	starts := map[[16]byte][]share.Start{}
 	for _, t := range req.Topics {
 		ref := b.topicFor(r, opRead, false, t.Topic, [16]byte{})
@@ -47,6 +48,7 @@ func (b *Broker) alterShareOffsets(ctx context.Context, r *wire.Request, req *km
 			if code == codeNone {
 				starts[ref.t.ID] = append(starts[ref.t.ID], share.Start{Partition: p.Partition, Offset: p.StartOffset})
 			}
+			reset.addOffset(code, req.GroupID, t.Topic, p.Partition, p.StartOffset)
 			out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
 				Partition: p.Partition, ErrorCode: code, ErrorMessage: codeDescription(code),
 			})
@@ -59,5 +61,9 @@ func (b *Broker) alterShareOffsets(ctx context.Context, r *wire.Request, req *km
 	if visitOf(r).isUncertain() { // Clients retry only after an error of the whole group.
 		return kerr.CoordinatorLoadInProgress
 	}
-	return h.Groups.ResetShareOffsets(ctx, req.GroupID, starts)
+	err := h.Groups.ResetShareOffsets(ctx, req.GroupID, starts)
+	if err == nil {
+		b.logDone("offsets reset", &reset, r)
+	}
+	return err
 }

@@ -64,6 +64,10 @@ func (c *changed) add(code int16, name func() string) {
 	}
 }
 
+func (c *changed) addOffset(code int16, group, topic string, partition int32, offset int64) {
+	c.add(code, func() string { return fmt.Sprintf("%s-%d of %s to %d", topic, partition, quoted(clipped(group)), offset) })
+}
+
 func (c *changed) String() string {
 	text := strings.Join(c.names, ", ")
 	if c.more > 0 {
@@ -95,6 +99,9 @@ func (b *Broker) logChange(r *wire.Request, resp wire.Response) {
 		for i := range resp.Groups {
 			c.add(resp.Groups[i].ErrorCode, func() string { return quoted(resp.Groups[i].Group) })
 		}
+	case *kmsg.OffsetCommitResponse:
+		what = "offsets reset"
+		b.addReset(&c, r.Body.(*kmsg.OffsetCommitRequest), resp)
 	case *kmsg.OffsetDeleteResponse:
 		what = "committed offsets deleted"
 		group := r.Body.(*kmsg.OffsetDeleteRequest).Group

@@ -109,3 +109,33 @@ func TestChangesAreLogged(t *testing.T) {
 		t.Errorf("got %d bytes of a value", len(got))
 	}
 }
+
+func TestResetsAndQuotasAreLogged(t *testing.T) {
+	s := withOffsets(t)
+	topic := s.topic("t", 1)
+	quota := &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "user", Name: new("ann")}},
+		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: 5}},
+	}}}
+	for i, c := range []struct {
+		client  string
+		req     kmsg.Request
+		version int16
+		want    string
+	}{
+		{"ottla-console", commitRequest("g", topic, 7, 0, 1), 9, `msg="offsets reset" which="t-0 of g to 7"`},
+		{"adminclient-1", commitRequest("g", topic, 8, 0), 10, `which="t-0 of g to 8"`},
+		{"consumer-g-1", commitRequest("g", topic, 9, 0), 9, ""},
+		{"any", alterStart("q", "t", 0, 3), 0, `msg="offsets reset" which="t-0 of q to 3"`},
+		{"any", alterStart("g", "t", 0, 3), 0, ""}, // not a share group
+		{"any", quota, 1, `msg="quotas changed"`},
+		{"any", quota, 1, ""}, // unchanged
+	} {
+		r := s.request(c.req, c.version)
+		r.ClientID = c.client
+		got := s.loggedBy(func() { s.finish(s.b.Handle(t.Context(), r), c.req.ResponseKind(), c.version) })
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("request %d logged %q, want %q", i, got, c.want)
+		}
+	}
+}
