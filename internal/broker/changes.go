@@ -65,7 +65,9 @@ func (c *changed) add(code int16, name func() string) {
 }
 
 func (c *changed) addOffset(code int16, group, topic string, partition int32, offset int64) {
-	c.add(code, func() string { return fmt.Sprintf("%s-%d of %s to %d", topic, partition, quoted(clipped(group)), offset) })
+	c.add(code, func() string {
+		return fmt.Sprintf("%s-%d of %s to %d", topic, partition, quoted(clipped(group)), offset)
+	})
 }
 
 func (c *changed) String() string {

@@ -91,6 +91,7 @@ type request struct {
 	user    User
 	cluster *query.Client
 	access  access
+	order   string // set by sortRows
 }
 
 type route struct {
@@ -114,6 +115,7 @@ func routes() []route {
 		{pattern: "POST /topic/configure", handle: (*request).configureTopic, needs: "DESCRIBE topic name, ALTER_CONFIGS topic name"},
 		{pattern: "POST /topic/grow", handle: (*request).growTopic, needs: "ALTER topic name"},
 		{pattern: "POST /topic/delete", handle: (*request).deleteTopic, needs: "DELETE topic name"},
+		{pattern: "POST /topic/empty", handle: (*request).emptyTopic, needs: "DELETE topic name"},
 		{pattern: "GET /messages", handle: (*request).messages, needs: "READ topic topic"},
 		{pattern: "GET /messages/stream", handle: (*request).streamMessages, streams: true, needs: "READ topic topic"},
 		{pattern: "GET /messages/download", handle: (*request).download, streams: true, needs: "READ topic topic"},
@@ -123,6 +125,7 @@ func routes() []route {
 		{pattern: "GET /groups", handle: (*request).groups, needs: "DESCRIBE group"},
 		{pattern: "GET /group", handle: (*request).group, needs: "DESCRIBE group name"},
 		{pattern: "POST /group/reset", handle: (*request).resetGroup, needs: "READ group name, READ topic topic"},
+		{pattern: "POST /group/delete", handle: (*request).deleteGroup, needs: "DELETE group name"},
 		{pattern: "GET /broker", handle: (*request).broker, needs: "DESCRIBE cluster, READ topic"},
 	}
 }

@@ -18,7 +18,8 @@ type groupRow struct {
 	More    int
 	Lag     int64
 	Outlook string
-	Unread  int // partitions that have records, but no committed offset
+	Unread  int  // partitions that have records, but no committed offset
+	unused  bool // the group is known to have no offsets
 }
 
 func (r *request) groupRow(g query.Group, positions []query.Position) groupRow {
@@ -37,29 +38,80 @@ func groupProblem(d *query.GroupDetail) error {
 	return d.Err
 }
 
+// lagSortedMax is the largest number of groups that are sorted by lag, which needs the offsets of them all.
+const lagSortedMax = 1000
+
+var groupColumns = columns[groupRow]{
+	"name":  by(func(g groupRow) string { return g.Name }),
+	"state": by(func(g groupRow) string { return g.State }),
+	"lag": by(func(g groupRow) uint64 {
+		if g.unused {
+			return 0
+		}
+		return uint64(g.Lag) // An unknown lag may be the worst.
+	}),
+}
+
 func (r *request) groups() error {
 	all, err := r.cluster.Groups(r.ctx)
 	if err != nil {
 		return err
 	}
-	excluded := r.filter()
-	shown, pager := paged(r, slices.DeleteFunc(all, func(g query.Group) bool { return excluded(g.Name) }))
-	names := make([]string, len(shown))
-	for i, g := range shown {
-		names[i] = g.Name
+	var rows []groupRow
+	excluded, data, fallback := r.filter(), map[string]any{}, "-lag"
+	for _, g := range all {
+		if !excluded(g.Name) {
+			rows = append(rows, groupRow{Group: g})
+		}
+	}
+	byLag := r.sortsBy("", "lag")
+	if byLag && len(rows) > lagSortedMax {
+		byLag, fallback, data["Unsorted"] = false, "name", lagSortedMax
+	} else if byLag {
+		err = r.addLags(rows)
+	}
+	if err = cmp.Or(err, sortRows(r, rows, fallback, groupColumns)); err != nil {
+		return err
+	}
+	if rows, data["Pager"] = paged(r, rows); !byLag {
+		if err := r.addLags(rows); err != nil {
+			return err
+		}
+	}
+	data["Rows"] = rows
+	return r.show("groups", "groups", "Groups", data)
+}
+
+// addLags completes rows that have only their Group.
+func (r *request) addLags(rows []groupRow) error {
+	names := make([]string, len(rows))
+	for i := range rows {
+		names[i] = rows[i].Name
 	}
 	details, err := r.cluster.DescribeGroups(r.ctx, names...)
 	if err != nil {
 		return err
 	}
-	rows := make([]groupRow, len(shown))
-	for i, g := range shown {
-		rows[i] = r.groupRow(g, details[i].Positions)
-		if len(details[i].Positions) == 0 {
-			rows[i].Outlook = cmp.Or(r.errorText(groupProblem(details[i])), rows[i].Outlook)
+	for i, d := range details {
+		if rows[i] = r.groupRow(rows[i].Group, d.Positions); len(d.Positions) == 0 {
+			rows[i].Outlook, rows[i].unused = cmp.Or(r.errorText(groupProblem(d)), rows[i].Outlook), d.Err == nil
 		}
 	}
-	return r.show("groups", "groups", "Groups", map[string]any{"Rows": rows, "Pager": pager})
+	return nil
+}
+
+var positionColumns = columns[query.Position]{
+	"partition": func(a, b query.Position) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	},
+	"lag": func(a, b query.Position) int { return query.CompareLags(b.Lag(), a.Lag()) },
+	"end": by(func(p query.Position) int64 { return p.End }),
+	"member": by(func(p query.Position) string {
+		if p.Member == nil {
+			return ""
+		}
+		return p.Member.Client + " " + p.Member.Host
+	}),
 }
 
 type positionRow struct {
@@ -97,13 +149,14 @@ func (r *request) group() error {
 		moves, err := r.plan(positions)
 		data["Preview"], data["PreviewMissing"] = previewOf(moves), r.errorText(err)
 	}
-	slices.SortStableFunc(positions, func(a, b query.Position) int { return query.CompareLags(a.Lag(), b.Lag()) })
-	shown, pager := paged(r, positions)
-	if pager.Total <= rowsMax { // Everything fits on one page, so use an order that is stable as lags change.
-		slices.SortFunc(shown, func(a, b query.Position) int {
-			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
+	fallback := "-lag"
+	if len(positions) <= rowsMax { // Everything fits on one page, so use an order that is stable as lags change.
+		fallback = "partition"
 	}
+	if err := sortRows(r, positions, fallback, positionColumns); err != nil {
+		return err
+	}
+	shown, pager := paged(r, positions)
 	rows := make([]positionRow, len(shown))
 	for i, p := range shown {
 		rows[i] = positionRow{p, outlook(p.Lag(), r.trend(fmt.Sprint(p.TopicPartition), name, p.Lag())), query.InFlight(shown[i : i+1])}
@@ -144,7 +197,7 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 	case "time":
 		reset.To = query.ToTime
 		reset.Time, err = r.timeField("time")
-	case "offset", "shift":
+	case "offset", "shift", "past":
 		minValue := int64(0)
 		if reset.To = query.ToOffset; to == "shift" {
 			minValue, reset.To = math.MinInt64, query.ShiftBy
@@ -153,23 +206,66 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 			err = invalid("Enter a number: the new offset, or the amount to shift by.")
 		}
 	default:
-		err = invalid("Unknown reset target %.50q. Use start, end, time, offset or shift.", to)
+		err = invalid("Unknown reset target %.50q. Use start, end, time, offset, shift or past.", to)
 	}
 	if err != nil {
 		return nil, err
 	}
-	reset.Topics = map[string][]int32{}
-	topic := r.get("topic")
-	for _, p := range positions {
-		// When shifting, skip partitions that have no committed offset to shift from.
-		if (topic == "" || topic == p.Topic) && (reset.To != query.ShiftBy || !p.Uncommitted()) {
-			reset.Topics[p.Topic] = append(reset.Topics[p.Topic], p.Partition)
+	if reset.Topics, err = r.resetScope(positions, reset.To); err != nil {
+		return nil, err
+	}
+	moves, err := r.cluster.PlanReset(r.ctx, positions, reset)
+	if err == nil && r.get("to") == "past" {
+		if err := r.passRecord(&moves[0]); err != nil {
+			return nil, err
 		}
 	}
-	if len(reset.Topics) == 0 {
-		return nil, invalid("The group has no offsets to reset in the selected topics.")
+	return moves, err
+}
+
+// resetScope returns the partitions that the URL selects, of which there is at least one.
+func (r *request) resetScope(positions []query.Position, to query.Target) (map[string][]int32, error) {
+	topic, scope := r.get("topic"), map[string][]int32{}
+	partition, err := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
+	switch all := partition == query.AllPartitions; {
+	case err != nil:
+		return nil, err
+	case all && r.get("to") == "past":
+		return nil, invalid("Enter the partition of the record.")
+	case !all && topic == "" && len(query.TopicsOf(positions)) > 1:
+		return nil, invalid("Select the topic of partition %d.", partition)
 	}
-	return r.cluster.PlanReset(r.ctx, positions, reset)
+	for _, p := range positions {
+		selected := (topic == "" || topic == p.Topic) && (partition == query.AllPartitions || partition == int64(p.Partition))
+		// When shifting, skip partitions that have no committed offset to shift from.
+		if selected && (to != query.ShiftBy || !p.Uncommitted()) {
+			scope[p.Topic] = append(scope[p.Topic], p.Partition)
+		}
+	}
+	if len(scope) == 0 {
+		return nil, invalid("The group has no offsets to reset in the selected partitions.")
+	}
+	return scope, nil
+}
+
+// passRecord extends a move past the first committed record at or after its target. Adding one is not enough, because
+// a stuck group's offset can be that of a marker, or of a record that compaction has removed.
+func (r *request) passRecord(m *query.Move) error {
+	from, unreadable := m.To, error(nil)
+	q := query.Read{Topic: m.Topic, Partition: m.Partition, From: query.FromOffset, Offset: from, Limit: 1, ScanMax: scanDefault}
+	_, err := r.cluster.Read(r.ctx, q, query.Sink{
+		Record: func(record *query.Record) error {
+			m.To = record.Offset + 1
+			return nil
+		},
+		Problem: func(err error) {
+			unreadable = invalid("Failed to find the record: %v. Reset to an offset instead.", err)
+		},
+	})
+	if err = cmp.Or(err, unreadable); err == nil && m.To == from {
+		return invalid("There is no record to skip at or after offset %d.", from)
+	}
+	return err
 }
 
 func (r *request) resetGroup() error {
@@ -188,6 +284,18 @@ func (r *request) resetGroup() error {
 		return err
 	}
 	return r.done("reset", "/group", "name", d.Name)
+}
+
+func (r *request) deleteGroup() error {
+	name := r.groupName()
+	if err := r.confirmName("group", name); err != nil {
+		return err
+	}
+	deleted, err := r.cluster.DeleteGroups(r.ctx, name)
+	if err = cmp.Or(err, deleted[name]); err != nil {
+		return err
+	}
+	return r.done("group-deleted", "/groups")
 }
 
 // groupName returns the group specified in the URL. Forms send the name escaped twice, because browsers alter line

@@ -124,7 +124,7 @@ func (r *request) isRefresh() bool { return r.get("refresh") != "" }
 var notices = map[string]string{
 	"created": "The topic was created.", "configured": "The configuration was changed.", "grown": "The partitions were added.",
 	"deleted": "The topic was deleted.", "sent": "The record was sent. This is how it is stored.", "written": "The record was sent.",
-	"reset": "The offsets were reset.",
+	"reset": "The offsets were reset.", "group-deleted": "The group was deleted.", "emptied": "The records were deleted.",
 }
 
 // done redirects the browser to a page that shows the given notice.

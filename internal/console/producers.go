@@ -2,6 +2,7 @@ package console
 
 import (
 	"errors"
+	"slices"
 
 	"ottla/internal/query"
 	"ottla/internal/sources"
@@ -11,19 +12,31 @@ const applicationsShown = 20
 
 type producersPage struct {
 	Report        *sources.Report // nil if the cluster is not Ottla, or if the field Missing holds an error
+	Rows          []sources.Application
 	Missing       string
 	Leaks         []sources.Advice // advice for each leak, with its quota commands ready to paste
 	Investigation *investigation
+}
+
+var applicationColumns = columns[sources.Application]{
+	"client": by(func(a sources.Application) string { return a.ClientID }),
+	"user":   by(func(a sources.Application) string { return a.User }),
+	"new":    by(func(a sources.Application) float64 { return a.BirthsPerSecond }),
+	"living": by(func(a sources.Application) int64 { return a.Living }),
+	"slowed": by(func(a sources.Application) int64 { return a.Slowed }),
 }
 
 func (r *request) producers() error {
 	p := producersPage{Investigation: r.c.investigations.get(r.user.Name)}
 	switch report, err := r.cluster.Sources(r.ctx, applicationsShown); {
 	case err == nil:
-		p.Report, p.Leaks = &report, r.leaksOf(&report)
+		p.Report, p.Leaks, p.Rows = &report, r.leaksOf(&report), slices.Clone(report.Rows(false))
 	case query.IsDenied(err):
 		p.Missing = "The clients that create producers are only shown to users with DESCRIBE on the cluster."
 	case !errors.Is(err, sources.ErrUnsupported):
+		return err
+	}
+	if err := sortRows(r, p.Rows, "", applicationColumns); err != nil {
 		return err
 	}
 	return r.show("producers", "producers", "Producers", p)

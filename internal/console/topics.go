@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ottla/internal/phrase"
 	"ottla/internal/query"
 )
 
@@ -52,13 +55,47 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 	return rows, state, nil
 }
 
+func (r *request) sortTopics(topics []*query.Topic) error {
+	rates := map[*query.Topic]float64{}
+	if r.sortsBy("size", "records", "rate") {
+		if err := r.cluster.Measure(r.ctx, topics...); err != nil {
+			return err
+		}
+	}
+	if r.sortsBy("rate") {
+		for _, t := range topics {
+			rates[t] = r.growth("topic", t.Name, t.Written()).PerSecond
+		}
+	}
+	return sortRows(r, topics, "name", columns[*query.Topic]{
+		"name":       by(func(t *query.Topic) string { return t.Name }),
+		"size":       by((*query.Topic).Bytes),
+		"records":    by((*query.Topic).Records),
+		"rate":       by(func(t *query.Topic) float64 { return rates[t] }),
+		"partitions": by(func(t *query.Topic) int { return len(t.Partitions) }),
+	})
+}
+
+var partitionColumns = columns[query.Partition]{
+	"partition": by(func(p query.Partition) int32 { return p.Index }),
+	"size":      by(func(p query.Partition) int64 { return p.Bytes }),
+	"start":     by(func(p query.Partition) int64 { return p.Start }),
+	"end":       by(func(p query.Partition) int64 { return p.End }),
+	"leader":    by(func(p query.Partition) int32 { return p.Leader }),
+	"sync":      by(func(p query.Partition) int { return len(p.InSync) }),
+}
+
 func (r *request) topics() error {
 	cluster, err := r.cluster.Cluster(r.ctx)
 	if err != nil {
 		return err
 	}
 	excluded, internal := r.filter(), r.get("internal") != ""
-	shown, pager := paged(r, slices.DeleteFunc(cluster.Topics, func(t *query.Topic) bool { return excluded(t.Name) || t.Internal && !internal }))
+	topics := slices.DeleteFunc(cluster.Topics, func(t *query.Topic) bool { return excluded(t.Name) || t.Internal && !internal })
+	if err := r.sortTopics(topics); err != nil {
+		return err
+	}
+	shown, pager := paged(r, topics)
 	rows, readers, err := r.rows(shown, readersShown)
 	if err != nil {
 		return err
@@ -77,7 +114,11 @@ func (r *request) topic() error {
 	}
 	settings, err := r.cluster.Settings(r.ctx, t.Name)
 	defaults := len(slices.DeleteFunc(slices.Clone(settings), func(s query.Setting) bool { return !s.Own && !s.OfBroker }))
-	partitions, pager := paged(r, t.Partitions)
+	partitions := slices.Clone(t.Partitions)
+	if err := sortRows(r, partitions, "partition", partitionColumns); err != nil {
+		return err
+	}
+	partitions, pager := paged(r, partitions)
 	return r.show("topic", "topics", t.Name, map[string]any{
 		"Topic": rows[0], "Readers": readers, "Partitions": partitions, "Pager": pager,
 		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.errorText(err),
@@ -131,10 +172,36 @@ func (r *request) growTopic() error {
 	return r.done("grown", "/topic", "name", r.get("name"))
 }
 
+// confirmName checks that the user has typed name, or the escaped form in which pages show it.
+func (r *request) confirmName(kind, name string) error {
+	if typed := r.PostFormValue("confirm"); typed != name && typed != phrase.Typed(name) {
+		return invalid("Nothing was deleted, because the name that you typed does not match the %s.", kind)
+	}
+	return nil
+}
+
+func (r *request) emptyTopic() error {
+	name := r.get("name")
+	if err := r.confirmName("topic", name); err != nil {
+		return err
+	}
+	emptied, err := r.cluster.EmptyTopic(r.ctx, name)
+	switch {
+	case err == nil:
+		return r.done("emptied", "/topic", "name", name)
+	case emptied > 0:
+		p := r.explain(err)
+		return &problem{p.status, "Only " + number(emptied) + " of the partitions are known to be empty. " + p.text}
+	case errors.Is(err, kerr.PolicyViolation):
+		return invalid("Nothing was deleted. A topic cannot be emptied if its cleanup.policy lacks delete, or while it is being copied.")
+	}
+	return err
+}
+
 func (r *request) deleteTopic() error {
 	name := r.get("name")
-	if r.PostFormValue("confirm") != name {
-		return invalid("Nothing was deleted, because the name that you typed does not match the topic.")
+	if err := r.confirmName("topic", name); err != nil {
+		return err
 	}
 	deleted, err := r.cluster.DeleteTopics(r.ctx, name)
 	if err = cmp.Or(err, deleted[name]); err != nil {

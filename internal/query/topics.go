@@ -357,6 +357,25 @@ func (c *Client) DeleteRecords(ctx context.Context, before kadm.Offsets) (out []
 	return out, err
 }
 
+// EmptyTopic deletes all records of a topic. It returns the number of emptied partitions, and the first error.
+func (c *Client) EmptyTopic(ctx context.Context, name string) (emptied int, err error) {
+	t, err := c.Topic(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	ends := kadm.Offsets{}
+	for _, p := range partitionsOf(t) {
+		ends.AddOffset(name, p.Partition, -1, -1)
+	}
+	results, err := c.DeleteRecords(ctx, ends)
+	for _, result := range results {
+		if err = cmp.Or(err, result.Err); result.Err == nil {
+			emptied++
+		}
+	}
+	return emptied, err
+}
+
 // Configure sets configuration keys of a topic. A nil value unsets the key.
 func (c *Client) Configure(ctx context.Context, topic string, settings map[string]*string) error {
 	var changes []kadm.AlterConfig

@@ -1,0 +1,60 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// columns maps the keys of a table's sortable columns to their ascending orders.
+type columns[T any] map[string]func(a, b T) int
+
+// by returns the ascending order of a value.
+func by[T any, V cmp.Ordered](value func(T) V) func(a, b T) int {
+	return func(a, b T) int { return cmp.Compare(value(a), value(b)) }
+}
+
+// sortRows sorts all rows of a page's main table by the parameter "sort", or else by fallback. Each is the key of a
+// column, after a minus sign for descending order. Equal rows keep their order.
+func sortRows[T any](r *request, rows []T, fallback string, table columns[T]) error {
+	r.order = cmp.Or(r.get("sort"), fallback)
+	key, descending := strings.CutPrefix(r.order, "-")
+	compare := table[key]
+	switch {
+	case r.order == "":
+	case compare == nil:
+		return invalid("This table cannot be sorted by %.50q.", key)
+	case descending:
+		slices.SortStableFunc(rows, func(a, b T) int { return compare(b, a) })
+	default:
+		slices.SortStableFunc(rows, compare)
+	}
+	return nil
+}
+
+// sortsBy reports whether the parameter "sort" is one of the keys, in either direction.
+func (r *request) sortsBy(keys ...string) bool {
+	return slices.Contains(keys, strings.TrimPrefix(r.get("sort"), "-"))
+}
+
+// heading is the data of the template "column".
+type heading struct {
+	Title, Link string
+	Numeric     bool
+	Sorted      string // the value of aria-sort, or empty
+}
+
+// Column returns the heading of a sortable column. The first click selects order, and the next reverses it. A column
+// that starts in descending order is aligned as numbers.
+func (p *page) Column(order, title string) heading {
+	key, numeric := strings.CutPrefix(order, "-")
+	h := heading{Title: title, Numeric: numeric}
+	switch p.r.order {
+	case key:
+		h.Sorted, order = "ascending", "-"+key
+	case "-" + key:
+		h.Sorted, order = "descending", key
+	}
+	h.Link = p.Here(p.Path(), "sort", order, "page", "")
+	return h
+}
