@@ -80,6 +80,7 @@ var imports = map[string][]string{
 	"survey":      {"migrate", "query", "acl", "batch", "phrase"},
 	"copier":      {"migrate", "survey", "catalog", "partition", "seglog", "batch"},
 	"quota":       {},
+	"protobuf":    {"userfile"},
 	"query":       {"acl", "migrate", "batch", "share", "sources"},
 	"match":       {},
 	"console":     {"match", "acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},

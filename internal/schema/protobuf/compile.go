@@ -1,0 +1,222 @@
+package protobuf
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/dynamicpb"
+)
+
+// The limits of one compilation.
+const (
+	fileBytesMax   = 1 << 20
+	sourceBytesMax = 16 << 20
+	filesMax       = 2000
+	compileTimeMax = 30 * time.Second // checked before each file; fileBytesMax bounds the time of one
+)
+
+// Compile compiles the file main and its imports. sources maps a file's name to its text, or to its
+// FileDescriptorProto in base64. The files of google/protobuf, google/type and confluent are built in.
+func Compile(ctx context.Context, main string, sources map[string]string) (*Files, error) {
+	return compile(ctx, sourceMap(sources), []string{main})
+}
+
+// source provides the files of a compilation.
+type source interface {
+	// find returns the unique path of the file that importer imports as name.
+	find(importer, name string) (path string, found bool)
+	read(path string) (string, error)
+}
+
+type sourceMap map[string]string
+
+func (s sourceMap) find(_, name string) (string, bool) {
+	_, found := s[name]
+	return name, found
+}
+
+func (s sourceMap) read(path string) (string, error) { return s[path], nil }
+
+// fileSet is a set of paths.
+type fileSet map[string]bool
+
+// compiler links parsed files with protodesc. protocompile has a linker too, but it would add too much to the binary.
+type compiler struct {
+	registry protoregistry.Files
+	// exports maps a file to itself and its transitive public imports. The set is nil while the file is being compiled.
+	exports  map[string]fileSet
+	implicit map[protoreflect.FullName]bool
+	bytes    int
+}
+
+func compile(ctx context.Context, src source, paths []string) (files *Files, err error) {
+	defer func() {
+		if p := recover(); p != nil { // The parser panics on some invalid input.
+			files, err = nil, fmt.Errorf("the schema is invalid: %v", p)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, compileTimeMax)
+	defer cancel()
+	c := &compiler{exports: map[string]fileSet{}, implicit: map[protoreflect.FullName]bool{}}
+	for _, file := range wellKnown() {
+		c.exports[file.Path()] = fileSet{file.Path(): true}
+		if err := c.registry.RegisterFile(file); err != nil {
+			return nil, err
+		}
+	}
+	files = &Files{implicit: c.implicit}
+	for _, path := range paths {
+		if err := c.add(ctx, src, path); err != nil {
+			return nil, err
+		}
+		if files.main, err = c.registry.FindFileByPath(c.standIn(path)); err != nil {
+			return nil, err
+		}
+		files.names = appendNames(files.names, files.main.Messages())
+	}
+	if len(files.names) == 0 {
+		return nil, fmt.Errorf("no message type is defined in %s", shorten(strings.Join(paths, ", ")))
+	}
+	slices.Sort(files.names)
+	files.names = slices.Compact(files.names)
+	if err := c.add(ctx, builtin{}, opaquePath); err != nil {
+		return nil, err
+	}
+	files.types = resolver{dynamicpb.NewTypes(&c.registry)}
+	return files, nil
+}
+
+// standIn returns the path of the built-in file of which path is a copy, or else path.
+func (c *compiler) standIn(path string) string {
+	if !c.exports[path][path] {
+		for original := range c.exports[path] {
+			return original
+		}
+	}
+	return path
+}
+
+func appendNames(names []string, types protoreflect.MessageDescriptors) []string {
+	for i := range types.Len() {
+		if desc := types.Get(i); !desc.IsMapEntry() {
+			names = appendNames(append(names, string(desc.FullName())), desc.Messages())
+		}
+	}
+	return names
+}
+
+// add compiles and registers a file after its imports, unless that is already done.
+func (c *compiler) add(ctx context.Context, src source, path string) error {
+	switch exports, started := c.exports[path]; {
+	case exports != nil:
+		return nil
+	case started:
+		return fmt.Errorf("%s is part of an import cycle", path)
+	case len(c.exports) >= filesMax:
+		return fmt.Errorf("the schema has more than %d files", filesMax)
+	case ctx.Err() != nil:
+		return fmt.Errorf("failed to compile %s: %w", path, ctx.Err())
+	}
+	c.exports[path] = nil
+	file, err := c.parse(src, path)
+	if err != nil {
+		return err
+	}
+	if original := wellKnownOriginal(file); original != "" {
+		c.exports[path] = c.exports[original]
+		return nil
+	}
+	visible, exports := fileSet{unknownTypePath: true}, fileSet{path: true}
+	for i, name := range file.Dependency {
+		imported, err := c.addImport(ctx, src, path, name)
+		if err != nil {
+			return err
+		}
+		maps.Copy(visible, imported)
+		if slices.Contains(file.PublicDependency, int32(i)) {
+			maps.Copy(exports, imported)
+		}
+	}
+	if err := c.link(file, visible); err != nil {
+		return fmt.Errorf("%s: %s", path, reason(err))
+	}
+	c.exports[path] = exports
+	return nil
+}
+
+// addImport compiles an imported file, and returns its exports.
+func (c *compiler) addImport(ctx context.Context, src source, importer, name string) (fileSet, error) {
+	if exports := c.exports[name]; exports != nil {
+		return exports, nil
+	}
+	for _, s := range []source{src, builtin{}} {
+		if path, found := s.find(importer, name); found {
+			err := c.add(ctx, s, path)
+			return c.exports[path], err
+		}
+	}
+	return nil, fmt.Errorf("%s: %w: %q", importer, errNoImport, shorten(name))
+}
+
+var errNoImport = errors.New("imported file not found")
+
+// link resolves the type names of a file, validates it, and registers it.
+func (c *compiler) link(file *descriptorpb.FileDescriptorProto, visible fileSet) error {
+	// Public imports are flattened, because protodesc takes exponential time to follow them.
+	file.Dependency, file.PublicDependency, file.WeakDependency = slices.Sorted(maps.Keys(visible)), nil, nil
+	file.Service, file.SourceCodeInfo = nil, nil
+	local, fields := map[protoreflect.FullName]bool{}, map[protoreflect.FullName]*descriptorpb.FieldDescriptorProto{}
+	err := walk.DescriptorProtos(file, func(name protoreflect.FullName, element proto.Message) error {
+		if len(name) > nameBytesMax {
+			return errLongName
+		}
+		switch element := element.(type) {
+		case *descriptorpb.DescriptorProto:
+			local[name] = true
+			addUnknownField(element, file.GetSyntax() == "editions")
+		case *descriptorpb.EnumDescriptorProto:
+			local[name] = true
+		case *descriptorpb.FieldDescriptorProto:
+			fields[name] = element
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	isType := func(name protoreflect.FullName) bool {
+		desc, err := c.registry.FindDescriptorByName(name)
+		return local[name] || err == nil && visible[desc.ParentFile().Path()]
+	}
+	for name, field := range fields {
+		qualify(field.TypeName, name, isType)
+		qualify(field.Extendee, name, isType)
+	}
+	desc, err := protodesc.NewFile(file, &c.registry)
+	if err != nil {
+		return err
+	}
+	return c.registry.RegisterFile(desc)
+}
+
+// qualify replaces a relative type name with the full name of the innermost type that it matches. protodesc would also
+// match fields, and so reject "Status Status = 1".
+func qualify(name *string, scope protoreflect.FullName, isType func(protoreflect.FullName) bool) {
+	for name != nil && !strings.HasPrefix(*name, ".") && scope != "" {
+		scope = scope.Parent()
+		if full := scope.Append(protoreflect.Name(*name)); isType(full) {
+			*name = "." + string(full)
+		}
+	}
+}
