@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ottla/internal/config"
+	"ottla/internal/connection"
 	"ottla/internal/console"
 )
 
@@ -22,7 +23,7 @@ import (
 const consoleReadMax, consoleIdleMax = 30 * time.Second, time.Minute
 
 func newConsole(env *Env) *cobra.Command {
-	f, o, port := &clientFlags{env: env, output: outputText}, console.Options{}, uint16(0)
+	f, o, h := &clientFlags{env: env, output: outputText}, console.Options{}, &hostingFlags{}
 	cmd := &cobra.Command{
 		Use: "console", Short: "Show any Kafka cluster in a browser: producers, topics, messages, groups and brokers", Args: noArgs,
 		Long: `Serves the web console for a cluster on a local port, and prints its URL. Press Ctrl-C to stop it.
@@ -30,46 +31,45 @@ func newConsole(env *Env) *cobra.Command {
 The console uses your permissions on the cluster, so the URL contains a random token. Any local user
 who knows the URL gets these permissions too.
 
+With --listen the console serves a team instead. Each visitor signs in with their own Kafka name and
+password, and your credentials are never used. The cluster must have a SASL listener.
+
 The console is read-only unless you pass --allow-changes. An Ottla broker also serves the console
 itself, at http://127.0.0.1:9464/.`,
-		Example: "  ottla console -b kafka.example.com:9092\n  ottla console --config client.properties --allow-changes",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.serveConsole(cmd, o, port) },
+		Example: "  ottla console -b kafka.example.com:9092\n  ottla console --config client.properties --allow-changes\n" +
+			"  ottla console -b SASL_SSL://kafka.example.com:9093 --listen 127.0.0.1:8080 --hosts tools.example.com",
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.serveConsole(cmd, o, h) },
 	}
 	p := cmd.Flags()
 	f.connectionFlags.add(p)
 	p.BoolVar(&o.Writable, "allow-changes", false, "allow creating, changing and deleting topics, producing records and resetting offsets")
 	p.StringVar(&o.SchemaRegistry, "schema-registry", "", "`address` of a schema registry, to decode Avro: http://[USER:PASSWORD@]HOST:PORT")
-	p.Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0 picks a free port")
+	h.add(p)
 	p.DurationVar(&f.timeout, "timeout", 15*time.Second, "how long to wait for the cluster at startup")
 	return cmd
 }
 
-func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port uint16) error {
+func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, h *hostingFlags) error {
 	if err := config.CheckRegistry(o.SchemaRegistry); err != nil && o.SchemaRegistry != "" {
 		return usageError{fmt.Errorf("--schema-registry: %w", err)}
 	}
+	if err := h.check(f.given); err != nil {
+		return usageError{err}
+	}
 	ctx, cancel := f.interruptible(cmd.Context())
 	defer cancel()
-	if err := f.groups(ctx, func(ctx context.Context, c groupClient) error { return c.raw.Ping(ctx) }); err != nil {
-		return err
-	}
 	settings, err := f.settings(f.env.Environ)
 	if err != nil {
 		return usageError{err}
 	}
-	connect, err := settings.Options()
-	if err != nil {
-		return usageError{err}
+	o.Bootstrap, o.Hosts, o.Tool = settings.Brokers, h.hosts, "ottla "+version()
+	listen := f.listenForOperator
+	if h.listen != "" {
+		listen = f.listenForTeam
 	}
-	bound, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
+	bound, err := listen(ctx, settings, &o, h)
 	if err != nil {
-		return fmt.Errorf("%w (choose another port with --port)", err)
-	}
-	// A random token in the URL path protects the console. A cookie would leak the token, because browsers send cookies
-	// to every port of a host.
-	o.Root, o.Bootstrap, o.ClientConfig, o.Tool = "/"+rand.Text(), settings.Brokers, f.config, "ottla "+version()
-	o.User = func(http.ResponseWriter, *http.Request) (console.User, bool) {
-		return console.User{Connect: connect}, true
+		return err
 	}
 	o.Otherwise = "Start ottla console with --allow-changes to allow changes."
 	pages := console.New(o)
@@ -82,12 +82,38 @@ func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, port u
 	if o.Writable {
 		mode = "changes are allowed"
 	}
-	printLine(cmd.OutOrStdout(), "http://%s%s/", bound.Addr(), o.Root)
+	scheme := "http"
+	if h.cert != "" {
+		scheme = "https"
+	}
+	printLine(cmd.OutOrStdout(), "%s://%s%s/", scheme, bound.Addr(), o.Root)
 	printLine(cmd.ErrOrStderr(), "Open this address in a browser. Connected to %s; %s. Press Ctrl-C to stop.", strings.Join(settings.Brokers, ","), mode)
 	if err := server.Serve(bound); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
+}
+
+// listenForOperator completes o for a console that acts with the credentials in the settings, and binds a local port.
+func (f *clientFlags) listenForOperator(ctx context.Context, s *connection.Settings, o *console.Options, h *hostingFlags) (net.Listener, error) {
+	if err := f.groups(ctx, func(ctx context.Context, c groupClient) error { return c.raw.Ping(ctx) }); err != nil {
+		return nil, err
+	}
+	connect, err := s.Options()
+	if err != nil {
+		return nil, usageError{err}
+	}
+	bound, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(h.port))))
+	if err != nil {
+		return nil, fmt.Errorf("%w (choose another port with --port)", err)
+	}
+	// A random token in the URL path protects the console. A cookie would leak the token, because browsers send cookies
+	// to every port of a host.
+	o.Root, o.ClientConfig = "/"+rand.Text(), f.config
+	o.User = func(*http.Request, console.Credentials) (console.User, error) {
+		return console.User{Connect: connect}, nil
+	}
+	return bound, nil
 }
 
 // withToken rejects requests whose path does not start with root. It compares in constant time, because root is secret.

@@ -44,6 +44,7 @@ type Settings struct {
 	sources            map[string]source // the precedence of each value
 	misspelt           []misspelt
 
+	anonymous  bool              // SASL and client certificates are omitted; see AnonymousOptions
 	portable   bool              // the settings come from FromPortable
 	identities []tls.Certificate // the client certificates of portable settings
 }

@@ -18,7 +18,7 @@ import (
 // SASL is how to log in; nil: not at all.
 func (s *Settings) SASL() (sasl.Mechanism, error) {
 	_, on, err := s.security()
-	if err != nil || !on {
+	if err != nil || !on || s.anonymous {
 		return nil, err
 	}
 	login, user, pass, err := s.credentials()

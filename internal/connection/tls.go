@@ -138,6 +138,9 @@ func (s *Settings) loadError(key string, err error) error {
 
 // certificates returns the client certificates, or nil if none are configured.
 func (s *Settings) certificates() ([]tls.Certificate, error) {
+	if s.anonymous {
+		return nil, nil
+	}
 	v := s.values
 	key, password := ownKey, v["ssl.key.password"]
 	out := s.identities

@@ -46,12 +46,15 @@ type User struct {
 }
 
 // ErrLoginEnded is the error for the dialer in User.Connect to return when the user's credentials are no longer valid.
-var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Reload the page to log in."}
+var ErrLoginEnded error = &problem{http.StatusForbidden, "Your credentials are no longer valid. Reload the page to sign in."}
 
 // Options configure a Console. User and Bootstrap are required.
 type Options struct {
-	// User authenticates a request. If authentication fails, it writes the response itself and returns false.
-	User func(http.ResponseWriter, *http.Request) (User, bool)
+	// User authenticates a request that has the given credentials. It is called for every request, also within a
+	// session. The text of an error other than ErrRejected is shown to the unauthenticated visitor.
+	User func(*http.Request, Credentials) (User, error)
+	// BehindTLSProxy specifies that browsers use HTTPS, even if requests arrive unencrypted.
+	BehindTLSProxy bool
 	// Root is the URL path prefix of all pages. It is either empty or of the form "/name".
 	Root      string
 	Bootstrap []string // the broker addresses shown in pages and suggested commands
@@ -75,6 +78,7 @@ type Options struct {
 type Console struct {
 	o              Options
 	mux            *http.ServeMux
+	sessions       sessions
 	origins        *http.CrossOriginProtection
 	trends         trends
 	investigations investigations
@@ -88,6 +92,7 @@ type request struct {
 	w       http.ResponseWriter
 	c       *Console
 	ctx     context.Context
+	session *session // nil unless the user has signed in with the form
 	user    User
 	cluster *query.Client
 	access  access
@@ -140,6 +145,13 @@ func New(o Options) *Console {
 		method, path, _ := strings.Cut(r.pattern, " ")
 		c.mux.HandleFunc(method+" "+o.Root+path, func(w http.ResponseWriter, req *http.Request) { c.serve(w, req, r) })
 	}
+	for pattern, handle := range map[string]func(*request){
+		"GET " + o.Root + "/signin":   (*request).goToNext,
+		"POST " + o.Root + "/signin":  (*request).signIn,
+		"POST " + o.Root + "/signout": (*request).signOut,
+	} {
+		c.mux.HandleFunc(pattern, func(w http.ResponseWriter, req *http.Request) { handle(c.newRequest(w, req)) })
+	}
 	c.mux.HandleFunc("GET "+o.Root+"/static/{name}", func(w http.ResponseWriter, r *http.Request) {
 		name := "static/" + r.PathValue("name")
 		if info, err := fs.Stat(files, name); err != nil || info.IsDir() {
@@ -151,8 +163,11 @@ func New(o Options) *Console {
 	return c
 }
 
-// Close cancels running investigations and waits for them to stop.
-func (c *Console) Close() { c.investigations.close() }
+// Close ends all sessions, cancels running investigations and waits for them to stop.
+func (c *Console) Close() {
+	c.sessions.close()
+	c.investigations.close()
+}
 
 // ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -164,7 +179,9 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	site := r.Header.Get("Sec-Fetch-Site")
 	switch {
 	case !c.isOwnHost(r.Host):
-		http.Error(w, "The console does not accept this host name. Use its IP address or, on a broker, add the name to console.hosts.", http.StatusMisdirectedRequest)
+		http.Error(w, "The console does not accept this host name. Use its IP address, or add the name to console.hosts on a broker or to --hosts of ottla console.", http.StatusMisdirectedRequest)
+	case !hasValidPrefix(r):
+		http.Error(w, "The header X-Forwarded-Prefix is invalid. Set it in the proxy to a plain path, such as /kafka.", http.StatusBadRequest)
 	case c.origins.Check(r) != nil, (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document":
 		// Other sites may link to a page, but not embed or fetch it.
 		http.Error(w, "Cross-site requests are not allowed.", http.StatusForbidden)
@@ -184,18 +201,26 @@ func (c *Console) isOwnHost(host string) bool {
 	return err == nil || strings.EqualFold(host, "localhost") || slices.ContainsFunc(c.o.Hosts, func(own string) bool { return strings.EqualFold(own, host) })
 }
 
+func (c *Console) newRequest(w http.ResponseWriter, req *http.Request) *request {
+	return &request{Request: req, w: w, c: c, ctx: req.Context()}
+}
+
 func (c *Console) serve(w http.ResponseWriter, req *http.Request, to route) {
-	user, known := c.o.User(w, req)
-	if !known {
+	r := c.newRequest(w, req)
+	if !r.authenticate() {
 		return
 	}
 	limit := pageTimeout
 	if to.streams {
 		limit = streamTimeout
+		w.Header().Set("X-Accel-Buffering", "no") // makes nginx pass on each chunk immediately
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), limit)
 	defer cancel()
-	r := &request{Request: req, w: w, c: c, ctx: ctx, user: user}
+	r.ctx = ctx
+	if r.session != nil {
+		defer context.AfterFunc(r.session.ctx, cancel)()
+	}
 	r.access.needs = to.needs
 	err := r.admit()
 	if err == nil {

@@ -29,7 +29,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"plain":  func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
 	}).ParseFS(files, "pages/layout.html", "pages/record.html"))
 	out := map[string]*template.Template{}
-	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "confirm", "problem"} {
+	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "confirm", "problem", "signin"} {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))
 	}
 	return out
@@ -110,9 +110,9 @@ func (r *request) link(to string, values url.Values, pairs ...any) string {
 		}
 	}
 	if len(values) == 0 {
-		return r.c.o.Root + to
+		return r.base() + to
 	}
-	return r.c.o.Root + to + "?" + values.Encode()
+	return r.base() + to + "?" + values.Encode()
 }
 
 // isRefresh reports whether the request comes from the script that refreshes an open page. A refresh also includes the
@@ -198,11 +198,11 @@ func (r *request) errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return r.explain(err).text
+	return r.explain(r.orSignedOut(err)).text
 }
 
 func (r *request) fail(err error) {
-	p := r.explain(err)
+	p := r.explain(r.orSignedOut(err))
 	if r.render(p.status, "problem", r.page("", http.StatusText(p.status), p.text)) != nil {
 		http.Error(r.w, p.text, p.status)
 	}

@@ -58,8 +58,8 @@ func newSite(t *testing.T, set ...string) *site {
 func siteFor(t *testing.T, address string) *site {
 	c := console.New(console.WithInterval(console.Options{
 		Bootstrap: []string{address}, Writable: true,
-		User: func(http.ResponseWriter, *http.Request) (console.User, bool) {
-			return console.User{Connect: []kgo.Opt{kgo.SeedBrokers(address)}}, true
+		User: func(*http.Request, console.Credentials) (console.User, error) {
+			return console.User{Connect: []kgo.Opt{kgo.SeedBrokers(address)}}, nil
 		},
 	}, time.Second))
 	server := httptest.NewServer(c)

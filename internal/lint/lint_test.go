@@ -87,7 +87,7 @@ var imports = map[string][]string{
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
 		"node", "migrate", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
-		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process",
+		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process", "certs",
 	},
 }
 

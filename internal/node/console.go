@@ -51,22 +51,22 @@ func (n *Node) consoleRequiresLogin() bool {
 	return own.Login || n.authenticatesClients()
 }
 
-const consoleLogin = "Log in with credentials that a Kafka listener of this broker accepts: the name and password of a user, and a client certificate if it requires one.\n" +
-	"If your browser cannot send them, as with a token, run the console on your own machine: ottla console --config client.properties"
-
 // consoleUser implements console.Options.User. It authenticates an HTTP request, and returns a user whose Kafka
 // requests reach the brokers without a listener (see connect). Each connection carries the user's principal and the
 // browser's address, so ACLs and quotas apply. As for any client, the credentials are checked again for each new
 // connection and each new session.
-func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.User, known bool) {
+func (n *Node) consoleUser(r *http.Request, given console.Credentials) (u console.User, err error) {
 	c := credentialsOf(r)
+	c.name, c.password, c.hasPassword = given.Name, given.Password, given.Given
 	who, refused := n.consoleIdentity(r.Context(), &c)
 	if refused != nil {
 		n.loginFailed(&c, consoleLogins, refused)
-		n.askForLogin(w, r, &c, consoleLogin)
-		return u, false
+		n.delayRefusal(r.Context(), &c)
+		if refused.Temporary && c.hasPassword {
+			return u, errors.New("the broker cannot check passwords now; reload the page to try again")
+		}
+		return u, console.ErrRejected
 	}
-	u.Principal = who.Principal
 	if who.Principal != wire.Anonymous {
 		u.Name = strings.TrimPrefix(who.Principal, "User:")
 	} else if n.consoleRequiresLogin() {
@@ -91,7 +91,7 @@ func (n *Node) consoleUser(w http.ResponseWriter, r *http.Request) (u console.Us
 		return n.connect(ctx, address, c.from, logIn)
 	}
 	u.Connect = []kgo.Opt{kgo.SeedBrokers(n.Addr()), kgo.Dialer(dial)}
-	return u, true
+	return u, nil
 }
 
 // consoleIdentity returns the identity that a Kafka listener would give to a client with the same credentials. If no

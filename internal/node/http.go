@@ -82,7 +82,9 @@ func (n *Node) forUsers(next http.Handler) http.Handler {
 		c := credentialsOf(r)
 		if refused := n.logins.CheckPassword(r.Context(), httpLogins, c.from.Addr(), c.name, c.password); refused != nil {
 			n.loginFailed(&c, httpLogins, refused)
-			n.askForLogin(w, r, &c, "log in with a user name and password")
+			n.delayRefusal(r.Context(), &c)
+			w.Header().Set("WWW-Authenticate", `Basic realm="ottla", charset="UTF-8"`)
+			http.Error(w, "log in with a user name and password", http.StatusUnauthorized)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -116,18 +118,16 @@ func (n *Node) loginFailed(c *credentials, listener string, why *login.Refusal) 
 	}
 }
 
-// askForLogin responds with 401 and a text. After a rejected password it waits first, to slow down guessing.
-func (n *Node) askForLogin(w http.ResponseWriter, r *http.Request, c *credentials, text string) {
+// delayRefusal waits after a rejected password, to slow down guessing.
+func (n *Node) delayRefusal(ctx context.Context, c *credentials) {
 	if c.hasPassword {
 		delay := time.NewTimer(n.logins.FailedDelay())
 		defer delay.Stop()
 		select {
 		case <-delay.C:
-		case <-r.Context().Done():
+		case <-ctx.Done():
 		}
 	}
-	w.Header().Set("WWW-Authenticate", `Basic realm="ottla", charset="UTF-8"`)
-	http.Error(w, text, http.StatusUnauthorized)
 }
 
 // index is the first page where there is no console.

@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ottla/internal/certs"
+	"ottla/internal/config"
+	"ottla/internal/connection"
+	"ottla/internal/console"
+)
+
+// hostingFlags specify where ottla console listens, and for whom.
+type hostingFlags struct {
+	port              uint16
+	listen, cert, key string
+	behindProxy       bool
+	hosts             []string
+}
+
+func (h *hostingFlags) add(p *pflag.FlagSet) {
+	p.Uint16Var(&h.port, "port", 0, "port on 127.0.0.1; 0 picks a free port")
+	p.StringVar(&h.listen, "listen", "", "serve a team at this `HOST:PORT`; each visitor signs in with their own Kafka credentials")
+	p.StringVar(&h.cert, "listen-cert", "", "PEM `file` with the certificate for HTTPS")
+	p.StringVar(&h.key, "listen-key", "", "PEM `file` with the private key for HTTPS")
+	p.BoolVar(&h.behindProxy, "behind-tls-proxy", false, "allow --listen without a certificate, because a reverse proxy provides HTTPS")
+	p.StringSliceVar(&h.hosts, "hosts", nil, "host `names` under which browsers reach the console, other than localhost and IP addresses")
+}
+
+func (h *hostingFlags) check(given func(flag string) bool) error {
+	for _, name := range h.hosts {
+		if name == "" || strings.ContainsAny(name, ":/* ") {
+			return fmt.Errorf("--hosts %q: want a host name without a scheme, port or wildcard", name)
+		}
+	}
+	if !given("listen") {
+		if h.cert != "" || h.key != "" || h.behindProxy {
+			return errors.New("--listen-cert, --listen-key and --behind-tls-proxy need --listen")
+		}
+		return nil
+	}
+	host, _, err := net.SplitHostPort(h.listen)
+	switch {
+	case err != nil:
+		return fmt.Errorf("--listen %q: want HOST:PORT, or :PORT for all interfaces", h.listen)
+	case given("port"):
+		return errors.New("specify only one of --listen and --port")
+	case (h.cert == "") != (h.key == ""):
+		return errors.New("--listen-cert and --listen-key must be set together")
+	case h.cert == "" && !h.behindProxy && !(config.Listener{Host: host}).Loopback():
+		return fmt.Errorf("--listen %s is reachable from other machines, and passwords would be sent unencrypted: "+
+			"pass --listen-cert and --listen-key, or --behind-tls-proxy if a proxy provides HTTPS", h.listen)
+	}
+	return nil
+}
+
+// serverTLS returns the configuration for HTTPS, which reloads a renewed certificate. It is nil without a certificate.
+func (h *hostingFlags) serverTLS(log *slog.Logger) (*tls.Config, error) {
+	if h.cert == "" {
+		return nil, nil
+	}
+	const key = "ssl.keystore.location"
+	values := map[string]string{key: strings.Join(slices.Compact([]string{h.key, h.cert}), ",")}
+	server, err := certs.NewServer(certs.Options{Text: func(key string) string { return values[key] }, Logger: log})
+	if err != nil {
+		return nil, usageError{errors.New("--listen-cert and --listen-key" + strings.TrimPrefix(err.Error(), key))}
+	}
+	return server.TLS(), nil
+}
+
+// listenForTeam completes o for visitors who sign in, and binds the address. It uses no credentials from the settings.
+func (f *clientFlags) listenForTeam(ctx context.Context, s *connection.Settings, o *console.Options, h *hostingFlags) (net.Listener, error) {
+	log := slog.New(slog.NewTextHandler(f.env.Stderr, nil))
+	encrypted, err := h.serverTLS(log)
+	if err != nil {
+		return nil, err
+	}
+	anonymous, err := s.AnonymousOptions()
+	if err != nil {
+		return nil, usageError{err}
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	mechanism, err := chooseMechanism(ctx, anonymous, s.PasswordMechanisms())
+	if err != nil {
+		return nil, fmt.Errorf("visitors cannot sign in to %s: %w", strings.Join(s.Brokers, ","), err)
+	}
+	o.User = console.ClusterLogin(func(name, password string) []kgo.Opt {
+		return slices.Concat(anonymous, []kgo.Opt{kgo.SASL(connection.WithPassword(mechanism, name, password))})
+	}, log)
+	// Suggested commands run on the visitor's machine, with the visitor's own file.
+	o.ClientConfig, o.BehindTLSProxy = "client.properties", h.behindProxy
+	if host, _, _ := net.SplitHostPort(h.listen); host != "" {
+		o.Hosts = append(o.Hosts, host)
+	}
+	bound, err := net.Listen("tcp", h.listen)
+	if err != nil {
+		return nil, fmt.Errorf("%w (choose another address with --listen)", err)
+	}
+	printLine(f.env.Stderr, "Visitors sign in with their own name and password, which the cluster checks with %s.", mechanism)
+	if encrypted != nil {
+		bound = tls.NewListener(bound, encrypted)
+	}
+	return bound, nil
+}
+
+// chooseMechanism returns the first of the wanted SASL mechanisms that the cluster offers. It needs no credentials.
+func chooseMechanism(ctx context.Context, anonymous []kgo.Opt, wanted []string) (string, error) {
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.WithContext(ctx), kgo.ClientID("ottla-cli"), kgo.DisableClientMetrics()}, anonymous...)...)
+	if err != nil {
+		return "", err
+	}
+	defer client.Close()
+	var resp *kmsg.SASLHandshakeResponse
+	for _, broker := range client.SeedBrokers() {
+		if resp, err = (&kmsg.SASLHandshakeRequest{Mechanism: wanted[0]}).RequestWith(ctx, broker); err == nil {
+			break
+		}
+	}
+	const instead = "Connect to a SASL listener that takes passwords, or let each user run ottla console without --listen"
+	switch {
+	case err != nil && strings.Contains(err.Error(), "tls: certificate required"):
+		return "", errors.New("the listener requires a client certificate, and yours is never used for visitors\n" + instead)
+	case err != nil:
+		return "", err
+	case resp.ErrorCode == 0:
+		return wanted[0], nil
+	case resp.ErrorCode != kerr.UnsupportedSaslMechanism.Code || len(resp.SupportedMechanisms) == 0:
+		return "", errors.New("the listener does not use SASL, so it cannot verify any user\n" + instead)
+	}
+	for _, mechanism := range wanted {
+		if slices.Contains(resp.SupportedMechanisms, mechanism) {
+			return mechanism, nil
+		}
+	}
+	return "", fmt.Errorf("the listener offers %q, but not %s\n%s", resp.SupportedMechanisms, strings.Join(wanted, " or "), instead)
+}

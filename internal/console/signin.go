@@ -1,0 +1,162 @@
+package console
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// signInBytesMax limits the sign-in form, and therefore the memory of a session.
+const signInBytesMax = 8 << 10
+
+// Credentials are a name and a password from the sign-in form or from Basic authentication.
+type Credentials struct {
+	Name, Password string
+	Given          bool // false if the request has no credentials
+	fromSession    bool // whether they were accepted when the session started
+}
+
+// ErrRejected is the error for Options.User to return if the credentials are missing or wrong. It ends the session that
+// holds them. Any other error means that they could not be checked, and keeps the session.
+var ErrRejected = errors.New("the credentials were rejected")
+
+type signInPage struct{ Name, Next, Problem string }
+
+// cookieName includes the port, because browsers share cookies between the consoles on one host.
+func (r *request) cookieName() string {
+	_, port, _ := net.SplitHostPort(r.Host) // empty for a default port
+	return "ottla-session" + port
+}
+
+// setCookie stores the token in the browser, or deletes the cookie if the token is empty.
+func (r *request) setCookie(token string) {
+	// SameSite is Lax so that a link from a chat or an alert opens its page. GET requests change nothing.
+	c := &http.Cookie{
+		Name: r.cookieName(), Value: token, Path: r.base() + "/", HttpOnly: true, Secure: r.overTLS(), SameSite: http.SameSiteLaxMode,
+	}
+	if token == "" {
+		c.MaxAge = -1
+	}
+	http.SetCookie(r.w, c)
+}
+
+func (r *request) findSession() *session {
+	for _, cookie := range r.CookiesNamed(r.cookieName()) { // several if the prefixes of consoles are nested
+		if s := r.c.sessions.find(cookie.Value); s != nil {
+			return s
+		}
+	}
+	return nil
+}
+
+// authenticate sets r.user from the session or, without one, from Basic authentication. If that fails, it responds with
+// the sign-in form and returns false.
+func (r *request) authenticate() bool {
+	var c Credentials
+	s := r.findSession()
+	if s != nil {
+		c = s.credentials
+	} else {
+		c.Name, c.Password, c.Given = r.BasicAuth()
+	}
+	user, err := r.c.o.User(r.Request, c)
+	if err == nil {
+		r.user, r.session = user, s
+		return true
+	}
+	if s != nil && errors.Is(err, ErrRejected) {
+		s.end()
+	}
+	next := ""
+	if r.Method == http.MethodGet {
+		next = strings.TrimPrefix(r.URL.RequestURI(), r.c.o.Root)
+	}
+	r.askToSignIn(c, next, err)
+	return false
+}
+
+// askToSignIn responds with the sign-in form, and the reason why the credentials were not accepted.
+func (r *request) askToSignIn(c Credentials, next string, why error) {
+	status, form := http.StatusUnauthorized, signInPage{Name: c.Name, Next: next}
+	switch {
+	case !errors.Is(why, ErrRejected):
+		status, form.Problem = http.StatusServiceUnavailable, why.Error()
+	case c.fromSession:
+		form.Problem = "Your credentials are no longer valid. Sign in again."
+	case c.Given:
+		form.Problem = "The name or the password was not accepted."
+	case r.Method == http.MethodPost:
+		form.Problem = "You are not signed in, so nothing was changed. Sign in, and try again."
+	}
+	// For a Basic challenge a browser shows its own dialog, and then keeps the password with no way to sign out. It is
+	// recognized by the Accept header of a navigation, or by the Referer header that the requests of a page have.
+	challenge := `Basic realm="ottla", charset="UTF-8"`
+	if strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml") || r.Referer() != "" {
+		challenge = `Cookie realm="ottla"`
+	}
+	if status == http.StatusUnauthorized {
+		r.w.Header().Set("WWW-Authenticate", challenge)
+	}
+	if err := r.render(status, "signin", r.page("signin", "Sign in", form)); err != nil {
+		http.Error(r.w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+// signIn checks the submitted credentials, and starts a session.
+func (r *request) signIn() {
+	r.Body = http.MaxBytesReader(r.w, r.Body, signInBytesMax)
+	if err := r.ParseForm(); err != nil {
+		http.Error(r.w, "Failed to parse the form: "+err.Error(), http.StatusBadRequest)
+		return
+	}
+	c := Credentials{Name: r.PostForm.Get("name"), Password: r.PostForm.Get("password"), Given: true}
+	user, err := r.c.o.User(r.Request, c)
+	token := ""
+	if err == nil && user.Name != "" { // A console that admits everyone needs no sessions.
+		r.endSession()
+		token, err = r.c.sessions.start(user.Name, c)
+	}
+	if err != nil {
+		r.askToSignIn(c, r.get("next"), err)
+		return
+	}
+	r.setCookie(token)
+	r.goToNext()
+}
+
+// goToNext redirects to the page in the parameter "next". Anything but a page of the console leads to the first page.
+func (r *request) goToNext() {
+	to := r.link("/", nil)
+	next, err := url.Parse(r.get("next"))
+	if err == nil && slices.ContainsFunc(routes(), func(known route) bool { return known.pattern == "GET "+next.Path }) {
+		to = r.link(next.Path, next.Query())
+	}
+	http.Redirect(r.w, r.Request, to, http.StatusSeeOther)
+}
+
+// signOut ends the session and its requests. It needs neither valid credentials nor the cluster.
+func (r *request) signOut() {
+	r.endSession()
+	r.setCookie("")
+	r.goToNext()
+}
+
+func (r *request) endSession() {
+	if s := r.findSession(); s != nil {
+		s.end()
+	}
+}
+
+// SignedIn reports whether the user has a session, and can therefore sign out.
+func (p *page) SignedIn() bool { return p.r.session != nil }
+
+// orSignedOut returns errSignedOut if the session has ended, which cancels the request, and err otherwise.
+func (r *request) orSignedOut(err error) error {
+	if r.session != nil && r.session.ctx.Err() != nil {
+		return errSignedOut
+	}
+	return err
+}
