@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	fetchBytesMax     = 4 << 20 // of records in one request
+	fetchBytesMax     = 8 << 20 // of records in one request
 	fetchBytesMin     = 1 << 10 // the same under the lowest rate limit
 	partitionBytesMin = 64 << 10
 	partitionsMax     = 1000 // in one request

@@ -36,6 +36,7 @@ type link struct {
 
 	throttled time.Time   // the source wants no fetch before this time
 	byName    bool        // the last fetch had no topic ids
+	full      bool        // the last response was large, so there is probably a backlog
 	redirects bool        // the source has a replica selector that prefers a follower
 	release   func()      // non-nil while Memory is reserved
 	large     *kgo.Client // non-nil while the link may read large responses
@@ -128,6 +129,7 @@ func (l *link) fetch(ctx context.Context, isolation int8, reads ...*read) {
 			r.err = errOmitted
 		}
 	}
+	l.full = bytes > fetchBytesMax/2
 	l.limiter.charge(bytes)
 }
 
