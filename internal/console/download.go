@@ -6,7 +6,6 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"io"
-	"math"
 	"mime"
 	"net/http"
 	"strconv"
@@ -28,51 +27,31 @@ func (r *request) attachment(name, contentType string) {
 
 // download sends, as a file, the records that the messages page shows for the same URL query. The records are not
 // truncated, and a search without a limit yields all its matches. If an error occurs after the response has started,
-// download breaks the connection, so that a partial file does not look complete.
+// download appends the reason and breaks the connection, so that a partial file does not look complete.
 func (r *request) download() error {
-	q, err := r.read(downloadMax)
-	q.InLogOrder, q.AllMatches = r.get("as") == "jsonl", len(q.Search) > 0 && r.get("limit") == ""
-	if q.AllMatches && r.get("scan") == "" {
-		// The download must contain all matches of the search, so lift the default limit on scanned records.
-		q.ScanMax = math.MaxInt64
-	}
-	switch {
-	case err != nil:
+	q, err := r.hits()
+	if err != nil {
 		return err
-	case q.From == query.FromLive:
-		return invalid("A live view cannot be downloaded. Download the newest records instead.")
-	case q.Sorts() && q.Limit > limitMax:
-		return invalid("A download is limited to %d records, except for all matches of a search. To get more, use ottla consume -o json.", limitMax)
 	}
+	q.InLogOrder = r.get("as") == "jsonl"
 	f, err := r.formatter(wholeBytes)
 	if err != nil {
 		return err
 	}
 	started := &startedWriter{Writer: r}
 	out := bufio.NewWriterSize(started, 64<<10)
-	write, err := r.encoder(out, f, &q)
+	write, err := r.encoder(out, f, q)
 	if err != nil {
 		return err
 	}
-	var skipped error
-	_, err = r.cluster.Read(r.ctx, q, query.Sink{Problem: func(err error) {
-		skipped = invalid("The download was cancelled because it would be incomplete: %v", err)
-	}, Record: func(record *query.Record) (err error) {
-		if record.Clipped {
-			record, err = r.cluster.Record(r.ctx, query.TopicPartition{Topic: record.Topic, Partition: record.Partition}, record.Offset)
-		}
-		if err != nil {
-			return err
-		}
-		return write(record)
-	}})
-	if err == nil {
-		err = skipped
-	}
+	_, err = r.readHits(q, write)
 	if err == nil {
 		err = out.Flush()
 	}
 	if err != nil && started.wrote {
+		// Ignore write errors, because the connection is broken anyway.
+		_, _ = out.WriteString("\nThis download is incomplete. " + r.errorText(err) + "\n")
+		_ = out.Flush()
 		r.breakConnection()
 		return nil
 	}
@@ -99,17 +78,21 @@ func (w *startedWriter) Write(b []byte) (int, error) {
 }
 
 // encoder returns a function that writes a record in the format selected by the "as" parameter.
-func (r *request) encoder(out io.Writer, f *formatter, q *query.Read) (func(*query.Record) error, error) {
+func (r *request) encoder(out io.Writer, f *formatter, q *selection) (func(*query.Record) error, error) {
+	name := q.Topic
+	if r.skipsUndecoded() {
+		name += "-without-undecoded"
+	}
 	switch as := r.get("as"); as {
 	case "jsonl":
-		r.attachment(q.Topic+".jsonl", "application/x-ndjson")
+		r.attachment(name+".jsonl", "application/x-ndjson")
 		return func(record *query.Record) error {
 			line := query.AsJSON(&record.Record)
 			line.Transaction, line.KeyAvro, line.ValueAvro = record.Outcome, f.avroAsJSON(record.Key), f.avroAsJSON(record.Value)
 			return line.WriteLine(out)
 		}, nil
 	case "csv":
-		r.attachment(q.Topic+".csv", "text/csv; charset=utf-8")
+		r.attachment(name+".csv", "text/csv; charset=utf-8")
 		// Hide the type of out, because csv.Writer would reuse a bufio.Writer and flush it after every row.
 		rows := csv.NewWriter(struct{ io.Writer }{out})
 		write := func(row ...string) error {

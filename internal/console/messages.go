@@ -1,11 +1,11 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"ottla/internal/query"
@@ -14,28 +14,45 @@ import (
 const (
 	// limitMax is the maximum number of records on a page. scanDefault is the default number of records that a search
 	// scans.
-	limitMax, scanDefault = 500, 1_000_000
+	limitMax, scanDefault = query.PageMax, 1_000_000
 	// problemsMax is the maximum number of unreadable batches that a page reports.
 	problemsMax = 10
 	// progressPause is the minimum interval between progress reports.
 	progressPause = 100 * time.Millisecond
 )
 
-// read parses the URL parameters into a query.Read.
-func (r *request) read(maxLimit int64) (q query.Read, err error) {
+// selection parses the URL parameters that select records.
+func (r *request) selection(maxLimit int64) (*selection, error) {
 	in := r.get("in")
-	q = query.Read{
-		Topic: r.get("topic"), From: query.From(cmp.Or(r.get("from"), string(query.FromNewest))), Uncommitted: r.get("uncommitted") != "",
-		Search: []byte(r.get("search")), InKey: in == "" || in == "key", InValue: in == "" || in == "value", InHeaders: in == "" || in == "headers",
+	s := &selection{
+		inKey: in == "" || in == "key", inValue: in == "" || in == "value", inHeaders: in == "" || in == "headers",
+	}
+	if r.c.o.SchemaRegistry != "" {
+		s.registry = newRegistry(r.ctx, r.c.o.SchemaRegistry)
 	}
 	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
+	first, firstErr := r.integer("partitions", 0, 0, math.MaxInt32-readPartitionsMax)
 	limit, limitErr := r.integer("limit", rowsMax, 1, maxLimit)
-	q.Partition, q.Limit = int32(partition), int(limit)
-	q.ScanMax, err = r.integer("scan", scanDefault, 1, math.MaxInt64)
-	if err = cmp.Or(partitionErr, limitErr, err); err != nil {
-		return q, err
+	scan, scanErr := r.integer("scan", scanDefault, 1, math.MaxInt64)
+	before, beforeErr := r.boundary("before")
+	after, afterErr := r.boundary("after")
+	search, searchErr := r.matcher()
+	s.Read = query.Read{
+		Topic: r.get("topic"), Partition: int32(partition), FirstPartition: int32(first), PartitionsMax: readPartitionsMax,
+		Before: before, After: after, Uncommitted: r.get("uncommitted") != "", Limit: int(limit), ScanMax: scan, Whole: s.needsWhole,
 	}
-	switch q.From {
+	if search != nil {
+		s.search, s.Match = search, s.matches
+	}
+	if !s.inKey && !s.inValue && !s.inHeaders {
+		return nil, invalid("Cannot search in %.50q. Use key, value or headers.", in)
+	}
+	return s, cmp.Or(partitionErr, firstErr, limitErr, scanErr, beforeErr, afterErr, searchErr, r.parseRange(&s.Read))
+}
+
+// parseRange sets the starting point and the end of q.
+func (r *request) parseRange(q *query.Read) (err error) {
+	switch q.From = query.From(cmp.Or(r.get("from"), string(query.FromNewest))); q.From {
 	case query.FromNewest, query.FromStart, query.FromLive:
 	case query.FromOffset:
 		q.Offset, err = r.integer("offset", 0, 0, math.MaxInt64)
@@ -44,27 +61,47 @@ func (r *request) read(maxLimit int64) (q query.Read, err error) {
 	default:
 		err = invalid("Unknown starting point %.50q. Use newest, start, offset, time or live.", q.From)
 	}
-	if !q.InKey && !q.InValue && !q.InHeaders {
-		err = invalid("Cannot search in %.50q. Use key, value or headers.", in)
+	if err != nil || q.From == query.FromLive || r.get("until") == "" {
+		return err
 	}
-	return q, err
+	if q.Until, err = r.timeField("until"); err == nil && !q.Until.After(q.Time) {
+		return invalid("The time range is empty. Enter an end that is later than its start.")
+	}
+	return err
 }
 
 type messagesPage struct {
-	Topics   []string // the topics to offer if none is selected
-	Pager    pager
-	Read     query.Read
-	Streams  bool // whether the page's script streams the records
-	Rows     []recordRow
-	Summary  string
-	Problems []string
+	Topics    []string // the topics to offer if none is selected
+	Pager     pager
+	Read      *selection // nil if no topic is selected
+	Range     *partitionRange
+	Neighbors neighbors
+	Streams   bool // whether the page's script streams the records
+	Undecoded bool // whether the search met records that it could not decode
+	Rows      []recordRow
+	Summary   string
+	Problems  []string
+}
+
+// HitsLink returns the URL of a download or another action on the records of a messages page.
+func (p *page) HitsLink(m messagesPage, to string, pairs ...any) string {
+	if m.Read.Filters() {
+		pairs = append(pairs, "limit", "", "before", "", "after", "")
+	}
+	if m.Range != nil {
+		pairs = append(pairs, "partitions", m.Range.First)
+	}
+	if m.Undecoded {
+		pairs = append(pairs, "undecoded", "skip")
+	}
+	return p.Here(to, pairs...)
 }
 
 func (r *request) messages() error {
 	if r.get("topic") == "" {
 		return r.chooseTopic()
 	}
-	q, err := r.read(limitMax)
+	q, err := r.selection(limitMax)
 	if err != nil {
 		return err
 	}
@@ -72,19 +109,22 @@ func (r *request) messages() error {
 	if err != nil {
 		return err
 	}
-	p := messagesPage{Read: q, Streams: q.From == query.FromLive || len(q.Search) > 0}
+	p := messagesPage{Read: q, Streams: q.From == query.FromLive || q.search != nil}
 	if p.Streams {
-		_, err = r.cluster.Topic(r.ctx, q.Topic)
+		var t *query.Topic
+		if t, err = r.cluster.Topic(r.ctx, q.Topic); err == nil {
+			p.Range = rangeOf(&q.Read, len(t.Partitions))
+		}
 	} else {
 		var at query.Progress
-		at, err = r.cluster.Read(r.ctx, q, query.Sink{
+		at, err = r.cluster.Read(r.ctx, q.Read, query.Sink{
 			Record: func(record *query.Record) error {
 				p.Rows = append(p.Rows, f.row(record))
 				return nil
 			},
 			Problem: func(err error) { p.Problems = append(p.Problems[:min(len(p.Problems), problemsMax-1)], err.Error()) },
 		})
-		p.Summary = summary(&q, at, len(p.Rows))
+		p.Summary, p.Range, p.Neighbors = summary(q, at, len(p.Rows)), rangeOf(&q.Read, at.Partitions), r.neighbors(at)
 	}
 	if err != nil {
 		return err
@@ -109,20 +149,24 @@ func (r *request) chooseTopic() error {
 }
 
 // summary returns the status line that describes the progress of a read.
-func summary(q *query.Read, at query.Progress, shown int) string {
+func summary(q *selection, at query.Progress, shown int) string {
 	text := fmt.Sprintf("Records shown: %d.", shown)
 	switch {
 	case q.From == query.FromLive && at.Skipped > 0:
-		return fmt.Sprintf("New records: %s read, %s skipped to keep up.", number(at.Scanned), number(at.Skipped))
+		text = fmt.Sprintf("New records: %s read, %s skipped to keep up.", number(at.Scanned), number(at.Skipped))
 	case q.From == query.FromLive:
-		return fmt.Sprintf("New records: %s read, %s found.", number(at.Scanned), number(at.Found))
-	case len(q.Search) > 0:
+		text = fmt.Sprintf("New records: %s read, %s found.", number(at.Scanned), number(at.Found))
+	case q.search != nil:
 		text = fmt.Sprintf("Searched %s and found %s.", recordCount(at.Scanned), number(at.Found))
 		if at.Found > int64(q.Limit) {
-			text += fmt.Sprintf(" The page shows the newest %d; a download includes all matches.", q.Limit)
+			which := "oldest"
+			if q.Backward() {
+				which = "newest"
+			}
+			text += fmt.Sprintf(" The page shows the %s %d; a download includes all matches.", which, q.Limit)
 		}
 		if at.Partial {
-			text += " A limit excluded some records from the search. Raise it under Limits, or choose another starting point."
+			text += " A limit excluded some records from the search. Raise it under Limits, or continue on the next page."
 		}
 	case at.Partial:
 		text += " Only part of each partition was read. Select one partition to see more."
@@ -130,7 +174,10 @@ func summary(q *query.Read, at query.Progress, shown int) string {
 	if at.Pending > 0 {
 		text += fmt.Sprintf(" Hidden until their transactions are known to be committed: %s. Include them under Limits.", recordCount(at.Pending))
 	}
-	return text
+	if at.LateUnchecked {
+		text += " Records that were written much later can still have a timestamp in this range. Newer pages and downloads look for them."
+	}
+	return strings.TrimSpace(text + " " + q.warning())
 }
 
 func recordCount(n int64) string {
@@ -148,11 +195,20 @@ type event struct {
 	Done    int64  `json:"done,omitempty"`
 	Total   int64  `json:"total,omitempty"`
 	End     bool   `json:"end,omitempty"`
+	// Parts holds the HTML that depends on the result of a search, by the id of the element to fill.
+	Parts map[string]string `json:"parts,omitempty"`
+}
+
+// fragment renders one template of the messages page.
+func (r *request) fragment(name string, data any) (string, error) {
+	var html strings.Builder
+	err := templates()["messages"].ExecuteTemplate(&html, name, r.page("", "", data))
+	return html.String(), err
 }
 
 // streamMessages sends records and progress as JSON lines, until the read completes or the browser disconnects.
 func (r *request) streamMessages() error {
-	q, err := r.read(limitMax)
+	q, err := r.selection(limitMax)
 	if err != nil {
 		return err
 	}
@@ -162,20 +218,20 @@ func (r *request) streamMessages() error {
 	}
 	r.w.Header().Set("Content-Type", "application/x-ndjson")
 	out, reported, problems := json.NewEncoder(r), time.Time{}, 0
-	at, err := r.cluster.Read(r.ctx, q, query.Sink{
+	at, err := r.cluster.Read(r.ctx, q.Read, query.Sink{
 		Record: func(record *query.Record) error {
-			var html bytes.Buffer
-			if err := templates()["messages"].ExecuteTemplate(&html, "record", r.page("", "", f.row(record))); err != nil {
+			html, err := r.fragment("record", f.row(record))
+			if err != nil {
 				return err
 			}
-			return out.Encode(event{Row: html.String()})
+			return out.Encode(event{Row: html})
 		},
 		Progress: func(at query.Progress) error {
 			if time.Since(reported) < progressPause {
 				return nil
 			}
 			reported = time.Now()
-			return out.Encode(event{Summary: summary(&q, at, 0), Done: at.Done, Total: at.Total})
+			return out.Encode(event{Summary: summary(q, at, 0), Done: at.Done, Total: at.Total})
 		},
 		Problem: func(err error) {
 			if problems++; problems <= problemsMax {
@@ -187,7 +243,14 @@ func (r *request) streamMessages() error {
 	if q.From == query.FromLive && r.ctx.Err() != nil {
 		err = invalid("The live view has reached its limit of one hour. Reload the page to continue.")
 	}
+	parts := map[string]string{}
+	p := messagesPage{Read: q, Range: rangeOf(&q.Read, at.Partitions), Neighbors: r.neighbors(at), Undecoded: q.undecoded > 0}
+	for _, name := range []string{"hit-links", "neighbors"} {
+		if err == nil {
+			parts[name], err = r.fragment(name, p)
+		}
+	}
 	// the browser may have disconnected
-	_ = out.Encode(event{Summary: summary(&q, at, 0), Problem: r.errorText(err), End: true})
+	_ = out.Encode(event{Summary: summary(q, at, 0), Problem: r.errorText(err), End: true, Parts: parts})
 	return nil
 }

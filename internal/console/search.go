@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -21,12 +23,125 @@ func (r *request) matcher() (*match.Query, error) {
 	return match.Parse(text), nil
 }
 
-// eachHit calls f with each whole record that a download of the same URL contains. f must not keep the record.
+// selection is the read that a URL specifies, together with the state of its search.
+type selection struct {
+	query.Read
+	search                    *match.Query // nil without a search
+	registry                  *registry    // nil if none is configured
+	inKey, inValue, inHeaders bool
+
+	// undecoded counts the records that did not match, but might have if they could have been decoded.
+	undecoded int64
+	reason    error // why the first of them could not be decoded
+}
+
+// matches reports whether a record matches the search. Parts that cannot be decoded are searched as they are.
+func (s *selection) matches(record *kgo.Record) bool {
+	var (
+		key, value       []byte
+		headers          []kgo.RecordHeader
+		keyErr, valueErr error
+	)
+	if s.inKey {
+		key, keyErr = s.text(record.Key)
+	}
+	if s.inValue {
+		value, valueErr = s.text(record.Value)
+	}
+	if s.inHeaders {
+		headers = record.Headers
+	}
+	if s.search.Matches(key, value, headers) {
+		return true
+	}
+	if keyErr != nil || valueErr != nil {
+		s.undecoded, s.reason = s.undecoded+1, cmp.Or(s.reason, valueErr, keyErr)
+	}
+	return false
+}
+
+// text returns data decoded. It returns data itself if there is no schema, or an error.
+func (s *selection) text(data []byte) ([]byte, error) {
+	if s.registry == nil || !isFramed(data) {
+		return data, nil
+	}
+	decoded, err := s.registry.decode(data, len(data) <= decodedBytesMax)
+	if err != nil {
+		return data, err
+	}
+	return decoded, nil
+}
+
+// needsWhole reports whether a truncated record must be read in full to be shown decoded.
+func (s *selection) needsWhole(record *query.Record) bool {
+	return s.registry != nil && (isFramed(record.Key) || isFramed(record.Value)) && max(record.KeyBytes, record.ValueBytes) <= decodedBytesMax
+}
+
+// warning returns a sentence about the records that could not be decoded, or "" if there are none.
+func (s *selection) warning() string {
+	if s.undecoded == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Matches may be missing, because %s could not be decoded: %v.", recordCount(s.undecoded), s.reason)
+}
+
+// Filters reports whether the selection is a search or a closed time range, whose download covers all its pages.
+func (s *selection) Filters() bool { return s.search != nil || !s.Until.IsZero() }
+
+// hits returns the selection for a download: the records of the page or, if there is no limit, all matches.
+func (r *request) hits() (*selection, error) {
+	s, err := r.selection(downloadMax)
+	if err != nil {
+		return nil, err
+	}
+	s.Whole = func(*query.Record) bool { return true }
+	if s.AllMatches = s.Filters() && r.get("limit") == ""; s.AllMatches {
+		s.Before, s.After = nil, nil
+		if r.get("scan") == "" {
+			s.ScanMax = math.MaxInt64
+		}
+	}
+	// The links on a page specify its range of partitions. Other URLs get the whole topic, because a file cannot show
+	// that partitions are missing.
+	if r.get("partitions") == "" {
+		s.PartitionsMax = 0
+	}
+	switch {
+	case s.From == query.FromLive:
+		return nil, invalid("A live view cannot be downloaded. Download the newest records instead.")
+	case s.Sorts() && s.Limit > limitMax:
+		return nil, invalid("A download is limited to %d records, except for all matches of a search. To get more, use ottla consume -o json.", limitMax)
+	}
+	return s, nil
+}
+
+// skipsUndecoded reports whether the user has accepted a result without the records that cannot be decoded.
+func (r *request) skipsUndecoded() bool { return r.get("undecoded") == "skip" }
+
+// readHits calls f with each record of s. It then returns an error if records may be missing.
+func (r *request) readHits(s *selection, f func(*query.Record) error) (query.Progress, error) {
+	var incomplete error
+	at, err := r.cluster.Read(r.ctx, s.Read, query.Sink{Record: f, Problem: func(err error) {
+		incomplete = invalid("The result would be incomplete: %v", err)
+	}})
+	switch {
+	case err != nil || incomplete != nil:
+		err = cmp.Or(err, incomplete)
+	case s.undecoded > 0 && at.Found == 0:
+		err = invalid("%s No other record matches.", s.warning())
+	case s.undecoded > 0 && !r.skipsUndecoded():
+		err = invalid("%s To continue without them, add &undecoded=skip to the URL.", s.warning())
+	}
+	return at, err
+}
+
+// eachHit calls f with each whole record that a download of the same URL contains, in offset order for each partition.
+// f must not keep the record. If records may be missing, eachHit returns an error after the last call.
 func (r *request) eachHit(f func(*kgo.Record) error) (query.Progress, error) {
-	q, err := r.read(downloadMax)
+	s, err := r.hits()
 	if err != nil {
 		return query.Progress{}, err
 	}
-	q.InLogOrder, q.AllMatches, q.ScanMax = true, true, math.MaxInt64
-	return r.cluster.Read(r.ctx, q, query.Sink{Record: func(record *query.Record) error { return f(&record.Record) }})
+	s.InLogOrder = true
+	return r.readHits(s, func(record *query.Record) error { return f(&record.Record) })
 }

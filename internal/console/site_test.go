@@ -24,7 +24,7 @@ import (
 
 // site is a console under test, together with a client of its cluster.
 type site struct {
-	t       *testing.T
+	t       testing.TB
 	url     string
 	node    *node.Node
 	client  *kgo.Client
@@ -34,7 +34,7 @@ type site struct {
 }
 
 // newSite starts a broker with its own console.
-func newSite(t *testing.T, set ...string) *site {
+func newSite(t testing.TB, set ...string) *site {
 	t.Helper()
 	c, err := config.Load(config.Input{Set: append([]string{
 		"listeners=127.0.0.1:0", "http.listener=127.0.0.1:0", "log.dirs=data", "log.free.disk.min.bytes=0", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",

@@ -48,6 +48,10 @@ type cursor struct {
 	from             int64 // the first offset that is read
 	seen, seenBefore int64 // number of records found: in total, and before the current offset range
 	partial          bool  // the partition has records outside the range that is read
+	excluded         int64 // in a backward read, the offset after the last match that did not fit on the page
+	// rank is that of the latest record, and lowestRank the lowest so far. When a backward read moves to an earlier
+	// range, rankMax keeps its ranks from exceeding those of the later ranges.
+	rank, lowestRank, rankMax int64
 }
 
 // route identifies the cursors that can share a request.

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -72,7 +73,7 @@ func (c *Client) Last(ctx context.Context, topic string, ends map[int32]int64, n
 func (r *reading) track(each, window int64) {
 	r.each, r.all = each, make(map[int32]*cursor, len(r.cursors))
 	for _, c := range r.cursors {
-		if c.start, c.top = c.next, c.end; r.From == FromNewest && window < c.end-c.next {
+		if c.start, c.top = c.next, c.end; r.Backward() && window < c.end-c.next {
 			c.next, c.partial = c.end-window, true
 		}
 		c.from, r.all[c.partition] = c.next, c
@@ -93,7 +94,7 @@ func (r *reading) sweep(ctx context.Context) error {
 func (r *reading) widen() bool {
 	r.cursors = nil
 	for _, c := range r.all {
-		if r.From != FromNewest || !c.partial || c.seen >= r.each || (r.skipped-skippedMax)/int64(len(r.all)) >= r.each {
+		if !r.Backward() || !c.partial || c.seen >= r.each || (r.skipped-skippedMax)/int64(len(r.all)) >= r.each {
 			continue
 		}
 		missing, width := r.each-c.seen, 4*min(c.end-c.from, windowMax/4)
@@ -103,6 +104,7 @@ func (r *reading) widen() bool {
 		}
 		c.from, c.end = c.from-min(c.from-c.start, max(width, missing)), c.from
 		c.next, c.partial, c.seenBefore = c.from, c.from > c.start, c.seen
+		c.rank, c.rankMax = math.MinInt64, c.lowestRank
 		r.cursors, r.at.Total = append(r.cursors, c), r.at.Total+c.end-c.from
 	}
 	return len(r.cursors) > 0

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -29,6 +28,8 @@ const (
 const (
 	// AllPartitions is the value of Read.Partition that selects the whole topic.
 	AllPartitions = -1
+	// PageMax is the highest Read.Limit at which the matches of a forward search are sorted into pages.
+	PageMax = 500
 	// KeptBytes is the size to which the key, the value and the headers of a record are each truncated while it is held
 	// for sorting.
 	KeptBytes = 32 << 10
@@ -41,18 +42,25 @@ const (
 
 // Read specifies which records of a topic to read.
 type Read struct {
-	Topic       string
-	Partition   int32
-	From        From
-	Offset      int64
-	Time        time.Time
-	Uncommitted bool // include records of open and aborted transactions
-	// Search is the byte string to find in the parts selected by InKey, InValue and InHeaders. If it is empty, all
-	// records match.
-	Search                    []byte
-	InKey, InValue, InHeaders bool
-	Limit                     int   // maximum number of results; for a live read, the maximum lag per partition
-	ScanMax                   int64 // maximum number of records that a search scans; ignored by live reads
+	Topic     string
+	Partition int32
+	// If PartitionsMax is positive, AllPartitions selects only that many, from FirstPartition on.
+	FirstPartition, PartitionsMax int32
+
+	From   From
+	Offset int64
+	Time   time.Time // with FromTime, the earliest timestamp
+	Until  time.Time // unless zero, only records with an earlier timestamp are read
+	// Before and After select a neighbor of an earlier page of the same read. Set Before to that page's Progress.Older,
+	// or After to its Progress.Newer.
+	Before, After Boundary
+	Uncommitted   bool // include records of open and aborted transactions
+	// Match makes the read a search for the records that it accepts. It must not keep the record.
+	Match func(*kgo.Record) bool
+	// Whole reports whether a truncated result must be read again in full. It may be nil.
+	Whole   func(*Record) bool
+	Limit   int   // maximum number of results; for a live read, the maximum lag per partition
+	ScanMax int64 // maximum number of records that a search scans; ignored by live reads
 	// AllMatches makes a search ignore Limit, and report each match as it is found, in offset order for each partition.
 	AllMatches bool
 	// InLogOrder reports the records of each partition by ascending offset, so that they can be produced again.
@@ -66,6 +74,7 @@ type Record struct {
 	Clipped              bool // the record is truncated; Client.Record returns all of it
 	HeadersClipped       bool
 	Outcome              Outcome
+	key                  sortKey
 }
 
 // Progress describes how far a read has advanced.
@@ -75,6 +84,11 @@ type Progress struct {
 	Skipped        int64 // offsets that a live read skipped in order to keep up
 	Pending        int64 // matches that are omitted because their transaction is open, or its outcome unknown
 	Partial        bool  // a limit excluded records that might have matched
+	Partitions     int   // number of partitions of the topic
+	// Older and Newer lead to the neighboring pages. They are nil if there is none, or if the read failed.
+	Older, Newer Boundary
+	// LateUnchecked is set if the page has passed Read.Until, but not reached the end of the log.
+	LateUnchecked bool
 }
 
 // Sink receives the results of a read. If a callback returns an error, the read stops. Only Record is required.
@@ -84,17 +98,19 @@ type Sink struct {
 	Problem  func(error)
 }
 
-func (q *Read) matches(r *kgo.Record) bool {
-	return len(q.Search) == 0 || q.InValue && bytes.Contains(r.Value, q.Search) || q.InKey && bytes.Contains(r.Key, q.Search) ||
-		q.InHeaders && slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool {
-			return bytes.Contains(h.Value, q.Search) || bytes.Contains([]byte(h.Key), q.Search)
-		})
+func (q *Read) matches(r *kgo.Record) bool { return q.Match == nil || q.Match(r) }
+
+// selects reports whether the read covers a partition.
+func (q *Read) selects(partition int32) bool {
+	if q.Partition != AllPartitions {
+		return partition == q.Partition
+	}
+	return q.PartitionsMax <= 0 || partition >= q.FirstPartition && partition-q.FirstPartition < q.PartitionsMax
 }
 
-// Sorts reports whether the records are buffered, sorted and delivered when the read completes, rather than as they are
-// found.
+// Sorts reports whether the records are buffered and sorted into a page, rather than delivered as they are found.
 func (q *Read) Sorts() bool {
-	return !q.AllMatches && (q.From == FromNewest || q.From != FromLive && len(q.Search) == 0)
+	return !q.AllMatches && q.From != FromLive && (q.Backward() || q.Match == nil || q.Limit <= PageMax)
 }
 
 // shows reports whether the read includes records with the given outcome. A live read visits each offset only once, so
@@ -107,13 +123,15 @@ func (q *Read) shows(outcome Outcome) bool {
 type reading struct {
 	Read
 	reader
-	sink Sink
-	at   Progress
-	kept []*Record // the results so far, in order; used only if Sorts is true
-	err  error     // the error returned by the sink
+	sink    Sink
+	at      Progress
+	kept    []*Record // the results so far, in order; used only if Sorts is true
+	sent    int       // number of kept records that the sink has received
+	extents []extent
+	err     error // the error returned by the sink
 	// The field "each" is the number of records needed per partition. The field "all" maps every partition to its
-	// cursor, even after the cursor has finished. Both are unset for a live read, and for a search that does not start
-	// at the newest records.
+	// cursor, even after the cursor has finished. Both are unset for a live read, and for a forward read that does not
+	// sort.
 	each int64
 	all  map[int32]*cursor
 	// counting is set while records are counted but not reported.
@@ -128,24 +146,40 @@ func (c *Client) Read(ctx context.Context, q Read, sink Sink) (Progress, error) 
 	if sink.Problem == nil {
 		r.problem = func(error) {}
 	}
-	err := r.open(ctx, func(partition int32) bool { return q.Partition == AllPartitions || partition == q.Partition })
+	err := r.open(ctx, q.selects)
 	if err == nil {
 		err = r.readAll(ctx)
 	}
 	r.at.Partial = r.stopped && r.at.Done < r.at.Total || r.mayBeIncomplete()
+	if err == nil && q.Sorts() {
+		r.findNeighbors()
+	}
 	if q.InLogOrder {
 		slices.SortFunc(r.kept, func(a, b *Record) int { return comparePlaces(&a.Record, &b.Record) })
+	} else if q.Backward() != (q.From == FromNewest) { // All pages are in the same order as the first.
+		slices.Reverse(r.kept)
 	}
-	for _, record := range r.kept { // deliver partial results even after a failure
-		if r.err == nil {
-			r.err = sink.Record(record)
-		}
+	if r.flush(ctx, len(r.kept)); r.err != nil { // deliver partial results even after a failure
+		r.at.Older, r.at.Newer = nil, nil
 	}
 	return r.at, cmp.Or(r.err, err)
 }
 
+// flush passes the first n kept records to the sink, except those that it has already received.
+func (r *reading) flush(ctx context.Context, n int) {
+	for ; r.sent < n && r.err == nil; r.sent++ {
+		record := r.kept[r.sent]
+		if record.Clipped && r.Whole != nil && r.Whole(record) {
+			record, r.err = r.c.recordOf(ctx, r.topic, record.Partition, record.Offset)
+		}
+		if r.err == nil {
+			r.err = r.sink.Record(record)
+		}
+	}
+}
+
 func (r *reading) readAll(ctx context.Context) error {
-	if r.narrow(); !r.AllMatches || r.From != FromNewest {
+	if r.narrow(); !r.AllMatches || !r.Backward() {
 		return r.sweep(ctx)
 	}
 	if err := r.rewind(ctx); err != nil {
@@ -154,54 +188,16 @@ func (r *reading) readAll(ctx context.Context) error {
 	return r.run(ctx)
 }
 
-// open creates a cursor for each wanted partition that has something to read.
-func (r *reading) open(ctx context.Context, wanted func(partition int32) bool) (err error) {
-	if r.topic, err = r.c.Topic(ctx, r.Topic); err != nil {
-		return err
-	}
-	partitions := slices.DeleteFunc(partitionsOf(r.topic), func(p TopicPartition) bool { return !wanted(p.Partition) })
-	if len(partitions) == 0 {
-		return fmt.Errorf("the topic has no partition %d: %w", r.Partition, kerr.UnknownTopicOrPartition)
-	}
-	from := atStart
-	if r.From == FromTime {
-		from = max(r.Time.UnixMilli(), 0)
-	}
-	starts, errs, err := r.c.offsets(ctx, partitions, from, readUncommitted)
-	if err != nil {
-		return err
-	}
-	ends, more, err := r.c.offsets(ctx, partitions, atEnd, readUncommitted)
-	for _, err := range slices.Concat(errs, more) {
-		r.problem(err)
-	}
-	for _, p := range partitions {
-		c := &cursor{partition: p.Partition, leader: r.topic.Partitions[p.Partition].Leader, next: known(starts, p), end: known(ends, p)}
-		switch {
-		case c.next < 0 || c.end < 0:
-			continue
-		case r.From == FromLive:
-			c.next, c.end = c.end, math.MaxInt64
-		case r.From == FromOffset:
-			c.next = max(c.next, r.Offset)
-		}
-		if c.next < c.end {
-			r.cursors = append(r.cursors, c)
-		}
-	}
-	return err
-}
-
 // narrow restricts each cursor to the offsets that can contribute to the result, within the limits of the read.
 func (r *reading) narrow() {
 	if r.From == FromLive || len(r.cursors) == 0 {
 		return
 	}
-	if len(r.Search) == 0 {
+	if r.Match == nil && !r.AllMatches {
 		each := int64(min(r.Limit, max(sortedMax/len(r.cursors), 1)))
 		r.track(each, 2*each) // doubled because transaction markers also take offsets
 		r.bytesEach = 256 << 10
-	} else if r.From == FromNewest {
+	} else if r.Backward() || r.Sorts() {
 		each := r.share(r.ScanMax)
 		r.track(each, each)
 	}
@@ -217,7 +213,7 @@ func (r *reading) mayBeIncomplete() bool {
 		kept[record.Partition]++
 	}
 	for _, c := range r.all {
-		if c.partial && (len(r.Search) > 0 || c.seen < int64(r.Limit) && kept[c.partition] == c.seen) {
+		if c.partial && (r.Match != nil || r.AllMatches || c.seen < int64(r.Limit) && kept[c.partition] == c.seen) {
 			return true
 		}
 	}
@@ -240,6 +236,7 @@ func (r *reading) share(total int64) int64 {
 func (r *reading) run(ctx context.Context) error {
 	for last := time.Now(); ; {
 		moved, err := r.round(ctx)
+		r.flush(ctx, r.settled())
 		if err = cmp.Or(r.err, err, r.report()); err != nil || r.stopped || len(r.cursors) == 0 {
 			return err
 		}
@@ -264,7 +261,7 @@ func (r *reading) report() error {
 			// that keeps writing would never be shown.
 			continue
 		}
-		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && len(r.Search) == 0 && behind > 0 {
+		if behind := c.highWatermark - c.next - int64(r.Limit); r.From == FromLive && r.Match == nil && behind > 0 {
 			c.next, r.at.Skipped = c.next+behind, r.at.Skipped+behind
 		} else if r.From != FromLive {
 			left += max(c.end-c.next, 0)
@@ -278,17 +275,29 @@ func (r *reading) report() error {
 
 // visit processes one record, and reports whether the read should continue.
 func (r *reading) visit(record *kgo.Record, outcome Outcome) bool {
+	if !r.inRange(record) {
+		r.skipped++
+		return true
+	}
 	if !r.shows(outcome) {
 		if r.skipped++; outcome != Aborted && !r.counting && r.matches(record) {
 			r.at.Pending++
 		}
 		return true
 	}
+	c := r.all[record.Partition]
+	if c != nil && !r.Backward() {
+		// Stop reading a partition as soon as its records come after a full page.
+		if key := c.advance(record); len(r.kept) == r.Limit && key.compare(r.kept[r.Limit-1].key) > 0 {
+			r.exclude(key)
+			return true
+		}
+	}
 	if !r.counting {
 		r.examine(record, outcome)
 	}
-	if c := r.all[record.Partition]; c != nil {
-		if c.seen++; c.seen == r.each && r.From != FromNewest {
+	if c != nil {
+		if c.seen++; c.seen == r.each && !r.Backward() {
 			c.end, c.partial = record.Offset+1, record.Offset+1 < c.end
 		}
 	} else if r.From != FromLive && (!r.AllMatches && r.at.Found >= int64(r.Limit) || r.at.Scanned >= r.ScanMax) {
@@ -317,26 +326,6 @@ func comparePlaces(a, b *kgo.Record) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 }
 
-// keep inserts a record into the sorted results, of which only the first Limit are retained.
-func (r *reading) keep(record *kgo.Record, outcome Outcome) {
-	at, _ := slices.BinarySearchFunc(r.kept, record, func(a *Record, b *kgo.Record) int {
-		order := comparePlaces(&a.Record, b)
-		// Sort by timestamp only across partitions. A single partition is sorted by offset, whatever timestamps the
-		// producers set.
-		if r.Partition == AllPartitions && len(r.topic.Partitions) > 1 {
-			order = cmp.Or(a.Timestamp.Compare(b.Timestamp), order)
-		}
-		if r.From == FromNewest {
-			return -order
-		}
-		return order
-	})
-	if at < r.Limit {
-		r.kept = slices.Insert(r.kept[:min(len(r.kept), r.Limit-1)], at, clip(record))
-		r.kept[at].Outcome = outcome
-	}
-}
-
 // clip returns a truncated copy of a record. Retaining the original would keep the whole Fetch response in memory.
 func clip(r *kgo.Record) *Record {
 	out := &Record{KeyBytes: len(r.Key), ValueBytes: len(r.Value), Clipped: len(r.Key) > KeptBytes || len(r.Value) > KeptBytes}
@@ -359,17 +348,21 @@ func clip(r *kgo.Record) *Record {
 var ErrNoRecord = errors.New("there is no record at this offset")
 
 // Record returns the untruncated record at an offset.
-func (c *Client) Record(ctx context.Context, at TopicPartition, offset int64) (found *Record, err error) {
+func (c *Client) Record(ctx context.Context, at TopicPartition, offset int64) (*Record, error) {
 	t, err := c.Topic(ctx, at.Topic)
 	if err != nil {
 		return nil, err
 	}
-	if at.Partition < 0 || int(at.Partition) >= len(t.Partitions) || offset < 0 || offset == math.MaxInt64 {
+	return c.recordOf(ctx, t, at.Partition, offset)
+}
+
+func (c *Client) recordOf(ctx context.Context, t *Topic, partition int32, offset int64) (found *Record, err error) {
+	if partition < 0 || int(partition) >= len(t.Partitions) || offset < 0 || offset == math.MaxInt64 {
 		return nil, ErrNoRecord
 	}
 	problem := ErrNoRecord
 	r := reader{
-		c: c, topic: t, bytesEach: 1, cursors: []*cursor{{partition: at.Partition, leader: t.Partitions[at.Partition].Leader, next: offset, end: offset + 1}},
+		c: c, topic: t, bytesEach: 1, cursors: []*cursor{{partition: partition, leader: t.Partitions[partition].Leader, next: offset, end: offset + 1}},
 		problem: func(err error) { problem = err },
 		record: func(record *kgo.Record, outcome Outcome) bool {
 			found = whole(record, outcome)

@@ -1,5 +1,6 @@
 // @ts-check
-// Refreshes the changing parts of a page, and streams searches and live views. The server renders all HTML.
+// Refreshes the changing parts of a page, streams searches and live views, and converts times to the viewer's zone.
+// The server renders all HTML.
 "use strict";
 
 /** The first refresh comes early, because a rate needs two samples. Times are in ms. */
@@ -57,6 +58,46 @@ function update(shown, fresh) {
   }
 }
 
+/**
+ * Returns the viewer's wall clock at an instant, as YYYY-MM-DDTHH:MM:SS.mmm.
+ * @param {Date} at
+ */
+const wallClock = (at) => new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
+
+/**
+ * Shows the times within root in the viewer's zone.
+ * @param {ParentNode} root
+ */
+function localizeTimes(root) {
+  for (const label of root.querySelectorAll("[data-zone]")) label.textContent = Intl.DateTimeFormat().resolvedOptions().timeZone ?? "local time";
+  for (const time of root.querySelectorAll("time")) {
+    const at = new Date(time.dateTime);
+    if (time.title || isNaN(at.getTime())) continue;
+    // The tooltip tells apart the two hours that look the same when daylight saving time ends.
+    time.title = `${time.textContent} UTC`;
+    time.textContent = wallClock(at).replace("T", " ");
+  }
+}
+
+/**
+ * Lets the viewer edit a time in their own zone. The server sends and receives it in UTC.
+ * @param {HTMLInputElement} field
+ */
+function localizeField(field) {
+  const utc = field.defaultValue;
+  if (utc) field.defaultValue = wallClock(new Date(`${utc}Z`));
+  const shown = new Date(field.defaultValue).getTime();
+  field.addEventListener("input", () => {
+    const at = new Date(field.value), exists = !field.value || (!isNaN(at.getTime()) && wallClock(at).startsWith(field.value));
+    field.setCustomValidity(exists ? "" : "This time does not exist in your time zone. Clocks skip an hour when daylight saving time starts.");
+  });
+  field.form?.addEventListener("formdata", ({ formData }) => {
+    const at = new Date(field.value);
+    // An unchanged field keeps its instant, even in an hour that occurs twice.
+    if (field.value) formData.set(field.name, at.getTime() === shown ? `${utc}Z` : at.toISOString().replace(".000", ""));
+  });
+}
+
 /** Refreshes the page periodically while it is visible. */
 async function refresh() {
   const began = performance.now();
@@ -65,6 +106,7 @@ async function refresh() {
       const address = new URL(location.href);
       address.searchParams.set("refresh", "1");
       const page = await pageOf(await fetch(address.origin + address.pathname + address.search));
+      localizeTimes(page);
       for (const part of document.querySelectorAll("[data-live]")) {
         const fresh = page.getElementById(part.id);
         if (fresh) update(part, fresh);
@@ -77,7 +119,7 @@ async function refresh() {
   setTimeout(refresh, Math.max(refreshPause, pausePerWork * (performance.now() - began)));
 }
 
-/** @typedef {{row?: string, problem?: string, summary?: string, done?: number, total?: number, end?: boolean}} StreamEvent */
+/** @typedef {{row?: string, problem?: string, summary?: string, done?: number, total?: number, end?: boolean, parts?: Record<string, string>}} StreamEvent */
 
 /**
  * Yields the lines of a stream.
@@ -119,6 +161,11 @@ async function follow(list) {
     let ended = false;
     for await (const event of eventsOf(response.body)) {
       if (event.row) list.insertAdjacentHTML("newestFirst" in list.dataset ? "afterbegin" : "beforeend", event.row);
+      if (event.row) localizeTimes(("newestFirst" in list.dataset ? list.firstElementChild : list.lastElementChild) ?? list);
+      for (const [id, html] of Object.entries(event.parts ?? {})) {
+        const part = document.getElementById(id);
+        if (part) part.innerHTML = html;
+      }
       if (list.children.length > Number(list.dataset.limit)) list.lastElementChild?.remove();
       if (event.problem) addProblem(event.problem);
       if (event.summary) summary.textContent = event.summary;
@@ -148,6 +195,10 @@ for (const choice of document.querySelectorAll("select")) {
   if (!("chooses" in choice.dataset)) continue;
   showFieldsOf(choice);
   choice.addEventListener("change", () => showFieldsOf(choice));
+}
+localizeTimes(document);
+for (const field of document.querySelectorAll("input")) {
+  if (field.type === "datetime-local") localizeField(field);
 }
 const records = document.getElementById("records");
 if (records?.dataset.stream) void follow(records);
