@@ -8,6 +8,7 @@ import (
 
 	"ottla/internal/batch"
 	"ottla/internal/partition"
+	"ottla/internal/summary"
 	"ottla/internal/wire"
 )
 
@@ -25,6 +26,8 @@ import (
 // What was answered before the request came is counted: the answer waits until it is
 // durable, for LoadWaitMax at the most. What a consumer cannot read yet is not found; with READ_COMMITTED that is all behind the
 // last stable offset. A partition named more than once is INVALID_REQUEST each time.
+//
+// A tagged field requests the offsets and sizes of all partitions of the topics, without loading any (summary.Tag).
 //
 // Skipped: the timeout of version 10, which concerns tiered storage alone.
 //
@@ -67,8 +70,14 @@ func timestampSince(timestamp int64) (version int16, known bool) {
 }
 
 func (b *Broker) handleListOffsets(_ context.Context, r *wire.Request) wire.Reply {
+	req := r.Body.(*kmsg.ListOffsetsRequest)
+	_, summaries := summary.Field(&req.UnknownTags)
 	return replyFunc(func(ctx context.Context) (wire.Response, error) {
-		return b.listOffsets(ctx, r, r.Body.(*kmsg.ListOffsetsRequest)), nil
+		resp := b.listOffsets(ctx, r, req)
+		if summaries {
+			b.addSummaries(r, resp)
+		}
+		return resp, nil
 	})
 }
 

@@ -109,6 +109,7 @@ type Catalog struct {
 		logs      *seglog.Store                  // nil before Attach
 		producers *pidstore.Store
 		unclean   bool
+		attached  bool // the stored topics have their live partitions, so any further partition is new
 	}
 
 	groups struct {

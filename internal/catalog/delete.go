@@ -84,6 +84,7 @@ func (c *Catalog) Attach(logs *seglog.Store, producers *pidstore.Store, unclean 
 	for _, t := range c.live.byName {
 		c.attachLocked(t)
 	}
+	c.live.attached = true
 	for _, d := range c.live.deletions.byID {
 		c.resumeLocked(d)
 	}

@@ -59,6 +59,7 @@ type Options struct {
 	Settings    *Settings
 	LeaderEpoch int32 // the broker's run number
 	Unclean     bool  // the previous run did not stop cleanly: recover before use
+	Fresh       bool  // created in this run, so it is empty until it is loaded
 	Metrics     *metrics.Partitions
 	// HoldTombstones keeps records without a value in a compacted log until SetTombstoneBound says how far they may go.
 	HoldTombstones bool
@@ -83,6 +84,8 @@ type Partition struct {
 	prod     *pidstore.Partition
 	// transacts says that a transaction was open at some time since the load: else the last stable offset costs a fetch nothing.
 	transacts atomic.Bool
+	// untouched is set from Options.Fresh until the first load starts.
+	untouched atomic.Bool
 
 	// imports serializes the methods that import. It is taken before appendMu, and held while they wait.
 	imports struct {
@@ -110,6 +113,7 @@ type Partition struct {
 func New(o Options) *Partition {
 	p := &Partition{o: o, prod: o.Producers.AddPartition(o.Num, o.CreatedPID)}
 	p.settings.Store(o.Settings)
+	p.untouched.Store(o.Fresh)
 	p.prod.SetOwner(p)
 	return p
 }
@@ -210,6 +214,7 @@ func (p *Partition) startLoad() (chan struct{}, error) {
 		return running, nil
 	}
 	p.load.running = running
+	p.untouched.Store(false)
 	go p.runLoad(running)
 	return running, nil
 }

@@ -79,6 +79,14 @@ func (p *Partition) State(ctx context.Context) (State, error) {
 	return p.state(l), nil
 }
 
+// Peek returns the offsets and the size of the partition, and reports whether they are known without loading it.
+func (p *Partition) Peek() (s State, sizeBytes int64, known bool) {
+	if l := p.log.Load(); l != nil {
+		return p.state(l), l.SizeBytes(), true
+	}
+	return State{}, 0, p.untouched.Load()
+}
+
 // state reads the start first: the offsets only grow, so that start <= high
 // watermark <= end holds in the answer whatever happens in between.
 func (p *Partition) state(l *seglog.Log) State {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -70,7 +71,14 @@ func (c *Client) Quotas(ctx context.Context) (out []Quota, err error) {
 
 // Written returns the sum of the end offsets of all partitions in the cluster, or Unknown if any is unavailable.
 func (c *Client) Written(ctx context.Context, cluster *Cluster) (total int64, err error) {
-	ends, errs, err := c.offsets(ctx, partitionsOf(cluster.Topics...), atEnd, readUncommitted)
+	rest, err := c.survey(ctx, cluster.Topics)
+	if err != nil {
+		return Unknown, err
+	}
+	for _, t := range cluster.Topics {
+		total = add(total, t.sum(func(p *Partition) int64 { return max(p.End, 0) }))
+	}
+	ends, errs, err := c.offsets(ctx, rest, atEnd, readUncommitted)
 	if err != nil || len(errs) > 0 {
 		return Unknown, err
 	}
@@ -83,6 +91,20 @@ func (c *Client) Written(ctx context.Context, cluster *Cluster) (total int64, er
 // Hanging returns the open transactions that no coordinator will complete. It may return partial results along with an
 // error.
 func (c *Client) Hanging(ctx context.Context, cluster *Cluster) ([]OpenTransaction, error) {
-	open, errs, err := c.OpenTransactions(ctx, partitionsOf(cluster.Topics...), 0)
-	return slices.DeleteFunc(open, func(t OpenTransaction) bool { return !t.Hanging }), cmp.Or(err, cmp.Or(errs...))
+	rest, skipped := c.survey(ctx, cluster.Topics)
+	blocked := map[TopicPartition]int64{}
+	for _, t := range cluster.Topics {
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; p.blocked > 0 {
+				blocked[TopicPartition{t.Name, p.Index}] = p.blocked
+			}
+		}
+	}
+	// If not all fit, prefer those where the most records wait, because records pile up after a hanging transaction.
+	suspects := slices.SortedFunc(maps.Keys(blocked), func(a, b TopicPartition) int { return cmp.Compare(blocked[b], blocked[a]) })
+	if exceeds(len(suspects), c.limits.Partitions) {
+		suspects, skipped = suspects[:c.limits.Partitions], cmp.Or(skipped, ErrNotChecked)
+	}
+	open, errs, err := c.OpenTransactions(ctx, append(rest, suspects...), 0)
+	return slices.DeleteFunc(open, func(t OpenTransaction) bool { return !t.Hanging }), cmp.Or(err, cmp.Or(errs...), skipped)
 }

@@ -35,10 +35,12 @@ type Client struct {
 	raw   *kgo.Client
 	admin *kadm.Client
 	opts  []kgo.Opt
+
+	limits Limits
 }
 
 // Connect returns a client that works until ctx is cancelled. opts specify the brokers and the credentials. The client
-// connects on first use.
+// connects on first use, and has the Limits of a page of the console.
 func Connect(ctx context.Context, opts []kgo.Opt) (*Client, error) {
 	opts = slices.Concat(opts, []kgo.Opt{
 		kgo.WithContext(ctx), kgo.ClientID(ClientID), kgo.SoftwareNameAndVersion(ClientID, "1"), kgo.DisableClientMetrics(),
@@ -49,7 +51,7 @@ func Connect(ctx context.Context, opts []kgo.Opt) (*Client, error) {
 		return nil, err
 	}
 	c := On(raw)
-	c.opts = opts
+	c.opts, c.limits = opts, pageLimits
 	c.SetChangeTimeout(changeTimeout)
 	return c, nil
 }

@@ -120,10 +120,11 @@ type Member struct {
 // DescribeGroups returns one GroupDetail for each name, in the same order. It fails as a whole only if the topics of
 // the groups cannot be looked up.
 func (c *Client) DescribeGroups(ctx context.Context, names ...string) (out []*GroupDetail, err error) {
+	fetched := c.newBudget()
 	for batch := range slices.Chunk(names, groupsBatch) {
 		groups := c.describeMembers(ctx, batch)
 		c.findOtherTypes(ctx, groups)
-		c.fetchCommitted(ctx, groups)
+		fetched.each(groups, groupsBatch, func(some []*GroupDetail) { c.fetchCommitted(ctx, some) })
 		out = append(out, groups...)
 	}
 	return out, c.findLags(ctx, out)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -104,40 +105,75 @@ func (c *Client) fetchCommitted(ctx context.Context, groups []*GroupDetail) {
 	}
 }
 
-func committedPositions(committed kadm.OffsetResponses) map[TopicPartition]Position {
-	found := map[TopicPartition]Position{}
-	committed.Each(func(o kadm.OffsetResponse) {
-		p := newPosition(TopicPartition{o.Topic, o.Partition})
-		switch {
-		case o.Err != nil:
-			p.Err, p.unfetched = o.Err, true
-		case o.At >= 0:
-			p.Committed, p.Metadata = o.At, o.Metadata
-		default:
-			return
+// committedPositions returns the partitions that have an offset or an error, sorted.
+func committedPositions(committed kadm.OffsetResponses) (found []Position) {
+	for _, topic := range slices.Sorted(maps.Keys(committed)) {
+		offsets := committed[topic]
+		found = slices.Grow(found, len(offsets))
+		for _, index := range slices.Sorted(maps.Keys(offsets)) {
+			p := newPosition(TopicPartition{topic, index})
+			switch o := offsets[index]; {
+			case o.Err != nil:
+				p.Err, p.unfetched = o.Err, true
+			case o.At >= 0:
+				p.Committed, p.Metadata = o.At, o.Metadata
+			default:
+				continue
+			}
+			found = append(found, p)
 		}
-		found[p.TopicPartition] = p
-	})
+	}
 	return found
 }
 
-// setPositions sets Positions to found and the partitions that are assigned to members.
-func (d *GroupDetail) setPositions(found map[TopicPartition]Position) {
+// setPositions sets Positions to found, which must be sorted, and the partitions that are assigned to members.
+func (d *GroupDetail) setPositions(found []Position) {
+	var assigned []TopicPartition
 	for i := range d.Members {
 		for topic, numbers := range d.Members[i].Assignment {
 			for _, n := range numbers {
-				at := TopicPartition{topic, n}
-				p := cmp.Or(found[at], newPosition(at))
-				if d.IsShare() {
+				assigned = append(assigned, TopicPartition{topic, n})
+			}
+		}
+	}
+	slices.SortFunc(assigned, comparePartitions)
+	d.Positions = extend(found, slices.Compact(assigned))
+	for i := range d.Members {
+		for topic, numbers := range d.Members[i].Assignment {
+			for _, n := range numbers {
+				if p := findPosition(d.Positions, TopicPartition{topic, n}); d.IsShare() {
 					p.Sharers++
 				} else {
 					p.Member = &d.Members[i]
 				}
-				found[at] = p
 			}
 		}
 	}
-	d.Positions = slices.SortedFunc(maps.Values(found), comparePositions)
+}
+
+// findPosition returns the element of positions, which must be sorted, for a partition, or nil.
+func findPosition(positions []Position, at TopicPartition) *Position {
+	if i, found := sort.Find(len(positions), func(i int) int { return comparePartitions(at, positions[i].TopicPartition) }); found {
+		return &positions[i]
+	}
+	return nil
+}
+
+// extend returns positions with a new element for each of partitions that it lacks. All three are sorted.
+func extend(positions []Position, partitions []TopicPartition) []Position {
+	if len(partitions) == 0 || slices.EqualFunc(positions, partitions, func(p Position, at TopicPartition) bool { return p.TopicPartition == at }) {
+		return positions
+	}
+	all := make([]Position, 0, max(len(positions), len(partitions)))
+	for _, at := range partitions {
+		for len(positions) > 0 && comparePartitions(positions[0].TopicPartition, at) < 0 {
+			all, positions = append(all, positions[0]), positions[1:]
+		}
+		if len(positions) == 0 || positions[0].TopicPartition != at {
+			all = append(all, newPosition(at))
+		}
+	}
+	return append(all, positions...)
 }
 
 func comparePositions(a, b Position) int {
@@ -161,24 +197,32 @@ func (c *Client) findLags(ctx context.Context, groups []*GroupDetail) error {
 	for _, d := range groups {
 		names = append(append(names, TopicsOf(d.Positions)...), d.subscribed...)
 	}
-	topics, err := c.withOffsets(ctx, names)
+	topics, err := c.withOffsets(ctx, names, nil)
 	if err != nil {
 		return err
 	}
-	for _, d := range groups {
-		d.Positions = complete(d.Positions, d.subscribed, topics)
-	}
+	c.newBudget().complete(groups, topics)
 	return nil
 }
 
-// withOffsets returns topics by name, with the offsets of their partitions.
-func (c *Client) withOffsets(ctx context.Context, names []string) (map[string]*Topic, error) {
+// withOffsets returns topics by name, with the offsets of their partitions. A topic that has a list in only is reduced
+// to these partitions.
+func (c *Client) withOffsets(ctx context.Context, names []string, only map[string][]int32) (map[string]*Topic, error) {
 	if len(names) == 0 {
 		return nil, ctx.Err()
 	}
 	topics, err := c.Topics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))...)
 	if err != nil {
 		return nil, err
+	}
+	for _, t := range topics {
+		if only[t.Name] != nil {
+			wanted := slices.Sorted(slices.Values(only[t.Name]))
+			t.Partitions = slices.DeleteFunc(t.Partitions, func(p Partition) bool {
+				_, found := slices.BinarySearch(wanted, p.Index)
+				return !found
+			})
+		}
 	}
 	return byName(topics), c.FindOffsets(ctx, topics...)
 }
@@ -192,19 +236,15 @@ func byName(topics []*Topic) map[string]*Topic {
 }
 
 // complete extends positions to all partitions of their topics and of the subscribed ones, and sets the start and end
-// offset of each.
+// offset of each. It may modify positions.
 func complete(positions []Position, subscribed []string, topics map[string]*Topic) []Position {
-	all := slices.Clone(positions)
 	names := slices.DeleteFunc(append(TopicsOf(positions), subscribed...), func(name string) bool { return topics[name] == nil })
 	slices.Sort(names)
+	var read []*Topic
 	for _, name := range slices.Compact(names) {
-		for _, at := range partitionsOf(topics[name]) {
-			if _, found := slices.BinarySearchFunc(positions, newPosition(at), comparePositions); !found {
-				all = append(all, newPosition(at))
-			}
-		}
+		read = append(read, topics[name])
 	}
-	slices.SortFunc(all, comparePositions)
+	all := extend(positions, partitionsOf(read...))
 	for i := range all {
 		p := &all[i]
 		p.setBounds(topics[p.Topic])
@@ -241,12 +281,17 @@ type Reader struct {
 func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) (out map[string][]Reader, err error) {
 	wanted := byName(topics)
 	out = map[string][]Reader{}
+	fetched, completed := c.newBudget(), c.newBudget()
 	for batch := range slices.Chunk(groups, groupsBatch) {
-		details := c.withAssignments(ctx, batch)
-		c.fetchCommitted(ctx, details)
-		for _, d := range details {
-			d.Positions = complete(slices.DeleteFunc(d.Positions, func(p Position) bool { return wanted[p.Topic] == nil }), d.subscribed, wanted)
+		if errors.Is(err, ErrNotChecked) {
+			break
 		}
+		details := c.withAssignments(ctx, batch)
+		fetched.each(details, groupsBatch, func(some []*GroupDetail) { c.fetchCommitted(ctx, some) })
+		for _, d := range details {
+			d.Positions = slices.DeleteFunc(d.Positions, func(p Position) bool { return wanted[p.Topic] == nil })
+		}
+		completed.complete(details, wanted)
 		if c.refreshEnds(ctx, details); ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -254,12 +299,10 @@ func (c *Client) Readers(ctx context.Context, groups []Group, topics ...*Topic) 
 			if d.Err != nil && !isHidden(d.Err) {
 				err = d.Err
 			}
-			byTopic := map[string][]Position{}
-			for _, p := range d.Positions {
-				byTopic[p.Topic] = append(byTopic[p.Topic], p)
-			}
-			for topic, positions := range byTopic {
-				out[topic] = append(out[topic], Reader{d.Name, Lag(positions)})
+			for rest := d.Positions; len(rest) > 0; {
+				topic := rest[0].Topic
+				n := sort.Search(len(rest), func(i int) bool { return rest[i].Topic != topic })
+				out[topic], rest = append(out[topic], Reader{d.Name, Lag(rest[:n])}), rest[n:]
 			}
 		}
 	}

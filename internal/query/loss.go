@@ -259,7 +259,7 @@ func (c *Client) firstOffsetsAt(ctx context.Context, t *Topic, at time.Time) map
 	if at.IsZero() {
 		return nil
 	}
-	offsets, _, _ := c.offsets(ctx, partitionsOf(t), at.UnixMilli(), readUncommitted)
+	offsets, _, _ := c.offsetsAtTime(ctx, map[string]*Topic{t.Name: t}, partitionsOf(t), at.UnixMilli())
 	return offsets
 }
 

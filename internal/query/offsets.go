@@ -139,8 +139,12 @@ func (c *Client) StableOffsets(ctx context.Context, topics ...*Topic) map[TopicP
 // FindOffsets sets Start and End, or Err, on every partition of topics. It fails only if ctx is done, so that one
 // unavailable broker does not hide the partitions of the others.
 func (c *Client) FindOffsets(ctx context.Context, topics ...*Topic) error {
-	named := byName(topics)
-	partitions := partitionsOf(topics...)
+	partitions, _ := c.survey(ctx, topics) // the partitions hold the errors
+	return c.requestOffsets(ctx, byName(topics), partitions)
+}
+
+// requestOffsets is like FindOffsets for some partitions of the named topics, without limits.
+func (c *Client) requestOffsets(ctx context.Context, named map[string]*Topic, partitions []TopicPartition) error {
 	for _, at := range []int64{atStart, atEnd} { // request the start offsets first, so that Start <= End
 		c.eachOffset(ctx, partitions, at, readUncommitted, func(o Offset) {
 			switch p := named[o.Topic].partition(o.Partition); {

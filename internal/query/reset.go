@@ -100,7 +100,7 @@ func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) (
 		return nil, ErrNoOffsets
 	}
 	names := slices.Sorted(maps.Keys(scope))
-	topics, err := c.withOffsets(ctx, names)
+	topics, err := c.withOffsets(ctx, names, scope)
 	if err != nil {
 		return nil, err
 	}
@@ -119,10 +119,10 @@ func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) (
 	for i, at := range partitions {
 		m := &moves[i]
 		m.Position = newPosition(at)
-		if k, found := slices.BinarySearchFunc(positions, m.Position, comparePositions); found {
-			if m.Committed = positions[k].Committed; positions[k].unfetched {
-				m.Err = positions[k].Err
-			} else if p := positions[k]; p.unfinished != nil && p.Err == nil {
+		if p := findPosition(positions, at); p != nil {
+			if m.Committed = p.Committed; p.unfetched {
+				m.Err = p.Err
+			} else if p.unfinished != nil && p.Err == nil {
 				m.ahead = max(p.End-max(p.Committed, p.Start)-p.Lag(), 0)
 			}
 		}
@@ -135,7 +135,7 @@ func (c *Client) PlanReset(ctx context.Context, positions []Position, r Reset) (
 	}
 	if r.To == ToTime {
 		var errs []error
-		if r.Offsets, errs, err = c.offsets(ctx, partitions, max(r.Time.UnixMilli(), 0), readUncommitted); err != nil {
+		if r.Offsets, errs, err = c.offsetsAtTime(ctx, topics, partitions, max(r.Time.UnixMilli(), 0)); err != nil {
 			return nil, err
 		} else if len(errs) > 0 {
 			return nil, errs[0]

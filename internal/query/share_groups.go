@@ -6,7 +6,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -121,7 +123,7 @@ func (c *Client) fetchStarts(ctx context.Context, groups []*GroupDetail) {
 		for _, g := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
 			for _, d := range named[g.GroupID] {
 				if d.Err = codeError(g.ErrorCode, g.ErrorMessage); d.Err == nil {
-					d.setPositions(sharePositions(g.Topics))
+					d.setPositions(slices.SortedFunc(maps.Values(sharePositions(g.Topics)), comparePositions))
 				}
 			}
 		}

@@ -40,6 +40,9 @@ func (e *TopicError) Unwrap() error { return e.Err }
 
 // partition returns a partition by its index, or nil.
 func (t *Topic) partition(index int32) *Partition {
+	if index >= 0 && int(index) < len(t.Partitions) && t.Partitions[index].Index == index {
+		return &t.Partitions[index]
+	}
 	if i, found := slices.BinarySearchFunc(t.Partitions, index, func(p Partition, index int32) int { return cmp.Compare(p.Index, index) }); found {
 		return &t.Partitions[i]
 	}
@@ -53,7 +56,9 @@ type Partition struct {
 	Replicas, InSync []int32
 	Start, End       int64
 	Bytes            int64 // size of the largest replica
-	Err              error // the error from the Metadata or ListOffsets request
+	Err              error // the error from the Metadata or ListOffsets request, or ErrNotChecked
+
+	blocked int64 // the offsets after the last stable offset; only a summary sets it
 }
 
 // sum adds up a value over all partitions. It returns Unknown if the value is unknown for any of them.
@@ -88,6 +93,7 @@ func (p *Partition) Records() int64 {
 
 func partitionsOf(topics ...*Topic) (out []TopicPartition) {
 	for _, t := range topics {
+		out = slices.Grow(out, len(t.Partitions))
 		for i := range t.Partitions {
 			out = append(out, TopicPartition{t.Name, t.Partitions[i].Index})
 		}
@@ -165,7 +171,7 @@ func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopi
 		t := &Topic{Name: *rt.Topic, ID: rt.TopicID, Internal: rt.IsInternal, Partitions: make([]Partition, len(rt.Partitions))}
 		for k := range rt.Partitions {
 			p := &rt.Partitions[k]
-			t.Partitions[k] = Partition{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, Unknown, Unknown, Unknown, kerr.ErrorForCode(p.ErrorCode)}
+			t.Partitions[k] = Partition{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, Unknown, Unknown, Unknown, kerr.ErrorForCode(p.ErrorCode), 0}
 		}
 		slices.SortFunc(t.Partitions, func(a, b Partition) int { return cmp.Compare(a.Index, b.Index) })
 		out.Topics = append(out.Topics, t)
@@ -178,11 +184,9 @@ func (c *Client) metadata(ctx context.Context, topics []kmsg.MetadataRequestTopi
 // Measure fills in the offsets and sizes of topics. Sizes need DESCRIBE on the cluster. Values that the cluster does
 // not report remain Unknown.
 func (c *Client) Measure(ctx context.Context, topics ...*Topic) error {
-	partitions := partitionsOf(topics...)
-	if len(partitions) == 0 {
-		return nil
-	}
-	if err := c.FindOffsets(ctx, topics...); err != nil {
+	partitions, _ := c.survey(ctx, topics) // the partitions hold the errors
+	named := byName(topics)
+	if err := c.requestOffsets(ctx, named, partitions); err != nil || len(partitions) == 0 {
 		return err
 	}
 	sizes := map[TopicPartition]int64{}
@@ -193,11 +197,8 @@ func (c *Client) Measure(ctx context.Context, topics ...*Topic) error {
 			sizes[at] = max(sizes[at], p.Size)
 		})
 	})
-	for _, t := range topics {
-		for i := range t.Partitions {
-			p := &t.Partitions[i]
-			p.Bytes = known(sizes, TopicPartition{t.Name, p.Index})
-		}
+	for _, at := range partitions {
+		named[at.Topic].partition(at.Partition).Bytes = known(sizes, at)
 	}
 	return nil
 }
