@@ -9,20 +9,15 @@ import (
 	"ottla/internal/sources"
 )
 
-const (
-	// eagerPartitionsMax is the largest number of partitions whose offsets are requested during the initial page load.
-	// With more partitions, the page's script loads that section afterwards.
-	eagerPartitionsMax = 2000
-	// diskFullShare is the used fraction of a disk at which the page shows a warning.
-	diskFullShare = 0.9
-)
+// diskFullShare is the used fraction of a disk at which the page shows a warning.
+const diskFullShare = 0.9
 
 type brokerPage struct {
 	Cluster               *query.Cluster
 	Partitions            int
 	Leads                 map[int32]int // number of partitions that each broker leads
 	Leaderless, OutOfSync int
-	Later                 bool // Records and Hanging are not set yet; the page loads them later
+	Uncounted             bool // Records is unknown, because the offsets of some partitions are
 	Records               Trend
 	Counters              *counters // traffic and rejection counters; nil if unavailable or not Ottla
 	Disks                 []query.Disk
@@ -32,6 +27,7 @@ type brokerPage struct {
 	Missing               struct{ Disks, Quotas, Hanging, Sources string }
 	Steps                 []step
 	Incomplete            bool // the search for hanging transactions failed
+	NotChecked            bool // it skipped some partitions
 }
 
 type counters struct {
@@ -53,13 +49,11 @@ func (r *request) broker() (err error) {
 	quotas, err := r.cluster.Quotas(r.ctx)
 	p.Missing.Quotas = r.errorText(err)
 	p.Quotas, p.Pager = paged(r, quotas)
-	if p.Later = p.Partitions > eagerPartitionsMax && !r.isRefresh(); !p.Later {
-		written, _ := r.cluster.Written(r.ctx, p.Cluster)
-		p.Records = r.growth("cluster", "", written)
-		p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
-		p.Incomplete = unavailable(err)
-		p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.errorText(err)
-	}
+	written, _ := r.cluster.Written(r.ctx, p.Cluster)
+	p.Records, p.Uncounted = r.growth("cluster", "", written), written == query.Unknown
+	p.Hanging, err = r.cluster.Hanging(r.ctx, p.Cluster)
+	p.Incomplete, p.NotChecked = unavailable(err), errors.Is(err, query.ErrNotChecked)
+	p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.errorText(err)
 	var leaks []sources.Advice
 	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
 		p.Counters, leaks = r.counters(&report), report.Advice()
@@ -123,6 +117,9 @@ func (r *request) steps(p *brokerPage, leaks []sources.Advice) (out []step) {
 			Text:    fmt.Sprintf("A hanging transaction blocks read_committed consumers of %s, partition %d. Abort it:", t.Topic, t.Partition),
 			Command: r.command("txn abort --topic %s --partition %d --start-offset %d", phrase.ShellWord(t.Topic), t.Partition, t.StartOffset),
 		})
+	}
+	if p.NotChecked {
+		out = append(out, step{Text: "Some partitions were not checked for hanging transactions. Check them all:", Command: r.command("txn hanging")})
 	}
 	if p.OutOfSync > 0 {
 		out = append(out, step{Text: fmt.Sprintf("%s replicas that are out of sync. Look for a broker that is down or slow.", phrase.Plural(float64(p.OutOfSync), "partition has", "partitions have"))})

@@ -95,8 +95,11 @@ type request struct {
 	session *session // nil unless the user has signed in with the form
 	user    User
 	cluster *query.Client
-	access  access
-	order   string // set by sortRows
+
+	unchecked []string // see notChecked
+
+	access access
+	order  string // set by sortRows
 }
 
 type route struct {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"net/url"
-	"slices"
 	"strings"
 
 	"ottla/internal/query"
@@ -88,7 +87,7 @@ func (r *request) addLags(rows []groupRow) error {
 	for i := range rows {
 		names[i] = rows[i].Name
 	}
-	details, err := r.cluster.DescribeGroups(r.ctx, names...)
+	details, err := r.describeGroups(names...)
 	if err != nil {
 		return err
 	}
@@ -130,7 +129,7 @@ type preview struct {
 
 // describeGroup describes the group specified in the URL.
 func (r *request) describeGroup() (*query.GroupDetail, error) {
-	details, err := r.cluster.DescribeGroups(r.ctx, r.groupName())
+	details, err := r.describeGroups(r.groupName())
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +180,7 @@ func previewOf(moves []query.Move) *preview {
 			p.New++
 		}
 	}
-	slices.SortStableFunc(moves, func(a, b query.Move) int { return cmp.Compare(b.Again()+b.Skipped(), a.Again()+a.Skipped()) })
+	sortStable(moves, func(a, b query.Move) int { return cmp.Compare(b.Again()+b.Skipped(), a.Again()+a.Skipped()) })
 	p.Moves = moves[:min(len(moves), rowsMax)]
 	return p
 }
@@ -215,6 +214,9 @@ func (r *request) plan(positions []query.Position) (_ []query.Move, err error) {
 		return nil, err
 	}
 	moves, err := r.cluster.PlanReset(r.ctx, positions, reset)
+	if errors.Is(err, query.ErrNotChecked) {
+		return nil, invalid("This reset covers too many partitions for one page. Select a topic or a partition, or use ottla group reset-offsets.")
+	}
 	if err == nil && r.get("to") == "past" {
 		if err := r.passRecord(&moves[0]); err != nil {
 			return nil, err

@@ -175,6 +175,8 @@ func (r *request) explain(err error) *problem {
 	switch {
 	case query.IsDenied(err):
 		return r.denial(err, r.routeNeeds())
+	case errors.Is(err, query.ErrNotChecked):
+		return &problem{http.StatusUnprocessableEntity, "Not checked in full: there are too many partitions for one page."}
 	case errors.Is(err, query.ErrNoRecord):
 		return &problem{http.StatusNotFound, "There is no record at this offset. The offset is not written yet, was deleted or compacted, or holds a transaction marker."}
 	case code == kerr.GroupIDNotFound:

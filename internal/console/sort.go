@@ -25,11 +25,26 @@ func sortRows[T any](r *request, rows []T, fallback string, table columns[T]) er
 	case compare == nil:
 		return invalid("This table cannot be sorted by %.50q.", key)
 	case descending:
-		slices.SortStableFunc(rows, func(a, b T) int { return compare(b, a) })
+		sortStable(rows, func(a, b T) int { return compare(b, a) })
 	default:
-		slices.SortStableFunc(rows, compare)
+		sortStable(rows, compare)
 	}
 	return nil
+}
+
+// sortStable is like slices.SortStableFunc, which moves each element many times and is too slow for 100,000 large rows.
+func sortStable[T any](rows []T, compare func(a, b T) int) {
+	if slices.IsSortedFunc(rows, compare) {
+		return
+	}
+	order, before := make([]int, len(rows)), slices.Clone(rows)
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(i, k int) int { return cmp.Or(compare(before[i], before[k]), i-k) })
+	for to, from := range order {
+		rows[to] = before[from]
+	}
 }
 
 // sortsBy reports whether the parameter "sort" is one of the keys, in either direction.

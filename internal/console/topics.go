@@ -36,7 +36,7 @@ type readersState struct {
 
 // rows returns a table row for each topic, with its size and up to maxReaders of its consumer groups.
 func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, state readersState, err error) {
-	if err := r.cluster.Measure(r.ctx, topics...); err != nil || len(topics) == 0 {
+	if err := r.measure(topics...); err != nil || len(topics) == 0 {
 		return nil, state, err
 	}
 	for _, t := range topics {
@@ -47,7 +47,9 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 	if state.Later = err == nil && len(groups) > eagerGroupsMax && !r.isRefresh(); err == nil && !state.Later {
 		readers, err = r.cluster.Readers(r.ctx, groups, topics...)
 	}
-	state.Missing = r.errorText(err)
+	if state.Missing = r.errorText(err); errors.Is(err, query.ErrNotChecked) {
+		state.Missing = "Some groups were not checked, because they have too many offsets for one page. Open them from the list of groups, or use ottla group describe."
+	}
 	for i := range rows {
 		all := readers[rows[i].Name]
 		rows[i].Readers, rows[i].More = all[:min(len(all), maxReaders)], max(len(all)-maxReaders, 0)
@@ -58,7 +60,7 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 func (r *request) sortTopics(topics []*query.Topic) error {
 	rates := map[*query.Topic]float64{}
 	if r.sortsBy("size", "records", "rate") {
-		if err := r.cluster.Measure(r.ctx, topics...); err != nil {
+		if err := r.measure(topics...); err != nil {
 			return err
 		}
 	}
@@ -119,6 +121,9 @@ func (r *request) topic() error {
 		return err
 	}
 	partitions, pager := paged(r, partitions)
+	if err := r.measureShown(t.Name, partitions); err != nil {
+		return err
+	}
 	return r.show("topic", "topics", t.Name, map[string]any{
 		"Topic": rows[0], "Readers": readers, "Partitions": partitions, "Pager": pager,
 		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.errorText(err),

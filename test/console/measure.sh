@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Times the console's pages on an empty broker and on a large one, and compares a search with `ottla consume`. It needs
-# 1 GB of disk, and asserts nothing.
+# Times the console's pages on an empty broker, and compares a search with `ottla consume`. It needs 1 GB of disk, and
+# asserts nothing. scale.sh times them on a large broker.
 # Run it with go run ./test/console -measure, which starts the broker.
 set -euo pipefail
 
@@ -21,9 +21,3 @@ for _ in 1 2 3; do
 done
 tail -1 "$WORK/page"
 "$OTTLA" topic delete large -b "$BOOTSTRAP" >/dev/null
-
-echo "== 10,000 topics, 10,000 groups, 100,000 partitions"
-go run ./test/console/fill "$BOOTSTRAP"
-memory
-for path in / /topics /messages /groups /broker '/topic?name=topic-05000' '/topics?refresh=1' '/broker?refresh=1' '/broker?refresh=1'; do page "$path"; done
-memory

@@ -1,55 +1,85 @@
-// Command fill creates 10,000 topics with 10 partitions each, and a group for each topic, on the broker at the given
-// address. See ../measure.sh.
+// Command fill creates topics with 100,000 partitions in all on the broker at the given address, writes a record to
+// every 97th partition, and commits offsets on all partitions for one group per topic. See ../scale.sh.
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const topics, partitions = 10_000, 10
+const (
+	partitionsTotal = 100_000
+	partitionsBatch = 5000 // in one request
+	filledEvery     = 97
+)
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: fill HOST:PORT")
+	if len(os.Args) != 3 {
+		log.Fatal("usage: fill HOST:PORT TOPICS")
 	}
-	if err := fill(context.Background(), os.Args[1]); err != nil {
+	topics, err := strconv.Atoi(os.Args[2])
+	if err != nil || topics < 1 || partitionsTotal%topics != 0 {
+		log.Fatalf("the number of topics must divide %d", partitionsTotal)
+	}
+	if err := fill(context.Background(), os.Args[1], topics); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func fill(ctx context.Context, address string) error {
-	admin, err := kadm.NewOptClient(kgo.SeedBrokers(address))
+func fill(ctx context.Context, address string, topics int) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}
-	defer admin.Close()
+	defer client.Close()
+	admin, partitions := kadm.NewClient(client), partitionsTotal/topics
 	var names []string
 	for i := range topics {
 		names = append(names, fmt.Sprintf("topic-%05d", i))
 	}
-	for some := range slices.Chunk(names, 500) {
-		created, err := admin.CreateTopics(ctx, partitions, 1, nil, some...)
-		if err == nil {
-			err = created.Error()
-		}
-		if err != nil {
-			return err
-		}
+	if err := create(ctx, admin, names, partitions); err != nil {
+		return err
+	}
+	var records []*kgo.Record
+	for i := 0; i < partitionsTotal; i += filledEvery {
+		records = append(records, &kgo.Record{Topic: names[i/partitions], Partition: int32(i % partitions), Value: []byte("v")})
+	}
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return err
 	}
 	for _, name := range names {
-		offsets := kadm.Offsets{}
-		for p := range int32(partitions) {
-			offsets.AddOffset(name, p, 0, -1)
+		for from := 0; from < partitions; from += partitionsBatch {
+			offsets := kadm.Offsets{}
+			for p := from; p < min(from+partitionsBatch, partitions); p++ {
+				offsets.AddOffset(name, int32(p), 0, -1)
+			}
+			if err := admin.CommitAllOffsets(ctx, "reads-"+name, offsets); err != nil {
+				return err
+			}
 		}
-		if err := admin.CommitAllOffsets(ctx, "reads-"+name, offsets); err != nil {
+	}
+	return nil
+}
+
+func create(ctx context.Context, admin *kadm.Client, names []string, partitions int) error {
+	for some := range slices.Chunk(names, max(partitionsBatch/partitions, 1)) {
+		created, err := admin.CreateTopics(ctx, int32(min(partitions, partitionsBatch)), 1, nil, some...)
+		if err = cmp.Or(err, created.Error()); err != nil {
 			return err
+		}
+		for count := partitionsBatch; count < partitions; count += partitionsBatch {
+			grown, err := admin.UpdatePartitions(ctx, min(count+partitionsBatch, partitions), some...)
+			if err = cmp.Or(err, grown.Error()); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
