@@ -1,0 +1,213 @@
+package schema
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/twmb/avro"
+)
+
+type avroKind uint8
+
+const (
+	avroNull avroKind = iota
+	avroBoolean
+	avroInt
+	avroLong
+	avroFloat
+	avroDouble
+	avroString
+	avroBytes
+	avroFixed
+	avroEnum
+	avroArray
+	avroMap
+	avroRecord
+	avroUnion
+)
+
+var avroKinds = map[string]avroKind{
+	"null": avroNull, "boolean": avroBoolean, "int": avroInt, "long": avroLong, "float": avroFloat, "double": avroDouble,
+	"string": avroString, "bytes": avroBytes, "fixed": avroFixed, "enum": avroEnum, "array": avroArray, "map": avroMap,
+	"record": avroRecord, "error": avroRecord, "union": avroUnion,
+}
+
+// avroType is an Avro schema, prepared for direct conversion between binary data and JSON. The library parses and
+// checks schemas, but its own conversion builds a map for each record, which is too slow for a search.
+type avroType struct {
+	kind    avroKind
+	name    string       // the full name of a named type, otherwise the name of the kind
+	members []avroMember // the fields of a record, branches of a union, or symbols of an enum
+	byName  map[string]int
+	items   *avroType // of an array or map
+	size    int       // of a fixed
+
+	logical          logicalType
+	precision, scale int // digits in all, and after the point; times have a scale too
+}
+
+type avroMember struct {
+	name  string
+	label string // the JSON text that introduces the member
+	of    *avroType
+	// fallback returns the encoded default of a field. It is nil if there is none.
+	fallback func() ([]byte, error)
+	tag      tagging
+}
+
+// tagging says when the value of a union is written as {"TYPE": value}.
+type tagging uint8
+
+const (
+	tagNever tagging = iota
+	tagAlways
+	tagUnusual // only if the value lacks the usual shape of its type, such as "NaN"
+)
+
+// shape is a type of JSON value.
+type shape uint8
+
+const (
+	shapeNull shape = iota
+	shapeBoolean
+	shapeNumber
+	shapeString
+	shapeArray
+	shapeObject
+	shapes
+)
+
+// shape returns the usual shape of t's values.
+func (t *avroType) shape() shape {
+	switch {
+	case t.kind == avroNull:
+		return shapeNull
+	case t.kind == avroBoolean:
+		return shapeBoolean
+	case t.kind == avroArray:
+		return shapeArray
+	case t.kind == avroMap, t.kind == avroRecord, t.logical == logicalDuration:
+		return shapeObject
+	case t.logical == logicalDecimal, t.kind <= avroDouble && t.logical == logicalNone:
+		return shapeNumber
+	}
+	return shapeString
+}
+
+// compileAvro returns the last of the schemas, each of which may use the named types of earlier ones.
+func compileAvro(texts []string) (t *avroType, err error) {
+	var cache avro.SchemaCache
+	names := avroNames{}
+	for _, text := range texts {
+		parsed, err := cache.Parse(text)
+		if err != nil {
+			return nil, err
+		}
+		if t, err = names.compile(parsed.Root(), ""); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}
+
+// avroNames holds the named types by full name.
+type avroNames map[string]*avroType
+
+func (names avroNames) compile(n *avro.SchemaNode, namespace string) (t *avroType, err error) {
+	kind, builtIn := avroKinds[n.Type]
+	if !builtIn {
+		if t = cmp.Or(names[namespace+"."+n.Type], names[strings.TrimPrefix(n.Type, ".")]); t == nil {
+			return nil, fmt.Errorf("type %q is used before its definition", n.Type)
+		}
+		return t, nil
+	}
+	t = &avroType{kind: kind, name: n.Type, size: n.Size}
+	if kind == avroRecord || kind == avroEnum || kind == avroFixed {
+		if t.name = n.Name; !strings.Contains(n.Name, ".") {
+			t.name = n.Namespace + "." + n.Name
+		}
+		namespace, t.name = t.name[:strings.LastIndex(t.name, ".")], strings.TrimPrefix(t.name, ".")
+		if known := names[t.name]; known != nil { // the library repeats the definitions of referenced schemas
+			return known, nil
+		}
+		names[t.name] = t
+	}
+	switch kind {
+	case avroArray:
+		t.items, err = names.compile(n.Items, namespace)
+	case avroMap:
+		t.items, err = names.compile(n.Values, namespace)
+	case avroRecord:
+		err = names.addFields(t, n.Fields, namespace)
+	case avroUnion:
+		err = names.addBranches(t, n.Branches, namespace)
+	case avroEnum:
+		for _, symbol := range n.Symbols {
+			t.add(avroMember{name: symbol, label: quoted(symbol)})
+		}
+	default:
+		t.setLogical(n)
+	}
+	return t, err
+}
+
+func (t *avroType) add(m avroMember) {
+	if t.byName == nil {
+		t.byName = map[string]int{}
+	}
+	t.byName[m.name] = len(t.members)
+	t.members = append(t.members, m)
+}
+
+func (names avroNames) addFields(t *avroType, fields []avro.SchemaField, namespace string) (err error) {
+	comma := ""
+	for _, f := range fields {
+		m := avroMember{name: f.Name, label: comma + quoted(f.Name) + ":"}
+		if m.of, err = names.compile(&f.Type, namespace); err != nil {
+			return err
+		}
+		if f.HasDefault {
+			m.fallback = sync.OnceValues(func() ([]byte, error) {
+				// A record with only this field has the same encoding, and the library fills in the default.
+				alone, err := (&avro.SchemaNode{Type: "record", Name: "OttlaDefault", Namespace: namespace, Fields: []avro.SchemaField{f}}).Schema()
+				if err != nil {
+					return nil, err
+				}
+				return alone.Encode(map[string]any{})
+			})
+		}
+		t.add(m)
+		comma = ","
+	}
+	return nil
+}
+
+// addBranches adds the branches of a union. A branch gets a tag only if its JSON could be mistaken for another's.
+func (names avroNames) addBranches(t *avroType, branches []avro.SchemaNode, namespace string) error {
+	var count [shapes]int
+	for i := range branches {
+		of, err := names.compile(&branches[i], namespace)
+		if err != nil {
+			return err
+		}
+		count[of.shape()]++
+		t.add(avroMember{name: of.name, label: "{" + quoted(of.name) + ":", of: of})
+	}
+	anyTag := false
+	for i := range t.members {
+		switch m := &t.members[i]; {
+		case count[m.of.shape()] > 1:
+			m.tag, anyTag = tagAlways, true
+		case count[shapeNumber] > 0 && count[shapeString] > 0 && (m.of.kind == avroFloat || m.of.kind == avroDouble || m.of.isTime()):
+			m.tag, anyTag = tagUnusual, true
+		}
+	}
+	for i := range t.members {
+		if m := &t.members[i]; anyTag && m.of.shape() == shapeObject { // a tag is an object too
+			m.tag = tagAlways
+		}
+	}
+	return nil
+}

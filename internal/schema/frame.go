@@ -1,0 +1,98 @@
+package schema
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"slices"
+)
+
+const (
+	// prefixBytes is the size of a zero byte and a schema id, which precede the data.
+	prefixBytes = 5
+	// guidHeaderBytes is the size of the byte 1 and a GUID, which newer clients can put in a record header instead.
+	guidHeaderBytes = 17
+)
+
+var errIndex = errors.New("invalid Protobuf message index")
+
+// schemaID identifies a schema in the registry, by GUID if that is not zero, and otherwise by number.
+type schemaID struct {
+	number uint32
+	guid   [16]byte
+}
+
+func (id schemaID) ref() Ref {
+	if id.guid == [16]byte{} {
+		return Ref{ID: int(id.number)}
+	}
+	return Ref{GUID: string(appendUUID(nil, id.guid[:]))}
+}
+
+// IDHeader returns the name of the record header that can identify the schema of p. Readers prefer it to the prefix, so
+// remove it from a record whose part you encode anew.
+func (p Part) IDHeader() string {
+	if p.Key {
+		return "__key_schema_id"
+	}
+	return "__value_schema_id"
+}
+
+func hasPrefix(data []byte) bool { return len(data) >= prefixBytes && data[0] == 0 }
+
+// frame is a key or value that names its schema.
+type frame struct {
+	id    schemaID
+	body  []byte
+	index []byte // the rest of the header, or nil if a Protobuf message index is at the start of body
+}
+
+func readFrame(p Part, data []byte) (f frame, found bool) {
+	for _, h := range slices.Backward(p.Headers) {
+		if h.Key == p.IDHeader() && len(h.Value) >= guidHeaderBytes && h.Value[0] == 1 {
+			return frame{schemaID{guid: [16]byte(h.Value[1:])}, data, h.Value[guidHeaderBytes:]}, true
+		}
+	}
+	if !hasPrefix(data) {
+		return f, false
+	}
+	return frame{id: schemaID{number: binary.BigEndian.Uint32(data[1:])}, body: data[prefixBytes:]}, true
+}
+
+// readIndex appends to dst the path to a message type within its .proto file. The path is stored as a count and that
+// many positions, all zigzag varints. A count of zero stands for the first message.
+func readIndex(dst []int, data []byte) (index []int, rest []byte, err error) {
+	count, n := binary.Varint(data)
+	if n <= 0 || count < 0 || count > depthMax {
+		return dst, nil, errIndex
+	}
+	if data = data[n:]; count == 0 {
+		return append(dst, 0), data, nil
+	}
+	for range count {
+		position, n := binary.Varint(data)
+		if n <= 0 || position < 0 || position > schemaBytesMax {
+			return dst, nil, errIndex
+		}
+		dst, data = append(dst, int(position)), data[n:]
+	}
+	return dst, data, nil
+}
+
+func appendIndex(dst []byte, index []int) []byte {
+	if len(index) == 1 && index[0] == 0 {
+		return append(dst, 0)
+	}
+	dst = binary.AppendVarint(dst, int64(len(index)))
+	for _, position := range index {
+		dst = binary.AppendVarint(dst, int64(position))
+	}
+	return dst
+}
+
+func appendUUID(dst, b []byte) []byte {
+	for _, size := range [...]int{4, 2, 2, 2} {
+		dst, b = append(hex.AppendEncode(dst, b[:size]), '-'), b[size:]
+	}
+	return hex.AppendEncode(dst, b)
+}
