@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ottla/internal/config"
 	"ottla/internal/connection"
 	"ottla/internal/console"
 )
@@ -24,6 +23,7 @@ const consoleReadMax, consoleIdleMax = 30 * time.Second, time.Minute
 
 func newConsole(env *Env) *cobra.Command {
 	f, o, h := &clientFlags{env: env, output: outputText}, console.Options{}, &hostingFlags{}
+	var schemas schemaFlags
 	cmd := &cobra.Command{
 		Use: "console", Short: "Show any Kafka cluster in a browser: producers, topics, messages, groups and brokers", Args: noArgs,
 		Long: `Serves the web console for a cluster on a local port, and prints its URL. Press Ctrl-C to stop it.
@@ -38,21 +38,23 @@ The console is read-only unless you pass --allow-changes. An Ottla broker also s
 itself, at http://127.0.0.1:9464/.`,
 		Example: "  ottla console -b kafka.example.com:9092\n  ottla console --config client.properties --allow-changes\n" +
 			"  ottla console -b SASL_SSL://kafka.example.com:9093 --listen 127.0.0.1:8080 --hosts tools.example.com",
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.serveConsole(cmd, o, h) },
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if o.Schemas, err = schemas.open(); err != nil {
+				return err
+			}
+			return f.serveConsole(cmd, o, h)
+		},
 	}
 	p := cmd.Flags()
 	f.connectionFlags.add(p)
 	p.BoolVar(&o.Writable, "allow-changes", false, "allow creating, changing and deleting topics, producing records and resetting offsets")
-	p.StringVar(&o.SchemaRegistry, "schema-registry", "", "`address` of a schema registry, to decode Avro: http://[USER:PASSWORD@]HOST:PORT")
+	schemas.add(p)
 	h.add(p)
 	p.DurationVar(&f.timeout, "timeout", 15*time.Second, "how long to wait for the cluster at startup")
 	return cmd
 }
 
 func (f *clientFlags) serveConsole(cmd *cobra.Command, o console.Options, h *hostingFlags) error {
-	if err := config.CheckRegistry(o.SchemaRegistry); err != nil && o.SchemaRegistry != "" {
-		return usageError{fmt.Errorf("--schema-registry: %w", err)}
-	}
 	if err := h.check(f.given); err != nil {
 		return usageError{err}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/query"
+	"ottla/internal/schema"
 )
 
 const (
@@ -66,10 +67,10 @@ type Options struct {
 	// to users how to enable changes.
 	Writable  bool
 	Otherwise string
-	// SchemaRegistry is the URL of a schema registry. If it is empty, Avro is not decoded.
-	SchemaRegistry string
-	Tool           string // "ottla" and its version
-	Metrics        bool   // whether the same server also serves /metrics
+	// Schemas decodes and encodes keys and values. It may be nil.
+	Schemas *schema.Schemas
+	Tool    string // "ottla" and its version
+	Metrics bool   // whether the same server also serves /metrics
 	// interval is the sampling interval of investigations. Zero selects the default.
 	interval time.Duration
 }
@@ -100,6 +101,8 @@ type request struct {
 
 	access access
 	order  string // set by sortRows
+
+	schemaSession *schema.Session // see schemas
 }
 
 type route struct {

@@ -47,8 +47,8 @@ func (r *request) formatter(maxBytes int) (*formatter, error) {
 	if !slices.Contains([]string{formatAuto, formatJSON, formatText, formatHex, formatAvro}, f.format) {
 		return nil, invalid("Unknown display format %.50q. Use auto, json, text, hex or avro.", f.format)
 	}
-	if r.c.o.SchemaRegistry != "" {
-		f.registry = newRegistry(r.ctx, r.c.o.SchemaRegistry)
+	if r.c.o.Schemas.HasRegistry() {
+		f.registry = &registry{r.schemas()}
 	}
 	return f, nil
 }

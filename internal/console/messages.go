@@ -27,8 +27,8 @@ func (r *request) selection(maxLimit int64) (*selection, error) {
 	s := &selection{
 		inKey: in == "" || in == "key", inValue: in == "" || in == "value", inHeaders: in == "" || in == "headers",
 	}
-	if r.c.o.SchemaRegistry != "" {
-		s.registry = newRegistry(r.ctx, r.c.o.SchemaRegistry)
+	if r.c.o.Schemas.HasRegistry() {
+		s.registry = &registry{r.schemas()}
 	}
 	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
 	first, firstErr := r.integer("partitions", 0, 0, math.MaxInt32-readPartitionsMax)

@@ -82,12 +82,13 @@ var imports = map[string][]string{
 	"copier":      {"migrate", "survey", "catalog", "partition", "seglog", "batch"},
 	"quota":       {},
 	"protobuf":    {"userfile"},
+	"schema":      {"protobuf", "certs"},
 	"query":       {"summary", "acl", "migrate", "batch", "share", "sources"},
 	"match":       {},
-	"console":     {"match", "acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
+	"console":     {"schema", "match", "acl", "query", "migrate", "sources", "phrase", "collect", "diagnose", "evidence", "report"},
 	"sources":     {"disk", "clients", "phrase"},
 	"cli": {
-		"node", "migrate", "inspect", "console", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
+		"node", "migrate", "inspect", "console", "schema", "query", "sources", "config", "acl", "login", "catalog", "disk", "batch", "storm", "measure",
 		"userfile", "evidence", "connection", "explain", "diagnose", "collect", "report", "phrase", "autopsy", "fleet", "watch", "process", "certs",
 	},
 }

@@ -24,6 +24,10 @@ func (n *Node) openConsole() error {
 	if mode == config.ConsoleOff {
 		return nil
 	}
+	schemas, err := consoleSchemas(n.config)
+	if err != nil {
+		return err
+	}
 	own, _ := n.config.HTTP()
 	hosts := append(n.config.List("console.hosts"), own.Host, machineName())
 	for _, l := range n.advertised {
@@ -31,7 +35,7 @@ func (n *Node) openConsole() error {
 	}
 	first := n.advertised[n.config.Listeners()[0].Name]
 	n.console = console.New(console.Options{
-		User: n.consoleUser, Bootstrap: []string{first.Addr()}, Hosts: hosts, SchemaRegistry: n.config.Text("console.schema.registry.url"), Tool: "ottla " + n.version, Metrics: true,
+		User: n.consoleUser, Bootstrap: []string{first.Addr()}, Hosts: hosts, Schemas: schemas, Tool: "ottla " + n.version, Metrics: true,
 		Writable: mode == config.ConsoleWrite, Otherwise: "To allow changes, start the broker with console=write.",
 	})
 	return nil
