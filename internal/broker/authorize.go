@@ -43,6 +43,9 @@ func (b *Broker) may(r *wire.Request, op kmsg.ACLOperation, t kmsg.ACLResourceTy
 
 // allowed is like may, but does not log a denial. It is used to omit resources that the client may not see from a list.
 func (b *Broker) allowed(r *wire.Request, op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
+	if r.Session != nil && r.Session.Principal == wire.Sampler {
+		return op == opDescribe
+	}
 	return b.o.Rules == nil || b.o.Rules.Allowed(requesterOf(r), op, t, name)
 }
 

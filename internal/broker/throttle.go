@@ -37,7 +37,8 @@ func isTimeExempt(r *wire.Request) bool {
 	if req, is := r.Body.(*kmsg.ProduceRequest); is {
 		return req.Acks == acksNone
 	}
-	return r.Session.Principal == "" // Unauthenticated clients are exempt, because they would all share one quota.
+	// Unauthenticated clients are exempt, because they would all share one quota.
+	return r.Session.Principal == "" || r.Session.Principal == wire.Sampler
 }
 
 // throttled charges a request to the client's quotas and wraps its reply to report the throttle time. If no quota

@@ -112,6 +112,7 @@ func (f *clientFlags) listenForOperator(ctx context.Context, s *connection.Setti
 	// A random token in the URL path protects the console. A cookie would leak the token, because browsers send cookies
 	// to every port of a host.
 	o.Root, o.ClientConfig = "/"+rand.Text(), f.config
+	o.Sampling = &console.Sampling{Connect: connect}
 	o.User = func(*http.Request, console.Credentials) (console.User, error) {
 		return console.User{Connect: connect}, nil
 	}

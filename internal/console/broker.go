@@ -20,6 +20,7 @@ type brokerPage struct {
 	Uncounted             bool // Records is unknown, because the offsets of some partitions are
 	Records               Trend
 	Counters              *counters // traffic and rejection counters; nil if unavailable or not Ottla
+	Charts                charts
 	Disks                 []query.Disk
 	Quotas                []query.Quota
 	Pager                 pager
@@ -55,15 +56,16 @@ func (r *request) broker() (err error) {
 	p.Incomplete, p.NotChecked = unavailable(err), errors.Is(err, query.ErrNotChecked)
 	p.Hanging, p.Missing.Hanging = p.Hanging[:min(len(p.Hanging), rowsMax)], r.errorText(err)
 	var leaks []sources.Advice
+	var traffic *sources.Report
 	if report, err := r.cluster.Sources(r.ctx, applicationsShown); err == nil {
-		p.Counters, leaks = r.counters(&report), report.Advice()
+		p.Counters, leaks, traffic = r.counters(&report), report.Advice(), &report
 		if err := report.Incomplete(); err != nil {
 			p.Missing.Sources = err.Error()
 		}
 	} else if unavailable(err) {
 		p.Missing.Sources = err.Error()
 	}
-	p.Steps = r.steps(p, leaks)
+	p.Steps, p.Charts = r.steps(p, leaks), r.brokerCharts(p.Cluster.Topics, p.Records, traffic)
 	return r.show("broker", "broker", "Broker", p)
 }
 

@@ -3,7 +3,7 @@
 //
 // The console has no permissions itself. Each request connects to the cluster as the requesting user, through package
 // query, and the broker authorizes it. Pages are rendered on the server, and a small script refreshes them. The only
-// data kept between requests are recent samples for rates (trend.go) and investigations (investigate.go).
+// data kept between requests are samples (trend.go, history.go) and investigations (investigate.go).
 package console
 
 import (
@@ -71,6 +71,8 @@ type Options struct {
 	Schemas *schema.Schemas
 	Tool    string // "ottla" and its version
 	Metrics bool   // whether the same server also serves /metrics
+	// Sampling lets charts cover the time in which no page is open. nil disables it.
+	Sampling *Sampling
 	// interval is the sampling interval of investigations. Zero selects the default.
 	interval time.Duration
 }
@@ -82,6 +84,9 @@ type Console struct {
 	sessions       sessions
 	origins        *http.CrossOriginProtection
 	trends         trends
+	lags           watched[lagTrend]
+	history        history
+	sampler        *sampler // nil without Options.Sampling
 	investigations investigations
 
 	pages, searches, liveViews *slots
@@ -141,7 +146,7 @@ func routes() []route {
 	}
 }
 
-// New returns a console. It starts no goroutines, and the templates are parsed on first use.
+// New returns a console. Only Options.Sampling starts a goroutine, and the templates are parsed on first use.
 func New(o Options) *Console {
 	c := &Console{o: o, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection()}
 	c.pages = newSlots("page loads", true, pagesMax, userPagesMax)
@@ -166,11 +171,17 @@ func New(o Options) *Console {
 		}
 		http.ServeFileFS(w, r, files, name)
 	})
+	if o.Sampling != nil {
+		c.sampler = startSampler(*o.Sampling, &c.history)
+	}
 	return c
 }
 
-// Close ends all sessions, cancels running investigations and waits for them to stop.
+// Close ends all sessions, cancels the sampler and running investigations, and waits for them to stop.
 func (c *Console) Close() {
+	if c.sampler != nil {
+		c.sampler.stop()
+	}
 	c.sessions.close()
 	c.investigations.close()
 }

@@ -17,15 +17,17 @@ type groupRow struct {
 	More    int
 	Lag     int64
 	Outlook string
-	Unread  int  // partitions that have records, but no committed offset
-	unused  bool // the group is known to have no offsets
+	past    *curve // the lag in the last hour
+	Unread  int    // partitions that have records, but no committed offset
+	unused  bool   // the group is known to have no offsets
 }
 
 func (r *request) groupRow(g query.Group, positions []query.Position) groupRow {
 	topics := query.TopicsOf(positions)
 	row := groupRow{Group: g, Topics: topics[:min(len(topics), readersShown)], More: max(len(topics)-readersShown, 0), Lag: query.Lag(positions)}
 	row.Unread = query.Unread(positions)
-	row.Outlook = outlook(row.Lag, r.trend("group", g.Name, row.Lag))
+	past, trend := r.lagHistory(g.Name, positions)
+	row.past, row.Outlook = past, outlook(row.Lag, cmp.Or(r.trend("group", g.Name, row.Lag), trend))
 	return row
 }
 

@@ -27,7 +27,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"name": phrase.Typed, "number": number, "bytes": size, "rate": rate, "span": phrase.Span, "percent": phrase.Percent, "time": clock,
 		"moment": moment,
 		"plain":  func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) },
-	}).ParseFS(files, "pages/layout.html", "pages/record.html"))
+	}).ParseFS(files, "pages/layout.html", "pages/chart.html", "pages/record.html"))
 	out := map[string]*template.Template{}
 	for _, name := range []string{"producers", "topics", "topic", "messages", "message", "groups", "group", "broker", "confirm", "problem", "signin"} {
 		out[name] = template.Must(template.Must(layout.Clone()).ParseFS(files, path.Join("pages", name+".html")))

@@ -15,6 +15,7 @@ type producersPage struct {
 	Rows          []sources.Application
 	Missing       string
 	Leaks         []sources.Advice // advice for each leak, with its quota commands ready to paste
+	Charts        charts
 	Investigation *investigation
 }
 
@@ -31,6 +32,7 @@ func (r *request) producers() error {
 	switch report, err := r.cluster.Sources(r.ctx, applicationsShown); {
 	case err == nil:
 		p.Report, p.Leaks, p.Rows = &report, r.leaksOf(&report), slices.Clone(report.Rows(false))
+		p.Charts = r.producerCharts(&report)
 	case query.IsDenied(err):
 		p.Missing = "The clients that create producers are only shown to users with DESCRIBE on the cluster."
 	case !errors.Is(err, sources.ErrUnsupported):

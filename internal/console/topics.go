@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -40,6 +41,7 @@ func (r *request) rows(topics []*query.Topic, maxReaders int) (rows []topicRow, 
 		return nil, state, err
 	}
 	for _, t := range topics {
+		r.c.history.recordTopic(t, time.Now())
 		rows = append(rows, topicRow{Topic: t, Rate: r.growth("topic", t.Name, t.Written())})
 	}
 	var readers map[string][]query.Reader
@@ -125,7 +127,7 @@ func (r *request) topic() error {
 		return err
 	}
 	return r.show("topic", "topics", t.Name, map[string]any{
-		"Topic": rows[0], "Readers": readers, "Partitions": partitions, "Pager": pager,
+		"Topic": rows[0], "Charts": r.topicCharts(t), "Readers": readers, "Partitions": partitions, "Pager": pager,
 		"Changed": settings[:defaults], "Defaults": settings[defaults:], "SettingsMissing": r.errorText(err),
 		"Copies": r.copies(func(name string) bool { return name != t.Name }),
 	})

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"hash/maphash"
 	"maps"
 	"math"
 	"sync"
@@ -18,12 +17,51 @@ const (
 	trendKeep, trendsMax = time.Minute, 20_000
 )
 
-// trends keeps earlier samples of displayed values in order to compute rates, because Kafka reports only offsets.
-type trends struct {
+// watched keeps a state for each value that pages currently show.
+type watched[T any] struct {
 	sync.Mutex
-	seed    maphash.Seed
-	samples map[uint64][2]sample // the older and the newer sample; keyed by hash because names can be long
+	samples map[uint64]*watchedValue[T] // keyed by hash because names can be long
 }
+
+type watchedValue[T any] struct {
+	state T
+	used  time.Time
+}
+
+// update calls f with the state of key, and returns its result. If the table is full, the trend is unknown.
+func (w *watched[T]) update(key seriesKey, now time.Time, f func(*T) Trend) Trend {
+	w.Lock()
+	defer w.Unlock()
+	if w.samples == nil {
+		w.samples = map[uint64]*watchedValue[T]{}
+		time.AfterFunc(trendKeep, w.forget)
+	}
+	v := w.samples[key.hash()]
+	if v == nil {
+		if len(w.samples) >= trendsMax {
+			return Trend{}
+		}
+		v = new(watchedValue[T])
+		w.samples[key.hash()] = v
+	}
+	v.used = now
+	return f(&v.state)
+}
+
+// forget drops old samples, and reschedules itself as long as samples remain.
+func (w *watched[T]) forget() {
+	w.Lock()
+	defer w.Unlock()
+	maps.DeleteFunc(w.samples, func(_ uint64, v *watchedValue[T]) bool { return time.Since(v.used) >= trendKeep })
+	if len(w.samples) == 0 {
+		w.samples = nil
+		return
+	}
+	time.AfterFunc(trendKeep, w.forget)
+}
+
+// trends keeps an older and a newer sample of counters in order to compute rates, because Kafka reports only offsets.
+type trends struct{ watched[[2]sample] }
 
 type sample struct {
 	value float64
@@ -34,58 +72,41 @@ type sample struct {
 type Trend struct {
 	Known     bool
 	PerSecond float64
+	sawTooth  bool // a steady lag that rises between commits, so it is zero only for moments
 }
 
 // observe records a sample and returns the trend for its key.
-func (t *trends) observe(key [3]string, value float64, now time.Time) Trend {
-	t.Lock()
-	defer t.Unlock()
-	if t.samples == nil {
-		t.seed, t.samples = maphash.MakeSeed(), map[uint64][2]sample{}
-		time.AfterFunc(trendKeep, t.forget)
-	}
-	id, current := maphash.Comparable(t.seed, key), sample{value, now}
-	s, known := t.samples[id]
-	switch {
-	case !known && len(t.samples) >= trendsMax:
+func (t *trends) observe(key seriesKey, value float64, now time.Time) Trend {
+	return t.update(key, now, func(s *[2]sample) Trend {
+		switch current := (sample{value, now}); {
+		case s[0].at.IsZero():
+			*s = [2]sample{current, current}
+		case now.Sub(s[1].at) >= trendSpan:
+			*s = [2]sample{s[1], current}
+		}
+		if passed := now.Sub(s[0].at); passed >= trendMin {
+			return Trend{Known: true, PerSecond: (value - s[0].value) / passed.Seconds()}
+		}
 		return Trend{}
-	case !known:
-		s = [2]sample{current, current}
-	case now.Sub(s[1].at) >= trendSpan:
-		s = [2]sample{s[1], current}
-	}
-	t.samples[id] = s
-	if passed := now.Sub(s[0].at); passed >= trendMin {
-		return Trend{true, (value - s[0].value) / passed.Seconds()}
-	}
-	return Trend{}
+	})
 }
 
-// forget drops old samples, and reschedules itself as long as samples remain.
-func (t *trends) forget() {
-	t.Lock()
-	defer t.Unlock()
-	maps.DeleteFunc(t.samples, func(_ uint64, s [2]sample) bool { return time.Since(s[1].at) >= trendKeep })
-	if len(t.samples) == 0 {
-		t.samples = nil
-		return
-	}
-	time.AfterFunc(trendKeep, t.forget)
-}
-
-// trend records a value and returns its rate of change. Samples are kept per user, because users see different parts of
-// the cluster.
+// trend records a lag and returns its rate of change, without the effect of single commits. Samples are kept per user,
+// because users see different parts of the cluster.
 func (r *request) trend(kind, name string, value int64) Trend {
 	if value < 0 {
 		return Trend{}
 	}
-	return r.c.trends.observe([3]string{r.user.Name, kind, name}, float64(value), time.Now())
+	return r.c.lags.update(seriesKey{r.user.Name, kind, name}, time.Now(), func(l *lagTrend) Trend { return l.observe(float64(value), time.Now()) })
 }
 
 // growth is like trend, for a counter. If the counter decreases, because its topic was recreated or its broker
 // restarted, the rate is unknown.
 func (r *request) growth(kind, name string, value int64) Trend {
-	t := r.trend(kind, name, value)
+	if value < 0 {
+		return Trend{}
+	}
+	t := r.c.trends.observe(seriesKey{r.user.Name, kind, name}, float64(value), time.Now())
 	t.Known = t.Known && t.PerSecond >= 0
 	return t
 }
@@ -111,10 +132,10 @@ func outlook(lag int64, t Trend) string {
 	switch {
 	case lag < 0:
 		return unknown
-	case lag == 0:
+	case lag == 0 && !t.sawTooth:
 		return "caught up"
 	case !t.Known:
-		return "…"
+		return "measuring…"
 	case math.Abs(t.PerSecond) < 0.05:
 		return "steady"
 	case t.PerSecond > 0:

@@ -97,6 +97,9 @@ func (s *Server) newAPI(name string, eager bool) *API {
 	return a
 }
 
+// UnpublishedServer returns counters that no registry exports.
+func UnpublishedServer() *Server { return newServer(promauto.With(nil)) }
+
 func newServer(f promauto.Factory) *Server {
 	const s = "server"
 	rejected := f.NewCounterVec(counterOpts(s, "connections_rejected_total", "Connections rejected because of max.connections (total) or max.connections.per.ip (per_ip)."), []string{"limit"})

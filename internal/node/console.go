@@ -37,6 +37,7 @@ func (n *Node) openConsole() error {
 	n.console = console.New(console.Options{
 		User: n.consoleUser, Bootstrap: []string{first.Addr()}, Hosts: hosts, Schemas: schemas, Tool: "ottla " + n.version, Metrics: true,
 		Writable: mode == config.ConsoleWrite, Otherwise: "To allow changes, start the broker with console=write.",
+		Sampling: n.consoleSampling(),
 	})
 	return nil
 }

@@ -29,6 +29,9 @@ type Limits struct {
 // pageLimits are the limits of a client from Connect.
 var pageLimits = Limits{Loads: 500, Partitions: 10_000, Positions: 100_000}
 
+// SetLimits replaces the client's limits.
+func (c *Client) SetLimits(l Limits) { c.limits = l }
+
 // exceeds reports whether n is above a limit that is set.
 func exceeds(n, limit int) bool { return limit > 0 && n > limit }
 

@@ -35,6 +35,7 @@ import (
 //   - the writer waits for no budget that a reader holds.
 type conn struct {
 	server  *Server
+	metrics *metrics.Server // counts the connection and its traffic
 	nc      net.Conn
 	session wire.Session
 	ctx     context.Context // of Handle and Wait; ends with the connection
@@ -97,7 +98,7 @@ func newConn(s *Server, nc net.Conn, l *Listener) *conn {
 	if l.TLS != nil {
 		nc = newTLSConn(nc, l.TLS, &s.buffers)
 	}
-	c := &conn{server: s, nc: nc, decoded: wire.NewBudget(connectionDecodedBytesMax)}
+	c := &conn{server: s, metrics: s.metricsFor(nc), nc: nc, decoded: wire.NewBudget(connectionDecodedBytesMax)}
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.input.init(nc, &s.buffers)
 	c.active.Store(int64(time.Since(s.started)))
@@ -128,7 +129,7 @@ func remoteAddr(nc net.Conn) netip.AddrPort {
 
 // serve begins the life of a connection, which is spent on one goroutine after the other.
 func (c *conn) serve(l *Listener) {
-	m := c.server.options.Metrics
+	m := c.metrics
 	m.ConnectionsAccepted.Inc()
 	m.ConnectionsCurrent.Inc()
 	if l.Login {
@@ -175,7 +176,7 @@ func (c *conn) finish(reason metrics.CloseReason, err error) {
 	}
 	c.loginEnded()
 	c.server.unregister(c)
-	m := c.server.options.Metrics
+	m := c.metrics
 	m.Closed(metrics.CloseReason(c.reason.Load() - 1))
 	m.ConnectionsCurrent.Dec()
 }
@@ -469,7 +470,7 @@ func (c *conn) handle(frame []byte) (*inFlight, error) {
 	}
 	c.asked = true
 	c.active.Store(int64(f.request.Received.Sub(s.started)))
-	s.options.Metrics.BytesIn.Add(float64(wire.SizeBytes + len(frame)))
+	c.metrics.BytesIn.Add(float64(wire.SizeBytes + len(frame)))
 	if c.frame.held > 0 {
 		c.reading.Store(0) // it is all there: the rest is up to the answers before it, and to the handler
 	}

@@ -4,7 +4,11 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync"
 	"time"
+
+	"ottla/internal/metrics"
+	"ottla/internal/wire"
 )
 
 // Login authenticates an in-process client. It returns the principal and the session's expiry time, which is zero if
@@ -22,6 +26,21 @@ type inProcessConn struct {
 
 // RemoteAddr implements net.Conn.
 func (c inProcessConn) RemoteAddr() net.Addr { return c.from }
+
+func isSampler(nc net.Conn) bool {
+	in, is := nc.(inProcessConn)
+	return is && in.principal == wire.Sampler
+}
+
+var unpublished = sync.OnceValue(metrics.UnpublishedServer)
+
+// metricsFor returns the counters for a connection. The console's sampler must not make an idle broker look used.
+func (s *Server) metricsFor(nc net.Conn) *metrics.Server {
+	if isSampler(nc) {
+		return unpublished()
+	}
+	return s.options.Metrics
+}
 
 // Connect returns a connection for an in-process client. The server treats it like a connection from the given address
 // to the given listener, with all limits. logIn replaces SASL: it is called now, and again whenever the session has

@@ -295,7 +295,7 @@ func (s *Server) accept(l net.Listener, of *Listener) {
 // admit starts a connection or, beyond a limit, closes it at once: that costs nothing lasting, not even a
 // socket in TIME_WAIT.
 func (s *Server) admit(nc net.Conn, l *Listener) {
-	if s.options.ConnectionWait != nil {
+	if s.options.ConnectionWait != nil && !isSampler(nc) {
 		if wait := s.options.ConnectionWait(remoteAddr(nc).Addr()); wait > 0 {
 			s.refuseLater(nc, wait)
 			return
@@ -353,6 +353,7 @@ func (s *Server) register(c *conn, l *Listener) (over string) {
 	switch {
 	case s.mu.draining:
 		return overDraining
+	case isSampler(c.nc): // each broker has one, which connects only for a moment
 	case len(s.mu.connections) >= s.options.ConnectionsMax:
 		return overTotal
 	case s.mu.perIP[ip] >= s.options.ConnectionsPerIPMax:

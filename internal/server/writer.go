@@ -111,7 +111,7 @@ func (w *writer) answer(f *inFlight) {
 		w.fail(f, err)
 		return
 	}
-	c.server.options.Metrics.API(f.request.Key).Observe(now.Sub(f.request.Received))
+	c.metrics.API(f.request.Key).Observe(now.Sub(f.request.Received))
 }
 
 // fail ends the connection after the answers before this one are sent: whoever reads them knows where it
@@ -225,7 +225,7 @@ func (w *writer) flush() {
 	if n > 0 && c.served {
 		c.answered.Store(true)
 	}
-	c.server.options.Metrics.BytesOut.Add(float64(n))
+	c.metrics.BytesOut.Add(float64(n))
 	clear(w.segments)
 	w.segments, w.files = w.segments[:0], nil
 	*w.out = (*w.out)[:0]

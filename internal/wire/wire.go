@@ -90,6 +90,11 @@ type Muter interface {
 // Anonymous is the principal of whoever a listener does not ask who he is.
 const Anonymous = "User:ANONYMOUS"
 
+// Sampler is the principal with which a broker's console samples values for its charts. It may describe everything and
+// do nothing else, and neither quotas nor request metrics count it. No client can authenticate as it, because their
+// principals have the type User.
+const Sampler = "Console:sampler"
+
 // Request is one decoded request.
 type Request struct {
 	Key           int16

@@ -1,0 +1,114 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"ottla/internal/phrase"
+	"ottla/internal/query"
+	"ottla/internal/sources"
+)
+
+// This file connects pages to the history. Each chart takes the cluster's response to the current request as an
+// argument, and reads only the series of what that response contains. So users see the past only of what they may see
+// now.
+
+func topicKey(topic string) seriesKey      { return seriesKey{"topic", topic} }
+func lagKey(group, topic string) seriesKey { return seriesKey{"lag", group, topic} }
+
+func (h *history) recordReport(report *sources.Report, now time.Time) {
+	if report.Incomplete() != nil {
+		return
+	}
+	brokers := fmt.Sprint(report.Brokers)
+	h.counter(seriesKey{"producers"}, brokers, report.Births, now)
+	h.counter(seriesKey{"received"}, brokers, report.Broker.ReceivedBytes, now)
+	h.counter(seriesKey{"sent"}, brokers, report.Broker.SentBytes, now)
+}
+
+func (h *history) recordTopic(t *query.Topic, now time.Time) {
+	if t.Err == nil {
+		h.counter(topicKey(t.Name), string(t.ID[:]), t.Written(), now)
+	}
+}
+
+// charts is the data of the template "charts".
+type charts struct {
+	List []*chart
+	Note string
+}
+
+func (r *request) charts(list ...*chart) charts {
+	switch {
+	case r.c.sampler == nil:
+		return charts{list, "This console has no credentials of its own, so it records a chart only while a visitor has the page open."}
+	case r.c.sampler.partial.Load():
+		return charts{list, "On a cluster of this size, some topics and groups are recorded only while their page is open."}
+	}
+	return charts{List: list}
+}
+
+func (r *request) producerCharts(report *sources.Report) charts {
+	h, now := &r.c.history, time.Now()
+	h.recordReport(report, now)
+	return r.charts(newChart("New producers", h.sum(now, seriesKey{"producers"}), perSecond))
+}
+
+func (r *request) topicCharts(t *query.Topic) charts {
+	return r.charts(newChart("Throughput in records", r.c.history.sum(time.Now(), topicKey(t.Name)), perSecond))
+}
+
+// brokerCharts returns the throughput of topics, whose current rate is records. report may be nil.
+func (r *request) brokerCharts(topics []*query.Topic, records Trend, report *sources.Report) charts {
+	h, now := &r.c.history, time.Now()
+	keys, set := make([]seriesKey, len(topics)), uint64(0)
+	for i, t := range topics {
+		keys[i] = topicKey(t.Name)
+		set += keys[i].hash()
+	}
+	// The page knows only the total. It fills the gaps for this user, as long as the same topics are visible.
+	total := seriesKey{"total", r.user.Name, fmt.Sprint(set, report != nil)}
+	if records.Known {
+		h.gauge(total, records.PerSecond, now)
+	}
+	values := h.sum(now, keys...)
+	for i, v := range h.sum(now, total) {
+		if math.IsNaN(values[i]) {
+			values[i] = v
+		}
+	}
+	list := []*chart{newChart("Throughput in records", values, perSecond)}
+	if report != nil {
+		h.recordReport(report, now)
+		bytes := func(v float64) string { return phrase.Bytes(v) + "/s" }
+		list = append(list, newChart("Bytes received", h.sum(now, seriesKey{"received"}), bytes), newChart("Bytes sent", h.sum(now, seriesKey{"sent"}), bytes))
+	}
+	return r.charts(list...)
+}
+
+// lagHistory records the lag of a group. It returns its last hour, and the trend that this proves, if any.
+func (r *request) lagHistory(group string, positions []query.Position) (*curve, Trend) {
+	h, now := &r.c.history, time.Now()
+	byTopic := map[string][]query.Position{}
+	for _, p := range positions {
+		byTopic[p.Topic] = append(byTopic[p.Topic], p)
+	}
+	var lags, topics []seriesKey
+	for topic, partitions := range byTopic {
+		// The assignments of a classic group also list topics that the user may not describe.
+		if !slices.ContainsFunc(partitions, func(p query.Position) bool { return query.IsDenied(p.Err) }) {
+			h.gauge(lagKey(group, topic), float64(query.Lag(partitions)), now)
+			lags, topics = append(lags, lagKey(group, topic)), append(topics, topicKey(topic))
+		}
+	}
+	lag := h.sum(now, lags...)
+	return lag, pastTrend(lag, h.sum(now, topics...))
+}
+
+// Chart returns the chart of the group's lag.
+func (g groupRow) Chart() *chart { return newChart("Lag in records", g.past, phrase.Exact) }
+
+// Charts returns the data of the template "charts".
+func (p *page) Charts(list ...*chart) charts { return p.r.charts(list...) }

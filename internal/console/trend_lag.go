@@ -1,0 +1,110 @@
+package console
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// The lag of a consumer that keeps up is a saw-tooth: it rises until the next commit, and then drops. The slope between
+// two samples therefore means nothing. But the lowest and the highest lag are the same in every window that is longer
+// than the commit interval, so the trend compares these between the oldest and the newest window.
+const (
+	lagBucket = 5 * time.Second
+	// The lengths of a window, of the shortest observation that is compared, and of the longest, in buckets.
+	lagWindow, lagBucketsMin, lagBucketsMax = 13, 16, 28
+	// commitIntervalMax is the longest commit interval that a window covers.
+	commitIntervalMax = lagWindow * lagBucket
+	// lagFallMin is how long a lag must be observed before a fall counts. That takes a page two refreshes, of which
+	// one shows the rise of a saw-tooth.
+	lagFallMin = 3 * time.Second
+	// A change counts if it is lagMargin times what the timing of commits and samples explains, plus lagNoise records.
+	lagMargin, lagNoise = 1.5, 2
+)
+
+// lagRange summarizes the samples of one bucket. Lags are relative to the first sample, so that float32 suffices.
+type lagRange struct {
+	number         int32
+	low, high      float32
+	rise, riseRate float32 // the largest increase from one sample to the next, in total and per second
+}
+
+// lagTrend finds the trend of one lag.
+type lagTrend struct {
+	first, last sample
+	buckets     []lagRange // oldest first; only those that have samples
+}
+
+func (l *lagTrend) observe(lag float64, now time.Time) Trend {
+	if l.buckets == nil || now.Sub(l.last.at) > commitIntervalMax {
+		*l = lagTrend{first: sample{lag, now}, last: sample{lag, now}}
+	}
+	age, value := now.Sub(l.first.at), float32(lag-l.first.value)
+	number := int32(age / lagBucket)
+	if len(l.buckets) == 0 || l.buckets[len(l.buckets)-1].number < number {
+		l.buckets = slices.DeleteFunc(l.buckets, func(b lagRange) bool { return b.number <= number-lagBucketsMax })
+		l.buckets = append(l.buckets, lagRange{number: number, low: value, high: value})
+	}
+	b, rise := &l.buckets[len(l.buckets)-1], float32(lag-l.last.value)
+	b.low, b.high, b.rise = min(b.low, value), max(b.high, value), max(b.rise, rise)
+	b.riseRate = max(b.riseRate, rise/float32(max(now.Sub(l.last.at), time.Millisecond).Seconds()))
+	l.last = sample{lag, now}
+	return l.trend(value, number, age)
+}
+
+// trend evaluates the buckets. The latest sample has the given value, and is in the bucket with the given number.
+func (l *lagTrend) trend(value float32, number int32, age time.Duration) Trend {
+	oldest := l.buckets[0].number
+	oldLow, oldHigh := l.extremes(oldest, oldest+lagWindow-1)
+	low, high := l.extremes(number-lagWindow, number)
+	// Samples miss the tip of a tooth by up to one rise. The largest rise is ignored, because it may be a single burst.
+	var largest, rise, riseRate float32
+	rising := false
+	for _, b := range l.buckets {
+		largest, rise, riseRate = max(largest, b.rise), max(rise, min(largest, b.rise)), max(riseRate, b.riseRate)
+		rising = rising || b.rise > 0 && b.number >= number-2
+	}
+	slope := func(change float32, buckets int32) Trend {
+		return Trend{Known: true, PerSecond: float64(change) / (float64(max(buckets, 1)) * lagBucket.Seconds())}
+	}
+	enough, noise := number+1 >= lagBucketsMin, lagMargin*rise+lagNoise
+	lows, highs := low.low-oldLow.low, high.high-oldHigh.high
+	switch {
+	case enough && max(lows, highs) < -noise && value < high.high:
+		return slope(lows, low.number-oldLow.number)
+	case age >= lagFallMin && high.high-value > lagMargin*riseRate*float32(commitIntervalMax.Seconds())+lagNoise:
+		return slope(value-high.high, number-high.number) // it fell by more than it can rise between two commits
+	case enough && min(lows, highs) > noise && value > low.low:
+		return slope(highs, high.number-oldHigh.number)
+	}
+	return Trend{Known: enough || age >= trendMin && high.high-low.low <= lagNoise, sawTooth: enough && rising}
+}
+
+// extremes returns the buckets with the lowest and the highest lag in a range of numbers, which must contain a bucket.
+func (l *lagTrend) extremes(from, to int32) (low, high lagRange) {
+	low.low, high.high = math.MaxFloat32, -math.MaxFloat32
+	for _, b := range l.buckets {
+		if b.number < from || b.number > to {
+			continue
+		}
+		if b.low <= low.low {
+			low = b
+		}
+		if b.high >= high.high {
+			high = b
+		}
+	}
+	return low, high
+}
+
+// pastTrend returns the trend of a lag for a page that was just opened. The samples of a history are too far apart to
+// show a saw-tooth, so the trend is known only if the lag has changed by more than is written between two commits.
+func pastTrend(lag, written *curve) Trend {
+	const steps, last = 4, historySteps - 2 // the current step may not have been sampled yet
+	change := lag[last] - lag[last-steps]
+	tooth := slices.Max(written[last-steps-1:last+1]) * commitIntervalMax.Seconds()
+	if math.Abs(change) > tooth+lagNoise { // false if a value is missing
+		return Trend{Known: true, PerSecond: change / (steps * historyStep.Seconds())}
+	}
+	return Trend{}
+}
