@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"io"
 	"mime"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -38,43 +37,23 @@ func (r *request) download() error {
 	if err != nil {
 		return err
 	}
-	started := &startedWriter{Writer: r}
-	out := bufio.NewWriterSize(started, 64<<10)
+	file := &fileWriter{r: r}
+	out := bufio.NewWriterSize(file, 64<<10)
 	write, err := r.encoder(out, f, q)
 	if err != nil {
 		return err
 	}
+	file.keepAlive()
 	_, err = r.readHits(q, write)
 	if err == nil {
 		err = out.Flush()
 	}
-	if err != nil && started.wrote {
+	if err != nil && file.stop() {
 		// Ignore write errors, because the connection is broken anyway.
 		_, _ = out.WriteString("\nThis download is incomplete. " + r.errorText(err) + "\n")
 		_ = out.Flush()
-		r.breakConnection()
-		return nil
 	}
-	if err != nil {
-		r.w.Header().Del("Content-Disposition")
-	}
-	return err
-}
-
-// breakConnection makes all further writes fail, including the final chunk that marks the response as complete.
-func (r *request) breakConnection() {
-	// A deadline in the past makes writes fail. The error is ignored, because net/http servers support deadlines.
-	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Unix(1, 0))
-}
-
-type startedWriter struct {
-	io.Writer
-	wrote bool
-}
-
-func (w *startedWriter) Write(b []byte) (int, error) {
-	w.wrote = true
-	return w.Writer.Write(b)
+	return file.finish(err)
 }
 
 // encoder returns a function that writes a record in the format selected by the "as" parameter.

@@ -101,6 +101,11 @@ func TestBehindProxy(t *testing.T) {
 	if to := s.redirect("/messages?topic=t", form("value", "v")).Get("Location"); !strings.HasPrefix(to, "/kafka/message?") {
 		t.Errorf("a change redirects to %s", to)
 	}
+	live := s.open(t.Context(), liveView, nil)
+	s.must(live.Body.Close())
+	if live.Header.Get("X-Accel-Buffering") != "no" {
+		t.Error("nginx would buffer a live view")
+	}
 	for _, prefix := range []string{"kafka", "//other.invalid", `/\other.invalid`, "/a/..", "/a;b", "/a, /b", "/%2f", "/a?b", strings.Repeat("/a", 200)} {
 		s.headers["X-Forwarded-Prefix"] = prefix
 		s.want(http.StatusBadRequest, "/", nil, "X-Forwarded-Prefix is invalid")
