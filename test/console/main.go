@@ -1,6 +1,6 @@
 // Command console drives headless Chromium through the web console as a user would, on one broker without
-// authentication and one with it. With LONG_TESTS=1 it also tests ottla console against Apache Kafka. Run it in the
-// root of the repository, after make build:
+// authentication and one with it. It also resolves an incident through ottla console --listen behind nginx. With
+// LONG_TESTS=1 it does the same on Apache Kafka. Run it in the root of the repository, after make build:
 //
 //	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure]
 //
@@ -22,7 +22,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ottla/test/harness"
 )
@@ -43,6 +42,7 @@ type session struct {
 	dir       string
 	processes []*harness.Process
 	targets   []*harness.Target
+	incidents []incident
 }
 
 func main() {
@@ -111,18 +111,34 @@ func (s *session) walk(ctx context.Context) error {
 	}
 	secured, err := s.broker(ctx, "secured", "SASL_PLAINTEXT", harness.Options{
 		Env:      []string{"OTTLA_BOOTSTRAP_USER=admin:admin"},
-		Settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
-	}, kgo.SASL(scram.Auth{User: "admin", Pass: "admin"}.AsSha512Mechanism()))
+		Settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "console.hosts=" + proxyHost},
+	}, asAdmin)
 	if err != nil {
 		return err
 	}
 	if err := run(ctx, "bash test/console/prepare.sh accounts", "BOOTSTRAP="+secured.Address); err != nil {
 		return err
 	}
+	if err := s.stageIncident(ctx, "ottla", secured.Address); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, walkMax)
 	defer cancel()
-	return run(ctx, "node test/compat/.cache/console/walk.mjs", "OTTLA_CONSOLE=http://"+plain.HTTP+"/",
-		"SECURED_CONSOLE=http://"+secured.HTTP+"/", "KAFKA_CONSOLE="+kafkaConsole, "PICTURES="+*pictures)
+	proxied, err := s.nginx(ctx, secured.HTTP)
+	if err != nil {
+		return err
+	}
+	env := []string{"OTTLA_CONSOLE=http://" + plain.HTTP + "/", "SECURED_CONSOLE=" + proxied, "KAFKA_CONSOLE=" + kafkaConsole, "PICTURES=" + *pictures}
+	for _, i := range s.incidents {
+		env = append(env, strings.ToUpper(i.name)+"_TEAM_CONSOLE="+i.url)
+	}
+	if err := run(ctx, "node test/compat/.cache/console/walk.mjs", env...); err != nil {
+		return err
+	}
+	for _, i := range s.incidents {
+		err = errors.Join(err, i.verify(ctx))
+	}
+	return err
 }
 
 // broker starts a broker with its console, and with one listener of the given protocol.
@@ -144,7 +160,17 @@ func (s *session) broker(ctx context.Context, name, protocol string, o harness.O
 
 // kafka starts and fills Apache Kafka, and returns the URL of a console for it.
 func (s *session) kafka(ctx context.Context) (url string, err error) {
-	k, err := harness.NewKafka(ctx, harness.KafkaOptions{Dir: filepath.Join(s.dir, "kafka"), Settings: harness.KafkaSmall, JVM: []string{"-Xmx256m"}})
+	var secured string
+	if err := harness.FreeAddresses(&secured); err != nil {
+		return "", err
+	}
+	k, err := harness.NewKafka(ctx, harness.KafkaOptions{
+		Dir: filepath.Join(s.dir, "kafka"), JVM: []string{"-Xmx256m"}, Listeners: []string{"SASL_PLAINTEXT://" + secured}, Users: []string{"admin:admin"},
+		Settings: append([]string{
+			"sasl.enabled.mechanisms=SCRAM-SHA-512",
+			"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+		}, harness.KafkaSmall...),
+	})
 	if err != nil {
 		return "", err
 	}
@@ -155,6 +181,9 @@ func (s *session) kafka(ctx context.Context) (url string, err error) {
 	}
 	s.processes = append(s.processes, k.Process)
 	if err := s.fill(ctx, k.Address); err != nil {
+		return "", err
+	}
+	if err := s.stageIncident(ctx, "kafka", secured); err != nil {
 		return "", err
 	}
 	console, err := s.start("console", "-b", k.Address, "--allow-changes")

@@ -4,16 +4,17 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=$here/../compat/.cache/console
 
-# tools installs Chromium and its driver if they are missing, and checks the types of the console's script.
+# tools installs Chromium, its driver and nginx if they are missing, and checks the types of the console's scripts.
 tools() {
   command -v chromium >/dev/null || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium fonts-liberation; } >&2
+  command -v nginx >/dev/null || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nginx; } >&2
   if ! cmp -s "$here/package.json" "$cache/installed.json"; then
     mkdir -p "$cache"
     (cd "$cache" && cp "$here/package.json" . && npm install --no-audit --no-fund --silent >&2 && cp package.json installed.json)
   fi
   cp "$here/walk.mjs" "$cache/"
-  "$cache/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --target es2022 --lib es2022,dom,dom.iterable "$here/../../internal/console/static/console.js"
-  echo "PASS the types of console.js"
+  "$cache/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --target es2022 --lib es2022,dom,dom.iterable "$here/../../internal/console/static/"*.js
+  echo "PASS the types of the scripts"
 }
 
 # orders creates a topic with orders, and a consumer group and a share group that lag.

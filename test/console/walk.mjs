@@ -7,16 +7,16 @@ import { join } from "node:path";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
-const { OTTLA_CONSOLE, SECURED_CONSOLE, KAFKA_CONSOLE, PICTURES } = process.env;
+const { OTTLA_CONSOLE, SECURED_CONSOLE, KAFKA_CONSOLE, OTTLA_TEAM_CONSOLE, KAFKA_TEAM_CONSOLE, PICTURES } = process.env;
 const executablePath = process.env.CHROMIUM ?? execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
-const browser = await chromium.launch({ executablePath });
+const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server", "--host-resolver-rules=MAP tools.example.com 127.0.0.1"] });
 const desk = { viewport: { width: 1200, height: 800 } }, phone = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
 let passed = 0, failed = 0;
 
 // check opens a console and runs the steps. It also fails if the page throws an error, violates its Content Security
 // Policy, or sends a request to another origin.
 async function check(name, address, options, steps) {
-  const context = await browser.newContext(options), problems = [];
+  const context = await browser.newContext({ ...options, ignoreHTTPSErrors: true }), problems = [], began = Date.now();
   const page = await context.newPage();
   page.setDefaultTimeout(20_000);
   page.on("pageerror", (e) => problems.push(e.message));
@@ -27,7 +27,7 @@ async function check(name, address, options, steps) {
     await page.goto(address);
     await steps(page);
     assert.deepEqual(problems, []);
-    console.log(`PASS ${name}`);
+    console.log(`PASS ${name} (${((Date.now() - began) / 1000).toFixed(1)} s)`);
     passed++;
   } catch (e) {
     console.log(`FAIL ${name}: ${e.message}\n     at ${page.url()}: ${(await page.locator("body").innerText()).replace(/\s+/g, " ").slice(0, 1500)}`);
@@ -47,10 +47,33 @@ const choose = (page, name, value) => page.locator(`select[name=${name}]`).selec
 async function looksRight(page, picture) {
   await page.waitForLoadState();
   assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= page.viewportSize().width, "the page is wider than the screen");
-  await page.evaluate(axe.source);
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
   const { violations } = await page.evaluate(() => axe.run({ runOnly: ["wcag2a", "wcag2aa"], preload: false }));
   assert.deepEqual(violations.map((v) => `${v.id}: ${v.nodes[0].html}`), []);
   if (PICTURES) await page.screenshot({ path: join(PICTURES, `${picture}.png`) });
+}
+
+// looksRightEverywhere is looksRight on a desk and a phone, light and dark, for a page that takes several steps to reach.
+// The short form covers each size and each scheme once.
+async function looksRightEverywhere(page, cluster, picture) {
+  const looks = [["phone", "dark"], ...(KAFKA_CONSOLE ? [["phone", "light"], ["desk", "dark"]] : []), ["desk", "light"]];
+  for (const [device, colorScheme] of looks) {
+    await page.setViewportSize({ desk, phone }[device].viewport);
+    await page.emulateMedia({ colorScheme });
+    await looksRight(page, `${cluster}-${device}-${colorScheme}-${picture}`);
+  }
+}
+
+async function signIn(page, user, password = user) {
+  await fill(page, "Name", user);
+  await fill(page, "Password", password);
+  await press(page, "Sign in");
+}
+
+async function signOut(page) {
+  await press(page, "Sign out");
+  await says(page, "You are not signed in.");
+  assert.deepEqual(await page.context().cookies(), []);
 }
 
 async function fivePages(page, name, dark) {
@@ -167,6 +190,66 @@ async function shareGroup(page, cluster) {
   await says(page, /^3,000$/);
 }
 
+// incident resolves the incident that incident.go stages and verifies. The browser is 5:30 hours ahead of UTC.
+async function incident(page, cluster) {
+  const address = page.url();
+  await page.goto(`${address}messages?topic=checkout`);
+  await signIn(page, "admin", "mistyped");
+  await says(page, "was not accepted");
+  await looksRightEverywhere(page, cluster, "signin");
+  await signIn(page, "admin");
+  await says(page, "Messages of checkout");
+  assert.deepEqual((await page.context().cookies()).map((c) => [c.path, c.httpOnly, c.secure, c.sameSite]), [["/kafka/", true, true, "Lax"]]);
+
+  // The start is an hour ago. If it were read as UTC, it would be in the future.
+  const local = (ms) => new Date(ms + 5.5 * 3_600_000).toISOString();
+  await page.waitForLoadState();
+  await choose(page, "from", "time");
+  await fill(page, /^Time in Asia/, local(Date.now() - 3_600_000).slice(0, 16));
+  await fill(page, "Search for", "status=failed");
+  await press(page, "Show");
+  await says(page, "Searched 100,000 records and found 1.");
+  const time = page.locator("#records time");
+  assert.equal(await time.innerText(), local(Date.parse(await time.getAttribute("datetime"))).replace("T", " ").slice(0, -1));
+  await unfold(page, "order-73519");
+  await page.locator("#records pre mark", { hasText: "FAILED" }).waitFor();
+  await looksRightEverywhere(page, cluster, "search");
+  const [download] = await Promise.all([page.waitForEvent("download"), follow(page, "CSV")]);
+  assert.match(readFileSync(await download.path(), "utf8"), /^partition,.*\n1,36759,.*order-73519.*EURO.*\n$/);
+
+  const live = await page.context().newPage();
+  await live.goto(`${address}messages?topic=checkout-retry&from=live`);
+  await says(live, "New records: 0");
+  await follow(page, "Edit and send");
+  await fill(page, "To topic", "checkout-retry");
+  const value = page.locator("textarea[name=value]"), corrected = (await value.inputValue()).replace("EURO", "EUR").replace("FAILED", "PAID");
+  await value.fill(corrected.replace("PAID", "PAYED"));
+  await press(page, "Send");
+  await page.locator("#wrong", { hasText: "status" }).waitFor();
+  await looksRightEverywhere(page, cluster, "edit");
+  await value.fill(corrected);
+  const sent = Date.now();
+  await press(page, "Send");
+  await says(live, "order-73519");
+  console.log(`     ${cluster}: the live view showed the record ${Date.now() - sent} ms after the click on Send`);
+  await says(page, "The record was sent.");
+
+  await follow(page, "Groups");
+  await follow(page, "shipping");
+  await follow(page, "Skip one record of checkout, partition 1");
+  await says(page, "would read 0 records again and skip 1.");
+  await looksRightEverywhere(page, cluster, "skip");
+  await press(page, "Reset");
+  await says(page, "The offsets were reset.");
+
+  await signOut(page);
+  await says(live, "You are signed out.");
+  assert.equal((await live.reload()).status(), 401);
+}
+
+for (const [cluster, address] of [["ottla", OTTLA_TEAM_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_TEAM_CONSOLE]] : [])]) {
+  await check(`${cluster}: behind nginx, correct a failed order and move a group past it`, address, { ...desk, timezoneId: "Asia/Kolkata" }, (page) => incident(page, cluster));
+}
 const clusters = [["ottla", OTTLA_CONSOLE], ...(KAFKA_CONSOLE ? [["kafka", KAFKA_CONSOLE]] : [])];
 await Promise.all(clusters.map(([cluster, address]) => check(`${cluster}: the investigation finds the leak`, address, desk, async (page) => {
   await press(page, "Investigate");
@@ -188,16 +271,23 @@ for (const [cluster, address] of clusters) {
   await check(`${cluster}: inspect and reset a share group`, address, desk, (page) => shareGroup(page, cluster));
 }
 for (const [user, seesAll, sends] of [["reader", false, false], ["writer", false, true], ["admin", true, true]]) {
-  await check(`${user} sees and does what it may`, SECURED_CONSOLE, { ...desk, httpCredentials: { username: user, password: user } }, async (page) => {
+  await check(`${user} sees and does what it may`, SECURED_CONSOLE, desk, async (page) => {
+    await signIn(page, user);
     await says(page, seesAll ? "Clients with the most producers" : "shown to users with DESCRIBE on the cluster");
     await follow(page, "Messages");
     await says(page, "orders");
     assert.equal(await page.getByText("salaries").count(), seesAll ? 1 : 0);
     await follow(page, "orders");
     await says(page, "first of orders");
-    await unfold(page, "Send a record");
-    await press(page, "Send");
-    await says(page, sends ? "The record was sent." : "Permission denied");
+    assert.equal(await page.getByText("Send a record").count(), sends ? 1 : 0);
+    if (sends) {
+      await unfold(page, "Send a record");
+      await press(page, "Send");
+      await says(page, "The record was sent.");
+    } else {
+      assert.match(await page.evaluate(async () => (await fetch(location.href, { method: "POST" })).text()), /Permission denied/);
+    }
+    await signOut(page);
   });
 }
 await browser.close();
