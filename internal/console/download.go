@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/csv"
 	"encoding/json"
+	"errors"
 	"io"
 	"mime"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"ottla/internal/query"
+	"ottla/internal/schema"
 )
 
 // downloadMax is the highest record limit accepted for downloading search results. Downloads that are sorted in memory
@@ -58,7 +60,7 @@ func (r *request) download() error {
 
 // encoder returns a function that writes a record in the format selected by the "as" parameter.
 func (r *request) encoder(out io.Writer, f *formatter, q *selection) (func(*query.Record) error, error) {
-	name := q.Topic
+	name, decode := q.Topic, f.format != formatText && f.format != formatHex
 	if r.skipsUndecoded() {
 		name += "-without-undecoded"
 	}
@@ -66,9 +68,7 @@ func (r *request) encoder(out io.Writer, f *formatter, q *selection) (func(*quer
 	case "jsonl":
 		r.attachment(name+".jsonl", "application/x-ndjson")
 		return func(record *query.Record) error {
-			line := query.AsJSON(&record.Record)
-			line.Transaction, line.KeyAvro, line.ValueAvro = record.Outcome, f.avroAsJSON(record.Key), f.avroAsJSON(record.Value)
-			return line.WriteLine(out)
+			return q.line(record, decode).WriteLine(out)
 		}, nil
 	case "csv":
 		r.attachment(name+".csv", "text/csv; charset=utf-8")
@@ -81,18 +81,39 @@ func (r *request) encoder(out io.Writer, f *formatter, q *selection) (func(*quer
 			return rows.WriteAll([][]string{row})
 		}
 		return func(record *query.Record) error {
+			line := q.line(record, decode)
 			return write(strconv.Itoa(int(record.Partition)), strconv.FormatInt(record.Offset, 10), record.Timestamp.UTC().Format(time.RFC3339Nano),
-				f.cell(record.Key), f.cell(record.Value), headersCell(record), string(record.Outcome))
+				cell(record.Key, line.KeyDecoded), cell(record.Value, line.ValueDecoded), headersCell(record), string(record.Outcome))
 		}, write("partition", "offset", "timestamp", "key", "value", "headers", "transaction")
 	default:
 		return nil, invalid("Unknown download format %.50q. Use jsonl or csv.", as)
 	}
 }
 
-// cell formats b as a CSV cell. Text that a spreadsheet would treat as a formula is prefixed with an apostrophe. Binary
-// data is encoded in base64.
-func (f *formatter) cell(b []byte) string {
-	if decoded := f.avroAsJSON(b); decoded != nil {
+// line returns the JSON form of a record, with its decoded key and value if decode is set.
+func (s *selection) line(record *query.Record, decode bool) query.RecordJSON {
+	line := query.AsJSON(&record.Record)
+	if line.Transaction = record.Outcome; decode {
+		line.KeyDecoded, line.KeyAvro, line.KeyError = s.decodedFields(s.part(&record.Record, true), record.Key)
+		line.ValueDecoded, line.ValueAvro, line.ValueError = s.decodedFields(s.part(&record.Record, false), record.Value)
+	}
+	return line
+}
+
+func (s *selection) decodedFields(p schema.Part, data []byte) (decoded, avro []byte, reason string) {
+	decoded, ref, err := s.schemas.Decode(nil, p, data)
+	if err == nil && ref.Format == schema.Avro {
+		avro = decoded
+	} else if err != nil && !errors.Is(err, schema.ErrPlain) {
+		reason = err.Error()
+	}
+	return decoded, avro, reason
+}
+
+// cell formats b, or its decoded form if there is one, as a CSV cell. Text that a spreadsheet would treat as a formula
+// is prefixed with an apostrophe. Binary data is encoded in base64.
+func cell(b, decoded []byte) string {
+	if decoded != nil {
 		b = decoded
 	}
 	if !utf8.Valid(b) || strings.ContainsRune(string(b), 0) {

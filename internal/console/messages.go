@@ -25,10 +25,8 @@ const (
 func (r *request) selection(maxLimit int64) (*selection, error) {
 	in := r.get("in")
 	s := &selection{
+		schemas: r.schemas(), message: r.get("message"),
 		inKey: in == "" || in == "key", inValue: in == "" || in == "value", inHeaders: in == "" || in == "headers",
-	}
-	if r.c.o.Schemas.HasRegistry() {
-		s.registry = &registry{r.schemas()}
 	}
 	partition, partitionErr := r.integer("partition", query.AllPartitions, 0, math.MaxInt32)
 	first, firstErr := r.integer("partitions", 0, 0, math.MaxInt32-readPartitionsMax)

@@ -2,13 +2,16 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
+	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ottla/internal/match"
 	"ottla/internal/query"
+	"ottla/internal/schema"
 )
 
 // searchBytesMax limits the text of a search.
@@ -27,12 +30,14 @@ func (r *request) matcher() (*match.Query, error) {
 type selection struct {
 	query.Read
 	search                    *match.Query // nil without a search
-	registry                  *registry    // nil if none is configured
+	schemas                   *schema.Session
+	message                   string // the Protobuf type that the user chose for values
 	inKey, inValue, inHeaders bool
 
+	key, value []byte // buffers for decoded text
 	// undecoded counts the records that did not match, but might have if they could have been decoded.
 	undecoded int64
-	reason    error // why the first of them could not be decoded
+	reason    error // why the first of them could not be decoded, or a later failure of the registry
 }
 
 // matches reports whether a record matches the search. Parts that cannot be decoded are searched as they are.
@@ -43,10 +48,10 @@ func (s *selection) matches(record *kgo.Record) bool {
 		keyErr, valueErr error
 	)
 	if s.inKey {
-		key, keyErr = s.text(record.Key)
+		key, keyErr = s.text(&s.key, s.part(record, true), record.Key)
 	}
 	if s.inValue {
-		value, valueErr = s.text(record.Value)
+		value, valueErr = s.text(&s.value, s.part(record, false), record.Value)
 	}
 	if s.inHeaders {
 		headers = record.Headers
@@ -56,25 +61,45 @@ func (s *selection) matches(record *kgo.Record) bool {
 	}
 	if keyErr != nil || valueErr != nil {
 		s.undecoded, s.reason = s.undecoded+1, cmp.Or(s.reason, valueErr, keyErr)
+		for _, err := range []error{keyErr, valueErr} {
+			if errors.Is(err, schema.ErrUnavailable) {
+				s.reason = err
+			}
+		}
 	}
 	return false
 }
 
-// text returns data decoded. It returns data itself if there is no schema, or an error.
-func (s *selection) text(data []byte) ([]byte, error) {
-	if s.registry == nil || !isFramed(data) {
+func (s *selection) part(record *kgo.Record, key bool) schema.Part {
+	p := schema.Part{Topic: record.Topic, Key: key, Headers: record.Headers}
+	if !key {
+		p.Message = s.message
+	}
+	return p
+}
+
+// text decodes data into buffer. It returns data itself if there is no schema, or an error.
+func (s *selection) text(buffer *[]byte, p schema.Part, data []byte) ([]byte, error) {
+	decoded, _, err := s.schemas.Decode((*buffer)[:0], p, data)
+	if err == nil {
+		*buffer = decoded
+		return decoded, nil
+	} else if errors.Is(err, schema.ErrPlain) {
 		return data, nil
 	}
-	decoded, err := s.registry.decode(data, len(data) <= decodedBytesMax)
-	if err != nil {
-		return data, err
-	}
-	return decoded, nil
+	return data, err
 }
 
 // needsWhole reports whether a truncated record must be read in full to be shown decoded.
 func (s *selection) needsWhole(record *query.Record) bool {
-	return s.registry != nil && (isFramed(record.Key) || isFramed(record.Value)) && max(record.KeyBytes, record.ValueBytes) <= decodedBytesMax
+	hasSchema := func(key bool, data []byte, size int) bool {
+		if len(data) == size || size > decodedBytesMax {
+			return false
+		}
+		_, _, err := s.schemas.Decode(nil, s.part(&record.Record, key), data)
+		return !errors.Is(err, schema.ErrPlain)
+	}
+	return hasSchema(false, record.Value, record.ValueBytes) || hasSchema(true, record.Key, record.KeyBytes)
 }
 
 // warning returns a sentence about the records that could not be decoded, or "" if there are none.
@@ -127,6 +152,8 @@ func (r *request) readHits(s *selection, f func(*query.Record) error) (query.Pro
 	switch {
 	case err != nil || incomplete != nil:
 		err = cmp.Or(err, incomplete)
+	case errors.Is(s.reason, schema.ErrUnavailable):
+		err = &problem{http.StatusBadGateway, s.warning()}
 	case s.undecoded > 0 && at.Found == 0:
 		err = invalid("%s No other record matches.", s.warning())
 	case s.undecoded > 0 && !r.skipsUndecoded():

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ottla/internal/query"
 )
 
 // siteWithOrders returns a site whose registry has the schema of searchedOrder under the id 1.
@@ -56,6 +58,9 @@ func TestSearchDecodes(t *testing.T) {
 	s.get("/messages?topic=t&limit=1", `"cents"`)
 	s.get("/messages/download?topic=t&as=jsonl&search=id=7", `"key_avro":{"id":7,`, `"value_avro":{"id":41,`, `"key_base64":"AAAAAAEO`)
 	s.get("/messages/download?topic=t&as=csv&search=id=7", `{""id"":7,`, `{""id"":41,`)
+	s.get("/messages/download?topic=t&as=jsonl&search=id=7", `"key_decoded":{"id":7,`, `"value_decoded":{"id":41,`)
+	_, err := query.ParseLine([]byte(s.body(http.StatusOK, "/messages/download?topic=t&as=jsonl&search=id=7", nil)))
+	s.must(err)
 	_, links := s.listing("/messages?topic=t&search=status=failed&limit=1")
 	if got := links["Send all matches to a topic"]; got != "/messages/forward?search=status%3Dfailed&topic=t" {
 		t.Error(got)
@@ -65,7 +70,15 @@ func TestSearchDecodes(t *testing.T) {
 func TestSearchWhileTheRegistryIsDown(t *testing.T) {
 	s, registry := siteWithOrders(t)
 	registry.Close()
-	avro, _ := searchedOrder(1, "FAILED", "")
+	avro, plain := searchedOrder(1, "FAILED", "")
+	s.topic("t", 1, kgo.SliceRecord(avro), kgo.SliceRecord(plain))
+	s.get("/messages/stream?topic=t&search=id=1", "found 1", "1 record could not be decoded", "schema registry")
+	s.want(http.StatusBadGateway, "/messages/download?topic=t&as=csv&search=id=1&undecoded=skip", nil, "1 record could not be decoded", "schema registry")
+}
+
+func TestSearchReportsUndecodedRecords(t *testing.T) {
+	s, _ := siteWithOrders(t)
+	avro := []byte{0, 0, 0, 0, 9, 2}
 	_, small := searchedOrder(2, "FAILED", "")
 	_, large := searchedOrder(3, "FAILED", strings.Repeat("x", 70_000))
 	s.topic("t", 1, kgo.SliceRecord(avro), kgo.SliceRecord(avro), kgo.SliceRecord(small), kgo.SliceRecord(large))
@@ -75,6 +88,7 @@ func TestSearchWhileTheRegistryIsDown(t *testing.T) {
 	s.want(http.StatusBadRequest, download+"id=2", nil, warning, "undecoded=skip")
 	_, links := s.listing("/messages?topic=t&search=id=2")
 	s.get(links["JSON lines"], `"offset":2`)
+	s.get(download, `"value_error":"`)
 	resp := s.open(t.Context(), download+"id=3", nil)
 	defer resp.Body.Close()
 	if b, err := io.ReadAll(resp.Body); err == nil || !strings.Contains(string(b), warning) {

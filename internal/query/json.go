@@ -29,6 +29,11 @@ type RecordJSON struct {
 	Transaction Outcome         `json:"transaction,omitempty"`
 	KeyAvro     json.RawMessage `json:"key_avro,omitempty"`
 	ValueAvro   json.RawMessage `json:"value_avro,omitempty"`
+	// A key or value that has a schema, in any format, is either decoded or has an error.
+	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
+	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
+	KeyError     string          `json:"key_error,omitempty"`
+	ValueError   string          `json:"value_error,omitempty"`
 }
 
 // HeaderJSON is a header of a RecordJSON.
@@ -95,6 +100,7 @@ func ParseLine(line []byte) (*Record, error) {
 		"topic": &r.Topic, "partition": &r.Partition, "offset": &r.Offset, "timestamp_ms": &timestamp,
 		"key": &key.text, "key_base64": &key.raw, "value": &value.text, "value_base64": &value.raw,
 		"headers": &headers, "transaction": (*string)(&r.Outcome), "key_avro": &ignored, "value_avro": &ignored,
+		"key_decoded": &ignored, "value_decoded": &ignored, "key_error": &ignored, "value_error": &ignored,
 	})
 	switch {
 	case err != nil:
