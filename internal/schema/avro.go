@@ -2,7 +2,9 @@ package schema
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -53,8 +55,9 @@ type avroMember struct {
 	label string // the JSON text that introduces the member
 	of    *avroType
 	// fallback returns the encoded default of a field. It is nil if there is none.
-	fallback func() ([]byte, error)
-	tag      tagging
+	fallback     func() ([]byte, error)
+	defaultValue any
+	tag          tagging
 }
 
 // tagging says when the value of a union is written as {"TYPE": value}.
@@ -100,8 +103,18 @@ func (t *avroType) shape() shape {
 func compileAvro(texts []string) (t *avroType, err error) {
 	var cache avro.SchemaCache
 	names := avroNames{}
-	for _, text := range texts {
-		parsed, err := cache.Parse(text)
+	for i, text := range texts {
+		if slices.Contains(texts[:i], text) && i < len(texts)-1 { // registered under two subjects
+			continue
+		}
+		document, err := parseJSON([]byte(text))
+		if err != nil {
+			return nil, err
+		}
+		hideDefaults(document)
+		edited, _ := json.Marshal(document) // document came from JSON
+		// Some clients register names that the specification forbids, such as a namespace with a hyphen.
+		parsed, err := cache.Parse(string(edited), avro.WithLaxNames(nil))
 		if err != nil {
 			return nil, err
 		}
@@ -168,15 +181,11 @@ func (names avroNames) addFields(t *avroType, fields []avro.SchemaField, namespa
 		if m.of, err = names.compile(&f.Type, namespace); err != nil {
 			return err
 		}
-		if f.HasDefault {
-			m.fallback = sync.OnceValues(func() ([]byte, error) {
-				// A record with only this field has the same encoding, and the library fills in the default.
-				alone, err := (&avro.SchemaNode{Type: "record", Name: "OttlaDefault", Namespace: namespace, Fields: []avro.SchemaField{f}}).Schema()
-				if err != nil {
-					return nil, err
-				}
-				return alone.Encode(map[string]any{})
-			})
+		if text, found := f.Props[hiddenDefault].(string); found {
+			if m.defaultValue, err = parseJSON([]byte(text)); err != nil {
+				return err
+			}
+			m.fallback = sync.OnceValues(func() ([]byte, error) { return encodeDefault(m.of, m.defaultValue) })
 		}
 		t.add(m)
 		comma = ","

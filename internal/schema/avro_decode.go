@@ -16,6 +16,7 @@ const expansionMax, outputBytesMin, outputBytesMax = 256, 16 << 10, 16 << 20
 var (
 	errShort  = errors.New("the data ends too early")
 	errRange  = errors.New("a number is out of range")
+	errBool   = errors.New("a boolean is neither 0 nor 1")
 	errUTF8   = errors.New("a string is not UTF-8")
 	errOutput = errors.New("the converted record exceeds the size limit")
 )
@@ -72,7 +73,7 @@ func (d *avroDecoder) value(dst []byte, t *avroType, depth int) []byte {
 		if b := d.take(1); b != nil && b[0] <= 1 {
 			dst = strconv.AppendBool(dst, b[0] == 1)
 		} else {
-			d.fail(errRange)
+			d.fail(errBool)
 		}
 	case avroInt, avroLong:
 		switch n := d.long(); {

@@ -164,6 +164,8 @@ func (t *avroType) encodeRecord(dst []byte, v map[string]any) (_ []byte, err err
 	}
 	for _, m := range t.members {
 		switch value, given := v[m.name]; {
+		case len(dst) > outputBytesMax:
+			err = errOutput
 		case given:
 			dst, err = m.of.encode(dst, value)
 		case m.fallback != nil:

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// depthMax limits the nesting of a record, and of a JSON Schema.
+	// depthMax limits the nesting of a record, and of a schema in JSON.
 	depthMax = 200
 	// digitsMax limits the digits of a decimal, its scale, and the exponent of a number in JSON.
 	digitsMax = 1000
