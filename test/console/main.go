@@ -2,7 +2,7 @@
 // authentication and one with it. It also resolves an incident through ottla console --listen behind nginx. With
 // LONG_TESTS=1 it does the same on Apache Kafka. Run it in the root of the repository, after make build:
 //
-//	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure]
+//	go run ./test/console [-ottla BINARY] [-pictures DIRECTORY] [-measure] [-schemas]
 //
 // With THROUGH=2, each broker is broker 2 of a cluster; see harness.Target.
 package main
@@ -56,6 +56,8 @@ func main() {
 	s := &session{dir: dir}
 	if *measures {
 		err = s.measure(ctx)
+	} else if *onlySchemas {
+		err = s.schemas(ctx)
 	} else {
 		err = s.walk(ctx)
 	}
@@ -98,6 +100,9 @@ func (s *session) walk(ctx context.Context) error {
 	}
 	var kafkaConsole string
 	if os.Getenv("LONG_TESTS") == "1" {
+		if err := s.schemas(ctx); err != nil {
+			return err
+		}
 		if kafkaConsole, err = s.kafka(ctx); err != nil {
 			return err
 		}

@@ -17,6 +17,17 @@ tools() {
   echo "PASS the types of the scripts"
 }
 
+# serializers installs Confluent's Python client if it is missing, and checks the types of schemas.py.
+serializers() {
+  local venv=$cache/python
+  if ! cmp -s "$here/requirements.txt" "$venv/requirements.txt"; then
+    python3 -m venv "$venv"
+    "$venv/bin/python" -m pip install -q -r "$here/requirements.txt" >&2
+    cp "$here/requirements.txt" "$venv/"
+  fi
+  "$venv/bin/python" -m mypy --strict --no-site-packages --ignore-missing-imports --cache-dir "$venv/mypy" "$here/schemas.py"
+}
+
 # orders creates a topic with orders, and a consumer group and a share group that lag.
 orders() {
   "$OTTLA" topic create orders --partitions 3 -b "$BOOTSTRAP" >/dev/null
